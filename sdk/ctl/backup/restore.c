@@ -306,7 +306,7 @@ static void write_large(struct writing *w, struct kvs_slice line)
     struct kvs_buf touch;
 
     kvs_arena_init(&arena, &ctl_heap, NULL, 0);
-    wrong = item_of_line(&arena, w->indexes, NULL, line, &op);
+    wrong = item_of_line(&arena, w->indexes, line, &op);
     if (wrong != NULL) {
         w->how = fail(ctl, REFUSED, "a line of the backup is not an item: %s", wrong);
     } else if (op.ttl_ms != TTL_OVER) {

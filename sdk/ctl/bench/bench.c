@@ -184,7 +184,7 @@ static uint64_t due_at(const struct bench *b)
 
 static void drive(struct bench *b)
 {
-    uint64_t now, shown = 0;
+    uint64_t now, shown_us = 0;
 
     for (uint32_t i = 0; b->rate == 0 && i < b->clients; i++) {
         send_next(b, mono_us());
@@ -195,10 +195,10 @@ static void drive(struct bench *b)
             b->due_n++;
         }
         pause_until(b, b->rate != 0 && b->open < b->clients ? due_at(b) : b->end_us);
-        if (now - shown > 500000 && now > b->measure_us) {
+        if (now - shown_us > 500000 && now > b->measure_us) {
             report_live(b->ctl, b->m, (double)(now - b->measure_us) / 1e6,
                         (double)(b->end_us - b->measure_us) / 1e6);
-            shown = now;
+            shown_us = now;
         }
     }
     now = now < b->end_us ? now : b->end_us;

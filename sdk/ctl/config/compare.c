@@ -193,8 +193,8 @@ enum outcome compare_run(struct ctl *ctl)
     if (c.differing == 0) {
         tell(ctl, "all %" PRIu64 " responses match", c.asked);
     } else {
-        tell(ctl, "\n%" PRIu64 " responses were compared, %" PRIu64 " differ", c.asked,
-             c.differing);
+        tell(ctl, "%s", "");
+        tell(ctl, "%" PRIu64 " responses were compared, %" PRIu64 " differ", c.asked, c.differing);
     }
     return c.differing == 0 ? DONE : TROUBLE;
 }

@@ -71,10 +71,11 @@ static void add_yaml(struct yaml *y, const char *text, const char *path)
 
     /* Omit the column, which is not useful to people. */
     *line = (struct yaml_line){
-        NULL, text, colon == NULL ? "" : textf(y->ctl, "%.*s", (int)(colon - origin), origin)};
+        NULL, shown(y->ctl, text),
+        colon == NULL ? "" : shown(y->ctl, textf(y->ctl, "%.*s", (int)(colon - origin), origin))};
     *y->tail = line;
     y->tail = &line->next;
-    y->width = width_of(text) > y->width ? width_of(text) : y->width;
+    y->width = width_of(line->text) > y->width ? width_of(line->text) : y->width;
 }
 
 /* Adds the members of a map. The server limits its depth. */
@@ -128,13 +129,15 @@ static enum outcome show_run(struct ctl *ctl)
     if (o == NULL) {
         return ctl->outcome;
     }
-    if (!for_people(ctl)) {
-        (void)printf("%s\n", ctl->output == OUTPUT_JSON
-                                 ? exact_json(ctl, json_object_get(o, "config"))
-                                 : s_of(o, "version"));
+    if (ctl->output == OUTPUT_JSON) {
+        put_json(ctl, json_object_get(o, "config"));
         return DONE;
     }
-    (void)printf("# %s at " COMMIT "%s\n", s_of(o, "label"), s_of(o, "version"),
+    if (ctl->output == OUTPUT_NAME) {
+        put_one(ctl, o, "version");
+        return DONE;
+    }
+    (void)printf("# %s at " COMMIT "%s\n", shown(ctl, s_of(o, "label")), s_of(o, "version"),
                  fetched_text(ctl, status));
     print_yaml(ctl, o);
     return DONE;
@@ -199,7 +202,7 @@ static enum outcome history_run(struct ctl *ctl)
         TABLE_ROW(&t, ' ', textf(ctl, COMMIT, s_of(c, "version")),
                   time_text(ctl, u_of(c, "committed_at")), s_of(c, "author"), s_of(c, "message"));
     }
-    (void)printf("%s: %s.\n", words[1],
+    (void)printf("%s: %s.\n", shown(ctl, words[1]),
                  t.row_count == 0 ? "no commit has changed it"
                                   : plural(ctl, t.row_count, "commit", "commits"));
     table_print_below(&t);
@@ -208,7 +211,7 @@ static enum outcome history_run(struct ctl *ctl)
 
 /* ---- status, refresh ------------------------------------------------------------------------- */
 
-void problems_print(const json_t *list, const char *before)
+void problems_print(struct ctl *ctl, const json_t *list, const char *before)
 {
     const json_t *p;
     size_t i;
@@ -217,11 +220,11 @@ void problems_print(const json_t *list, const char *before)
     {
         const char *serving = s_of(p, "serving");
 
-        (void)printf("%s%s", before, s_of(p, "file"));
+        (void)printf("%s%s", before, shown(ctl, s_of(p, "file")));
         if (u_of(p, "line") > 0) {
             (void)printf(":%" PRIu64 ":%" PRIu64, u_of(p, "line"), u_of(p, "column"));
         }
-        (void)printf(": %s%s\n", s_of(p, "detail"),
+        (void)printf(": %s%s\n", shown(ctl, s_of(p, "detail")),
                      strcmp(serving, "last good version") == 0 ? ". Its last good version is served"
                      : strcmp(serving, "the rest") == 0        ? ". The rest of it is served"
                                                                : "");
@@ -236,12 +239,12 @@ static enum outcome say_problems(struct ctl *ctl, const json_t *status)
 
     if (has(status, "error")) {
         (void)printf("%s the repository cannot be reached: %s\n", painted(ctl, '!'),
-                     s_of(status, "error"));
+                     shown(ctl, s_of(status, "error")));
     }
     if (count > 0) {
         (void)printf("%s %s in this version:\n", painted(ctl, 'X'),
                      plural(ctl, count, "error", "errors"));
-        problems_print(json_object_get(refused, "problems"), "  ");
+        problems_print(ctl, json_object_get(refused, "problems"), "  ");
     }
     return count > 0 || has(status, "error") ? TROUBLE : DONE;
 }
@@ -257,13 +260,13 @@ static enum outcome status_run(struct ctl *ctl)
         put_one(ctl, status, "version");
         return has(status, "refused") || has(status, "error") ? TROUBLE : DONE;
     }
-    (void)printf("%s\n", s_of(status, "repository"));
+    (void)puts(shown(ctl, s_of(status, "repository")));
     if (has(status, "version")) {
-        (void)printf("serving %s at " COMMIT "%s\n", s_of(status, "label"), s_of(status, "version"),
-                     fetched_text(ctl, status));
+        (void)printf("serving %s at " COMMIT "%s\n", shown(ctl, s_of(status, "label")),
+                     s_of(status, "version"), fetched_text(ctl, status));
     } else {
         (void)printf("nothing is served yet%s%s\n", has(status, "progress") ? ": " : "",
-                     s_of(status, "progress"));
+                     shown(ctl, s_of(status, "progress")));
     }
     return say_problems(ctl, status);
 }

@@ -10,7 +10,7 @@
 
 /* Prints a line such as "shop.yaml:3:7: what. Its last good version is served." for each problem.
  */
-void problems_print(const json_t *list, const char *before);
+void problems_print(struct ctl *ctl, const json_t *list, const char *before);
 
 /* ---- validate.c, compare.c ------------------------------------------------------------------- */
 

@@ -52,7 +52,7 @@ static int is_nearly(const char *name)
 static void leave_out(struct validation *v, const char *path, const char *why)
 {
     if (v->left_out++ < SHOWN_MAX && for_people(v->ctl)) {
-        (void)printf("%s %s is ignored: %s\n", painted(v->ctl, '!'), path, why);
+        (void)printf("%s %s is ignored: %s\n", painted(v->ctl, '!'), shown(v->ctl, path), why);
     }
 }
 
@@ -69,7 +69,7 @@ static void put_problems(struct validation *v, const json_t *list)
         (void)snprintf(v->last, sizeof v->last, "%s", s_of(p, "file"));
     }
     if (for_people(v->ctl)) {
-        problems_print(list, "");
+        problems_print(v->ctl, list, "");
     } else {
         put_list(v->ctl, list, "file");
     }
@@ -94,7 +94,7 @@ static void send_batch(struct validation *v)
     v->count -= u_of(answer, "left_out_count");
     put_problems(v, json_object_get(answer, "problems"));
     if (for_people(v->ctl)) {
-        problems_print(json_object_get(answer, "hints"),
+        problems_print(v->ctl, json_object_get(answer, "hints"),
                        textf(v->ctl, "%s ", painted(v->ctl, '!')));
     }
 }
@@ -103,7 +103,7 @@ static void send_batch(struct validation *v)
 
 /* Returns a file as a JSON string, or NULL if it is not text. If the file cannot be read, also sets
  * v->failed and prints the reason. */
-static json_t *text_of(struct validation *v, const char *path, const char *shown, size_t size)
+static json_t *text_of(struct validation *v, const char *path, const char *relative, size_t size)
 {
     char *text = malloc(size + 1);
     FILE *f = text == NULL ? NULL : fopen(path, "re");
@@ -116,7 +116,7 @@ static json_t *text_of(struct validation *v, const char *path, const char *shown
     } else {
         (void)fclose(f);
     }
-    if (f != NULL && out == NULL && ends_with(shown, ".properties")) { /* may be in Latin-1 */
+    if (f != NULL && out == NULL && ends_with(relative, ".properties")) { /* may be in Latin-1 */
         struct kvs_buf b;
 
         kvs_buf_init(&b, &ctl_heap, &ctl_memory);
@@ -133,40 +133,40 @@ static json_t *text_of(struct validation *v, const char *path, const char *shown
     return out;
 }
 
-static void bad_file(struct validation *v, const char *shown, const char *what)
+static void bad_file(struct validation *v, const char *relative, const char *what)
 {
     json_t *list =
-        json_pack("[{s:s,s:i,s:i,s:s}]", "file", shown, "line", 0, "column", 0, "detail", what);
+        json_pack("[{s:s,s:i,s:i,s:s}]", "file", relative, "line", 0, "column", 0, "detail", what);
 
     put_problems(v, list);
     json_decref(list);
 }
 
-static void add_file(struct validation *v, const char *path, const char *shown,
+static void add_file(struct validation *v, const char *path, const char *relative,
                      const struct stat *st)
 {
     json_t *text;
 
     v->count++;
     if (st->st_size > (off_t)TEXT_MAX) {
-        bad_file(v, shown, "is larger than 4 MiB, the limit");
+        bad_file(v, relative, "is larger than 4 MiB, the limit");
         return;
     }
-    text = text_of(v, path, shown, (size_t)st->st_size);
+    text = text_of(v, path, relative, (size_t)st->st_size);
     if (text == NULL) {
         if (!v->failed) {
-            bad_file(v, shown, "is not UTF-8 text");
+            bad_file(v, relative, "is not UTF-8 text");
         }
         return;
     }
-    (void)json_object_set_new(v->batch, shown, text);
+    (void)json_object_set_new(v->batch, relative, text);
     v->batch_size += (size_t)st->st_size;
     if (v->batch_size >= BATCH_MAX || json_object_size(v->batch) >= FILES_MAX) {
         send_batch(v);
     }
 }
 
-static void walk(struct validation *v, const char *folder, const char *shown, unsigned depth)
+static void walk(struct validation *v, const char *folder, const char *relative, unsigned depth)
 {
     struct dirent **list = NULL;
     int count = scandir(folder, &list, NULL, alphasort);
@@ -180,8 +180,8 @@ static void walk(struct validation *v, const char *folder, const char *shown, un
         char path[4096], below[4096];
         struct stat st;
         int fits = snprintf(path, sizeof path, "%s/%s", folder, name) < (int)sizeof path &&
-                   snprintf(below, sizeof below, "%s%s%s", shown, *shown == '\0' ? "" : "/", name) <
-                       (int)sizeof below;
+                   snprintf(below, sizeof below, "%s%s%s", relative, *relative == '\0' ? "" : "/",
+                            name) < (int)sizeof below;
 
         if (!v->failed && fits && name[0] != '.' && lstat(path, &st) == 0) {
             if (S_ISDIR(st.st_mode) && depth < DEPTH_MAX) {

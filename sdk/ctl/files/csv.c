@@ -1,234 +1,314 @@
 /* SPDX-License-Identifier: MIT
  *
- * Converts the rows of a spreadsheet to JSON objects. The header is the first row that contains the
- * names of the key's columns, with any separator; a title or empty rows may precede it. Cells that
- * are valid JSON numbers are copied digit by digit; others, such as 007 and 1,5, become strings. */
-#include <strings.h>
+ * Converts the rows of a CSV to JSON objects; see import.h.
+ *
+ * A column has one type. It is a number if all its cells are empty or numbers without quotes, which
+ * are copied digit by digit. Any other cell, such as "7", 007 or 1,5, makes the whole column text.
+ * Empty cells are left out of the object.
+ *
+ * The dashboard puts an apostrophe before cells that a spreadsheet would compute, and lists their
+ * columns in the column `escaped`. */
+#include "files/import.h"
 
-#include "files/files.h"
+struct row {
+    struct cell *cells;
+    size_t count;
+};
 
-#define TRIED_MAX 20u
-
-static struct kvs_slice trimmed(struct kvs_slice s)
+static int is_digits(struct kvs_slice s)
 {
-    while (s.len > 0 && strchr(" \t\r\n", s.ptr[0]) != NULL) {
-        s = kvs_slice(s.ptr + 1, s.len - 1);
-    }
-    while (s.len > 0 && strchr(" \t\r\n", s.ptr[s.len - 1]) != NULL) {
-        s.len--;
-    }
-    return s;
-}
-
-/* Reads a quoted cell, starting after the first quote. *at becomes the position after the last
- * quote. */
-static struct kvs_slice quoted_cell(struct kvs_arena *arena, struct kvs_slice row, size_t *at)
-{
-    char *text = kvs_arena_alloc(arena, row.len - *at + 1);
-    size_t n = 0, i = *at;
-
-    for (; i < row.len; i++) {
-        if (row.ptr[i] == '"' && (i + 1 == row.len || row.ptr[i + 1] != '"')) {
-            i++;
-            break;
-        }
-        i += row.ptr[i] == '"';
-        text[n++] = row.ptr[i];
-    }
-    *at = i;
-    return kvs_slice(text, n);
-}
-
-static size_t cells_of(struct kvs_arena *arena, struct kvs_slice row, char separator,
-                       struct kvs_slice **ret_cells)
-{
-    size_t n = 0, at = 0, most = 1;
-
-    while (row.len > 0 && (row.ptr[row.len - 1] == '\n' || row.ptr[row.len - 1] == '\r')) {
-        row.len--;
-    }
-    for (size_t i = 0; i < row.len; i++) {
-        most += row.ptr[i] == separator;
-    }
-    *ret_cells = kvs_arena_alloc(arena, most * sizeof **ret_cells);
-    while (n < most) {
-        size_t begin = at;
-
-        if (at < row.len && row.ptr[at] == '"') {
-            at++;
-            (*ret_cells)[n] = quoted_cell(arena, row, &at);
-            begin = row.len + 1;
-        }
-        while (at < row.len && row.ptr[at] != separator) {
-            at++;
-        }
-        if (begin <= row.len) {
-            (*ret_cells)[n] = kvs_slice(row.ptr + begin, at - begin);
-        }
-        n++;
-        if (at++ >= row.len) {
-            break;
-        }
-    }
-    return n;
-}
-
-static int column_of(const struct csv *csv, const char *name)
-{
-    for (size_t i = 0; i < csv->count; i++) {
-        if (strcasecmp(csv->names[i], name) == 0) {
-            return (int)i;
-        }
-    }
-    return -1;
-}
-
-/* ---- the header ------------------------------------------------------------------------------ */
-
-static void take_names(struct csv *csv, const struct kvs_slice *cells, size_t count)
-{
-    csv->names = kvs_arena_alloc(&csv->arena, count * sizeof *csv->names);
-    csv->count = count;
-    for (size_t i = 0; i < count; i++) {
-        csv->names[i] = kvs_arena_strdup(&csv->arena, trimmed(cells[i]));
-    }
-}
-
-static int has_all(const struct csv *csv, const char *const *keys)
-{
-    for (; *keys != NULL; keys++) {
-        if (column_of(csv, *keys) < 0) {
+    for (size_t i = 0; i < s.len; i++) {
+        if ((s.ptr[i] < '0' || s.ptr[i] > '9') && s.ptr[i] != '.' && s.ptr[i] != '-') {
             return 0;
         }
     }
     return 1;
 }
 
-static const char *same_names(struct csv *csv)
+/* Without an exponent: 1E5 may be the code of a product. */
+static int is_number(const struct cell *cell)
 {
-    for (size_t i = 0; i < csv->count; i++) {
-        if (*csv->names[i] != '\0' && column_of(csv, csv->names[i]) != (int)i) {
-            return kvs_arena_printf(&csv->arena, "two columns are called '%s'", csv->names[i]);
-        }
+    return !cell->is_quoted && is_digits(cell->text) && json_kind(cell->text) == KVS_JSON_NUMBER;
+}
+
+int csv_is_blank(const struct csv *csv, const struct record *row)
+{
+    struct kvs_slice text = trimmed(after_space(row->text));
+    int is_before = csv->header_line == 0 || row->number < csv->header_line;
+
+    if (is_before && text.len >= 4 && text.len <= 5 && memcmp(text.ptr, "sep=", 4) == 0) {
+        return 1;
     }
-    return NULL;
-}
+    for (size_t i = 0; i < text.len; i++) {
+        char c = text.ptr[i];
 
-static void header_try(struct csv *csv, struct kvs_slice row, const char *const *keys)
-{
-    static const char SEPARATORS[] = ",;\t|";
-    size_t most = 0;
-
-    for (const char *s = SEPARATORS; *s != '\0'; s++) {
-        struct kvs_slice *cells;
-        size_t count = cells_of(&csv->arena, row, *s, &cells);
-
-        take_names(csv, cells, count);
-        if (count > 1 && has_all(csv, keys)) {
-            csv->wrong = same_names(csv);
-            csv->separator = *s;
-            return;
-        }
-        if (count > most && count > csv->widest) {
-            struct kvs_buf b;
-
-            most = csv->widest = count;
-            kvs_buf_init(&b, &ctl_heap, &ctl_memory);
-            for (size_t i = 0; i < count; i++) {
-                kvs_buf_printf(&b, "%s%s", i == 0 ? "" : ", ", csv->names[i]);
-            }
-            csv->columns = kvs_arena_strdup(&csv->arena, kvs_buf_slice(&b));
-            kvs_buf_fini(&b);
-        }
-    }
-    csv->tried++;
-}
-
-int csv_is_lost(const struct csv *csv)
-{
-    return csv->wrong != NULL || (csv->separator == '\0' && csv->tried >= TRIED_MAX);
-}
-
-/* ---- rows ------------------------------------------------------------------------------------ */
-
-static int is_number(struct kvs_slice s)
-{
-    for (size_t i = 0; i < s.len; i++) {
-        if (s.ptr[i] == '\0' || strchr("-.0123456789", s.ptr[i]) == NULL) {
+        if (c == '"' && i + 1 < text.len && text.ptr[i + 1] == '"' &&
+            (i + 2 == text.len || text.ptr[i + 2] != '"')) {
+            i++;
+        } else if (c != ' ' &&
+                   (is_before ? c == '\0' || strchr(SEPARATORS, c) == NULL : c != csv->separator)) {
             return 0;
         }
     }
-    return json_kind(s) == KVS_JSON_NUMBER;
+    return 1;
 }
 
-static const char *put_row(const struct csv *csv, struct kvs_arena *arena,
-                           const struct kvs_slice *cells, size_t count, struct kvs_buf *b)
+/* ---- headers of further files ---------------------------------------------------------------- */
+
+enum kind { KIND_DATA, KIND_SAME_HEADER, KIND_OTHER_HEADER };
+
+static int is_key_name(const struct csv *csv, const struct fields *fields, struct kvs_slice text)
 {
-    for (size_t i = 0; i < count; i++) {
-        if (cells[i].len == 0) {
-            continue;
-        }
-        if (i >= csv->count || *csv->names[i] == '\0') {
+    const char *key = csv->has_items ? "key" : fields->first->name;
+
+    return text.len == strlen(key) &&
+           header_find(csv, text) == header_find(csv, kvs_slice_str(key));
+}
+
+/* Files that were concatenated each have a header. */
+static enum kind kind_of(const struct csv *csv, const struct reading *rd, struct kvs_slice text,
+                         struct row row)
+{
+    size_t same = 0, known = 0, filled = 0;
+    int has_key = 0, is_other = 0; /* separator */
+
+    if (without_bom(text).len < text.len) {
+        row.count = cells_of(rd->arena, without_bom(text), csv->separator, 1, &row.cells);
+    }
+    for (const char *s = SEPARATORS; *s != '\0' && row.count == 1 && csv->count > 1; s++) {
+        row.count = cells_of(rd->arena, without_bom(text), *s, 1, &row.cells);
+        is_other = 1;
+    }
+    for (size_t i = 0; i < row.count; i++) {
+        has_key |= is_key_name(csv, rd->fields, trimmed(row.cells[i].text));
+    }
+    for (size_t i = 0; has_key && i < row.count; i++) {
+        struct kvs_slice name = trimmed(row.cells[i].text);
+        int at = name.len == 0 ? -1 : header_find(csv, name);
+
+        filled += name.len > 0;
+        known += at >= 0;
+        same += at == (int)i || (name.len == 0 && i < csv->count && csv->columns[i].is_unnamed);
+    }
+    if (has_key && !is_other && same == row.count && same == csv->count) {
+        return KIND_SAME_HEADER;
+    }
+    return known >= 2 && 2 * known > filled ? KIND_OTHER_HEADER : KIND_DATA;
+}
+
+/* ---- checking a row -------------------------------------------------------------------------- */
+
+static const char *cells_check(const struct csv *csv, const struct reading *rd, struct row row)
+{
+    for (size_t i = 0; i < row.count; i++) {
+        if (row.cells[i].text.len > 0 &&
+            (i >= csv->count || (i > 0 && csv->columns[i].is_unnamed))) {
             return kvs_arena_printf(
-                arena,
+                rd->arena,
                 "its column %zu has no name: is a value that contains '%c' missing its quotes?",
                 i + 1, csv->separator == '\t' ? ' ' : csv->separator);
         }
-        if (!kvs_utf8_valid(cells[i])) {
-            return "it is not UTF-8 text. Save it as UTF-8, or convert it first: iconv -f "
-                   "WINDOWS-1252 -t UTF-8";
-        }
-        kvs_buf_append_str(b, b->len == 0 ? "{" : ",");
-        kvs_json_str(b, kvs_slice_str(csv->names[i]));
-        kvs_buf_append_str(b, ":");
-        if (is_number(cells[i])) {
-            kvs_buf_append(b, cells[i].ptr, cells[i].len);
-        } else {
-            kvs_json_str(b, cells[i]);
+        if (!kvs_utf8_valid(row.cells[i].text)) {
+            return "it " NOT_UTF8;
         }
     }
-    kvs_buf_append_str(b, b->len == 0 ? "" : "}");
+    return csv->is_astray && row.count < csv->count
+               ? "it has too few cells: is it part of a cell whose quote is broken?"
+               : NULL;
+}
+
+/* Splits a row after the header. Returns what is wrong, or NULL; ret->count is 0 for a header. */
+static const char *row_read(struct csv *csv, const struct reading *rd, const struct record *record,
+                            struct row *ret)
+{
+    enum kind kind;
+
+    ret->count = 0;
+    if (record->wrong != NULL) {
+        csv->is_astray = 1;
+        return record->wrong;
+    }
+    ret->count = cells_of(rd->arena, record->text, csv->separator, csv->is_padded, &ret->cells);
+    kind = kind_of(csv, rd, record->text, *ret);
+    if (kind == KIND_OTHER_HEADER) {
+        csv->wrong = kvs_arena_printf(&csv->arena,
+                                      "line %" PRIu64 " is a header that differs from line "
+                                      "%" PRIu64 ". Import the files one at a time",
+                                      record->number, csv->header_line);
+        return csv->wrong;
+    }
+    ret->count = kind == KIND_DATA ? ret->count : 0;
+    return kind == KIND_DATA ? cells_check(csv, rd, *ret) : NULL;
+}
+
+/* ---- types ----------------------------------------------------------------------------------- */
+
+void csv_survey(struct csv *csv, const struct reading *rd, const struct record *record)
+{
+    struct row row;
+
+    if (row_read(csv, rd, record, &row) != NULL) {
+        return;
+    }
+    for (size_t i = 0; i < row.count && i < csv->count; i++) {
+        struct column *c = &csv->columns[i];
+
+        if (c->is_inferred && c->type != TYPE_TEXT && row.cells[i].text.len > 0) {
+            c->type = is_number(&row.cells[i]) ? TYPE_NUMBER : TYPE_TEXT;
+        }
+    }
+}
+
+int csv_is_settled(const struct csv *csv)
+{
+    for (size_t i = 0; i < csv->count; i++) {
+        if (csv->columns[i].is_inferred && csv->columns[i].type != TYPE_TEXT) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+static void count_text(struct csv *csv, struct column *c, const struct cell *cell, uint64_t line)
+{
+    if (is_number(cell)) {
+        c->numbers++;
+    } else if (!is_digits(cell->text) && c->words++ == 0) {
+        c->word = name_text(&csv->arena, cell->text);
+        c->word_line = line;
+    }
+}
+
+void csv_end(struct csv *csv, struct remarks *warnings)
+{
+    for (size_t i = 0; i < csv->count; i++) {
+        const struct column *c = &csv->columns[i];
+
+        if (c->words > 0 && c->numbers > c->words) {
+            remark_add(warnings, c->word_line,
+                       kvs_arena_printf(&csv->arena,
+                                        "'%s' makes the column '%s' text, although most of its "
+                                        "cells are numbers. --types sets the type of a column",
+                                        c->word, c->name));
+        }
+    }
+}
+
+/* ---- writing the object ---------------------------------------------------------------------- */
+
+/* Returns the cell of the column with this name; ptr is NULL if the row has none. */
+static struct kvs_slice cell_named(const struct csv *csv, struct row row, const char *name)
+{
+    int i = header_find(csv, kvs_slice_str(name));
+
+    return i >= 0 && (size_t)i < row.count ? row.cells[i].text : kvs_slice(NULL, 0);
+}
+
+static void unescape(const struct csv *csv, struct row row)
+{
+    struct kvs_slice names = cell_named(csv, row, "escaped");
+    int at = header_find(csv, kvs_slice_str("escaped"));
+
+    while (names.len > 0) {
+        int i = header_find(csv, kvs_list_next(&names, ' '));
+        struct kvs_slice *text = i >= 0 && (size_t)i < row.count ? &row.cells[i].text : NULL;
+
+        if (text == NULL) {
+            return; /* the column means something else, and is named in a warning */
+        }
+        if (text->len > 0 && *text->ptr == '\'') {
+            *text = kvs_slice(text->ptr + 1, text->len - 1);
+        }
+        row.cells[at].text.len = names.len > 0 ? row.cells[at].text.len : 0;
+    }
+}
+
+/* An empty value is a value. An exported item, which has a version, keeps having no deadline. */
+static void put_empty(const struct csv *csv, struct row row, struct kvs_buf *b)
+{
+    struct kvs_slice plain = cell_named(csv, row, "value");
+    struct kvs_slice coded = cell_named(csv, row, "value_base64");
+    struct kvs_slice deadline = cell_named(csv, row, "expires_at");
+
+    if (plain.len + coded.len == 0 && (plain.ptr != NULL || coded.ptr != NULL)) {
+        kvs_json_text(b, "value", "");
+    }
+    if (deadline.ptr != NULL && deadline.len == 0 && cell_named(csv, row, "version").len > 0) {
+        kvs_json_comma(b);
+        kvs_buf_append_str(b, "\"expires_at\":null");
+    }
+}
+
+static const char *put_cell(const struct reading *rd, const struct column *c, struct kvs_slice text,
+                            struct kvs_buf *b)
+{
+    kvs_json_comma(b);
+    kvs_json_str(b, kvs_slice_str(c->name));
+    kvs_buf_append_str(b, ":");
+    if (c->type == TYPE_OPEN || c->type == TYPE_TEXT) {
+        kvs_json_str(b, text);
+        return NULL;
+    }
+    text = trimmed(text);
+    if (c->type == TYPE_NUMBER ? json_kind(text) != KVS_JSON_NUMBER : json_kind(text) < 0) {
+        return kvs_arena_printf(rd->arena, "its '%s' is not %s", c->name,
+                                c->type == TYPE_NUMBER ? "a number such as -12.5" : "JSON");
+    }
+    kvs_buf_append(b, text.ptr, text.len);
     return NULL;
 }
 
-const char *csv_row(struct csv *csv, struct kvs_arena *arena, struct kvs_slice row,
-                    const char *const *keys, struct kvs_slice *ret_object)
+static const char *put_row(struct csv *csv, const struct reading *rd, struct row row,
+                           struct kvs_buf *b)
 {
-    struct kvs_slice *cells;
-    struct kvs_buf b;
-    const char *wrong;
-    size_t count;
+    const char *wrong = NULL;
 
-    *ret_object = kvs_slice(NULL, 0);
-    if (csv->separator == '\0') {
-        header_try(csv, row, keys);
-        return NULL;
+    kvs_buf_append_str(b, "{");
+    if (csv->has_items) {
+        unescape(csv, row);
+        put_empty(csv, row, b);
     }
-    kvs_buf_init(&b, &ctl_heap, &ctl_memory);
-    count = cells_of(arena, row, csv->separator, &cells);
-    wrong = put_row(csv, arena, cells, count, &b);
-    if (wrong == NULL && b.len > 0) {
-        *ret_object = kvs_slice(kvs_arena_strdup(arena, kvs_buf_slice(&b)), b.len);
+    for (size_t i = 0; wrong == NULL && i < row.count && i < csv->count; i++) {
+        struct column *c = &csv->columns[i];
+
+        if (row.cells[i].text.len == 0) {
+            continue;
+        }
+        if (c->is_unnamed) { /* pandas and R number their rows like this */
+            reading_warn(rd, "the first column has no name, so it is not stored. To store it, add "
+                             "--types column1=text; to hide this warning, --ignore column1");
+            continue;
+        }
+        if (c->is_inferred && c->type == TYPE_TEXT) {
+            count_text(csv, c, &row.cells[i], rd->number);
+        }
+        wrong = put_cell(rd, c, row.cells[i].text, b);
     }
-    kvs_buf_fini(&b);
+    kvs_buf_append_str(b, "}");
     return wrong;
 }
 
-const char *csv_name(const struct csv *csv, const char *column)
+const char *csv_row(struct csv *csv, const struct reading *rd, const struct record *record,
+                    struct kvs_slice *ret_object)
 {
-    int i = column_of(csv, column);
+    struct row row = {NULL, 0};
+    int is_title = record->number < csv->header_line;
+    const char *wrong = is_title ? NULL : row_read(csv, rd, record, &row);
+    struct kvs_buf b;
 
-    return i < 0 ? NULL : csv->names[i];
-}
-
-void csv_lower(struct csv *csv)
-{
-    for (size_t i = 0; i < csv->count; i++) {
-        char *name = kvs_arena_strdup(&csv->arena, kvs_slice_str(csv->names[i]));
-
-        for (char *c = name; *c != '\0'; c++) {
-            *c = (char)(*c >= 'A' && *c <= 'Z' ? *c + 'a' - 'A' : *c);
-        }
-        csv->names[i] = name;
+    *ret_object = kvs_slice(NULL, 0);
+    if (wrong != NULL) {
+        return wrong;
     }
+    if (row.count == 0) {
+        reading_warn(rd, "it %s the header, and is skipped", is_title ? "precedes" : "repeats");
+        return NULL;
+    }
+    if (row.count < csv->count && !csv->columns[row.count].is_unnamed) {
+        reading_warn(rd, "it has fewer cells than the header; the missing ones count as empty");
+    }
+    kvs_buf_init(&b, &ctl_heap, &ctl_memory);
+    wrong = put_row(csv, rd, row, &b);
+    *ret_object = buf_keep(rd->arena, &b);
+    return wrong;
 }

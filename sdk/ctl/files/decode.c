@@ -3,7 +3,7 @@
  * Converts files as saved by programs, including gzip, to UTF-8. */
 #include <zlib.h>
 
-#include "files/files.h"
+#include "files/import.h"
 
 #define PART_BYTES (64u << 10)
 
@@ -92,5 +92,8 @@ const char *decoder_take(struct decoder *d, struct kvs_buf *out, const void *byt
 
 const char *decoder_end(const struct decoder *d)
 {
-    return d->is_packed == 1 && !d->done ? "this gzip file is truncated" : NULL;
+    if (d->is_packed == 1 && !d->done) {
+        return "this gzip file is truncated";
+    }
+    return d->text.half != 0 || d->text.lead != 0 ? "this UTF-16 file is truncated" : NULL;
 }

@@ -71,7 +71,7 @@ static enum outcome resume(struct export *e)
     }
     end = read_lines(e, &last, &len);
     ok = last == NULL ? is_begun(e->to)
-                      : item_of_line(&ctl->arena, NULL, NULL, kvs_slice(last, len), &op) == NULL;
+                      : item_of_line(&ctl->arena, NULL, kvs_slice(last, len), &op) == NULL;
     free(last);
     if (!ok) {
         return fail(ctl, MISUSED, "%s cannot be continued: its last line is not an item", e->file);
@@ -152,8 +152,7 @@ static enum outcome copy(struct export *e, struct kvs_iter *it)
         if (is_before(e, item)) {
             continue;
         }
-        if (fwrite(item->json.ptr, 1, item->json.len, e->to) != item->json.len ||
-            putc('\n', e->to) == EOF) {
+        if (!put_json_line(e->to, e->to == stdout && ctl->out_tty, item->json)) {
             end_if_unread(fileno(e->to));
             return interrupted
                        ? INTERRUPTED

@@ -1,49 +1,19 @@
 /* SPDX-License-Identifier: MIT
  *
- * Converts exports of other stores, record by record. Records of key-value stores become items as
- * written by export; those of document stores become plain objects, without the types around their
- * values. Numbers keep their digits, and base64 remains unchanged.
+ * Converts the records of other key-value stores to items as written by export; see import.h. Their
+ * revisions and sizes are left out. Any other member that is not stored is named in a warning.
  *
- *   etcd      etcdctl get --prefix "" -w json         {"kvs":[{"key":"Zm94","value":".."}]}
- *   consul    consul kv export                        [{"key":"fox","flags":0,"value":".."}]
- *   redis     redis-dump, rdb --command json          {"db":0,"key":"fox","ttl":-1,"type":"string",
- *                                                     "value":".."}, [{"fox":"..","owls":[..]}]
- *   dynamodb  an export to S3, aws dynamodb scan      {"Item":{"id":{"S":"fox"},"legs":{"N":"4"}}}
- *   mongodb   mongoexport                             {"_id":{"$oid":".."},"legs":4} */
-#include <time.h>
+ *   etcd      etcdctl get --prefix "" -w json    {"kvs":[{"key":"Zm94","value":".."}]}
+ *   consul    consul kv export                   [{"key":"fox","flags":0,"value":".."}]
+ *             GET /v1/kv/?recurse                [{"Key":"fox","Flags":0,"Value":".."}]
+ *   redis     redis-dump                         {"db":0,"key":"fox","ttl":-1,"value":".."}
+ *             redis-dump-load                    {"fox":{"type":"string","value":".."}}
+ *             rdb --command json                 [{"fox":"..","owls":[..]}] */
+#include "files/import.h"
 
-#include "files/files.h"
-
-#define DEPTH_MAX 64u
-
-typedef const char *convert_fn(struct kvs_arena *arena, struct kvs_slice record, struct kvs_buf *b);
-
-/* Returns a member of an object, as written; ptr is NULL if it does not exist. */
-static struct kvs_slice member_of(struct kvs_slice object, const char *name,
-                                  struct kvs_json_value *ret_v)
+static void put_member(struct kvs_buf *b, const char *name, struct kvs_slice text)
 {
-    struct kvs_slice found = {NULL, 0}, one;
-    struct kvs_json_reader r;
-    struct kvs_json_value v;
-    uint32_t n = 0;
-
-    kvs_json_begin(&r, object, NULL);
-    if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
-        return found;
-    }
-    while (kvs_json_member(&r, &n, &one) > 0) {
-        struct kvs_slice text = json_piece(&r, &v);
-
-        if (kvs_slice_eq_str(one, name)) {
-            found = text;
-            *ret_v = v;
-        }
-    }
-    return r.wrong == NULL ? found : kvs_slice(NULL, 0);
-}
-
-static void put(struct kvs_buf *b, struct kvs_slice text)
-{
+    kvs_buf_printf(b, "%s\"%s\":", b->len == 0 ? "{" : ",", name);
     kvs_buf_append(b, text.ptr, text.len);
 }
 
@@ -51,292 +21,259 @@ static void put(struct kvs_buf *b, struct kvs_slice text)
 static void put_type(struct kvs_buf *b, struct kvs_slice value)
 {
     if (json_kind(value) >= KVS_JSON_ARRAY) {
-        kvs_buf_append_str(b, ",\"content_type\":\"application/json\"");
+        kvs_json_text(b, "content_type", "application/json");
     } else if (kvs_utf8_valid(value)) {
-        kvs_buf_append_str(b, ",\"content_type\":\"text/plain; charset=utf-8\"");
+        kvs_json_text(b, "content_type", "text/plain; charset=utf-8");
     }
 }
 
-/* ---- keys and values ------------------------------------------------------------------------- */
-
-static const char *put_coded(struct kvs_arena *arena, struct kvs_slice record, struct kvs_buf *b)
+/* Ends an item. `known` are the members of the record that need no warning. */
+static void put_end(const struct reading *rd, struct kvs_slice record, const char *const *known,
+                    struct kvs_buf *b)
 {
-    struct kvs_json_value v = {.type = KVS_JSON_NULL};
-    struct kvs_slice text = member_of(record, "value", &v);
-    char *bytes = kvs_arena_alloc(arena, text.len + 1);
-    size_t len = 0;
+    struct members all;
+    struct member m;
 
-    /* If the value is empty, the record has only a key. */
-    if (text.ptr == NULL || v.type != KVS_JSON_STRING) {
-        kvs_buf_append_str(b, ",\"value\":\"\"}");
+    for (int ok = members_begin(&all, record, rd->arena); ok && members_next(&all, &m);) {
+        if (kvs_word_index(m.name, known) >= 0 ||
+            fields_find(rd->fields, ROLE_IGNORE, m.name) != NULL) {
+            continue;
+        }
+        if (fields_find(rd->fields, ROLE_EXPIRES, m.name) != NULL) {
+            kvs_buf_append_str(b, ",");
+            kvs_json_str(b, m.name);
+            kvs_buf_printf(b, ":%.*s", (int)m.text.len, m.text.ptr);
+        } else if (m.v.type != KVS_JSON_NULL && !kvs_slice_eq_str(m.text, "0") &&
+                   !kvs_slice_eq_str(m.text, "\"\"")) {
+            reading_warn_member(rd, m.name);
+        }
+    }
+    kvs_buf_append_str(b, "}");
+}
+
+const char *foreign_page(struct reading *rd, struct kvs_slice page)
+{
+    rd->has_more = member_of(page, "more", NULL).v.type == KVS_JSON_TRUE ||
+                   member_of(page, "NextToken", NULL).v.type == KVS_JSON_STRING ||
+                   member_of(page, "LastEvaluatedKey", NULL).v.type == KVS_JSON_OBJECT;
+    return NULL;
+}
+
+/* ---- etcd and Consul ------------------------------------------------------------------------- */
+
+/* An empty value is null, or is left out. */
+static const char *put_coded(const struct reading *rd, struct member value, struct kvs_buf *b)
+{
+    struct kvs_slice bytes;
+
+    if (value.v.type == KVS_JSON_NULL) {
+        kvs_json_text(b, "value", "");
         return NULL;
     }
-    if (kvs_base64_decode(v.text, bytes, text.len, &len) != 0) {
-        return "its 'value' is not base64";
+    bytes = value.v.type == KVS_JSON_STRING ? decoded(rd->arena, value.v.text) : kvs_slice(NULL, 0);
+    if (bytes.ptr == NULL) {
+        return "its value is not base64";
     }
-    kvs_buf_append_str(b, ",\"value_base64\":\"");
-    put(b, v.text);
-    kvs_buf_append_str(b, "\"");
-    put_type(b, kvs_slice(bytes, len));
-    kvs_buf_append_str(b, "}");
+    put_member(b, "value_base64", value.text);
+    put_type(b, bytes);
     return NULL;
 }
 
-static const char *of_etcd(struct kvs_arena *arena, struct kvs_slice record, struct kvs_buf *b)
+static const char *of_etcd(struct reading *rd, const struct record *record, struct kvs_buf *b)
 {
-    struct kvs_json_value v;
-    struct kvs_slice key = member_of(record, "key", &v);
+    static const char *const KNOWN[] = {"key",          "value",   "create_revision",
+                                        "mod_revision", "version", NULL};
+    struct member key = member_of(record->text, "key", NULL);
+    const char *wrong;
 
-    if (key.ptr == NULL) {
+    if (record->is_page ||
+        (member_of(record->text, "header", NULL).text.ptr != NULL &&
+         member_of(record->text, "kvs", NULL).v.type == KVS_JSON_NULL && key.text.ptr == NULL)) {
+        return foreign_page(rd, record->text);
+    }
+    if (key.text.ptr == NULL) {
         return "this is not an etcd key as exported by `etcdctl get --prefix '' -w json`";
     }
-    kvs_buf_append_str(b, "{\"key_base64\":");
-    put(b, key);
-    return put_coded(arena, record, b);
+    put_member(b, "key_base64", key.text);
+    wrong = put_coded(rd, member_of(record->text, "value", rd->arena), b);
+    put_end(rd, record->text, KNOWN, b);
+    return wrong;
 }
 
-static const char *of_consul(struct kvs_arena *arena, struct kvs_slice record, struct kvs_buf *b)
+static const char *of_consul(struct reading *rd, const struct record *record, struct kvs_buf *b)
 {
-    struct kvs_json_value v;
-    struct kvs_slice key = member_of(record, "key", &v);
+    static const char *const EXPORTED[] = {"key", "value", NULL};
+    static const char *const SERVED[] = {"Key",         "Value",     "CreateIndex",
+                                         "ModifyIndex", "LockIndex", NULL};
+    const char *const *known =
+        member_of(record->text, "key", NULL).text.ptr != NULL ? EXPORTED : SERVED;
+    struct member key = member_of(record->text, known[0], NULL);
+    const char *wrong;
 
-    key = key.ptr == NULL ? member_of(record, "Key", &v) : key;
-    if (key.ptr == NULL) {
+    if (key.text.ptr == NULL) {
         return "this is not a Consul key as exported by `consul kv export`";
     }
-    kvs_buf_append_str(b, "{\"key\":");
-    put(b, key);
-    return put_coded(arena, record, b);
+    put_member(b, "key", key.text);
+    wrong = put_coded(rd, member_of(record->text, known[1], rd->arena), b);
+    put_end(rd, record->text, known, b);
+    return wrong;
 }
 
-static const char *put_redis(struct kvs_arena *arena, struct kvs_slice key, struct kvs_slice value,
-                             struct kvs_slice ttl, struct kvs_buf *b)
+/* ---- Redis ----------------------------------------------------------------------------------- */
+
+static const char *const REDIS_MEMBERS[] = {"key",  "db",       "type",     "value",
+                                            "ttl",  "pttl",     "expireat", "expiration",
+                                            "size", "encoding", NULL};
+
+/* A map may have keys named like the members of a record, but rarely all that a record needs. */
+static int redis_is_map(struct kvs_slice begin)
 {
-    struct kvs_json_reader r;
-    struct kvs_json_value v;
-    int64_t seconds = -1;
+    struct members all;
+    struct member m;
 
-    kvs_buf_append_str(b, "{\"key\":");
-    put(b, key);
-    kvs_buf_append_str(b, ",\"value\":");
-    put(b, value);
-    kvs_json_begin(&r, value, arena);
-    if (kvs_json_read(&r, &v) == 0 && v.type == KVS_JSON_STRING) {
-        put_type(b, v.text);
-    }
-    if (ttl.len > 0 && kvs_i64_parse(ttl, &seconds) == 0 && seconds > 0) {
-        kvs_buf_printf(b, ",\"expires_at\":%" PRIu64, now_ms() + (uint64_t)seconds * 1000);
-    }
-    kvs_buf_append_str(b, "}");
-    return NULL;
-}
-
-/* Whether the value is wrapped as in {"type":"hash","value":{..},"ttl":-1}. */
-static int is_wrapped(struct kvs_slice value)
-{
-    static const char *const TYPES[] = {"string", "list", "set", "zset", "hash", "none"};
-    struct kvs_json_value type, v;
-
-    if (member_of(value, "type", &type).ptr == NULL || type.type != KVS_JSON_STRING ||
-        member_of(value, "value", &v).ptr == NULL) {
+    if (!members_begin(&all, begin, NULL)) {
         return 0;
     }
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(TYPES); i++) {
-        if (kvs_slice_eq_str(type.text, TYPES[i])) {
+    if (!members_next(&all, &m)) { /* empty, or large or damaged within its first member */
+        return all.r.wrong == NULL || all.count == 0 || kvs_word_index(m.name, REDIS_MEMBERS) < 0;
+    }
+    if (kvs_slice_eq_str(m.name, "db") && m.v.type == KVS_JSON_NUMBER) {
+        return 0;
+    }
+    if (kvs_word_index(m.name, REDIS_MEMBERS) < 0) {
+        return 1;
+    }
+    while (members_next(&all, &m)) {
+    }
+    return member_of(begin, "key", NULL).v.type != KVS_JSON_STRING ||
+           (all.r.wrong == NULL && member_of(begin, "value", NULL).text.ptr == NULL);
+}
+
+static void put_redis_value(struct kvs_buf *b, struct kvs_slice key, struct member value)
+{
+    put_member(b, "key", key);
+    put_member(b, "value", value.text);
+    if (value.v.type == KVS_JSON_STRING) {
+        put_type(b, value.v.text);
+    }
+}
+
+/* A time to live counts from now. It is -1 for a key that does not expire. */
+static const char *put_redis_deadline(const struct reading *rd, struct kvs_slice record,
+                                      struct kvs_buf *b)
+{
+    static const char *const NAMES[] = {"pttl", "ttl", "expireat", "expiration"};
+    struct kvs_op op = {.kind = KVS_OP_PUT};
+    const char *wrong = NULL;
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(NAMES) && wrong == NULL && op.expires_at_ms == 0; i++) {
+        struct member m = member_of(record, NAMES[i], rd->arena);
+        uint64_t ms = 0;
+
+        if (m.v.type == KVS_JSON_NULL || (m.v.text.len > 0 && *m.v.text.ptr == '-') ||
+            fields_find(rd->fields, ROLE_IGNORE, m.name) != NULL) {
+            continue;
+        }
+        if (i >= 2) {
+            wrong = deadline_take(rd, &m, UNIT_ANY, &op);
+        } else if (json_kind(m.v.text) != KVS_JSON_NUMBER ||
+                   !number_scaled(trimmed(m.v.text), i == 0 ? 0 : 3, &ms)) {
+            wrong = kvs_arena_printf(rd->arena, "its '%s' is not a number", NAMES[i]);
+        } else if (ms > 0) {
+            op.expires_at_ms = now_ms() + ms;
+        }
+    }
+    if (op.expires_at_ms != 0) {
+        kvs_buf_printf(b, ",\"expires_at\":%" PRIu64,
+                       op.ttl_ms == TTL_OVER ? now_ms() - 1 : op.expires_at_ms);
+    }
+    return wrong;
+}
+
+static const char *put_redis(const struct reading *rd, struct kvs_slice key,
+                             struct kvs_slice record, struct kvs_buf *b)
+{
+    struct member value = member_of(record, "value", rd->arena);
+    const char *wrong;
+
+    if (key.ptr == NULL || value.text.ptr == NULL) {
+        return "this is not a Redis key as exported by redis-dump or `rdb --command json`";
+    }
+    put_redis_value(b, key, value);
+    wrong = put_redis_deadline(rd, record, b);
+    put_end(rd, record, REDIS_MEMBERS, b);
+    return wrong;
+}
+
+/* Whether a value is wrapped as in {"type":"list","value":[..],"ttl":-1}, and is not a hash with
+ * such fields. The fields of a hash are strings, and rdb, which writes arrays, wraps nothing. */
+static int is_wrapped(const struct reading *rd, const struct record *record, struct kvs_slice value)
+{
+    static const char *const TYPES[] = {"string", "list", "set", "zset", "hash", "none", NULL};
+    int type = kvs_word_index(member_of(value, "type", NULL).v.text, TYPES);
+    struct members all;
+    struct member m;
+
+    if (type < 0 || member_of(value, "value", NULL).text.ptr == NULL) {
+        return 0;
+    }
+    (void)members_begin(&all, value, NULL); /* it has members */
+    while (members_next(&all, &m)) {
+        if (m.v.type != KVS_JSON_STRING) {
             return 1;
         }
     }
-    return 0;
-}
-
-static const char *of_redis(struct kvs_arena *arena, struct kvs_slice record, struct kvs_buf *b)
-{
-    struct kvs_slice key, value = record;
-    struct kvs_json_reader r;
-    struct kvs_json_value v;
-
-    if (record.ptr[0] == '{') {
-        key = member_of(record, "key", &v);
-    } else { /* a member of a map, "fox":.. */
-        kvs_json_begin(&r, record, NULL);
-        key = json_piece(&r, &v);
-        while (r.at < r.end && strchr(" \t\r\n:", *r.at) != NULL) {
-            r.at++;
-        }
-        value = kvs_slice(r.at, (size_t)(r.end - r.at));
-        if (!is_wrapped(value)) {
-            return put_redis(arena, key, value, kvs_slice(NULL, 0), b);
-        }
-    }
-    record = value;
-    value = member_of(record, "value", &v);
-    return key.ptr == NULL || value.ptr == NULL
-               ? "this is not a Redis key as exported by redis-dump or `rdb --command json`"
-               : put_redis(arena, key, value, member_of(record, "ttl", &v), b);
-}
-
-/* ---- documents ------------------------------------------------------------------------------- */
-
-typedef int plain_fn(struct kvs_buf *b, struct kvs_slice text, uint32_t depth);
-
-/* Converts each value of an object or array. */
-static int each_plain(struct kvs_buf *b, struct kvs_slice text, uint32_t depth, plain_fn *plain)
-{
-    struct kvs_json_reader r;
-    struct kvs_json_value v, ignored;
-    struct kvs_slice name;
-    uint32_t n = 0;
-    int ok = depth < DEPTH_MAX;
-
-    kvs_json_begin(&r, text, NULL);
-    ok = ok && kvs_json_read(&r, &v) == 0;
-    if (!ok || (v.type != KVS_JSON_OBJECT && v.type != KVS_JSON_ARRAY)) {
-        put(b, text);
-        return ok;
-    }
-    kvs_buf_append_str(b, v.type == KVS_JSON_OBJECT ? "{" : "[");
-    while (ok && (v.type == KVS_JSON_OBJECT ? kvs_json_member(&r, &n, &name)
-                                            : kvs_json_element(&r, &n)) > 0) {
-        kvs_buf_append_str(b, n > 1 ? "," : "");
-        if (v.type == KVS_JSON_OBJECT) {
-            kvs_buf_append_str(b, "\"");
-            put(b, name);
-            kvs_buf_append_str(b, "\":");
-        }
-        text = json_piece(&r, &ignored);
-        ok = text.ptr != NULL && plain(b, text, depth + 1);
-    }
-    kvs_buf_append_str(b, v.type == KVS_JSON_OBJECT ? "}" : "]");
-    return ok && r.wrong == NULL;
-}
-
-/* Writes "4" as 4 if it is a valid JSON number; "NaN" remains a string. */
-static void put_number(struct kvs_buf *b, struct kvs_slice quoted_text)
-{
-    struct kvs_slice bare = {quoted_text.ptr + 1, quoted_text.len - 2};
-
-    put(b, quoted_text.ptr[0] == '"' && json_kind(bare) == KVS_JSON_NUMBER ? bare : quoted_text);
-}
-
-static int plain_number(struct kvs_buf *b, struct kvs_slice text, uint32_t depth)
-{
-    (void)depth;
-    put_number(b, text);
-    return 1;
-}
-
-/* Removes the type around a value, as in {"S":"fox"}, {"N":"4"} and {"M":{..}}. */
-static int plain_dynamodb(struct kvs_buf *b, struct kvs_slice text, uint32_t depth)
-{
-    struct kvs_json_reader r;
-    struct kvs_json_value v;
-    struct kvs_slice type, value;
-    uint32_t n = 0;
-
-    kvs_json_begin(&r, text, NULL);
-    if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT ||
-        kvs_json_member(&r, &n, &type) <= 0) {
+    if (record->in_array || type != 0 || all.count > 2) {
         return 0;
     }
-    value = json_piece(&r, &v);
-    if (value.ptr == NULL || kvs_json_member(&r, &n, &type) != 0) {
-        return 0;
-    }
-    if (kvs_slice_eq_str(type, "M") || kvs_slice_eq_str(type, "L")) {
-        return each_plain(b, value, depth, plain_dynamodb);
-    }
-    if (kvs_slice_eq_str(type, "NS")) {
-        return each_plain(b, value, depth, plain_number);
-    }
-    if (kvs_slice_eq_str(type, "N")) {
-        put_number(b, value);
-    } else if (kvs_slice_eq_str(type, "NULL")) {
-        kvs_buf_append_str(b, "null");
-    } else {
-        put(b, value);
-    }
+    reading_warn(rd, "{\"type\":\"string\",\"value\":..} is read as a string, not as a hash with "
+                     "these two fields. If it is a hash, put the whole file in [ ]");
     return 1;
 }
 
-static const char *of_dynamodb(struct kvs_arena *arena, struct kvs_slice record, struct kvs_buf *b)
+static const char *of_redis(struct reading *rd, const struct record *record, struct kvs_buf *b)
 {
-    struct kvs_json_value v;
-    struct kvs_slice item = member_of(record, "Item", &v);
+    struct kvs_json_reader r;
+    struct kvs_slice key, rest;
+    struct member value;
 
-    (void)arena;
-    return each_plain(b, item.ptr == NULL ? record : item, 0, plain_dynamodb)
-               ? NULL
-               : "this is not a DynamoDB item with types, such as {\"id\":{\"S\":\"fox\"}}";
-}
-
-static void put_date(struct kvs_buf *b, struct kvs_slice ms_text)
-{
-    int64_t ms;
-    time_t seconds;
-    struct tm t;
-
-    if (kvs_i64_parse(ms_text, &ms) != 0) {
-        kvs_buf_append_str(b, "null");
-        return;
+    if (!record->is_member) {
+        return put_redis(rd, member_of(record->text, "key", NULL).text, record->text, b);
     }
-    seconds = (time_t)(ms / 1000 - (ms % 1000 < 0));
-    (void)gmtime_r(&seconds, &t);
-    kvs_buf_printf(b, "\"%04d-%02d-%02dT%02d:%02d:%02d.%03dZ\"", t.tm_year + 1900, t.tm_mon + 1,
-                   t.tm_mday, t.tm_hour, t.tm_min, t.tm_sec, (int)((ms % 1000 + 1000) % 1000));
-}
-
-/* Removes the type around a value, as in {"$oid":".."}, {"$numberLong":".."} and {"$date":..}, from
- * both forms of Extended JSON. */
-static int plain_mongodb(struct kvs_buf *b, struct kvs_slice text, uint32_t depth)
-{
-    struct kvs_json_value v, inner;
-    struct kvs_slice found;
-
-    if (text.ptr[0] != '{') {
-        return each_plain(b, text, depth, plain_mongodb);
+    kvs_json_begin(&r, record->text, rd->arena);
+    key = json_piece(&r, &value.v);
+    rest = trimmed(kvs_slice(r.at, (size_t)(r.end - r.at)));
+    if (key.ptr == NULL || rest.len == 0 || *rest.ptr != ':') {
+        return kvs_arena_printf(rd->arena, "this is not JSON: %s",
+                                key.ptr == NULL ? r.wrong : "':' is missing");
     }
-    if ((found = member_of(text, "$oid", &v)).ptr != NULL ||
-        (found = member_of(text, "$uuid", &v)).ptr != NULL) {
-        put(b, found);
-    } else if ((found = member_of(text, "$numberInt", &v)).ptr != NULL ||
-               (found = member_of(text, "$numberLong", &v)).ptr != NULL ||
-               (found = member_of(text, "$numberDouble", &v)).ptr != NULL ||
-               (found = member_of(text, "$numberDecimal", &v)).ptr != NULL) {
-        put_number(b, found);
-    } else if ((found = member_of(text, "$binary", &v)).ptr != NULL) {
-        put(b, v.type == KVS_JSON_OBJECT ? member_of(found, "base64", &inner) : found);
-    } else if ((found = member_of(text, "$date", &v)).ptr != NULL) {
-        if (v.type == KVS_JSON_STRING) {
-            put(b, found);
-        } else {
-            put_date(b, v.type == KVS_JSON_OBJECT &&
-                                member_of(found, "$numberLong", &inner).ptr != NULL
-                            ? inner.text
-                            : v.text);
-        }
-    } else {
-        return each_plain(b, text, depth, plain_mongodb);
+    r.at = rest.ptr + 1;
+    value.text = json_piece(&r, &value.v);
+    if (value.text.ptr == NULL || kvs_json_end(&r) != 0) {
+        return kvs_arena_printf(rd->arena, "this is not JSON: %s", r.wrong);
     }
-    return 1;
-}
-
-static const char *of_mongodb(struct kvs_arena *arena, struct kvs_slice record, struct kvs_buf *b)
-{
-    (void)arena;
-    return plain_mongodb(b, record, 0) ? NULL : "this is not a MongoDB document";
+    if (is_wrapped(rd, record, value.text)) {
+        fields_see(rd->fields, value.text, rd->arena);
+        return put_redis(rd, key, value.text, b);
+    }
+    put_redis_value(b, key, value);
+    kvs_buf_append_str(b, "}");
+    return NULL;
 }
 
 /* ---- formats --------------------------------------------------------------------------------- */
 
 static const struct foreign FOREIGN[] = {
-    {"etcd", "kvs", NULL, "create_revision", 0},
-    {"consul", NULL, NULL, "flags", 0},
-    {"redis", NULL, NULL, "db", 1},
-    {"dynamodb", "Items", "", "Item", 0},
-    {"mongodb", NULL, "_id", "_id", 0},
+    {.name = "etcd",
+     .inside = "kvs",
+     .sign = "create_revision",
+     .has_base64 = 1,
+     .convert = of_etcd},
+    {.name = "consul", .sign = "flags", .has_base64 = 1, .convert = of_consul},
+    {.name = "redis", .sign = "db", .is_map = redis_is_map, .convert = of_redis},
+    {.name = "dynamodb", .inside = "Items", .key = "", .sign = "Item", .convert = of_dynamodb},
+    {.name = "mongodb", .key = "_id", .sign = "_id", .convert = of_mongodb},
 };
-
-static convert_fn *const CONVERT[] = {of_etcd, of_consul, of_redis, of_dynamodb, of_mongodb};
 
 const struct foreign *foreign_find(const char *name)
 {
@@ -348,38 +285,31 @@ const struct foreign *foreign_find(const char *name)
     return NULL;
 }
 
-const char *foreign_read(const struct foreign *from, struct kvs_arena *arena,
-                         struct kvs_slice record, struct kvs_slice *ret_text)
+const struct foreign *foreign_with(struct kvs_slice member)
 {
-    struct kvs_json_reader r;
-    struct kvs_json_value v;
-    struct kvs_buf b;
-    const char *wrong;
-
-    kvs_json_begin(&r, record, NULL);
-    if (record.ptr[0] == '{' && (json_piece(&r, &v).ptr == NULL || kvs_json_end(&r) != 0)) {
-        return kvs_arena_printf(arena, "this is not JSON: %s", r.wrong);
-    }
-    kvs_buf_init(&b, &ctl_heap, &ctl_memory);
-    wrong = CONVERT[from - FOREIGN](arena, record, &b);
-    *ret_text = kvs_slice(kvs_arena_strdup(arena, kvs_buf_slice(&b)), b.len);
-    kvs_buf_fini(&b);
-    return wrong;
-}
-
-const char *foreign_member(struct kvs_arena *arena, struct kvs_slice name)
-{
-    int len = (int)(name.len < 64 ? name.len : 64);
-
     for (size_t i = 0; i < KVS_ARRAY_COUNT(FOREIGN); i++) {
-        if (kvs_slice_eq_str(name, FOREIGN[i].sign)) {
-            return kvs_arena_printf(
-                arena, "items have no member '%.*s'. If this is an export of %s, add --from %s",
-                len, name.ptr, FOREIGN[i].name, FOREIGN[i].name);
+        if (kvs_slice_eq_str(member, FOREIGN[i].sign) ||
+            (FOREIGN[i].inside != NULL && kvs_slice_eq_str(member, FOREIGN[i].inside))) {
+            return &FOREIGN[i];
         }
     }
-    return kvs_arena_printf(arena,
-                            "items have no member '%.*s'. Add --ignore %.*s to skip it, or --key "
-                            "MEMBER to store whole objects",
-                            len, name.ptr, len, name.ptr);
+    return kvs_slice_eq_str(member, "ModifyIndex") ? foreign_find("consul") : NULL;
+}
+
+const char *foreign_read(const struct foreign *from, struct reading *rd,
+                         const struct record *record, struct kvs_slice *ret_text)
+{
+    const char *wrong = record->is_member ? NULL : json_fault(record->text);
+    struct kvs_buf b;
+
+    *ret_text = kvs_slice(NULL, 0);
+    if (wrong != NULL) {
+        return kvs_arena_printf(rd->arena, "this is not JSON: %s", wrong);
+    }
+    kvs_buf_init(&b, &ctl_heap, &ctl_memory);
+    wrong = from->convert(rd, record, &b);
+    if (b.len > 0) {
+        *ret_text = buf_keep(rd->arena, &b);
+    }
+    return wrong;
 }

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * kvsctl import: reads files of various formats into a table. input.c splits the input into
- * records. Each is an item as written by export, a record of another store (foreign.c), or an
- * object that becomes the value as a whole.
+ * kvsctl import: writes the records of standard input to a table; see import.h.
  *
  * While one piece of the input is being written, the next one is read. Only one piece is written at
  * a time, so that the later of two records with the same key wins. A piece ends when it is full. It
@@ -12,155 +10,83 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "files/files.h"
+#include "files/import.h"
 
 #define PIECE_LINES 2000u
 #define PIECE_BYTES (4u << 20)
 /* Larger values are written alone: a batch can have 16 MiB, in base64. */
-#define LARGE_BYTES  (4u << 20)
-#define REFUSALS_MAX 20u
-#define WAIT_MS      200 /* maximum delay until Ctrl-C is noticed */
+#define LARGE_BYTES (4u << 20)
 
 struct piece {
     struct kvs_arena arena; /* contains keys and values */
     struct kvs_op ops[PIECE_LINES];
     uint64_t numbers[PIECE_LINES]; /* of the records */
     size_t count, bytes;
-    int large;        /* the last record is sent separately */
-    uint64_t last;    /* number of the last record of this piece */
-    uint64_t read_to; /* position in the input */
+    int has_single;           /* ops[count] follows, and is sent separately */
+    struct kvs_slice entries; /* of that one; see struct item */
+    uint64_t last;            /* the records up to this number end in this piece or before it */
+    uint64_t read_to;         /* position in the input */
     struct kvs_result *result;
     size_t open;
-};
-
-/* Records refused for the same reason. */
-struct refusal {
-    char why[300];
-    uint64_t first, count;
 };
 
 struct import {
     struct ctl *ctl;
     const char *table;
-    const json_t *indexes; /* of the table */
-    const struct foreign *from;
-    const char *keys[KEYS_MAX + 1]; /* if empty, the records are items */
-    const char *expires, *ignore;
+    uint64_t value_bytes_max;
     uint32_t flags;
-    int dry; /* nothing is written */
-    struct input input;
-    struct csv csv;
-    uint64_t at; /* number of the last record read */
-    /* whole: all records up to this number were written or refused. */
-    uint64_t written, there, expired, refused, whole;
-    struct refusal refusals[REFUSALS_MAX];
-    uint32_t refusal_count, reserved;
+    struct source source;
+    struct reading reading;
+    struct tally tally;
+    uint64_t skip;  /* the records up to this number are skipped */
+    uint64_t whole; /* all records up to this number were written, skipped or refused */
+    struct piece pieces[2];
 };
 
-static void refuse(struct import *im, uint64_t number, const char *why)
-{
-    uint32_t i = 0;
+/* ---- reading --------------------------------------------------------------------------------- */
 
-    im->refused++;
-    while (i < im->refusal_count &&
-           strncmp(im->refusals[i].why, why, sizeof im->refusals->why - 1) != 0) {
-        i++;
-    }
-    if (i == REFUSALS_MAX) {
-        return;
-    }
-    if (i == im->refusal_count) {
-        im->refusal_count++;
-        im->refusals[i].first = number;
-        (void)snprintf(im->refusals[i].why, sizeof im->refusals[i].why, "%s", why);
-    }
-    im->refusals[i].count++;
+static void add_item(struct import *im, struct piece *p, const struct item *item)
+{
+    p->ops[p->count] = item->op;
+    p->ops[p->count].flags = im->flags;
+    p->numbers[p->count] = im->reading.number;
+    p->entries = item->entries;
+    p->has_single = item->op.value.len > LARGE_BYTES || item->entries.ptr != NULL;
+    p->count += !p->has_single;
 }
 
-static int is_blank(struct kvs_slice line)
+static void add_record(struct import *im, struct piece *p, const struct record *record)
 {
-    for (size_t i = 0; i < line.len; i++) {
-        if (line.ptr[i] == '\0' || strchr(" \t\r\n", line.ptr[i]) == NULL) {
-            return 0;
-        }
-    }
-    return 1;
-}
-
-/* Converts a row to an object. If there is a column "value", rows are items; otherwise each row
- * becomes a value as a whole. When the header is found, the column names that the user has given
- * are replaced with their spelling in the header. */
-static const char *row_read(struct import *im, struct kvs_arena *arena, struct kvs_slice *text)
-{
-    const char *wanted[KEYS_MAX + 2] = {"key"};
-    struct csv *csv = &im->csv;
-    int begins = csv->separator == '\0';
-    const char *wrong;
-    size_t n = 0;
-
-    for (; im->keys[n] != NULL; n++) {
-        wanted[n] = im->keys[n];
-    }
-    wanted[n == 0 ? 1 : n] = im->expires;
-    wrong = csv_row(csv, arena, *text, wanted, text);
-
-    if (begins && csv->separator != '\0') {
-        if (im->keys[0] == NULL && csv_name(csv, "value") != NULL) {
-            csv_lower(csv);
-        } else {
-            im->keys[0] = im->keys[0] == NULL ? wanted[0] : im->keys[0];
-        }
-        for (size_t i = 0; im->keys[i] != NULL; i++) {
-            im->keys[i] = csv_name(csv, im->keys[i]);
-        }
-        im->expires = im->expires == NULL ? NULL : csv_name(csv, im->expires);
-    }
-    return wrong;
-}
-
-/* Converts a record to an operation; op->key.ptr is NULL if the text is not a record. */
-static const char *record_read(struct import *im, struct kvs_arena *arena, struct kvs_slice text,
-                               struct kvs_op *op)
-{
+    struct reading *rd = &im->reading;
+    struct tally *t = &im->tally;
+    struct kvs_slice object = {NULL, 0};
     const char *wrong = NULL;
+    struct item item;
 
-    *op = (struct kvs_op){.kind = KVS_OP_PUT};
-    if (im->input.form == FORM_CSV) {
-        wrong = row_read(im, arena, &text);
-    } else if (im->from != NULL) {
-        wrong = foreign_read(im->from, arena, text, &text);
+    rd->arena = &p->arena;
+    rd->number = record->number;
+    if (record->number > im->skip) {
+        p->bytes += record->text.len;
+        wrong = source_object(&im->source, rd, record, &object);
     }
-    if (wrong != NULL || text.ptr == NULL) {
-        return wrong;
-    }
-    return im->keys[0] != NULL ? item_of_object(arena, im->keys, im->expires, text, op)
-                               : item_of_line(arena, im->indexes, im->ignore, text, op);
-}
+    if (wrong == NULL && object.ptr == NULL) {
+        int is_record = record->number <= im->skip ? !record->is_page : t->form == FORM_CSV;
 
-static void add_record(struct import *im, struct piece *p, struct kvs_slice text, uint64_t number)
-{
-    struct kvs_op *op = &p->ops[p->count];
-    const char *wrong;
-    int skipped = number <= im->whole;
-
-    im->at = number;
-    if (is_blank(text) || (skipped && (im->input.form != FORM_CSV || im->csv.separator != '\0'))) {
+        t->read += (uint64_t)is_record;
+        t->passed += (uint64_t)is_record;
         return;
     }
-    p->bytes += text.len;
-    wrong = record_read(im, &p->arena, text, op); /* also reads the header if records are skipped */
-    if (skipped) {
-        return;
+    t->read++;
+    if (wrong == NULL) {
+        wrong = rd->fields->key_count > 0 ? item_of_object(rd, object, &item)
+                                          : item_read(rd, object, &item);
     }
     if (wrong != NULL) {
-        refuse(im, number, wrong);
-    } else if (op->ttl_ms == TTL_OVER) {
-        im->expired++;
-    } else if (op->key.ptr != NULL) {
-        op->flags = im->flags;
-        p->numbers[p->count] = number;
-        p->large = op->value.len > LARGE_BYTES;
-        p->count += !p->large;
+        remark_add(&t->refusals, record->number, wrong);
+    } else if (item.op.ttl_ms == TTL_OVER) {
+        t->expired++;
+    } else {
+        add_item(im, p, &item);
     }
 }
 
@@ -168,33 +94,150 @@ static void add_record(struct import *im, struct piece *p, struct kvs_slice text
  * ended. */
 static int fill(struct import *im, struct piece *p, const struct piece *before)
 {
-    uint64_t begin = im->at, number;
-    struct kvs_slice text;
-    int idle;
+    struct source *src = &im->source;
+    struct record record;
+    int has_read = 0, idle;
 
     kvs_arena_fini(&p->arena);
     kvs_arena_init(&p->arena, &ctl_heap, NULL, 0);
     p->count = p->bytes = 0;
-    p->large = 0;
-    while (p->count < PIECE_LINES && p->bytes < PIECE_BYTES && !p->large && !interrupted &&
-           !csv_is_lost(&im->csv)) {
-        if (input_record(&im->input, &text, &number)) {
-            add_record(im, p, text, number);
+    p->has_single = 0;
+    while (p->count < PIECE_LINES && p->bytes < PIECE_BYTES && !p->has_single && !interrupted &&
+           src->csv.wrong == NULL) {
+        if (source_next(src, &record)) {
+            im->tally.form = src->splitter.form;
+            add_record(im, p, &record);
+            has_read = 1;
             continue;
         }
         /* Do not wait for more input if records are ready and nothing is being sent. */
-        idle = before->open == 0 && before->count + p->count > 0;
-        if (im->input.ended ||
-            (!input_wait(&im->input, im->ctl->client, idle ? 0 : WAIT_MS) && idle)) {
+        idle = before->open == 0 && (before->count + p->count > 0 || before->has_single);
+        if (src->input.ended ||
+            (!input_wait(&src->input, im->ctl->client, idle ? 0 : INPUT_WAIT_MS) && idle)) {
             break;
         }
     }
-    p->last = im->at;
-    p->read_to = im->input.bytes;
-    return im->at > begin || !im->input.ended;
+    p->last = src->splitter.done;
+    p->read_to = src->input.bytes;
+    return has_read || (!src->input.ended && src->csv.wrong == NULL);
 }
 
-/* ---- pieces ---------------------------------------------------------------------------------- */
+/* ---- writing --------------------------------------------------------------------------------- */
+
+static enum outcome count_result(struct import *im, const struct piece *p, size_t i,
+                                 const struct kvs_result *r)
+{
+    struct tally *t = &im->tally;
+    enum outcome what = outcome_of(r);
+    char text[300];
+
+    if (what == CONDITION) {
+        t->there++;
+    } else if (what == REFUSED && r->status != 507) {
+        remark_add(&t->refusals, p->numbers[i], r->detail);
+    } else if (what != DONE) {
+        return fail_result(im->ctl, r);
+    } else {
+        tally_written(t, &p->ops[i], p->numbers[i]);
+    }
+    if (what == DONE && r->not_indexed != NULL) {
+        (void)snprintf(text, sizeof text,
+                       "%s %s cannot hold its value, so queries will not find it there%s",
+                       strchr(r->not_indexed, ',') == NULL ? "index" : "indexes", r->not_indexed,
+                       t->form == FORM_CSV ? ". --types sets the type of a column" : "");
+        remark_add(&t->warnings, p->numbers[i], text);
+    }
+    if (what == DONE && r->not_json != NULL) {
+        remark_add(&t->warnings, p->numbers[i],
+                   "its value is not JSON, although its content type says so");
+    }
+    return DONE;
+}
+
+/* For a dry run: counts what the server would answer, as far as that is known here. */
+static void count_unsent(struct import *im, const struct piece *p, size_t i)
+{
+    const struct kvs_op *op = &p->ops[i];
+    struct tally *t = &im->tally;
+
+    if (op->key.len == 0 || op->key.len > KVS_KEY_SIZE_MAX) {
+        remark_add(&t->refusals, p->numbers[i], "a key must have 1 to 1,024 bytes");
+    } else if (im->value_bytes_max > 0 && op->value.len > im->value_bytes_max) {
+        remark_add(&t->refusals, p->numbers[i], "its value is larger than the table allows");
+    } else {
+        tally_written(t, op, p->numbers[i]);
+    }
+}
+
+/* The line of a batch that writes an item with these index entries. */
+static struct kvs_slice batch_line(struct piece *p, const struct kvs_op *op)
+{
+    struct kvs_buf b;
+
+    kvs_buf_init(&b, &ctl_heap, &ctl_memory);
+    kvs_buf_printf(&b, "{\"op\":\"put\",\"indexes\":%s,", p->entries.ptr);
+    kvs_json_bytes_member(&b, "key", op->key);
+    kvs_buf_append_str(&b, ",");
+    kvs_json_bytes_member(&b, "partition_key",
+                          op->partition_key.ptr == NULL ? op->key : op->partition_key);
+    kvs_buf_append_str(&b, ",");
+    kvs_json_bytes_member(&b, "value", op->value);
+    kvs_json_text(&b, "content_type",
+                  op->content_type == NULL ? "application/octet-stream" : op->content_type);
+    if (op->expires_at_ms != 0) {
+        kvs_buf_printf(&b, ",\"expires_at\":%" PRIu64, op->expires_at_ms);
+    }
+    kvs_buf_append_str(&b, op->ttl_ms == KVS_TTL_NONE ? ",\"expires_at\":null" : "");
+    kvs_buf_append_str(&b, (op->flags & KVS_OP_IF_ABSENT) != 0 ? ",\"if_absent\":true}\n" : "}\n");
+    return buf_keep(&p->arena, &b);
+}
+
+/* Writes an item whose index entries the client library cannot send. */
+static enum outcome write_entries(struct import *im, struct piece *p)
+{
+    const struct kvs_ask ask = {.verb = "POST",
+                                .path =
+                                    kvs_arena_printf(&p->arena, "/v1/tables/%s/batch", im->table),
+                                .body = batch_line(p, &p->ops[p->count]),
+                                .content_type = "application/x-ndjson",
+                                .flags = KVS_ASK_REPEATABLE};
+    struct kvs_result *r, one;
+    enum outcome how;
+
+    (void)kvs_ask_run(im->ctl->client, &ask, &r);
+    one = *r;
+    if (r->code == 0) { /* the result of the operation is in the body */
+        struct kvs_slice problem = member_of(r->body, "problem", NULL).text;
+        uint64_t status = 500;
+
+        (void)kvs_u64_parse(member_of(r->body, "status", NULL).text, &status);
+        one.status = (int32_t)status;
+        one.code = status < 300                     ? 0
+                   : status == 412                  ? KVS_EPRECONDITION
+                   : status == 404                  ? KVS_ENOTFOUND
+                   : status == 429 || status >= 500 ? KVS_EBUSY
+                                                    : KVS_EINVAL;
+        one.detail = kvs_arena_strdup(&p->arena, member_of(problem, "detail", &p->arena).v.text);
+        one.body = problem;
+    }
+    how = count_result(im, p, p->count, &one);
+    kvs_result_free(r);
+    return how;
+}
+
+static enum outcome write_single(struct import *im, struct piece *p)
+{
+    struct kvs_result *r;
+    enum outcome how;
+
+    if (p->entries.ptr != NULL) {
+        return write_entries(im, p);
+    }
+    r = ctl_item(im->ctl, im->table, &p->ops[p->count]);
+    how = count_result(im, p, p->count, r);
+    kvs_result_free(r);
+    return how;
+}
 
 static void on_done(void *arg, struct kvs_result *result)
 {
@@ -204,35 +247,17 @@ static void on_done(void *arg, struct kvs_result *result)
     p->open = 0;
 }
 
-static enum outcome count_result(struct import *im, uint64_t number, const struct kvs_result *r)
+static void start(struct import *im, struct piece *p)
 {
-    enum outcome what = outcome_of(r);
-
-    if (what == DONE) {
-        im->written++;
-    } else if (what == CONDITION) {
-        im->there++;
-    } else if (what == REFUSED && r->status != 507) {
-        refuse(im, number, r->detail);
-    } else {
-        return fail_result(im->ctl, r);
+    if (im->tally.dry) {
+        for (size_t i = 0; i < p->count + (size_t)p->has_single; i++) {
+            count_unsent(im, p, i);
+        }
+    } else if (p->count > 0) {
+        p->open = 1;
+        need_memory(kvs_batch_start(im->ctl->client, im->table, p->ops, p->count, 0, on_done, p) ==
+                    0);
     }
-    return DONE;
-}
-
-static enum outcome write_large(struct import *im, const struct piece *p)
-{
-    struct kvs_result *r;
-    enum outcome how;
-
-    if (im->dry) {
-        im->written++;
-        return DONE;
-    }
-    r = ctl_item(im->ctl, im->table, &p->ops[p->count]);
-    how = count_result(im, p->numbers[p->count], r);
-    kvs_result_free(r);
-    return how;
 }
 
 /* Waits for a piece and counts its results. Any outcome other than DONE ends the import. */
@@ -249,250 +274,98 @@ static enum outcome settle(struct import *im, struct piece *p)
         how = fail_result(im->ctl, r);
     }
     for (size_t i = 0; r != NULL && how == DONE && i < r->result_count; i++) {
-        how = count_result(im, p->numbers[i], r->results[i]);
+        how = count_result(im, p, i, r->results[i]);
     }
     kvs_result_free(p->result);
     p->result = NULL;
-    how = how == DONE && p->large ? write_large(im, p) : how;
+    how = how == DONE && p->has_single && !im->tally.dry ? write_single(im, p) : how;
     im->whole = how == DONE && p->last > im->whole ? p->last : im->whole;
     return how;
 }
 
-static void start(struct import *im, struct piece *p)
+static enum outcome copy(struct import *im)
 {
-    if (p->count == 0 || im->dry) {
-        im->written += p->count;
-        return;
-    }
-    p->open = 1;
-    need_memory(kvs_batch_start(im->ctl->client, im->table, p->ops, p->count, 0, on_done, p) == 0);
-}
-
-/* Reports a problem that concerns the whole file, or returns DONE. */
-static enum outcome file_check(struct import *im)
-{
-    struct ctl *ctl = im->ctl;
-
-    if (im->csv.wrong != NULL) {
-        im->whole = 0; /* nothing was written */
-        return fail(ctl, REFUSED, "standard input: %s", im->csv.wrong);
-    }
-    if (im->input.wrong != NULL) {
-        return fail(ctl, REFUSED, "standard input: %s", im->input.wrong);
-    }
-    if (im->csv.tried == 0 || im->csv.separator != '\0' || interrupted) {
-        return DONE;
-    }
-    (void)fail(ctl, REFUSED, "this CSV has no column '%s'%s%s%s%s. To choose the one with the key:",
-               im->keys[0] == NULL ? "key" : im->keys[0],
-               im->expires == NULL ? "" : " or no column ", im->expires == NULL ? "" : im->expires,
-               im->csv.columns == NULL ? "" : ". It has: ",
-               im->csv.columns == NULL ? "" : im->csv.columns);
-    advise(ctl, "%s", again(ctl, " --key COLUMN"));
-    im->whole = 0; /* nothing was written */
-    return REFUSED;
-}
-
-static enum outcome copy(struct import *im, struct piece *pieces, struct progress *bar)
-{
+    struct piece *pieces = im->pieces;
     enum outcome how = DONE;
-    int more = fill(im, &pieces[0], &pieces[1]);
+    struct progress bar;
+    struct stat st;
+    int more;
 
-    for (size_t n = 0; how == DONE && more && !interrupted && !csv_is_lost(&im->csv); n++) {
+    progress_begin(&bar, im->table, "lines",
+                   fstat(STDIN_FILENO, &st) == 0 && S_ISREG(st.st_mode) ? (uint64_t)st.st_size : 0);
+    more = fill(im, &pieces[0], &pieces[1]);
+    for (size_t n = 0; how == DONE && more && !interrupted; n++) {
         struct piece *now = &pieces[n % 2];
 
         start(im, now);
         more = fill(im, &pieces[(n + 1) % 2], now);
         how = settle(im, now);
-        bar->done = bar->total == 0 ? im->whole : now->read_to;
-        bar->counted = im->whole;
-        progress_show(im->ctl, bar);
+        bar.done = bar.total == 0 ? im->whole : now->read_to;
+        bar.counted = im->whole;
+        progress_show(im->ctl, &bar);
     }
-    how = how == DONE ? file_check(im) : how;
+    if (how == DONE && source_fault(&im->source) != NULL) {
+        how = fail(im->ctl, REFUSED, "standard input: %s", source_fault(&im->source));
+    }
     return how != DONE ? how : interrupted ? INTERRUPTED : DONE;
 }
 
-/* ---- messages -------------------------------------------------------------------------------- */
+/* ---- the command ----------------------------------------------------------------------------- */
 
-/* "lines", or "items" for JSON, which may span several lines. */
-static const char *unit_of(const struct import *im, uint64_t n)
+static enum outcome finish(struct import *im, enum outcome how, uint64_t begin_us)
 {
-    return im->input.form == FORM_JSON ? (n == 1 ? "item" : "items") : n == 1 ? "line" : "lines";
-}
+    struct tally *t = &im->tally;
 
-static const char *refused_text(const struct import *im)
-{
-    return textf(im->ctl, "%s %s %s refused:", number_text(im->ctl, im->refused),
-                 unit_of(im, im->refused), im->refused == 1 ? "was" : "were");
-}
-
-/* Prints a line about refused records, as part of the result or of the reported failure. */
-static void put_refusal(struct ctl *ctl, int is_result, const char *line)
-{
-    if (is_result) {
-        (void)printf("  %s\n", line);
-    } else {
-        explain(ctl, textf(ctl, "  %s", line));
+    live(im->ctl, "");
+    csv_end(&im->source.csv, &t->warnings);
+    if (how == DONE && im->reading.has_more) {
+        remark_add(
+            &t->warnings, 0,
+            "the last response says that more items follow: export and import the next page too");
     }
-}
-
-static void put_refusals(const struct import *im, int is_result)
-{
-    struct ctl *ctl = im->ctl;
-    uint64_t told = 0;
-
-    for (uint32_t i = 0; i < im->refusal_count; i++) {
-        const struct refusal *f = &im->refusals[i];
-        const char *more =
-            f->count == 1 ? "" : textf(ctl, " and %s more", number_text(ctl, f->count - 1));
-
-        told += f->count;
-        put_refusal(
-            ctl, is_result,
-            textf(ctl, "%s %s%s: %s", unit_of(im, 1), number_text(ctl, f->first), more, f->why));
+    if (how == DONE) {
+        t->form = im->source.splitter.form;
+        return tally_finished(im->ctl, t, mono_us() - begin_us);
     }
-    if (im->refused > told) {
-        put_refusal(ctl, is_result,
-                    textf(ctl, "and %s more", number_text(ctl, im->refused - told)));
+    if (t->read > 0 && im->whole > 0) {
+        /* The same file would stop at the same header again. */
+        tally_stopped(im->ctl, t, im->whole, im->source.csv.wrong == NULL);
+    } else if (how == INTERRUPTED) {
+        explain(im->ctl, "Stopped. Nothing was written.");
     }
-}
-
-/* Prints how to continue the import. Also prints the refused lines, because the next import skips
- * them. */
-static enum outcome stopped(const struct import *im, enum outcome how)
-{
-    struct ctl *ctl = im->ctl;
-
-    live(ctl, "");
-    if (im->whole == 0) {
-        if (how == INTERRUPTED) {
-            explain(ctl, "Stopped. Nothing was written.");
-        }
-        return how;
-    }
-    if (im->refused > 0) {
-        explain(ctl, refused_text(im));
-        put_refusals(im, 0);
-    }
-    explain(ctl, textf(ctl, "Stopped. The first %s%s %s written. To continue:",
-                       im->whole == 1 ? "" : textf(ctl, "%s ", number_text(ctl, im->whole)),
-                       unit_of(im, im->whole), im->whole == 1 ? "is" : "are"));
-    advise(ctl, "%s", again(ctl, textf(ctl, " --skip %" PRIu64, im->whole)));
     return how;
-}
-
-static enum outcome finished(struct import *im, uint64_t begin_us)
-{
-    static const char *const FORMS[] = {"lines", "lines", "JSON", "CSV"};
-    struct ctl *ctl = im->ctl;
-    const char *more = "", *refused = refused_text(im);
-
-    live(ctl, "");
-    if (im->there > 0) {
-        more = textf(ctl, " %s already existed.", number_text(ctl, im->there));
-    }
-    if (im->expired > 0) {
-        more =
-            textf(ctl, "%s %s expired meanwhile.", more, plural(ctl, im->expired, "has", "have"));
-    }
-    if (ctl->output == OUTPUT_JSON) {
-        (void)printf("{\"table\":\"%s\",\"imported\":%" PRIu64 ",\"there\":%" PRIu64
-                     ",\"expired\":%" PRIu64 ",\"refused\":%" PRIu64
-                     ",\"form\":\"%s\",\"dry_run\":%s}\n",
-                     im->table, im->written, im->there, im->expired, im->refused,
-                     FORMS[im->input.form], im->dry ? "true" : "false");
-    } else if (for_people(ctl) && (!ctl->quiet || im->refused > 0)) {
-        (void)printf("%s %s into %s, %s%s%s%s%s\n", im->dry ? "would import" : "imported",
-                     plural(ctl, im->written, "item", "items"), im->table,
-                     span_text(ctl, (mono_us() - begin_us) / 100000 * 100),
-                     *more == '\0' && im->refused == 0 ? "" : ".", more,
-                     im->refused == 0 ? "" : " ", im->refused == 0 ? "" : refused);
-    }
-    if (im->refused == 0) {
-        return DONE;
-    }
-    if (fails_as_json(ctl)) {
-        (void)fail(ctl, REFUSED, "%s", refused);
-    } else if (!for_people(ctl)) {
-        (void)fflush(stdout);
-        (void)fprintf(stderr, "%s\n", refused);
-    }
-    put_refusals(im, for_people(ctl));
-    return REFUSED;
-}
-
-/* Determines the members that form the key. Returns DONE, or MISUSED after printing the reason. */
-static enum outcome keys_take(struct import *im)
-{
-    struct ctl *ctl = im->ctl;
-    const char *given = option_text(ctl, "key");
-    struct kvs_slice list = kvs_slice_str(given == NULL ? "" : given);
-    size_t n = 0;
-
-    im->from = foreign_find(option_text(ctl, "from"));
-    if (im->from != NULL) {
-        im->input.inside = im->from->inside;
-        im->input.maps = im->from->maps;
-        list = given == NULL && im->from->key != NULL ? kvs_slice_str(im->from->key) : list;
-        if (im->from->key == NULL && given != NULL) {
-            return fail(ctl, MISUSED,
-                        "--key does not apply to exports of %s: their items already have keys",
-                        im->from->name);
-        }
-        if (im->from->key != NULL && list.len == 0) {
-            (void)fail(ctl, MISUSED,
-                       "which attribute contains the key? Several names are joined with slashes:");
-            return advise(ctl, "%s", again(ctl, " --key ID,DATE"));
-        }
-    }
-    while (list.len > 0 && n < KEYS_MAX) {
-        im->keys[n++] = kvs_arena_strdup(&ctl->arena, kvs_list_next(&list, ','));
-    }
-    return list.len == 0 ? DONE : fail(ctl, MISUSED, "--key takes up to %u names", KEYS_MAX);
 }
 
 static enum outcome import_run(struct ctl *ctl)
 {
-    struct import im = {.ctl = ctl,
-                        .table = ctl->line.words[0],
-                        .expires = option_text(ctl, "expires"),
-                        .ignore = option_text(ctl, "ignore"),
-                        .dry = option_set(ctl, "dry-run"),
-                        .flags = option_set(ctl, "if-absent") ? KVS_OP_IF_ABSENT : 0,
-                        .whole = option_number(ctl, "skip", 0)};
-    const json_t *table = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", im.table));
+    const json_t *table = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", ctl->line.words[0]));
     uint64_t begin = mono_us();
-    struct piece *pieces;
-    struct progress bar;
-    struct stat st;
+    struct import *im;
     enum outcome how;
 
     if (table == NULL) {
         return ctl->outcome;
     }
-    im.indexes = json_object_get(table, "indexes");
-    input_init(&im.input);
-    kvs_arena_init(&im.csv.arena, &ctl_heap, NULL, 0);
-    how = keys_take(&im);
-    if (how != DONE) {
-        input_fini(&im.input);
-        return how;
-    }
-    pieces = kvs_calloc(&ctl_heap, &ctl_memory, 2 * sizeof *pieces);
-    progress_begin(&bar, im.table, "lines",
-                   fstat(STDIN_FILENO, &st) == 0 && S_ISREG(st.st_mode) ? (uint64_t)st.st_size : 0);
-    if (isatty(STDIN_FILENO) && ctl->err_tty && !ctl->quiet) {
-        (void)fprintf(stderr, "Type items as JSON lines, then Ctrl-D:\n");
-    }
+    im = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *im);
+    im->ctl = ctl;
+    im->table = ctl->line.words[0];
+    im->value_bytes_max = u_of(table, "max_value_bytes");
+    im->flags = option_set(ctl, "if-absent") ? KVS_OP_IF_ABSENT : 0;
+    im->skip = im->whole = option_number(ctl, "skip", 0);
+    im->tally.dry = option_set(ctl, "dry-run");
+    im->reading = (struct reading){.indexes = json_object_get(table, "indexes"),
+                                   .fields = &im->source.fields,
+                                   .warnings = &im->tally.warnings};
     catch_interrupt();
-    how = copy(&im, pieces, &bar);
-    for (int i = 0; i < 2; i++) {
-        kvs_arena_fini(&pieces[i].arena);
+    how = source_open(ctl, &im->source);
+    how = finish(im, how == DONE ? copy(im) : how, begin);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(im->pieces); i++) {
+        kvs_arena_fini(&im->pieces[i].arena);
     }
-    free(pieces);
-    kvs_arena_fini(&im.csv.arena);
-    input_fini(&im.input);
-    return how == DONE ? finished(&im, begin) : stopped(&im, how);
+    source_close(&im->source);
+    tally_fini(&im->tally);
+    free(im);
+    return how;
 }
 
 static const struct option_row OPTIONS[] = {
@@ -500,7 +373,8 @@ static const struct option_row OPTIONS[] = {
      OPTION_CHOICE},
     {"key", "NAME", "column or member with the key; the whole row is the value", OPTION_TEXT},
     {"expires", "NAME", "column or member with the expiry time", OPTION_TEXT},
-    {"ignore", "NAME,..", "members to ignore", OPTION_TEXT},
+    {"ignore", "NAME,..", "columns or members that are not stored", OPTION_TEXT},
+    {"types", "LIST", "types of CSV columns: a=text,b=number,c=json", OPTION_TEXT},
     {"dry-run", NULL, "check everything, write nothing", OPTION_FLAG},
     {"skip", "N", "skip this many lines, or items of a JSON array", OPTION_NUMBER},
     {"if-absent", NULL, "keep existing items instead of replacing them", OPTION_FLAG},
@@ -511,6 +385,7 @@ const struct command IMPORT_COMMANDS[] = {
     {"import", NULL, "TABLE", "read JSON, CSV or an export of another store into a table", OPTIONS,
      "kvsctl import notes < notes.ndjson\n"
      "kvsctl import people --key email < people.csv\n"
+     "kvsctl import towns --key id --types zip=text --ignore notes < towns.csv\n"
      "etcdctl get --prefix '' -w json | kvsctl import settings --from etcd\n"
      "kvsctl import notes --skip 493000 < notes.ndjson\n"
      "echo '{\"key\": \"fox\", \"value\": {\"legs\": 4}}' | kvsctl import notes",

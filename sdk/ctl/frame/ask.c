@@ -24,7 +24,7 @@ static void on_done(void *arg, struct kvs_result *result)
 void ctl_wait(struct ctl *ctl, const size_t *open)
 {
     uint64_t begin = mono_us(), waited;
-    int shown = 0;
+    int is_shown = 0;
 
     while (*open > 0) {
         (void)kvs_client_wait(ctl->client, 200);
@@ -33,10 +33,10 @@ void ctl_wait(struct ctl *ctl, const size_t *open)
             live(ctl, textf(ctl, "waiting for %s, %" PRIu64 " s",
                             *ctl->waits_for == '\0' ? "a response" : ctl->waits_for,
                             (waited / 1000000u)));
-            shown = 1;
+            is_shown = 1;
         }
     }
-    if (shown) {
+    if (is_shown) {
         live(ctl, "");
     }
 }
@@ -238,6 +238,6 @@ const char *cluster_name(struct ctl *ctl)
         id = s_of(only, "id");
         name = textf(ctl, "%.*s", (int)strcspn(id, "-"), id); /* "standalone" of standalone-1 */
     }
-    ctl->cluster = *name == '\0' ? "the cluster" : textf(ctl, "%s", name);
+    ctl->cluster = *name == '\0' ? "the cluster" : shown(ctl, textf(ctl, "%s", name));
     return ctl->cluster;
 }

@@ -312,7 +312,7 @@ int put_response(struct ctl *ctl, const json_t *o, const char *name);
 /* Whether the output is for people: tables and sentences instead of JSON or names. */
 int for_people(const struct ctl *ctl);
 /* Prints a sentence such as "created notes" for people, unless -q was given. */
-void tell(const struct ctl *ctl, const char *fmt, ...) KVS_PRINTF(2, 3);
+void tell(struct ctl *ctl, const char *fmt, ...) KVS_PRINTF(2, 3);
 
 char *number_text(struct ctl *ctl, uint64_t n);        /* 1,204,311 */
 char *rounded_text(struct ctl *ctl, double n);         /* 98,400: rounded to three digits */
@@ -322,6 +322,14 @@ char *span_text(struct ctl *ctl, uint64_t ms);         /* 6.4 s, 3 min */
 char *time_text(struct ctl *ctl, uint64_t at_ms);      /* 14:31:52; with the date on other days */
 char *key_text(struct ctl *ctl, struct kvs_slice key); /* \x00\xffx */
 void key_append(struct kvs_buf *b, struct kvs_slice key); /* appends what key_text returns */
+/* Makes a text safe for a terminal, on one line: control characters and bytes that are not UTF-8
+ * become \xNN. Returns `text` itself if it has none. Everything that comes from a server, a file or
+ * a repository is printed through this; fail, explain, advise, suggest, tell, live and tables call
+ * it themselves. */
+const char *shown(struct ctl *ctl, const char *text);
+/* Prints JSON and a line break. For a terminal, what `shown` would change is written as \uNNNN.
+ * Returns 0 if that fails. */
+int put_json_line(FILE *to, int is_tty, struct kvs_slice json);
 /* Converts a text from key_text back to bytes. Returns 0 if it is invalid. */
 int key_parse(struct ctl *ctl, const char *word, struct kvs_slice *ret_key);
 /* Reads a key from the command line, with escapes if -e was given. `word` may be NULL. Returns 0
@@ -343,7 +351,7 @@ const char *nearest_in(struct ctl *ctl, const json_t *list, const char *name,
  * between them. */
 const char *list_text(struct ctl *ctl, const json_t *list, const char *name, const char *between);
 size_t width_of(const char *utf8); /* columns */
-/* Text that can be shown on one line: valid and without control characters. */
+/* Whether a value can be printed as it is: `shown` would only change its tabs and line ends. */
 int is_text(struct kvs_slice value);
 
 /* ---- table.c --------------------------------------------------------------------------------- */

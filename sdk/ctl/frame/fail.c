@@ -49,8 +49,7 @@ void fail_end(struct ctl *ctl)
     }
     (void)json_object_set_new(ctl->problem, "detail",
                               json_string(without_colon(ctl, s_of(ctl->problem, "detail"))));
-    (void)json_dumpf(ctl->problem, stderr, JSON_COMPACT);
-    (void)fputc('\n', stderr);
+    (void)put_json_line(stderr, ctl->err_tty, kvs_slice_str(exact_json(ctl, ctl->problem)));
     json_decref(ctl->problem);
     ctl->problem = NULL;
 }
@@ -70,10 +69,10 @@ static void fail_begin(struct ctl *ctl, enum outcome how, const char *detail)
 enum outcome fail(struct ctl *ctl, enum outcome how, const char *fmt, ...)
 {
     va_list args;
-    char *line;
+    const char *line;
 
     va_start(args, fmt);
-    line = textv(ctl, fmt, args);
+    line = shown(ctl, textv(ctl, fmt, args));
     va_end(args);
     ctl->outcome = how;
     live(ctl, "");
@@ -92,7 +91,7 @@ KVS_PRINTF(2, 0)
 static const char *command_text(struct ctl *ctl, const char *fmt, va_list args)
 {
     static const char *const CHOICES[] = {"endpoint", "context", "token-file"};
-    const char *command = textv(ctl, fmt, args), *options = "";
+    const char *command = shown(ctl, textv(ctl, fmt, args)), *options = "";
 
     if (ctl->endpoints == NULL || strncmp(command, "kvsctl ", 7) != 0) {
         return command;
@@ -158,6 +157,7 @@ static const char *with_sentence(struct ctl *ctl, const char *detail, const char
 
 void explain(struct ctl *ctl, const char *line)
 {
+    line = shown(ctl, line);
     if (!fails_as_json(ctl)) {
         (void)fprintf(stderr, "%s\n", line);
         return;
@@ -179,16 +179,22 @@ char *quoted(struct ctl *ctl, const char *word)
 {
     static const char SAFE[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
                                "_-+=:,./@%";
+    const char *quote = "'\\''";
     char *out, *p;
 
     if (*word != '\0' && word[strspn(word, SAFE)] == '\0') {
         return kvs_arena_strdup(&ctl->arena, kvs_slice_str(word));
     }
-    p = out = kvs_arena_alloc(&ctl->arena, strlen(word) * 4 + 3);
+    p = out = kvs_arena_alloc(&ctl->arena, strlen(word) * 4 + 4);
+    if (shown(ctl, word) != word) { /* shells read \xNN within $'..' */
+        word = key_text(ctl, kvs_slice_str(word));
+        quote = "\\x27";
+        *p++ = '$';
+    }
     *p++ = '\'';
     for (; *word != '\0'; word++) {
         if (*word == '\'') {
-            memcpy(p, "'\\''", 4);
+            memcpy(p, quote, 4);
             p += 4;
         } else {
             *p++ = *word;

@@ -69,7 +69,7 @@ const char *painted(struct ctl *ctl, char mark)
 
 void put_json(struct ctl *ctl, const json_t *o)
 {
-    (void)printf("%s\n", exact_json(ctl, o));
+    (void)put_json_line(stdout, ctl->out_tty, kvs_slice_str(exact_json(ctl, o)));
 }
 
 void put_one(struct ctl *ctl, const json_t *o, const char *name)
@@ -79,7 +79,7 @@ void put_one(struct ctl *ctl, const json_t *o, const char *name)
     if (ctl->output == OUTPUT_JSON) {
         put_json(ctl, o);
     } else if (json_is_string(v)) {
-        (void)printf("%s\n", json_string_value(v));
+        (void)puts(ctl->out_tty ? shown(ctl, json_string_value(v)) : json_string_value(v));
     } else {
         (void)printf("%" JSON_INTEGER_FORMAT "\n", json_integer_value(v));
     }
@@ -124,14 +124,13 @@ int for_people(const struct ctl *ctl)
     return ctl->output == OUTPUT_TABLE;
 }
 
-void tell(const struct ctl *ctl, const char *fmt, ...)
+void tell(struct ctl *ctl, const char *fmt, ...)
 {
     va_list args;
 
     if (for_people(ctl) && !ctl->quiet) {
         va_start(args, fmt);
-        (void)vprintf(fmt, args);
+        (void)puts(shown(ctl, textv(ctl, fmt, args)));
         va_end(args);
-        (void)fputc('\n', stdout);
     }
 }

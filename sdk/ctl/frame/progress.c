@@ -11,7 +11,7 @@ void live(struct ctl *ctl, const char *line)
     if (!ctl->err_tty || ctl->quiet || (*line == '\0' && ctl->live == NULL)) {
         return;
     }
-    (void)fprintf(stderr, "\r\033[K%s", line);
+    (void)fprintf(stderr, "\r\033[K%s", shown(ctl, line));
     (void)fflush(stderr);
     ctl->live = *line == '\0' ? NULL : "";
 }

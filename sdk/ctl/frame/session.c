@@ -97,9 +97,9 @@ static void on_try(void *arg, const struct kvs_try *t)
     }
     if (ctl->verbose) {
         live(ctl, "");
-        (void)fprintf(stderr, "%s %s  %d %s%s%.1f ms  %s\n", t->verb, t->url, (int)t->status,
-                      problem, *problem == '\0' ? "" : "  ", (double)t->duration_us / 1000.0,
-                      t->request_id);
+        (void)fprintf(stderr, "%s %s  %d %s%s%.1f ms  %s\n", t->verb, shown(ctl, t->url),
+                      (int)t->status, shown(ctl, problem), *problem == '\0' ? "" : "  ",
+                      (double)t->duration_us / 1000.0, shown(ctl, t->request_id));
     }
 }
 

@@ -27,7 +27,9 @@ void table_row(struct table *t, char mark, const char *const *cells)
     struct cell_row *row = kvs_arena_alloc(&t->ctl->arena, sizeof *row);
 
     *row = (struct cell_row){.mark = mark};
-    memcpy(row->cells, cells, t->column_count * sizeof *cells);
+    for (size_t i = 0; i < t->column_count; i++) {
+        row->cells[i] = cells[i] == NULL ? NULL : shown(t->ctl, cells[i]);
+    }
     if (t->last == NULL) {
         t->first = row;
     } else {
@@ -156,7 +158,7 @@ static void put_line(const struct table *t, char mark, const char *const *cells)
 
 const char *next_line(struct ctl *ctl, size_t width, const char **text)
 {
-    const char *from = *text;
+    const char *from = shown(ctl, *text);
     size_t len = strlen(from) > width ? width : 0;
 
     while (len > 0 && from[len] != ' ') {

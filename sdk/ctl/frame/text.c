@@ -124,6 +124,86 @@ size_t width_of(const char *utf8)
     return width + left;
 }
 
+/* ---- text from outside ----------------------------------------------------------------------- */
+
+/* Returns the length of the character at the beginning of a text, or 0 if a terminal would not just
+ * display it: it is invalid, a control character, or reverses the direction of what follows. */
+static size_t visible_len(struct kvs_slice text)
+{
+    const unsigned char *p = (const unsigned char *)text.ptr;
+    size_t len = *p < 0x80 ? 1 : *p < 0xe0 ? 2 : *p < 0xf0 ? 3 : 4;
+
+    if (len == 1) {
+        return *p >= ' ' && *p != 0x7f;
+    }
+    if (len > text.len || !kvs_utf8_valid(kvs_slice(p, len)) || (p[0] == 0xc2 && p[1] < 0xa0)) {
+        return 0;
+    }
+    return p[0] == 0xe2 && p[1] == 0x80 && (p[2] == 0xad || p[2] == 0xae) ? 0 : len;
+}
+
+const char *shown(struct ctl *ctl, const char *text)
+{
+    struct kvs_slice rest = kvs_slice_str(text);
+    size_t at = 0, n;
+    char *out, *to;
+
+    while (at < rest.len && (n = visible_len(kvs_slice(text + at, rest.len - at))) > 0) {
+        at += n;
+    }
+    if (at == rest.len) {
+        return text;
+    }
+    out = to = kvs_arena_alloc(&ctl->arena, 4 * rest.len + 1);
+    for (; rest.len > 0; rest = kvs_slice(rest.ptr + n, rest.len - n)) {
+        n = visible_len(rest);
+        if (n == 0) {
+            n = 1;
+            to += snprintf(to, 5, "\\x%02x", (unsigned)(unsigned char)*rest.ptr);
+        } else {
+            memcpy(to, rest.ptr, n);
+            to += n;
+        }
+    }
+    *to = '\0';
+    return out;
+}
+
+int is_text(struct kvs_slice value)
+{
+    for (size_t i = 0, n; i < value.len; i += n) {
+        const char *p = value.ptr + i;
+
+        n = *p == '\t' || *p == '\n' || (*p == '\r' && (i + 1 == value.len || p[1] == '\n'))
+                ? 1
+                : visible_len(kvs_slice(p, value.len - i));
+        if (n == 0) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+int put_json_line(FILE *to, int is_tty, struct kvs_slice json)
+{
+    size_t from = 0;
+
+    for (size_t i = 0, n = 1; is_tty && i < json.len; i += n) {
+        wchar_t c = 0xfffd;
+
+        n = json.ptr[i] == '\n' ? 1 : visible_len(kvs_slice(json.ptr + i, json.len - i));
+        if (n == 0) { /* JSON has such characters only in strings */
+            n = next_char(json.ptr + i, json.len - i, &c);
+            n += n == 0;
+            (void)fwrite(json.ptr + from, 1, i - from, to);
+            (void)fprintf(to, "\\u%04x", (unsigned)c);
+            from = i + n;
+        }
+    }
+    return fwrite(json.ptr + from, 1, json.len - from, to) == json.len - from &&
+           putc('\n', to) != EOF;
+}
+
 /* ---- keys ------------------------------------------------------------------------------------ */
 
 void key_append(struct kvs_buf *b, struct kvs_slice key)
@@ -136,7 +216,7 @@ void key_append(struct kvs_buf *b, struct kvs_slice key)
         if (key.ptr[i] == '\\') {
             n = 1;
             kvs_buf_append_str(b, "\\\\");
-        } else if (n == 0 || wcwidth(c) < 0) {
+        } else if (n == 0 || wcwidth(c) < 0 || visible_len(kvs_slice(key.ptr + i, n)) == 0) {
             n = 1;
             kvs_buf_printf(b, "\\x%02x", (unsigned)(unsigned char)key.ptr[i]);
         } else {
@@ -272,19 +352,4 @@ const char *list_text(struct ctl *ctl, const json_t *list, const char *name, con
                     name == NULL ? json_string_value(o) : s_of(o, name));
     }
     return out;
-}
-
-int is_text(struct kvs_slice value)
-{
-    if (!kvs_utf8_valid(value)) {
-        return 0;
-    }
-    for (size_t i = 0; i < value.len; i++) {
-        unsigned char c = (unsigned char)value.ptr[i];
-
-        if ((c < ' ' && c != '\t' && c != '\n' && c != '\r') || c == 0x7f) {
-            return 0;
-        }
-    }
-    return 1;
 }

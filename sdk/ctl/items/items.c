@@ -146,7 +146,7 @@ static void warn_put(struct ctl *ctl, const struct kvs_op *op, const struct kvs_
 
 static void say_put(struct ctl *ctl, const struct kvs_op *op, const struct kvs_result *r)
 {
-    char *key = key_text(ctl, op->key);
+    char *key = key_text(ctl, op->key), *json;
     int created = r->status == 201, touched = op->kind == KVS_OP_TOUCH;
     json_t *o;
 
@@ -166,8 +166,10 @@ static void say_put(struct ctl *ctl, const struct kvs_op *op, const struct kvs_r
             (void)json_object_set_new(o, "not_json", json_string(r->not_json));
         }
         /* Does not use put_json, which would mistake some keys for marked numbers; see exact.c. */
-        (void)json_dumpf(o, stdout, JSON_COMPACT);
-        (void)fputc('\n', stdout);
+        json = json_dumps(o, JSON_COMPACT);
+        need_memory(json != NULL);
+        (void)put_json_line(stdout, ctl->out_tty, kvs_slice_str(json));
+        free(json);
         json_decref(o);
     } else {
         tell(ctl, "%s %s, version %s%s%s",
@@ -305,7 +307,7 @@ static enum outcome get_run(struct ctl *ctl)
         const char *json = envelope(ctl, op.key);
 
         if (json != NULL) {
-            (void)printf("%s\n", json);
+            (void)put_json_line(stdout, ctl->out_tty, kvs_slice_str(json));
         }
         return json == NULL ? ctl->outcome : DONE;
     }
@@ -325,13 +327,14 @@ static void show(struct ctl *ctl, const json_t *o, struct kvs_slice key)
     (void)printf("%s in %s on %s, %s.\n\n", key_text(ctl, key), ctl->line.words[0],
                  cluster_name(ctl), bytes_text(ctl, value.len));
     (void)printf("  version  %s\n  type     %s\n  expires  %s\n", s_of(o, "version"),
-                 s_of(o, "content_type"), expires == 0 ? "never" : time_text(ctl, expires));
+                 shown(ctl, s_of(o, "content_type")),
+                 expires == 0 ? "never" : time_text(ctl, expires));
     if (option_set(ctl, "partition-key")) {
-        (void)printf("  partition key  %s\n", option_text(ctl, "partition-key"));
+        (void)printf("  partition key  %s\n", shown(ctl, option_text(ctl, "partition-key")));
     }
     json_object_foreach((json_t *)(uintptr_t)json_object_get(o, "indexes"), name, v)
     {
-        (void)printf("  index %s  %s\n", name, exact_json(ctl, v));
+        (void)printf("  index %s  %s\n", name, shown(ctl, exact_json(ctl, v)));
     }
     if (is_text(value)) {
         (void)printf("\n%.*s\n", (int)value.len, value.ptr);
@@ -351,7 +354,7 @@ static enum outcome show_run(struct ctl *ctl)
         return ctl->outcome;
     }
     if (ctl->output == OUTPUT_JSON) {
-        (void)printf("%s\n", json);
+        (void)put_json_line(stdout, ctl->out_tty, kvs_slice_str(json));
     } else if (ctl->output == OUTPUT_NAME) {
         (void)printf("%s\n", key_text(ctl, op.key));
     } else {

@@ -27,12 +27,12 @@ static const char *glance(struct ctl *ctl, struct kvs_slice value)
 
 static void put_item(const struct ctl *ctl, const struct kvs_item *item, struct kvs_buf *line)
 {
-    kvs_buf_clear(line);
-    if (ctl->output == OUTPUT_NAME) {
-        key_append(line, item->key);
-    } else {
-        kvs_buf_append(line, item->json.ptr, item->json.len);
+    if (ctl->output != OUTPUT_NAME) {
+        (void)put_json_line(stdout, ctl->out_tty, item->json);
+        return;
     }
+    kvs_buf_clear(line);
+    key_append(line, item->key);
     kvs_buf_append_str(line, "\n");
     (void)fwrite(line->ptr, 1, line->len, stdout);
 }

@@ -69,7 +69,7 @@ static void put_facts(struct ctl *ctl, const struct fact *left, const struct fac
         for (size_t len = strlen(line); len > 0 && line[len - 1] == ' ';) {
             line[--len] = '\0';
         }
-        (void)printf("  %s\n", line);
+        (void)printf("  %s\n", shown(ctl, line));
     }
 }
 

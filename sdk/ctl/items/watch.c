@@ -91,6 +91,9 @@ static void show(const struct ctl *ctl, const struct kvs_item *item)
     if (value.ptr != NULL && is_text(value)) {
         kvs_buf_printf(&b, "  %.*s", (int)(value.len < 4096 ? value.len : 4096), value.ptr);
     }
+    for (size_t i = 0; i < b.len; i++) {
+        b.ptr[i] = is_space(b.ptr[i]) ? ' ' : b.ptr[i];
+    }
     kvs_buf_append(&b, "", 1);
     while (b.len > 1 && width_of(b.ptr) > ctl->width) { /* never within a character */
         do {
@@ -156,8 +159,7 @@ static enum outcome take(struct watch *w, const struct kvs_item *item)
     } else if (for_people(w->ctl)) {
         show(w->ctl, item);
     } else {
-        (void)fwrite(item->json.ptr, 1, item->json.len, stdout);
-        (void)putchar('\n');
+        (void)put_json_line(stdout, w->ctl->out_tty, item->json);
     }
     return item == &page->items[page->item_count - 1] ? page_end(w) : DONE;
 }
@@ -184,7 +186,7 @@ static void wait_for_servers(struct watch *w, const struct kvs_result *r)
     const struct timespec pause = {.tv_sec = 1};
 
     if (!w->waits && !w->ctl->quiet) {
-        (void)fprintf(stderr, "kvsctl: %s. Retrying until it works\n", r->detail);
+        (void)fprintf(stderr, "kvsctl: %s. Retrying until it works\n", shown(w->ctl, r->detail));
     }
     w->waits = 1;
     (void)nanosleep(&pause, NULL);

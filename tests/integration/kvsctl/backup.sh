@@ -102,7 +102,7 @@ kvsctl import again <lines >said 2>&1 || fail "an export is not accepted: $(cat 
 kvsctl export again --prefix coded | jq -es 'length == 2 and .[0].indexes.tag == [{"base64": "/3o="}]' >/dev/null ||
     fail "an entry that is not text was changed: $(kvsctl export again --prefix coded)"
 kvsctl export again --prefix one | jq -e '.indexes.tag == ["t"]' >/dev/null || fail "a single entry is lost"
-echo '{"key": "a", "value": "x", "indexes": {"tag": ["a\u0000"]}}
+echo '{"key": "a", "value": "x", "indexes": {"tag": [true]}}
 {"key": "b", "value": "x", "expires_at": "tomorrow"}
 {"key": "c", "value": "x", "ttl": "1h"}' >lines
 ! kvsctl import again <lines >said 2>&1 || fail "index entries that cannot be kept are accepted"

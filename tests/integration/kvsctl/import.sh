@@ -28,6 +28,14 @@ refuses() { # WHAT WORDS [ARGUMENTS]
     grep -qF -- "$2" said || fail "$1: it does not print '$2' but: $(cat said)"
 }
 
+warned() { # WORDS: the last import printed them
+    grep -qF -- "$1" said || fail "it does not warn '$1' but prints: $(cat said)"
+}
+
+deadlines_are() { # MILLISECONDS..
+    [ "$(kvsctl export t | jq -r .expires_at | xargs)" = "$*" ] || fail "the deadlines are not $*: $(kvsctl export t)"
+}
+
 value_is() { # KEY VALUE: compares the exact bytes
     [ "$(kvsctl items get t "$1")" = "$2" ] || fail "$1 is $(kvsctl items get t "$1"), not $2"
 }
@@ -40,14 +48,47 @@ export KVS_ENDPOINTS=$url
 printf 'sep=;\r\nAnimals, as of May;;\r\n;;\r\nKey;Value;\r\nfox;"red; \r\nand ""brown""";\r\n;;\r\nowl;007;\r\n' |
     takes 'CSV of a spreadsheet' $'fox red; \r\nand "brown"\nowl 007'
 printf 'id\tlegs\tprice\n9007199254740993\t4\t12.50\n008\t\t1,5\n' |
-    takes 'a table with tabs' $'008 {"id":"008","price":"1,5"}\n9007199254740993 {"id":9007199254740993,"legs":4,"price":12.50}' \
+    takes 'a table with tabs' $'008 {"id":"008","price":"1,5"}\n9007199254740993 {"id":"9007199254740993","legs":4,"price":"12.50"}' \
         --key id
-value_is 9007199254740993 '{"id":9007199254740993,"legs":4,"price":12.50}'
+value_is 9007199254740993 '{"id":"9007199254740993","legs":4,"price":"12.50"}'
 printf 'day,place,rain\n2026-12-23,north,3\n2026-12-23,south,4\n' |
     takes 'a key of two columns' $'2026-12-23/north {"day":"2026-12-23","place":"north","rain":3}
 2026-12-23/south {"day":"2026-12-23","place":"south","rain":4}' --key day,place
 printf 'key,value\nfox,4\nowl,2\n' | takes 'the rest of a table' 'owl 2' --skip 2
-printf 'key,value,colour\nfox,4,red\nowl,2,brown\n' | refuses 'a column too many' "line 2 and 1 more: items have no member 'colour'"
+printf 'key,value,colour\nfox,4,red\nowl,2,brown\n' | takes 'a column too many' $'fox 4\nowl 2'
+warned "line 2 and 1 more: items have no member 'colour'"
+printf 'key,value\r1001,cup\r"1002",5" nail\rfox,\r' | takes 'plain pairs' $'1001 cup\n1002 5" nail\nfox '
+printf 'id, name, n\na, "x, y" , 1\n' | takes 'spaces after commas' 'a {"id":"a","name":"x, y","n":1}' --key id
+printf 'id\na\n' | takes 'one column' 'a {"id":"a"}' --key id
+printf '\tid\n0\ta\n' | takes 'the row numbers of pandas' 'a {"id":"a"}' --key id
+warned 'the first column has no name'
+printf '"","n"\n"fox",4\n' | takes 'the row names of R' 'fox {"column1":"fox","n":4}' --key column1
+printf 'id,n\na,1\n\xef\xbb\xbf"id",n\nb,2\n' | takes 'two files' $'a {"id":"a","n":1}\nb {"id":"b","n":2}' --key id
+printf 'id,n\na,x\nn,id\n2,b\n' | refuses 'two files with other columns' 'line 3 is a header' --key id
+printf 'id,n\na,"1"x\n' | refuses 'text after a quote' 'line 2: text follows a closing quote' --key id
+printf 'id,n\na,"1\nb,"2"\n' | refuses 'an open quote' 'line 2: a quote is not closed' --key id
+value_is b '{"id":"b","n":"2"}'
+printf 'id,caf\xe9\na,4\n' | refuses 'a header in Latin-1' 'iconv -f WINDOWS-1252' --key id
+
+# A column has one type, even if only the last row of a long pipe shows it.
+{ echo id,zip,n && seq -f 'k%g,54321,1' 20000 && echo last,01234,2; } >rows
+kvsctl tables create towns --partitions 1 --index zip:string:/zip -q >said
+gzip <rows | kvsctl import towns --key id >said
+[ "$(kvsctl items get towns k1)" = '{"id":"k1","zip":"54321","n":1}' ] || fail "k1 is $(kvsctl items get towns k1)"
+head -n 3 rows | kvsctl import towns --key id >said
+warned 'line 2 and 1 more: index zip cannot hold its value'
+printf 'id,a,b,c\nx,1,"2",true\n' | takes types 'x {"id":"x","a":"1","b":2,"c":true}' --key id --types a=text,B=number,c=json
+printf 'id,a\nx,one\n' | refuses 'a word in numbers' "line 2: its 'a' is not a number" --key id --types a=number
+printf 'id,a\nx,1\ny,NA\nz,3\n' | kvsctl import t --key id >said
+warned "line 3: 'NA' makes the column 'a' text"
+
+printf 'id,Password,pin\na,b,1\n' | takes 'columns to leave out' 'a {"id":"a"}' --key id --ignore password --ignore pin
+for option in '--ignore passwd' '--expires passwd' '--types passwd=text' '--key passwd'; do
+    # shellcheck disable=SC2086 # an option and its value
+    printf 'id,password\nb,c\n' | refuses "$option" "no column 'passwd'" --key id $option
+done
+printf '{"id":"b","password":"c"}\n' | refuses 'a member that no item has' "'passwd'" --key id --ignore passwd
+[ "$(kvsctl items list t -o name)" = a ] || fail "something is written although an option is wrong"
 printf 'name,legs\nfox,4\n' | refuses 'a table without a key' 'It has: name, legs'
 printf 'key,legs,legs\nfox,4,5\n' | refuses 'two columns with one name' "two columns are called 'legs'"
 [ "$(kvsctl items list t --prefix fox -o name)" = '' ] || fail "a row of two columns with one name is written"
@@ -76,7 +117,7 @@ printf 'key,value\nowl,2\nfox,123456789\n' | gzip | head -c 35 | refuses 'half a
 [ "$(kvsctl items list t --prefix fox -o name)" = '' ] || fail "half a row is written: $(kvsctl items get t fox)"
 printf '{"key":"a","value":"%065513d"}\n' 0 | gzip | takes 'a packed file of 64 KiB' "a $(printf '%065513d' 0)"
 printf '{"key":"a","value":1,"expires_at":1900000000}\n' | refuses 'a deadline in seconds' '1900000000000'
-printf '{"id":"a","n":1}\n{"id":"b","n":2}\n{"key":' | refuses 'other objects' "line 1 and 1 more: items have no member 'id'"
+printf '{"id":"a","n":1}\n{"id":"b","n":2}\n{"key":' | refuses 'other objects' "line 1 and 1 more: it has no 'key'"
 printf '{"id":"a","n":1,"until":"2100-01-01T00:00:00Z"}\n' | takes 'objects as values' \
     'a {"id":"a","n":1,"until":"2100-01-01T00:00:00Z"}' --key id --expires until
 kvsctl export t | jq -e '.expires_at == 4102444800000' >/dev/null || fail "it does not expire in 2100"
@@ -86,6 +127,31 @@ for until in 1970-01-01T00:00:00Z 1969-07-20T20:17:40Z; do
     [ "$(kvsctl items list t --prefix old -o name)" = '' ] || fail "an item that expired on $until is there: $(cat said)"
 done
 printf '{"key":"a","value":1,"size":3}\n' | takes 'a member to leave out' 'a 1' --ignore size
+printf '{"key":"a","value":1,"size":3}{"key":"b","value":2}\n' | takes 'further members' $'a 1\nb 2'
+warned "line 1: items have no member 'size'"
+printf '{"key":"a","value":1,"partition_key":7}\n' | refuses 'a partition key' "its 'partition_key' is not in quotes"
+printf '{"key":"a","value":"YQ==","base64":true}\n' | refuses 'a value in base64' 'value_base64'
+for until in '"2100-01-01T01:30:00.25+01:30"' '"2099-12-31 23:00:00.250123 -0100"' 4102444800.25 4.10244480025e12; do
+    printf '{"id":"a","until":%s}\n' "$until" | kvsctl import t --key id --expires until >said
+    [ "$(kvsctl items get t a -o json | jq .expires_at)" = 4102444800250 ] || fail "$until: $(kvsctl export t)"
+done
+for until in '"2100-02-30T00:00:00Z"' '"01/02/2100"' true -1 4102444800000000; do
+    printf '{"id":"a","until":%s}\n' "$until" | refuses "the deadline $until" 'is not a time' --key id --expires until
+done
+printf '{"key":"a","value":1}\n{"key":"b","value":2,"until":"2100-01-01"}\n' | takes 'a day' $'a 1\nb 2' --expires until
+warned 'read as UTC'
+deadlines_are null 4102444800000
+
+# ---- our own exports --------------------------------------------------------------------------------
+
+# The dashboard's tests check that it writes these files.
+for file in items.ndjson items.csv; do
+    kvsctl tables create "${file#*.}" --partitions 1 --ttl 1h --index n:number --index s:string -q >said
+    kvsctl import "${file#*.}" <"$source_dir/tests/data/exports/$file" >said 2>&1 || fail "$file: $(cat said)"
+    warned '"warnings":[]'
+    diff <(kvsctl export "${file#*.}" | sed 's/"version":"[^"]*"//') \
+        <(sed 's/"version":"[^"]*"//' "$source_dir/tests/data/exports/items.ndjson") || fail "$file has changed"
+done
 
 # ---- other stores -----------------------------------------------------------------------------------
 
@@ -94,6 +160,14 @@ printf '{"header":{"cluster_id":14841639068965178418},"kvs":[{"key":"Zm94","crea
 printf '[\n {"key": "app/host", "flags": 0, "value": "ZGIubG9jYWw="},\n {"key": "app/", "flags": 0, "value": ""}\n]\n' |
     takes Consul $'app/ \napp/host db.local' --from consul
 printf '{"key":"app/host","flags":0,"value":"ZGIubG9jYWw="}\n' | refuses 'an export of Consul' '--from consul'
+printf '{"header":{},"kvs":[{"key":"YQ==","lease":7}]}{"header":{}}\n{"kvs":[{"key":"Yg=="}],"more":true}' |
+    takes 'responses of etcd' $'a \nb ' --from etcd
+warned "no member 'lease'"
+warned 'more items follow'
+printf '[{"Key":"a","Flags":0,"Value":"Pz8\\/"},{"Key":"b/","Value":null}]' | takes "Consul's API" $'a ???\nb/ ' --from consul
+printf '{"key":"a","u":{"type":"list","value":"x"},"v":{"type":"string","value":"x","n":"1"},"w":{"type":"string","value":"x","ttl":9.5e3}}' |
+    takes 'hashes with fields like those of a dump' \
+        $'key a\nu {"type":"list","value":"x"}\nv {"type":"string","value":"x","n":"1"}\nw x' --from redis
 printf '{"db":0,"key":"fox","ttl":-1,"type":"string","value":"red","size":3}\n{"db":0,"key":"owls","ttl":600,"type":"hash","value":{"a":"1"},"size":9}\n' |
     takes Redis $'fox red\nowls {"a":"1"}' --from redis
 kvsctl export t | jq -se '.[0].expires_at == null and (.[1].expires_at / 1000 - now | . > 500 and . < 601)' >/dev/null ||

@@ -1,0 +1,191 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Reads the deadlines of items; see import.h.
+ *
+ *   1797500000123, 1797500000.123      milliseconds or seconds since 1970
+ *   2026-12-17T10:33:20.123+01:00      RFC 3339; the zone may also be Z, UTC, +0100 or +01
+ *   2026-12-17 10:33, 2026-12-17       without a zone: UTC, with a warning */
+#include <strings.h>
+#include <time.h>
+
+#include "files/import.h"
+
+/* Smaller numbers are seconds: as milliseconds, they would be times before March 1973. */
+#define SECONDS_MAX 100000000000u
+/* Larger numbers are probably microseconds: as milliseconds, they would be after the year 5000. */
+#define MS_MAX (1000 * SECONDS_MAX)
+
+static int is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
+int number_scaled(struct kvs_slice number, int shift, uint64_t *ret)
+{
+    size_t len = 0, whole = 0;
+    int64_t exponent = 0, digits;
+    uint64_t n = 0;
+
+    while (len < number.len && (is_digit(number.ptr[len]) || number.ptr[len] == '.')) {
+        len++;
+    }
+    while (whole < len && number.ptr[whole] != '.') {
+        whole++;
+    }
+    if (len < number.len) {
+        size_t from = len + 1 + (len + 1 < number.len && number.ptr[len + 1] == '+');
+
+        if (len == 0 ||
+            kvs_i64_parse(kvs_slice(number.ptr + from, number.len - from), &exponent) != 0 ||
+            exponent > 20 || exponent < -20) {
+            return 0;
+        }
+    }
+    digits = (int64_t)whole + exponent + shift;
+    for (size_t i = 0; digits > 0; digits--, i++) {
+        i += i == whole;
+        if (n > INT64_MAX / 10) {
+            return 0;
+        }
+        n = 10 * n + (i < len ? (uint64_t)(number.ptr[i] - '0') : 0);
+    }
+    *ret = n;
+    return n <= INT64_MAX;
+}
+
+/* ---- dates ----------------------------------------------------------------------------------- */
+
+struct cursor {
+    const char *at, *end;
+    int is_wrong;
+};
+
+/* Skips one of these characters, if it is next. */
+static int skip(struct cursor *c, const char *signs)
+{
+    int found = c->at < c->end && *c->at != '\0' && strchr(signs, *c->at) != NULL;
+
+    c->at += found;
+    return found;
+}
+
+static int take_number(struct cursor *c, int digits, int max)
+{
+    int n = 0;
+
+    for (; digits > 0 && c->at < c->end && is_digit(*c->at); digits--) {
+        n = 10 * n + (*c->at++ - '0');
+    }
+    c->is_wrong |= digits > 0 || n > max;
+    return n;
+}
+
+/* Returns the beginning of the day in seconds since 1970. */
+static int64_t take_day(struct cursor *c)
+{
+    struct tm t = {.tm_year = take_number(c, 4, 9999) - 1900};
+    int64_t seconds;
+    int day;
+
+    c->is_wrong |= !skip(c, "-");
+    t.tm_mon = take_number(c, 2, 12) - 1;
+    c->is_wrong |= !skip(c, "-") || t.tm_mon < 0;
+    t.tm_mday = day = take_number(c, 2, 31);
+    seconds = timegm(&t);
+    c->is_wrong |= t.tm_mday != day; /* the month has no such day */
+    return seconds;
+}
+
+/* Returns milliseconds since midnight. */
+static int64_t take_clock(struct cursor *c)
+{
+    int64_t ms = (int64_t)take_number(c, 2, 24) * 3600000;
+
+    c->is_wrong |= !skip(c, ":");
+    ms += (int64_t)take_number(c, 2, 59) * 60000;
+    if (!skip(c, ":")) {
+        return ms;
+    }
+    ms += (int64_t)take_number(c, 2, 60) * 1000;
+    if (skip(c, ".,")) {
+        for (int64_t unit = 100; c->at < c->end && is_digit(*c->at); unit /= 10) {
+            ms += unit * (*c->at++ - '0');
+        }
+    }
+    return ms;
+}
+
+/* Returns by how many milliseconds the zone is ahead of UTC. */
+static int64_t take_zone(struct cursor *c)
+{
+    int64_t minutes = 0, sign;
+
+    (void)skip(c, " ");
+    if (c->end - c->at >= 3 &&
+        (strncasecmp(c->at, "UTC", 3) == 0 || memcmp(c->at, "GMT", 3) == 0)) {
+        c->at += 3;
+    } else if (skip(c, "Zz")) {
+        return 0;
+    }
+    if (skip(c, "+-")) {
+        sign = c->at[-1] == '-' ? -1 : 1;
+        minutes = (int64_t)take_number(c, 2, 23) * 60;
+        minutes += skip(c, ":") || c->at < c->end ? take_number(c, 2, 59) : 0;
+        minutes *= sign;
+    }
+    return minutes * 60000;
+}
+
+/* Returns milliseconds since 1970; 1 for earlier times; 0 if the text is not a time. */
+static uint64_t date_read(const struct reading *rd, const struct member *m, struct kvs_slice text)
+{
+    struct cursor c = {text.ptr, text.ptr + text.len, 0};
+    int64_t ms = take_day(&c) * 1000;
+    int has_zone;
+
+    ms += skip(&c, "Tt ") ? take_clock(&c) : 0;
+    has_zone = c.at < c.end;
+    ms -= take_zone(&c);
+    if (c.is_wrong || c.at < c.end) {
+        return 0;
+    }
+    if (!has_zone) {
+        reading_warn(rd, "its '%s' has no time zone, and is read as UTC",
+                     name_text(rd->arena, m->name));
+    }
+    return ms <= 0 ? 1 : (uint64_t)ms;
+}
+
+/* ---- deadlines ------------------------------------------------------------------------------- */
+
+const char *deadline_take(const struct reading *rd, const struct member *m, enum unit unit,
+                          struct kvs_op *op)
+{
+    int is_scalar = m->v.type == KVS_JSON_STRING || m->v.type == KVS_JSON_NUMBER;
+    struct kvs_slice text = is_scalar ? trimmed(m->v.text) : m->text;
+    uint64_t at = 0;
+
+    if (m->v.type == KVS_JSON_NULL || text.len == 0) {
+        return NULL;
+    }
+    if (json_kind(text) != KVS_JSON_NUMBER) {
+        at = date_read(rd, m, text);
+    } else if (!number_scaled(text, 0, &at) || (unit == UNIT_ANY && at >= MS_MAX)) {
+        at = 0;
+    } else if (at > 0 && at < SECONDS_MAX) {
+        (void)number_scaled(text, 3, &at); /* it is small enough */
+        if (unit == UNIT_MS) {
+            return kvs_arena_printf(rd->arena, "its '%s' is in seconds; use milliseconds: %" PRIu64,
+                                    name_text(rd->arena, m->name), at);
+        }
+    }
+    if (at == 0) {
+        return kvs_arena_printf(
+            rd->arena, "its '%s' is not a time such as 2026-12-23T10:00:00Z, or %s since 1970",
+            name_text(rd->arena, m->name),
+            unit == UNIT_MS ? "milliseconds" : "seconds or milliseconds");
+    }
+    op->expires_at_ms = at;
+    op->ttl_ms = at <= now_ms() ? TTL_OVER : 0;
+    return NULL;
+}
