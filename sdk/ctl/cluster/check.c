@@ -388,7 +388,8 @@ static void put_people(const struct check *c)
              textf(ctl, ", slowest %s ms", number_text(ctl, (c->slowest_us + 999) / 1000)));
     json_array_foreach(c->bad, i, b)
     {
-        (void)printf("%sX %s  %s\n", i == 0 ? "\n" : "", s_of(b, "partition"), s_of(b, "text"));
+        (void)printf("%sX %s  %s\n", i == 0 ? "\n" : "", s_of(b, "partition"),
+                     shown(ctl, s_of(b, "text")));
     }
     if (json_array_size(c->bad) > 0) {
         (void)printf(

@@ -119,7 +119,7 @@ static void say_trouble(struct ctl *ctl, const json_t *cluster, const struct tro
         since = since == 0 || (one->since_at != 0 && one->since_at < since) ? one->since_at : since;
         mends = one->mends_in_ms > mends ? one->mends_in_ms : mends;
     }
-    (void)printf("%s %s: %s", painted(ctl, worst->mark), cluster_name(ctl), headline);
+    (void)printf("%s %s: %s", painted(ctl, worst->mark), cluster_name(ctl), shown(ctl, headline));
     if (since != 0) {
         (void)printf(" since %s (%s)", time_text(ctl, since),
                      span_text(ctl, now > since ? (now - since) / 1000 * 1000 : 0));

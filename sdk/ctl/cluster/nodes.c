@@ -79,10 +79,10 @@ static enum outcome list_run(struct ctl *ctl)
 
 /* ---- show ------------------------------------------------------------------------------------ */
 
-static void put_fact(const char *name, const char *value)
+static void put_fact(struct ctl *ctl, const char *name, const char *value)
 {
     if (value != NULL && *value != '\0') {
-        (void)printf("  %-9s  %s\n", name, value);
+        (void)printf("  %-9s  %s\n", name, shown(ctl, value));
     }
 }
 
@@ -138,16 +138,17 @@ static enum outcome show_run(struct ctl *ctl)
     (void)node_cells(ctl, map, node, cells);
     (void)printf("%s of %s is %s. It leads %s and holds %s.\n\n", id, cluster_name(ctl), cells[2],
                  plural(ctl, standing_of(map, id).leads, "partition", "partitions"), cells[4]);
-    put_fact("endpoints", list_text(ctl, json_object_get(node, "endpoints"), NULL, " "));
-    put_fact("rack", cells[1]);
-    put_fact("version", s_of(node, "version"));
-    put_fact("since", time_text(ctl, u_of(node, "registered_at")));
-    put_fact("memory", cells[5] == NULL || limit == 0
-                           ? cells[5]
-                           : textf(ctl, "%s of %s, %s", bytes_text(ctl, u_of(node, "memory_bytes")),
-                                   bytes_text(ctl, limit), cells[5]));
-    put_fact("ops/s", cells[6]);
-    put_fact("behind", cells[7]);
+    put_fact(ctl, "endpoints", list_text(ctl, json_object_get(node, "endpoints"), NULL, " "));
+    put_fact(ctl, "rack", cells[1]);
+    put_fact(ctl, "version", s_of(node, "version"));
+    put_fact(ctl, "since", time_text(ctl, u_of(node, "registered_at")));
+    put_fact(ctl, "memory",
+             cells[5] == NULL || limit == 0
+                 ? cells[5]
+                 : textf(ctl, "%s of %s, %s", bytes_text(ctl, u_of(node, "memory_bytes")),
+                         bytes_text(ctl, limit), cells[5]));
+    put_fact(ctl, "ops/s", cells[6]);
+    put_fact(ctl, "behind", cells[7]);
     put_tables(ctl, map, id);
     return DONE;
 }

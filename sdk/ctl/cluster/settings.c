@@ -138,7 +138,7 @@ static void put_options(struct ctl *ctl, const json_t *plugin)
         TABLE_ROW(&t, ' ', s_of(o, "name"), value_text(ctl, o, "value"), s_of(o, "origin"));
     }
     (void)printf("%s-%s %s: %s\n", s_of(plugin, "kind"), s_of(plugin, "name"),
-                 s_of(plugin, "version"), s_of(plugin, "summary"));
+                 shown(ctl, s_of(plugin, "version")), shown(ctl, s_of(plugin, "summary")));
     table_print_below(&t);
 }
 

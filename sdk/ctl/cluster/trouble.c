@@ -258,7 +258,7 @@ void troubles_print(struct ctl *ctl, const struct troubles *t, size_t most)
         const char *left = sentences(ctl, one, command);
         size_t room = ctl->width > width + 4 ? ctl->width - width - 4 : 0;
 
-        (void)printf("%s %-*s  %s\n", painted(ctl, one->mark), (int)width, one->subject,
+        (void)printf("%s %-*s  %s\n", painted(ctl, one->mark), (int)width, shown(ctl, one->subject),
                      next_line(ctl, room, &left));
         while (left != NULL) {
             (void)printf("%*s%s\n", (int)width + 4, "", next_line(ctl, room, &left));
