@@ -1,18 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
  * Exports or deletes all items that a query finds, page by page. */
-import { csvLine } from '../lib/items/csv.ts';
-import { readable, unpercent } from '../lib/items/keys.ts';
+import { CSV_HEAD, csvOf } from '../lib/items/csv.ts';
+import { stringifyExact } from '../lib/items/json.ts';
 import { callJson } from './http.ts';
-import {
-  itemName,
-  itemText,
-  listPath,
-  nameMembers,
-  readPage,
-  type NameMembers,
-  type Page,
-} from './items.ts';
+import { itemName, listPath, nameMembers, readPage, type NameMembers, type Page } from './items.ts';
 import type { Item } from './types.ts';
 
 export const ITEMS_MAX = 100_000; // for more, use kvsctl
@@ -46,22 +38,7 @@ export async function eachPage(
   return true;
 }
 
-const lineOf = (item: Item) =>
-  `${JSON.stringify(item, (_, v: unknown) => (typeof v === 'bigint' ? String(v) : v))}\n`;
-
-const HEAD = ['key', 'value', 'content_type', 'expires_at', 'version'];
-
-function csvOf(item: Item): string {
-  return csvLine([
-    readable(unpercent(itemName(item).key)),
-    itemText(item) ?? item.value_base64 ?? '',
-    item.content_type ?? '',
-    item.expires_at ? new Date(item.expires_at).toISOString() : '',
-    item.version,
-  ]);
-}
-
-/* Returns the items as a file of CSV, or of JSON lines, which `kvsctl import` accepts. `told`
+/* Returns the items as a file of CSV, or of JSON lines, which `kvsctl import` reads back. `told`
  * receives the number of items so far. */
 export async function exportItems(
   table: string,
@@ -69,11 +46,11 @@ export async function exportItems(
   format: Format,
   told: (items: number) => void,
 ): Promise<{ file: Blob; whole: boolean }> {
-  const parts = format === 'csv' ? [csvLine(HEAD)] : [];
+  const parts = format === 'csv' ? [CSV_HEAD] : [];
   let n = 0;
 
   const whole = await eachPage(table, raw, true, (items) => {
-    parts.push(...items.map((i) => (format === 'csv' ? csvOf(i) : lineOf(i))));
+    parts.push(...items.map((i) => (format === 'csv' ? csvOf(i) : `${stringifyExact(i)}\n`)));
     n += items.length;
     told(n);
   });

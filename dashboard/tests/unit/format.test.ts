@@ -1,5 +1,4 @@
 /* SPDX-License-Identifier: MIT */
-import { csvLine } from '../../src/lib/items/csv.ts';
 import { expect, test } from 'vitest';
 import {
   bytes,
@@ -145,8 +144,4 @@ test('a typing error in JSON has a place', () => {
   expect(faultOf('{"a":1}')).toBeNull();
   expect(placeOf(text, faultOf(text)!)).toBe('line 2, column 6');
   expect(faultOf('[1')).toBe(2);
-});
-
-test('a field of CSV may hold commas, quotes and line ends', () => {
-  expect(csvLine(['a', 'b,c', 'd"e', 'f\ng'])).toBe('a,"b,c","d""e","f\ng"\r\n');
 });

@@ -4,20 +4,49 @@
 
 export type Json = null | boolean | number | bigint | string | Json[] | { [name: string]: Json };
 
-interface Context {
-  source?: string;
+/* Puts the large integers of valid JSON in quotes, after a mark. Only recent browsers could tell a
+ * reviver their digits. */
+function marked(text: string, mark: string): string {
+  const next = /"|-?\d[\d.eE+-]*/g;
+  let out = '';
+  let from = 0;
+
+  for (let found = next.exec(text); found; found = next.exec(text)) {
+    if (found[0] === '"') {
+      while (text[next.lastIndex] !== '"') {
+        next.lastIndex += text[next.lastIndex] === '\\' ? 2 : 1;
+      }
+      next.lastIndex++;
+    } else if (/^-?\d+$/.test(found[0]) && !Number.isSafeInteger(Number(found[0]))) {
+      out += `${text.slice(from, found.index)}"${mark}${found[0]}"`;
+      from = next.lastIndex;
+    }
+  }
+  return out + text.slice(from);
 }
 
 /* Throws if the text is not JSON. */
 export function parseExact(text: string): unknown {
-  const revive = (_: string, value: unknown, context?: Context): unknown =>
-    typeof value === 'number' &&
-    !Number.isSafeInteger(value) &&
-    /^-?\d+$/.test(context?.source ?? '')
-      ? BigInt(context!.source!)
-      : value;
+  const rounded: unknown = JSON.parse(text);
+  const mark = `#${Math.random()}#`;
 
-  return JSON.parse(text, revive as (key: string, value: unknown) => unknown);
+  return !/\d{16}/.test(text)
+    ? rounded
+    : JSON.parse(marked(text, mark), (_, v: unknown) =>
+        typeof v === 'string' && v.startsWith(mark) ? BigInt(v.slice(mark.length)) : v,
+      );
+}
+
+/* Like JSON.stringify, for what parseExact returns. */
+export function stringifyExact(value: unknown): string {
+  if (value === null || typeof value !== 'object') {
+    return typeof value === 'bigint' ? String(value) : JSON.stringify(value);
+  }
+  return Array.isArray(value)
+    ? `[${value.map(stringifyExact).join(',')}]`
+    : `{${Object.entries(value)
+        .map(([name, v]) => `${JSON.stringify(name)}:${stringifyExact(v)}`)
+        .join(',')}}`;
 }
 
 /* Returns undefined if the text is not JSON. */
