@@ -318,9 +318,10 @@ uint32_t kvs_yaml_block_column(struct kvs_slice text, size_t at)
 int kvs_yaml_text(struct kvs_arena *arena, struct kvs_slice text, size_t at, uint32_t style,
                   struct kvs_slice *ret_text)
 {
-    struct kvs_slice head = line_before(text, at);
-    uint32_t column =
-        style == KVS_YAML_LITERAL || style == KVS_YAML_FOLDED ? block_column(head) : 0;
+    /* Only for blocks: for each scalar of a long line, this would take quadratic time. */
+    struct kvs_slice head =
+        line_before(text, style == KVS_YAML_LITERAL || style == KVS_YAML_FOLDED ? at : 0);
+    uint32_t column = block_column(head);
     const char *sign = head.ptr + column, *end = head.ptr + head.len;
 
     if (at < text.len && (style == KVS_YAML_SINGLE || style == KVS_YAML_DOUBLE)) {
