@@ -44,18 +44,19 @@ static int lay(struct tree *t, const struct document *d, uint32_t rank,
 
     for (; rc == 0 && d != NULL; d = d->next) {
         for (const struct value *v = d->root.child; rc == 0 && v != NULL; v = v->next) {
-            rc = tree_put(t, v, rank, NULL, problems);
+            rc = tree_put(t, v, rank, problems);
         }
     }
     return rc;
 }
 
-/* Whether YAML cannot express the value exactly: a bracket in a name is read as a list index, and a
- * missing element as one without a value. */
+/* Whether YAML cannot express the value exactly: a bracket in a name is read as a list index, an
+ * empty name as its parent, and a missing element as one without a value. */
 static int is_lossy(const struct value *parent)
 {
     for (const struct value *v = parent->child; v != NULL; v = v->next) {
-        if (v->kind == VALUE_GAP ||
+        if (v->kind == VALUE_GAP || v->name.len == 0 ||
+            (parent->kind == VALUE_LIST && v->self != NULL) ||
             (v->name.len > 0 && (memchr(v->name.ptr, '[', v->name.len) != NULL ||
                                  memchr(v->name.ptr, ']', v->name.len) != NULL)) ||
             ((v->kind == VALUE_MAP || v->kind == VALUE_LIST) && is_lossy(v))) {
@@ -76,7 +77,7 @@ static void check_yaml(struct tree *t, struct kvs_arena *arena, const struct kvs
     kvs_buf_init(&yaml, arena->host, &config_memory);
     kvs_buf_init(&again, arena->host, &config_memory);
     value_yaml(&yaml, &t->root, arena);
-    d = document_parse(arena, "again.yaml", kvs_buf_slice(&yaml), &problems);
+    d = document_parse(arena, "again.yaml", kvs_buf_slice(&yaml), DOOR_SPRING, &problems);
     tree_init(&back, DOOR_SPRING, arena);
     if (problems.count == 0 && lay(&back, d, 1, &problems) == 0) {
         value_json(&again, &back.root, DOOR_SPRING);
@@ -86,15 +87,20 @@ static void check_yaml(struct tree *t, struct kvs_arena *arena, const struct kvs
     kvs_buf_fini(&again);
 }
 
-static void check_door(enum door door, const struct document *const files[3],
+static void check_door(enum door door, struct kvs_slice base, struct kvs_slice over,
                        struct kvs_arena *arena)
 {
     struct config_problems problems = {0};
+    const struct document *files[3];
     struct resolver r;
     struct kvs_buf b;
     struct tree t;
     int rc = 0;
 
+    files[0] = document_parse(arena, "base.yaml", base, door, &problems);
+    files[1] = document_parse(arena, "over.yml", over, door, &problems);
+    files[2] = document_parse(arena, "over.properties", over, door, &problems);
+    problems.count = 0;
     tree_init(&t, door, arena);
     r = tree_resolver(&t, &problems);
     for (uint32_t i = 0; rc == 0 && i < 3; i++) {
@@ -123,16 +129,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct kvs_slice base = kvs_slice((const char *)data, len),
                      over = kvs_slice((const char *)data + skip, size - skip);
     struct kvs_mock *mock = kvs_mock_new(&(struct kvs_mock_conf){.seed = 1});
-    struct config_problems problems = {0};
-    const struct document *files[3];
     struct kvs_arena arena;
 
     kvs_arena_init(&arena, kvs_mock_host(mock), NULL, 0);
-    files[0] = document_parse(&arena, "base.yaml", base, &problems);
-    files[1] = document_parse(&arena, "over.yml", over, &problems);
-    files[2] = document_parse(&arena, "over.properties", over, &problems);
-    check_door(DOOR_OWN, files, &arena);
-    check_door(DOOR_SPRING, files, &arena);
+    check_door(DOOR_OWN, base, over, &arena);
+    check_door(DOOR_SPRING, base, over, &arena);
     kvs_arena_fini(&arena);
     kvs_mock_free(mock);
     return 0;

@@ -5,9 +5,10 @@ pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls)
 include_directories(${CMAKE_CURRENT_SOURCE_DIR})
 kvs_plugin(KIND service NAME config
-  SOURCES config.c sync.c check.c hints.c source.c process.c mirror.c validate.c
-    model/document.c model/yaml.c model/properties.c model/profiles.c model/words.c model/tree.c
-    model/values.c model/render.c model/emit.c
+  SOURCES config.c sync.c check.c hints.c source.c directory.c process.c mirror.c validate.c
+    model/document.c model/yaml.c model/yaml_parse.c model/yaml_survey.c model/properties.c
+    model/profiles.c model/words.c model/members.c model/tree.c model/values.c
+    model/render.c model/emit.c
     compose.c composition.c keys.c crypt.c
     ask.c make.c applications.c spring.c methods.c handlers.c spring_handlers.c monitor.c
   LIBS PkgConfig::GIT2 PkgConfig::FYAML PkgConfig::SODIUM PkgConfig::GNUTLS m)

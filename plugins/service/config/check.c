@@ -21,10 +21,11 @@ struct check {
     struct kvs_error *err;
     git_tree_update *kept; /* valid versions of invalid files */
     size_t kept_count, kept_room;
-    /* The imported files outside the folders that are read, each of which is checked once. */
+    /* The paths that are imported, and the files outside the folders that are read which were
+     * checked because of them. */
     struct kvs_arena arena;
     struct values all;
-    struct value imports;
+    struct value imports, imported;
     void (*left_out)(void *arg, const char *path); /* see check_files; may be NULL */
     void *arg;
 };
@@ -81,7 +82,7 @@ static int check_one(struct check *c, const char *name, int cut, int len, struct
     if (who.names[0] == NULL || (cut < len && who.profiles[0] == NULL)) {
         return kvs_err(c->err, KVS_ENOMEM, "out of memory");
     }
-    if (compose(c->self, c->repo, c->commit, &who, arena, &all, &found, NULL) != 0) {
+    if (compose(c->self, c->repo, c->commit, &who, DOOR_OWN, arena, &all, &found, NULL) != 0) {
         return 0; /* caused by another document, which is checked separately */
     }
     rc = compose_tree(&all, DOOR_OWN, arena, &tree, &found);
@@ -121,7 +122,7 @@ static int check_file(struct check *c, git_tree *tree, const char *path, struct 
 
     *ret = NULL;
     if (rc == 0) {
-        *ret = document_parse(arena, path, text, problems);
+        *ret = document_parse(arena, path, text, DOOR_OWN, problems);
         return problems->no_memory ? kvs_err(c->err, KVS_ENOMEM, "out of memory") : 0;
     }
     if (rc == KVS_ECORRUPT || rc == KVS_ENOMEM) {
@@ -194,7 +195,7 @@ static int keep(struct check *c, const char *path, struct kvs_arena *arena, int 
     rc = add_kept(c, path);
     *ret_kept = rc == 0;
     for (; rc == 0 && d != NULL; d = d->next) {
-        uint32_t count = document_list(d, "spring.config.import", list, CONFIG_IMPORT_MAX);
+        uint32_t count = document_list(d, CONFIG_IMPORT, list, CONFIG_IMPORT_MAX);
 
         for (uint32_t i = 0; rc == 0 && i < count && i < CONFIG_IMPORT_MAX; i++) {
             const char *import;
@@ -202,8 +203,9 @@ static int keep(struct check *c, const char *path, struct kvs_arena *arena, int 
 
             rc = compose_import(c->good, &list[i], arena, &problems, &import);
             rc = rc == KVS_ENOMEM ? kvs_err(c->err, rc, "out of memory")
-                 : import != NULL && !mirror_has(c->tree, import) ? keep(c, import, arena, &ignored)
-                                                                  : 0;
+                 : import != NULL && !mirror_is_folder(import) && !mirror_has(c->tree, import)
+                     ? keep(c, import, arena, &ignored)
+                     : 0;
         }
     }
     return rc;
@@ -229,7 +231,7 @@ static int check_seals(struct check *c, const struct document *d, struct kvs_are
             config_problem_add(c->problems, v->path, v->line, v->column,
                                "'%.*s' was not encrypted with a key of this server: see "
                                "cipher_key_file and encrypt_key_file",
-                               (int)(v->own.len < 80 ? v->own.len : 80), v->own.ptr);
+                               (int)(v->key.len < 80 ? v->key.len : 80), v->key.ptr);
             if (at < CONFIG_PROBLEM_MAX) {
                 c->problems->list[at].serving = SERVING_THE_REST;
             }
@@ -238,39 +240,35 @@ static int check_seals(struct check *c, const struct document *d, struct kvs_are
     return 0;
 }
 
-static int check_document(struct check *c, const char *path);
-
-/* Checks an imported file, unless that is done anyway because of its folder. */
-static int check_import(struct check *c, const char *path)
+static int remember(struct check *c, struct value *set, const char *path)
 {
-    struct kvs_slice name = {path, strlen(path)};
+    struct kvs_slice name = kvs_slice_str(path);
 
-    if (compose_reads(c->self, path) || value_find(&c->all, &c->imports, name) != NULL) {
-        return 0;
-    }
     name.ptr = kvs_arena_strdup(&c->arena, name);
-    return name.ptr == NULL || value_member(&c->all, &c->imports, name) == NULL
+    return name.ptr == NULL || value_member(&c->all, set, name) == NULL
                ? kvs_err(c->err, KVS_ENOMEM, "out of memory")
-               : check_document(c, path);
+               : 0;
 }
 
-/* Checks that the imported files exist or, if `deeply` is set, the files themselves. */
-static int check_imports(struct check *c, const struct document *d, struct kvs_arena *arena,
-                         int deeply)
+/* Checks that the imported files exist, and remembers them for check_imported. */
+static int check_imports(struct check *c, const struct document *d, struct kvs_arena *arena)
 {
-    struct config_problems ignored = {0};
     struct listed list[CONFIG_IMPORT_MAX];
     const char *path;
     int rc = 0;
 
     for (; d != NULL && rc == 0; d = d->next) {
-        uint32_t count = document_list(d, "spring.config.import", list, CONFIG_IMPORT_MAX);
+        uint32_t count = document_list(d, CONFIG_IMPORT, list, CONFIG_IMPORT_MAX);
 
+        if (count > CONFIG_IMPORT_MAX) {
+            config_problem_add(c->problems, d->path, list[0].value->line, list[0].value->column,
+                               CONFIG_TOO_MANY_IMPORTS);
+        }
         for (uint32_t i = 0; i < count && i < CONFIG_IMPORT_MAX && rc == 0; i++) {
-            rc = compose_import(c->tree, &list[i], arena, deeply ? &ignored : c->problems, &path);
-            rc = rc == KVS_ENOMEM         ? kvs_err(c->err, rc, "out of memory")
-                 : deeply && path != NULL ? check_import(c, path)
-                                          : 0;
+            rc = compose_import(c->tree, &list[i], arena, c->problems, &path);
+            rc = rc == KVS_ENOMEM ? kvs_err(c->err, rc, "out of memory")
+                 : path != NULL   ? remember(c, &c->imports, path)
+                                  : 0;
         }
     }
     return rc;
@@ -288,7 +286,7 @@ static int check_document(struct check *c, const char *path)
     }
     kvs_arena_init(&arena, c->self->host, NULL, 0);
     rc = check_file(c, c->tree, path, &arena, c->problems, &d);
-    rc = rc != 0 ? rc : check_imports(c, d, &arena, 0);
+    rc = rc != 0 ? rc : check_imports(c, d, &arena);
     if (rc == 0 && c->problems->count == before && is_for_kvsd(d)) {
         rc = check_compositions(c, path, &arena);
     }
@@ -304,7 +302,6 @@ static int check_document(struct check *c, const char *path)
                  ? rc
                  : hints_find(c->self, c->repo, c->commit, path, d, &arena, c->hints);
     }
-    rc = rc != 0 ? rc : check_imports(c, d, &arena, 1);
     kvs_arena_fini(&arena);
     return rc;
 }
@@ -314,6 +311,46 @@ static int check_path(void *arg, const char *path)
     struct check *c = arg;
 
     return compose_reads(c->self, path) ? check_document(c, path) : 0;
+}
+
+/* Whether a document imports this file, its folder, or the file that it is a version of. */
+static int is_imported(const struct check *c, const char *path)
+{
+    const char *slash = strrchr(path, '/'), *name = slash == NULL ? path : slash + 1;
+    char base[1200];
+
+    if (value_find(&c->all, &c->imports, kvs_slice_str(path)) != NULL) {
+        return 1;
+    }
+    if (!document_is_one(name)) {
+        return 0;
+    }
+    for (const char *dash = strchr(name, '-'); dash != NULL; dash = strchr(dash + 1, '-')) {
+        (void)snprintf(base, sizeof base, "%.*s%s", (int)(dash - path), path, strrchr(name, '.'));
+        if (value_find(&c->all, &c->imports, kvs_slice_str(base)) != NULL) {
+            return 1;
+        }
+    }
+    return value_find(&c->all, &c->imports, kvs_slice(path, (size_t)(name - path))) != NULL;
+}
+
+/* Checks an imported file once, unless that is done anyway because of its folder. */
+static int check_imported(void *arg, const char *path)
+{
+    struct check *c = arg;
+    int rc;
+
+    if (compose_reads(c->self, path) ||
+        value_find(&c->all, &c->imported, kvs_slice_str(path)) != NULL || !is_imported(c, path)) {
+        return 0;
+    }
+    if (c->hints != NULL && !document_is_one(path)) {
+        config_problem_add(
+            c->hints, path, 0, 0,
+            "is imported, but not read: its name must end in .yml, .yaml or .properties");
+    }
+    rc = remember(c, &c->imported, path);
+    return rc != 0 ? rc : check_document(c, path);
 }
 
 /* Whether the change of this file can make unchanged documents invalid, because they import it.
@@ -331,7 +368,7 @@ static int find_left_out(void *arg, const char *path)
     const struct check *c = arg;
 
     if (document_is_one(path) && !compose_reads(c->self, path) &&
-        value_find(&c->all, &c->imports, kvs_slice_str(path)) == NULL) {
+        value_find(&c->all, &c->imported, kvs_slice_str(path)) == NULL) {
         c->left_out(c->arg, path);
     }
     return 0;
@@ -351,6 +388,10 @@ static int check_tree(struct check *c, int all)
           mirror_changes(c->repo, c->tree, c->good, may_be_import, c, NULL) != 0 ||
           mirror_changes(c->repo, c->good, c->tree, may_be_import, c, NULL) != 0;
     rc = mirror_changes(c->repo, c->tree, all ? NULL : c->good, check_path, c, c->err);
+    for (uint32_t known = 0; rc == 0 && known < c->imports.count;) { /* those may import others */
+        known = c->imports.count;
+        rc = mirror_changes(c->repo, c->tree, NULL, check_imported, c, c->err);
+    }
     if (rc == 0 && c->left_out != NULL) {
         rc = mirror_changes(c->repo, c->tree, NULL, find_left_out, c, c->err);
     }

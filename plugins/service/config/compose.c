@@ -10,14 +10,16 @@
  *   position   later documents of a file
  *
  * Missing files are ignored. Files in `spring.config.import` take precedence over the document that
- * imports them, and the overrides in the settings over everything. */
+ * imports them, their versions for a profile over them, and the overrides in the settings over
+ * everything. */
 #include "config.h"
 
 #include <fnmatch.h>
 #include <stdio.h>
 
-#define EVERYBODY  "application"
-#define FOLDER_MAX 1000u
+#define EVERYBODY    "application"
+#define FOLDER_MAX   1000u
+#define IMPORTED_MAX 256u /* files per request */
 
 static const char *const ENDINGS[] = {".properties", ".yml", ".yaml", NULL};
 
@@ -32,6 +34,7 @@ struct work {
     const struct config *self;
     git_repository *repo;
     const struct asked *who;
+    enum door door;
     struct kvs_arena *arena;
     struct config_problems *problems;
     struct kvs_error *err;
@@ -41,7 +44,7 @@ struct work {
     /* The requested profiles, or "default"; then the profiles that they include. */
     const char *profiles[CONFIG_PROFILE_MAX];
     uint32_t profile_count;
-    const char *imports[CONFIG_IMPORT_MAX]; /* paths */
+    const char *imports[IMPORTED_MAX]; /* paths */
     uint32_t import_count;
 };
 
@@ -158,6 +161,18 @@ static int add(const struct work *w, struct composed *out, struct document *d)
     return 0;
 }
 
+static struct kvs_slice as_invalid(struct kvs_arena *arena, struct kvs_slice name)
+{
+    static const char PREFIX[] = "invalid.";
+    char *text = kvs_arena_alloc(arena, sizeof PREFIX + name.len);
+
+    if (text != NULL) {
+        memcpy(text, PREFIX, sizeof PREFIX);
+        memcpy(text + sizeof PREFIX - 1, name.ptr, name.len + 1);
+    }
+    return kvs_slice(text, sizeof PREFIX - 1 + name.len);
+}
+
 /* Decrypts values. One that cannot be decrypted is served as `invalid.NAME` with the value
  * <n/a>. */
 static int open_values(struct work *w, struct document *d)
@@ -177,10 +192,9 @@ static int open_values(struct work *w, struct document *d)
             return kvs_err(w->err, rc, "out of memory");
         }
         v->text = kvs_slice_str("<n/a>");
-        v->key = kvs_slice(kvs_arena_printf(w->arena, "invalid.%.*s", (int)v->key.len, v->key.ptr),
-                           v->key.len + 8);
-        v->own = kvs_slice(kvs_arena_printf(w->arena, "invalid.%.*s", (int)v->own.len, v->own.ptr),
-                           v->own.len + 8);
+        v->key = as_invalid(w->arena, v->key);
+        v->own = as_invalid(w->arena, v->own);
+        v->dotted_len = (uint32_t)v->own.len;
         if (v->key.ptr == NULL || v->own.ptr == NULL) {
             return kvs_err(w->err, KVS_ENOMEM, "out of memory");
         }
@@ -230,7 +244,7 @@ static int read_file(struct work *w, const struct folder *f, const char *file, s
         return rc;
     }
     w->out->file_count++;
-    d = document_parse(w->arena, path, text, w->problems);
+    d = document_parse(w->arena, path, text, w->door, w->problems);
     if (w->problems->no_memory) {
         return kvs_err(w->err, KVS_ENOMEM, "out of memory");
     }
@@ -257,14 +271,28 @@ static int read_profile(struct work *w, const char *profile, struct composed *ou
     return rc;
 }
 
+/* ---- imports --------------------------------------------------------------------------------- */
+
 static int add_applying(struct work *w, struct composed *from);
+
+/* Returns the path of the file for a profile: "sites/nginx.conf" becomes
+ * "sites/nginx-PROFILE.conf". */
+static const char *of_profile(struct kvs_arena *arena, const char *path, const char *profile)
+{
+    const char *slash = strrchr(path, '/'), *dot = strrchr(path, '.');
+    int len =
+        (int)(dot == NULL || (slash != NULL && dot < slash) ? strlen(path) : (size_t)(dot - path));
+
+    return kvs_arena_printf(arena, "%.*s-%s%s", len, path, profile, path + len);
+}
 
 int compose_import(const git_tree *top, const struct listed *it, struct kvs_arena *arena,
                    struct config_problems *problems, const char **ret_path)
 {
     const char *from = it->value->path, *slash = strrchr(from, '/'),
                *name = kvs_arena_strdup(arena, it->text);
-    int folder = slash == NULL ? 0 : (int)(slash + 1 - from), is_optional;
+    int folder = slash == NULL ? 0 : (int)(slash + 1 - from), is_optional, is_inside;
+    char *path;
 
     *ret_path = NULL;
     if (name == NULL) {
@@ -273,66 +301,117 @@ int compose_import(const git_tree *top, const struct listed *it, struct kvs_aren
     is_optional = strncmp(name, "optional:", 9) == 0;
     name += is_optional ? 9 : 0;
     name += strncmp(name, "file:", 5) == 0 ? 5 : 0;
-    name += strncmp(name, "./", 2) == 0 ? 2 : 0;
     if (strchr(name, ':') != NULL || name[0] == '/') {
         return 0;
     }
-    name = kvs_arena_printf(arena, "%.*s%s", folder, from, name);
-    if (name == NULL) {
+    path = kvs_arena_printf(arena, "%.*s%s", folder, from, name);
+    if (path == NULL) {
         return KVS_ENOMEM;
     }
-    if (mirror_has(top, name)) {
-        *ret_path = name;
-    } else if (!is_optional) {
-        config_problem_add(
-            problems, from, it->value->line, it->value->column,
-            "imports '%.60s', which does not exist. If it is optional, write 'optional:' before it",
-            name);
-        return KVS_ECONFLICT;
+    is_inside = mirror_path_tidy(path);
+    if (is_optional || (is_inside && (*path == '\0' || mirror_has(top, path)))) {
+        *ret_path = is_inside ? path : NULL;
+        return 0;
     }
-    return 0;
+    config_problem_add(problems, from, it->value->line, it->value->column,
+                       "imports '%.60s', which %s. If it is optional, write 'optional:' before it",
+                       is_inside ? path : name,
+                       is_inside ? "does not exist" : "is outside the repository");
+    return KVS_ECONFLICT;
 }
 
-/* Reads an imported file, unless it was imported before. */
-static int import(struct work *w, const struct listed *it)
+/* Reads an imported file, unless it is missing or was imported before. `path` is NULL if there was
+ * no memory for it. */
+static int import_file(struct work *w, const char *path)
 {
     struct composed found = {0};
-    const char *path;
-    int rc = compose_import(w->folders[0].tree, it, w->arena, w->problems, &path);
+    int rc;
 
-    for (uint32_t i = 0; path != NULL && i < w->import_count; i++) {
-        path = strcmp(w->imports[i], path) == 0 ? NULL : path;
-    }
     if (path == NULL) {
-        return rc;
+        return kvs_err(w->err, KVS_ENOMEM, "out of memory");
     }
-    if (w->import_count == CONFIG_IMPORT_MAX) {
-        return kvs_err(w->err, KVS_ETOOMANY, "more than %u files are imported", CONFIG_IMPORT_MAX);
+    for (uint32_t i = 0; i < w->import_count; i++) {
+        if (strcmp(w->imports[i], path) == 0) {
+            return 0;
+        }
+    }
+    if (!mirror_has(w->folders[0].tree, path)) {
+        return 0;
+    }
+    if (w->import_count == IMPORTED_MAX) {
+        return kvs_err(w->err, KVS_ETOOMANY, "more than %u files are imported", IMPORTED_MAX);
     }
     w->imports[w->import_count++] = path;
     rc = read_file(w, &w->folders[0], path, &found);
     return rc != 0 ? rc : add_applying(w, &found);
 }
 
+/* Reads the version of an import for a profile, or the import itself if that is NULL. A folder
+ * stands for the files that the application would get from it as a search path. */
+static int import_profile(struct work *w, const char *path, const char *profile)
+{
+    int rc = 0;
+
+    if (!mirror_is_folder(path)) {
+        return import_file(w, profile == NULL ? path : of_profile(w->arena, path, profile));
+    }
+    for (uint32_t f = 0; f < w->folder_count; f++) {
+        if (strcmp(w->folders[f].path, path) == 0) {
+            return 0; /* it is read anyway */
+        }
+    }
+    for (uint32_t n = w->who->name_count + 1; n-- > 0;) {
+        for (const char *const *e = ENDINGS; rc == 0 && *e != NULL; e++) {
+            rc = import_file(w, kvs_arena_printf(w->arena, "%s%s%s%s%s", path,
+                                                 n == 0 ? EVERYBODY : w->who->names[n - 1],
+                                                 profile == NULL ? "" : "-",
+                                                 profile == NULL ? "" : profile, *e));
+        }
+    }
+    return rc;
+}
+
+/* Reads the imports of a document, the last one first, and all versions for a profile before those
+ * of an earlier profile. */
+static int import_all(struct work *w, const struct document *d)
+{
+    struct listed list[CONFIG_IMPORT_MAX];
+    const char *paths[CONFIG_IMPORT_MAX];
+    uint32_t count = document_list(d, CONFIG_IMPORT, list, CONFIG_IMPORT_MAX);
+    int rc = 0;
+
+    if (count > CONFIG_IMPORT_MAX) {
+        config_problem_add(w->problems, d->path, list[0].value->line, list[0].value->column,
+                           CONFIG_TOO_MANY_IMPORTS);
+        return KVS_ECONFLICT;
+    }
+    for (uint32_t i = 0; rc == 0 && i < count; i++) {
+        rc = compose_import(w->folders[0].tree, &list[i], w->arena, w->problems, &paths[i]);
+    }
+    for (uint32_t p = w->profile_count + 1; rc == 0 && p-- > 0;) {
+        for (uint32_t i = count; rc == 0 && i-- > 0;) {
+            rc = paths[i] == NULL ? 0
+                                  : import_profile(w, paths[i], p == 0 ? NULL : w->profiles[p - 1]);
+        }
+    }
+    return rc;
+}
+
+/* ---- an application -------------------------------------------------------------------------- */
+
 /* Adds those documents of `from` that apply to the request, each after the files that it imports.
  * Recursion is as deep as the imports. */
 static int add_applying(struct work *w, struct composed *from)
 {
-    struct listed list[CONFIG_IMPORT_MAX];
     int rc = 0;
 
     for (uint32_t i = 0; rc == 0 && i < from->count; i++) {
         struct document *d = from->list[i];
-        uint32_t count;
 
         if (!document_applies(d, w->profiles, w->profile_count, w->problems)) {
             continue;
         }
-        count = document_list(d, "spring.config.import", list, CONFIG_IMPORT_MAX);
-        for (count = count < CONFIG_IMPORT_MAX ? count : CONFIG_IMPORT_MAX; rc == 0 && count > 0;
-             count--) {
-            rc = import(w, &list[count - 1]);
-        }
+        rc = import_all(w, d);
         rc = rc != 0 ? rc : open_values(w, d);
         rc = rc != 0 ? rc : add(w, w->out, d);
     }
@@ -391,6 +470,7 @@ static int add_overrides(struct work *w)
             memmove(at, at + 1, strlen(at));
         }
         v->key = v->own = v->name;
+        v->dotted_len = (uint32_t)len;
         v->kind = VALUE_TEXT;
         v->text = kvs_slice_str(text);
         v->path = d->path;
@@ -426,12 +506,13 @@ static void work_end(struct work *w)
 }
 
 int compose(const struct config *self, git_repository *repo, const char *content,
-            const struct asked *who, struct kvs_arena *arena, struct composed *ret,
+            const struct asked *who, enum door door, struct kvs_arena *arena, struct composed *ret,
             struct config_problems *problems, struct kvs_error *err)
 {
     struct work w = {.self = self,
                      .repo = repo,
                      .who = who,
+                     .door = door,
                      .arena = arena,
                      .problems = problems,
                      .err = err,
@@ -444,17 +525,6 @@ int compose(const struct config *self, git_repository *repo, const char *content
     rc = rc != 0 ? rc : read_files(&w);
     work_end(&w);
     return rc;
-}
-
-/* Returns the path of the file for a profile: "sites/nginx.conf" becomes
- * "sites/nginx-PROFILE.conf". */
-static const char *of_profile(struct kvs_arena *arena, const char *path, const char *profile)
-{
-    const char *slash = strrchr(path, '/'), *dot = strrchr(path, '.');
-    int len =
-        (int)(dot == NULL || (slash != NULL && dot < slash) ? strlen(path) : (size_t)(dot - path));
-
-    return kvs_arena_printf(arena, "%.*s-%s%s", len, path, profile, path + len);
 }
 
 int compose_plain(const struct config *self, git_repository *repo, const char *commit,
@@ -492,7 +562,7 @@ int compose_tree(const struct composed *c, enum door door, struct kvs_arena *are
     tree_init(ret, door, arena);
     for (uint32_t i = c->count; i-- > 0;) {
         for (const struct value *v = c->list[i]->root.child; rc == 0 && v != NULL; v = v->next) {
-            rc = tree_put(ret, v, c->count - i, NULL, problems);
+            rc = tree_put(ret, v, c->count - i, problems);
         }
     }
     return rc;

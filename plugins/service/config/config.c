@@ -112,6 +112,8 @@ static int init(const struct kvs_host *host, const void *conf, void **ret_self,
      * trees. */
     (void)git_libgit2_opts(GIT_OPT_SET_CACHE_OBJECT_LIMIT, GIT_OBJECT_TREE,
                            (size_t)TREE_CACHED_MAX);
+    /* The mirror has the only copy of a directory's history. */
+    (void)git_libgit2_opts(GIT_OPT_ENABLE_FSYNC_GITDIR, 1);
     self->host = host;
     self->conf = conf;
     self->label = self->conf->label[0] != '\0' ? self->conf->label : self->conf->default_label;

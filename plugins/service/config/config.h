@@ -7,6 +7,7 @@
  *   check.c      finds the invalid files of a commit, and what is served instead
  *   hints.c      finds probable mistakes that are not errors
  *   source.c     where commits come from: git fetch, or a plain directory
+ *   directory.c  makes a commit of a plain directory, following the links within it
  *   process.c    runs a program that must make progress
  *   mirror.c     the bare mirror: labels, files                  (libgit2)
  *   model/       the contents of files: documents, values, and output formats
@@ -179,7 +180,7 @@ int check_files(struct config *self, git_repository *repo, const char *commit,
 
 /* ---- hints.c --------------------------------------------------------------------------------- */
 
-/* Adds the placeholders of a file that are probably misspelt. Returns 0 or KVS_ENOMEM. */
+/* Adds what is probably a mistake in a valid file. Returns 0 or KVS_ENOMEM. */
 int hints_find(const struct config *self, git_repository *repo, const char *commit,
                const char *path, const struct document *d, struct kvs_arena *arena,
                struct config_problems *hints);
@@ -191,6 +192,11 @@ int source_fetch(struct config *self, struct kvs_error *err);
 int source_repository_ok(const struct config_conf *conf, struct kvs_error *err);
 /* Returns the address of the repository for display, without its password. */
 const char *source_shown(const struct config_conf *conf, char buf[CONFIG_REPOSITORY_MAX + 1]);
+
+/* ---- directory.c ----------------------------------------------------------------------------- */
+
+/* Commits the files in the index of the mirror to a branch, unless it has them already. */
+int directory_commit(git_repository *repo, const char *ref, struct kvs_error *err);
 
 /* ---- process.c ------------------------------------------------------------------------------- */
 
@@ -213,6 +219,8 @@ int process_run(const struct process *p, struct kvs_buf *out, struct kvs_error *
 
 /* ---- mirror.c -------------------------------------------------------------------------------- */
 
+/* Sets err to `what` and the last error of libgit2. */
+int mirror_problem(struct kvs_error *err, int code, const char *what);
 /* Opens the mirror and creates it if necessary. */
 int mirror_open(const char *path, git_repository **ret_repo, struct kvs_error *err);
 /* Finds a branch, a tag, or a commit by its first 7 to 40 digits. "main" also finds "master".
@@ -225,6 +233,13 @@ int mirror_read(git_repository *repo, const char *commit, const char *path, size
                 struct kvs_arena *arena, struct kvs_slice *ret_bytes, struct kvs_error *err);
 /* Returns the root folder of a commit, or a tree by its id. The caller frees it. */
 int mirror_tree(git_repository *repo, const char *id, git_tree **ret_tree, struct kvs_error *err);
+/* Paths of folders are empty, or end with a slash. */
+static inline int mirror_is_folder(const char *path)
+{
+    return *path == '\0' || path[strlen(path) - 1] == '/';
+}
+/* Resolves "." and ".." in place. Returns 0 if the path leads out of the repository. */
+int mirror_path_tidy(char *path);
 int mirror_has(const git_tree *tree, const char *path);
 /* Like mirror_read, but starts at a folder. `shown` is the whole path, for error messages. */
 int mirror_file(git_repository *repo, const git_tree *tree, const char *path, const char *shown,
@@ -280,12 +295,15 @@ struct composed {
 /* Selects the documents of an application. `content` is a commit or tree. Returns 0, KVS_ECONFLICT
  * after adding problems, or another code with err. */
 int compose(const struct config *self, git_repository *repo, const char *content,
-            const struct asked *who, struct kvs_arena *arena, struct composed *ret,
+            const struct asked *who, enum door door, struct kvs_arena *arena, struct composed *ret,
             struct config_problems *problems, struct kvs_error *err);
-#define CONFIG_IMPORT_MAX 32u /* maximum number of imports per request */
-/* Returns the path of an import such as "optional:file:sites/n.yml", relative to the importing
- * file. The path is NULL if the client has to read the import, or if an optional file does not
- * exist. Returns 0, KVS_ENOMEM, or KVS_ECONFLICT after adding a problem. */
+
+#define CONFIG_IMPORT           "spring.config.import"
+#define CONFIG_IMPORT_MAX       32u
+#define CONFIG_TOO_MANY_IMPORTS "a document can have at most 32 imports"
+/* Returns the path of an import such as "optional:file:../sites/n.yml", which is relative to the
+ * importing file. The path is NULL if the client has to read the import. If it is optional, the
+ * file may not exist. Returns 0, KVS_ENOMEM, or KVS_ECONFLICT after adding a problem. */
 int compose_import(const git_tree *top, const struct listed *it, struct kvs_arena *arena,
                    struct config_problems *problems, const char **ret_path);
 /* Reads a plain file from the first folder that has it, preferably the version for a profile.

@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: MIT
  *
- * Finds placeholders that are probably misspelt: ${db.hots} if there is a db.host; see config.h.
- * They are not errors, since the client may know the name. Names are looked up in the
- * configurations that the file belongs to according to its name. */
+ * Finds what is probably a mistake, but not an error; see config.h:
+ *
+ *   ${db.hots} if there is a db.host. The client may know the name. Names are looked up in the
+ *   configurations that the file belongs to according to its name.
+ *   UTF-8 in a .properties file, which only our own clients get unchanged.
+ *   Keys that cannot be nested, which only Spring's clients get. */
 #include "config.h"
 
-#define WORD_MAX 5000u /* maximum number of keys compared */
-#define PART_MAX 8u    /* maximum number of dashes considered in a file name */
+#define TYPO_MAX     12u      /* maximum length of the part in which two similar names differ */
+#define COMPARED_MAX 2000000u /* maximum number of keys compared for a file */
+#define SIMILAR_MAX  20000u   /* of these, how many are compared closely */
+#define PART_MAX     8u       /* maximum number of dashes considered in a file name */
 
 struct search {
     const struct config *self;
@@ -14,8 +19,9 @@ struct search {
     const char *commit, *path;
     struct kvs_arena *arena;
     struct composed found[PART_MAX];
+    struct tree trees[PART_MAX];
     uint32_t count;
-    const char **words; /* [WORD_MAX + 1], ends with NULL */
+    uint32_t compared, similar;
 };
 
 /* Selects the documents of all configurations to which a file such as shop-prod.yml belongs:
@@ -39,36 +45,68 @@ static int compose_all(struct search *s)
                                            name + cut + (cut < len));
         rc = who.names[0] == NULL || who.profiles[0] == NULL
                  ? KVS_ENOMEM
-                 : compose(s->self, s->repo, s->commit, &who, s->arena, &s->found[s->count],
-                           &ignored, NULL);
+                 : compose(s->self, s->repo, s->commit, &who, DOOR_OWN, s->arena,
+                           &s->found[s->count], &ignored, NULL);
+        rc = rc != 0 ? rc
+                     : compose_tree(&s->found[s->count], DOOR_OWN, s->arena, &s->trees[s->count],
+                                    &ignored);
         s->count += rc == 0;
     }
     return rc == KVS_ENOMEM ? rc : 0;
 }
 
-/* Returns whether a value has this name, or a name that begins with it. If not, `words` contains
- * all names. */
-static int is_known(struct search *s, struct kvs_slice name)
+/* Returns whether a value has this name, or a name that begins with it. */
+static int is_known(const struct search *s, struct kvs_slice name)
 {
-    uint32_t n = 0;
+    for (uint32_t i = 0; i < s->count; i++) {
+        if (tree_find(&s->trees[i], name) != NULL) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Whether two names are the same except for a short part, ignoring case. */
+static int is_similar(struct kvs_slice a, struct kvs_slice b)
+{
+    size_t len = a.len < b.len ? a.len : b.len, longer = a.len + b.len - len, head = 0, tail = 0;
+
+    if (longer - len > TYPO_MAX) {
+        return 0;
+    }
+    while (head < len && (a.ptr[head] | 0x20) == (b.ptr[head] | 0x20)) {
+        head++;
+    }
+    while (head + tail < len &&
+           (a.ptr[a.len - 1 - tail] | 0x20) == (b.ptr[b.len - 1 - tail] | 0x20)) {
+        tail++;
+    }
+    return longer - head - tail <= TYPO_MAX;
+}
+
+/* Returns the key that was probably meant, or NULL. */
+static const char *nearest(struct search *s, struct kvs_slice name)
+{
+    const char *best = NULL;
 
     for (uint32_t i = 0; i < s->count; i++) {
         for (uint32_t k = 0; k < s->found[i].count; k++) {
-            const struct value *v = s->found[i].list[k]->root.child;
+            for (const struct value *v = s->found[i].list[k]->root.child; v != NULL; v = v->next) {
+                const char *key = v->key.ptr;
 
-            for (; v != NULL; v = v->next) {
-                if (v->own.len >= name.len && memcmp(v->own.ptr, name.ptr, name.len) == 0 &&
-                    (v->own.len == name.len || strchr(".[", v->own.ptr[name.len]) != NULL)) {
-                    return 1;
+                if (s->compared++ >= COMPARED_MAX || s->similar >= SIMILAR_MAX) {
+                    return best;
                 }
-                if (n < WORD_MAX) {
-                    s->words[n++] = v->own.ptr;
+                if (is_similar(name, v->key)) {
+                    s->similar++;
+                    best =
+                        kvs_nearest(name, (const char *const[]){best == NULL ? key : best,
+                                                                best == NULL ? NULL : key, NULL});
                 }
             }
         }
     }
-    s->words[n] = NULL;
-    return 0;
+    return best;
 }
 
 static int has_lower(struct kvs_slice name)
@@ -106,8 +144,9 @@ static void look_at(struct search *s, const struct value *v, struct config_probl
     const char *p = v->text.ptr, *end = p + v->text.len, *near;
     struct kvs_slice name;
 
-    while (p != NULL && (name = next_name(&p, end)).ptr != NULL) {
-        if (!has_lower(name) || is_known(s, name) || (near = kvs_nearest(name, s->words)) == NULL) {
+    while (p != NULL && hints->count < CONFIG_PROBLEM_MAX &&
+           (name = next_name(&p, end)).ptr != NULL) {
+        if (!has_lower(name) || is_known(s, name) || (near = nearest(s, name)) == NULL) {
             continue;
         }
         config_problem_add(hints, v->path, v->line, v->column,
@@ -117,23 +156,43 @@ static void look_at(struct search *s, const struct value *v, struct config_probl
     }
 }
 
+static int try_nesting(const struct document *d, struct kvs_arena *arena,
+                       struct config_problems *hints)
+{
+    uint32_t rank = 1;
+    struct tree tree;
+    int rc = 0;
+
+    tree_init(&tree, DOOR_OWN, arena);
+    for (; rc == 0 && d != NULL; d = d->next, rank++) {
+        for (const struct value *v = d->root.child; rc == 0 && v != NULL; v = v->next) {
+            rc = tree_put(&tree, v, rank, hints);
+        }
+    }
+    return rc == KVS_ENOMEM ? rc : 0;
+}
+
 int hints_find(const struct config *self, git_repository *repo, const char *commit,
                const char *path, const struct document *d, struct kvs_arena *arena,
                struct config_problems *hints)
 {
-    struct search s = {self, repo, commit, path, arena, {{0}}, 0, NULL};
-    int rc = 0;
+    struct search s = {.self = self, .repo = repo, .commit = commit, .path = path, .arena = arena};
+    int rc = try_nesting(d, arena, hints), is_composed = 0;
 
+    if (d != NULL && d->garbled_line != 0) {
+        config_problem_add(hints, path, d->garbled_line, 1,
+                           "this file is UTF-8, but Spring's clients get it as ISO 8859-1, with "
+                           "garbled characters. For them, write \\u00e9 for an accented e, save it "
+                           "without a byte order mark, or use YAML");
+    }
     for (; rc == 0 && d != NULL; d = d->next) {
         for (const struct value *v = d->root.child; rc == 0 && v != NULL; v = v->next) {
             if ((v->kind != VALUE_TEXT && v->kind != VALUE_WORD) ||
                 memchr(v->text.ptr, '$', v->text.len) == NULL) {
                 continue;
             }
-            if (s.words == NULL) {
-                s.words = kvs_arena_alloc(arena, (WORD_MAX + 1) * sizeof *s.words);
-                rc = s.words == NULL ? KVS_ENOMEM : compose_all(&s);
-            }
+            rc = is_composed ? 0 : compose_all(&s);
+            is_composed = 1;
             if (rc == 0) {
                 look_at(&s, v, hints);
             }

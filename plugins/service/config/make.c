@@ -34,7 +34,7 @@ static int get(struct config_ask *a, git_repository *repo, const char *content, 
     struct resolver r;
     struct kvs_arena *arena = &a->arena;
     char text[400];
-    int rc = compose(a->loop->self, repo, content, &a->who, arena, c, &problems, err);
+    int rc = compose(a->loop->self, repo, content, &a->who, DOOR_OWN, arena, c, &problems, err);
 
     rc = rc != 0 ? rc : compose_tree(c, DOOR_OWN, arena, tree, &problems);
     r = tree_resolver(tree, &problems);
@@ -156,32 +156,52 @@ static int same(struct kvs_buf *like, const struct value *x, const struct value 
     return equal;
 }
 
-/* Compares the members of the maps `old` and `new`. Recursion is limited to CONFIG_DEPTH_MAX. */
-static void put_changes(struct kvs_buf *b, struct kvs_buf *path, const struct tree *from,
-                        const struct value *old, const struct tree *to, const struct value *new)
+struct changes {
+    struct kvs_buf *b, path;
+    struct tree from, to;
+};
+
+static void compare(struct changes *c, const struct value *old, const struct value *new);
+
+/* Compares the members that existed before, then new ones. Either map may be NULL. */
+static void compare_members(struct changes *c, const struct value *old, const struct value *new)
 {
-    size_t len = path->len;
+    size_t len = c->path.len;
 
-    /* First the members that existed before, then new ones. */
     for (int pass = 0; pass < 2; pass++) {
-        const struct value *other = pass == 0 ? new : old;
+        const struct value *map = pass == 0 ? old : new, *other = pass == 0 ? new : old;
 
-        for (const struct value *v = (pass == 0 ? old : new)->child; v != NULL; v = v->next) {
-            const struct value *w = value_find(pass == 0 ? &to->all : &from->all, other, v->name);
+        for (const struct value *v = map == NULL ? NULL : map->child; v != NULL; v = v->next) {
+            const struct value *w =
+                other == NULL ? NULL
+                              : value_find(pass == 0 ? &c->to.all : &c->from.all, other, v->name);
 
-            path->len = len;
-            kvs_buf_append_str(path, len == 0 ? "" : ".");
-            kvs_buf_append(path, v->name.ptr, v->name.len);
-            if (w == NULL) {
-                put_change(b, path, pass == 0 ? v : NULL, pass == 0 ? NULL : v);
-            } else if (pass == 0 && v->kind == VALUE_MAP && w->kind == VALUE_MAP) {
-                put_changes(b, path, from, v, to, w);
-            } else if (pass == 0 && !same(b, v, w)) {
-                put_change(b, path, v, w);
+            if (v != map->self && (pass == 0 || w == NULL)) {
+                kvs_buf_append_str(&c->path, len == 0 ? "" : ".");
+                kvs_buf_append(&c->path, v->name.ptr, v->name.len);
+                compare(c, pass == 0 ? v : NULL, pass == 0 ? w : v);
+                c->path.len = len;
             }
         }
     }
-    path->len = len;
+}
+
+static const struct value *map_of(const struct value *v)
+{
+    return v != NULL && v->kind == VALUE_MAP ? v : NULL;
+}
+
+/* Either value may be NULL. Recursion is limited to CONFIG_DEPTH_MAX. */
+static void compare(struct changes *c, const struct value *old, const struct value *new)
+{
+    const struct value *was = map_of(old), *is = map_of(new);
+
+    if ((was != NULL && (is != NULL || was->self != NULL)) || (is != NULL && is->self != NULL)) {
+        compare(c, was == NULL ? old : was->self, is == NULL ? new : is->self);
+        compare_members(c, was, is);
+    } else if (old == NULL || new == NULL ? old != new : !same(c->b, old, new)) {
+        put_change(c->b, &c->path, old, new);
+    }
 }
 
 int make_changes(struct config_ask *a, git_repository *repo, struct kvs_buf *b,
@@ -189,20 +209,19 @@ int make_changes(struct config_ask *a, git_repository *repo, struct kvs_buf *b,
 {
     char before[CONFIG_COMMIT_SIZE];
     struct composed old, new;
-    struct tree from, to;
-    struct kvs_buf path;
+    struct changes c = {.b = b};
     int rc = mirror_resolve(repo, a->from, before, err);
 
-    rc = rc != 0 ? rc : get(a, repo, before, &old, &from, err);
-    rc = rc != 0 ? rc : get(a, repo, a->content, &new, &to, err);
+    rc = rc != 0 ? rc : get(a, repo, before, &old, &c.from, err);
+    rc = rc != 0 ? rc : get(a, repo, a->content, &new, &c.to, err);
     if (rc != 0 || old.file_count + new.file_count == 0) { /* one of them may have no document */
         return rc != 0 ? rc : no_document(a, err);
     }
-    kvs_buf_init(&path, b->host, b->tag);
+    kvs_buf_init(&c.path, b->host, b->tag);
     kvs_buf_printf(b, "{\"from\":\"%s\",\"to\":\"%s\",\"changes\":[", before, a->version);
-    put_changes(b, &path, &from, &from.root, &to, &to.root);
+    compare_members(&c, &c.from.root, &c.to.root);
     kvs_buf_append_str(b, "]}\n");
-    b->failed |= path.failed;
-    kvs_buf_fini(&path);
+    b->failed |= c.path.failed;
+    kvs_buf_fini(&c.path);
     return 0;
 }

@@ -15,7 +15,7 @@
 #define HISTORY_MAX 10000u /* maximum number of commits examined */
 #define PATH_SIZE   1100u  /* files with longer paths are ignored */
 
-static int git_problem(struct kvs_error *err, int code, const char *what)
+int mirror_problem(struct kvs_error *err, int code, const char *what)
 {
     const git_error *e = git_error_last();
 
@@ -33,7 +33,7 @@ int mirror_open(const char *path, git_repository **ret_repo, struct kvs_error *e
     options.mode = 0700; /* configurations may contain secrets */
     return git_repository_init_ext(ret_repo, path, &options) == 0
                ? 0
-               : git_problem(err, KVS_EIO, "cannot open the mirror");
+               : mirror_problem(err, KVS_EIO, "cannot open the mirror");
 }
 
 static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
@@ -167,7 +167,7 @@ int mirror_commit(git_repository *repo, const git_oid *tree, char (*parents)[CON
         git_commit_free((git_commit *)(uintptr_t)before[--found]);
     }
     git_tree_free(top);
-    return rc == 0 ? 0 : git_problem(err, KVS_EIO, "cannot make a commit");
+    return rc == 0 ? 0 : mirror_problem(err, KVS_EIO, "cannot make a commit");
 }
 
 int mirror_parent(git_repository *repo, const char *commit, uint32_t index,
@@ -195,7 +195,7 @@ int mirror_ref_set(git_repository *repo, const char *ref, const char *commit, st
 
     rc = rc != 0 ? rc : git_reference_create(&made, repo, ref, &id, 1, NULL);
     git_reference_free(made);
-    return rc == 0 ? 0 : git_problem(err, KVS_EIO, "cannot store the commit in a git ref");
+    return rc == 0 ? 0 : mirror_problem(err, KVS_EIO, "cannot store the commit in a git ref");
 }
 
 static int by_digits(git_repository *repo, const char *label, char ret_commit[CONFIG_COMMIT_SIZE])
@@ -249,7 +249,7 @@ int mirror_tree(git_repository *repo, const char *id, git_tree **ret_tree, struc
     rc = rc != 0 ? rc : git_object_peel(&tree, object, GIT_OBJECT_TREE);
     git_object_free(object);
     if (rc != 0) {
-        return git_problem(err, KVS_ECORRUPT, "cannot read the mirror");
+        return mirror_problem(err, KVS_ECORRUPT, "cannot read the mirror");
     }
     *ret_tree = (git_tree *)tree;
     return 0;
@@ -288,7 +288,7 @@ static int read_blob(git_repository *repo, const git_oid *id, const char *path, 
                        size_max);
     }
     if (rc != 0 || git_blob_lookup(&blob, repo, id) != 0) {
-        return git_problem(err, KVS_ECORRUPT, "cannot read the mirror");
+        return mirror_problem(err, KVS_ECORRUPT, "cannot read the mirror");
     }
     copy = kvs_arena_strdup(arena, kvs_slice(git_blob_rawcontent(blob), size));
     git_blob_free(blob);
@@ -297,6 +297,30 @@ static int read_blob(git_repository *repo, const git_oid *id, const char *path, 
     }
     *ret_bytes = kvs_slice(copy, size);
     return 0;
+}
+
+int mirror_path_tidy(char *path)
+{
+    char *to = path;
+
+    for (const char *from = path; *from != '\0';) {
+        size_t len = strcspn(from, "/"), used = len + (from[len] == '/');
+
+        if (len == 2 && from[0] == '.' && from[1] == '.') {
+            if (to == path) {
+                return 0;
+            }
+            do {
+                to--;
+            } while (to > path && to[-1] != '/');
+        } else if (len > 1 || (len == 1 && *from != '.')) {
+            memmove(to, from, used);
+            to += used;
+        }
+        from += used;
+    }
+    *to = '\0';
+    return 1;
 }
 
 int mirror_has(const git_tree *tree, const char *path)
@@ -365,7 +389,7 @@ static int walk_folder(struct changes *c, const git_tree_entry *entry, const git
     int rc;
 
     if (git_tree_lookup(&tree, c->repo, git_tree_entry_id(entry)) != 0) {
-        return git_problem(c->err, KVS_ECORRUPT, "cannot read the mirror");
+        return mirror_problem(c->err, KVS_ECORRUPT, "cannot read the mirror");
     }
     if (was != NULL && git_tree_entry_type(was) == GIT_OBJECT_TREE) {
         /* If this fails, all files in the folder count as new. */
@@ -511,7 +535,7 @@ int mirror_history(git_repository *repo, const char *commit, const char *path, u
         add_found(repo, list, &count, &id);
     }
     if (count == 0) {
-        return git_problem(err, KVS_ECORRUPT, "cannot read the mirror");
+        return mirror_problem(err, KVS_ECORRUPT, "cannot read the mirror");
     }
     while ((c = take_newest(list, count, &first)) != NULL) {
         if (changes < limit && is_changed(c, path)) {

@@ -9,6 +9,8 @@
 
 #define NO_HOOKS "-c", "core.hooksPath=/dev/null"
 #define QUIET    NO_HOOKS, "-c", "core.fsync=all", "-c", "gc.autoDetach=false"
+/* libgit2 must be able to read the index, whatever git's settings on this machine are. */
+#define PLAIN_INDEX "-c", "core.splitIndex=false", "-c", "index.skipHash=false"
 /* git's cleanup runs after this many fetches. It does not run by itself. */
 #define TIDY_FETCHES 100u
 
@@ -244,30 +246,8 @@ static int fetch_git(struct config *self, const char *mirror, struct kvs_error *
 static int commit_directory(struct config *self, const char *mirror, struct kvs_error *err)
 {
     const char *from = self->conf->repository;
-    const char *const add[] = {"git", "-C",  from,  "--git-dir", mirror, "--work-tree",
-                               from,  QUIET, "add", "--all",     ".",    NULL};
-    const char *const changed[] = {"git", "-C",   from,       "--git-dir", mirror, "--work-tree",
-                                   from,  "diff", "--cached", "--quiet",   NULL};
-    const char *const commit[] = {"git",
-                                  "-C",
-                                  from,
-                                  "--git-dir",
-                                  mirror,
-                                  "--work-tree",
-                                  from,
-                                  QUIET,
-                                  "-c",
-                                  "user.name=kvs",
-                                  "-c",
-                                  "user.email=kvs@localhost",
-                                  "-c",
-                                  "commit.gpgSign=false",
-                                  "commit",
-                                  "--quiet",
-                                  "--no-verify",
-                                  "-m",
-                                  "the directory changed",
-                                  NULL};
+    const char *const add[] = {"git", "-C",        from,  "--git-dir", mirror, "--work-tree", from,
+                               QUIET, PLAIN_INDEX, "add", "--all",     ".",    NULL};
     char head[2 * CONFIG_NAME_MAX];
     git_repository *repo = NULL;
     int rc = mirror_open(mirror, &repo, err);
@@ -276,12 +256,10 @@ static int commit_directory(struct config *self, const char *mirror, struct kvs_
     if (rc == 0 && git_repository_set_head(repo, head) != 0) {
         rc = kvs_err(err, KVS_EINVAL, "'%s' cannot be the name of a branch", self->label);
     }
-    git_repository_free(repo);
     rc = rc != 0 ? rc : run(self, add, LOCAL, err);
-    if (rc != 0 || run(self, changed, LOCAL, NULL) == 0) {
-        return rc;
-    }
-    return run(self, commit, LOCAL, err);
+    rc = rc != 0 ? rc : directory_commit(repo, head, err);
+    git_repository_free(repo);
+    return rc;
 }
 
 static int fetch_into(struct config *self, const char *mirror, struct kvs_error *err)

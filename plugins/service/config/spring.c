@@ -88,7 +88,8 @@ int make_sources(struct config_ask *a, git_repository *repo, struct kvs_buf *b,
 {
     struct config_problems problems = {0};
     struct composed c;
-    int rc = compose(a->loop->self, repo, a->content, &a->who, &a->arena, &c, &problems, err);
+    int rc = compose(a->loop->self, repo, a->content, &a->who, DOOR_SPRING, &a->arena, &c,
+                     &problems, err);
 
     if (rc != 0) {
         return first_problem(&problems, rc, err);
@@ -146,6 +147,7 @@ static int put(struct merged *m, const struct value *v, uint32_t rank)
         return KVS_ENOMEM;
     }
     value_copy(at, v);
+    at->rank = rank;
     value_settle(at, DOOR_SPRING, m->all.arena);
     return 0;
 }
@@ -163,7 +165,8 @@ static int merge(struct config_ask *a, git_repository *repo, struct merged *m,
                  struct config_problems *problems, struct kvs_error *err)
 {
     struct composed c;
-    int rc = compose(a->loop->self, repo, a->content, &a->who, &a->arena, &c, problems, err);
+    int rc = compose(a->loop->self, repo, a->content, &a->who, DOOR_SPRING, &a->arena, &c, problems,
+                     err);
 
     *m = (struct merged){
         .all = {.arena = &a->arena}, .plain = {.kind = VALUE_MAP}, .lists = {.kind = VALUE_MAP}};
@@ -200,7 +203,7 @@ static int nest(struct tree *t, const struct value *parent, struct config_proble
     int rc = 0;
 
     for (const struct value *v = parent->child; rc == 0 && v != NULL; v = v->next) {
-        rc = tree_put(t, v, 1, NULL, problems);
+        rc = tree_put(t, v, v->rank, problems);
     }
     return rc;
 }
@@ -211,7 +214,9 @@ static const struct value *document_of(const struct tree *t)
 {
     const struct value *only = t->root.child;
 
-    return t->root.count == 1 && kvs_slice_eq_str(only->name, "document") ? only : &t->root;
+    return t->root.count == 1 && only->self == NULL && kvs_slice_eq_str(only->name, "document")
+               ? only
+               : &t->root;
 }
 
 static int write_merged(struct config_ask *a, const struct merged *m, struct kvs_buf *b,

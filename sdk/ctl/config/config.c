@@ -211,7 +211,7 @@ static enum outcome history_run(struct ctl *ctl)
 
 /* ---- status, refresh ------------------------------------------------------------------------- */
 
-void problems_print(struct ctl *ctl, const json_t *list, const char *before)
+void problems_print(struct ctl *ctl, FILE *to, const json_t *list, const char *before)
 {
     const json_t *p;
     size_t i;
@@ -220,14 +220,15 @@ void problems_print(struct ctl *ctl, const json_t *list, const char *before)
     {
         const char *serving = s_of(p, "serving");
 
-        (void)printf("%s%s", before, shown(ctl, s_of(p, "file")));
+        (void)fprintf(to, "%s%s", before, shown(ctl, s_of(p, "file")));
         if (u_of(p, "line") > 0) {
-            (void)printf(":%" PRIu64 ":%" PRIu64, u_of(p, "line"), u_of(p, "column"));
+            (void)fprintf(to, ":%" PRIu64 ":%" PRIu64, u_of(p, "line"), u_of(p, "column"));
         }
-        (void)printf(": %s%s\n", shown(ctl, s_of(p, "detail")),
-                     strcmp(serving, "last good version") == 0 ? ". Its last good version is served"
-                     : strcmp(serving, "the rest") == 0        ? ". The rest of it is served"
-                                                               : "");
+        (void)fprintf(to, ": %s%s\n", shown(ctl, s_of(p, "detail")),
+                      strcmp(serving, "last good version") == 0
+                          ? ". Its last good version is served"
+                      : strcmp(serving, "the rest") == 0 ? ". The rest of it is served"
+                                                         : "");
     }
 }
 
@@ -244,7 +245,7 @@ static enum outcome say_problems(struct ctl *ctl, const json_t *status)
     if (count > 0) {
         (void)printf("%s %s in this version:\n", painted(ctl, 'X'),
                      plural(ctl, count, "error", "errors"));
-        problems_print(ctl, json_object_get(refused, "problems"), "  ");
+        problems_print(ctl, stdout, json_object_get(refused, "problems"), "  ");
     }
     return count > 0 || has(status, "error") ? TROUBLE : DONE;
 }

@@ -4,9 +4,11 @@
  * them in batches, because a repository may have tens of thousands. */
 #include <dirent.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "config/config.h"
 
@@ -18,7 +20,12 @@
 
 struct validation {
     struct ctl *ctl;
-    json_t *batch; /* {"shop.yaml": "a: 1\n", ..} */
+    /* The real path of the folder if links within it are followed, as by `backend: directory`.
+     * Otherwise NULL. */
+    const char *top;
+    FILE *notes;      /* where warnings go: they are only a part of the result for people */
+    const char *mark; /* before a warning */
+    json_t *batch;    /* {"shop.yaml": "a: 1\n", ..} */
     size_t batch_size;
     uint64_t count, bad, left_out;
     char last[1024]; /* the last file with a problem */
@@ -51,8 +58,8 @@ static int is_nearly(const char *name)
 
 static void leave_out(struct validation *v, const char *path, const char *why)
 {
-    if (v->left_out++ < SHOWN_MAX && for_people(v->ctl)) {
-        (void)printf("%s %s is ignored: %s\n", painted(v->ctl, '!'), shown(v->ctl, path), why);
+    if (v->left_out++ < SHOWN_MAX) {
+        (void)fprintf(v->notes, "%s%s is ignored%s\n", v->mark, shown(v->ctl, path), why);
     }
 }
 
@@ -69,7 +76,7 @@ static void put_problems(struct validation *v, const json_t *list)
         (void)snprintf(v->last, sizeof v->last, "%s", s_of(p, "file"));
     }
     if (for_people(v->ctl)) {
-        problems_print(v->ctl, list, "");
+        problems_print(v->ctl, stdout, list, "");
     } else {
         put_list(v->ctl, list, "file");
     }
@@ -89,14 +96,11 @@ static void send_batch(struct validation *v)
     v->failed = answer == NULL;
     json_array_foreach(json_object_get(answer, "left_out"), i, path)
     {
-        leave_out(v, json_string_value(path), "its folder is not in search_paths");
+        leave_out(v, json_string_value(path), ": its folder is not in search_paths");
     }
     v->count -= u_of(answer, "left_out_count");
     put_problems(v, json_object_get(answer, "problems"));
-    if (for_people(v->ctl)) {
-        problems_print(v->ctl, json_object_get(answer, "hints"),
-                       textf(v->ctl, "%s ", painted(v->ctl, '!')));
-    }
+    problems_print(v->ctl, v->notes, json_object_get(answer, "hints"), v->mark);
 }
 
 /* ---- files ----------------------------------------------------------------------------------- */
@@ -116,18 +120,20 @@ static json_t *text_of(struct validation *v, const char *path, const char *relat
     } else {
         (void)fclose(f);
     }
-    if (f != NULL && out == NULL && ends_with(relative, ".properties")) { /* may be in Latin-1 */
-        struct kvs_buf b;
+    if (f != NULL && !ends_with(relative, ".properties") &&
+        (out == NULL || memchr(text, '\0', len) != NULL)) {
+        struct kvs_buf b; /* YAML may be UTF-16 */
 
         kvs_buf_init(&b, &ctl_heap, &ctl_memory);
-        for (size_t i = 0; i < len; i++) {
-            unsigned char c = (unsigned char)text[i];
-            char two[2] = {(char)(0xc0 | (c >> 6)), (char)(0x80 | (c & 0x3f))};
-
-            kvs_buf_append(&b, c < 0x80 ? &text[i] : two, c < 0x80 ? 1 : 2);
-        }
+        kvs_text_plain(&b, kvs_slice(text, len));
+        json_decref(out);
         out = json_stringn(b.ptr, b.len);
         kvs_buf_fini(&b);
+    } else if (f != NULL && out == NULL) { /* Latin-1, which as UTF-8 would cause a warning */
+        for (size_t i = 0; i < len; i++) {
+            text[i] = (unsigned char)text[i] < 0x80 ? text[i] : '?';
+        }
+        out = json_stringn(text, len);
     }
     free(text);
     return out;
@@ -166,33 +172,81 @@ static void add_file(struct validation *v, const char *path, const char *relativ
     }
 }
 
-static void walk(struct validation *v, const char *folder, const char *relative, unsigned depth)
+/* A folder that is being read. */
+struct folder {
+    const char *path, *relative;
+    const struct ignore_rule *rules;
+    int is_hidden; /* by .gitignore */
+    unsigned depth;
+};
+
+/* If the server would follow this link, replaces *st with the status of its target. */
+static void follow(const struct validation *v, const struct folder *f, const char *path,
+                   struct stat *st)
+{
+    char target[PATH_MAX + 1], here[PATH_MAX + 1], first;
+    size_t len;
+
+    if (v->top == NULL || readlink(path, &first, 1) != 1 || first == '/' ||
+        realpath(path, target) == NULL || realpath(f->path, here) == NULL) {
+        return;
+    }
+    len = strlen(target);
+    if (strncmp(target, v->top, strlen(v->top)) == 0 && target[strlen(v->top)] == '/' &&
+        (strncmp(here, target, len) != 0 || (here[len] != '/' && here[len] != '\0'))) {
+        (void)stat(target, st); /* if this fails, it remains a link */
+    }
+}
+
+static void walk(struct validation *v, struct folder f);
+
+static void visit(struct validation *v, const struct folder *f, const char *name)
+{
+    char path[PATH_MAX], relative[PATH_MAX];
+    struct stat st;
+    int is_hidden;
+
+    if (snprintf(path, sizeof path, "%s/%s", f->path, name) >= (int)sizeof path ||
+        snprintf(relative, sizeof relative, "%s%s%s", f->relative, *f->relative == '\0' ? "" : "/",
+                 name) >= (int)sizeof relative ||
+        lstat(path, &st) != 0) {
+        return;
+    }
+    is_hidden = f->is_hidden || ignore_hides(f->rules, relative, S_ISDIR(st.st_mode));
+    if (S_ISLNK(st.st_mode)) {
+        follow(v, f, path, &st);
+    }
+    if (S_ISDIR(st.st_mode) && f->depth < DEPTH_MAX) {
+        walk(v, (struct folder){path, relative, f->rules, is_hidden, f->depth + 1});
+    } else if (is_document(name) && S_ISLNK(st.st_mode)) {
+        leave_out(v, relative,
+                  v->top == NULL ? ": symbolic links are not followed"
+                                 : ": only relative links within the folder are followed");
+    } else if (is_document(name) && S_ISREG(st.st_mode)) {
+        if (is_hidden) { /* it is checked anyway, because it may have been committed */
+            leave_out(v, relative,
+                      v->top == NULL ? " by .gitignore: it is not served unless it is committed"
+                                     : " by .gitignore: it is not served");
+        }
+        add_file(v, path, relative, &st);
+    } else if (is_nearly(name) && !is_hidden) {
+        leave_out(v, relative, ": its name must end in .yml, .yaml or .properties");
+    }
+}
+
+static void walk(struct validation *v, struct folder f)
 {
     struct dirent **list = NULL;
-    int count = scandir(folder, &list, NULL, alphasort);
+    int count = scandir(f.path, &list, NULL, alphasort);
 
     if (count < 0) {
         v->failed = 1;
-        (void)fail(v->ctl, MISUSED, "'%s' cannot be read: %s", folder, strerror(errno));
+        (void)fail(v->ctl, MISUSED, "'%s' cannot be read: %s", f.path, strerror(errno));
     }
+    f.rules = ignore_read(v->ctl, f.rules, f.path, f.relative);
     for (int i = 0; i < count; i++) {
-        const char *name = list[i]->d_name;
-        char path[4096], below[4096];
-        struct stat st;
-        int fits = snprintf(path, sizeof path, "%s/%s", folder, name) < (int)sizeof path &&
-                   snprintf(below, sizeof below, "%s%s%s", relative, *relative == '\0' ? "" : "/",
-                            name) < (int)sizeof below;
-
-        if (!v->failed && fits && name[0] != '.' && lstat(path, &st) == 0) {
-            if (S_ISDIR(st.st_mode) && depth < DEPTH_MAX) {
-                walk(v, path, below, depth + 1);
-            } else if (is_document(name) && S_ISLNK(st.st_mode)) {
-                leave_out(v, below, "symbolic links are not followed");
-            } else if (is_document(name) && S_ISREG(st.st_mode)) {
-                add_file(v, path, below, &st);
-            } else if (is_nearly(name)) {
-                leave_out(v, below, "its name must end in .yml, .yaml or .properties");
-            }
+        if (!v->failed && list[i]->d_name[0] != '.') {
+            visit(v, &f, list[i]->d_name);
         }
         free(list[i]);
     }
@@ -202,9 +256,18 @@ static void walk(struct validation *v, const char *folder, const char *relative,
 enum outcome validate_run(struct ctl *ctl)
 {
     const char *top = ctl->line.words[0] == NULL ? "." : ctl->line.words[0];
-    struct validation v = {.ctl = ctl, .batch = json_object()};
+    const json_t *status = ctl_peek(ctl, NULL, "/v1/config", ctl->timeout_ms);
+    struct validation v = {.ctl = ctl,
+                           .notes = for_people(ctl) ? stdout : stderr,
+                           .mark = for_people(ctl) ? textf(ctl, "%s ", painted(ctl, '!'))
+                                                   : "kvsctl: warning: ",
+                           .batch = json_object()};
+    char real[PATH_MAX];
 
-    walk(&v, top, "", 0);
+    if (strcmp(s_of(status, "backend"), "directory") == 0) {
+        v.top = realpath(top, real);
+    }
+    walk(&v, (struct folder){.path = top, .relative = ""});
     send_batch(&v);
     json_decref(v.batch);
     if (v.failed) {
@@ -214,8 +277,8 @@ enum outcome validate_run(struct ctl *ctl)
         return fail(ctl, MISUSED, "'%s' has no file whose name ends in .yml, .yaml or .properties",
                     top);
     }
-    if (v.left_out > SHOWN_MAX && for_people(ctl)) {
-        (void)printf("  and %" PRIu64 " more\n", v.left_out - SHOWN_MAX);
+    if (v.left_out > SHOWN_MAX) {
+        (void)fprintf(v.notes, "  and %" PRIu64 " more\n", v.left_out - SHOWN_MAX);
     }
     if (v.bad == 0) {
         tell(ctl, "%s: the server would serve this commit",

@@ -528,6 +528,39 @@ directory() {
     server_stop
 }
 
+mounted() { # as Kubernetes mounts and updates a ConfigMap
+    local volume=$work/volume n
+    mkdir "$volume"
+    ln -s ..data/shop.yml ..data/sub "$volume"
+    echo 'secret: 1' >"$work/outside.yml"
+    ln -s ../outside.yml "$volume/out.yml"
+    ln -s "$work/outside.yml" "$volume/absolute.yml"
+    ln -s . "$volume/circle"
+    for n in 1 2; do
+        mkdir -p "$volume/..$n/sub"
+        echo 'spring.config.import: sub/db.yml' >"$volume/..$n/shop.yml"
+        echo "a: $n" >"$volume/..$n/sub/db.yml"
+        ln -sfn "..$n" "$volume/..data"
+        rm -rf "$volume/..$((n - 1))"
+        [ "$n" = 2 ] || server_start --set "plugins.service.config.repository=$volume" \
+            --set plugins.service.config.backend=directory
+        refresh
+        expect_json '[.refused.problems[].file]' '["absolute.yml","out.yml"]'
+        request GET /v1/config/shop/dev
+        expect_json .config.a "$n"
+    done
+    "$build_dir/bin/kvsctl" config validate "$volume" --endpoint "$url" -o table >"$work/said"
+    grep -q 'all 2 files are well-formed' "$work/said" || fail "validate does not follow links: $(cat "$work/said")"
+    echo 'a: [' >"$volume/sub/db-prod.yml" # it is only read because db.yml is imported
+    printf 'a: 2\na.b: 3\n' >"$volume/sub/db.yml"
+    n=$(git -C "$data/config/mirror.git" rev-parse main)
+    refresh
+    expect_json '.refused.problems[2].file' '"sub/db-prod.yml"'
+    request GET "/v1/config/shop/dev/main/changes?from=$n"
+    expect_json .changes '[{"name":"a.b","to":3}]'
+    server_stop
+}
+
 tokens() { # a token for one application cannot read the configuration of others
     local token path
     token=$("$build_dir/bin/kvsd" token new --name a --role viewer --tables orders \
@@ -591,4 +624,5 @@ without_git
 shallow
 directory
 tokens
+mounted
 echo "$steps requests"

@@ -100,6 +100,10 @@ SOURCES = [
     ({**IMPORTS, "shop.yml": "a: 1\nspring.config.import: [sub/one.yml, 'optional:file:./none.yml', "
       "'optional:configserver:http://x']"}, "/shop/x/LABEL",
      [(f, None) for f in ("sub/two.properties", "sub/one.yml (document #1)", "sub/one.yml (document #0)", "shop.yml")]),
+    ({"shop.yml": "spring.config.import: a/db.yml;c/, vault:a;b, ./", "a/db.yml": "spring.config.import: ../b/./log.yml",
+      **{name: "a: 1" for name in ("a/db-x.yml", "a/db-y.yml", "a/db-z.yml", "b/log.yml", "b/log-x.yml", "c/shop.yml")}},
+     "/shop/x,y/LABEL",
+     [(f, None) for f in ("a/db-y.yml", "a/db-x.yml", "c/shop.yml", "b/log-x.yml", "b/log.yml", "a/db.yml", "shop.yml")]),
     ({"shop.yml": "p: ${PORT:8080}\nq: ${x:-y}\nr: \\${z}\n"}, "/shop/default/LABEL",
      [("shop.yml", {"p": "${PORT:8080}", "q": "${x:-y}", "r": "\\${z}"})]),
     ({"shop.yml": "a: '{cipher}00'\nb: 1\nc: {d: '{cipher}x'}"}, "/shop/default/LABEL",

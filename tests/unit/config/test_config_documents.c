@@ -1,50 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Documents of the config server: the meaning of plain words, flattening, merging and writing. What
+ * Documents of the config server: the meaning of plain words, flattening and limits. What
  * clients of Spring Cloud Config should get was taken from its answers. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-#include <stdlib.h>
-
-#include <cmocka.h>
-
-#include "kvs/mock.h"
-#include "model/model.h"
-
-static struct kvs_mock *mock;
-static struct kvs_arena arena;
-static struct config_problems problems;
-
-static int open_world(void **state)
-{
-    (void)state;
-    mock = kvs_mock_new(&(struct kvs_mock_conf){.seed = 1});
-    kvs_arena_init(&arena, kvs_mock_host(mock), NULL, 0);
-    memset(&problems, 0, sizeof problems);
-    return mock == NULL;
-}
-
-static int close_world(void **state)
-{
-    (void)state;
-    kvs_arena_fini(&arena);
-    kvs_mock_free(mock);
-    return 0;
-}
-
-static struct document *parse(const char *path, const char *text)
-{
-    return document_parse(&arena, path, kvs_slice_str(text), &problems);
-}
-
-static const char *text_of(struct kvs_buf *b)
-{
-    const char *text = kvs_arena_strdup(&arena, kvs_buf_slice(b));
-
-    kvs_buf_fini(b);
-    return text;
-}
+#include "world.h"
 
 /* The values of all documents as clients of Spring get them: "a=1 b[0]=x | c=2". */
 static const char *flat(const char *path, const char *text)
@@ -72,32 +30,6 @@ static const char *flat(const char *path, const char *text)
     }
     return text_of(&b);
 }
-
-/* Merges files; later ones win. texts ends with NULL. */
-static void lay(struct tree *t, enum door door, const char *const *texts)
-{
-    tree_init(t, door, &arena);
-    for (uint32_t rank = 1; *texts != NULL; texts++, rank++) {
-        for (const struct document *d = parse("a.yaml", *texts); d != NULL; d = d->next) {
-            for (const struct value *v = d->root.child; v != NULL; v = v->next) {
-                assert_int_equal(tree_put(t, v, rank, NULL, &problems), 0);
-            }
-        }
-    }
-    assert_int_equal(problems.count, 0);
-}
-
-static const char *json_of(const struct value *root, enum door door)
-{
-    struct kvs_buf b;
-
-    kvs_buf_init(&b, kvs_mock_host(mock), &config_memory);
-    value_json(&b, root, door);
-    return text_of(&b);
-}
-
-#define LAID(door, ...)                                                                            \
-    (lay(&tree, door, (const char *const[]){__VA_ARGS__, NULL}), json_of(&tree.root, door))
 
 struct row {
     const char *text, *expected;
@@ -198,11 +130,40 @@ static void test_yaml__anchors__are_expanded(void **state)
         {"x: &x {a: 1}\ny: &y {a: 2, b: 2}\nz: {<<: [*x, *y], c: 3}",
          "x.a=1 y.a=2 y.b=2 z.a=1 z.b=2 z.c=3"},
         {"x: &x {a: 1}\ny: &y {<<: *x, b: 2}\nz: {<<: *y}", "x.a=1 y.a=1 y.b=2 z.a=1 z.b=2"},
+        {"x: &x {a: 1}\ny: &y {<<: *x}\nw: &w {a: 2}\nz: {<<: [*y, *w]}",
+         "x.a=1 y.a=1 w.a=2 z.a=1"},
+        {"a: &x 1\nb: *x\nc: &x 2\nd: *x", "a=1 b=1 c=2 d=2"},
         {"a: *no", "a.yml:1:4: this alias (*name) has no anchor (&name) above it"},
         {"a: {<<: 1}", "a.yml:1:9: '<<' takes a map, or a list of maps: '<<: *name'"},
     };
 
     (void)state;
+    check_rows("a.yml", ROWS, KVS_ARRAY_COUNT(ROWS));
+}
+
+/* Spring's parser accepts more than YAML allows. */
+static void test_yaml__what_snakeyaml_reads__is_read(void **state)
+{
+    static const struct row ROWS[] = {
+        {"a:\n  b: [\nx,\n  ]\n  c: {\n  d: 1\n  }", "a.b[0]=\"x\" a.c.d=1"},
+        {"a:\n  b: 'x\ny\n\tz'", "a.b=\"x y z\""},
+        {"a: \"x\"#c\nb: [x,#c\n y]#c\nc: |\n  'x'#\nd: x\n  \"y\"#z",
+         "a=\"x\" b[0]=\"x\" b[1]=\"y\" c=\"'x'#\\n\" d=\"x \\\"y\\\"#z\""},
+        {"a: [-, -1]", "a[0]=\"-\" a[1]=-1"},
+        {"a: &x k\n*x: 2", "a=\"k\" k=2"},
+        {"a: [1]\n%YAML 1.1\n---\nb: 1", "a[0]=1 | b=1"},
+        {"a: |\r  x\r\r  y\rb: 1\r", "a=\"x\\n\\ny\\n\" b=1"},
+        {"a: !!set {x, y}\nb: !!omap [c: 1]\nd: !!binary |\n  aG\n  k=\ne: ! 1\nf: {'': 1}",
+         "a[0]=\"x\" a[1]=\"y\" b.c=1 d=\"aGk=\" e=1 f.=1"},
+    };
+    const struct document *d = document_parse(&arena, "a.yml",
+                                              kvs_slice("\xff\xfe"
+                                                        "a\0:\0 \0\xe4\0",
+                                                        10),
+                                              DOOR_OWN, &problems);
+
+    (void)state;
+    assert_string_equal(d->root.child->text.ptr, "\xc3\xa4");
     check_rows("a.yml", ROWS, KVS_ARRAY_COUNT(ROWS));
 }
 
@@ -217,9 +178,6 @@ static void test_yaml__broken__says_where(void **state)
         {"a: {x: ${y}}", "a.yml:1:9: a value with ${..} inside {..} or [..] must be in quotes"},
         {"a:\xc2\xa0x\nb: 1", "a.yml:1:3: a no-break space (U+00A0): type a normal space"},
         {"a: \xff", "a.yml: is not UTF-8 text"},
-        {"\xff\xfe"
-         "a",
-         "a.yml: is UTF-16 text: save it as UTF-8"},
         {"? {a: 1}\n: 2", "a.yml:1:1: a key must be a scalar"},
         {"? [a]\n: 2", "a.yml:1:1: a key must be a scalar"},
     };
@@ -252,19 +210,6 @@ static void test_yaml__places__are_those_of_values(void **state)
 }
 
 /* ---- limits ---------------------------------------------------------------------------------- */
-
-static const char *repeated(const char *begin, const char *part, int count, const char *end)
-{
-    struct kvs_buf b;
-
-    kvs_buf_init(&b, kvs_mock_host(mock), &config_memory);
-    kvs_buf_append_str(&b, begin);
-    for (int i = 0; i < count; i++) {
-        kvs_buf_printf(&b, "%s", part);
-    }
-    kvs_buf_append_str(&b, end);
-    return text_of(&b);
-}
 
 /* Documents that would take minutes or all memory are refused immediately. Otherwise this test
  * would not end in time. */
@@ -302,6 +247,31 @@ static void test_yaml__limits__are_named(void **state)
     assert_non_null(strstr(flat("a.yml", "a: &a [*a]"), "a.yml:1"));
 }
 
+/* Whatever is expanded counts, and a long line is read in linear time. */
+static void test_files__expansion__is_bounded(void **state)
+{
+    const char *large = repeated("t: &t ", "0123456789", 10000, "\nl:\n"), *merges = "m0: &m0 {}\n";
+
+    (void)state;
+    for (int i = 0; i < 14; i++) {
+        merges = kvs_arena_printf(&arena, "%sm%d: &m%d {<<: [%s]}\n", merges, i + 1, i + 1,
+                                  repeated("", kvs_arena_printf(&arena, "*m%d, ", i), 8, ""));
+    }
+    assert_non_null(strstr(flat("a.yml", merges), "100000 values"));
+    assert_non_null(strstr(flat("a.yml", repeated(large, "- *t\n", 3000, "")), "16 MiB larger"));
+    assert_non_null(
+        strstr(flat("a.yml", repeated(large, "- *t : 1\n", 2, "")), "longer than 2048"));
+    assert_non_null(strstr(flat("a.yml", repeated("[", "1,", 300000, "]")), "100000 values"));
+    assert_non_null(
+        strstr(flat("a.yml", repeated("a: x\n \"\nb: ", "[", 300000, "")), "50 levels"));
+    assert_non_null(strstr(flat("a.yml", repeated("", "%TAG ! x\n", 3000, "")), "directives"));
+    assert_non_null(
+        strstr(flat("a.properties", repeated("a[]=", ",", 100001, "")), "100000 values"));
+    assert_non_null(parse("a.yml", repeated("a: [", "'a long line', ", 50000, "]")));
+    assert_non_null(
+        parse("a.yml", repeated("a: |\n  ", "[", 1000, repeated("\nb: x\n  ", "[", 1000, ""))));
+}
+
 /* ---- properties ------------------------------------------------------------------------------ */
 
 static void test_properties__keys_and_values__are_read_as_in_spring(void **state)
@@ -326,6 +296,20 @@ static void test_properties__keys_and_values__are_read_as_in_spring(void **state
 
     (void)state;
     check_rows("a.properties", ROWS, KVS_ARRAY_COUNT(ROWS));
+}
+
+static void test_properties__own_clients__get_utf8(void **state)
+{
+    struct tree tree;
+
+    (void)state;
+    assert_string_equal(LAID(DOOR_OWN,
+                             "!\xef\xbb\xbf"
+                             "a=\xc3\xa9",
+                             "!b=\xe9"),
+                        "{\"a\":\"\xc3\xa9\",\"b\":\"\xc3\xa9\"}");
+    assert_int_equal(parse_for(DOOR_OWN, "a.properties", "#\xc3\xa9\na=\xc3\xa9")->garbled_line, 2);
+    assert_int_equal(parse_for(DOOR_OWN, "a.properties", "a=\\u00e9")->garbled_line, 0);
 }
 
 static void test_properties__documents__are_parted_by_a_remark(void **state)
@@ -383,136 +367,7 @@ static void test_conditions__profiles__choose_documents(void **state)
     }
 }
 
-/* ---- merging --------------------------------------------------------------------------------- */
-
-/* Later documents win, maps are merged, and lists are replaced. A dotted key equals nested maps. */
-static void test_merge__maps_lists_and_order__later_wins(void **state)
-{
-    struct tree tree;
-
-    (void)state;
-    assert_string_equal(LAID(DOOR_OWN, "a: {x: 1, y: 2}\nl: [1, 2]\nz: 3",
-                             "z: 4\nnew: 5\na: {y: {deep: 1}}\nl: [3]"),
-                        "{\"a\":{\"x\":1,\"y\":{\"deep\":1}},\"l\":[3],\"z\":4,\"new\":5}");
-    assert_string_equal(LAID(DOOR_OWN, "a: {x: 1}\nl: [{b: 1, c: 2}]", "a: 1", "l[0].d: 5"),
-                        "{\"a\":1,\"l\":[{\"d\":5}]}");
-    assert_string_equal(LAID(DOOR_OWN, "a: 1\nb: [1]", "a.b: 2\nb: {}"),
-                        "{\"a\":{\"b\":2},\"b\":{}}");
-    assert_string_equal(LAID(DOOR_OWN, "m: {'[/x.y]': 1, 404: no, 0: a, 1: b}", "m: {}"),
-                        "{\"m\":{\"/x.y\":1,\"404\":\"no\",\"0\":\"a\",\"1\":\"b\"}}");
-    assert_string_equal(LAID(DOOR_OWN, "l: [1, 2, 3]", "l: []"), "{\"l\":[]}");
-    assert_string_equal(LAID(DOOR_OWN, "'l[2]': x\n'[0]': y"),
-                        "{\"l\":[null,null,\"x\"],\"0\":\"y\"}");
-}
-
-static void test_merge__far_elements__are_refused(void **state)
-{
-    struct tree tree;
-    const struct document *d = parse("a.yml", "'l[999999999]': x");
-
-    (void)state;
-    tree_init(&tree, DOOR_OWN, &arena);
-    assert_int_equal(tree_put(&tree, d->root.child, 1, NULL, &problems), KVS_ECONFLICT);
-    assert_non_null(strstr(problems.list[0].text, "far beyond the end of its list"));
-    d = parse("a.yml", repeated("", "a.", 60, "b: 1"));
-    assert_int_equal(tree_put(&tree, d->root.child, 1, NULL, &problems), KVS_ECONFLICT);
-}
-
-/* ---- placeholders ---------------------------------------------------------------------------- */
-
-static const char *resolved(enum door door, const char *text)
-{
-    struct resolver r;
-    struct tree tree;
-
-    lay(&tree, door, (const char *const[]){text, NULL});
-    r = tree_resolver(&tree, &problems);
-    r.strict = door == DOOR_SPRING;
-    return values_resolve(&r, &tree.root) == 0 ? json_of(&tree.root, door) : problems.list[0].text;
-}
-
-/* For our own clients, a placeholder that is the whole value keeps the type of what it refers to. A
- * placeholder without a value stays as written. */
-static void test_placeholders__own_clients__keep_types(void **state)
-{
-    (void)state;
-    assert_string_equal(resolved(DOOR_OWN, "n: 7\nt: '7'\na: ${n}\nb: ${t}\nc: x${n}${no:-y}\n"
-                                           "d: $${n}\ne: ${f.g}\nf: {g: '${a}'}\nh: ${no:-true}\n"
-                                           "i: ${no}\nj: ${PORT:8080}\nk: ${no:-${n}}"),
-                        "{\"n\":7,\"t\":\"7\",\"a\":7,\"b\":\"7\",\"c\":\"x7y\",\"d\":\"${n}\","
-                        "\"e\":7,\"f\":{\"g\":7},\"h\":true,\"i\":\"${no}\",\"j\":8080,\"k\":7}");
-    assert_string_equal(resolved(DOOR_OWN, "a: ${a}\nb: x${c}\nc: ${b}\nd: ${m}\nm: {x: 1}\ne: ${"),
-                        "{\"a\":\"${a}\",\"b\":\"x${b}\",\"c\":\"${b}\",\"d\":\"${m}\","
-                        "\"m\":{\"x\":1},\"e\":\"${\"}");
-}
-
-static void test_placeholders__spring_clients__get_text(void **state)
-{
-    (void)state;
-    assert_string_equal(
-        resolved(DOOR_SPRING, "n: 7\na: ${n}\nb: ${x:}\nc: ${x:${y:z}}\nd: \\${n}\ne: $${n}\n"
-                              "f: ${x:-y}\ng: ${x}\nk: n\nh: ${${k}}\ni: ${x:a:b}\nl: ''\nm: ${l}"),
-        "{\"n\":7,\"a\":\"7\",\"b\":\"\",\"c\":\"z\",\"d\":\"${n}\",\"e\":\"$7\",\"f\":\"-y\","
-        "\"g\":\"${x}\",\"k\":\"n\",\"h\":\"7\",\"i\":\"a:b\",\"l\":\"\",\"m\":\"\"}");
-    assert_non_null(strstr(resolved(DOOR_SPRING, "a: ${b}\nb: ${a}"), "refers back to itself"));
-}
-
-/* Values that grow without end are refused. */
-static void test_placeholders__growth__is_refused(void **state)
-{
-    struct kvs_buf b;
-
-    (void)state;
-    kvs_buf_init(&b, kvs_mock_host(mock), &config_memory);
-    kvs_buf_append_str(&b, "v0: 0123456789\n");
-    for (int i = 1; i < 30; i++) { /* 10 GiB */
-        kvs_buf_printf(&b, "v%d: ${v%d}${v%d}\n", i, i - 1, i - 1);
-    }
-    assert_non_null(strstr(resolved(DOOR_OWN, text_of(&b)), "becomes too long"));
-    memset(&problems, 0, sizeof problems);
-    kvs_buf_init(&b, kvs_mock_host(mock), &config_memory);
-    kvs_buf_append_str(&b, repeated("v: ", "0123456789", 6000, ""));
-    for (int i = 0; i < 300; i++) { /* each is small enough, but together they have 18 MB */
-        kvs_buf_printf(&b, "\nv%d: ${v}", i);
-    }
-    assert_non_null(strstr(resolved(DOOR_OWN, text_of(&b)), "longer than 16 MiB"));
-    memset(&problems, 0, sizeof problems);
-    /* A long text is accepted if it does not grow. */
-    assert_null(strstr(resolved(DOOR_OWN, repeated("v: ", "it is $5, ", 10000, "end")), "long"));
-}
-
-/* ---- writing --------------------------------------------------------------------------------- */
-
-/* A reader of YAML 1.1 gets the same values again. */
-static void test_yaml__written__looks_as_in_spring(void **state)
-{
-    static const char WORDS[] = "one two three four five six seven eight nine ten eleven twelve "
-                                "thirteen fourteen";
-    struct kvs_buf b;
-    struct tree tree;
-    char text[1000];
-
-    (void)state;
-    (void)snprintf(text, sizeof text,
-                   "a: '1'\nb: 'yes'\nc: ''\nd: 1.0\ne: {f: [1, {g: 2, h: [x]}], i: {}}\n"
-                   "j: \"a\\nb\\n\"\nk: \"a\\n\\n b\"\nl: 'it''s: so'\nm: \"\\t\"\nn: ' x'\n"
-                   "o: '2031-04-05'\np: '#'\nq: a#b\nr: %s\ns: '%s: x'\n'null': ~\n"
-                   "t: \"%s\\t\\tx \\ty\"",
-                   WORDS, WORDS, WORDS);
-    lay(&tree, DOOR_SPRING, (const char *const[]){text, NULL});
-    kvs_buf_init(&b, kvs_mock_host(mock), &config_memory);
-    value_yaml(&b, &tree.root, &arena);
-    assert_string_equal(
-        text_of(&b), "a: '1'\nb: 'yes'\nc: ''\nd: 1.0\ne:\n  f:\n  - 1\n  - g: 2\n    h:\n"
-                     "    - x\n  i: ''\nj: |\n  a\n  b\nk: |-\n  a\n\n   b\nl: 'it''s: so'\n"
-                     "m: \"\\t\"\nn: ' x'\no: '2031-04-05'\np: '#'\nq: a#b\n"
-                     "r: one two three four five six seven eight nine ten eleven twelve thirteen "
-                     "fourteen\n"
-                     "s: 'one two three four five six seven eight nine ten eleven twelve thirteen "
-                     "fourteen:\n  x'\n'null': ''\n"
-                     "t: \"one two three four five six seven eight nine ten eleven twelve thirteen "
-                     "fourteen\\t\\\n  \\tx \\ty\"\n");
-}
+/* ---- dates and problems ---------------------------------------------------------------------- */
 
 /* Readers of YAML 1.1 take these words for dates. */
 static void test_words__dates__are_known(void **state)
@@ -590,24 +445,20 @@ static void test_problem__names_of_any_bytes__are_utf8(void **state)
 
 int main(void)
 {
-#define CASE(name) cmocka_unit_test_setup_teardown(name, open_world, close_world)
     const struct CMUnitTest cases[] = {
         CASE(test_words__own_clients__get_what_json_says),
         CASE(test_words__spring_clients__get_what_yaml_1_1_says),
         CASE(test_yaml__maps_and_lists__become_flat),
         CASE(test_yaml__anchors__are_expanded),
+        CASE(test_yaml__what_snakeyaml_reads__is_read),
         CASE(test_yaml__broken__says_where),
         CASE(test_yaml__places__are_those_of_values),
         CASE(test_yaml__limits__are_named),
+        CASE(test_files__expansion__is_bounded),
         CASE(test_properties__keys_and_values__are_read_as_in_spring),
+        CASE(test_properties__own_clients__get_utf8),
         CASE(test_properties__documents__are_parted_by_a_remark),
         CASE(test_conditions__profiles__choose_documents),
-        CASE(test_merge__maps_lists_and_order__later_wins),
-        CASE(test_merge__far_elements__are_refused),
-        CASE(test_placeholders__own_clients__keep_types),
-        CASE(test_placeholders__spring_clients__get_text),
-        CASE(test_placeholders__growth__is_refused),
-        CASE(test_yaml__written__looks_as_in_spring),
         CASE(test_words__dates__are_known),
         CASE(test_parse__out_of_memory__is_no_problem_of_the_file),
         CASE(test_problem__names_of_any_bytes__are_utf8),

@@ -111,23 +111,26 @@ int reader_begin(struct reader *r)
 
 int reader_put(struct reader *r, const struct value *value)
 {
-    int is_same = value->own.ptr == value->key.ptr;
+    int is_same = kvs_slice_eq(value->own, value->key);
     struct kvs_slice key = value->key, own = value->own;
+    size_t size = key.len + value->text.len;
     struct value *v;
 
     if (key.len > CONFIG_KEY_MAX) {
-        return reader_complain(r, value->line, value->column,
-                               "the key is longer than 2048 bytes, which is the limit");
+        return reader_complain(r, value->line, value->column, CONFIG_KEY_TOO_LONG);
     }
-    r->grown += key.len;
-    if (r->grown > CONFIG_GROWN_MAX) {
+    if (size > r->room) {
         return reader_complain(
             r, value->line, value->column,
-            "the keys up to this point take more than 64 MiB, which is the limit");
+            "nesting and aliases make the keys and values more than 16 MiB larger "
+            "than the file, which is the limit");
     }
+    r->room -= size;
     key.ptr = kvs_arena_strdup(r->arena, key);
     own.ptr = is_same ? key.ptr : kvs_arena_strdup(r->arena, own);
-    v = key.ptr == NULL || own.ptr == NULL ? NULL : value_member(&r->all, &r->last->root, key);
+    v = key.ptr == NULL || own.ptr == NULL
+            ? NULL
+            : value_member(&r->all, &r->last->root, r->door == DOOR_OWN ? own : key);
     if (v == NULL) {
         return reader_no_memory(r);
     }
@@ -160,34 +163,20 @@ int document_is_one(const char *path)
     return reader_of(path) != NULL;
 }
 
-/* Checks the encoding. YAML must be UTF-8, while every byte is valid in properties, which are
- * Latin-1. */
-static int is_readable(struct reader *r, int is_yaml)
-{
-    const char *nul = r->text.len == 0 ? NULL : memchr(r->text.ptr, '\0', r->text.len);
-
-    if (r->text.len > 1 &&
-        (memcmp(r->text.ptr, "\xff\xfe", 2) == 0 || memcmp(r->text.ptr, "\xfe\xff", 2) == 0)) {
-        (void)reader_complain(r, 0, 0, "is UTF-16 text: save it as UTF-8");
-    } else if (nul != NULL) {
-        (void)reader_complain(r, 0, 0, "contains a NUL byte: this is not a text file");
-    } else if (is_yaml && !kvs_utf8_valid(r->text)) {
-        (void)reader_complain(r, 0, 0, "is not UTF-8 text");
-    } else {
-        return 1;
-    }
-    return 0;
-}
-
 struct document *document_parse(struct kvs_arena *arena, const char *path, struct kvs_slice text,
-                                struct config_problems *problems)
+                                enum door door, struct config_problems *problems)
 {
-    struct reader r = {
-        .arena = arena, .path = path, .text = text, .problems = problems, .all = {.arena = arena}};
+    struct reader r = {.arena = arena,
+                       .path = path,
+                       .text = text,
+                       .door = door,
+                       .problems = problems,
+                       .all = {.arena = arena},
+                       .room = text.len + CONFIG_GROWN_MAX};
     void (*read)(struct reader * r) = reader_of(path);
     uint32_t before = problems->count;
 
-    if (read != NULL && is_readable(&r, read == yaml_read)) {
+    if (read != NULL) {
         read(&r);
     }
     for (struct document *d = r.first; d != NULL; d = d->next) {

@@ -260,14 +260,24 @@ static void put_single(struct emitter *e, const struct value *v, uint32_t indent
     }
 }
 
-/* Names with dots are put in brackets, because readers would split them. */
-static void put_name(struct emitter *e, struct kvs_slice name)
+/* Returns the name that a member from tree_next has in `map`; ptr is NULL if out of memory. Names
+ * with dots are put in brackets, because readers would split them. */
+static struct kvs_slice name_of(struct emitter *e, const struct value *map, const struct value *v)
 {
-    const char *text = name.len > 0 && memchr(name.ptr, '.', name.len) != NULL
-                           ? kvs_arena_printf(e->arena, "[%.*s]", (int)name.len, name.ptr)
-                           : NULL;
+    struct kvs_slice name = tree_name(v), before = {"", 0};
+    int has_dot = name.len > 0 && memchr(name.ptr, '.', name.len) != NULL;
 
-    put_text(e, text == NULL ? name : kvs_slice_str(text), 0);
+    if (v->parent != map) {
+        before = name_of(e, map, v->parent);
+        if (v->parent->self == v || before.ptr == NULL) {
+            return before;
+        }
+    } else if (!has_dot) {
+        return name;
+    }
+    return kvs_slice_str(kvs_arena_printf(e->arena, "%.*s%s%.*s%s", (int)before.len, before.ptr,
+                                          has_dot ? "[" : ".", (int)name.len, name.ptr,
+                                          has_dot ? "]" : ""));
 }
 
 /* Writes members or elements, the first one on the current line. Recursion is limited to
@@ -275,17 +285,21 @@ static void put_name(struct emitter *e, struct kvs_slice name)
 static void put_children(struct emitter *e, const struct value *parent, uint32_t indent)
 {
     int is_list = parent->kind == VALUE_LIST;
+    const struct value *first = tree_next(parent, NULL);
 
-    for (const struct value *v = parent->child; v != NULL; v = v->next) {
+    for (const struct value *v = first; v != NULL; v = tree_next(parent, v)) {
         uint32_t below = indent + 2;
 
-        if (v != parent->child) {
+        if (v != first) {
             new_line(e, indent);
         }
         if (is_list) {
             put(e, "- ", 2);
         } else {
-            put_name(e, v->name);
+            struct kvs_slice name = name_of(e, parent, v);
+
+            e->b->failed |= name.ptr == NULL;
+            put_text(e, name, 0);
             put(e, ":", 1);
         }
         if (is_single(v)) {

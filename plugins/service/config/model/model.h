@@ -4,6 +4,7 @@
  *
  *   yaml.c, properties.c   a file's text  ->  documents: flat lists of values, "db.hosts[0]": a
  *   compose.c              the documents of an application, highest precedence first
+ *   members.c              finds values by name
  *   tree.c                 merged documents, nested: {"db":{"hosts":["a"]}}
  *   words.c                the meaning of unquoted words
  *   values.c               placeholders
@@ -11,8 +12,8 @@
  *
  * Two kinds of clients read the same values. Clients of our own routes get them nested, and
  * unquoted words mean what they mean in JSON. Clients of Spring Cloud Config get them flat, and
- * unquoted words mean what they mean in YAML 1.1: `yes` is true. So values keep their original text
- * until they are converted for a kind of client, the "door" (value_settle).
+ * unquoted words mean what they mean in YAML 1.1: `yes` is true. A file is parsed for one kind of
+ * client, the "door", and values keep their original text until they are converted (value_settle).
  *
  * Everything is allocated in the arena of a request, which must also contain the parsed text. */
 #ifndef SERVICE_CONFIG_MODEL_H
@@ -25,11 +26,18 @@
 #define CONFIG_DOCUMENT_MAX 1000u   /* maximum number of documents in a file */
 #define CONFIG_DEPTH_MAX    50u /* maximum nesting of maps and lists, and maximum parts of a key */
 #define CONFIG_KEY_MAX      2048u /* maximum length of a key including its parents */
-/* Maximum total size of all keys of a file. */
-#define CONFIG_GROWN_MAX   (64u << 20)
+/* By how much the keys and values of a file may grow when nesting and aliases are expanded. */
+#define CONFIG_GROWN_MAX   (16u << 20)
 #define CONFIG_PROBLEM_MAX 20u
 
+#define CONFIG_TOO_MANY     "a file can have at most 100000 values: split it"
+#define CONFIG_TOO_DEEP     "is nested more than 50 levels deep; that is the limit"
+#define CONFIG_KEY_TOO_LONG "the key is longer than 2048 bytes, which is the limit"
+#define CONFIG_HAS_NUL      "contains a NUL byte: this is not a text file"
+
 extern const struct kvs_mem_tag config_memory;
+
+enum door { DOOR_OWN = 0, DOOR_SPRING = 1 };
 
 /* ---- problems -------------------------------------------------------------------------------- */
 
@@ -75,10 +83,14 @@ enum value_kind {
 struct value {
     struct value *next;                  /* the next sibling */
     struct value *parent, *child, *last; /* for maps and lists */
-    struct kvs_slice name;               /* the name in its parent */
+    /* For a map whose name also has a value, as with a.b=1 and a.b.c=2: the child that is that
+     * value. Otherwise NULL. */
+    struct value *self;
+    struct kvs_slice name; /* the name in its parent */
     /* The complete name for clients of Spring Cloud Config, such as "errors[404]". */
     struct kvs_slice key;
-    /* The complete name for our own clients, such as "errors.404"; usually the same. */
+    /* The complete name for nesting, such as "errors.404"; usually the same. For our own clients, a
+     * key that must stay whole is between two NULs. */
     struct kvs_slice own;
     struct kvs_slice text;
     const char *path;      /* path of the file */
@@ -87,7 +99,11 @@ struct value {
     uint32_t rank;         /* rank of its document; the highest one has precedence */
     uint32_t count;        /* number of children */
     uint32_t age, born;    /* children whose `born` differs from the parent's `age` were removed */
-    uint32_t state;        /* VALUE_IS_FINAL; otherwise used by values.c */
+    /* In documents: the length of `own` up to the end of the last key that was written with dots.
+     * In trees: not 0 if such a key leads to this value or through it. */
+    uint32_t dotted_len;
+    uint32_t has_whole; /* the name of a child has dots */
+    uint32_t state;     /* VALUE_IS_FINAL; otherwise used by values.c */
 };
 
 #define VALUE_IS_FINAL 2u /* its text is used as it is, even if it contains ${..} */
@@ -116,6 +132,8 @@ struct document {
     const char *path;
     /* index: position in the file, not counting empty documents; is_one_of: the file has several */
     uint32_t index, is_one_of;
+    /* The first line of a .properties file in UTF-8 that Spring's clients get garbled; or 0. */
+    uint32_t garbled_line;
     struct value root; /* its children are all values, by key */
 };
 
@@ -123,11 +141,12 @@ struct reader {
     struct kvs_arena *arena;
     const char *path;
     struct kvs_slice text;
+    enum door door;
     struct config_problems *problems;
     struct values all;
     struct document *first, *last;
     uint32_t document_count, value_count;
-    size_t grown; /* total size of the keys */
+    size_t room; /* for further keys and values, in bytes */
 };
 
 /* Returns whether a file with this name contains documents: .yml, .yaml or .properties. */
@@ -135,7 +154,7 @@ int document_is_one(const char *path);
 /* Parses the documents of a file. Returns NULL if it has none, after adding problems, or after
  * setting problems->no_memory. */
 struct document *document_parse(struct kvs_arena *arena, const char *path, struct kvs_slice text,
-                                struct config_problems *problems);
+                                enum door door, struct config_problems *problems);
 /* For parsers. reader_begin starts a document; reader_put adds a value to it, replacing an earlier
  * one with the same key; reader_complain adds a problem. They return nonzero after adding a
  * problem, or if out of memory. reader_no_memory records that, and always returns nonzero. */
@@ -152,7 +171,7 @@ int document_applies(const struct document *d, const char *const *profiles, uint
                      struct config_problems *problems);
 
 /* Finds the elements of the list named `key`, which may also be written as a single value such as
- * "a, b". Returns their number; at most `max` are stored. */
+ * "a, b" or "a; b". Returns their number; at most `max` are stored. */
 struct listed {
     const struct value *value;
     struct kvs_slice text;
@@ -169,8 +188,6 @@ int profiles_expand(struct document *const *list, uint32_t list_count, struct kv
                     const char **profiles, uint32_t *count);
 
 /* ---- words.c --------------------------------------------------------------------------------- */
-
-enum door { DOOR_OWN = 0, DOOR_SPRING = 1 };
 
 /* Converts an unquoted word to VALUE_NULL, VALUE_TEXT or VALUE_PLAIN, depending on the kind of
  * client. */
@@ -189,13 +206,17 @@ struct tree {
 };
 
 void tree_init(struct tree *t, enum door door, struct kvs_arena *arena);
-/* Merges a value of a document into the tree. Maps are merged; anything else, including lists, is
- * replaced as a whole. Values of documents with higher precedence are kept. `ret` gets the merged
- * value and may be NULL. Returns 0, KVS_ENOMEM, or KVS_ECONFLICT after adding a problem. */
-int tree_put(struct tree *t, const struct value *flat, uint32_t rank, struct value **ret,
+/* Merges a value of a document into the tree, in which higher ranks have precedence; see tree.c.
+ * Returns 0, KVS_ENOMEM, or KVS_ECONFLICT after adding a problem. */
+int tree_put(struct tree *t, const struct value *flat, uint32_t rank,
              struct config_problems *problems);
 /* Returns the value with a name such as "db.hosts[0]", or NULL. */
 struct value *tree_find(const struct tree *t, struct kvs_slice name);
+/* Iterates over the members of a map as they are written. A name that is also a prefix gives
+ * several members: "a" and "a.b". `v` is NULL at first; returns NULL after the last member. */
+const struct value *tree_next(const struct value *map, const struct value *v);
+/* The name of a value in its parent; empty for the `self` of a map. */
+struct kvs_slice tree_name(const struct value *v);
 
 /* ---- values.c -------------------------------------------------------------------------------- */
 
@@ -208,7 +229,7 @@ struct resolver {
     /* Returns the value with this name, or NULL. */
     struct value *(*find)(const void *among, struct kvs_slice name);
     const void *among;
-    size_t grown;
+    size_t grown, searched; /* bytes that were written; that were searched in vain for a "}" */
 };
 
 /* Returns a resolver that looks up names in a tree. */

@@ -161,6 +161,24 @@ static int is_of(const struct value *v, const char *key)
            (v->key.len == n || v->key.ptr[n] == '[');
 }
 
+/* Returns the comma or semicolon after an element. Semicolons only separate files: in locations
+ * such as aws-secretsmanager:a;b they mean something to the client. */
+static const char *element_end(const char *p, const char *end)
+{
+    int is_file = 1;
+
+    for (const char *word = p; p < end && *p != ',' && (*p != ';' || !is_file); p++) {
+        if (*p == ':') {
+            struct kvs_slice prefix = kvs_slice(word, (size_t)(p - word));
+
+            is_file &= kvs_word_index(kvs_list_next(&prefix, ','),
+                                      (const char *const[]){"optional", "file", NULL}) >= 0;
+            word = p + 1;
+        }
+    }
+    return p;
+}
+
 uint32_t document_list(const struct document *d, const char *key, struct listed *list, uint32_t max)
 {
     uint32_t count = 0;
@@ -169,10 +187,8 @@ uint32_t document_list(const struct document *d, const char *key, struct listed 
         const char *p = v->text.ptr, *end = p + v->text.len, *from, *to;
 
         for (; is_of(v, key) && p < end; p = to + 1) {
-            const char *comma = memchr(p, ',', (size_t)(end - p));
-
             from = p;
-            to = comma == NULL ? end : comma;
+            to = element_end(p, end);
             while (from < to && *from == ' ') {
                 from++;
             }

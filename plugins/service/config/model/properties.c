@@ -6,7 +6,8 @@
  *   a[]=x,y          a[0]=x and a[1]=y
  *   #---             at the start of a line: starts another document
  *
- * The text is Latin-1, and all values are text. */
+ * All values are text. For clients of Spring the file is Latin-1. For our own clients it is UTF-8
+ * if that is valid, which a text in Latin-1 with accents hardly ever is. */
 #include "model.h"
 
 struct properties {
@@ -14,9 +15,11 @@ struct properties {
     const char *p, *end, *line_start;
     uint32_t line;
     struct kvs_buf key, value;
-    char remark;      /* the first character of the previous line if it is a comment */
-    int parts;        /* whether there was a "#---" that no comment follows */
-    int has_document; /* whether the first document has begun */
+    char remark; /* the first character of the previous line if it is a comment */
+    int parts;   /* whether there was a "#---" that no comment follows */
+    int is_utf8;
+    uint32_t garbled_line; /* see struct document */
+    int has_document;      /* whether the first document has begun */
 };
 
 static int is_blank(char c)
@@ -48,21 +51,21 @@ static void skip_blanks(struct properties *s)
 
 static void put_character(struct kvs_buf *b, uint32_t c)
 {
-    char utf8[3];
+    char utf8[4];
 
-    if (c < 0x80) {
-        utf8[0] = (char)c;
-        kvs_buf_append(b, utf8, 1);
-    } else if (c < 0x800) {
-        utf8[0] = (char)(0xc0 | (c >> 6));
-        utf8[1] = (char)(0x80 | (c & 0x3f));
-        kvs_buf_append(b, utf8, 2);
-    } else {
-        utf8[0] = (char)(0xe0 | (c >> 12));
-        utf8[1] = (char)(0x80 | ((c >> 6) & 0x3f));
-        utf8[2] = (char)(0x80 | (c & 0x3f));
-        kvs_buf_append(b, utf8, 3);
+    kvs_buf_append(b, utf8, kvs_utf8_put(c, utf8));
+}
+
+static void put_byte(struct properties *s, struct kvs_buf *b, char c)
+{
+    if (!s->is_utf8) {
+        put_character(b, (unsigned char)c);
+        return;
     }
+    if ((unsigned char)c >= 0x80 && s->garbled_line == 0) {
+        s->garbled_line = s->line;
+    }
+    kvs_buf_append(b, &c, 1);
 }
 
 /* Reads four hexadecimal digits at p. Returns UINT32_MAX if they are invalid. */
@@ -99,11 +102,7 @@ static int read_unicode(struct properties *s, struct kvs_buf *b)
               ? hex4(s->p + 2, s->end)
               : 0;
     if (low >= 0xdc00 && low < 0xe000) {
-        uint32_t all = 0x10000 + ((c - 0xd800) << 10) + (low - 0xdc00);
-        char utf8[4] = {(char)(0xf0 | (all >> 18)), (char)(0x80 | ((all >> 12) & 0x3f)),
-                        (char)(0x80 | ((all >> 6) & 0x3f)), (char)(0x80 | (all & 0x3f))};
-
-        kvs_buf_append(b, utf8, 4);
+        put_character(b, 0x10000 + ((c - 0xd800) << 10) + (low - 0xdc00));
         s->p += 6;
     } else {
         put_character(b, c >= 0xd800 && c < 0xe000 ? '?' : c);
@@ -119,7 +118,7 @@ static int read_character(struct properties *s, struct kvs_buf *b)
     char c = *s->p++;
 
     if (c != '\\') {
-        put_character(b, (unsigned char)c);
+        put_byte(s, b, c);
         return 0;
     }
     if (at_line_end(s)) { /* the next line is a continuation, whatever it looks like */
@@ -132,7 +131,7 @@ static int read_character(struct properties *s, struct kvs_buf *b)
         return read_unicode(s, b);
     }
     escape = strchr(ESCAPES, c);
-    put_character(b, escape == NULL ? (unsigned char)c : (unsigned char)MEANT[escape - ESCAPES]);
+    put_byte(s, b, escape == NULL ? c : MEANT[escape - ESCAPES]);
     return 0;
 }
 
@@ -175,7 +174,11 @@ static int read_value(struct properties *s, int is_list, struct value *ret)
 
 static int put(struct properties *s, struct value *v)
 {
+    if (++s->r->value_count > CONFIG_VALUE_MAX) {
+        return reader_complain(s->r, v->line, v->column, CONFIG_TOO_MANY);
+    }
     v->key = v->own = kvs_buf_slice(&s->key);
+    v->dotted_len = (uint32_t)v->own.len; /* there is no nesting that it could replace */
     return s->key.failed ? reader_no_memory(s->r) : reader_put(s->r, v);
 }
 
@@ -192,9 +195,6 @@ static int read_pair(struct properties *s)
     }
     if (rc != 0 || read_key(s) != 0) {
         return 1;
-    }
-    if (++s->r->value_count > CONFIG_VALUE_MAX) {
-        return reader_complain(s->r, s->line, 1, "a file can have at most 100000 values: split it");
     }
     len = s->key.len;
     if (len <= 2 || memcmp(s->key.ptr + len - 2, "[]", 2) != 0) {
@@ -233,6 +233,26 @@ static void read_remark(struct properties *s, int is_indented)
     s->remark = sign;
 }
 
+/* Returns nonzero after adding a problem. */
+static int choose_encoding(struct properties *s)
+{
+    struct kvs_slice text = s->r->text;
+
+    if (text.len > 1 &&
+        (memcmp(text.ptr, "\xff\xfe", 2) == 0 || memcmp(text.ptr, "\xfe\xff", 2) == 0)) {
+        return reader_complain(s->r, 0, 0, "is UTF-16 text: save it as UTF-8");
+    }
+    if (text.len > 0 && memchr(text.ptr, '\0', text.len) != NULL) {
+        return reader_complain(s->r, 0, 0, CONFIG_HAS_NUL);
+    }
+    s->is_utf8 = s->r->door == DOOR_OWN && kvs_utf8_valid(text);
+    if (s->is_utf8 && text.len >= 3 && memcmp(text.ptr, "\xef\xbb\xbf", 3) == 0) {
+        s->p = s->line_start = text.ptr + 3;
+        s->garbled_line = 1;
+    }
+    return 0;
+}
+
 void properties_read(struct reader *r)
 {
     struct properties s = {.r = r,
@@ -240,7 +260,7 @@ void properties_read(struct reader *r)
                            .end = r->text.ptr + r->text.len,
                            .line_start = r->text.ptr,
                            .line = 1};
-    int rc = 0;
+    int rc = choose_encoding(&s);
 
     kvs_buf_init(&s.key, r->arena->host, &config_memory);
     kvs_buf_init(&s.value, r->arena->host, &config_memory);
@@ -257,6 +277,9 @@ void properties_read(struct reader *r)
             rc = read_pair(&s);
         }
         next_line(&s);
+    }
+    if (r->first != NULL) {
+        r->first->garbled_line = s.garbled_line;
     }
     kvs_buf_fini(&s.key);
     kvs_buf_fini(&s.value);

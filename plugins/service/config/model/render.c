@@ -5,6 +5,33 @@
 
 #include <stdio.h>
 
+/* Appends the name that a member from tree_next has in `map`. */
+static void put_name(struct kvs_buf *b, const struct value *map, const struct value *v)
+{
+    struct kvs_slice name = tree_name(v);
+
+    if (v->parent != map) {
+        put_name(b, map, v->parent);
+        kvs_buf_append_str(b, v->parent->self == v ? "" : ".");
+    }
+    kvs_buf_append(b, name.ptr, name.len);
+}
+
+static void put_name_json(struct kvs_buf *b, const struct value *map, const struct value *v)
+{
+    struct kvs_buf name;
+
+    if (v->parent == map) {
+        kvs_json_str(b, tree_name(v));
+        return;
+    }
+    kvs_buf_init(&name, b->host, b->tag);
+    put_name(&name, map, v);
+    kvs_json_str(b, kvs_buf_slice(&name));
+    b->failed |= name.failed;
+    kvs_buf_fini(&name);
+}
+
 void value_json(struct kvs_buf *b, const struct value *v, enum door door)
 {
     int is_map = v->kind == VALUE_MAP, is_single = v->kind != VALUE_LIST && !is_map;
@@ -23,10 +50,10 @@ void value_json(struct kvs_buf *b, const struct value *v, enum door door)
         return;
     }
     kvs_buf_append_str(b, is_map ? "{" : "[");
-    for (const struct value *c = v->child; c != NULL; c = c->next) {
-        kvs_buf_append_str(b, c == v->child ? "" : ",");
+    for (const struct value *c = tree_next(v, NULL); c != NULL; c = tree_next(v, c)) {
+        kvs_json_comma(b);
         if (is_map) {
-            kvs_json_str(b, c->name);
+            put_name_json(b, v, c);
             kvs_buf_append_str(b, ":");
         }
         value_json(b, c, door);
@@ -40,10 +67,10 @@ static void put_origins(struct kvs_buf *b, const struct value *v, struct kvs_buf
     size_t len = path->len;
     char place[160];
 
-    for (const struct value *c = v->child; c != NULL; c = c->next) {
+    for (const struct value *c = tree_next(v, NULL); c != NULL; c = tree_next(v, c)) {
         path->len = len;
         kvs_buf_append_str(path, len == 0 ? "" : ".");
-        kvs_buf_append(path, c->name.ptr, c->name.len);
+        put_name(path, v, c);
         if (c->kind == VALUE_MAP && c->child != NULL) {
             put_origins(b, c, path);
             continue;

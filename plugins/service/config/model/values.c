@@ -13,9 +13,12 @@
  * Decrypted values are not searched for placeholders. */
 #include "model.h"
 
-#define STEP_MAX  32u         /* maximum nesting of placeholders that refer to placeholders */
-#define VALUE_MAX (64u << 10) /* by how much placeholders may make a value longer */
-#define GROWN_MAX (16u << 20) /* maximum size of all resolved values of a configuration */
+#define STEP_MAX     32u         /* maximum nesting of placeholders that refer to placeholders */
+#define VALUE_MAX    (64u << 10) /* by how much placeholders may make a value longer */
+#define GROWN_MAX    (16u << 20) /* maximum size of all resolved values of a configuration */
+#define SEARCHED_MAX (64u << 20) /* each "${" without a "}" is followed to the end of its text */
+
+#define TOO_LONG "makes the values longer than 16 MiB in total once their placeholders are resolved"
 
 enum { STATE_NEW = 0, STATE_RUNNING = 1, STATE_DONE = VALUE_IS_FINAL };
 
@@ -103,6 +106,8 @@ static int replace(struct place *at, struct kvs_slice inside, uint32_t steps)
     /* The name may contain a placeholder, as in ${db.${kind}}. */
     if (memchr(name.ptr, '$', name.len) != NULL) {
         rc = expand(at, name, steps + 1);
+        at->r->grown += at->out->len - before;
+        rc = rc == 0 && at->r->grown > GROWN_MAX ? complain(at, TOO_LONG) : rc;
         name = kvs_slice(
             kvs_arena_strdup(at->r->arena, kvs_slice(at->out->ptr + before, at->out->len - before)),
             at->out->len - before);
@@ -137,9 +142,13 @@ static int expand(struct place *at, struct kvs_slice text, uint32_t steps)
     int rc = steps > STEP_MAX ? complain(at, "has more than 32 nested placeholders") : 0;
 
     while (rc == 0 && p < end) {
-        const char *close = end - p > 2 && p[0] == '$' && p[1] == '{' ? closing(p + 2, end) : NULL;
+        int opens = end - p > 2 && p[0] == '$' && p[1] == '{';
+        const char *close = opens ? closing(p + 2, end) : NULL;
 
-        if (at->out->len > at->size_max) {
+        at->r->searched += opens && close == NULL ? (size_t)(end - p) : 0;
+        if (at->r->searched > SEARCHED_MAX) {
+            rc = complain(at, "has too many ${ without a closing }");
+        } else if (at->out->len > at->size_max) {
             rc = complain(at, "becomes too long once its placeholders are resolved");
         } else if (end - p > 2 && memcmp(p, escape, 3) == 0) {
             kvs_buf_append_str(at->out, "${");
@@ -194,9 +203,7 @@ static int resolve(struct resolver *r, struct value *v, uint32_t steps)
     v->state = STATE_DONE;
     r->grown += b.len;
     if (rc == 0 && r->grown > GROWN_MAX) {
-        rc = complain(
-            &at,
-            "makes the values longer than 16 MiB in total once their placeholders are resolved");
+        rc = complain(&at, TOO_LONG);
     }
     if (rc == 0) {
         int keeps_type = r->door == DOOR_OWN && is_whole(v->text);

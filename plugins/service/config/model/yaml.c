@@ -1,90 +1,66 @@
 /* SPDX-License-Identifier: MIT
  *
- * Parses YAML with libfyaml; see model.h. Anchors, aliases and `<<` are expanded: a map's own keys
- * take precedence over merged ones, and earlier merged maps over later ones. */
-#include <libfyaml.h>
+ * Reads the values of YAML documents; see model.h. Aliases and `<<` are expanded: a map's own keys
+ * take precedence over merged ones, and earlier merged maps over later ones. Everything that is
+ * expanded counts towards the limits, even if it is empty or hidden. */
 #include <stdlib.h>
 
-#include "model.h"
+#include "yaml_private.h"
+
+#define NOT_A_MAP "'<<' takes a map, or a list of maps: '<<: *name'"
 
 struct yaml {
     struct reader *r;
-    struct kvs_buf key, name; /* name of the current value: for clients of Spring, for our own */
-    uint32_t strange;         /* parent keys that are not text, so that key and name differ */
+    struct kvs_buf key, own; /* the names of the current value; see struct value */
+    size_t dotted_len;
 };
 
-/* ---- places ---------------------------------------------------------------------------------- */
-
-/* Sets the position of a value. Maps and lists have none, and keep the one that was set before. */
-static void locate(const struct yaml *y, struct value *v, struct fy_node *fyn)
+static void locate(struct value *v, const struct node *n)
 {
-    struct fy_token *token = fyn == NULL ? NULL : fy_node_get_scalar_token(fyn);
-    const struct fy_mark *mark = token == NULL ? NULL : fy_token_start_mark(token);
-    enum fy_node_style style = token == NULL ? FYNS_ANY : fy_node_get_style(fyn);
-
-    if (mark == NULL) {
-        return;
-    }
-    v->line = (uint32_t)mark->line + 1;
-    v->column = (uint32_t)mark->column + 1;
-    if (style == FYNS_SINGLE_QUOTED || style == FYNS_DOUBLE_QUOTED || fy_node_is_alias(fyn)) {
-        v->column -= v->column > 1;
-    } else if (style == FYNS_LITERAL || style == FYNS_FOLDED) {
-        uint32_t column = kvs_yaml_block_column(y->r->text, mark->input_pos);
-
-        v->line -= column > 0;
-        v->column = column > 0 ? column : v->column;
+    if (n->line != 0) {
+        v->line = n->line;
+        v->column = n->column;
     }
 }
 
-static int complain(const struct yaml *y, struct fy_node *at, const struct value *near,
+/* near: the position to use if the node has none. */
+static int complain(const struct yaml *y, const struct node *at, const struct value *near,
                     const char *what)
 {
     struct value v = *near;
 
-    locate(y, &v, at);
+    locate(&v, at);
     return reader_complain(y->r, v.line, v.column, what);
 }
 
-/* Returns the text of a scalar; ptr is NULL if it is not a scalar, or is empty. Lives as long as
- * the node. */
-static struct kvs_slice scalar_text(const struct yaml *y, struct fy_node *fyn)
+static int count_one(struct yaml *y, const struct node *at, const struct value *near)
 {
-    struct fy_token *token = fy_node_get_scalar_token(fyn);
-    const struct fy_mark *mark = token == NULL ? NULL : fy_token_start_mark(token);
-    struct kvs_slice text;
+    return ++y->r->value_count > CONFIG_VALUE_MAX ? complain(y, at, near, CONFIG_TOO_MANY) : 0;
+}
 
-    if (mark == NULL || !kvs_yaml_text(y->r->arena, y->r->text, mark->input_pos,
-                                       (uint32_t)fy_node_get_style(fyn), &text)) {
-        text.ptr = fy_node_get_scalar(fyn, &text.len);
-    }
-    return text;
+/* The node that an alias refers to, which is NULL if there is none. */
+static const struct node *followed(const struct node *n)
+{
+    return n->kind == NODE_ALIAS ? n->child : n;
+}
+
+static int has_tag(const struct node *n, const char *tag)
+{
+    return n->tag != NULL && strcmp(n->tag, tag) == 0;
 }
 
 /* ---- maps ------------------------------------------------------------------------------------ */
 
 struct pair {
-    struct kvs_slice name;
-    struct fy_node *key, *value;
-    uint32_t level, order; /* level 0: in the map itself; higher: in a map merged into it */
-    uint32_t hidden, reserved;
+    const struct node *key, *value;
+    uint32_t map; /* 0: in the map itself; otherwise the merged map, by falling precedence */
+    uint32_t order, hidden;
 };
 
 struct pairs {
     struct pair *list;
-    uint32_t count, room;
+    uint32_t count, room, map_count;
 };
-
-static int by_name(const void *a, const void *b)
-{
-    const struct pair *x = a, *y = b;
-    int c = kvs_slice_cmp(x->name, y->name);
-
-    return c != 0                 ? c
-           : x->level != y->level ? (x->level < y->level ? -1 : 1)
-           : x->order != y->order ? (x->order < y->order ? -1 : 1)
-                                  : 0;
-}
 
 static int by_order(const void *a, const void *b)
 {
@@ -93,10 +69,18 @@ static int by_order(const void *a, const void *b)
     return x->order < y->order ? -1 : x->order > y->order;
 }
 
+static int by_name(const void *a, const void *b)
+{
+    const struct pair *x = a, *y = b;
+    int c = kvs_slice_cmp(x->key->text, y->key->text);
+
+    return c != 0 ? c : x->map != y->map ? (x->map < y->map ? -1 : 1) : by_order(a, b);
+}
+
 static int add_pair(struct yaml *y, struct pairs *all, const struct pair *one)
 {
     if (all->count == all->room) {
-        uint32_t room = 2 * all->room + 8;
+        uint32_t room = 2 * all->room + 4;
         struct pair *more = kvs_arena_alloc(y->r->arena, room * sizeof *more);
 
         if (more == NULL) {
@@ -112,64 +96,61 @@ static int add_pair(struct yaml *y, struct pairs *all, const struct pair *one)
     return 0;
 }
 
-/* The node that an alias refers to. */
-static struct fy_node *followed(struct fy_node *fyn)
-{
-    return fyn != NULL && fy_node_is_alias(fyn) ? fy_node_resolve_alias(fyn) : fyn;
-}
-
-static int gather(struct yaml *y, struct pairs *all, struct fy_node *map, uint32_t level,
+static int gather(struct yaml *y, struct pairs *all, const struct node *map, uint32_t depth,
                   const struct value *near);
 
 /* Adds the members of the maps that `<<: *x` or `<<: [*x, *y]` merges into this one. */
-static int gather_merged(struct yaml *y, struct pairs *all, struct fy_node *value, uint32_t level,
-                         const struct value *near)
+static int gather_merged(struct yaml *y, struct pairs *all, const struct node *value,
+                         uint32_t depth, const struct value *near)
 {
-    struct fy_node *from = followed(value), *item;
-    void *at = NULL;
+    const struct node *from = followed(value);
     int rc = 0;
 
-    if (from != NULL && fy_node_is_mapping(from)) {
-        return gather(y, all, from, level, near);
+    if (from != NULL && from->kind == NODE_MAP) {
+        return gather(y, all, from, depth, near);
     }
-    if (from == NULL || !fy_node_is_sequence(from)) {
-        return complain(y, value, near, "'<<' takes a map, or a list of maps: '<<: *name'");
+    if (from == NULL || from->kind != NODE_LIST) {
+        return complain(y, value, near, NOT_A_MAP);
     }
-    while (rc == 0 && (item = fy_node_sequence_iterate(from, &at)) != NULL) {
-        item = followed(item);
-        rc = item != NULL && fy_node_is_mapping(item)
-                 ? gather(y, all, item, level, near)
-                 : complain(y, value, near, "'<<' takes a map, or a list of maps: '<<: *name'");
+    for (const struct node *n = from->child; rc == 0 && n != NULL; n = n->next) {
+        const struct node *map = followed(n);
+
+        rc = map == NULL || map->kind != NODE_MAP
+                 ? complain(y, value, near, NOT_A_MAP)
+                 : count_one(y, n, near) != 0 || gather(y, all, map, depth, near) != 0;
     }
     return rc;
 }
 
+static const char *key_check(const struct node *key)
+{
+    if (key == NULL || (key->kind != NODE_TEXT && (key->kind != NODE_WORD || key->text.len == 0))) {
+        return "a key must be a scalar";
+    }
+    return key->text.len > CONFIG_KEY_MAX                       ? CONFIG_KEY_TOO_LONG
+           : memchr(key->text.ptr, '\0', key->text.len) != NULL ? "a key must not contain \\0"
+                                                                : NULL;
+}
+
 /* Collects all members of a map, and of those merged into it. Recursion is limited to
  * CONFIG_DEPTH_MAX. */
-static int gather(struct yaml *y, struct pairs *all, struct fy_node *map, uint32_t level,
+static int gather(struct yaml *y, struct pairs *all, const struct node *map, uint32_t depth,
                   const struct value *near)
 {
-    struct fy_node_pair *one;
-    void *at = NULL;
-    int rc = level > CONFIG_DEPTH_MAX ? complain(y, map, near, "merges maps too deeply") : 0;
+    uint32_t number = all->map_count++;
+    int rc = depth > CONFIG_DEPTH_MAX ? complain(y, map, near, "merges maps too deeply") : 0;
 
-    while (rc == 0 && (one = fy_node_mapping_iterate(map, &at)) != NULL) {
-        struct pair p = {.key = followed(fy_node_pair_key(one)),
-                         .value = fy_node_pair_value(one),
-                         .level = level,
-                         .order = all->count};
+    for (const struct node *n = map->child; rc == 0 && n != NULL && n->next != NULL;
+         n = n->next->next) {
+        struct pair p = {.key = followed(n), .value = n->next, .map = number, .order = all->count};
+        const char *wrong = key_check(p.key);
 
-        p.name = p.key == NULL ? p.name : scalar_text(y, p.key);
-        if (p.name.len == 0 || memchr(p.name.ptr, '\0', p.name.len) != NULL) {
-            return complain(y, p.key, near, "a key must be a scalar");
+        if (wrong != NULL || count_one(y, n, near) != 0) {
+            return wrong == NULL ? 1 : complain(y, n, near, wrong);
         }
-        if (kvs_slice_eq_str(p.name, "<<") && fy_node_get_style(p.key) == FYNS_PLAIN) {
-            rc = gather_merged(y, all, p.value, level + 1, near);
-        } else if (++y->r->value_count > CONFIG_VALUE_MAX) {
-            rc = complain(y, p.key, near, "a file can have at most 100000 values: split it");
-        } else {
-            rc = add_pair(y, all, &p);
-        }
+        rc = p.key->kind == NODE_WORD && kvs_slice_eq_str(p.key->text, "<<")
+                 ? gather_merged(y, all, p.value, depth + 1, near)
+                 : add_pair(y, all, &p);
     }
     return rc;
 }
@@ -182,10 +163,10 @@ static int settle_pairs(struct yaml *y, struct pairs *all, const struct value *n
     for (uint32_t i = 1; i < all->count; i++) {
         struct pair *one = &all->list[i], *before = one - 1;
 
-        if (!kvs_slice_eq(one->name, before->name)) {
+        if (!kvs_slice_eq(one->key->text, before->key->text)) {
             continue;
         }
-        if (one->level == 0) {
+        if (one->map == 0) {
             return complain(y, one->key, near, "duplicate key");
         }
         one->hidden = 1;
@@ -194,235 +175,220 @@ static int settle_pairs(struct yaml *y, struct pairs *all, const struct value *n
     return 0;
 }
 
-/* ---- values ---------------------------------------------------------------------------------- */
+/* ---- names ----------------------------------------------------------------------------------- */
 
-static int read_node(struct yaml *y, struct fy_node *fyn, struct value *near, uint32_t depth);
-
-/* Appends a key to the names for both kinds of clients. For those of Spring, a key that is not
- * text, such as 7 or true, is put in brackets. */
-static void push_key(struct yaml *y, const struct pair *p)
+/* Whether a key in quotes would otherwise be split. "[a.b]" and "list[0]" mean what they do for
+ * Spring; YAML has no other way to write them. */
+static int stays_whole(const struct node *key)
 {
-    struct value word = {.kind = fy_node_get_style(p->key) == FYNS_PLAIN ? VALUE_WORD : VALUE_TEXT,
-                         .text = p->name};
-    int is_bracket = p->name.ptr[0] == '[';
+    struct kvs_slice s = key->text;
+    const char *open = memchr(s.ptr, '[', s.len), *close = memchr(s.ptr, ']', s.len);
+    int has_dot = memchr(s.ptr, '.', s.len) != NULL;
 
+    if (key->kind != NODE_TEXT || (open == s.ptr && close == s.ptr + s.len - 1 && s.len > 2)) {
+        return 0;
+    }
+    return s.len == 0 || has_dot ||
+           (open != NULL && (s.ptr[s.len - 1] != ']' || open[1] < '0' || open[1] > '9'));
+}
+
+/* Appends a key to both names. For Spring, a key that is not text, such as 7 or true, is put in
+ * brackets. */
+static void push_key(struct yaml *y, const struct node *key)
+{
+    struct kvs_slice name = key->text;
+    struct value word = {.kind = key->kind == NODE_WORD && !has_tag(key, "str") ? VALUE_WORD
+                                                                                : VALUE_TEXT,
+                         .text = name};
+    size_t is_whole = y->r->door == DOOR_OWN && stays_whole(key);
+    int is_bracket = name.ptr[0] == '[';
+
+    kvs_buf_append_str(&y->own, y->own.len == 0 || (is_bracket && !is_whole) ? "" : ".");
+    kvs_buf_append(&y->own, "", is_whole);
+    kvs_buf_append(&y->own, name.ptr, name.len);
+    kvs_buf_append(&y->own, "", is_whole);
+    if (!is_whole && !is_bracket && memchr(name.ptr, '.', name.len) != NULL) {
+        y->dotted_len = y->own.len;
+    }
     value_settle(&word, DOOR_SPRING, y->r->arena);
-    kvs_buf_append_str(&y->name, y->name.len == 0 || is_bracket ? "" : ".");
-    kvs_buf_append(&y->name, p->name.ptr, p->name.len);
     if (word.kind == VALUE_PLAIN) {
-        y->strange++;
-        kvs_buf_append_str(&y->key, "[");
-        kvs_buf_append(&y->key, word.text.ptr, word.text.len);
-        kvs_buf_append_str(&y->key, "]");
+        kvs_buf_printf(&y->key, "[%.*s]", (int)word.text.len, word.text.ptr);
     } else {
         kvs_buf_append_str(&y->key, y->key.len == 0 || is_bracket ? "" : ".");
-        kvs_buf_append(&y->key, p->name.ptr, p->name.len);
+        kvs_buf_append(&y->key, name.ptr, name.len);
     }
 }
 
-static int read_map(struct yaml *y, struct fy_node *fyn, struct value *near, uint32_t depth)
+/* ---- values ---------------------------------------------------------------------------------- */
+
+static int read_node(struct yaml *y, const struct node *n, const struct value *near,
+                     uint32_t depth);
+
+/* Reads a map, or an !!omap, which is written as a list of maps. */
+static int read_map(struct yaml *y, const struct node *map, const struct value *near,
+                    uint32_t depth)
 {
-    size_t key_len = y->key.len, name_len = y->name.len;
-    uint32_t strange = y->strange;
+    size_t key_len = y->key.len, own_len = y->own.len, dotted_len = y->dotted_len;
     struct pairs all = {0};
-    int rc = gather(y, &all, fyn, 0, near);
+    int rc = gather_merged(y, &all, map, 0, near);
 
     rc = rc != 0 || all.count == 0 ? rc : settle_pairs(y, &all, near);
     for (uint32_t i = 0; rc == 0 && i < all.count; i++) {
         const struct pair *p = &all.list[i];
-        const struct fy_mark *end = fy_token_end_mark(fy_node_get_scalar_token(p->key));
-        struct value here = *near;
+        /* A missing value is after the colon. */
+        const struct value here = {.line = p->key->end_line, .column = p->key->end_column + 1};
 
-        if (p->hidden) {
-            continue;
+        if (!p->hidden) {
+            push_key(y, p->key);
+            rc = read_node(y, p->value, &here, depth + 1);
+            y->key.len = key_len;
+            y->own.len = own_len;
+            y->dotted_len = dotted_len;
         }
-        locate(y, &here, p->key);
-        if (end != NULL) { /* for a missing value: after the colon */
-            here.line = (uint32_t)end->line + 1;
-            here.column = (uint32_t)end->column + 2;
-        }
-        push_key(y, p);
-        rc = read_node(y, p->value, &here, depth + 1);
-        y->key.len = key_len;
-        y->name.len = name_len;
-        y->strange = strange;
     }
     return rc;
 }
 
-static int read_list(struct yaml *y, struct fy_node *fyn, struct value *near, uint32_t depth)
+/* Reads a list, or a !!set, which is written as the keys of a map. */
+static int read_list(struct yaml *y, const struct node *list, const struct value *near,
+                     uint32_t depth)
 {
-    size_t key_len = y->key.len, name_len = y->name.len;
-    struct fy_node *item;
-    void *at = NULL;
+    size_t key_len = y->key.len, own_len = y->own.len;
     uint32_t i = 0;
     int rc = 0;
 
-    while (rc == 0 && (item = fy_node_sequence_iterate(fyn, &at)) != NULL) {
+    for (const struct node *n = list->child; rc == 0 && n != NULL;
+         n = list->kind == NODE_MAP && n->next != NULL ? n->next->next : n->next) {
         kvs_buf_printf(&y->key, "[%u]", i);
-        kvs_buf_printf(&y->name, "[%u]", i++);
-        rc = ++y->r->value_count > CONFIG_VALUE_MAX
-                 ? complain(y, item, near, "a file can have at most 100000 values: split it")
-                 : read_node(y, item, near, depth + 1);
+        kvs_buf_printf(&y->own, "[%u]", i++);
+        rc = count_one(y, n, near) != 0 || read_node(y, n, near, depth + 1) != 0;
         y->key.len = key_len;
-        y->name.len = name_len;
+        y->own.len = own_len;
     }
     return rc;
 }
 
-/* Applies !!str and similar tags where possible. */
-static int apply_tag(struct yaml *y, struct fy_node *fyn, struct value *v)
+/* Returns the kind of value that a node is with its tag, or VALUE_GAP if the tag is unknown. */
+static uint32_t kind_of(const struct node *n)
 {
-    static const char *const SAME[] = {"int", "float", "bool", "null", "map", "seq", "timestamp"};
+    static const uint32_t KINDS[] = {[NODE_WORD] = VALUE_WORD,
+                                     [NODE_TEXT] = VALUE_TEXT,
+                                     [NODE_MAP] = VALUE_MAP,
+                                     [NODE_LIST] = VALUE_LIST};
+    static const char *const WORDS[] = {"int", "float", "bool", "null", NULL};
+    static const char *const SAME[] = {"map", "seq", "timestamp", "pairs", NULL};
+    struct kvs_slice tag = kvs_slice_str(n->tag);
+    int is_scalar = n->kind == NODE_WORD || n->kind == NODE_TEXT;
+
+    if (n->tag == NULL || kvs_word_index(tag, SAME) >= 0) {
+        return KINDS[n->kind];
+    }
+    if (kvs_word_index(tag, WORDS) >= 0) {
+        return is_scalar ? VALUE_WORD : KINDS[n->kind];
+    }
+    if (has_tag(n, "str") || has_tag(n, "binary")) {
+        return is_scalar ? VALUE_TEXT : VALUE_GAP;
+    }
+    return has_tag(n, "set") && n->kind == NODE_MAP     ? VALUE_LIST
+           : has_tag(n, "omap") && n->kind == NODE_LIST ? VALUE_MAP
+                                                        : VALUE_GAP;
+}
+
+/* Clients get bytes as base64 without white space. */
+static struct kvs_slice without_space(struct kvs_arena *arena, struct kvs_slice text)
+{
+    char *out = kvs_arena_alloc(arena, text.len + 1);
     size_t len = 0;
-    const char *tag = fy_node_get_tag(fyn, &len);
-    static const char CORE[] = "tag:yaml.org,2002:";
-    struct kvs_slice name;
 
-    if (tag == NULL || len == 0) {
-        return 0;
+    for (size_t i = 0; out != NULL && i < text.len; i++) {
+        out[len] = text.ptr[i];
+        len += text.ptr[i] != ' ' && text.ptr[i] != '\n';
     }
-    name = kvs_slice(tag, len);
-    if (len > sizeof CORE - 1 && memcmp(tag, CORE, sizeof CORE - 1) == 0) {
-        name = kvs_slice(tag + sizeof CORE - 1, len - (sizeof CORE - 1));
-    }
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(SAME); i++) {
-        if (kvs_slice_eq_str(name, SAME[i])) {
-            v->kind = i < 4 && v->kind == VALUE_TEXT ? VALUE_WORD : v->kind;
-            return 0;
-        }
-    }
-    if (kvs_slice_eq_str(name, "str") && v->kind != VALUE_MAP) {
-        v->kind = VALUE_TEXT;
-        return 0;
-    }
-    return complain(y, fyn, v, "this tag (!name) is not supported");
+    return kvs_slice(out, len);
 }
 
-static int put(struct yaml *y, struct value *v)
+/* Reads a value of any kind. Recursion is limited to CONFIG_DEPTH_MAX. */
+static int read_node(struct yaml *y, const struct node *n, const struct value *near, uint32_t depth)
 {
-    v->key = kvs_buf_slice(&y->key);
-    v->own = y->strange > 0 ? kvs_buf_slice(&y->name) : v->key;
-    return y->key.failed || y->name.failed ? reader_no_memory(y->r) : reader_put(y->r, v);
-}
+    const struct node *at = followed(n);
+    struct value v = {.line = near->line, .column = near->column, .text = {"", 0}};
 
-/* Reads a value of any kind. near: the position to use if it has none of its own. Recursion is
- * limited to CONFIG_DEPTH_MAX. */
-static int read_node(struct yaml *y, struct fy_node *fyn, struct value *near, uint32_t depth)
-{
-    struct fy_node *at = followed(fyn);
-    struct value v = {.kind = VALUE_NULL, .line = near->line, .column = near->column};
-    struct kvs_slice text = {NULL, 0};
-
-    if (at == NULL && fyn != NULL) {
-        return complain(y, fyn, near, "this alias (*name) has no anchor (&name) above it");
+    if (at == NULL) {
+        return complain(y, n, near, "this alias (*name) has no anchor (&name) above it");
     }
-    if (depth > CONFIG_DEPTH_MAX) {
-        return complain(y, at, near, "is nested more than 50 levels deep; that is the limit");
+    v.kind = kind_of(at);
+    if (depth > CONFIG_DEPTH_MAX || v.kind == VALUE_GAP) {
+        return complain(y, at, near,
+                        v.kind == VALUE_GAP ? "this tag (!name) is not supported"
+                                            : CONFIG_TOO_DEEP);
     }
-    locate(y, &v, at);
-    v.kind = at == NULL                            ? VALUE_NULL
-             : fy_node_is_mapping(at)              ? VALUE_MAP
-             : fy_node_is_sequence(at)             ? VALUE_LIST
-             : fy_node_get_style(at) == FYNS_PLAIN ? VALUE_WORD
-                                                   : VALUE_TEXT;
-    if (at != NULL && apply_tag(y, at, &v) != 0) {
-        return 1;
+    if (at->child != NULL) {
+        return v.kind == VALUE_MAP ? read_map(y, at, near, depth) : read_list(y, at, near, depth);
     }
-    if (at != NULL && fy_node_is_mapping(at) && !fy_node_mapping_is_empty(at)) {
-        return read_map(y, at, near, depth);
+    if (v.kind == VALUE_WORD || v.kind == VALUE_TEXT) { /* aliases share the text */
+        v.text = has_tag(at, "binary") ? without_space(y->r->arena, at->text) : at->text;
     }
-    if (at != NULL && fy_node_is_sequence(at) && !fy_node_sequence_is_empty(at)) {
-        return read_list(y, at, near, depth);
-    }
-    text = v.kind == VALUE_WORD || v.kind == VALUE_TEXT ? scalar_text(y, at) : text;
-    v.text = kvs_slice(kvs_arena_strdup(y->r->arena, text), text.len);
-    return v.text.ptr == NULL ? reader_no_memory(y->r) : put(y, &v);
-}
-
-/* ---- errors ---------------------------------------------------------------------------------- */
-
-static void report(struct reader *r, struct fy_diag *diag)
-{
-    uint32_t before = r->problems->count, line, column;
-    struct fy_diag_error *e;
-    void *at = NULL;
-
-    if (kvs_yaml_find_blank(r->text, &line, &column)) {
-        (void)reader_complain(r, line, column, KVS_YAML_BLANK);
-        return;
-    }
-    while ((e = fy_diag_errors_iterate(diag, &at)) != NULL) {
-        (void)reader_complain(
-            r, e->line < 1 ? 1 : (uint32_t)e->line, e->column < 1 ? 1 : (uint32_t)e->column,
-            kvs_yaml_at_variable(r->text, e->line, e->column) ? KVS_YAML_VARIABLE : e->msg);
-    }
-    if (r->problems->count == before) {
-        (void)reader_complain(r, 1, 1, "this is not valid YAML");
-    }
+    locate(&v, at);
+    v.key = kvs_buf_slice(&y->key);
+    v.own = kvs_buf_slice(&y->own);
+    v.dotted_len = (uint32_t)y->dotted_len;
+    return y->key.failed || y->own.failed || v.text.ptr == NULL ? reader_no_memory(y->r)
+                                                                : reader_put(y->r, &v);
 }
 
 /* ---- documents ------------------------------------------------------------------------------- */
 
-static int read_document(struct yaml *y, struct fy_node *root)
+static int read_document(struct yaml *y, const struct node *root)
 {
-    struct value top = {.line = 1, .column = 1};
-    size_t len = 0;
+    const struct value top = {.line = 1, .column = 1};
+    const char *name = root->kind == NODE_MAP && !has_tag(root, "set") ? "" : "document";
 
-    if (root == NULL || (fy_node_is_scalar(root) && fy_node_get_style(root) == FYNS_PLAIN &&
-                         (fy_node_get_scalar(root, &len) == NULL || len == 0))) {
-        return 0; /* empty */
+    if (root->kind == NODE_WORD && root->text.len == 0) {
+        return 0;
     }
     if (reader_begin(y->r) != 0) {
         return 1;
     }
     kvs_buf_clear(&y->key);
-    kvs_buf_clear(&y->name);
-    if (!fy_node_is_mapping(root)) {
-        kvs_buf_append_str(&y->key, "document");
-        kvs_buf_append_str(&y->name, "document");
-    } else if (fy_node_mapping_is_empty(root)) {
-        return 0;
+    kvs_buf_clear(&y->own);
+    kvs_buf_append_str(&y->key, name);
+    kvs_buf_append_str(&y->own, name);
+    return root->kind == NODE_MAP && root->child == NULL ? 0 : read_node(y, root, &top, 0);
+}
+
+/* Converts a file to UTF-8 whose lines end with \n. */
+static int text_take(struct reader *r, struct kvs_buf *text)
+{
+    kvs_text_plain(text, r->text);
+    if (text->failed) {
+        return reader_no_memory(r);
     }
-    return read_node(y, root, &top, 0);
+    for (size_t i = 0; i < text->len; i++) {
+        text->ptr[i] = text->ptr[i] == '\r' ? '\n' : text->ptr[i];
+    }
+    r->text = kvs_buf_slice(text);
+    if (memchr(text->ptr, '\0', text->len) != NULL) {
+        return reader_complain(r, 0, 0, CONFIG_HAS_NUL);
+    }
+    return kvs_utf8_valid(r->text) ? 0 : reader_complain(r, 0, 0, "is not UTF-8 text");
 }
 
 void yaml_read(struct reader *r)
 {
-    size_t mark = r->text.len >= 3 && memcmp(r->text.ptr, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
     struct yaml y = {.r = r};
-    struct fy_diag_cfg diag_cfg;
-    struct fy_parse_cfg cfg = {.flags =
-                                   FYPCF_QUIET | FYPCF_COLLECT_DIAG | FYPCF_ALLOW_DUPLICATE_KEYS};
-    struct fy_parser *parser;
-    struct fy_document *doc;
-    int rc = 0;
+    struct node *root = NULL;
+    struct kvs_buf text;
+    int rc;
 
-    r->text = kvs_slice(r->text.ptr + mark, r->text.len - mark);
-    fy_diag_cfg_default(&diag_cfg);
-    diag_cfg.fp = NULL;
-    cfg.diag = fy_diag_create(&diag_cfg);
-    if (cfg.diag == NULL) {
-        (void)reader_no_memory(r);
-        return;
-    }
-    fy_diag_set_collect_errors(cfg.diag, true);
+    kvs_buf_init(&text, r->arena->host, &config_memory);
     kvs_buf_init(&y.key, r->arena->host, &config_memory);
-    kvs_buf_init(&y.name, r->arena->host, &config_memory);
-    parser = fy_parser_create(&cfg);
-    if (parser != NULL && fy_parser_set_string(parser, r->text.ptr, r->text.len) == 0) {
-        while (rc == 0 && (doc = fy_parse_load_document(parser)) != NULL) {
-            rc = read_document(&y, fy_document_root(doc));
-            fy_parse_document_destroy(parser, doc);
-        }
+    kvs_buf_init(&y.own, r->arena->host, &config_memory);
+    rc = text_take(r, &text);
+    rc = rc != 0 ? rc : yaml_parse(r, &root);
+    for (; rc == 0 && root != NULL; root = root->next) {
+        rc = read_document(&y, root);
     }
-    if (parser == NULL) {
-        (void)reader_no_memory(r);
-    } else if (rc == 0 && fy_diag_got_error(cfg.diag)) {
-        report(r, cfg.diag);
-    }
-    fy_parser_destroy(parser);
-    fy_diag_destroy(cfg.diag);
     kvs_buf_fini(&y.key);
-    kvs_buf_fini(&y.name);
+    kvs_buf_fini(&y.own);
+    kvs_buf_fini(&text);
 }
