@@ -5,6 +5,7 @@
  *   ${db.hots} if there is a db.host. The client may know the name. Names are looked up in the
  *   configurations that the file belongs to according to its name.
  *   UTF-8 in a .properties file, which only our own clients get unchanged.
+ *   Quotes around a value in a .properties file.
  *   Keys that cannot be nested, which only Spring's clients get. */
 #include "config.h"
 
@@ -172,6 +173,17 @@ static int try_nesting(const struct document *d, struct kvs_arena *arena,
     return rc == KVS_ENOMEM ? rc : 0;
 }
 
+static void look_at_quotes(const struct value *v, struct config_problems *hints)
+{
+    struct kvs_slice s = v->text;
+
+    if (s.len >= 2 && (*s.ptr == '"' || *s.ptr == '\'') &&
+        memchr(s.ptr + 1, *s.ptr, s.len - 1) == s.ptr + s.len - 1) {
+        config_problem_add(hints, v->path, v->line, v->column,
+                           "in a .properties file, these quotes are a part of the value");
+    }
+}
+
 int hints_find(const struct config *self, git_repository *repo, const char *commit,
                const char *path, const struct document *d, struct kvs_arena *arena,
                struct config_problems *hints)
@@ -187,6 +199,9 @@ int hints_find(const struct config *self, git_repository *repo, const char *comm
     }
     for (; rc == 0 && d != NULL; d = d->next) {
         for (const struct value *v = d->root.child; rc == 0 && v != NULL; v = v->next) {
+            if (strcmp(strrchr(path, '.'), ".properties") == 0) {
+                look_at_quotes(v, hints);
+            }
             if ((v->kind != VALUE_TEXT && v->kind != VALUE_WORD) ||
                 memchr(v->text.ptr, '$', v->text.len) == NULL) {
                 continue;

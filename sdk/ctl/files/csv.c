@@ -10,25 +10,52 @@
  * columns in the column `escaped`. */
 #include "files/import.h"
 
+#define DIGITS   "0123456789"
+#define EURO     "\xe2\x82\xac"
+#define POUND    "\xc2\xa3"
+#define NO_BREAK "\xc2\xa0"
+
 struct row {
     struct cell *cells;
     size_t count;
 };
 
-static int is_digits(struct kvs_slice s)
+static int consists_of(struct kvs_slice s, const char *signs)
 {
     for (size_t i = 0; i < s.len; i++) {
-        if ((s.ptr[i] < '0' || s.ptr[i] > '9') && s.ptr[i] != '.' && s.ptr[i] != '-') {
+        if (s.ptr[i] == '\0' || strchr(signs, s.ptr[i]) == NULL) {
             return 0;
         }
     }
     return 1;
 }
 
-/* Without an exponent: 1E5 may be the code of a product. */
+/* Programs write an exponent with its sign, as in 1e-05. 1E5 may be the code of a product. */
 static int is_number(const struct cell *cell)
 {
-    return !cell->is_quoted && is_digits(cell->text) && json_kind(cell->text) == KVS_JSON_NUMBER;
+    struct kvs_slice s = cell->text;
+
+    for (size_t i = 0; i + 1 < s.len; i++) {
+        if ((s.ptr[i] | 0x20) == 'e' && s.ptr[i + 1] != '+' && s.ptr[i + 1] != '-') {
+            return 0;
+        }
+    }
+    return !cell->is_quoted && !is_space(s.ptr[0]) && !is_space(s.ptr[s.len - 1]) &&
+           json_kind(s) == KVS_JSON_NUMBER;
+}
+
+/* Whether people would take a cell for an amount: "7", 1,5, $12.50 or 7%, but not 007 or a date. */
+static int is_amount(struct kvs_slice s)
+{
+    size_t digits = 0, signs = 0;
+
+    for (size_t i = 0; i < s.len; i++) {
+        digits += s.ptr[i] >= '0' && s.ptr[i] <= '9';
+        signs += s.ptr[i] == ',' || s.ptr[i] == '$' || s.ptr[i] == '%' || s.ptr[i] == '\xe2' ||
+                 s.ptr[i] == '\xc2';
+    }
+    return json_kind(s) == KVS_JSON_NUMBER ||
+           (digits > 0 && signs > 0 && consists_of(s, DIGITS " .,-$%" EURO POUND NO_BREAK));
 }
 
 int csv_is_blank(const struct csv *csv, const struct record *row)
@@ -171,11 +198,17 @@ int csv_is_settled(const struct csv *csv)
 
 static void count_text(struct csv *csv, struct column *c, const struct cell *cell, uint64_t line)
 {
-    if (is_number(cell)) {
-        c->numbers++;
-    } else if (!is_digits(cell->text) && c->words++ == 0) {
-        c->word = name_text(&csv->arena, cell->text);
-        c->word_line = line;
+    if (is_amount(cell->text)) {
+        c->amounts++;
+    } else if (consists_of(cell->text, DIGITS)) {
+        c->is_inferred = 0; /* a leading zero shows that these are codes */
+    } else {
+        c->words++;
+    }
+    if (c->cause == NULL && !is_number(cell)) {
+        c->cause = kvs_arena_printf(&csv->arena, cell->is_quoted ? "\"%s\"" : "'%s'",
+                                    name_text(&csv->arena, cell->text));
+        c->cause_line = line;
     }
 }
 
@@ -184,12 +217,12 @@ void csv_end(struct csv *csv, struct remarks *warnings)
     for (size_t i = 0; i < csv->count; i++) {
         const struct column *c = &csv->columns[i];
 
-        if (c->words > 0 && c->numbers > c->words) {
-            remark_add(warnings, c->word_line,
+        if (c->is_inferred && c->cause != NULL && c->amounts > c->words) {
+            remark_add(warnings, c->cause_line,
                        kvs_arena_printf(&csv->arena,
-                                        "'%s' makes the column '%s' text, although most of its "
-                                        "cells are numbers. --types sets the type of a column",
-                                        c->word, c->name));
+                                        "%s makes the column '%s' text, although most of its cells "
+                                        "look like numbers. --types sets the type of a column",
+                                        c->cause, c->name));
         }
     }
 }
@@ -279,7 +312,7 @@ static const char *put_row(struct csv *csv, const struct reading *rd, struct row
                              "--types column1=text; to hide this warning, --ignore column1");
             continue;
         }
-        if (c->is_inferred && c->type == TYPE_TEXT) {
+        if (c->is_inferred && c->type == TYPE_TEXT && !csv->has_items) {
             count_text(csv, c, &row.cells[i], rd->number);
         }
         wrong = put_cell(rd, c, row.cells[i].text, b);

@@ -92,6 +92,25 @@ static enum form form_of_objects(struct kvs_slice text, int is_all, int has_ende
                : FORM_JSON;
 }
 
+/* Whether JSON begins after some lines of text, such as a comment. Without a quote before it, it
+ * cannot be inside a cell. */
+static int has_json_later(struct kvs_slice text)
+{
+    for (uint32_t i = 0; i < LOOK_LINES && text.len > 0; i++) {
+        struct kvs_slice first = text, line = line_take(&text), name;
+        struct members all;
+
+        first = *line.ptr == '[' ? kvs_slice(first.ptr + 1, first.len - 1) : first;
+        if (members_begin(&all, first, NULL) && kvs_json_member(&all.r, &all.count, &name) > 0) {
+            return 1;
+        }
+        if (memchr(line.ptr, '"', line.len) != NULL) {
+            break;
+        }
+    }
+    return 0;
+}
+
 static enum form form_of_text(struct splitter *s, struct kvs_slice text, int is_all)
 {
     struct kvs_slice rest = text;
@@ -101,7 +120,10 @@ static enum form form_of_text(struct splitter *s, struct kvs_slice text, int is_
         return FORM_OPEN;
     }
     s->is_column = !has_separator(text);
-    return has_object_line(rest) || (s->is_column && !s->has_key) ? FORM_LINES : FORM_CSV;
+    return has_object_line(rest)         ? FORM_LINES
+           : has_json_later(text)        ? FORM_JSON
+           : s->is_column && !s->has_key ? FORM_LINES
+                                         : FORM_CSV;
 }
 
 /* Returns -1 if more input is needed. */

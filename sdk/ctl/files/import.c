@@ -323,6 +323,9 @@ static enum outcome finish(struct import *im, enum outcome how, uint64_t begin_u
             &t->warnings, 0,
             "the last response says that more items follow: export and import the next page too");
     }
+    if (how == DONE && t->read == 0) {
+        remark_add(&t->warnings, 0, "the input has no items");
+    }
     if (how == DONE) {
         t->form = im->source.splitter.form;
         return tally_finished(im->ctl, t, mono_us() - begin_us);

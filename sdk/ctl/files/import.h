@@ -284,10 +284,10 @@ struct column {
     enum type type;
     int is_unnamed;  /* neither the header nor an option names it */
     int is_inferred; /* its cells decide the type */
-    /* If that is text: how many cells without quotes are numbers, how many are words, and the first
-     * of these. */
-    uint64_t numbers, words, word_line;
-    const char *word;
+    /* If that is text: how many cells look like numbers, how many do not, and the first that is not
+     * a number, in quotes. */
+    uint64_t amounts, words, cause_line;
+    const char *cause;
 };
 
 struct csv {
@@ -329,7 +329,7 @@ int csv_is_blank(const struct csv *csv, const struct record *row);
  * Returns what is wrong, or NULL. */
 const char *csv_row(struct csv *csv, const struct reading *rd, const struct record *row,
                     struct kvs_slice *ret_object);
-/* Warns of columns that a few words have turned into text. Called after the last row. */
+/* Warns of columns that are text but look like numbers. Called after the last row. */
 void csv_end(struct csv *csv, struct remarks *warnings);
 
 /* ---- source.c -------------------------------------------------------------------------------- */

@@ -75,12 +75,15 @@ printf 'id,caf\xe9\na,4\n' | refuses 'a header in Latin-1' 'iconv -f WINDOWS-125
 kvsctl tables create towns --partitions 1 --index zip:string:/zip -q >said
 gzip <rows | kvsctl import towns --key id >said
 [ "$(kvsctl items get towns k1)" = '{"id":"k1","zip":"54321","n":1}' ] || fail "k1 is $(kvsctl items get towns k1)"
-head -n 3 rows | kvsctl import towns --key id >said
+head -n 3 rows | kvsctl import towns --key id >said 2>&1
 warned 'line 2 and 1 more: index zip cannot hold its value'
 printf 'id,a,b,c\nx,1,"2",true\n' | takes types 'x {"id":"x","a":"1","b":2,"c":true}' --key id --types a=text,B=number,c=json
 printf 'id,a\nx,one\n' | refuses 'a word in numbers' "line 2: its 'a' is not a number" --key id --types a=number
-printf 'id,a\nx,1\ny,NA\nz,3\n' | kvsctl import t --key id >said
+printf 'id,a\nx,1\ny,NA\nz,3\n' | kvsctl import t --key id >said 2>&1
 warned "line 3: 'NA' makes the column 'a' text"
+printf 'id;a;b;c;d\nx;1,5;"7";1e-05;1E5\n' | takes amounts 'x {"id":"x","a":"1,5","b":"7","c":1e-05,"d":"1E5"}' --key id
+warned "'1,5' makes the column 'a' text"
+warned "\"7\" makes the column 'b' text"
 
 printf 'id,Password,pin\na,b,1\n' | takes 'columns to leave out' 'a {"id":"a"}' --key id --ignore password --ignore pin
 for option in '--ignore passwd' '--expires passwd' '--types passwd=text' '--key passwd'; do
@@ -129,6 +132,8 @@ done
 printf '{"key":"a","value":1,"size":3}\n' | takes 'a member to leave out' 'a 1' --ignore size
 printf '{"key":"a","value":1,"size":3}{"key":"b","value":2}\n' | takes 'further members' $'a 1\nb 2'
 warned "line 1: items have no member 'size'"
+printf '# a, b\n[{"key":"c","value":1}]\n' | refuses 'a comment before JSON' 'item 1: this is not JSON'
+value_is c 1
 printf '{"key":"a","value":1,"partition_key":7}\n' | refuses 'a partition key' "its 'partition_key' is not in quotes"
 printf '{"key":"a","value":"YQ==","base64":true}\n' | refuses 'a value in base64' 'value_base64'
 for until in '"2100-01-01T01:30:00.25+01:30"' '"2099-12-31 23:00:00.250123 -0100"' 4102444800.25 4.10244480025e12; do

@@ -161,7 +161,7 @@ static void skip_token(struct survey *s)
         const char *from = s->p;
 
         s->directives++;
-        if (s->end - from > 5 && memcmp(from, "%YAML", 5) == 0) {
+        if (s->parent >= 0 && s->end - from > 5 && memcmp(from, "%YAML", 5) == 0) {
             mend(s, 1, "#");
         }
         skip_to(s, "\n");
