@@ -58,7 +58,9 @@ static struct config_answer *answer_new(const struct config_ask *a, struct kvs_s
         memcpy(w->content, a->content, sizeof w->content);
         make_etag(a, w->etag);
         memcpy(w->bytes, a->key.ptr, a->key.len);
-        memcpy(w->bytes + a->key.len, body.ptr, body.len);
+        if (body.len > 0) { /* an empty file has no buffer */
+            memcpy(w->bytes + a->key.len, body.ptr, body.len);
+        }
     }
     return w;
 }
