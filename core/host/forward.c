@@ -7,9 +7,8 @@
  * problem, with the request id of this server. Requests are forwarded only once: the other server
  * handles the request itself or refuses it with 421.
  *
- * A long poll must not delay the shutdown of this server, so it is answered immediately when the
- * server stops, and the peer's response is dropped when it arrives. The request may be freed before
- * that, so such a call has memory of its own. */
+ * A long poll is answered immediately when its client leaves or this server stops, and its call is
+ * canceled. The request may be freed before the call ends, so such a call has memory of its own. */
 #include <sys/queue.h>
 
 #include "base/mem.h"
@@ -20,7 +19,8 @@
 static const struct kvs_mem_tag forward_tag = {"core.forwards"};
 
 struct forward {
-    struct kvs_call call;    /* must be first */
+    struct kvs_call call; /* must be first */
+    const struct kvs_host *host;
     struct kvs_request *req; /* NULL if the request has been answered */
     struct kvs_arena *arena; /* that of the request, or `own` */
     struct kvs_arena own;
@@ -59,6 +59,7 @@ static struct kvs_request *forward_leave(struct forward *f)
 
     if (f->arena == &f->own && req != NULL) {
         LIST_REMOVE(f, others);
+        kvs_on_cancel(req, NULL, NULL);
     }
     f->req = NULL;
     return req;
@@ -213,12 +214,32 @@ static void answer_stopping(struct kvs_request *req)
     kvs__request_complete(req);
 }
 
+/* Cancels the call of a long poll, and returns its request. */
+static struct kvs_request *forward_cancel(struct forward *f)
+{
+    struct kvs_request *req = forward_leave(f);
+
+    kvs__request_call_cancel(f->host, &f->call);
+    return req;
+}
+
+static void answer_canceled(struct kvs_request *req)
+{
+    kvs_no_client(req);
+    kvs__request_complete(req);
+}
+
+static void on_cancel(void *arg)
+{
+    answer_canceled(forward_cancel(arg));
+}
+
 void kvs__forwards_end(void *unused)
 {
     (void)unused;
     stopping = 1;
     while (!LIST_EMPTY(&resting)) {
-        answer_stopping(forward_leave(LIST_FIRST(&resting)));
+        answer_stopping(forward_cancel(LIST_FIRST(&resting)));
     }
 }
 
@@ -234,12 +255,18 @@ void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, 
         answer_stopping(req);
         return;
     }
+    if (kvs_canceled(req) && rests(req)) {
+        answer_canceled(req);
+        return;
+    }
     f = forward_new(req);
     if (f == NULL) {
         kvs_no_memory(req);
         kvs__request_complete(req);
         return;
     }
+    kvs_on_cancel(req, rests(req) ? on_cancel : NULL, f);
+    f->host = host;
     f->call.peer = kvs_arena_strdup(f->arena, kvs_slice_str(peer));
     f->call.method = req->method->name;
     f->call.body = req->body;

@@ -205,6 +205,7 @@ int kvs__request_route(struct kvs_request *req);
 void kvs__request_dispatch(struct kvs_request *req);
 void kvs__request_complete(struct kvs_request *req);
 int kvs__request_call(const struct kvs_host *host, struct kvs_call *call, struct kvs_error *err);
+void kvs__request_call_cancel(const struct kvs_host *host, struct kvs_call *call);
 void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, const char *peer,
                           uint64_t timeout_ms);
 /* Called on each loop when the server stops. Answers the forwarded long polls that are still

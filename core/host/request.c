@@ -73,6 +73,7 @@ static void deliver(struct kvs_request *req)
     int reads =
         (req->method->flags & KVS_METHOD_WRITE) == 0 || (next != NULL && req->response.status != 0);
 
+    kvs_on_cancel(req, NULL, NULL);
     if (!req->gone && (!reads || KVS_LIKELY(!kvs__access_revoked(req)))) {
         req->done(req);
         return;
@@ -143,6 +144,7 @@ void kvs__request_complete(struct kvs_request *req)
      * it. */
     KVS__ASSERT((req->flags & KVS__REQUEST_DISPATCHED) != 0);
     compare_version(req);
+    kvs_effect_judge(req);
     if (req->next == NULL) {
         count(req);
     }
@@ -164,6 +166,7 @@ struct local_call {
     struct kvs_call *call;
     struct kvs_timer *timer;
     uint32_t answered; /* cb was called; after a timeout the handler may still be running */
+    uint32_t is_done;  /* the service has completed the request */
 };
 
 static struct kvs_slice no_header(struct kvs_request *req, const char *name, uint32_t nth)
@@ -234,8 +237,21 @@ static void local_answer(struct kvs_task *task)
 
 static void local_done(struct kvs_request *req)
 {
+    struct local_call *l = req->transport_data;
+
+    l->is_done = 1;
     req->task.run = local_answer;
     kvs__loop_post(req->loop, &req->task);
+}
+
+/* Ends the call without its response. */
+static void local_give_up(struct local_call *l, int rc)
+{
+    l->answered = 1;
+    if (!l->is_done) {
+        kvs_cancel(&l->req);
+    }
+    l->call->cb(l->call, rc);
 }
 
 static void local_timeout(void *arg)
@@ -243,8 +259,7 @@ static void local_timeout(void *arg)
     struct local_call *l = arg;
 
     l->timer = NULL;
-    l->answered = 1;
-    l->call->cb(l->call, KVS_ETIMEDOUT);
+    local_give_up(l, KVS_ETIMEDOUT);
 }
 
 static int call_local(struct kvs_call *call, struct kvs_error *err)
@@ -257,6 +272,7 @@ static int call_local(struct kvs_call *call, struct kvs_error *err)
     }
     memset(l, 0, sizeof *l);
     l->call = call;
+    call->host_data = l;
     req = &l->req;
     req->magic = KVS_REQUEST_MAGIC;
     req->size = sizeof *req;
@@ -306,4 +322,16 @@ int kvs__request_call(const struct kvs_host *host, struct kvs_call *call, struct
     }
     call->authorization = kvs__access_authorization();
     return kvs_call_peer(host, call, err);
+}
+
+void kvs__request_call_cancel(const struct kvs_host *host, struct kvs_call *call)
+{
+    struct local_call *l = call->host_data;
+
+    if (call->peer != NULL) {
+        kvs_call_peer_cancel(host, call);
+        return;
+    }
+    kvs__timer_stop(l->timer);
+    local_give_up(l, KVS_ECANCELED);
 }

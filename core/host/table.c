@@ -242,6 +242,13 @@ static int table_call(void *ctx, struct kvs_call *call, struct kvs_error *err)
     return kvs__request_call(&i->host, call, err);
 }
 
+static void table_call_cancel(void *ctx, struct kvs_call *call)
+{
+    const struct kvs__instance *i = ctx;
+
+    kvs__request_call_cancel(&i->host, call);
+}
+
 static void table_hang_up(void *ctx, const char *peer)
 {
     const void *found;
@@ -339,6 +346,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .hang_up = table_hang_up,
         .revoked = table_revoked,
         .tokens_set = table_tokens_set,
+        .call_cancel = table_call_cancel,
     };
 }
 
@@ -358,10 +366,11 @@ void kvs__table_former(struct kvs_host *host)
 {
     /* Members added since the first release, beginning with the last. */
     static const size_t LATER[] = {
-        offsetof(struct kvs_host, tokens_set),   offsetof(struct kvs_host, revoked),
-        offsetof(struct kvs_host, hang_up),      offsetof(struct kvs_host, cluster_key),
-        offsetof(struct kvs_host, admit),        offsetof(struct kvs_host, forward),
-        offsetof(struct kvs_host, method_stats), offsetof(struct kvs_host, watch_modify)};
+        offsetof(struct kvs_host, call_cancel), offsetof(struct kvs_host, tokens_set),
+        offsetof(struct kvs_host, revoked),     offsetof(struct kvs_host, hang_up),
+        offsetof(struct kvs_host, cluster_key), offsetof(struct kvs_host, admit),
+        offsetof(struct kvs_host, forward),     offsetof(struct kvs_host, method_stats),
+        offsetof(struct kvs_host, watch_modify)};
     char *bytes = (char *)host;
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(LATER); i++) {

@@ -127,6 +127,27 @@ int kvs_mock_ask(struct kvs_mock *m, const struct kvs_mock_ask *ask)
     return 0;
 }
 
+static struct ask *ask_to_cancel(const struct kvs_mock *m, const void *arg)
+{
+    struct ask *a = LIST_FIRST(&m->asks);
+
+    while (a != NULL && (a->arg != arg || kvs_canceled(&a->req))) {
+        a = LIST_NEXT(a, others);
+    }
+    return a;
+}
+
+void kvs_mock_cancel(struct kvs_mock *m, const void *arg)
+{
+    uint32_t before = m->current;
+
+    for (struct ask *a = ask_to_cancel(m, arg); a != NULL; a = ask_to_cancel(m, arg)) {
+        m->current = a->req.loop;
+        kvs_cancel(&a->req);
+    }
+    m->current = before;
+}
+
 uint32_t kvs_mock_asked(const struct kvs_mock *m)
 {
     uint32_t n = 0;
@@ -211,6 +232,7 @@ static void forward(struct kvs_mock *m, struct kvs_request *req, const char *pee
     struct forward *f = mock_need(kvs_arena_alloc(&req->arena, sizeof *f));
     int rc;
 
+    kvs_on_cancel(req, NULL, NULL);
     *f = (struct forward){.mock = m, .req = req};
     f->call = (struct kvs_call){.peer = keep(req, kvs_slice_str(peer)),
                                 .method = req->method->name,

@@ -239,7 +239,9 @@ static void mock_complete(void *ctx, struct kvs_request *req)
         mock_stop_test("a request was completed twice or without a status");
     }
     req->magic = 0;
+    kvs_effect_judge(req);
     if (m->current == req->loop) {
+        kvs_on_cancel(req, NULL, NULL);
         req->done(req);
     } else {
         req->task.run = complete_task;
@@ -310,6 +312,16 @@ static int mock_call(void *ctx, struct kvs_call *call, struct kvs_error *err)
     return kvs_err(err, KVS_ENOTFOUND, "no method '%s'", call->method);
 }
 
+/* Calls within the process are not canceled: the test decides when they end. */
+static void mock_call_cancel(void *ctx, struct kvs_call *call)
+{
+    const struct kvs_mock *m = ctx;
+
+    if (call->peer != NULL) {
+        kvs_call_peer_cancel(&m->host, call);
+    }
+}
+
 static int mock_method_stats(void *ctx, const char *method, struct kvs_method_stats *ret)
 {
     (void)ctx;
@@ -346,4 +358,5 @@ void mock_request_fill(struct kvs_mock *m)
     m->host.dispatch = mock_dispatch;
     m->host.complete = mock_complete;
     m->host.call = mock_call;
+    m->host.call_cancel = mock_call_cancel;
 }

@@ -43,3 +43,18 @@ int kvs_call_peer(const struct kvs_host *host, struct kvs_call *call, struct kvs
     }
     return kvs_err(err, KVS_ENOTSUP, "no loaded transport can call '%s'", call->peer);
 }
+
+void kvs_call_peer_cancel(const struct kvs_host *host, struct kvs_call *call)
+{
+    const void *found;
+    void *self;
+
+    for (uint32_t i = 0; host->each(host->ctx, KVS_KIND_TRANSPORT, i, NULL, &found, &self) == 0;
+         i++) {
+        const struct kvs_transport_ops *ops = found;
+
+        if (KVS_HAS(ops, call_cancel) && ops->call_cancel != NULL && ops->call_cancel(self, call)) {
+            return;
+        }
+    }
+}

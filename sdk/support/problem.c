@@ -10,6 +10,8 @@
 
 static const struct kvs_mem_tag tag = {"request.problem"};
 
+static const char NOT_APPLIED[] = "\"outcome\":\"not_applied\"";
+
 #define NO_MEMORY(outcome)                                                                         \
     "{\"type\":\"about:blank\",\"title\":\"Insufficient Storage\",\"status\":507,"                 \
     "\"code\":\"no_memory\",\"detail\":\"out of memory\",\"retryable\":true" outcome "}"
@@ -42,6 +44,7 @@ static const char *title_of(uint32_t status)
         {422, "Unprocessable Content"},
         {429, "Too Many Requests"},
         {431, "Request Header Fields Too Large"},
+        {499, "Client Closed Request"},
         {500, "Internal Server Error"},
         {501, "Not Implemented"},
         {503, "Service Unavailable"},
@@ -254,4 +257,43 @@ void kvs_problem_code(struct kvs_request *req, int code, const char *detail)
 void kvs_no_memory(struct kvs_request *req)
 {
     kvs_problem_code(req, KVS_ENOMEM, "out of memory");
+}
+
+void kvs_no_client(struct kvs_request *req)
+{
+    kvs_postpone(req, 499, "canceled", 0, "the client has left");
+}
+
+/* Returns where a problem says that nothing was applied, or NULL. No text of a client can look like
+ * that member, because its quotes would be escaped. */
+static const char *not_applied_in(struct kvs_slice problem)
+{
+    for (size_t i = 0; i + sizeof NOT_APPLIED - 1 <= problem.len; i++) {
+        if (memcmp(problem.ptr + i, NOT_APPLIED, sizeof NOT_APPLIED - 1) == 0) {
+            return problem.ptr + i;
+        }
+    }
+    return NULL;
+}
+
+void kvs_effect_judge(struct kvs_request *req)
+{
+    struct kvs_response *r = &req->response;
+    const char *at, *rest, *text;
+
+    if (r->status < 400) {
+        if (req->next == NULL && is_write(req)) {
+            kvs_effect_possible(req);
+        }
+        return;
+    }
+    at = (req->flags & KVS_REQUEST_EFFECT) == 0 ? NULL : not_applied_in(r->body);
+    if (at == NULL) {
+        return;
+    }
+    rest = at + sizeof NOT_APPLIED - 1;
+    text = kvs_arena_printf(&req->arena, "%.*s\"outcome\":\"unknown\"%.*s", (int)(at - r->body.ptr),
+                            r->body.ptr, (int)(r->body.ptr + r->body.len - rest), rest);
+    r->status = text == NULL ? 507 : r->status;
+    r->body = kvs_slice_str(text == NULL ? NO_MEMORY_TEXTS[KVS_OUTCOME_UNKNOWN] : text);
 }

@@ -14,7 +14,7 @@ import subprocess
 import sys
 import tempfile
 
-MAY_GROW = re.compile(r"kvs_(host|fs|plugin|client_conf|result|\w+_ops) size")
+MAY_GROW = re.compile(r"kvs_(host|fs|plugin|request|client_conf|result|\w+_ops) size")
 
 
 def headers(folder):

@@ -10,8 +10,8 @@
  * for the next call, because the headers of a new stream cost more than a small call. Older servers
  * have only Peer/Call, which takes a new stream for each call.
  *
- * Callbacks run in the last step of a round or, after a timeout, when the timer fires, but never
- * within nghttp2 or client_call. When a call has timed out, its stream remains until nghttp2 has
+ * Callbacks run in the last step of a round, when the timer fires, or in client_cancel, but never
+ * within nghttp2 or client_call. When a call has ended early, its stream remains until nghttp2 has
  * closed it, but no longer refers to the caller's memory. */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -183,18 +183,26 @@ void client_finish(struct hub *hub)
     }
 }
 
-static void on_timeout(void *arg)
+/* Ends a call without its response, and tells the peer. */
+static void outcall_give_up(struct outcall *o, int rc)
 {
-    struct outcall *o = arg;
     struct kvs_call *call = o->call;
 
-    o->timer = NULL; /* a timer that has fired is freed by the host */
+    kvs_timer_end(o->hub->grpc->host, &o->timer);
     o->call = NULL;
     if (o->id > 0 && o->link->h2 != NULL) {
         (void)nghttp2_submit_rst_stream(o->link->h2, NGHTTP2_FLAG_NONE, o->id, NGHTTP2_CANCEL);
         link_touch(o->link);
     }
-    call->cb(call, o->sent ? KVS_ETIMEDOUT : KVS_EUNREACHABLE);
+    call->cb(call, rc);
+}
+
+static void on_timeout(void *arg)
+{
+    struct outcall *o = arg;
+
+    o->timer = NULL; /* a timer that has fired is freed by the host */
+    outcall_give_up(o, o->sent ? KVS_ETIMEDOUT : KVS_EUNREACHABLE);
 }
 
 static int outcall_submit(struct outcall *o);
@@ -583,6 +591,19 @@ int client_call(struct hub *hub, struct kvs_call *call, struct kvs_error *err)
     return rc == 0 ? 0
                    : kvs_err(err, rc, "call '%s' of '%s': %s", call->method, call->peer,
                              kvs_code_text(rc));
+}
+
+int client_cancel(struct hub *hub, const struct kvs_call *call)
+{
+    for (struct link *l = LIST_FIRST(&hub->links); l != NULL; l = LIST_NEXT(l, others)) {
+        for (struct outcall *o = LIST_FIRST(&l->calls); o != NULL; o = LIST_NEXT(o, others)) {
+            if (o->call == call && !o->finished) {
+                outcall_give_up(o, KVS_ECANCELED);
+                return 1;
+            }
+        }
+    }
+    return 0;
 }
 
 /* Closes the links to a peer. Their calls end at the end of the round. If the callbacks call the

@@ -42,6 +42,9 @@ static const struct kvs_opt options[] = {
      "servers are exempt."},
     {"request_timeout", KVS_OPT_DURATION, 0, "30s", 100, 3600000, AT(request_timeout_ms), NULL,
      "Maximum time for a connection to be set up, and for a request to arrive completely."},
+    {"answer_timeout", KVS_OPT_DURATION, 0, "60s", 100, 3600000, AT(answer_timeout_ms), NULL,
+     "Maximum time for a service to respond, in addition to the time that the call asks to wait. "
+     "After that, the client gets DEADLINE_EXCEEDED, and a write may or may not take effect."},
     {"idle_timeout", KVS_OPT_DURATION, 0, "10m", 100, 86400000, AT(idle_timeout_ms), NULL,
      "How long a connection may be idle between calls."},
     {"connect_timeout", KVS_OPT_DURATION, 0, "2s", 10, 600000, AT(connect_timeout_ms), NULL,
@@ -49,7 +52,8 @@ static const struct kvs_opt options[] = {
     {"keepalive_interval", KVS_OPT_DURATION, 0, "10s", 100, 86400000, AT(keepalive_interval_ms),
      NULL, "Send a PING on connections that have been silent for this long."},
     {"keepalive_timeout", KVS_OPT_DURATION, 0, "5s", 100, 86400000, AT(keepalive_timeout_ms), NULL,
-     "Close the connection if a PING is not answered within this time."},
+     "Close the connection if a PING is not answered within this time. A client that has not read "
+     "earlier responses gets idle_timeout, as long as its machine responds."},
     {"drain_timeout", KVS_OPT_DURATION, 0, "2s", 0, 3600000, AT(drain_timeout_ms), NULL,
      "How long a shutdown waits for requests that are arriving, responses that are being sent, and "
      "clients to disconnect."},
@@ -444,6 +448,13 @@ static void grpc_hang_up(void *self, const char *peer)
     client_hang_up(grpc->hubs[grpc->host->loop_current(grpc->host->ctx)], peer);
 }
 
+static int grpc_call_cancel(void *self, struct kvs_call *call)
+{
+    struct grpc *grpc = self;
+
+    return client_cancel(grpc->hubs[grpc->host->loop_current(grpc->host->ctx)], call);
+}
+
 static const struct kvs_transport_ops ops = {
     .size = sizeof ops,
     .endpoint = grpc_endpoint,
@@ -451,6 +462,7 @@ static const struct kvs_transport_ops ops = {
     .drain = grpc_drain,
     .call = grpc_call,
     .hang_up = grpc_hang_up,
+    .call_cancel = grpc_call_cancel,
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_TRANSPORT_CAP_CALL, .name = "grpc",

@@ -81,7 +81,7 @@ struct grpc_conf {
     struct kvs_str_list listen, advertise;
     int64_t connections_max, streams_max;
     uint64_t message_size_max, bodies_size_max;
-    uint64_t request_timeout_ms, idle_timeout_ms, connect_timeout_ms;
+    uint64_t request_timeout_ms, answer_timeout_ms, idle_timeout_ms, connect_timeout_ms;
     uint64_t keepalive_interval_ms, keepalive_timeout_ms, drain_timeout_ms;
     const char *tls_certificate, *tls_key, *tls_client_ca, *tls_peer_ca;
 };
@@ -193,6 +193,7 @@ struct link {
     uint32_t is_old;            /* the peer does not have the method Peer/Calls */
     uint64_t since_ns;          /* when it started; with closing 3: when that state began */
     uint64_t heard_ns;          /* when the last bytes arrived */
+    uint64_t unheard;           /* number of bytes sent since then */
     uint64_t used_ns;           /* when it was used last, to the precision of hub_sweep */
     uint64_t pinged_ns;         /* when the current PING was sent; 0: there is none */
     char peer[96];              /* host:port */
@@ -331,6 +332,7 @@ struct stream {
     uint64_t timeout_ms;
     uint64_t since_ns;
     struct kvs_timer *deadline;
+    uint64_t due_ns; /* when the host must have answered `req`; 0: never */
     /* State of the request. */
     uint32_t heard_all; /* the client has sent everything */
     uint32_t served;    /* the request message is complete */
@@ -397,7 +399,12 @@ static inline int stream_is_between(const struct stream *st)
 void stream_rest(struct stream *st);
 /* Called when nghttp2 has closed the stream. Frees it as soon as the host has answered st->req. */
 void stream_closed(struct stream *st);
-/* Removes a stream from its link. Frees it, unless the host is still processing st->req. */
+/* Whether the host is processing st->req. A pipeline has no request of its own. */
+static inline int stream_is_asking(const struct stream *st)
+{
+    return st->busy && st->req.magic != 0;
+}
+/* Removes a stream from its link. Frees it, or cancels st->req if the host is processing that. */
 void stream_detach(struct stream *st);
 /* Counts this many bytes of the response as unread, even if they are not in memory yet. */
 void stream_owe(struct stream *st, size_t size);
@@ -498,6 +505,8 @@ int client_callbacks_new(nghttp2_session_callbacks **ret);
 int client_call(struct hub *hub, struct kvs_call *call, struct kvs_error *err);
 /* See host->hang_up. */
 void client_hang_up(struct hub *hub, const char *peer);
+/* See call_cancel in kvs/transport.h. */
+int client_cancel(struct hub *hub, const struct kvs_call *call);
 /* Called when a socket is connected, or has failed. After a failure, the next address is tried. */
 void client_connected(struct link *l);
 /* Called when the connection was lost. Ends its calls. */

@@ -340,18 +340,50 @@ int server_callbacks_new(nghttp2_session_callbacks **ret)
     return 0;
 }
 
-/* Ends requests whose token is no longer valid, requests that do not arrive in time, and those that
- * the client continues to send after the response. */
+/* Whether the host works on a request whose response nobody will get. */
+static int is_abandoned(const struct stream *st)
+{
+    const struct stream *carrier = st->pipeline != NULL ? st->pipeline : st;
+
+    return stream_is_asking(st) && (carrier->gone || carrier->ended) && !kvs_canceled(&st->req);
+}
+
+static void cancel_abandoned(struct link *l)
+{
+    struct stream *st = LIST_FIRST(&l->streams);
+
+    while (st != NULL) {
+        if (is_abandoned(st)) {
+            kvs_cancel(&st->req);
+            st = LIST_FIRST(&l->streams); /* that may have freed the stream, and its pipeline */
+        } else {
+            st = LIST_NEXT(st, others);
+        }
+    }
+}
+
+/* Ends a response that the host is working on, if its token is no longer valid or it is late. */
+static void check_asking(struct stream *st, uint64_t now)
+{
+    const struct kvs_host *host = st->hub->grpc->host;
+
+    if (host->revoked(host->ctx, &st->req)) {
+        stream_end(st, GRPC_UNAUTHENTICATED, "the token was deleted or changed, or has expired");
+    } else if (st->due_ns != 0 && now > st->due_ns) {
+        stream_end(st, GRPC_DEADLINE_EXCEEDED,
+                   "no response in time: a write may or may not take effect");
+    }
+}
+
+/* Ends requests that do not arrive in time or get no response, and those that the client continues
+ * to send after the response. */
 void server_sweep(struct link *l, uint64_t now)
 {
-    const struct kvs_host *host = l->hub->grpc->host;
     uint64_t timeout_ns = l->hub->grpc->conf->request_timeout_ms * 1000000u;
 
     for (struct stream *st = LIST_FIRST(&l->streams); st != NULL; st = LIST_NEXT(st, others)) {
-        if (st->busy && st->req.magic != 0 && !st->ended && !st->gone &&
-            host->revoked(host->ctx, &st->req)) {
-            stream_end(st, GRPC_UNAUTHENTICATED,
-                       "the token was deleted or changed, or has expired");
+        if (stream_is_asking(st) && !st->ended && !st->gone) {
+            check_asking(st, now);
         }
         if (st->heard_all || now - st->since_ns < timeout_ns || (!st->ended && st->rpc->many)) {
             continue;
@@ -363,4 +395,5 @@ void server_sweep(struct link *l, uint64_t now)
         }
         link_touch(l);
     }
+    cancel_abandoned(l);
 }

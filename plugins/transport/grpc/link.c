@@ -15,8 +15,8 @@
  * socket does not accept is kept until it is writable. */
 #define _GNU_SOURCE
 #include <errno.h>
+#include <linux/tcp.h> /* netinet/tcp.h has no tcpi_notsent_bytes */
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -26,6 +26,8 @@
 #define READS_PER_EVENT  16u
 #define WRITES_PER_ROUND 16u
 #define LINGER_NS        5000000000u /* how long the other side may take to close the connection */
+#define UNREAD_SIZE      (64u << 10) /* after this many bytes, a PING may wait for a slow reader */
+#define UNANSWERED_MAX   3u /* TCP segments in a row, after which a machine counts as gone */
 /* nghttp2 returns at most 16 KiB and a frame header at a time. */
 #define FRAME_SIZE_MAX (32u << 10)
 
@@ -228,6 +230,7 @@ static size_t send_some(struct link *l, const char *data, size_t len)
         }
         at += (size_t)n;
     }
+    l->unheard += at;
     return at;
 }
 
@@ -421,7 +424,7 @@ static void link_read(struct link *l)
             return;
         }
         l->heard_ns = kvs_mono_ns(l->hub->grpc->host);
-        l->pinged_ns = 0;
+        l->pinged_ns = l->unheard = 0;
         taken = nghttp2_session_mem_recv(l->h2, (const uint8_t *)l->hub->scratch, (size_t)n);
         if (taken < 0) {
             link_close(l, nghttp2_strerror((int)taken));
@@ -550,12 +553,28 @@ void link_ping_answered(struct link *l)
     }
 }
 
+/* Whether the PING may be waiting behind responses that a living client has not read yet. A proxy
+ * stops reading while its own client is slow. Its machine then still acknowledges what it gets, and
+ * answers the probes for room. */
+static int is_slow_reader(const struct link *l)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof info;
+
+    return !l->is_client && getsockopt(l->fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
+           (info.tcpi_notsent_bytes > 0 || l->unheard > UNREAD_SIZE) &&
+           info.tcpi_retransmits < UNANSWERED_MAX && info.tcpi_probes < UNANSWERED_MAX;
+}
+
 static void keep_alive(struct link *l, uint64_t now)
 {
     const struct grpc_conf *conf = l->hub->grpc->conf;
 
     if (l->pinged_ns != 0) {
-        if (now - l->pinged_ns > conf->keepalive_timeout_ms * 1000000u) {
+        uint64_t waited_ms = (now - l->pinged_ns) / 1000000u;
+
+        if (waited_ms > conf->keepalive_timeout_ms &&
+            (waited_ms > conf->idle_timeout_ms || !is_slow_reader(l))) {
             link_close(l, "a PING was not answered");
         }
     } else if (now - l->heard_ns > conf->keepalive_interval_ms * 1000000u) {

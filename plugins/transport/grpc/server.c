@@ -8,10 +8,9 @@
  *   answer    responses become messages; nghttp2 takes them as flow control allows
  *   trailers  status, message, and the problem document
  *
- * While a service works on a request, its stream exists even if the connection was lost. When the
- * deadline has passed, the response ends, but not the work of the service. If the client resets a
- * request, the request still counts against streams_max until the service has finished. So an
- * attacker gains nothing by resetting requests as fast as possible (CVE-2023-44487). */
+ * While a service works on a request, its stream exists even if the connection was lost. If nobody
+ * waits for the response any more, the request is canceled, but it still counts against streams_max
+ * until the service has finished. So an attacker gains nothing by resetting requests as fast as possible (CVE-2023-44487). */
 #include <ctype.h>
 #include <strings.h>
 
@@ -198,6 +197,8 @@ void stream_detach(struct stream *st)
     st->link = NULL;
     if (!st->busy) {
         stream_free(st);
+    } else if (stream_is_asking(st)) {
+        kvs_cancel(&st->req);
     }
 }
 
@@ -583,6 +584,10 @@ void stream_request(struct stream *st, const char *method, param_fn *param, stru
         return;
     }
     st->begun = 1;
+    st->due_ns = (req->method->flags & KVS_METHOD_LONG_POLL) != 0
+                     ? 0
+                     : req->start_ns +
+                           (st->hub->grpc->conf->answer_timeout_ms + kvs_wait_ms(req)) * 1000000u;
     req->body = body;
     req->content_type = content_type;
     host->dispatch(host->ctx, req);

@@ -146,7 +146,8 @@ static size_t on_header(char *line, size_t size, size_t count, void *arg)
     return n;
 }
 
-static void outcall_free(struct outcall *o)
+/* Takes a call away from libcurl and from the client, so that nothing can end it again. */
+static void outcall_detach(struct outcall *o)
 {
     const struct kvs_host *host = o->client->rest->host;
 
@@ -158,12 +159,18 @@ static void outcall_free(struct outcall *o)
         names_forget(o->wait);
         host->timer_stop(host->ctx, o->patience);
     }
+    LIST_REMOVE(o, others);
+}
+
+static void outcall_free(struct outcall *o)
+{
+    const struct kvs_host *host = o->client->rest->host;
+
     curl_slist_free_all(o->where);
     curl_slist_free_all(o->request_headers);
     kvs_buf_fini(&o->head);
     kvs_buf_fini(&o->reply);
     kvs_arena_fini(&o->arena);
-    LIST_REMOVE(o, others);
     kvs_free(host, &rest_memory, o, sizeof *o);
 }
 
@@ -223,6 +230,7 @@ static void finish(struct outcall *o, int rc)
         call->reply_headers = o->headers;
         call->reply_header_count = o->header_count;
     }
+    outcall_detach(o); /* before cb, which may end other calls or all of them */
     call->cb(call, rc);
     outcall_free(o); /* after cb, because o contains the response */
 }
@@ -519,12 +527,27 @@ int client_call(struct client *c, struct kvs_call *call, struct kvs_error *err)
     rc = rc != 0 ? rc : set_request(o);
     rc = rc != 0 ? rc : find_and_send(o);
     if (rc != 0) {
+        outcall_detach(o);
         outcall_free(o);
         client_check(c);
         return kvs_err(err, rc, "call '%s' of '%s': %s", call->method, call->peer,
                        kvs_code_text(rc));
     }
     return 0;
+}
+
+int client_cancel(struct client *c, const struct kvs_call *call)
+{
+    struct outcall *o = LIST_FIRST(&c->calls);
+
+    while (o != NULL && o->call != call) {
+        o = LIST_NEXT(o, others);
+    }
+    if (o == NULL) {
+        return 0;
+    }
+    finish(o, KVS_ECANCELED); /* closes the connection, which tells the peer */
+    return 1;
 }
 
 /* First marks the calls that have to end: their callbacks may start new calls to the same peer,

@@ -341,6 +341,14 @@ static void rest_hang_up(void *self, const char *peer)
     }
 }
 
+static int rest_call_cancel(void *self, struct kvs_call *call)
+{
+    struct rest *rest = self;
+    struct client *c = rest->clients[rest->host->loop_current(rest->host->ctx)];
+
+    return c != NULL && client_cancel(c, call);
+}
+
 static const struct kvs_transport_ops ops = {
     .size = sizeof ops,
     .endpoint = rest_endpoint,
@@ -349,6 +357,7 @@ static const struct kvs_transport_ops ops = {
     .call = rest_call,
     .front = rest_front,
     .hang_up = rest_hang_up,
+    .call_cancel = rest_call_cancel,
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_TRANSPORT_CAP_CALL, .name = "rest",

@@ -297,6 +297,8 @@ struct client *client_new(struct rest *rest);
 void client_free(struct client *c);
 /* See host->call. Returns KVS_EINVAL if the address of the peer is too long. */
 int client_call(struct client *c, struct kvs_call *call, struct kvs_error *err);
+/* See call_cancel in kvs/transport.h. */
+int client_cancel(struct client *c, const struct kvs_call *call);
 /* Ends the calls to this peer. */
 void client_hang_up(struct client *c, const char *peer);
 

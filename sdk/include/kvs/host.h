@@ -314,6 +314,12 @@ struct kvs_host {
      * and in init. */
     int (*tokens_set)(void *ctx, uint64_t version, struct kvs_slice text);
     /* --- end of 1.1 --- */
+
+    /* Ends a call of this loop whose cb has not been called yet, and cancels the request that it
+     * has become. cb is still called once, within this function or later: with KVS_ECANCELED, or
+     * with the result if the call could not be stopped. */
+    void (*call_cancel)(void *ctx, struct kvs_call *call);
+    /* --- end of 1.2 --- */
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

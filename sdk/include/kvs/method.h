@@ -21,6 +21,9 @@
  *      handler, this happens before host->dispatch returns
  *   T  sends, calls response.body_free if there is one, then frees the request with its arena
  *
+ * If the client leaves before the response, T calls kvs_cancel. S should then stop waiting; it must
+ * still complete the request.
+ *
  * A transport other than HTTP (gRPC) sets `method_name` instead of the target and provides
  * parameters through `param()`; the rest is the same. Method names are the operationId in
  * /openapi.json, which also lists their parameters and responses. */
@@ -232,6 +235,7 @@ struct kvs_response {
  * but name the right server (421). */
 #define KVS_REQUEST_DIRECT 8u
 #define KVS_REQUEST_WAITS  16u /* it has a parameter with KVS_PARAM_WAIT; see kvs_may_rest */
+#define KVS_REQUEST_EFFECT 32u /* it may have taken effect; see kvs_effect_possible */
 
 struct kvs_request {
     uint32_t magic; /* KVS_REQUEST_MAGIC */
@@ -310,6 +314,13 @@ struct kvs_request {
     uint32_t rights;
     void (*next)(struct kvs_request *req);
     /* --- end of 1.0 --- */
+
+    /* Nobody waits for the response any more. The requests of older transports end before these
+     * members, so use only kvs_cancel, kvs_canceled and kvs_on_cancel. */
+    uint32_t canceled, reserved;
+    void (*on_cancel)(void *arg);
+    void *cancel_arg;
+    /* --- end of 1.2 --- */
 };
 
 /* ---- Support library (statically linked) ----------------------------------------------------- */
@@ -329,7 +340,7 @@ char *kvs_arena_strdup(struct kvs_arena *arena, struct kvs_slice s);
 char *kvs_arena_printf(struct kvs_arena *arena, const char *fmt, ...) KVS_PRINTF(2, 3);
 
 /* Adds a response header. `value` must be valid as long as the arena. More than
- * KVS_RESPONSE_HEADER_MAX headers are a bug: further ones are left out, and debug builds abort. */
+ * KVS_RESPONSE_HEADER_MAX headers are a bug, which aborts the process. */
 void kvs_response_header(struct kvs_request *req, const char *name, const char *value);
 
 /* Whether the request may wait for minutes, because of its method or a parameter. Call it only
@@ -339,6 +350,65 @@ static inline int kvs_may_rest(const struct kvs_request *req)
     return (req->flags & KVS_REQUEST_WAITS) != 0 ||
            (req->method != NULL && (req->method->flags & KVS_METHOD_LONG_POLL) != 0);
 }
+
+/* How long the request asks to wait, by its parameter with KVS_PARAM_WAIT. */
+static inline uint64_t kvs_wait_ms(const struct kvs_request *req)
+{
+    for (uint32_t i = 0; (req->flags & KVS_REQUEST_WAITS) != 0 && i < req->method->param_count;
+         i++) {
+        if ((req->method->params[i].flags & KVS_PARAM_WAIT) != 0) {
+            return req->args[i].u;
+        }
+    }
+    return 0;
+}
+
+/* Whether the client has left, so that the response will be discarded. Any thread may ask. */
+static inline int kvs_canceled(const struct kvs_request *req)
+{
+    return KVS_HAS(req, canceled) && __atomic_load_n(&req->canceled, __ATOMIC_RELAXED) != 0;
+}
+
+/* Has fn(arg) called once if the request is canceled from now on; check kvs_canceled first. This
+ * function and fn run on req->loop. It holds until it is called with NULL, or the request is
+ * forwarded or completed. Call it with NULL before another thread gets the request. */
+static inline void kvs_on_cancel(struct kvs_request *req, void (*fn)(void *arg), void *arg)
+{
+    if (KVS_HAS(req, cancel_arg)) {
+        req->on_cancel = fn;
+        req->cancel_arg = arg;
+    }
+}
+
+/* For transports: says that nobody waits for the response to a dispatched request. Call it on
+ * req->loop, before `done` was called, which may happen within this function. */
+static inline void kvs_cancel(struct kvs_request *req)
+{
+    void (*fn)(void *arg) = req->on_cancel;
+
+    __atomic_store_n(&req->canceled, 1u, __ATOMIC_RELAXED);
+    req->on_cancel = NULL;
+    if (fn != NULL) {
+        fn(req->cancel_arg);
+    }
+}
+
+/* A write calls kvs_effect_possible before the step that may change something. If it then ends with
+ * a problem, the host reports the outcome `unknown` instead of `not_applied`, whoever has written
+ * the problem. Only kvs_effect_none, for a step that is known to have failed, takes that back. */
+static inline void kvs_effect_possible(struct kvs_request *req)
+{
+    req->flags |= KVS_REQUEST_EFFECT;
+}
+
+static inline void kvs_effect_none(struct kvs_request *req)
+{
+    req->flags &= ~KVS_REQUEST_EFFECT;
+}
+
+/* For hosts, when a request is completed, and for transports that replace a response: applies the
+ * rule of kvs_effect_possible. A write that has succeeded counts as one with an effect. */
+void kvs_effect_judge(struct kvs_request *req);
 
 /* For hosts: whether a forwarded request may be sent to another server after the first one has
  * returned this rc and status. That is safe if the first server did not execute the request, or if
@@ -396,6 +466,7 @@ enum kvs_reason {
  *   414  target_too_long               415  unsupported_media
  *   421  not_leader, not_here          422  idempotency_reused
  *   429  too_many, backup_running      431  header_too_large
+ *   499  canceled (the client has left, so this is seen in logs and metrics only)
  *   500  internal                      501  not_supported
  *   503  busy, no_leader, not_enough_replicas, not_committed, not_ready, index_building,
  *        table_changed, node_unreachable, peer_unreachable, not_dropped, stopping,
@@ -418,7 +489,7 @@ struct kvs_problem {
 
 /* Sets the response to a problem (application/problem+json). `detail` should say what the caller
  * can do. Does not complete the request. If the method has KVS_METHOD_WRITE, the outcome NONE is
- * sent as not_applied. */
+ * sent as not_applied; but see kvs_effect_possible. */
 void kvs_problem(struct kvs_request *req, const struct kvs_problem *problem, const char *detail_fmt,
                  ...) KVS_PRINTF(3, 4);
 /* Writes a problem as JSON into the arena, for the results of a batch. Returns an empty text if out
@@ -435,6 +506,8 @@ void kvs_postpone(struct kvs_request *req, uint32_t status, const char *code, ui
                   const char *detail_fmt, ...) KVS_PRINTF(5, 6);
 /* Sets the response to 507, because the server is out of memory. */
 void kvs_no_memory(struct kvs_request *req);
+/* Sets the response to 499, because the request was canceled. */
+void kvs_no_client(struct kvs_request *req);
 
 /* ---- responses ------------------------------------------------------------------------------- */
 

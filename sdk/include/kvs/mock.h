@@ -112,6 +112,9 @@ struct kvs_mock_ask {
  * crashes first. Parameters and body are copied. Call it between events. Returns KVS_ENOTFOUND if
  * no service here has the method. */
 int kvs_mock_ask(struct kvs_mock *m, const struct kvs_mock_ask *ask);
+/* Cancels the requests with this `arg` that have no response yet, as if their client had left. Call
+ * it between events. */
+void kvs_mock_cancel(struct kvs_mock *m, const void *arg);
 /* The number of requests that have no response yet. */
 uint32_t kvs_mock_asked(const struct kvs_mock *m);
 

@@ -33,7 +33,9 @@
  *        be recognized and must be rebuilt.
  *   1.1  Same layout as the second release (ba76ec6); the new number shows that a plugin is not
  *        from the first one. The layout of every public structure is compared with the releases
- *        (tests/data/abi). New flags: KVS_METHOD_FOREIGN, KVS_OPT_COMMAS, KVS_OPT_MAP. */
+ *        (tests/data/abi). New flags: KVS_METHOD_FOREIGN, KVS_OPT_COMMAS, KVS_OPT_MAP.
+ *   1.2  Requests and calls can be canceled: kvs_request.canceled and on_cancel, host->call_cancel,
+ *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -47,7 +49,7 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 1
+#define KVS_ABI_MINOR 2
 
 /* Values are part of the ABI. */
 enum kvs_kind {

@@ -371,6 +371,8 @@ int kvs_find(const struct kvs_host *host, uint32_t kind, const char *name, const
 /* Implements host->call for another server, with the first transport that supports the scheme of
  * its address. */
 int kvs_call_peer(const struct kvs_host *host, struct kvs_call *call, struct kvs_error *err);
+/* Implements host->call_cancel for such a call. */
+void kvs_call_peer_cancel(const struct kvs_host *host, struct kvs_call *call);
 
 struct kvs_opt;
 struct kvs_param;

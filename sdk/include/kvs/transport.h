@@ -17,6 +17,9 @@
  * no tokens, it refuses requests that come from web pages of other sites, which it recognizes by
  * header("Host") and header("Origin").
  *
+ * Clients that leave. If nobody waits for the response to a dispatched request any more, the
+ * transport calls kvs_cancel. It keeps the request until `done` is called.
+ *
  * Shutdown. First drain is called. Then services complete or refuse their pending requests, and
  * `done` of each request is called. Finally stop is called. If this takes longer than
  * node.shutdown_timeout, some requests may still be pending in stop; `done` may then be called
@@ -69,6 +72,10 @@ struct kvs_transport_ops {
     /* See host->hang_up. May be NULL; calls to the peer then end with their timeout. */
     void (*hang_up)(void *self, const char *peer);
     /* --- end of 1.1 --- */
+    /* See host->call_cancel. Returns 0 if it has no such call. May be NULL; calls then end with
+     * their response or their timeout. */
+    int (*call_cancel)(void *self, struct kvs_call *call);
+    /* --- end of 1.2 --- */
 };
 
 /* Writes the i-th address at which others reach this server: one of `advertised` or, if there are
