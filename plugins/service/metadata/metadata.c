@@ -163,6 +163,20 @@ static void waiter_unlink(struct waiter *w)
     kvs_timer_end(w->self->host, &w->timer);
 }
 
+void metadata_drop_canceled(struct metadata *self)
+{
+    struct waiter *next;
+
+    for (struct waiter *w = self->waiters; w != NULL; w = next) {
+        next = w->next;
+        if (kvs_canceled(w->req) && kvs_may_rest(w->req)) {
+            waiter_unlink(w);
+            kvs_no_client(w->req);
+            kvs_complete(self->host, w->req);
+        }
+    }
+}
+
 static void view_arrives(struct kvs_task *task)
 {
     struct view *v = KVS_CONTAINER_OF(task, struct view, task);
@@ -288,6 +302,9 @@ void metadata_failed(struct metadata *self, struct kvs_request *req, int rc)
                                   .outcome = KVS_OUTCOME_NOT_APPLIED,
                                   .retry_after_ms = 1000};
 
+    if (rc == KVS_ENOTLEADER || rc == KVS_EBUSY) { /* see kvs/consensus.h */
+        kvs_effect_none(req);
+    }
     if (rc == KVS_ENOTLEADER) {
         problem.code = "no_leader";
     } else if (rc == KVS_EINVAL || rc == KVS_ETOOBIG) {
@@ -307,6 +324,7 @@ void metadata_failed(struct metadata *self, struct kvs_request *req, int rc)
 static void propose_rejected(struct metadata *self, struct kvs_request *req, int code,
                              const char *what)
 {
+    kvs_effect_none(req);
     switch (code) {
     case KVS_EEXIST:
         metadata_problem(self, req, 409, "already_exists", 0, "%s already exists", what);
@@ -386,11 +404,14 @@ static void op_done(struct kvs_proposal *p, int rc)
 static int op_submit(struct op *op, json_t *command)
 {
     struct metadata *self = op->self;
+    const char *behind;
+    uint32_t level = self->view == NULL ? 0 : members_level(self, &behind);
     int rc;
 
     /* Commands carry the time, because the state machine has no clock. */
-    if (command != NULL) {
-        (void)json_object_set_new(command, "now", json_integer((json_int_t)kvs_now_ms(self->host)));
+    (void)json_object_set_new(command, "now", json_integer((json_int_t)kvs_now_ms(self->host)));
+    if (level >= META_LEVEL_EDGES) {
+        (void)json_object_set_new(command, "rules", json_integer(level));
     }
     op->entry = command == NULL ? NULL : json_dumps(command, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(command);
@@ -409,6 +430,9 @@ static int op_submit(struct op *op, json_t *command)
         return rc;
     }
     self->pending++;
+    if (op->req != NULL) {
+        kvs_effect_possible(op->req);
+    }
     return 0;
 }
 
@@ -416,7 +440,9 @@ static int op_submit(struct op *op, json_t *command)
 static int all_know(struct metadata *self, struct kvs_request *req, const json_t *command)
 {
     const char *op = json_string_value(json_object_get(command, "op")), *behind = "";
-    uint32_t level = state_op_level(op == NULL ? "" : op);
+    uint32_t level = json_object_get(command, "first_epoch") != NULL
+                         ? META_LEVEL_EDGES
+                         : state_op_level(op == NULL ? "" : op);
 
     if (level <= 1 || members_level(self, &behind) >= level) {
         return 1;
@@ -565,6 +591,7 @@ static int metadata_init(const struct kvs_host *host, const void *conf, void **r
     }
     self->host = host;
     self->conf = conf;
+    self->started_ms = kvs_now_ms(host);
     self->role_task.run = role_arrives;
     (void)pthread_mutex_init(&self->guide_lock, NULL);
     state_json_memory();

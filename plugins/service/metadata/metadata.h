@@ -165,7 +165,8 @@ struct metadata {
     uint64_t quorum_ns; /* when a majority last confirmed this leader; 0: unknown */
     uint64_t tick_ns, rebalance_ns, balancing_ns; /* when each last ran */
     uint64_t monitor_ns;                          /* when the monitor last ran while leading */
-    uint64_t moves_ns; /* when moves began to wait for former leaders; 0: none do */
+    uint64_t moves_ns;   /* when moves began to wait for former leaders; 0: none do */
+    uint64_t started_ms; /* Unix time at which this process began */
     uint32_t leading, draining;
     /* Proposals of this server in progress: */
     uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording;
@@ -217,6 +218,8 @@ uint32_t metadata_voters(const struct metadata *self);
 /* On loop 0: runs `fn` when the view has at least that version, or `late` after wait_ms. */
 void metadata_wait(struct metadata *self, struct kvs_request *req, uint64_t min_version,
                    uint64_t wait_ms, metadata_fn *fn, metadata_fn *late);
+/* On loop 0: ends the long polls whose clients have left. */
+void metadata_drop_canceled(struct metadata *self);
 /* On loop 0: proposes the command for req, then runs `fn` on a view that contains the change. Takes
  * ownership of the command. Errors are answered here; `what` names the subject ("table 'x'"). */
 void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *take_command,

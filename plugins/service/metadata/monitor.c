@@ -289,8 +289,8 @@ static void rebalance(struct metadata *self, uint64_t now)
         &self->electing);
 }
 
-/* R14: whether a move can end. Every former leader whose replica is being removed must know that it
- * was replaced, or have lost its lease. */
+/* R14: whether a move can end. Every node whose replica is being removed must know about the last
+ * leadership that it has lost, or have no lease. */
 static int goers_know(const struct metadata *self, const struct meta_table *t,
                       const struct meta_partition *p, uint64_t now)
 {
@@ -298,7 +298,7 @@ static int goers_know(const struct metadata *self, const struct meta_table *t,
         const struct node_watch *w = &self->nodes[p->isr[i]];
 
         if (!state_slot_in(p->target, p->target_count, p->isr[i]) &&
-            (w->map_version < t->changed) &&
+            w->map_version < (w->unled_version != 0 ? w->unled_version : t->changed) &&
             (w->map_version != 0 ||
              now - self->moves_ns < metadata_session_timeout(self) * (uint64_t)NS_PER_MS)) {
             return 0;
@@ -307,11 +307,11 @@ static int goers_know(const struct metadata *self, const struct meta_table *t,
     return 1;
 }
 
-/* Finishes moves that wait until former leaders know that they were replaced; one at a time. */
+/* Finishes moves that wait until former leaders know that they were replaced. */
 static void finish_moves(struct metadata *self, uint64_t now)
 {
     const struct meta_state *s = &self->view->state;
-    int waits = 0;
+    int waits = 0, may_finish = self->moves_ns != 0 && !self->finishing;
 
     for (uint32_t k = 0; k < s->table_count; k++) {
         const struct meta_table *t = s->tables[k];
@@ -323,7 +323,7 @@ static void finish_moves(struct metadata *self, uint64_t now)
                 continue;
             }
             waits = 1;
-            if (self->moves_ns != 0 && !self->finishing && goers_know(self, t, p, now)) {
+            if (may_finish && goers_know(self, t, p, now)) {
                 metadata_propose_own(self,
                                      json_pack("{s:s, s:I, s:I, s:I}", "op", "move.finish", "table",
                                                (json_int_t)t->id, "partition", (json_int_t)i,
@@ -370,6 +370,7 @@ void monitor_tick(void *arg)
     uint64_t now = kvs_mono_ns(self->host);
 
     init_cluster(self);
+    metadata_drop_canceled(self);
     if (self->view != NULL && !self->draining) {
         name_self(self, now);
     }

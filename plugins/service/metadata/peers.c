@@ -79,9 +79,22 @@ static void note_claim(struct metadata *self, const json_t *body)
     }
 }
 
+/* R17: how long a server that returns has to wait for its registration. The metadata may have been
+ * put back to an earlier copy, and the last process may have begun epochs in this tick. */
+static uint64_t tick_left_ms(const struct metadata *self, const json_t *body)
+{
+    uint64_t now_ms = kvs_now_ms(self->host);
+
+    return now_ms / EPOCH_TICK_MS == self->started_ms / EPOCH_TICK_MS &&
+                   state_node(&self->view->state, id_of(body), NULL) != NULL && !self->draining
+               ? EPOCH_TICK_MS - now_ms % EPOCH_TICK_MS
+               : 0;
+}
+
 static void register_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *body = metadata_body(self, req), *command;
+    uint64_t wait_ms = tick_left_ms(self, body);
     const char *cluster = json_string_value(json_object_get(body, "cluster_id"));
     static const char *const OPTIONAL[] = {"disk", "tried"};
 
@@ -94,6 +107,11 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
                          "the server belongs to cluster '%.40s', but this is cluster '%s'", cluster,
                          self->view->state.cluster_id);
         json_decref(body);
+        return;
+    }
+    if (wait_ms > 0) {
+        json_decref(body);
+        metadata_wait(self, req, UINT64_MAX, wait_ms, register_on_leader, register_on_leader);
         return;
     }
     note_claim(self, body);

@@ -153,6 +153,9 @@ static void change_done(struct kvs_proposal *p, int rc)
     struct metadata *self = op->self;
 
     self->pending--;
+    if (rc == KVS_EFAILED) { /* see kvs/consensus.h */
+        kvs_effect_possible(op->req);
+    }
     if (rc != 0) {
         refused(op, rc);
         return;

@@ -16,6 +16,9 @@
 #define SPEC                                                                                       \
     "integer 1..4096, name: string /^[a-z][a-z0-9_-]{0,63}$/, replication_factor?: integer 1..9, " \
     "index?: string, compression?: string, " ALTERABLE
+#define FIRST_EPOCH                                                                                \
+    "first_epoch?: integer 1..4000000000 (for restores: new versions have at least this epoch, "   \
+    "and follow all that any cluster has issued so far)"
 #define FLOWS                                                                                      \
     "memory_bytes?: integer, lag?: integer, reads_per_second?: integer, writes_per_second?: "      \
     "integer, read_p50_ms?: number, read_p99_ms?: number, write_p50_ms?: number, write_p99_ms?: "  \
@@ -27,8 +30,9 @@
 
 const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Object", "object"},
-    {"TableSpec", "{partitions?: " SPEC "}"},
-    {"TablePatch", "{" ALTERABLE ", add_indexes?: " INDEXES ", drop_indexes?: [string]}"},
+    {"TableSpec", "{partitions?: " SPEC ", " FIRST_EPOCH "}"},
+    {"TablePatch",
+     "{" ALTERABLE ", add_indexes?: " INDEXES ", drop_indexes?: [string], " FIRST_EPOCH "}"},
     {"Table", "{id: integer, state?: string, created_at?: integer, ttl_ms?: integer, hash: "
               "{algorithm?: string, version?: integer, seed?: string}, partitions: " SPEC "}"},
     {"Tables", "{next?: string, tables: [Table]}"},

@@ -154,6 +154,31 @@ static json_t *without_nulls(json_t *take_body)
     return take_body;
 }
 
+/* R17: removes `first_epoch` from a body, since it is no setting of the table. Returns 0 after
+ * refusing the request. *ret_epoch is 0 if there is none. */
+static int take_first_epoch(struct metadata *self, struct kvs_request *req, json_t *body,
+                            json_int_t *ret_epoch)
+{
+    const json_t *v = json_object_get(body, "first_epoch");
+
+    *ret_epoch = json_integer_value(v);
+    if (v != NULL && !json_is_null(v) && (*ret_epoch < 1 || *ret_epoch > EPOCH_FIRST_MAX)) {
+        metadata_problem(self, req, 400, "invalid_body", 0,
+                         "'first_epoch' must be a number from 1 to %u", EPOCH_FIRST_MAX);
+        return 0;
+    }
+    (void)json_object_del(body, "first_epoch");
+    return 1;
+}
+
+static json_t *with_first_epoch(json_t *command, json_int_t epoch)
+{
+    if (epoch > 0) {
+        (void)json_object_set_new(command, "first_epoch", json_integer(epoch));
+    }
+    return command;
+}
+
 static void create_on_view(struct metadata *self, struct kvs_request *req)
 {
     const struct meta_state *s = &self->view->state;
@@ -163,10 +188,12 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
     const char *member;
     struct kvs_error err;
     struct meta_spec spec;
+    json_int_t epoch;
     uint64_t seed;
     int rc;
 
-    if (body == NULL) {
+    if (body == NULL || !take_first_epoch(self, req, body, &epoch)) {
+        json_decref(body);
         return;
     }
     spec_defaults(&spec, state_active_nodes(s));
@@ -190,8 +217,9 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
     self->host->random(self->host->ctx, &seed, sizeof seed);
     req->state = kvs_arena_strdup(&req->arena, kvs_slice_str(name));
     metadata_propose(self, req,
-                     json_pack("{s:s, s:o, s:o}", "op", "table.create", "body", body, "seed",
-                               json_sprintf("%016" PRIx64, seed)),
+                     with_first_epoch(json_pack("{s:s, s:o, s:o}", "op", "table.create", "body",
+                                                body, "seed", json_sprintf("%016" PRIx64, seed)),
+                                      epoch),
                      subject(req, kvs_slice_str(name)), created);
 }
 
@@ -211,10 +239,12 @@ static void alter_on_view(struct metadata *self, struct kvs_request *req)
     const char *member;
     struct kvs_error err;
     struct meta_spec spec;
+    json_int_t epoch;
     uint32_t next_id;
     int rc;
 
-    if (body == NULL) {
+    if (body == NULL || !take_first_epoch(self, req, body, &epoch)) {
+        json_decref(body);
         return;
     }
     spec = t->spec;
@@ -227,9 +257,11 @@ static void alter_on_view(struct metadata *self, struct kvs_request *req)
         return;
     }
     spec_plain(body, &spec);
-    metadata_propose(
-        self, req, json_pack("{s:s, s:s, s:o}", "op", "table.alter", "name", t->name, "body", body),
-        subject(req, kvs_slice_str(t->name)), altered);
+    metadata_propose(self, req,
+                     with_first_epoch(json_pack("{s:s, s:s, s:o}", "op", "table.alter", "name",
+                                                t->name, "body", body),
+                                      epoch),
+                     subject(req, kvs_slice_str(t->name)), altered);
 }
 
 static void dropped(struct metadata *self, struct kvs_request *req)

@@ -42,6 +42,34 @@ static void slots_clear(uint16_t *list, uint8_t *count)
     *count = 0;
 }
 
+/* ---- epochs ---------------------------------------------------------------------------------- */
+
+#define YEAR_2026_MS UINT64_C(1767225600000)
+
+uint32_t epoch_of_time(uint64_t unix_ms)
+{
+    uint64_t ticks = unix_ms < YEAR_2026_MS ? 0 : (unix_ms - YEAR_2026_MS) / EPOCH_TICK_MS;
+
+    return ticks < EPOCH_FIRST_MAX ? (uint32_t)ticks : EPOCH_FIRST_MAX;
+}
+
+uint32_t epoch_after(const struct meta_work *w, uint32_t epoch)
+{
+    uint32_t least = w->level >= META_LEVEL_EDGES ? epoch_of_time(w->now) : 0;
+
+    return epoch < least ? least : epoch + 1;
+}
+
+void table_epochs_raise(struct meta_work *w, struct meta_table *t, uint32_t epoch)
+{
+    for (uint32_t i = 0; i < t->spec.partitions; i++) {
+        struct meta_partition *p = &t->partitions[i];
+
+        p->leader_epoch = epoch_after(w, p->leader_epoch > epoch ? p->leader_epoch : epoch);
+        p->partition_epoch++;
+    }
+}
+
 /* ---- leaders --------------------------------------------------------------------------------- */
 
 static void count_leads(struct meta_work *w)
@@ -206,8 +234,7 @@ static void elr_settle(struct meta_partition *p, uint32_t min_isr)
     }
 }
 
-/* R12: whether all new replicas are in sync, and at least min_isr replicas of the final set. */
-static int move_ready(const struct meta_partition *p, uint32_t min_isr)
+int move_ready(const struct meta_partition *p, uint32_t min_isr)
 {
     uint32_t in_sync = 0;
 
@@ -217,7 +244,8 @@ static int move_ready(const struct meta_partition *p, uint32_t min_isr)
     for (uint8_t i = 0; i < p->adding_count; i++) {
         uint16_t slot = p->replicas[p->replica_count - p->adding_count + i];
 
-        if (!state_slot_in(p->isr, p->isr_count, slot)) {
+        if (state_slot_in(p->target, p->target_count, slot) &&
+            !state_slot_in(p->isr, p->isr_count, slot)) {
             return 0;
         }
     }
@@ -231,8 +259,9 @@ int state_move_waits(const struct meta_table *t, const struct meta_partition *p)
 }
 
 /* R12, R14: completes the move when it is ready. A leader that is being removed hands over first.
- * It stays in the ISR until it knows that it was replaced (move.finish). Until then, nothing is
- * committed without it, so its lease is harmless. Returns whether there is a new leader epoch. */
+ * Any replica that is being removed may have led a moment ago, so it stays in the ISR until it knows
+ * that it does not lead (move.finish). Until then, nothing is committed without it, so its lease is
+ * harmless. Returns whether there is a new leader epoch. */
 static int move_settle(struct meta_work *w, struct meta_partition *p, uint32_t min_isr)
 {
     int32_t heir;
@@ -256,6 +285,7 @@ static int move_settle(struct meta_work *w, struct meta_partition *p, uint32_t m
         }
         return heir >= 0;
     }
+    p->handed |= w->level >= META_LEVEL_EDGES && p->target_count < p->replica_count;
     if (p->handed && !w->finishing) {
         return 0;
     }
@@ -317,7 +347,9 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
         elr_settle(p, t->spec.min_isr);
         new_epoch |= p->leader >= 0 || before->leader >= 0;
     }
-    p->leader_epoch += new_epoch ? 1 : 0;
+    if (new_epoch) {
+        p->leader_epoch = epoch_after(w, p->leader_epoch);
+    }
     if (memcmp(p, before, sizeof *p) == 0) {
         return 0;
     }
@@ -331,7 +363,7 @@ static void partition_lead_by(struct meta_work *w, struct meta_table *t, struct 
                               uint32_t slot)
 {
     partition_leader_set(w, p, (int32_t)slot);
-    p->leader_epoch++;
+    p->leader_epoch = epoch_after(w, p->leader_epoch);
     p->partition_epoch++;
     t->changed = w->s->version + 1;
 }
@@ -418,7 +450,7 @@ int partition_recover(struct meta_work *w, const json_t *cmd)
     t = state_own(w->s, t);
     p = &t->partitions[at];
     lead_unclean(w, p, chosen);
-    p->leader_epoch++;
+    p->leader_epoch = epoch_after(w, p->leader_epoch);
     (void)partition_settle(w, t, p, &before);
     return 0;
 }

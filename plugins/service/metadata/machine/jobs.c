@@ -1,90 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * Moves of replicas (R12) and the jobs that consist of them; see machine.h.
+ * Jobs, most of which consist of moves of replicas (R12); see machine.h.
  *
  *   drain     hands over every leadership of a node that another live replica can take
  *   remove    moves the node's replicas to others, a few partitions at a time, then removes it
  *   reassign  gives one partition the requested replicas
  *
- * A move adds the new replicas, waits until they are in sync, and completes by itself
- * (partition_settle). A setting limits how many moves run at once. */
+ * A setting limits how many moves run at once. */
 #include "machine.h"
-
-/* ---- moves ----------------------------------------------------------------------------------- */
-
-static uint32_t moves_running(const struct meta_state *s)
-{
-    uint32_t n = 0;
-
-    for (uint32_t t = 0; t < s->table_count; t++) {
-        for (uint32_t i = 0; i < s->tables[t]->spec.partitions; i++) {
-            n += s->tables[t]->partitions[i].target_count > 0;
-        }
-    }
-    return n;
-}
-
-/* The number of replicas while the move is running. */
-static uint32_t move_width(const struct meta_partition *p, const uint16_t *target, uint8_t count)
-{
-    uint32_t width = p->replica_count;
-
-    for (uint8_t i = 0; i < count; i++) {
-        width += !state_slot_in(p->replicas, p->replica_count, target[i]);
-    }
-    return width;
-}
-
-static void move_begin(struct meta_work *w, struct meta_table *shared, uint32_t partition,
-                       const uint16_t *target, uint8_t count)
-{
-    struct meta_table *t = state_own(w->s, shared);
-    struct meta_partition *p = &t->partitions[partition], before = *p;
-
-    for (uint8_t i = 0; i < count; i++) {
-        if (!state_slot_in(before.replicas, before.replica_count, target[i])) {
-            slots_add(p->replicas, &p->replica_count, target[i]);
-            p->adding_count++;
-        }
-        slots_add(p->target, &p->target_count, target[i]);
-    }
-    (void)partition_settle(w, t, p, &before);
-}
-
-/* Cancels a move by restoring the former set of replicas. KVS_ECONFLICT: too few replicas would
- * remain in ISR and ELR without the new ones.
- *
- * R12: this starts a new leader epoch. A removed replica drops its log, but one of its fetches may
- * still wait at the leader. If the replica returned in the same epoch, that fetch would acknowledge
- * records that the replica no longer has. */
-static int move_cancel(struct meta_work *w, struct meta_table *shared, uint32_t partition)
-{
-    struct meta_table *t = state_own(w->s, shared);
-    struct meta_partition *p = &t->partitions[partition], before = *p;
-    int needed = 0, goes = p->adding_count > 0;
-
-    while (p->adding_count > 0) {
-        uint16_t slot = p->replicas[p->replica_count - 1];
-
-        needed |=
-            state_slot_in(p->isr, p->isr_count, slot) || state_slot_in(p->elr, p->elr_count, slot);
-        slots_remove(p->isr, &p->isr_count, slot);
-        slots_remove(p->elr, &p->elr_count, slot);
-        slots_remove(p->last_known, &p->last_known_count, slot);
-        slots_remove(p->replicas, &p->replica_count, slot);
-        p->adding_count--;
-    }
-    if (needed && (uint32_t)(p->isr_count + p->elr_count) < t->spec.min_isr) {
-        *p = before;
-        return KVS_ECONFLICT;
-    }
-    memset(p->target, 0, sizeof p->target);
-    p->target_count = 0;
-    p->handed = 0;
-    p->leader_epoch += goes ? 1 : 0;
-    (void)partition_settle(w, t, p, &before);
-    return 0;
-}
 
 /* ---- the list of jobs ------------------------------------------------------------------------ */
 
@@ -191,6 +114,61 @@ uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job)
 
 /* ---- advancing jobs -------------------------------------------------------------------------- */
 
+/* Whether a move waits in vain for this node of its target. If the operator has chosen the node, it
+ * must also be being removed. */
+static int is_lost(const struct meta_state *s, const struct meta_partition *p, uint32_t slot,
+                   int is_chosen)
+{
+    const struct meta_node *n = &s->nodes[slot];
+    int is_new =
+        state_slot_in(p->replicas + (p->replica_count - p->adding_count), p->adding_count, slot);
+
+    return n->state == NODE_FENCED &&
+           ((is_new && !is_chosen) || state_job_running(s, JOB_REMOVE, n->id) != NULL);
+}
+
+/* Sends a move to another node if one of its target is lost. Returns whether it did. */
+static int divert_one(struct meta_work *w, struct meta_table *t, uint32_t partition, uint32_t *load)
+{
+    const struct meta_partition *p = &t->partitions[partition];
+    struct meta_job *chooser = running_for_partition(w->s, t->id, partition);
+    int is_chosen = chooser != NULL && chooser->begun;
+
+    for (uint8_t i = 0; i < p->target_count && p->replica_count < META_SLOT_MAX; i++) {
+        uint32_t lost = p->target[i];
+        int other = !is_lost(w->s, p, lost, is_chosen)
+                        ? -1
+                        : placement_pick(w->s, p->replicas, p->replica_count, (int)lost, load);
+
+        if (other >= 0) {
+            if (is_chosen) {
+                job_end(w, chooser, JOB_FAILED); /* the partition gets other replicas */
+            }
+            move_divert(w, t, partition, lost, (uint32_t)other);
+            load[other]++;
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static int divert_moves(struct meta_work *w)
+{
+    struct meta_state *s = w->s;
+    uint32_t load[META_NODE_MAX];
+    int diverted = 0;
+
+    placement_load(s, load);
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
+            if (s->tables[k]->partitions[i].target_count > 0) {
+                diverted |= divert_one(w, s->tables[k], i, load);
+            }
+        }
+    }
+    return diverted;
+}
+
 static int remove_step(struct meta_work *w, struct meta_job *job)
 {
     uint32_t load[META_NODE_MAX], slot, moves = moves_running(w->s);
@@ -288,8 +266,10 @@ void jobs_step(struct meta_work *w)
 {
     int again = w->s->jobs_running > 0;
 
-    while (again) { /* terminates: each round starts moves, whose number is limited, or ends jobs */
-        again = 0;
+    /* Terminates: each round starts moves, whose number is limited, replaces fenced nodes in moves
+     * with active ones, or ends jobs. */
+    while (again) {
+        again = w->level >= META_LEVEL_EDGES && divert_moves(w);
         for (uint32_t i = 0; i < w->s->job_count; i++) {
             if (w->s->jobs[i].state == JOB_RUNNING) {
                 again |= job_step(w, &w->s->jobs[i]);
@@ -543,35 +523,5 @@ int job_cancel(struct meta_work *w, const json_t *cmd)
         }
     }
     job_end(w, job, JOB_CANCELED);
-    return 0;
-}
-
-/* {"op":"move.finish","table":id,"partition":n,"leader_epoch":n}: completes a move that has waited
- * until the former leader knows that it was replaced, or its lease has expired. */
-int move_finish(struct meta_work *w, const json_t *cmd)
-{
-    uint64_t id = 0, partition = UINT64_MAX, leader_epoch = 0;
-    struct meta_partition *p, before;
-    struct meta_table *t;
-
-    if (command_u64(cmd, "table", UINT32_MAX, &id) != 0 ||
-        command_u64(cmd, "partition", UINT32_MAX, &partition) != 0 ||
-        command_u64(cmd, "leader_epoch", UINT32_MAX, &leader_epoch) != 0) {
-        return KVS_EINVAL;
-    }
-    t = state_table_by_id(w->s, id);
-    if (t == NULL || partition >= t->spec.partitions) {
-        return KVS_ENOTFOUND;
-    }
-    if (!state_move_waits(t, &t->partitions[partition]) ||
-        t->partitions[partition].leader_epoch != leader_epoch) {
-        return KVS_ESTATE;
-    }
-    t = state_own(w->s, t);
-    p = &t->partitions[partition];
-    before = *p;
-    w->finishing = 1;
-    (void)partition_settle(w, t, p, &before);
-    w->finishing = 0;
     return 0;
 }

@@ -17,6 +17,7 @@
 struct meta_work {
     struct meta_state *s;
     uint64_t index, now;
+    uint64_t level;                /* see META_LEVEL; 0: the command has none */
     uint32_t counted;              /* `leads` was filled in */
     uint32_t finishing;            /* the command is move.finish */
     uint32_t leads[META_NODE_MAX]; /* partitions led, by slot */
@@ -44,6 +45,10 @@ void slots_remove(uint16_t *list, uint8_t *count, uint32_t slot);
 /* ---- partitions (election.c) ----------------------------------------------------------------- */
 
 void partition_leader_set(struct meta_work *w, struct meta_partition *p, int32_t slot);
+/* R17: the leader epoch that follows `epoch`. */
+uint32_t epoch_after(const struct meta_work *w, uint32_t epoch);
+/* R12: whether all new replicas are in sync, and at least min_isr replicas of the final set. */
+int move_ready(const struct meta_partition *p, uint32_t min_isr);
 /* R3, R6: the replica leaves the ISR. */
 void partition_isr_leave(struct meta_partition *p, uint32_t slot, uint32_t min_isr);
 /* R8: removes a replica that may have lost data from the ELR. disk_gone: it has lost everything, so
@@ -53,8 +58,25 @@ void partition_distrust(struct meta_partition *p, uint32_t slot, int disk_gone);
  * change. Returns whether the partition differs from it. */
 int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_partition *p,
                      const struct meta_partition *before);
+/* R17: lets all partitions of a table continue in an epoch above `epoch`. */
+void table_epochs_raise(struct meta_work *w, struct meta_table *t, uint32_t epoch);
 int leaders_prefer(struct meta_work *w, const json_t *cmd, uint64_t *ret_moved);
 int partition_recover(struct meta_work *w, const json_t *cmd);
+
+/* ---- moves (moves.c) ------------------------------------------------------------------------- */
+
+uint32_t moves_running(const struct meta_state *s);
+/* The number of replicas while a move to `target` is running. */
+uint32_t move_width(const struct meta_partition *p, const uint16_t *target, uint8_t count);
+/* Starts to move a partition of a table that may be shared; see state_own. */
+void move_begin(struct meta_work *w, struct meta_table *shared, uint32_t partition,
+                const uint16_t *target, uint8_t count);
+/* Lets a running move go to the node `other` instead of the fenced node `lost`. */
+void move_divert(struct meta_work *w, struct meta_table *shared, uint32_t partition, uint32_t lost,
+                 uint32_t other);
+/* Returns to the former replicas. KVS_ECONFLICT: too few of them are in sync. */
+int move_cancel(struct meta_work *w, struct meta_table *shared, uint32_t partition);
+int move_finish(struct meta_work *w, const json_t *cmd);
 
 /* ---- placement (placement.c) ----------------------------------------------------------------- */
 
@@ -86,7 +108,6 @@ int job_undrain(struct meta_work *w, const json_t *cmd);
 int job_remove(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
 int job_reassign(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
 int job_cancel(struct meta_work *w, const json_t *cmd);
-int move_finish(struct meta_work *w, const json_t *cmd);
 /* Called after every command to advance the jobs. */
 void jobs_step(struct meta_work *w);
 

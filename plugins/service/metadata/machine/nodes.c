@@ -52,6 +52,9 @@ static void node_settle(struct meta_work *w, uint32_t slot, int leave, int distr
                 partition_isr_leave(p, slot, t->spec.min_isr); /* R3 */
                 if (p->leader == (int32_t)slot) {
                     partition_leader_set(w, p, -1);
+                } else if (p->replica_count == 1 && w->level >= META_LEVEL_EDGES) {
+                    /* R17: an only replica accepts writes even if it is not elected. */
+                    p->leader_epoch = epoch_after(w, p->leader_epoch);
                 }
             }
             if (distrust || disk_gone) {
@@ -203,6 +206,9 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     r.fresh.drain = n->drain & DRAIN_OPERATOR;
     r.fresh.state = r.fresh.drain != 0 ? NODE_DRAINING : NODE_ACTIVE;
     *n = r.fresh;
+    if (restart && w->level >= META_LEVEL_EDGES) { /* R17: tables may be missing from this state */
+        s->dropped_epoch = epoch_after(w, s->dropped_epoch) - 1;
+    }
     node_settle(w, slot, restart, unclean, disk_gone);
     *ret_epoch = n->node_epoch;
     return 0;

@@ -2,10 +2,11 @@
  *
  * The state machine: look-ups and commands; see state.h. save.c writes the state, load.c reads it.
  *
- * Commands are JSON objects. Each contains "now", the Unix ms of the proposer.
+ * Commands are JSON objects. Each contains "now", the Unix ms of the proposer, and may contain
+ * "rules"; see META_LEVEL.
  *   {"op":"cluster.init","cluster_id":"..","secret":"<64 hex>"}                  once
- *   {"op":"table.create","body":{..},"seed":"<hex>"}                             returns its id
- *   {"op":"table.alter","name","body":{..}}
+ *   {"op":"table.create","body":{..},"seed":"<hex>","first_epoch":n?}            returns its id
+ *   {"op":"table.alter","name","body":{..},"first_epoch":n?}
  *   {"op":"table.drop","name"}
  *   {"op":"setting.set","values":{name: number|null}}
  *   {"op":"tick"}                                      proves that the log still makes progress
@@ -14,7 +15,8 @@
  *   token.create token.delete outages.note                                       lines.c
  *   isr.alter                                                                    alter.c
  *   leaders.prefer partition.recover                                             election.c
- *   node.drain node.undrain node.remove partition.reassign job.cancel move.finish jobs.c */
+ *   node.drain node.undrain node.remove partition.reassign job.cancel            jobs.c
+ *   move.finish                                                                  moves.c */
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -316,6 +318,13 @@ static int cluster_init(struct meta_work *w, const json_t *cmd)
     return 0;
 }
 
+/* R17: reads the epoch that the versions of a restored table must reach; 0: there is none. */
+static int first_epoch_read(const json_t *cmd, uint64_t *ret_epoch)
+{
+    *ret_epoch = 0;
+    return command_u64(cmd, "first_epoch", EPOCH_FIRST_MAX, ret_epoch);
+}
+
 static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
 {
     struct meta_state *s = w->s;
@@ -324,14 +333,15 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     uint32_t active = state_active_nodes(s), next_index_id = 1, at;
     const char *member;
     struct meta_table *t;
-    uint64_t seed;
+    uint64_t seed, first_epoch;
     int found, rc;
 
     spec_defaults(&spec, active);
     spec.partitions = (uint32_t)setting_get(s, SETTING_DEFAULT_PARTITIONS);
     rc = spec_parse(json_object_get(cmd, "body"), SPEC_CREATE, &spec, name, &next_index_id, &member,
                     NULL);
-    if (rc != 0 || command_hex(cmd, "seed", &seed) != 0) {
+    if (rc != 0 || command_hex(cmd, "seed", &seed) != 0 ||
+        first_epoch_read(cmd, &first_epoch) != 0) {
         return rc != 0 ? rc : KVS_EINVAL;
     }
     at = table_position(s, name, &found);
@@ -355,6 +365,9 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     t->spec = spec;
     t->partitions = state_must_alloc(s, spec.partitions * sizeof *t->partitions);
     place_table(w, t);
+    if (first_epoch > 0) {
+        table_epochs_raise(w, t, (uint32_t)first_epoch - 1);
+    }
     state_must_grow(s, (void **)&s->tables, s->table_count, &s->table_cap,
                     sizeof(struct meta_table *));
     memmove(&s->tables[at + 1], &s->tables[at],
@@ -397,11 +410,15 @@ static int table_alter(struct meta_work *w, const json_t *cmd)
     struct meta_table *t = name == NULL ? NULL : state_table(s, name);
     struct meta_spec spec;
     const char *member;
+    uint64_t first_epoch;
     uint32_t next_id;
     int rc;
 
     if (t == NULL) {
         return KVS_ENOTFOUND;
+    }
+    if (first_epoch_read(cmd, &first_epoch) != 0) {
+        return KVS_EINVAL;
     }
     spec = t->spec;
     next_id = t->next_index_id;
@@ -414,6 +431,9 @@ static int table_alter(struct meta_work *w, const json_t *cmd)
         t->spec = spec;
         t->next_index_id = next_id;
         t->changed = s->version + 1;
+        if (first_epoch > 0) {
+            table_epochs_raise(w, t, (uint32_t)first_epoch - 1);
+        }
         table_settle(w, t);
     }
     return rc;
@@ -524,7 +544,8 @@ static int command(struct meta_work *w, const json_t *cmd, uint64_t *ret_value)
     const char *name = command_text(cmd, "op", 32);
     const struct meta_op *op = name == NULL ? NULL : op_find(name);
 
-    if (op == NULL || command_u64(cmd, "now", INT64_MAX, &w->now) != 0) {
+    if (op == NULL || command_u64(cmd, "now", INT64_MAX, &w->now) != 0 ||
+        command_u64(cmd, "rules", UINT32_MAX, &w->level) != 0) {
         return KVS_EINVAL;
     }
     return op->plain != NULL ? op->plain(w, cmd) : op->yields(w, cmd, ret_value);
@@ -560,6 +581,7 @@ int state_apply(struct meta_state *s, uint64_t index, struct kvs_slice entry, ui
     w.s = s;
     w.index = index;
     w.now = 0;
+    w.level = 0;
     w.counted = 0;
     w.finishing = 0;
     rc = command(&w, cmd, ret_value);
