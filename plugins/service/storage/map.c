@@ -44,6 +44,11 @@ struct table *map_table_by_name(const struct map *m, struct kvs_slice name)
     return NULL;
 }
 
+int map_has_session(const struct map *m, uint64_t node_epoch)
+{
+    return m->me >= 0 && node_epoch != 0 && m->nodes[m->me].node_epoch == node_epoch;
+}
+
 int placement_has(const struct placement *p, int node)
 {
     for (uint32_t i = 0; i < p->replica_count; i++) {

@@ -77,6 +77,8 @@ struct table *map_table_by_id(const struct map *m, uint32_t id);
 int map_node_index(const struct map *m, const char *id); /* -1: unknown */
 void table_free(struct storage *s, struct table *t);
 void map_free(struct storage *s, struct map *m);
+/* R9: whether the map contains the registration of this server with this node epoch. */
+int map_has_session(const struct map *m, uint64_t node_epoch);
 int placement_has(const struct placement *p, int node);
 /* The address for the next call to a server, after `tries` failed calls. A server may have two
  * addresses of which only one is reachable, so they alternate. */

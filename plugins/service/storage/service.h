@@ -19,7 +19,7 @@
  *   stream       the log of one partition; the server's journal contains all its streams
  *   upkeep       what each loop does for its partitions ten times per second (storage.c)
  *   incarnation  the random id of a server process, new at each start
- *   R1 to R16    the rules in replication.md, which also explains ISR and node epoch
+ *   R1 to R17    the rules in replication.md, which also explains ISR and node epoch
  *
  * Threads. Partition i of a table belongs to loop (table id + i) % loops. Every loop has its own
  * pointer to the current map. A loop may only access the parts of its own partitions: other loops
@@ -28,6 +28,7 @@
 #define STORAGE_SERVICE_H
 
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 #include "kvs/hashing.h"
 #include "kvs/service.h"
@@ -46,6 +47,7 @@ enum storage_metric {
     METRIC_ITEMS,
     METRIC_MEMORY,
     METRIC_MEMORY_LIMIT,
+    METRIC_REMEMBERED,
     METRIC_NOT_INDEXED,
     METRIC_LAG,
     METRIC_FULL,
@@ -83,7 +85,8 @@ struct loop {
     struct part *due, *pins;
     uint64_t pinned_ms; /* time of this loop's oldest record that is not in a snapshot */
     _Atomic uint64_t pinned_shown_ms; /* a copy of pinned_ms for other loops */
-    uint64_t failed_ms;               /* when a snapshot of this loop last failed; 0: never */
+    uint64_t forget_ms; /* responses from before this time are forgotten early (memory.c) */
+    uint64_t failed_ms; /* when a snapshot of this loop last failed; 0: never */
     /* For requests to take a snapshot of every partition (snapshots.c). wish: number of the latest
      * request; unsaved: partitions that still need a snapshot for it. */
     uint32_t wish, unsaved;
@@ -96,8 +99,10 @@ struct loop {
     struct sealer sealer;
     /* Wakes requests that wait for a change, when the server stops (api/wait.c). */
     struct kvs_task wakes;
+    LIST_HEAD(, wait) waits;      /* reads that wait for a change of an item of this loop */
     _Atomic uint64_t map_version; /* version of `map`, for heartbeats */
     uint64_t node_epoch;          /* node epoch of this server when this loop last assigned roles */
+    uint32_t has_joined; /* it has used a map that contains a registration of this process */
     /* Runs at the end of a round if the log or the role of a partition has changed (roles.c). */
     struct kvs_task progress;
     uint32_t progress_armed, ending;
@@ -120,6 +125,8 @@ struct sums {
     _Atomic uint64_t items, bytes;
     _Atomic uint64_t behind; /* records that leaders have and this server has not received yet */
     _Atomic uint64_t full;   /* partitions whose writes recently failed because the disk was full */
+    /* Bytes of remembered responses, and the time of the oldest one; UINT64_MAX: there is none. */
+    _Atomic uint64_t remembered, remembered_since_ms;
 };
 
 /* Rate and latency of reads or writes, and the counters from which they were computed. */
@@ -194,7 +201,8 @@ struct storage {
     struct kvs_call about;  /* the current call to the host; cb is NULL if there is none */
     char configuration[64]; /* version of the settings from the config server, or "" */
     uint32_t register_tries;
-    struct alter *alters; /* changes of an ISR that are waiting to be sent */
+    uint64_t forgetting_told_ns; /* when the log last said that responses are forgotten early */
+    struct alter *alters;        /* changes of an ISR that are waiting to be sent */
     uint32_t alter_busy;
     /* waits: requests that wait for the map being fetched; waits_late: requests that wait for the
      * map after that one. */

@@ -34,9 +34,12 @@ static const struct kvs_opt options[] = {
      "Transport plugin for replication and forwarded requests between storage servers: rest or "
      "grpc. Default: grpc between servers that both have it, otherwise rest."},
     {"memory_limit", KVS_OPT_BYTES, 0, "0", 0, INT64_MAX, AT(memory_limit), NULL,
-     "Refuse writes (507) while items and indexes use more memory than this; 0: no limit."},
+     "Refuse writes (507) while items, indexes and remembered responses use more memory than this; "
+     "0: no limit."},
     {"idempotency.window", KVS_OPT_DURATION, 0, "10m", 1000, 86400000, AT(idempotency_window_ms),
-     NULL, "How long a response is remembered under its Idempotency-Key."},
+     NULL,
+     "How long a response is remembered under its Idempotency-Key. The oldest ones are forgotten "
+     "earlier if they use more than a quarter of memory_limit."},
     {"idempotency.keys_max", KVS_OPT_INT, 0, "100000", 100, 10000000, AT(idempotency_keys_max),
      NULL, "Maximum number of responses remembered per partition; the oldest are dropped first."},
     {"changes.waiting_max", KVS_OPT_INT, 0, "8000", 1, 1000000, AT(waiting_max), NULL,
@@ -71,6 +74,7 @@ static void part_work(struct part *part, uint64_t now_ms)
     struct loop *l = &part->svc->loops[part->loop];
 
     part->busy = partition_expire(part->partition, now_ms, WORK_MAX) == WORK_MAX;
+    part->busy |= partition_forget(part->partition, l->forget_ms, WORK_MAX) == WORK_MAX;
     part->busy |= partition_build_step(part->partition, WORK_MAX) != 0;
     part->busy |= backup_work(part, now_ms) != 0;
     if (part->busy && !l->work_posted) {
@@ -102,6 +106,7 @@ static void on_work(struct kvs_task *task)
 /* Totals over the partitions of a loop. */
 struct totals {
     uint64_t memory, items, bytes, behind, full;
+    uint64_t remembered, remembered_since_ms;
 };
 
 static int was_full(const struct partition_stats *st, uint64_t now_ns)
@@ -129,6 +134,10 @@ static void upkeep_part(struct loop *l, struct part *part, uint64_t now_ms, stru
     partition_slim(part->partition);
     partition_stats(part->partition, &st);
     sum->memory += st.memory_bytes;
+    sum->remembered += st.remembered_bytes;
+    if (st.remembered_since_ms < sum->remembered_since_ms) {
+        sum->remembered_since_ms = st.remembered_since_ms;
+    }
     sum->items += st.item_count;
     sum->bytes += st.key_bytes + st.value_bytes;
     sum->full += (uint64_t)was_full(&st, now_ns);
@@ -140,8 +149,8 @@ static void upkeep(void *arg)
 {
     struct loop *l = arg;
     struct storage *s = l->svc;
-    uint64_t total = 0, now_ms = kvs_now_ms(s->host);
-    struct totals sum = {0};
+    uint64_t total, now_ms = kvs_now_ms(s->host);
+    struct totals sum = {.remembered_since_ms = UINT64_MAX};
 
     for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {
         const struct table *t = l->map->tables[i];
@@ -153,21 +162,20 @@ static void upkeep(void *arg)
         }
     }
     leave_upkeep(l, kvs_mono_ns(s->host));
+    waits_drop_canceled(l);
     atomic_store_explicit(&s->memory[l->index], sum.memory, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].items, sum.items, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].bytes, sum.bytes, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].behind, sum.behind, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].full, sum.full, memory_order_relaxed);
-    for (uint32_t i = 0; i < s->host->loop_count; i++) {
-        total += atomic_load_explicit(&s->memory[i], memory_order_relaxed);
-    }
+    atomic_store_explicit(&s->sums[l->index].remembered, sum.remembered, memory_order_relaxed);
+    atomic_store_explicit(&s->sums[l->index].remembered_since_ms, sum.remembered_since_ms,
+                          memory_order_relaxed);
+    total = memory_judge(l, now_ms);
     if (l->index == 0) {
         figures_show(s, total);
     }
     snapshots_begin(l, total, now_ms);
-    atomic_store_explicit(&s->over_memory,
-                          s->conf->memory_limit != 0 && total > s->conf->memory_limit,
-                          memory_order_relaxed);
 }
 
 /* ---- life cycle ------------------------------------------------------------------------------ */

@@ -158,19 +158,38 @@ static void on_begun(void *arg, struct kvs_result *result)
     kvs_result_free(result);
 }
 
+/* A partition has one backup at a time. So that two backups do not each wait for partitions that
+ * the other has, the copies start in steps, and one backup waits at an early one. */
+enum step { STEP_FIRST_TABLE, STEP_OTHER_TABLES, STEP_OTHER_PARTITIONS, STEP_COUNT };
+
+static enum step step_of(const struct part *p, size_t first_table)
+{
+    if (p->number > 0) {
+        return STEP_OTHER_PARTITIONS;
+    }
+    return p->table == first_table ? STEP_FIRST_TABLE : STEP_OTHER_TABLES;
+}
+
 static void begin_all(struct run *r)
 {
+    const struct pull_table *tables = r->pull->tables;
     uint64_t begin = mono_us();
+    size_t first = 0; /* the table whose name comes first */
 
     for (size_t i = 0; i < r->pull->table_count; i++) {
-        (void)json_array_clear(r->pull->tables[i].partitions);
+        (void)json_array_clear(tables[i].partitions);
+        first = strcmp(tables[i].name, tables[first].name) < 0 ? i : first;
     }
     r->progress.total = 0;
     r->pull->as_of_ms = now_ms();
-    for (size_t i = 0; i < r->part_count && r->how == DONE; i++) {
-        ask_part(&r->parts[i], "POST", PATIENCE_MS, on_begun);
+    for (enum step step = STEP_FIRST_TABLE; step < STEP_COUNT && !interrupted; step++) {
+        for (size_t i = 0; i < r->part_count && r->how == DONE; i++) {
+            if (step_of(&r->parts[i], first) == step) {
+                ask_part(&r->parts[i], "POST", PATIENCE_MS, on_begun);
+            }
+        }
+        wait_all(r);
     }
-    wait_all(r);
     r->pull->within_ms = (mono_us() - begin) / 1000;
 }
 

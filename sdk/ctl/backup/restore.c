@@ -4,6 +4,7 @@
  * anything is written. Then the items are written with their expiry times, and read back. */
 #include <errno.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "backup/backup.h"
 #include "cluster/cluster.h"
@@ -17,7 +18,8 @@
  * this time, plus the time that writing took. */
 #define READ_BACK_MS 60000u
 /* Longer lines are written without a batch, because a batch can have at most 16 MiB. */
-#define LARGE_BYTES (8u << 20)
+#define LARGE_BYTES       (8u << 20)
+#define FIRST_EPOCH_LEVEL 3u /* the feature level from which tables accept `first_epoch` */
 
 static const char *const SPEC[] = {
     "partitions",      "replication_factor", "min_in_sync_replicas", "acks",      "ttl",
@@ -413,6 +415,79 @@ static enum outcome choose_replicas(struct restore *r, const struct target *t, j
     return DONE;
 }
 
+/* Makes the versions of the restored table greater than all that the saved one had, so that no ETag
+ * matches another value and fencing tokens rise. Adds the member for that to the body of a request.
+ * A cluster that is too old for it gets a warning. */
+static enum outcome continue_versions(struct restore *r, const struct target *t, json_t *body)
+{
+    const json_t *cluster = ctl_get(r->ctl, "/v1/cluster"), *partition;
+    uint64_t epoch = 0;
+    size_t i;
+
+    if (cluster == NULL) {
+        return r->ctl->outcome;
+    }
+    if (u_of(cluster, "feature_level") < FIRST_EPOCH_LEVEL) {
+        tell(r->ctl,
+             "warning: this cluster runs kvs older than 0.3.0, so the versions and fencing "
+             "tokens of %s may repeat those before the backup",
+             t->name);
+        return DONE;
+    }
+    json_array_foreach(json_object_get(t->saved, "partitions"), i, partition)
+    {
+        epoch = u_of(partition, "leader_epoch") > epoch ? u_of(partition, "leader_epoch") : epoch;
+    }
+    (void)json_object_set_new(body, "first_epoch", json_integer((json_int_t)epoch + 1));
+    return DONE;
+}
+
+/* Whether every replica that responds is in the epoch of its partition. */
+static int epochs_arrived(const json_t *partitions)
+{
+    const json_t *partition, *replica;
+    size_t i, k;
+
+    json_array_foreach(json_object_get(partitions, "partitions"), i, partition)
+    {
+        json_array_foreach(json_object_get(partition, "replica_status"), k, replica)
+        {
+            if (has(replica, "leader_epoch") &&
+                u_of(replica, "leader_epoch") < u_of(partition, "leader_epoch")) {
+                return 0;
+            }
+        }
+    }
+    return 1;
+}
+
+/* Prepares a table that exists already and is empty. */
+static enum outcome adopt_table(struct restore *r, const struct target *t)
+{
+    struct ctl *ctl = r->ctl;
+    uint64_t until = mono_us() + PATIENCE_US;
+    json_t *body = json_object();
+    enum outcome how = continue_versions(r, t, body);
+
+    if (how != DONE || json_object_size(body) == 0) {
+        json_decref(body);
+        return how;
+    }
+    if (ctl_send(ctl, "PATCH", path_of(ctl, "/v1/tables/%s", t->name), body) == NULL) {
+        return ctl->outcome;
+    }
+    while (!interrupted && mono_us() < until) {
+        const json_t *partitions = ctl_get(ctl, path_of(ctl, "/v1/tables/%s/partitions", t->name));
+
+        if (partitions == NULL || epochs_arrived(partitions)) {
+            return partitions == NULL ? ctl->outcome : DONE;
+        }
+        (void)nanosleep(&(struct timespec){.tv_nsec = 50000000}, NULL);
+    }
+    return interrupted ? INTERRUPTED
+                       : fail(ctl, LATER, "not all servers of %s have the current map", t->name);
+}
+
 static enum outcome make_table(struct restore *r, struct target *t)
 {
     enum outcome how;
@@ -427,6 +502,7 @@ static enum outcome make_table(struct restore *r, struct target *t)
     }
     (void)json_object_set_new(o, "indexes", indexes_of(definition));
     how = choose_replicas(r, t, o);
+    how = how != DONE ? how : continue_versions(r, t, o);
     if (how != DONE) {
         json_decref(o);
         return how;
@@ -473,7 +549,7 @@ static enum outcome restore_table(struct restore *r, struct target *t)
 {
     struct ctl *ctl = r->ctl;
     uint64_t begin = mono_us(), took_ms;
-    enum outcome how = t->there != NULL ? DONE : make_table(r, t);
+    enum outcome how = t->there != NULL ? adopt_table(r, t) : make_table(r, t);
 
     if (how != DONE) {
         return how;

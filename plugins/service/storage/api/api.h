@@ -46,6 +46,7 @@ uint64_t former_hash(const struct kvs_request *req);
 struct wait {
     struct route route; /* must be first */
     struct partition_watch watch;
+    LIST_ENTRY(wait) others; /* in loop.waits */
     struct kvs_timer *timer;
     uint32_t has_waited;
 };
@@ -58,6 +59,8 @@ int wait_begin(struct wait *w, struct partition *p, const struct item_view *item
 /* Sets the text of the parameter `wait` to the time that is left, in case the request is
  * forwarded. */
 void wait_pass_on(const struct storage *s, struct kvs_request *req);
+/* Called periodically. Ends the reads of this loop whose clients have left. */
+void waits_drop_canceled(struct loop *l);
 /* Called at shutdown. Answers all waiting requests and accepts no more. */
 void waits_end(struct storage *s);
 /* Reserves one of the changes.waiting_max places for waiting requests. If all are taken, sets the
@@ -81,7 +84,8 @@ const char *cursor_make(struct storage *s, struct kvs_arena *arena, const struct
 int cursor_read(struct storage *s, struct kvs_arena *arena, struct kvs_slice text,
                 struct cursor *ret_c);
 /* Sign and verify other kinds of cursors, whose first byte identifies the format. In cursor_seal,
- * `bytes` must have room for `len` + CURSOR_MAC bytes. */
+ * `bytes` must have room for `len` + CURSOR_MAC bytes. cursor_open returns KVS_EACCES, and the bytes,
+ * if only the signature is wrong. */
 #define CURSOR_MAC 16u
 const char *cursor_seal(const struct storage *s, struct kvs_arena *arena, char *bytes, size_t len);
 int cursor_open(const struct storage *s, struct kvs_arena *arena, struct kvs_slice text,

@@ -3,13 +3,17 @@
  * Returns a whole table as a single response, sent in pieces. restore.c accepts it. It consists of
  * lines of JSON:
  *
- *   {"format":"kvs-table-1","as_of":..,"table":{..}}   the table as in GET /v1/tables/{t}
+ *   {"format":"kvs-table-1","as_of":..,"leader_epoch":..,"table":{..}}
+ *                                                      the highest epoch; GET /v1/tables/{t}
  *   {"key":..,"value":..,..}                           items as in lists, in no particular order
  *   {"end":true,"items":3,"crc32c":"0b9ac1f2"}         checksum of all bytes before this line
  *
  * The backup first starts on the leaders of all partitions (backup.c), then fetches their pages in
  * turn, as fast as the client reads. If a partition fails, the response ends early, with the
- * problem as its last line. */
+ * problem as its last line.
+ *
+ * A partition has one backup at a time. Partition 0 is begun before the others, so that of two
+ * backups one waits there, instead of each waiting for partitions that the other has. */
 #include <inttypes.h>
 #include <strings.h>
 
@@ -41,7 +45,7 @@ struct save {
     /* [count]; "" before a partition has started and after it is complete. */
     char (*cursors)[CURSOR_SIZE];
     uint64_t items;
-    uint32_t crc;
+    uint32_t crc, leader_epoch;
     struct kvs_buf piece;
     struct asked asked[ASKED_MAX];
 };
@@ -183,6 +187,7 @@ static void ask(struct save *v, struct asked *a, uint32_t partition)
     a->args[1] = (struct kvs_call_arg){"partition", kvs_slice_str(a->number)};
     a->args[2] = (struct kvs_call_arg){"cursor", kvs_slice_str(cursor)};
     a->e = (struct errand){.svc = v->svc, .done = on_answer};
+    a->e.wanted_by = v->method == STOP ? NULL : v->req;
     a->e.call.method = v->method;
     a->e.call.args = a->args;
     a->e.call.arg_count = v->method == BEGIN ? 2 : 3;
@@ -190,11 +195,16 @@ static void ask(struct save *v, struct asked *a, uint32_t partition)
     errand_run(&a->e);
 }
 
+static int waits_for_first(const struct save *v)
+{
+    return v->method == BEGIN && v->open > 0 && v->cursors[0][0] == '\0';
+}
+
 /* Requests the next pages. Once all of them have arrived, they are sent to the client. */
 static void ask_more(struct save *v)
 {
     for (uint32_t i = 0; i < ASKED_MAX && v->left > 0; i++) {
-        while (!v->asked[i].busy && v->left > 0) {
+        while (!v->asked[i].busy && v->left > 0 && !waits_for_first(v)) {
             uint32_t partition = v->at;
 
             v->at = (v->at + 1) % v->count;
@@ -223,8 +233,10 @@ static void on_table(struct errand *e)
         complete(v);
         return;
     }
-    kvs_buf_printf(&v->piece, "{\"format\":\"" TABLE_FORMAT "\",\"as_of\":%" PRIu64 ",\"table\":",
-                   kvs_now_ms(v->svc->host));
+    kvs_buf_printf(&v->piece,
+                   "{\"format\":\"" TABLE_FORMAT "\",\"as_of\":%" PRIu64
+                   ",\"leader_epoch\":%" PRIu32 ",\"table\":",
+                   kvs_now_ms(v->svc->host), v->leader_epoch);
     kvs_buf_append(&v->piece, e->call.reply.ptr, e->call.reply.len);
     kvs_buf_append_str(&v->piece, "}\n");
     begin_round(v, BEGIN);
@@ -251,6 +263,11 @@ void backup_table(struct storage *s, struct kvs_request *req, const struct table
     v->req = req;
     v->table = kvs_arg(req, BACKUP_TABLE);
     v->count = t->partition_count;
+    for (uint32_t i = 0; i < t->partition_count; i++) {
+        uint32_t epoch = t->placements[i].leader_epoch;
+
+        v->leader_epoch = epoch > v->leader_epoch ? epoch : v->leader_epoch;
+    }
     kvs_buf_init(&v->piece, s->host, &save_memory);
     req->state = v;
     req->response.body_free = save_free;

@@ -178,8 +178,7 @@ static int answer_whole(struct batch_request *b)
     return 1;
 }
 
-/* The common outcome of all operations, for a response that has no results because memory ran
- * out. */
+/* The common outcome of all operations, for a response that has no results. */
 static uint32_t outcome_of(const struct batch_request *b)
 {
     uint32_t outcome = KVS_OUTCOME_NOT_APPLIED;
@@ -272,6 +271,9 @@ static void render_on(struct kvs_task *task)
 
 void batch_answer(struct batch_request *b)
 {
+    if (outcome_of(b) != KVS_OUTCOME_NOT_APPLIED) {
+        kvs_effect_possible(b->req);
+    }
     if (answer_whole(b)) {
         complete(b);
         return;

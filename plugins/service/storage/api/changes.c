@@ -15,7 +15,7 @@
 
 #define LOOK_MS 5000u /* how often to check that replicas are in touch with their leaders */
 /* How long another server may wait for changes before it responds. This is short, because the call
- * cannot be cancelled. */
+ * goes on if a page is sent meanwhile. */
 #define ASK_MS 5000u
 
 enum phase { PHASE_LOOK, PHASE_SETTLE, PHASE_REST, PHASE_END };
@@ -24,6 +24,7 @@ const struct kvs_mem_tag follow_memory = {"storage.changes"};
 
 static void visit(struct follow *f, enum phase phase);
 static void visited(struct kvs_task *task);
+static void end_rest(void *arg);
 
 static void on_gathered(struct gather *g)
 {
@@ -37,14 +38,12 @@ void follow_woken(struct kvs_task *task)
     struct follow *f = KVS_CONTAINER_OF(task, struct follow_share, woken)->follow;
 
     f->is_woken = 1;
-    if (f->phase == PHASE_REST) {
-        visit(f, PHASE_END);
-    }
+    end_rest(f);
 }
 
 static int is_over(const struct follow *f)
 {
-    return kvs_mono_ns(f->svc->host) >= f->until_ns ||
+    return kvs_mono_ns(f->svc->host) >= f->until_ns || kvs_canceled(f->req) ||
            atomic_load_explicit(&f->svc->draining, memory_order_relaxed);
 }
 
@@ -140,14 +139,21 @@ static void visit(struct follow *f, enum phase phase)
     gather_here(&f->gather, part_of_loop);
 }
 
+static void end_rest(void *arg)
+{
+    struct follow *f = arg;
+
+    if (f->phase == PHASE_REST) {
+        visit(f, PHASE_END);
+    }
+}
+
 static void on_time(void *arg)
 {
     struct follow *f = arg;
 
     f->timer = NULL; /* a timer that has fired is freed by the host */
-    if (f->phase == PHASE_REST) {
-        visit(f, PHASE_END);
-    }
+    end_rest(f);
 }
 
 static void ask_to_wait(struct follow_share *sh)
@@ -182,6 +188,7 @@ static void rest(struct follow *f)
     uint64_t left = now < f->until_ns ? (f->until_ns - now + 999999) / 1000000u : 0;
 
     f->phase = PHASE_REST;
+    kvs_on_cancel(f->req, end_rest, f);
     if (f->timer == NULL) {
         f->timer = host->timer_start(host->ctx, left < LOOK_MS ? left : LOOK_MS, 0, on_time, f);
     }

@@ -23,9 +23,9 @@ enum follow_fault {
     FOLLOW_SILENT,    /* a replica has lost contact with its leader, so changes may be missing */
     FOLLOW_MOVED,     /* this server no longer has the replica */
     FOLLOW_BUSY,      /* too many requests are waiting on another server */
-    FOLLOW_NO_MEMORY, /* out of memory, or the journal cannot be read */
-    FOLLOW_TOO_OLD,   /* the changes after this position have been deleted */
-    FOLLOW_LOST,      /* changes that the client has received were lost in a failover */
+    FOLLOW_NO_MEMORY, /* out of memory */
+    FOLLOW_TOO_OLD,   /* the changes after this position were deleted, or are damaged */
+    FOLLOW_LOST,      /* changes that the client has received were lost */
     FOLLOW_DROPPED,   /* the table was dropped */
 };
 
@@ -58,9 +58,10 @@ struct follow_share {
     struct followed **parts; /* [count] */
     int node;                /* index of the other server in the map; -1: this server */
     uint32_t loop, count;
-    struct kvs_buf out; /* changes as lines of JSON */
-    uint32_t fault;     /* enum follow_fault */
-    uint32_t is_silent; /* a replica has lost contact with its leader */
+    struct kvs_buf out;  /* changes as lines of JSON */
+    uint32_t fault;      /* enum follow_fault */
+    uint32_t is_silent;  /* a replica has lost contact with its leader */
+    uint32_t is_damaged; /* the reason for FOLLOW_TOO_OLD is that the journal cannot be read */
     /* is_asked: this share is read in the current phase (enum phase in changes.c); settles: that
      * read sets watches if it finds no changes. */
     uint32_t is_asked, settles;

@@ -25,6 +25,7 @@
 
 void follow_release(struct follow *f)
 {
+    kvs_on_cancel(f->req, NULL, NULL);
     kvs_timer_end(f->svc->host, &f->timer);
     if (f->has_place) {
         wait_leave(f->svc, f->req);
@@ -65,6 +66,16 @@ void follow_gone(struct follow *f, uint32_t reason, const char *why)
                 "%s: start again with after=start", why);
 }
 
+static int is_damaged(const struct follow *f)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < f->share_count; i++) {
+        n += f->shares[i].is_damaged;
+    }
+    return n > 0;
+}
+
 static void refuse(struct follow *f, uint32_t fault)
 {
     struct kvs_request *req = f->req;
@@ -75,16 +86,21 @@ static void refuse(struct follow *f, uint32_t fault)
         break;
     case FOLLOW_LOST:
         follow_gone(f, KVS_REASON_LOST,
-                    "changes that were already returned were lost in an unclean election");
+                    "changes that were already returned were lost, in an unclean election or "
+                    "because data was put back to an earlier copy");
         break;
     case FOLLOW_TOO_OLD:
-        follow_gone(f, KVS_REASON_TOO_OLD, "the changes after this cursor are no longer kept");
+        if (is_damaged(f)) {
+            follow_gone(f, KVS_REASON_LOST, "the changes after this cursor are damaged on disk");
+        } else {
+            follow_gone(f, KVS_REASON_TOO_OLD, "the changes after this cursor are no longer kept");
+        }
         break;
     case FOLLOW_BUSY:
         problem_too_many(f->svc, req);
         break;
     case FOLLOW_NO_MEMORY:
-        kvs_problem_code(req, KVS_ENOMEM, "out of memory, or the journal cannot be read");
+        kvs_no_memory(req);
         break;
     default:
         kvs_postpone(
@@ -327,9 +343,13 @@ static int ask_others(struct follow *f, uint32_t fault)
 void follow_answer(struct follow *f)
 {
     uint32_t fault = follow_fault(f);
+    int waits = f->has_place || f->until_ns > f->req->start_ns;
 
-    if (f->has_place && atomic_load_explicit(&f->svc->draining, memory_order_relaxed) &&
-        (fault == FOLLOW_OK ? !follow_has_news(f) : fault <= FOLLOW_MOVED)) {
+    if (kvs_canceled(f->req)) {
+        kvs_no_client(f->req);
+        follow_finish(f);
+    } else if (waits && atomic_load_explicit(&f->svc->draining, memory_order_relaxed) &&
+               (fault == FOLLOW_OK ? !follow_has_news(f) : fault <= FOLLOW_MOVED)) {
         problem_stopping(f->req);
         follow_finish(f);
     } else if (ask_others(f, fault)) {

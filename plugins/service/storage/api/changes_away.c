@@ -16,8 +16,9 @@
  *   with flag 2, if the items of the last partition are being copied: u32 (1: complete), u32 length
  *   of the last name copied, and the name
  *
- * Calls cannot be cancelled. If a page is sent while a call is in progress, the result of that call
- * is ignored. Nothing is lost, since the next page asks for the same changes again. */
+ * If a page is sent while a call is in progress, the result of that call is ignored. Nothing is
+ * lost, since the next page asks for the same changes again. Canceling a call may cost a connection,
+ * so that is done only if the client has left. */
 #include "api/changes.h"
 
 #define VERSION     1u
@@ -27,6 +28,7 @@
 #define ANSWER_EACH 12u
 #define COPY_HEAD   8u
 #define COPIES      2u
+#define ANSWER_MS   10000u /* how long a response may take, in addition to the time to wait */
 
 struct follow_call {
     struct away away; /* must be first */
@@ -197,6 +199,9 @@ int follow_ask(struct follow_share *sh, uint64_t wait_ms)
     c->away.call.method = "changes.share";
     c->away.call.body = kvs_buf_slice(&c->body);
     c->away.call.content_type = "application/octet-stream";
+    c->away.call.timeout_ms = sh->follow->has_begun
+                                  ? wait_ms + ANSWER_MS
+                                  : route_timeout_ms(s, sh->follow->req, wait_ms + ANSWER_MS);
     c->is_asking = 1;
     gather_away(s, &c->away);
     c->is_asking = 0;
@@ -205,9 +210,16 @@ int follow_ask(struct follow_share *sh, uint64_t wait_ms)
 
 void follow_leave(struct follow_share *sh)
 {
-    if (sh->call != NULL) {
-        sh->call->share = NULL;
-        sh->call = NULL;
+    const struct kvs_host *host = sh->follow->svc->host;
+    struct follow_call *c = sh->call;
+
+    if (c == NULL) {
+        return;
+    }
+    c->share = NULL;
+    sh->call = NULL;
+    if (kvs_canceled(sh->follow->req)) {
+        host->call_cancel(host->ctx, &c->away.call);
     }
 }
 

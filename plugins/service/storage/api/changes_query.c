@@ -8,6 +8,7 @@
  *   0 if nothing is being copied. Otherwise the index of the partition being copied, plus 1;
  *   whether its copy has begun; and the length and the name of the last item copied
  *   for each partition of the query: epoch and offset
+ *   u32 hash of the cluster's id, u32 CRC-32C of everything before; cursors of 0.2.0 lack these two
  *
  * and a signature (cursor.c). Positions mean the same on every replica, so a client can continue at
  * any server. */
@@ -15,13 +16,27 @@
 
 #define FORMAT 4u
 #define HEAD   13u
+#define TAIL   8u
 
 /* ---- cursors --------------------------------------------------------------------------------- */
+
+static uint32_t cluster_mark(const struct storage *s)
+{
+    return kvs_crc32c(0, s->cluster_id, strlen(s->cluster_id));
+}
+
+/* Whether a cursor with a wrong signature is intact, but was issued by another cluster. */
+static int is_foreign(const struct storage *s, struct kvs_slice b)
+{
+    return b.len >= HEAD + TAIL && kvs_get_u32(b.ptr + b.len - TAIL) != cluster_mark(s) &&
+           kvs_get_u32(b.ptr + b.len - 4) == kvs_crc32c(0, b.ptr, b.len - 4);
+}
 
 const char *follow_cursor(const struct follow *f, struct kvs_arena *arena)
 {
     int copies = f->copying < f->part_count;
-    size_t size = HEAD + (f->part_count + 3u) * 20u + (copies ? f->copied->len : 0) + CURSOR_MAC;
+    size_t size =
+        HEAD + (f->part_count + 3u) * 20u + (copies ? f->copied->len : 0) + TAIL + CURSOR_MAC;
     char *bytes = kvs_arena_alloc(arena, size), *at = bytes;
 
     if (bytes == NULL) {
@@ -42,7 +57,9 @@ const char *follow_cursor(const struct follow *f, struct kvs_arena *arena)
         at += kvs_varint_put(at, f->parts[i].at.epoch);
         at += kvs_varint_put(at, f->parts[i].at.offset);
     }
-    return cursor_seal(f->svc, arena, bytes, (size_t)(at - bytes));
+    kvs_put_u32(at, cluster_mark(f->svc));
+    kvs_put_u32(at + 4, kvs_crc32c(0, bytes, (size_t)(at + 4 - bytes)));
+    return cursor_seal(f->svc, arena, bytes, (size_t)(at + TAIL - bytes));
 }
 
 static int take_varint(struct kvs_slice *s, uint64_t *ret)
@@ -90,7 +107,7 @@ static int take_copy(struct follow *f, struct kvs_slice *b)
 }
 
 /* Reads a cursor. Returns KVS_EINVAL with the reason in *ret_why, or KVS_ENOTFOUND if the cursor
- * belongs to another table. */
+ * belongs to another table, in this cluster or in another one. */
 static int cursor_take(struct follow *f, struct kvs_slice text, const char **ret_why)
 {
     struct kvs_slice b;
@@ -98,6 +115,9 @@ static int cursor_take(struct follow *f, struct kvs_slice text, const char **ret
 
     *ret_why =
         "`after` is not a cursor of this cluster: use `next` of the previous response, unchanged";
+    if (rc == KVS_EACCES) {
+        return is_foreign(f->svc, b) ? KVS_ENOTFOUND : KVS_EINVAL;
+    }
     if (rc != 0 || b.len < HEAD) {
         return rc != 0 ? rc : KVS_EINVAL;
     }
@@ -208,7 +228,8 @@ static int take_after(struct follow *f, const struct table *t)
     rc = starts ? follow_copies(f, 0) : cursor_take(f, after, &why);
     if (rc == KVS_ENOTFOUND) {
         follow_gone(f, KVS_REASON_NEW_TABLE,
-                    "the cursor belongs to another table, possibly a deleted one with this name");
+                    "the cursor belongs to another table, such as one of this name that was "
+                    "deleted, or restored from another cluster");
         kvs_complete(f->svc->host, req);
     } else if (rc != 0) {
         answer_unreadable(f->svc, req, rc, why);

@@ -72,6 +72,25 @@ static void fail(struct follow_share *sh, uint32_t fault)
     sh->fault = fault > sh->fault ? fault : sh->fault;
 }
 
+/* Notes why changes could not be read. */
+static void fail_reading(struct follow_share *sh, int rc)
+{
+    if (rc == KVS_ENOMEM) {
+        fail(sh, FOLLOW_NO_MEMORY);
+    } else if (rc == KVS_ENOTFOUND) {
+        fail(sh, FOLLOW_TOO_OLD);
+    } else if (rc == KVS_ECORRUPT || rc == KVS_EIO) {
+        KVS_LOG(sh->follow->svc->host, KVS_LOG_ERROR, "journal_unreadable",
+                "table_id=%u error='%s' effect='clients that need these changes start again' "
+                "hint='check the disk; take a snapshot before the next restart'",
+                sh->follow->table_id, kvs_code_text(rc));
+        sh->is_damaged = 1;
+        fail(sh, FOLLOW_TOO_OLD);
+    } else {
+        fail(sh, FOLLOW_MOVED); /* the journal is being closed */
+    }
+}
+
 static struct part *part_of(struct follow_share *sh, const struct followed *d)
 {
     const struct loop *l = &sh->follow->svc->loops[sh->loop];
@@ -127,8 +146,10 @@ static int take_changes(struct follow_share *sh, struct followed *d, struct part
                          : partition_changes_of(p, batches, sh->read_end, &k.reader);
     count_taken(sh, &k);
     d->at = k.reader.at;
-    if (sh->out.failed || (rc != 0 && rc != KVS_ENOTFOUND)) {
+    if (sh->out.failed) {
         fail(sh, FOLLOW_NO_MEMORY);
+    } else if (rc != 0 && rc != KVS_ENOTFOUND) {
+        fail_reading(sh, rc);
     }
     return rc;
 }
@@ -141,6 +162,7 @@ static int read_begin(struct follow_share *sh, const struct part *part, uint64_t
 {
     const struct storage *s = sh->follow->svc;
     uint64_t room = room_of(sh) - sh->out.len;
+    int rc;
 
     if (!KVS_HAS(s->persistence, read) || s->persistence->read == NULL) {
         fail(sh, FOLLOW_TOO_OLD);
@@ -152,11 +174,11 @@ static int read_begin(struct follow_share *sh, const struct part *part, uint64_t
                                   .from_offset = offset,
                                   .max_bytes = room < READ_BYTES ? (uint32_t)room : READ_BYTES,
                                   .cb = on_read};
-    if (s->persistence->read(s->persistence_self, &sh->read) != 0) {
-        fail(sh, FOLLOW_NO_MEMORY);
-        return 0;
+    rc = s->persistence->read(s->persistence_self, &sh->read);
+    if (rc != 0) {
+        fail_reading(sh, rc);
     }
-    return 1;
+    return rc == 0;
 }
 
 static void read_finish(struct follow_share *sh)
@@ -178,7 +200,7 @@ static int take_older(struct follow_share *sh, struct followed *d, const struct 
     if (take_changes(sh, d, part->partition, &sh->batches) == KVS_ENOTFOUND) {
         fail(sh, FOLLOW_TOO_OLD);
     } else if (d->at.offset == before) {
-        /* Nothing could be read: after a restart, the high watermark is unknown. */
+        /* Nothing could be read: the batch was not committed when the read began. */
         fail(sh, FOLLOW_MOVED);
     }
     if (sh->batches.len == 0 || d->at.offset >= sh->read_end) {
@@ -220,10 +242,8 @@ static int look_at(struct follow_share *sh, struct followed *d)
         fail(sh, FOLLOW_LOST);
     } else if (rc == 0 && take_changes(sh, d, p, NULL) == KVS_ENOTFOUND) {
         return take_older(sh, d, part);
-    } else if (rc == 0 && follow_is_copying(d) && part->stale &&
-               partition_role(p) != PARTITION_LEADER) {
-        /* This replica is stale, and the client may already have received newer changes from
-         * another replica. */
+    } else if (rc == KVS_ESTATE && d->at.epoch > part->leader_epoch) {
+        /* Either this replica has missed an election, or that epoch is lost. The leader knows. */
         fail(sh, FOLLOW_MOVED);
     } else if (rc == 0 && follow_is_copying(d) && !sh->follow->copied->is_all && !is_full(sh) &&
                d->at.offset == partition_hw(p)) {
@@ -339,7 +359,7 @@ static void on_read(struct kvs_journal_read *r, int rc)
     sh->has_read = rc == 0;
     sh->batches = r->bytes;
     if (rc != 0) {
-        fail(sh, rc == KVS_ENOTFOUND ? FOLLOW_TOO_OLD : FOLLOW_NO_MEMORY);
+        fail_reading(sh, rc);
     }
     wait_for_turn(sh);
 }

@@ -52,7 +52,7 @@ int cursor_open(const struct storage *s, struct kvs_arena *arena, struct kvs_sli
     len -= CURSOR_MAC;
     sign(s, bytes, len, mac);
     *ret_bytes = kvs_slice(bytes, len);
-    return sodium_memcmp(mac, bytes + len, sizeof mac) == 0 ? 0 : KVS_EINVAL;
+    return sodium_memcmp(mac, bytes + len, sizeof mac) == 0 ? 0 : KVS_EACCES;
 }
 
 const char *cursor_make(struct storage *s, struct kvs_arena *arena, const struct cursor *c)
@@ -77,7 +77,7 @@ int cursor_read(struct storage *s, struct kvs_arena *arena, struct kvs_slice tex
     int rc = cursor_open(s, arena, text, FORMAT, &b);
 
     if (rc != 0 || b.len < HEAD || b.len > HEAD + KVS_INDEX_MAP_KEY_MAX) {
-        return rc != 0 ? rc : KVS_EINVAL;
+        return rc == KVS_ENOMEM ? rc : KVS_EINVAL;
     }
     ret_c->query = kvs_get_u64(b.ptr + 1);
     ret_c->table_id = kvs_get_u32(b.ptr + 9);

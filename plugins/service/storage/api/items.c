@@ -169,6 +169,9 @@ static void answer_write(struct write *w)
         req->response.status = 204;
         break;
     default:
+        if (w->wb.replayed) {
+            kvs_effect_none(req); /* this is the result of the attempt that was in doubt */
+        }
         problem_of(&w->op, w->max_value_bytes, &problem, &detail);
         if (w->op.result == WRITE_PRECONDITION && w->op.version.epoch != 0) {
             kvs_response_header(req, "ETag", render_version(&req->arena, w->op.version));
@@ -185,6 +188,11 @@ static void answer_write(struct write *w)
  * taken effect. */
 static void answer_failed(struct write *w, const struct write_batch *wb, int rc, int from_callback)
 {
+    const char *detail;
+
+    if (write_problem(rc, from_callback, &detail).outcome == KVS_OUTCOME_UNKNOWN) {
+        kvs_effect_possible(w->route.req);
+    }
     /* The partition knows the idempotency key of this request, so it cannot take effect twice, and
      * may be sent to the new leader. */
     if (rc == KVS_ENOTLEADER && wb->replayed && route_again(w->route.svc, w->route.req)) {
@@ -392,34 +400,25 @@ static void answer_value(struct kvs_request *req, const struct item_view *item)
     kvs_respond(req, 200, type, kvs_slice(value, item->value.len));
 }
 
-/* Called if the item has expired, but a write that renews it is not committed yet. Tries the read
- * again, on this server or on the one that forwarded the request. */
-static void answer_undecided(struct storage *s, struct kvs_request *req)
+/* Whether this replica may answer the read, and is not further behind than max_lag allows. */
+static int may_answer(const struct kvs_request *req, const struct part *part)
 {
-    static const struct write_op UNDECIDED = {.kind = WRITE_GET, .result = WRITE_UNDECIDED};
-    struct kvs_problem problem;
-    const char *detail;
+    uint32_t read = (uint32_t)req->args[GET_READ].u;
 
-    if (route_again(s, req)) {
-        return;
-    }
-    problem_of(&UNDECIDED, 0, &problem, &detail);
-    problem.status = status_no_leader(req);
-    kvs_problem(req, &problem, "%s", detail);
-    kvs_complete(s->host, req);
+    return part_may_read(part, read) &&
+           (read != READ_ANY || !kvs_arg_given(req, GET_MAX_LAG) ||
+            part_lag_ns(part) <= req->args[GET_MAX_LAG].u * UINT64_C(1000000));
 }
 
-/* Whether this replica is too far behind for read=any. Either it last had every committed record
- * more than max_lag ago, or it was created or rebuilt recently and is still catching up (`stale`).
- * In the second case, a client may already have read newer data from this server. */
-static int too_far_behind(const struct kvs_request *req, const struct part *part)
+/* Leaves a read to the leader, or to the next one if this replica is the leader. */
+static void pass_on(struct route *r, const struct table *t, const struct partition *p)
 {
-    if (req->args[GET_READ].u != READ_ANY) {
-        return 0;
+    if (r->any_replica && partition_role(p) != PARTITION_LEADER) {
+        route_to_leader(r, t, "this replica has fallen too far behind");
+    } else {
+        answer_unread(r->svc, r->req, partition_too_few(p),
+                      "this server may no longer be the leader");
     }
-    return (part->stale && partition_role(part->partition) != PARTITION_LEADER) ||
-           (kvs_arg_given(req, GET_MAX_LAG) &&
-            part_lag_ns(part) > req->args[GET_MAX_LAG].u * UINT64_C(1000000));
 }
 
 static void get_run(struct route *r, const struct table *t, struct partition *p)
@@ -430,12 +429,8 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
     struct kvs_slice key = kvs_arg(req, GET_KEY), partition_key = kvs_arg(req, GET_PARTITION_KEY);
     int found = partition_get(p, key, partition_key, read, &item);
 
-    if (!part_may_read(t->parts[r->partition], (uint32_t)req->args[GET_READ].u)) {
-        answer_unread(r->svc, req, partition_too_few(p), "this server may no longer be the leader");
-        return;
-    }
-    if (too_far_behind(req, t->parts[r->partition])) {
-        route_to_leader(r, t, "this replica has fallen too far behind");
+    if (!may_answer(req, t->parts[r->partition])) {
+        pass_on(r, t, p);
         return;
     }
     if (!found && req->args[GET_READ].u == 0 && partition_undecided(p, key, partition_key)) {

@@ -164,7 +164,7 @@ static void answer_list(struct gather *g)
 {
     struct list *l = KVS_CONTAINER_OF(g, struct list, gather);
     struct kvs_request *req = l->req;
-    uint32_t building = 0, gone = 0, not_leader = 0, too_few = 0, no_memory = 0;
+    uint32_t building = 0, gone = 0, not_leader = 0, too_few = 0, no_memory = 0, undecided = 0;
 
     for (uint32_t i = 0; i < l->share_count; i++) {
         building |= l->shares[i].building;
@@ -172,11 +172,17 @@ static void answer_list(struct gather *g)
         not_leader |= l->shares[i].not_leader;
         too_few |= l->shares[i].too_few;
         no_memory |= l->shares[i].no_memory;
+        undecided |= l->shares[i].undecided;
     }
     if (not_leader && !gone) {
         shares_free(l);
         answer_unread(l->svc, req, (int)too_few,
                       "the leader of a partition is changing or cannot be reached");
+        return;
+    }
+    if (undecided && !gone) {
+        shares_free(l);
+        answer_undecided(l->svc, req);
         return;
     }
     if (l->away && (gone || building)) {

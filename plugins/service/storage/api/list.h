@@ -28,6 +28,8 @@ struct share {
     struct away away;     /* the call to another server; unused if away.call.peer is NULL */
     struct kvs_buf asked; /* the body of that call */
     uint32_t loop, more, building, gone, not_leader, too_few, no_memory;
+    uint32_t
+        undecided; /* its first row may be an item that is being renewed; see partition_undecided */
     struct kvs_buf json, positions, rows;
     struct kvs_buf after;         /* if not empty, the next round continues after this position */
     const struct row *next, *end; /* the rows that have not been merged yet */

@@ -96,6 +96,11 @@ static int walk(struct share *sh, struct heap *h)
     while (h->count > 0) {
         struct partition_cursor *c = h->at[0];
 
+        if (c->undecided) { /* the page ends before this item */
+            sh->more = n > 0;
+            sh->undecided = n == 0;
+            return 0;
+        }
         if (c->rests) {
             if (++rests > RESTS_MAX) {
                 kvs_buf_clear(&sh->after);

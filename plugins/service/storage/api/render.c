@@ -266,7 +266,7 @@ void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_
     case WRITE_UNDECIDED:
         *ret = (struct kvs_problem){
             .status = 503, .code = "not_committed", .retryable = 1, .retry_after_ms = 100};
-        *ret_detail = "the item has expired, and a newer version of it is not committed yet";
+        *ret_detail = UNDECIDED;
         break;
     case WRITE_NOT_NUMBER:
         *ret = (struct kvs_problem){.status = 409, .code = "not_a_number"};
@@ -275,7 +275,9 @@ void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_
     case WRITE_OVER_MEMORY:
         *ret = (struct kvs_problem){
             .status = 507, .code = "memory_limit", .retryable = 1, .retry_after_ms = 1000};
-        *ret_detail = "this server has reached its memory_limit: delete items or raise the limit";
+        *ret_detail =
+            "items, indexes and responses remembered under an Idempotency-Key (at most a quarter) "
+            "have reached the memory_limit of this server: delete items or raise the limit";
         break;
     default:
         break;

@@ -26,7 +26,8 @@ struct load {
     struct kvs_call_arg args[2];
     struct kvs_request *req;
     struct kvs_buf in, batch; /* in: received, but not parsed yet */
-    char *spec, *limits;      /* JSON to create the new table, and to set its limits */
+    json_t *spec;
+    char *spec_text, *limits; /* JSON to create the new table, and to set its limits */
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
     /* Id of the new table, in case another client replaces it with one of the same name. */
     char id[24];
@@ -64,7 +65,9 @@ static void on_dropped(struct errand *e)
 {
     struct load *l = (struct load *)e;
 
-    if (e->call.status != 204 && e->call.status != 404) {
+    if (e->call.status == 204 || e->call.status == 404) {
+        kvs_effect_none(l->req);
+    } else {
         KVS_LOG(e->svc->host, KVS_LOG_WARN, "restore_left", "table=%s status=%" PRIu32, l->name,
                 e->call.status);
         l->req->response.header_count = 0;
@@ -178,11 +181,39 @@ static void take_id(struct load *l, struct kvs_slice made)
     json_decref(o);
 }
 
+static void on_made(struct errand *e);
+
+static void ask_for_table(struct load *l)
+{
+    free(l->spec_text);
+    l->spec_text = json_dumps(l->spec, JSON_COMPACT);
+    l->e.to_metadata = 1;
+    kvs_effect_possible(l->req);
+    send(l, "tables.create", kvs_slice_str(l->spec_text), "application/json", on_made);
+}
+
+/* Whether the table was refused because a metadata server is too old for `first_epoch`. */
+static int is_too_old(const struct errand *e)
+{
+    return errand_refused_as(e, "unknown_member") || errand_refused_as(e, "upgrade_unfinished");
+}
+
 static void on_made(struct errand *e)
 {
     struct load *l = (struct load *)e;
 
+    if (is_too_old(e) && json_object_del(l->spec, "first_epoch") == 0) {
+        KVS_LOG(e->svc->host, KVS_LOG_WARN, "restore_versions",
+                "table=%s reason='a metadata server runs an older version of kvs' "
+                "effect='versions may repeat those before the backup'",
+                l->name);
+        ask_for_table(l);
+        return;
+    }
     if (e->call.status != 201) {
+        if (errand_had_no_effect(e)) {
+            kvs_effect_none(l->req);
+        }
         errand_refuse(e, l->req);
         complete(l);
         return;
@@ -195,7 +226,7 @@ static void on_made(struct errand *e)
 
 static void make_table(struct load *l, struct kvs_slice line)
 {
-    json_t *o = json_loadb(line.ptr, line.len, 0, NULL), *spec;
+    json_t *o = json_loadb(line.ptr, line.len, 0, NULL);
     const json_t *table = json_object_get(o, "table");
     const char *format = json_string_value(json_object_get(o, "format"));
     struct kvs_slice wanted = kvs_arg(l->req, RESTORE_TABLE);
@@ -217,13 +248,15 @@ static void make_table(struct load *l, struct kvs_slice line)
         complete(l);
         return;
     }
-    spec = spec_of(table, l->name, l->req->args[RESTORE_REPLICAS].u);
-    l->spec = json_dumps(spec, JSON_COMPACT);
+    l->spec = spec_of(table, l->name, l->req->args[RESTORE_REPLICAS].u);
+    /* R17. Backups of 0.2.0 have no epoch; the clock of the metadata service covers theirs. */
+    (void)json_object_set_new(
+        l->spec, "first_epoch",
+        json_integer((uint32_t)json_integer_value(json_object_get(o, "leader_epoch")) +
+                     INT64_C(1)));
     l->limits = limits_of(table);
-    json_decref(spec);
     json_decref(o);
-    l->e.to_metadata = 1;
-    send(l, "tables.create", kvs_slice_str(l->spec), "application/json", on_made);
+    ask_for_table(l);
 }
 
 /* ---- items ----------------------------------------------------------------------------------- */
@@ -407,7 +440,8 @@ static void load_free(void *arg)
 {
     struct load *l = arg;
 
-    free(l->spec);
+    json_decref(l->spec);
+    free(l->spec_text);
     free(l->limits);
     kvs_buf_fini(&l->in);
     kvs_buf_fini(&l->batch);

@@ -90,13 +90,17 @@ void wait_leave(struct storage *s, const struct kvs_request *req)
     (void)atomic_fetch_sub_explicit(counter(s, req), 1, memory_order_relaxed);
 }
 
+static void unwatch(struct wait *w)
+{
+    LIST_REMOVE(w, others);
+    partition_unwatch(&w->watch);
+    kvs_timer_end(w->route.svc->host, &w->timer);
+    wait_leave(w->route.svc, w->route.req);
+}
+
 static void look_again(struct wait *w)
 {
-    const struct kvs_host *host = w->route.svc->host;
-
-    partition_unwatch(&w->watch);
-    kvs_timer_end(host, &w->timer);
-    wait_leave(w->route.svc, w->route.req);
+    unwatch(w);
     route_resume(&w->route);
 }
 
@@ -140,11 +144,11 @@ static void watch(struct wait *w, struct partition *p, uint64_t ms)
     const struct kvs_host *host = w->route.svc->host;
     struct kvs_request *req = w->route.req;
 
+    LIST_INSERT_HEAD(&w->route.svc->loops[host->loop_current(host->ctx)].waits, w, others);
     w->watch.woken = on_woken;
     w->timer = host->timer_start(host->ctx, ms < LOOK_MS ? ms : LOOK_MS, 0, on_time, w);
     if (w->timer == NULL || partition_watch(p, kvs_arg(req, GET_KEY), &w->watch) != 0) {
-        kvs_timer_end(host, &w->timer);
-        wait_leave(w->route.svc, req);
+        unwatch(w);
         kvs_no_memory(req);
         complete(w);
         return;
@@ -180,6 +184,21 @@ int wait_begin(struct wait *w, struct partition *p, const struct item_view *item
 }
 
 /* ---- the end --------------------------------------------------------------------------------- */
+
+/* A request is canceled on the loop where it arrived, so the loop where it waits has to look. */
+void waits_drop_canceled(struct loop *l)
+{
+    struct wait *next;
+
+    for (struct wait *w = LIST_FIRST(&l->waits); w != NULL; w = next) {
+        next = LIST_NEXT(w, others);
+        if (kvs_canceled(w->route.req)) {
+            unwatch(w);
+            kvs_no_client(w->route.req);
+            complete(w);
+        }
+    }
+}
 
 static void end_on_loop(struct kvs_task *task)
 {

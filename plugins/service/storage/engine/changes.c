@@ -53,7 +53,10 @@ int partition_follows(const struct partition *p, struct version at)
     if (epoch == at.epoch && end >= at.offset) {
         return at.offset <= p->hw ? 0 : KVS_ESTATE;
     }
-    return partition_now(p).epoch > at.epoch ? KVS_ECONFLICT : KVS_ESTATE;
+    /* Nothing is committed that a leader with a lease lacks (R14). */
+    return partition_now(p).epoch > at.epoch || partition_may_read(p, READ_COMMITTED)
+               ? KVS_ECONFLICT
+               : KVS_ESTATE;
 }
 
 /* ---- batches --------------------------------------------------------------------------------- */

@@ -103,17 +103,24 @@ void answer_remove(struct partition *p, struct answer *a)
 }
 
 /* Removes old responses, but only those that the pending ring no longer refers to. */
-uint32_t answers_trim(struct partition *p, uint64_t now_ms, uint32_t max)
+uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max)
 {
     uint32_t n = 0;
 
     while (n < max && p->answer_oldest != NULL && p->answer_oldest->offset < p->purged &&
            (p->answer_count > p->conf.idempotency_count_max ||
-            p->answer_oldest->time_ms + p->conf.idempotency_window_ms < now_ms)) {
+            p->answer_oldest->time_ms < before_ms)) {
         answer_remove(p, p->answer_oldest);
         n++;
     }
     return n;
+}
+
+uint32_t answers_trim(struct partition *p, uint64_t now_ms, uint32_t max)
+{
+    uint64_t window_ms = p->conf.idempotency_window_ms;
+
+    return partition_forget(p, now_ms > window_ms ? now_ms - window_ms : 0, max);
 }
 
 struct answer *answer_add(struct partition *p, struct kvs_slice key, uint64_t hash,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Life cycle of a partition, reads, cursors, expiry, statistics; see partition.h and
+ * Life cycle of a partition, reads, expiry, statistics; see partition.h and
  * partition_private.h. */
 #include "partition_private.h"
 
@@ -35,7 +35,7 @@ uint64_t items_scan(const struct partition *p, uint64_t at, void (*fn)(void *arg
 {
     struct scan s = {fn, arg};
 
-    if (KVS_HAS(p->conf.index, scan) && p->conf.index->scan != NULL) {
+    if (items_have_scan(p)) {
         return p->conf.index->scan(p->index, at, fn, arg);
     }
     (void)p->conf.index->each(p->index, scan_visit, &s);
@@ -295,18 +295,38 @@ struct kvs_slice meant_partition_key(const struct partition *p, struct kvs_slice
                                                                   : former_partition_key(p, key);
 }
 
+int partition_knows_committed(const struct partition *p)
+{
+    return p->role == PARTITION_LEADER && p->hw >= p->epoch_start;
+}
+
 int partition_may_read(const struct partition *p, uint32_t read)
 {
-    return !p->conf.replicated ||
-           (p->role == PARTITION_LEADER &&
-            (read == READ_UNCOMMITTED ||
-             (p->hw >= p->epoch_start &&
-              (p->conf.lease == NULL || p->conf.lease(p->conf.on_progress_arg)))));
+    if (!p->conf.replicated) {
+        return 1;
+    }
+    if (read == READ_UNCOMMITTED) {
+        return p->role == PARTITION_LEADER;
+    }
+    return partition_knows_committed(p) &&
+           (p->conf.lease == NULL || p->conf.lease(p->conf.on_progress_arg));
 }
 
 int partition_too_few(const struct partition *p)
 {
     return p->role == PARTITION_LEADER && p->refuse_all && p->hw < p->epoch_start;
+}
+
+int version_undecided(const struct partition *p, const struct item *newest, uint64_t now_ms)
+{
+    const struct item *it = newest, *next = NULL;
+
+    while (it != NULL && item_pending(p, it)) {
+        next = it;
+        it = version_older(p, it);
+    }
+    return it != NULL && next != NULL && ((it->flags | next->flags) & ITEM_TOMBSTONE) == 0 &&
+           item_expired(it, now_ms);
 }
 
 int partition_get(struct partition *p, struct kvs_slice key, struct kvs_slice partition_key,
@@ -330,147 +350,8 @@ int partition_get(struct partition *p, struct kvs_slice key, struct kvs_slice pa
 int partition_undecided(const struct partition *p, struct kvs_slice key,
                         struct kvs_slice partition_key)
 {
-    const struct item *next = NULL;
-    const struct item *it = newest_version(p, key, meant_partition_key(p, key, partition_key));
-
-    while (it != NULL && item_pending(p, it)) {
-        next = it;
-        it = version_older(p, it);
-    }
-    return it != NULL && next != NULL && ((it->flags | next->flags) & ITEM_TOMBSTONE) == 0 &&
-           gone_by(p, it);
-}
-
-/* ---- cursors --------------------------------------------------------------------------------- */
-
-static void step(struct partition_cursor *c)
-{
-    const struct kvs_index_ops *ops = c->secondary != 0 ? c->p->conf.ordered : c->p->conf.index;
-
-    if (c->descending) {
-        ops->prev(&c->at);
-    } else {
-        ops->next(&c->at);
-    }
-}
-
-/* The version of the current entry that the reader may see, or NULL. */
-static const struct item *behind(struct partition_cursor *c)
-{
-    const struct entry *e = c->at.entry;
-    struct item *newest;
-    const struct item *it;
-
-    if (c->secondary == 0) {
-        it = version_visible(c->p, c->at.entry, c->read);
-        return it != NULL && item_expired(it, c->now_ms) ? NULL : it;
-    }
-    newest = c->p->conf.index->get(
-        c->p->index, kvs_slice(e->key + e->prefix_len, (size_t)e->len - e->prefix_len));
-    it = version_visible(c->p, newest, c->read);
-    if (it == NULL || item_expired(it, c->now_ms)) {
-        return NULL;
-    }
-    if (newest->offset >= c->p->purged &&
-        !secondary_has(c->p, it, secondary_find(c->p, c->secondary),
-                       kvs_slice(e->key, e->prefix_len))) {
-        return NULL; /* the value belongs to another version of the item */
-    }
-    return it;
-}
-
-static void stand_at(struct partition_cursor *c, const struct item *it)
-{
-    const struct entry *e = c->at.entry;
-
-    c->valid = 1;
-    if (it != NULL) {
-        item_view_fill(c->p, it, &c->item, c->room);
-        c->position = item_name(it);
-    }
-    if (c->secondary != 0) {
-        c->position = kvs_slice(e->key, e->len);
-        c->secondary_key = kvs_slice(e->key, e->prefix_len);
-    }
-}
-
-/* Moves the cursor to the first entry that the reader may see, starting with the current one. */
-static void settle(struct partition_cursor *c)
-{
-    c->valid = 0;
-    c->rests = 0;
-    for (uint32_t skipped = 0; c->at.entry != NULL; skipped++) {
-        const struct item *it = behind(c);
-
-        if (it != NULL) {
-            stand_at(c, it);
-            return;
-        }
-        if (skipped == CURSOR_SKIP_MAX) {
-            c->rests = 1;
-            stand_at(c, c->secondary == 0 ? c->at.entry : NULL);
-            return;
-        }
-        step(c);
-    }
-}
-
-static void cursor_begin(struct partition_cursor *c, struct partition *p, uint32_t read,
-                         uint64_t now_ms)
-{
-    memset(c, 0, offsetof(struct partition_cursor, room));
-    c->p = p;
-    c->read = read;
-    c->now_ms = now_ms;
-    p->reads++;
-}
-
-void partition_seek(struct partition *p, struct kvs_slice key, uint32_t read, uint64_t now_ms,
-                    struct partition_cursor *ret_c)
-{
-    char room[NAME_SIZE_MAX];
-
-    cursor_begin(ret_c, p, read, now_ms);
-    p->conf.index->seek(p->index, name_from(key, room), KVS_INDEX_GE, &ret_c->at);
-    settle(ret_c);
-}
-
-void partition_seek_after(struct partition *p, struct kvs_slice position, uint32_t read,
-                          uint64_t now_ms, struct partition_cursor *ret_c)
-{
-    cursor_begin(ret_c, p, read, now_ms);
-    p->conf.index->seek(p->index, position, KVS_INDEX_GT, &ret_c->at);
-    settle(ret_c);
-}
-
-void partition_seek_secondary(struct partition *p, uint32_t secondary_id, struct kvs_slice position,
-                              uint32_t after, uint32_t descending, uint32_t read, uint64_t now_ms,
-                              struct partition_cursor *ret_c)
-{
-    struct secondary *s = secondary_find(p, secondary_id);
-    uint32_t mode;
-
-    cursor_begin(ret_c, p, read, now_ms);
-    if (s == NULL) {
-        return;
-    }
-    ret_c->secondary = secondary_id;
-    ret_c->descending = descending;
-    if (descending) {
-        mode = after || position.len == 0 ? KVS_INDEX_LT : KVS_INDEX_LE;
-    } else {
-        mode = after ? KVS_INDEX_GT : KVS_INDEX_GE;
-    }
-    p->conf.ordered->seek(s->map, position, mode, &ret_c->at);
-    settle(ret_c);
-}
-
-void partition_next(struct partition_cursor *c)
-{
-    if (c->valid) {
-        step(c);
-        settle(c);
-    }
+    return version_undecided(p, newest_version(p, key, meant_partition_key(p, key, partition_key)),
+                             kvs_now_ms(p->host));
 }
 
 struct indexes_visit {
@@ -635,6 +516,8 @@ void partition_stats(const struct partition *p, struct partition_stats *ret)
     ret->key_bytes = p->key_bytes;
     ret->value_bytes = p->value_bytes;
     ret->memory_bytes = p->item_bytes + p->entry_bytes + p->answer_bytes + maps_memory(p);
+    ret->remembered_bytes = p->answer_bytes + p->conf.index->memory(p->answers);
+    ret->remembered_since_ms = p->answer_oldest == NULL ? UINT64_MAX : p->answer_oldest->time_ms;
     ret->reads = p->reads;
     ret->leo = p->leo;
     ret->hw = p->hw;

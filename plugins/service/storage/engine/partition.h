@@ -4,7 +4,7 @@
  *
  * A partition belongs to one event loop, and all functions are called on its thread. Only recovery
  * runs on another thread, before the loop gets the partition. The engine knows nothing of requests
- * or transports. R1 to R16 are the rules in replication.md.
+ * or transports. R1 to R17 are the rules in replication.md.
  *
  * Life of a write
  *   1. partition_write looks up the idempotency key, and checks limits and conditions against the
@@ -398,6 +398,8 @@ int partition_truncate(struct partition *p, uint64_t offset);
  * reading: the process may have been paused, and another replica may lead by now. For uncommitted
  * reads, it only has to be the leader. */
 int partition_may_read(const struct partition *p, uint32_t read);
+/* R11: whether this replica leads, and has committed everything that former leaders did. */
+int partition_knows_committed(const struct partition *p);
 /* Whether this leader serves no strong reads because too few replicas are in sync: since it became
  * leader, it could not commit anything (R1, R11). */
 int partition_too_few(const struct partition *p);
@@ -422,6 +424,8 @@ struct partition_cursor {
     struct kvs_index_cursor at;
     uint32_t read, secondary, descending, valid;
     uint32_t rests; /* stopped at an invisible entry: only `position` and the key are set */
+    /* It rests at an item that may or may not exist (partition_undecided). A page must not pass it. */
+    uint32_t undecided;
     uint64_t now_ms;
     struct item_view item; /* the current item, if valid */
     /* Where to continue: a name; for a secondary index, the value followed by a name. */
@@ -531,7 +535,8 @@ struct version partition_now(const struct partition *p);
 struct version partition_passed(const struct partition *p);
 /* Checks whether the log of this replica continues from a position. Returns 0 if it does,
  * KVS_ESTATE if it has not reached the position yet, or KVS_ECONFLICT if it never will, because
- * records before it were lost. */
+ * records before it were lost. Only a replica that may serve strong reads can tell that about a
+ * position beyond the end of its log. */
 int partition_follows(const struct partition *p, struct version at);
 /* Calls r->take for the committed changes that follow r->at, from complete batches in memory.
  * Returns KVS_ENOTFOUND if the next batch is no longer in memory: then read it from the journal and
@@ -556,6 +561,9 @@ void partition_change_indexes(struct partition *p, const struct log_change *c,
 /* Writes delete records for at most `max` expired items, and removes at most `max` remembered
  * responses. Returns the larger of the two numbers; if that is `max`, there may be more. */
 uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max);
+/* Removes at most `max` responses that were remembered before this time, although their window has
+ * not ended. Returns their number. */
+uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max);
 /* The earliest deadline; 0 if there is none. */
 uint64_t partition_next_expiry(struct partition *p);
 
@@ -608,6 +616,8 @@ struct partition_stats {
     uint64_t reads; /* number of gets, and of walks started */
     uint64_t leo, hw, log_start;
     uint64_t tombstones, expiring, idempotency_keys;
+    /* The part of memory_bytes that remembered responses use, and the time of the oldest one. */
+    uint64_t remembered_bytes, remembered_since_ms;
     uint64_t journaled_bytes; /* since the newest snapshot */
     /* The disk was full, so puts are refused until this time; 0: they are accepted. */
     uint64_t full_until_ns;

@@ -4,7 +4,7 @@
  *
  *   name.c         names of items;  item.c  their layout;  slab.c  their memory
  *   record.c       records of the log
- *   partition.c    life cycle, reads, cursors, statistics
+ *   partition.c    life cycle, reads, statistics;  cursor.c  walks in order
  *   write.c        batches of operations;  operation.c  conditions, limits, new versions
  *   commit.c       batches on their way through the journal; commit and rollback
  *   seal.c         decides when the batches of replicated partitions are sealed
@@ -217,6 +217,8 @@ struct partition {
 /* Returns the version that is visible at this read level, or NULL. The caller checks whether it has
  * expired. */
 struct item *version_visible(const struct partition *p, struct item *newest, uint32_t read);
+/* See partition_undecided. */
+int version_undecided(const struct partition *p, const struct item *newest, uint64_t now_ms);
 void item_view_fill(const struct partition *p, const struct item *it, struct item_view *ret,
                     char room[KVS_KEY_SIZE_MAX]);
 /* Like item_parts, including an interned content type. */
@@ -225,6 +227,10 @@ void version_parts(const struct partition *p, const struct item *it, struct item
 /* The record that would write this version. Its slices are valid as long as the item and `room`. */
 struct record version_record(const struct partition *p, const struct item *it,
                              char room[KVS_KEY_SIZE_MAX]);
+static inline int items_have_scan(const struct partition *p)
+{
+    return KVS_HAS(p->conf.index, scan) && p->conf.index->scan != NULL;
+}
 /* A step of a walk through an unordered table, like scan() of its index. If the index plugin has no
  * scan(), which was optional in the first release, the table is read in one go. */
 uint64_t items_scan(const struct partition *p, uint64_t at, void (*fn)(void *arg, void *entry),

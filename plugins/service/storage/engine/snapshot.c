@@ -392,7 +392,8 @@ int partition_snapshot_begin(struct partition *p, uint32_t slice_items,
 
 /* A position is a letter and a value: 'k' and the last name, 's' and the next step of a scan, or
  * 'a' and the offset of the next remembered response. */
-#define SCAN_STEPS_MAX 16384u /* maximum for one page, since many steps may find nothing */
+#define SCAN_STEPS_MAX 16384u     /* maximum for one page, since many steps may find nothing */
+#define HASH_PAGE_MIN  (4u << 20) /* pages by hash are large, since each reads the whole index */
 
 struct export
 {
@@ -439,10 +440,45 @@ static int export_ordered(struct export *e, struct kvs_slice after)
     return c.entry == NULL;
 }
 
+/* The items whose names hash to first..last. */
+struct hash_range {
+    struct visit *v;
+    uint64_t first, last;
+};
+
+static void visit_in_range(void *arg, void *entry)
+{
+    const struct hash_range *r = arg;
+    struct kvs_slice name = item_name(entry);
+    uint64_t hash = (uint64_t)kvs_crc32c(0, name.ptr, name.len) << 32;
+
+    if (hash >= r->first && hash <= r->last) {
+        visit_item(r->v, entry);
+    }
+}
+
+/* An index without scan() can only be read as a whole. So each page picks the items of a range of
+ * hashes, which is as wide as about one page needs. */
+static int export_by_hash(struct export *e, uint64_t first)
+{
+    uint64_t room = e->end - e->v.b->len > HASH_PAGE_MIN ? e->end - e->v.b->len : HASH_PAGE_MIN;
+    uint64_t width = UINT64_MAX / (e->v.p->item_bytes / room + 1);
+    struct hash_range r = {&e->v, first, first > UINT64_MAX - width ? UINT64_MAX : first + width};
+
+    (void)items_scan(e->v.p, 0, visit_in_range, &r);
+    if (r.last != UINT64_MAX) {
+        export_number(e, 's', r.last + 1);
+    }
+    return r.last == UINT64_MAX;
+}
+
 static int export_unordered(struct export *e, uint64_t at)
 {
     uint32_t steps = 0;
 
+    if (!items_have_scan(e->v.p)) {
+        return export_by_hash(e, at);
+    }
     do {
         at = items_scan(e->v.p, at, visit_item, &e->v);
     } while (at != 0 && !export_full(e) && ++steps < SCAN_STEPS_MAX);

@@ -15,10 +15,15 @@ static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
     [METRIC_ITEMS] = KVS_METRIC("kvs_storage_items", GAUGE, "",
                                 "Items on this server, including replicas.", NULL),
     [METRIC_MEMORY] = KVS_METRIC(
-        "kvs_storage_memory_bytes", GAUGE, "bytes", "Memory used by items and indexes.",
+        "kvs_storage_memory_bytes", GAUGE, "bytes",
+        "Memory used by items, indexes and remembered responses.",
         "Above kvs_storage_memory_limit_bytes, writes are refused: delete items or add a server."),
     [METRIC_MEMORY_LIMIT] = KVS_METRIC("kvs_storage_memory_limit_bytes", GAUGE, "bytes",
                                        "The memory_limit setting; 0: no limit.", NULL),
+    [METRIC_REMEMBERED] = KVS_METRIC(
+        "kvs_storage_idempotency_bytes", GAUGE, "bytes",
+        "Memory used by responses that are remembered under an Idempotency-Key.",
+        "At a quarter of memory_limit, they are forgotten before idempotency.window ends."),
     [METRIC_NOT_INDEXED] = KVS_METRIC("kvs_storage_not_indexed_total", COUNTER, "",
                                       "Items written with keys that an index could not store.",
                                       "Queries of that index do not find them. The response to the "
@@ -58,9 +63,10 @@ void figures_begin(struct storage *s)
 void figures_show(struct storage *s, uint64_t memory)
 {
     const struct kvs_host *host = s->host;
-    uint64_t items = 0, behind = 0, full = 0;
+    uint64_t items = 0, behind = 0, full = 0, remembered = 0;
 
     for (uint32_t i = 0; i < host->loop_count; i++) {
+        remembered += atomic_load_explicit(&s->sums[i].remembered, memory_order_relaxed);
         items += atomic_load_explicit(&s->sums[i].items, memory_order_relaxed);
         behind += atomic_load_explicit(&s->sums[i].behind, memory_order_relaxed);
         full += atomic_load_explicit(&s->sums[i].full, memory_order_relaxed);
@@ -68,6 +74,7 @@ void figures_show(struct storage *s, uint64_t memory)
     host->metric_set(host->ctx, s->metrics[METRIC_ITEMS], (int64_t)items);
     host->metric_set(host->ctx, s->metrics[METRIC_MEMORY], (int64_t)memory);
     host->metric_set(host->ctx, s->metrics[METRIC_MEMORY_LIMIT], (int64_t)s->conf->memory_limit);
+    host->metric_set(host->ctx, s->metrics[METRIC_REMEMBERED], (int64_t)remembered);
     host->metric_set(host->ctx, s->metrics[METRIC_LAG], (int64_t)behind);
     host->metric_set(host->ctx, s->metrics[METRIC_FULL], (int64_t)full);
     host->metric_set(host->ctx, s->metrics[METRIC_CHANGES_WAITING],

@@ -97,6 +97,12 @@ struct map *map_read(struct storage *s, struct kvs_slice text);
 void recover_begin(struct storage *s, struct map *m,
                    void (*done)(struct storage *s, struct map *m));
 
+/* ---- memory.c -------------------------------------------------------------------------------- */
+
+/* Called by the upkeep of each loop, after it has published its sums. Decides whether puts are
+ * refused, and sets l->forget_ms. Returns the memory that all loops use. */
+uint64_t memory_judge(struct loop *l, uint64_t now_ms);
+
 /* ---- figures.c ------------------------------------------------------------------------------- */
 
 /* The statistics for a heartbeat. */

@@ -78,6 +78,7 @@ static void adopt(struct kvs_task *task)
 
     l->map = a->map == NULL ? l->map : a->map;
     l->node_epoch = a->node_epoch;
+    l->has_joined |= (uint32_t)map_has_session(l->map, l->node_epoch);
     if (former != NULL) {
         leave_missing(l, former);
     } else if (a->map != NULL) {
@@ -116,6 +117,14 @@ static void adoption_post(struct storage *s, uint32_t loop, struct map *m)
     kvs_post(s->host, loop, &a->task);
 }
 
+/* The server is ready once its loops have been sent a map that lets them lead. */
+static void ready_if_joined(const struct storage *s)
+{
+    if (map_has_session(s->newest, s->node_epoch)) {
+        s->host->ready_set(s->host->ctx, "data", 1, "");
+    }
+}
+
 /* Posts a new map to all loops. Its partitions exist and contain their data. */
 static void map_publish(struct storage *s, struct map *m)
 {
@@ -129,6 +138,7 @@ static void map_publish(struct storage *s, struct map *m)
     map_release(s, s->newest);
     s->newest = m;
     session_settings(s);
+    ready_if_joined(s);
 }
 
 /* Frees the parts that fill_parts has created; no loop knows them yet. */
@@ -333,10 +343,10 @@ static void on_recovered(struct storage *s, struct map *m)
 
 void map_registered(struct storage *s)
 {
-    s->host->ready_set(s->host->ctx, "data", 1, "");
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
         adoption_post(s, i, NULL);
     }
+    ready_if_joined(s);
     map_refresh(s);
     watch(s);
 }

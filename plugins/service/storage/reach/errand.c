@@ -15,7 +15,8 @@ static int over(const struct errand *e)
 {
     const struct kvs_host *host = e->svc->host;
 
-    return kvs_mono_ns(host) > e->until_ns || loop_here(e->svc)->ending;
+    return kvs_mono_ns(host) > e->until_ns || loop_here(e->svc)->ending ||
+           (e->wanted_by != NULL && kvs_canceled(e->wanted_by));
 }
 
 int errand_again(struct errand *e)
@@ -25,11 +26,23 @@ int errand_again(struct errand *e)
     return !over(e) && host->timer_start(host->ctx, AGAIN_MS, 0, ask, e) != NULL;
 }
 
+static int problem_says(const struct errand *e, const char *member, const char *word)
+{
+    json_t *o =
+        e->call.status < 400 ? NULL : json_loadb(e->call.reply.ptr, e->call.reply.len, 0, NULL);
+    const char *said = json_string_value(json_object_get(o, member));
+    int is_same = said != NULL && strcmp(said, word) == 0;
+
+    json_decref(o);
+    return is_same;
+}
+
 static void on_answer(struct kvs_call *call, int rc)
 {
     struct errand *e = (struct errand *)call;
     uint32_t nobody = rc == KVS_EUNREACHABLE || (rc == 0 && call->status == 503);
 
+    e->in_doubt |= rc != 0 ? rc != KVS_EUNREACHABLE : problem_says(e, "outcome", "unknown");
     e->server += nobody; /* ask the next server: it may know the leader */
     if ((nobody || (rc == 0 && call->status == 429)) && errand_again(e)) {
         return;
@@ -61,10 +74,21 @@ void errand_run(struct errand *e)
 {
     const struct kvs_host *host = e->svc->host;
 
+    e->in_doubt = 0;
     e->until_ns = kvs_mono_ns(host) + PATIENCE_S * UINT64_C(1000000000);
     if (host->timer_start(host->ctx, 0, 0, ask, e) == NULL) {
         ask(e);
     }
+}
+
+int errand_had_no_effect(const struct errand *e)
+{
+    return !e->in_doubt && (e->call.status == 0 || problem_says(e, "outcome", "not_applied"));
+}
+
+int errand_refused_as(const struct errand *e, const char *code)
+{
+    return problem_says(e, "code", code);
 }
 
 void errand_refuse(const struct errand *e, struct kvs_request *req)

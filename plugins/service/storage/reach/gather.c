@@ -72,7 +72,7 @@ void gather_away(struct storage *s, struct away *a)
 {
     int rc;
 
-    a->call.timeout_ms = AWAY_MS;
+    a->call.timeout_ms = a->call.timeout_ms != 0 ? a->call.timeout_ms : AWAY_MS;
     a->call.flags = KVS_CALL_FORWARDED;
     a->call.cb = on_reply;
     rc = s->host->call(s->host->ctx, &a->call, NULL);

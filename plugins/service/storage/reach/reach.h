@@ -54,10 +54,13 @@ int owner_of(const struct map *m, const struct table *t, uint32_t partition);
  * (KVS-Route: direct), responds with 421. Returns 0 if neither is possible; the caller then has to
  * answer. */
 int route_away(struct storage *s, struct kvs_request *req, const struct map_node *node);
+/* The timeout for a call that a request needs: `ms`, or less if the request is due earlier. A
+ * request is due some seconds after the time that it asks to wait. */
+uint64_t route_timeout_ms(const struct storage *s, const struct kvs_request *req, uint64_t ms);
 /* Starts the request again after a short wait, with the newest map. Only for requests that have
  * changed nothing, and have found no leader or one that is not ready. Returns 0 if the request has
- * been started too often, or if the client does not want it forwarded; the caller then has to
- * answer. */
+ * been started too often, is due, was canceled, or if the client does not want it forwarded; the
+ * caller then has to answer. */
 int route_again(struct storage *s, struct kvs_request *req);
 /* Like route_again, but continues with `then` on the request's loop. req->state is kept. */
 int route_wait(struct storage *s, struct kvs_request *req,
@@ -82,6 +85,7 @@ int part_missing(const struct storage *s, uint32_t table_id);
 #define NOTHING_COMMITTED                                                                          \
     "this server has only just become leader of the partition, and cannot write an item yet that " \
     "is about to expire: nothing was written, try again"
+#define UNDECIDED "an item has expired, and a newer version of it is not committed yet"
 #define DISK_FULL                                                                                  \
     "the disk of this server is full: writes are refused until there is space; reads and deletes " \
     "still work"
@@ -94,6 +98,9 @@ struct kvs_problem write_problem(int rc, int begun, const char **ret_detail);
  * looking for another leader would not help, so the response is sent immediately. Otherwise like
  * answer_no_leader. */
 void answer_unread(struct storage *s, struct kvs_request *req, int too_few, const char *detail);
+/* Called if an item has expired, but a write that renews it is not committed yet. Tries the read
+ * again, on this server or on the one that forwarded the request. */
+void answer_undecided(struct storage *s, struct kvs_request *req);
 /* Answers a request whose write was refused or has failed. from_callback: `rc` was passed to the
  * callback, so the write had begun. */
 void answer_write_failed(struct storage *s, struct kvs_request *req, int rc, int from_callback);
@@ -118,7 +125,7 @@ void gather_answered(struct gather *g);
 void gather_here(struct gather *g, struct kvs_task *(*part_of)(struct gather *g, uint32_t loop));
 
 /* A part that another server answers. The caller sets peer, method, arguments and body of
- * `call`. */
+ * `call`, and may set its timeout. */
 struct away {
     struct kvs_call call;
     /* rc is 0 if call.reply is valid, KVS_EUNREACHABLE if the server did not respond or no longer
@@ -137,7 +144,9 @@ struct errand {
     struct kvs_call call; /* must be first; the caller sets method, arguments, body */
     struct storage *svc;
     uint32_t to_metadata, server;
+    uint32_t in_doubt; /* an attempt has ended with an unknown outcome */
     uint64_t until_ns;
+    const struct kvs_request *wanted_by; /* the call is not repeated if this is canceled; or NULL */
     /* Called once, after errand_run has returned. call.status is 0 if there was no response. */
     void (*done)(struct errand *e);
 };
@@ -146,6 +155,10 @@ void errand_run(struct errand *e);
 /* May be called in `done`: repeats the call after a short wait. Returns 0 if it has been repeated
  * for too long. */
 int errand_again(struct errand *e);
+/* Whether a call that changes something has certainly not done so. */
+int errand_had_no_effect(const struct errand *e);
+/* Whether the call was refused with this code word. */
+int errand_refused_as(const struct errand *e, const char *code);
 /* Copies the error of the call into the response. */
 void errand_refuse(const struct errand *e, struct kvs_request *req);
 

@@ -108,3 +108,11 @@ void answer_unread(struct storage *s, struct kvs_request *req, int too_few, cons
         "are down. Reads with read=uncommitted still work");
     kvs_complete(s->host, req);
 }
+
+void answer_undecided(struct storage *s, struct kvs_request *req)
+{
+    if (!route_again(s, req)) {
+        kvs_postpone(req, status_no_leader(req), "not_committed", 100, UNDECIDED);
+        kvs_complete(s->host, req);
+    }
+}

@@ -22,6 +22,10 @@ struct parked {
 };
 
 #define FORWARD_MS 30000u
+/* A request is due this long after the time that it asks to wait; then it is not tried again. */
+#define DUE_MS 15000u
+#define LAST_CALL_MS                                                                               \
+    1000u /* the shortest timeout, for a call that begins when a request is nearly due */
 /* If another server returns a long poll after more than this time, that server had accepted it at
  * first. The attempts are then counted from zero again. */
 #define HEARD_NS   UINT64_C(1000000000)
@@ -101,12 +105,28 @@ static uint32_t looks_max(const struct kvs_request *req)
                                                    : LOOKS_MAX;
 }
 
+static uint64_t due_in_ms(const struct storage *s, const struct kvs_request *req)
+{
+    uint64_t age_ms = (kvs_mono_ns(s->host) - req->start_ns) / 1000000u;
+    uint64_t limit_ms = kvs_wait_ms(req) + DUE_MS;
+
+    return age_ms < limit_ms ? limit_ms - age_ms : 0;
+}
+
+uint64_t route_timeout_ms(const struct storage *s, const struct kvs_request *req, uint64_t ms)
+{
+    uint64_t left_ms = due_in_ms(s, req) + LAST_CALL_MS;
+
+    return left_ms < ms ? left_ms : ms;
+}
+
 int route_wait(struct storage *s, struct kvs_request *req,
                void (*then)(struct storage *s, struct kvs_request *req))
 {
     const struct loop *l = loop_here(s);
 
-    if (req->looks == looks_max(req) || l->ending || goes_direct(req)) {
+    if (req->looks == looks_max(req) || l->ending || goes_direct(req) || kvs_canceled(req) ||
+        due_in_ms(s, req) == 0) {
         return 0;
     }
     req->looks++;
@@ -262,7 +282,9 @@ static void forward_on_loop(struct kvs_task *task)
     struct onward *o = req->state;
 
     o->since_ns = kvs_mono_ns(o->svc->host);
-    o->svc->host->forward(o->svc->host->ctx, req, o->peer, FORWARD_MS);
+    o->svc->host->forward(o->svc->host->ctx, req, o->peer,
+                          kvs_may_rest(req) ? route_timeout_ms(o->svc, req, FORWARD_MS)
+                                            : FORWARD_MS);
 }
 
 static void forward(struct storage *s, struct kvs_request *req, const char *peer)

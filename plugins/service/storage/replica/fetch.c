@@ -109,7 +109,10 @@ static void on_read(struct kvs_journal_read *jr, int rc)
     const struct kvs_host *host = sh->fetch->svc->host;
     size_t at = entry_room(sh);
 
-    r->entry.status = rc == 0 ? FETCH_OK : rc == KVS_ENOTFOUND ? FETCH_TOO_OLD : FETCH_FAILED;
+    /* A follower that needs damaged records is rebuilt, like one that needs deleted records. */
+    r->entry.status = rc == 0                                     ? FETCH_OK
+                      : rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? FETCH_TOO_OLD
+                                                                  : FETCH_FAILED;
     if (rc == 0) {
         kvs_buf_append(&sh->out, jr->bytes.ptr, jr->bytes.len);
         jr->free(jr);

@@ -126,16 +126,20 @@ static int put_position(struct fetcher *f, struct part *part)
 }
 
 /* Called for each partition after a response was applied. If asked_ns is still set, the response
- * had no new records for the partition, so this replica had everything when the request was
- * sent. */
+ * had no new records for the partition. So this replica had everything when the request was sent,
+ * provided that the leader knows what is committed: it has committed a record of its own (R11). */
 static int note_fresh(struct fetcher *f, struct part *part)
 {
     (void)f;
-    if (part->asked_ns != 0) {
-        part->fresh_ns = part->heard_ns = part->asked_ns;
-        part->stale = 0;
-        part->asked_ns = 0;
+    if (part->asked_ns == 0) {
+        return 0;
     }
+    if (partition_now(part->partition).epoch == part->leader_epoch) {
+        part->fresh_ns = part->asked_ns;
+        part->stale = 0;
+    }
+    part->heard_ns = part->asked_ns;
+    part->asked_ns = 0;
     return 0;
 }
 
@@ -270,6 +274,8 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
     }
     if (rc == KVS_ESTATE) {
         lose(part, "committed records differ from the leader's");
+    } else if (rc == KVS_ECORRUPT) {
+        lose(part, "the records that this replica needs are damaged on the leader");
     }
     if (rc != 0) {
         f->fruitless = 1;

@@ -49,6 +49,9 @@ void lead_advance(struct part *part)
         partition_hw_set(part->partition, hw); /* R1 */
         fetch_hw_moved(&part->svc->loops[part->loop]);
     }
+    if (partition_knows_committed(part->partition)) {
+        part->stale = 0;
+    }
 }
 
 int lead_lease(const struct part *part)

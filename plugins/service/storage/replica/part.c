@@ -113,7 +113,7 @@ static int part_new(struct storage *s, struct partition_conf *conf, struct table
     part->snapshot_ms = kvs_now_ms(s->host);
     part->saved = atomic_load_explicit(&s->save_wishes, memory_order_relaxed);
     part->held = UINT64_MAX;
-    part->stale = s->newest != NULL;
+    part->stale = 1;
     conf->stream = part->stream;
     conf->purger = &s->loops[part->loop].purger;
     conf->sealer = &s->loops[part->loop].sealer;

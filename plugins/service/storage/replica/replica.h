@@ -71,8 +71,8 @@ struct part {
     /* Leader epoch in which it could not lead, because it is incomplete; logged once. */
     uint32_t refused_epoch;
     uint32_t adding; /* a new replica being filled, at a limited rate (R12) */
-    /* It was created or rebuilt while the server was running, and does not have everything that is
-     * committed yet. */
+    /* Since it was recovered, created or rebuilt, it has not reached a high watermark of a leader.
+     * Its own may be far behind what this server has already returned. */
     uint32_t stale;
     struct rebuild *rebuild; /* in progress, or NULL */
     struct backup *backup;   /* in progress, or NULL */
@@ -136,11 +136,12 @@ struct part *part_find(const struct loop *l, uint32_t table_id, uint32_t partiti
  * being rebuilt, or partition_readable returns 0. */
 int part_whole(const struct part *part);
 /* Whether this replica may answer a read with READ_COMMITTED, READ_UNCOMMITTED or READ_ANY.
- * READ_ANY allows any replica, up to its high watermark. Call this after reading. */
+ * READ_ANY allows any replica that is whole and not stale, up to its high watermark. Every path that
+ * returns items or changes calls this, after reading. */
 #define READ_ANY 2u
 int part_may_read(const struct part *part, uint32_t read);
-/* How long ago this replica last had everything that is committed. For a leader, that is when its
- * lease ended: since then, another one may lead. */
+/* How long ago this replica last had everything that is committed. That is no later than the end of
+ * this server's lease: since then, there may be a leader that it does not know. */
 uint64_t part_lag_ns(const struct part *part);
 /* Called when a partition has made progress (partition_conf.on_progress). */
 void part_progress(void *part);

@@ -31,18 +31,21 @@ int part_may_read(const struct part *part, uint32_t read)
     if (read != READ_ANY) {
         return partition_may_read(part->partition, read);
     }
-    return partition_role(part->partition) == PARTITION_LEADER || part_whole(part);
+    return part_whole(part) && !part->stale;
 }
 
 uint64_t part_lag_ns(const struct part *part)
 {
     const struct storage *s = part->svc;
-    uint64_t now = kvs_mono_ns(s->host), fresh = part->fresh_ns;
+    uint64_t now = kvs_mono_ns(s->host);
+    uint64_t fresh = atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed); /* R14 */
 
-    if (part->lead != NULL) { /* R14 */
-        fresh = atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed);
-    } else if (partition_role(part->partition) == PARTITION_LEADER) {
-        fresh = now; /* the only replica */
+    if (partition_may_read(part->partition, READ_COMMITTED)) {
+        return 0;
+    }
+    if ((part->lead == NULL || !partition_knows_committed(part->partition)) &&
+        part->fresh_ns < fresh) {
+        fresh = part->fresh_ns;
     }
     return now > fresh ? now - fresh : 0;
 }
@@ -132,8 +135,7 @@ static void take_replicated(struct loop *l, const struct table *t, struct part *
 {
     int me = l->map->me;
 
-    if (me < 0 || l->node_epoch == 0 || l->map->nodes[me].node_epoch != l->node_epoch ||
-        pl->leader_epoch < part->leader_epoch) {
+    if (!map_has_session(l->map, l->node_epoch) || pl->leader_epoch < part->leader_epoch) {
         /* Ignore the map: it is older than the registration of this server, or than the current
          * role. */
         return;
@@ -158,13 +160,19 @@ static void take_replicated(struct loop *l, const struct table *t, struct part *
 }
 
 /* Leads as the only replica. No other server has to be asked or waited for, even if there were
- * other replicas before. */
-static void lead_alone(struct part *part, const struct placement *pl)
+ * other replicas before. But writes wait for a map with an epoch of this process (R17): a crash may
+ * have lost versions of the former one that clients know. */
+static void lead_alone(const struct loop *l, struct part *part, const struct placement *pl)
 {
     stop_leading(part);
     part->leader[0] = '\0';
     part->leader_epoch = pl->leader_epoch;
-    (void)partition_lead(part->partition, pl->leader_epoch);
+    part->stale = 0;
+    if (l->has_joined) {
+        (void)partition_lead(part->partition, pl->leader_epoch);
+    } else {
+        partition_idle(part->partition);
+    }
 }
 
 void roles_take(struct loop *l, const struct table *t, struct part *part)
@@ -179,7 +187,7 @@ void roles_take(struct loop *l, const struct table *t, struct part *part)
     if (pl->replica_count > 1) {
         take_replicated(l, t, part, pl);
     } else {
-        lead_alone(part, pl);
+        lead_alone(l, part, pl);
     }
 }
 

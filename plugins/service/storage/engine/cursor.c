@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Walks the items of a partition in the order of their names or of a secondary index; see struct
+ * partition_cursor in partition.h. */
+#include "partition_private.h"
+
+static void step(struct partition_cursor *c)
+{
+    const struct kvs_index_ops *ops = c->secondary != 0 ? c->p->conf.ordered : c->p->conf.index;
+
+    if (c->descending) {
+        ops->prev(&c->at);
+    } else {
+        ops->next(&c->at);
+    }
+}
+
+/* The version of the current entry that the reader may see, or NULL. */
+static const struct item *behind(struct partition_cursor *c)
+{
+    const struct entry *e = c->at.entry;
+    struct item *newest = c->at.entry;
+    const struct item *it;
+
+    if (c->secondary != 0) {
+        newest = c->p->conf.index->get(
+            c->p->index, kvs_slice(e->key + e->prefix_len, (size_t)e->len - e->prefix_len));
+    }
+    it = version_visible(c->p, newest, c->read);
+    if (it == NULL || item_expired(it, c->now_ms)) {
+        c->undecided = c->read == READ_COMMITTED && version_undecided(c->p, newest, c->now_ms);
+        return NULL;
+    }
+    if (c->secondary != 0 && newest->offset >= c->p->purged &&
+        !secondary_has(c->p, it, secondary_find(c->p, c->secondary),
+                       kvs_slice(e->key, e->prefix_len))) {
+        return NULL; /* the value belongs to another version of the item */
+    }
+    return it;
+}
+
+static void stand_at(struct partition_cursor *c, const struct item *it)
+{
+    const struct entry *e = c->at.entry;
+
+    c->valid = 1;
+    if (it != NULL) {
+        item_view_fill(c->p, it, &c->item, c->room);
+        c->position = item_name(it);
+    }
+    if (c->secondary != 0) {
+        c->position = kvs_slice(e->key, e->len);
+        c->secondary_key = kvs_slice(e->key, e->prefix_len);
+    }
+}
+
+/* Moves the cursor to the first entry that the reader may see, starting with the current one. */
+static void settle(struct partition_cursor *c)
+{
+    c->valid = 0;
+    c->rests = c->undecided = 0;
+    for (uint32_t skipped = 0; c->at.entry != NULL; skipped++) {
+        const struct item *it = behind(c);
+
+        if (it != NULL) {
+            stand_at(c, it);
+            return;
+        }
+        if (skipped == CURSOR_SKIP_MAX || c->undecided) {
+            c->rests = 1;
+            stand_at(c, c->secondary == 0 ? c->at.entry : NULL);
+            return;
+        }
+        step(c);
+    }
+}
+
+static void cursor_begin(struct partition_cursor *c, struct partition *p, uint32_t read,
+                         uint64_t now_ms)
+{
+    memset(c, 0, offsetof(struct partition_cursor, room));
+    c->p = p;
+    c->read = read;
+    c->now_ms = now_ms;
+    p->reads++;
+}
+
+void partition_seek(struct partition *p, struct kvs_slice key, uint32_t read, uint64_t now_ms,
+                    struct partition_cursor *ret_c)
+{
+    char room[NAME_SIZE_MAX];
+
+    cursor_begin(ret_c, p, read, now_ms);
+    p->conf.index->seek(p->index, name_from(key, room), KVS_INDEX_GE, &ret_c->at);
+    settle(ret_c);
+}
+
+void partition_seek_after(struct partition *p, struct kvs_slice position, uint32_t read,
+                          uint64_t now_ms, struct partition_cursor *ret_c)
+{
+    cursor_begin(ret_c, p, read, now_ms);
+    p->conf.index->seek(p->index, position, KVS_INDEX_GT, &ret_c->at);
+    settle(ret_c);
+}
+
+void partition_seek_secondary(struct partition *p, uint32_t secondary_id, struct kvs_slice position,
+                              uint32_t after, uint32_t descending, uint32_t read, uint64_t now_ms,
+                              struct partition_cursor *ret_c)
+{
+    struct secondary *s = secondary_find(p, secondary_id);
+    uint32_t mode;
+
+    cursor_begin(ret_c, p, read, now_ms);
+    if (s == NULL) {
+        return;
+    }
+    ret_c->secondary = secondary_id;
+    ret_c->descending = descending;
+    if (descending) {
+        mode = after || position.len == 0 ? KVS_INDEX_LT : KVS_INDEX_LE;
+    } else {
+        mode = after ? KVS_INDEX_GT : KVS_INDEX_GE;
+    }
+    p->conf.ordered->seek(s->map, position, mode, &ret_c->at);
+    settle(ret_c);
+}
+
+void partition_next(struct partition_cursor *c)
+{
+    if (c->valid) {
+        step(c);
+        settle(c);
+    }
+}

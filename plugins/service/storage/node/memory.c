@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Applies memory_limit; see node.h.
+ *
+ * Remembered responses count against the limit, but deleting items does not free them. So they get
+ * only a share of it. Beyond that, the oldest responses of the whole server are forgotten before
+ * their window ends, and do not keep items from being written. */
+#include <inttypes.h>
+
+#include "node/node.h"
+
+#define REMEMBERED_PART 4u /* remembered responses may use a quarter of the limit */
+#define TELL_NS         UINT64_C(600000000000)
+
+static void tell_forgetting(struct storage *s, uint64_t age_ms)
+{
+    uint64_t now_ns = kvs_mono_ns(s->host);
+
+    if (s->forgetting_told_ns == 0 || now_ns - s->forgetting_told_ns > TELL_NS) {
+        s->forgetting_told_ns = now_ns;
+        KVS_LOG(s->host, KVS_LOG_WARN, "responses_forgotten",
+                "after_ms=%" PRIu64
+                " reason='they use a quarter of memory_limit' effect='a request "
+                "that is repeated later than this is applied again' hint='raise memory_limit'",
+                age_ms);
+    }
+}
+
+/* The time before which responses must go so that the others fit, if they were made at a steady
+ * rate. Otherwise the next upkeep goes on. */
+static uint64_t forget_before(uint64_t since_ms, uint64_t now_ms, uint64_t bytes, uint64_t share)
+{
+    double excess = (double)(bytes - share) / (double)bytes;
+
+    return since_ms + 1 + (uint64_t)((double)(now_ms - since_ms) * excess);
+}
+
+uint64_t memory_judge(struct loop *l, uint64_t now_ms)
+{
+    struct storage *s = l->svc;
+    uint64_t limit = s->conf->memory_limit, share = limit / REMEMBERED_PART;
+    uint64_t total = 0, remembered = 0, since_ms = now_ms, excess;
+
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        uint64_t since =
+            atomic_load_explicit(&s->sums[i].remembered_since_ms, memory_order_relaxed);
+
+        total += atomic_load_explicit(&s->memory[i], memory_order_relaxed);
+        remembered += atomic_load_explicit(&s->sums[i].remembered, memory_order_relaxed);
+        since_ms = since != 0 && since < since_ms ? since : since_ms;
+    }
+    excess = limit != 0 && remembered > share ? remembered - share : 0;
+    l->forget_ms = excess == 0 ? 0 : forget_before(since_ms, now_ms, remembered, share);
+    if (excess > 0 && since_ms < now_ms && l->index == 0) {
+        tell_forgetting(s, now_ms - since_ms);
+    }
+    atomic_store_explicit(&s->over_memory, limit != 0 && total > limit + excess,
+                          memory_order_relaxed);
+    return total;
+}
