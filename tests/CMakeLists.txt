@@ -1,11 +1,50 @@
 # SPDX-License-Identifier: MIT
+set(KVS_SEED 100000 CACHE STRING "the first simulator seed of the tests *_sim_commit")
+
+# What runs under each sanitizer. Most unit tests, and the checks of indexes and codecs, use the fake host, which has no
+# threads.
+set(asan_labels "unit|contract|fault|short")
+set(asan_not "^$")
+set(tsan_labels "contract|threads")
+set(tsan_not "^check_(index|compression)_")
+
+# Gives the label `sanitized` to the tests of an area that suit the sanitizer. Programs that only other tests need are
+# built on request.
+function(choose_for_sanitizer tests targets)
+  set(unused ${targets})
+  set(others)
+  foreach(test ${tests})
+    get_test_property(${test} LABELS labels)
+    if(labels MATCHES "${${KVS_SANITIZE}_labels}" AND NOT "long" IN_LIST labels
+        AND NOT test MATCHES "${${KVS_SANITIZE}_not}")
+      set_property(TEST ${test} APPEND PROPERTY LABELS sanitized)
+      set(unused)
+    elseif(test IN_LIST targets AND test MATCHES "^test_")
+      list(APPEND others ${test})
+    endif()
+  endforeach()
+  set_property(TARGET ${unused} ${others} PROPERTY EXCLUDE_FROM_ALL ON)
+endfunction()
+
 # Each folder has a *.cmake file for each area, so that changes to different areas do not conflict.
-file(GLOB lib CONFIGURE_DEPENDS lib/*.cmake worlds/*.cmake) # first, because the tests link it
+file(GLOB lib CONFIGURE_DEPENDS lib/*.cmake worlds/*.cmake history/*.cmake) # first, because the tests use it
 file(GLOB areas CONFIGURE_DEPENDS */*.cmake bench/*/*.cmake integration/*/*.cmake unit/*/*.cmake)
 list(REMOVE_ITEM areas ${lib})
 foreach(area ${lib} ${areas})
   get_filename_component(KVS_AREA_DIR ${area} DIRECTORY)
+  get_directory_property(earlier_tests TESTS)
+  get_directory_property(earlier_targets BUILDSYSTEM_TARGETS)
   include(${area})
+  if(KVS_SANITIZE)
+    get_directory_property(area_tests TESTS)
+    get_directory_property(area_targets BUILDSYSTEM_TARGETS)
+    list(REMOVE_ITEM area_tests ${earlier_tests})
+    list(REMOVE_ITEM area_targets ${earlier_targets})
+    if(area IN_LIST lib)
+      set(area_targets)
+    endif()
+    choose_for_sanitizer("${area_tests}" "${area_targets}")
+  endif()
 endforeach()
 
 # Tests that take long begin first. Otherwise they would run alone at the end.

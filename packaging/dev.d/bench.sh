@@ -35,7 +35,7 @@ bench_etcd() {
 # includes failover and catchup.
 verb_bench() {
     local script scripts=() all=0 table=build/bench.md readme=tests/bench/README.md
-    install_packages
+    install_for_tests
     bench_packages
     bench_etcd
     build_release

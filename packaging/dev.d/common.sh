@@ -24,12 +24,18 @@ as_root() {
     fi
 }
 
-# Installs missing packages of packaging/packages.txt.
+# install_packages [LIST..]: installs the missing packages of packaging/packages/build.txt and of those lists that
+# exist. A list has one package per line, and comments.
 install_packages() {
-    local all
-    mapfile -t all <packaging/packages.txt
-    install_missing "${all[@]}"
+    local list names=()
+    for list in packaging/packages/build.txt "$@"; do
+        [ ! -e "$list" ] || mapfile -t -O ${#names[@]} names < <(awk '{ sub(/#.*/, "") } NF { print $1 }' "$list")
+    done
+    install_missing "${names[@]}"
 }
+
+install_for_tests() { install_packages packaging/packages/test.txt tests/clients/packages.txt "$@"; }
+install_for_lint() { install_packages packaging/packages/lint.txt tests/clients/packages.txt; }
 
 # install_missing PACKAGE.. A package may be part of another one, as npm is in some nodejs packages.
 install_missing() {
@@ -59,11 +65,21 @@ configure() {
     mv "$dir.configure.log" "$dir/configure.log"
 }
 
-# build_in DIR [cmake --build options]
+# build_in DIR [cmake --build options]. A terminal shows each step in one line; a log gets every hundredth.
 build_in() {
     local dir=$1
     shift
-    cmake --build "$dir" -j "$jobs_n" "$@" -- --quiet
+    if [ -t 1 ]; then
+        cmake --build "$dir" -j "$jobs_n" "$@"
+        return
+    fi
+    cmake --build "$dir" -j "$jobs_n" "$@" | while IFS= read -r line; do
+        case $line in
+            \[*00/*\]\ *) echo "  ${line%% *}" ;;
+            \[[0-9]*/*\]\ * | 'ninja: no work to do.') ;;
+            *) printf '%s\n' "$line" ;;
+        esac
+    done
 }
 
 # build_release [cmake --build options]
@@ -77,6 +93,12 @@ build_release() {
 # Builds everything except the tests, which are almost half of the work and not needed to try a server.
 build_programs() { build_release --target sdk/all core/all plugins/all packaging/all example-shop; }
 
+# left_out TEXT: a server works without the parts that need node, but CI must build them.
+left_out() {
+    [ -z "${CI:-}" ] || die "$*"
+    echo "$*" >&2
+}
+
 # Checks that the tools for building the dashboard are there, and prints what is missing.
 can_build_pages() {
     local version
@@ -84,7 +106,7 @@ can_build_pages() {
     if command -v npm >/dev/null && printf 'v18\n%s\n' "$version" | sort -C -V; then
         return 0
     fi
-    echo "the dashboard's pages are left out: they need npm and node 18 or newer, here is node $version" >&2
+    left_out "the dashboard's pages are left out: they need npm and node 18 or newer, here is node $version"
     return 1
 }
 
@@ -100,8 +122,8 @@ install_modules() {
 build_pages() (
     can_build_pages || return 0
     cd dashboard || exit
-    if ! install_modules; then # the server works without the web pages
-        echo "the dashboard's pages are left out: npm ci failed in dashboard/, run it there to see why" >&2
+    if ! install_modules; then
+        left_out "the dashboard's pages are left out: npm ci failed in dashboard/, run it there to see why"
         return 0
     fi
     if [ ! -e dist/index.html ] ||
@@ -115,27 +137,40 @@ build_javascript() (
     can_build_pages || return 0
     cd sdk/javascript || exit
     if ! install_modules; then
-        echo "the client for JavaScript is left out: npm ci failed in sdk/javascript/, run it there to see why" >&2
+        left_out "the client for JavaScript is left out: npm ci failed in sdk/javascript/, run it there to see why"
         return 0
     fi
     npm run --silent build || die "sdk/javascript does not build"
 )
 
-# Prints the end of each failed test again, without its indented lines (logs of servers).
-say_failed() {
-    awk 'FNR == NR { sub(/^[0-9]+:/, ""); failed[$0]; next }
+# say_ends LIST LINES: prints the last lines of each test in that list of ctest again, without indented ones (logs of
+# servers).
+say_ends() {
+    awk -v lines="$2" 'FNR == NR { sub(/^[0-9]+:/, ""); listed[$0]; next }
         /^[0-9]+\/[0-9]+ Testing: / { name = $3; n = 0; inside = 0; next }
-        /^<end of output>/ { for (i = n > 8 ? n - 8 : 0; i < n && name in failed; i++) print name ": " line[i] }
+        /^<end of output>/ {
+            for (i = n > lines ? n - lines : 0; i < n && name in listed; i++) print name ": " line[i]
+        }
         inside && !/^( |-+$|$)/ { line[n++] = $0 }
-        /^Output:/ { inside = 1 }' "$1/LastTestsFailed.log" "$1/LastTest.log" >&2
+        /^Output:/ { inside = 1 }' "$1" "${1%/*}/LastTest.log" >&2
 }
 
-# ctest_in DIR LABELS-REGEX [ctest options]. Runs two more tests at a time than there are processors, because most
-# wait for disks and clocks.
+# ctest_in DIR [ctest options]. Runs two more tests at a time than there are processors, because most wait for disks
+# and clocks. A test that skips itself is named; in CI it is a failure.
 ctest_in() {
-    local dir=$1 labels=$2
-    shift 2
-    rm -f "$dir/Testing/Temporary/LastTestsFailed.log"
-    ctest --test-dir "$dir" --output-on-failure --no-tests=error -j $((jobs_n + 2)) -L "$labels" "$@" ||
-        { say_failed "$dir/Testing/Temporary" && return 1; }
+    local dir=$1 status=0
+    local failed=$dir/Testing/Temporary/LastTestsFailed.log skipped=$dir/Testing/Temporary/LastTestsDisabled.log
+    shift
+    rm -f "$failed" "$skipped"
+    ctest --test-dir "$dir" --output-on-failure --no-tests=error -j $((jobs_n + 2)) "$@" || status=1
+    if [ -s "$skipped" ]; then
+        say "skipped tests: $(wc -l <"$skipped")${CI:+; in CI, every test must run}"
+        say_ends "$skipped" 1
+        [ -z "${CI:-}" ] || status=1
+    fi
+    [ ! -s "$failed" ] || say_ends "$failed" 8
+    return $status
 }
+
+# Prints the time since this script began, such as "3 min 20 s".
+elapsed() { echo "$((SECONDS / 60)) min $((SECONDS % 60)) s"; }

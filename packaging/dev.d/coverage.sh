@@ -5,14 +5,15 @@
 # counts; orderly exits do. For details of a file, open build-coverage/coverage.html.
 verb_coverage() { # [LABELS-REGEX]
     local labels=${1:-unit|contract|fault|integration}
-    install_packages
+    install_for_tests
+    install_missing gcovr
     say "coverage: build with counters, run ${labels//|/, }"
     configure build-coverage -DCMAKE_BUILD_TYPE=Debug -DKVS_COVERAGE=ON \
         -DCMAKE_C_FLAGS_DEBUG="-O1 -g"
     build_in build-coverage
     find build-coverage -name '*.gcda' -delete
     # The template is built outside of the source tree, where nothing is counted.
-    ctest_in build-coverage "$labels" -E sdk_template
+    ctest_in build-coverage -L "$labels" -E sdk_template
     build-coverage/tests/raft_sim --nodes 3 --seeds 1-50
     gcovr -r . -j "$jobs_n" -f core/ -f plugins/ -f sdk/ --exclude-unreachable-branches \
         --json-summary build-coverage/coverage.json --html-details build-coverage/coverage.html \

@@ -2,6 +2,6 @@
 # shellcheck shell=bash
 
 verb_fmt() {
-    install_packages
+    install_missing clang-format
     git ls-files '*.c' '*.h' | xargs clang-format -i
 }

@@ -24,6 +24,7 @@ fuzz_one() { # TARGET SECONDS
 verb_fuzz() {
     local seconds=${1:-5} targets
     install_packages
+    install_missing clang libclang-rt-dev
     configure build-fuzz -DCMAKE_C_COMPILER=clang -DCMAKE_BUILD_TYPE=Debug -DKVS_SANITIZE=asan \
         -DKVS_FUZZ=ON -DCMAKE_C_FLAGS_DEBUG="-O1 -g1"
     build_in build-fuzz --target fuzzers

@@ -126,7 +126,7 @@ UNIT
 }
 
 verb_package() { # [--test | --rpm]
-    install_packages
+    install_for_tests # which includes the tools that package the clients
     if [ "${1:-}" = --rpm ]; then
         install_missing rpm
         say "package: build RPMs"

@@ -11,15 +11,11 @@ verb_sanitize() {
         asan | tsan) ;;
         *) die "sanitize what? packaging/dev sanitize asan|tsan" ;;
     esac
-    install_packages
+    install_for_tests
     say "sanitize: $1"
     sanitize_build "$1"
     export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1:detect_stack_use_after_return=1
     export UBSAN_OPTIONS=print_stacktrace=1
     export TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1:suppressions=$PWD/tests/lint/tsan.supp
-    if [ "$1" = asan ]; then
-        ctest_in build-asan 'unit|contract|fault|short' -LE long
-    else # most unit tests, and the checks of indexes and codecs, use the fake host, which has no threads
-        ctest_in build-tsan 'contract|threads' -LE long -E '^check_(index|compression)_'
-    fi
+    ctest_in "build-$1" -L sanitized # tests/CMakeLists.txt chooses them
 }

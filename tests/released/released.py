@@ -2,7 +2,6 @@
 """Shared by record.py, opens.py and answers.py: runs a kvsd of any build, and sends requests to it."""
 import http.client
 import json
-import os
 import signal
 import socket
 import subprocess

@@ -21,12 +21,15 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
   # Builds with sanitizers run only the tests labelled "short". All 250 seeds need less than a minute of
   # processor time. `packaging/dev sim` runs more.
   add_test(NAME cluster_sim_short COMMAND cluster_sim --seeds 1-10 --twice)
-  add_test(NAME cluster_sim COMMAND cluster_sim --seeds 11-150)
+  add_test(NAME cluster_sim COMMAND cluster_sim --seeds 11-130)
+  math(EXPR last "${KVS_SEED} + 19")
+  add_test(NAME cluster_sim_commit COMMAND cluster_sim --seeds ${KVS_SEED}-${last})
   add_test(NAME cluster_sim_small COMMAND cluster_sim --seeds 1-30 --metadata 1 --storage 2)
   add_test(NAME cluster_sim_operators COMMAND cluster_sim --seeds 1-40 --operators)
   add_test(NAME cluster_sim_changes COMMAND cluster_sim --seeds 1-40 --changes)
   set_tests_properties(cluster_sim_short PROPERTIES LABELS "sim;short" TIMEOUT 1800)
-  set_tests_properties(cluster_sim cluster_sim_small cluster_sim_operators cluster_sim_changes PROPERTIES LABELS sim TIMEOUT 1800
+  set_tests_properties(cluster_sim cluster_sim_commit cluster_sim_small cluster_sim_operators cluster_sim_changes
+    PROPERTIES LABELS sim TIMEOUT 1800
     ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.hugetlb=1) # huge pages save a third of the time
   file(STRINGS ${KVS_AREA_DIR}/seeds/cluster seeds REGEX "^[0-9]")
   foreach(line ${seeds})

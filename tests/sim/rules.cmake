@@ -27,7 +27,7 @@ function(broken_rule rule first service file old new)
     COMMAND cluster_sim --seeds ${first}-2000 --must-fail ${ARGN} --service-${service} $<TARGET_FILE:${name}>)
   set_tests_properties(cluster_sim_without_${rule} PROPERTIES LABELS sim TIMEOUT 1800)
 endfunction()
-if(TARGET cluster_sim)
+if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   set(folder ${KVS_AREA_DIR}/cluster)
   pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
   # A record is considered committed as soon as the leader has it.

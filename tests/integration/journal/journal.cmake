@@ -2,6 +2,8 @@
 # The data on disk after failures of the process and of the disk.
 if(TARGET persistence-wal)
   kvs_scripts(threads.sh LABELS short threads)
+  kvs_plugin(KIND service NAME journal-load SOURCES ${CMAKE_SOURCE_DIR}/tests/bench/programs/journal_load.c
+    NO_INSTALL OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/journal)
 endif()
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest)
   kvs_scripts(length.sh LABELS short)
