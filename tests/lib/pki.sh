@@ -19,6 +19,7 @@ pki_openssl() {
 pki_authority() {
     pki_dir=$1
     pki_openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 \
+        -addext keyUsage=critical,keyCertSign \
         -subj "/CN=$2" -keyout "$1/$2.key" -out "$1/$2.pem"
 }
 

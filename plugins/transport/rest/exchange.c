@@ -17,11 +17,7 @@
  * response.c handles responses in pieces.
  *
  * While a request waits in place, libmicrohttpd asks for its response in each run of the daemon.
- * That is cheap for a few requests; further ones are suspended (IN_PLACE_MAX).
- *
- * A connection is suspended after the daemon has run, not in exchange_handle. Otherwise, once the
- * connection is resumed, libmicrohttpd would continue reading, and drop the response if the client
- * has closed its side of the connection after the request. */
+ * That is cheap for a few requests; further ones are suspended (IN_PLACE_MAX). */
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/socket.h>
@@ -100,18 +96,9 @@ void exchange_spare_free(struct server *s)
     }
 }
 
-static struct connection *connection_of(struct MHD_Connection *mhd)
-{
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
-
-    return info == NULL ? NULL : info->socket_context;
-}
-
 void *exchange_begin(void *arg, const char *uri, struct MHD_Connection *mhd)
 {
     struct exchange *x = exchange_new(arg);
-    const char *args = strchr(uri, '?');
     size_t len = strlen(uri);
     char *copy;
 
@@ -125,14 +112,10 @@ void *exchange_begin(void *arg, const char *uri, struct MHD_Connection *mhd)
     }
     x->req.target = head_origin_form(kvs_slice(copy, len));
     x->target_len = len;
-    /* Cut off the parameters, which the router reads itself, so that libmicrohttpd does not spend
-     * the connection's memory on them. */
-    if (args != NULL) {
-        *(char *)((uintptr_t)args + 1) = '\0'; /* NOLINT(performance-no-int-to-ptr): its buffer */
-    }
+    library_hide_query(x->server, uri);
     x->length = LENGTH_NONE;
     x->mhd = mhd;
-    x->connection = connection_of(mhd);
+    x->connection = library_connection(mhd);
     if (x->connection != NULL) {
         x->req.peer = kvs_arena_strdup(&x->req.arena, kvs_slice_str(x->connection->peer));
         x->connection->active = x;
@@ -327,11 +310,10 @@ static enum MHD_Result exchange_head(struct exchange *x, const char *method, con
     return MHD_YES;
 }
 
-/* Whether the request may wait in place; see IN_PLACE_MAX. With TLS it must not, because a single
- * run of the daemon does not show whether work is left; see QUIET_RUNS. */
+/* Whether the request may wait in place; see IN_PLACE_MAX. */
 static int may_wait_in_place(const struct exchange *x)
 {
-    return x->server->in_place < IN_PLACE_MAX && !x->server->secure &&
+    return x->server->in_place < IN_PLACE_MAX && library_may_wait_in_place(x->server) &&
            (x->req.method->flags & KVS_METHOD_BODY_PIECES) == 0 && !x->rests;
 }
 
@@ -341,11 +323,17 @@ static void leave_place(struct exchange *x)
     x->in_place = 0;
 }
 
+static void suspend(struct exchange *x)
+{
+    x->suspended = 1;
+    MHD_suspend_connection(x->mhd);
+}
+
 static void resume(struct exchange *x)
 {
     if (x->suspended) {
         x->suspended = 0;
-        x->server->settling = SETTLE_RUNS;
+        library_settle(x->server);
         MHD_resume_connection(x->mhd);
     }
 }
@@ -416,7 +404,9 @@ static int refuse_busy(struct exchange *x)
 
 void exchange_wait(struct exchange *x)
 {
-    if (!x->waiting) {
+    if (library_suspends_in_callback(x->server)) {
+        suspend(x);
+    } else if (!x->waiting) {
         x->waiting = 1;
         x->next = x->server->waiting;
         x->server->waiting = x;
@@ -512,8 +502,7 @@ void exchange_suspend_waiting(struct server *s)
         s->waiting = x->next;
         x->waiting = 0;
         if (!x->done && !x->aborted) {
-            x->suspended = 1;
-            MHD_suspend_connection(x->mhd);
+            suspend(x);
             if (park(x)) {
                 resume(x); /* so that libmicrohttpd frees the connection, which has no client now */
                 server_kick(s);
@@ -640,7 +629,7 @@ void exchange_abort(struct exchange *x)
  * exchange only to write the response. */
 void exchange_refused(struct MHD_Connection *mhd, unsigned status)
 {
-    struct connection *c = connection_of(mhd);
+    struct connection *c = library_connection(mhd);
     struct exchange *x = c == NULL ? NULL : exchange_new(c->server);
     const struct kvs_host *host;
 

@@ -2,15 +2,10 @@
  *
  * Checks that the headers of a request follow HTTP strictly; see rest_private.h.
  *
- * libmicrohttpd 0.9.75 is lenient: it accepts lines that end with a bare LF, joins folded lines
- * (even into the name), ends a line at a NUL, uses the first of two lengths, and reads to the end
- * of the stream if the encoding is unknown. In each of these cases, a proxy and this server can
- * disagree on where a request ends (request smuggling). Such requests are refused, and the
- * connection is closed.
- *
- * The strings from libmicrohttpd are still in its buffer as they were received, only with zeros
- * instead of the separators. The headers are correct if there is exactly one separator between each
- * string and the next one; `at` keeps track of this. */
+ * libmicrohttpd uses the first of two lengths, and some versions read to the end of the stream if
+ * the encoding is unknown. In such cases, a proxy and this server can disagree on where a request
+ * ends (request smuggling). These requests are refused, and the connection is closed. library.c
+ * makes sure that the lines themselves are unambiguous. */
 #include <strings.h>
 
 #include "kvs/support.h"
@@ -56,7 +51,6 @@ static int only(unsigned cls, const char *text, size_t len)
 
 struct walk {
     struct exchange *x;
-    uintptr_t at; /* where the next string must begin */
     uint32_t hosts;
     const char *fault;
 };
@@ -98,39 +92,31 @@ static enum MHD_Result visit(void *arg, enum MHD_ValueKind kind, const char *key
     struct walk *w = arg;
 
     (void)kind;
-    if (value == NULL || (uintptr_t)key != w->at) {
-        w->fault = "a header line is folded, contains a NUL, or does not end in CRLF";
-    } else if (key_len == 0 || !only(IN_NAME, key, key_len)) {
+    if (key_len == 0 || !only(IN_NAME, key, key_len)) {
         w->fault = "a header name contains an invalid character";
     } else if (!only(IN_VALUE, value, value_len)) {
         w->fault = "a header value contains a control character";
     } else {
         w->fault = note_field(w, key, key_len, kvs_slice(value, value_len));
-        w->at = (uintptr_t)value + value_len + 2;
     }
     return w->fault == NULL ? MHD_YES : MHD_NO;
 }
 
 const char *head_fault(struct exchange *x, const char *method, const char *url, const char *version)
 {
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(x->mhd, MHD_CONNECTION_INFO_REQUEST_HEADER_SIZE);
-    struct walk w = {x, (uintptr_t)version + strlen(version) + 2, 0, NULL};
-    size_t method_len = strlen(method);
+    struct walk w = {.x = x};
 
-    if (!only(IN_NAME, method, method_len) ||
-        (uintptr_t)url != (uintptr_t)method + method_len + 1 ||
-        (uintptr_t)version != (uintptr_t)url + x->target_len + 1 ||
+    x->head_size = library_head_size(x->mhd);
+    if (!only(IN_NAME, method, strlen(method)) ||
         !only(IN_TARGET, x->req.target.ptr, x->req.target.len)) {
-        return "the request line is not 'METHOD TARGET HTTP/1.1'";
+        return HEAD_FAULT_REQUEST_LINE;
     }
-    (void)MHD_get_connection_values_n(x->mhd, MHD_HEADER_KIND, visit, &w);
+    w.fault = library_head_fault(x, method, url, version);
+    if (w.fault == NULL) {
+        (void)MHD_get_connection_values_n(x->mhd, MHD_HEADER_KIND, visit, &w);
+    }
     if (w.fault != NULL) {
         return w.fault;
-    }
-    x->head_size = info == NULL ? 0 : info->header_size;
-    if (w.at + 2 != (uintptr_t)method + x->head_size) {
-        return "a header line is folded, contains a NUL, or does not end in CRLF";
     }
     if (x->chunked && x->length != LENGTH_NONE) {
         return "Content-Length and Transfer-Encoding cannot be used together";

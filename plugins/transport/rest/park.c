@@ -10,9 +10,7 @@
  * This is not possible with TLS, because libmicrohttpd has the state of the session, nor if the
  * client has sent anything after the request, because libmicrohttpd may have read that. The number
  * of bytes that the system has received shows whether the client has sent more. */
-#define _GNU_SOURCE /* dup3 */
 #include <errno.h>
-#include <fcntl.h>
 #include <linux/tcp.h> /* netinet/tcp.h has no tcpi_bytes_received */
 #include <netinet/in.h>
 #include <stdlib.h>
@@ -131,8 +129,6 @@ static int says_close(struct kvs_slice field)
     return 0;
 }
 
-/* Takes the socket of a long poll, and leaves libmicrohttpd another one (stand_in). That is
- * possible because the connection is suspended: libmicrohttpd does not watch its socket. */
 int park(struct exchange *x)
 {
     struct server *s = x->server;
@@ -147,11 +143,8 @@ int park(struct exchange *x)
     kvs_buf_init(&p->head, host, &rest_memory);
     (void)MHD_get_connection_values_n(x->mhd, MHD_HEADER_KIND, save_header, &p->headers);
     p->closes = x->is_old || says_close(park_header(p, "Connection", 0));
-    p->fd = p->headers.failed ? -1 : fcntl(x->connection->fd, F_DUPFD_CLOEXEC, 0);
-    if (p->fd < 0 || dup3(s->stand_in, x->connection->fd, O_CLOEXEC) < 0) {
-        if (p->fd >= 0) {
-            (void)close(p->fd);
-        }
+    p->fd = p->headers.failed ? -1 : library_take_socket(x->connection);
+    if (p->fd < 0) {
         parked_free(p);
         return 0;
     }
@@ -182,7 +175,7 @@ static void release(struct parked *p, int is_whole)
     } else {
         /* libmicrohttpd closes the connection if it already has too many. */
         (void)MHD_add_connection(s->daemon, p->fd, (struct sockaddr *)&at, len);
-        s->settling = SETTLE_RUNS;
+        library_settle(s);
         server_kick(s);
     }
 }

@@ -2,7 +2,7 @@
  *
  * libkvs-refusal.so: lets transport-rest write the error responses of libmicrohttpd.
  *
- * libmicrohttpd 0.9.75 answers some errors with a page of its own, without a callback: headers that
+ * libmicrohttpd answers some errors with a page of its own, without a callback: headers that
  * exceed the memory of a connection, invalid request lines, and chunks without a size. It queues
  * that page with its public function MHD_queue_response. This library exports the same name, and
  * the dynamic linker finds it first, because it comes before libmicrohttpd among the dependencies

@@ -373,15 +373,15 @@ void response_late(struct exchange *x, struct kvs_buf *b)
 
 void response_send_text(struct MHD_Connection *mhd, struct kvs_buf *b)
 {
-    const union MHD_ConnectionInfo *tls =
-        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_GNUTLS_SESSION);
-    const union MHD_ConnectionInfo *socket =
-        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_CONNECTION_FD);
+    gnutls_session_t session = library_session(mhd);
 
-    if (!b->failed && tls != NULL) {
-        (void)gnutls_record_send(tls->tls_session, b->ptr, b->len);
-    } else if (!b->failed && socket != NULL) {
-        (void)send(socket->connect_fd, b->ptr, b->len, MSG_NOSIGNAL | MSG_DONTWAIT);
+    if (b->failed) {
+        return;
+    }
+    if (session != NULL) {
+        (void)gnutls_record_send(session, b->ptr, b->len);
+    } else {
+        (void)send(library_socket(mhd), b->ptr, b->len, MSG_NOSIGNAL | MSG_DONTWAIT);
     }
 }
 

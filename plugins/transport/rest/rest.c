@@ -109,6 +109,11 @@ static int rest_init(const struct kvs_host *host, const void *conf, void **ret_s
     }
     rest->host = host;
     rest->conf = conf;
+    rest->library = library_detect();
+    if (!rest->library.is_tested) {
+        KVS_LOG(host, KVS_LOG_INFO, "untested_library", "libmicrohttpd=%s effect='%s'",
+                MHD_get_version(), "waiting requests need more time and memory");
+    }
     rest->connections = host->metric(host->ctx, &CONNECTIONS, "");
     rest->refused = host->metric(host->ctx, &REFUSED, "");
     rc = tls_new(host, conf, &rest->tls, err);

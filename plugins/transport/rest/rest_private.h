@@ -9,6 +9,7 @@
  *   head.c      checks the headers of a request strictly
  *   response.c  the response: headers, body, gzip
  *   park.c      long polls wait outside libmicrohttpd, which uses a lot of memory per connection
+ *   library.c   what depends on the version of libmicrohttpd
  *   refusal.c   replaces error pages of libmicrohttpd; built as a separate library
  *   peer.c      encoding of calls between servers; client.c makes them, with libcurl (multi.c)
  *   tls.c       certificates, client certificates, renewal
@@ -30,6 +31,7 @@
 #include "../names.h"
 #include "kvs/support.h"
 #include "kvs/transport.h"
+#include "library.h"
 #include "refusal.h"
 
 #define LOOP_MAX    64u
@@ -111,6 +113,7 @@ struct server {
 struct rest {
     const struct kvs_host *host;
     const struct rest_conf *conf;
+    struct library library;
     _Atomic uint32_t draining;
     _Atomic uint32_t open;   /* number of connections on all loops */
     _Atomic uint64_t bodies; /* bytes of request bodies in memory on all loops */
@@ -133,10 +136,6 @@ struct rest {
  * libmicrohttpd asks whether the response is there (exchange.c). Further requests, long polls, and
  * requests with TLS are suspended, which takes three system calls for each request. */
 #define IN_PLACE_MAX 128u
-
-/* A resumed connection needs this many runs of the daemon until libmicrohttpd watches it again: one
- * for the handler, one to send the response and one to complete the request. */
-#define SETTLE_RUNS 3u
 
 #define EXCHANGE_FIRST_SIZE 1600u /* size of the first chunk of a request's arena */
 
@@ -186,8 +185,8 @@ void exchange_suspend_waiting(struct server *s);
 /* Responds with this status, without waiting for the service any longer. */
 void exchange_late(struct exchange *x, uint32_t status);
 void exchange_abort(struct exchange *x); /* called at stop; releases a suspended connection */
-/* Suspends the connection after this run of the daemon, because it has nothing to do until the
- * service is done. */
+/* Suspends the connection, at the latest after this run of the daemon, because it has nothing to do
+ * until the service is done. */
 void exchange_wait(struct exchange *x);
 /* Lets the service continue after a piece of the body was read, or a piece of the response sent. */
 void exchange_next(struct exchange *x);
@@ -232,7 +231,8 @@ void server_count(struct server *s, int more);
 
 /* ---- head.c ---------------------------------------------------------------------------------- */
 
-#define LENGTH_NONE UINT64_MAX
+#define LENGTH_NONE             UINT64_MAX
+#define HEAD_FAULT_REQUEST_LINE "the request line is not 'METHOD TARGET HTTP/1.1'"
 
 /* Checks the headers. Returns NULL, or why they must not be trusted. Sets length, chunked, expects
  * and head_size. */

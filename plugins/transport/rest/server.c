@@ -18,50 +18,18 @@
 #define SWEEP_MS 250u /* how often timeouts are checked */
 /* How long the shutdown continues to read and discard what clients still send. */
 #define LINGER_DRAIN_MS 1000u
-#define RUNS_PER_ROUND  16u /* runs of a daemon before the loop does other work */
 /* How long a client may stop reading while responses use too much memory. */
 #define PRESSED_MS 1000u
-/* With TLS: number of runs without progress after which nothing more can be read. */
-#define QUIET_RUNS 3u
 
 static void on_kick(struct kvs_task *task);
 
-/* Whether the daemon has nothing to do except wait. MHD_get_timeout does not show this while a
- * request waits in place, or a client is in the middle of a TLS handshake: it always returns 0
- * then. */
-static int only_waits(const struct server *s, uint32_t quiet)
-{
-    return (quiet > 0 && s->in_place > 0) || (quiet >= QUIET_RUNS && s->secure);
-}
-
-/* Runs the daemon until nothing is left that can make progress now. */
+/* Runs the daemon. If work is left, continues in the next round, unless that is planned already. */
 static void run_daemon(struct server *s)
 {
-    const struct kvs_host *host = s->rest->host;
-    MHD_UNSIGNED_LONG_LONG timeout = 1;
-    uint32_t quiet = 0;
-
-    for (uint32_t i = 0; i < RUNS_PER_ROUND; i++) {
-        s->progress = 0;
-        s->now_ns = kvs_mono_ns(host);
-        refusal_worded_by(exchange_refused);
-        (void)MHD_run(s->daemon);
-        refusal_worded_by(NULL);
-        exchange_suspend_waiting(s);
-        if (s->settling > 0) {
-            s->settling--;
-            s->progress = 1;
-        }
-        quiet = s->progress ? 0 : quiet + 1;
-        if (only_waits(s, quiet) || MHD_get_timeout(s->daemon, &timeout) != MHD_YES ||
-            timeout > 0) {
-            return;
-        }
-    }
-    if (!s->kicked) { /* continue in the next round, if that is not planned yet */
+    if (!library_run(s) && !s->kicked) {
         s->kicked = 1;
         s->kick.run = on_kick;
-        kvs_post(host, s->loop, &s->kick);
+        kvs_post(s->rest->host, s->loop, &s->kick);
     }
 }
 
@@ -231,17 +199,14 @@ static void on_connection(void *arg, struct MHD_Connection *mhd, void **socket_c
         server_count(s, -1);
     }
     if (what == MHD_CONNECTION_NOTIFY_STARTED) {
-        const union MHD_ConnectionInfo *info =
-            MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_CONNECTION_FD);
-
         if (s->secure) {
             tls_begin(s->rest->tls, mhd);
         }
         c = kvs_calloc(host, &rest_memory, sizeof *c);
-        if (c == NULL || info == NULL) {
+        if (c == NULL) {
             return; /* the connection works without it, but has no timeouts */
         }
-        c->fd = info->connect_fd;
+        c->fd = library_socket(mhd);
         c->server = s;
         if (s->secure) {
             tls_note_progress(c, mhd);
@@ -296,21 +261,16 @@ void server_start(void *arg)
     const struct kvs_host *host = s->rest->host;
     const union MHD_DaemonInfo *info;
     struct MHD_OptionItem plain = {MHD_OPTION_END, 0, NULL};
-    /* Without MHD_USE_ITC, libmicrohttpd does not notice by itself that a connection was resumed;
-     * server_kick() runs the daemon then. This saves a system call per response. */
-    unsigned flags = MHD_USE_EPOLL | (MHD_ALLOW_SUSPEND_RESUME & ~MHD_USE_ITC) | MHD_USE_ERROR_LOG;
 
-    if (s->secure) {
-        flags |= MHD_USE_TLS;
-    }
     s->daemon = MHD_start_daemon(
-        flags, 0, may_connect, s, exchange_handle, s, MHD_OPTION_EXTERNAL_LOGGER, on_mhd_log, s,
-        MHD_OPTION_LISTEN_SOCKET, s->listen_fd, MHD_OPTION_CONNECTION_LIMIT,
+        library_flags(s), 0, may_connect, s, exchange_handle, s, MHD_OPTION_EXTERNAL_LOGGER,
+        on_mhd_log, s, MHD_OPTION_LISTEN_SOCKET, s->listen_fd, MHD_OPTION_CONNECTION_LIMIT,
         /* One more, so that may_connect refuses connections first. */
         (unsigned)conf->connections_max + 1, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
         (size_t)conf->header_size_max + 8192, MHD_OPTION_URI_LOG_CALLBACK, exchange_begin, s,
         MHD_OPTION_NOTIFY_COMPLETED, exchange_completed, s, MHD_OPTION_NOTIFY_CONNECTION,
-        on_connection, s, MHD_OPTION_UNESCAPE_CALLBACK, keep_escapes, s, MHD_OPTION_ARRAY,
+        on_connection, s, MHD_OPTION_UNESCAPE_CALLBACK, keep_escapes, s,
+        MHD_OPTION_STRICT_FOR_CLIENT, library_strictness(s), MHD_OPTION_ARRAY,
         s->secure ? tls_options(s->rest->tls) : &plain, MHD_OPTION_END);
     if (s->daemon == NULL) {
         s->rc =

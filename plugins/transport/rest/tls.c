@@ -275,33 +275,30 @@ static int pull_timeout(gnutls_transport_ptr_t from, unsigned int ms)
  * pre-shared keys, which are not supported here. */
 void tls_begin(struct tls *tls, struct MHD_Connection *mhd)
 {
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+    gnutls_session_t session = library_session(mhd);
 
-    KVS_ASSERT(tls->host, info != NULL);
-    gnutls_session_set_ptr(info->tls_session, tls);
+    KVS_ASSERT(tls->host, session != NULL);
+    gnutls_session_set_ptr(session, tls);
 }
 
 void tls_note_progress(struct connection *c, struct MHD_Connection *mhd)
 {
-    const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+    gnutls_session_t session = library_session(mhd);
 
-    gnutls_transport_set_ptr(info->tls_session, c);
-    gnutls_transport_set_push_function(info->tls_session, push);
-    gnutls_transport_set_pull_function(info->tls_session, pull);
-    gnutls_transport_set_pull_timeout_function(info->tls_session, pull_timeout);
+    gnutls_transport_set_ptr(session, c);
+    gnutls_transport_set_push_function(session, push);
+    gnutls_transport_set_pull_function(session, pull);
+    gnutls_transport_set_pull_timeout_function(session, pull_timeout);
 }
 
 int tls_client_ok(struct tls *tls, struct MHD_Connection *mhd)
 {
-    const union MHD_ConnectionInfo *info;
+    gnutls_session_t session = library_session(mhd);
     unsigned status = 1;
 
     if (tls->client_ca == NULL) {
         return 1;
     }
-    info = MHD_get_connection_info(mhd, MHD_CONNECTION_INFO_GNUTLS_SESSION);
-    return info != NULL && gnutls_certificate_verify_peers2(info->tls_session, &status) == 0 &&
+    return session != NULL && gnutls_certificate_verify_peers2(session, &status) == 0 &&
            status == 0;
 }

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """HTTP byte by byte: valid requests work, and invalid ones are refused.
 
-    messages.py SOURCE_DIR BUILD_DIR"""
+    messages.py SOURCE_DIR BUILD_DIR [UNTESTED_VERSION]
+
+UNTESTED_VERSION is the library built from untested_version.c."""
 import gzip
 import json
 import os
@@ -31,6 +33,8 @@ def keep_alive(server):
     c = server.connect()
     c.send(b"\r\nGET http://a:1" + ITEM.encode() + b" HTTP/1.1\r\n" + HOST + b"\r\n")
     expect(c.answer(), 200, headers=["ETag"])
+    c.send(b"GET /healthz HTTP/1.1\r\n" + HOST + b"X: spaces around a value \t\r\nY:\r\n\r\n")
+    expect(c.answer(), 200)
 
 
 def pipelining(server):
@@ -60,11 +64,11 @@ def one_byte_at_a_time(server):
     expect(c.answer(), 200)
 
 
-def chunked(body, size):
+def chunked(body, size, extension=b""):
     out = b""
     for i in range(0, len(body), size):
         part = body[i:i + size]
-        out += b"%x;name=value\r\n%s\r\n" % (len(part), part)
+        out += b"%x%s\r\n%s\r\n" % (len(part), extension, part)
     return out + b"0\r\n"
 
 
@@ -76,6 +80,12 @@ def bodies(server):
         c.send(head + chunked(value, size) + b"X-Trailer: t\r\n\r\n")
         expect(c.answer(), 204)
         check(expect(c.ask("GET", ITEM), 200).body == value, "a chunked value has changed")
+    # libmicrohttpd 1.0.1 cannot read chunk extensions. Then the request must fail as a whole.
+    other = server.connect()
+    other.send(head + chunked(b"extended\n", 9, b";name=value") + b"\r\n")
+    status = other.answer().status
+    check(expect(c.ask("GET", ITEM), 200).body == {204: b"extended\n", 400: value}.get(status),
+          f"a chunk extension gives {status} and a wrong value")
     large = b"x" * (1 << 20)
     expect(c.ask("PUT", ITEM, large), 204)
     check(expect(c.ask("GET", ITEM), 200).body == large, "a large value has changed")
@@ -141,8 +151,8 @@ def long_heads(server):
             (request("GET", "/healthz", headers=[(f"X{i}", "") for i in range(9999)]), 431,
              "header_too_large"), (request("GET", "/" + "a" * 100000), 414, "target_too_long"),
             (request("GET", "/?" + "a&" * 5000), 404, "resource_not_found"),
-            (request("GET", "/\0?" + "a&" * 5000), 431, "header_too_large"),
-            (request("GET", "/healthz", headers=[("Cookie", "a;" * 5000)]), 431, "header_too_large")):
+            (request("GET", "/healthz", headers=[("Cookie", "a=b; " * 3000 + "c=d")]), 431,
+             "header_too_large")):
         c = server.connect()
         try:
             c.send(text)
@@ -187,6 +197,7 @@ MALFORMED = {
     "a folded line": b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nX: y\r\n z\r\n\r\n",
     "a folded name": put_of(HOST + b"Content-: 5\r\n Length\r\n"),
     "a folded last line": b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\tb\r\n\r\n",
+    "a folded length": put_of(HOST + b"Content-Length:\r\n 5\r\n"),
     "NUL in a value": b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nX: y\0z\r\n\r\n",
     "NUL in a name": b"GET /healthz HTTP/1.1\r\nHost: localhost\r\nX\0: y\r\n\r\n",
     "NUL for the end of the head": b"GET /healthz HTTP/1.1\r\nHost: localhost\r\n\0X: y\r\n\r\n" + HIDDEN,
@@ -472,15 +483,42 @@ def mangled(server):
 def large_heads():
     """Connections with large buffers map their memory, so reading it after it was freed would crash."""
     server = wire.Server(sys.argv, "plugins.transport.rest.header_size_max=64KiB")
-    for target, cookie in (("/\0?" + "a&" * 9000, "a"), ("/", "a;" * 9000)):
+    for target, cookie in (("/\0?" + "a&" * 9000, "a"), ("/", "a=b; " * 9000 + "c=d")):
         c = server.connect()
         c.send(request("GET", target, headers=[("Cookie", cookie)]))
-        expect(c.answer(), 431, "header_too_large", closing=True)
+        answer = c.answer()
+        if answer is not None or "\0" not in target:  # libmicrohttpd 1.0 closes the connection at a NUL
+            expect(answer, 431, "header_too_large", closing=True)
         expect(server.ask("GET", "/healthz"), 200)
     server.stop()
 
 
+def untested_library(preload):
+    """With a version of libmicrohttpd that it does not know, the transport works through the public API."""
+    server = wire.Server(sys.argv, env={"LD_PRELOAD": preload})
+    expect(server.ask("POST", "/v1/tables", '{"name":"t","partitions":4}', JSON), 201)
+    for step in (keep_alive, pipelining, one_byte_at_a_time, bodies, too_large):
+        step(server)
+    waiting = [server.connect(), server.connect()]
+    for c, key in zip(waiting, ("soon", "never")):
+        c.send(request("GET", f"/v1/tables/t/items/{key}?wait=60s"))
+    expect(server.ask("PUT", "/v1/tables/t/items/soon", "here"), 201)
+    check(expect(waiting[0].answer(), 200).body == b"here", "the long poll has another value")
+    expect(waiting[0].ask("GET", "/healthz"), 200)
+    for name, text, status in (("long headers", request("GET", "/", headers=[("X", "x" * 30000)]), 431),
+                               ("a folded name", MALFORMED["a folded name"], 400)):
+        c = server.connect()
+        c.send(text)
+        while c.more():
+            pass
+        check(not c.rest or c.rest.startswith(b"HTTP/1.1 %d " % status), f"{name}: {c.rest[:99]!r}")
+        check(status != 431 or b"header_too_large" not in c.rest, "the library's page was replaced")
+    server.stop()
+
+
 def main():
+    if len(sys.argv) > 3:
+        untested_library(sys.argv[3])
     large_heads()
     server = wire.Server(sys.argv)
     expect(server.ask("POST", "/v1/tables", '{"name":"t","partitions":4}', JSON), 201)

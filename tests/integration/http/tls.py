@@ -12,6 +12,7 @@ import ssl
 import subprocess
 import sys
 import tempfile
+import time
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import wire
@@ -33,7 +34,8 @@ def openssl(*args):
 
 def authority(name):
     openssl("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-            "-days", "2", "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.pem")
+            "-days", "2", "-subj", f"/CN={name}", "-addext", "keyUsage=critical,keyCertSign",
+            "-keyout", f"{name}.key", "-out", f"{name}.pem")
 
 
 def certificate(name, signer, days="2"):
@@ -53,7 +55,8 @@ def make_all():
     for name in ("first", "second", "client"):
         certificate(name, "ca")
     certificate("stranger", "other-ca")
-    certificate("past", "ca", days="-1")
+    certificate("past", "ca", days="0")
+    time.sleep(2)  # now it has expired; newer versions of openssl refuse an end before the start
     use("first")
 
 
