@@ -191,6 +191,7 @@ static void wait_end(struct config_ask *a)
 {
     const struct kvs_host *host = a->loop->self->host;
 
+    kvs_on_cancel(a->req, NULL, NULL);
     kvs_timer_end(host, &a->timer);
     *a->prev = a->next;
     if (a->next != NULL) {
@@ -234,12 +235,21 @@ static void on_time_over(void *arg)
     answer_nothing(a);
 }
 
+static void on_cancel(void *arg)
+{
+    struct config_ask *a = arg;
+
+    wait_end(a);
+    kvs_no_client(a->req);
+    complete(a);
+}
+
 static void wait_begin(struct config_ask *a, uint64_t until_ns)
 {
     const struct kvs_host *host = a->loop->self->host;
     uint64_t now = kvs_mono_ns(host);
 
-    if (now >= until_ns || a->loop->stopping) {
+    if (now >= until_ns || a->loop->stopping || kvs_canceled(a->req)) {
         answer_nothing(a);
         return;
     }
@@ -250,6 +260,7 @@ static void wait_begin(struct config_ask *a, uint64_t until_ns)
         complete(a);
         return;
     }
+    kvs_on_cancel(a->req, on_cancel, a);
     a->next = a->loop->waiting;
     a->prev = &a->loop->waiting;
     a->loop->waiting = a;

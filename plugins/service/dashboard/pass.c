@@ -113,7 +113,9 @@ static void on_reply(struct ask *a, int rc)
         answer_problem(a->d, req, 401, "unauthenticated", "log in first");
         return;
     }
-    if (rc != 0) {
+    if (rc == KVS_ECANCELED && kvs_canceled(req)) {
+        kvs_no_client(req);
+    } else if (rc != 0) {
         refuse(req, a->of, rc);
     } else if (reply_take(req, &a->call) != 0) {
         req->response.header_count = 0;
@@ -198,6 +200,13 @@ static void timeout_set(struct ask *a, const struct kvs_request *req)
     a->call.timeout_ms = !reads || polls ? TIMEOUT_MS : a->of == ASK_ITEMS ? ITEMS_MS : READ_MS;
 }
 
+static void on_cancel(void *arg)
+{
+    struct ask *a = arg;
+
+    a->d->host->call_cancel(a->d->host->ctx, &a->call);
+}
+
 void pass_serve(struct dashboard *d, struct kvs_request *req, const struct user *user)
 {
     struct pass *p = kvs_arena_alloc(&req->arena, sizeof *p);
@@ -227,5 +236,7 @@ void pass_serve(struct dashboard *d, struct kvs_request *req, const struct user 
     }
     if (rc != 0) {
         answer(d, req);
+    } else if (req->verb == KVS_VERB_GET) {
+        kvs_on_cancel(req, on_cancel, &p->ask);
     }
 }

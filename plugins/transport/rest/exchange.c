@@ -460,6 +460,9 @@ static enum MHD_Result exchange_dispatch(struct exchange *x)
     } else {
         x->dispatched = 1;
         x->rests = (uint32_t)kvs_may_rest(&x->req);
+        x->answer_ms = x->peer || (x->req.method->flags & KVS_METHOD_LONG_POLL) != 0
+                           ? UINT64_MAX
+                           : x->server->rest->conf->answer_timeout_ms + kvs_wait_ms(&x->req);
         host->dispatch(host->ctx, &x->req);
     }
     if (x->connection != NULL) {
@@ -529,6 +532,7 @@ static enum MHD_Result exchange_give_up(struct exchange *x, void **con_cls)
     response_late(x, &b);
     response_send_text(x->mhd, &b);
     kvs_buf_fini(&b);
+    kvs_cancel(&x->req);
     return MHD_NO;
 }
 
@@ -608,6 +612,7 @@ void exchange_completed(void *arg, struct MHD_Connection *mhd, void **con_cls,
     }
     if (x->dispatched && !x->done) {
         x->gone = 1; /* the service is still working; done() frees the exchange */
+        kvs_cancel(&x->req);
     } else {
         exchange_leave(x);
     }

@@ -254,35 +254,62 @@ void park_answer(struct exchange *x)
 
 /* ---- timeouts -------------------------------------------------------------------------------- */
 
-/* Ends a long poll whose token is no longer valid. The service may still be changing x->req, so
- * response_late reads only members that do not change. */
-static void end_late(struct parked *p)
+/* Ends a long poll with 401 or 504. The service may still be changing x->req, so response_late reads
+ * only members that do not change. */
+static void end_late(struct parked *p, uint32_t status)
 {
     struct exchange *x = p->x;
     struct kvs_buf b;
 
     kvs_buf_init(&b, x->server->rest->host, &rest_memory);
-    x->late = 401;
+    x->late = status;
     response_late(x, &b);
     if (!b.failed) {
-        (void)send(p->fd, b.ptr, b.len, MSG_NOSIGNAL | MSG_DONTWAIT);
+        (void)send(p->fd, b.ptr + p->sent, b.len - p->sent, MSG_NOSIGNAL | MSG_DONTWAIT);
     }
     kvs_buf_fini(&b);
     p->closes = 1;
     x->gone = 1;
     end(p, 1);
+    kvs_cancel(&x->req);
+}
+
+/* Whether the client has left. If it has closed its side, it gets the first byte of the response,
+ * which is always the same; see leave.c. */
+static int has_left(struct parked *p)
+{
+    enum client_state state = client_state_of(p->fd);
+
+    if (state == CLIENT_ENDED && p->sent == 0) {
+        p->sent = send(p->fd, "H", 1, MSG_NOSIGNAL | MSG_DONTWAIT) == 1;
+    }
+    return state == CLIENT_GONE;
+}
+
+/* Checks a request that its service is working on. */
+static void check_waiting(struct parked *p, uint64_t now)
+{
+    const struct kvs_host *host = p->x->server->rest->host;
+    struct exchange *x = p->x;
+
+    if (host->revoked(host->ctx, &x->req)) {
+        end_late(p, 401);
+    } else if ((now - x->req.start_ns) / 1000000u > x->answer_ms) {
+        end_late(p, 504);
+    } else if (!kvs_canceled(&x->req) && has_left(p)) {
+        kvs_cancel(&x->req);
+    }
 }
 
 void park_sweep(struct server *s, uint64_t now)
 {
-    const struct kvs_host *host = s->rest->host;
     struct parked *next;
 
     for (struct parked *p = LIST_FIRST(&s->parked); p != NULL; p = next) {
         next = LIST_NEXT(p, others);
-        if (!p->x->done && host->revoked(host->ctx, &p->x->req)) {
-            end_late(p);
-        } else if (p->x->done && now - p->since_ns > server_patience_ms(s) * 1000000u) {
+        if (!p->x->done) {
+            check_waiting(p, now);
+        } else if (now - p->since_ns > server_patience_ms(s) * 1000000u) {
             end(p, 0);
         }
     }

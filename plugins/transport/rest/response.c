@@ -12,6 +12,8 @@
 
 #include "rest_private.h"
 
+#define EVENTS "text/event-stream"
+
 #define GZIP_LEVEL 1
 /* Larger bodies are not compressed, since that would block the loop for too long. */
 #define GZIP_SIZE_MAX (8u << 20)
@@ -267,6 +269,42 @@ static struct MHD_Response *compose(struct exchange *x)
     return m;
 }
 
+/* Whether the client asks for server-sent events, and the method has them. */
+static int wants_events(struct exchange *x)
+{
+    const struct kvs_method *m = x->req.method;
+    struct kvs_slice accept = x->req.header(&x->req, "Accept", 0);
+    int offered = 0, asked = 0;
+
+    for (uint32_t i = 0; m != NULL && i < m->answer_count; i++) {
+        offered |= m->answers[i].content_type != NULL && strstr(m->answers[i].content_type, EVENTS);
+    }
+    while (accept.len > 0) {
+        struct kvs_slice range = kvs_list_next(&accept, ','), type = kvs_list_next(&range, ';');
+
+        asked |= type.len == sizeof EVENTS - 1 && strncasecmp(type.ptr, EVENTS, type.len) == 0;
+    }
+    return offered && asked;
+}
+
+/* A browser's EventSource never reconnects after a status other than 200. So a problem that will
+ * pass becomes a stream that ends after one event, and says when to come back. */
+static void maybe_as_event(struct exchange *x)
+{
+    struct kvs_response *r = &x->req.response;
+    const char *seconds = "1", *text;
+
+    if ((r->status != 429 && r->status < 503) || x->req.verb != KVS_VERB_GET || !wants_events(x)) {
+        return;
+    }
+    for (uint32_t i = 0; i < r->header_count; i++) {
+        seconds = strcmp(r->headers[i].name, "Retry-After") == 0 ? r->headers[i].value : seconds;
+    }
+    text = kvs_arena_printf(&x->req.arena, "retry: %s000\nevent: problem\ndata: %.*s\n\n", seconds,
+                            (int)r->body.len, r->body.ptr);
+    kvs_respond(&x->req, 200, EVENTS, kvs_slice_str(text == NULL ? "retry: 1000\n\n" : text));
+}
+
 enum MHD_Result response_send(struct exchange *x)
 {
     struct MHD_Response *m;
@@ -275,6 +313,7 @@ enum MHD_Result response_send(struct exchange *x)
     if (x->connection != NULL) {
         x->connection->since_ns = x->server->now_ns;
     }
+    maybe_as_event(x);
     maybe_gzip(x);
     m = compose(x);
     if (m == NULL) {
@@ -284,6 +323,7 @@ enum MHD_Result response_send(struct exchange *x)
         kvs_refuse(
             &x->req, 500, "internal",
             "the response has a header that HTTP does not allow, or the server is out of memory");
+        kvs_effect_judge(&x->req);
         m = compose(x);
     }
     if (m == NULL) {

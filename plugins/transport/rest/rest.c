@@ -37,7 +37,8 @@ static const struct kvs_opt options[] = {
      "Maximum time for a request to arrive completely, and for a client to accept more of its "
      "response. Slower clients are disconnected."},
     {"answer_timeout", KVS_OPT_DURATION, 0, "60s", 100, 3600000, AT(answer_timeout_ms), NULL,
-     "Maximum time for a service to respond, except for long polls. After that, the client gets "
+     "Maximum time for a service to respond, in addition to the time that the request asks to "
+     "wait. After that, the client gets "
      "status 504, and a write may or may not take effect."},
     {"idle_timeout", KVS_OPT_DURATION, 0, "60s", 100, 86400000, AT(idle_timeout_ms), NULL,
      "How long a connection may be idle between requests."},

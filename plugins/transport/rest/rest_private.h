@@ -8,6 +8,7 @@
  *   body.c      the body of a request, and refusals
  *   head.c      checks the headers of a request strictly
  *   response.c  the response: headers, body, gzip
+ *   leave.c     notices clients that have left while their request waits
  *   park.c      long polls wait outside libmicrohttpd, which uses a lot of memory per connection
  *   library.c   what depends on the version of libmicrohttpd
  *   refusal.c   replaces error pages of libmicrohttpd; built as a separate library
@@ -160,7 +161,10 @@ struct exchange {
     /* Refused by routing, or because it is too large: respond without dispatching it. */
     uint32_t refused;
     uint32_t dispatched, done, waiting, suspended, in_place;
-    uint32_t rests;   /* a long poll; stored here, because its service may be changing `req` */
+    uint32_t rests;    /* a long poll; stored here, because its service may be changing `req` */
+    uint32_t was_open; /* the client was seen to keep its side open while the request waited */
+    /* How long the service may take for the response, or for a piece of it; UINT64_MAX: unlimited. */
+    uint64_t answer_ms;
     uint32_t late;    /* status for a request that timed out, or whose token was revoked */
     uint32_t aborted; /* the server stops, so there will be no response */
     uint32_t gone; /* the connection has ended, so the exchange is freed when the service is done */
@@ -257,6 +261,17 @@ void response_head(struct exchange *x, int closes, struct kvs_buf *b);
 /* Writes a 401 or 504 as text. Does not use x->req.response or the arena of the request, because
  * the service may still be writing to them. */
 void response_late(struct exchange *x, struct kvs_buf *b);
+
+/* ---- leave.c --------------------------------------------------------------------------------- */
+
+enum client_state {
+    CLIENT_OPEN,
+    CLIENT_ENDED, /* it sends no more, but may still read */
+    CLIENT_GONE,
+};
+enum client_state client_state_of(int fd);
+/* Whether nobody waits for the response to c->active any more. */
+int client_has_left(struct connection *c);
 
 /* ---- park.c ---------------------------------------------------------------------------------- */
 

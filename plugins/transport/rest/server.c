@@ -103,6 +103,24 @@ uint64_t server_patience_ms(const struct server *s)
     return pressed && limit_ms > PRESSED_MS ? PRESSED_MS : limit_ms;
 }
 
+/* Checks a request that its service is working on. */
+static void check_waiting(struct connection *c, uint64_t age_ms)
+{
+    const struct kvs_host *host = c->server->rest->host;
+    struct exchange *x = c->active;
+
+    if (x->late) {
+        return;
+    }
+    if (!x->peer && host->revoked(host->ctx, &x->req)) {
+        exchange_late(x, 401);
+    } else if (age_ms > x->answer_ms) {
+        exchange_late(x, 504);
+    } else if (!kvs_canceled(&x->req) && client_has_left(c)) {
+        kvs_cancel(&x->req);
+    }
+}
+
 static int overdue(struct server *s, struct connection *c, uint64_t now)
 {
     const struct rest_conf *conf = s->rest->conf;
@@ -112,16 +130,7 @@ static int overdue(struct server *s, struct connection *c, uint64_t now)
         return age_ms > conf->idle_timeout_ms || ended(c);
     }
     if (c->active->dispatched && !c->active->done) {
-        const struct kvs_host *host = s->rest->host;
-
-        if (c->active->late || c->active->peer) {
-            return 0;
-        }
-        if (host->revoked(host->ctx, &c->active->req)) {
-            exchange_late(c->active, 401);
-        } else if (age_ms > conf->answer_timeout_ms && !c->active->rests) {
-            exchange_late(c->active, 504);
-        }
+        check_waiting(c, age_ms);
         return 0;
     }
     limit_ms = c->active->done ? server_patience_ms(s) : conf->request_timeout_ms;

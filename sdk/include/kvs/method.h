@@ -317,7 +317,7 @@ struct kvs_request {
 
     /* Nobody waits for the response any more. The requests of older transports end before these
      * members, so use only kvs_cancel, kvs_canceled and kvs_on_cancel. */
-    uint32_t canceled, reserved;
+    uint64_t canceled;
     void (*on_cancel)(void *arg);
     void *cancel_arg;
     /* --- end of 1.2 --- */

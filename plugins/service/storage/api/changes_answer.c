@@ -6,6 +6,9 @@
  *   lines    {..}  {..}  {"next":"CURSOR"}          one object per line, repeated
  *   events   data: {..}  ..  id: CURSOR             browsers send the id when they reconnect
  *
+ * Some libraries drop an id that comes without data. So the id is part of the last event of a page,
+ * and a page without changes has an event of the type `cursor`, with the data {"next":"CURSOR"}.
+ *
  * A stream is a sequence of pages, each ending with its cursor. The next page is collected only
  * after the previous one was sent, so slow clients need no additional memory. If nothing changes, a
  * cursor is sent every HEARTBEAT_MS. A stream ends after several minutes; when clients reconnect,
@@ -166,7 +169,17 @@ static void put_stream(const struct follow *f, struct kvs_buf *b)
     }
 }
 
-/* Writes the changes, followed by the cursor. */
+static void put_event_id(struct kvs_buf *b, const char *next)
+{
+    if (b->len == 0) {
+        kvs_buf_printf(b, "event: cursor\ndata: {\"next\":\"%s\"}\n", next);
+    } else {
+        b->len--; /* the empty line that ends the last event */
+    }
+    kvs_buf_printf(b, "id: %s\n\n", next);
+}
+
+/* Writes the changes into an empty buffer, followed by the cursor. */
 static void put_answer(struct follow *f, struct kvs_buf *b)
 {
     /* Cursors have an arena of their own: in that of the request, they would accumulate for as long
@@ -176,19 +189,19 @@ static void put_answer(struct follow *f, struct kvs_buf *b)
 
     kvs_arena_init(&arena, f->svc->host, NULL, 0);
     next = follow_cursor(f, &arena);
-    if (f->form == FORM_PAGE) {
+    if (next == NULL) {
+        b->failed = 1;
+    } else if (f->form == FORM_PAGE) {
         kvs_buf_append_str(b, "{\"changes\":[");
         put_list(f, b);
-        kvs_buf_append_str(b, "],");
+        kvs_buf_printf(b, "],\"next\":\"%s\"}\n", next);
+    } else if (f->form == FORM_LINES) {
+        put_stream(f, b);
+        kvs_buf_printf(b, "{\"next\":\"%s\"}\n", next);
     } else {
         put_stream(f, b);
+        put_event_id(b, next);
     }
-    kvs_buf_append_str(b, f->form == FORM_EVENTS  ? "id: "
-                          : f->form == FORM_LINES ? "{\"next\":\""
-                                                  : "\"next\":\"");
-    kvs_buf_append_str(b, next == NULL ? "" : next);
-    kvs_buf_append_str(b, f->form == FORM_EVENTS ? "\n\n" : "\"}\n");
-    b->failed |= next == NULL;
     kvs_arena_fini(&arena);
 }
 
