@@ -68,6 +68,11 @@ int kvs__access_is_controlled(void)
     return (int)now()->has_tokens;
 }
 
+int kvs__access_lacks_secret(void)
+{
+    return (int)now()->lacks_secret;
+}
+
 const char *kvs__access_authorization(void)
 {
     return now()->authorization;

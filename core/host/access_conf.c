@@ -6,9 +6,11 @@
  * for client certificates, unless `insecure: true` is set. */
 #include <arpa/inet.h>
 #include <errno.h>
+#include <limits.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <sys/random.h>
+#include <unistd.h>
 
 #include "host/access.h"
 #include "host/host_private.h"
@@ -17,6 +19,10 @@
 #define SECRET_LEN_MIN 16u
 #define SECRET_LEN_MAX 512u
 #define PEER           "Peer "
+#define NO_SECRET                                                                                  \
+    "servers that require tokens refuse each other unless they share a secret. Create it once "    \
+    "with `openssl rand -hex 32 >FILE`, copy it to all servers, and set "                          \
+    "node.access.cluster_secret_file"
 
 static struct kvs__node *section(struct kvs__conf *c)
 {
@@ -240,6 +246,55 @@ static void check_members(struct kvs__conf *c, const struct kvs__access *a,
                     listen.items[0]);
 }
 
+/* ---- other servers --------------------------------------------------------------------------- */
+
+/* Whether this server works with others: it calls metadata servers, has fellow members, or has the
+ * metadata but no service that would use it here. */
+static int has_peers(void)
+{
+    int has_consensus = 0, has_user = 0;
+
+    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
+        const struct kvs__instance *i = kvs__instance(n);
+        int is_consensus = i->plugin->kind == KVS_KIND_CONSENSUS;
+
+        if (texts(i, "metadata").count > 0 || (is_consensus && texts(i, "members").count > 1)) {
+            return 1;
+        }
+        has_consensus |= is_consensus;
+        has_user |= option(i, "metadata", KVS_OPT_LIST) != NULL;
+    }
+    return has_consensus && !has_user;
+}
+
+/* Whether only this machine can reach the addresses that servers use. */
+static int is_local(void)
+{
+    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
+        const struct kvs_str_list listen = texts(kvs__instance(n), "listen");
+
+        for (uint64_t k = 0; k < listen.count; k++) {
+            if (!kvs__access_is_loopback(listen.items[k]) && strchr(listen.items[k], '/') == NULL) {
+                return 0;
+            }
+        }
+    }
+    return 1;
+}
+
+/* Reads KVS__LOCAL_SECRET, if it exists. */
+static void read_local_secret(struct kvs__conf *c, const char *tokens_file, struct kvs__access *a)
+{
+    const char *slash = strrchr(tokens_file, '/');
+    char path[PATH_MAX];
+
+    (void)snprintf(path, sizeof path, "%.*s" KVS__LOCAL_SECRET,
+                   slash == NULL ? 0 : (int)(slash + 1 - tokens_file), tokens_file);
+    if (access(path, F_OK) == 0) {
+        read_secrets(c, path, a);
+    }
+}
+
 const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs__access_conf *conf)
 {
     static uint32_t serial = 2; /* used only by the main thread */
@@ -254,6 +309,8 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
     }
     if (conf->cluster_secret_file != NULL && conf->cluster_secret_file[0] != '\0') {
         read_secrets(c, conf->cluster_secret_file, a);
+    } else if (a->has_tokens && has_peers() && is_local()) {
+        read_local_secret(c, conf->tokens_file, a);
     }
     for (uint32_t i = 0; i < kvs__instance_count(); i++) {
         if (kvs__instance(i)->plugin->kind == KVS_KIND_TRANSPORT) {
@@ -268,13 +325,24 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
         a->peers_open = !a->has_tokens && !strangers;
         if (!a->peers_open) {
             make_secret(c, a);
+            a->lacks_secret = a->has_tokens && has_peers();
         }
     }
     return a;
 }
 
+void kvs__access_need_secret(struct kvs__conf *c, const struct kvs__access *a)
+{
+    if (a->lacks_secret && kvs__conf_errors(c) == 0) {
+        complain(c, "access.tokens_file", NO_SECRET);
+    }
+}
+
 void kvs__access_warn(const struct kvs__access *a)
 {
+    if (a->lacks_secret) {
+        KVS__LOG(KVS_LOG_WARN, "host", "no_cluster_secret", "reason='" NO_SECRET "'");
+    }
     if (a->insecure) {
         KVS__LOG(KVS_LOG_WARN, "host", "insecure",
                  "reason='node.access.insecure is set: anyone who can reach this server %s'",

@@ -304,6 +304,23 @@ static int has_admin(const struct kvs_buf *text)
     return 0;
 }
 
+/* Creates KVS__LOCAL_SECRET in the folder of the tokens file, unless it exists. */
+static int make_local_secret(const struct command *c, const char *folder)
+{
+    unsigned char bytes[TOKEN_BYTES];
+    char line[2 * sizeof bytes + 1];
+    struct command to = *c;
+
+    (void)snprintf(to.path, sizeof to.path, "%.4000s/" KVS__LOCAL_SECRET, folder);
+    if (access(to.path, F_OK) == 0) {
+        return 0;
+    }
+    randombytes_buf(bytes, sizeof bytes);
+    (void)sodium_bin2hex(line, sizeof line, bytes, sizeof bytes);
+    line[sizeof line - 1] = '\n';
+    return write_whole(&to, kvs_slice(line, sizeof line));
+}
+
 /* Writes a settings file into conf.d, next to the tokens file, so that the server requires
  * tokens. */
 static int require_tokens(const struct command *c, const struct kvs_buf *text)
@@ -322,7 +339,11 @@ static int require_tokens(const struct command *c, const struct kvs_buf *text)
         return complain(c, c->path, errno);
     }
     (void)snprintf(folder, sizeof folder, "%s", whole);
-    (void)snprintf(path, sizeof path, "%s/conf.d", dirname(folder));
+    *strrchr(folder, '/') = '\0';
+    if (make_local_secret(c, folder) != 0) {
+        return 1;
+    }
+    (void)snprintf(path, sizeof path, "%s/conf.d", folder);
     if (mkdir(path, 0755) != 0 && errno != EEXIST) {
         return complain(c, path, errno);
     }
@@ -336,7 +357,9 @@ static int require_tokens(const struct command *c, const struct kvs_buf *text)
     kvs_buf_fini(&setting);
     if (rc == 0 && chmod(to.path, 0644) == 0) {
         (void)printf(
-            "wrote %s. To make the running servers require a token: systemctl reload 'kvs@*'\n",
+            "wrote %s. To make the running servers require a token: systemctl reload 'kvs@*'\n"
+            "A dashboard that is a server of its own then needs a token, too: see token_file in "
+            "dashboard.yaml.\n",
             to.path);
     }
     return rc;

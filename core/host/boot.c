@@ -397,7 +397,7 @@ int kvs__run(const struct kvs__run_args *args)
     struct kvs__conf *c = NULL;
     struct kvs_error err = {0};
     uint32_t threads = 1;
-    int rc = kvs__settings_load(args, &c, &node, &threads, &access);
+    int rc = kvs__settings_load(args, 0, &c, &node, &threads, &access);
 
     if (rc != 0) {
         kvs__conf_free(c);

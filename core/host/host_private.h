@@ -45,7 +45,7 @@ extern const struct kvs_opt kvs__node_opts[];
 void kvs__settings_read(struct kvs__conf *c, struct kvs__node_conf *node, uint32_t *ret_threads);
 /* Loads everything: settings, plugins and their options. Returns 0, or the exit status after
  * printing all errors. */
-int kvs__settings_load(const struct kvs__run_args *args, struct kvs__conf **ret_c,
+int kvs__settings_load(const struct kvs__run_args *args, int is_check, struct kvs__conf **ret_c,
                        struct kvs__node_conf *node, uint32_t *ret_threads,
                        const struct kvs__access **ret_access);
 void kvs__log_levels_apply(const struct kvs__node_conf *node);

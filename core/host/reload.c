@@ -184,6 +184,9 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
         is_served = served_read(fresh, &served);
         kvs__plugins_each(fresh, prepare);
         access = kvs__access_load(fresh, &fresh_node.access);
+        if (!kvs__access_lacks_secret()) {
+            kvs__access_need_secret(fresh, access);
+        }
     }
     if (fresh == NULL || kvs__conf_errors(fresh) > 0) {
         if (fresh != NULL) {

@@ -175,7 +175,7 @@ const struct kvs__settings *kvs__settings_now(void)
     return atomic_load_explicit(&shown, memory_order_acquire);
 }
 
-int kvs__settings_load(const struct kvs__run_args *args, struct kvs__conf **ret_c,
+int kvs__settings_load(const struct kvs__run_args *args, int is_check, struct kvs__conf **ret_c,
                        struct kvs__node_conf *node, uint32_t *ret_threads,
                        const struct kvs__access **ret_access)
 {
@@ -193,6 +193,9 @@ int kvs__settings_load(const struct kvs__run_args *args, struct kvs__conf **ret_
         (void)kvs__loader_dirs(&node->plugin_dir);
         kvs__instances_load(c);
         *ret_access = args->is_part ? NULL : kvs__access_load(c, &node->access);
+        if (*ret_access != NULL && is_check) {
+            kvs__access_need_secret(c, *ret_access);
+        }
     }
     *ret_c = c;
     if (kvs__conf_errors(c) == 0) {

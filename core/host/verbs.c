@@ -30,7 +30,7 @@ int kvs__check(const struct kvs__run_args *args, int print)
     const struct kvs__access *access;
     struct kvs__conf *c = NULL;
     uint32_t threads;
-    int rc = kvs__settings_load(args, &c, &node, &threads, &access);
+    int rc = kvs__settings_load(args, !print, &c, &node, &threads, &access);
 
     if (rc == 0 && print) {
         print_config(c, &node);

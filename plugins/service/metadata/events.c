@@ -40,10 +40,16 @@ static void compare_node(struct scribe *w, uint32_t slot, const struct meta_node
 {
     int first = was == NULL || was->state == NODE_REMOVED;
 
-    /* A server with a full disk hands over its partitions as if it were stopping. It gets no event,
-     * because outages.c records the full disk. */
+    /* A server with a full disk hands over its partitions as if it were stopping. If the full disk is known,
+     * it gets no event, because outages.c records that. */
     if ((!first && was->state == is->state && was->node_epoch == is->node_epoch) ||
         traffic_full(w->self, slot) > 0) {
+        return;
+    }
+    if ((is->drain & DRAIN_DISK) != 0 && is->state != NODE_REMOVED) {
+        if (is->state == NODE_FENCED) {
+            note(w, "warn", is->id, "has handed over its partitions: its disk is full or hangs");
+        }
         return;
     }
     switch (is->state) {

@@ -249,6 +249,11 @@ static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t be
         add(l, "bad", n->id, "unreachable", text,
             "set `advertise` of its transport to an address that other servers can reach");
     }
+    if (reach_refuses(l->self, slot)) {
+        add(l, "bad", n->id, "wrong_secret",
+            "does not have the cluster secret of the metadata leader",
+            "give all servers the same node.access.cluster_secret_file, and reload them");
+    }
     if (monitor_claimed(l->self, slot)) {
         add(l, "bad", n->id, "same_id", "is the node.id of two servers, so one of them cannot join",
             "change the node.id of one of them");

@@ -320,6 +320,28 @@ void metadata_failed(struct metadata *self, struct kvs_request *req, int rc)
     metadata_complete(self, req);
 }
 
+/* The limit that a method has reached, and what to do about it. */
+static const char *limit_of(const struct kvs_request *req)
+{
+    static const char *const LIMITS[][2] = {
+        {"tables.create", "the cluster has table_count_max tables: delete one, or raise that "
+                          "setting with PATCH /v1/configuration"},
+        {"tokens.create", "the tokens of the cluster fill their 64 KiB: delete some"},
+        {"nodes.register", "a cluster has at most 1,024 storage servers: remove some"},
+        {"quorum.endpoints", "a cluster has at most 16 metadata servers: remove some"},
+        {"partitions.reassign",
+         "a partition has at most 12 replicas during a move, and at most 256 "
+         "jobs run at a time: move in two steps, or wait for running jobs"},
+    };
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(LIMITS); i++) {
+        if (strcmp(req->method->name, LIMITS[i][0]) == 0) {
+            return LIMITS[i][1];
+        }
+    }
+    return "at most 256 jobs run at a time: wait for one, or cancel it";
+}
+
 /* Responds with the reason why the state machine has rejected the command. */
 static void propose_rejected(struct metadata *self, struct kvs_request *req, int code,
                              const char *what)
@@ -338,8 +360,7 @@ static void propose_rejected(struct metadata *self, struct kvs_request *req, int
                          self->view == NULL ? 0 : state_active_nodes(&self->view->state));
         break;
     case KVS_ETOOMANY:
-        metadata_problem(self, req, 409, "limit_reached", 0,
-                         "%s: the cluster has reached its limit; see GET /v1/configuration", what);
+        metadata_problem(self, req, 409, "limit_reached", 0, "%s: %s", what, limit_of(req));
         break;
     case KVS_ECONFLICT:
         metadata_problem(self, req, 409, "conflict", 0,

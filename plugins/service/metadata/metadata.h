@@ -285,6 +285,8 @@ void traffic_fini(struct metadata *self);
 void reach_ask(struct metadata *self);
 /* The address at which the server does not respond, or NULL. */
 const char *reach_missing(const struct metadata *self, uint32_t slot);
+/* Whether the server runs, but does not accept the cluster secret of this one. */
+int reach_refuses(const struct metadata *self, uint32_t slot);
 void reach_fini(struct metadata *self);
 /* guide.c: guide_view is called with each new state. For guide_elsewhere, see kvs_service_ops. */
 void guide_view(struct metadata *self, const struct meta_state *s);

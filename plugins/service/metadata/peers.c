@@ -206,7 +206,7 @@ static int moves_seen(const struct metadata *self, uint32_t slot)
  * that no server waits for acknowledgements of a process that has exited. Returns whether it has
  * answered. */
 static int shutdown_step(struct metadata *self, struct kvs_request *req, const struct meta_node *n,
-                         uint32_t slot)
+                         uint32_t slot, int for_disk)
 {
     struct node_watch *w = &self->nodes[slot];
     const char *op = NULL;
@@ -223,8 +223,8 @@ static int shutdown_step(struct metadata *self, struct kvs_request *req, const s
         return 0;
     }
     metadata_propose(self, req,
-                     json_pack("{s:s, s:s, s:I}", "op", op, "id", n->id, "node_epoch",
-                               (json_int_t)n->node_epoch),
+                     json_pack("{s:s, s:s, s:I, s:i}", "op", op, "id", n->id, "node_epoch",
+                               (json_int_t)n->node_epoch, "disk", for_disk),
                      "the node", shutdown_went_on);
     return 1;
 }
@@ -270,7 +270,7 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
     self->nodes[slot].heard_ns = kvs_mono_ns(self->host);
     self->nodes[slot].map_version = (uint64_t)json_integer_value(json_object_get(body, "version"));
     traffic_take(self, slot, json_object_get(body, "stats"));
-    if (!leaving || !shutdown_step(self, req, n, slot)) {
+    if (!leaving || !shutdown_step(self, req, n, slot, flag_of(body, "for_disk"))) {
         heartbeat_reply(self, req, n, 0);
     }
 }

@@ -2,7 +2,8 @@
  *
  * Checks whether storage servers can be reached at the address they advertise. Clients and other
  * servers use that address, so the leader calls it from time to time; receiving heartbeats proves
- * nothing about it. */
+ * nothing about it. Fenced servers are called, too: one that runs but refuses the call has another
+ * cluster secret. */
 #include <stdio.h>
 
 #include "metadata.h"
@@ -15,7 +16,9 @@ struct reach {
     struct kvs_call call; /* cb NULL: no call in progress */
     char url[sizeof(struct meta_endpoint)];
     uint64_t asked_ns;
-    uint32_t failures, reserved;
+    uint32_t failures;
+    uint32_t is_fenced; /* it was fenced when it was called, so it need not respond */
+    uint32_t refuses;   /* it has not accepted the cluster secret of this server */
 };
 
 static const struct kvs_mem_tag TAG = {"metadata.reach"};
@@ -24,7 +27,8 @@ static void on_answer(struct kvs_call *call, int rc)
 {
     struct reach *r = KVS_CONTAINER_OF(call, struct reach, call);
 
-    r->failures = rc == 0 ? 0 : r->failures + 1;
+    r->failures = rc == 0 || r->is_fenced ? 0 : r->failures + 1;
+    r->refuses = rc == 0 && (call->status == 401 || call->status == 429);
     r->call.cb = NULL;
 }
 
@@ -41,6 +45,7 @@ static void ask(struct metadata *self, const struct meta_node *n, struct reach *
         r->failures = 0;
     }
     r->asked_ns = now;
+    r->is_fenced = n->state == NODE_FENCED;
     r->call = (struct kvs_call){
         .peer = r->url, .method = "host.version", .timeout_ms = ASK_TIMEOUT_MS, .cb = on_answer};
     if (self->host->call(self->host->ctx, &r->call, NULL) != 0) {
@@ -56,7 +61,7 @@ void reach_ask(struct metadata *self)
     for (uint32_t i = 0; i < s->node_count; i++) {
         const struct meta_node *n = &s->nodes[i];
 
-        if ((n->state != NODE_ACTIVE && n->state != NODE_DRAINING) ||
+        if (n->state == NODE_REMOVED ||
             strcmp(n->id, self->host->node_id) == 0) { /* it is in this process */
             continue;
         }
@@ -74,6 +79,11 @@ const char *reach_missing(const struct metadata *self, uint32_t slot)
     const struct reach *r = self->leading ? self->reach[slot] : NULL;
 
     return r == NULL || r->failures < FAILURES_MAX ? NULL : r->url;
+}
+
+int reach_refuses(const struct metadata *self, uint32_t slot)
+{
+    return self->leading && self->reach[slot] != NULL && self->reach[slot]->refuses;
 }
 
 void reach_fini(struct metadata *self)

@@ -162,6 +162,7 @@ struct storage {
     _Atomic uint32_t backups;  /* backups in progress, counted per partition */
     _Atomic uint64_t memory[STORAGE_LOOP_MAX];
     _Atomic uint64_t flight_bytes; /* bytes being written to disk */
+    _Atomic uint64_t full_at_ns;   /* see partition_conf */
     _Atomic int64_t gets_room;     /* what is left of GETS_SIZE_MAX */
     /* Requests that wait for a change. [0]: from clients; [1]: forwarded by other servers. */
     _Atomic uint32_t waiting[2];
@@ -201,6 +202,7 @@ struct storage {
     struct kvs_call about;  /* the current call to the host; cb is NULL if there is none */
     char configuration[64]; /* version of the settings from the config server, or "" */
     uint32_t register_tries;
+    uint32_t secret_is_wrong; /* the metadata service has refused the last call for that reason */
     uint64_t forgetting_told_ns; /* when the log last said that responses are forgotten early */
     struct alter *alters;        /* changes of an ISR that are waiting to be sent */
     uint32_t alter_busy;

@@ -115,6 +115,15 @@ static int was_full(const struct partition_stats *st, uint64_t now_ns)
            (st->full_until_ns != 0 && now_ns < st->full_until_ns + FULL_TOLD_NS);
 }
 
+static void forget_full(struct storage *s)
+{
+    uint64_t at_ns = atomic_load_explicit(&s->full_at_ns, memory_order_relaxed);
+
+    if (at_ns != 0 && kvs_mono_ns(s->host) > at_ns + FULL_TOLD_NS) {
+        (void)atomic_compare_exchange_strong(&s->full_at_ns, &at_ns, 0);
+    }
+}
+
 static void upkeep_part(struct loop *l, struct part *part, uint64_t now_ms, struct totals *sum)
 {
     struct storage *s = l->svc;
@@ -174,6 +183,7 @@ static void upkeep(void *arg)
     total = memory_judge(l, now_ms);
     if (l->index == 0) {
         figures_show(s, total);
+        forget_full(s);
     }
     snapshots_begin(l, total, now_ms);
 }

@@ -73,7 +73,7 @@ static int load_node(const json_t *o, struct meta_node *n)
         load_u64(o, "registered_at", INT64_MAX, &n->registered_at) != 0 ||
         load_u64(o, "state", NODE_REMOVED, &state) != 0 ||
         (json_object_get(o, "drain") != NULL &&
-         load_u64(o, "drain", DRAIN_OPERATOR | DRAIN_SHUTDOWN, &drain) != 0) ||
+         load_u64(o, "drain", DRAIN_OPERATOR | DRAIN_SHUTDOWN | DRAIN_DISK, &drain) != 0) ||
         (json_object_get(o, "disk") != NULL && load_hex(o, "disk", &n->disk) != 0)) {
         return KVS_ECORRUPT;
     }

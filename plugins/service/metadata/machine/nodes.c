@@ -265,16 +265,17 @@ void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain)
     }
 }
 
-/* R13: {"op":"node.shutdown","id","node_epoch"}: hands over the leaderships of a node that is about
+/* R13: {"op":"node.shutdown","id","node_epoch","disk":0|1?}: hands over the leaderships of a node that is about
  * to stop. The node remains a follower until it is fenced, but enters no ISR. */
 int node_shutdown(struct meta_work *w, const json_t *cmd)
 {
     struct meta_node *n;
+    uint64_t disk = 0;
     uint32_t slot;
     int rc = node_of(w->s, cmd, &n, &slot);
 
-    if (rc != 0) {
-        return rc;
+    if (rc != 0 || command_u64(cmd, "disk", 1, &disk) != 0) {
+        return rc != 0 ? rc : KVS_EINVAL;
     }
     if (n->state == NODE_FENCED) {
         return KVS_ESTATE;
@@ -282,7 +283,9 @@ int node_shutdown(struct meta_work *w, const json_t *cmd)
     if ((n->drain & DRAIN_SHUTDOWN) != 0) {
         return COMMAND_NO_EFFECT;
     }
-    node_drain_set(w, slot, n->drain | DRAIN_SHUTDOWN);
+    node_drain_set(w, slot,
+                   n->drain | DRAIN_SHUTDOWN |
+                       (disk && w->level >= META_LEVEL_EDGES ? DRAIN_DISK : 0));
     return 0;
 }
 

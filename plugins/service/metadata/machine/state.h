@@ -71,6 +71,7 @@ enum meta_node_state { NODE_ACTIVE = 0, NODE_FENCED = 1, NODE_DRAINING = 2, NODE
 /* Requested by an operator or a removal; survives a restart of the node. */
 #define DRAIN_OPERATOR 1u
 #define DRAIN_SHUTDOWN 2u /* R13: its process is about to exit */
+#define DRAIN_DISK     4u /* with DRAIN_SHUTDOWN: it stays, but its disk is full or hangs */
 
 struct meta_endpoint {
     char url[128];

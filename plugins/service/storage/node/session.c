@@ -53,6 +53,25 @@ static const char *metadata_server(const struct storage *s)
     return n > 0 ? s->conf->metadata.items[s->metadata_at % n] : NULL;
 }
 
+/* Reports in /readyz and the log if the metadata service does not accept the secret of this server.
+ * After many such calls, it responds with 429. */
+static void check_secret(struct storage *s, uint32_t status)
+{
+    static const char WHY[] =
+        "the metadata service does not accept the cluster secret of this server: "
+        "give all servers the same node.access.cluster_secret_file";
+    uint32_t is_wrong = status == 401 || (status == 429 && s->secret_is_wrong);
+
+    if (is_wrong == s->secret_is_wrong) {
+        return;
+    }
+    s->secret_is_wrong = is_wrong;
+    s->host->ready_set(s->host->ctx, "secret", !is_wrong, is_wrong ? WHY : "");
+    if (is_wrong) {
+        KVS_LOG(s->host, KVS_LOG_ERROR, "wrong_secret", "why='%s' retrying=true", WHY);
+    }
+}
+
 static void on_answer(struct kvs_call *call, int rc)
 {
     struct ask *a = (struct ask *)call;
@@ -60,6 +79,9 @@ static void on_answer(struct kvs_call *call, int rc)
 
     if ((rc != 0 || call->status == 503) && call->peer == metadata_server(s)) {
         s->metadata_at++; /* ask the next server: it may know the leader */
+    }
+    if (rc == 0) {
+        check_secret(s, call->status);
     }
     a->fn(s, a, rc != 0 ? rc : call->status >= 400 ? KVS_EFAILED : 0);
     ask_free(a);
@@ -267,6 +289,7 @@ static void on_heartbeat(struct storage *s, struct ask *a, int rc)
 static void heartbeat(void *arg)
 {
     struct storage *s = arg;
+    int resigns = atomic_load_explicit(&s->resigning, memory_order_relaxed) != 0;
     char incarnation[20];
 
     if (!s->registered || s->heartbeat_busy || (s->stopped && !s->leaving)) {
@@ -276,12 +299,11 @@ static void heartbeat(void *arg)
     s->heartbeat_sent_ns = kvs_mono_ns(s->host);
     (void)snprintf(incarnation, sizeof incarnation, "%016" PRIx64, s->incarnation);
     if (ask_any(s, "nodes.heartbeat",
-                json_pack(
-                    "{s:s, s:I, s:s, s:b, s:b, s:I, s:o}", "id", s->host->node_id, "node_epoch",
-                    (json_int_t)s->node_epoch, "incarnation", incarnation, "want_shutdown",
-                    (int)(s->leaving || atomic_load_explicit(&s->resigning, memory_order_relaxed)),
-                    "failed", look_at_journal(s), "version", (json_int_t)map_in_use(s), "stats",
-                    figures(s)),
+                json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o}", "id", s->host->node_id,
+                          "node_epoch", (json_int_t)s->node_epoch, "incarnation", incarnation,
+                          "want_shutdown", s->leaving || resigns, "for_disk",
+                          resigns && !s->leaving, "failed", look_at_journal(s), "version",
+                          (json_int_t)map_in_use(s), "stats", figures(s)),
                 0, UINT32_MAX, HEARTBEAT_MAX, NULL, on_heartbeat) != 0) {
         s->heartbeat_busy = 0;
     }
