@@ -16,6 +16,6 @@ broken_plugin(transport broken "connecting to its endpoint 'http://127.0.0.1:")
 
 broken_plugin(service leaky "48 bytes of 'leaky' are still held")
 broken_plugin(service loud "it also exports 'loud_helper'")
-broken_plugin(service future "built for plugin ABI 1.99, this SDK has 1.1")
+broken_plugin(service future "built for plugin ABI 1.99, this SDK has 1.2")
 broken_plugin(service unbound "undefined symbol: nobody_defines_this")
 target_link_options(service-unbound PRIVATE -Wl,-z,undefs)

@@ -42,6 +42,12 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(r12 1 metadata machine/election.c "!move_ready(p, min_isr)" "p->target_count == 0")
   # A leader answers strong reads without checking that it still leads.
   broken_rule(r14 1 storage replica/lead.c "return part->lead == NULL ||" "return part != NULL ||")
+  # A move drops a former leader that still has its lease.
+  broken_rule(r14_move 1 metadata machine/election.c "p->target_count < p->replica_count" "0" --operators)
+  # An only replica accepts writes in the epoch of its former process.
+  broken_rule(r17 1 storage replica/roles.c "if (l->has_joined)" "if (l != NULL)" --operators)
+  # A replica that has restarted serves its last snapshot.
+  broken_rule(stale 1 storage replica/part.c "part->stale = t" "part->stale = s->newest != NULL && t")
   # A follower of a table receives uncommitted changes.
   broken_rule(c1 1 storage engine/changes.c "h.base_offset + h.count > end" "h.base_offset + h.count > (end > 0 ? p->leo : 0)" --changes)
   # A page ends in the middle of an atomic batch.

@@ -209,6 +209,7 @@ enum trouble_kind {
     TROUBLE_TIMES,   /* sessions and leases have other durations for a while (R14) */
     TROUBLE_CANCEL,  /* a move is canceled (R12) */
     TROUBLE_REMOVE,  /* node: is removed, and returns as a new one */
+    TROUBLE_DEAF,    /* node: is removed while it cannot reach the metadata servers (R14) */
     TROUBLE_KINDS,
 };
 

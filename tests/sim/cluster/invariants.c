@@ -13,20 +13,26 @@
 #include "machine/state.h"
 
 #define STREAM_SLOTS 256u /* partitions, including those of dropped tables */
-#define EPOCH_MAX    4096u
 
 /* State of a replica after the last step. */
 struct seen {
     const struct partition *partition;
     uint64_t hw;
-    uint32_t leads, leader_epoch;
+    uint32_t leads, leader_epoch, serves;
+};
+
+/* A process that has led a partition. */
+struct term {
+    struct term *next;
+    uint32_t epoch, node, life;
 };
 
 /* The log of a partition, on all nodes. */
 struct log {
-    uint64_t stream;             /* 0: free */
-    uint64_t committed;          /* highest high watermark of any leader */
-    uint32_t leaders[EPOCH_MAX]; /* [leader epoch]: life and node; 0: none */
+    uint64_t stream;    /* 0: free */
+    uint64_t committed; /* highest high watermark of any leader */
+    struct term *terms;
+    uint64_t served[NODE_MAX]; /* highest high watermark at which a node would have served reads */
     /* [digest_count]: digest of the committed records, by high watermark; 0: none */
     uint64_t *digests;
     uint64_t digest_count;
@@ -158,17 +164,22 @@ static const struct node *node_by_id(const struct world *w, const char *id)
 
 /* ---- after a step ---------------------------------------------------------------------------- */
 
-/* Invariant 5: at most one leader per epoch. */
+/* Invariant 5 and R17: at most one process leads in an epoch, so no version is given twice. */
 static void check_epoch(const struct node *n, struct log *log, const struct part *part)
 {
-    uint32_t me = n->life * NODE_MAX + n->index;
-    uint32_t *leader = &log->leaders[part->leader_epoch % EPOCH_MAX];
+    struct term *t = log->terms;
 
-    if (*leader != 0 && *leader != me) {
-        world_fail(n->world, "partition %" PRIx64 ": %s leads epoch %u, as %s did before",
-                   log->stream, n->id, part->leader_epoch, n->world->nodes[*leader % NODE_MAX].id);
+    while (t != NULL && t->epoch != part->leader_epoch) {
+        t = t->next;
     }
-    *leader = me;
+    if (t == NULL) {
+        t = world_alloc(sizeof *t);
+        *t = (struct term){log->terms, part->leader_epoch, n->index, n->life};
+        log->terms = t;
+    } else if (t->node != n->index || t->life != n->life) {
+        world_fail(n->world, "partition %" PRIx64 ": %s leads epoch %u, as %s did before",
+                   log->stream, n->id, part->leader_epoch, n->world->nodes[t->node].id);
+    }
 }
 
 /* Invariant 1: a leader has all committed records, unless another one was elected in the meantime:
@@ -212,6 +223,42 @@ static void check_committed(const struct node *n, const struct log *log, const s
     }
 }
 
+/* R14: when a leader commits, no leader of an earlier epoch would answer a strong read. Clients notice
+ * that only if one of them happens to read there, so the leases are checked directly. */
+static void check_leases(const struct node *n, const struct log *log, const struct part *part)
+{
+    const struct world *w = n->world;
+
+    for (uint32_t i = 0; i < w->node_count; i++) {
+        const struct node *other = &w->nodes[i];
+        const struct part *former = replica_on(other, log->stream);
+
+        if (former != NULL && former->leader_epoch < part->leader_epoch &&
+            partition_knows_committed(former->partition) &&
+            (former->lead == NULL || node_clock(other, w->now) < former->svc->lease_until_ns)) {
+            world_fail(w,
+                       "partition %" PRIx64
+                       ": %s commits in epoch %u, while %s still serves strong "
+                       "reads in epoch %u",
+                       log->stream, n->id, part->leader_epoch, other->id, former->leader_epoch);
+        }
+    }
+}
+
+/* A server never goes back for read=any, not even after a restart. */
+static void check_served(const struct node *n, struct log *log, const struct part *part)
+{
+    uint64_t hw = partition_hw(part->partition);
+
+    if (hw < log->served[n->index]) {
+        world_fail(n->world,
+                   "partition %" PRIx64 ": %s serves the records below %" PRIu64
+                   ", after it has served those below %" PRIu64,
+                   log->stream, n->id, hw, log->served[n->index]);
+    }
+    log->served[n->index] = hw;
+}
+
 /* Invariant 4: the committed part is the same on all replicas. */
 static void check_digest(const struct node *n, struct log *log, const struct part *part)
 {
@@ -242,10 +289,10 @@ static void look(const struct node *n, const struct part *part)
     struct log *log = log_of(n->world->watch, part->stream);
     struct seen *seen = &log->seen[n->index];
     uint64_t hw = partition_hw(part->partition);
-    uint32_t leads = part->lead != NULL;
+    uint32_t leads = partition_role(part->partition) == PARTITION_LEADER, serves = !part->stale;
 
     if (seen->partition == part->partition && seen->hw == hw && seen->leads == leads &&
-        seen->leader_epoch == part->leader_epoch) {
+        seen->leader_epoch == part->leader_epoch && seen->serves == serves) {
         return;
     }
     if (n->world->conf->verbose > 1) {
@@ -261,8 +308,14 @@ static void look(const struct node *n, const struct part *part)
         check_committed(n, log, part);
         log->committed = hw > log->committed ? hw : log->committed;
     }
+    if (leads && hw > seen->hw && hw > partition_epoch_start(part->partition)) {
+        check_leases(n, log, part);
+    }
+    if (serves) {
+        check_served(n, log, part);
+    }
     check_digest(n, log, part);
-    *seen = (struct seen){part->partition, hw, leads, part->leader_epoch};
+    *seen = (struct seen){part->partition, hw, leads, part->leader_epoch, serves};
 }
 
 void watch_step(struct node *n)

@@ -4,7 +4,7 @@
 #include "cluster.h"
 
 #define START_NS     (1000 * MS)
-#define WALL_MS      UINT64_C(1700000000000) /* time of day at the start */
+#define WALL_MS      UINT64_C(1800000000000) /* time of day at the start; epochs follow it (R17) */
 #define MILLION      UINT64_C(1000000)
 #define DRIFT_PPM    UINT64_C(5000) /* maximum drift of clocks: worse than any real one */
 #define ANSWERING_MS 2000u          /* time for answering earlier requests during a stop */

@@ -203,6 +203,7 @@ void operator_begin(struct trouble *t)
         cancel_jobs(w);
         break;
     case TROUBLE_REMOVE:
+    case TROUBLE_DEAF:
         act_ask(act_new(w, "nodes.remove", "id", w->nodes[t->node].id));
         come_again(t);
         break;
@@ -216,7 +217,7 @@ void operator_end(struct trouble *t)
     if (t->kind == TROUBLE_TIMES) {
         change_times(t->world, "{\"heartbeat_interval\":null,\"lease\":null,"
                                "\"session_timeout\":null,\"replica_lag_time_max\":null}");
-    } else if (t->kind == TROUBLE_REMOVE) {
+    } else if (t->kind == TROUBLE_REMOVE || t->kind == TROUBLE_DEAF) {
         cancel_jobs(t->world); /* it might wait forever */
     } else {
         act_ask(act_new(t->world, "nodes.undrain", "id", t->world->nodes[t->node].id));

@@ -35,6 +35,7 @@ static const struct {
     [TROUBLE_TIMES] = {"times", 2, 6000, 100, 0, 0},
     [TROUBLE_CANCEL] = {"cancel", 2, 0, 0, 0, 0},
     [TROUBLE_REMOVE] = {"remove", 1, 8000, 100, 1, 0},
+    [TROUBLE_DEAF] = {"deaf", 2, 8000, 100, 1, 0},
 };
 
 /* ---- the list -------------------------------------------------------------------------------- */
@@ -145,6 +146,10 @@ static void links_cut(struct world *w, const struct trouble *t, uint32_t by)
     if (t->kind == TROUBLE_LINK) {
         w->wire.cut[t->node][t->other] += by;
     }
+    for (uint32_t i = 0; i < w->conf->metadata_count && t->kind == TROUBLE_DEAF; i++) {
+        w->wire.cut[t->node][i] += by;
+        w->wire.cut[i][t->node] += by;
+    }
     for (uint32_t i = 0; i < w->node_count && t->kind == TROUBLE_ALONE; i++) {
         w->wire.cut[t->node][i] += i == t->node ? 0 : by;
         w->wire.cut[i][t->node] += i == t->node ? 0 : by;
@@ -188,6 +193,10 @@ static void end(void *arg)
     case TROUBLE_FULL:
         disk_fill(&w->nodes[t->node], 0);
         break;
+    case TROUBLE_DEAF:
+        links_cut(w, t, UINT32_MAX);
+        operator_end(t);
+        break;
     case TROUBLE_DRAIN:
     case TROUBLE_TIMES:
     case TROUBLE_REMOVE:
@@ -223,6 +232,10 @@ static void begin(void *arg)
         break;
     case TROUBLE_FULL:
         disk_fill(n, t->amount);
+        break;
+    case TROUBLE_DEAF:
+        links_cut(w, t, 1);
+        operator_begin(t);
         break;
     case TROUBLE_DRAIN:
     case TROUBLE_TIMES:

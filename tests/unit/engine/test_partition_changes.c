@@ -372,8 +372,7 @@ static void test_changes__of_each_kind__told_apart(void **state)
 
 static void test_changes__another_log__told(void **state)
 {
-    /* Positions that are in this log, that it has not reached yet, and that it can never contain.
-     */
+    /* Positions that are in this log, and that it can never contain: it is the only replica. */
     struct world w;
 
     (void)state;
@@ -386,8 +385,8 @@ static void test_changes__another_log__told(void **state)
     assert_int_equal(partition_follows(w.p, (struct version){1, 1}), 0);
     assert_int_equal(partition_follows(w.p, (struct version){1, 2}), 0);
     assert_int_equal(partition_follows(w.p, (struct version){3, 3}), 0);
-    assert_int_equal(partition_follows(w.p, (struct version){3, 9}), KVS_ESTATE);
-    assert_int_equal(partition_follows(w.p, (struct version){4, 9}), KVS_ESTATE);
+    assert_int_equal(partition_follows(w.p, (struct version){3, 9}), KVS_ECONFLICT);
+    assert_int_equal(partition_follows(w.p, (struct version){4, 9}), KVS_ECONFLICT);
     assert_int_equal(partition_follows(w.p, (struct version){1, 3}), KVS_ECONFLICT);
     assert_int_equal(partition_follows(w.p, (struct version){2, 3}), KVS_ECONFLICT);
     assert_int_equal(partition_now(w.p).epoch, 3);

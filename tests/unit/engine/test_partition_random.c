@@ -177,6 +177,11 @@ static void look_at_list(struct partition *p, const struct state *states, uint32
          partition_next(&c)) {
         uint32_t k = item_number(&c.item);
 
+        if (c.undecided) {
+            assert_true(!visible(&states[k]) &&
+                        partition_undecided(p, key_of(k), partition_key_of(k)));
+            continue;
+        }
         assert_true(visible(&states[k]));
         same_item(&c.item, &states[k]);
         if (n++ > 0) {
@@ -230,9 +235,13 @@ static void look_at_index(struct partition *p, const struct state *states, uint3
         for (partition_seek_secondary(p, def->id, kvs_slice(NULL, 0), 0, descending, read,
                                       world_now(&m->w), &c);
              c.valid; partition_next(&c)) {
-            uint32_t k = item_number(&c.item);
             int order = kvs_slice_cmp(kvs_slice(before, before_len), c.position);
+            uint32_t k;
 
+            if (c.undecided) {
+                continue;
+            }
+            k = item_number(&c.item);
             assert_true(visible(&states[k]) && has_key(&c, &states[k], def));
             same_item(&c.item, &states[k]);
             assert_true(n++ == 0 || (descending ? order > 0 : order < 0));

@@ -343,6 +343,9 @@ static void flight_remove(struct partition *p, struct batch *b)
 static void note_full(struct partition *p, int rc)
 {
     p->full_until_ns = rc == KVS_ENOSPC ? kvs_mono_ns(p->host) + FULL_MS * UINT64_C(1000000) : 0;
+    if (rc == KVS_ENOSPC && p->conf.full_at_ns != NULL) {
+        atomic_store_explicit(p->conf.full_at_ns, kvs_mono_ns(p->host), memory_order_relaxed);
+    }
 }
 
 static void on_appended(struct kvs_append *append, int rc)

@@ -121,6 +121,9 @@ struct partition_conf {
     struct table_limits limits;
     /* Bytes that are not durable yet, over all partitions of this server. */
     _Atomic uint64_t *flight_bytes;
+    /* When the disk last refused an append of any partition of this server. Its owner sets it to 0
+     * after a while; see partition_sealed. May be NULL. */
+    _Atomic uint64_t *full_at_ns;
     struct purger *purger; /* shared by the partitions of a loop and freed after them */
     struct sealer *sealer; /* shared like purger; NULL: batches are sealed in every round */
     /* Set if there are several replicas. Then partition_hw_set sets the high watermark; otherwise,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Leading and following; see the section "replication" in partition.h. The rules R1 to R16 are in
+ * Leading and following; see the section "replication" in partition.h. The rules R1 to R17 are in
  * replication.md.
  *
  * The log of a replica is a sequence of epochs, each started by one leader. If two logs have a
@@ -10,6 +10,8 @@
  * already have received the first one.
  *
  * Recent batches stay in memory for followers; older ones are read from the journal. */
+#include <stdatomic.h>
+
 #include "partition_private.h"
 
 /* ---- epochs ---------------------------------------------------------------------------------- */
@@ -262,13 +264,16 @@ uint64_t sealed_end(const struct partition *p)
     return p->open != NULL ? p->open->append.base_offset : p->leo;
 }
 
-/* If the disk was full recently, followers get only what this disk has stored. It may refuse the
+/* If the disk was full recently, for any partition, followers get only what this disk has stored. It may refuse the
  * next append, and a replica must not lead if its followers have records that it lacks. */
 uint64_t partition_sealed(const struct partition *p)
 {
     uint64_t end = sealed_end(p);
+    int was_full = p->full_until_ns != 0 ||
+                   (p->conf.full_at_ns != NULL &&
+                    atomic_load_explicit(p->conf.full_at_ns, memory_order_relaxed) != 0);
 
-    return p->full_until_ns != 0 && p->durable < end ? p->durable : end;
+    return was_full && p->durable < end ? p->durable : end;
 }
 
 int partition_busy(const struct partition *p)

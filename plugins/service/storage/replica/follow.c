@@ -274,8 +274,6 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
     }
     if (rc == KVS_ESTATE) {
         lose(part, "committed records differ from the leader's");
-    } else if (rc == KVS_ECORRUPT) {
-        lose(part, "the records that this replica needs are damaged on the leader");
     }
     if (rc != 0) {
         f->fruitless = 1;

@@ -76,6 +76,7 @@ static int conf_fill(struct storage *s, const struct table *t, struct partition_
     conf->secondary_count = t->secondary_count;
     conf->cache_bytes = CACHE_BYTES;
     conf->flight_bytes = &s->flight_bytes;
+    conf->full_at_ns = &s->full_at_ns;
     conf->on_progress = part_progress;
     conf->lease = part_lease;
     rc = host->find(host->ctx, KVS_KIND_INDEX, t->index, &ops, &conf->index_self, err);
@@ -113,7 +114,7 @@ static int part_new(struct storage *s, struct partition_conf *conf, struct table
     part->snapshot_ms = kvs_now_ms(s->host);
     part->saved = atomic_load_explicit(&s->save_wishes, memory_order_relaxed);
     part->held = UINT64_MAX;
-    part->stale = 1;
+    part->stale = t->placements[i].replica_count > 1;
     conf->stream = part->stream;
     conf->purger = &s->loops[part->loop].purger;
     conf->sealer = &s->loops[part->loop].sealer;
