@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 kvs_plugin(KIND service NAME metadata LIBS jansson PkgConfig::SODIUM
-  SOURCES metadata.c lead.c monitor.c members.c reach.c guide.c traffic.c map.c health.c events.c outages.c
-    tables.c replicas.c cluster.c tokens.c peers.c admin.c quorum.c page.c methods.c schemas.c
+  SOURCES metadata.c propose.c lead.c monitor.c members.c reach.c guide.c traffic.c map.c health.c events.c
+    outages.c tables.c replicas.c cluster.c tokens.c peers.c admin.c quorum.c page.c methods.c schemas.c
     machine/state.c machine/lines.c machine/spec.c machine/settings.c machine/nodes.c machine/alter.c
     machine/election.c machine/placement.c machine/moves.c machine/jobs.c machine/save.c machine/load.c)

@@ -40,8 +40,8 @@ static void compare_node(struct scribe *w, uint32_t slot, const struct meta_node
 {
     int first = was == NULL || was->state == NODE_REMOVED;
 
-    /* A server with a full disk hands over its partitions as if it were stopping. If the full disk is known,
-     * it gets no event, because outages.c records that. */
+    /* A server with a full disk hands over its partitions as if it were stopping. If the full disk
+     * is known, it gets no event, because outages.c records that. */
     if ((!first && was->state == is->state && was->node_epoch == is->node_epoch) ||
         traffic_full(w->self, slot) > 0) {
         return;

@@ -12,7 +12,7 @@
 
 #define NS_PER_MS          1000000u
 #define UNCLEAN_LOGGED_MAX 16u /* maximum number of partitions logged after one command */
-#define TELL_PERIOD_MS     1000u
+#define TELL_PERIOD_MS     200u
 #define TELL_TIMEOUT_MS    3000u
 #define SETTLED_LEVEL      2u /* the META_LEVEL from which leaders.prefer has the field `settled` */
 
@@ -81,7 +81,7 @@ static void on_told(struct kvs_call *call, int rc)
 {
     struct metadata *self = KVS_CONTAINER_OF(call, struct metadata, telling);
 
-    (void)rc; /* the map shows the result; if it failed, the next attempt follows in a second */
+    (void)rc; /* the map shows the result; if it failed, the next attempt follows soon */
     free(self->telling_body);
     self->telling_body = NULL;
 }

@@ -10,7 +10,8 @@
  *
  * While a service works on a request, its stream exists even if the connection was lost. If nobody
  * waits for the response any more, the request is canceled, but it still counts against streams_max
- * until the service has finished. So an attacker gains nothing by resetting requests as fast as possible (CVE-2023-44487). */
+ * until the service has finished. So an attacker gains nothing by resetting requests as fast as
+ * possible (CVE-2023-44487). */
 #include <ctype.h>
 #include <strings.h>
 

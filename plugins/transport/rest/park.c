@@ -254,8 +254,8 @@ void park_answer(struct exchange *x)
 
 /* ---- timeouts -------------------------------------------------------------------------------- */
 
-/* Ends a long poll with 401 or 504. The service may still be changing x->req, so response_late reads
- * only members that do not change. */
+/* Ends a long poll with 401 or 504. The service may still be changing x->req, so response_late
+ * reads only members that do not change. */
 static void end_late(struct parked *p, uint32_t status)
 {
     struct exchange *x = p->x;

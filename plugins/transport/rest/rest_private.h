@@ -163,7 +163,8 @@ struct exchange {
     uint32_t dispatched, done, waiting, suspended, in_place;
     uint32_t rests;    /* a long poll; stored here, because its service may be changing `req` */
     uint32_t was_open; /* the client was seen to keep its side open while the request waited */
-    /* How long the service may take for the response, or for a piece of it; UINT64_MAX: unlimited. */
+    /* How long the service may take for the response, or for a piece of it; UINT64_MAX:
+     * unlimited. */
     uint64_t answer_ms;
     uint32_t late;    /* status for a request that timed out, or whose token was revoked */
     uint32_t aborted; /* the server stops, so there will be no response */

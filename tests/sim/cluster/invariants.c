@@ -223,8 +223,8 @@ static void check_committed(const struct node *n, const struct log *log, const s
     }
 }
 
-/* R14: when a leader commits, no leader of an earlier epoch would answer a strong read. Clients notice
- * that only if one of them happens to read there, so the leases are checked directly. */
+/* R14: when a leader commits, no leader of an earlier epoch would answer a strong read. Clients
+ * notice that only if one of them happens to read there, so the leases are checked directly. */
 static void check_leases(const struct node *n, const struct log *log, const struct part *part)
 {
     const struct world *w = n->world;
@@ -473,6 +473,11 @@ const char *watch_unhealed(struct world *w)
 
     for (uint32_t i = 0; i < w->node_count && why == NULL; i++) {
         why = node_unhealed(w, &w->nodes[i]);
+    }
+    for (uint32_t i = 0; i < w->conf->metadata_count && why == NULL; i++) {
+        const struct meta_member *m = state_member(truth, w->nodes[i].id);
+
+        why = m == NULL || m->level < META_LEVEL ? "the quorum uses older rules" : NULL;
     }
     for (uint32_t i = 0; i < truth->table_count; i++) {
         const struct meta_table *t = truth->tables[i];

@@ -204,25 +204,11 @@ static const char *const *params_of(const struct kvs_call *call)
     return params;
 }
 
-static int wire_call(void *self, struct kvs_call *call, struct kvs_error *err)
+static void call_send(struct node *n, uint32_t to, struct kvs_call *call)
 {
-    struct node *n = self;
     struct world *w = n->world;
-    struct peer_call *p;
-    uint32_t to = 0;
+    struct peer_call *p = world_alloc(sizeof *p);
 
-    while (to < w->node_count && strcmp(w->nodes[to].address, call->peer) != 0) {
-        to++;
-    }
-    if (to == w->node_count) {
-        return kvs_err(err, KVS_ENOTFOUND, "no peer '%s'", call->peer);
-    }
-    /* Whether a storage server answers at its address is only displayed to people. Such calls would
-     * draw random numbers, and the seeds in README.md would behave differently. */
-    if (!w->nodes[to].is_metadata && strcmp(call->method, "host.version") == 0) {
-        return kvs_err(err, KVS_ENOTSUP, "not played here");
-    }
-    p = world_alloc(sizeof *p);
     p->call = call;
     p->loop = n->host->loop_current(n->host->ctx);
     p->x = (struct exchange){.world = w,
@@ -238,6 +224,26 @@ static int wire_call(void *self, struct kvs_call *call, struct kvs_error *err)
                              .next = w->wire.calls};
     w->wire.calls = &p->x;
     wire_send(&p->x);
+}
+
+static int wire_call(void *self, struct kvs_call *call, struct kvs_error *err)
+{
+    struct node *n = self;
+    struct world *w = n->world;
+    uint32_t to = 0;
+
+    while (to < w->node_count && strcmp(w->nodes[to].address, call->peer) != 0) {
+        to++;
+    }
+    if (to == w->node_count) {
+        return kvs_err(err, KVS_ENOTFOUND, "no peer '%s'", call->peer);
+    }
+    /* Whether a storage server answers at its address is only displayed to people. Such calls would
+     * draw random numbers, and the seeds in README.md would behave differently. */
+    if (!w->nodes[to].is_metadata && strcmp(call->method, "host.version") == 0) {
+        return kvs_err(err, KVS_ENOTSUP, "not played here");
+    }
+    call_send(n, to, call);
     return 0;
 }
 
@@ -257,10 +263,20 @@ static size_t wire_endpoint(void *self, uint32_t i, char *buf, size_t buf_size)
     return i > 0 ? 0 : (size_t)snprintf(buf, buf_size, "%s", n->address);
 }
 
+/* A metadata server calls itself to report its feature level. Without these calls, the quorum would
+ * stay at the rules of level 1. */
+static void call_self(void *arg, struct kvs_call *call)
+{
+    struct node *n = arg;
+
+    call_send(n, n->index, call);
+}
+
 void wire_attach(struct node *n)
 {
     static const struct kvs_transport_ops OPS = {
         .size = sizeof OPS, .endpoint = wire_endpoint, .call = wire_call};
 
     kvs_mock_add(n->mock, KVS_KIND_TRANSPORT, "rest", &OPS, n); /* replaces the mock's own */
+    kvs_mock_on_call(n->mock, "quorum.endpoints", call_self, n);
 }

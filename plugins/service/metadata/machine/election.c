@@ -259,9 +259,9 @@ int state_move_waits(const struct meta_table *t, const struct meta_partition *p)
 }
 
 /* R12, R14: completes the move when it is ready. A leader that is being removed hands over first.
- * Any replica that is being removed may have led a moment ago, so it stays in the ISR until it knows
- * that it does not lead (move.finish). Until then, nothing is committed without it, so its lease is
- * harmless. Returns whether there is a new leader epoch. */
+ * Any replica that is being removed may have led a moment ago, so it stays in the ISR until it
+ * knows that it does not lead (move.finish). Until then, nothing is committed without it, so its
+ * lease is harmless. Returns whether there is a new leader epoch. */
 static int move_settle(struct meta_work *w, struct meta_partition *p, uint32_t min_isr)
 {
     int32_t heir;

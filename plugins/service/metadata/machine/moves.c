@@ -53,8 +53,8 @@ static int is_added(const struct meta_partition *p, uint32_t slot)
 }
 
 /* Removes a replica that the move has added. The caller must start a new leader epoch: the replica
- * drops its log, but one of its fetches may still wait at the leader. If the replica returned in the
- * same epoch, that fetch would acknowledge records that the replica no longer has. */
+ * drops its log, but one of its fetches may still wait at the leader. If the replica returned in
+ * the same epoch, that fetch would acknowledge records that the replica no longer has. */
 static void added_remove(struct meta_partition *p, uint32_t slot)
 {
     slots_remove(p->isr, &p->isr_count, slot);

@@ -265,8 +265,8 @@ void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain)
     }
 }
 
-/* R13: {"op":"node.shutdown","id","node_epoch","disk":0|1?}: hands over the leaderships of a node that is about
- * to stop. The node remains a follower until it is fenced, but enters no ISR. */
+/* R13: {"op":"node.shutdown","id","node_epoch","disk":0|1?}: hands over the leaderships of a node
+ * that is about to stop. The node remains a follower until it is fenced, but enters no ISR. */
 int node_shutdown(struct meta_work *w, const json_t *cmd)
 {
     struct meta_node *n;

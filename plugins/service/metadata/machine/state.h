@@ -50,8 +50,8 @@
 
 /* The level of the commands that this release supports. It rises when there are new commands, or
  * commands with new fields; OPS in state.c has the level of each command. Release ba76ec6 had level
- * 1, and 92cb9301 level 2. A command is refused until every voter has reported a level that includes
- * it, because a voter that does not know the command would ignore it.
+ * 1, and 92cb9301 level 2. A command is refused until every voter has reported a level that
+ * includes it, because a voter that does not know the command would ignore it.
  *
  * From level 3 on, each command also carries the level of the voters, as "rules". It selects the
  * rules by which the command is applied, so that the log of an earlier release keeps its effect. */
@@ -60,8 +60,9 @@
  * with move.finish (R14), and moves find another server if theirs is lost (R12). */
 #define META_LEVEL_EDGES 3u
 
-/* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since 2026.
- * In 2058, or with a clock that is far ahead, it stops, and leaves room for counting elections. */
+/* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since
+ * 2026. In 2058, or with a clock that is far ahead, it stops, and leaves room for counting
+ * elections. */
 #define EPOCH_TICK_MS 250u
 uint32_t epoch_of_time(uint64_t unix_ms);
 #define EPOCH_FIRST_MAX 4000000000u /* the highest result, and the highest `first_epoch` */
@@ -193,9 +194,9 @@ struct meta_state {
     uint32_t node_cap, table_cap;
     uint32_t member_count, job_count;
     uint32_t jobs_running;
-    /* The highest leader epoch of any table that was dropped, or may have been lost (R17). New tables
-     * begin above it, so an item version, <leader epoch>-<offset>, never occurs again in a table of
-     * the same name. */
+    /* The highest leader epoch of any table that was dropped, or may have been lost (R17). New
+     * tables begin above it, so an item version, <leader epoch>-<offset>, never occurs again in a
+     * table of the same name. */
     uint32_t dropped_epoch;
     uint64_t unclean_elections;          /* of all tables, including dropped ones (R7) */
     struct meta_node *nodes;             /* by slot */

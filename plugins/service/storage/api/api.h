@@ -84,8 +84,8 @@ const char *cursor_make(struct storage *s, struct kvs_arena *arena, const struct
 int cursor_read(struct storage *s, struct kvs_arena *arena, struct kvs_slice text,
                 struct cursor *ret_c);
 /* Sign and verify other kinds of cursors, whose first byte identifies the format. In cursor_seal,
- * `bytes` must have room for `len` + CURSOR_MAC bytes. cursor_open returns KVS_EACCES, and the bytes,
- * if only the signature is wrong. */
+ * `bytes` must have room for `len` + CURSOR_MAC bytes. cursor_open returns KVS_EACCES, and the
+ * bytes, if only the signature is wrong. */
 #define CURSOR_MAC 16u
 const char *cursor_seal(const struct storage *s, struct kvs_arena *arena, char *bytes, size_t len);
 int cursor_open(const struct storage *s, struct kvs_arena *arena, struct kvs_slice text,

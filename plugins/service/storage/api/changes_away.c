@@ -17,8 +17,8 @@
  *   of the last name copied, and the name
  *
  * If a page is sent while a call is in progress, the result of that call is ignored. Nothing is
- * lost, since the next page asks for the same changes again. Canceling a call may cost a connection,
- * so that is done only if the client has left. */
+ * lost, since the next page asks for the same changes again. Canceling a call may cost a
+ * connection, so that is done only if the client has left. */
 #include "api/changes.h"
 
 #define VERSION     1u

@@ -427,7 +427,8 @@ struct partition_cursor {
     struct kvs_index_cursor at;
     uint32_t read, secondary, descending, valid;
     uint32_t rests; /* stopped at an invisible entry: only `position` and the key are set */
-    /* It rests at an item that may or may not exist (partition_undecided). A page must not pass it. */
+    /* It rests at an item that may or may not exist (partition_undecided). A page must not pass
+     * it. */
     uint32_t undecided;
     uint64_t now_ms;
     struct item_view item; /* the current item, if valid */

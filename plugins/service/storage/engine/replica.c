@@ -264,8 +264,9 @@ uint64_t sealed_end(const struct partition *p)
     return p->open != NULL ? p->open->append.base_offset : p->leo;
 }
 
-/* If the disk was full recently, for any partition, followers get only what this disk has stored. It may refuse the
- * next append, and a replica must not lead if its followers have records that it lacks. */
+/* If the disk was full recently, for any partition, followers get only what this disk has stored.
+ * It may refuse the next append, and a replica must not lead if its followers have records that it
+ * lacks. */
 uint64_t partition_sealed(const struct partition *p)
 {
     uint64_t end = sealed_end(p);

@@ -174,6 +174,12 @@ static int is_ahead(const struct part *part, const struct fetch_position *at)
     return part != NULL && !part->closed && at->leader_epoch > part->leader_epoch;
 }
 
+static int leads_at(const struct part *part, const struct fetch_position *at)
+{
+    return part != NULL && !part->closed && part->lead != NULL &&
+           part->leader_epoch == at->leader_epoch;
+}
+
 static void put_not_leader(struct fetch_share *sh, const struct fetch_position *at)
 {
     struct fetch_entry e = {.stream = at->stream, .status = FETCH_NOT_LEADER};
@@ -216,8 +222,7 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
         sh->ahead = 1;
         return;
     }
-    if (part == NULL || part->closed || part->lead == NULL ||
-        part->leader_epoch != at->leader_epoch) {
+    if (!leads_at(part, at)) {
         put_not_leader(sh, at);
         return;
     }
@@ -255,9 +260,8 @@ static uint32_t news(const struct fetch_share *sh, uint32_t max)
         const struct fetch_position *at = &sh->fetch->at[sh->first + i];
         const struct part *part = part_of(sh, at);
 
-        n += !is_ahead(part, at) && (part == NULL || part->closed || part->lead == NULL ||
-                                     part->leader_epoch != at->leader_epoch ||
-                                     partition_sealed(part->partition) > at->offset);
+        n += !is_ahead(part, at) &&
+             (!leads_at(part, at) || partition_sealed(part->partition) > at->offset);
     }
     return n;
 }
@@ -294,15 +298,24 @@ static void unlist(struct loop *l, struct fetch_share *sh)
     sh->listed = 0;
 }
 
-/* Adds entries for positions with a newer leader epoch than this server knows. Without an entry,
- * the follower would believe that they are up to date. */
-static void say_ahead(struct fetch_share *sh)
+/* Adds the entries that alone would not justify a response: a newer leader epoch than this server
+ * knows, or a newer high watermark. Without an entry, the follower believes that it is up to
+ * date. */
+static void say_skipped(struct fetch_share *sh)
 {
     for (uint32_t i = 0; i < sh->count; i++) {
         const struct fetch_position *at = &sh->fetch->at[sh->first + i];
+        const struct part *part = part_of(sh, at);
+        struct fetch_entry e = {.stream = at->stream, .leader_epoch = at->leader_epoch};
 
-        if (is_ahead(part_of(sh, at), at)) {
+        if (is_ahead(part, at)) {
             put_not_leader(sh, at);
+        } else if (leads_at(part, at) && partition_sealed(part->partition) <= at->offset &&
+                   partition_hw(part->partition) > at->hw && !diverges(part->partition, at, &e)) {
+            e.status = FETCH_OK;
+            e.hw = partition_hw(part->partition);
+            e.leo = partition_leo(part->partition);
+            put_entry(sh, &e, entry_room(sh));
         }
     }
 }
@@ -324,8 +337,8 @@ static void share_look(struct fetch_share *sh)
     for (uint32_t i = 0; i < sh->count; i++) {
         visit_one(sh, &sh->fetch->at[sh->first + (first + i) % sh->count]);
     }
-    if (sh->ahead && (sh->entries > 0 || sh->reads > 1)) {
-        say_ahead(sh);
+    if (!sh->final && (sh->ahead || sh->hw_news) && (sh->entries > 0 || sh->reads > 1)) {
+        say_skipped(sh);
     }
     if (--sh->reads == 0) {
         share_done(sh);

@@ -136,8 +136,8 @@ struct part *part_find(const struct loop *l, uint32_t table_id, uint32_t partiti
  * being rebuilt, or partition_readable returns 0. */
 int part_whole(const struct part *part);
 /* Whether this replica may answer a read with READ_COMMITTED, READ_UNCOMMITTED or READ_ANY.
- * READ_ANY allows any replica that is whole and not stale, up to its high watermark. Every path that
- * returns items or changes calls this, after reading. */
+ * READ_ANY allows any replica that is whole and not stale, up to its high watermark. Every path
+ * that returns items or changes calls this, after reading. */
 #define READ_ANY 2u
 int part_may_read(const struct part *part, uint32_t read);
 /* How long ago this replica last had everything that is committed. That is no later than the end of

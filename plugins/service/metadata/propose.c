@@ -1,0 +1,246 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Proposes commands to the quorum, and turns their results into responses; see metadata.h. */
+#include <stdlib.h>
+
+#include "metadata.h"
+
+#define VIEW_WAIT_MS       10000u /* time to wait for the view that contains a proposal */
+#define PROPOSE_TIMEOUT_MS 10000u
+
+static const struct kvs_mem_tag TAG = {"metadata.proposals"};
+
+struct op {
+    struct kvs_proposal p;
+    struct metadata *self;
+    struct kvs_request *req; /* NULL: a proposal of this server */
+    const char *what;
+    uint32_t *busy;    /* for proposals of this server */
+    char *entry;       /* allocated by jansson */
+    uint64_t begun_ns; /* when it was submitted */
+    uint64_t term;
+    metadata_fn *fn;
+};
+
+void metadata_failed(struct metadata *self, struct kvs_request *req, int rc)
+{
+    struct kvs_problem problem = {.status = 503,
+                                  .code = "not_ready",
+                                  .retryable = 1,
+                                  .outcome = KVS_OUTCOME_NOT_APPLIED,
+                                  .retry_after_ms = 1000};
+
+    if (rc == KVS_ENOTLEADER || rc == KVS_EBUSY) { /* see kvs/consensus.h */
+        kvs_effect_none(req);
+    }
+    if (rc == KVS_ENOTLEADER) {
+        problem.code = "no_leader";
+    } else if (rc == KVS_EINVAL || rc == KVS_ETOOBIG) {
+        problem = (struct kvs_problem){
+            .status = 413, .code = "too_large", .limit = KVS_CONSENSUS_ENTRY_SIZE_MAX};
+    } else if (rc == KVS_ETIMEDOUT || rc == KVS_ECANCELED) {
+        problem = (struct kvs_problem){.status = 504,
+                                       .code = "outcome_unknown",
+                                       .retryable = 1,
+                                       .outcome = KVS_OUTCOME_UNKNOWN};
+    }
+    kvs_problem(req, &problem, "the metadata change was not confirmed: %s", kvs_code_text(rc));
+    metadata_complete(self, req);
+}
+
+/* The limit that a method has reached, and what to do about it. */
+static const char *limit_of(const struct kvs_request *req)
+{
+    static const char *const LIMITS[][2] = {
+        {"tables.create", "the cluster has table_count_max tables: delete one, or raise that "
+                          "setting with PATCH /v1/configuration"},
+        {"tokens.create", "the tokens of the cluster fill their 64 KiB: delete some"},
+        {"nodes.register", "a cluster has at most 1,024 storage servers: remove some"},
+        {"quorum.endpoints", "a cluster has at most 16 metadata servers: remove some"},
+        {"partitions.reassign",
+         "a partition has at most 12 replicas during a move, and at most 256 "
+         "jobs run at a time: move in two steps, or wait for running jobs"},
+    };
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(LIMITS); i++) {
+        if (strcmp(req->method->name, LIMITS[i][0]) == 0) {
+            return LIMITS[i][1];
+        }
+    }
+    return "at most 256 jobs run at a time: wait for one, or cancel it";
+}
+
+/* Responds with the reason why the state machine has rejected the command. */
+static void propose_rejected(struct metadata *self, struct kvs_request *req, int code,
+                             const char *what)
+{
+    kvs_effect_none(req);
+    switch (code) {
+    case KVS_EEXIST:
+        metadata_problem(self, req, 409, "already_exists", 0, "%s already exists", what);
+        break;
+    case KVS_ENOTFOUND:
+        metadata_problem(self, req, 404, "not_found", 0, "%s does not exist", what);
+        break;
+    case KVS_ENOREPLICAS:
+        metadata_problem(self, req, 409, "not_enough_nodes", 0,
+                         "%s needs more replicas than there are active storage servers (%u)", what,
+                         self->view == NULL ? 0 : state_active_nodes(&self->view->state));
+        break;
+    case KVS_ETOOMANY:
+        metadata_problem(self, req, 409, "limit_reached", 0, "%s: %s", what, limit_of(req));
+        break;
+    case KVS_ECONFLICT:
+        metadata_problem(self, req, 409, "conflict", 0,
+                         "the request conflicts with the current state of %s", what);
+        break;
+    case KVS_EBUSY: /* R9 */
+        metadata_problem(self, req, 409, "node_active", 1,
+                         "another process with this node.id is active; its session must end first");
+        break;
+    case KVS_ESTATE: /* R5, R9 */
+        metadata_problem(self, req, 409,
+                         req->method->access == KVS_ACCESS_PEER ? "stale_epoch" : "conflict", 0,
+                         "%s: the state has changed since the request was prepared", what);
+        break;
+    default:
+        metadata_problem(self, req, 400, "invalid_body", 0, "%s: %s", what, kvs_code_text(code));
+        break;
+    }
+}
+
+static void view_late(struct metadata *self, struct kvs_request *req)
+{
+    struct kvs_problem problem = {
+        .status = 504, .code = "outcome_unknown", .retryable = 1, .outcome = KVS_OUTCOME_APPLIED};
+
+    kvs_problem(req, &problem, "the change was made but is not visible here yet");
+    metadata_complete(self, req);
+}
+
+static void op_done(struct kvs_proposal *p, int rc)
+{
+    struct op *op = KVS_CONTAINER_OF(p, struct op, p);
+    struct metadata *self = op->self;
+    struct kvs_request *req = op->req;
+    int code = -(int)(uint8_t)p->result;
+    uint64_t version = p->result >> 8;
+
+    self->pending--;
+    free(op->entry);
+    op->entry = NULL;
+    if (rc == 0 && op->term == self->leader_term && op->begun_ns > self->quorum_ns) {
+        self->quorum_ns = op->begun_ns;
+    }
+    if (req == NULL) {
+        *op->busy = 0;
+        if (rc != 0) {
+            KVS_LOG(self->host, KVS_LOG_WARN, "proposal_failed", "error='%s' retrying=true",
+                    kvs_code_text(rc));
+        }
+        kvs_free(self->host, &TAG, op, sizeof *op);
+        return;
+    }
+    if (rc != 0) {
+        metadata_failed(self, req, rc);
+    } else if (code != 0) {
+        propose_rejected(self, req, code, op->what);
+    } else {
+        metadata_wait(self, req, version, VIEW_WAIT_MS, op->fn, view_late);
+    }
+}
+
+static int op_submit(struct op *op, json_t *command)
+{
+    struct metadata *self = op->self;
+    const char *behind;
+    uint32_t level = self->view == NULL ? 0 : members_level(self, &behind);
+    int rc;
+
+    /* Commands carry the time, because the state machine has no clock. */
+    (void)json_object_set_new(command, "now", json_integer((json_int_t)kvs_now_ms(self->host)));
+    if (level >= META_LEVEL_EDGES) {
+        (void)json_object_set_new(command, "rules", json_integer(level));
+    }
+    op->entry = command == NULL ? NULL : json_dumps(command, JSON_COMPACT | JSON_SORT_KEYS);
+    json_decref(command);
+    if (op->entry == NULL) {
+        return KVS_ENOMEM;
+    }
+    op->p.entry = kvs_slice_str(op->entry);
+    op->begun_ns = kvs_mono_ns(self->host);
+    op->term = self->leader_term;
+    op->p.timeout_ms = PROPOSE_TIMEOUT_MS;
+    op->p.cb = op_done;
+    rc = self->consensus->propose(self->consensus_self, &op->p);
+    if (rc != 0) {
+        free(op->entry);
+        op->entry = NULL;
+        return rc;
+    }
+    self->pending++;
+    if (op->req != NULL) {
+        kvs_effect_possible(op->req);
+    }
+    return 0;
+}
+
+/* Whether every voter knows this command. Otherwise a later leader might ignore it. */
+static int all_know(struct metadata *self, struct kvs_request *req, const json_t *command)
+{
+    const char *op = json_string_value(json_object_get(command, "op")), *behind = "";
+    uint32_t level = json_object_get(command, "first_epoch") != NULL
+                         ? META_LEVEL_EDGES
+                         : state_op_level(op == NULL ? "" : op);
+
+    if (level <= 1 || members_level(self, &behind) >= level) {
+        return 1;
+    }
+    metadata_problem(self, req, 409, "upgrade_unfinished", 0,
+                     "%s runs an older version of kvs that does not support this. Upgrade it first",
+                     behind);
+    return 0;
+}
+
+void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *take_command,
+                      const char *what, metadata_fn *fn)
+{
+    struct op *op = kvs_arena_alloc(&req->arena, sizeof *op);
+    int rc;
+
+    if (!all_know(self, req, take_command)) {
+        json_decref(take_command);
+        return;
+    }
+    if (op == NULL || self->draining) {
+        json_decref(take_command);
+        metadata_failed(self, req, op == NULL ? KVS_ENOMEM : KVS_ESTATE);
+        return;
+    }
+    memset(op, 0, sizeof *op);
+    op->self = self;
+    op->req = req;
+    op->what = what;
+    op->fn = fn;
+    rc = op_submit(op, take_command);
+    if (rc != 0) {
+        metadata_failed(self, req, rc);
+    }
+}
+
+void metadata_propose_own(struct metadata *self, json_t *take_command, uint32_t *busy)
+{
+    struct op *op = kvs_calloc(self->host, &TAG, sizeof *op);
+
+    if (op == NULL) {
+        json_decref(take_command);
+        return;
+    }
+    op->self = self;
+    op->busy = busy;
+    *busy = 1;
+    if (op_submit(op, take_command) != 0) {
+        *busy = 0;
+        kvs_free(self->host, &TAG, op, sizeof *op);
+    }
+}
