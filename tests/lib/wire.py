@@ -26,6 +26,7 @@ import traceback
 
 WAIT_S = 60
 BODILESS = (204, 304)
+JSON = (("Content-Type", "application/json"),)
 
 
 def fail(text, answer=None):

@@ -77,6 +77,14 @@ int metadata_seeds(int argc, char **argv, uint64_t *seeds, uint64_t *first)
     return 0;
 }
 
+/* Appends a member to a command. */
+static void stamp(char *command, size_t size, const char *name, uint64_t value)
+{
+    size_t end = strlen(command) - 1;
+
+    (void)snprintf(command + end, size - end, ",\"%s\":%" PRIu64 "}", name, value);
+}
+
 int metadata_run(struct metadata_world *w, const char *fmt, ...)
 {
     char command[4096];
@@ -85,6 +93,12 @@ int metadata_run(struct metadata_world *w, const char *fmt, ...)
     va_start(args, fmt);
     need(vsnprintf(command, sizeof command, fmt, args) < (int)sizeof command, "command too long");
     va_end(args);
+    if (w->rules != 0) {
+        stamp(command, sizeof command, "rules", w->rules);
+    }
+    if (w->now_ms != 0 && strstr(command, "\"now\"") == NULL) {
+        stamp(command, sizeof command, "now", w->now_ms);
+    }
     return state_apply(&w->s, ++w->index, kvs_slice_str(command), &w->value);
 }
 
@@ -102,7 +116,8 @@ static int register_as(struct metadata_world *w, const char *node, const char *r
                         "{\"op\":\"node.register\",\"takeover\":0,\"id\":\"%s\",\"rack\":\"%s\","
                         "\"incarnation\":\"%" PRIx64 "\",\"endpoints\":[],\"clean_epoch\":%" PRIu64
                         ",\"now\":%" PRIu64 "}",
-                        node, rack, incarnation, clean_epoch, w->index);
+                        node, rack, incarnation, clean_epoch,
+                        w->now_ms != 0 ? w->now_ms : w->index);
 }
 
 int metadata_start(struct metadata_world *w, const char *node, const char *rack, int clean)

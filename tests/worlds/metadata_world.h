@@ -15,6 +15,8 @@ struct metadata_world {
     uint64_t index;   /* of the last command */
     uint64_t value;   /* its result */
     uint64_t process; /* the last incarnation assigned */
+    uint32_t rules;   /* the level of every command; 0: none, as before level 3 */
+    uint64_t now_ms;  /* if not 0, the time of commands */
     char text[512];
 };
 

@@ -13,7 +13,7 @@
  *
  * Terms. A node is a storage server, a member is a metadata server. The map is the part of the
  * state that clients and storage servers need: the servers, the tables, and the leader and replicas
- * of each partition. R1 to R16 are the rules of replication; see storage/replication.md.
+ * of each partition. R1 to R17 are the rules of replication; see storage/replication.md.
  *
  * Who answers. The leader handles changes, and requests for what only it knows, such as heartbeats;
  * followers forward both. Every server answers reads: the leader after a barrier (linearizable), a
@@ -165,6 +165,8 @@ struct metadata {
     uint64_t quorum_ns; /* when a majority last confirmed this leader; 0: unknown */
     uint64_t tick_ns, rebalance_ns, balancing_ns; /* when each last ran */
     uint64_t monitor_ns;                          /* when the monitor last ran while leading */
+    /* R14: leases that were granted under former settings may last until then. */
+    uint64_t former_leases_ns;
     uint64_t moves_ns;   /* when moves began to wait for former leaders; 0: none do */
     uint64_t started_ms; /* Unix time at which this process began */
     uint32_t leading, draining;

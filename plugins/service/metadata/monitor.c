@@ -156,31 +156,49 @@ static void tick(struct metadata *self, uint64_t now)
     metadata_propose_own(self, json_pack("{s:s}", "op", "tick"), &self->ticking);
 }
 
+static uint64_t session_in(const struct metadata *self, const struct meta_state *s)
+{
+    return s->settings[SETTING_SESSION_TIMEOUT] == UINT64_MAX
+               ? self->conf->session_timeout_ms
+               : s->settings[SETTING_SESSION_TIMEOUT];
+}
+
+/* R14: no lease lasts longer than this after a majority has last confirmed the leader that grants
+ * it. It is shorter than a session, because clocks do not run at the same speed. */
+static uint64_t horizon_ms(const struct metadata *self, const struct meta_state *s)
+{
+    uint64_t session = session_in(self, s) - session_in(self, s) / 10;
+    uint64_t needed =
+        setting_get(s, SETTING_LEASE) + 2 * setting_get(s, SETTING_HEARTBEAT_INTERVAL);
+
+    return needed < session ? needed : session;
+}
+
+static uint64_t with_drift_ns(uint64_t ms)
+{
+    return (ms + ms / 10) * NS_PER_MS;
+}
+
 uint64_t monitor_lease(const struct metadata *self)
 {
-    uint64_t session = metadata_session_timeout(self), lease, since = 0;
+    uint64_t horizon = horizon_ms(self, &self->view->state), since = 0;
+    uint64_t lease = setting_get(&self->view->state, SETTING_LEASE);
 
-    session -= session / 10; /* clocks do not run at the same speed */
-    lease = setting_get(&self->view->state, SETTING_LEASE);
     if (metadata_voters(self) > 1) {
         if (self->quorum_ns == 0) {
             return 0;
         }
         since = (kvs_mono_ns(self->host) - self->quorum_ns) / NS_PER_MS + 1;
     }
-    session = since < session ? session - since : 0;
-    return lease < session ? lease : session;
+    horizon = since < horizon ? horizon - since : 0;
+    return lease < horizon ? lease : horizon;
 }
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
 
 uint64_t metadata_session_timeout(const struct metadata *self)
 {
-    const struct meta_state *s = &self->view->state;
-
-    return s->settings[SETTING_SESSION_TIMEOUT] == UINT64_MAX
-               ? self->conf->session_timeout_ms
-               : s->settings[SETTING_SESSION_TIMEOUT];
+    return session_in(self, &self->view->state);
 }
 
 int monitor_claimed(const struct metadata *self, uint32_t slot)
@@ -236,7 +254,8 @@ static void fence_silent(struct metadata *self, uint64_t now)
         int doomed = w->doomed_epoch == n->node_epoch;
 
         if (n->state == NODE_FENCED || n->state == NODE_REMOVED ||
-            (silent <= limit_ns && !doomed) || now < w->lease_end_ns || w->fencing) {
+            (silent <= limit_ns && !doomed) || now < w->lease_end_ns ||
+            now < self->former_leases_ns || w->fencing) {
             continue;
         }
         w->doomed_epoch = n->node_epoch;
@@ -299,7 +318,7 @@ static int goers_know(const struct metadata *self, const struct meta_table *t,
 
         if (!state_slot_in(p->target, p->target_count, p->isr[i]) &&
             w->map_version < (w->unled_version != 0 ? w->unled_version : t->changed) &&
-            (w->map_version != 0 ||
+            (w->map_version != 0 || now < self->former_leases_ns ||
              now - self->moves_ns < metadata_session_timeout(self) * (uint64_t)NS_PER_MS)) {
             return 0;
         }
@@ -433,6 +452,18 @@ static void note_unled(struct metadata *self, const struct meta_state *was,
     }
 }
 
+/* R14: a member that becomes leader does not know the leases of the former one. They end within
+ * the horizon, but that is the horizon of the settings under which they were granted. */
+static void note_settings(struct metadata *self, const struct meta_state *was,
+                          const struct meta_state *is)
+{
+    uint64_t until = kvs_mono_ns(self->host) + with_drift_ns(horizon_ms(self, was));
+
+    if (horizon_ms(self, is) < horizon_ms(self, was) && until > self->former_leases_ns) {
+        self->former_leases_ns = until;
+    }
+}
+
 void monitor_view(struct metadata *self, const struct view *v)
 {
     const struct kvs_host *host = self->host;
@@ -455,6 +486,7 @@ void monitor_view(struct metadata *self, const struct view *v)
     if (was == NULL) {
         return;
     }
+    note_settings(self, was, &v->state);
     if (was->cluster_id[0] != '\0' && was->version != v->state.version) {
         events_view(self, was, &v->state);
     }

@@ -102,6 +102,8 @@ struct loop {
     LIST_HEAD(, wait) waits;      /* reads that wait for a change of an item of this loop */
     _Atomic uint64_t map_version; /* version of `map`, for heartbeats */
     uint64_t node_epoch;          /* node epoch of this server when this loop last assigned roles */
+    /* R14: leases that were granted under former settings may last until then. */
+    uint64_t former_leases_ns;
     uint32_t has_joined; /* it has used a map that contains a registration of this process */
     /* Runs at the end of a round if the log or the role of a partition has changed (roles.c). */
     struct kvs_task progress;

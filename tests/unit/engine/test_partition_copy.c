@@ -237,6 +237,56 @@ static void test_copy__taker_has_enough__the_step_ends(void **state)
     world_close(&r.w);
 }
 
+/* An index plugin need not have scan(). Its table must still be sent in pages of limited size. */
+static void test_export__index_without_scan__pages_have_every_item(void **state)
+{
+    static const struct kvs_mem_tag PAGES = {"test.pages"};
+    static char value[100000];
+    struct kvs_snapshot_info info = {.stream = WORLD_STREAM};
+    struct kvs_buf block, meta, after, next;
+    struct kvs_index_ops ops;
+    struct partition *q;
+    struct world w;
+    uint32_t done = 0;
+    char key[16];
+
+    (void)state;
+    world_open(&w, 1, WORLD_HASH, 0);
+    world_stop(&w);
+    ops = *w.conf.index;
+    ops.scan = NULL;
+    w.conf.index = &ops;
+    assert_int_equal(world_start(&w), 0);
+    memset(value, 'v', sizeof value - 1);
+    for (int i = 0; i < 200; i++) {
+        (void)snprintf(key, sizeof key, "k%d", i);
+        (void)world_do(&w, op_put(key, value));
+    }
+    assert_int_equal(partition_new(&w.conf, &q, NULL), 0);
+    kvs_buf_init(&meta, &w.host, &PAGES);
+    kvs_buf_init(&after, &w.host, &PAGES);
+    for (uint32_t page = 0; !done; page++) {
+        kvs_buf_init(&block, &w.host, &PAGES);
+        kvs_buf_init(&next, &w.host, &PAGES);
+        assert_int_equal(partition_export(w.p, kvs_buf_slice(&after), 1 << 20, &block, &meta,
+                                          &info.offset, &next, &done),
+                         0);
+        assert_in_range(block.len, 0, 8 << 20);
+        info.meta = kvs_buf_slice(&meta);
+        assert_true(page > 0 || partition_recover_begin(q, &info, NULL) == 0);
+        assert_int_equal(partition_recover_block(q, kvs_buf_slice(&block), NULL), 0);
+        kvs_buf_fini(&block);
+        kvs_buf_fini(&after);
+        after = next;
+    }
+    kvs_buf_fini(&meta);
+    kvs_buf_fini(&after);
+    assert_int_equal(partition_recover_end(q, NULL), 0);
+    assert_int_equal(world_stats(q).item_count, 200);
+    partition_free(q);
+    world_close(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -245,6 +295,7 @@ int main(void)
         cmocka_unit_test(test_copy__at_an_offset__what_is_below_it),
         cmocka_unit_test(test_copy__nobody_writes__the_leader_reaches_the_offset),
         cmocka_unit_test(test_copy__taker_has_enough__the_step_ends),
+        cmocka_unit_test(test_export__index_without_scan__pages_have_every_item),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

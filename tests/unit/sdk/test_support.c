@@ -424,6 +424,28 @@ static void test_path__of_items__is_known(void **state)
     }
 }
 
+static void test_problem__after_a_possible_effect__outcome_is_unknown(void **state)
+{
+    static const struct kvs_method WRITE = {.name = "t.write", .flags = KVS_METHOD_WRITE};
+
+    for (int possible = 0; possible < 2; possible++) {
+        const char *outcome = possible ? "\"outcome\":\"unknown\"" : "\"outcome\":\"not_applied\"";
+        struct kvs_request req = {.size = sizeof req, .method = &WRITE};
+
+        kvs_arena_init(&req.arena, kvs_mock_host(*state), NULL, 0);
+        kvs_effect_possible(&req);
+        if (!possible) {
+            kvs_effect_none(&req);
+        }
+        kvs_refuse(&req, 503, "busy", "a path that has forgotten the outcome");
+        kvs_effect_judge(&req);
+        assert_non_null(strstr(
+            kvs_arena_printf(&req.arena, "%.*s", (int)req.response.body.len, req.response.body.ptr),
+            outcome));
+        kvs_arena_fini(&req.arena);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -448,6 +470,8 @@ int main(void)
                                         free_host),
         cmocka_unit_test_setup_teardown(test_text__of_any_editor__as_a_clean_one, make_host,
                                         free_host),
+        cmocka_unit_test_setup_teardown(test_problem__after_a_possible_effect__outcome_is_unknown,
+                                        make_host, free_host),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -193,7 +193,15 @@ export function verdict(c: Cluster, map?: ClusterMap, members: string[] = []): V
   return risk ? { ...v, text: `${v.text} ${risk}` } : v;
 }
 
-const TROUBLES = ['lost', 'draining', 'disk_full', 'memory', 'unreachable', 'same_id'];
+const TROUBLES = [
+  'lost',
+  'draining',
+  'disk_full',
+  'memory',
+  'unreachable',
+  'same_id',
+  'wrong_secret',
+];
 
 /* Storage servers that need attention, apart from those that are only catching up. */
 export function troubledServers(c: Cluster): { n: number; severity: Severity } {

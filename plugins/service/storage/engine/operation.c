@@ -277,6 +277,19 @@ static uint32_t op_get(struct partition *p, const struct write_batch *wb, struct
                : WRITE_GOT;
 }
 
+/* Whether the disk has just refused an append of any partition. A put that tries it again takes the
+ * deletes in the same write of the journal with it, so the whole server pauses, not each
+ * partition. */
+static int disk_is_full(const struct partition *p)
+{
+    uint64_t at_ns = p->conf.full_at_ns == NULL
+                         ? 0
+                         : atomic_load_explicit(p->conf.full_at_ns, memory_order_relaxed);
+    uint64_t until_ns = at_ns == 0 ? p->full_until_ns : at_ns + FULL_MS * UINT64_C(1000000);
+
+    return KVS_UNLIKELY(until_ns != 0) && kvs_mono_ns(p->host) < until_ns;
+}
+
 uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *wb,
                 struct write_op *op, uint64_t now_ms)
 {
@@ -285,8 +298,7 @@ uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *
     if (!conditions_hold(op, it)) {
         return it == NULL && op->kind == WRITE_DELETE ? WRITE_NOT_FOUND : WRITE_PRECONDITION;
     }
-    if (KVS_UNLIKELY(p->full_until_ns != 0) && op->kind != WRITE_DELETE && op->kind != WRITE_GET &&
-        kvs_mono_ns(p->host) < p->full_until_ns) {
+    if (op->kind != WRITE_DELETE && op->kind != WRITE_GET && disk_is_full(p)) {
         return WRITE_NO_SPACE;
     }
     if (op->kind == WRITE_PUT) {

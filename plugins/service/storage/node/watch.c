@@ -69,6 +69,22 @@ static void hang_up_fenced(const struct loop *l, const struct map *former)
     }
 }
 
+/* R14: a replica stays in the ISR at least this long, which is longer than its lease. */
+static uint64_t patience_ns(const struct cluster_settings *c)
+{
+    return (c->lag_ms < c->session_ms ? c->lag_ms : c->session_ms) * 1000000u;
+}
+
+static void note_settings(struct loop *l, const struct map *former)
+{
+    uint64_t until = kvs_mono_ns(l->svc->host) + patience_ns(&former->settings);
+
+    if (patience_ns(&l->map->settings) < patience_ns(&former->settings) &&
+        until > l->former_leases_ns) {
+        l->former_leases_ns = until;
+    }
+}
+
 static void adopt(struct kvs_task *task)
 {
     struct adoption *a = KVS_CONTAINER_OF(task, struct adoption, task);
@@ -80,6 +96,7 @@ static void adopt(struct kvs_task *task)
     l->node_epoch = a->node_epoch;
     l->has_joined |= (uint32_t)map_has_session(l->map, l->node_epoch);
     if (former != NULL) {
+        note_settings(l, former);
         leave_missing(l, former);
     } else if (a->map != NULL) {
         leave_orphans(l);

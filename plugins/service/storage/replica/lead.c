@@ -397,6 +397,9 @@ void lead_upkeep(struct part *part, uint64_t now_ns)
     if (partition_failed(part->partition)) {
         return; /* its journal has failed: the followers stay in the ISR, so one can take over */
     }
+    if (now_ns < part->svc->loops[part->loop].former_leases_ns) {
+        return;
+    }
     for (uint32_t i = 0; i < lead->count; i++) {
         struct replica *r = &lead->replicas[i];
 

@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: MIT
+"""Versions never repeat or fall, and cursors of a lost history get 410 (R17): after a data directory was put back,
+and after a restore.
+
+    versions.py SOURCE_DIR BUILD_DIR"""
+import os
+import shutil
+import signal
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
+import wire  # noqa: E402
+
+ITEM = "/v1/tables/t/items/k"
+
+
+def served(server, method, target, body=None, headers=()):
+    """Repeats a request while the partition has no leader."""
+    answers = []
+    wire.until(lambda: answers.append(server.ask(method, target, body, headers)) or answers[-1].status != 503, target)
+    return answers[-1]
+
+
+def create(server):
+    wire.expect(server.ask("POST", "/v1/tables", '{"name":"t","partitions":1}', wire.JSON), 201)
+
+
+def put(server, count):
+    """Returns the ETags."""
+    return [served(server, "PUT", ITEM, f"value {i}").header("ETag") for i in range(count)]
+
+
+def cursor(server):
+    return wire.expect(served(server, "GET", "/v1/tables/t/changes"), 200).json()["next"]
+
+
+def is_another_history(server, tags, old_cursor):
+    new = put(server, 2 * len(tags))
+    wire.check(min(new) > max(tags), f"the version {min(new)} follows {max(tags)}")
+    wire.expect(server.ask("GET", "/v1/tables/t/changes?after=" + old_cursor), 410)
+
+
+def kvsctl(server, *words):
+    command = [os.path.join(server.build, "bin", "kvsctl"), "--endpoint", "http://%s:%d" % server.address, *words]
+    done = subprocess.run(command, capture_output=True, text=True, env={"HOME": server.work}, check=False)
+    wire.check(done.returncode == 0, f"{words}: {done.stderr}")
+
+
+def directory_put_back(how):
+    server = wire.Server(sys.argv)
+    data, copy = os.path.join(server.work, "data"), os.path.join(server.work, "copy")
+    create(server)
+    put(server, 3)
+    shared = cursor(server)
+    server.signal(how)
+    server.exits(0 if how == signal.SIGTERM else -how)
+    shutil.copytree(data, copy)
+    server.start()
+    tags, lost = put(server, 5), cursor(server)
+    wire.expect(server.ask("GET", "/v1/tables/t/items/none?wait=300ms"), 404)  # epochs tell times apart by 250 ms
+    server.stop()
+    shutil.rmtree(data)
+    os.rename(copy, data)
+    server.start()
+    is_another_history(server, tags, lost)
+    wire.expect(server.ask("GET", "/v1/tables/t/changes?after=" + shared), 200)
+    server.stop()
+
+
+def restored_on_new_servers():
+    new = [wire.Server(sys.argv) for _ in range(3)]
+    create(new[2])  # before the original, so that its own epochs are lower
+    wire.expect(served(new[2], "GET", ITEM + "?wait=300ms"), 404)
+    old = wire.Server(sys.argv)
+    create(old)
+    tags, lost = put(old, 5), cursor(old)
+    folder = os.path.join(old.work, "backup")
+    kvsctl(old, "backup", folder)
+    wire.expect(new[0].ask("POST", "/v1/restore", wire.expect(old.ask("POST", "/v1/tables/t/backup"), 200).body), 201)
+    kvsctl(new[1], "restore", folder)
+    kvsctl(new[2], "restore", folder)
+    for server in new:
+        wire.expect(served(server, "PUT", ITEM, "stale", [("If-Match", tags[0])]), 412)
+        is_another_history(server, tags, lost)
+        server.stop()
+
+
+directory_put_back(signal.SIGTERM)
+directory_put_back(signal.SIGKILL)
+restored_on_new_servers()
