@@ -61,7 +61,7 @@ restarted_replica_does_not_serve_its_snapshot() {
     done
     wait_node_state "$leader" fenced 60
     node_start "$follower"
-    wait_for 60 "the table at $follower" node_get "$follower" /v1/tables/t -o /dev/null
+    wait_ready "$follower"
     for path in 'items/kept?read=any' 'items/deleted?read=any&max_lag=1h' 'items?read=any' 'changes?after=start'; do
         [ "$(status_of "$follower" "/v1/tables/t/$path")" = 503 ] || fail "$path: $(<"$work/body")"
     done
