@@ -12,9 +12,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
 #include <stdlib.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -167,11 +171,26 @@ static int fs_file_size(void *ctx, struct kvs_file *file, uint64_t *ret_size, st
     return 0;
 }
 
+/* btrfs copies a block whenever it is written again, so reserved space would last for one write
+ * only. This turns that off, which is possible while the file is empty. */
+static void write_in_place(int fd)
+{
+    struct statfs disk;
+    int flags = 0;
+
+    if (fstatfs(fd, &disk) == 0 && (uint32_t)disk.f_type == BTRFS_SUPER_MAGIC &&
+        ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) {
+        flags |= FS_NOCOW_FL;
+        (void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+    }
+}
+
 static int fs_allocate(void *ctx, struct kvs_file *file, uint64_t size, struct kvs_error *err)
 {
     struct stat st;
 
     (void)ctx;
+    write_in_place(file->fd);
     if (fallocate(file->fd, 0, 0, (off_t)size) == 0) {
         return 0;
     }

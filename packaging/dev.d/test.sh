@@ -6,7 +6,7 @@ verb_test() { # [--all]
     local lists=() less=(-LE long) hash seed
     case ${1:-} in
         '') ;;
-        --all) lists=(tests/clients/packages-all.txt) less=() ;;
+        --all) lists=(packaging/packages/test-all.txt tests/clients/packages-all.txt) less=() ;;
         *) die "test takes --all or nothing" ;;
     esac
     install_for_tests "${lists[@]}"

@@ -9,6 +9,7 @@ if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest)
   kvs_scripts(length.sh LABELS short)
   kvs_scripts(snapshot_after_alter.sh snapshot_now.sh LABELS short threads)
   kvs_scripts(full_disk.sh damage.sh)
+  kvs_scripts(btrfs.sh LABELS long)
   kvs_scripts(kill.sh TIMEOUT 600)
   kvs_programs(crash_writer LINK kvsd-process)
   if(NOT KVS_SANITIZE) # a sanitizer's runtime must be loaded first
