@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 # The host: everything but main() is a library, so that tests can link it.
-pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 add_library(kvs-core STATIC)
 target_include_directories(kvs-core PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(kvs-core PUBLIC kvs::sdk PRIVATE kvs-flags PkgConfig::UV Threads::Threads)
@@ -8,7 +7,6 @@ foreach(part base obs conf sched host)
   add_subdirectory(${part})
 endforeach()
 
-pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
 add_executable(kvsd main.c)
 target_link_libraries(kvsd PRIVATE kvs-core kvs-flags)
 # Sanitizers bring their own allocator.

@@ -1,5 +1,4 @@
 # SPDX-License-Identifier: MIT
-pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 target_sources(kvs-core PRIVATE
   loader.c instance.c table.c fs.c router.c arguments.c request.c forward.c builtin.c openapi.c ready.c
   settings.c verbs.c reload.c boot.c history.c sample.c access.c access_conf.c access_tokens.c access_verbs.c

@@ -35,24 +35,42 @@ install_packages() {
 }
 
 install_for_tests() { install_packages packaging/packages/test.txt tests/clients/packages.txt "$@"; }
-install_for_lint() { install_packages packaging/packages/lint.txt tests/clients/packages.txt; }
+install_for_lint() { install_for_tests packaging/packages/lint.txt; }
+
+# Without apt, names the programs that are missing. CMake does the same for the libraries.
+say_missing_programs() {
+    local program missing=()
+    for program in cc cmake ninja pkg-config curl jq; do
+        command -v $program >/dev/null || missing+=("$program")
+    done
+    [ ${#missing[@]} -eq 0 ] || die "install these programs first: ${missing[*]}"
+    say "there is no apt, so nothing is installed; packaging/packages lists what Debian needs"
+}
 
 # install_missing PACKAGE.. A package may be part of another one, as npm is in some nodejs packages.
 install_missing() {
     local missing=()
+    if ! command -v apt-get >/dev/null; then
+        say_missing_programs
+        return
+    fi
     mapfile -t missing < <(
         comm -23 <(printf '%s\n' "$@" | sort -u) \
             <(dpkg-query -W -f '${db:Status-Abbrev} ${Package} ${Provides}\n' 2>/dev/null |
                 awk '$1 == "ii" { gsub(/\([^)]*\)|,/, ""); for (i = 2; i <= NF; i++) print $i }' | sort -u)
     )
     [ ${#missing[@]} -eq 0 ] && return
+    if [ "$(id -u)" != 0 ] && ! command -v sudo >/dev/null; then
+        say "if the next steps fail, run this as root: apt-get install --no-install-recommends ${missing[*]}"
+        return
+    fi
     say "installing ${#missing[@]} packages: ${missing[*]}"
     as_root env DEBIAN_FRONTEND=noninteractive apt-get update -q >/dev/null
     as_root env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends \
         "${missing[@]}" >/dev/null
 }
 
-# configure DIR [cmake options]: runs cmake, whose output is only shown if it fails.
+# configure DIR [cmake options]: runs cmake, whose output is only shown if it fails or leaves a part out.
 configure() {
     local dir=$1
     shift
@@ -63,6 +81,7 @@ configure() {
         die "configuring $dir failed"
     }
     mv "$dir.configure.log" "$dir/configure.log"
+    ! grep -q 'is left out' "$dir/configure.log" || left_out "$(grep 'is left out' "$dir/configure.log")"
 }
 
 # build_in DIR [cmake --build options]. A terminal shows each step in one line; a log gets every hundredth.
@@ -93,7 +112,7 @@ build_release() {
 # Builds everything except the tests, which are almost half of the work and not needed to try a server.
 build_programs() { build_release --target sdk/all core/all plugins/all packaging/all example-shop; }
 
-# left_out TEXT: a server works without the parts that need node, but CI must build them.
+# left_out TEXT: a server works without some parts, but CI must build them all.
 left_out() {
     [ -z "${CI:-}" ] || die "$*"
     echo "$*" >&2

@@ -23,7 +23,7 @@ fuzz_one() { # TARGET SECONDS
 # fail.
 verb_fuzz() {
     local seconds=${1:-5} targets
-    install_packages
+    install_for_tests
     install_missing clang libclang-rt-dev
     configure build-fuzz -DCMAKE_C_COMPILER=clang -DCMAKE_BUILD_TYPE=Debug -DKVS_SANITIZE=asan \
         -DKVS_FUZZ=ON -DCMAKE_C_FLAGS_DEBUG="-O1 -g1"

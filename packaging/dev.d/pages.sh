@@ -3,6 +3,7 @@
 
 # pages [FILE..]: tests the dashboard in a browser with real servers. With SCREENSHOTS=FOLDER it keeps screenshots.
 verb_pages() {
+    install_for_tests
     build_release
     can_build_pages || exit 1
     install_missing chromium

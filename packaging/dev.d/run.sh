@@ -2,14 +2,24 @@
 # shellcheck shell=bash
 
 # Uses real data: every package in the Debian package index of this machine becomes a JSON item, written with the
-# batch API. Then prints five requests with their responses.
+# batch API. A machine without such an index gets invented packages. Then prints five requests with their responses.
 
 LOAD_CHUNK=500 # operations of one batch
 
-# One batch line per package: {"op":"put","key":NAME,"content_type":"application/json","value":TEXT}.
-packages_as_operations() {
-    apt-cache dumpavail | LC_ALL=C awk -f packaging/dev.d/packages.awk
+# Prints packages in the format of the index, with the names, sections and sizes that five_requests asks for.
+invented_packages() {
+    local n name section
+    for ((n = 1; n <= 3000; n++)); do
+        name=libsample$n section=libs
+        [ $((n % 100)) != 0 ] || name=shell$n section=shells
+        [ $n != 100 ] || name=bash
+        printf 'Package: %s\nVersion: 1.%d\nSection: %s\nMaintainer: Team %d\n' $name $n $section $((n % 20))
+        printf 'Installed-Size: %d\nDescription: sample data\n\n' $((n * n / 5))
+    done
 }
+
+# One batch line per package: {"op":"put","key":NAME,"content_type":"application/json","value":TEXT}.
+packages_as_operations() { LC_ALL=C awk -f packaging/dev.d/packages.awk; }
 
 api() { curl --silent --show-error --fail-with-body --max-time 60 "$@"; }
 
@@ -35,10 +45,13 @@ progress() { # DONE TOTAL STARTED_NS
 
 load_packages() {
     local url=$1 work=$2 total=0 loaded=0 started failed chunk
-    say "loading this machine's package index"
-    packages_as_operations >"$work/operations"
+    if apt-cache dumpavail 2>/dev/null | packages_as_operations >"$work/operations" && [ -s "$work/operations" ]; then
+        say "loading this machine's package index"
+    else
+        say "loading invented packages, because this machine has no Debian package index"
+        invented_packages | packages_as_operations >"$work/operations"
+    fi
     total=$(wc -l <"$work/operations")
-    [ "$total" -gt 0 ] || die "apt-cache dumpavail printed no package: run apt-get update first"
     rm -f "$work"/chunk.*
     split -l $LOAD_CHUNK -a 4 "$work/operations" "$work/chunk."
     started=$(date +%s%N)

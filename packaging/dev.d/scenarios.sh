@@ -44,6 +44,7 @@ verb_scenarios() {
     for name in "${names[@]}"; do
         [[ " ${known[*]} " = *" $name "* ]] || die "scenarios: there is no '$name'; there are: ${known[*]}"
     done
+    install_for_tests
     build_release
     scenarios_failed=0
     for run in $(seq "$repeat"); do

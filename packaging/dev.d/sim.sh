@@ -7,7 +7,7 @@ verb_sim() {
     [ $# -eq 0 ] || shift
     [[ $seeds =~ ^[0-9]+(-[0-9]+)?$ ]] || die "sim: how many seeds, or which? packaging/dev sim 1000, packaging/dev sim 5000-6000"
     [[ $seeds = *-* ]] || seeds=1-$seeds
-    install_packages
+    install_for_tests
     configure build -DCMAKE_BUILD_TYPE=Release
     build_in build --target cluster_sim
     # Huge pages save a third of the time, because each seed is a process that allocates its memory again.

@@ -1,5 +1,4 @@
 # SPDX-License-Identifier: MIT
-pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
 add_executable(kvs-plugin-check main.c run.c descriptor.c elf.c options.c world.c live.c stand_in.c
   methods.c compression.c index.c persistence.c persistence_cut.c service.c
   transport.c transport_http.c echo.c consensus.c)

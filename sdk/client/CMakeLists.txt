@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: MIT
 # libkvs-client.so for programs, and its objects for unit tests, which need internal functions.
-pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
-pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
-pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 file(GLOB sources CONFIGURE_DEPENDS *.c)
 add_library(kvs-client-objects OBJECT ${sources})
 set_target_properties(kvs-client-objects PROPERTIES C_VISIBILITY_PRESET default)

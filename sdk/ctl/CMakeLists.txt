@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: MIT
 # kvsctl. Everything except main() is a library, so that tests can link it.
-pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
-pkg_check_modules(FYAML REQUIRED IMPORTED_TARGET libfyaml)
-pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
 # The scripts of packaging/completion as strings, for `kvsctl completion SHELL`.
 foreach(shell bash zsh fish)
   set(script ${PROJECT_SOURCE_DIR}/packaging/completion/kvsctl.${shell})

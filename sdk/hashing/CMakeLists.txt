@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 # kvs::hashing is static, for plugins and servers. libkvshash.so has the same code for other programs.
-pkg_check_modules(XXHASH REQUIRED libxxhash)
 add_library(kvshash STATIC hashing.c ring.c)
 set_target_properties(kvshash PROPERTIES EXPORT_NAME hashing)
 add_library(kvs::hashing ALIAS kvshash)

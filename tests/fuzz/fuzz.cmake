@@ -29,8 +29,6 @@ add_library(fuzz-btree OBJECT ${CMAKE_SOURCE_DIR}/plugins/index/btree/btree.c
 target_compile_definitions(fuzz-btree PRIVATE kvs_plugin_entry=fuzz_btree_entry)
 add_library(fuzz-lz4 OBJECT ${CMAKE_SOURCE_DIR}/plugins/compression/lz4/lz4.c)
 target_compile_definitions(fuzz-lz4 PRIVATE kvs_plugin_entry=fuzz_lz4_entry)
-pkg_check_modules(LZ4 REQUIRED IMPORTED_TARGET liblz4)
-pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 
 add_library(fuzz-world STATIC ${KVS_AREA_DIR}/fuzz_world.c)
 target_include_directories(fuzz-world PUBLIC ${KVS_AREA_DIR})

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
-find_program(KVS_PYTHON python3 REQUIRED)
-
+#
 #   kvs_scripts(signals.sh rights.py [ALONE] [LABELS short threads] [TIMEOUT 600] [ARGS ...])
 #
 # Adds scripts of this folder as tests named FOLDER_SCRIPT with the label integration. Each gets the source and the

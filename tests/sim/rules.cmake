@@ -29,7 +29,6 @@ function(broken_rule rule first service file old new)
 endfunction()
 if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   set(folder ${KVS_AREA_DIR}/cluster)
-  pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
   # A record is considered committed as soon as the leader has it.
   broken_rule(r1 1 storage replica/lead.c "&& r->match < hw" "&& r->match > hw")
   # A follower enters the ISR before it has all committed records.

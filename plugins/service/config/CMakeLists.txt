@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: MIT
-pkg_check_modules(GIT2 REQUIRED IMPORTED_TARGET libgit2)
-pkg_check_modules(FYAML REQUIRED IMPORTED_TARGET libfyaml)
-pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
-pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls)
+if(NOT GIT2_FOUND)
+  return()
+endif()
 include_directories(${CMAKE_CURRENT_SOURCE_DIR})
 kvs_plugin(KIND service NAME config
   SOURCES config.c sync.c check.c hints.c source.c process.c mirror.c validate.c

@@ -1,7 +1,4 @@
 # SPDX-License-Identifier: MIT
-pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
-pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
-pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
 kvs_plugin(KIND service NAME dashboard
   SOURCES dashboard.c pages.c session.c users.c cluster.c pass.c runs.c fill.c rows.c load.c
   LIBS kvshash kvs-load PkgConfig::JANSSON PkgConfig::SODIUM PkgConfig::ZLIB Threads::Threads)

@@ -1,5 +1,4 @@
 # SPDX-License-Identifier: MIT
-pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 kvs_plugin(KIND service NAME metadata LIBS jansson PkgConfig::SODIUM
   SOURCES metadata.c lead.c monitor.c members.c reach.c guide.c traffic.c map.c health.c events.c outages.c
     tables.c replicas.c cluster.c tokens.c peers.c admin.c quorum.c page.c methods.c schemas.c

@@ -1,7 +1,5 @@
 # SPDX-License-Identifier: MIT
 add_subdirectory(engine)
-pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
-pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 include_directories(${CMAKE_CURRENT_SOURCE_DIR})
 kvs_plugin(KIND service NAME storage
   SOURCES storage.c map.c answer.c

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: MIT
-pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
-pkg_check_modules(PROTOBUF_C REQUIRED IMPORTED_TARGET libprotobuf-c)
-pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls)
-find_program(PROTOC_C protoc-c REQUIRED)
+if(NOT KVS_PLUGIN_TRANSPORT_GRPC)
+  return()
+endif()
 
 # Generates the structures and descriptors of the public services, which transcode.c uses, and the
 # descriptions of all services for server reflection. Warnings are disabled for generated sources.

@@ -1,9 +1,4 @@
 # SPDX-License-Identifier: MIT
-pkg_check_modules(MHD REQUIRED IMPORTED_TARGET libmicrohttpd)
-pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
-pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
-pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls)
-
 add_library(kvs-refusal SHARED refusal.c)
 target_link_libraries(kvs-refusal PUBLIC PkgConfig::MHD PRIVATE kvs::sdk kvs-flags)
 set_target_properties(kvs-refusal PROPERTIES C_VISIBILITY_PRESET hidden

@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: MIT
-pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
-pkg_check_modules(MHD REQUIRED IMPORTED_TARGET libmicrohttpd)
-pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
-
+#
 #   bench_program(NAME [SOURCES file ...] LINK library ...)
 function(bench_program name)
   cmake_parse_arguments(B "" "" "SOURCES;LINK" ${ARGN})

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 # The partition engine as a library of its own, so that tests can link it without the service.
-pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 add_library(storage-engine STATIC partition.c name.c item.c slab.c record.c secondary.c build.c pointer.c write.c operation.c
   commit.c seal.c purge.c watch.c changes.c snapshot.c copy.c check.c idempotency.c replay.c former.c replica.c)
 target_include_directories(storage-engine PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
