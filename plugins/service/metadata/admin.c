@@ -19,9 +19,9 @@ static const char *subject(struct kvs_request *req, const char *kind, const char
 
 /* ---- jobs ------------------------------------------------------------------------------------ */
 
-static json_t *job_view(const struct meta_state *s, const struct meta_job *job)
+json_t *job_view(const struct meta_state *s, const struct meta_job *job)
 {
-    static const char *const KINDS[] = {"drain", "remove", "reassign"};
+    static const char *const KINDS[] = {"drain", "remove", "reassign", "replicate", "balance"};
     static const char *const STATES[] = {"running", "done", "failed", "canceled"};
     uint32_t left = state_job_left(s, job);
     json_t *o = json_pack("{s:I, s:s, s:s, s:I, s:o, s:{s:I, s:I}}", "id", (json_int_t)job->id,
@@ -32,13 +32,17 @@ static json_t *job_view(const struct meta_state *s, const struct meta_job *job)
                           "progress", "total", (json_int_t)(left > job->total ? left : job->total),
                           "left", (json_int_t)left);
 
-    if (job->kind == JOB_REASSIGN) {
+    if (job->table != 0) {
         const struct meta_table *t = state_table_by_id(s, job->table);
 
         (void)json_object_set_new(o, "table", t == NULL ? json_null() : json_string(t->name));
+    }
+    if (job->kind == JOB_REPLICATE) {
+        (void)json_object_set_new(o, "min_in_sync_replicas", json_integer(job->min_isr));
+    } else if (job->kind == JOB_REASSIGN) {
         (void)json_object_set_new(o, "partition", json_integer(job->partition));
         (void)json_object_set_new(o, "replicas", node_ids(s, job->target, job->target_count));
-    } else {
+    } else if (job->node[0] != '\0') {
         (void)json_object_set_new(o, "node", json_string(job->node));
     }
     return o;
@@ -48,8 +52,7 @@ static json_t *job_view(const struct meta_state *s, const struct meta_job *job)
  * and callers must not learn the names of other tables. */
 static int job_is_in(const struct meta_state *s, const struct meta_job *job, const char *globs)
 {
-    const struct meta_table *t =
-        job->kind == JOB_REASSIGN ? state_table_by_id(s, job->table) : NULL;
+    const struct meta_table *t = state_table_by_id(s, job->table);
 
     return t == NULL || table_is_in(t, globs);
 }
@@ -106,10 +109,8 @@ static void cancel_on_leader(struct metadata *self, struct kvs_request *req)
                      "the job (its new replicas may be needed already)", job_on_view);
 }
 
-/* Responds with 202 and the newest job that matches the request. node: "" for JOB_REASSIGN; table
- * and partition: 0 for other kinds of jobs. */
-static void accepted(struct metadata *self, struct kvs_request *req, uint32_t kind,
-                     const char *node, uint32_t table, uint32_t partition)
+void job_accepted(struct metadata *self, struct kvs_request *req, uint32_t kind, const char *node,
+                  uint32_t table, uint32_t partition)
 {
     const struct meta_state *s = &self->view->state;
 
@@ -134,7 +135,7 @@ static void drain_accepted(struct metadata *self, struct kvs_request *req)
     char id[META_NODE_ID_SIZE];
 
     metadata_arg_text(req, ARG_FIRST, id, sizeof id);
-    accepted(self, req, JOB_DRAIN, id, 0, 0);
+    job_accepted(self, req, JOB_DRAIN, id, 0, 0);
 }
 
 static void remove_accepted(struct metadata *self, struct kvs_request *req)
@@ -142,7 +143,7 @@ static void remove_accepted(struct metadata *self, struct kvs_request *req)
     char id[META_NODE_ID_SIZE];
 
     metadata_arg_text(req, ARG_FIRST, id, sizeof id);
-    accepted(self, req, JOB_REMOVE, id, 0, 0);
+    job_accepted(self, req, JOB_REMOVE, id, 0, 0);
 }
 
 static void propose_for_node(struct metadata *self, struct kvs_request *req, const char *op,
@@ -275,7 +276,7 @@ static void reassigned(struct metadata *self, struct kvs_request *req)
     const struct meta_table *t = partition_wanted(self, req, &partition);
 
     if (t != NULL) {
-        accepted(self, req, JOB_REASSIGN, "", t->id, partition);
+        job_accepted(self, req, JOB_REASSIGN, "", t->id, partition);
     }
 }
 

@@ -155,7 +155,8 @@ struct counters cluster_count(const struct meta_state *s)
             const struct meta_partition *p = &table->partitions[i];
 
             c.offline += p->leader < 0;
-            c.under_replicated += p->isr_count < p->replica_count;
+            c.under_replicated += p->isr_count < p->replica_count ||
+                                  p->replica_count < table->spec.replication_factor;
             c.under_min_isr += p->isr_count < table->spec.min_isr;
             c.refusing += p->leader < 0 || p->isr_count < table->spec.min_isr;
             c.moving += p->target_count > 0;
@@ -233,6 +234,7 @@ static void cluster_on_view(struct metadata *self, struct kvs_request *req)
                                         "moving", c.moving, "leader_imbalance_percent",
                                         (json_int_t)state_leader_imbalance(s), "unclean_elections",
                                         (json_int_t)s->unclean_elections));
+    (void)json_object_set_new(body, "suggestions", grow_suggestions(self, req->tables));
     (void)json_object_set_new(body, "configurations", configurations(self));
     (void)json_object_set_new(body, "feature_level",
                               json_integer((json_int_t)members_level(self, &behind)));

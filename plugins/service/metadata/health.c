@@ -145,6 +145,26 @@ static void add_refusal(struct look *l, const struct meta_table *t, enum refusal
     }
 }
 
+/* Reports partitions with fewer replicas than the table wants. */
+static void look_factor(struct look *l, const struct meta_table *t)
+{
+    int is_growing = state_growth_running(&l->self->view->state, t->id) != NULL;
+    char text[96], advice[64 + KVS_TABLE_NAME_SIZE_MAX];
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < t->spec.partitions; i++) {
+        count += t->partitions[i].replica_count < t->spec.replication_factor;
+    }
+    if (count > 0 && table_is_in(t, l->globs)) {
+        (void)snprintf(text, sizeof text, "has fewer than %u replicas of %u of %u partitions",
+                       t->spec.replication_factor, count, t->spec.partitions);
+        (void)snprintf(advice, sizeof advice, "kvsctl tables change %s --replication-factor %u",
+                       t->name, t->spec.replication_factor);
+        add(l, "warn", t->name, "too_few_replicas", text,
+            is_growing ? "wait for the job that is adding them" : advice);
+    }
+}
+
 static void look_table(struct look *l, const struct meta_table *t)
 {
     uint32_t count[REFUSALS + 1] = {0}, first[REFUSALS + 1] = {0};
@@ -310,11 +330,9 @@ static uint64_t lost_since(const struct look *l, const struct kvs_consensus_stat
 
 static void look_members(struct look *l)
 {
-    struct kvs_consensus_status st;
+    struct kvs_consensus_status st = metadata_quorum(l->self);
     int leaderless;
 
-    memset(&st, 0, sizeof st);
-    l->self->consensus->status(l->self->consensus_self, &st);
     leaderless = st.leader_id[0] == '\0';
     if (leaderless) {
         add(l, "bad", "cluster", "no_quorum",
@@ -352,6 +370,7 @@ json_t *health_reasons(struct metadata *self, const char *globs)
     look_clocks(&l);
     for (uint32_t k = 0; k < s->table_count; k++) {
         look_table(&l, s->tables[k]);
+        look_factor(&l, s->tables[k]);
     }
     if (l.hidden > 0) {
         (void)snprintf(text, sizeof text,

@@ -37,13 +37,19 @@ static void no_leader(struct metadata *self, struct kvs_request *req)
 
 /* ---- followers ------------------------------------------------------------------------------- */
 
+struct kvs_consensus_status metadata_quorum(const struct metadata *self)
+{
+    struct kvs_consensus_status status = {0};
+
+    self->consensus->status(self->consensus_self, &status);
+    return status;
+}
+
 uint32_t metadata_voters(const struct metadata *self)
 {
-    struct kvs_consensus_status st;
+    struct kvs_consensus_status st = metadata_quorum(self);
     uint32_t voters = 0;
 
-    memset(&st, 0, sizeof st);
-    self->consensus->status(self->consensus_self, &st);
     for (uint32_t i = 0; i < st.member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
         voters += st.members[i].role == KVS_ROLE_VOTER;
     }
@@ -71,11 +77,9 @@ const char *metadata_member_url(const struct meta_member *m)
  * yet. */
 static const char *leader_url(const struct metadata *self)
 {
-    struct kvs_consensus_status st;
+    struct kvs_consensus_status st = metadata_quorum(self);
     const struct meta_member *m;
 
-    memset(&st, 0, sizeof st);
-    self->consensus->status(self->consensus_self, &st);
     m = st.leader_id[0] == '\0' || strcmp(st.leader_id, st.id) == 0
             ? NULL
             : state_member(&self->view->state, st.leader_id);

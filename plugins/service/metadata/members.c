@@ -57,11 +57,9 @@ void members_ask(struct metadata *self)
 uint32_t members_level(const struct metadata *self, const char **ret_behind)
 {
     const struct meta_state *s = &self->view->state;
-    struct kvs_consensus_status st;
+    struct kvs_consensus_status st = metadata_quorum(self);
     uint32_t least = META_LEVEL;
 
-    memset(&st, 0, sizeof st);
-    self->consensus->status(self->consensus_self, &st);
     for (uint32_t i = 0; i < st.member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
         const struct meta_member *m = state_member(s, st.members[i].id);
         uint32_t level = m == NULL || m->level == 0 ? 1 : m->level;

@@ -434,6 +434,7 @@ static void drain_on_loop(void *arg)
         w->late(self, w->req);
     }
     kvs_timer_end(self->host, &self->monitor);
+    join_end(self);
 }
 
 static void metadata_drain(void *arg, void (*done)(void *done_arg), void *done_arg)
@@ -481,6 +482,12 @@ static const struct kvs_opt OPTIONS[] = {
      .offset = offsetof(struct metadata_conf, session_timeout_ms),
      .help = "Time after which a storage server that sends no heartbeats is fenced. The cluster "
              "setting of the same name overrides this option."},
+    {.name = "join",
+     .type = KVS_OPT_LIST,
+     .flags = KVS_OPT_COMMAS,
+     .offset = offsetof(struct metadata_conf, join),
+     .help = "Addresses of servers whose cluster this one joins, such as https://one:9200. Needs "
+             "`join: true` for the consensus plugin, and an empty data directory."},
     KVS_OPTS_END,
 };
 

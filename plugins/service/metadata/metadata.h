@@ -51,6 +51,7 @@
 struct metadata_conf {
     uint64_t session_timeout_ms;
     const char *cluster_name;
+    struct kvs_str_list join;
 };
 
 struct event {
@@ -128,6 +129,16 @@ struct member_watch {
     char id[META_NODE_ID_SIZE], url[sizeof(struct meta_endpoint)], configuration[64];
 };
 
+/* The attempts of this server to join a cluster; join.c. */
+struct joining {
+    struct kvs_call call;
+    char *body; /* NULL: no call in progress */
+    uint64_t asked_ns;
+    uint32_t tries, admitted, ended;
+    uint32_t had_data; /* it belonged to a cluster when it asked */
+    char why[384];
+};
+
 struct metadata {
     const struct kvs_host *host;
     const struct metadata_conf *conf;
@@ -176,6 +187,10 @@ struct metadata {
     struct kvs_call telling; /* the call in which a follower reports its address to the leader */
     char *telling_body;      /* NULL: no such call in progress */
     uint64_t told_ns;
+    struct joining joining;
+    /* The last standby that has asked to vote while there was only one voter, and when. */
+    char candidate[META_NODE_ID_SIZE];
+    uint64_t candidate_ns;
     struct kvs_metric_ref *metrics[4];
     uint32_t tokens_told; /* the host has the cluster's tokens */
     pthread_mutex_t guide_lock;
@@ -215,6 +230,10 @@ int metadata_ask_leader(struct metadata *self, struct kvs_request *req);
 const char *metadata_member_url(const struct meta_member *m);
 /* The first HTTP address, or NULL. */
 const char *endpoint_http(const struct meta_endpoint *list, uint32_t count);
+/* What this server knows about the quorum. */
+struct kvs_consensus_status metadata_quorum(const struct metadata *self);
+/* The member with this id, or NULL. */
+const struct kvs_member *quorum_member(const struct kvs_consensus_status *st, const char *id);
 /* The number of known voters in the quorum. */
 uint32_t metadata_voters(const struct metadata *self);
 /* On loop 0: runs `fn` when the view has at least that version, or `late` after wait_ms. */
@@ -274,6 +293,10 @@ int monitor_claimed(const struct metadata *self, uint32_t slot);
 void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats);
 void traffic_show(const struct metadata *self, uint32_t slot, json_t *o);
 const char *traffic_configuration(const struct metadata *self, uint32_t slot); /* "": unknown */
+struct node_memory {
+    uint64_t used, limit; /* in bytes; 0: unknown, or no limit */
+};
+struct node_memory traffic_memory(const struct metadata *self, uint32_t slot);
 /* How much of its memory limit the node uses; 0: there is no limit, or the node is down. */
 uint32_t traffic_memory_percent(const struct metadata *self, uint32_t slot);
 /* *ret_off_ms: how far the node's clock is ahead of this server's. Returns 0 if it is unknown. */
@@ -335,6 +358,18 @@ int table_is_in(const struct meta_table *t, const char *globs);
 struct meta_table *tables_wanted(struct metadata *self, struct kvs_request *req);
 /* replicas.c */
 void tables_partitions(void *self, struct kvs_request *req);
+/* Asks the replicas of the table for their size. fn gets the bytes of memory of each partition; 0
+ * if no replica has responded. */
+typedef void replicas_fn(struct metadata *self, struct kvs_request *req, const uint64_t *sizes);
+void replicas_measure(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
+                      replicas_fn *fn);
+/* grow.c */
+kvs_handler_fn cluster_balance;
+/* Whether the table can get this replication factor; 0 after refusing the request. */
+int grow_may_replicate(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
+                       uint32_t factor, const uint64_t *sizes);
+/* Next steps for a cluster that works, as in GET /v1/cluster. globs: see kvs_request.tables. */
+json_t *grow_suggestions(const struct metadata *self, const char *globs);
 /* cluster.c */
 kvs_handler_fn nodes_list, nodes_get, cluster_get, configuration_get, configuration_set;
 json_t *node_view(const struct meta_node *n);
@@ -352,9 +387,18 @@ kvs_handler_fn nodes_register, nodes_heartbeat, partitions_alter;
 /* admin.c */
 kvs_handler_fn nodes_drain, nodes_undrain, nodes_remove, nodes_snapshot, partitions_reassign,
     partitions_elect_unclean, tables_elect_preferred, jobs_list, jobs_get, jobs_cancel;
+json_t *job_view(const struct meta_state *s, const struct meta_job *job);
+/* Responds with 202 and the newest job that has these values, which are "" or 0 where they do not
+ * apply to its kind. */
+void job_accepted(struct metadata *self, struct kvs_request *req, uint32_t kind, const char *node,
+                  uint32_t table, uint32_t partition);
+/* join.c */
+#define QUORUM_VOTERS_WANTED 3u /* servers that join later stay standbys */
+void join_tick(struct metadata *self, uint64_t now);
+void join_end(struct metadata *self);
 /* quorum.c */
-kvs_handler_fn quorum_get, quorum_endpoints, quorum_add, quorum_remove, quorum_transfer,
-    quorum_snapshot;
+kvs_handler_fn quorum_get, quorum_join, quorum_endpoints, quorum_add, quorum_remove,
+    quorum_transfer, quorum_snapshot;
 
 /* tokens.c */
 kvs_handler_fn tokens_list, tokens_create, tokens_delete;
@@ -363,7 +407,7 @@ kvs_handler_fn tokens_list, tokens_create, tokens_delete;
 void tokens_tell(struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 38
+#define METADATA_METHOD_COUNT 40
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

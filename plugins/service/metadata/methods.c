@@ -64,6 +64,11 @@ static const struct kvs_param PARTITION_PARAMS[] = {
     MAP_VERSION,
 };
 
+static const struct kvs_param BALANCE_PARAMS[] = {
+    KVS_QUERY("dry_run", BOOL, .fallback = "false", .help = "only show what would change"),
+    MAP_VERSION,
+};
+
 static const struct kvs_param EVENT_PARAMS[] = {
     KVS_QUERY("after", UINT, .min = 0, .max = INT64_MAX, .help = "only events with a higher id"),
     PAGE_PARAMS,
@@ -131,6 +136,10 @@ static const struct kvs_answer PREFERRED_ANSWER[] = {
 static const struct kvs_answer ACCEPTED[] = {KVS_ANSWER(202, "application/json", "Job",
                                                         "Location " METADATA_MAP_VERSION,
                                                         "the job that performs the request")};
+static const struct kvs_answer BALANCE_ANSWERS[] = {
+    ONE_ANSWER(200, "Balance", "with dry_run: what would change"),
+    KVS_ANSWER(202, "application/json", "Job", "Location " METADATA_MAP_VERSION,
+               "the job that performs the request")};
 static const struct kvs_answer SNAPSHOT_BEGUN[] = {
     ONE_ANSWER(202, "NodeSnapshot", "the server has started; GET shows the progress")};
 static const struct kvs_answer SNAPSHOT_ANSWER[] = {
@@ -172,8 +181,7 @@ const struct kvs_method METADATA_METHODS[] = {
         .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(TABLE_PARAM),
         KVS_ANSWERS(TABLE_ANSWER), .body_types = "application/json application/merge-patch+json",
         .body_schema = "TablePatch", .body_size_max = BODY_MAX,
-        .summary =
-            "Change the ttl, acks, min_in_sync_replicas, limits or secondary indexes of a table"),
+        .summary = "Change the ttl, acks, replication, limits or secondary indexes of a table"),
     KVS_METHOD("tables.drop", DELETE, "/v1/tables/{table}", OPERATOR, tables_drop,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(DROP_PARAMS), KVS_ANSWERS(DROPPED),
                .summary = "Delete a table and all its items"),
@@ -187,6 +195,9 @@ const struct kvs_method METADATA_METHODS[] = {
     KVS_METHOD("cluster.get", GET, "/v1/cluster", VIEWER, cluster_get, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(CLUSTER_ANSWER),
                .summary = "Get the health of the cluster, with reasons and counters"),
+    KVS_METHOD("cluster.balance", POST, "/v1/cluster/balance", OPERATOR, cluster_balance,
+               .flags = KVS_METHOD_WRITE, KVS_PARAMS(BALANCE_PARAMS), KVS_ANSWERS(BALANCE_ANSWERS),
+               .summary = "Even out replicas and leaders between the storage servers"),
     KVS_METHOD("events.list", GET, "/v1/events", VIEWER, events_list, KVS_PARAMS(EVENT_PARAMS),
                KVS_ANSWERS(EVENTS_ANSWER),
                .summary = "List recent events of servers, tables, leaders and jobs, oldest first"),
@@ -256,6 +267,10 @@ const struct kvs_method METADATA_METHODS[] = {
                .flags = KVS_METHOD_BODY_REQUIRED, KVS_ANSWERS(OBJECT_ANSWER),
                .body_types = "application/json", .body_size_max = BODY_MAX,
                .summary = "Set the address of a member, as reported by it"),
+    KVS_METHOD("quorum.join", NONE, NULL, PEER, quorum_join,
+               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_LONG_POLL, KVS_ANSWERS(QUORUM_ANSWER),
+               .body_types = "application/json", .body_size_max = BODY_MAX,
+               .summary = "Admit the caller to the quorum, or let it vote"),
     KVS_METHOD("quorum.add", POST, "/v1/quorum/members", ADMIN, quorum_add,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_LONG_POLL,
                KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(MEMBER_ANSWER), .body_types = "application/json",

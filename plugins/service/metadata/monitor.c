@@ -390,6 +390,7 @@ void monitor_tick(void *arg)
 
     init_cluster(self);
     metadata_drop_canceled(self);
+    join_tick(self, now);
     if (self->view != NULL && !self->draining) {
         name_self(self, now);
     }

@@ -7,6 +7,8 @@
 #include "metadata.h"
 
 #define CHANGE_TIMEOUT_MS 60000u /* a new member must catch up first */
+#define JOIN_TIMEOUT_MS   10000u /* a server that joins tries again */
+#define CANDIDATE_NS      UINT64_C(2000000000)
 
 enum { ARG_ID = 0 };
 
@@ -53,17 +55,14 @@ void quorum_get(void *self, struct kvs_request *req)
 
 /* ---- addresses of members -------------------------------------------------------------------- */
 
-static int is_member(const struct metadata *self, const char *id)
+const struct kvs_member *quorum_member(const struct kvs_consensus_status *st, const char *id)
 {
-    struct kvs_consensus_status st;
-    int found = 0;
-
-    memset(&st, 0, sizeof st);
-    self->consensus->status(self->consensus_self, &st);
-    for (uint32_t i = 0; i < st.member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
-        found |= strcmp(st.members[i].id, id) == 0;
+    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        if (strcmp(st->members[i].id, id) == 0) {
+            return &st->members[i];
+        }
     }
-    return found;
+    return NULL;
 }
 
 static void endpoints_told(struct metadata *self, struct kvs_request *req)
@@ -75,11 +74,12 @@ static void endpoints_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *body = metadata_body(self, req);
     const char *id = json_string_value(json_object_get(body, "id"));
+    struct kvs_consensus_status st = metadata_quorum(self);
 
     if (body == NULL) {
         return;
     }
-    if (id == NULL || !is_member(self, id)) { /* a removed member that is still running */
+    if (id == NULL || quorum_member(&st, id) == NULL) { /* a removed member that is still running */
         metadata_problem(self, req, 404, "member_not_found", 0,
                          "'%.64s' does not belong to the quorum", id == NULL ? "" : id);
     } else {
@@ -126,8 +126,24 @@ static void refused(struct quorum_op *op, int rc)
         }
         break;
     case KVS_ECONFLICT:
-        metadata_problem(self, op->req, 409, "quorum_at_risk", 0,
-                         "after this change, too few of the members would be up");
+        metadata_problem(self, op->req, 409, "quorum_at_risk", 0, "%s",
+                         op->change == CHANGE_ADD
+                             ? "the new member refuses: it has the data directory of another "
+                               "cluster, or another id. Start it with an empty directory"
+                             : "after this change, too few of the members would be up");
+        break;
+    case KVS_EUNREACHABLE:
+        metadata_problem(
+            self, op->req, 503, "not_ready", 1,
+            "the leader cannot reach '%s' at %s: check `listen` and `advertise` of its "
+            "consensus plugin, its cluster secret, and firewalls",
+            op->id, op->address);
+        break;
+    case KVS_ETOOMANY:
+        metadata_problem(self, op->req, 409, "limit_reached", 0,
+                         "the quorum has %u members, which is the maximum: add further servers as "
+                         "storage servers",
+                         KVS_CONSENSUS_MEMBER_MAX);
         break;
     case KVS_EBUSY:
         metadata_problem(self, op->req, 503, "busy", 1,
@@ -135,7 +151,9 @@ static void refused(struct quorum_op *op, int rc)
         break;
     case KVS_ENOTSUP:
         metadata_problem(self, op->req, 409, "conflict", 0,
-                         "the consensus plugin cannot change the quorum");
+                         "'%s' cannot have fellow members: set `listen` of its consensus plugin, "
+                         "and reload it",
+                         self->host->node_id);
         break;
     case KVS_EINVAL:
         metadata_problem(self, op->req, 400, "invalid_body", 0,
@@ -182,7 +200,7 @@ static void change_begin(struct quorum_op *op)
     void *cs = self->consensus_self;
     int rc = KVS_ESTATE;
 
-    op->p.timeout_ms = CHANGE_TIMEOUT_MS;
+    op->p.timeout_ms = op->p.timeout_ms != 0 ? op->p.timeout_ms : CHANGE_TIMEOUT_MS;
     op->p.cb = change_done;
     if (!self->draining) {
         switch ((enum change)op->change) {
@@ -263,6 +281,74 @@ static void add_on_leader(struct metadata *self, struct kvs_request *req)
     json_decref(body);
 }
 
+/* Whether a standby that asks for it should vote now. Two voters are worse than one, because the
+ * failure of either stops the quorum. So the second one votes only when a third is waiting. */
+static int may_vote(struct metadata *self, const char *id)
+{
+    const struct meta_member *m = state_member(&self->view->state, id);
+    uint64_t now = kvs_mono_ns(self->host);
+    uint32_t voters = metadata_voters(self);
+    const char *behind;
+    int has_partner = self->candidate[0] != '\0' && strcmp(self->candidate, id) != 0 &&
+                      now - self->candidate_ns < CANDIDATE_NS;
+
+    if (voters >= QUORUM_VOTERS_WANTED || m == NULL || m->level < members_level(self, &behind)) {
+        return 0;
+    }
+    (void)snprintf(self->candidate, sizeof self->candidate, "%s", id);
+    self->candidate_ns = now;
+    return voters > 1 || has_partner;
+}
+
+/* See join.c. cluster_id: that of the caller's data; "": it has none yet. */
+static void join_judge(struct quorum_op *op, const char *cluster_id)
+{
+    struct metadata *self = op->self;
+    const struct meta_state *s = &self->view->state;
+    struct kvs_consensus_status st = metadata_quorum(self);
+    const struct kvs_member *m = quorum_member(&st, op->id);
+    const struct meta_node *n = state_node(s, op->id, NULL);
+    int is_new = cluster_id[0] == '\0';
+
+    if (!is_new && strcmp(cluster_id, s->cluster_id) != 0) {
+        metadata_problem(self, op->req, 409, "foreign_cluster", 0,
+                         "the data directory of '%s' belongs to another cluster: give it an empty "
+                         "one, and move its tables with backup and restore",
+                         op->id);
+    } else if (!is_new && m == NULL) {
+        metadata_problem(self, op->req, 404, "member_not_found", 0,
+                         "'%s' was removed from the quorum", op->id);
+    } else if (is_new &&
+               (m != NULL ? m->role != KVS_ROLE_SPARE : n != NULL && n->state != NODE_FENCED)) {
+        metadata_problem(self, op->req, 409, "already_exists", 0,
+                         "the cluster has a server '%s': choose another node.id or, if this one "
+                         "has lost its data, run `kvsctl quorum remove` first",
+                         op->id);
+    } else if (is_new || (m->role != KVS_ROLE_VOTER && may_vote(self, op->id))) {
+        op->role = is_new ? KVS_ROLE_STANDBY : KVS_ROLE_VOTER;
+        op->p.timeout_ms = JOIN_TIMEOUT_MS;
+        change_begin(op);
+    } else {
+        reply_quorum(self, op->req, 200, 0);
+    }
+}
+
+static void join_on_leader(struct metadata *self, struct kvs_request *req)
+{
+    json_t *body = metadata_body(self, req);
+    struct quorum_op *op = body == NULL ? NULL : op_new(self, req, CHANGE_ADD);
+    char cluster_id[sizeof self->view->state.cluster_id] = "";
+
+    if (op != NULL && take_text(body, "id", op->id, sizeof op->id) &&
+        take_text(body, "address", op->address, sizeof op->address) &&
+        take_text(body, "cluster_id", cluster_id, sizeof cluster_id)) {
+        join_judge(op, cluster_id);
+    } else if (op != NULL) {
+        refused(op, KVS_EINVAL);
+    }
+    json_decref(body);
+}
+
 static void remove_on_leader(struct metadata *self, struct kvs_request *req)
 {
     struct quorum_op *op = op_new(self, req, CHANGE_REMOVE);
@@ -298,6 +384,7 @@ static void snapshot_on_view(struct metadata *self, struct kvs_request *req)
 }
 
 METADATA_HANDLER(quorum_add, NEED_LEADER, add_on_leader);
+METADATA_HANDLER(quorum_join, NEED_LEADER, join_on_leader);
 METADATA_HANDLER(quorum_remove, NEED_LEADER, remove_on_leader);
 METADATA_HANDLER(quorum_transfer, NEED_LEADER, transfer_on_leader);
 

@@ -24,6 +24,8 @@ struct asked {
 struct survey {
     struct metadata *self;
     struct kvs_request *req;
+    replicas_fn *fn; /* NULL: respond with the partitions */
+    int digest;
     struct kvs_call_arg args[2];
     uint32_t table_id, partition_count;
     uint32_t count, left;
@@ -94,6 +96,28 @@ static json_t *partition_json(const struct survey *v, const struct meta_table *t
     return o;
 }
 
+static void survey_sizes(struct survey *v)
+{
+    uint64_t *sizes = kvs_arena_alloc(&v->req->arena, v->partition_count * sizeof *sizes);
+
+    if (sizes == NULL) {
+        metadata_problem(v->self, v->req, 507, "no_memory", 1, "the server is out of memory");
+        return;
+    }
+    for (uint32_t i = 0; i < v->partition_count; i++) {
+        json_int_t most = 0;
+
+        for (uint32_t k = 0; k < v->count; k++) {
+            json_int_t size =
+                json_integer_value(json_object_get(row_of(&v->nodes[k], i), "memory_bytes"));
+
+            most = size > most ? size : most;
+        }
+        sizes[i] = (uint64_t)most;
+    }
+    v->fn(v->self, v->req, sizes);
+}
+
 static void survey_answer(struct survey *v)
 {
     struct meta_table *t = tables_wanted(v->self, v->req);
@@ -102,6 +126,8 @@ static void survey_answer(struct survey *v)
     if (t != NULL && (t->id != v->table_id || t->spec.partitions != v->partition_count)) {
         metadata_problem(v->self, v->req, 503, "table_changed", 1,
                          "the table was deleted and created again in the meantime");
+    } else if (t != NULL && v->fn != NULL) {
+        survey_sizes(v);
     } else if (t != NULL) {
         list = json_array();
         for (uint32_t i = 0; i < v->partition_count; i++) {
@@ -171,7 +197,7 @@ static void on_status(struct kvs_call *call, int rc)
 static void ask_node(struct asked *a, const struct meta_node *n)
 {
     struct survey *v = a->of;
-    int slow = v->req->args[ARG_DIGEST].u != 0 || strcmp(v->self->host->node_id, a->id) == 0;
+    int slow = v->digest || strcmp(v->self->host->node_id, a->id) == 0;
 
     a->call = (struct kvs_call){.method = "storage.status",
                                 .args = v->args,
@@ -207,26 +233,23 @@ static int nodes_find(struct survey *v, const struct meta_state *s, const struct
     return v->nodes != NULL;
 }
 
-static void partitions_on_view(struct metadata *self, struct kvs_request *req)
+void replicas_measure(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
+                      replicas_fn *fn)
 {
     const struct meta_state *s = &self->view->state;
-    struct meta_table *t = tables_wanted(self, req);
-    struct survey *v;
+    struct survey *v = kvs_arena_alloc(&req->arena, sizeof *v);
 
-    if (t == NULL) {
-        return;
-    }
-    v = kvs_arena_alloc(&req->arena, sizeof *v);
     if (v != NULL) {
         memset(v, 0, sizeof *v);
         v->self = self;
         v->req = req;
+        v->fn = fn;
+        v->digest = fn == NULL && req->args[ARG_DIGEST].u != 0;
         v->table_id = t->id;
         v->partition_count = t->spec.partitions;
         v->args[0] = (struct kvs_call_arg){
             "table", kvs_slice_str(kvs_arena_printf(&req->arena, "%u", t->id))};
-        v->args[1] = (struct kvs_call_arg){
-            "digest", kvs_slice_str(req->args[ARG_DIGEST].u != 0 ? "true" : "false")};
+        v->args[1] = (struct kvs_call_arg){"digest", kvs_slice_str(v->digest ? "true" : "false")};
     }
     if (v == NULL || v->args[0].value.ptr == NULL || !nodes_find(v, s, t)) {
         metadata_problem(self, req, 507, "no_memory", 1, "the server is out of memory");
@@ -237,6 +260,15 @@ static void partitions_on_view(struct metadata *self, struct kvs_request *req)
         ask_node(&v->nodes[i], &s->nodes[v->nodes[i].slot]);
     }
     survey_one_less(v);
+}
+
+static void partitions_on_view(struct metadata *self, struct kvs_request *req)
+{
+    const struct meta_table *t = tables_wanted(self, req);
+
+    if (t != NULL) {
+        replicas_measure(self, req, t, NULL);
+    }
 }
 
 METADATA_HANDLER(tables_partitions, NEED_FRESH, partitions_on_view);

@@ -31,10 +31,12 @@
 const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Object", "object"},
     {"TableSpec", "{partitions?: " SPEC ", " FIRST_EPOCH "}"},
-    {"TablePatch",
-     "{" ALTERABLE ", add_indexes?: " INDEXES ", drop_indexes?: [string], " FIRST_EPOCH "}"},
+    {"TablePatch", "{" ALTERABLE ", add_indexes?: " INDEXES
+                   ", drop_indexes?: [string], replication_factor?: integer 1..9 (A job adds or "
+                   "removes replicas.), " FIRST_EPOCH "}"},
     {"Table", "{id: integer, state?: string, created_at?: integer, ttl_ms?: integer, hash: "
-              "{algorithm?: string, version?: integer, seed?: string}, partitions: " SPEC "}"},
+              "{algorithm?: string, version?: integer, seed?: string}, job?: Job (After a change "
+              "of replication_factor.), partitions: " SPEC "}"},
     {"Tables", "{next?: string, tables: [Table]}"},
     {"Partitions", "{partitions: [Partition]}"},
     {"Partition", "{id?: integer, leader: string|null, leader_epoch: integer, partition_epoch?: "
@@ -52,10 +54,14 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Preferred", "{partitions: integer, led_by_preferred: integer}"},
     {"Reassignment", "{replicas: [string]}"},
     {"UncleanElection", "{node?: string|null, accept_data_loss: true}"},
-    {"Job", "{id: integer, kind: 'drain'|'remove'|'reassign', state: "
+    {"Job", "{id: integer, kind: 'drain'|'remove'|'reassign'|'replicate'|'balance', state: "
             "'running'|'done'|'failed'|'canceled', created_at?: integer, finished_at?: "
             "integer|null, progress: {total?: integer, left?: integer}, node?: string, table?: "
-            "string|null, partition?: integer, replicas?: [string]}"},
+            "string|null, partition?: integer, replicas?: [string], min_in_sync_replicas?: integer "
+            "(Of the table when the job is done.)}"},
+    {"Balance", "{partitions: integer (How many would change.), copies: integer (Replicas that "
+                "would be copied.), nodes: [{id: string, holds: integer, holds_after: integer, "
+                "leads: integer, leads_after: integer}]}"},
     {"Jobs", "{next?: string, jobs: [Job]}"},
     {"QuorumMember", "{id: string, address: string (host:port of its consensus listener), role?: "
                      "'voter'|'standby'}"},
@@ -76,7 +82,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Cluster",
      "{status: 'healthy'|'degraded'|'unavailable', name?: string, reasons: [{severity: "
      "'warn'|'bad', subject: string, code: string, text: string, since_at: integer, advice?: "
-     "string}], cluster_id?: string, map_version?: integer, version?: string, jobs_running?: "
+     "string}], suggestions?: [{code: string, text: string, advice?: string, command?: string}] "
+     "(Next steps; they do not affect the status.), cluster_id?: string, map_version?: integer, "
+     "version?: string, jobs_running?: "
      "integer, feature_level?: integer (The level that all metadata servers support; it rises when "
      "the last one is upgraded.), configurations?: {*: [string]} (Versions of the config server's "
      "configuration in effect, each with the servers that use it.), nodes?: {*: integer}, tables?: "

@@ -232,16 +232,57 @@ static void altered(struct metadata *self, struct kvs_request *req)
     }
 }
 
-static void alter_on_view(struct metadata *self, struct kvs_request *req)
+/* Like altered, with the job that changes the replication factor. It may have ended already. */
+static void replicated(struct metadata *self, struct kvs_request *req)
+{
+    const struct meta_state *s = &self->view->state;
+    const struct meta_table *t = tables_wanted(self, req);
+    json_t *o = t == NULL ? NULL : table_view(t);
+
+    for (uint32_t i = 0; o != NULL && i < s->job_count; i++) {
+        if (s->jobs[i].kind == JOB_REPLICATE && s->jobs[i].table == t->id) {
+            (void)json_object_set_new(o, "job", job_view(s, &s->jobs[i]));
+        }
+    }
+    if (t != NULL) {
+        metadata_reply(self, req, 200, o);
+    }
+}
+
+/* Moves the replication factor, and min ISR with it, from the body to *spec. Unless the body says
+ * otherwise, min ISR stays as it is if that is possible, and becomes 2 after a factor of 1. */
+static int take_factor(json_t *body, struct meta_spec *spec, const char **ret_member,
+                       struct kvs_error *err)
+{
+    json_t *part = json_pack("{s:s, s:O, s:O*}", "name", "t", "replication_factor",
+                             json_object_get(body, "replication_factor"), "min_in_sync_replicas",
+                             json_object_get(body, "min_in_sync_replicas"));
+    char name[KVS_TABLE_NAME_SIZE_MAX + 1];
+    struct meta_spec was = *spec;
+    int rc = spec_parse(part, SPEC_CREATE, spec, name, NULL, ret_member, err);
+
+    if (json_object_get(part, "min_in_sync_replicas") == NULL && was.replication_factor > 1) {
+        spec->min_isr =
+            was.min_isr < spec->replication_factor ? was.min_isr : spec->replication_factor;
+    }
+    (void)json_object_del(body, "replication_factor");
+    (void)json_object_del(body, "min_in_sync_replicas");
+    json_decref(part);
+    return rc;
+}
+
+/* sizes: of the partitions; NULL: not measured yet. */
+static void alter(struct metadata *self, struct kvs_request *req, const uint64_t *sizes)
 {
     struct meta_table *t = tables_wanted(self, req);
-    json_t *body = t == NULL ? NULL : metadata_body(self, req);
+    json_t *body = t == NULL ? NULL : metadata_body(self, req), *command;
+    int replicates = json_object_get(body, "replication_factor") != NULL, rc;
+    const struct meta_job *job;
     const char *member;
     struct kvs_error err;
     struct meta_spec spec;
     json_int_t epoch;
     uint32_t next_id;
-    int rc;
 
     if (body == NULL || !take_first_epoch(self, req, body, &epoch)) {
         json_decref(body);
@@ -249,19 +290,33 @@ static void alter_on_view(struct metadata *self, struct kvs_request *req)
     }
     spec = t->spec;
     next_id = t->next_index_id;
-    rc = spec_parse(body, SPEC_ALTER, &spec, NULL, &next_id, &member, &err);
+    job = replicates ? state_growth_running(&self->view->state, t->id) : NULL;
+    spec.min_isr =
+        job != NULL ? job->min_isr : spec.min_isr; /* a repeated request changes nothing */
+    rc = replicates ? take_factor(body, &spec, &member, &err) : 0;
+    rc = rc != 0 ? rc : spec_parse(body, SPEC_ALTER, &spec, NULL, &next_id, &member, &err);
     rc = rc != 0 ? rc : spec_check(&spec, &t->spec, &err);
     if (rc != 0) {
         spec_problem(self, req, rc, member, &err);
-        json_decref(body);
-        return;
+    } else if (replicates && sizes == NULL) {
+        replicas_measure(self, req, t, alter);
+    } else if (!replicates || grow_may_replicate(self, req, t, spec.replication_factor, sizes)) {
+        spec_plain(body, &spec);
+        command =
+            json_pack("{s:s, s:s, s:O, s:o*}", "op", "table.alter", "name", t->name, "body", body,
+                      "replicate",
+                      !replicates ? NULL
+                                  : json_pack("{s:i, s:i}", "factor", (int)spec.replication_factor,
+                                              "min_isr", (int)spec.min_isr));
+        metadata_propose(self, req, with_first_epoch(command, epoch),
+                         subject(req, kvs_slice_str(t->name)), replicates ? replicated : altered);
     }
-    spec_plain(body, &spec);
-    metadata_propose(self, req,
-                     with_first_epoch(json_pack("{s:s, s:s, s:o}", "op", "table.alter", "name",
-                                                t->name, "body", body),
-                                      epoch),
-                     subject(req, kvs_slice_str(t->name)), altered);
+    json_decref(body);
+}
+
+static void alter_on_view(struct metadata *self, struct kvs_request *req)
+{
+    alter(self, req, NULL);
 }
 
 static void dropped(struct metadata *self, struct kvs_request *req)

@@ -154,14 +154,20 @@ const char *traffic_configuration(const struct metadata *self, uint32_t slot)
     return t == NULL ? "" : t->configuration;
 }
 
-uint32_t traffic_memory_percent(const struct metadata *self, uint32_t slot)
+struct node_memory traffic_memory(const struct metadata *self, uint32_t slot)
 {
     const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
 
-    return t == NULL || t->value[FIGURE_LIMIT] == 0 ||
-                   self->view->state.nodes[slot].state == NODE_FENCED
-               ? 0
-               : (uint32_t)(t->value[FIGURE_POINT] * 100 / t->value[FIGURE_LIMIT]);
+    return t == NULL || self->view->state.nodes[slot].state == NODE_FENCED
+               ? (struct node_memory){0}
+               : (struct node_memory){t->value[FIGURE_POINT], t->value[FIGURE_LIMIT]};
+}
+
+uint32_t traffic_memory_percent(const struct metadata *self, uint32_t slot)
+{
+    struct node_memory m = traffic_memory(self, slot);
+
+    return m.limit == 0 ? 0 : (uint32_t)(m.used * 100 / m.limit);
 }
 
 int traffic_clock(const struct metadata *self, uint32_t slot, int64_t *ret_off_ms)

@@ -210,6 +210,7 @@ enum trouble_kind {
     TROUBLE_CANCEL,  /* a move is canceled (R12) */
     TROUBLE_REMOVE,  /* node: is removed, and returns as a new one */
     TROUBLE_DEAF,    /* node: is removed while it cannot reach the metadata servers (R14) */
+    TROUBLE_GROW,    /* a replication factor changes, or the servers are balanced */
     TROUBLE_KINDS,
 };
 

@@ -173,6 +173,22 @@ static void come_again(void *arg)
     world_after(t->world, AGAIN_MS * MS, come_again, arg);
 }
 
+/* Changes a replication factor, or balances the servers. */
+static void grow(const struct trouble *t)
+{
+    struct act *a;
+
+    if (t->amount % 3 == 0) {
+        act_ask(act_new(t->world, "cluster.balance", "dry_run", "false"));
+        return;
+    }
+    a = act_new(t->world, "tables.alter", "table", t->amount % 3 == 1 ? "hash" : "tree");
+    (void)snprintf(a->text, sizeof a->text, "{\"replication_factor\":%u}",
+                   t->no_loss ? 1 + t->amount / 3 % 4 : 2 + t->amount / 3 % 3);
+    a->body = a->text;
+    act_ask(a);
+}
+
 void operator_begin(struct trouble *t)
 {
     static const char *const TIMES[] = {
@@ -191,6 +207,9 @@ void operator_begin(struct trouble *t)
         break;
     case TROUBLE_MOVE:
         move(w, t->amount % 2 == 0 ? "tree" : "hash", t->amount / 2 % 2, t->node, replicas_of(t));
+        break;
+    case TROUBLE_GROW:
+        grow(t);
         break;
     case TROUBLE_MIN_ISR:
         change_min_isr(w, t->amount % 2 == 0 ? "tree" : "hash",

@@ -36,6 +36,7 @@ static const struct {
     [TROUBLE_CANCEL] = {"cancel", 2, 0, 0, 0, 0},
     [TROUBLE_REMOVE] = {"remove", 1, 8000, 100, 1, 0},
     [TROUBLE_DEAF] = {"deaf", 2, 8000, 100, 1, 0},
+    [TROUBLE_GROW] = {"grow", 3, 0, 100, 0, 0},
 };
 
 /* ---- the list -------------------------------------------------------------------------------- */
@@ -247,6 +248,7 @@ static void begin(void *arg)
     case TROUBLE_MOVE:
     case TROUBLE_MIN_ISR:
     case TROUBLE_CANCEL:
+    case TROUBLE_GROW:
         operator_begin(t);
         return;
     case TROUBLE_LINK:

@@ -358,6 +358,15 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
     return 1;
 }
 
+void table_settle(struct meta_work *w, struct meta_table *t)
+{
+    for (uint32_t i = 0; i < t->spec.partitions; i++) {
+        struct meta_partition before = t->partitions[i];
+
+        (void)partition_settle(w, t, &t->partitions[i], &before);
+    }
+}
+
 /* Makes a live member of the ISR the leader. */
 static void partition_lead_by(struct meta_work *w, struct meta_table *t, struct meta_partition *p,
                               uint32_t slot)
@@ -377,6 +386,21 @@ static int prefers_another(const struct meta_state *s, const struct meta_partiti
            state_slot_in(p->isr, p->isr_count, p->replicas[0]);
 }
 
+uint32_t table_prefer(struct meta_work *w, struct meta_table *shared, uint32_t max, int settled)
+{
+    struct meta_table *t = shared;
+    uint32_t moved = 0;
+
+    for (uint32_t i = 0; i < t->spec.partitions && moved < max; i++) {
+        if (prefers_another(w->s, &t->partitions[i]) && !(settled && t->partitions[i].handed)) {
+            t = state_own(w->s, t);
+            partition_lead_by(w, t, &t->partitions[i], t->partitions[i].replicas[0]);
+            moved++;
+        }
+    }
+    return moved;
+}
+
 /* R15: {"op":"leaders.prefer","table":name?,"max":n?,"settled":0|1?}. settled: skips partitions
  * whose leader was replaced because its replica is being removed (R12). Returning the leadership to
  * that replica would stop the move. Commands of earlier releases lack this member and keep their
@@ -394,18 +418,8 @@ int leaders_prefer(struct meta_work *w, const json_t *cmd, uint64_t *ret_moved)
         return KVS_ENOTFOUND;
     }
     for (uint32_t t = 0; t < w->s->table_count; t++) {
-        struct meta_table *table = w->s->tables[t];
-
-        for (uint32_t i = 0; i < table->spec.partitions && moved < max; i++) {
-            struct meta_partition *p = &table->partitions[i];
-
-            if ((name == NULL || strcmp(name, table->name) == 0) && prefers_another(w->s, p) &&
-                !(settled && p->handed)) {
-                table = state_own(w->s, table);
-                p = &table->partitions[i];
-                partition_lead_by(w, table, p, p->replicas[0]);
-                moved++;
-            }
+        if (name == NULL || strcmp(name, w->s->tables[t]->name) == 0) {
+            moved += table_prefer(w, w->s->tables[t], (uint32_t)(max - moved), (int)settled);
         }
     }
     *ret_moved = moved;

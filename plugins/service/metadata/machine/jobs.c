@@ -6,7 +6,7 @@
  *   remove    moves the node's replicas to others, a few partitions at a time, then removes it
  *   reassign  gives one partition the requested replicas
  *
- * A setting limits how many moves run at once. */
+ * growth.c has the jobs for whole tables. A setting limits how many moves run at once. */
 #include "machine.h"
 
 /* ---- the list of jobs ------------------------------------------------------------------------ */
@@ -44,8 +44,7 @@ static struct meta_job *running_for_partition(const struct meta_state *s, uint32
     return NULL;
 }
 
-/* Adds a job. If the list is full, the oldest finished one is removed; NULL: all are running. */
-static struct meta_job *job_new(struct meta_work *w, uint32_t kind)
+struct meta_job *job_new(struct meta_work *w, uint32_t kind)
 {
     struct meta_state *s = w->s;
     struct meta_job *job;
@@ -75,7 +74,7 @@ static struct meta_job *job_new(struct meta_work *w, uint32_t kind)
     return job;
 }
 
-static void job_end(struct meta_work *w, struct meta_job *job, uint32_t state)
+void job_end(struct meta_work *w, struct meta_job *job, uint32_t state)
 {
     job->state = state;
     job->finished_at = w->now;
@@ -105,6 +104,9 @@ uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job)
     }
     if (job->kind == JOB_REASSIGN) {
         return 1;
+    }
+    if (job->kind == JOB_REPLICATE || job->kind == JOB_BALANCE) {
+        return growth_left(s, job);
     }
     if (state_node(s, job->node, &slot) == NULL) {
         return 0;
@@ -225,10 +227,14 @@ static int reassign_step(struct meta_work *w, struct meta_job *job)
         return 1;
     }
     if (job->begun) {
-        if (p->target_count == 0) {
-            job_end(w, job, JOB_DONE);
+        if (p->target_count > 0) {
+            return 0;
         }
-        return p->target_count == 0;
+        if (w->level >= META_LEVEL_EDGES) {
+            factor_follow(w, t);
+        }
+        job_end(w, job, JOB_DONE);
+        return 1;
     }
     possible = job->target_count >= t->spec.min_isr; /* min_isr may have been raised */
     for (uint8_t i = 0; i < job->target_count; i++) {
@@ -254,6 +260,12 @@ static int job_step(struct meta_work *w, struct meta_job *job)
     }
     if (job->kind == JOB_REASSIGN) {
         return reassign_step(w, job);
+    }
+    if (job->kind == JOB_REPLICATE) {
+        return replicate_step(w, job);
+    }
+    if (job->kind == JOB_BALANCE) {
+        return balance_step(w, job);
     }
     if (state_job_left(w->s, job) > 0) {
         return 0;
@@ -490,6 +502,25 @@ static void remove_cancel(struct meta_work *w, struct meta_job *job)
     undrain(w, job->node);
 }
 
+/* Reverts the running moves that no reassignment has asked for, as far as possible. A removal
+ * starts its own again. What has been moved stays. */
+static void growth_cancel(struct meta_work *w, struct meta_job *job)
+{
+    struct meta_state *s = w->s;
+
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
+            struct meta_table *t = s->tables[k];
+
+            if ((job->kind == JOB_BALANCE || t->id == job->table) &&
+                t->partitions[i].adding_count > 0 && running_for_partition(s, t->id, i) == NULL) {
+                (void)move_cancel(w, t, i);
+            }
+        }
+    }
+    job_end(w, job, JOB_CANCELED);
+}
+
 /* {"op":"job.cancel","id":n}. KVS_ESTATE: the job has ended; KVS_ECONFLICT: its move cannot be
  * undone now. */
 int job_cancel(struct meta_work *w, const json_t *cmd)
@@ -511,6 +542,10 @@ int job_cancel(struct meta_work *w, const json_t *cmd)
     }
     if (job->kind == JOB_DRAIN) {
         undrain(w, job->node);
+        return 0;
+    }
+    if (job->kind != JOB_REASSIGN) {
+        growth_cancel(w, job);
         return 0;
     }
     t = state_table_by_id(w->s, job->table);

@@ -208,8 +208,8 @@ static int load_partition(const json_t *v, uint32_t node_count, struct meta_part
 
 static int load_job(const json_t *v, uint32_t node_count, struct meta_job *j)
 {
-    static const uint64_t MAX[9] = {INT64_MAX,  JOB_REASSIGN, JOB_CANCELED, INT64_MAX, INT64_MAX,
-                                    UINT32_MAX, UINT32_MAX,   UINT32_MAX,   1};
+    static const uint64_t MAX[9] = {INT64_MAX,  JOB_BALANCE, JOB_CANCELED, INT64_MAX, INT64_MAX,
+                                    UINT32_MAX, UINT32_MAX,  UINT32_MAX,   1};
     const char *node = json_string_value(json_array_get(v, 9));
     uint64_t n[9];
 
@@ -270,6 +270,9 @@ static int job_whole(const struct meta_state *s, const struct meta_job *j)
 {
     const struct meta_table *t = state_table_by_id(s, j->table);
 
+    if (j->kind == JOB_REPLICATE) {
+        return j->min_isr > 0 && j->min_isr <= META_REPLICA_MAX;
+    }
     return j->kind != JOB_REASSIGN || t == NULL ||
            (j->partition < t->spec.partitions && j->target_count > 0);
 }

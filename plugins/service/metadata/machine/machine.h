@@ -60,6 +60,12 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
                      const struct meta_partition *before);
 /* R17: lets all partitions of a table continue in an epoch above `epoch`. */
 void table_epochs_raise(struct meta_work *w, struct meta_table *t, uint32_t epoch);
+/* R6, R7: updates all partitions after a change of the table, because a new min ISR or policy may
+ * change which replicas are eligible. */
+void table_settle(struct meta_work *w, struct meta_table *t);
+/* R15: gives at most `max` leaderships back to preferred replicas, and returns their number.
+ * settled: see leaders_prefer. */
+uint32_t table_prefer(struct meta_work *w, struct meta_table *shared, uint32_t max, int settled);
 int leaders_prefer(struct meta_work *w, const json_t *cmd, uint64_t *ret_moved);
 int partition_recover(struct meta_work *w, const json_t *cmd);
 
@@ -83,6 +89,9 @@ int move_finish(struct meta_work *w, const json_t *cmd);
 void place_table(struct meta_work *w, struct meta_table *t);
 /* Counts the replicas on each node. */
 void placement_load(const struct meta_state *s, uint32_t load[META_NODE_MAX]);
+/* How many of `slots`, except `without`, are in the rack of the node `slot`. */
+uint32_t placement_rack_shared(const struct meta_state *s, const uint16_t *slots, uint8_t count,
+                               int without, uint32_t slot);
 /* Chooses a node for another replica in addition to `slots`; -1: none. The replica on the node
  * `without` is about to be removed, so its rack does not count as used. */
 int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t count, int without,
@@ -110,5 +119,20 @@ int job_reassign(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
 int job_cancel(struct meta_work *w, const json_t *cmd);
 /* Called after every command to advance the jobs. */
 void jobs_step(struct meta_work *w);
+/* Adds a job. If the list is full, the oldest finished one is removed; NULL: all are running. */
+struct meta_job *job_new(struct meta_work *w, uint32_t kind);
+void job_end(struct meta_work *w, struct meta_job *job, uint32_t state);
+/* growth.c */
+int job_balance(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
+/* Starts the job for "replicate":{"factor":n,"min_isr":n} of table.alter, and updates *spec, which
+ * the caller gives to the table. */
+int replicate_begin(struct meta_work *w, const struct meta_table *t, const json_t *wish,
+                    struct meta_spec *spec);
+/* The steps return whether they have changed anything. */
+int replicate_step(struct meta_work *w, struct meta_job *job);
+int balance_step(struct meta_work *w, struct meta_job *job);
+uint32_t growth_left(const struct meta_state *s, const struct meta_job *job);
+/* Raises the replication factor if reassignments have given every partition more replicas. */
+void factor_follow(struct meta_work *w, struct meta_table *t);
 
 #endif

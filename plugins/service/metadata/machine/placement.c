@@ -19,8 +19,8 @@ void placement_load(const struct meta_state *s, uint32_t load[META_NODE_MAX])
     }
 }
 
-static uint32_t rack_shared(const struct meta_state *s, const uint16_t *slots, uint8_t count,
-                            int without, uint32_t slot)
+uint32_t placement_rack_shared(const struct meta_state *s, const uint16_t *slots, uint8_t count,
+                               int without, uint32_t slot)
 {
     uint32_t n = 0;
 
@@ -42,7 +42,7 @@ int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t co
         if (s->nodes[i].state != NODE_ACTIVE || state_slot_in(slots, count, i)) {
             continue;
         }
-        shared = rack_shared(s, slots, count, without, i);
+        shared = placement_rack_shared(s, slots, count, without, i);
         if (best < 0 || shared < best_shared || (shared == best_shared && load[i] < load[best])) {
             best = (int)i;
             best_shared = shared;

@@ -378,25 +378,12 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     return 0;
 }
 
-/* R6, R7: updates all partitions after a change of the table, because a new min ISR or policy may
- * change which replicas are eligible. */
-static void table_settle(struct meta_work *w, struct meta_table *t)
-{
-    for (uint32_t i = 0; i < t->spec.partitions; i++) {
-        struct meta_partition before = t->partitions[i];
-
-        (void)partition_settle(w, t, &t->partitions[i], &before);
-    }
-}
-
 /* Whether every partition has at least min_isr replicas. A reassignment may have left it with fewer
  * than the table's replication factor (R12). */
 static int replicas_reach(const struct meta_table *t, uint32_t min_isr)
 {
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
-        const struct meta_partition *p = &t->partitions[i];
-
-        if (min_isr > (p->target_count > 0 ? p->target_count : p->replica_count)) {
+        if (min_isr > state_final_count(&t->partitions[i])) {
             return 0;
         }
     }
@@ -425,6 +412,12 @@ static int table_alter(struct meta_work *w, const json_t *cmd)
     rc = spec_parse(json_object_get(cmd, "body"), SPEC_ALTER, &spec, NULL, &next_id, &member, NULL);
     if (rc == 0 && spec.min_isr > t->spec.min_isr && !replicas_reach(t, spec.min_isr)) {
         rc = KVS_ECONFLICT;
+    }
+    if (rc == 0 && json_object_get(cmd, "replicate") != NULL) {
+        rc = replicate_begin(w, t, json_object_get(cmd, "replicate"), &spec);
+    } else if (rc == 0 && spec.min_isr != t->spec.min_isr &&
+               state_growth_running(s, t->id) != NULL) {
+        state_growth_running(s, t->id)->min_isr = spec.min_isr;
     }
     if (rc == 0) {
         t = state_own(s, t);
@@ -520,6 +513,7 @@ static const struct meta_op {
     {"token.create", 2, token_create, NULL},
     {"token.delete", 2, token_delete, NULL},
     {"outages.note", 2, outages_note, NULL},
+    {"cluster.balance", 3, NULL, job_balance},
 };
 
 static const struct meta_op *op_find(const char *name)

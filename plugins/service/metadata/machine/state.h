@@ -57,7 +57,8 @@
  * rules by which the command is applied, so that the log of an earlier release keeps its effect. */
 #define META_LEVEL 3u
 /* From this level on, leader epochs follow the clock (R17), every move that drops a replica ends
- * with move.finish (R14), and moves find another server if theirs is lost (R12). */
+ * with move.finish (R14), and moves find another server if theirs is lost (R12). The
+ * replication factor can change, and nodes can be balanced. */
 #define META_LEVEL_EDGES 3u
 
 /* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since
@@ -142,7 +143,19 @@ struct meta_partition {
 
 KVS_STATIC_ASSERT(sizeof(struct meta_partition) == 144, "compared with memcmp: no padding");
 
-enum meta_job_kind { JOB_DRAIN = 0, JOB_REMOVE = 1, JOB_REASSIGN = 2 };
+/* The number of replicas after a running move. */
+static inline uint8_t state_final_count(const struct meta_partition *p)
+{
+    return p->target_count > 0 ? p->target_count : p->replica_count;
+}
+
+enum meta_job_kind {
+    JOB_DRAIN = 0,
+    JOB_REMOVE = 1,
+    JOB_REASSIGN = 2,
+    JOB_REPLICATE = 3,
+    JOB_BALANCE = 4,
+};
 enum meta_job_state { JOB_RUNNING = 0, JOB_DONE = 1, JOB_FAILED = 2, JOB_CANCELED = 3 };
 
 /* Work that takes many commands. The state machine advances it after each command (jobs.c), so all
@@ -150,10 +163,14 @@ enum meta_job_state { JOB_RUNNING = 0, JOB_DONE = 1, JOB_FAILED = 2, JOB_CANCELE
 struct meta_job {
     uint64_t id; /* also the log index of the command */
     uint64_t created_at, finished_at;
-    uint32_t kind;                /* enum meta_job_kind */
-    uint32_t state;               /* enum meta_job_state */
-    uint32_t total;               /* how much had to be moved at the start */
-    uint32_t table, partition;    /* JOB_REASSIGN */
+    uint32_t kind;  /* enum meta_job_kind */
+    uint32_t state; /* enum meta_job_state */
+    uint32_t total; /* how much had to be moved at the start */
+    uint32_t table; /* JOB_REASSIGN, JOB_REPLICATE */
+    union {
+        uint32_t partition; /* JOB_REASSIGN */
+        uint32_t min_isr;   /* JOB_REPLICATE: of the table at the end */
+    };
     uint32_t begun;               /* JOB_REASSIGN: the move has started */
     char node[META_NODE_ID_SIZE]; /* JOB_DRAIN, JOB_REMOVE */
     uint16_t target[META_SLOT_MAX];
@@ -284,6 +301,26 @@ int state_move_waits(const struct meta_table *t, const struct meta_partition *p)
 /* How much a running job still has to move. */
 uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job);
 int state_slot_in(const uint16_t *list, uint8_t count, uint32_t slot);
+
+/* ---- plans (spread.c, growth.c) -------------------------------------------------------------- */
+
+/* New replicas for a partition, with the preferred leader first. */
+struct meta_change {
+    struct meta_table *table;
+    uint32_t partition;
+    uint8_t count;
+    uint16_t target[META_SLOT_MAX];
+};
+
+/* Returns nonzero to end the plan. It may start the move. */
+typedef int meta_change_fn(void *arg, const struct meta_change *change);
+/* Calls fn for each partition of the table with this id that can get `factor` replicas now. If both
+ * are 0, calls it for each partition of any table whose move makes the nodes more even. */
+void state_plan(const struct meta_state *s, uint32_t table, uint32_t factor, meta_change_fn *fn,
+                void *arg);
+/* The running JOB_REPLICATE of the table with this id or, for 0, the running JOB_BALANCE; or
+ * NULL. */
+struct meta_job *state_growth_running(const struct meta_state *s, uint32_t table);
 
 /* ---- changes of the ISR (alter.c) ------------------------------------------------------------ */
 

@@ -211,6 +211,8 @@ static const struct kvs_param RESTORE_PARAMS[] = {
               .help = "name of the new table; default: the name in the backup"),
     KVS_QUERY("replication_factor", UINT, .min = 1, .max = STORAGE_REPLICA_MAX,
               .help = "number of replicas of the new table; default: as in the backup"),
+    KVS_QUERY("partitions", UINT, .min = 1, .max = KVS_PARTITION_COUNT_MAX,
+              .help = "number of partitions of the new table; default: as in the backup"),
 };
 
 #define ITEM_HEADERS  "KVS-Partition KVS-Served-By KVS-Map-Version"

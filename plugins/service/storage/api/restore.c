@@ -249,6 +249,10 @@ static void make_table(struct load *l, struct kvs_slice line)
         return;
     }
     l->spec = spec_of(table, l->name, l->req->args[RESTORE_REPLICAS].u);
+    if (kvs_arg_given(l->req, RESTORE_PARTITIONS)) {
+        (void)json_object_set_new(l->spec, "partitions",
+                                  json_integer((json_int_t)l->req->args[RESTORE_PARTITIONS].u));
+    }
     /* R17. Backups of 0.2.0 have no epoch; the clock of the metadata service covers theirs. */
     (void)json_object_set_new(
         l->spec, "first_epoch",

@@ -1,0 +1,227 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Requests that redistribute data: another replication factor, and balancing. Both look at the plan
+ * first (machine/spread.c), and are refused if a server would exceed its memory limit. */
+#include <inttypes.h>
+
+#include "metadata.h"
+
+#define MIB(bytes) ((bytes) >> 20)
+
+enum { ARG_DRY_RUN = 0 };
+
+/* What a plan does to the nodes. */
+struct preview {
+    const struct metadata *self;
+    const uint64_t *sizes; /* memory of each partition; NULL: estimated from `shares` */
+    const struct node_share *shares;
+    uint32_t partitions, copies;
+    int32_t holds[META_NODE_MAX], leads[META_NODE_MAX];
+    uint64_t gets[META_NODE_MAX]; /* bytes of new replicas */
+};
+
+static uint64_t size_of(const struct preview *v, const struct meta_change *c)
+{
+    uint16_t holder = c->table->partitions[c->partition].replicas[0];
+
+    return v->sizes != NULL ? v->sizes[c->partition]
+                            : traffic_memory(v->self, holder).used / v->shares[holder].holds;
+}
+
+static int preview_change(void *arg, const struct meta_change *c)
+{
+    const struct meta_partition *p = &c->table->partitions[c->partition];
+    struct preview *v = arg;
+
+    v->partitions++;
+    v->leads[p->replicas[0]]--;
+    v->leads[c->target[0]]++;
+    for (uint8_t r = 0; r < p->replica_count; r++) {
+        v->holds[p->replicas[r]]--;
+    }
+    for (uint8_t r = 0; r < c->count; r++) {
+        v->holds[c->target[r]]++;
+        if (!state_slot_in(p->replicas, p->replica_count, c->target[r])) {
+            v->gets[c->target[r]] += size_of(v, c);
+            v->copies++;
+        }
+    }
+    return 0;
+}
+
+/* Returns 0 after refusing the request. */
+static int fits(struct metadata *self, struct kvs_request *req, const struct preview *v)
+{
+    for (uint32_t i = 0; i < self->view->state.node_count; i++) {
+        struct node_memory m = traffic_memory(self, i);
+
+        if (v->gets[i] > 0 && m.limit > 0 && m.used + v->gets[i] > m.limit) {
+            metadata_problem(
+                self, req, 409, "memory_limit", 0,
+                "server '%s' would need about %" PRIu64 " MiB, but its memory_limit is %" PRIu64
+                " MiB: raise it, or add a server",
+                self->view->state.nodes[i].id, MIB(m.used + v->gets[i]) + 1, MIB(m.limit));
+            return 0;
+        }
+    }
+    return 1;
+}
+
+int grow_may_replicate(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
+                       uint32_t factor, const uint64_t *sizes)
+{
+    const struct meta_state *s = &self->view->state;
+    const struct meta_job *job = state_growth_running(s, t->id);
+    struct preview v = {.self = self, .sizes = sizes};
+
+    if (job != NULL && factor != t->spec.replication_factor) {
+        metadata_problem(self, req, 409, "conflict", 0,
+                         "job %" PRIu64 " is changing the replication factor of this table to %u: "
+                         "wait for it, or cancel it",
+                         job->id, t->spec.replication_factor);
+        return 0;
+    }
+    if (factor > t->spec.replication_factor && factor > state_active_nodes(s)) {
+        metadata_problem(self, req, 409, "not_enough_nodes", 0,
+                         "%u replicas need as many active storage servers, but there are %u: add "
+                         "servers first",
+                         factor, state_active_nodes(s));
+        return 0;
+    }
+    state_plan(s, t->id, factor, preview_change, &v);
+    return fits(self, req, &v);
+}
+
+/* ---- balancing ------------------------------------------------------------------------------- */
+
+static json_t *preview_json(const struct meta_state *s, const struct preview *v)
+{
+    uint32_t preferred[META_NODE_MAX] = {0};
+    json_t *nodes = json_array();
+
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
+            preferred[s->tables[k]->partitions[i].replicas[0]]++;
+        }
+    }
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        if (s->nodes[i].state != NODE_REMOVED) {
+            (void)json_array_append_new(
+                nodes, json_pack("{s:s, s:I, s:I, s:I, s:I}", "id", s->nodes[i].id, "holds",
+                                 (json_int_t)v->shares[i].holds, "holds_after",
+                                 (json_int_t)v->shares[i].holds + v->holds[i], "leads",
+                                 (json_int_t)v->shares[i].leads, "leads_after",
+                                 (json_int_t)preferred[i] + v->leads[i]));
+        }
+    }
+    return json_pack("{s:I, s:I, s:o}", "partitions", (json_int_t)v->partitions, "copies",
+                     (json_int_t)v->copies, "nodes", nodes);
+}
+
+static void balance_accepted(struct metadata *self, struct kvs_request *req)
+{
+    job_accepted(self, req, JOB_BALANCE, "", 0, 0);
+}
+
+static void balance_on_leader(struct metadata *self, struct kvs_request *req)
+{
+    const struct meta_state *s = &self->view->state;
+    struct node_share shares[META_NODE_MAX];
+    struct preview v = {.self = self, .shares = shares};
+
+    node_shares(s, shares);
+    state_plan(s, 0, 0, preview_change, &v);
+    if (!fits(self, req, &v)) {
+        return;
+    }
+    if (req->args[ARG_DRY_RUN].u != 0) {
+        metadata_reply(self, req, 200, preview_json(s, &v));
+    } else {
+        metadata_propose(self, req, json_pack("{s:s}", "op", "cluster.balance"), "the balance",
+                         balance_accepted);
+    }
+}
+
+METADATA_HANDLER(cluster_balance, NEED_LEADER, balance_on_leader);
+
+/* ---- suggestions ----------------------------------------------------------------------------- */
+
+static void suggest(json_t *list, const char *code, json_t *take_text, const char *member,
+                    json_t *take_step)
+{
+    (void)json_array_append_new(
+        list, json_pack("{s:s, s:o, s:o}", "code", code, "text", take_text, member, take_step));
+}
+
+static void suggest_replicas(json_t *list, const struct meta_state *s, const char *globs)
+{
+    const char *first = NULL;
+    uint32_t count = 0;
+
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        if (s->tables[k]->spec.replication_factor == 1 && table_is_in(s->tables[k], globs)) {
+            first = count++ == 0 ? s->tables[k]->name : first;
+        }
+    }
+    if (count > 0 && state_active_nodes(s) >= 3) {
+        suggest(list, "one_replica",
+                json_sprintf("%u table%s one replica, which is lost with its server", count,
+                             count == 1 ? " has" : "s have"),
+                "command", json_sprintf("kvsctl tables change %s --replication-factor 3", first));
+    }
+}
+
+static int any_copy(void *arg, const struct meta_change *c)
+{
+    const struct meta_partition *p = &c->table->partitions[c->partition];
+
+    *(int *)arg = 0;
+    for (uint8_t r = 0; r < c->count; r++) {
+        *(int *)arg |= !state_slot_in(p->replicas, p->replica_count, c->target[r]);
+    }
+    return *(int *)arg;
+}
+
+static void suggest_balance(json_t *list, const struct meta_state *s)
+{
+    struct node_share shares[META_NODE_MAX];
+    uint32_t least = UINT32_MAX, most = 0, emptiest = 0;
+    int helps = 0;
+
+    node_shares(s, shares);
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        if (s->nodes[i].state == NODE_ACTIVE) {
+            emptiest = shares[i].holds < least ? i : emptiest;
+            least = shares[i].holds < least ? shares[i].holds : least;
+            most = shares[i].holds > most ? shares[i].holds : most;
+        }
+    }
+    if (least < most - most / 4 && least + 1 < most) {
+        state_plan(s, 0, 0, any_copy, &helps);
+    }
+    if (helps) {
+        suggest(list, "uneven",
+                json_sprintf("%s has %u replicas, another server %u", s->nodes[emptiest].id, least,
+                             most),
+                "command", json_string("kvsctl nodes balance"));
+    }
+}
+
+json_t *grow_suggestions(const struct metadata *self, const char *globs)
+{
+    const struct meta_state *s = &self->view->state;
+    struct kvs_consensus_status st = metadata_quorum(self);
+    json_t *list = json_array();
+
+    if (st.member_count == 2) {
+        suggest(list, "two_members", json_string("two metadata servers cannot replace each other"),
+                "advice", json_string("let a third server join"));
+    }
+    if (s->jobs_running == 0) {
+        suggest_replicas(list, s, globs);
+    }
+    if (s->jobs_running == 0 && json_array_size(list) == 0) {
+        suggest_balance(list, s);
+    }
+    return list;
+}
