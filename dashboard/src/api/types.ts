@@ -57,6 +57,7 @@ export interface Cluster {
     moving: number;
   };
   jobs_running?: number;
+  suggestions?: { code: string; text: string; advice?: string; command?: string }[];
 }
 
 export interface Node {

@@ -28,6 +28,12 @@ function What({ job }: { job: Job }) {
       </>
     );
   }
+  if (job.kind === 'replicate') {
+    return <>Change the replicas of {job.table ?? 'a deleted table'}</>;
+  }
+  if (job.kind === 'balance') {
+    return <>Balance the servers</>;
+  }
   return (
     <>
       {job.kind === 'remove' ? 'Remove' : 'Drain'}{' '}

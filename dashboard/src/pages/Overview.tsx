@@ -74,6 +74,12 @@ function Verdict({ cluster, map }: { cluster: Cluster; map: ClusterMap | undefin
           ))}
         </ul>
       )}
+      {reasons.length === 0 &&
+        cluster.suggestions?.map((s) => (
+          <p key={s.code} class="quiet">
+            Next: {s.text}: {s.command ? <code>{s.command}</code> : s.advice}
+          </p>
+        ))}
     </>
   );
 }

@@ -5,18 +5,21 @@
 import { Fragment } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { useHistory } from '../api/history.ts';
+import { callJson } from '../api/http.ts';
 import { usePoll } from '../api/poll.ts';
 import type { ClusterMap, Node } from '../api/types.ts';
+import { Act } from '../components/Act.tsx';
 import { Share, held } from '../components/cluster/Balance.tsx';
 import { Head } from '../components/Head.tsx';
 import { Icon } from '../components/Icon.tsx';
 import { ServerDetail } from '../components/cluster/ServerDetail.tsx';
 import { Spark } from '../components/charts/Spark.tsx';
 import { Empty, Loaded } from '../components/State.tsx';
+import { may } from '../lib/access.ts';
 import { loadsOf, partitionsOf, standing, type Load } from '../lib/cluster/map.ts';
 import { bytes, count, many, span } from '../lib/format.ts';
 import { joined, lineOf, sum, type Past } from '../lib/charts/history.ts';
-import { go, here, route, text } from '../lib/route.ts';
+import { go, here, href, route, text } from '../lib/route.ts';
 
 /* A column is shown only if at least one server reports its value. */
 interface Columns {
@@ -215,6 +218,11 @@ function Servers({
   );
 }
 
+async function balance(): Promise<void> {
+  await callJson('POST', '/v1/cluster/balance');
+  go(href('jobs'));
+}
+
 export function Storage() {
   const answer = usePoll<{ nodes: Node[] }>('/v1/nodes');
   const map = usePoll<ClusterMap>('/v1/metadata');
@@ -232,7 +240,16 @@ export function Storage() {
 
   return (
     <>
-      <Head title="Storage servers" text={nodes.length > 0 && summary(nodes, loads)} />
+      <Head title="Storage servers" text={nodes.length > 0 && summary(nodes, loads)}>
+        {nodes.length > 1 && may('operator') && (
+          <Act
+            title="Moves replicas and leaders until all servers have equally many"
+            onAct={balance}
+          >
+            Balance
+          </Act>
+        )}
+      </Head>
       <Loaded answer={answer}>
         {() =>
           nodes.length === 0 ? (

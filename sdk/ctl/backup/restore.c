@@ -401,10 +401,9 @@ static enum outcome choose_replicas(struct restore *r, const struct target *t, j
         return advise(ctl, "%s", again(ctl, textf(ctl, " --replication-factor %" PRIu64, active)));
     }
     if (replicas == 1 && active > 1 && !option_set(ctl, "replication-factor")) {
-        tell(ctl,
-             "%s gets one replica, as in the backup. For more, restore it into a new table with:",
-             t->name);
-        tell(ctl, "  --replication-factor %d", active < 3 ? 2 : 3);
+        tell(ctl, "%s gets one replica, as in the backup. For more:", t->name);
+        suggest(ctl, "kvsctl tables change %s --replication-factor %d", t->name,
+                active < 3 ? 2 : 3);
     }
     /* The saved min_in_sync_replicas only fits the saved number of replicas. For other numbers, the
      * table gets the default. */
@@ -501,6 +500,10 @@ static enum outcome make_table(struct restore *r, struct target *t)
         }
     }
     (void)json_object_set_new(o, "indexes", indexes_of(definition));
+    if (option_set(r->ctl, "partitions")) {
+        (void)json_object_set_new(o, "partitions",
+                                  json_integer((json_int_t)option_number(r->ctl, "partitions", 0)));
+    }
     how = choose_replicas(r, t, o);
     how = how != DONE ? how : continue_versions(r, t, o);
     if (how != DONE) {
@@ -603,6 +606,7 @@ static enum outcome restore_run(struct ctl *ctl)
 
 static const struct option_row OPTIONS[] = {
     {"dry-run", NULL, "check everything, write nothing", OPTION_FLAG},
+    {"partitions", "N", "partitions of new tables; default: as in the backup", OPTION_NUMBER},
     {"replication-factor", "N", "replicas of new tables; default: as in the backup", OPTION_NUMBER},
     {NULL, NULL, NULL, 0},
 };
@@ -612,6 +616,7 @@ const struct command RESTORE_COMMANDS[] = {
      OPTIONS,
      "kvsctl restore /srv/backup/monday\n"
      "kvsctl restore /srv/backup/monday orders=orders-old\n"
+     "kvsctl restore /srv/backup/monday orders=wider --partitions 64\n"
      "kvsctl restore /srv/backup/monday --dry-run",
      restore_run, 0, NULL},
     {.noun = NULL},

@@ -165,6 +165,21 @@ static void add_quorum(struct ctl *ctl, const json_t *quorum, struct troubles *t
     }
 }
 
+static void say_suggestions(struct ctl *ctl, const json_t *cluster)
+{
+    const json_t *s;
+    size_t i;
+
+    json_array_foreach(json_object_get(cluster, "suggestions"), i, s)
+    {
+        (void)putchar('\n');
+        tell(ctl, "Next: %s: %s", s_of(s, "text"), has(s, "command") ? "run" : s_of(s, "advice"));
+        if (has(s, "command")) {
+            suggest(ctl, "%s", s_of(s, "command"));
+        }
+    }
+}
+
 static enum outcome status_run(struct ctl *ctl)
 {
     const json_t *quorum = quorum_look(ctl), *cluster, *map;
@@ -189,6 +204,7 @@ static enum outcome status_run(struct ctl *ctl)
         put_one(ctl, cluster, "status");
     } else if (well) {
         say_well(ctl, cluster, map, quorum);
+        say_suggestions(ctl, cluster);
     } else if (t.count == 0) {
         (void)printf("%s %s: %s.\n", painted(ctl, '!'), cluster_name(ctl),
                      troubles_headline(ctl, cluster, &t));

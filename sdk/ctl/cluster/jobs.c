@@ -9,9 +9,12 @@
 
 static const char *subject_of(struct ctl *ctl, const json_t *job)
 {
-    return has(job, "partition")
-               ? textf(ctl, "%s/%" PRIu64, s_of(job, "table"), u_of(job, "partition"))
-               : s_of(job, "node");
+    if (has(job, "partition")) {
+        return textf(ctl, "%s/%" PRIu64, s_of(job, "table"), u_of(job, "partition"));
+    }
+    return has(job, "node")    ? s_of(job, "node")
+           : has(job, "table") ? s_of(job, "table")
+                               : "cluster";
 }
 
 static const char *kind_of(const json_t *job)
@@ -37,8 +40,9 @@ static void show_progress(struct ctl *ctl, const json_t *job, const char *subjec
         left_ms = passed / 1000 * (total - done) / done;
     }
     live(ctl,
-         textf(ctl, "%s  %s  %" PRIu64 " %%   %" PRIu64 " of %" PRIu64 " replicas%s", subject,
+         textf(ctl, "%s  %s  %" PRIu64 " %%   %" PRIu64 " of %" PRIu64 " %s%s", subject,
                bar(ctl, done, total), (total == 0 ? 0 : done * 100 / total), done, total,
+               has(job, "node") ? "replicas" : "partitions",
                left_ms < 1000 ? ""
                               : textf(ctl, "   %s left", span_text(ctl, left_ms / 1000 * 1000))));
 }

@@ -198,6 +198,55 @@ static enum outcome undrain_run(struct ctl *ctl)
     return ctl->outcome;
 }
 
+/* ---- balance --------------------------------------------------------------------------------- */
+
+static const char *change_text(struct ctl *ctl, uint64_t before, uint64_t after)
+{
+    return before == after ? number_text(ctl, before)
+                           : textf(ctl, "%" PRIu64 " -> %" PRIu64, before, after);
+}
+
+static enum outcome balance_show(struct ctl *ctl)
+{
+    const json_t *plan = ctl_send(ctl, "POST", "/v1/cluster/balance?dry_run=true", NULL), *n;
+    struct table t;
+    size_t i;
+
+    if (put_response(ctl, plan, "copies")) {
+        return ctl->outcome;
+    }
+    (void)printf("Balancing would change %s and copy %s.\n",
+                 plural(ctl, u_of(plan, "partitions"), "partition", "partitions"),
+                 plural(ctl, u_of(plan, "copies"), "replica", "replicas"));
+    table_begin(&t, ctl, "SERVER|>LEADS|>HOLDS");
+    json_array_foreach(json_object_get(plan, "nodes"), i, n)
+    {
+        TABLE_ROW(&t, ' ', s_of(n, "id"),
+                  change_text(ctl, u_of(n, "leads"), u_of(n, "leads_after")),
+                  change_text(ctl, u_of(n, "holds"), u_of(n, "holds_after")));
+    }
+    table_print_below(&t);
+    return DONE;
+}
+
+static enum outcome balance_run(struct ctl *ctl)
+{
+    const json_t *job;
+
+    if (option_set(ctl, "dry-run")) {
+        return balance_show(ctl);
+    }
+    ctl->act = "the servers were balanced";
+    job = ctl_send(ctl, "POST", "/v1/cluster/balance", NULL);
+    return job == NULL ? ctl->outcome : job_follow(ctl, job, "cluster", "the servers are balanced");
+}
+
+static const struct option_row BALANCE_OPTIONS[] = {
+    {"dry-run", NULL, "show what would change", OPTION_FLAG},
+    {"no-wait", NULL, "return immediately; the job continues", OPTION_FLAG},
+    {NULL, NULL, NULL, 0},
+};
+
 static const struct option_row JOB_OPTIONS[] = {
     {"no-wait", NULL, "return immediately; the job continues", OPTION_FLAG},
     {NULL, NULL, NULL, 0},
@@ -214,5 +263,7 @@ const struct command NODES_COMMANDS[] = {
      "kvsctl nodes undrain storage-6", undrain_run, 0, NULL},
     {"nodes", "remove", "SERVER", "move its replicas away, then remove it", JOB_OPTIONS,
      "kvsctl nodes remove storage-6", remove_run, 0, NULL},
+    {"nodes", "balance", NULL, "even out replicas and leaders, as after adding a server",
+     BALANCE_OPTIONS, "kvsctl nodes balance --dry-run\nkvsctl nodes balance", balance_run, 0, NULL},
     {.noun = NULL},
 };

@@ -22,6 +22,7 @@ static const char TOP[] =
     "      backup restore                                      whole tables as files\n"
     "      watch                                               changes as they happen\n"
     "Admin nodes           list show drain undrain remove      storage servers\n"
+    "                      balance\n"
     "      quorum          list add remove transfer            metadata servers\n"
     "      partitions      list show move elect                where the data is\n"
     "      jobs            list show cancel                    data being moved\n"

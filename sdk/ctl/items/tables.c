@@ -177,6 +177,8 @@ static const struct option_row CREATE_OPTIONS[] = {
 };
 
 static const struct option_row CHANGE_OPTIONS[] = {
+    {"replication-factor", "N", "add or remove replicas while the table is in use", OPTION_NUMBER},
+    {"no-wait", NULL, "do not wait for the replicas", OPTION_FLAG},
     {"min-in-sync-replicas", "N", "replicas that must be in sync for a write", OPTION_NUMBER},
     {"acks", "all|leader|none",
      "replicas that store a write before it succeeds;\nall: those that are in sync", OPTION_CHOICE},
@@ -241,7 +243,7 @@ static json_t *spec_of(struct ctl *ctl)
         const struct option_row *row = option_find(ctl->line.command, g->name);
         const char *name = g->name, *member;
 
-        if (option_find(NULL, name) != NULL) {
+        if (option_find(NULL, name) != NULL || strcmp(name, "no-wait") == 0) {
             continue;
         }
         if (strstr(name, "index") != NULL) {
@@ -286,6 +288,23 @@ static enum outcome create_run(struct ctl *ctl)
     return DONE;
 }
 
+/* Shows the job that adds or removes replicas. */
+static enum outcome replicas_follow(struct ctl *ctl, const json_t *table)
+{
+    const json_t *job = json_object_get(table, "job");
+    uint64_t factor = u_of(table, "replication_factor"), needed = u_of(job, "min_in_sync_replicas");
+    const char *name = s_of(table, "name");
+
+    if (needed == factor && factor > 1) {
+        tell(ctl, "warning: writes will need all %" PRIu64 " replicas, so any failure stops them",
+             factor);
+    }
+    ctl->act = textf(ctl, "%s was changed", name);
+    return job_follow(ctl, job, name,
+                      textf(ctl, "%s has %s of each partition, writes need %" PRIu64, name,
+                            plural(ctl, factor, "replica", "replicas"), needed));
+}
+
 static enum outcome change_run(struct ctl *ctl)
 {
     const char *name = ctl->line.words[0];
@@ -297,6 +316,9 @@ static enum outcome change_run(struct ctl *ctl)
         return advise(ctl, "kvsctl tables change %s --ttl 24h", quoted(ctl, name));
     }
     table = ctl_send(ctl, "PATCH", path_of(ctl, "/v1/tables/%s", name), patch);
+    if (has(table, "job")) {
+        return replicas_follow(ctl, table);
+    }
     if (!put_response(ctl, table, "name")) {
         tell(ctl, "changed %s", name);
         explain_indexes(ctl, "add-index");
@@ -376,6 +398,7 @@ const struct command TABLES_COMMANDS[] = {
      create_run, 0, NULL},
     {"tables", "change", "TABLE", "change settings or indexes of a table", CHANGE_OPTIONS,
      "kvsctl tables change carts --ttl 48h\n"
+     "kvsctl tables change carts --replication-factor 3\n"
      "kvsctl tables change notes --add-index legs:number:/legs --drop-index color",
      change_run, 0, NULL},
     {"tables", "delete", "TABLE", "delete a table and all its items", DELETE_OPTIONS,

@@ -5,9 +5,15 @@ import { may } from '../../lib/access.ts';
 import { count, many } from '../../lib/format.ts';
 import { Act } from '../Act.tsx';
 
+const UNITS: Record<string, string> = {
+  drain: 'leadership',
+  replicate: 'partition',
+  balance: 'partition',
+};
+
 export function JobProgress({ job }: { job: Job }) {
   const { total, left } = job.progress;
-  const unit = job.kind === 'drain' ? 'leadership' : 'replica';
+  const unit = UNITS[job.kind] ?? 'replica';
 
   return (
     <>

@@ -87,6 +87,18 @@ function Limits({ table, draft }: { table: Table | undefined; draft: Draft }) {
   );
 }
 
+/* With another number of replicas, the server chooses how many must be in sync, unless that was
+ * changed, too. */
+function replication(table: Table, replicas: number, needed: number): object {
+  if (replicas === table.replication_factor) {
+    return {};
+  }
+  return {
+    replication_factor: replicas,
+    min_in_sync_replicas: needed === table.min_in_sync_replicas ? undefined : needed,
+  };
+}
+
 export function TableForm({ table, onDone }: Props) {
   const form = useRef<HTMLFormElement>(null);
   const draft = useDraft(`table ${table?.name ?? ''}`, form);
@@ -110,7 +122,11 @@ export function TableForm({ table, onDone }: Props) {
 
     if (table) {
       await callJson('PATCH', `/v1/tables/${table.name}`, {
-        json: { ...common, ...indexChanges(table.indexes, indexes.value) },
+        json: {
+          ...common,
+          ...replication(table, Number(value('replicas')), common.min_in_sync_replicas),
+          ...indexChanges(table.indexes, indexes.value),
+        },
       });
     } else {
       await callJson('POST', '/v1/tables', {
@@ -165,19 +181,19 @@ export function TableForm({ table, onDone }: Props) {
               defaultValue={draft.of('partitions')}
             />
           </label>
-          <label>
-            <span>Replicas</span>
-            <input
-              name="replicas"
-              type="number"
-              min="1"
-              max="9"
-              defaultValue={draft.of('replicas', String(copies))}
-              required
-            />
-          </label>
         </>
       )}
+      <label>
+        <span>Replicas</span>
+        <input
+          name="replicas"
+          type="number"
+          min="1"
+          max="9"
+          defaultValue={draft.of('replicas', String(table?.replication_factor ?? copies))}
+          required
+        />
+      </label>
       <label>
         <span>Replicas that must be in sync for writes</span>
         <input
