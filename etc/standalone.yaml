@@ -41,7 +41,7 @@ plugins:
     btree: {}
     hash: {}
   consensus:
-    raft: {}                          # without members: a single voter
+    raft: {}                          # a single voter. For others to join (join.yaml): {listen: 127.0.0.1:9310}
   service:
     metadata: {cluster_name: standalone, session_timeout: 3s}
     storage: {}

@@ -3,6 +3,7 @@
  * Converts YAML text into our tree, using libfyaml; see conf.h. */
 #include <libfyaml.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "conf/conf.h"
@@ -39,7 +40,7 @@ static const char *substitute(struct reader *r, struct kvs__node *at, const char
                               struct kvs_buf *b)
 {
     const char *close = strchr(p, '}'), *dash;
-    char name[128], message[400];
+    char name[128], message[400], host_name[65] = "";
     const char *value;
     size_t name_len;
 
@@ -60,6 +61,11 @@ static const char *substitute(struct reader *r, struct kvs__node *at, const char
     memcpy(name, p, name_len);
     name[name_len] = '\0';
     value = getenv(name);
+    /* Shells set this variable, but do not export it. */
+    if (value == NULL && dash == NULL && strcmp(name, "HOSTNAME") == 0 &&
+        gethostname(host_name, sizeof host_name - 1) == 0) {
+        value = host_name;
+    }
     if (value != NULL && (value[0] != '\0' || dash == NULL)) {
         kvs_buf_append_str(b, value);
         if (at->env == NULL) {

@@ -258,7 +258,8 @@ static int has_peers(void)
         const struct kvs__instance *i = kvs__instance(n);
         int is_consensus = i->plugin->kind == KVS_KIND_CONSENSUS;
 
-        if (texts(i, "metadata").count > 0 || (is_consensus && texts(i, "members").count > 1)) {
+        if (texts(i, "metadata").count > 0 || texts(i, "join").count > 0 ||
+            (is_consensus && texts(i, "members").count > 1)) {
             return 1;
         }
         has_consensus |= is_consensus;
@@ -309,7 +310,7 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
     }
     if (conf->cluster_secret_file != NULL && conf->cluster_secret_file[0] != '\0') {
         read_secrets(c, conf->cluster_secret_file, a);
-    } else if (a->has_tokens && has_peers() && is_local()) {
+    } else if (a->has_tokens && is_local()) {
         read_local_secret(c, conf->tokens_file, a);
     }
     for (uint32_t i = 0; i < kvs__instance_count(); i++) {

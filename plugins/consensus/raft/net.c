@@ -63,26 +63,25 @@ static void on_connection(uv_stream_t *listener, int status)
     keep_alive(c);
 }
 
-int raft_net_open(struct raft_plugin *self, struct kvs_error *err)
+int raft_net_socket(const char *listen, int *ret_fd, struct kvs_error *err)
 {
     static const struct kvs_str_list NONE;
-    struct raft_net *net = &self->net;
-    const char *listen = self->conf->listen;
     char endpoint[96];
     uint16_t port = 0;
-    int fd = -1, rc;
+    int rc = listen_open(listen, &NONE, &port, ret_fd, endpoint, sizeof endpoint, err);
 
-    if (listen[0] == '\0') {
-        return 0;
-    }
-    rc = listen_open(listen, &NONE, &port, &fd, endpoint, sizeof endpoint, err);
-    if (rc != 0) {
-        return rc != KVS_EADDRINUSE
-                   ? rc
-                   : kvs_err(err, rc,
-                             "listen: address %s is in use by another process. Choose another port",
-                             listen);
-    }
+    return rc != KVS_EADDRINUSE
+               ? rc
+               : kvs_err(err, rc,
+                         "listen: address %s is in use by another process. Choose another port",
+                         listen);
+}
+
+int raft_net_listen(struct raft_plugin *self, int fd, struct kvs_error *err)
+{
+    struct raft_net *net = &self->net;
+    int rc;
+
     (void)uv_tcp_init(&self->loop, &net->listener);
     net->listener_open = 1;
     net->listener.data = self;
@@ -93,10 +92,21 @@ int raft_net_open(struct raft_plugin *self, struct kvs_error *err)
         rc = uv_listen((uv_stream_t *)&net->listener, BACKLOG, on_connection);
     }
     if (rc != 0) {
-        return kvs_err(err, KVS_EIO, "listen: '%s': %s", listen, uv_strerror(rc));
+        return kvs_err(err, KVS_EIO, "listen: %s", uv_strerror(rc));
     }
     net->listening = 1;
     return 0;
+}
+
+int raft_net_open(struct raft_plugin *self, struct kvs_error *err)
+{
+    int fd = -1, rc;
+
+    if (self->conf->listen[0] == '\0') {
+        return 0;
+    }
+    rc = raft_net_socket(self->conf->listen, &fd, err);
+    return rc != 0 ? rc : raft_net_listen(self, fd, err);
 }
 
 /* ---- the library's side ---------------------------------------------------------------------- */

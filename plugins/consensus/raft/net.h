@@ -126,6 +126,9 @@ void raft_net_hook(struct raft_plugin *self);
 /* Listens on the address in the option `listen`, if it is set. Returns KVS_EADDRINUSE, KVS_EINVAL
  * or KVS_EIO. */
 int raft_net_open(struct raft_plugin *self, struct kvs_error *err);
+/* Its two steps. Any thread may open the socket; the second step takes it over. */
+int raft_net_socket(const char *listen, int *ret_fd, struct kvs_error *err);
+int raft_net_listen(struct raft_plugin *self, int fd, struct kvs_error *err);
 /* Called every few ms. Connects to peers, closes connections that take too long, and removes links
  * that are no longer needed. */
 void raft_net_tick(struct raft_plugin *self);

@@ -131,6 +131,9 @@ struct kvs_consensus_ops {
     int (*transfer)(void *self, const char *id, struct kvs_proposal *p);
     void (*status)(void *self, struct kvs_consensus_status *ret_status); /* thread-safe */
     /* --- end of 1.0 --- */
+    /* Writes the address that member_add needs for this member; "" if it has none. Thread-safe. May
+     * be NULL; such a member cannot ask to join. */
+    void (*address)(void *self, char *buf, size_t buf_size);
 };
 
 #endif

@@ -267,7 +267,7 @@ compositions() {
         case ${file##*/} in
             # These files need metadata servers or a repository, see cluster/harness, dashboard/pages and
             # config/server.
-            storage.yaml | dashboard.yaml | config.yaml) continue ;;
+            storage.yaml | join.yaml | dashboard.yaml | config.yaml) continue ;;
         esac
         config=$file
         rm -rf "$data"

@@ -77,8 +77,11 @@ def restored_on_new_servers():
     tags, lost = put(old, 5), cursor(old)
     folder = os.path.join(old.work, "backup")
     kvsctl(old, "backup", folder)
-    wire.expect(new[0].ask("POST", "/v1/restore", wire.expect(old.ask("POST", "/v1/tables/t/backup"), 200).body), 201)
-    kvsctl(new[1], "restore", folder)
+    saved = wire.expect(old.ask("POST", "/v1/tables/t/backup"), 200).body
+    wire.expect(new[0].ask("POST", "/v1/restore?partitions=3", saved), 201)
+    kvsctl(new[1], "restore", folder, "--partitions", "3")
+    for server in new[:2]:
+        wire.check(server.ask("GET", "/v1/tables/t").json()["partitions"] == 3, "the number of partitions")
     kvsctl(new[2], "restore", folder)
     for server in new:
         wire.expect(served(server, "PUT", ITEM, "stale", [("If-Match", tags[0])]), 412)
