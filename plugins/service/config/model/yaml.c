@@ -22,7 +22,8 @@ static void locate(const struct yaml *y, struct value *v, struct fy_node *fyn)
     const struct fy_mark *mark = token == NULL ? NULL : fy_token_start_mark(token);
     enum fy_node_style style = token == NULL ? FYNS_ANY : fy_node_get_style(fyn);
 
-    if (mark == NULL) {
+    /* Since 0.8, libfyaml has an empty token for a missing value. */
+    if (mark == NULL || (style == FYNS_PLAIN && fy_token_get_text_length(token) == 0)) {
         return;
     }
     v->line = (uint32_t)mark->line + 1;
