@@ -75,9 +75,12 @@ cluster_cleanup() {
 
 # ---- addresses ------------------------------------------------------------------------------------
 
+# In a chroot, a namespace can be created but not entered.
 net_netns_works() {
-    [ "$(id -u)" = 0 ] && command -v ip >/dev/null && ip netns add "kvs-probe-$$" 2>/dev/null &&
-        ip netns del "kvs-probe-$$" && ip link add "kvsp$$" type bridge 2>/dev/null &&
+    local status=0
+    [ "$(id -u)" = 0 ] && command -v ip >/dev/null && ip netns add "kvs-probe-$$" 2>/dev/null || return 1
+    ip netns exec "kvs-probe-$$" true 2>/dev/null || status=1
+    ip netns del "kvs-probe-$$" && [ $status = 0 ] && ip link add "kvsp$$" type bridge 2>/dev/null &&
         ip link del "kvsp$$"
 }
 
