@@ -30,7 +30,11 @@ download() {
 # Records each package where scanners look for it.
 unpack() {
     local deb name
-    mkdir -p "$root/var/lib/dpkg/status.d"
+    mkdir -p "$root"/{etc,var/lib/dpkg/status.d}
+    for name in bin sbin lib lib64; do # packages put everything below /usr
+        mkdir -p "$root/usr/$name" && ln -s "usr/$name" "$root/$name"
+    done
+    cp /usr/lib/os-release "$root/etc/os-release"
     for deb in "$work"/debs/*.deb; do
         name=$(dpkg-deb -f "$deb" Package)
         if ! [[ $name =~ $LEFT_OUT ]]; then
@@ -47,7 +51,7 @@ trim() {
     find "$root/usr/share/doc" ! -type d ! -name copyright -delete
     find "$root/usr/share/doc" -type d -empty -delete
     rm -rf "$root"/usr/share/{bash-completion,bug,fish,git-core,info,lintian,locale,man,perl5,zsh} \
-        "$root"/usr/lib/{*-linux-gnu/gconv,sysusers.d,systemd} "$root"/{lib/systemd,usr/share/kvs/examples}
+        "$root"/usr/lib/{*-linux-gnu/gconv,sysusers.d,systemd} "$root/usr/share/kvs/examples"
 }
 
 settle() {

@@ -190,9 +190,9 @@ class Pod {
     this.ended = new Promise((resolve) => this.process.on('exit', (code, signal) => resolve(signal ?? code)));
   }
 
-  // Runs a command in the pod, like `kubectl exec`.
-  exec(command, input = '') {
-    return execFileSync('ip', this.inside(command), { input, encoding: 'utf8' });
+  // Runs a command in the pod, like `kubectl exec`. With `stdio` 'pipe', its messages are not shown.
+  exec(command, input = '', stdio = undefined) {
+    return execFileSync('ip', this.inside(command), { input, encoding: 'utf8', stdio });
   }
 
   url(port) {

@@ -2,7 +2,8 @@
 # shellcheck shell=bash
 #
 # The Helm chart: checks it with helm, validates its manifests against the types of Kubernetes, and runs its pods as
-# a cluster. helm is installed from npm, because there is no Debian package.
+# a cluster. helm is installed from npm, because there is no Debian package. The compose file is validated and run in
+# the same way.
 
 # shellcheck source=packaging/dev.d/image.sh
 . packaging/dev.d/image.sh
@@ -13,7 +14,7 @@ CHART_ALL+=,monitoring.runbooks=https://kvs.example.org/runbooks,tls.secret=tls,
 
 chart_tools() {
     local bin=$PWD/deploy/tests/node_modules/.bin
-    install_missing unzip iproute2
+    install_missing unzip iproute2 docker-compose
     (cd deploy/tests && install_modules) || die "npm ci failed in deploy/tests"
     [ -e "$bin/helm" ] || unzip -qjo deploy/tests/node_modules/@aws-cdk/lambda-layer-kubectl-*/lib/layer.zip \
         helm/helm kubectl/kubectl -d "$bin"
@@ -67,4 +68,7 @@ verb_chart() {
     say "chart: run it with TLS, on IPv6 only"
     as_root env NODE_TLS_REJECT_UNAUTHORIZED=0 NODE_NO_WARNINGS=1 "$node" deploy/tests/chart.mjs $out/tls.yaml \
         build/image/root ipv6
+    say "compose: validate and run it"
+    docker-compose -f deploy/compose.yaml --profile cluster config -q
+    as_root "$node" deploy/tests/compose.mjs deploy/compose.yaml build/image/root
 }

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154
 #
 # Creates Debian packages of the committed sources in build/packages. With `--test`, also installs
 # and uses them in a new Debian system.
@@ -29,20 +29,26 @@ package_source() { # DIRECTORY: of kvs-VERSION
     (cd "$1/kvs-$version/dashboard" && package_authors && rm -r node_modules)
 }
 
-package_build() {
-    local version dir=$PWD/build/source out=$PWD/build/packages
+# Like package_source, with the folder debian/ that dpkg-buildpackage needs.
+package_debian_source() { # DIRECTORY: of kvs-VERSION
+    local version debian
     version=$(package_version)
+    debian=$1/kvs-$version/debian
+    package_source "$1"
+    cp -r "$1/kvs-$version/packaging/debian" "$debian"
+    sed "s/@VERSION@/$version/; s/@DATE@/$(git log -1 --format=%cD)/" "$debian/changelog.in" >"$debian/changelog"
+    rm "$debian/changelog.in"
+}
+
+package_build() {
+    local dir=$PWD/build/source out=$PWD/build/packages
     install_missing build-essential debhelper dh-python
     mkdir -p "$out" && rm -f "$out"/*
-    package_source "$dir"
+    package_debian_source "$dir"
     (
-        cd "$dir/kvs-$version"
-        cp -r packaging/debian debian
-        sed "s/@VERSION@/$version/; s/@DATE@/$(git -C "$OLDPWD" log -1 --format=%cD)/" \
-            debian/changelog.in >debian/changelog
-        rm debian/changelog.in
+        cd "$dir/kvs-$(package_version)"
         export CCACHE_DIR=${CCACHE_DIR:-$HOME/.cache/ccache} # because debhelper sets another HOME
-        dpkg-buildpackage -b -us -uc >"$out/build.log" 2>&1
+        dpkg-buildpackage -b -us -uc -J"$jobs_n" >"$out/build.log" 2>&1
     ) || {
         tail -n 40 "$out/build.log" >&2
         die "the packages do not build: see build/packages/build.log"
@@ -51,21 +57,17 @@ package_build() {
     rm -rf "$dir"
 }
 
-# Creates RPM packages. --nodeps is needed because the RPM database of a Debian machine is empty.
-package_rpm() {
-    local version dir=$PWD/build/source out=$PWD/build/rpm launcher=
+# Creates a source RPM. The binary packages must be built on the target system, with its libraries.
+package_source_rpm() {
+    local version dir=$PWD/build/source out=$PWD/build/rpm
     version=$(package_version)
     mkdir -p "$out" && rm -f "$out"/*
-    ! command -v ccache >/dev/null || launcher=-DCMAKE_C_COMPILER_LAUNCHER=ccache
     package_source "$dir"
     mkdir "$dir/SOURCES"
     tar -czf "$dir/SOURCES/kvs-$version.tar.gz" -C "$dir" "kvs-$version"
-    sed "s/@VERSION@/$version/; s/@CMAKE@/$launcher/" packaging/rpm/kvs.spec >"$dir/kvs.spec"
-    rpmbuild -bb --nodeps --define "_topdir $dir" "$dir/kvs.spec" >"$out/build.log" 2>&1 || {
-        tail -n 40 "$out/build.log" >&2
-        die "the packages do not build: see build/rpm/build.log"
-    }
-    mv "$dir"/RPMS/*/*.rpm "$out"
+    sed "s/@VERSION@/$version/" packaging/rpm/kvs.spec >"$dir/kvs.spec"
+    rpmbuild -bs --quiet --define "_topdir $dir" "$dir/kvs.spec"
+    mv "$dir"/SRPMS/*.rpm "$out"
     rm -rf "$dir"
 }
 
@@ -126,14 +128,14 @@ UNIT
 }
 
 verb_package() { # [--test | --rpm]
-    install_for_tests # which includes the tools that package the clients
     if [ "${1:-}" = --rpm ]; then
-        install_missing rpm
-        say "package: build RPMs"
-        package_rpm
-        ls -sh build/rpm/*.rpm
+        install_missing git nodejs npm rpm
+        say "package: a source RPM"
+        package_source_rpm
+        echo "On the target system, run: rpmbuild --rebuild" build/rpm/*.src.rpm
         return
     fi
+    install_for_tests # which includes the tools that package the clients
     install_missing lintian
     say "package: build"
     package_build

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
 #
 # Creates the same packages as packaging/debian, with the names that are usual in Fedora.
-# `packaging/dev package --rpm` sets the version, and creates the source archive with the built
-# pages of the dashboard.
+# `packaging/dev package --rpm` sets the version, and creates a source RPM with the built pages of
+# the dashboard. Build it on the target system: rpmbuild --rebuild kvs-VERSION-1.src.rpm
 %{!?_unitdir: %global _unitdir /usr/lib/systemd/system}
 %{!?_sysusersdir: %global _sysusersdir /usr/lib/sysusers.d}
 
@@ -83,7 +83,7 @@ for each kind of plugin (kvs-plugin-check).
 %build
 cmake -S . -B build -G Ninja -DCMAKE_BUILD_TYPE=None -DCMAKE_C_FLAGS="%{optflags}" \
     -DCMAKE_INSTALL_PREFIX=%{_prefix} -DCMAKE_INSTALL_LIBDIR=%{_lib} -DCMAKE_INSTALL_SYSCONFDIR=%{_sysconfdir} \
-    -DKVS_TESTS=OFF -DKVS_WERROR=OFF @CMAKE@
+    -DKVS_TESTS=OFF -DKVS_WERROR=OFF
 cmake --build build
 
 %install

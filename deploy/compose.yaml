@@ -1,0 +1,72 @@
+# SPDX-License-Identifier: MIT
+#
+# kvs for development: one server, or a cluster of three. There are no tokens and no TLS, so the ports are published on
+# this machine only. README.md has the commands.
+x-server: &server
+  image: kvs:0.3.0
+  read_only: true
+  restart: unless-stopped
+  stop_grace_period: 40s # longer than node.shutdown_timeout
+  healthcheck:
+    test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:9200/readyz"]
+    interval: 5s
+    timeout: 5s
+    start_period: 60s
+
+# Each member of the cluster is a metadata server, a storage server and a dashboard.
+x-member: &member
+  <<: *server
+  profiles: [cluster]
+  entrypoint:
+    - /usr/bin/kvsd
+    - --config=/etc/kvs/standalone.yaml
+    - "--set=node.access={insecure: true, hosts: [localhost]}"
+    - "--set=plugins.transport.rest.listen=['*:9200', '*:9207/dashboard']"
+    - --set=plugins.transport.grpc.listen=*:9300
+    - --set=plugins.consensus.raft.listen=*:9310
+    - --set=plugins.consensus.raft.members=[kvs-1@kvs-1:9310, kvs-2@kvs-2:9310, kvs-3@kvs-3:9310]
+    - --set=plugins.service.metadata.cluster_name=compose
+    - --set=plugins.service.storage.metadata=[kvs-1:9200, kvs-2:9200, kvs-3:9200]
+
+services:
+  kvs:
+    <<: *server
+    command:
+      - --config=/etc/kvs/standalone.yaml
+      - "--set=node.access={insecure: true, hosts: [localhost]}"
+      - "--set=plugins.transport.rest.listen=['*:9200', '*:9207/dashboard']"
+    ports: ["127.0.0.1:9200:9200", "127.0.0.1:9207:9207"]
+    volumes: ["kvs:/var/lib/kvs"]
+
+  kvs-1:
+    <<: *member
+    command:
+      - --set=node.id=kvs-1
+      - --set=plugins.transport.rest.advertise=http://kvs-1:9200
+      - --set=plugins.transport.grpc.advertise=grpc://kvs-1:9300
+    ports: ["127.0.0.1:9210:9200", "127.0.0.1:9217:9207"]
+    volumes: ["kvs-1:/var/lib/kvs"]
+
+  kvs-2:
+    <<: *member
+    command:
+      - --set=node.id=kvs-2
+      - --set=plugins.transport.rest.advertise=http://kvs-2:9200
+      - --set=plugins.transport.grpc.advertise=grpc://kvs-2:9300
+    ports: ["127.0.0.1:9220:9200", "127.0.0.1:9227:9207"]
+    volumes: ["kvs-2:/var/lib/kvs"]
+
+  kvs-3:
+    <<: *member
+    command:
+      - --set=node.id=kvs-3
+      - --set=plugins.transport.rest.advertise=http://kvs-3:9200
+      - --set=plugins.transport.grpc.advertise=grpc://kvs-3:9300
+    ports: ["127.0.0.1:9230:9200", "127.0.0.1:9237:9207"]
+    volumes: ["kvs-3:/var/lib/kvs"]
+
+volumes:
+  kvs:
+  kvs-1:
+  kvs-2:
+  kvs-3:

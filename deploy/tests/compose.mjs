@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: MIT
+//
+// Runs the services of compose.yaml from the image, as pods.mjs runs pods: they become healthy, serve the dashboard,
+// and keep their data. The cluster accepts writes while any one of its servers is down.
+//
+//   node compose.mjs COMPOSE.yaml IMAGE_ROOT
+import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { parse } from 'yaml';
+import { Cluster } from './pods.mjs';
+
+const [file, root] = process.argv.slice(2);
+const { services } = parse(readFileSync(file, 'utf8'), { merge: true });
+
+// The manifests that give a service its container, its volumes and its name on the network.
+function manifests([name, { entrypoint = ['/usr/bin/kvsd'], command, volumes }]) {
+  const labels = { name };
+  const volumeMounts = volumes.map((text) => text.split(':')).map(([name, mountPath]) => ({ name, mountPath }));
+  const container = { command: [...entrypoint, ...command], env: [], volumeMounts };
+  const spec = { containers: [container], volumes: [], securityContext: { fsGroup: 65532 } };
+  return [
+    { kind: 'StatefulSet', metadata: { name }, spec: { replicas: 1, template: { metadata: { labels }, spec } } },
+    { kind: 'Service', metadata: { name }, spec: { selector: labels } },
+  ];
+}
+
+const work = mkdtempSync(join(tmpdir(), 'kvs-compose-'));
+const cluster = new Cluster(Object.entries(services).flatMap(manifests), root, work, false);
+const [single, ...members] = cluster.pods;
+
+// Repeats a command in the container until it succeeds.
+async function eventually(pod, command) {
+  for (let left = 300; ; left--) {
+    try {
+      return pod.exec(command, '', 'pipe');
+    } catch (error) {
+      if (left === 0) throw new Error(`${error.message}\n${readFileSync(pod.log, 'utf8').slice(-3000)}`);
+      await sleep(200);
+    }
+  }
+}
+
+const healthy = (pod) => eventually(pod, services[pod.set.metadata.name].healthcheck.test.slice(1));
+
+async function hasDashboard(pod) {
+  pod.exec(['kvsd', 'user', 'new', 'admin', '--role', 'admin', '--file', '/var/lib/kvs/data/users'], 'correct horse');
+  const response = await fetch(`http://${pod.address}:9207/session`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', 'kvs-dashboard': '1' },
+    body: JSON.stringify({ name: 'admin', password: 'correct horse' }),
+  });
+  assert.ok(response.ok, await response.text());
+}
+
+// A web page whose own name resolves to this machine must not reach the API.
+function refusesOtherNames(pod) {
+  const command = ['wget', '-q', '-O-', '--header', 'Host: shop.example', 'http://127.0.0.1:9200/v1/tables'];
+  assert.throws(() => pod.exec(command, '', 'pipe'), /403/);
+}
+
+async function oneServer() {
+  single.exec(['kvsctl', 'tables', 'create', 'notes']);
+  single.exec(['kvsctl', 'items', 'put', 'notes', 'first', 'hello']);
+  await single.stop();
+  single.start();
+  await healthy(single);
+  assert.equal(single.exec(['kvsctl', 'items', 'get', 'notes', 'first']).trim(), 'hello');
+}
+
+async function threeServers() {
+  members[0].exec(['kvsctl', 'tables', 'create', 'notes', '--replication-factor', '3']);
+  for (const [i, down] of members.entries()) {
+    const other = members[(i + 1) % members.length];
+    await eventually(other, ['kvsctl', 'cluster', 'status']);
+    down.process.kill('SIGKILL');
+    await down.ended;
+    await eventually(other, ['kvsctl', 'items', 'put', 'notes', down.name, 'written']);
+    down.start();
+    await healthy(down);
+    assert.equal((await eventually(down, ['kvsctl', 'items', 'get', 'notes', down.name])).trim(), 'written');
+  }
+  await Promise.all(members.map((pod) => pod.stop()));
+  members.forEach((pod) => pod.start());
+  await eventually(members[0], ['kvsctl', 'cluster', 'status']);
+}
+
+try {
+  cluster.pods.forEach((pod) => pod.start());
+  for (const pod of cluster.pods) {
+    await healthy(pod);
+    await hasDashboard(pod);
+    refusesOtherNames(pod);
+  }
+  await oneServer();
+  await threeServers();
+  console.log('compose: one server and three servers are healthy, and keep their data');
+} finally {
+  cluster.end();
+  rmSync(work, { recursive: true, force: true });
+}
