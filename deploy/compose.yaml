@@ -3,7 +3,7 @@
 # kvs for development: one server, or a cluster of three. There are no tokens and no TLS, so the ports are published on
 # this machine only. README.md has the commands.
 x-server: &server
-  image: kvs:0.3.0
+  image: &image kvs:0.3.0
   read_only: true
   restart: unless-stopped
   stop_grace_period: 40s # longer than node.shutdown_timeout
@@ -17,10 +17,12 @@ x-server: &server
 x-member: &member
   <<: *server
   profiles: [cluster]
+  depends_on:
+    secret: {condition: service_completed_successfully}
   entrypoint:
     - /usr/bin/kvsd
     - --config=/etc/kvs/standalone.yaml
-    - "--set=node.access={insecure: true, hosts: [localhost]}"
+    - "--set=node.access={insecure: true, hosts: [localhost], cluster_secret_file: /run/kvs/secret}"
     - "--set=plugins.transport.rest.listen=['*:9200', '*:9207/dashboard']"
     - --set=plugins.transport.grpc.listen=*:9300
     - --set=plugins.consensus.raft.listen=*:9310
@@ -38,6 +40,14 @@ services:
     ports: ["127.0.0.1:9200:9200", "127.0.0.1:9207:9207"]
     volumes: ["kvs:/var/lib/kvs"]
 
+  # Creates the secret with which the members authenticate each other, once.
+  secret:
+    image: *image
+    profiles: [cluster]
+    entrypoint: [/bin/sh, -ec]
+    command: ["cd /var/lib/kvs; umask 077; test -s secret || head -c 32 /dev/urandom | sha256sum | cut -c 1-64 >secret"]
+    volumes: ["secret:/var/lib/kvs"]
+
   kvs-1:
     <<: *member
     command:
@@ -45,7 +55,7 @@ services:
       - --set=plugins.transport.rest.advertise=http://kvs-1:9200
       - --set=plugins.transport.grpc.advertise=grpc://kvs-1:9300
     ports: ["127.0.0.1:9210:9200", "127.0.0.1:9217:9207"]
-    volumes: ["kvs-1:/var/lib/kvs"]
+    volumes: ["kvs-1:/var/lib/kvs", "secret:/run/kvs:ro"]
 
   kvs-2:
     <<: *member
@@ -54,7 +64,7 @@ services:
       - --set=plugins.transport.rest.advertise=http://kvs-2:9200
       - --set=plugins.transport.grpc.advertise=grpc://kvs-2:9300
     ports: ["127.0.0.1:9220:9200", "127.0.0.1:9227:9207"]
-    volumes: ["kvs-2:/var/lib/kvs"]
+    volumes: ["kvs-2:/var/lib/kvs", "secret:/run/kvs:ro"]
 
   kvs-3:
     <<: *member
@@ -63,10 +73,11 @@ services:
       - --set=plugins.transport.rest.advertise=http://kvs-3:9200
       - --set=plugins.transport.grpc.advertise=grpc://kvs-3:9300
     ports: ["127.0.0.1:9230:9200", "127.0.0.1:9237:9207"]
-    volumes: ["kvs-3:/var/lib/kvs"]
+    volumes: ["kvs-3:/var/lib/kvs", "secret:/run/kvs:ro"]
 
 volumes:
   kvs:
   kvs-1:
   kvs-2:
   kvs-3:
+  secret:

@@ -14,22 +14,24 @@ import { Cluster } from './pods.mjs';
 
 const [file, root] = process.argv.slice(2);
 const { services } = parse(readFileSync(file, 'utf8'), { merge: true });
+const work = mkdtempSync(join(tmpdir(), 'kvs-compose-'));
 
 // The manifests that give a service its container, its volumes and its name on the network.
 function manifests([name, { entrypoint = ['/usr/bin/kvsd'], command, volumes }]) {
   const labels = { name };
   const volumeMounts = volumes.map((text) => text.split(':')).map(([name, mountPath]) => ({ name, mountPath }));
   const container = { command: [...entrypoint, ...command], env: [], volumeMounts };
-  const spec = { containers: [container], volumes: [], securityContext: { fsGroup: 65532 } };
+  const folders = volumeMounts.map(({ name }) => ({ name, hostPath: { path: join(work, name) } }));
+  const spec = { containers: [container], volumes: folders, securityContext: { fsGroup: 65532 } };
   return [
     { kind: 'StatefulSet', metadata: { name }, spec: { replicas: 1, template: { metadata: { labels }, spec } } },
     { kind: 'Service', metadata: { name }, spec: { selector: labels } },
   ];
 }
 
-const work = mkdtempSync(join(tmpdir(), 'kvs-compose-'));
 const cluster = new Cluster(Object.entries(services).flatMap(manifests), root, work, false);
-const [single, ...members] = cluster.pods;
+const [single, secret, ...members] = cluster.pods;
+const servers = [single, ...members];
 
 // Repeats a command in the container until it succeeds.
 async function eventually(pod, command) {
@@ -88,8 +90,10 @@ async function threeServers() {
 }
 
 try {
-  cluster.pods.forEach((pod) => pod.start());
-  for (const pod of cluster.pods) {
+  secret.start();
+  assert.equal(await secret.ended, 0);
+  servers.forEach((pod) => pod.start());
+  for (const pod of servers) {
     await healthy(pod);
     await hasDashboard(pod);
     refusesOtherNames(pod);

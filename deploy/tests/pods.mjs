@@ -147,9 +147,9 @@ class Pod {
 
   mounts() {
     return (this.container.volumeMounts ?? []).map(({ name, mountPath }) => {
-      const folder = join(this.folder, name);
       const volume = this.spec.volumes.find((v) => v.name === name);
-      if (volume) {
+      const folder = volume?.hostPath?.path ?? join(this.folder, name);
+      if (volume && !volume.hostPath) {
         this.files(volume, folder);
       } else {
         mkdirSync(folder, { recursive: true });

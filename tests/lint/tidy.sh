@@ -102,7 +102,7 @@ for line in "version: $version" "appVersion: $version"; do
     grep -qx "$line" deploy/helm/kvs/Chart.yaml || complain "deploy/helm/kvs/Chart.yaml: not '$line'"
 done
 
-grep -qx "  image: kvs:$version" deploy/compose.yaml || complain "deploy/compose.yaml: not $version"
+grep -qx "  image: &image kvs:$version" deploy/compose.yaml || complain "deploy/compose.yaml: not $version"
 grep -qx "  \"version\": \"$version\"," sdk/javascript/package.json || complain "sdk/javascript/package.json: not $version"
 grep -qx "version = \"$version\"" sdk/python/pyproject.toml || complain "sdk/python/pyproject.toml: not $version"
 
