@@ -102,6 +102,8 @@ struct loop {
     LIST_HEAD(, wait) waits;      /* reads that wait for a change of an item of this loop */
     _Atomic uint64_t map_version; /* version of `map`, for heartbeats */
     uint64_t node_epoch;          /* node epoch of this server when this loop last assigned roles */
+    /* R14: leases that were granted under former settings may last until then. */
+    uint64_t former_leases_ns;
     uint32_t has_joined; /* it has used a map that contains a registration of this process */
     /* Runs at the end of a round if the log or the role of a partition has changed (roles.c). */
     struct kvs_task progress;
@@ -162,6 +164,7 @@ struct storage {
     _Atomic uint32_t backups;  /* backups in progress, counted per partition */
     _Atomic uint64_t memory[STORAGE_LOOP_MAX];
     _Atomic uint64_t flight_bytes; /* bytes being written to disk */
+    _Atomic uint64_t full_at_ns;   /* see partition_conf */
     _Atomic int64_t gets_room;     /* what is left of GETS_SIZE_MAX */
     /* Requests that wait for a change. [0]: from clients; [1]: forwarded by other servers. */
     _Atomic uint32_t waiting[2];
@@ -201,6 +204,7 @@ struct storage {
     struct kvs_call about;  /* the current call to the host; cb is NULL if there is none */
     char configuration[64]; /* version of the settings from the config server, or "" */
     uint32_t register_tries;
+    uint32_t secret_is_wrong; /* the metadata service has refused the last call for that reason */
     uint64_t forgetting_told_ns; /* when the log last said that responses are forgotten early */
     struct alter *alters;        /* changes of an ISR that are waiting to be sent */
     uint32_t alter_busy;

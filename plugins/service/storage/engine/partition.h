@@ -121,6 +121,9 @@ struct partition_conf {
     struct table_limits limits;
     /* Bytes that are not durable yet, over all partitions of this server. */
     _Atomic uint64_t *flight_bytes;
+    /* When the disk last refused an append of any partition of this server. Its owner sets it to 0
+     * after a while; see partition_sealed. May be NULL. */
+    _Atomic uint64_t *full_at_ns;
     struct purger *purger; /* shared by the partitions of a loop and freed after them */
     struct sealer *sealer; /* shared like purger; NULL: batches are sealed in every round */
     /* Set if there are several replicas. Then partition_hw_set sets the high watermark; otherwise,
@@ -424,7 +427,8 @@ struct partition_cursor {
     struct kvs_index_cursor at;
     uint32_t read, secondary, descending, valid;
     uint32_t rests; /* stopped at an invisible entry: only `position` and the key are set */
-    /* It rests at an item that may or may not exist (partition_undecided). A page must not pass it. */
+    /* It rests at an item that may or may not exist (partition_undecided). A page must not pass
+     * it. */
     uint32_t undecided;
     uint64_t now_ms;
     struct item_view item; /* the current item, if valid */
