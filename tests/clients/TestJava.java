@@ -46,7 +46,9 @@ final class TestJava {
         try {
             call.run();
         } catch (RuntimeException e) {
-            if (kind instanceof Class<?> c ? c.isInstance(e) : e instanceof KvsException ours && ours.reason == kind) {
+            if (kind instanceof Class<?> c
+                            ? c.isInstance(e)
+                            : e instanceof KvsException ours && ours.reason == kind) {
                 return;
             }
             throw e;
@@ -55,8 +57,9 @@ final class TestJava {
     }
 
     private static void valuesKeepTheirType(Table table) {
-        List<Object> values = Arrays.asList("", "é", new byte[0], new byte[] {-1, 0}, null, true, 5L, -0.1,
-                BigInteger.TWO.pow(70), new BigDecimal("0.12345678901234567890123"), List.of(), Map.of("é", List.of(1L)));
+        List<Object> values = Arrays.asList("", "é", new byte[0], new byte[] {-1, 0}, null, true,
+                5L, -0.1, BigInteger.TWO.pow(70), new BigDecimal("0.12345678901234567890123"),
+                List.of(), Map.of("é", List.of(1L)));
         for (Object value : values) {
             table.put("v", value);
             check(table.get("v").orElseThrow().value(), value);
@@ -65,8 +68,10 @@ final class TestJava {
     }
 
     private static void jsonIsStrict() {
-        check(Json.write(Json.read(" {\"a\\u00e9\\n\" : [1, 2.50, 1e3, \"\\\"\"]} ")), "{\"aé\\u000a\":[1,2.5,1000.0,\"\\\"\"]}");
-        for (String wrong : List.of("", "{", "[1,]", "01", "1 2", "\"\n\"", "nul", "\"\\u+123\"", "{\"a\" 1}", "[".repeat(100_000))) {
+        check(Json.write(Json.read(" {\"a\\u00e9\\n\" : [1, 2.50, 1e3, \"\\\"\"]} ")),
+                "{\"aé\\u000a\":[1,2.5,1000.0,\"\\\"\"]}");
+        for (String wrong : List.of("", "{", "[1,]", "01", "1 2", "\"\n\"", "nul", "\"\\u+123\"",
+                     "{\"a\" 1}", "[".repeat(100_000))) {
             checkThrows(IllegalArgumentException.class, () -> Json.read(wrong));
         }
     }
@@ -82,11 +87,28 @@ final class TestJava {
     }
 
     private static void wrongArguments(Client client, Table table) {
-        List<Runnable> calls = List.of(() -> table.get(""), () -> table.put("k", Double.NaN),
-                () -> table.put("k", new Object()),
-                () -> table.put("k", 1, ttl(Duration.ZERO)), () -> table.lock("k", ttl(null)),
-                () -> table.get("k", ttl(Duration.ofMinutes(1))), () -> client.table("A"), () -> client.request("GET", "v1", null),
-                () -> Client.connect("http://a/b"), () -> Client.connect("a:65536"), () -> Client.connect("http://a,https://b"),
+        List<Runnable> calls = List.of(()
+                                               -> table.get(""),
+                ()
+                        -> table.put("k", Double.NaN),
+                ()
+                        -> table.put("k", new Object()),
+                ()
+                        -> table.put("k", 1, ttl(Duration.ZERO)),
+                ()
+                        -> table.lock("k", ttl(null)),
+                ()
+                        -> table.get("k", ttl(Duration.ofMinutes(1))),
+                ()
+                        -> client.table("A"),
+                ()
+                        -> client.request("GET", "v1", null),
+                ()
+                        -> Client.connect("http://a/b"),
+                ()
+                        -> Client.connect("a:65536"),
+                ()
+                        -> Client.connect("http://a,https://b"),
                 () -> Client.connect("a", kvs.client.Option.token("a\nb")));
         calls.forEach(call -> checkThrows(Reason.INVALID_REQUEST, call));
     }
@@ -99,9 +121,11 @@ final class TestJava {
         }
         sums.forEach(CompletableFuture::join);
         check(table.add("n", 0), 300L);
-        List<CompletableFuture<List<Object>>> batches = new ArrayList<>(); // more than there are threads
+        List<CompletableFuture<List<Object>>> batches =
+                new ArrayList<>(); // more than there are threads
         for (int i = 0; i < 100; i++) {
-            batches.add(client.async(() -> table.batch().add("n", 1).put("a", 1).put("b", 2).put("c", 3).run()));
+            batches.add(client.async(
+                    () -> table.batch().add("n", 1).put("a", 1).put("b", 2).put("c", 3).run()));
         }
         batches.forEach(CompletableFuture::join);
         check(table.add("n", 0), 400L);
@@ -110,12 +134,18 @@ final class TestJava {
             batch.put("many" + i, i);
         }
         check(batch.run(idempotencyKey("many")).size(), 25_000);
-        check(table.list("many", withoutValues()).stream().filter(item -> item.data() == null).count(), 25_000L);
-        check(table.list("many", start("many9")).stream().map(Item::key).findFirst().orElseThrow(), "many9");
+        check(table.list("many", withoutValues())
+                        .stream()
+                        .filter(item -> item.data() == null)
+                        .count(),
+                25_000L);
+        check(table.list("many", start("many9")).stream().map(Item::key).findFirst().orElseThrow(),
+                "many9");
     }
 
     private static void concurrentUpdatesAllCount(Client client, Table table) {
-        Function<Optional<Item>, Optional<Long>> visit = found -> Optional.of(found.map(item -> (long) item.value()).orElse(0L) + 1);
+        Function<Optional<Item>, Optional<Long>> visit =
+                found -> Optional.of(found.map(item -> (long) item.value()).orElse(0L) + 1);
         table.delete("visits", partitionKey("ann"));
         List<CompletableFuture<Optional<Long>>> visits = new ArrayList<>();
         for (int i = 0; i < 16; i++) {
@@ -123,7 +153,8 @@ final class TestJava {
         }
         visits.forEach(CompletableFuture::join);
         check(table.update("visits", visit, partitionKey("ann")), Optional.of(17L));
-        checkThrows(Reason.INVALID_REQUEST, () -> table.update("visits", visit, idempotencyKey("a")));
+        checkThrows(
+                Reason.INVALID_REQUEST, () -> table.update("visits", visit, idempotencyKey("a")));
     }
 
     private static void anUpdateDoesNotRestoreADeletedItem(Table table) {
@@ -139,7 +170,8 @@ final class TestJava {
     private static void anInterruptEndsACall() throws Exception {
         ServerSocket down = new ServerSocket(0, 0, InetAddress.getLoopbackAddress());
         down.close();
-        Client client = Client.connect("http://127.0.0.1:" + down.getLocalPort(), timeout(Duration.ofHours(1)));
+        Client client = Client.connect(
+                "http://127.0.0.1:" + down.getLocalPort(), timeout(Duration.ofHours(1)));
         CompletableFuture<String> ended = new CompletableFuture<>();
         Thread thread = new Thread(() -> {
             try {
@@ -158,7 +190,8 @@ final class TestJava {
         Path hosts = Files.createTempFile("hosts", "");
         Files.writeString(hosts, "127.0.0.1 kvs_1");
         System.setProperty("jdk.net.hosts.file", hosts.toString());
-        try (Client client = Client.connect(System.getenv("KVS_URL").replace("127.0.0.1", "kvs_1"))) {
+        try (Client client =
+                        Client.connect(System.getenv("KVS_URL").replace("127.0.0.1", "kvs_1"))) {
             client.tables();
         }
         Files.delete(hosts);

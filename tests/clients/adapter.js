@@ -7,10 +7,16 @@ const { createInterface } = require('node:readline');
 const { pathToFileURL } = require('node:url');
 
 const dist = join(__dirname, '../../sdk/javascript/dist');
-const camel = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
-const options = (o) => Object.fromEntries(Object.entries(o).map(([k, v]) => [camel(k), v]));
-const isOptions = (v) => typeof v === 'object' && v !== null && !Array.isArray(v);
-const READ = { put_json: JSON.parse, put_bytes: (hex) => Buffer.from(hex, 'hex') };
+const camel = (name) =>
+  name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
+const options = (o) =>
+  Object.fromEntries(Object.entries(o).map(([k, v]) => [camel(k), v]));
+const isOptions = (v) =>
+  typeof v === 'object' && v !== null && !Array.isArray(v);
+const READ = {
+  put_json: JSON.parse,
+  put_bytes: (hex) => Buffer.from(hex, 'hex'),
+};
 
 async function main() {
   const kvs = process.argv.includes('--fetch')
@@ -21,18 +27,29 @@ async function main() {
   function shown(result) {
     if (result instanceof kvs.BatchFailed) return result.results.map(shown);
     if (result instanceof kvs.KvsError) {
-      const { name: error, code, outcome, version, idempotencyKey, message: detail } = result;
+      const {
+        name: error,
+        code,
+        outcome,
+        version,
+        idempotencyKey,
+        message: detail,
+      } = result;
       return { error, code, outcome, version, keyed: !!idempotencyKey, detail };
     }
     if (Array.isArray(result)) return result.map(shown);
     if (!(result instanceof kvs.Item)) return result;
-    if (result.value instanceof Uint8Array) return { bytes: Buffer.from(result.value).toString('hex') };
-    return result.contentType.includes('json') ? { json: JSON.stringify(result.value) } : result.value;
+    if (result.value instanceof Uint8Array)
+      return { bytes: Buffer.from(result.value).toString('hex') };
+    return result.contentType.includes('json')
+      ? { json: JSON.stringify(result.value) }
+      : result.value;
   }
 
   async function run(client, [name, ...args]) {
     if (name === 'request') return client.request(...args);
-    if (name === 'together') return Promise.all(args.map((call) => attempt(client, call)));
+    if (name === 'together')
+      return Promise.all(args.map((call) => attempt(client, call)));
     const more = isOptions(args.at(-1)) ? options(args.pop()) : {};
     const table = client.table(more.table ?? 't');
     if (name === 'watch') {
@@ -44,14 +61,16 @@ async function main() {
     }
     if (name === 'lock') {
       const work = async (lock) => {
-        while (more.untilLost && lock.left > 0) await new Promise((go) => setTimeout(go, 10));
+        while (more.untilLost && lock.left > 0)
+          await new Promise((go) => setTimeout(go, 10));
         return answer(client, more.do ?? []);
       };
       return table.lock(args[0], work, more);
     }
     if (name === 'batch' || name === 'atomic') {
       const batch = table.batch({ atomic: name === 'atomic' });
-      for (const [kind, ...operands] of args) batch[kind](...positional(kind, operands));
+      for (const [kind, ...operands] of args)
+        batch[kind](...positional(kind, operands));
       return batch.run(more);
     }
     if (READ[name]) return table.put(args[0], READ[name](args[1]), more);
@@ -67,7 +86,9 @@ async function main() {
   /** Puts the options in their position, even if an argument before them is missing. */
   function positional(name, args) {
     const more = isOptions(args.at(-1)) ? options(args.pop()) : {};
-    args.length = { get: 1, wait: 1, delete: 1, put: 2, add: 2, touch: 2 }[name];
+    args.length = { get: 1, wait: 1, delete: 1, put: 2, add: 2, touch: 2 }[
+      name
+    ];
     return [...args, more];
   }
 
@@ -76,13 +97,15 @@ async function main() {
 
   async function answer(client, calls) {
     const results = [];
-    for (const call of calls) results.push(shown(await attempt(client, call)) ?? null);
+    for (const call of calls)
+      results.push(shown(await attempt(client, call)) ?? null);
     return results;
   }
 
   let client;
   for await (const line of createInterface({ input: process.stdin })) {
-    const { endpoints, calls, timeout, try_timeout, token, max_answer } = JSON.parse(line);
+    const { endpoints, calls, timeout, try_timeout, token, max_answer } =
+      JSON.parse(line);
     if (endpoints) {
       client?.close();
       client = kvs.connect(endpoints, {

@@ -17,15 +17,22 @@ def shown(result):
     if isinstance(result, kvs.BatchFailed):
         return [shown(r) for r in result.results]
     if isinstance(result, kvs.Error):
-        return {"error": type(result).__name__, "code": result.code, "outcome": result.outcome,
-                "version": result.version, "keyed": bool(result.idempotency_key),
-                "detail": str(result)}
+        return {
+            "error": type(result).__name__,
+            "code": result.code,
+            "outcome": result.outcome,
+            "version": result.version,
+            "keyed": bool(result.idempotency_key),
+            "detail": str(result),
+        }
     if isinstance(result, kvs.Item):
         value = result.value
         if isinstance(value, bytes):
             return {"bytes": value.hex()}
         if "json" in result.content_type:
-            return {"json": json.dumps(value, ensure_ascii=False, separators=(",", ":"))}
+            return {
+                "json": json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+            }
         return value
     return [shown(r) for r in result] if isinstance(result, list) else result
 
@@ -40,12 +47,18 @@ async def watch(client, table, count, do=(), **options):
     changes = await changes if is_async else changes
     for words in do:
         await call(client, *words)
-    return [f"{c.kind} {c.key}" for c in
-            [await changes.__anext__() if is_async else next(changes) for _ in range(count)]]
+    return [
+        f"{c.kind} {c.key}"
+        for c in [
+            await changes.__anext__() if is_async else next(changes)
+            for _ in range(count)
+        ]
+    ]
 
 
 async def lock(client, table, key, do=(), until_lost=False, **options):
     """Returns the results of the calls in `do`, made while holding the lock."""
+
     async def work(held):
         while until_lost and held.left:
             await asyncio.sleep(0.01)
@@ -61,11 +74,13 @@ async def lock(client, table, key, do=(), until_lost=False, **options):
 async def call(client, name, *args):
     """Makes a call; awaits the result if necessary."""
     options = args[-1] if args and isinstance(args[-1], dict) else {}
-    args = args[:len(args) - bool(options)]
+    args = args[: len(args) - bool(options)]
     if name == "together":
         if isinstance(client, kvs.Client):
             with ThreadPoolExecutor() as pool:
-                return list(pool.map(lambda words: asyncio.run(attempt(client, words)), args))
+                return list(
+                    pool.map(lambda words: asyncio.run(attempt(client, words)), args)
+                )
         return await asyncio.gather(*(attempt(client, words) for words in args))
     if name in ("watch", "lock"):
         work = watch if name == "watch" else lock
@@ -87,16 +102,23 @@ async def call(client, name, *args):
     if inspect.isawaitable(result):
         return await result
     if name in ("list", "query"):
-        return ([i.key async for i in result] if hasattr(result, "__aiter__") else
-                [i.key for i in result])
+        return (
+            [i.key async for i in result]
+            if hasattr(result, "__aiter__")
+            else [i.key for i in result]
+        )
     return result
 
 
 def connect(module, question):
-    options = {name: question[name] for name in ("token", "max_answer") if name in question}
+    options = {
+        name: question[name] for name in ("token", "max_answer") if name in question
+    }
     if "try_timeout" in question:
         options["try_timeout"] = question["try_timeout"] / 1000
-    return module.connect(question["endpoints"], timeout=question["timeout"] / 1000, **options)
+    return module.connect(
+        question["endpoints"], timeout=question["timeout"] / 1000, **options
+    )
 
 
 async def attempt(client, words):

@@ -21,7 +21,9 @@ def main():
     endpoints, name, *adapter = sys.argv[1:]
     stopped = []
     signal.signal(signal.SIGTERM, lambda *_: stopped.append(True))
-    client = subprocess.Popen(adapter, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    client = subprocess.Popen(
+        adapter, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    )
     question = {"endpoints": endpoints.split(","), "timeout": TIMEOUT}
     rounds = 0
     while not stopped:
@@ -31,8 +33,10 @@ def main():
             calls += [["add", name], ["put", key, value], ["get", key]]
             want += [rounds * CALLS + i + 1, "*", value]
         watched = f"{name}/watched"
-        calls += [["watch", 1, {"prefix": watched, "do": [["put", watched, value]]}],
-                  ["lock", f"{name}/lock", {"do": [["get", watched]]}]]
+        calls += [
+            ["watch", 1, {"prefix": watched, "do": [["put", watched, value]]}],
+            ["lock", f"{name}/lock", {"do": [["get", watched]]}],
+        ]
         want += [[f"put {watched}"], [value]]
         print(json.dumps(question | {"calls": calls}), file=client.stdin, flush=True)
         question = {}  # keep using the same client

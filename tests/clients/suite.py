@@ -41,7 +41,9 @@ class Servers:
             self.listeners[name].close()
         if "up_after" in self.situation:
             asyncio.get_running_loop().call_later(
-                self.situation["up_after"] / 1000, lambda: asyncio.ensure_future(self.rise()))
+                self.situation["up_after"] / 1000,
+                lambda: asyncio.ensure_future(self.rise()),
+            )
 
     async def listen(self, name):
         async def serve(reader, writer):
@@ -49,7 +51,11 @@ class Servers:
             try:
                 while await self.answer(name, reader, writer):
                     pass
-            except (ConnectionError, asyncio.IncompleteReadError, asyncio.CancelledError):
+            except (
+                ConnectionError,
+                asyncio.IncompleteReadError,
+                asyncio.CancelledError,
+            ):
                 pass
             finally:
                 self.writers.discard(writer)
@@ -110,10 +116,10 @@ class Servers:
         elif not what.get("close") and not what.get("die"):
             data = self.message(what)
             for i in range(len(data) if what.get("trickle") else 0):
-                writer.write(data[i:i + 1])
+                writer.write(data[i : i + 1])
                 await asyncio.sleep(0)
             if not what.get("trickle"):
-                writer.write(data[:len(data) // 2] if what.get("cut") else data)
+                writer.write(data[: len(data) // 2] if what.get("cut") else data)
         await writer.drain()
         return not (what.get("close") or what.get("cut"))
 
@@ -122,7 +128,9 @@ class Servers:
         headers = list(what.get("headers", []))
         if "problem" in what:
             headers.append("Content-Type: application/problem+json")
-            problem = {"status": status, "detail": "as the suite says"} | what["problem"]
+            problem = {"status": status, "detail": "as the suite says"} | what[
+                "problem"
+            ]
             body = self.fill(json.dumps(problem))
         if not any(h.startswith("Content-Type") for h in headers):
             headers.append("Content-Type: text/plain")
@@ -130,7 +138,13 @@ class Servers:
             headers += ["KVS-Partition: 0", "KVS-Request-Id: r1"]
             headers += ['ETag: "1-5"'] if status < 400 else []
         data = body.encode()
-        head = [f"HTTP/1.1 {status} X", f"Content-Length: {len(data)}", *headers, "", ""]
+        head = [
+            f"HTTP/1.1 {status} X",
+            f"Content-Length: {len(data)}",
+            *headers,
+            "",
+            "",
+        ]
         return "\r\n".join(head).encode() + data
 
     async def give_map(self, name, path, writer):
@@ -143,15 +157,38 @@ class Servers:
             return await self.send(self.answers["no_such_path"], writer)
         if "?" in path:  # there is never a newer map
             wait = re.search(r"wait=(\d+)(ms|s)", path)
-            await asyncio.sleep(int(wait[1]) / (1000 if wait[2] == "ms" else 1) if wait else 0)
+            await asyncio.sleep(
+                int(wait[1]) / (1000 if wait[2] == "ms" else 1) if wait else 0
+            )
             return await self.send({"status": 304}, writer)
         node = [{"id": n, "endpoints": [self.url(n)]} for n in "abc"]
-        return await self.send({"body": json.dumps({
-            "version": MAP_VERSION, "cluster_id": "c", "members": node[2:], "nodes": node[:2],
-            "tables": [{"id": 1, "name": "t", "partitions": 1,
-                        "hash": {"algorithm": "jump-xxh3-64", "version": 1, "seed": "5"}}],
-            "partitions": [{"table": 1, "partition": 0, "leader": leader}]}),
-            "headers": ["Content-Type: application/json"]}, writer)
+        return await self.send(
+            {
+                "body": json.dumps(
+                    {
+                        "version": MAP_VERSION,
+                        "cluster_id": "c",
+                        "members": node[2:],
+                        "nodes": node[:2],
+                        "tables": [
+                            {
+                                "id": 1,
+                                "name": "t",
+                                "partitions": 1,
+                                "hash": {
+                                    "algorithm": "jump-xxh3-64",
+                                    "version": 1,
+                                    "seed": "5",
+                                },
+                            }
+                        ],
+                        "partitions": [{"table": 1, "partition": 0, "leader": leader}],
+                    }
+                ),
+                "headers": ["Content-Type: application/json"],
+            },
+            writer,
+        )
 
 
 def differences(want, got, where=""):
@@ -173,11 +210,15 @@ def differences_sent(want, requests):
     seen = {
         "count": len(requests),
         "by": "".join(r["by"] for r in requests),
-        "direct": "".join(r["by"] for r in requests if r["headers"].get("kvs-route") == "direct"),
+        "direct": "".join(
+            r["by"] for r in requests if r["headers"].get("kvs-route") == "direct"
+        ),
         "one_key": len(keys) == 1 and None not in keys,
         "token": requests[0]["headers"].get("authorization") if requests else None,
-        "says": [text if text in r["line"] else r["line"]
-                 for text, r in zip(want.get("says", []), requests)],
+        "says": [
+            text if text in r["line"] else r["line"]
+            for text, r in zip(want.get("says", []), requests)
+        ],
     }
     return differences(want, {name: seen[name] for name in want}, "sent")
 
@@ -185,29 +226,52 @@ def differences_sent(want, requests):
 async def play(situation, answers, ask):
     servers = Servers(situation, answers)
     await servers.start()
-    options = {name: situation[name] for name in ("token", "try_timeout", "max_answer")
-               if name in situation}
+    options = {
+        name: situation[name]
+        for name in ("token", "try_timeout", "max_answer")
+        if name in situation
+    }
     urls = [servers.url(name) for name in situation.get("endpoints", "cab")]
     calls = json.loads(json.dumps(situation["calls"]).replace("$large", LARGE))
-    got = await ask({"endpoints": urls, "timeout": situation.get("timeout", TIMEOUT), **options,
-                     "calls": calls})
+    got = await ask(
+        {
+            "endpoints": urls,
+            "timeout": situation.get("timeout", TIMEOUT),
+            **options,
+            "calls": calls,
+        }
+    )
     servers.stop()
-    wrong = list(differences(situation["gives"], got)) + \
-        list(differences_sent(situation.get("sent", {}), servers.requests))
-    return wrong + [f"asked: {r['by']} {r['line']}" for r in servers.requests[:12]] if wrong else []
+    wrong = list(differences(situation["gives"], got)) + list(
+        differences_sent(situation.get("sent", {}), servers.requests)
+    )
+    return (
+        wrong + [f"asked: {r['by']} {r['line']}" for r in servers.requests[:12]]
+        if wrong
+        else []
+    )
 
 
 async def play_live(situation, url, ask):
-    got = await ask({"endpoints": [url], "timeout": TIMEOUT, "calls": situation["calls"]})
+    got = await ask(
+        {"endpoints": [url], "timeout": TIMEOUT, "calls": situation["calls"]}
+    )
     return list(differences(situation["gives"], got))
 
 
 async def main():
     parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", default="", metavar="WORDS",
-                        help="run only situations whose description contains WORDS")
-    parser.add_argument("--browser", action="store_true", help="skip what browsers cannot do")
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument(
+        "--only",
+        default="",
+        metavar="WORDS",
+        help="run only situations whose description contains WORDS",
+    )
+    parser.add_argument(
+        "--browser", action="store_true", help="skip what browsers cannot do"
+    )
     parser.add_argument("--live", help="run live.toml on this server")
     parser.add_argument("adapter", nargs=argparse.REMAINDER)
     options = parser.parse_args()
@@ -215,8 +279,11 @@ async def main():
     file = here / ("live.toml" if options.live else "situations.toml")
     table = tomllib.loads(file.read_text())
     client = await asyncio.create_subprocess_exec(
-        *options.adapter, stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE,
-        limit=1 << 24)
+        *options.adapter,
+        stdin=asyncio.subprocess.PIPE,
+        stdout=asyncio.subprocess.PIPE,
+        limit=1 << 24,
+    )
 
     async def ask(question):
         client.stdin.write(json.dumps(question).encode() + b"\n")
@@ -227,14 +294,26 @@ async def main():
 
     failed, count = 0, 0
     for situation in table["situation"]:
-        if options.only not in situation["is"] or options.browser and "needs" in situation:
+        if (
+            options.only not in situation["is"]
+            or options.browser
+            and "needs" in situation
+        ):
             continue
         began = time.monotonic()
-        wrong = await (play_live(situation, options.live, ask) if options.live else
-                       play(situation, table["answers"], ask))
+        wrong = await (
+            play_live(situation, options.live, ask)
+            if options.live
+            else play(situation, table["answers"], ask)
+        )
         count, failed = count + 1, failed + bool(wrong)
-        print("not ok" if wrong else "ok", "-", situation["is"],
-              f"({time.monotonic() - began:.1f} s)", flush=True)
+        print(
+            "not ok" if wrong else "ok",
+            "-",
+            situation["is"],
+            f"({time.monotonic() - began:.1f} s)",
+            flush=True,
+        )
         for line in wrong:
             print("    ", line)
     client.stdin.close()

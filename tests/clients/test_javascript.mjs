@@ -19,21 +19,45 @@ const table = client.table('javascript');
 after(() => client.close());
 
 test('hashes as the servers do', () => {
-  const { vectors } = JSON.parse(readFileSync(new URL('../data/hashing.json', here))).buckets;
-  const known = vectors.filter((v) => v.key_hex && v.key_hex.length <= 2 * KEY_MAX);
+  const { vectors } = JSON.parse(
+    readFileSync(new URL('../data/hashing.json', here)),
+  ).buckets;
+  const known = vectors.filter(
+    (v) => v.key_hex && v.key_hex.length <= 2 * KEY_MAX,
+  );
   assert.ok(known.length > 50);
   for (const { key_hex, seed, count, bucket } of known) {
-    assert.equal(partition(Buffer.from(key_hex, 'hex'), BigInt(seed), count), bucket);
+    assert.equal(
+      partition(Buffer.from(key_hex, 'hex'), BigInt(seed), count),
+      bucket,
+    );
   }
 });
 
 test('values keep their type', async () => {
-  const values = ['', 'é', new Uint8Array(), Uint8Array.of(255, 0), null, true, -0.1, [], { é: [1, null] }];
-  const numbers = [2n ** 64n, { 'a "1234567890123456789"': [12345678901234567890n, 1.5e300, -1] }];
+  const values = [
+    '',
+    'é',
+    new Uint8Array(),
+    Uint8Array.of(255, 0),
+    null,
+    true,
+    -0.1,
+    [],
+    { é: [1, null] },
+  ];
+  const numbers = [
+    2n ** 64n,
+    { 'a "1234567890123456789"': [12345678901234567890n, 1.5e300, -1] },
+  ];
   for (const value of [...values, ...numbers]) {
     await table.put('v', value);
     const { value: listed } = await table.list('v').next();
-    for (const item of [await table.get('v'), listed, ...(await table.batch().get('v').run())]) {
+    for (const item of [
+      await table.get('v'),
+      listed,
+      ...(await table.batch().get('v').run()),
+    ]) {
       assert.deepEqual(item.value, value);
     }
   }
@@ -46,9 +70,15 @@ test('integers beyond 2^53 are exact, also next to a long text', () => {
 
 test('an existing table keeps its settings', async () => {
   for (const ttl of ['30m', '1h']) {
-    assert.equal((await client.createTable('kept', { ifAbsent: true, ttl })).ttl, '30m');
+    assert.equal(
+      (await client.createTable('kept', { ifAbsent: true, ttl })).ttl,
+      '30m',
+    );
   }
-  assert.equal((await client.request('PATCH', '/v1/tables/kept', { ttl: '1h' })).ttl, '1h');
+  assert.equal(
+    (await client.request('PATCH', '/v1/tables/kept', { ttl: '1h' })).ttl,
+    '1h',
+  );
   await client.deleteTable('kept');
 });
 
@@ -56,7 +86,8 @@ test('keys that are not text', async () => {
   const key = Buffer.from([255, 47, 0]);
   await table.put(key, 'bytes');
   for await (const item of table.list()) {
-    if (item.value === 'bytes') assert.deepEqual(Buffer.from(item.keyBytes), key);
+    if (item.value === 'bytes')
+      assert.deepEqual(Buffer.from(item.keyBytes), key);
   }
   assert.equal(await table.delete(key), true);
 });
@@ -67,7 +98,12 @@ test('wrong arguments', async () => {
     () => table.get(42),
     () => table.put('k', undefined),
     () => table.put('k', { a: NaN }),
-    ...[new Map([[1, 2]]), new Set([1]), Promise.resolve(1), Float32Array.of(1)].flatMap((lost) => [
+    ...[
+      new Map([[1, 2]]),
+      new Set([1]),
+      Promise.resolve(1),
+      Float32Array.of(1),
+    ].flatMap((lost) => [
       () => table.put('k', lost),
       () => table.put('k', { in: [lost] }),
     ]),
@@ -81,8 +117,12 @@ test('wrong arguments', async () => {
     async () => kvs.connect('http://a,https://b'),
     async () => kvs.connect(url, { token: 'a\nb' }),
   ];
-  for (const call of wrong) await assert.rejects(call, kvs.InvalidRequest, String(call));
-  await assert.rejects(() => table.put('k', 1, { ifVersion: '' }), kvs.ConditionFailed);
+  for (const call of wrong)
+    await assert.rejects(call, kvs.InvalidRequest, String(call));
+  await assert.rejects(
+    () => table.put('k', 1, { ifVersion: '' }),
+    kvs.ConditionFailed,
+  );
 });
 
 test('keys that were cut inside a character', async () => {
@@ -95,7 +135,10 @@ test('keys that were cut inside a character', async () => {
     () => table.query('total', { eq: '\ud800' }).next(),
     () => table.watch('\ud800'),
   ];
-  const expected = { name: 'InvalidRequest', message: /surrogate pair: use whole/ };
+  const expected = {
+    name: 'InvalidRequest',
+    message: /surrogate pair: use whole/,
+  };
   for (const call of wrong) await assert.rejects(call, expected, String(call));
 });
 
@@ -108,7 +151,8 @@ test('many calls at once, large batches', async () => {
   for (let i = 0; i < 25000; i++) batch.put(`many${i}`, i);
   assert.equal((await batch.run()).length, 25000);
   let count = 0;
-  for await (const item of table.list('many', { values: false })) count += item.value === undefined;
+  for await (const item of table.list('many', { values: false }))
+    count += item.value === undefined;
   assert.equal(count, 25000);
 });
 
@@ -116,7 +160,9 @@ test('concurrent updates all count', async () => {
   const visit = (found) => ({ n: found ? found.value.n + 1 : 1 });
   const options = { partitionKey: 'ann' };
   await table.delete('visits', options);
-  await Promise.all(Array.from({ length: 16 }, () => table.update('visits', visit, options)));
+  await Promise.all(
+    Array.from({ length: 16 }, () => table.update('visits', visit, options)),
+  );
   assert.deepEqual(await table.update('visits', visit, options), { n: 17 });
 });
 
@@ -144,24 +190,37 @@ test('long polls do not hold up other calls', async () => {
 });
 
 test('the end of the copies has neither key nor version', async () => {
-  const { value } = await (await table.watch('nothing', { after: 'start' })).next();
+  const { value } = await (
+    await table.watch('nothing', { after: 'start' })
+  ).next();
   assert.deepEqual([value.kind, value.key, value.version], ['copied', '', '']);
 });
 
 test('writes that wait for others go together', async () => {
   const metrics = async () => {
     const text = await (await fetch(`${url}/metrics`)).text();
-    const of = (method) => Number(text.match(`seconds_count{method="items.${method}"} (\\d+)`)?.[1] ?? 0);
+    const of = (method) =>
+      Number(
+        text.match(`seconds_count{method="items.${method}"} (\\d+)`)?.[1] ?? 0,
+      );
     return of('put') + of('delete') + of('batch');
   };
   const before = await metrics();
-  const writes = Array.from({ length: 64 }, (_, i) => table.put(`w${i}`, `${i}`));
-  const wrong = assert.rejects(table.put('w1', 'x', { ifVersion: '1-1' }), kvs.ConditionFailed);
+  const writes = Array.from({ length: 64 }, (_, i) =>
+    table.put(`w${i}`, `${i}`),
+  );
+  const wrong = assert.rejects(
+    table.put('w1', 'x', { ifVersion: '1-1' }),
+    kvs.ConditionFailed,
+  );
   const versions = await Promise.all(writes);
   await wrong;
   assert.equal(versions.filter(Boolean).length, 64);
   assert.equal((await table.get('w63')).value, '63');
-  assert.deepEqual(await Promise.all([table.delete('w1'), table.delete('w1')]), [true, false]);
+  assert.deepEqual(
+    await Promise.all([table.delete('w1'), table.delete('w1')]),
+    [true, false],
+  );
   const after = await metrics();
   assert.ok(after - before <= 12, `${after - before} requests`);
 });
@@ -181,7 +240,9 @@ test('writes that shared a request are repeated one by one, and count once', asy
     req.pipe(to);
   });
   await new Promise((go) => proxy.listen(0, '127.0.0.1', go));
-  const own = kvs.connect(`http://127.0.0.1:${proxy.address().port}`, { timeout: '4s' });
+  const own = kvs.connect(`http://127.0.0.1:${proxy.address().port}`, {
+    timeout: '4s',
+  });
   const counters = own.table('javascript');
   await table.delete('twice');
   const writes = [];
@@ -193,7 +254,9 @@ test('writes that shared a request are repeated one by one, and count once', asy
   lost = false;
   for (const [i, { reason }] of first.entries()) {
     assert.ok(reason instanceof kvs.OutcomeUnknown, String(reason));
-    await counters.add('twice', (i % 2) + 1, { idempotencyKey: reason.idempotencyKey });
+    await counters.add('twice', (i % 2) + 1, {
+      idempotencyKey: reason.idempotencyKey,
+    });
   }
   assert.equal(await counters.add('twice', 0), 300);
   own.close();
@@ -204,7 +267,11 @@ test('a program ends though the client is open; a closed client says so', async 
   const dist = new URL('../../sdk/javascript/dist/index.js', here);
   const program = `const { connect } = await import('${dist}');
     console.log(typeof await connect('${url}').tables());`;
-  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program]);
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    '--input-type=module',
+    '-e',
+    program,
+  ]);
   assert.equal(stdout, 'object\n');
   const closed = kvs.connect(url);
   closed.close();
@@ -221,7 +288,8 @@ test('the README says what works', async () => {
   const program = new URL('dist/readme.mjs', folder); // in the package, so that it finds kvs and express
   const run = async (code) => {
     writeFileSync(program, code);
-    return (await promisify(execFile)(process.execPath, [program.pathname])).stdout;
+    return (await promisify(execFile)(process.execPath, [program.pathname]))
+      .stdout;
   };
   const said = await run(blocks.join('\n'));
   const visits = await run(`${sessions.replace('listen(3000', 'listen(0')}
@@ -237,6 +305,9 @@ test('the README says what works', async () => {
     await ask('/logout', 'POST');
     console.log((await ask('/')).includes('Log in'));
     server.close();`);
-  assert.match(said, /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n)put 45\nfalse\nINDEX\ntrue\n$/);
+  assert.match(
+    said,
+    /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n)put 45\nfalse\nINDEX\ntrue\n$/,
+  );
   assert.equal(visits, 'visit 1, visit 2\ntrue\n');
 });

@@ -31,25 +31,44 @@ class Client(unittest.TestCase):
     def setUp(self):
         self.client = kvs.connect(URL)
         self.addCleanup(self.client.close)
-        self.client.create_table("python", if_absent=True, partitions=4,
-                                 indexes={"total": "/total:number"})
+        self.client.create_table(
+            "python", if_absent=True, partitions=4, indexes={"total": "/total:number"}
+        )
         self.table = self.client.table("python")
 
     def test_hashes_as_the_servers_do(self):
-        known = json.loads((HERE / "../data/hashing.json").read_text())["buckets"]["vectors"]
+        known = json.loads((HERE / "../data/hashing.json").read_text())["buckets"][
+            "vectors"
+        ]
         checked = 0
         for v in known:
             key = bytes.fromhex(v["key_hex"])
             if 0 < len(key) <= _hashing.KEY_MAX:
-                self.assertEqual(_hashing.partition(key, int(v["seed"]), v["count"]), v["bucket"])
+                self.assertEqual(
+                    _hashing.partition(key, int(v["seed"]), v["count"]), v["bucket"]
+                )
                 checked += 1
         self.assertGreater(checked, 50)
 
     def test_values_keep_their_type(self):
-        for value in ("", "é", b"", b"\xff", None, True, 10**40, -0.1, [], {"é": [1, None]}):
+        for value in (
+            "",
+            "é",
+            b"",
+            b"\xff",
+            None,
+            True,
+            10**40,
+            -0.1,
+            [],
+            {"é": [1, None]},
+        ):
             self.table.put("v", value)
-            for item in (self.table.get("v"), next(self.table.list("v")),
-                         self.table.batch().get("v").run()[0]):
+            for item in (
+                self.table.get("v"),
+                next(self.table.list("v")),
+                self.table.batch().get("v").run()[0],
+            ):
                 self.assertEqual(item.value, value)
                 self.assertIs(type(item.value), type(value))
         self.assertEqual(repr(item), f"Item('v', {value!r}, version={item.version!r})")
@@ -76,13 +95,21 @@ class Client(unittest.TestCase):
             return {"n": found.value["n"] + 1 if found else 1}
 
         self.table.delete("visits", partition_key="ann")
-        threads = [threading.Thread(target=self.table.update, args=("visits", visit),
-                                    kwargs={"partition_key": "ann"}) for _ in range(16)]
+        threads = [
+            threading.Thread(
+                target=self.table.update,
+                args=("visits", visit),
+                kwargs={"partition_key": "ann"},
+            )
+            for _ in range(16)
+        ]
         for thread in threads:
             thread.start()
         for thread in threads:
             thread.join()
-        self.assertEqual(self.table.update("visits", visit, partition_key="ann"), {"n": 17})
+        self.assertEqual(
+            self.table.update("visits", visit, partition_key="ann"), {"n": 17}
+        )
 
     def test_an_update_does_not_restore_a_deleted_item(self):
         def visit(found):
@@ -103,28 +130,49 @@ class Client(unittest.TestCase):
     def test_wrong_arguments(self):
         for wrong in (lambda: self.table.get(42), lambda: self.table.put("k", {1, 2})):
             self.assertRaises(TypeError, wrong)
-        for wrong in (lambda: self.table.get(""), lambda: self.table.put("k", 1, ttl="soon"),
-                      lambda: self.table.put("k", float("nan")), lambda: self.client.table("A"),
-                      lambda: self.client.request("GET", "v1"), lambda: kvs.connect("http://a/b"),
-                      lambda: kvs.connect("http://a,https://b"), lambda: kvs.connect(token="a\nb"),
-                      lambda: self.table.put("k", "v", content_type="a\r\nb: c"),
-                      lambda: self.table.put("k", "\ud800")):
+        for wrong in (
+            lambda: self.table.get(""),
+            lambda: self.table.put("k", 1, ttl="soon"),
+            lambda: self.table.put("k", float("nan")),
+            lambda: self.client.table("A"),
+            lambda: self.client.request("GET", "v1"),
+            lambda: kvs.connect("http://a/b"),
+            lambda: kvs.connect("http://a,https://b"),
+            lambda: kvs.connect(token="a\nb"),
+            lambda: self.table.put("k", "v", content_type="a\r\nb: c"),
+            lambda: self.table.put("k", "\ud800"),
+        ):
             self.assertRaises(ValueError, wrong)
-        for wrong in (lambda: self.table.get("\ud800"), lambda: self.table.batch().get("a\ud800"),
-                      lambda: self.table.put("k", 1, partition_key="\ud800"),
-                      lambda: next(self.table.list("\ud800")), lambda: self.table.watch("\ud800"),
-                      lambda: next(self.table.query("total", eq="\ud800"))):
-            self.assertRaisesRegex(kvs.InvalidRequest, "surrogate pair: use whole", wrong)
+        for wrong in (
+            lambda: self.table.get("\ud800"),
+            lambda: self.table.batch().get("a\ud800"),
+            lambda: self.table.put("k", 1, partition_key="\ud800"),
+            lambda: next(self.table.list("\ud800")),
+            lambda: self.table.watch("\ud800"),
+            lambda: next(self.table.query("total", eq="\ud800")),
+        ):
+            self.assertRaisesRegex(
+                kvs.InvalidRequest, "surrogate pair: use whole", wrong
+            )
         with self.assertRaises(kvs.ConditionFailed):
             self.table.put("k", 1, if_version="")
 
     def test_durations(self):
-        for given, ms in ((1, 1000), (0.5, 500), ("30m", 1800000), ("2d", 172800000),
-                          (datetime.timedelta(hours=1), 3600000)):
+        for given, ms in (
+            (1, 1000),
+            (0.5, 500),
+            ("30m", 1800000),
+            ("2d", 172800000),
+            (datetime.timedelta(hours=1), 3600000),
+        ):
             self.assertEqual(_values.milliseconds(given), ms)
         self.table.put("t", "x", ttl=datetime.timedelta(hours=1))
-        left = self.table.get("t").expires_at - datetime.datetime.now(datetime.timezone.utc)
-        self.assertLess(abs(left - datetime.timedelta(hours=1)), datetime.timedelta(minutes=5))
+        left = self.table.get("t").expires_at - datetime.datetime.now(
+            datetime.timezone.utc
+        )
+        self.assertLess(
+            abs(left - datetime.timedelta(hours=1)), datetime.timedelta(minutes=5)
+        )
 
     def test_threads_share_a_client(self):
         def count():
@@ -168,7 +216,9 @@ class Client(unittest.TestCase):
         with self.assertRaises(kvs.NotFound) as caught:
             self.client.table("nowhere").get("k")
         copy = pickle.loads(pickle.dumps(caught.exception))
-        self.assertEqual((str(copy), copy.code), (str(caught.exception), "table_not_found"))
+        self.assertEqual(
+            (str(copy), copy.code), (str(caught.exception), "table_not_found")
+        )
         self.assertIn("create_table", str(copy))
 
     def test_both_clients_have_the_same_methods(self):
@@ -176,9 +226,13 @@ class Client(unittest.TestCase):
             one, other = getattr(kvs, name), getattr(kvs.asyncio, name)
             for method in (m for m in dir(other) if not m.startswith("_")):
                 if method not in ("operations", "calls"):
-                    self.assertEqual(list(inspect.signature(getattr(one, method)).parameters),
-                                     list(inspect.signature(getattr(other, method)).parameters))
-                    self.assertTrue(name == "Batch" or getattr(one, method).__doc__, method)
+                    self.assertEqual(
+                        list(inspect.signature(getattr(one, method)).parameters),
+                        list(inspect.signature(getattr(other, method)).parameters),
+                    )
+                    self.assertTrue(
+                        name == "Batch" or getattr(one, method).__doc__, method
+                    )
 
 
 class Readme(unittest.TestCase):
@@ -189,13 +243,17 @@ class Readme(unittest.TestCase):
             if "import flask" not in code or importlib.util.find_spec("flask"):
                 with contextlib.redirect_stdout(said):
                     exec(code.replace("http://127.0.0.1:9200", URL), known)
-        self.assertRegex(said.getvalue(), r"10 \d+-\d+ \d{4}-.*\n42 10 .*\n\['43'\]\nput 45\nTrue\n"
-                                          r"INDEX\nTrue\n")
+        self.assertRegex(
+            said.getvalue(),
+            r"10 \d+-\d+ \d{4}-.*\n42 10 .*\n\['43'\]\nput 45\nTrue\n" r"INDEX\nTrue\n",
+        )
         if "app" in known:
             browser = known["app"].test_client()
             self.assertIn("Log in", browser.get("/").text)
             browser.post("/login")
-            self.assertEqual([browser.get("/").text for _ in range(2)], ["visit 1", "visit 2"])
+            self.assertEqual(
+                [browser.get("/").text for _ in range(2)], ["visit 1", "visit 2"]
+            )
             self.assertIn("Log in", browser.post("/logout", follow_redirects=True).text)
         known["client"].close()
 
@@ -203,7 +261,9 @@ class Readme(unittest.TestCase):
 class Asyncio(unittest.TestCase):
     def test_many_at_once_in_several_loops(self):
         client = kvs.asyncio.connect(URL)
-        warnings.simplefilter("ignore", ResourceWarning)  # of the first loop's connections
+        warnings.simplefilter(
+            "ignore", ResourceWarning
+        )  # of the first loop's connections
 
         async def work():
             await client.create_table("asyncio", if_absent=True)
@@ -218,8 +278,12 @@ class Asyncio(unittest.TestCase):
     def test_writes_of_one_turn_go_together(self):
         def requests():
             text = urllib.request.urlopen(URL + "/metrics").read().decode()
-            return sum(int(n) for n in re.findall(
-                r'seconds_count\{method="items.(?:put|delete|batch)"\} (\d+)', text))
+            return sum(
+                int(n)
+                for n in re.findall(
+                    r'seconds_count\{method="items.(?:put|delete|batch)"\} (\d+)', text
+                )
+            )
 
         async def work():
             async with kvs.asyncio.connect(URL) as client:
@@ -231,8 +295,9 @@ class Asyncio(unittest.TestCase):
                 writes = [table.put(f"w{i}", str(i)) for i in range(64)]
                 wrong = [table.put("w1", "x", if_version="1-1"), table.put("", "x")]
                 asyncio.get_running_loop().call_soon(cancelled.cancel)
-                *versions, unmet, invalid = await asyncio.gather(*writes, *wrong,
-                                                                 return_exceptions=True)
+                *versions, unmet, invalid = await asyncio.gather(
+                    *writes, *wrong, return_exceptions=True
+                )
                 self.assertTrue(all(isinstance(v, str) for v in versions), versions)
                 self.assertIsInstance(unmet, kvs.ConditionFailed)
                 self.assertIsInstance(invalid, kvs.InvalidRequest)
@@ -247,7 +312,9 @@ class Asyncio(unittest.TestCase):
         lost = [True]
 
         async def pass_on(reader, writer):
-            there, to = await asyncio.open_connection(*URL.partition("//")[2].split(":"))
+            there, to = await asyncio.open_connection(
+                *URL.partition("//")[2].split(":")
+            )
 
             async def copy(source, sink, is_answer):
                 while data := await source.read(65536):
@@ -264,12 +331,15 @@ class Asyncio(unittest.TestCase):
         async def work():
             server = await asyncio.start_server(pass_on, "127.0.0.1", 0)
             port = server.sockets[0].getsockname()[1]
-            async with kvs.asyncio.connect(f"http://127.0.0.1:{port}", timeout=4) as client:
+            async with kvs.asyncio.connect(
+                f"http://127.0.0.1:{port}", timeout=4
+            ) as client:
                 await client.create_table("asyncio", if_absent=True)
                 table = client.table("asyncio")
                 await table.delete("twice")
-                first = await asyncio.gather(table.add("twice", 1), table.add("twice", 2),
-                                             return_exceptions=True)
+                first = await asyncio.gather(
+                    table.add("twice", 1), table.add("twice", 2), return_exceptions=True
+                )
                 lost[0] = False
                 for by, error in enumerate(first, 1):
                     self.assertIsInstance(error, kvs.OutcomeUnknown)
@@ -303,7 +373,9 @@ class Asyncio(unittest.TestCase):
                 await asyncio.gather(*(table.delete(key) for key in keys))
                 waits = [asyncio.ensure_future(table.wait(key)) for key in keys]
                 await asyncio.gather(*(table.put(key, "x") for key in keys))
-                self.assertEqual([item.key for item in await asyncio.gather(*waits)], keys)
+                self.assertEqual(
+                    [item.key for item in await asyncio.gather(*waits)], keys
+                )
 
         asyncio.run(work())
 

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: MIT
 // Checks what the types of the JavaScript client allow. Only compiled, never run.
-import { connect, ConditionFailed, type Item } from '../../sdk/javascript/dist/index.js';
+import {
+  connect,
+  ConditionFailed,
+  type Item,
+} from '../../sdk/javascript/dist/index.js';
 
 interface Order {
   customer: string;
@@ -8,17 +12,31 @@ interface Order {
 }
 
 export async function allowed(): Promise<void> {
-  const client = connect(['http://a:9200', 'http://b:9200'], { timeout: '5s', token: 'secret' });
+  const client = connect(['http://a:9200', 'http://b:9200'], {
+    timeout: '5s',
+    token: 'secret',
+  });
   const orders = client.table<Order>('orders', { read: 'any' });
-  const version: string = await orders.put('42', { customer: 'ann', total: 10 }, { ttl: '30m' });
+  const version: string = await orders.put(
+    '42',
+    { customer: 'ann', total: 10 },
+    { ttl: '30m' },
+  );
   const found: Item<Order> | null = await orders.get('42');
   const total: number | undefined = found?.value.total;
   for await (const { value, key } of orders.query('total', { start: 5 }))
     console.log(key, value.total, total);
-  const changed: Order | null = await orders.update('42', (item) => item && { ...item.value, total: 11 });
+  const changed: Order | null = await orders.update(
+    '42',
+    (item) => item && { ...item.value, total: 11 },
+  );
   const sum: number = await client.table('counts').add('n');
   const exact: bigint = await client.table('counts').add('n', 1n);
-  await orders.batch({ atomic: true }).put('1', {}, { ifVersion: version }).delete('2').run();
+  await orders
+    .batch({ atomic: true })
+    .put('1', {}, { ifVersion: version })
+    .delete('2')
+    .run();
   if (new Error() instanceof ConditionFailed) console.log(sum, exact, changed);
 
   // @ts-expect-error: not an order

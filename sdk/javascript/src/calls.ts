@@ -36,7 +36,8 @@ export interface Request extends Exchange {
   read?: (reply: Reply) => Reply | void;
 }
 
-const OF_ITEMS = /^\/v1\/(?:tables\/([^/]+)\/(?:items|indexes|batch|backup|changes)\b|restore\b)/;
+const OF_ITEMS =
+  /^\/v1\/(?:tables\/([^/]+)\/(?:items|indexes|batch|backup|changes)\b|restore\b)/;
 const ROUTE: [string, string] = ['KVS-Route', 'direct'];
 const sleep = (ms: number) => new Promise<void>((done) => setTimeout(done, ms));
 
@@ -57,13 +58,19 @@ export class Calls {
   constructor(
     private readonly connections: Connections,
     endpoints: string[],
-    { token, timeout = '10s', tryTimeout, retriesPerSecond = 10 }: ConnectOptions,
+    {
+      token,
+      timeout = '10s',
+      tryTimeout,
+      retriesPerSecond = 10,
+    }: ConnectOptions,
   ) {
     this.map = new ClusterMap(endpoints);
     this.budget = new Budget(retriesPerSecond);
     this.timeout = milliseconds(timeout);
     this.tryTimeout = tryTimeout && milliseconds(tryTimeout);
-    if (token !== undefined) this.headers.push(['Authorization', `Bearer ${token}`]);
+    if (token !== undefined)
+      this.headers.push(['Authorization', `Bearer ${token}`]);
     checkLines(this.headers);
   }
 
@@ -72,39 +79,68 @@ export class Calls {
     const what = `${r.verb} ${r.path.split('?', 1)[0]}`;
     const ofItems = OF_ITEMS.exec(r.path);
     r.table = ofItems ? (ofItems[1] ?? '') : undefined;
-    if (this.closed) throw new InvalidRequest(`${what}: the client is closed`, { code: 'closed' });
+    if (this.closed)
+      throw new InvalidRequest(`${what}: the client is closed`, {
+        code: 'closed',
+      });
     const until = now() + (r.wait ?? 0);
     const deadline = until + Math.min(timeout, CALL_MS_MAX);
     const patience = this.tryTimeout ?? (deadline - until) / 3;
     const write = !['GET', 'HEAD'].includes(r.verb);
-    const retry = new Retry(write, !!(r.keyed || r.safe), r.key !== undefined, deadline);
+    const retry = new Retry(
+      write,
+      !!(r.keyed || r.safe),
+      r.key !== undefined,
+      deadline,
+    );
     let headers: [string, string][] | undefined;
     let asked: Server | undefined;
     let leader: Server | undefined;
     this.budget.earn();
     for (;;) {
       if (!leader) await this.follow(deadline);
-      const [server, direct]: [Server, boolean] = leader ? [leader, true] : this.choose(r, asked);
+      const [server, direct]: [Server, boolean] = leader
+        ? [leader, true]
+        : this.choose(r, asked);
       // All attempts send the same map version: to the server it is a part of the request, which
       // must not change under the same idempotency key.
       headers ??= this.prepare(r);
       asked = server;
       const request = { ...r, headers: direct ? [...headers, ROUTE] : headers };
       const wait = Math.max(0, Math.round(until - now()));
-      if (r.wait) request.path += `${r.path.includes('?') ? '&' : '?'}wait=${wait}ms`;
+      if (r.wait)
+        request.path += `${r.path.includes('?') ? '&' : '?'}wait=${wait}ms`;
       const due = Math.min(deadline, now() + wait + patience);
-      const reply = await this.connections.exchange(server.url, request, due, write && !retry.keyed);
+      const reply = await this.connections.exchange(
+        server.url,
+        request,
+        due,
+        write && !retry.keyed,
+      );
       if (this.closed) this.connections.close?.();
       reply.doubt ||= retry.doubt;
       const judged = this.judge(r, server, reply);
       judged.doubt = reply.doubt;
       if (judged.ok) return reply;
-      leader = judged.status === 421 ? this.map.known([judged.problem.leader]) : undefined;
-      const pause = retry.next(judged, leader !== undefined, this.budget, now());
+      leader =
+        judged.status === 421
+          ? this.map.known([judged.problem.leader])
+          : undefined;
+      const pause = retry.next(
+        judged,
+        leader !== undefined,
+        this.budget,
+        now(),
+      );
       if (pause === undefined) {
         reply.doubt = retry.doubt;
         if (reply.ok) return reply;
-        throw reply.error(what, write ? outcomeOf(reply, retry.doubt) : undefined, server.url, r.key);
+        throw reply.error(
+          what,
+          write ? outcomeOf(reply, retry.doubt) : undefined,
+          server.url,
+          r.key,
+        );
       }
       if (pause > 0) await this.rest(pause);
     }
@@ -112,10 +148,12 @@ export class Calls {
 
   private prepare(r: Request): [string, string][] {
     const headers = [...this.headers, ...(r.headers ?? [])];
-    if (r.table !== undefined) headers.push(['KVS-Map-Version', String(this.map.version)]);
+    if (r.table !== undefined)
+      headers.push(['KVS-Map-Version', String(this.map.version)]);
     if (r.keyed && r.key === undefined) {
       const [places, at] = this.locate(r.table, r.place);
-      r.key = places && at >= 0 ? places.newKey(at, this.newKey) : this.newKey();
+      r.key =
+        places && at >= 0 ? places.newKey(at, this.newKey) : this.newKey();
     }
     if (r.key !== undefined) headers.push(['Idempotency-Key', r.key]);
     checkLines(headers);
@@ -126,22 +164,39 @@ export class Calls {
   private judge(r: Request, server: Server, reply: Reply): Reply {
     server.badUntil = reply.status ? 0 : now() + BAD_MS;
     const newer = Number(reply.headers['kvs-map-version'] ?? 0);
-    this.stale ||= [0, 421, 503].includes(reply.status) || newer > this.map.version;
+    this.stale ||=
+      [0, 421, 503].includes(reply.status) || newer > this.map.version;
     if (reply.ok) {
       try {
         return r.read?.(reply) ?? reply;
       } catch (e) {
         const detail = `invalid response from ${server.url}: ${(e as Error).message}`;
         reply.problem = { code: 'bad_answer', detail };
-        throw reply.error(r.path, r.verb === 'GET' ? undefined : 'unknown', server.url, r.key);
+        throw reply.error(
+          r.path,
+          r.verb === 'GET' ? undefined : 'unknown',
+          server.url,
+          r.key,
+        );
       }
     }
     if (reply.status) reply.readProblem();
     // A 404 from a server that stores no items, or that is not kvs, does not mean that the item is
     // missing.
-    const strange = ['resource_not_found', 'no_problem_document'].includes(reply.problem.code);
-    if (r.table !== undefined && reply.status === 404 && !reply.headers['kvs-partition'] && strange) {
-      [server.storage, server.badUntil, reply.status] = [false, now() + BAD_MS, 421];
+    const strange = ['resource_not_found', 'no_problem_document'].includes(
+      reply.problem.code,
+    );
+    if (
+      r.table !== undefined &&
+      reply.status === 404 &&
+      !reply.headers['kvs-partition'] &&
+      strange
+    ) {
+      [server.storage, server.badUntil, reply.status] = [
+        false,
+        now() + BAD_MS,
+        421,
+      ];
     }
     return reply;
   }
@@ -160,7 +215,10 @@ export class Calls {
   leader(table?: string, place?: Uint8Array): Server | undefined {
     if (table === undefined) return this.source;
     const places = this.map.tables.get(table);
-    return place && (places?.onlyLeader ?? places?.leaders[this.locate(table, place)[1]]);
+    return (
+      place &&
+      (places?.onlyLeader ?? places?.leaders[this.locate(table, place)[1]])
+    );
   }
 
   /** Returns a server, and whether it is the leader. If the leader is unknown or did not respond a
@@ -170,12 +228,16 @@ export class Calls {
     const at = now();
     const first = this.leader(r.table, r.place);
     const ofItems = r.table !== undefined;
-    if (first && first.badUntil <= at && (first !== but || ofItems)) return [first, ofItems];
+    if (first && first.badUntil <= at && (first !== but || ofItems))
+      return [first, ofItems];
     const every = [...this.map.servers.values()];
     const kind = ofItems ? 'storage' : 'metadata';
-    const able = every.some((s) => s[kind]) ? every.filter((s) => s[kind]) : every;
+    const able = every.some((s) => s[kind])
+      ? every.filter((s) => s[kind])
+      : every;
     const good = able.filter((s) => s.badUntil <= at && s !== but);
-    if (good.length > 0) return [good[Math.floor(Math.random() * good.length)]!, false];
+    if (good.length > 0)
+      return [good[Math.floor(Math.random() * good.length)]!, false];
     return [able.reduce((a, b) => (b.badUntil < a.badUntil ? b : a)), false];
   }
 
@@ -186,7 +248,9 @@ export class Calls {
   async follow(deadline = now() + this.timeout): Promise<void> {
     if (this.stale || this.map.version === 0) {
       const asking = this.ask(0);
-      const left = AbortSignal.timeout(Math.max(0, Math.ceil(deadline - now())));
+      const left = AbortSignal.timeout(
+        Math.max(0, Math.ceil(deadline - now())),
+      );
       const late = new Promise((go) => left.addEventListener('abort', go));
       if (this.map.version === 0) await Promise.race([asking, late]);
     }
@@ -194,14 +258,18 @@ export class Calls {
 
   private async rest(pause: number): Promise<void> {
     const { version } = this.map;
-    const changed = this.ask(pause).then(() => (this.map.version === version ? sleep(pause) : undefined));
+    const changed = this.ask(pause).then(() =>
+      this.map.version === version ? sleep(pause) : undefined,
+    );
     await Promise.race([sleep(pause), changed]);
   }
 
   /** Fetches a newer map; the server may wait up to `wait` ms for one. All calls share the same
    * request. */
   private ask(wait: number): Promise<void> {
-    return (this.asking ??= this.askServers(wait).finally(() => (this.asking = undefined)));
+    return (this.asking ??= this.askServers(wait).finally(
+      () => (this.asking = undefined),
+    ));
   }
 
   private async askServers(wait: number): Promise<void> {
@@ -211,7 +279,11 @@ export class Calls {
     this.stale = false;
     for (;;) {
       const able = [...this.map.servers.values()].filter(
-        (s) => !s.noMap && !tried.has(s) && (s.metadata || !s.storage) && s.badUntil <= now(),
+        (s) =>
+          !s.noMap &&
+          !tried.has(s) &&
+          (s.metadata || !s.storage) &&
+          s.badUntil <= now(),
       );
       const server = able.find((s) => s === this.source) ?? able[0];
       this.source = server;
@@ -223,17 +295,31 @@ export class Calls {
         try {
           return this.map.read(JSON.parse(reply.text), server);
         } catch {} // not a map: try the next server
-      } else if ([404, 421].includes(reply.status) && reply.problem.code !== 'no_problem_document') {
+      } else if (
+        [404, 421].includes(reply.status) &&
+        reply.problem.code !== 'no_problem_document'
+      ) {
         server.noMap = true; // a storage server: its response or its settings name a metadata server
-        if (!this.map.known([reply.problem.leader])) this.learn(await this.get(server, '/v1/plugins', 0));
+        if (!this.map.known([reply.problem.leader]))
+          this.learn(await this.get(server, '/v1/plugins', 0));
       }
     }
   }
 
-  private async get(server: Server, path: string, wait: number): Promise<Reply> {
+  private async get(
+    server: Server,
+    path: string,
+    wait: number,
+  ): Promise<Reply> {
     const headers = this.prepare({ verb: 'GET', path });
-    const due = now() + wait + Math.min(MAP_MS, this.tryTimeout ?? this.timeout / 3);
-    const reply = await this.connections.exchange(server.url, { verb: 'GET', path, headers }, due, false);
+    const due =
+      now() + wait + Math.min(MAP_MS, this.tryTimeout ?? this.timeout / 3);
+    const reply = await this.connections.exchange(
+      server.url,
+      { verb: 'GET', path, headers },
+      due,
+      false,
+    );
     if (reply.status === 0) server.badUntil = now() + BAD_MS;
     if (reply.status >= 400) reply.readProblem();
     return reply;
@@ -241,8 +327,12 @@ export class Calls {
 
   private learn(reply: Reply): void {
     try {
-      const storage = JSON.parse(reply.text).plugins.find((p: any) => p.name === 'storage');
-      const addresses = storage.options.find((o: any) => o.name === 'metadata').value;
+      const storage = JSON.parse(reply.text).plugins.find(
+        (p: any) => p.name === 'storage',
+      );
+      const addresses = storage.options.find(
+        (o: any) => o.name === 'metadata',
+      ).value;
       for (const address of addresses) this.map.known([address]);
     } catch {} // if this fails, any storage server forwards requests
   }
@@ -255,5 +345,6 @@ export class Calls {
 
 function checkLines(headers: [string, string][]): void {
   const wrong = headers.find(([, value]) => !/^[ -~]*$/.test(value));
-  if (wrong) throw new InvalidRequest(`'${wrong[1]}' cannot be sent as ${wrong[0]}`);
+  if (wrong)
+    throw new InvalidRequest(`'${wrong[1]}' cannot be sent as ${wrong[0]}`);
 }

@@ -1,10 +1,25 @@
 // SPDX-License-Identifier: MIT
 import { Batch, type Operation } from './batch.js';
 import { Calls, type Request } from './calls.js';
-import { ConditionFailed, Conflict, InvalidRequest, KvsError, NotFound, Unavailable } from './errors.js';
+import {
+  ConditionFailed,
+  Conflict,
+  InvalidRequest,
+  KvsError,
+  NotFound,
+  Unavailable,
+} from './errors.js';
 import type { Server } from './map.js';
 import { now, readPage, type Connections, type Reply } from './reply.js';
-import { decode, encode, escape, Item, keyBytes, putBytes, query } from './values.js';
+import {
+  decode,
+  encode,
+  escape,
+  Item,
+  keyBytes,
+  putBytes,
+  query,
+} from './values.js';
 import { milliseconds, ttlText, type Duration, type Key } from './values.js';
 import { Lock, WAIT, Watch } from './watch.js';
 
@@ -74,7 +89,10 @@ export interface PutOptions extends VersionOptions, TouchOptions {
   contentType?: string;
 }
 
-export type UpdateOptions = Pick<PutOptions, 'ttl' | 'indexes' | 'contentType' | 'partitionKey'>;
+export type UpdateOptions = Pick<
+  PutOptions,
+  'ttl' | 'indexes' | 'contentType' | 'partitionKey'
+>;
 
 export interface ListOptions extends Named {
   /** First key, or first value of the index. */
@@ -120,8 +138,16 @@ export class Client {
   private readonly calls: Calls;
 
   /** @internal */
-  constructor(connections: Connections, endpoints: string | string[], options: ConnectOptions) {
-    this.calls = new Calls(connections, [endpoints].flat().join().split(','), options);
+  constructor(
+    connections: Connections,
+    endpoints: string | string[],
+    options: ConnectOptions,
+  ) {
+    this.calls = new Calls(
+      connections,
+      [endpoints].flat().join().split(','),
+      options,
+    );
   }
 
   /** Returns a Table for reading and writing items. Does not check that it exists. */
@@ -135,9 +161,16 @@ export class Client {
   }
 
   /** Creates a table and resolves to its settings. */
-  async createTable(name: string, settings: TableSettings = {}): Promise<Record<string, any>> {
+  async createTable(
+    name: string,
+    settings: TableSettings = {},
+  ): Promise<Record<string, any>> {
     const { ifAbsent = false, indexes, ttl, ...others } = settings;
-    const wanted: Record<string, unknown> = { ...others, name: tableName(name), ttl: ttlText(ttl) };
+    const wanted: Record<string, unknown> = {
+      ...others,
+      name: tableName(name),
+      ttl: ttlText(ttl),
+    };
     if (indexes) {
       wanted.indexes = Object.entries(indexes).map(([index, where]) => {
         const [path, type = 'string'] = where.split(':');
@@ -145,9 +178,12 @@ export class Client {
       });
     }
     try {
-      return await this.request('POST', '/v1/tables', wanted, { repeatable: ifAbsent });
+      return await this.request('POST', '/v1/tables', wanted, {
+        repeatable: ifAbsent,
+      });
     } catch (e) {
-      if (!ifAbsent || !(e instanceof Conflict) || e.code !== 'already_exists') throw e;
+      if (!ifAbsent || !(e instanceof Conflict) || e.code !== 'already_exists')
+        throw e;
       return this.request('GET', `/v1/tables/${name}`);
     }
   }
@@ -166,15 +202,29 @@ export class Client {
     options: { repeatable?: boolean; timeout?: Duration } = {},
   ): Promise<any> {
     if (!/^\/[!-~]*$/.test(path)) {
-      throw new InvalidRequest(`invalid path '${path}': it must begin with / and be percent-encoded`);
+      throw new InvalidRequest(
+        `invalid path '${path}': it must begin with / and be percent-encoded`,
+      );
     }
     const [data, contentType] = body === undefined ? [] : encode(body);
-    const headers: [string, string][] = contentType ? [['Content-Type', contentType]] : [];
+    const headers: [string, string][] = contentType
+      ? [['Content-Type', contentType]]
+      : [];
     const read = (reply: Reply) => {
-      if (reply.body.length > 0) reply.value = decode(reply.body, reply.headers['content-type'] ?? '');
+      if (reply.body.length > 0)
+        reply.value = decode(reply.body, reply.headers['content-type'] ?? '');
     };
-    const r: Request = { verb, path, body: data, headers, safe: options.repeatable, read };
-    return (await this.calls.call(r, options.timeout && milliseconds(options.timeout))).value;
+    const r: Request = {
+      verb,
+      path,
+      body: data,
+      headers,
+      safe: options.repeatable,
+      read,
+    };
+    return (
+      await this.calls.call(r, options.timeout && milliseconds(options.timeout))
+    ).value;
   }
 
   /** Closes all connections. Further calls are rejected. */
@@ -198,7 +248,8 @@ interface Turn {
   sent?: Promise<void>;
 }
 const SHARED_SIZE_MAX = 64 << 10; // larger values are sent in a request of their own
-const afterTurn: (go: () => void) => unknown = globalThis.setImmediate ?? setTimeout;
+const afterTurn: (go: () => void) => unknown =
+  globalThis.setImmediate ?? setTimeout;
 
 /** The items of one table. Keys are strings or bytes. Values are strings, a Uint8Array, or anything
  * JSON can represent; integers beyond 2^53 are bigint. */
@@ -215,7 +266,9 @@ export class Table<T = any> {
     /** @internal */
     readonly options: TableOptions,
     /** @internal */
-    readonly timeout = options.timeout ? milliseconds(options.timeout) : calls.timeout,
+    readonly timeout = options.timeout
+      ? milliseconds(options.timeout)
+      : calls.timeout,
   ) {
     this.path = `/v1/tables/${name}`;
   }
@@ -234,10 +287,14 @@ export class Table<T = any> {
     const end = now() + milliseconds(timeout);
     while (now() < end) {
       const began = now();
-      const reply = await this.item(one, { version, wait: Math.min(WAIT, end - began) });
+      const reply = await this.item(one, {
+        version,
+        wait: Math.min(WAIT, end - began),
+      });
       if (reply ? reply.status !== 304 : version) return itemOf(reply, one);
       // A server that responds at once is too old to support `wait`.
-      if (now() < Math.min(end, began + 1000)) await new Promise((go) => setTimeout(go, 200));
+      if (now() < Math.min(end, began + 1000))
+        await new Promise((go) => setTimeout(go, 200));
     }
     return itemOf(await this.item(one), one);
   }
@@ -262,7 +319,11 @@ export class Table<T = any> {
       const value = change(item);
       if (value === null) return null;
       try {
-        await this.put(key, value, { ...options, ifAbsent: !item, ifVersion: item?.version });
+        await this.put(key, value, {
+          ...options,
+          ifAbsent: !item,
+          ifVersion: item?.version,
+        });
         return value;
       } catch (e) {
         if (!(e instanceof ConditionFailed) || now() > deadline) throw e;
@@ -276,7 +337,11 @@ export class Table<T = any> {
   }
 
   /** Sets a new time to live. Resolves to false if the item does not exist. */
-  async touch(key: Key, ttl?: Duration | 'none', options: WriteOptions = {}): Promise<boolean> {
+  async touch(
+    key: Key,
+    ttl?: Duration | 'none',
+    options: WriteOptions = {},
+  ): Promise<boolean> {
     return this.write(this.batch().touch(key, ttl, options), options);
   }
 
@@ -285,22 +350,35 @@ export class Table<T = any> {
    * result. */
   add(key: Key, by: bigint, options?: TouchOptions): Promise<bigint>;
   add(key: Key, by?: number, options?: TouchOptions): Promise<number>;
-  async add(key: Key, by: number | bigint = 1, options: TouchOptions = {}): Promise<number | bigint> {
+  async add(
+    key: Key,
+    by: number | bigint = 1,
+    options: TouchOptions = {},
+  ): Promise<number | bigint> {
     const sum = await this.write(this.batch().add(key, by, options), options);
     return typeof by === 'bigint' ? BigInt(sum) : Number(sum);
   }
 
   /** Sends a write alone, or in one request with other writes of the same turn of the event loop. */
-  private async write(one: Batch, { idempotencyKey }: WriteOptions): Promise<any> {
+  private async write(
+    one: Batch,
+    { idempotencyKey }: WriteOptions,
+  ): Promise<any> {
     const operation = one.operations[0]!;
     const { place, value = '' } = operation;
     const leader = this.calls.leader(this.name, place);
-    const isAlone = idempotencyKey !== undefined || value.length > SHARED_SIZE_MAX;
+    const isAlone =
+      idempotencyKey !== undefined || value.length > SHARED_SIZE_MAX;
     if (!leader || isAlone) return one.runOne(idempotencyKey);
     let turn = this.turns.get(leader);
     if (!turn) {
-      const ended = new Promise<void>((end) => afterTurn(end)).then(() => void this.turns.delete(leader));
-      this.turns.set(leader, (turn = { writes: [], ended, until: now() + this.timeout }));
+      const ended = new Promise<void>((end) => afterTurn(end)).then(
+        () => void this.turns.delete(leader),
+      );
+      this.turns.set(
+        leader,
+        (turn = { writes: [], ended, until: now() + this.timeout }),
+      );
     }
     turn.writes.push(operation);
     await turn.ended;
@@ -311,7 +389,9 @@ export class Table<T = any> {
     // The write was not applied, so send it again, but alone: it is then retried until its deadline,
     // and a failed condition reports the item's version.
     const left = turn.until - now();
-    const isRefused = result instanceof Unavailable || (result instanceof ConditionFailed && !result.version);
+    const isRefused =
+      result instanceof Unavailable ||
+      (result instanceof ConditionFailed && !result.version);
     if (!isRefused || left <= 0) throw result;
     one.table = this.withTimeout(left);
     return one.runOne();
@@ -319,21 +399,39 @@ export class Table<T = any> {
 
   /** Sends a get, put or delete on its own. Resolves to undefined if the item does not exist.
    * `version`: the version that the item must no longer have. @internal */
-  async item(one: Operation, { version = '', ...more }: Partial<Request> & { version?: string } = {}) {
+  async item(
+    one: Operation,
+    { version = '', ...more }: Partial<Request> & { version?: string } = {},
+  ) {
     const verb = { put: 'PUT', delete: 'DELETE' }[one.kind] ?? 'GET';
     const { ttl, if_absent, if_version, content_type } = one.more;
-    const how = verb === 'GET' ? { read: this.options.read } : { acks: this.options.acks };
+    const how =
+      verb === 'GET'
+        ? { read: this.options.read }
+        : { acks: this.options.acks };
     const parameters = query({ partition_key: one.partitionKey, ttl, ...how });
     const path = `${this.path}/items/${escape(one.key)}${parameters}`;
     const not = if_absent ? '*' : version;
-    const headers: [string, string][] = content_type ? [['Content-Type', content_type]] : [];
+    const headers: [string, string][] = content_type
+      ? [['Content-Type', content_type]]
+      : [];
     if (not) headers.push(['If-None-Match', not === '*' ? not : `"${not}"`]);
     if (if_version !== undefined) headers.push(['If-Match', `"${if_version}"`]);
     const read = (reply: Reply) => {
-      if (!reply.version && verb !== 'DELETE') throw new Error('it has no ETag');
+      if (!reply.version && verb !== 'DELETE')
+        throw new Error('it has no ETag');
     };
     const { value: body, place } = one;
-    const r = { verb, path, headers, body, place, keyed: verb !== 'GET', read, ...more };
+    const r = {
+      verb,
+      path,
+      headers,
+      body,
+      place,
+      keyed: verb !== 'GET',
+      read,
+      ...more,
+    };
     try {
       return await this.calls.call(r, this.timeout);
     } catch (e) {
@@ -358,7 +456,10 @@ export class Table<T = any> {
 
   /** Iterates over the items with the value `eq`, or in the range from `start` to `end`, in the
    * order of that value. */
-  query(index: string, options: QueryOptions = {}): AsyncGenerator<Item<T>, void> {
+  query(
+    index: string,
+    options: QueryOptions = {},
+  ): AsyncGenerator<Item<T>, void> {
     const { eq, start: from, end: to, descending } = options;
     const parameters = { eq, from, to, order: descending ? 'desc' : undefined };
     return this.pages(`/indexes/${escape(index)}/items`, options, parameters);
@@ -366,7 +467,10 @@ export class Table<T = any> {
 
   /** Follows the changes of a table: `for await (const change of await table.watch('eu:'))`.
    * Rejects with ChangesGone if the changes after the cursor have been discarded. */
-  async watch(prefix?: Key, { after = '', values = true }: WatchOptions = {}): Promise<Watch<T>> {
+  async watch(
+    prefix?: Key,
+    { after = '', values = true }: WatchOptions = {},
+  ): Promise<Watch<T>> {
     const path = `${this.path}/changes${query({ values, prefix })}`;
     const watch = new Watch<T>(this.calls, path, after);
     if (!after) await watch.poll(0);
@@ -375,7 +479,11 @@ export class Table<T = any> {
 
   /** Calls `work` while holding the lock, and resolves to its result. Rejects with LockLost if the
    * lock was lost in the meantime; `lock.signal` reports that immediately. */
-  async lock<R>(key: Key, work: (lock: Lock) => R, options: LockOptions = {}): Promise<Awaited<R>> {
+  async lock<R>(
+    key: Key,
+    work: (lock: Lock) => R,
+    options: LockOptions = {},
+  ): Promise<Awaited<R>> {
     const lock = await Lock.take(this, key, options);
     try {
       const result = await work(lock);
@@ -397,13 +505,27 @@ export class Table<T = any> {
     { partitionKey, values = true, pageSize = 1000 }: ListOptions,
     parameters: Record<string, unknown>,
   ): AsyncGenerator<Item<T>, void> {
-    const common = { partition_key: partitionKey, values: values && undefined, limit: pageSize };
-    const path = this.path + rest + query({ ...parameters, ...common, read: this.options.read });
-    const place = partitionKey === undefined ? undefined : keyBytes(partitionKey);
-    const request: Request = { verb: 'GET', path, place, read: readPage(Item, 'items') };
+    const common = {
+      partition_key: partitionKey,
+      values: values && undefined,
+      limit: pageSize,
+    };
+    const path =
+      this.path +
+      rest +
+      query({ ...parameters, ...common, read: this.options.read });
+    const place =
+      partitionKey === undefined ? undefined : keyBytes(partitionKey);
+    const request: Request = {
+      verb: 'GET',
+      path,
+      place,
+      read: readPage(Item, 'items'),
+    };
     let deadline = now() + this.timeout; // for the next item: pages may be empty
     for (;;) {
-      const { items, next } = (await this.calls.call(request, deadline - now())).value;
+      const { items, next } = (await this.calls.call(request, deadline - now()))
+        .value;
       if (items.length > 0) {
         yield* items;
         deadline = now() + this.timeout;
@@ -414,10 +536,18 @@ export class Table<T = any> {
   }
 }
 
-function itemOf(reply: Reply | undefined, { key, partitionKey }: Operation): Item | null {
+function itemOf(
+  reply: Reply | undefined,
+  { key, partitionKey }: Operation,
+): Item | null {
   if (!reply) return null;
-  const { 'content-type': content_type, 'kvs-expires-at': expires } = reply.headers;
-  const o = { version: reply.version, content_type, expires_at: Number(expires ?? 0) };
+  const { 'content-type': content_type, 'kvs-expires-at': expires } =
+    reply.headers;
+  const o = {
+    version: reply.version,
+    content_type,
+    expires_at: Number(expires ?? 0),
+  };
   putBytes(o, 'key', keyBytes(key));
   if (partitionKey) putBytes(o, 'partition_key', keyBytes(partitionKey));
   return new Item(o, reply.body);

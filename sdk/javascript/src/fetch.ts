@@ -10,10 +10,14 @@ export class Fetch implements Connections {
   async exchange(url: string, r: Exchange, deadline: number): Promise<Reply> {
     const target = new URL(url + r.path);
     if (target.pathname + target.search !== r.path) {
-      throw new InvalidRequest("browsers cannot request the keys '.' and '..': use batch()");
+      throw new InvalidRequest(
+        "browsers cannot request the keys '.' and '..': use batch()",
+      );
     }
     if (now() >= deadline) return new Reply({ sent: false, why: LATE });
-    const signal = AbortSignal.timeout(Math.max(1, Math.ceil(deadline - now())));
+    const signal = AbortSignal.timeout(
+      Math.max(1, Math.ceil(deadline - now())),
+    );
     try {
       const got = await fetch(target, {
         method: r.verb,
@@ -23,11 +27,21 @@ export class Fetch implements Connections {
         signal,
       });
       const headers = Object.fromEntries(got.headers);
-      return new Reply({ status: got.status, headers, body: await this.read(got) });
+      return new Reply({
+        status: got.status,
+        headers,
+        body: await this.read(got),
+      });
     } catch (e) {
-      if (e instanceof TooLarge) return new Reply({ why: e.message, hopeless: TooLarge });
-      const why = signal.aborted ? LATE : String((e as any).cause?.message ?? e);
-      return new Reply({ why, sent: (e as any).cause?.code !== 'ECONNREFUSED' });
+      if (e instanceof TooLarge)
+        return new Reply({ why: e.message, hopeless: TooLarge });
+      const why = signal.aborted
+        ? LATE
+        : String((e as any).cause?.message ?? e);
+      return new Reply({
+        why,
+        sent: (e as any).cause?.code !== 'ECONNREFUSED',
+      });
     }
   }
 

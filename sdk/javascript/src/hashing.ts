@@ -13,7 +13,9 @@ const HEX =
   '3c2852bb91c300cb88d0658b1b532ea371644897a20df94e3819ef46a9deacd8' +
   'a8fa763fe39c343ff9dcbbc7c70b4f1d8a51e04bcdb45931c89f7ec9d9787364' +
   'eac5ac8334d3ebc3';
-const SECRET = new DataView(Uint8Array.from(HEX.match(/../g)!, (pair) => parseInt(pair, 16)).buffer);
+const SECRET = new DataView(
+  Uint8Array.from(HEX.match(/../g)!, (pair) => parseInt(pair, 16)).buffer,
+);
 
 const read = (data: DataView, at: number) => data.getBigUint64(at, true);
 
@@ -38,13 +40,16 @@ function hashLong(key: DataView, seed: bigint): bigint {
   let total = BigInt(size) * 0x9e3779b185ebca87n;
   if (size <= 128) {
     for (let i = 0; i <= (size - 1) >> 5; i++) {
-      total += mix(key, 16 * i, 32 * i, seed) + mix(key, size - 16 * (i + 1), 32 * i + 16, seed);
+      total +=
+        mix(key, 16 * i, 32 * i, seed) +
+        mix(key, size - 16 * (i + 1), 32 * i + 16, seed);
     }
     return avalanche(word(total));
   }
   for (let i = 0; i < 8; i++) total += mix(key, 16 * i, 16 * i, seed);
   total = avalanche(word(total));
-  for (let i = 8; i < size >> 4; i++) total += mix(key, 16 * i, 16 * (i - 8) + 3, seed);
+  for (let i = 8; i < size >> 4; i++)
+    total += mix(key, 16 * i, 16 * (i - 8) + 3, seed);
   return avalanche(word(total + mix(key, size - 16, 119, seed)));
 }
 
@@ -63,20 +68,31 @@ export function hash64(bytes: Uint8Array, seed: bigint): bigint {
   if (size > 8) {
     const low = read(key, 0) ^ word(0x6782737bea4239b9n + seed);
     const high = read(key, size - 8) ^ word(0xaf56bc3b0996523an - seed);
-    return avalanche(word(BigInt(size) + swap(low, 8) + high + fold(low, high)));
+    return avalanche(
+      word(BigInt(size) + swap(low, 8) + high + fold(low, high)),
+    );
   }
   if (size > 3) {
     seed ^= swap(seed & 0xffffffffn, 4) << 32n;
-    let h = BigInt(key.getUint32(size - 4, true)) + (BigInt(key.getUint32(0, true)) << 32n);
+    let h =
+      BigInt(key.getUint32(size - 4, true)) +
+      (BigInt(key.getUint32(0, true)) << 32n);
     h ^= word((read(SECRET, 8) ^ read(SECRET, 16)) - seed);
     h ^= word((h << 49n) | (h >> 15n)) ^ word((h << 24n) | (h >> 40n));
     h = word(h * 0x9fb21c651e98df25n);
     h = word((h ^ ((h >> 35n) + BigInt(size))) * 0x9fb21c651e98df25n);
     return h ^ (h >> 28n);
   }
-  const [first, middle, last] = [bytes[0]!, bytes[size >> 1]!, bytes[size - 1]!].map(BigInt);
+  const [first, middle, last] = [
+    bytes[0]!,
+    bytes[size >> 1]!,
+    bytes[size - 1]!,
+  ].map(BigInt);
   let h = (first! << 16n) | (middle! << 24n) | last! | (BigInt(size) << 8n);
-  h ^= word(BigInt((SECRET.getUint32(0, true) ^ SECRET.getUint32(4, true)) >>> 0) + seed);
+  h ^= word(
+    BigInt((SECRET.getUint32(0, true) ^ SECRET.getUint32(4, true)) >>> 0) +
+      seed,
+  );
   h = word((h ^ (h >> 33n)) * 0xc2b2ae3d27d4eb4fn);
   h = word((h ^ (h >> 29n)) * 0x165667b19e3779f9n);
   return h ^ (h >> 32n);
@@ -94,6 +110,10 @@ export function jump(hash: bigint, count: number): number {
 }
 
 /** Returns the partition of a key, or -1 if only servers can tell. */
-export function partition(key: Uint8Array, seed: bigint, count: number): number {
+export function partition(
+  key: Uint8Array,
+  seed: bigint,
+  count: number,
+): number {
   return key.length <= KEY_MAX ? jump(hash64(key, seed), count) : -1;
 }

@@ -15,5 +15,9 @@ export function connect(
   endpoints: string | string[] = 'http://127.0.0.1:9200',
   options: ConnectOptions & { tls?: TlsOptions } = {},
 ): Client {
-  return new Client(new Sockets(options.tls ?? {}, options.maxAnswer), endpoints, options);
+  return new Client(
+    new Sockets(options.tls ?? {}, options.maxAnswer),
+    endpoints,
+    options,
+  );
 }

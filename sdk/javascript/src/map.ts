@@ -30,13 +30,16 @@ export class Places {
     const { algorithm, version, seed } = table.hash ?? {};
     this.seed = BigInt(seed ?? 0);
     this.known = algorithm === 'jump-xxh3-64' && version === 1;
-    if (!(table.partitions > 0)) throw new TypeError('a table without partitions');
+    if (!(table.partitions > 0))
+      throw new TypeError('a table without partitions');
   }
 
   /** Returns the partition of a partition key, or -1 if only servers can tell. */
   partition(place: Uint8Array): number {
     if (place !== this.last.place) {
-      const at = this.known ? hashing.partition(place, this.seed, this.table.partitions) : -1;
+      const at = this.known
+        ? hashing.partition(place, this.seed, this.table.partitions)
+        : -1;
       this.last = { place, at };
     }
     return this.last.at;
@@ -60,7 +63,8 @@ export class Places {
 
 /** Returns a generator of idempotency keys that are unique across all clients. */
 export function keyMaker(): () => string {
-  const letters = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
+  const letters =
+    'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
   const random = crypto.getRandomValues(new Uint8Array(10));
   const prefix = Array.from(random, (b) => letters[b & 63]).join('');
   let count = 0;
@@ -83,13 +87,19 @@ export class ClusterMap {
    * http://host:9200. */
   server(endpoint: string): Server {
     let url = endpoint.trim().replace(/\/+$/, '');
-    if (!url.includes('://')) url = `http://${url}${/:\d+$/.test(url) ? '' : ':9200'}`;
-    const match = /^https?:\/\/(?:\[[0-9a-f:.]+\]|[\w.-]+)(?::([1-9]\d{0,4}))?$/i.exec(url);
+    if (!url.includes('://'))
+      url = `http://${url}${/:\d+$/.test(url) ? '' : ':9200'}`;
+    const match =
+      /^https?:\/\/(?:\[[0-9a-f:.]+\]|[\w.-]+)(?::([1-9]\d{0,4}))?$/i.exec(url);
     if (!match || Number(match[1] ?? 0) > 65535) {
-      throw new InvalidRequest(`endpoint '${endpoint}' is not like http://host:9200`);
+      throw new InvalidRequest(
+        `endpoint '${endpoint}' is not like http://host:9200`,
+      );
     }
     if (this.httpsOnly && !url.startsWith('https')) {
-      throw new InvalidRequest(`endpoint '${endpoint}' is http, while others are https`);
+      throw new InvalidRequest(
+        `endpoint '${endpoint}' is http, while others are https`,
+      );
     }
     if (!this.servers.has(url)) this.servers.set(url, new Server(url));
     return this.servers.get(url)!;
@@ -111,24 +121,38 @@ export class ClusterMap {
     const { version, cluster_id: cluster, members, nodes } = root;
     if (!(version > 0)) throw new TypeError('the map has no version');
     if (cluster === this.cluster && version < this.version) return;
-    const tables = new Map<number, Places>(root.tables.map((t: any) => [t.id, new Places(t)]));
+    const tables = new Map<number, Places>(
+      root.tables.map((t: any) => [t.id, new Places(t)]),
+    );
     // A single server is used at the address where it responded, whatever address it reports: it
     // may listen on all interfaces or be behind a proxy.
-    const alone = members.length === 1 && nodes.length === 1 && members[0].id === nodes[0].id;
+    const alone =
+      members.length === 1 &&
+      nodes.length === 1 &&
+      members[0].id === nodes[0].id;
     const ids = new Map<string, Server | undefined>(
-      [...members, ...nodes].map((o) => [o.id, alone ? source : this.known(o.endpoints)]),
+      [...members, ...nodes].map((o) => [
+        o.id,
+        alone ? source : this.known(o.endpoints),
+      ]),
     );
-    for (const p of root.partitions) tables.get(p.table)!.leaders[p.partition] = ids.get(p.leader);
+    for (const p of root.partitions)
+      tables.get(p.table)!.leaders[p.partition] = ids.get(p.leader);
     for (const places of tables.values()) {
-      if (new Set(places.leaders).size === 1) places.onlyLeader = places.leaders[0];
+      if (new Set(places.leaders).size === 1)
+        places.onlyLeader = places.leaders[0];
     }
     const storage = new Set(nodes.map((o: any) => ids.get(o.id)));
-    const metadata = new Set(members.map((o: any) => ids.get(o.id))).add(source);
+    const metadata = new Set(members.map((o: any) => ids.get(o.id))).add(
+      source,
+    );
     for (const server of this.servers.values()) {
       server.storage = storage.has(server);
       server.metadata ||= metadata.has(server);
     }
-    this.tables = new Map(root.tables.map((t: any) => [t.name, tables.get(t.id)]));
+    this.tables = new Map(
+      root.tables.map((t: any) => [t.name, tables.get(t.id)]),
+    );
     [this.version, this.cluster] = [version, cluster];
   }
 }

@@ -3,7 +3,10 @@ import * as errors from './errors.js';
 import { PASSING } from './retry.js';
 import type { Data } from './values.js';
 
-export type ErrorClass = new (message: string, facts?: Partial<errors.KvsError>) => errors.KvsError;
+export type ErrorClass = new (
+  message: string,
+  facts?: Partial<errors.KvsError>,
+) => errors.KvsError;
 
 const CLASSES: Record<number, ErrorClass> = {
   401: errors.AccessDenied,
@@ -19,7 +22,8 @@ const ADVICE: Record<string, string> = {
   table_not_found: '. Create it with client.createTable',
   unauthenticated: '. Pass a token to connect',
 };
-const REPEAT = '. It may have been applied: repeat it with idempotencyKey: error.idempotencyKey';
+const REPEAT =
+  '. It may have been applied: repeat it with idempotencyKey: error.idempotencyKey';
 
 /** The result of one attempt. If `status` is 0 there was no response, and `why` says why. */
 export class Reply {
@@ -73,16 +77,40 @@ export class Reply {
   }
 
   /** Returns the error to throw if there are no more attempts. */
-  error(what: string, outcome?: errors.Outcome, endpoint = '', idempotencyKey?: string): errors.KvsError {
+  error(
+    what: string,
+    outcome?: errors.Outcome,
+    endpoint = '',
+    idempotencyKey?: string,
+  ): errors.KvsError {
     const { status, version, headers } = this;
-    const { code = 'no_answer', detail = `${endpoint}: ${this.why}` } = this.problem;
-    const other = status >= 400 && status < 500 ? errors.InvalidRequest : errors.ServerFailed;
-    const refused = PASSING.includes(status) ? errors.Unavailable : (CLASSES[status] ?? other);
-    const kind = outcome === 'unknown' ? errors.OutcomeUnknown : (this.hopeless ?? refused);
+    const { code = 'no_answer', detail = `${endpoint}: ${this.why}` } =
+      this.problem;
+    const other =
+      status >= 400 && status < 500
+        ? errors.InvalidRequest
+        : errors.ServerFailed;
+    const refused = PASSING.includes(status)
+      ? errors.Unavailable
+      : (CLASSES[status] ?? other);
+    const kind =
+      outcome === 'unknown'
+        ? errors.OutcomeUnknown
+        : (this.hopeless ?? refused);
     const advice = outcome === 'unknown' ? REPEAT : (ADVICE[code] ?? '');
     const requestId = headers['kvs-request-id'] ?? '';
-    const facts = { code, outcome, status, endpoint, idempotencyKey, requestId };
-    return new kind(`${what}: ${detail}${advice}`, { ...facts, version: version || undefined });
+    const facts = {
+      code,
+      outcome,
+      status,
+      endpoint,
+      idempotencyKey,
+      requestId,
+    };
+    return new kind(`${what}: ${detail}${advice}`, {
+      ...facts,
+      version: version || undefined,
+    });
   }
 }
 
@@ -90,7 +118,12 @@ export class Reply {
 export interface Connections {
   /** Sends a request and reads the response, until `deadline`. With `fresh`, it does not reuse a
    * connection. */
-  exchange(server: string, request: Exchange, deadline: number, fresh: boolean): Promise<Reply>;
+  exchange(
+    server: string,
+    request: Exchange,
+    deadline: number,
+    fresh: boolean,
+  ): Promise<Reply>;
   close?(): void;
 }
 
@@ -107,9 +140,15 @@ export const LATE = 'no response in time';
 export const now = (): number => performance.now();
 
 /** Returns a parser for pages: a list of this name, and the cursor of the next page. */
-export function readPage(kind: new (o: any) => unknown, name: string): (reply: Reply) => void {
+export function readPage(
+  kind: new (o: any) => unknown,
+  name: string,
+): (reply: Reply) => void {
   return (reply) => {
     const page = JSON.parse(reply.text);
-    reply.value = { items: page[name].map((o: any) => new kind(o)), next: page.next };
+    reply.value = {
+      items: page[name].map((o: any) => new kind(o)),
+      next: page.next,
+    };
   };
 }

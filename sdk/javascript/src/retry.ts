@@ -57,15 +57,26 @@ export class Retry {
   ) {}
 
   /** Returns the pause before the next attempt in ms, or undefined if there is none. */
-  next(reply: Reply, toLeader: boolean, budget: Budget, now: number): number | undefined {
+  next(
+    reply: Reply,
+    toLeader: boolean,
+    budget: Budget,
+    now: number,
+  ): number | undefined {
     this.doubt = this.write && (reply.doubt || isUnknown(reply));
-    if ((this.doubt && !this.keyed) || !isPassing(reply) || now >= this.deadline) return undefined;
+    if (
+      (this.doubt && !this.keyed) ||
+      !isPassing(reply) ||
+      now >= this.deadline
+    )
+      return undefined;
     let pause = 0;
     if (!toLeader || ++this.redirects > REDIRECTS_MAX) {
       pause = this.pause * (0.5 + Math.random() / 2);
       this.pause = Math.min(PAUSE_MAX, this.pause * 2);
     }
-    if (reply.retryAfter > pause) pause = reply.retryAfter * (1 + Math.random() / 8);
+    if (reply.retryAfter > pause)
+      pause = reply.retryAfter * (1 + Math.random() / 8);
     if (now + pause < this.deadline) pause = Math.max(pause, budget.take(now));
     return now + pause < this.deadline ? pause : undefined;
   }

@@ -5,13 +5,20 @@ import type { Calls } from './calls.js';
 import type { LockOptions, Table } from './client.js';
 import { ConditionFailed, LockLost, OutcomeUnknown } from './errors.js';
 import { now, readPage } from './reply.js';
-import { escape, Item, milliseconds, type Duration, type Key } from './values.js';
+import {
+  escape,
+  Item,
+  milliseconds,
+  type Duration,
+  type Key,
+} from './values.js';
 
 /** Limit of one long poll in ms, so that a dead server is noticed. */
 export const WAIT = 30_000;
 
 /** Converts ms to a Duration. */
-const ms = (duration: number): Duration => `${Math.max(1, Math.ceil(duration))}ms`;
+const ms = (duration: number): Duration =>
+  `${Math.max(1, Math.ceil(duration))}ms`;
 
 /** A change of an item. */
 export class Change<T = any> extends Item<T> {
@@ -59,7 +66,12 @@ export class Watch<T = any> implements AsyncIterableIterator<Change<T>> {
   /** Fetches the next page. The server may wait up to `wait` ms for changes. @internal */
   async poll(wait: number): Promise<void> {
     const path = this.path + (this.cursor && `&after=${escape(this.cursor)}`);
-    const reply = await this.calls.call({ verb: 'GET', path, wait, read: readPage(Change, 'changes') });
+    const reply = await this.calls.call({
+      verb: 'GET',
+      path,
+      wait,
+      read: readPage(Change, 'changes'),
+    });
     [this.page, this.following] = [reply.value.items, reply.value.next];
     if (this.page.length === 0) this.cursor = this.following;
   }
@@ -91,7 +103,11 @@ export class Lock {
   }
 
   /** Waits until the lock is free, and acquires it. @internal */
-  static async take(table: Table, key: Key, options: LockOptions): Promise<Lock> {
+  static async take(
+    table: Table,
+    key: Key,
+    options: LockOptions,
+  ): Promise<Lock> {
     const { ttl = '15s', wait, value = '' } = options;
     const until = wait === undefined ? Infinity : now() + milliseconds(wait);
     for (;;) {
@@ -102,7 +118,10 @@ export class Lock {
       } catch (e) {
         if (!(e instanceof ConditionFailed) || now() >= until) throw e;
       }
-      await table.wait(key, { version: '*', timeout: ms(Math.min(until - now(), WAIT)) });
+      await table.wait(key, {
+        version: '*',
+        timeout: ms(Math.min(until - now(), WAIT)),
+      });
     }
   }
 
@@ -126,7 +145,11 @@ export class Lock {
     let pause = ttl / 3;
     const table = this.table.withTimeout(Math.min(pause, this.left + 1));
     try {
-      const options = { ttl: ms(ttl), ifVersion: this.version, idempotencyKey: doubt };
+      const options = {
+        ttl: ms(ttl),
+        ifVersion: this.version,
+        idempotencyKey: doubt,
+      };
       this.version = await table.put(key, value, options);
       [this.doubt, this.until] = [undefined, this.sent + ttl];
     } catch (e) {
@@ -148,6 +171,11 @@ export class Lock {
       const deleted = this.table.delete(this.key, { ifVersion: this.version });
       if (await deleted.catch((e) => !(e instanceof ConditionFailed))) return; // deleted, or it will expire
     }
-    throw this.signal.reason ?? new LockLost('the lock was lost before its release', { code: 'lock_lost' });
+    throw (
+      this.signal.reason ??
+      new LockLost('the lock was lost before its release', {
+        code: 'lock_lost',
+      })
+    );
   }
 }

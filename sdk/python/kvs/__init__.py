@@ -15,41 +15,89 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from typing import (TYPE_CHECKING, Any, AsyncIterator, Callable, Coroutine, Iterator, List,
-                    Optional, TypeVar)
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    AsyncIterator,
+    Callable,
+    Coroutine,
+    Iterator,
+    List,
+    Optional,
+    TypeVar,
+)
 
 from . import asyncio as _aio
-from ._errors import (AccessDenied, BatchFailed, ChangesGone, ConditionFailed, Conflict, Error,
-                      InvalidRequest, LockLost, NotFound, OutcomeUnknown, ServerFailed, StorageFull,
-                      TooLarge, Unavailable)
+from ._errors import (
+    AccessDenied,
+    BatchFailed,
+    ChangesGone,
+    ConditionFailed,
+    Conflict,
+    Error,
+    InvalidRequest,
+    LockLost,
+    NotFound,
+    OutcomeUnknown,
+    ServerFailed,
+    StorageFull,
+    TooLarge,
+    Unavailable,
+)
 from ._sockets import Blocking, run
 from ._values import Duration, Item, Key
 from ._watch import Change, Lock, Watch
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec
+
     P = ParamSpec("P")
     S = TypeVar("S")
     T = TypeVar("T")
 
-__all__ = ["AccessDenied", "Batch", "BatchFailed", "Change", "ChangesGone", "Client",
-           "ConditionFailed", "Conflict", "Error", "InvalidRequest", "Item", "Lock", "LockLost",
-           "NotFound", "OutcomeUnknown", "ServerFailed", "StorageFull", "Table", "TooLarge",
-           "Unavailable", "Watch", "connect"]
+__all__ = [
+    "AccessDenied",
+    "Batch",
+    "BatchFailed",
+    "Change",
+    "ChangesGone",
+    "Client",
+    "ConditionFailed",
+    "Conflict",
+    "Error",
+    "InvalidRequest",
+    "Item",
+    "Lock",
+    "LockLost",
+    "NotFound",
+    "OutcomeUnknown",
+    "ServerFailed",
+    "StorageFull",
+    "Table",
+    "TooLarge",
+    "Unavailable",
+    "Watch",
+    "connect",
+]
 
 
-def _blocks(method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]]
-            ) -> Callable[Concatenate[Any, P], T]:
+def _blocks(
+    method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]]
+) -> Callable[Concatenate[Any, P], T]:
     """Makes a method of kvs.asyncio blocking."""
+
     @functools.wraps(method)
     def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         return run(method(self.inner, *args, **kwargs))
+
     return call
 
 
-def _iterates(method: Callable[Concatenate[S, P], AsyncIterator[T]]
-              ) -> Callable[Concatenate[Any, P], Iterator[T]]:
+def _iterates(
+    method: Callable[Concatenate[S, P], AsyncIterator[T]]
+) -> Callable[Concatenate[Any, P], Iterator[T]]:
     """Makes a method of kvs.asyncio blocking if it returns an iterator."""
+
     def each(items: Any) -> Iterator[T]:
         with contextlib.suppress(StopAsyncIteration):
             while True:
@@ -58,6 +106,7 @@ def _iterates(method: Callable[Concatenate[S, P], AsyncIterator[T]]
     @functools.wraps(method)
     def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         return each(method(self.inner, *args, **kwargs))
+
     return call
 
 
@@ -65,6 +114,7 @@ def _wraps(kind: Callable[[Any], T], function: Callable[P, Any]) -> Callable[P, 
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> T:
         return kind(function(*args, **kwargs))
+
     return call
 
 
@@ -91,8 +141,14 @@ class Client:
     delete_table = _blocks(_aio.Client.delete_table)
     request = _blocks(_aio.Client.request)
 
-    def table(self, name: str, *, timeout: Optional[Duration] = None, read: Optional[str] = None,
-              acks: Optional[str] = None) -> Table:
+    def table(
+        self,
+        name: str,
+        *,
+        timeout: Optional[Duration] = None,
+        read: Optional[str] = None,
+        acks: Optional[str] = None,
+    ) -> Table:
         return Table(self.inner.table(name, timeout=timeout, read=read, acks=acks))
 
     table.__doc__ = _aio.Client.table.__doc__
@@ -121,8 +177,15 @@ class Table:
     query = _iterates(_aio.Table.query)
     watch = _blocks(_aio.Table.watch)
 
-    def lock(self, key: Key, *, ttl: Duration = "15s", wait: Optional[Duration] = None,
-             value: Any = "", on_lost: Optional[Callable[[], Any]] = None) -> Lock:
+    def lock(
+        self,
+        key: Key,
+        *,
+        ttl: Duration = "15s",
+        wait: Optional[Duration] = None,
+        value: Any = "",
+        on_lost: Optional[Callable[[], Any]] = None,
+    ) -> Lock:
         return self.inner.lock(key, ttl=ttl, wait=wait, value=value, on_lost=on_lost)
 
     lock.__doc__ = _aio.Table.lock.__doc__

@@ -29,7 +29,9 @@ from ._sockets import Connections
 
 BAD_SECONDS = 1.0  # how long to avoid a server that did not respond
 MAP_SECONDS = 3.0  # timeout for fetching the map
-_OF_ITEMS = re.compile(r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes)\b|restore\b)")
+_OF_ITEMS = re.compile(
+    r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes)\b|restore\b)"
+)
 
 log = logging.getLogger("kvs")
 
@@ -46,14 +48,29 @@ class Request:
             batch, may return the error of an operation, which then decides whether to retry
     """
 
-    def __init__(self, verb: str, path: str, *, place: Optional[bytes] = None,
-                 body: Optional[bytes] = None, content_type: Optional[str] = None,
-                 keyed: bool = False, key: Optional[str] = None, safe: bool = False,
-                 wait: float = 0.0, read: Optional[Callable[[Reply], Optional[Reply]]] = None
-                 ) -> None:
+    def __init__(
+        self,
+        verb: str,
+        path: str,
+        *,
+        place: Optional[bytes] = None,
+        body: Optional[bytes] = None,
+        content_type: Optional[str] = None,
+        keyed: bool = False,
+        key: Optional[str] = None,
+        safe: bool = False,
+        wait: float = 0.0,
+        read: Optional[Callable[[Reply], Optional[Reply]]] = None,
+    ) -> None:
         of_items = _OF_ITEMS.match(path)
         self.table = (of_items[2] or "") if of_items else None
-        self.verb, self.path, self.place, self.body, self.wait = verb, path, place, body, wait
+        self.verb, self.path, self.place, self.body, self.wait = (
+            verb,
+            path,
+            place,
+            body,
+            wait,
+        )
         self.keyed, self.key, self.safe, self.read = keyed, key, safe, read
         self.write = verb not in ("GET", "HEAD")
         self.map_version = 0
@@ -68,14 +85,20 @@ class Request:
         if value is not None:
             self._headers += header(name, value)
 
-    def data(self, server: Server, token: str, direct: bool, wait: float = 0.0) -> bytes:
+    def data(
+        self, server: Server, token: str, direct: bool, wait: float = 0.0
+    ) -> bytes:
         route = "KVS-Route: direct\r\n" if direct else ""
-        version = "" if self.table is None else f"KVS-Map-Version: {self.map_version}\r\n"
+        version = (
+            "" if self.table is None else f"KVS-Map-Version: {self.map_version}\r\n"
+        )
         path = self.path
         if self.wait:
             path += f"{'&' if '?' in path else '?'}wait={wait * 1000:.0f}ms"
-        head = (f"{self.verb} {path} HTTP/1.1\r\nHost: {server.authority}\r\n"
-                f"{token}{self._headers}{version}{route}\r\n")
+        head = (
+            f"{self.verb} {path} HTTP/1.1\r\nHost: {server.authority}\r\n"
+            f"{token}{self._headers}{version}{route}\r\n"
+        )
         return head.encode("ascii") + (self.body or b"")
 
 
@@ -88,11 +111,20 @@ def header(name: str, value: str) -> str:
 class Calls:
     """The state of a client, blocking or not."""
 
-    def __init__(self, connections: Connections, endpoints: List[str], token: Optional[str],
-                 timeout: float, try_timeout: Optional[float], retries_per_second: float) -> None:
+    def __init__(
+        self,
+        connections: Connections,
+        endpoints: List[str],
+        token: Optional[str],
+        timeout: float,
+        try_timeout: Optional[float],
+        retries_per_second: float,
+    ) -> None:
         self.endpoints = endpoints
         self.begin(connections)
-        self._token = "" if token is None else header("Authorization", f"Bearer {token}")
+        self._token = (
+            "" if token is None else header("Authorization", f"Bearer {token}")
+        )
         self.timeout, self._try_timeout = timeout, try_timeout
         self._budget = Budget(retries_per_second)
         self.closed = False
@@ -101,7 +133,11 @@ class Calls:
     def begin(self, connections: Connections) -> None:
         """Sets the initial state. Also called in child processes after a fork, because connections,
         idempotency keys and locks belong to the parent."""
-        self.connections, self.map, self.new_key = connections, Map(self.endpoints), key_maker()
+        self.connections, self.map, self.new_key = (
+            connections,
+            Map(self.endpoints),
+            key_maker(),
+        )
         self._source: Optional[Server] = None  # the server that returned the latest map
         self._stale = False  # a server mentioned a newer map
         self._asking = False  # fetching the map
@@ -127,9 +163,12 @@ class Calls:
             asked, now = server, time.monotonic()
             wait = max(0.0, until - now)
             reply = await self.connections.exchange(
-                server, r.data(server, self._token, direct, wait),
-                min(deadline, now + wait + patience), fresh=r.write and not retry.keyed,
-                polls=r.wait > 0)
+                server,
+                r.data(server, self._token, direct, wait),
+                min(deadline, now + wait + patience),
+                fresh=r.write and not retry.keyed,
+                polls=r.wait > 0,
+            )
             if self.closed:
                 self.connections.forget(server)
             reply.doubt = reply.doubt or retry.doubt
@@ -137,18 +176,32 @@ class Calls:
             judged.doubt = reply.doubt
             if judged.ok:
                 return reply
-            leader = None if judged.status != 421 else \
-                self.map.known([judged.problem.get("leader")])
-            pause = retry.next(judged, leader is not None, self._budget, time.monotonic())
-            log.debug("%s at %s: %s %s, %s", r, server.url, judged.status,
-                      judged.problem.get("code", judged.why),
-                      "the end" if pause is None else f"again in {pause * 1000:.0f} ms")
+            leader = (
+                None
+                if judged.status != 421
+                else self.map.known([judged.problem.get("leader")])
+            )
+            pause = retry.next(
+                judged, leader is not None, self._budget, time.monotonic()
+            )
+            log.debug(
+                "%s at %s: %s %s, %s",
+                r,
+                server.url,
+                judged.status,
+                judged.problem.get("code", judged.why),
+                "the end" if pause is None else f"again in {pause * 1000:.0f} ms",
+            )
             if pause is None:
                 reply.doubt = retry.doubt
                 if reply.ok:
                     return reply
-                raise reply.error(str(r), outcome_of(reply, retry.doubt) if r.write else None,
-                                  server.url, r.key)
+                raise reply.error(
+                    str(r),
+                    outcome_of(reply, retry.doubt) if r.write else None,
+                    server.url,
+                    r.key,
+                )
             if pause > 0:
                 await self._rest(pause, deadline)
 
@@ -158,8 +211,11 @@ class Calls:
         r.map_version = self.map.version
         if r.keyed and r.key is None:
             places, at = self.locate(r.table, r.place)
-            r.key = places.new_key(at, self.new_key) if places and at is not None else \
-                self.new_key()
+            r.key = (
+                places.new_key(at, self.new_key)
+                if places and at is not None
+                else self.new_key()
+            )
             r.header("Idempotency-Key", r.key)
 
     def _judge(self, r: Request, server: Server, reply: Reply) -> Reply:
@@ -167,27 +223,43 @@ class Calls:
         now = time.monotonic()
         server.bad_until = 0.0 if reply.status else now + BAD_SECONDS
         newer = reply.headers.get("kvs-map-version", "")
-        if reply.status in (0, 421, 503) or newer.isdigit() and int(newer) > self.map.version:
+        if (
+            reply.status in (0, 421, 503)
+            or newer.isdigit()
+            and int(newer) > self.map.version
+        ):
             self._stale = True
         if reply.ok:
             try:
                 return (r.read(reply) if r.read else None) or reply
             except (ValueError, KeyError, TypeError, AttributeError) as e:
-                reply.problem = {"code": "bad_answer",
-                                 "detail": f"invalid response from {server.url}: {e}"}
-                raise reply.error(str(r), _errors.UNKNOWN if r.write else None, server.url,
-                                  r.key) from None
+                reply.problem = {
+                    "code": "bad_answer",
+                    "detail": f"invalid response from {server.url}: {e}",
+                }
+                raise reply.error(
+                    str(r), _errors.UNKNOWN if r.write else None, server.url, r.key
+                ) from None
         # A 404 from a server that stores no items, or that is not kvs, does not mean that the item
         # is missing.
-        if r.table is not None and reply.status == 404 and "kvs-partition" not in reply.headers \
-                and reply.problem["code"] in ("resource_not_found", "no_problem_document"):
-            server.storage, server.bad_until, reply.status = False, now + BAD_SECONDS, 421
+        if (
+            r.table is not None
+            and reply.status == 404
+            and "kvs-partition" not in reply.headers
+            and reply.problem["code"] in ("resource_not_found", "no_problem_document")
+        ):
+            server.storage, server.bad_until, reply.status = (
+                False,
+                now + BAD_SECONDS,
+                421,
+            )
         return reply
 
     # ---- choosing a server ----
 
-    def locate(self, table: Optional[str], place: Optional[bytes]
-               ) -> Tuple[Optional[Places], Optional[int]]:
+    def locate(
+        self, table: Optional[str], place: Optional[bytes]
+    ) -> Tuple[Optional[Places], Optional[int]]:
         """Returns the partitions of a table, and the number of the one that has this key, or
         None if only servers can tell."""
         places = self.map.tables.get(table or "")
@@ -197,8 +269,13 @@ class Calls:
         """Returns the leader according to the map, or None. For requests about the cluster: the
         server that returned the map."""
         places, at = self.locate(table, place)
-        return self._source if table is None else \
-            places.leaders[at] if places and at is not None else None
+        return (
+            self._source
+            if table is None
+            else places.leaders[at]
+            if places and at is not None
+            else None
+        )
 
     def _choose(self, r: Request, but: Optional[Server]) -> Tuple[Server, bool]:
         """Returns a server, and whether it is the leader. If the leader is unknown or did not
@@ -206,12 +283,19 @@ class Calls:
         failed, picks the one that failed first."""
         now = time.monotonic()
         first, of_items = self.leader(r.table, r.place), r.table is not None
-        if first is not None and first.bad_until <= now and (first is not but or of_items):
+        if (
+            first is not None
+            and first.bad_until <= now
+            and (first is not but or of_items)
+        ):
             return first, of_items
         every = list(self.map.servers.values())
         able = [s for s in every if (s.storage if of_items else s.metadata)] or every
         good = [s for s in able if s.bad_until <= now and s is not but]
-        return random.choice(good) if good else min(able, key=lambda s: s.bad_until), False
+        return (
+            random.choice(good) if good else min(able, key=lambda s: s.bad_until),
+            False,
+        )
 
     # ---- the map -----------------------------------------------------------------------------
 
@@ -247,8 +331,14 @@ class Calls:
         tried: List[Server] = []
         while True:
             now = time.monotonic()
-            able = [s for s in list(self.map.servers.values()) if not s.no_map and s not in tried
-                    and (s.metadata or not s.storage) and s.bad_until <= now]
+            able = [
+                s
+                for s in list(self.map.servers.values())
+                if not s.no_map
+                and s not in tried
+                and (s.metadata or not s.storage)
+                and s.bad_until <= now
+            ]
             if not able or now >= deadline:
                 self._source = None
                 return
@@ -263,16 +353,25 @@ class Calls:
                     return
             except (ValueError, KeyError, TypeError, AttributeError, IndexError) as e:
                 log.debug("%s gives no map: %r", server.url, e)
-            if reply.status in (404, 421) and reply.problem["code"] != "no_problem_document":
-                server.no_map = True  # a storage server, which may name metadata servers
+            if (
+                reply.status in (404, 421)
+                and reply.problem["code"] != "no_problem_document"
+            ):
+                server.no_map = (
+                    True  # a storage server, which may name metadata servers
+                )
                 if self.map.known([reply.problem.get("leader")]) is None:
                     self._learn(await self._get(server, "/v1/plugins", 0, deadline))
 
-    async def _get(self, server: Server, path: str, wait: float, deadline: float) -> Reply:
+    async def _get(
+        self, server: Server, path: str, wait: float, deadline: float
+    ) -> Reply:
         patience = min(MAP_SECONDS, self._try_timeout or self.timeout / 3) + wait
         reply = await self.connections.exchange(
-            server, Request("GET", path).data(server, self._token, False),
-            min(deadline, time.monotonic() + patience))
+            server,
+            Request("GET", path).data(server, self._token, False),
+            min(deadline, time.monotonic() + patience),
+        )
         if reply.status == 0:
             server.bad_until = time.monotonic() + BAD_SECONDS
         return reply
@@ -307,16 +406,21 @@ if hasattr(os, "register_at_fork"):
 
 def read_page(kind: Callable[[Any], Any], name: str) -> Callable[[Reply], None]:
     """Returns a parser for pages: a list of this name, and the cursor of the next page."""
+
     def read(reply: Reply) -> None:
         page = json.loads(reply.body)
         if not isinstance(page[name], list):
             raise TypeError(f"'{name}' is not a list")
         reply.value = [kind(o) for o in page[name]], page.get("next")
+
     return read
 
 
 def path_of(table: str, rest: str, **parameters: Any) -> str:
     """Returns a path below a table, with the parameters that are not None."""
-    query = "&".join(f"{name}={quote(value, safe='')}" for name, value in parameters.items()
-                     if value is not None)
+    query = "&".join(
+        f"{name}={quote(value, safe='')}"
+        for name, value in parameters.items()
+        if value is not None
+    )
     return f"/v1/tables/{table}{rest}{'?' if query else ''}{query}"

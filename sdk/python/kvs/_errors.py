@@ -92,9 +92,19 @@ class BatchFailed(Error):
 
 
 _CLASSES: Dict[int, Type[Error]] = {
-    401: AccessDenied, 403: AccessDenied, 404: NotFound, 409: Conflict, 410: ChangesGone,
-    412: ConditionFailed, 413: TooLarge, 421: Unavailable, 429: Unavailable, 503: Unavailable,
-    504: Unavailable, 507: StorageFull}
+    401: AccessDenied,
+    403: AccessDenied,
+    404: NotFound,
+    409: Conflict,
+    410: ChangesGone,
+    412: ConditionFailed,
+    413: TooLarge,
+    421: Unavailable,
+    429: Unavailable,
+    503: Unavailable,
+    504: Unavailable,
+    507: StorageFull,
+}
 
 
 def of_status(status: int) -> Type[Error]:

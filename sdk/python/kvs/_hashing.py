@@ -18,11 +18,12 @@ _SECRET = bytes.fromhex(
     "cb79e64eccc0e578825ad07dccff7221b8084674f743248ee03590e6813a264c"
     "3c2852bb91c300cb88d0658b1b532ea371644897a20df94e3819ef46a9deacd8"
     "a8fa763fe39c343ff9dcbbc7c70b4f1d8a51e04bcdb45931c89f7ec9d9787364"
-    "eac5ac8334d3ebc3")
+    "eac5ac8334d3ebc3"
+)
 
 
 def _read(data: bytes, at: int, size: int = 8) -> int:
-    return int.from_bytes(data[at:at + size], "little")
+    return int.from_bytes(data[at : at + size], "little")
 
 
 def _fold(a: int, b: int) -> int:
@@ -36,8 +37,10 @@ def _avalanche(h: int) -> int:
 
 
 def _mix(data: bytes, at: int, secret: int, seed: int) -> int:
-    return _fold(_read(data, at) ^ (_read(_SECRET, secret) + seed & _WORD),
-                 _read(data, at + 8) ^ (_read(_SECRET, secret + 8) - seed & _WORD))
+    return _fold(
+        _read(data, at) ^ (_read(_SECRET, secret) + seed & _WORD),
+        _read(data, at + 8) ^ (_read(_SECRET, secret + 8) - seed & _WORD),
+    )
 
 
 def _hash_long(key: bytes, seed: int) -> int:
@@ -51,7 +54,9 @@ def _hash_long(key: bytes, seed: int) -> int:
         return _avalanche(total & _WORD)
     total += sum(_mix(key, 16 * i, 16 * i, seed) for i in range(8))
     total = _avalanche(total & _WORD)
-    total += sum(_mix(key, 16 * i, 16 * (i - 8) + 3, seed) for i in range(8, size // 16))
+    total += sum(
+        _mix(key, 16 * i, 16 * (i - 8) + 3, seed) for i in range(8, size // 16)
+    )
     return _avalanche(total + _mix(key, size - 16, 119, seed) & _WORD)
 
 

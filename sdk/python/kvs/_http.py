@@ -15,7 +15,8 @@ ADVICE = {
     "table_not_found": ". Create it with client.create_table",
     "unauthenticated": ". Pass token= to connect",
     _errors.UNKNOWN: ". It may have been applied: repeat it with "
-                     "idempotency_key=error.idempotency_key"}
+    "idempotency_key=error.idempotency_key",
+}
 
 More = Callable[[], Coroutine[Any, Any, bytes]]  # next bytes; empty at the end
 
@@ -38,7 +39,7 @@ class _Incoming:
                 raise ValueError("the response header is too long")
             await self._grow()
         text = self._data[:size].decode("latin-1")
-        del self._data[:size + len(end)]
+        del self._data[: size + len(end)]
         return text
 
     async def take(self, size: int) -> bytes:
@@ -72,9 +73,20 @@ class Reply:
     keep      the connection can be reused
     """
 
-    def __init__(self, status: int = 0, problem: Optional[Dict[str, Any]] = None, *,
-                 sent: bool = True, why: str = "") -> None:
-        self.status, self.problem, self.sent, self.why = status, problem or {}, sent, why
+    def __init__(
+        self,
+        status: int = 0,
+        problem: Optional[Dict[str, Any]] = None,
+        *,
+        sent: bool = True,
+        why: str = "",
+    ) -> None:
+        self.status, self.problem, self.sent, self.why = (
+            status,
+            problem or {},
+            sent,
+            why,
+        )
         self.hopeless: Optional[Type[Error]] = None
         self.headers: Dict[str, str] = {}
         self.body, self.doubt, self.keep = b"", False, False
@@ -97,7 +109,11 @@ class Reply:
     async def read(self, more: More, limit: int, request: bytes) -> None:
         """Reads the response to a request. Raises ValueError if it is not HTTP, EOFError if it is
         incomplete."""
-        incoming, status, is_head = _Incoming(more, limit), 0, request.startswith(b"HEAD ")
+        incoming, status, is_head = (
+            _Incoming(more, limit),
+            0,
+            request.startswith(b"HEAD "),
+        )
         while status < 200:  # 1xx: the response follows
             first, *lines = (await incoming.line(b"\r\n\r\n")).split("\r\n")
             if not first.startswith("HTTP/1."):
@@ -123,17 +139,35 @@ class Reply:
             with contextlib.suppress(TypeError, ValueError):
                 self.problem = dict(json.loads(self.body))
             if not self.problem.get("code"):  # the response does not come from kvs
-                self.problem = {"code": "no_problem_document", "detail":
-                                f"the server responded with {status} and gave no reason"}
+                self.problem = {
+                    "code": "no_problem_document",
+                    "detail": f"the server responded with {status} and gave no reason",
+                }
 
-    def error(self, what: str, outcome: Optional[str], endpoint: str = "",
-              key: Optional[str] = None) -> Error:
+    def error(
+        self,
+        what: str,
+        outcome: Optional[str],
+        endpoint: str = "",
+        key: Optional[str] = None,
+    ) -> Error:
         """Returns the exception to raise if there are no more attempts."""
         code = self.problem.get("code", "no_answer")
-        kind, advice = self.hopeless or _errors.of_status(self.status or 503), ADVICE.get(code, "")
+        kind, advice = self.hopeless or _errors.of_status(
+            self.status or 503
+        ), ADVICE.get(code, "")
         if outcome == _errors.UNKNOWN:
             kind, advice = _errors.OutcomeUnknown, ADVICE[outcome]
-        text = f"{what}: {self.problem.get('detail') or f'{endpoint}: {self.why}'}{advice}"
-        return kind(text, code=code, outcome=outcome, status=self.status, endpoint=endpoint,
-                    idempotency_key=key, version=self.version or None,
-                    request_id=self.headers.get("kvs-request-id", ""))
+        text = (
+            f"{what}: {self.problem.get('detail') or f'{endpoint}: {self.why}'}{advice}"
+        )
+        return kind(
+            text,
+            code=code,
+            outcome=outcome,
+            status=self.status,
+            endpoint=endpoint,
+            idempotency_key=key,
+            version=self.version or None,
+            request_id=self.headers.get("kvs-request-id", ""),
+        )

@@ -16,7 +16,9 @@ from ._errors import InvalidRequest
 
 KEYS_KEPT = 32  # spare idempotency keys per partition
 KEY_TRIES = 256
-_URL = re.compile(r"https?://(\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::([1-9]\d{0,4}))?", re.ASCII)
+_URL = re.compile(
+    r"https?://(\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::([1-9]\d{0,4}))?", re.ASCII
+)
 
 
 class Server:
@@ -25,11 +27,13 @@ class Server:
     def __init__(self, url: str) -> None:
         parts = urlsplit(url)
         self.url, self.tls, self.authority = url, parts.scheme == "https", parts.netloc
-        self.host, self.port = parts.hostname or "", parts.port or (443 if self.tls else 80)
+        self.host, self.port = parts.hostname or "", parts.port or (
+            443 if self.tls else 80
+        )
         self.metadata = False  # handles requests about the cluster
-        self.storage = False   # stores items
-        self.no_map = False    # does not have the map
-        self.bad_until = 0.0   # avoid it until then, because it did not respond
+        self.storage = False  # stores items
+        self.no_map = False  # does not have the map
+        self.bad_until = 0.0  # avoid it until then, because it did not respond
 
 
 def key_maker() -> Callable[[], str]:
@@ -54,7 +58,8 @@ class Places:
 
     def new_key(self, partition: int, make: Callable[[], str]) -> str:
         """Returns an idempotency key that hashes to this partition, because the server then stores
-        it together with the write. Keys that hash to other partitions are kept for later."""
+        it together with the write. Keys that hash to other partitions are kept for later.
+        """
         with contextlib.suppress(IndexError):
             return self.spare_keys[partition].pop()
         for _ in range(KEY_TRIES):
@@ -81,12 +86,18 @@ class Map:
         http://host:9200."""
         url = endpoint.strip().rstrip("/")
         if "://" not in url:
-            url = f"http://{url}" if ":" in url.rpartition("]")[2] else f"http://{url}:9200"
+            url = (
+                f"http://{url}"
+                if ":" in url.rpartition("]")[2]
+                else f"http://{url}:9200"
+            )
         match = _URL.fullmatch(url)
         if match is None or int(match[2] or 0) > 65535:
             raise InvalidRequest(f"endpoint {endpoint!r} is not like http://host:9200")
         if self._https_only and not url.startswith("https"):
-            raise InvalidRequest(f"endpoint {endpoint!r} is http, while others are https")
+            raise InvalidRequest(
+                f"endpoint {endpoint!r} is http, while others are https"
+            )
         return self.servers.setdefault(url, Server(url))
 
     def known(self, endpoints: List[Any]) -> Optional[Server]:
@@ -108,7 +119,9 @@ class Map:
         # may listen on all interfaces or be behind a proxy.
         alone = len(members) == len(nodes) == 1 and members[0]["id"] == nodes[0]["id"]
         ids: Dict[str, Optional[Server]] = {
-            o["id"]: source if alone else self.known(o["endpoints"]) for o in members + nodes}
+            o["id"]: source if alone else self.known(o["endpoints"])
+            for o in members + nodes
+        }
         for p in root["partitions"]:
             tables[p["table"]].leaders[p["partition"]] = ids.get(p["leader"] or "")
         storage: Set[Optional[Server]] = {ids[o["id"]] for o in nodes}

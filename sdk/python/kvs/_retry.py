@@ -53,13 +53,25 @@ class Retry:
     """
 
     def __init__(self, write: bool, keyed: bool, doubt: bool, deadline: float) -> None:
-        self.write, self.keyed, self.doubt, self.deadline = write, keyed, doubt, deadline
+        self.write, self.keyed, self.doubt, self.deadline = (
+            write,
+            keyed,
+            doubt,
+            deadline,
+        )
         self._redirects, self._pause = 0, PAUSE
 
-    def next(self, reply: Reply, to_leader: bool, budget: Budget, now: float) -> Optional[float]:
+    def next(
+        self, reply: Reply, to_leader: bool, budget: Budget, now: float
+    ) -> Optional[float]:
         """Returns the pause before the next attempt in seconds, or None if there is none."""
         self.doubt = self.write and (reply.doubt or _is_unknown(reply))
-        if self.doubt and not self.keyed or not is_passing(reply) or now >= self.deadline:
+        if (
+            self.doubt
+            and not self.keyed
+            or not is_passing(reply)
+            or now >= self.deadline
+        ):
             return None
         pause = 0.0
         self._redirects += to_leader
@@ -85,11 +97,13 @@ def _is_unknown(reply: Reply) -> bool:
     """Whether the response leaves open if a write was applied."""
     outcome = reply.problem.get("outcome")
     return reply.sent and (
-        reply.status == 0 or outcome == UNKNOWN or (reply.status >= 500 and not outcome))
+        reply.status == 0 or outcome == UNKNOWN or (reply.status >= 500 and not outcome)
+    )
 
 
 def is_passing(reply: Reply) -> bool:
     """Whether retrying may help."""
     retryable = reply.status >= 500 and reply.problem.get("retryable") is True
-    return not reply.hopeless and (reply.status in (0, 421, 429, 503, 504) or
-                                   retryable and reply.status != 507)
+    return not reply.hopeless and (
+        reply.status in (0, 421, 429, 503, 504) or retryable and reply.status != 507
+    )

@@ -45,7 +45,9 @@ class Turns:
             return await one.run_one(None)
         if turn.sent is None:
             turn.sent = asyncio.ensure_future(one.run_together(turn.writes))
-        await asyncio.shield(turn.sent)  # cancelling one write does not affect the others
+        await asyncio.shield(
+            turn.sent
+        )  # cancelling one write does not affect the others
         return one.operations[0].result
 
 

@@ -16,8 +16,19 @@ import threading
 import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
-from typing import (Any, Callable, Coroutine, DefaultDict, List, NamedTuple, Optional, Sequence,
-                    Type, TypeVar, Union)
+from typing import (
+    Any,
+    Callable,
+    Coroutine,
+    DefaultDict,
+    List,
+    NamedTuple,
+    Optional,
+    Sequence,
+    Type,
+    TypeVar,
+    Union,
+)
 
 from ._errors import AccessDenied, TooLarge
 from ._http import Reply
@@ -25,7 +36,9 @@ from ._map import Server
 from ._share import Lines, Turns
 
 T = TypeVar("T")
-Work = Callable[[], Coroutine[Any, Any, Optional[float]]]  # returns the next pause, or None
+Work = Callable[
+    [], Coroutine[Any, Any, Optional[float]]
+]  # returns the next pause, or None
 End = Callable[[], Coroutine[Any, Any, None]]
 
 CONNECTIONS_MAX = 64  # per server; for threads, only idle connections count
@@ -69,8 +82,15 @@ class Connections:
     # that stops this.
     repeat: Callable[[Work, Optional[float]], Coroutine[Any, Any, End]]
 
-    async def exchange(self, server: Server, request: bytes, deadline: float, *,
-                       fresh: bool = False, polls: bool = False) -> Reply:
+    async def exchange(
+        self,
+        server: Server,
+        request: bytes,
+        deadline: float,
+        *,
+        fresh: bool = False,
+        polls: bool = False,
+    ) -> Reply:
         """Sends a request and reads the response. If the server has closed an idle connection,
         the request is sent again on a new one; `fresh` avoids this by not reusing idle
         connections. Long polls (`polls`) do not count towards CONNECTIONS_MAX."""
@@ -87,24 +107,33 @@ class Connections:
             reply.doubt = True
         return reply
 
-    async def _talk(self, server: Server, connection: Any, request: bytes, deadline: float
-                    ) -> Reply:
+    async def _talk(
+        self, server: Server, connection: Any, request: bytes, deadline: float
+    ) -> Reply:
         reply = Reply(sent=False)
         try:
             connection = connection or await self.connect(server, deadline)
             reply.sent = True
             await self.send(connection, request, deadline)
-            await reply.read(lambda: self.receive(connection, deadline), self.answer_max, request)
+            await reply.read(
+                lambda: self.receive(connection, deadline), self.answer_max, request
+            )
             if reply.keep and len(self.idle[server]) < CONNECTIONS_MAX:
                 self.idle[server].append(connection)
                 connection = None
         except (OSError, EOFError, ValueError, TooLarge, asyncio.TimeoutError) as e:
-            reply.why = LATE if time.monotonic() >= deadline else \
-                getattr(e, "strerror", None) or str(e) or type(e).__name__
+            reply.why = (
+                LATE
+                if time.monotonic() >= deadline
+                else getattr(e, "strerror", None) or str(e) or type(e).__name__
+            )
             if isinstance(e, TooLarge):
                 reply.hopeless = TooLarge
             elif isinstance(e, ssl.SSLCertVerificationError):
-                reply.hopeless, reply.why = AccessDenied, f"its certificate: {e.verify_message}"
+                reply.hopeless, reply.why = (
+                    AccessDenied,
+                    f"its certificate: {e.verify_message}",
+                )
         finally:  # also if cancelled: the next request must not read this response
             if connection is not None:
                 connection.close()
@@ -144,7 +173,7 @@ class Blocking(Connections):
         left = memoryview(data)
         while left:
             _limit(connection, deadline)
-            left = left[connection.send(left):]
+            left = left[connection.send(left) :]
 
     async def receive(self, connection: Any, deadline: float) -> bytes:
         _limit(connection, deadline)
@@ -181,7 +210,9 @@ class _Stream(NamedTuple):
     writer: asyncio.StreamWriter
 
     def close(self) -> None:
-        with contextlib.suppress(RuntimeError):  # its loop has ended, which closed the connection
+        with contextlib.suppress(
+            RuntimeError
+        ):  # its loop has ended, which closed the connection
             self.writer.transport.abort()
 
 
@@ -192,8 +223,15 @@ class Looping(Connections):
     _gates: DefaultDict[Server, asyncio.Semaphore]
     sharing = Turns
 
-    async def exchange(self, server: Server, request: bytes, deadline: float, *,
-                       fresh: bool = False, polls: bool = False) -> Reply:
+    async def exchange(
+        self,
+        server: Server,
+        request: bytes,
+        deadline: float,
+        *,
+        fresh: bool = False,
+        polls: bool = False,
+    ) -> Reply:
         loop = asyncio.get_running_loop()
         if loop is not self._loop:
             self._loop, self.shared = loop, Turns()
@@ -201,8 +239,11 @@ class Looping(Connections):
             self.idle.clear()
         gate = asyncio.Semaphore() if polls else self._gates[server]
         try:
-            await (asyncio.wait_for(gate.acquire(), _left(deadline)) if gate.locked() else
-                   gate.acquire())
+            await (
+                asyncio.wait_for(gate.acquire(), _left(deadline))
+                if gate.locked()
+                else gate.acquire()
+            )
         except (asyncio.TimeoutError, TimeoutError):
             return Reply(sent=False, why=LATE)
         try:
@@ -211,8 +252,9 @@ class Looping(Connections):
             gate.release()
 
     async def connect(self, server: Server, deadline: float) -> _Stream:
-        made = asyncio.open_connection(server.host, server.port,
-                                       ssl=self.tls if server.tls else None)
+        made = asyncio.open_connection(
+            server.host, server.port, ssl=self.tls if server.tls else None
+        )
         return _Stream(*await asyncio.wait_for(made, _left(deadline)))
 
     async def send(self, connection: Any, data: bytes, deadline: float) -> None:
@@ -235,7 +277,10 @@ class Looping(Connections):
         ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
         async def loop(pause: Optional[float]) -> None:
-            while pause is not None and not (await asyncio.wait([ended], timeout=pause))[0]:
+            while (
+                pause is not None
+                and not (await asyncio.wait([ended], timeout=pause))[0]
+            ):
                 pause = await work()
 
         async def end() -> None:

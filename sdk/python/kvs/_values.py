@@ -16,11 +16,17 @@ Key = Union[str, bytes]
 Duration = Union[int, float, str, timedelta]
 
 KEY_SIZE_MAX = 1024
-TEXT, JSON, BYTES = "text/plain; charset=utf-8", "application/json", "application/octet-stream"
+TEXT, JSON, BYTES = (
+    "text/plain; charset=utf-8",
+    "application/json",
+    "application/octet-stream",
+)
 
 _UNITS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 _DURATION = re.compile(r"(\d+)(ms|s|m|h|d)")
-to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+to_json = json.JSONEncoder(
+    ensure_ascii=False, allow_nan=False, separators=(",", ":")
+).encode
 _LAST_MS = 253402300799_999  # end of the year 9999
 
 
@@ -53,7 +59,11 @@ class Item:
 
 
 def time_of(ms: Optional[int]) -> Optional[datetime]:
-    return None if not ms else datetime.fromtimestamp(min(ms, _LAST_MS) / 1000, timezone.utc)
+    return (
+        None
+        if not ms
+        else datetime.fromtimestamp(min(ms, _LAST_MS) / 1000, timezone.utc)
+    )
 
 
 def _bytes(o: Dict[str, Any], name: str) -> Optional[bytes]:
@@ -66,7 +76,11 @@ def _bytes(o: Dict[str, Any], name: str) -> Optional[bytes]:
 
 def _text(o: Dict[str, Any], name: str, otherwise: str) -> str:
     coded = o.get(name + "_base64")
-    return str(o.get(name) or otherwise) if coded is None else key_text(base64.b64decode(coded))
+    return (
+        str(o.get(name) or otherwise)
+        if coded is None
+        else key_text(base64.b64decode(coded))
+    )
 
 
 def put_bytes(o: Dict[str, Any], name: str, data: bytes) -> None:
@@ -100,8 +114,10 @@ def text_bytes(text: str, what: str) -> bytes:
     try:
         return text.encode("utf-8", "surrogateescape")
     except UnicodeEncodeError:
-        raise InvalidRequest(f"the {what} {text!r} contains half of a surrogate pair: use whole "
-                             "characters, or bytes") from None
+        raise InvalidRequest(
+            f"the {what} {text!r} contains half of a surrogate pair: use whole "
+            "characters, or bytes"
+        ) from None
 
 
 def key_bytes(key: Key, what: str = "key") -> bytes:
@@ -112,7 +128,9 @@ def key_bytes(key: Key, what: str = "key") -> bytes:
     else:
         raise TypeError(f"a {what} must be str or bytes, not {type(key).__name__}")
     if not 0 < len(data) <= KEY_SIZE_MAX:
-        raise InvalidRequest(f"a {what} must have 1 to {KEY_SIZE_MAX} bytes, not {len(data)}")
+        raise InvalidRequest(
+            f"a {what} must have 1 to {KEY_SIZE_MAX} bytes, not {len(data)}"
+        )
     return data
 
 
@@ -129,8 +147,10 @@ def milliseconds(duration: Duration) -> int:
             return int(match[1]) * _UNITS[match[2]]
     elif duration > 0:
         return max(1, round(duration * 1000))
-    raise InvalidRequest(f"invalid duration {duration!r}: use seconds, a timedelta, or text such "
-                         "as 500ms, 30s, 5m, 24h, 7d")
+    raise InvalidRequest(
+        f"invalid duration {duration!r}: use seconds, a timedelta, or text such "
+        "as 500ms, 30s, 5m, 24h, 7d"
+    )
 
 
 def seconds(duration: Optional[Duration]) -> Optional[float]:
@@ -138,4 +158,6 @@ def seconds(duration: Optional[Duration]) -> Optional[float]:
 
 
 def ttl_text(ttl: Optional[Duration]) -> Optional[str]:
-    return None if ttl is None else "none" if ttl == "none" else f"{milliseconds(ttl)}ms"
+    return (
+        None if ttl is None else "none" if ttl == "none" else f"{milliseconds(ttl)}ms"
+    )

@@ -69,7 +69,9 @@ class Watch:
 
     async def poll(self, wait: float) -> None:
         """Fetches the next page. The server may wait up to `wait` seconds for changes."""
-        path = self._path + (f"&after={quote(self.cursor, safe='')}" if self.cursor else "")
+        path = self._path + (
+            f"&after={quote(self.cursor, safe='')}" if self.cursor else ""
+        )
         r = Request("GET", path, wait=wait, read=read_page(Change, "changes"))
         self._page, self._next = (await self._calls.call(r)).value
         if not self._page:
@@ -86,8 +88,15 @@ class Lock:
 
     fence = ""
 
-    def __init__(self, table: Table, key: Key, ttl: Duration, wait: Optional[Duration], value: Any,
-                 on_lost: Optional[Callable[[], Any]]) -> None:
+    def __init__(
+        self,
+        table: Table,
+        key: Key,
+        ttl: Duration,
+        wait: Optional[Duration],
+        value: Any,
+        on_lost: Optional[Callable[[], Any]],
+    ) -> None:
         self._table, self._key, self._value, self._on_lost = table, key, value, on_lost
         self._ttl, self._wait = seconds(ttl) or 0.0, seconds(wait)
         self._version, self._doubt = "", None  # type: str, Optional[str]
@@ -109,8 +118,9 @@ class Lock:
         while not self._end:
             self._sent = time.monotonic()
             try:
-                version = await self._table.put(self._key, self._value, ttl=self._ttl,
-                                                if_absent=True)
+                version = await self._table.put(
+                    self._key, self._value, ttl=self._ttl, if_absent=True
+                )
             except _errors.ConditionFailed:
                 left = until - time.monotonic()
                 if left <= 0:
@@ -120,7 +130,9 @@ class Lock:
             self._hold(version)
             epoch, _, offset = version.partition("-")
             self.fence = f"{epoch:0>10}-{offset:0>20}"
-            self._end = await self._table.calls.connections.repeat(self._renew, self._ttl / 3)
+            self._end = await self._table.calls.connections.repeat(
+                self._renew, self._ttl / 3
+            )
         return self
 
     def _hold(self, version: str) -> None:
@@ -134,10 +146,19 @@ class Lock:
         pause = self._ttl / 3
         table = self._table._within(min(pause, self.left + 0.001))
         try:
-            self._hold(await table.put(self._key, self._value, ttl=self._ttl,
-                                       if_version=self._version, idempotency_key=self._doubt))
+            self._hold(
+                await table.put(
+                    self._key,
+                    self._value,
+                    ttl=self._ttl,
+                    if_version=self._version,
+                    idempotency_key=self._doubt,
+                )
+            )
         except _errors.Error as e:
-            self._doubt = e.idempotency_key if isinstance(e, _errors.OutcomeUnknown) else None
+            self._doubt = (
+                e.idempotency_key if isinstance(e, _errors.OutcomeUnknown) else None
+            )
             self._until = 0.0 if isinstance(e, _errors.ConditionFailed) else self._until
             pause = self._ttl / 30
         if self.left:
@@ -152,10 +173,16 @@ class Lock:
             await end()
         try:
             is_held = bool(self.left) and await self._table.delete(
-                self._key, if_version=self._version)
+                self._key, if_version=self._version
+            )
         except _errors.Error as e:
-            is_held = not isinstance(e, _errors.ConditionFailed)  # if this fails, the lock expires
+            is_held = not isinstance(
+                e, _errors.ConditionFailed
+            )  # if this fails, the lock expires
         self._until = 0.0
         if not is_held and kind is None:
-            raise _errors.LockLost(f"lock {self._key!r} in {self._table.name} was lost before it "
-                                   "was released", code="lock_lost")
+            raise _errors.LockLost(
+                f"lock {self._key!r} in {self._table.name} was lost before it "
+                "was released",
+                code="lock_lost",
+            )

@@ -24,19 +24,37 @@ from ._batch import Batch as Batch, Operation
 from ._calls import Calls, Request, path_of, read_page
 from ._http import Reply
 from ._sockets import Looping
-from ._values import (Duration, Item, Key, decode, encode, key_bytes, key_text, milliseconds,
-                      seconds, text_bytes, ttl_text)
+from ._values import (
+    Duration,
+    Item,
+    Key,
+    decode,
+    encode,
+    key_bytes,
+    key_text,
+    milliseconds,
+    seconds,
+    text_bytes,
+    ttl_text,
+)
 from ._watch import WAIT, Lock, Watch
 
 SHARED_SIZE_MAX = 64 << 10  # bytes; larger values are sent in a request of their own
 _TABLE = re.compile(r"[a-z][a-z0-9_-]{0,63}")
 
 
-def connect(endpoints: Union[str, List[str]] = "http://127.0.0.1:9200", *,
-            token: Optional[str] = None, ca_file: Optional[str] = None,
-            cert_file: Optional[str] = None, key_file: Optional[str] = None,
-            timeout: Duration = 10, try_timeout: Optional[Duration] = None,
-            retries_per_second: float = 10, max_answer: int = 64 << 20) -> Client:
+def connect(
+    endpoints: Union[str, List[str]] = "http://127.0.0.1:9200",
+    *,
+    token: Optional[str] = None,
+    ca_file: Optional[str] = None,
+    cert_file: Optional[str] = None,
+    key_file: Optional[str] = None,
+    timeout: Duration = 10,
+    try_timeout: Optional[Duration] = None,
+    retries_per_second: float = 10,
+    max_answer: int = 64 << 20,
+) -> Client:
     """Creates a client. It connects on the first call.
 
     endpoints    one or more servers of the cluster, such as "http://host:9200": a list, or text
@@ -57,8 +75,16 @@ def connect(endpoints: Union[str, List[str]] = "http://127.0.0.1:9200", *,
         tls = ssl.create_default_context(cafile=ca_file)
         if cert_file is not None:
             tls.load_cert_chain(cert_file, key_file)
-    return Client(Calls(Looping(tls, max_answer), endpoints, token, milliseconds(timeout) / 1000,
-                        seconds(try_timeout), retries_per_second))
+    return Client(
+        Calls(
+            Looping(tls, max_answer),
+            endpoints,
+            token,
+            milliseconds(timeout) / 1000,
+            seconds(try_timeout),
+            retries_per_second,
+        )
+    )
 
 
 class Client:
@@ -80,8 +106,14 @@ class Client:
         """Closes all connections. Further calls fail."""
         self.calls.close()
 
-    def table(self, name: str, *, timeout: Optional[Duration] = None, read: Optional[str] = None,
-              acks: Optional[str] = None) -> Table:
+    def table(
+        self,
+        name: str,
+        *,
+        timeout: Optional[Duration] = None,
+        read: Optional[str] = None,
+        acks: Optional[str] = None,
+    ) -> Table:
         """Returns a Table for reading and writing items. Does not check that it exists. The options
         apply to all calls made with it:
 
@@ -97,9 +129,15 @@ class Client:
         """Returns all tables with their settings."""
         return list((await self.request("GET", "/v1/tables"))["tables"])
 
-    async def create_table(self, name: str, *, if_absent: bool = False,
-                           indexes: Optional[Mapping[str, str]] = None,
-                           ttl: Optional[Duration] = None, **settings: Any) -> Dict[str, Any]:
+    async def create_table(
+        self,
+        name: str,
+        *,
+        if_absent: bool = False,
+        indexes: Optional[Mapping[str, str]] = None,
+        ttl: Optional[Duration] = None,
+        **settings: Any,
+    ) -> Dict[str, Any]:
         """Creates a table and returns its settings. With if_absent=True, an existing table keeps
         its settings, even if they differ from those given here: the result shows them. To change
         them, use request("PATCH", "/v1/tables/orders", {"ttl": "1h"}).
@@ -115,11 +153,18 @@ class Client:
             settings["ttl"] = ttl_text(ttl)
         if indexes is not None:
             parts = [(index, *path.partition(":")) for index, path in indexes.items()]
-            settings["indexes"] = [{"name": index, "type": kind or "string",
-                                    **({"path": path} if path else {})}
-                                   for index, path, _, kind in parts]
+            settings["indexes"] = [
+                {
+                    "name": index,
+                    "type": kind or "string",
+                    **({"path": path} if path else {}),
+                }
+                for index, path, _, kind in parts
+            ]
         try:
-            return dict(await self.request("POST", "/v1/tables", settings, repeatable=if_absent))
+            return dict(
+                await self.request("POST", "/v1/tables", settings, repeatable=if_absent)
+            )
         except _errors.Conflict as e:
             if if_absent and e.code == "already_exists":
                 return dict(await self.request("GET", path_of(name, "")))
@@ -129,26 +174,45 @@ class Client:
         """Deletes a table and all its items."""
         await self.request("DELETE", path_of(_table_name(name), ""))
 
-    async def request(self, verb: str, path: str, body: Any = None, *, repeatable: bool = False,
-                      timeout: Optional[Duration] = None) -> Any:
+    async def request(
+        self,
+        verb: str,
+        path: str,
+        body: Any = None,
+        *,
+        repeatable: bool = False,
+        timeout: Optional[Duration] = None,
+    ) -> Any:
         """Calls any other method of the API (see /openapi.json of a server). Requests other than
-        GET are retried only if they were certainly not applied, or with repeatable=True."""
+        GET are retried only if they were certainly not applied, or with repeatable=True.
+        """
+
         def read(reply: Reply) -> None:
             if reply.body:
                 reply.value = decode(reply.body, reply.headers.get("content-type", ""))
 
-        if not path.startswith("/") or not path.isascii() or not path.isprintable() or " " in path:
-            raise _errors.InvalidRequest(f"invalid path {path!r}: it must begin with / and be "
-                                         "percent-encoded")
+        if (
+            not path.startswith("/")
+            or not path.isascii()
+            or not path.isprintable()
+            or " " in path
+        ):
+            raise _errors.InvalidRequest(
+                f"invalid path {path!r}: it must begin with / and be " "percent-encoded"
+            )
         data, content_type = (None, None) if body is None else encode(body, None)
-        r = Request(verb, path, body=data, content_type=content_type, safe=repeatable, read=read)
+        r = Request(
+            verb, path, body=data, content_type=content_type, safe=repeatable, read=read
+        )
         return (await self.calls.call(r, seconds(timeout))).value
 
 
 def _table_name(name: str) -> str:
     if not _TABLE.fullmatch(name):
-        raise _errors.InvalidRequest(f"invalid table name {name!r}: use up to 64 of a-z, 0-9, _ "
-                                     "and -, beginning with a letter")
+        raise _errors.InvalidRequest(
+            f"invalid table name {name!r}: use up to 64 of a-z, 0-9, _ "
+            "and -, beginning with a letter"
+        )
     return name
 
 
@@ -163,8 +227,14 @@ class Table:
     idempotency_key  from an OutcomeUnknown exception: repeats that write safely
     """
 
-    def __init__(self, calls: Calls, name: str, timeout: Optional[float], read: Optional[str],
-                 acks: Optional[str]) -> None:
+    def __init__(
+        self,
+        calls: Calls,
+        name: str,
+        timeout: Optional[float],
+        read: Optional[str],
+        acks: Optional[str],
+    ) -> None:
         self.name = _table_name(name)
         self.calls, self.timeout = calls, timeout or calls.timeout
         self._read, self.acks = read, acks
@@ -175,13 +245,21 @@ class Table:
     def _within(self, timeout: float) -> Table:
         return Table(self.calls, self.name, timeout, self._read, self.acks)
 
-    async def get(self, key: Key, *, partition_key: Optional[Key] = None) -> Optional[Item]:
+    async def get(
+        self, key: Key, *, partition_key: Optional[Key] = None
+    ) -> Optional[Item]:
         """Returns the item, or None if it does not exist."""
         one = self.batch().get(key, partition_key=partition_key).operations[0]
         return _item_of(await self._item(one), one)
 
-    async def wait(self, key: Key, version: Optional[str] = None, *, timeout: Duration = "30s",
-                   partition_key: Optional[Key] = None) -> Optional[Item]:
+    async def wait(
+        self,
+        key: Key,
+        version: Optional[str] = None,
+        *,
+        timeout: Duration = "30s",
+        partition_key: Optional[Key] = None,
+    ) -> Optional[Item]:
         """Waits until the item exists, or with `version` until it changes or is deleted; with
         version="*" until it is deleted. After that, or when the timeout is over, returns what
         `get` returns."""
@@ -192,26 +270,54 @@ class Table:
             reply = await self._item(one, version=version, wait=min(WAIT, end - began))
             if reply is None and version or reply is not None and reply.status != 304:
                 return _item_of(reply, one)
-            if time.monotonic() < min(end, began + 1):  # an older server, which does not wait
+            if time.monotonic() < min(
+                end, began + 1
+            ):  # an older server, which does not wait
                 await self.calls.connections.sleep(0.2)
         return _item_of(await self._item(one), one)
 
-    async def put(self, key: Key, value: Any, *, ttl: Optional[Duration] = None,
-                  if_absent: bool = False, if_version: Optional[str] = None,
-                  indexes: Optional[Mapping[str, Any]] = None, content_type: Optional[str] = None,
-                  partition_key: Optional[Key] = None,
-                  idempotency_key: Optional[str] = None) -> str:
+    async def put(
+        self,
+        key: Key,
+        value: Any,
+        *,
+        ttl: Optional[Duration] = None,
+        if_absent: bool = False,
+        if_version: Optional[str] = None,
+        indexes: Optional[Mapping[str, Any]] = None,
+        content_type: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+        idempotency_key: Optional[str] = None,
+    ) -> str:
         """Writes the item and returns its version. With if_absent=True, raises ConditionFailed if
         the item exists. indexes={"tag": "red"} or {"tag": ["red", "big"]} are values for indexes
         without a path."""
-        return str(await self._write(idempotency_key, self.batch().put(
-            key, value, ttl=ttl, if_absent=if_absent, if_version=if_version, indexes=indexes,
-            content_type=content_type, partition_key=partition_key)))
+        return str(
+            await self._write(
+                idempotency_key,
+                self.batch().put(
+                    key,
+                    value,
+                    ttl=ttl,
+                    if_absent=if_absent,
+                    if_version=if_version,
+                    indexes=indexes,
+                    content_type=content_type,
+                    partition_key=partition_key,
+                ),
+            )
+        )
 
-    async def update(self, key: Key, change: Callable[[Optional[Item]], Any], *,
-                     ttl: Optional[Duration] = None, indexes: Optional[Mapping[str, Any]] = None,
-                     content_type: Optional[str] = None,
-                     partition_key: Optional[Key] = None) -> Any:
+    async def update(
+        self,
+        key: Key,
+        change: Callable[[Optional[Item]], Any],
+        *,
+        ttl: Optional[Duration] = None,
+        indexes: Optional[Mapping[str, Any]] = None,
+        content_type: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+    ) -> Any:
         """Changes an item that others may change at the same time, and returns the new value.
 
         change  receives what `get` returns, and returns the new value, or None to write nothing. It
@@ -224,35 +330,72 @@ class Table:
             if value is None:
                 return None
             try:
-                await self.put(key, value, ttl=ttl, if_absent=item is None,
-                               if_version=item.version if item else None, indexes=indexes,
-                               content_type=content_type, partition_key=partition_key)
+                await self.put(
+                    key,
+                    value,
+                    ttl=ttl,
+                    if_absent=item is None,
+                    if_version=item.version if item else None,
+                    indexes=indexes,
+                    content_type=content_type,
+                    partition_key=partition_key,
+                )
                 return value
             except _errors.ConditionFailed:
                 if time.monotonic() > deadline:
                     raise
 
-    async def delete(self, key: Key, *, if_version: Optional[str] = None,
-                     partition_key: Optional[Key] = None,
-                     idempotency_key: Optional[str] = None) -> bool:
+    async def delete(
+        self,
+        key: Key,
+        *,
+        if_version: Optional[str] = None,
+        partition_key: Optional[Key] = None,
+        idempotency_key: Optional[str] = None,
+    ) -> bool:
         """Deletes the item. Returns False if it did not exist."""
-        return bool(await self._write(idempotency_key, self.batch().delete(
-            key, if_version=if_version, partition_key=partition_key)))
+        return bool(
+            await self._write(
+                idempotency_key,
+                self.batch().delete(
+                    key, if_version=if_version, partition_key=partition_key
+                ),
+            )
+        )
 
-    async def touch(self, key: Key, ttl: Optional[Duration] = None, *,
-                    partition_key: Optional[Key] = None,
-                    idempotency_key: Optional[str] = None) -> bool:
+    async def touch(
+        self,
+        key: Key,
+        ttl: Optional[Duration] = None,
+        *,
+        partition_key: Optional[Key] = None,
+        idempotency_key: Optional[str] = None,
+    ) -> bool:
         """Sets a new time to live. Returns False if the item does not exist."""
-        return bool(await self._write(idempotency_key, self.batch().touch(
-            key, ttl, partition_key=partition_key)))
+        return bool(
+            await self._write(
+                idempotency_key,
+                self.batch().touch(key, ttl, partition_key=partition_key),
+            )
+        )
 
-    async def add(self, key: Key, by: int = 1, *, ttl: Optional[Duration] = None,
-                  partition_key: Optional[Key] = None,
-                  idempotency_key: Optional[str] = None) -> int:
+    async def add(
+        self,
+        key: Key,
+        by: int = 1,
+        *,
+        ttl: Optional[Duration] = None,
+        partition_key: Optional[Key] = None,
+        idempotency_key: Optional[str] = None,
+    ) -> int:
         """Increments a counter and returns the new value. A missing item counts as 0; ttl only
         applies if the item is created. Retries do not count twice."""
-        return int(await self._write(idempotency_key, self.batch().add(
-            key, by, ttl=ttl, partition_key=partition_key)))
+        return int(
+            await self._write(
+                idempotency_key,
+                self.batch().add(key, by, ttl=ttl, partition_key=partition_key),
+            )
+        )
 
     async def _write(self, idempotency_key: Optional[str], one: Batch) -> Any:
         """Sends a write in one request with other concurrent writes, or alone if it has an
@@ -264,10 +407,14 @@ class Table:
             return await one.run_one(idempotency_key)
         deadline = time.monotonic() + self.timeout
         result = await self.calls.connections.shared.write(
-            (leader, self.name, self.acks, self.timeout), one)
+            (leader, self.name, self.acks, self.timeout), one
+        )
         left = deadline - time.monotonic()
-        if left > 0 and (isinstance(result, _errors.Unavailable) or
-                         isinstance(result, _errors.ConditionFailed) and not result.version):
+        if left > 0 and (
+            isinstance(result, _errors.Unavailable)
+            or isinstance(result, _errors.ConditionFailed)
+            and not result.version
+        ):
             # The write was not applied, so send it again, but alone: it is then retried until its
             # deadline, and a failed condition reports the item's version.
             one.table = self._within(left)
@@ -276,8 +423,14 @@ class Table:
             raise result
         return result
 
-    async def _item(self, one: Operation, *, key: Optional[str] = None,
-                    version: Optional[str] = None, wait: float = 0.0) -> Optional[Reply]:
+    async def _item(
+        self,
+        one: Operation,
+        *,
+        key: Optional[str] = None,
+        version: Optional[str] = None,
+        wait: float = 0.0,
+    ) -> Optional[Reply]:
         """Sends a get, put or delete on its own. Returns None if the item does not exist.
 
         key      idempotency key
@@ -285,13 +438,28 @@ class Table:
         """
         verb, more = {"put": "PUT", "delete": "DELETE"}.get(one.kind, "GET"), one.more
         how = {"read": self._read} if verb == "GET" else {"acks": self.acks}
-        path = path_of(self.name, "/items/" + quote(one.key, safe=""), ttl=more.get("ttl"),
-                       partition_key=one.partition_key, **how)
-        r = Request(verb, path, place=one.place, body=more.get("value"),
-                    content_type=more.get("content_type"), keyed=verb != "GET", key=key, wait=wait,
-                    read=None if verb == "DELETE" else _check_version)
-        for name, value in (("If-None-Match", "*" if more.get("if_absent") else version),
-                            ("If-Match", more.get("if_version"))):
+        path = path_of(
+            self.name,
+            "/items/" + quote(one.key, safe=""),
+            ttl=more.get("ttl"),
+            partition_key=one.partition_key,
+            **how,
+        )
+        r = Request(
+            verb,
+            path,
+            place=one.place,
+            body=more.get("value"),
+            content_type=more.get("content_type"),
+            keyed=verb != "GET",
+            key=key,
+            wait=wait,
+            read=None if verb == "DELETE" else _check_version,
+        )
+        for name, value in (
+            ("If-None-Match", "*" if more.get("if_absent") else version),
+            ("If-Match", more.get("if_version")),
+        ):
             r.header(name, f'"{value}"' if value not in (None, "*") else value)
         try:
             return await self.calls.call(r, self.timeout)
@@ -306,38 +474,84 @@ class Table:
         partition_key."""
         return Batch(self, atomic)
 
-    def list(self, prefix: Optional[Key] = None, *, start: Optional[Key] = None,
-             end: Optional[Key] = None, partition_key: Optional[Key] = None, values: bool = True,
-             page_size: int = 1000) -> AsyncIterator[Item]:
+    def list(
+        self,
+        prefix: Optional[Key] = None,
+        *,
+        start: Optional[Key] = None,
+        end: Optional[Key] = None,
+        partition_key: Optional[Key] = None,
+        values: bool = True,
+        page_size: int = 1000,
+    ) -> AsyncIterator[Item]:
         """Iterates over the items in the order of their keys, or over those from `start` to `end`.
         This is not a snapshot: items written or deleted in the meantime may or may not be
         included."""
-        return self._pages("/items", partition_key, values, page_size, prefix=prefix, start=start,
-                           end=end)
+        return self._pages(
+            "/items",
+            partition_key,
+            values,
+            page_size,
+            prefix=prefix,
+            start=start,
+            end=end,
+        )
 
-    def query(self, index: str, *, eq: Any = None, start: Any = None, end: Any = None,
-              descending: bool = False, partition_key: Optional[Key] = None, values: bool = True,
-              page_size: int = 1000) -> AsyncIterator[Item]:
+    def query(
+        self,
+        index: str,
+        *,
+        eq: Any = None,
+        start: Any = None,
+        end: Any = None,
+        descending: bool = False,
+        partition_key: Optional[Key] = None,
+        values: bool = True,
+        page_size: int = 1000,
+    ) -> AsyncIterator[Item]:
         """Iterates over the items with the value `eq`, or in the range from `start` to `end`, in
         the order of that value."""
-        return self._pages(f"/indexes/{quote(index, safe='')}/items", partition_key, values,
-                           page_size, eq=eq, to=end, order="desc" if descending else None,
-                           **{"from": start})
+        return self._pages(
+            f"/indexes/{quote(index, safe='')}/items",
+            partition_key,
+            values,
+            page_size,
+            eq=eq,
+            to=end,
+            order="desc" if descending else None,
+            **{"from": start},
+        )
 
-    async def watch(self, prefix: Optional[Key] = None, *, after: Optional[str] = None,
-                    values: bool = True) -> Watch:
+    async def watch(
+        self,
+        prefix: Optional[Key] = None,
+        *,
+        after: Optional[str] = None,
+        values: bool = True,
+    ) -> Watch:
         """Follows the changes of the table, or of the keys that begin with `prefix`. It begins
         after the cursor `after`; after="start" begins with all existing items. Raises
         ChangesGone if the changes after the cursor have been discarded."""
-        path = path_of(self.name, "/changes", values="true" if values else "false",
-                       prefix=None if prefix is None else key_bytes(prefix, "prefix"))
+        path = path_of(
+            self.name,
+            "/changes",
+            values="true" if values else "false",
+            prefix=None if prefix is None else key_bytes(prefix, "prefix"),
+        )
         watch = Watch(self.calls, path, after or "")
         if not after:
             await watch.poll(0)
         return watch
 
-    def lock(self, key: Key, *, ttl: Duration = "15s", wait: Optional[Duration] = None,
-             value: Any = "", on_lost: Optional[Callable[[], Any]] = None) -> Lock:
+    def lock(
+        self,
+        key: Key,
+        *,
+        ttl: Duration = "15s",
+        wait: Optional[Duration] = None,
+        value: Any = "",
+        on_lost: Optional[Callable[[], Any]] = None,
+    ) -> Lock:
         """A lock, for `with` or `async with`. Only one client at a time can hold it.
 
         ttl      the lock expires after this time unless it is renewed, which happens automatically
@@ -347,19 +561,40 @@ class Table:
         """
         return Lock(self, key, ttl, wait, value, on_lost)
 
-    async def _pages(self, rest: str, partition_key: Optional[Key], values: bool, limit: int,
-                     **parameters: Any) -> AsyncIterator[Item]:
-        parameters.update(partition_key=partition_key, read=self._read, limit=limit,
-                          values=None if values else "false")
-        texts = {name: value if value is None or isinstance(value, bytes) else
-                 text_bytes(str(value), name) for name, value in parameters.items()}
+    async def _pages(
+        self,
+        rest: str,
+        partition_key: Optional[Key],
+        values: bool,
+        limit: int,
+        **parameters: Any,
+    ) -> AsyncIterator[Item]:
+        parameters.update(
+            partition_key=partition_key,
+            read=self._read,
+            limit=limit,
+            values=None if values else "false",
+        )
+        texts = {
+            name: value
+            if value is None or isinstance(value, bytes)
+            else text_bytes(str(value), name)
+            for name, value in parameters.items()
+        }
         path, cursor = path_of(self.name, rest, **texts), ""
-        deadline = time.monotonic() + self.timeout  # for the next item: pages may be empty
+        deadline = (
+            time.monotonic() + self.timeout
+        )  # for the next item: pages may be empty
         while True:
-            r = Request("GET", path + cursor, place=texts["partition_key"],
-                        read=read_page(Item, "items"))
-            items, following = (await self.calls.call(
-                r, max(0.001, deadline - time.monotonic()))).value
+            r = Request(
+                "GET",
+                path + cursor,
+                place=texts["partition_key"],
+                read=read_page(Item, "items"),
+            )
+            items, following = (
+                await self.calls.call(r, max(0.001, deadline - time.monotonic()))
+            ).value
             for item in items:
                 yield item
                 deadline = time.monotonic() + self.timeout
@@ -376,6 +611,13 @@ def _check_version(reply: Reply) -> None:
 def _item_of(reply: Optional[Reply], one: Operation) -> Optional[Item]:
     if reply is None:
         return None
-    return Item({"key": key_text(one.key), "partition_key": key_text(one.place),
-                 "version": reply.version, "content_type": reply.headers.get("content-type"),
-                 "expires_at": int(reply.headers.get("kvs-expires-at", 0))}, reply.body)
+    return Item(
+        {
+            "key": key_text(one.key),
+            "partition_key": key_text(one.place),
+            "version": reply.version,
+            "content_type": reply.headers.get("content-type"),
+            "expires_at": int(reply.headers.get("kvs-expires-at", 0)),
+        },
+        reply.body,
+    )

@@ -54,7 +54,9 @@ async def from_loop(write):
 
 
 async def both_from_loop(url, port):
-    async with kvs.asyncio.connect(url) as client, redis.asyncio.Redis(port=port) as other:
+    async with kvs.asyncio.connect(url) as client, redis.asyncio.Redis(
+        port=port
+    ) as other:
         return await from_loop(client.table("speed").put), await from_loop(other.set)
 
 

@@ -9,14 +9,16 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.LockSupport;
 import kvs.client.KvsException.*;
 
-/** A call with all its attempts: which server to ask, when to retry, and how the call ends.
+/**
+ * A call with all its attempts: which server to ask, when to retry, and how the call ends.
  *
  * <p>Requests for items go directly to the partition's leader (`KVS-Route: direct`), which is
  * known from the cluster map or from a 421 response. If the leader is unknown or does not respond,
  * any storage server forwards the request. All other requests go to a metadata server.
  *
  * <p>The map is fetched before the first request, and again when a server mentions a newer
- * version. A call that is waiting to retry uses the pause to wait for a newer map. */
+ * version. A call that is waiting to retry uses the pause to wait for a newer map.
+ */
 final class Calls {
     private static final long BAD_MS = 1000; // how long to avoid a server that did not respond
     private static final long MAP_MS = 3000; // timeout for fetching the map
@@ -38,10 +40,14 @@ final class Calls {
         token = Request.header("Authorization", options.get("token"));
     }
 
-    long timeout() { return (long) map.options.getOrDefault("timeout", 10_000L); }
+    long timeout() {
+        return (long) map.options.getOrDefault("timeout", 10_000L);
+    }
 
     /** The current time in ms, for measuring durations. */
-    static long now() { return System.nanoTime() / 1_000_000; }
+    static long now() {
+        return System.nanoTime() / 1_000_000;
+    }
 
     /** Returns false if the thread was interrupted. */
     static boolean sleep(long ms) {
@@ -49,9 +55,11 @@ final class Calls {
         return !Thread.currentThread().isInterrupted();
     }
 
-    /** A budget for retries that protects a cluster in trouble from its clients. Each retry spends
+    /**
+     * A budget for retries that protects a cluster in trouble from its clients. Each retry spends
      * an interval of time, and each call earns a fifth of one. Up to 10 seconds can be saved.
-     * Returns how long to wait until the spent time has passed, in ms. */
+     * Returns how long to wait until the spent time has passed, in ms.
+     */
     private synchronized double spend(double retries) {
         double perSecond = (double) map.options.getOrDefault("retries_per_second", 10.0);
         spent = Math.max(spent, now() - SAVED_MS) + retries * 1000 / Math.max(perSecond, 1e-9);
@@ -80,8 +88,9 @@ final class Calls {
             leader = judged.status == 421 ? map.server(judged.problem.get("leader")) : null;
             double pause = r.pauseAfter(judged, leader != null);
             pause = now() + pause < deadline ? Math.max(pause, spend(1)) : pause;
-            LOG.log(Level.DEBUG, r + " at " + server.url + ": " + judged.status + " "
-                    + judged.code() + ", next attempt in " + pause + " ms");
+            LOG.log(Level.DEBUG,
+                    r + " at " + server.url + ": " + judged.status + " " + judged.code()
+                            + ", next attempt in " + pause + " ms");
             if (now() + pause >= deadline || !rest(Math.round(pause), deadline)) {
                 return reply;
             }
@@ -125,8 +134,10 @@ final class Calls {
         return reply;
     }
 
-    /** Returns the server to ask: the leader, if it is known and responds. Otherwise any server of
-     * the right kind except `but`, or if all of them failed, the one that failed first. */
+    /**
+     * Returns the server to ask: the leader, if it is known and responds. Otherwise any server of
+     * the right kind except `but`, or if all of them failed, the one that failed first.
+     */
     private Server choose(Request r, Server but) {
         long now = now();
         Server first = r.table == null ? source : map.places(r.table).leader(r.place);
@@ -135,10 +146,10 @@ final class Calls {
         }
         List<Server> every = new ArrayList<>(map.servers.values());
         Collections.shuffle(every);
-        return Collections.min(every, Comparator
-                .comparing((Server s) -> r.table == null ? !s.metadata : !s.storage)
-                .thenComparing(s -> s == but || s.badUntil > now)
-                .thenComparing(s -> Math.max(now, s.badUntil)));
+        return Collections.min(every,
+                Comparator.comparing((Server s) -> r.table == null ? !s.metadata : !s.storage)
+                        .thenComparing(s -> s == but || s.badUntil > now)
+                        .thenComparing(s -> Math.max(now, s.badUntil)));
     }
 
     // ---- the map ----------------------------------------------------------------------------
@@ -156,9 +167,11 @@ final class Calls {
         return pause == 0 || ask(pause, deadline) || sleep(end - now());
     }
 
-    /** Fetches a newer map; the server may wait up to `wait` ms for one. Only one thread does so at
+    /**
+     * Fetches a newer map; the server may wait up to `wait` ms for one. Only one thread does so at
      * a time; others wait for it only if there is no map yet. Returns whether there is a new
-     * map. */
+     * map.
+     */
     private boolean ask(long wait, long deadline) {
         long before = map.version;
         if (asking.compareAndSet(false, true)) {
@@ -169,17 +182,21 @@ final class Calls {
                 asking.set(false);
             }
         }
-        while (asking.get() && map.version == 0 && now() < deadline && sleep(5)) {}
+        while (asking.get() && map.version == 0 && now() < deadline && sleep(5)) {
+        }
         return map.version != before;
     }
 
     private void askServers(long until, long deadline) {
         for (Set<Server> tried = new HashSet<>();; tried.add(source)) {
             long now = now();
-            source = map.servers.values().stream()
-                    .filter(s -> !s.noMap && !tried.contains(s) && (s.metadata || !s.storage)
-                            && s.badUntil <= now && now < deadline)
-                    .min(Comparator.comparing(s -> s != source)).orElse(null);
+            source = map.servers.values()
+                             .stream()
+                             .filter(s
+                                     -> !s.noMap && !tried.contains(s) && (s.metadata || !s.storage)
+                                             && s.badUntil <= now && now < deadline)
+                             .min(Comparator.comparing(s -> s != source))
+                             .orElse(null);
             try {
                 if (source == null || hasMap(source, until, deadline)) {
                     return;
@@ -190,10 +207,13 @@ final class Calls {
         }
     }
 
-    /** Reads the map of a server. Returns false if it has none, and throws any RuntimeException if
-     * the response is invalid. */
+    /**
+     * Reads the map of a server. Returns false if it has none, and throws any RuntimeException if
+     * the response is invalid.
+     */
     private boolean hasMap(Server server, long until, long deadline) {
-        Reply reply = map.version == 0 ? get(server, "/v1/metadata", 0, deadline)
+        Reply reply = map.version == 0
+                ? get(server, "/v1/metadata", 0, deadline)
                 : get(server, "/v1/metadata?after=" + map.version, until, deadline);
         boolean isOurs = !reply.code().equals("no_problem_document");
         if (reply.status == 200) {
@@ -202,7 +222,8 @@ final class Calls {
             // A storage server: its response or its settings name a metadata server.
             server.noMap = true;
             if (map.server(reply.problem.get("leader")) == null) {
-                list(get(server, "/v1/plugins", 0, deadline).json().get("plugins")).stream()
+                list(get(server, "/v1/plugins", 0, deadline).json().get("plugins"))
+                        .stream()
                         .filter(plugin -> "storage".equals(plugin.get("name")))
                         .flatMap(plugin -> list(plugin.get("options")).stream())
                         .filter(option -> "metadata".equals(option.get("name")))

@@ -21,7 +21,8 @@ final class ClusterMap {
     record Places(Server[] leaders, Long seed) {
         /** Returns the partition of a partition key, or -1 if only servers can tell. */
         int partition(byte[] place) {
-            return seed == null || place == null || place.length > Hashing.KEY_MAX ? -1
+            return seed == null || place == null || place.length > Hashing.KEY_MAX
+                    ? -1
                     : Hashing.jump(Hashing.hash64(place, seed), leaders.length);
         }
 
@@ -45,16 +46,21 @@ final class ClusterMap {
         this.options = options;
         httpsOnly = endpoints.contains("https://");
         for (String endpoint : endpoints.split(",")) {
-            KvsException.check(server(endpoint) != null, "endpoint '" + endpoint
-                    + "' is not like " + (httpsOnly ? "https" : "http") + "://host:9200");
+            KvsException.check(server(endpoint) != null,
+                    "endpoint '" + endpoint + "' is not like " + (httpsOnly ? "https" : "http")
+                            + "://host:9200");
         }
     }
 
     /** Returns the partitions of a table. */
-    Places places(String table) { return tables.getOrDefault(table, new Places(null, null)); }
+    Places places(String table) {
+        return tables.getOrDefault(table, new Places(null, null));
+    }
 
-    /** Returns an idempotency key that is unique across all clients. It hashes to the partition of
-     * the write if possible, because the server then stores it together with the write. */
+    /**
+     * Returns an idempotency key that is unique across all clients. It hashes to the partition of
+     * the write if possible, because the server then stores it together with the write.
+     */
     String newKey(String table, byte[] place) {
         Places places = places(table);
         int at = places.partition(place);
@@ -66,8 +72,10 @@ final class ClusterMap {
         return key;
     }
 
-    /** Returns the server with this endpoint, which is added if necessary. "host" means
-     * http://host:9200. Returns null if this client cannot use it. */
+    /**
+     * Returns the server with this endpoint, which is added if necessary. "host" means
+     * http://host:9200. Returns null if this client cannot use it.
+     */
     Server server(Object endpoint) {
         String url = String.valueOf(endpoint).strip().replaceFirst("/+$", "");
         if (!url.contains("://")) {
@@ -80,8 +88,10 @@ final class ClusterMap {
         return isUsable ? servers.computeIfAbsent(url, added -> new Server(parts, options)) : null;
     }
 
-    /** Reads the response to GET /v1/metadata. Throws any RuntimeException if it is not a map, and
-     * then changes nothing. Ignores older maps of the same cluster. */
+    /**
+     * Reads the response to GET /v1/metadata. Throws any RuntimeException if it is not a map, and
+     * then changes nothing. Ignores older maps of the same cluster.
+     */
     synchronized void read(Map<String, Object> root, Server source) {
         long newVersion = (Long) root.get("version");
         String newCluster = (String) root.get("cluster_id");
@@ -95,9 +105,17 @@ final class ClusterMap {
         boolean isAlone = members.size() == 1 && nodes.size() == 1
                 && members.get(0).get("id").equals(nodes.get(0).get("id"));
         Map<Object, Server> ids = new HashMap<>();
-        Stream.of(members, nodes).flatMap(List::stream).forEach(one -> ids.put(one.get("id"),
-                isAlone ? source : ((List<?>) one.get("endpoints")).stream().map(this::server)
-                        .filter(Objects::nonNull).findFirst().orElse(null)));
+        Stream.of(members, nodes)
+                .flatMap(List::stream)
+                .forEach(one
+                        -> ids.put(one.get("id"),
+                                isAlone ? source
+                                        : ((List<?>) one.get("endpoints"))
+                                                  .stream()
+                                                  .map(this::server)
+                                                  .filter(Objects::nonNull)
+                                                  .findFirst()
+                                                  .orElse(null)));
         Map<Object, Places> newTables = new HashMap<>();
         for (var table : list(root.get("tables"))) {
             Map<String, Object> hash = object(table.get("hash"));

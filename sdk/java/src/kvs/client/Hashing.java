@@ -5,9 +5,11 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.HexFormat;
 
-/** Finds the partition of a key: XXH3-64 with the table's seed, then jump consistent hash. The same
+/**
+ * Finds the partition of a key: XXH3-64 with the table's seed, then jump consistent hash. The same
  * as kvs/hashing.h, but only for keys of up to 240 bytes. Longer keys are rare, and any storage
- * server forwards their requests. */
+ * server forwards their requests.
+ */
 final class Hashing {
     static final int KEY_MAX = 240;
 
@@ -81,8 +83,8 @@ final class Hashing {
             h = (h ^ (h >>> 35) + size) * 0x9FB21C651E98DF25L;
             return h ^ h >>> 28;
         }
-        long h = (bytes[0] & 255) << 16 | (bytes[size >> 1] & 255L) << 24
-                | bytes[size - 1] & 255 | size << 8;
+        long h = (bytes[0] & 255) << 16 | (bytes[size >> 1] & 255L) << 24 | bytes[size - 1] & 255
+                | size << 8;
         h ^= ((SECRET.getInt(0) ^ SECRET.getInt(4)) & 0xFFFFFFFFL) + seed;
         h = (h ^ h >>> 33) * 0xC2B2AE3D27D4EB4FL;
         h = (h ^ h >>> 29) * 0x165667B19E3779F9L;

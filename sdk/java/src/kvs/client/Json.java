@@ -8,8 +8,10 @@ import java.util.*;
 import java.util.function.Consumer;
 import java.util.regex.*;
 
-/** JSON as Map, List, String, Boolean, null and numbers. Numbers are Long or Double if that is
- * exact, otherwise BigInteger or BigDecimal. */
+/**
+ * JSON as Map, List, String, Boolean, null and numbers. Numbers are Long or Double if that is
+ * exact, otherwise BigInteger or BigDecimal.
+ */
 public final class Json {
     private static final int DEPTH_MAX = 512;
     private static final Pattern NUMBER =
@@ -18,7 +20,9 @@ public final class Json {
     private final String text;
     private int at;
 
-    private Json(String text) { this.text = text; }
+    private Json(String text) {
+        this.text = text;
+    }
 
     /** Parses JSON. Throws IllegalArgumentException if it is invalid. */
     public static Object read(String text) {
@@ -28,8 +32,10 @@ public final class Json {
         return value;
     }
 
-    /** Converts a value to JSON. Also accepts arrays of objects, any Iterable and any Number.
-     * Enums, times and UUIDs become text. */
+    /**
+     * Converts a value to JSON. Also accepts arrays of objects, any Iterable and any Number.
+     * Enums, times and UUIDs become text.
+     */
     public static String write(Object value) {
         if (value instanceof Map<?, ?> map) {
             StringJoiner members = new StringJoiner(",", "{", "}");
@@ -56,16 +62,23 @@ public final class Json {
     }
 
     @SuppressWarnings("unchecked")
-    static Map<String, Object> object(Object json) { return (Map<String, Object>) json; }
+    static Map<String, Object> object(Object json) {
+        return (Map<String, Object>) json;
+    }
 
     /** Returns a list of objects. */
     @SuppressWarnings("unchecked")
-    static List<Map<String, Object>> list(Object json) { return (List<Map<String, Object>>) json; }
+    static List<Map<String, Object>> list(Object json) {
+        return (List<Map<String, Object>>) json;
+    }
 
     private static String quote(Object value) {
         StringBuilder out = new StringBuilder("\"");
         for (char c : String.valueOf(value).toCharArray()) {
-            out.append(c == '"' || c == '\\' ? "\\" : c < 16 ? "\\u000" : c < 32 ? "\\u001" : "")
+            out.append(c == '"' || c == '\\' ? "\\"
+                               : c < 16      ? "\\u000"
+                               : c < 32      ? "\\u001"
+                                             : "")
                     .append(c < 32 ? Character.forDigit(c & 15, 16) : c);
         }
         return out.append('"').toString();
@@ -89,13 +102,13 @@ public final class Json {
 
     private Object value(int depth) {
         check(depth < DEPTH_MAX);
-        return skip("{") ? all(new LinkedHashMap<>(), "}", map -> readMember(map, depth + 1))
-                : skip("[") ? all(new ArrayList<>(), "]", list -> list.add(value(depth + 1)))
-                : skip("\"") ? string()
-                : skip("true") ? Boolean.TRUE
+        return skip("{")        ? all(new LinkedHashMap<>(), "}", map -> readMember(map, depth + 1))
+                : skip("[")     ? all(new ArrayList<>(), "]", list -> list.add(value(depth + 1)))
+                : skip("\"")    ? string()
+                : skip("true")  ? Boolean.TRUE
                 : skip("false") ? Boolean.FALSE
-                : skip("null") ? null
-                : number();
+                : skip("null")  ? null
+                                : number();
     }
 
     /** Reads the members of an object or the elements of an array, up to its end. */
@@ -136,7 +149,7 @@ public final class Json {
         int which = "bfnrt\"\\/u".indexOf(c);
         check(which >= 0);
         return c != 'u' ? "\b\f\n\r\t\"\\/".charAt(which)
-                : (char) HexFormat.fromHexDigits("" + take() + take() + take() + take());
+                        : (char) HexFormat.fromHexDigits("" + take() + take() + take() + take());
     }
 
     private Number number() {

@@ -12,8 +12,10 @@ public final class KvsException extends RuntimeException {
         INVALID_REQUEST,
         /** The token or certificate is missing, not trusted, or lacks permission. */
         ACCESS_DENIED(401, 403),
-        /** No such table, index or path. A missing item is not an error: get returns an empty
-         * Optional. */
+        /**
+         * No such table, index or path. A missing item is not an error: get returns an empty
+         * Optional.
+         */
         NOT_FOUND(404),
         /** The item does not meet ifAbsent or ifVersion; `version` is its current version. */
         CONDITION_FAILED(412),
@@ -21,8 +23,10 @@ public final class KvsException extends RuntimeException {
         CHANGES_GONE(410),
         /** The lock could not be renewed in time, or its item was changed. */
         LOCK_LOST,
-        /** Conflicts with the current state: the table already exists, or the value is not a
-         * counter. */
+        /**
+         * Conflicts with the current state: the table already exists, or the value is not a
+         * counter.
+         */
         CONFLICT(409),
         /** A value, batch or response exceeds its limit. */
         TOO_LARGE(413),
@@ -30,8 +34,10 @@ public final class KvsException extends RuntimeException {
         STORAGE_FULL(507),
         /** No server could handle the request in time. A write was not applied. */
         UNAVAILABLE(0, 421, 429, 503, 504),
-        /** The write may or may not have been applied. Repeat the same call with
-         * idempotencyKey(e.idempotencyKey): it takes effect once. */
+        /**
+         * The write may or may not have been applied. Repeat the same call with
+         * idempotencyKey(e.idempotencyKey): it takes effect once.
+         */
         OUTCOME_UNKNOWN,
         /** The server failed or sent an invalid response. */
         SERVER_FAILED,
@@ -41,22 +47,26 @@ public final class KvsException extends RuntimeException {
         private final Set<Integer> statuses;
 
         /** `statuses`: the HTTP statuses with this reason. */
-        Reason(Integer... statuses) { this.statuses = Set.of(statuses); }
+        Reason(Integer... statuses) {
+            this.statuses = Set.of(statuses);
+        }
 
         static Reason of(int status) {
-            return Stream.of(values()).filter(one -> one.statuses.contains(status)).findFirst()
+            return Stream.of(values())
+                    .filter(one -> one.statuses.contains(status))
+                    .findFirst()
                     .orElse(status >= 400 && status < 500 ? INVALID_REQUEST : SERVER_FAILED);
         }
     }
 
     /** Whether a write was applied. */
-    public enum Outcome {
-        NOT_APPLIED, APPLIED, UNKNOWN
-    }
+    public enum Outcome { NOT_APPLIED, APPLIED, UNKNOWN }
 
     public final Reason reason;
-    /** The API's error code, such as "table_not_found". Without a valid response: "no_answer" or
-     * "bad_answer". */
+    /**
+     * The API's error code, such as "table_not_found". Without a valid response: "no_answer" or
+     * "bad_answer".
+     */
     public final String code;
     /** Whether a write was applied; null for reads. */
     public final Outcome outcome;

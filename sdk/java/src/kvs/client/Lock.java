@@ -5,8 +5,10 @@ import java.time.Duration;
 import java.util.concurrent.*;
 import kvs.client.KvsException.Reason;
 
-/** A held lock. It is an item that is renewed in the background after every third of its ttl.
- * Closing it releases the lock. */
+/**
+ * A held lock. It is an item that is renewed in the background after every third of its ttl.
+ * Closing it releases the lock.
+ */
 public final class Lock implements AutoCloseable {
     private final Table table;
     private final String key;
@@ -41,8 +43,10 @@ public final class Lock implements AutoCloseable {
     }
 
     private void renewIn(long pause) {
-        CompletableFuture.delayedExecutor(pause, TimeUnit.MILLISECONDS,
-                renewal -> new Thread(renewal, "kvs lock").start()).execute(this::renew);
+        CompletableFuture
+                .delayedExecutor(pause, TimeUnit.MILLISECONDS,
+                        renewal -> new Thread(renewal, "kvs lock").start())
+                .execute(this::renew);
     }
 
     private synchronized void renew() {
@@ -64,18 +68,27 @@ public final class Lock implements AutoCloseable {
         }
     }
 
-    /** Increases with each holder. Store it with what you write and reject smaller ones: this stops
-     * a holder that was suspended and has not noticed that it lost the lock. */
-    public String fence() { return fence; }
+    /**
+     * Increases with each holder. Store it with what you write and reject smaller ones: this stops
+     * a holder that was suspended and has not noticed that it lost the lock.
+     */
+    public String fence() {
+        return fence;
+    }
 
     /** How long the lock is certain to be held, in ms; 0 if it is lost. */
-    public long left() { return Math.max(0, until - Calls.now()); }
+    public long left() {
+        return Math.max(0, until - Calls.now());
+    }
 
     /** Completes when the lock is lost. */
-    public CompletableFuture<Void> lost() { return lost.copy(); }
+    public CompletableFuture<Void> lost() {
+        return lost.copy();
+    }
 
     /** Releases the lock. Throws LOCK_LOST if it was lost before. */
-    @Override public synchronized void close() {
+    @Override
+    public synchronized void close() {
         closed = true;
         boolean isHeld = left() > 0;
         try {

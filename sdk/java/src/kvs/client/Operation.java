@@ -8,14 +8,10 @@ import java.util.*;
 
 /** An operation on an item, on its own or in a batch. */
 final class Operation {
-    private static final Map<String, String> OPTIONS = Map.of(
-            "get", "partition_key",
-            "await", "version timeout partition_key",
-            "update", "ttl partition_key indexes content_type",
-            "put", "ttl if_absent if_version partition_key indexes content_type",
-            "delete", "if_version partition_key",
-            "touch", "ttl partition_key",
-            "add", "ttl partition_key");
+    private static final Map<String, String> OPTIONS = Map.of("get", "partition_key", "await",
+            "version timeout partition_key", "update", "ttl partition_key indexes content_type",
+            "put", "ttl if_absent if_version partition_key indexes content_type", "delete",
+            "if_version partition_key", "touch", "ttl partition_key", "add", "ttl partition_key");
 
     final String kind;
     final String key;
@@ -60,8 +56,8 @@ final class Operation {
         Map<String, Object> line = object(reply.value);
         boolean isMissing = reply.code().equals("not_found") && !kind.equals("put");
         boolean isFailed = reply.status >= 400 && !isMissing;
-        result = isFailed ? reply.error(kind + " " + key, !kind.equals("get"), doubt,
-                        idempotencyKey)
+        result = isFailed
+                ? reply.error(kind + " " + key, !kind.equals("get"), doubt, idempotencyKey)
                 : switch (kind) {
                     case "get" -> Optional.ofNullable(object(line.get("item"))).map(Item::of);
                     case "add" -> Long.valueOf((String) line.get("value"));

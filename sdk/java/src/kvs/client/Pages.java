@@ -8,8 +8,10 @@ import java.util.function.Function;
 
 /** Iterates over the items of a list or query, or over changes. Fetches the pages by itself. */
 class Pages<T> implements Iterator<T> {
-    /** What to fetch. `parameter`: for the cursor, such as "&after=". `place`: partition key of all
-     * elements, or null. `name`: of the list in the response. */
+    /**
+     * What to fetch. `parameter`: for the cursor, such as "&after=". `place`: partition key of all
+     * elements, or null. `name`: of the list in the response.
+     */
     record Source<T>(String path, String parameter, byte[] place, String name,
             Function<Map<String, Object>, T> read) {}
 
@@ -40,7 +42,8 @@ class Pages<T> implements Iterator<T> {
         table.calls.call(r, patience).orThrow(r);
     }
 
-    @Override public boolean hasNext() {
+    @Override
+    public boolean hasNext() {
         long deadline = Calls.now() + table.timeout(); // pages may be empty
         while (page.isEmpty() && next != null) {
             fetch(0, deadline - Calls.now());
@@ -48,7 +51,8 @@ class Pages<T> implements Iterator<T> {
         return !page.isEmpty();
     }
 
-    @Override public T next() {
+    @Override
+    public T next() {
         hasNext();
         return page.remove();
     }

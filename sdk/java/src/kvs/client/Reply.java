@@ -9,9 +9,8 @@ import kvs.client.KvsException.*;
 
 /** The result of one attempt, or of one operation of a batch. */
 final class Reply {
-    private static final Map<String, String> ADVICE = Map.of(
-            "table_not_found", ". Create it with client.createTable",
-            "unauthenticated", ". Pass a token to connect");
+    private static final Map<String, String> ADVICE = Map.of("table_not_found",
+            ". Create it with client.createTable", "unauthenticated", ". Pass a token to connect");
 
     final String endpoint; // the server that was asked
     int status; // 0 if there was no response
@@ -21,7 +20,9 @@ final class Reply {
     Map<String, Object> problem = Map.of(); // the problem document of an error
     Reason hopeless; // why retrying is pointless, or null
 
-    Reply(String endpoint) { this.endpoint = endpoint; }
+    Reply(String endpoint) {
+        this.endpoint = endpoint;
+    }
 
     /** The result of one operation of a batch. */
     Reply(Map<String, Object> line, Reply whole) {
@@ -39,8 +40,10 @@ final class Reply {
         return this;
     }
 
-    /** Reads the problem document of an error response. A response without one does not come from
-     * kvs. */
+    /**
+     * Reads the problem document of an error response. A response without one does not come from
+     * kvs.
+     */
     void readProblem() {
         because("no_problem_document", status >= 500 ? "unknown" : "",
                 "the server responded with " + status + " and gave no reason");
@@ -53,13 +56,21 @@ final class Reply {
     }
 
     /** The body, if it is a JSON object. */
-    Map<String, Object> json() { return object(Json.read(text())); }
+    Map<String, Object> json() {
+        return object(Json.read(text()));
+    }
 
-    String text() { return new String(body, UTF_8); }
+    String text() {
+        return new String(body, UTF_8);
+    }
 
-    String contentType() { return headers.getOrDefault("content-type", ""); }
+    String contentType() {
+        return headers.getOrDefault("content-type", "");
+    }
 
-    String code() { return (String) problem.getOrDefault("code", ""); }
+    String code() {
+        return (String) problem.getOrDefault("code", "");
+    }
 
     /** The item's version, or null. */
     String version() {
@@ -74,8 +85,9 @@ final class Reply {
     /** Whether retrying may help. */
     boolean isPassing() {
         boolean isRetryable = Boolean.TRUE.equals(problem.get("retryable"));
-        return hopeless == null && (Reason.of(status) == Reason.UNAVAILABLE
-                || isRetryable && status >= 500 && status != 507);
+        return hopeless == null
+                && (Reason.of(status) == Reason.UNAVAILABLE
+                        || isRetryable && status >= 500 && status != 507);
     }
 
     /** Whether this response leaves open if a write was applied. */
@@ -92,21 +104,23 @@ final class Reply {
         return this;
     }
 
-    /** Returns the exception to throw if there are no more attempts. `doubt`: an earlier one may
-     * have been applied. `key`: idempotency key of a write. */
+    /**
+     * Returns the exception to throw if there are no more attempts. `doubt`: an earlier one may
+     * have been applied. `key`: idempotency key of a write.
+     */
     KvsException error(String what, boolean isWrite, boolean doubt, String key) {
         boolean isSettled = Set.of(400, 404, 409, 412, 422).contains(status);
-        Outcome outcome = !isWrite ? null
+        Outcome outcome = !isWrite                         ? null
                 : "applied".equals(problem.get("outcome")) ? Outcome.APPLIED
-                : (doubt || isUnknown()) && !isSettled ? Outcome.UNKNOWN
-                : Outcome.NOT_APPLIED;
+                : (doubt || isUnknown()) && !isSettled     ? Outcome.UNKNOWN
+                                                           : Outcome.NOT_APPLIED;
         Reason reason = hopeless != null ? hopeless : Reason.of(status);
         String advice = ADVICE.getOrDefault(code(), "");
         if (outcome == Outcome.UNKNOWN) {
             reason = Reason.OUTCOME_UNKNOWN;
             advice = ". It may have been applied: repeat it with idempotencyKey(e.idempotencyKey)";
         }
-        return new KvsException(reason, what + ": " + problem.get("detail") + advice, outcome, this,
-                key, null);
+        return new KvsException(
+                reason, what + ": " + problem.get("detail") + advice, outcome, this, key, null);
     }
 }

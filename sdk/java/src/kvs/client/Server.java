@@ -16,8 +16,10 @@ import java.util.stream.Stream;
 import javax.net.ssl.*;
 import kvs.client.KvsException.Reason;
 
-/** A server of any kind, and the connections to it: HTTP/1.1 over sockets. Threads share the
- * connections, but each connection serves one thread at a time. Lives as long as its client. */
+/**
+ * A server of any kind, and the connections to it: HTTP/1.1 over sockets. Threads share the
+ * connections, but each connection serves one thread at a time. Lives as long as its client.
+ */
 final class Server {
     private static final int IDLE_MAX = 64; // connections
     private static final int HEAD_SIZE_MAX = 64 << 10;
@@ -40,14 +42,17 @@ final class Server {
     Server(MatchResult parts, Map<String, Object> options) {
         url = parts.group();
         host = parts.group(1);
-        port = parts.group(2) != null ? Integer.parseInt(parts.group(2))
-                : url.startsWith("https") ? 443 : 80;
+        port = parts.group(2) != null     ? Integer.parseInt(parts.group(2))
+                : url.startsWith("https") ? 443
+                                          : 80;
         this.options = options;
     }
 
-    /** Sends a request and reads the response. If the server has closed an idle connection, the
+    /**
+     * Sends a request and reads the response. If the server has closed an idle connection, the
      * request is sent again on a new one. A request that must not be sent twice always uses a new
-     * one. `headers`: additional headers. */
+     * one. `headers`: additional headers.
+     */
     Reply exchange(Request r, String headers, long deadline) {
         Connection kept = r.isOnce() ? null : idle.pollLast();
         Connection connection = kept == null ? new Connection() : kept;
@@ -70,7 +75,8 @@ final class Server {
             Reply none = new Reply(url).because("no_answer",
                     isLate || connection.in == null ? "not_applied" : "unknown", url + ": " + why);
             none.hopeless = e instanceof SSLHandshakeException ? Reason.ACCESS_DENIED
-                    : why.equals(TOO_LARGE) ? Reason.TOO_LARGE : null;
+                    : why.equals(TOO_LARGE)                    ? Reason.TOO_LARGE
+                                                               : null;
             if (kept == null || none.hopeless != null || why.equals(LATE)) {
                 return none;
             }
@@ -119,7 +125,8 @@ final class Server {
             socket.setTcpNoDelay(true);
             socket.connect(new InetSocketAddress(host, port), left());
             if (url.startsWith("https")) {
-                var factory = options.get("tls") instanceof SSLContext tls ? tls.getSocketFactory()
+                var factory = options.get("tls") instanceof SSLContext tls
+                        ? tls.getSocketFactory()
                         : (SSLSocketFactory) SSLSocketFactory.getDefault();
                 SSLSocket secure = (SSLSocket) factory.createSocket(socket, host, port, true);
                 SSLParameters parameters = secure.getSSLParameters();
@@ -130,7 +137,8 @@ final class Server {
                 stream = secure;
             }
             in = new BufferedInputStream(new FilterInputStream(stream.getInputStream()) {
-                @Override public int read(byte[] data, int from, int size) throws IOException {
+                @Override
+                public int read(byte[] data, int from, int size) throws IOException {
                     stream.setSoTimeout(left());
                     return super.read(data, from, size);
                 }
@@ -145,8 +153,10 @@ final class Server {
             }
         }
 
-        /** Sends a request. Sockets have no timeout for writing, so for a large request, a timer
-         * closes the connection at the deadline. */
+        /**
+         * Sends a request. Sockets have no timeout for writing, so for a large request, a timer
+         * closes the connection at the deadline.
+         */
         private void write(byte[] request) throws IOException {
             var late = new FutureTask<>(this::close, null);
             int left = left();
@@ -170,7 +180,8 @@ final class Server {
 
         /** Reads `size` bytes of a body. MAX_VALUE: everything until the connection ends. */
         private byte[] read(long size, int most) throws IOException {
-            byte[] data = in.readNBytes((int) Math.min(size, Math.min(most, Integer.MAX_VALUE - 1) + 1L));
+            byte[] data =
+                    in.readNBytes((int) Math.min(size, Math.min(most, Integer.MAX_VALUE - 1) + 1L));
             check(data.length <= most, TOO_LARGE);
             check(data.length == size || size == Long.MAX_VALUE, CUT_OFF);
             return data;
@@ -185,8 +196,10 @@ final class Server {
             return body.toByteArray();
         }
 
-        /** Reads the response to a request with this verb. Returns whether the connection can be
-         * reused. */
+        /**
+         * Reads the response to a request with this verb. Returns whether the connection can be
+         * reused.
+         */
         private boolean read(Reply reply, String verb) throws IOException {
             String first;
             do {
@@ -198,12 +211,15 @@ final class Server {
                 }
                 reply.status = Integer.parseInt(first.substring(9, 12));
             } while (reply.status < 200); // 1xx: the response follows
-            long size = reply.status == 204 || reply.status == 304 ? 0 : Long.parseLong(
-                    reply.headers.getOrDefault("content-length", "" + Long.MAX_VALUE));
+            long size = reply.status == 204 || reply.status == 304
+                    ? 0
+                    : Long.parseLong(
+                            reply.headers.getOrDefault("content-length", "" + Long.MAX_VALUE));
             boolean isChunked = "chunked".equalsIgnoreCase(reply.headers.get("transfer-encoding"));
             int most = (int) options.getOrDefault("max_answer", 64 << 20);
             reply.body = verb.equals("HEAD") ? reply.body // empty
-                    : isChunked ? readPieces(most) : read(size, most);
+                    : isChunked              ? readPieces(most)
+                                             : read(size, most);
             if (!reply.isSuccess()) {
                 reply.readProblem();
             }

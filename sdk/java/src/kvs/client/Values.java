@@ -12,22 +12,28 @@ import java.util.stream.*;
 
 /** Converts keys and values between Java and the API. */
 public final class Values {
-    /** Bytes that are not UTF-8 are represented as half of a surrogate pair: this character plus
-     * the byte. */
+    /**
+     * Bytes that are not UTF-8 are represented as half of a surrogate pair: this character plus
+     * the byte.
+     */
     private static final char BYTE = 0xDC00;
 
     private Values() {}
 
     record Encoded(byte[] data, String contentType) {}
 
-    /** Returns the bytes to store, and the content type. Everything except strings and bytes
-     * becomes JSON. `contentType` may be null. */
+    /**
+     * Returns the bytes to store, and the content type. Everything except strings and bytes
+     * becomes JSON. `contentType` may be null.
+     */
     static Encoded encode(Object value, Object contentType) {
         boolean isText = value instanceof CharSequence;
-        byte[] data = value instanceof byte[] bytes ? bytes
+        byte[] data = value instanceof byte[] bytes
+                ? bytes
                 : (isText ? value.toString() : Json.write(value)).getBytes(UTF_8);
-        String type = isText ? "text/plain; charset=utf-8"
-                : data == value ? "application/octet-stream" : "application/json";
+        String type = isText    ? "text/plain; charset=utf-8"
+                : data == value ? "application/octet-stream"
+                                : "application/json";
         return new Encoded(data, contentType == null ? type : (String) contentType);
     }
 
@@ -35,7 +41,8 @@ public final class Values {
         String kind = contentType.split(";", 2)[0].strip().toLowerCase(Locale.ROOT);
         String text = new String(data, UTF_8);
         return kind.equals("application/json") || kind.endsWith("+json") ? Json.read(text)
-                : kind.startsWith("text/") && isExact(text, data) ? text : data;
+                : kind.startsWith("text/") && isExact(text, data)        ? text
+                                                                         : data;
     }
 
     /** Returns false if some of the bytes are not UTF-8. */
@@ -78,8 +85,9 @@ public final class Values {
     static byte[] take(Map<String, Object> o, String name) {
         String text = (String) o.get(name);
         String coded = (String) o.get(name + "_base64");
-        return text != null ? text.getBytes(UTF_8)
-                : coded != null ? Base64.getDecoder().decode(coded) : null;
+        return text != null     ? text.getBytes(UTF_8)
+                : coded != null ? Base64.getDecoder().decode(coded)
+                                : null;
     }
 
     static void put(Map<String, Object> o, String name, byte[] data) {
@@ -95,12 +103,15 @@ public final class Values {
         return URLEncoder.encode(new String(bytes, ISO_8859_1), ISO_8859_1).replace("+", "%20");
     }
 
-    /** Returns "?a=b&c=d" with those of the parameters that are not null. `names`: separated by
-     * blanks. */
+    /**
+     * Returns "?a=b&c=d" with those of the parameters that are not null. `names`: separated by
+     * blanks.
+     */
     static String query(Map<String, ?> parameters, String names) {
-        String query = Stream.of(names.split(" ")).filter(name -> parameters.get(name) != null)
-                .map(name -> name + "=" + escape(bytesOf(parameters.get(name))))
-                .collect(Collectors.joining("&"));
+        String query = Stream.of(names.split(" "))
+                               .filter(name -> parameters.get(name) != null)
+                               .map(name -> name + "=" + escape(bytesOf(parameters.get(name))))
+                               .collect(Collectors.joining("&"));
         return query.isEmpty() ? "" : "?" + query;
     }
 }

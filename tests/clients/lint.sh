@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: MIT
+#
+# Checks the form and the types of the clients for Python and Java. For JavaScript, see `npm run check`.
+#
+#   lint.sh [--fix]
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+python=(sdk/python/kvs tests/clients tests/bench/programs/client_speed.py)
+mapfile -t java < <(git ls-files 'sdk/java/*.java' 'tests/clients/TestJava.java')
+black=(--check --diff) clang_format=(--dry-run --Werror)
+if [ "${1:-}" = --fix ]; then
+    black=() clang_format=(-i)
+fi
+
+black --quiet "${black[@]}" "${python[@]}"
+# black decides about blanks in slices (E203) and about line breaks at operators (W503).
+flake8 --max-line-length 88 --extend-ignore E203,W503,E501 "${python[@]}"
+mypy --strict --python-version 3.9 --cache-dir build/mypy --no-error-summary sdk/python/kvs
+
+# Each version of clang-format breaks lines of Java differently, so only that of Debian 12 is asked.
+if [[ $(clang-format --version) == *'version 14.'* ]]; then
+    clang-format --style=file:sdk/java/.clang-format "${clang_format[@]}" "${java[@]}"
+fi
