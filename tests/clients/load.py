@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Makes calls with a client until SIGTERM. No call may fail, and no write may get lost or count
-twice.
+"""Makes calls with a client until SIGTERM. No call may fail, and no write may get
+lost or count twice.
 
     load.py ENDPOINTS NAME ADAPTER [ARGUMENTS]
 
-Prints the number of successful rounds. After a failed round it says what is wrong and exits with
-1."""
+Prints the number of successful rounds. After a failed round it says what is wrong and
+exits with 1."""
 
 import json
 import signal

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Tests of what only the Python client has: threads, forks, event loops, types. KVS_URL is the
-address of a real server."""
+"""Tests of what only the Python client has: threads, forks, event loops, types.
+KVS_URL is the address of a real server."""
 
 import asyncio
 import contextlib
@@ -14,14 +14,18 @@ import os
 import pathlib
 import pickle
 import re
+import signal
+import socket
 import threading
 import unittest
+import unittest.mock
 import urllib.request
 import warnings
+from typing import Any, Callable
 
 import kvs
 import kvs.asyncio
-from kvs import _hashing, _values
+from kvs import _batch, _hashing, _lock, _pool, _share, _values
 
 HERE = pathlib.Path(__file__).parent
 URL = os.environ["KVS_URL"]
@@ -233,6 +237,130 @@ class Client(unittest.TestCase):
                     self.assertTrue(
                         name == "Batch" or getattr(one, method).__doc__, method
                     )
+
+
+class Processes(unittest.TestCase):
+    def setUp(self) -> None:
+        self.client = kvs.connect(URL, timeout="2m")
+        self.addCleanup(self.client.close)
+        self.client.create_table("processes", if_absent=True, partitions=1)
+        self.table = self.client.table("processes")
+        self.silent = socket.create_server(("127.0.0.1", 0))
+        self.addCleanup(self.silent.close)
+        self.silent_url = f"http://127.0.0.1:{self.silent.getsockname()[1]}"
+
+    def every_20_ms(self, handler: Callable[..., None]) -> None:
+        signal.signal(signal.SIGALRM, handler)
+        signal.setitimer(signal.ITIMER_REAL, 0.02, 0.02)
+        self.addCleanup(signal.setitimer, signal.ITIMER_REAL, 0)
+
+    def patch(self, *args: Any) -> None:
+        patch = unittest.mock.patch.object(*args)
+        patch.start()
+        self.addCleanup(patch.stop)
+
+    def test_signals_do_not_extend_the_timeout(self) -> None:
+        self.every_20_ms(lambda *_: None)
+        with kvs.connect(self.silent_url, timeout=0.3) as client:
+            self.assertRaises(kvs.Unavailable, client.tables)
+
+    def test_a_time_limit_is_not_taken_for_a_network_error(self) -> None:
+        def limit(_: int, frame: Any) -> None:
+            if frame.f_code.co_name == "_perform":  # it waits for the socket
+                signal.setitimer(signal.ITIMER_REAL, 0)
+                raise TimeoutError("my limit")
+
+        with kvs.connect(self.silent_url, timeout="1h") as client:
+            self.every_20_ms(limit)
+            self.assertRaisesRegex(TimeoutError, "my limit", client.tables)
+
+    def test_the_timeout_covers_a_name_look_up(self) -> None:
+        never = threading.Event()
+        self.addCleanup(never.set)
+        self.patch(socket, "getaddrinfo", lambda *_, **__: never.wait() and [])
+        with kvs.connect("http://kvs.invalid:1", timeout=0.2) as client:
+            self.assertRaises(kvs.Unavailable, client.tables)
+        other = kvs.asyncio.connect("http://kvs.invalid:1", timeout=0.2)
+        self.assertRaises(kvs.Unavailable, asyncio.run, other.tables())
+
+    def test_every_address_of_a_name_is_tried(self) -> None:
+        port = int(URL.rpartition(":")[2])
+        deaf = socket.create_server(("127.0.0.2", port), backlog=0)
+        self.addCleanup(deaf.close)
+        self.addCleanup(socket.create_connection(deaf.getsockname()).close)
+        found = [(socket.AF_INET, 0, 0, "", (f"127.0.0.{n}", port)) for n in (2, 1)]
+        self.patch(socket, "getaddrinfo", lambda *_, **__: found)
+
+        async def with_asyncio() -> None:
+            async with kvs.asyncio.connect(url, timeout="2m", try_timeout=1) as client:
+                await client.tables()
+
+        url = f"http://localhost:{port}"
+        with kvs.connect(url, timeout="2m", try_timeout=1) as client:
+            client.tables()
+        asyncio.run(with_asyncio())
+
+    def test_a_connection_that_was_idle_for_long_is_not_used(self) -> None:
+        self.table.get("k")
+        self.patch(_pool, "IDLE_SECONDS_MAX", -1)
+        self.patch(socket, "socket", unittest.mock.Mock(wraps=socket.socket))
+        self.table.get("k")
+        socket.socket.assert_called()
+
+    def test_an_interrupted_thread_leaves_its_shared_request_to_the_others(
+        self,
+    ) -> None:
+        """The first thread is interrupted when the request has been applied."""
+        parse = _batch.BatchRequest._parse
+        interrupted = []
+
+        def gather(sharing: Any, state: Any, group: Any) -> None:
+            while len(group.writes) < 3:
+                threading.Event().wait(0.001)
+            state.open = None
+
+        def parse_or_interrupt(request: Any, reply: Any) -> Any:
+            if not interrupted:
+                interrupted.append(True)
+                raise SystemExit  # ends this thread silently
+            return parse(request, reply)
+
+        def add() -> None:
+            sums.append(self.table.add("shared"))
+
+        before = self.table.add("shared", 0)
+        self.patch(_share, "ALONE_MAX", 0)
+        self.patch(_share.ThreadSharing, "_gather", gather)
+        self.patch(_batch.BatchRequest, "_parse", parse_or_interrupt)
+        sums: list[int] = []
+        threads = [threading.Thread(target=add) for _ in range(3)]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
+        self.assertEqual(len(sums), 2)
+        self.assertEqual(self.table.get("shared").value, str(before + 3))
+
+    def test_a_lock_is_lost_while_the_machine_sleeps(self) -> None:
+        awake = _lock._now
+        with self.assertRaises(kvs.LockLost), self.table.lock(
+            "sleep", ttl="1h"
+        ) as lock:
+            self.patch(_lock, "_now", lambda: awake() + 3600)
+            self.assertEqual(lock.left, 0)
+        self.assertIsNone(self.table.get("sleep"))
+
+    def test_an_update_keeps_the_content_type_only_if_it_suits_the_value(self) -> None:
+        for old, kind, new, new_kind in (
+            ({"a": 1}, "application/ld+json", [2], "application/ld+json"),
+            ('"a"', "application/json", "b", "application/json"),
+            (b"a", "image/png", b"b", "image/png"),
+            ("a", "text/html", {"b": 1}, "application/json"),
+        ):
+            self.table.put("typed", old, content_type=kind)
+            self.table.update("typed", lambda _: new)
+            item = self.table.get("typed")
+            self.assertEqual((item.value, item.content_type), (new, new_kind))
 
 
 class Readme(unittest.TestCase):

@@ -8,8 +8,8 @@
     for item in shop.query("customer", eq="ann"):
         print(item.key, item.value["total"], item.version)
 
-Clients are thread-safe and survive a fork. kvs.asyncio has the same methods with `await`. All
-exceptions are subclasses of kvs.Error."""
+Clients are thread-safe and survive a fork. kvs.asyncio has the same methods with
+`await`. All exceptions are subclasses of kvs.Error."""
 
 from __future__ import annotations
 
@@ -28,6 +28,7 @@ from typing import (
 )
 
 from . import asyncio as _aio
+from ._blocking import BlockingPool, run
 from ._errors import (
     AccessDenied,
     BatchFailed,
@@ -44,9 +45,10 @@ from ._errors import (
     TooLarge,
     Unavailable,
 )
-from ._sockets import Blocking, run
+from ._lock import Lock
+from ._session import Sessions
 from ._values import Duration, Item, Key
-from ._watch import Change, Lock, Watch
+from ._watch import Change, Watch
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec
@@ -81,7 +83,7 @@ __all__ = [
 ]
 
 
-def _blocks(
+def _blocking(
     method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]]
 ) -> Callable[Concatenate[Any, P], T]:
     """Makes a method of kvs.asyncio blocking."""
@@ -93,7 +95,7 @@ def _blocks(
     return call
 
 
-def _iterates(
+def _blocking_iterator(
     method: Callable[Concatenate[S, P], AsyncIterator[T]]
 ) -> Callable[Concatenate[Any, P], Iterator[T]]:
     """Makes a method of kvs.asyncio blocking if it returns an iterator."""
@@ -110,7 +112,7 @@ def _iterates(
     return call
 
 
-def _wraps(kind: Callable[[Any], T], function: Callable[P, Any]) -> Callable[P, T]:
+def _returning(kind: Callable[[Any], T], function: Callable[P, Any]) -> Callable[P, T]:
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> T:
         return kind(function(*args, **kwargs))
@@ -123,8 +125,7 @@ class Client:
 
     def __init__(self, inner: _aio.Client) -> None:
         self.inner = inner
-        connections = inner.calls.connections
-        inner.calls.connections = Blocking(connections.tls, connections.answer_max)
+        inner.calls = Sessions(inner.calls.settings, BlockingPool)
 
     def __repr__(self) -> str:
         return repr(self.inner)
@@ -135,11 +136,11 @@ class Client:
     def __exit__(self, *_: Any) -> None:
         self.close()
 
-    close = _blocks(_aio.Client.close)
-    tables = _blocks(_aio.Client.tables)
-    create_table = _blocks(_aio.Client.create_table)  # type: ignore[arg-type]
-    delete_table = _blocks(_aio.Client.delete_table)
-    request = _blocks(_aio.Client.request)
+    close = _blocking(_aio.Client.close)
+    tables = _blocking(_aio.Client.tables)
+    create_table = _blocking(_aio.Client.create_table)  # type: ignore[arg-type]
+    delete_table = _blocking(_aio.Client.delete_table)
+    request = _blocking(_aio.Client.request)
 
     def table(
         self,
@@ -154,28 +155,29 @@ class Client:
     table.__doc__ = _aio.Client.table.__doc__
 
 
-connect = _wraps(Client, _aio.connect)
+connect = _returning(Client, _aio.connect)
 
 
 class Table:
     __doc__ = _aio.Table.__doc__
 
     def __init__(self, inner: _aio.Table) -> None:
-        self.inner, self.name = inner, inner.name
+        self.inner = inner
+        self.name = inner.name
 
     def __repr__(self) -> str:
         return repr(self.inner)
 
-    get = _blocks(_aio.Table.get)
-    wait = _blocks(_aio.Table.wait)
-    put = _blocks(_aio.Table.put)
-    update = _blocks(_aio.Table.update)
-    delete = _blocks(_aio.Table.delete)
-    touch = _blocks(_aio.Table.touch)
-    add = _blocks(_aio.Table.add)
-    list = _iterates(_aio.Table.list)
-    query = _iterates(_aio.Table.query)
-    watch = _blocks(_aio.Table.watch)
+    get = _blocking(_aio.Table.get)
+    wait = _blocking(_aio.Table.wait)
+    put = _blocking(_aio.Table.put)
+    update = _blocking(_aio.Table.update)
+    delete = _blocking(_aio.Table.delete)
+    touch = _blocking(_aio.Table.touch)
+    add = _blocking(_aio.Table.add)
+    list = _blocking_iterator(_aio.Table.list)
+    query = _blocking_iterator(_aio.Table.query)
+    watch = _blocking(_aio.Table.watch)
 
     def lock(
         self,
@@ -191,14 +193,17 @@ class Table:
     lock.__doc__ = _aio.Table.lock.__doc__
 
     def batch(self, *, atomic: bool = False) -> Batch:
-        """Combines operations into one call: table.batch().put("a", 1).delete("b").run(). With
-        atomic=True, either all or none take effect; the items must then have the same
-        partition_key."""
+        """Combines operations into one call: table.batch().put("a", 1).run()
+
+        With atomic=True, either all or none take effect; the items must then have the
+        same partition_key."""
         return Batch(self.inner, atomic)
 
 
 class Batch(_aio.Batch):
     __doc__ = _aio.Batch.__doc__
 
-    def run(self, *, idempotency_key: Optional[str] = None) -> List[Any]:  # type: ignore[override]
+    def run(  # type: ignore[override]
+        self, *, idempotency_key: Optional[str] = None
+    ) -> List[Any]:
         return run(super().run(idempotency_key=idempotency_key))

@@ -1,129 +1,63 @@
 # SPDX-License-Identifier: MIT
 """Batches.
 
-The operations are split by partition, and the parts are sent in parallel. Operations on the same
-partition take effect in order: if they do not fit into one request, the next request is sent after
-the previous one has succeeded."""
+The operations are split by partition, and the parts are sent in parallel. Operations on
+the same partition take effect in order: if they do not fit into one request, the next
+request is sent after the previous one has succeeded."""
 
 from __future__ import annotations
 
+import functools
 import json
-from functools import cached_property
+import time
 from typing import TYPE_CHECKING, Any, Dict, Iterator, List, Mapping, Optional, TypeVar
 
 from . import _errors
-from ._calls import Request, path_of
 from ._errors import Error
-from ._http import Reply
-from ._retry import is_passing, outcome_of
-from ._values import (
-    Duration,
-    Item,
-    Key,
-    encode,
-    key_bytes,
-    put_bytes,
-    to_json,
-    ttl_text,
-)
+from ._operation import Operation
+from ._reply import Reply
+from ._request import Request, table_path
+from ._values import Duration, Key, encode, ttl_text
 
 if TYPE_CHECKING:
     from .asyncio import Table
 
-OPERATIONS_MAX, BYTES_MAX = 10_000, (16 << 20) - 4096
+OPERATIONS_MAX = 10_000
+BYTES_MAX = (16 << 20) - 4096
 
 B = TypeVar("B", bound="Batch")
 
 
-class Operation:
-    """One operation of a batch, or a single write that may share a request with others.
-
-    more    its other members, by name
-    result  the result of the operation, or the error it failed with
-    """
-
-    result: Any = _errors.OutcomeUnknown(
-        "the call was interrupted", outcome=_errors.UNKNOWN
-    )
-
-    def __init__(
-        self,
-        kind: str,
-        key: bytes,
-        partition_key: Optional[bytes],
-        more: Dict[str, Any],
-    ) -> None:
-        self.kind, self.key, self.partition_key, self.more = (
-            kind,
-            key,
-            partition_key,
-            more,
-        )
-        self.place = partition_key or key
-
-    @cached_property
-    def line(self) -> bytes:
-        line: Dict[str, Any] = {"op": self.kind}
-        for name, value in dict(
-            self.more, key=self.key, partition_key=self.partition_key
-        ).items():
-            if isinstance(value, bytes):
-                put_bytes(line, name, value)
-            elif value is not None:
-                line[name] = value
-        return to_json(line).encode() + b"\n"
-
-    def read(self, line: Dict[str, Any], table: str, whole: Reply) -> Any:
-        """Returns the result that a line of the response contains."""
-        reply = Reply(line["status"], line.get("problem"))
-        if reply.status < 400:
-            return (
-                Item(line["item"])
-                if self.kind == "get"
-                else int(line["value"])
-                if self.kind == "add"
-                else line["version"]
-                if self.kind == "put"
-                else True
-            )
-        if reply.problem.get("code") == "not_found" and self.kind != "put":
-            return None if self.kind == "get" else False
-        reply.headers = dict(whole.headers, etag=line.get("version") or "")
-        return reply.error(
-            f"{self.kind} in {table}",
-            None if self.kind == "get" else outcome_of(reply, whole.doubt),
-        )
-
-
 class SharedKey(str):
-    """The idempotency key of operations that shared a request. To repeat one of them, the whole
-    request must be repeated: otherwise servers do not recognize the repeat."""
+    """The idempotency key of operations that shared a request. To repeat one of them,
+    the whole request must be repeated: otherwise servers do not recognize the repeat.
+    """
 
     operations: List[Operation] = []
 
 
 class Batch:
-    """Any number of operations in one call. Those on the same partition take effect in order, the
-    others in any order. The methods are those of Table."""
+    """Any number of operations in one call. Those on the same partition take effect in
+    order, the others in any order. The methods are those of Table."""
+
+    # For a single write that may share a request.
+    _deadline = 0.0
+    _shared: Optional[BatchRequest] = None
 
     def __init__(self, table: Table, atomic: bool) -> None:
-        self.table, self._atomic = table, atomic
+        self.table = table
         self.operations: List[Operation] = []
+        self._atomic = atomic
 
     def __len__(self) -> int:
         return len(self.operations)
 
-    def _append(
-        self: B, kind: str, key: Key, partition_key: Optional[Key], **more: Any
-    ) -> B:
-        apart = (
-            None if partition_key is None else key_bytes(partition_key, "partition key")
-        )
-        self.operations.append(Operation(kind, key_bytes(key), apart, more))
+    def _append(self: B, operation: Operation) -> B:
+        self.operations.append(operation)
         return self
 
     def get(self: B, key: Key, *, partition_key: Optional[Key] = None) -> B:
-        return self._append("get", key, partition_key)
+        return self._append(Operation("get", key, partition_key))
 
     def put(
         self: B,
@@ -138,7 +72,7 @@ class Batch:
         partition_key: Optional[Key] = None,
     ) -> B:
         data, content_type = encode(value, content_type)
-        return self._append(
+        operation = Operation(
             "put",
             key,
             partition_key,
@@ -149,6 +83,7 @@ class Batch:
             if_version=if_version,
             indexes=indexes,
         )
+        return self._append(operation)
 
     def delete(
         self: B,
@@ -157,7 +92,9 @@ class Batch:
         if_version: Optional[str] = None,
         partition_key: Optional[Key] = None,
     ) -> B:
-        return self._append("delete", key, partition_key, if_version=if_version)
+        return self._append(
+            Operation("delete", key, partition_key, if_version=if_version)
+        )
 
     def touch(
         self: B,
@@ -166,7 +103,7 @@ class Batch:
         *,
         partition_key: Optional[Key] = None,
     ) -> B:
-        return self._append("touch", key, partition_key, ttl=ttl_text(ttl))
+        return self._append(Operation("touch", key, partition_key, ttl=ttl_text(ttl)))
 
     def add(
         self: B,
@@ -176,141 +113,255 @@ class Batch:
         ttl: Optional[Duration] = None,
         partition_key: Optional[Key] = None,
     ) -> B:
-        return self._append("add", key, partition_key, by=by, ttl=ttl_text(ttl))
+        return self._append(
+            Operation("add", key, partition_key, by=by, ttl=ttl_text(ttl))
+        )
 
     async def run(self, *, idempotency_key: Optional[str] = None) -> List[Any]:
-        """Runs all operations and returns their results, in order. Raises BatchFailed if any
-        failed: `results` then contains an error in place of each failed one. To be able to
-        repeat a batch whose outcome is unknown, pass an idempotency_key of your own."""
-        calls = self.table.calls
-        await calls.follow()
-        parts: Dict[Optional[int], List[Operation]] = {}
-        for one in self.operations:
-            at = None if self._atomic else calls.locate(self.table.name, one.place)[1]
-            parts.setdefault(at, []).append(one)
-        await calls.connections.gather(
-            [
-                self._run_part(some, idempotency_key and f"{idempotency_key}.{at}")
-                for at, some in parts.items()
-            ]
-        )
-        results = [one.result for one in self.operations]
+        """Runs all operations and returns their results, in order.
+
+        Raises BatchFailed if any failed: `results` then contains an error in place of
+        each failed one. To be able to repeat a batch whose outcome is unknown, pass an
+        idempotency_key of your own."""
+        if not self.operations:
+            return []
+        run = _BatchRun(self.table, self._atomic, idempotency_key or None)
+        cause = await run.execute(self.operations)
+        results = [operation.result for operation in self.operations]
         failed = [result for result in results if isinstance(result, Error)]
-        if failed:
-            raise _errors.BatchFailed(
-                f"batch in {self.table.name}: {len(failed)} of {len(self)} operations failed, the "
-                f"first: {failed[0]}. error.results has all",
-                results=results,
-                code=failed[0].code,
-                outcome=failed[0].outcome,
-                status=failed[0].status,
-                idempotency_key=idempotency_key,
-            )
-        return results
+        if not failed:
+            return results
+        cause = cause or failed[0]
+        raise _errors.BatchFailed(
+            f"batch in {self.table.name}: {len(failed)} of {len(self)} operations "
+            f"failed: {cause}. error.results has all",
+            results=results,
+            code=cause.code,
+            outcome=cause.outcome,
+            status=cause.status,
+            version=cause.version,
+            idempotency_key=idempotency_key,
+        )
 
     async def run_one(self, key: Optional[str]) -> Any:
         """Runs a batch of one operation and returns its result."""
-        one = self.operations[0]
-        some: List[Operation] = getattr(key, "operations", [])
-        if not some and one.kind in ("put", "delete") and not one.more.get("indexes"):
-            reply = await self.table._item(one, key=key)
-            return reply and (reply.version if one.kind == "put" else True)
-        one = next((other for other in some if other.line == one.line), one)
-        await self._send(some if one in some else [one], key)
-        if isinstance(one.result, Error):
-            raise one.result
-        return one.result
+        operation = self.operations[0]
+        shared: List[Operation] = getattr(key, "operations", [])
+        if not shared and not operation.needs_batch:
+            reply = await self.table._send_alone(operation, key=key)
+            if operation.kind == "put":
+                return reply and reply.version
+            return reply is not None
+        operation = next((o for o in shared if o.line == operation.line), operation)
+        operations = shared if operation in shared else [operation]
+        await BatchRequest(self.table, operations, key).send(self.table._deadline())
+        if isinstance(operation.result, Error):
+            raise operation.result
+        return operation.result
 
     async def run_together(self, writes: List[Batch]) -> None:
-        """Runs several batches of one operation each in one request, whatever their partitions. An
-        operation that is not possible at the moment does not delay the others."""
-        await self._run_part([one.operations[0] for one in writes], None, hasty=True)
+        """Runs several batches of one operation each in one request. If this is
+        interrupted, another call repeats the same request."""
+        if self._shared is None:
+            operations = [write.operations[0] for write in writes]
+            self._shared = BatchRequest(self.table, operations, None, shared=True)
+        await self._shared.send(min(write._deadline for write in writes))
 
-    async def _run_part(
-        self, every: List[Operation], key: Optional[str], hasty: bool = False
+
+class _BatchRun:
+    """Sends the requests of a batch. The timeout begins anew whenever one of them
+    succeeds, so that it limits waiting, but not the size of a batch."""
+
+    def __init__(self, table: Table, atomic: bool, key: Optional[str]) -> None:
+        self._table = table
+        self._atomic = atomic
+        self._key = key
+        self._deadline = table._deadline()
+        self._requests: List[BatchRequest] = []
+
+    async def execute(self, operations: List[Operation]) -> Optional[Error]:
+        """Sets the results. If an atomic batch fails, returns the cause."""
+        session = self._table.calls.current()
+        if self._atomic or self._key is not None:
+            # A repetition must consist of the same requests, with or without a map.
+            parts = [operations]
+        else:
+            await session.load_map(self._deadline, self._table.timeout)
+            parts = self._split_by_partition(operations)
+        began = time.monotonic()
+        chains = [self._make_requests(part) for part in parts]
+        self._deadline += time.monotonic() - began
+        try:
+            await session.pool.run_all(
+                [functools.partial(self._send_in_order, chain) for chain in chains]
+            )
+        finally:
+            for request in self._requests:
+                request.abandon()  # other threads continue if this one is interrupted
+        return self._requests[0].cause() if self._atomic else None
+
+    def _split_by_partition(self, operations: List[Operation]) -> List[List[Operation]]:
+        layout = self._table.calls.current().map.tables.get(self._table.name)
+        parts: Dict[Optional[int], List[Operation]] = {}
+        for operation in operations:
+            partition = layout.partition(operation.routing_key) if layout else None
+            parts.setdefault(partition, []).append(operation)
+        return list(parts.values())
+
+    def _make_requests(self, part: List[Operation]) -> List[BatchRequest]:
+        requests = []
+        for number, some in enumerate([part] if self._atomic else _split_by_size(part)):
+            # The form of this key must not change: a newer client may repeat the batch.
+            key = self._key and f"{self._key}.None.{number}"
+            requests.append(BatchRequest(self._table, some, key, atomic=self._atomic))
+        self._requests += requests
+        return requests
+
+    async def _send_in_order(self, requests: List[BatchRequest]) -> None:
+        error: Optional[Error] = None
+        for request in requests:
+            if error is not None:
+                request.skip(error)
+            elif (error := await request.send(self._deadline)) is None:
+                self._deadline = self._table._deadline()
+
+
+class BatchRequest:
+    """One request, and what its attempts have revealed about each operation.
+
+    shared  the operations are unrelated writes: one that is not possible at the moment
+            fails instead of delaying the others
+    """
+
+    def __init__(
+        self,
+        table: Table,
+        operations: List[Operation],
+        key: Optional[str],
+        *,
+        atomic: bool = False,
+        shared: bool = False,
     ) -> None:
-        """Runs the operations of one partition. The idempotency keys of the requests are derived
-        from `key`, so repeating the same batch repeats the same requests."""
-        failed: Optional[Error] = None
-        for n, some in enumerate([every] if self._atomic else _cut(every)):
-            try:
-                if (
-                    failed
-                ):  # with a key, an earlier call may have applied these operations
-                    raise failed if key else _errors.Unavailable(
-                        f"not sent, because an operation before it failed: {failed}",
-                        code="not_sent",
-                        outcome=_errors.NOT_APPLIED,
-                    )
-                await self._send(some, key and f"{key}.{n}", hasty)
-            except Error as e:
-                failed = failed or e
-                for one in some:
-                    one.result = e
-
-    async def _send(
-        self, some: List[Operation], key: Optional[str], hasty: bool = False
-    ) -> None:
-        def read(reply: Reply) -> Optional[Reply]:
-            reply.value = [json.loads(line) for line in reply.body.splitlines()]
-            if len(reply.value) != len(some):
-                raise ValueError(
-                    f"{len(reply.value)} results for {len(some)} operations"
-                )
-            # If one operation is worth retrying, all are sent again under the same key.
-            failed = [
-                r
-                for r in (
-                    Reply(line["status"], line.get("problem")) for line in reply.value
-                )
-                if r.status >= 500 and is_passing(r)
-            ]
-            if hasty and all(
-                r.problem.get("outcome") == _errors.NOT_APPLIED for r in failed
-            ):
-                return None
-            return failed[0] if failed else None
-
-        name, calls = self.table.name, self.table.calls
-        path = path_of(
-            name, "/batch", acks=self.table.acks, atomic=self._atomic and "true" or None
+        self._table = table
+        self._operations = operations
+        self._shared = shared
+        self._successes: Dict[int, Any] = {}
+        self._failures: Dict[int, Reply] = {}
+        path = table_path(
+            table.name, "/batch", acks=table.acks, atomic="true" if atomic else None
         )
-        r = Request(
+        self._request = Request(
             "POST",
             path,
-            place=some[0].place,
-            body=b"".join(o.line for o in some),
+            routing_key=operations[0].routing_key,
+            body=b"".join(operation.line for operation in operations),
             content_type="application/x-ndjson",
             keyed=True,
             key=key,
-            read=read,
         )
 
-        def sign(e: Error) -> None:
-            e.idempotency_key = key = SharedKey(r.key or "")
-            key.operations = some
-
+    async def send(self, deadline: float) -> Optional[Error]:
+        """Sets the result of each operation. Returns the error of the whole request."""
+        if self._request.abandoned:
+            return None
+        session = self._table.calls.current()
+        error: Optional[Error] = None
         try:
-            reply = await calls.call(r, self.table.timeout)
-        except _errors.OutcomeUnknown as e:
-            sign(e)
-            raise
-        for one, line in zip(some, reply.value):
-            one.result = one.read(line, name, reply)
-            if isinstance(
-                one.result, _errors.OutcomeUnknown if len(some) > 1 else Error
-            ):
-                sign(one.result)
+            self._request.parse = self._parse
+            await session.call(self._request, self._table.timeout, deadline)
+        except Error as e:
+            error = self._with_shared_key(e)
+        finally:
+            self._request.parse = None  # a cycle would keep large bodies in memory
+        for index, operation in enumerate(self._operations):
+            if index in self._successes:
+                operation.result = self._successes[index]
+            elif index not in self._failures:
+                operation.result = error
+            elif self._failures[index].code == "not_found" and operation.kind != "put":
+                operation.result = None if operation.kind == "get" else False
+            else:
+                operation.result = self._error(index)
+        return error
+
+    def skip(self, error: Error) -> None:
+        """Sets the results if an earlier request has failed."""
+        # With a key, an earlier call may have applied these operations.
+        if self._request.key is None:
+            error = _errors.Unavailable(
+                f"not sent, because an operation before it failed: {error}",
+                code="not_sent",
+                outcome=_errors.NOT_APPLIED,
+            )
+        for operation in self._operations:
+            operation.result = error
+
+    def abandon(self) -> None:
+        self._request.abandoned = True
+
+    def cause(self) -> Optional[Error]:
+        """Returns the error of the operation that made an atomic batch fail."""
+        for index, failure in sorted(self._failures.items()):
+            is_get = self._operations[index].kind == "get"
+            if failure.code != "conflict" and not (is_get and failure.status == 404):
+                return self._error(index)
+        return None
+
+    def _parse(self, reply: Reply) -> Optional[Reply]:
+        lines = json.loads(b"[" + b",".join(reply.body.splitlines()) + b"]")
+        if len(lines) != len(self._operations):
+            raise ValueError(
+                f"{len(lines)} results for {len(self._operations)} operations"
+            )
+        for index, (operation, line) in enumerate(zip(self._operations, lines)):
+            if index in self._successes:
+                continue  # whatever happens to a retry, it was applied
+            if line["status"] < 400:
+                self._successes[index] = operation.parse_success(line)
+                self._failures.pop(index, None)
+                continue
+            failure = Reply.from_failed_line(line, reply)
+            if earlier := self._failures.get(index):
+                failure.doubt = earlier.doubt or earlier.is_ambiguous
+            self._failures[index] = failure
+        # If one operation is worth retrying, all are sent again under the same key.
+        transient = [
+            f for f in self._failures.values() if f.status >= 500 and f.is_transient
+        ]
+        if self._shared:
+            doubt = self._request.doubt or reply.doubt
+            transient = [
+                f for f in transient if f.outcome(doubt) != _errors.NOT_APPLIED
+            ]
+        return transient[0] if transient else None
+
+    def _error(self, index: int) -> Error:
+        failure = self._failures[index]
+        kind = self._operations[index].kind
+        outcome = None if kind == "get" else failure.outcome(self._request.doubt)
+        what = (
+            kind if self._shared or len(self._operations) == 1 else f"{kind} #{index}"
+        )
+        error = failure.error(f"{what} in {self._table.name}", outcome, None)
+        return self._with_shared_key(error)
+
+    def _with_shared_key(self, error: Error) -> Error:
+        if error.outcome == _errors.UNKNOWN or len(self._operations) == 1:
+            key = SharedKey(self._request.key or "")
+            key.operations = self._operations
+            error.idempotency_key = key
+        return error
 
 
-def _cut(every: List[Operation]) -> Iterator[List[Operation]]:
+def _split_by_size(operations: List[Operation]) -> Iterator[List[Operation]]:
     """Splits operations into parts that fit into one request."""
-    some: List[Operation] = []
+    part: List[Operation] = []
     size = 0
-    for one in every:
-        size += len(one.line)
-        if some and (size > BYTES_MAX or len(some) == OPERATIONS_MAX):
-            yield some
-            some, size = [], len(one.line)
-        some.append(one)
-    yield some
+    for operation in operations:
+        size += len(operation.line)
+        if part and (size > BYTES_MAX or len(part) == OPERATIONS_MAX):
+            yield part
+            part = []
+            size = len(operation.line)
+        part.append(operation)
+    yield part

@@ -5,14 +5,16 @@ from __future__ import annotations
 
 from typing import Any, Dict, List, Optional, Type
 
-NOT_APPLIED, APPLIED, UNKNOWN = "not_applied", "applied", "unknown"
+NOT_APPLIED = "not_applied"
+APPLIED = "applied"
+UNKNOWN = "unknown"
 
 
 class Error(Exception):
     """The base class of all errors of this package.
 
-    code             the API's error code, such as "table_not_found"; without a valid response:
-                     "no_answer" or "bad_answer"
+    code             the API's error code, such as "table_not_found"; without a valid
+                     response: "no_answer", "bad_answer" or "closed"
     outcome          of a write: "not_applied", "applied" or "unknown"; None for reads
     status           HTTP status of the last response; 0 if there was none
     version          if a condition failed: the item's current version
@@ -39,7 +41,8 @@ class Error(Exception):
 class InvalidRequest(Error, ValueError):
     """The request is invalid and would never succeed."""
 
-    code, outcome = "malformed", NOT_APPLIED
+    code = "malformed"
+    outcome: Optional[str] = NOT_APPLIED
 
 
 class AccessDenied(Error):
@@ -47,15 +50,15 @@ class AccessDenied(Error):
 
 
 class NotFound(Error):
-    """No such table, index or path. A missing item is not an error: `get` returns None."""
+    """No such table, index or path. For a missing item, `get` returns None."""
 
 
 class ConditionFailed(Error):
-    """The item does not meet `if_absent` or `if_version`; `version` is its current version."""
+    """The item does not meet `if_absent` or `if_version`; see `version`."""
 
 
 class ChangesGone(Error):
-    """Changes after this cursor are no longer kept: begin again with watch(after="start")."""
+    """The changes after this cursor are gone: begin again with after="start"."""
 
 
 class LockLost(Error):
@@ -63,7 +66,7 @@ class LockLost(Error):
 
 
 class Conflict(Error):
-    """Conflicts with the current state: the table already exists, or the value is not a counter."""
+    """The table already exists, the value is not a counter, or the like."""
 
 
 class TooLarge(Error):
@@ -92,6 +95,7 @@ class BatchFailed(Error):
 
 
 _CLASSES: Dict[int, Type[Error]] = {
+    0: Unavailable,
     401: AccessDenied,
     403: AccessDenied,
     404: NotFound,
@@ -101,6 +105,7 @@ _CLASSES: Dict[int, Type[Error]] = {
     413: TooLarge,
     421: Unavailable,
     429: Unavailable,
+    502: Unavailable,
     503: Unavailable,
     504: Unavailable,
     507: StorageFull,

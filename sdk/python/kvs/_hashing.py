@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
-"""Finds the partition of a key: XXH3-64 with the table's seed, then jump consistent hash.
+"""Finds the partition of a key: XXH3-64 with the table's seed, then jump hash.
 
-The same as kvs/hashing.h, but only for keys of up to 240 bytes. Longer keys are rare, and any
-storage server forwards their requests."""
+The same as kvs/hashing.h, but only for keys of up to 240 bytes. Longer keys are rare,
+and any storage server forwards their requests."""
 
 from __future__ import annotations
 
@@ -87,7 +87,8 @@ def hash64(key: bytes, seed: int) -> int:
 
 def jump(number: int, count: int) -> int:
     """Returns the bucket of a hash, out of `count` (Lamping and Veach, 2014)."""
-    bucket, following = -1, 0
+    bucket = -1
+    following = 0
     while following < count:
         bucket = following
         number = number * 2862933555777941757 + 1 & _WORD

@@ -1,133 +1,139 @@
 # SPDX-License-Identifier: MIT
-"""The cluster map: which servers there are, and which of them leads each partition. No I/O."""
+"""The cluster map: which servers there are, which of them leads each partition, and
+which one to ask. No clock, no I/O."""
 
 from __future__ import annotations
 
 import contextlib
-import itertools
-import re
-import secrets
-from collections import defaultdict
-from typing import Any, Callable, Dict, List, Optional, Set
-from urllib.parse import urlsplit
+import random
+from typing import Any, Dict, List, Optional, Sequence, Tuple
 
 from . import _hashing
 from ._errors import InvalidRequest
-
-KEYS_KEPT = 32  # spare idempotency keys per partition
-KEY_TRIES = 256
-_URL = re.compile(
-    r"https?://(\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::([1-9]\d{0,4}))?", re.ASCII
-)
+from ._request import Request
+from ._server import Server, normalize_endpoint
 
 
-class Server:
-    """A server of any kind. Lives as long as its client."""
-
-    def __init__(self, url: str) -> None:
-        parts = urlsplit(url)
-        self.url, self.tls, self.authority = url, parts.scheme == "https", parts.netloc
-        self.host, self.port = parts.hostname or "", parts.port or (
-            443 if self.tls else 80
-        )
-        self.metadata = False  # handles requests about the cluster
-        self.storage = False  # stores items
-        self.no_map = False  # does not have the map
-        self.bad_until = 0.0  # avoid it until then, because it did not respond
-
-
-def key_maker() -> Callable[[], str]:
-    """Returns a generator of idempotency keys that are unique across all clients."""
-    prefix, numbers = secrets.token_urlsafe(8)[:10], itertools.count()
-    return lambda: f"{prefix}{next(numbers):x}"
-
-
-class Places:
-    """The partitions of a table."""
+class TableLayout:
+    """The partitions of a table, and its default time to live."""
 
     def __init__(self, table: Dict[str, Any]) -> None:
         how = table.get("hash") or {}
-        self.count, self.seed = int(table["partitions"]), int(how.get("seed", 0))
+        self.count = int(table["partitions"])
+        self.seed = int(how.get("seed", 0))
+        self.ttl_ms = int(table.get("ttl_ms", 0))
         self.leaders: List[Optional[Server]] = [None] * self.count
-        self.known = (how.get("algorithm"), how.get("version")) == ("jump-xxh3-64", 1)
-        self.spare_keys: Dict[int, List[str]] = defaultdict(list)
+        algorithm = (how.get("algorithm"), how.get("version"))
+        self._can_hash = algorithm == ("jump-xxh3-64", 1)
 
-    def partition(self, place: bytes) -> Optional[int]:
-        """Returns the partition of a partition key, or None if only servers can tell."""
-        return _hashing.partition(place, self.seed, self.count) if self.known else None
-
-    def new_key(self, partition: int, make: Callable[[], str]) -> str:
-        """Returns an idempotency key that hashes to this partition, because the server then stores
-        it together with the write. Keys that hash to other partitions are kept for later.
-        """
-        with contextlib.suppress(IndexError):
-            return self.spare_keys[partition].pop()
-        for _ in range(KEY_TRIES):
-            key = make()
-            at = _hashing.jump(_hashing.hash64(key.encode(), self.seed), self.count)
-            if at == partition:
-                return key
-            if len(self.spare_keys[at]) < KEYS_KEPT:
-                self.spare_keys[at].append(key)
-        return key
+    def partition(self, routing_key: Optional[bytes]) -> Optional[int]:
+        """Returns the partition of a key, or None if only servers can tell."""
+        if routing_key is None or not self._can_hash:
+            return None
+        return _hashing.partition(routing_key, self.seed, self.count)
 
 
-class Map:
-    def __init__(self, endpoints: List[str]) -> None:
-        self.version, self.cluster = 0, ""  # none yet
-        self.tables: Dict[str, Places] = {}
+class ClusterMap:
+    """`version` is 0 until there is a map. `source` is the server that returned it."""
+
+    def __init__(self, endpoints: Sequence[str]) -> None:
+        self.version = 0
+        self.source: Optional[Server] = None
+        self.tables: Dict[Optional[str], TableLayout] = {}
         self.servers: Dict[str, Server] = {}
-        self._https_only = any(e.startswith("https://") for e in endpoints)
+        self._cluster_id = ""
+        self._https_only = any("https://" in endpoint for endpoint in endpoints)
+        if not endpoints:
+            raise InvalidRequest("no endpoint was given")
         for endpoint in endpoints:
-            self.server(endpoint)
+            self._add(endpoint).is_given = True
 
-    def server(self, endpoint: str) -> Server:
-        """Returns the server with this endpoint, which is added if necessary. "host" means
-        http://host:9200."""
-        url = endpoint.strip().rstrip("/")
-        if "://" not in url:
-            url = (
-                f"http://{url}"
-                if ":" in url.rpartition("]")[2]
-                else f"http://{url}:9200"
-            )
-        match = _URL.fullmatch(url)
-        if match is None or int(match[2] or 0) > 65535:
-            raise InvalidRequest(f"endpoint {endpoint!r} is not like http://host:9200")
+    def _add(self, endpoint: str) -> Server:
+        url = normalize_endpoint(endpoint)
         if self._https_only and not url.startswith("https"):
             raise InvalidRequest(
                 f"endpoint {endpoint!r} is http, while others are https"
             )
         return self.servers.setdefault(url, Server(url))
 
-    def known(self, endpoints: List[Any]) -> Optional[Server]:
+    def learn(self, *endpoints: Any) -> Optional[Server]:
         """Returns the server for the first endpoint that this client can use."""
         for endpoint in endpoints:
-            with contextlib.suppress(InvalidRequest):
-                return self.server(endpoint) if isinstance(endpoint, str) else None
+            if isinstance(endpoint, str):
+                with contextlib.suppress(InvalidRequest):
+                    return self._add(endpoint)
         return None
 
-    def read(self, root: Dict[str, Any], source: Server) -> None:
-        """Reads the response to GET /v1/metadata. Raises KeyError and the like if it is not a map,
-        and then changes nothing. Ignores older maps of the same cluster."""
-        version, cluster = int(root["version"]), str(root["cluster_id"])
-        if cluster == self.cluster and version < self.version:
+    def update(self, document: Dict[str, Any], source: Server) -> None:
+        """Reads the response to GET /v1/metadata, unless it is an older map of the same
+        cluster. Raises KeyError and the like if it is not a map."""
+        version = int(document["version"])
+        cluster_id = str(document["cluster_id"])
+        if cluster_id == self._cluster_id and version < self.version:
             return
-        tables = {t["id"]: Places(t) for t in root["tables"]}
-        members, nodes = root["members"], root["nodes"]
-        # A single server is used at the address where it responded, whatever address it reports: it
-        # may listen on all interfaces or be behind a proxy.
+        members = document["members"]
+        nodes = document["nodes"]
+        # A single server is used at the address where it responded, whatever address it
+        # reports: it may listen on all interfaces or be behind a proxy.
         alone = len(members) == len(nodes) == 1 and members[0]["id"] == nodes[0]["id"]
-        ids: Dict[str, Optional[Server]] = {
-            o["id"]: source if alone else self.known(o["endpoints"])
-            for o in members + nodes
+        by_id = {
+            one["id"]: source if alone else self.learn(*one["endpoints"])
+            for one in members + nodes
         }
-        for p in root["partitions"]:
-            tables[p["table"]].leaders[p["partition"]] = ids.get(p["leader"] or "")
-        storage: Set[Optional[Server]] = {ids[o["id"]] for o in nodes}
-        metadata: Set[Optional[Server]] = {ids[o["id"]] for o in members} | {source}
+        layouts = {table["id"]: TableLayout(table) for table in document["tables"]}
+        for one in document["partitions"]:
+            layouts[one["table"]].leaders[one["partition"]] = by_id.get(one["leader"])
+        storage = {by_id[one["id"]] for one in nodes}
+        metadata = {by_id[one["id"]] for one in members}
         for server in list(self.servers.values()):
-            server.storage = server in storage
-            server.metadata = server.metadata or server in metadata
-        self.tables = {t["name"]: tables[t["id"]] for t in root["tables"]}
-        self.version, self.cluster = version, cluster
+            server.is_storage = server in storage
+            server.is_listed = server in storage or server in metadata
+            server.is_metadata |= server in metadata or server is source
+        self.tables = {one["name"]: layouts[one["id"]] for one in document["tables"]}
+        self._cluster_id = cluster_id
+        self.version = version
+
+    def leader(self, table: str, routing_key: Optional[bytes]) -> Optional[Server]:
+        layout = self.tables.get(table)
+        if layout is None:
+            return None
+        partition = layout.partition(routing_key)
+        return None if partition is None else layout.leaders[partition]
+
+    def choose(
+        self, request: Request, last: Optional[Server], now: float
+    ) -> Tuple[Server, bool]:
+        """Returns the server to ask, and whether it is the leader of the partition.
+        `last` is the server of the previous attempt."""
+        if request.table is None:
+            first = None if self.source is last else self.source
+        else:
+            first = self.leader(request.table, request.routing_key)
+        if first is not None and first.avoid_until <= now:
+            return first, request.table is not None
+        return self._choose_any(request.table is not None, last, now), False
+
+    def _choose_any(
+        self, for_items: bool, last: Optional[Server], now: float
+    ) -> Server:
+        every = list(self.servers.values())
+        # The advertised addresses may be unreachable from here, as with mapped ports.
+        spare = [s for s in every if s.is_given and not s.is_listed]
+        if for_items:
+            able = [s for s in every if s.is_storage]
+            spare = [s for s in spare if s.no_items_until <= now]
+        else:
+            able = [s for s in every if s.is_metadata]
+            spare = [s for s in spare if not s.has_no_map]
+        able = able or spare or every
+
+        def usable(servers: List[Server]) -> List[Server]:
+            return [s for s in servers if s.avoid_until <= now and s is not last]
+
+        choices = usable(able)
+        if any(s.avoid_until > now for s in able):
+            proven = [s for s in choices if s.has_responded]
+            choices = proven or usable(spare) or choices
+        if choices:
+            return random.choice(choices)
+        return min(able + spare, key=lambda s: (s.avoid_until > now, s.failed_at))

@@ -1,16 +1,16 @@
 # SPDX-License-Identifier: MIT
-"""Lets concurrent writes to the same server share a request. A shared write costs a third of a
-separate one.
-
-Turns and Lines have a method `write`, which returns the result of a batch of one write, or its
-error. Writes with the same `where` may share a request."""
+"""Lets concurrent writes to the same server share a request. A shared write costs a
+third of a separate one."""
 
 from __future__ import annotations
 
 import asyncio
 import threading
+from abc import ABC, abstractmethod
 from collections import defaultdict
-from typing import TYPE_CHECKING, Any, DefaultDict, List, Optional
+from typing import TYPE_CHECKING, Any, DefaultDict, Hashable, List, Optional, Set
+
+from ._latch import Latch
 
 if TYPE_CHECKING:
     from ._batch import Batch
@@ -19,85 +19,111 @@ ALONE_MAX = 4  # concurrent separate writes to a server; others share the next r
 GATHER_SECONDS = 0.01  # how long to wait for the previous shared request
 
 
-class Turn:
-    """Writes that share a request."""
+class WriteGroup:
+    """Writes that share a request. Each is a batch of one operation."""
 
     def __init__(self) -> None:
         self.writes: List[Batch] = []
-        self.sent: Optional[asyncio.Future[None]] = None
+
+    async def send(self) -> None:
+        await self.writes[0].run_together(self.writes)
 
 
-class Turns:
-    """For event loops: writes made in the same iteration of the loop share a request."""
+class WriteSharing(ABC):
+    @abstractmethod
+    async def write(self, route: Hashable, write: Batch) -> bool:
+        """Sends a write together with others of the same route, and sets its result.
+        Returns False instead if the write should be sent alone."""
+
+    def finish(self, route: Hashable, write: Batch) -> None:
+        """Called when a write has ended in any way."""
+
+
+class _TaskGroup(WriteGroup):
+    sending: Optional[asyncio.Future[None]] = None
+
+
+class TaskSharing(WriteSharing):
+    """For event loops: writes made in one iteration of the loop share a request."""
 
     def __init__(self) -> None:
-        self._turns: DefaultDict[Any, Turn] = defaultdict(Turn)
+        self._open: DefaultDict[Any, _TaskGroup] = defaultdict(_TaskGroup)
 
-    async def write(self, where: Any, one: Batch) -> Any:
-        turn = self._turns[where]
-        turn.writes.append(one)
+    async def write(self, route: Hashable, write: Batch) -> bool:
+        group = self._open[route]
+        group.writes.append(write)
         try:
             await asyncio.sleep(0)
-        finally:  # also if cancelled, so that later writes do not include this one
-            if self._turns.get(where) is turn:
-                del self._turns[where]
-        if len(turn.writes) == 1:
-            return await one.run_one(None)
-        if turn.sent is None:
-            turn.sent = asyncio.ensure_future(one.run_together(turn.writes))
-        await asyncio.shield(
-            turn.sent
-        )  # cancelling one write does not affect the others
-        return one.operations[0].result
+        except asyncio.CancelledError:
+            if group.sending is None:
+                group.writes.remove(write)
+            raise
+        finally:
+            if self._open.get(route) is group:
+                del self._open[route]
+        if group.sending is None:
+            if len(group.writes) == 1:
+                return False
+            group.sending = asyncio.ensure_future(group.send())
+        await asyncio.shield(group.sending)  # cancelling one write spares the others
+        return True
 
 
-class Gathering:
-    """Writes of threads that share the next request. Its completion is signalled by a plain lock,
-    because an Event costs ten times as much."""
+class _ThreadGroup(WriteGroup):
+    def __init__(self, previous: Optional[Latch]) -> None:
+        super().__init__()
+        self.previous = previous
+        self.finished = Latch()
+        self.sender = threading.RLock()
+
+
+class _Route:
+    def __init__(self) -> None:
+        self.alone: Set[Batch] = set()
+        self.open: Optional[_ThreadGroup] = None
+        self.last_finished: Optional[Latch] = None
+
+
+class ThreadSharing(WriteSharing):
+    """For threads: a few writes are sent separately. While they are under way, further
+    writes gather for a shared request.
+
+    An exception may interrupt any thread at any point. So no thread waits for a certain
+    other one: whichever finds its group unfinished sends the request."""
 
     def __init__(self) -> None:
-        self.writes: List[Batch] = []
-        self.going = threading.Lock()
-        self.going.acquire()
+        self._lock = threading.RLock()  # reentrant, for writes of signal handlers
+        self._routes: DefaultDict[Any, _Route] = defaultdict(_Route)
 
-
-class Line:
-    """The writes of threads to one server."""
-
-    def __init__(self) -> None:
-        self.alone = [threading.Lock() for _ in range(ALONE_MAX)]
-        self.together = threading.Lock()
-        self.next: Optional[Gathering] = None
-
-
-class Lines:
-    """For threads: a few writes are sent separately. While they are under way, further writes
-    gather for a shared request."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._lines: DefaultDict[Any, Line] = defaultdict(Line)
-
-    async def write(self, where: Any, one: Batch) -> Any:
-        line = self._lines[where]
-        for lock in line.alone:
-            if lock.acquire(False):
-                try:
-                    return await one.run_one(None)
-                finally:
-                    lock.release()
+    async def write(self, route: Hashable, write: Batch) -> bool:
+        state = self._routes[route]
+        if len(state.alone) < ALONE_MAX:
+            state.alone.add(write)
+            return False
         with self._lock:
-            some = line.next = line.next or Gathering()
-            some.writes.append(one)
-        if some.writes[0] is one:
-            is_next = line.together.acquire(timeout=GATHER_SECONDS)
-            with self._lock:
-                line.next = None
-            try:
-                await one.run_together(some.writes)
-            finally:
-                if is_next:
-                    line.together.release()
-                some.going.release()
-        with some.going:
-            return one.operations[0].result
+            group = state.open = state.open or _ThreadGroup(state.last_finished)
+            group.writes.append(write)
+        with group.sender:
+            if state.open is group:
+                self._gather(state, group)
+            if not group.finished.is_set:
+                await group.send()
+                group.finished.set()
+        return True
+
+    def _gather(self, state: _Route, group: _ThreadGroup) -> None:
+        if group.previous is not None:
+            group.previous.wait(GATHER_SECONDS)
+        with self._lock:
+            if state.open is group:
+                state.open = None
+                state.last_finished = group.finished
+
+    def finish(self, route: Hashable, write: Batch) -> None:
+        state = self._routes[route]
+        state.alone.discard(write)
+        group = state.open
+        if group is not None and write in group.writes:
+            with self._lock:  # it was interrupted, and must not be sent much later
+                if state.open is group:
+                    group.writes.remove(write)

@@ -16,14 +16,12 @@ Key = Union[str, bytes]
 Duration = Union[int, float, str, timedelta]
 
 KEY_SIZE_MAX = 1024
-TEXT, JSON, BYTES = (
-    "text/plain; charset=utf-8",
-    "application/json",
-    "application/octet-stream",
-)
+TEXT = "text/plain; charset=utf-8"
+JSON = "application/json"
+BYTES = "application/octet-stream"
 
 _UNITS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
-_DURATION = re.compile(r"(\d+)(ms|s|m|h|d)")
+_DURATION = re.compile(r"([0-9]+)(ms|s|m|h|d)")
 to_json = json.JSONEncoder(
     ensure_ascii=False, allow_nan=False, separators=(",", ":")
 ).encode
@@ -33,12 +31,13 @@ _LAST_MS = 253402300799_999  # end of the year 9999
 class Item:
     """An item as read from a server.
 
-    key, partition_key  text. Bytes that are not UTF-8 are represented as by os.fsdecode
-    value               str, bytes or parsed JSON, depending on content_type; None if not requested
+    key, partition_key  text. Bytes that are not UTF-8 are escaped ("surrogateescape")
+    value               str, bytes or parsed JSON, depending on content_type; None if
+                        not requested
     data                the value as stored, in bytes
-    version             identifies the write that created it, such as "3-1042"; never reused
+    version             identifies the write that created it, such as "3-1042"
     expires_at          a datetime in UTC, or None
-    indexes             the indexes={..} it was written with; only set by list and query
+    indexes             its entries in secondary indexes; not set by `get`
     """
 
     def __init__(self, o: Dict[str, Any], data: Optional[bytes] = None) -> None:
@@ -84,7 +83,7 @@ def _text(o: Dict[str, Any], name: str, otherwise: str) -> str:
 
 
 def put_bytes(o: Dict[str, Any], name: str, data: bytes) -> None:
-    """Adds bytes to a JSON object: as text if they are UTF-8, otherwise as base64."""
+    """Adds bytes to a JSON object: as text if they are UTF-8, or else as base64."""
     try:
         o[name] = data.decode()
     except UnicodeDecodeError:
@@ -92,7 +91,7 @@ def put_bytes(o: Dict[str, Any], name: str, data: bytes) -> None:
 
 
 def encode(value: Any, content_type: Optional[str]) -> Tuple[bytes, str]:
-    """Returns the bytes to store, and the content type. All but str and bytes becomes JSON."""
+    """Returns bytes and content type. Everything except str and bytes becomes JSON."""
     if isinstance(value, str):
         return value.encode(), content_type or TEXT
     if isinstance(value, (bytes, bytearray, memoryview)):
@@ -100,12 +99,20 @@ def encode(value: Any, content_type: Optional[str]) -> Tuple[bytes, str]:
     return to_json(value).encode(), content_type or JSON
 
 
+def value_kind(content_type: str) -> str:
+    """Returns what values of this type are decoded as: "json", "text" or "bytes"."""
+    media_type = content_type.partition(";")[0].strip().lower()
+    if media_type == JSON or media_type.endswith("+json"):
+        return "json"
+    return "text" if media_type.startswith("text/") else "bytes"
+
+
 def decode(data: bytes, content_type: str) -> Any:
-    kind = content_type.partition(";")[0].strip().lower()
-    if kind == JSON or kind.endswith("+json"):
+    kind = value_kind(content_type)
+    if kind == "json":
         return json.loads(data)
     try:
-        return data.decode() if kind.startswith("text/") else data
+        return data.decode() if kind == "text" else data
     except UnicodeDecodeError:  # the content type is wrong
         return data
 
@@ -115,8 +122,8 @@ def text_bytes(text: str, what: str) -> bytes:
         return text.encode("utf-8", "surrogateescape")
     except UnicodeEncodeError:
         raise InvalidRequest(
-            f"the {what} {text!r} contains half of a surrogate pair: use whole "
-            "characters, or bytes"
+            f"the {what} {text!r} contains half of a surrogate pair: "
+            "use whole characters, or bytes"
         ) from None
 
 
@@ -148,8 +155,8 @@ def milliseconds(duration: Duration) -> int:
     elif duration > 0:
         return max(1, round(duration * 1000))
     raise InvalidRequest(
-        f"invalid duration {duration!r}: use seconds, a timedelta, or text such "
-        "as 500ms, 30s, 5m, 24h, 7d"
+        f"invalid duration {duration!r}: use seconds, a timedelta, "
+        "or text such as 500ms, 30s, 5m, 24h, 7d"
     )
 
 
@@ -158,6 +165,6 @@ def seconds(duration: Optional[Duration]) -> Optional[float]:
 
 
 def ttl_text(ttl: Optional[Duration]) -> Optional[str]:
-    return (
-        None if ttl is None else "none" if ttl == "none" else f"{milliseconds(ttl)}ms"
-    )
+    if ttl is None:
+        return None
+    return "none" if ttl == "none" else f"{milliseconds(ttl)}ms"

@@ -9,10 +9,12 @@
         async for item in shop.query("customer", eq="ann"):
             print(item.key, item.value["total"], item.version)
 
-The module kvs has the same methods for threads: they call those in this file, and block."""
+The module kvs has the same methods for threads: they call these, and block."""
 
 from __future__ import annotations
 
+import contextlib
+import json
 import re
 import ssl
 import time
@@ -20,10 +22,14 @@ from typing import Any, AsyncIterator, Callable, Dict, List, Mapping, Optional, 
 from urllib.parse import quote
 
 from . import _errors
-from ._batch import Batch as Batch, Operation
-from ._calls import Calls, Request, path_of, read_page
-from ._http import Reply
-from ._sockets import Looping
+from ._batch import Batch as Batch
+from ._lock import Lock as Lock
+from ._operation import Operation
+from ._reply import Reply
+from ._request import LONG_POLL_MAX, Request, format_header, page_parser, table_path
+from ._session import Sessions, Settings
+from ._streams import StreamPool
+from ._update import encode_like, inherit
 from ._values import (
     Duration,
     Item,
@@ -37,10 +43,12 @@ from ._values import (
     text_bytes,
     ttl_text,
 )
-from ._watch import WAIT, Lock, Watch
+from ._watch import Watch as Watch
 
 SHARED_SIZE_MAX = 64 << 10  # bytes; larger values are sent in a request of their own
-_TABLE = re.compile(r"[a-z][a-z0-9_-]{0,63}")
+_TABLE_NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
+_PATH = re.compile(r"/[!-~]*")
+_VERBS = {"get": "GET", "put": "PUT", "delete": "DELETE"}
 
 
 def connect(
@@ -57,44 +65,45 @@ def connect(
 ) -> Client:
     """Creates a client. It connects on the first call.
 
-    endpoints    one or more servers of the cluster, such as "http://host:9200": a list, or text
-                 separated by commas
+    endpoints    one or more servers of the cluster, such as "http://host:9200": a list,
+                 or text separated by commas
     token        API token, if the servers require one
     ca_file      CA certificate file (PEM); default: the system's certificates
     cert_file    client certificate (PEM), with its key in key_file
     timeout      timeout of a call, including retries
     try_timeout  timeout of a single attempt; default: a third of `timeout`
-    retries_per_second  limits retries, to protect a cluster in trouble: this many per second, plus
-                 one for every five calls
+    retries_per_second  limits retries, to protect a cluster in trouble: this many per
+                 second, plus one for every five calls
     max_answer   maximum size of a response in bytes
     """
     if isinstance(endpoints, str):
         endpoints = endpoints.split(",")
     tls = None
-    if any(e.startswith("https://") for e in endpoints):
+    if any("https://" in endpoint for endpoint in endpoints):
         tls = ssl.create_default_context(cafile=ca_file)
         if cert_file is not None:
             tls.load_cert_chain(cert_file, key_file)
-    return Client(
-        Calls(
-            Looping(tls, max_answer),
-            endpoints,
-            token,
-            milliseconds(timeout) / 1000,
-            seconds(try_timeout),
-            retries_per_second,
-        )
+    headers = "" if token is None else format_header("Authorization", f"Bearer {token}")
+    settings = Settings(
+        endpoints=tuple(endpoints),
+        headers=headers,
+        tls=tls,
+        timeout=milliseconds(timeout) / 1000,
+        try_timeout=seconds(try_timeout),
+        retries_per_second=retries_per_second,
+        max_answer=max_answer,
     )
+    return Client(Sessions(settings, StreamPool))
 
 
 class Client:
-    """A client for one cluster. Create it with `connect`; `with` closes it at the end."""
+    """A client for one cluster. Create it with `connect`; `with` closes it."""
 
-    def __init__(self, calls: Calls) -> None:
+    def __init__(self, calls: Sessions) -> None:
         self.calls = calls
 
     def __repr__(self) -> str:
-        return f"<kvs client of {', '.join(self.calls.map.servers)}>"
+        return f"<kvs client of {', '.join(self.calls.current().map.servers)}>"
 
     async def __aenter__(self) -> Client:
         return self
@@ -103,8 +112,9 @@ class Client:
         await self.close()
 
     async def close(self) -> None:
-        """Closes all connections. Further calls fail."""
-        self.calls.close()
+        """Closes all connections. Calls in progress, watches and further calls fail
+        with the code "closed"."""
+        self.calls.current().pool.close()
 
     def table(
         self,
@@ -114,14 +124,15 @@ class Client:
         read: Optional[str] = None,
         acks: Optional[str] = None,
     ) -> Table:
-        """Returns a Table for reading and writing items. Does not check that it exists. The options
-        apply to all calls made with it:
+        """Returns a Table for reading and writing items. Does not check that it exists.
+        The options apply to all calls made with it:
 
         timeout  default: the client's timeout
-        read     "committed" is the default. "uncommitted" returns the leader's latest value even if
-                 it is not replicated yet. "any" reads from any replica: slightly stale, but works
-                 without a leader
-        acks     what a write waits for: "none", "leader" or "all"; default: the table's setting
+        read     "committed" is the default. "uncommitted" returns the leader's latest
+                 value even if it is not replicated yet. "any" reads from any replica:
+                 slightly stale, but works without a leader
+        acks     what a write waits for: "none", "leader" or "all"; default: the table's
+                 setting
         """
         return Table(self.calls, name, seconds(timeout), read, acks)
 
@@ -138,41 +149,36 @@ class Client:
         ttl: Optional[Duration] = None,
         **settings: Any,
     ) -> Dict[str, Any]:
-        """Creates a table and returns its settings. With if_absent=True, an existing table keeps
-        its settings, even if they differ from those given here: the result shows them. To change
-        them, use request("PATCH", "/v1/tables/orders", {"ttl": "1h"}).
+        """Creates a table and returns its settings.
 
-        indexes   secondary indexes, with the path of the indexed member in JSON values:
-                  {"customer": "/customer", "total": "/total:number"}. With the path "", `put`
-                  specifies the values to index
-        ttl       time to live of items that are written without a ttl
-        settings  any other member of POST /v1/tables, such as partitions= and replication_factor=
+        if_absent  an existing table is no error, and needs no administrator's token. It
+                   keeps its settings, even if they differ from those given here. To
+                   change them, use request("PATCH", "/v1/tables/orders", {"ttl": "1h"})
+        indexes    secondary indexes, with the path of the indexed member in JSON
+                   values: {"customer": "/customer", "total": "/total:number"}. With the
+                   path "", `put` specifies the values to index
+        ttl        time to live of items that are written without a ttl
+        settings   any other member of POST /v1/tables, such as partitions= and
+                   replication_factor=
         """
-        settings["name"] = _table_name(name)
+        settings["name"] = _check_table_name(name)
         if ttl is not None:
             settings["ttl"] = ttl_text(ttl)
         if indexes is not None:
-            parts = [(index, *path.partition(":")) for index, path in indexes.items()]
-            settings["indexes"] = [
-                {
-                    "name": index,
-                    "type": kind or "string",
-                    **({"path": path} if path else {}),
-                }
-                for index, path, _, kind in parts
-            ]
+            settings["indexes"] = [_define_index(*index) for index in indexes.items()]
         try:
             return dict(
                 await self.request("POST", "/v1/tables", settings, repeatable=if_absent)
             )
-        except _errors.Conflict as e:
-            if if_absent and e.code == "already_exists":
-                return dict(await self.request("GET", path_of(name, "")))
+        except _errors.Error as error:
+            if if_absent and error.code in ("already_exists", "forbidden"):
+                with contextlib.suppress(_errors.NotFound, _errors.AccessDenied):
+                    return dict(await self.request("GET", table_path(name)))
             raise
 
     async def delete_table(self, name: str) -> None:
         """Deletes a table and all its items."""
-        await self.request("DELETE", path_of(_table_name(name), ""))
+        await self.request("DELETE", table_path(_check_table_name(name)))
 
     async def request(
         self,
@@ -183,37 +189,24 @@ class Client:
         repeatable: bool = False,
         timeout: Optional[Duration] = None,
     ) -> Any:
-        """Calls any other method of the API (see /openapi.json of a server). Requests other than
-        GET are retried only if they were certainly not applied, or with repeatable=True.
-        """
-
-        def read(reply: Reply) -> None:
-            if reply.body:
-                reply.value = decode(reply.body, reply.headers.get("content-type", ""))
-
-        if (
-            not path.startswith("/")
-            or not path.isascii()
-            or not path.isprintable()
-            or " " in path
-        ):
+        """Calls any other method of the API (see /openapi.json of a server). Requests
+        other than GET are retried only if they were certainly not applied, or with
+        repeatable=True."""
+        if not _PATH.fullmatch(path):
             raise _errors.InvalidRequest(
-                f"invalid path {path!r}: it must begin with / and be " "percent-encoded"
+                f"invalid path {path!r}: it must begin with / and be percent-encoded"
             )
         data, content_type = (None, None) if body is None else encode(body, None)
-        r = Request(
-            verb, path, body=data, content_type=content_type, safe=repeatable, read=read
+        request = Request(
+            verb,
+            path,
+            body=data,
+            content_type=content_type,
+            repeatable=repeatable,
+            parse=_parse_body,
         )
-        return (await self.calls.call(r, seconds(timeout))).value
-
-
-def _table_name(name: str) -> str:
-    if not _TABLE.fullmatch(name):
-        raise _errors.InvalidRequest(
-            f"invalid table name {name!r}: use up to 64 of a-z, 0-9, _ "
-            "and -, beginning with a letter"
-        )
-    return name
+        limit = seconds(timeout) or self.calls.settings.timeout
+        return (await self.calls.current().call(request, limit)).value
 
 
 class Table:
@@ -221,36 +214,37 @@ class Table:
 
     key              str or bytes; 1 to 1,024 bytes long
     value            str, bytes, or anything JSON can represent
-    ttl              seconds, "30m", a timedelta, or "none"; default: the table's setting
-    partition_key    items with the same one are in the same partition; part of their identity
-    if_version       write only if the item still has this version, otherwise raise ConditionFailed
+    ttl              seconds, "30m", a timedelta, or "none"; default: the table's
+    partition_key    items with the same one are in the same partition; part of their
+                     identity
+    if_version       write only if the item still has this version, otherwise raise
+                     ConditionFailed
     idempotency_key  from an OutcomeUnknown exception: repeats that write safely
     """
 
     def __init__(
         self,
-        calls: Calls,
+        calls: Sessions,
         name: str,
         timeout: Optional[float],
         read: Optional[str],
         acks: Optional[str],
     ) -> None:
-        self.name = _table_name(name)
-        self.calls, self.timeout = calls, timeout or calls.timeout
-        self._read, self.acks = read, acks
+        self.name = _check_table_name(name)
+        self.calls = calls
+        self.timeout = timeout or calls.settings.timeout
+        self.acks = acks
+        self._read = read
 
     def __repr__(self) -> str:
         return f"<kvs table {self.name!r}>"
-
-    def _within(self, timeout: float) -> Table:
-        return Table(self.calls, self.name, timeout, self._read, self.acks)
 
     async def get(
         self, key: Key, *, partition_key: Optional[Key] = None
     ) -> Optional[Item]:
         """Returns the item, or None if it does not exist."""
-        one = self.batch().get(key, partition_key=partition_key).operations[0]
-        return _item_of(await self._item(one), one)
+        operation = Operation("get", key, partition_key)
+        return _make_item(await self._send_alone(operation), operation)
 
     async def wait(
         self,
@@ -260,21 +254,20 @@ class Table:
         timeout: Duration = "30s",
         partition_key: Optional[Key] = None,
     ) -> Optional[Item]:
-        """Waits until the item exists, or with `version` until it changes or is deleted; with
-        version="*" until it is deleted. After that, or when the timeout is over, returns what
-        `get` returns."""
-        one = self.batch().get(key, partition_key=partition_key).operations[0]
+        """Waits until the item exists, or with `version` until it changes or is
+        deleted; with version="*" until it is deleted. After that, or when the timeout
+        is over, returns what `get` returns."""
+        operation = Operation("get", key, partition_key)
         end = time.monotonic() + (seconds(timeout) or 0.0)
-        while time.monotonic() < end:
-            began = time.monotonic()
-            reply = await self._item(one, version=version, wait=min(WAIT, end - began))
-            if reply is None and version or reply is not None and reply.status != 304:
-                return _item_of(reply, one)
-            if time.monotonic() < min(
-                end, began + 1
-            ):  # an older server, which does not wait
-                await self.calls.connections.sleep(0.2)
-        return _item_of(await self._item(one), one)
+        while (began := time.monotonic()) < end:
+            wait = min(LONG_POLL_MAX, end - began)
+            reply = await self._send_alone(operation, unless=version, wait=wait)
+            has_changed = bool(version) if reply is None else reply.status != 304
+            if has_changed:
+                return _make_item(reply, operation)
+            if time.monotonic() < min(end, began + 1):  # an older server does not wait
+                await self.calls.current().pool.sleep(0.2)
+        return _make_item(await self._send_alone(operation), operation)
 
     async def put(
         self,
@@ -289,24 +282,22 @@ class Table:
         partition_key: Optional[Key] = None,
         idempotency_key: Optional[str] = None,
     ) -> str:
-        """Writes the item and returns its version. With if_absent=True, raises ConditionFailed if
-        the item exists. indexes={"tag": "red"} or {"tag": ["red", "big"]} are values for indexes
-        without a path."""
-        return str(
-            await self._write(
-                idempotency_key,
-                self.batch().put(
-                    key,
-                    value,
-                    ttl=ttl,
-                    if_absent=if_absent,
-                    if_version=if_version,
-                    indexes=indexes,
-                    content_type=content_type,
-                    partition_key=partition_key,
-                ),
-            )
+        """Writes the item and returns its version.
+
+        if_absent  raise ConditionFailed if the item exists
+        indexes    for indexes without a path: {"tag": "red"} or {"tag": ["a", "b"]}
+        """
+        write = self.batch().put(
+            key,
+            value,
+            ttl=ttl,
+            if_absent=if_absent,
+            if_version=if_version,
+            indexes=indexes,
+            content_type=content_type,
+            partition_key=partition_key,
         )
+        return str(await self._write(write, idempotency_key))
 
     async def update(
         self,
@@ -318,31 +309,51 @@ class Table:
         content_type: Optional[str] = None,
         partition_key: Optional[Key] = None,
     ) -> Any:
-        """Changes an item that others may change at the same time, and returns the new value.
+        """Changes an item that others may change at the same time, and returns the new
+        value.
 
-        change  receives what `get` returns, and returns the new value, or None to write nothing. It
-                is called again if the item has changed in the meantime
+        change  receives what `get` returns, and returns the new value, or None to write
+                nothing. It is called again if the item has changed in the meantime
+
+        The item keeps its content type, index entries and deadline, unless they are
+        given here. A table with a ttl extends the deadline, as with every write.
         """
-        deadline = time.monotonic() + self.timeout
+        give_up_at = time.monotonic() + self.timeout * 2 / 3
+        deadline = self._deadline()
+        read = Operation("get", key, partition_key)
         while True:
-            item = await self.get(key, partition_key=partition_key)
-            value = change(item)
+            reply = await self._until(deadline)._send_alone(read, envelope=True)
+            old = None if reply is None else Item(reply.value)
+            began = time.monotonic()
+            value = change(old)
+            deadline += time.monotonic() - began
             if value is None:
                 return None
-            try:
-                await self.put(
-                    key,
-                    value,
-                    ttl=ttl,
-                    if_absent=item is None,
-                    if_version=item.version if item else None,
-                    indexes=indexes,
-                    content_type=content_type,
-                    partition_key=partition_key,
+            if old is None or content_type is not None:
+                data, new_type = encode(value, content_type)
+            else:
+                data, new_type = encode_like(old, value)
+            table = self._until(deadline)
+            write = table.batch().put(
+                key,
+                data,
+                ttl=ttl,
+                if_absent=old is None,
+                if_version=old.version if old else None,
+                indexes=indexes,
+                content_type=new_type,
+                partition_key=partition_key,
+            )
+            if reply is not None:
+                layout = self.calls.current().map.tables.get(self.name)
+                inherit(
+                    write.operations[0], reply.value, layout.ttl_ms if layout else 0
                 )
+            try:
+                await write.run_one(None)
                 return value
             except _errors.ConditionFailed:
-                if time.monotonic() > deadline:
+                if time.monotonic() > give_up_at:  # too little time for another round
                     raise
 
     async def delete(
@@ -354,14 +365,10 @@ class Table:
         idempotency_key: Optional[str] = None,
     ) -> bool:
         """Deletes the item. Returns False if it did not exist."""
-        return bool(
-            await self._write(
-                idempotency_key,
-                self.batch().delete(
-                    key, if_version=if_version, partition_key=partition_key
-                ),
-            )
+        write = self.batch().delete(
+            key, if_version=if_version, partition_key=partition_key
         )
+        return bool(await self._write(write, idempotency_key))
 
     async def touch(
         self,
@@ -372,12 +379,8 @@ class Table:
         idempotency_key: Optional[str] = None,
     ) -> bool:
         """Sets a new time to live. Returns False if the item does not exist."""
-        return bool(
-            await self._write(
-                idempotency_key,
-                self.batch().touch(key, ttl, partition_key=partition_key),
-            )
-        )
+        write = self.batch().touch(key, ttl, partition_key=partition_key)
+        return bool(await self._write(write, idempotency_key))
 
     async def add(
         self,
@@ -388,90 +391,16 @@ class Table:
         partition_key: Optional[Key] = None,
         idempotency_key: Optional[str] = None,
     ) -> int:
-        """Increments a counter and returns the new value. A missing item counts as 0; ttl only
-        applies if the item is created. Retries do not count twice."""
-        return int(
-            await self._write(
-                idempotency_key,
-                self.batch().add(key, by, ttl=ttl, partition_key=partition_key),
-            )
-        )
-
-    async def _write(self, idempotency_key: Optional[str], one: Batch) -> Any:
-        """Sends a write in one request with other concurrent writes, or alone if it has an
-        idempotency key or a large value."""
-        operation = one.operations[0]
-        is_large = len(operation.more.get("value", b"")) > SHARED_SIZE_MAX
-        leader = self.calls.leader(self.name, operation.place)
-        if leader is None or idempotency_key is not None or is_large:
-            return await one.run_one(idempotency_key)
-        deadline = time.monotonic() + self.timeout
-        result = await self.calls.connections.shared.write(
-            (leader, self.name, self.acks, self.timeout), one
-        )
-        left = deadline - time.monotonic()
-        if left > 0 and (
-            isinstance(result, _errors.Unavailable)
-            or isinstance(result, _errors.ConditionFailed)
-            and not result.version
-        ):
-            # The write was not applied, so send it again, but alone: it is then retried until its
-            # deadline, and a failed condition reports the item's version.
-            one.table = self._within(left)
-            return await one.run_one(None)
-        if isinstance(result, _errors.Error):
-            raise result
-        return result
-
-    async def _item(
-        self,
-        one: Operation,
-        *,
-        key: Optional[str] = None,
-        version: Optional[str] = None,
-        wait: float = 0.0,
-    ) -> Optional[Reply]:
-        """Sends a get, put or delete on its own. Returns None if the item does not exist.
-
-        key      idempotency key
-        version  the version that the item must no longer have
-        """
-        verb, more = {"put": "PUT", "delete": "DELETE"}.get(one.kind, "GET"), one.more
-        how = {"read": self._read} if verb == "GET" else {"acks": self.acks}
-        path = path_of(
-            self.name,
-            "/items/" + quote(one.key, safe=""),
-            ttl=more.get("ttl"),
-            partition_key=one.partition_key,
-            **how,
-        )
-        r = Request(
-            verb,
-            path,
-            place=one.place,
-            body=more.get("value"),
-            content_type=more.get("content_type"),
-            keyed=verb != "GET",
-            key=key,
-            wait=wait,
-            read=None if verb == "DELETE" else _check_version,
-        )
-        for name, value in (
-            ("If-None-Match", "*" if more.get("if_absent") else version),
-            ("If-Match", more.get("if_version")),
-        ):
-            r.header(name, f'"{value}"' if value not in (None, "*") else value)
-        try:
-            return await self.calls.call(r, self.timeout)
-        except _errors.NotFound as e:
-            if e.code == "not_found":
-                return None
-            raise
+        """Increments a counter and returns the new value. A missing item counts as 0;
+        ttl only applies if the item is created. Retries do not count twice."""
+        write = self.batch().add(key, by, ttl=ttl, partition_key=partition_key)
+        return int(await self._write(write, idempotency_key))
 
     def batch(self, *, atomic: bool = False) -> Batch:
-        """Combines operations into one call: await table.batch().put("a", 1).delete("b").run().
-        With atomic=True, either all or none take effect; the items must then have the same
-        partition_key."""
+        """Combines operations into one call: await table.batch().put("a", 1).run()
+
+        With atomic=True, either all or none take effect; the items must then have the
+        same partition_key."""
         return Batch(self, atomic)
 
     def list(
@@ -484,18 +413,11 @@ class Table:
         values: bool = True,
         page_size: int = 1000,
     ) -> AsyncIterator[Item]:
-        """Iterates over the items in the order of their keys, or over those from `start` to `end`.
-        This is not a snapshot: items written or deleted in the meantime may or may not be
-        included."""
-        return self._pages(
-            "/items",
-            partition_key,
-            values,
-            page_size,
-            prefix=prefix,
-            start=start,
-            end=end,
-        )
+        """Iterates over the items in the order of their keys, or over those from
+        `start` to `end`. This is not a snapshot: items written or deleted in the
+        meantime may or may not be included."""
+        bounds = {"prefix": prefix, "start": start, "end": end}
+        return self._iterate("/items", bounds, partition_key, values, page_size)
 
     def query(
         self,
@@ -509,18 +431,12 @@ class Table:
         values: bool = True,
         page_size: int = 1000,
     ) -> AsyncIterator[Item]:
-        """Iterates over the items with the value `eq`, or in the range from `start` to `end`, in
-        the order of that value."""
-        return self._pages(
-            f"/indexes/{quote(index, safe='')}/items",
-            partition_key,
-            values,
-            page_size,
-            eq=eq,
-            to=end,
-            order="desc" if descending else None,
-            **{"from": start},
-        )
+        """Iterates over the items with the value `eq`, or in the range from `start` to
+        `end`, in the order of that value."""
+        order = "desc" if descending else None
+        bounds = {"eq": eq, "from": start, "to": end, "order": order}
+        path = f"/indexes/{quote(index, safe='')}/items"
+        return self._iterate(path, bounds, partition_key, values, page_size)
 
     async def watch(
         self,
@@ -529,16 +445,18 @@ class Table:
         after: Optional[str] = None,
         values: bool = True,
     ) -> Watch:
-        """Follows the changes of the table, or of the keys that begin with `prefix`. It begins
-        after the cursor `after`; after="start" begins with all existing items. Raises
-        ChangesGone if the changes after the cursor have been discarded."""
-        path = path_of(
+        """Follows the changes of the table, or of the keys that begin with `prefix`.
+
+        It begins after the cursor `after`; after="start" begins with all existing
+        items. Raises ChangesGone if the changes after the cursor have been discarded.
+        """
+        path = table_path(
             self.name,
             "/changes",
             values="true" if values else "false",
             prefix=None if prefix is None else key_bytes(prefix, "prefix"),
         )
-        watch = Watch(self.calls, path, after or "")
+        watch = Watch(self, path, after or "")
         if not after:
             await watch.poll(0)
         return watch
@@ -554,53 +472,177 @@ class Table:
     ) -> Lock:
         """A lock, for `with` or `async with`. Only one client at a time can hold it.
 
-        ttl      the lock expires after this time unless it is renewed, which happens automatically
-        wait     how long to wait for the lock before raising ConditionFailed; default: no limit
+        ttl      the lock expires after this time unless it is renewed, which happens
+                 automatically
+        wait     how long to wait for the lock before raising ConditionFailed; default:
+                 no limit
         value    stored in the lock's item, for example to show who holds the lock
         on_lost  called when the lock is lost; the end of `with` raises LockLost
         """
-        return Lock(self, key, ttl, wait, value, on_lost)
+        table = Table(self.calls, self.name, self.timeout, read=None, acks="all")
+        return Lock(table, key, ttl, wait, value, on_lost)
 
-    async def _pages(
+    def _deadline(self) -> float:
+        return time.monotonic() + self.timeout
+
+    def _with_timeout(self, timeout: float) -> Table:
+        return Table(self.calls, self.name, max(timeout, 0.001), self._read, self.acks)
+
+    def _until(self, deadline: float) -> Table:
+        return self._with_timeout(deadline - time.monotonic())
+
+    async def _write(self, write: Batch, idempotency_key: Optional[str]) -> Any:
+        """Sends a write in one request with other concurrent writes, or alone if it has
+        an idempotency key or a large value."""
+        operation = write.operations[0]
+        session = self.calls.current()
+        leader = session.map.leader(self.name, operation.routing_key)
+        is_large = len(operation.members.get("value", b"")) > SHARED_SIZE_MAX
+        if leader is None or idempotency_key is not None or is_large:
+            return await write.run_one(idempotency_key)
+        deadline = write._deadline = self._deadline()
+        route = (leader, self.name, self.acks, self.timeout)
+        sharing = session.pool.sharing
+        try:
+            if not await sharing.write(route, write):
+                return await write.run_one(None)
+        finally:
+            sharing.finish(route, write)
+        result = operation.result
+        if not isinstance(result, _errors.Error):
+            return result
+        if _is_worth_repeating_alone(result) and time.monotonic() < deadline:
+            write.table = self._until(deadline)
+            return await write.run_one(None)
+        raise result
+
+    async def _send_alone(
+        self,
+        operation: Operation,
+        *,
+        key: Optional[str] = None,
+        unless: Optional[str] = None,
+        wait: float = 0.0,
+        envelope: bool = False,
+    ) -> Optional[Reply]:
+        """Sends a get, put or delete. Returns None if the item does not exist.
+
+        key       idempotency key
+        unless    the version that the item must no longer have
+        envelope  get the item as JSON, with all that it has
+        """
+        members = operation.members
+        is_get = operation.kind == "get"
+        path = table_path(
+            self.name,
+            "/items/" + quote(operation.key, safe=""),
+            ttl=members.get("ttl"),
+            partition_key=operation.partition_key,
+            read=self._read if is_get else None,
+            acks=None if is_get else self.acks,
+            format="envelope" if envelope else None,
+        )
+        parse = _parse_envelope if envelope else _check_version
+        request = Request(
+            _VERBS[operation.kind],
+            path,
+            routing_key=operation.routing_key,
+            body=members.get("value"),
+            content_type=members.get("content_type"),
+            keyed=not is_get,
+            key=key,
+            wait=wait,
+            parse=None if operation.kind == "delete" else parse,
+        )
+        unless = "*" if members.get("if_absent") else unless
+        request.add_header("If-None-Match", _entity_tag(unless))
+        request.add_header("If-Match", _entity_tag(members.get("if_version")))
+        try:
+            return await self.calls.current().call(request, self.timeout)
+        except _errors.NotFound as error:
+            if error.code == "not_found":
+                return None
+            raise
+
+    async def _iterate(
         self,
         rest: str,
+        bounds: Dict[str, Any],
         partition_key: Optional[Key],
         values: bool,
         limit: int,
-        **parameters: Any,
     ) -> AsyncIterator[Item]:
-        parameters.update(
+        parameters = dict(
+            bounds,
             partition_key=partition_key,
             read=self._read,
             limit=limit,
             values=None if values else "false",
         )
-        texts = {
-            name: value
-            if value is None or isinstance(value, bytes)
-            else text_bytes(str(value), name)
+        encoded = {
+            name: value if isinstance(value, bytes) else text_bytes(str(value), name)
             for name, value in parameters.items()
+            if value is not None
         }
-        path, cursor = path_of(self.name, rest, **texts), ""
-        deadline = (
-            time.monotonic() + self.timeout
-        )  # for the next item: pages may be empty
+        first_path = path = table_path(self.name, rest, **encoded)
+        deadline = self._deadline()  # for the next item: pages may be empty
         while True:
-            r = Request(
+            request = Request(
                 "GET",
-                path + cursor,
-                place=texts["partition_key"],
-                read=read_page(Item, "items"),
+                path,
+                routing_key=encoded.get("partition_key"),
+                parse=page_parser(Item, "items"),
             )
-            items, following = (
-                await self.calls.call(r, max(0.001, deadline - time.monotonic()))
-            ).value
+            reply = await self.calls.current().call(request, self.timeout, deadline)
+            items, cursor = reply.value
             for item in items:
                 yield item
-                deadline = time.monotonic() + self.timeout
-            if following is None:
+            if cursor is None:
                 return
-            cursor = f"&cursor={quote(following, safe='')}"
+            if items:
+                deadline = self._deadline()
+            path = f"{first_path}&cursor={quote(cursor, safe='')}"
+
+
+def _check_table_name(name: str) -> str:
+    if not _TABLE_NAME.fullmatch(name):
+        raise _errors.InvalidRequest(
+            f"invalid table name {name!r}: use up to 64 of a-z, 0-9, _ and -, "
+            "beginning with a letter"
+        )
+    return name
+
+
+def _define_index(name: str, where: str) -> Dict[str, str]:
+    path, _, kind = where.partition(":")
+    definition = {"name": name, "type": kind or "string"}
+    if path:
+        definition["path"] = path
+    return definition
+
+
+def _is_worth_repeating_alone(error: _errors.Error) -> bool:
+    """Whether a write that shared a request was not applied, and would fare better
+    alone: it is then retried until its deadline, and older servers report the item's
+    version if a condition fails."""
+    if isinstance(error, _errors.ConditionFailed):
+        return not error.version
+    return isinstance(error, _errors.Unavailable) and error.outcome != _errors.APPLIED
+
+
+def _entity_tag(version: Optional[str]) -> Optional[str]:
+    return version if version in (None, "*") else f'"{version}"'
+
+
+def _parse_body(reply: Reply) -> None:
+    if reply.body:
+        reply.value = decode(reply.body, reply.headers.get("content-type", ""))
+
+
+def _parse_envelope(reply: Reply) -> None:
+    reply.value = json.loads(reply.body)
+    if not reply.value["version"]:
+        raise ValueError("it has no version")
 
 
 def _check_version(reply: Reply) -> None:
@@ -608,16 +650,14 @@ def _check_version(reply: Reply) -> None:
         raise ValueError("it has no ETag")
 
 
-def _item_of(reply: Optional[Reply], one: Operation) -> Optional[Item]:
+def _make_item(reply: Optional[Reply], operation: Operation) -> Optional[Item]:
     if reply is None:
         return None
-    return Item(
-        {
-            "key": key_text(one.key),
-            "partition_key": key_text(one.place),
-            "version": reply.version,
-            "content_type": reply.headers.get("content-type"),
-            "expires_at": int(reply.headers.get("kvs-expires-at", 0)),
-        },
-        reply.body,
-    )
+    members = {
+        "key": key_text(operation.key),
+        "partition_key": key_text(operation.routing_key),
+        "version": reply.version,
+        "content_type": reply.headers.get("content-type"),
+        "expires_at": int(reply.headers.get("kvs-expires-at", 0)),
+    }
+    return Item(members, reply.body)

@@ -4,8 +4,9 @@
 
     client_speed.py KVS_URL REDIS_PORT
 
-Prints the time of a single GET in microseconds for the client and http.client. Then prints the rate of durable
-writes, 64 at a time, for the client and redis-py: from threads, and from an event loop."""
+Prints the time of a single GET in microseconds for the client and http.client. Then
+prints the rate of durable writes, 64 at a time, for the client and redis-py: from
+threads, and from an event loop."""
 
 import asyncio
 import http.client

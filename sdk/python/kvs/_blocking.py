@@ -1,0 +1,207 @@
+# SPDX-License-Identifier: MIT
+"""Connections for threads and greenlets."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import contextlib
+import socket
+import ssl
+import threading
+from typing import (
+    Any,
+    Awaitable,
+    Callable,
+    Coroutine,
+    List,
+    Optional,
+    Sequence,
+    TypeVar,
+)
+
+from ._latch import Latch
+from ._pool import (
+    Connection,
+    DeadlineExceeded,
+    Job,
+    PeriodicJob,
+    Pool,
+    is_from_signal_handler,
+    time_left,
+)
+from ._resolver import Address, Resolver
+from ._server import Server
+from ._share import ThreadSharing
+
+T = TypeVar("T")
+
+RECEIVE_SIZE = 64 << 10
+THREADS_MAX = 8  # per batch
+# Seconds. Sockets keep this timeout until the deadline is nearer, because changing it
+# costs a system call.
+SOCKET_TIMEOUT = 1.0
+LOOKUP_CHECK_SECONDS = 0.05  # how soon a name look-up notices that it was aborted
+
+
+def run(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine that blocks instead of suspending."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return end.value  # type: ignore[no-any-return]
+    coroutine.close()
+    raise TypeError(
+        "this belongs to an asyncio client: use `async with` or `async for`"
+    )
+
+
+class BlockingConnection(Connection):
+    _socket: socket.socket
+    _has_socket = False
+    _aborted = False
+
+    async def open(self, resolver: Resolver) -> None:
+        addresses = self._resolve(resolver)
+        while addresses:
+            # Each address gets its share of the time, in case it does not respond.
+            seconds = time_left(self.deadline) / len(addresses)
+            try:
+                self._connect(addresses.pop(0), seconds)
+                break
+            except OSError as error:
+                self.close()
+                if not addresses or is_from_signal_handler(error):
+                    raise
+        if self.tls is not None:
+            secure = self._socket = self.tls.wrap_socket(
+                self._socket,
+                server_hostname=self.server.host,
+                do_handshake_on_connect=False,
+            )
+            self._perform(secure.do_handshake)
+
+    def _resolve(self, resolver: Resolver) -> List[Address]:
+        lookup = resolver.resolve(self.server)
+        while not lookup.done():
+            self._check_not_aborted()
+            seconds = min(LOOKUP_CHECK_SECONDS, time_left(self.deadline))
+            concurrent.futures.wait([lookup], seconds)
+        return list(lookup.result())
+
+    def _connect(self, address: Address, seconds: float) -> None:
+        family, where = address
+        self._socket = socket.socket(family, socket.SOCK_STREAM)
+        self._has_socket = True
+        self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._socket.settimeout(seconds)
+        self._check_not_aborted()
+        try:
+            self._socket.connect(where)
+        except socket.timeout as error:
+            if is_from_signal_handler(error):
+                raise
+            raise DeadlineExceeded from None
+
+    async def send(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._perform(self._socket.send, rest) :]
+
+    async def receive(self) -> bytes:
+        data = self._perform(self._socket.recv, RECEIVE_SIZE)
+        if not data:
+            self._check_not_aborted()  # that would not be the end of a response
+        return data
+
+    def _perform(self, operation: Callable[..., T], *args: Any) -> T:
+        """Calls a method of the socket until it succeeds or the deadline has passed."""
+        while True:
+            self._check_not_aborted()
+            seconds = min(SOCKET_TIMEOUT, time_left(self.deadline))
+            if self._socket.gettimeout() != seconds:
+                self._socket.settimeout(seconds)
+            try:
+                return operation(*args)
+            except socket.timeout as error:
+                # With an errno, the kernel has given up the connection.
+                if error.errno is not None or is_from_signal_handler(error):
+                    raise
+
+    def _check_not_aborted(self) -> None:
+        if self._aborted:
+            raise ConnectionAbortedError
+
+    def abort(self) -> None:
+        self._aborted = True
+        if self._has_socket:
+            with contextlib.suppress(OSError):
+                # SSLSocket.shutdown would leave the other thread without encryption.
+                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        if self._has_socket:
+            self._socket.close()
+
+
+class BlockingPool(Pool):
+    connection_class = BlockingConnection
+
+    def __init__(self, tls: Optional[ssl.SSLContext], max_answer: int) -> None:
+        super().__init__(tls, max_answer)
+        self.sharing = ThreadSharing()
+        self._closing = Latch()
+
+    def close(self) -> None:
+        super().close()
+        self._closing.set()
+
+    async def acquire(self, server: Server, deadline: float) -> bool:
+        return True  # the number of threads is the limit
+
+    def release(self, server: Server) -> None:
+        pass
+
+    async def sleep(self, seconds: float) -> None:
+        self._closing.wait(seconds)
+
+    async def run_all(self, jobs: Sequence[Job]) -> None:
+        if len(jobs) == 1:
+            return await jobs[0]()
+        # Not a ThreadPoolExecutor: an interrupted program would wait for it to finish.
+        waiting = iter(jobs)
+        errors: List[Exception] = []
+
+        def work() -> None:
+            try:
+                for job in waiting:
+                    run(job())
+            except Exception as error:
+                errors.append(error)
+
+        count = min(len(jobs), THREADS_MAX)
+        for thread in [_start_thread(work, "kvs batch") for _ in range(count)]:
+            thread.join()
+        if errors:
+            raise errors[0]
+
+    def schedule(self, job: PeriodicJob, pause: float) -> Callable[[], Awaitable[None]]:
+        stopping = Latch()
+
+        def repeat() -> None:
+            seconds: Optional[float] = pause
+            while seconds is not None and not stopping.wait(seconds):
+                seconds = run(job())
+
+        async def stop() -> None:
+            stopping.set()
+            if thread is not threading.current_thread():
+                thread.join()
+
+        thread = _start_thread(repeat, "kvs lock")
+        return stop
+
+
+def _start_thread(target: Callable[[], None], name: str) -> threading.Thread:
+    thread = threading.Thread(target=target, name=name, daemon=True)
+    thread.start()
+    return thread

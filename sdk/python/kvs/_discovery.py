@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: MIT
+"""Fetches the cluster map: before the first request, and again when a response suggests
+that there is a newer one."""
+
+from __future__ import annotations
+
+import json
+import logging
+import time
+from typing import List, Optional
+
+from ._map import ClusterMap
+from ._pool import Pool
+from ._reply import NO_PROBLEM_DOCUMENT, Reply
+from ._request import Request
+from ._server import Server
+
+RESPONSE_SECONDS_MAX = 3.0
+CHECK_SECONDS = 0.005  # how often calls look for the first map, while one fetches it
+# What reading a document of an unexpected shape raises.
+PARSE_ERRORS = (ValueError, LookupError, TypeError, AttributeError)
+
+logger = logging.getLogger("kvs")
+
+
+class MapLoader:
+    """One call at a time fetches the map. Others wait for it only if there is none."""
+
+    def __init__(self, cluster: ClusterMap, pool: Pool, headers: str) -> None:
+        self._map = cluster
+        self._pool = pool
+        self._headers = headers
+        self._is_stale = False
+        # A time instead of a flag, which an ill-timed exception could leave set.
+        self._busy_until = 0.0
+
+    @property
+    def is_due(self) -> bool:
+        return self._is_stale or self._map.version == 0
+
+    def observe(self, reply: Reply) -> None:
+        """Notes whether a response suggests that the map is outdated."""
+        version = reply.headers.get("kvs-map-version", "")
+        is_newer = version.isdecimal() and int(version) > self._map.version
+        if is_newer or reply.status in (0, 421, 502, 503):
+            self._is_stale = True
+
+    async def pause(self, seconds: float, try_timeout: float, deadline: float) -> None:
+        """Waits before a retry. A new map ends the pause."""
+        end = time.monotonic() + seconds
+        version = self._map.version
+        if version != 0:
+            await self.load(seconds, min(deadline, end + try_timeout))
+        if self._map.version == version:
+            await self._pool.sleep(end - time.monotonic())
+
+    async def load(self, wait: float, deadline: float) -> None:
+        """Fetches a newer map; the server may wait up to `wait` seconds for one."""
+        if time.monotonic() >= self._busy_until:
+            try:
+                self._busy_until = deadline
+                self._is_stale = False
+                self._map.source = await self._ask_servers(wait, deadline)
+            finally:
+                self._busy_until = 0.0
+        while self._map.version == 0 and not self._pool.closed:
+            if time.monotonic() >= min(deadline, self._busy_until):
+                return
+            await self._pool.sleep(CHECK_SECONDS)
+
+    async def _ask_servers(self, wait: float, deadline: float) -> Optional[Server]:
+        """Returns the server that has the map."""
+        asked: List[Server] = []
+        while (now := time.monotonic()) < deadline:
+            candidates = [
+                server
+                for server in list(self._map.servers.values())
+                if (server.is_metadata or not server.is_storage)
+                and not server.has_no_map
+                and server.avoid_until <= now
+                and server not in asked
+            ]
+            if not candidates:
+                break
+            server = min(candidates, key=lambda one: one is not self._map.source)
+            asked.append(server)
+            try:
+                if await self._ask(server, wait, deadline):
+                    return server
+            except PARSE_ERRORS as error:
+                logger.debug("%s returned no map: %r", server.url, error)
+        return None
+
+    async def _ask(self, server: Server, wait: float, deadline: float) -> bool:
+        path = "/v1/metadata"
+        if self._map.version != 0:
+            path += f"?after={self._map.version}&wait={min(wait, 30) * 1000:.0f}ms"
+        reply = await self._get(server, path, wait, deadline)
+        if reply.status == 200:
+            self._map.update(json.loads(reply.body), server)
+        elif reply.status in (404, 421) and reply.code != NO_PROBLEM_DOCUMENT:
+            # A storage server: its response or its settings name a metadata server.
+            server.has_no_map = True
+            if self._map.learn(reply.problem.get("leader")) is None:
+                self._read_settings(await self._get(server, "/v1/plugins", 0, deadline))
+        return reply.status in (200, 304)
+
+    def _read_settings(self, reply: Reply) -> None:
+        for plugin in json.loads(reply.body)["plugins"]:
+            for option in plugin.get("options", []):
+                if (plugin["name"], option["name"]) == ("storage", "metadata"):
+                    for address in option["value"]:
+                        self._map.learn(address)
+
+    async def _get(
+        self, server: Server, path: str, wait: float, deadline: float
+    ) -> Reply:
+        request = Request("GET", path).encode(server.authority, self._headers, 0)
+        limit = time.monotonic() + wait + RESPONSE_SECONDS_MAX
+        reply = await self._pool.exchange(server, request, min(deadline, limit))
+        if reply.is_unreachable:
+            server.record(reply, time.monotonic())
+        return reply

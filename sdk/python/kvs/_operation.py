@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: MIT
+"""An operation on an item, on its own or in a batch."""
+
+from __future__ import annotations
+
+from typing import Any, Dict, Optional
+
+from . import _errors
+from ._values import Item, Key, key_bytes, put_bytes, to_json
+
+
+class Operation:
+    """What to do with one item.
+
+    members  its other members in a line of a batch, by name; None stands for absent
+    result   the result of the operation, or the error it failed with
+    """
+
+    result: Any = _errors.OutcomeUnknown(
+        "the call was interrupted", outcome=_errors.UNKNOWN
+    )
+    _line = b""
+
+    def __init__(
+        self, kind: str, key: Key, partition_key: Optional[Key], **members: Any
+    ) -> None:
+        self.kind = kind
+        self.key = key_bytes(key)
+        self.partition_key = (
+            None if partition_key is None else key_bytes(partition_key, "partition key")
+        )
+        self.routing_key = self.partition_key or self.key
+        self.members = members
+
+    @property
+    def needs_batch(self) -> bool:
+        """Whether the API has this operation only in batches."""
+        return self.kind in ("touch", "add") or bool(
+            self.members.get("indexes") or self.members.get("expires_at")
+        )
+
+    @property
+    def line(self) -> bytes:
+        if not self._line:
+            line: Dict[str, Any] = {"op": self.kind}
+            members = dict(self.members, key=self.key, partition_key=self.partition_key)
+            for name, value in members.items():
+                if isinstance(value, bytes):
+                    put_bytes(line, name, value)
+                elif value is not None:
+                    line[name] = value
+            self._line = to_json(line).encode() + b"\n"
+        return self._line
+
+    def parse_success(self, line: Dict[str, Any]) -> Any:
+        """Returns the result that a line of the response contains."""
+        if self.kind == "put":
+            return line["version"]
+        if self.kind == "get":
+            return Item(line["item"])
+        if self.kind == "add":
+            return int(line["value"])
+        return True

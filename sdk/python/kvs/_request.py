@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: MIT
+"""A request, independent of the server it is sent to."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Any, Callable, Optional
+from urllib.parse import quote
+
+from ._errors import InvalidRequest
+from ._reply import Reply
+
+# Seconds; limit of one long poll, so that a dead server is noticed.
+LONG_POLL_MAX = 30.0
+
+_ITEM_PATH = re.compile(
+    r"/v1/(tables/([^/]+)/(items|indexes|batch|backup|changes)\b|restore\b)"
+)
+
+Parser = Callable[[Reply], Optional[Reply]]
+
+
+class Request:
+    """What to send, and what is known about it across attempts.
+
+    table        the table that the path names; None for requests about the cluster
+    routing_key  the partition key; None if any storage server will do
+    keyed        send an Idempotency-Key: `key` if set, otherwise a new one
+    repeatable   safe to send twice, with or without a key
+    wait         for long polls: seconds that the server may wait, before the timeout
+    parse        reads a successful response, and raises ValueError and the like if it
+                 is invalid. For a batch, may return the failure of an operation, which
+                 then decides whether to retry
+    doubt        an attempt, or an earlier call with the same key, may have been applied
+    abandoned    the caller is gone, so there must be no further attempt
+    """
+
+    abandoned = False
+
+    def __init__(
+        self,
+        verb: str,
+        path: str,
+        *,
+        routing_key: Optional[bytes] = None,
+        body: Optional[bytes] = None,
+        content_type: Optional[str] = None,
+        keyed: bool = False,
+        key: Optional[str] = None,
+        repeatable: bool = False,
+        wait: float = 0.0,
+        parse: Optional[Parser] = None,
+    ) -> None:
+        match = _ITEM_PATH.match(path)
+        self.table = (match[2] or "") if match else None
+        self.verb = verb
+        self.path = path
+        self.routing_key = routing_key
+        self.body = body
+        self.is_write = verb not in ("GET", "HEAD")
+        self.keyed = keyed
+        self.key = key
+        self.repeatable = repeatable or keyed or not self.is_write
+        self.wait = wait
+        self.parse = parse
+        self.doubt = False
+        self.map_version: Optional[int] = None
+        self._headers = "" if body is None else f"Content-Length: {len(body)}\r\n"
+        self.add_header("Content-Type", content_type)
+        if key is not None:
+            format_header("Idempotency-Key", key)
+
+    def __str__(self) -> str:
+        return f"{self.verb} {self.path.partition('?')[0]}"
+
+    def add_header(self, name: str, value: Optional[str]) -> None:
+        if value is not None:
+            self._headers += format_header(name, value)
+
+    def encode(self, host: str, headers: str, wait: float) -> bytes:
+        """Returns the bytes of one attempt. `headers`: further lines."""
+        path = self.path
+        if self.wait:
+            path += f"{'&' if '?' in path else '?'}wait={wait * 1000:.0f}ms"
+        if self.key is not None:
+            headers += f"Idempotency-Key: {self.key}\r\n"
+        if self.table is not None:
+            headers += f"KVS-Map-Version: {self.map_version}\r\n"
+        head = (
+            f"{self.verb} {path} HTTP/1.1\r\nHost: {host}\r\n"
+            f"{self._headers}{headers}\r\n"
+        )
+        return head.encode("ascii") + (self.body or b"")
+
+
+def format_header(name: str, value: str) -> str:
+    if not value.isprintable() or not value.isascii():
+        raise InvalidRequest(f"the {name} is not one line of ASCII")
+    return f"{name}: {value}\r\n"
+
+
+def table_path(table: str, rest: str = "", **parameters: Any) -> str:
+    """Returns a path below a table, with the parameters that are not None."""
+    query = "&".join(
+        f"{name}={quote(value, safe='')}"
+        for name, value in parameters.items()
+        if value is not None
+    )
+    return f"/v1/tables/{table}{rest}{'?' if query else ''}{query}"
+
+
+def page_parser(kind: Callable[[Any], Any], name: str) -> Parser:
+    """Returns a parser for pages: a list of this name, and the next cursor."""
+
+    def parse(reply: Reply) -> None:
+        page = json.loads(reply.body)
+        if not isinstance(page[name], list):
+            raise TypeError(f"'{name}' is not a list")
+        reply.value = [kind(element) for element in page[name]], page.get("next")
+
+    return parse
