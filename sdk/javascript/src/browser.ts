@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: MIT
-import { Client, type ConnectOptions } from './client.js';
-import { Fetch } from './fetch.js';
+import { Client } from './client.js';
+import { FetchTransport } from './fetch.js';
+import type { ConnectOptions } from './options.js';
 
 export * from './common.js';
 
-/** Creates a client that uses `fetch`. The servers must have the same origin as the page, or allow
- * it by CORS. */
+/** Creates a client that uses `fetch`. The servers must have the same origin as
+ * the page, or allow it by CORS. */
 export function connect(
   endpoints: string | string[],
   options: ConnectOptions = {},
 ): Client {
-  return new Client(new Fetch(options.maxAnswer), endpoints, options);
+  return new Client(new FetchTransport(options.maxAnswer), endpoints, options);
 }

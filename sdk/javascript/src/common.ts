@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: MIT
 // What both index.ts and browser.ts export.
 
-export * from './client.js';
+export { Client } from './client.js';
+export { Table } from './table.js';
+export * from './options.js';
+export { Lock } from './lock.js';
 export { Batch } from './batch.js';
 export { Item, type Duration, type Key } from './values.js';
-export { Change, Lock, Watch } from './watch.js';
+export { Change, Watch } from './watch.js';
 export * from './errors.js';

@@ -5,8 +5,8 @@ export type Outcome = 'not_applied' | 'applied' | 'unknown';
 
 /** The base class of all errors of this package. */
 export class KvsError extends Error {
-  /** The API's error code, such as "table_not_found". Without a valid response: "no_answer" or
-   * "bad_answer". */
+  /** The API's error code, such as "table_not_found". Without a valid response:
+   * "no_answer", "bad_answer", "closed" or "interrupted". */
   code = '';
   /** Whether a write was applied; undefined for reads. */
   outcome?: Outcome;
@@ -36,15 +36,19 @@ export class InvalidRequest extends KvsError {
 }
 /** The token or certificate is missing, not trusted, or lacks permission. */
 export class AccessDenied extends KvsError {}
-/** No such table, index or path. A missing item is not an error: `get` returns null. */
+/** No such table, index or path. A missing item is not an error: `get` returns
+ * null. */
 export class NotFound extends KvsError {}
-/** The item does not meet `ifAbsent` or `ifVersion`; `version` is its current version. */
+/** The item does not meet `ifAbsent` or `ifVersion`; `version` is its current
+ * version. */
 export class ConditionFailed extends KvsError {}
-/** Changes after this cursor are no longer kept: begin again with `{ after: 'start' }`. */
+/** Changes after this cursor are no longer kept: begin again with `{ after:
+ * 'start' }`. */
 export class ChangesGone extends KvsError {}
 /** The lock could not be renewed in time, or its item was changed. */
 export class LockLost extends KvsError {}
-/** Conflicts with the current state: the table already exists, or the value is not a counter. */
+/** Conflicts with the current state: the table already exists, or the value is
+ * not a counter. */
 export class Conflict extends KvsError {}
 /** A value, batch or response exceeds its limit. */
 export class TooLarge extends KvsError {}

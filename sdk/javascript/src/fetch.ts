@@ -2,53 +2,57 @@
 // Sends requests with `fetch`, in browsers and other runtimes without sockets.
 
 import { InvalidRequest, TooLarge } from './errors.js';
-import { LATE, now, Reply, type Connections, type Exchange } from './reply.js';
+import { Reply } from './reply.js';
+import {
+  MAX_ANSWER_DEFAULT,
+  now,
+  type Exchange,
+  type Transport,
+} from './transport.js';
 
-export class Fetch implements Connections {
-  constructor(private readonly maxAnswer = 64 << 20) {}
+export class FetchTransport implements Transport {
+  constructor(private readonly maxAnswer = MAX_ANSWER_DEFAULT) {}
 
-  async exchange(url: string, r: Exchange, deadline: number): Promise<Reply> {
-    const target = new URL(url + r.path);
-    if (target.pathname + target.search !== r.path) {
+  async exchange(exchange: Exchange): Promise<Reply> {
+    const { url, path, scope } = exchange;
+    const target = new URL(url + path);
+    if (target.pathname !== path.split('?', 1)[0]) {
       throw new InvalidRequest(
         "browsers cannot request the keys '.' and '..': use batch()",
       );
     }
-    if (now() >= deadline) return new Reply({ sent: false, why: LATE });
-    const signal = AbortSignal.timeout(
-      Math.max(1, Math.ceil(deadline - now())),
-    );
+    const controller = new AbortController();
+    const abort = () => controller.abort();
+    const unwatch = scope.watch(exchange.deadline - now(), abort);
     try {
-      const got = await fetch(target, {
-        method: r.verb,
-        // fetch retries by itself after a 421, so servers must forward the request instead.
-        headers: r.headers?.filter(([name]) => name !== 'KVS-Route'),
-        body: r.body as BodyInit | undefined,
-        signal,
+      const response = await fetch(target, {
+        method: exchange.verb,
+        // fetch retries by itself after a 421, so servers must forward instead.
+        headers: exchange.headers.filter(([name]) => name !== 'KVS-Route'),
+        body: exchange.body as BodyInit | undefined,
+        signal: controller.signal,
       });
-      const headers = Object.fromEntries(got.headers);
-      return new Reply({
-        status: got.status,
-        headers,
-        body: await this.read(got),
-      });
-    } catch (e) {
-      if (e instanceof TooLarge)
-        return new Reply({ why: e.message, hopeless: TooLarge });
-      const why = signal.aborted
-        ? LATE
-        : String((e as any).cause?.message ?? e);
-      return new Reply({
-        why,
-        sent: (e as any).cause?.code !== 'ECONNREFUSED',
-      });
+      const headers = Object.fromEntries(response.headers);
+      const body = await this.read(response);
+      return Reply.fromResponse(response.status, headers, body);
+    } catch (e: any) {
+      if (scope.reason) return Reply.cancelled(scope.reason, true);
+      if (controller.signal.aborted) return Reply.late(url, true);
+      if (e instanceof TooLarge) {
+        return Reply.missing(`${url}: ${e.message}`, true, TooLarge);
+      }
+      const sent = e.cause?.code !== 'ECONNREFUSED';
+      return Reply.missing(`${url}: ${e.cause?.message || e}`, sent);
+    } finally {
+      unwatch();
     }
   }
 
-  private async read(got: Response): Promise<Uint8Array> {
+  private async read(response: Response): Promise<Uint8Array> {
+    const reader = response.body?.getReader();
     const pieces: Uint8Array[] = [];
     let size = 0;
-    for (const reader = got.body?.getReader(); reader;) {
+    while (reader) {
       const { done, value } = await reader.read();
       if (done) break;
       pieces.push(value);
@@ -60,5 +64,13 @@ export class Fetch implements Connections {
     }
     if (pieces.length === 1) return pieces[0]!;
     return new Uint8Array(await new Blob(pieces as BlobPart[]).arrayBuffer());
+  }
+
+  close(): void {
+    // The connections belong to the runtime.
+  }
+
+  uptime(): number {
+    return Date.now();
   }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
-// Finds the partition of a key: XXH3-64 with the table's seed, then jump consistent hash. The same
-// as kvs/hashing.h, but only for keys of up to 240 bytes. Longer keys are rare, and any storage
-// server forwards their requests.
+// Finds the partition of a key: XXH3-64 with the table's seed, then jump
+// consistent hash. The same as kvs/hashing.h, but only for keys of up to 240
+// bytes. Longer keys are rare, and any storage server forwards their requests.
 
 export const KEY_MAX = 240;
 
@@ -83,12 +83,10 @@ export function hash64(bytes: Uint8Array, seed: bigint): bigint {
     h = word((h ^ ((h >> 35n) + BigInt(size))) * 0x9fb21c651e98df25n);
     return h ^ (h >> 28n);
   }
-  const [first, middle, last] = [
-    bytes[0]!,
-    bytes[size >> 1]!,
-    bytes[size - 1]!,
-  ].map(BigInt);
-  let h = (first! << 16n) | (middle! << 24n) | last! | (BigInt(size) << 8n);
+  const first = BigInt(key.getUint8(0));
+  const middle = BigInt(key.getUint8(size >> 1));
+  const last = BigInt(key.getUint8(size - 1));
+  let h = (first << 16n) | (middle << 24n) | last | (BigInt(size) << 8n);
   h ^= word(
     BigInt((SECRET.getUint32(0, true) ^ SECRET.getUint32(4, true)) >>> 0) +
       seed,

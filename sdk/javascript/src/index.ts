@@ -1,22 +1,27 @@
 // SPDX-License-Identifier: MIT
 import type { ConnectionOptions as TlsOptions } from 'node:tls';
+import { TextDecoder, TextEncoder } from 'node:util';
 
-import { Client, type ConnectOptions } from './client.js';
-import { Sockets } from './sockets.js';
+import { Client } from './client.js';
+import type { ConnectOptions } from './options.js';
+import { SocketTransport } from './sockets.js';
+import { useTextClasses } from './text.js';
 
 export * from './common.js';
 
+useTextClasses({ TextEncoder, TextDecoder });
+
 /** Creates a client. It connects on the first call.
  *
- * endpoints: one or more servers of the cluster, such as "http://host:9200", as an array or
- * separated by commas. tls: options of Node's `tls.connect`, such as `{ ca: readFileSync('ca.pem')
- * }`. */
+ * endpoints: one or more servers of the cluster, such as "http://host:9200", as
+ * an array or separated by commas. tls: options of Node's `tls.connect`, such
+ * as `{ ca: readFileSync('ca.pem') }`. */
 export function connect(
   endpoints: string | string[] = 'http://127.0.0.1:9200',
   options: ConnectOptions & { tls?: TlsOptions } = {},
 ): Client {
   return new Client(
-    new Sockets(options.tls ?? {}, options.maxAnswer),
+    new SocketTransport(options.tls ?? {}, options.maxAnswer),
     endpoints,
     options,
   );

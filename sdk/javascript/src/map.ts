@@ -1,101 +1,69 @@
 // SPDX-License-Identifier: MIT
-// The cluster map: which servers there are, and which of them leads each partition. No I/O.
+// The cluster map: which servers there are, which of them leads each partition,
+// and which one to ask. No clock, no I/O.
 
 import { InvalidRequest } from './errors.js';
 import * as hashing from './hashing.js';
+import type { Request } from './request.js';
+import { normalizeEndpoint, Server } from './server.js';
 
-const KEYS_KEPT = 32; // spare idempotency keys per partition
-const KEY_TRIES = 256;
-
-/** A server of any kind. */
-export class Server {
-  metadata = false; // handles requests about the cluster
-  storage = false; // stores items
-  noMap = false; // does not have the map
-  badUntil = 0; // avoid it until then, because it did not respond
-  constructor(readonly url: string) {}
-}
-
-/** The partitions of a table. */
-export class Places {
+/** The partitions of a table, and its default time to live. */
+export class TableLayout {
   readonly leaders: (Server | undefined)[] = [];
-  /** The leader of all partitions, if there is only one: it is found without hashing the key. */
+  /** Set if all partitions have the same leader, which saves hashing. */
   onlyLeader?: Server;
+  readonly ttl: number;
+  private readonly count: number;
   private readonly seed: bigint;
-  private readonly known: boolean;
-  private readonly spareKeys = new Map<number, string[]>();
-  private last: { place?: Uint8Array; at: number } = { at: -1 }; // kept: each call needs it at least twice
+  private readonly canHash: boolean;
+  // The last result is kept, because each call needs it at least twice.
+  private lastKey?: Uint8Array;
+  private lastPartition = -1;
 
-  constructor(private readonly table: any) {
+  constructor(table: any) {
     const { algorithm, version, seed } = table.hash ?? {};
-    this.seed = BigInt(seed ?? 0);
-    this.known = algorithm === 'jump-xxh3-64' && version === 1;
     if (!(table.partitions > 0))
-      throw new TypeError('a table without partitions');
+      throw new TypeError('a table has no partitions');
+    this.count = table.partitions;
+    this.ttl = table.ttl_ms ?? 0;
+    this.seed = BigInt(seed ?? 0);
+    this.canHash = algorithm === 'jump-xxh3-64' && version === 1;
   }
 
-  /** Returns the partition of a partition key, or -1 if only servers can tell. */
-  partition(place: Uint8Array): number {
-    if (place !== this.last.place) {
-      const at = this.known
-        ? hashing.partition(place, this.seed, this.table.partitions)
-        : -1;
-      this.last = { place, at };
+  /** Returns the partition of a key, or -1 if only servers can tell. */
+  partition(routingKey: Uint8Array | undefined): number {
+    if (!routingKey || !this.canHash) return -1;
+    if (routingKey !== this.lastKey) {
+      this.lastKey = routingKey;
+      this.lastPartition = hashing.partition(routingKey, this.seed, this.count);
     }
-    return this.last.at;
-  }
-
-  /** Returns an idempotency key that hashes to this partition, because the server then stores it
-   * together with the write. Keys that hash to other partitions are kept for later. */
-  newKey(partition: number, make: () => string): string {
-    let key = this.spareKeys.get(partition)?.pop();
-    for (let i = 0; key === undefined && i < KEY_TRIES; i++) {
-      const made = make();
-      const at = this.partition(Uint8Array.from(made, (c) => c.charCodeAt(0)));
-      if (at === partition) return made;
-      const spare = this.spareKeys.get(at) ?? [];
-      if (spare.length < KEYS_KEPT) spare.push(made);
-      this.spareKeys.set(at, spare);
-    }
-    return key ?? make();
+    return this.lastPartition;
   }
 }
 
-/** Returns a generator of idempotency keys that are unique across all clients. */
-export function keyMaker(): () => string {
-  const letters =
-    'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
-  const random = crypto.getRandomValues(new Uint8Array(10));
-  const prefix = Array.from(random, (b) => letters[b & 63]).join('');
-  let count = 0;
-  return () => prefix + (count++).toString(16);
+/** A server to ask. `direct`: it must lead the partition, or else refuse. */
+export interface Route {
+  server: Server;
+  direct: boolean;
 }
 
 export class ClusterMap {
-  version = 0; // none yet
-  tables = new Map<string, Places>();
+  /** 0 until there is a map. */
+  version = 0;
+  /** The server that returned the map. */
+  source?: Server;
+  tables = new Map<string | undefined, TableLayout>();
   readonly servers = new Map<string, Server>();
-  private cluster = '';
+  private clusterId = '';
   private readonly httpsOnly: boolean;
 
   constructor(endpoints: string[]) {
-    this.httpsOnly = endpoints.some((e) => e.startsWith('https://'));
-    endpoints.forEach((endpoint) => this.server(endpoint));
+    this.httpsOnly = endpoints.some((one) => one.includes('https://'));
+    for (const endpoint of endpoints) this.add(endpoint).isGiven = true;
   }
 
-  /** Returns the server with this endpoint, which is added if necessary. "host" means
-   * http://host:9200. */
-  server(endpoint: string): Server {
-    let url = endpoint.trim().replace(/\/+$/, '');
-    if (!url.includes('://'))
-      url = `http://${url}${/:\d+$/.test(url) ? '' : ':9200'}`;
-    const match =
-      /^https?:\/\/(?:\[[0-9a-f:.]+\]|[\w.-]+)(?::([1-9]\d{0,4}))?$/i.exec(url);
-    if (!match || Number(match[1] ?? 0) > 65535) {
-      throw new InvalidRequest(
-        `endpoint '${endpoint}' is not like http://host:9200`,
-      );
-    }
+  private add(endpoint: string): Server {
+    const url = normalizeEndpoint(endpoint);
     if (this.httpsOnly && !url.startsWith('https')) {
       throw new InvalidRequest(
         `endpoint '${endpoint}' is http, while others are https`,
@@ -106,53 +74,114 @@ export class ClusterMap {
   }
 
   /** Returns the server for the first endpoint that this client can use. */
-  known(endpoints: unknown[]): Server | undefined {
+  learn(...endpoints: unknown[]): Server | undefined {
     for (const endpoint of endpoints) {
       try {
-        if (typeof endpoint === 'string') return this.server(endpoint);
-      } catch {}
+        if (typeof endpoint === 'string') return this.add(endpoint);
+      } catch {
+        continue; // for example an address for gRPC
+      }
     }
     return undefined;
   }
 
-  /** Reads the response to GET /v1/metadata. Throws if it is not a map, and then changes nothing.
-   * Ignores older maps of the same cluster. */
-  read(root: any, source: Server): void {
-    const { version, cluster_id: cluster, members, nodes } = root;
+  /** Reads the response to GET /v1/metadata, unless it is an older map of the
+   * same cluster. Throws if it is not a map. */
+  update(document: any, source: Server): void {
+    const { version, cluster_id: clusterId, members, nodes } = document;
     if (!(version > 0)) throw new TypeError('the map has no version');
-    if (cluster === this.cluster && version < this.version) return;
-    const tables = new Map<number, Places>(
-      root.tables.map((t: any) => [t.id, new Places(t)]),
-    );
-    // A single server is used at the address where it responded, whatever address it reports: it
-    // may listen on all interfaces or be behind a proxy.
-    const alone =
+    if (clusterId === this.clusterId && version < this.version) return;
+    // A single server is used at the address where it responded, whatever it
+    // reports: it may listen on all interfaces or be behind a proxy.
+    const isAlone =
       members.length === 1 &&
       nodes.length === 1 &&
       members[0].id === nodes[0].id;
-    const ids = new Map<string, Server | undefined>(
-      [...members, ...nodes].map((o) => [
-        o.id,
-        alone ? source : this.known(o.endpoints),
-      ]),
-    );
-    for (const p of root.partitions)
-      tables.get(p.table)!.leaders[p.partition] = ids.get(p.leader);
-    for (const places of tables.values()) {
-      if (new Set(places.leaders).size === 1)
-        places.onlyLeader = places.leaders[0];
+    const byId = new Map<string, Server | undefined>();
+    for (const { id, endpoints } of [...members, ...nodes]) {
+      byId.set(id, isAlone ? source : this.learn(...endpoints));
     }
-    const storage = new Set(nodes.map((o: any) => ids.get(o.id)));
-    const metadata = new Set(members.map((o: any) => ids.get(o.id))).add(
-      source,
-    );
+    const tables = readTables(document, byId);
+    const storage = new Set(nodes.map(({ id }: any) => byId.get(id)));
+    const metadata = new Set(members.map(({ id }: any) => byId.get(id)));
     for (const server of this.servers.values()) {
-      server.storage = storage.has(server);
-      server.metadata ||= metadata.has(server);
+      server.isStorage = storage.has(server);
+      server.isListed = storage.has(server) || metadata.has(server);
+      server.isMetadata ||= metadata.has(server) || server === source;
     }
-    this.tables = new Map(
-      root.tables.map((t: any) => [t.name, tables.get(t.id)]),
-    );
-    [this.version, this.cluster] = [version, cluster];
+    this.tables = tables;
+    this.clusterId = clusterId;
+    this.version = version;
   }
+
+  leader(table: string, routingKey?: Uint8Array): Server | undefined {
+    const layout = this.tables.get(table);
+    if (!layout || !routingKey) return undefined;
+    return layout.onlyLeader ?? layout.leaders[layout.partition(routingKey)];
+  }
+
+  /** `last` is the server of the previous attempt. */
+  choose(request: Request, last: Server | undefined, now: number): Route {
+    const { table, options } = request;
+    const forItems = table !== undefined;
+    const first = forItems
+      ? this.leader(table, options.routingKey)
+      : this.source;
+    if (first && first.avoidUntil <= now && (forItems || first !== last)) {
+      return { server: first, direct: forItems };
+    }
+    return { server: this.chooseAny(forItems, last, now), direct: false };
+  }
+
+  private chooseAny(
+    forItems: boolean,
+    last: Server | undefined,
+    now: number,
+  ): Server {
+    const every = [...this.servers.values()];
+    // The advertised addresses may be unreachable, as with mapped ports.
+    const spare = every
+      .filter((s) => s.isGiven && !s.isListed)
+      .filter((s) => (forItems ? s.noItemsUntil <= now : !s.hasNoMap));
+    const listed = every.filter((s) => (forItems ? s.isStorage : s.isMetadata));
+    const able = firstNonEmpty(listed, spare, every);
+    const isAvoided = (s: Server) => s.avoidUntil > now;
+    const isUsable = (s: Server) => !isAvoided(s) && s !== last;
+
+    let choices = able.filter(isUsable);
+    if (able.some(isAvoided)) {
+      const proven = choices.filter((s) => s.hasResponded);
+      choices = firstNonEmpty(proven, spare.filter(isUsable), choices);
+    }
+    if (choices.length > 0) {
+      return choices[Math.floor(Math.random() * choices.length)]!;
+    }
+    const rest = [...able, ...spare].sort((a, b) => a.failedAt - b.failedAt);
+    return rest.find((s) => !isAvoided(s)) ?? rest[0]!;
+  }
+}
+
+function readTables(
+  document: any,
+  servers: Map<string, Server | undefined>,
+): Map<string, TableLayout> {
+  const byId = new Map<number, TableLayout>();
+  const byName = new Map<string, TableLayout>();
+  for (const table of document.tables) {
+    const layout = new TableLayout(table);
+    byId.set(table.id, layout);
+    byName.set(table.name, layout);
+  }
+  for (const { table, partition, leader } of document.partitions) {
+    byId.get(table)!.leaders[partition] = servers.get(leader);
+  }
+  for (const layout of byId.values()) {
+    if (new Set(layout.leaders).size === 1)
+      layout.onlyLeader = layout.leaders[0];
+  }
+  return byName;
+}
+
+function firstNonEmpty<T>(...lists: T[][]): T[] {
+  return lists.find((list) => list.length > 0) ?? [];
 }

@@ -2,6 +2,7 @@
 // Converts keys, values and durations between JavaScript and the API.
 
 import { InvalidRequest } from './errors.js';
+import { fromUtf8, fromValidUtf8, toUtf8 } from './text.js';
 
 /** A string or bytes; 1 to 1,024 bytes long. */
 export type Key = string | Uint8Array;
@@ -19,10 +20,7 @@ const UNITS: Record<string, number> = {
   h: 36e5,
   d: 864e5,
 };
-const HALF = /\p{Surrogate}/gu; // half of a surrogate pair, without the other half
-const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-const lax = new TextDecoder('utf-8', { ignoreBOM: true });
-const encoder = new TextEncoder();
+const LONE_SURROGATE = /\p{Surrogate}/gu;
 
 /** An item as read from a server. */
 export class Item<T = any> {
@@ -31,10 +29,11 @@ export class Item<T = any> {
   readonly keyBytes: Uint8Array;
   readonly partitionKey: string;
   readonly contentType: string;
-  /** For example "3-1042". Every write gives the item a new version, and none is reused. */
+  /** For example "3-1042". Every write gives the item a new version, and none
+   * is reused. */
   readonly version: string;
   readonly expiresAt?: Date;
-  /** The `indexes` it was written with. Only set by list and query. */
+  /** Its entries in secondary indexes. Not set by `get`. */
   readonly indexes: Record<string, unknown>;
   private decoded?: { value: T };
 
@@ -45,17 +44,17 @@ export class Item<T = any> {
     readonly data = bytesOf(o, 'value'),
   ) {
     this.keyBytes = bytesOf(o, 'key') ?? new Uint8Array();
-    this.key = o.key ?? lax.decode(this.keyBytes);
+    this.key = o.key ?? fromUtf8(this.keyBytes);
     this.partitionKey =
-      o.partition_key ??
-      lax.decode(bytesOf(o, 'partition_key') ?? this.keyBytes);
+      o.partition_key ?? fromUtf8(bytesOf(o, 'partition_key') ?? this.keyBytes);
     this.contentType = o.content_type ?? '';
     this.version = o.version ?? '';
     this.expiresAt = o.expires_at ? new Date(o.expires_at) : undefined;
     this.indexes = o.indexes ?? {};
   }
 
-  /** A string, bytes or parsed JSON, by contentType. Integers beyond 2^53 are bigint. */
+  /** A string, bytes or parsed JSON, by contentType. Integers beyond 2^53 are
+   * bigint. */
   get value(): T {
     this.decoded ??= {
       value: this.data && (decode(this.data, this.contentType) as any),
@@ -65,59 +64,79 @@ export class Item<T = any> {
 }
 
 function bytesOf(o: any, name: string): Uint8Array | undefined {
-  const coded = o[`${name}_base64`];
-  if (coded === undefined)
-    return o[name] === undefined ? undefined : encoder.encode(o[name]);
-  return Uint8Array.from(atob(coded), (c) => c.charCodeAt(0));
+  if (o[name] !== undefined) return toUtf8(o[name]);
+  const base64 = o[`${name}_base64`];
+  if (base64 === undefined) return undefined;
+  return Uint8Array.from(atob(base64), (c) => c.charCodeAt(0));
 }
 
-/** Adds bytes to a JSON object: as a string if they are UTF-8, otherwise as base64. */
+/** Unlike `instanceof`, this also works across realms, as under Jest. */
+function classNameOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice(8, -1);
+}
+
+function isBytes(value: unknown): value is Uint8Array {
+  return (
+    value instanceof Uint8Array ||
+    (ArrayBuffer.isView(value) && classNameOf(value) === 'Uint8Array')
+  );
+}
+
+/** Adds bytes to a JSON object: as a string if they are UTF-8, otherwise as
+ * base64. */
 export function putBytes(
   o: Record<string, unknown>,
   name: string,
   data: Data,
 ): void {
-  if (typeof data === 'string')
-    return void (o[name] = data.replace(HALF, '\ufffd'));
-  try {
-    o[name] = strict.decode(data);
-  } catch {
-    o[`${name}_base64`] = btoa(
-      Array.from(data, (b) => String.fromCharCode(b)).join(''),
-    );
+  if (typeof data === 'string') {
+    o[name] = data.replace(LONE_SURROGATE, '\ufffd');
+    return;
   }
+  const text = fromValidUtf8(data);
+  if (text !== undefined) {
+    o[name] = text;
+    return;
+  }
+  const letters = Array.from(data, (byte) => String.fromCharCode(byte));
+  o[`${name}_base64`] = btoa(letters.join(''));
 }
 
-/** Returns the bytes or text to store, and the content type. Everything except strings and bytes
- * becomes JSON. */
+/** Returns the bytes or text to store, and the content type. Everything except
+ * strings and bytes becomes JSON. */
 export function encode(value: unknown, contentType?: string): [Data, string] {
   if (typeof value === 'string') return [value, contentType ?? TEXT];
   if (value instanceof ArrayBuffer) value = new Uint8Array(value);
-  if (value instanceof Uint8Array)
-    return [value, contentType ?? 'application/octet-stream'];
+  if (isBytes(value)) return [value, contentType ?? 'application/octet-stream'];
   return [toJson(value), contentType ?? 'application/json'];
 }
 
-export function decode(data: Uint8Array, contentType: string): unknown {
-  const kind = contentType.split(';', 1)[0]!.trim().toLowerCase();
-  if (kind === 'application/json' || kind.endsWith('+json'))
-    return fromJson(lax.decode(data));
-  if (!kind.startsWith('text/')) return data;
-  try {
-    return strict.decode(data);
-  } catch {
-    return data; // the content type is wrong
-  }
+/** Returns what values of this content type are decoded as. */
+export function valueKind(contentType: string): 'json' | 'text' | 'bytes' {
+  const type = contentType.split(';', 1)[0]!.trim().toLowerCase();
+  if (type === 'application/json' || type.endsWith('+json')) return 'json';
+  return type.startsWith('text/') ? 'text' : 'bytes';
 }
 
-// JSON allows integers of any size, but JSON.parse and JSON.stringify do not support bigint. So
-// each bigint is passed through them as a string with this prefix.
+export function decode(data: Uint8Array, contentType: string): unknown {
+  const kind = valueKind(contentType);
+  if (kind === 'json') return fromJson(fromUtf8(data));
+  // The content type may be wrong.
+  return kind === 'text' ? (fromValidUtf8(data) ?? data) : data;
+}
+
+// JSON allows integers of any size, but JSON.parse and JSON.stringify do not
+// support bigint. So each bigint is passed through them as a string with this
+// prefix.
 const MARK = `bigint ${Math.random()} `;
 
 export function toJson(value: unknown): string {
   let marked = false;
   const text = JSON.stringify(value, (_, v) => {
-    if (typeof v === 'bigint') return (marked = true) && MARK + v;
+    if (typeof v === 'bigint') {
+      marked = true;
+      return MARK + v;
+    }
     if (typeof v === 'number' && !Number.isFinite(v))
       throw new InvalidRequest(`${v} cannot be stored as JSON`);
     if (typeof v === 'object' && v !== null) checkObject(v);
@@ -130,10 +149,10 @@ export function toJson(value: unknown): string {
     : text;
 }
 
-/** Rejects objects that would not become useful JSON: JSON.stringify returns {} for a Map, a Set or
- * a Promise, and {"0":1} for a typed array. */
+/** Rejects objects that would not become useful JSON: JSON.stringify returns {}
+ * for a Map, a Set or a Promise, and {"0":1} for a typed array. */
 function checkObject(o: object): void {
-  const kind = Object.prototype.toString.call(o).slice(8, -1);
+  const kind = classNameOf(o);
   if (kind === 'Object' || kind === 'Array') return;
   if (ArrayBuffer.isView(o) || JSON.stringify(o) === '{}') {
     throw new InvalidRequest(
@@ -158,17 +177,18 @@ export function fromJson(text: string): any {
   );
 }
 
-/** Rejects invalid text, because different keys would become the same in UTF-8. */
-function whole(text: string): string {
-  if (text.search(HALF) < 0) return text;
+/** Rejects invalid text, because different keys would become the same in
+ * UTF-8. */
+function checkWellFormed(text: string): string {
+  if (text.search(LONE_SURROGATE) < 0) return text;
   const why =
     'contains half of a surrogate pair: use whole characters, or bytes';
   throw new InvalidRequest(`the text ${JSON.stringify(text)} ${why}`);
 }
 
 export function keyBytes(key: Key): Uint8Array {
-  const data = typeof key === 'string' ? encoder.encode(whole(key)) : key;
-  if (!(data instanceof Uint8Array) || data.length < 1 || data.length > 1024) {
+  const data = typeof key === 'string' ? toUtf8(checkWellFormed(key)) : key;
+  if (!isBytes(data) || data.length < 1 || data.length > 1024) {
     throw new InvalidRequest(
       'a key is a string or Uint8Array of 1 to 1024 bytes',
     );
@@ -180,9 +200,8 @@ const hex = (b: number) => (b + 256).toString(16).slice(1);
 
 /** Percent-encodes a value. */
 export function escape(value: unknown): string {
-  if (value instanceof Uint8Array)
-    return value.reduce((text, b) => text + '%' + hex(b), '');
-  return encodeURIComponent(whole(String(value)));
+  if (isBytes(value)) return value.reduce((text, b) => text + '%' + hex(b), '');
+  return encodeURIComponent(checkWellFormed(String(value)));
 }
 
 export function milliseconds(duration: Duration): number {
@@ -193,6 +212,10 @@ export function milliseconds(duration: Duration): number {
     );
   }
   return Number(count) * UNITS[unit]!;
+}
+
+export function durationOf(ms: number): Duration {
+  return `${Math.max(1, Math.ceil(ms))}ms`;
 }
 
 export function ttlText(ttl?: Duration | 'none'): string | undefined {

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: MIT
+import { KvsError, Unavailable } from './errors.js';
+import type { Operation } from './operation.js';
+import { Reply } from './reply.js';
+import { Request } from './request.js';
+import type { Table } from './table.js';
+import { query } from './values.js';
+
+/** How many requests with an unknown outcome a client remembers. */
+const UNRESOLVED_MAX = 10_000;
+
+interface Options {
+  key?: string;
+  atomic?: boolean;
+  /** The operations are unrelated writes: one that is not possible at the
+   * moment fails instead of delaying the others. */
+  shared?: boolean;
+}
+
+/** One request, and what its attempts have revealed about each operation. */
+export class BatchRequest {
+  private readonly request: Request;
+  private readonly successes = new Map<number, unknown>();
+  private readonly failures = new Map<number, Reply>();
+
+  constructor(
+    private readonly table: Table,
+    private readonly operations: Operation[],
+    private readonly options: Options,
+  ) {
+    const { acks } = table.options;
+    const parameters = query({ acks, atomic: options.atomic || undefined });
+    this.request = new Request('POST', `${table.path}/batch${parameters}`, {
+      headers: [['Content-Type', 'application/x-ndjson']],
+      body: operations.map(({ line }) => line).join(''),
+      routingKey: operations[0]!.routingKey,
+      keyed: true,
+      key: options.key,
+      parse: (reply) => this.parse(reply),
+    });
+  }
+
+  /** Sets the result of each operation, within `left` ms. Resolves to the error
+   * of the whole request, if any. */
+  async send(left = this.table.timeout): Promise<KvsError | undefined> {
+    let error: KvsError | undefined;
+    try {
+      await this.table.call(this.request, left);
+    } catch (e) {
+      if (!(e instanceof KvsError)) throw e;
+      error = this.withKey(e);
+    }
+    this.operations.forEach((operation, index) => {
+      const failure = this.failures.get(index);
+      if (this.successes.has(index)) {
+        operation.result = this.successes.get(index);
+      } else if (!failure) {
+        operation.result = error;
+      } else if (failure.code === 'not_found' && operation.kind !== 'put') {
+        operation.result = operation.kind === 'get' ? null : false;
+      } else {
+        operation.result = this.errorOf(index, failure);
+      }
+    });
+    return error;
+  }
+
+  /** Sets the results if an earlier request has failed. */
+  skip(error: KvsError): void {
+    // With a key, an earlier call may have applied these operations.
+    if (this.options.key === undefined) {
+      error = new Unavailable(
+        `not sent, because an operation before it failed: ${error.message}`,
+        { code: 'not_sent', outcome: 'not_applied' },
+      );
+    }
+    for (const operation of this.operations) operation.result = error;
+  }
+
+  /** Returns the error of the operation that made an atomic batch fail. */
+  cause(): KvsError | undefined {
+    for (const [index, failure] of this.failures) {
+      const isGet = this.operations[index]!.kind === 'get';
+      if (failure.code !== 'conflict' && !(isGet && failure.status === 404)) {
+        return this.errorOf(index, failure);
+      }
+    }
+    return undefined;
+  }
+
+  private parse(reply: Reply): Reply | undefined {
+    const text = reply.text.trimEnd().replaceAll('\n', ',');
+    const lines: any[] = JSON.parse(`[${text}]`);
+    if (lines.length !== this.operations.length) {
+      throw new Error('there is no result for each operation');
+    }
+    lines.forEach((line, index) => {
+      // Whatever happens to a retry, it was applied.
+      if (this.successes.has(index)) return;
+      if (line.status < 400) {
+        this.successes.set(index, this.operations[index]!.parseSuccess(line));
+        this.failures.delete(index);
+        return;
+      }
+      const failure = Reply.fromFailedLine(line, reply);
+      const earlier = this.failures.get(index);
+      failure.doubt = Boolean(earlier?.doubt || earlier?.isAmbiguous);
+      this.failures.set(index, failure);
+    });
+    // If one operation is worth retrying, all are sent again under the same
+    // key.
+    const doubt = this.request.doubt || reply.doubt;
+    return [...this.failures.values()]
+      .filter((failure) => failure.status >= 500 && failure.isTransient)
+      .find((f) => !this.options.shared || f.outcome(doubt) !== 'not_applied');
+  }
+
+  private errorOf(index: number, failure: Reply): KvsError {
+    const { kind } = this.operations[index]!;
+    const isSingle = this.options.shared || this.operations.length === 1;
+    const what = `${kind}${isSingle ? '' : ` #${index}`} in ${this.table.name}`;
+    const outcome =
+      kind === 'get' ? undefined : failure.outcome(this.request.doubt);
+    return this.withKey(failure.error(what, outcome));
+  }
+
+  /** To repeat one operation, the whole request must be repeated: otherwise
+   * servers do not recognize the repeat. */
+  private withKey(error: KvsError): KvsError {
+    const { key } = this.request;
+    const { unresolved } = this.table.session;
+    if (error.outcome === 'unknown' || this.operations.length === 1) {
+      error.idempotencyKey = key;
+    }
+    if (error.outcome === 'unknown' && key !== undefined) {
+      unresolved.set(key, this.operations);
+      const [oldest] = unresolved.keys();
+      if (unresolved.size > UNRESOLVED_MAX) unresolved.delete(oldest!);
+    }
+    return error;
+  }
+}

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: MIT
+// Fetches the cluster map: before the first request, and again when a response
+// suggests that there is a newer one.
+
+import type { Scope } from './cancel.js';
+import type { ClusterMap } from './map.js';
+import { NO_PROBLEM_DOCUMENT, type Reply } from './reply.js';
+import type { Server } from './server.js';
+import { now, type Header, type Transport } from './transport.js';
+
+const RESPONSE_MS_MAX = 3000;
+/** How long a server may wait for a newer map. */
+const WAIT_MS_MAX = 2000;
+const SIGNS_OF_CHANGE = [0, 421, 502, 503];
+
+/** All calls share one request for the map, which runs in the background. */
+export class MapLoader {
+  private isStale = false;
+  private loading?: Promise<void>;
+
+  constructor(
+    private readonly map: ClusterMap,
+    private readonly transport: Transport,
+    private readonly headers: Header[],
+    private readonly tryTimeout: number,
+    private readonly clientScope: Scope,
+  ) {}
+
+  /** Notes whether a response suggests that the map is outdated. */
+  observe(reply: Reply): void {
+    const version = Number(reply.headers['kvs-map-version'] ?? 0);
+    this.isStale ||=
+      version > this.map.version || SIGNS_OF_CHANGE.includes(reply.status);
+  }
+
+  /** Fetches the map if that is due. Returns a promise only if there is no map
+   * yet; it resolves by `deadline`, because calls also work without one. */
+  refresh(deadline: number, scope: Scope): Promise<void> | undefined {
+    if (this.map.version === 0)
+      return scope.sleep(deadline - now(), this.load(0));
+    if (this.isStale) void this.load(0);
+    return undefined;
+  }
+
+  /** Waits before a retry. A new map ends the pause. */
+  async pause(ms: number, scope: Scope): Promise<void> {
+    const end = now() + ms;
+    const { version } = this.map;
+    await scope.sleep(ms, this.load(Math.min(ms, WAIT_MS_MAX)));
+    if (this.map.version === version) await scope.sleep(end - now());
+  }
+
+  private load(wait: number): Promise<void> {
+    this.loading ??= this.askServers(wait).finally(() => {
+      this.loading = undefined;
+    });
+    return this.loading;
+  }
+
+  private async askServers(wait: number): Promise<void> {
+    const { map } = this;
+    const asked = new Set<Server>();
+    this.isStale = false;
+    while (!this.clientScope.reason) {
+      const candidates = [...map.servers.values()]
+        .filter((s) => (s.isMetadata || !s.isStorage) && !s.hasNoMap)
+        .filter((s) => s.avoidUntil <= now() && !asked.has(s));
+      const server = candidates.find((s) => s === map.source) ?? candidates[0];
+      if (!server) break;
+      asked.add(server);
+      // An invalid document is no map.
+      if (await this.ask(server, wait).catch(() => false)) {
+        map.source = server;
+        return;
+      }
+    }
+    map.source = undefined;
+  }
+
+  /** Resolves to whether the server has the map. */
+  private async ask(server: Server, wait: number): Promise<boolean> {
+    const { version } = this.map;
+    const query = version ? `?after=${version}&wait=${Math.round(wait)}ms` : '';
+    const reply = await this.get(server, `/v1/metadata${query}`, wait);
+    const isRefusal = reply.status === 404 || reply.status === 421;
+    if (reply.status === 200) {
+      this.map.update(JSON.parse(reply.text), server);
+    } else if (isRefusal && reply.code !== NO_PROBLEM_DOCUMENT) {
+      // A storage server: its response or its settings name a metadata server.
+      server.hasNoMap = true;
+      if (!this.map.learn(reply.problem.leader)) {
+        this.readSettings(await this.get(server, '/v1/plugins', 0));
+      }
+    }
+    return reply.status === 200 || reply.status === 304;
+  }
+
+  private readSettings(reply: Reply): void {
+    const { plugins } = JSON.parse(reply.text);
+    const { options } = plugins.find(({ name }: any) => name === 'storage');
+    const { value } = options.find(({ name }: any) => name === 'metadata');
+    for (const address of value) this.map.learn(address);
+  }
+
+  private async get(
+    server: Server,
+    path: string,
+    wait: number,
+  ): Promise<Reply> {
+    const reply = await this.transport.exchange({
+      url: server.url,
+      verb: 'GET',
+      path,
+      headers: this.headers,
+      repeatable: true,
+      deadline: now() + wait + Math.min(RESPONSE_MS_MAX, this.tryTimeout),
+      scope: this.clientScope,
+    });
+    server.record(reply, now());
+    return reply;
+  }
+}

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: MIT
+import {
+  fromJson,
+  Item,
+  keyBytes,
+  putBytes,
+  toJson,
+  type Data,
+  type Key,
+} from './values.js';
+
+export type Kind = 'get' | 'put' | 'delete' | 'touch' | 'add';
+
+/** An operation on an item, on its own or in a batch. */
+export class Operation {
+  /** The result of the operation, or the error it failed with. */
+  result?: any;
+  readonly routingKey: Uint8Array;
+  private encoded?: string;
+
+  constructor(
+    readonly kind: Kind,
+    readonly key: Key,
+    readonly partitionKey: Key | undefined,
+    /** Its other members in a line of a batch. */
+    readonly members: Record<string, any> = {},
+    readonly value?: Data,
+  ) {
+    const bytes = keyBytes(key);
+    this.routingKey =
+      partitionKey === undefined ? bytes : keyBytes(partitionKey);
+  }
+
+  /** Whether the API has this operation only in batches. */
+  get needsBatch(): boolean {
+    const { kind, members } = this;
+    if (kind === 'touch' || kind === 'add') return true;
+    return Boolean(members.indexes || members.expires_at);
+  }
+
+  get line(): string {
+    if (this.encoded) return this.encoded;
+    const line: Record<string, unknown> = { op: this.kind, ...this.members };
+    putBytes(line, 'key', this.key);
+    if (this.partitionKey) putBytes(line, 'partition_key', this.partitionKey);
+    if (this.value !== undefined) putBytes(line, 'value', this.value);
+    const mayHaveBigint = this.kind === 'add' || this.members.indexes;
+    this.encoded = `${mayHaveBigint ? toJson(line) : JSON.stringify(line)}\n`;
+    return this.encoded;
+  }
+
+  /** Returns the result that a line of the response contains. */
+  parseSuccess(line: any): unknown {
+    switch (this.kind) {
+      case 'get':
+        return new Item(line.item);
+      case 'put':
+        return line.version;
+      case 'add':
+        return fromJson(line.value);
+      default:
+        return true;
+    }
+  }
+}

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: MIT
+// The options of the public methods.
+
+import type { Duration, Key } from './values.js';
+
+export interface ConnectOptions {
+  /** API token, if the servers require one. */
+  token?: string;
+  /** Timeout of a call, including retries. Default 10s. */
+  timeout?: Duration;
+  /** Timeout of a single attempt. Default: a third of `timeout`. */
+  tryTimeout?: Duration;
+  /** Limits retries, to protect a cluster in trouble: this many per second,
+   * plus one for every five calls. Default 10. */
+  retriesPerSecond?: number;
+  /** Maximum size of a response in bytes. Default 64 MiB. */
+  maxAnswer?: number;
+}
+
+export interface CallOptions {
+  /** Ends the call at once if it is aborted. The error has the code
+   * "interrupted", and says whether a write may have been applied. */
+  signal?: AbortSignal;
+}
+
+/** Options for all calls made with a Table. */
+export interface TableOptions extends CallOptions {
+  /** Default: the client's timeout. */
+  timeout?: Duration;
+  /** "uncommitted" returns the leader's latest value even if it is not
+   * replicated yet. "any" reads from any replica: slightly stale, but works
+   * without a leader. */
+  read?: 'committed' | 'uncommitted' | 'any';
+  /** What a write waits for. Default: the table's setting. */
+  acks?: 'none' | 'leader' | 'all';
+}
+
+export interface TableSettings {
+  /** An existing table is no error, and needs no administrator's token. It
+   * keeps its settings, even if they differ from these. The result shows them;
+   * `request('PATCH', '/v1/tables/orders', { ttl: '1h' })` changes them. */
+  ifAbsent?: boolean;
+  /** Secondary indexes, with the path of the indexed member in JSON values: `{
+   * customer: '/customer', total: '/total:number' }`. With the path '', `put`
+   * specifies the values to index. */
+  indexes?: Record<string, string>;
+  /** Time to live of items that are written without a ttl. */
+  ttl?: Duration | 'none';
+  partitions?: number;
+  replication_factor?: number;
+  min_in_sync_replicas?: number;
+  /** Any other member of POST /v1/tables. */
+  [setting: string]: unknown;
+}
+
+export interface Named {
+  /** Items with the same partition key are stored in the same partition. It is
+   * part of the item's identity. */
+  partitionKey?: Key;
+}
+
+export interface WriteOptions extends Named {
+  /** From an OutcomeUnknown error: repeats that write safely. */
+  idempotencyKey?: string;
+}
+
+export interface VersionOptions extends WriteOptions {
+  /** Write only if the item still has this version, otherwise reject with
+   * ConditionFailed. */
+  ifVersion?: string;
+}
+
+export interface TouchOptions extends WriteOptions {
+  /** Default: the table's setting. */
+  ttl?: Duration | 'none';
+}
+
+export interface PutOptions extends VersionOptions, TouchOptions {
+  /** Write only if the item does not exist, otherwise reject with
+   * ConditionFailed. */
+  ifAbsent?: boolean;
+  /** Values for indexes without a path: `{ tag: 'red' }` or `{ tag: ['red',
+   * 'big'] }`. */
+  indexes?: Record<string, string | number | (string | number)[]>;
+  contentType?: string;
+}
+
+export type UpdateOptions = Pick<
+  PutOptions,
+  'ttl' | 'indexes' | 'contentType' | 'partitionKey'
+>;
+
+export interface ListOptions extends Named, CallOptions {
+  /** First key, or first value of the index. */
+  start?: Key | number | bigint;
+  /** End of the range, exclusive. */
+  end?: Key | number | bigint;
+  /** false: keys and versions only. */
+  values?: boolean;
+  pageSize?: number;
+}
+
+export interface QueryOptions extends ListOptions {
+  /** Only items with this value. */
+  eq?: Key | number | bigint;
+  descending?: boolean;
+}
+
+export interface WaitOptions extends Named, CallOptions {
+  /** The version you have: waits until the item has a different one or is
+   * deleted. "*" waits until it is deleted. */
+  version?: string;
+  /** Default 30s. */
+  timeout?: Duration;
+}
+
+export interface WatchOptions extends CallOptions {
+  /** Continue after the cursor of an earlier watch. "start" begins with all
+   * existing items. Default: only new changes. */
+  after?: string;
+  /** false: keys and versions only. */
+  values?: boolean;
+}
+
+export interface LockOptions extends CallOptions {
+  /** The lock expires after this time unless it is renewed, which happens
+   * automatically. Default 15s. */
+  ttl?: Duration;
+  /** How long to wait for the lock before rejecting with ConditionFailed.
+   * Default: no limit. */
+  wait?: Duration;
+  /** Stored in the lock's item, for example to show who holds the lock. */
+  value?: unknown;
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: MIT
+// A request, independent of the server it is sent to.
+
+import { InvalidRequest } from './errors.js';
+import type { Reply } from './reply.js';
+import type { Header } from './transport.js';
+import type { Data } from './values.js';
+
+/** Limit of one long poll in ms, so that a dead server is noticed. */
+export const LONG_POLL_MAX = 30_000;
+
+const ITEM_PATH =
+  /^\/v1\/(?:tables\/([^/]+)\/(?:items|indexes|batch|backup|changes)\b|restore\b)/;
+
+/** Reads a successful response, and throws if it is invalid. For a batch, it
+ * may return the failure of an operation, which then decides whether to
+ * retry. */
+export type Parser = (reply: Reply) => Reply | void;
+
+export interface RequestOptions {
+  headers?: Header[];
+  body?: Data;
+  /** The partition key; undefined if any storage server will do. */
+  routingKey?: Uint8Array;
+  /** Send an Idempotency-Key: `key` if set, otherwise a new one. */
+  keyed?: boolean;
+  key?: string;
+  /** Safe to send twice, even without a key. */
+  repeatable?: boolean;
+  /** For long polls: how long the server may wait, in ms, before the
+   * timeout. */
+  wait?: number;
+  parse?: Parser;
+}
+
+/** What to send, and what is known about it across attempts. */
+export class Request {
+  /** The table that the path names; undefined for requests about the
+   * cluster. */
+  readonly table?: string;
+  readonly isWrite: boolean;
+  readonly repeatable: boolean;
+  key?: string;
+  /** An attempt, or an earlier call with the same key, may have been
+   * applied. */
+  doubt: boolean;
+
+  constructor(
+    readonly verb: string,
+    readonly path: string,
+    readonly options: RequestOptions = {},
+  ) {
+    const match = ITEM_PATH.exec(path);
+    this.table = match ? (match[1] ?? '') : undefined;
+    this.isWrite = verb !== 'GET' && verb !== 'HEAD';
+    this.repeatable = !this.isWrite || !!(options.keyed || options.repeatable);
+    this.key = options.key;
+    this.doubt = options.key !== undefined;
+    options.headers?.forEach(checkHeader);
+    if (options.key !== undefined)
+      checkHeader(['Idempotency-Key', options.key]);
+  }
+
+  /** Returns the path of an attempt for which the server may wait `ms`. */
+  pathWithWait(ms: number): string {
+    if (!this.options.wait) return this.path;
+    const separator = this.path.includes('?') ? '&' : '?';
+    return `${this.path}${separator}wait=${Math.round(ms)}ms`;
+  }
+
+  toString(): string {
+    return `${this.verb} ${this.path.split('?', 1)[0]}`;
+  }
+}
+
+export function checkHeader([name, value]: Header): void {
+  if (!/^[ -~]*$/.test(value)) {
+    throw new InvalidRequest(`the ${name} is not one line of ASCII`);
+  }
+}
+
+/** Returns a parser for pages: a list of this name, and the next cursor. */
+export function pageParser(
+  Element: new (json: any) => unknown,
+  name: string,
+): Parser {
+  return (reply) => {
+    const page = JSON.parse(reply.text);
+    const elements = page[name].map((json: any) => new Element(json));
+    reply.value = { elements, next: page.next };
+  };
+}

@@ -1,0 +1,233 @@
+// SPDX-License-Identifier: MIT
+// A call with all its attempts; sdk/client/protocol.md has the rules.
+
+import { Cancellation, Scope } from './cancel.js';
+import { MapLoader } from './discovery.js';
+import { KeyGenerator } from './keys.js';
+import { ClusterMap, type Route } from './map.js';
+import type { Operation } from './operation.js';
+import type { ConnectOptions } from './options.js';
+import { NO_PROBLEM_DOCUMENT, Reply } from './reply.js';
+import { checkHeader, type Request } from './request.js';
+import { Retry, RetryBudget } from './retry.js';
+import type { Server } from './server.js';
+import { now, type Header, type Transport } from './transport.js';
+import { milliseconds } from './values.js';
+
+/** Longer timeouts are shortened, because timers have a limit. */
+export const TIMER_MS_MAX = 86_400_000;
+const DIRECT: Header = ['KVS-Route', 'direct'];
+
+/** The state of a call across its attempts. */
+interface Call {
+  request: Request;
+  scope: Scope;
+  headers?: Header[];
+  /** Until then, servers may wait for a change. */
+  waitUntil: number;
+  deadline: number;
+  tryTimeout: number;
+  /** The server of the latest attempt. */
+  server?: Server;
+  /** The leader that a response has named. */
+  redirect?: Server;
+}
+
+/** The state of a client. */
+export class Session {
+  readonly map: ClusterMap;
+  readonly timeout: number;
+  /** The operations of requests with an unknown outcome, by idempotency key. */
+  readonly unresolved = new Map<string, Operation[]>();
+  private readonly closing = new Cancellation();
+  readonly scope = new Scope([this.closing]);
+  private readonly tryTimeout?: number;
+  private readonly headers: Header[] = [];
+  private readonly keys = new KeyGenerator();
+  private readonly budget: RetryBudget;
+  private readonly loader: MapLoader;
+
+  constructor(
+    readonly transport: Transport,
+    endpoints: string[],
+    options: ConnectOptions,
+  ) {
+    const {
+      token,
+      timeout = '10s',
+      tryTimeout,
+      retriesPerSecond = 10,
+    } = options;
+    this.map = new ClusterMap(endpoints);
+    this.timeout = milliseconds(timeout);
+    this.tryTimeout = tryTimeout && milliseconds(tryTimeout);
+    this.budget = new RetryBudget(retriesPerSecond);
+    if (token !== undefined) {
+      this.headers.push(['Authorization', `Bearer ${token}`]);
+    }
+    this.headers.forEach(checkHeader);
+    this.loader = new MapLoader(
+      this.map,
+      transport,
+      this.headers,
+      this.tryTimeout ?? this.timeout / 3,
+      this.scope,
+    );
+  }
+
+  close(): void {
+    this.closing.cancel('closed');
+    this.transport.close();
+  }
+
+  /** Resolves to a successful response, or rejects with a KvsError. `left` is
+   * for requests of a call that has already used a part of its timeout. */
+  async call(
+    request: Request,
+    scope: Scope,
+    timeout: number,
+    left = timeout,
+  ): Promise<Reply> {
+    const waitUntil = now() + (request.options.wait ?? 0);
+    const deadline = waitUntil + Math.min(left, TIMER_MS_MAX);
+    const tryTimeout = this.tryTimeout ?? timeout / 3;
+    const call: Call = { request, scope, waitUntil, deadline, tryTimeout };
+    const retry = new Retry(this.budget, deadline);
+    this.budget.earn();
+    for (;;) {
+      const firstMap = this.loadMap(scope, timeout, deadline);
+      if (firstMap && !call.redirect) await firstMap;
+      const reply = await this.attempt(call);
+      const verdict = this.examine(call, reply);
+      if (verdict.ok) return reply;
+      const maySendAgain = request.repeatable || !request.doubt;
+      const pause = maySendAgain
+        ? retry.pause(verdict, call.redirect !== undefined, now())
+        : undefined;
+      if (pause) await this.loader.pause(pause, scope);
+      if (pause === undefined || now() >= deadline)
+        return conclude(request, reply);
+    }
+  }
+
+  /** Returns a promise if there is no map yet. It takes at most the time of one
+   * attempt. */
+  loadMap(
+    scope: Scope,
+    timeout: number,
+    deadline: number,
+  ): Promise<void> | undefined {
+    const limit =
+      now() + Math.min(this.tryTimeout ?? timeout / 3, TIMER_MS_MAX);
+    return this.loader.refresh(Math.min(deadline, limit), scope);
+  }
+
+  private async attempt(call: Call): Promise<Reply> {
+    const { request, scope, deadline } = call;
+    const last = call.server;
+    // Long polls take no slot, so that they cannot hold up other calls.
+    const needsSlot = !request.options.wait;
+    let chosenAt = now();
+    let route = call.redirect
+      ? { server: call.redirect, direct: true }
+      : this.map.choose(request, last, chosenAt);
+    while (needsSlot && !route.server.slots.tryAcquire()) {
+      call.server = route.server;
+      if (!(await route.server.slots.wait(deadline, scope))) {
+        return notSent(call, 'no connection became free in time');
+      }
+      if (route.server.failedAt <= chosenAt) break;
+      route.server.slots.release(); // it has failed in the meantime
+      chosenAt = now();
+      route = this.map.choose(request, last, chosenAt);
+    }
+    call.server = route.server;
+    try {
+      if (scope.reason || now() >= deadline) {
+        return notSent(call, 'no response in time');
+      }
+      const reply = await this.send(call, route);
+      route.server.record(reply, now());
+      return reply;
+    } finally {
+      if (needsSlot) route.server.slots.release();
+    }
+  }
+
+  private send(call: Call, { server, direct }: Route): Promise<Reply> {
+    const { request, scope } = call;
+    const headers = (call.headers ??= this.makeHeaders(request));
+    const wait = Math.max(0, call.waitUntil - now());
+    return this.transport.exchange({
+      url: server.url,
+      verb: request.verb,
+      path: request.pathWithWait(wait),
+      headers: direct ? [...headers, DIRECT] : headers,
+      body: request.options.body,
+      repeatable: request.repeatable,
+      deadline: Math.min(call.deadline, now() + wait + call.tryTimeout),
+      scope,
+    });
+  }
+
+  /** Returns what all attempts have in common. Older servers take the map
+   * version for a part of the request, which must not change under one key. */
+  private makeHeaders(request: Request): Header[] {
+    const { table, options } = request;
+    const headers = [...this.headers, ...(options.headers ?? [])];
+    if (table !== undefined) {
+      headers.push(['KVS-Map-Version', String(this.map.version)]);
+    }
+    if (options.keyed) {
+      const layout = this.map.tables.get(table);
+      request.key ??= this.keys.generate(layout, options.routingKey);
+      headers.push(['Idempotency-Key', request.key]);
+    }
+    return headers;
+  }
+
+  /** Learns from a reply, and returns the one that decides whether to retry. */
+  private examine(call: Call, reply: Reply): Reply {
+    const { request } = call;
+    let verdict = reply;
+    reply.endpoint = call.server!.url;
+    this.loader.observe(reply);
+    if (reply.ok) {
+      try {
+        verdict = request.options.parse?.(reply) ?? reply;
+      } catch (e) {
+        reply.reject(e as Error);
+      }
+    } else if (request.table !== undefined && isMisdirected(reply)) {
+      call.server!.recordNoItems(now());
+      reply.status = 421;
+    }
+    request.doubt ||= request.isWrite && (reply.doubt || verdict.isAmbiguous);
+    call.redirect =
+      verdict.status === 421
+        ? this.map.learn(verdict.problem.leader)
+        : undefined;
+    return verdict;
+  }
+}
+
+/** Whether a 404 says nothing about the item, because it comes from a server
+ * that stores no items or is not kvs. */
+function isMisdirected(reply: Reply): boolean {
+  return (
+    reply.status === 404 &&
+    !reply.headers['kvs-partition'] &&
+    ['resource_not_found', NO_PROBLEM_DOCUMENT].includes(reply.code)
+  );
+}
+
+function notSent({ scope, server }: Call, why: string): Reply {
+  if (scope.reason) return Reply.cancelled(scope.reason, false);
+  return Reply.missing(`${server!.url}: ${why}`, false);
+}
+
+function conclude(request: Request, reply: Reply): Reply {
+  if (reply.ok) return reply; // a batch in which some operations have failed
+  const outcome = request.isWrite ? reply.outcome(request.doubt) : undefined;
+  throw reply.error(String(request), outcome, request.key);
+}

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: MIT
+// Lets writes to the same server that are made in the same turn of the event
+// loop share a request.
+
+import { BatchRequest } from './batch-request.js';
+import { splitBySize } from './batch.js';
+import type { KvsError } from './errors.js';
+import type { Operation } from './operation.js';
+import type { Server } from './server.js';
+import type { Table } from './table.js';
+import { now } from './transport.js';
+
+const afterTurn: (callback: () => void) => unknown =
+  globalThis.setImmediate ?? setTimeout;
+
+interface Group {
+  writes: Operation[];
+  /** Resolves to what `write` resolves to. */
+  done: Promise<boolean>;
+}
+
+export class WriteSharing {
+  private readonly open = new Map<Server, Group>();
+
+  constructor(private readonly table: Table) {}
+
+  /** Sends a write together with others, and sets its result. Resolves to false
+   * instead if there are no others. */
+  write(leader: Server, operation: Operation): Promise<boolean> {
+    let group = this.open.get(leader);
+    if (!group) {
+      const writes: Operation[] = [];
+      group = { writes, done: this.gatherAndSend(leader, writes) };
+      this.open.set(leader, group);
+    }
+    group.writes.push(operation);
+    return group.done;
+  }
+
+  private async gatherAndSend(
+    leader: Server,
+    writes: Operation[],
+  ): Promise<boolean> {
+    await new Promise<void>((resolve) => afterTurn(resolve));
+    this.open.delete(leader);
+    if (writes.length === 1) return false;
+    let deadline = now() + this.table.timeout;
+    let error: KvsError | undefined;
+    for (const some of splitBySize(writes)) {
+      const request = new BatchRequest(this.table, some, { shared: true });
+      if (error) {
+        request.skip(error);
+        continue;
+      }
+      error = await request.send(deadline - now());
+      deadline = now() + this.table.timeout;
+    }
+    return true;
+  }
+}

@@ -1,0 +1,450 @@
+// SPDX-License-Identifier: MIT
+import { BatchRequest } from './batch-request.js';
+import { Batch } from './batch.js';
+import type { Scope } from './cancel.js';
+import { ConditionFailed, KvsError, NotFound, Unavailable } from './errors.js';
+import { Lock } from './lock.js';
+import { Operation } from './operation.js';
+import type {
+  CallOptions,
+  ListOptions,
+  LockOptions,
+  Named,
+  PutOptions,
+  QueryOptions,
+  TableOptions,
+  TouchOptions,
+  UpdateOptions,
+  VersionOptions,
+  WaitOptions,
+  WatchOptions,
+  WriteOptions,
+} from './options.js';
+import type { Reply } from './reply.js';
+import { LONG_POLL_MAX, pageParser, Request } from './request.js';
+import type { Session } from './session.js';
+import { WriteSharing } from './share.js';
+import { now, type Header } from './transport.js';
+import { encodeLike, inherit } from './update.js';
+import {
+  encode,
+  escape,
+  fromJson,
+  Item,
+  keyBytes,
+  milliseconds,
+  putBytes,
+  query,
+  type Duration,
+  type Key,
+} from './values.js';
+import { Watch } from './watch.js';
+
+/** Larger values are sent in a request of their own. */
+const SHARED_SIZE_MAX = 64 << 10;
+
+interface ItemRequestOptions {
+  /** The idempotency key. */
+  key?: string;
+  /** The version that the item must no longer have. */
+  unless?: string;
+  wait?: number;
+  /** Get the item as JSON, with all that it has. */
+  envelope?: boolean;
+}
+
+/** The items of one table. Keys are strings or bytes. Values are strings, a
+ * Uint8Array, or anything JSON can represent; integers beyond 2^53 are
+ * bigint. */
+export class Table<T = any> {
+  /** @internal */
+  readonly path: string;
+  private readonly sharing: WriteSharing;
+
+  /** @internal */
+  constructor(
+    /** @internal */
+    readonly session: Session,
+    readonly name: string,
+    /** @internal */
+    readonly options: TableOptions,
+    /** @internal */
+    readonly timeout: number,
+    /** @internal */
+    readonly scope: Scope,
+  ) {
+    this.path = `/v1/tables/${name}`;
+    this.sharing = new WriteSharing(this);
+  }
+
+  /** Resolves to the item, or null if it does not exist. */
+  async get(
+    key: Key,
+    options: Named & CallOptions = {},
+  ): Promise<Item<T> | null> {
+    const operation = new Operation('get', key, options.partitionKey);
+    const reply = await this.withSignal(options.signal).sendAlone(operation);
+    return makeItem(reply, operation);
+  }
+
+  /** Waits until the item exists, or with `version` until it changes or is
+   * deleted. After that, or when the timeout is over, resolves to what `get`
+   * resolves to. */
+  async wait(key: Key, options: WaitOptions = {}): Promise<Item<T> | null> {
+    const { version, timeout = '30s', partitionKey, signal } = options;
+    const table = this.withSignal(signal);
+    const operation = new Operation('get', key, partitionKey);
+    const end = now() + milliseconds(timeout);
+    for (let began = now(); began < end; began = now()) {
+      const wait = Math.min(LONG_POLL_MAX, end - began);
+      const reply = await table.sendAlone(operation, { unless: version, wait });
+      const hasChanged = reply ? reply.status !== 304 : Boolean(version);
+      if (hasChanged) return makeItem(reply, operation);
+      // A server that responds at once is too old to support `wait`.
+      if (now() < Math.min(end, began + 1000)) await table.scope.sleep(200);
+    }
+    return makeItem(await table.sendAlone(operation), operation);
+  }
+
+  /** Writes the item and resolves to its version. */
+  async put(
+    key: Key,
+    value: T,
+    options: PutOptions & CallOptions = {},
+  ): Promise<string> {
+    return this.write(this.batch().put(key, value, options), options);
+  }
+
+  /** Changes an item that others may change at the same time. Resolves to the
+   * new value.
+   *
+   * `change` receives what `get` resolves to, and returns the new value, or
+   * null to write nothing. It is called again if the item has changed in the
+   * meantime.
+   *
+   * The item keeps its content type, index entries and deadline, unless they
+   * are given here. A table with a ttl extends the deadline, as with every
+   * write. */
+  async update(
+    key: Key,
+    change: (item: Item<T> | null) => T | null,
+    options: UpdateOptions & CallOptions = {},
+  ): Promise<T | null> {
+    const table = this.withSignal(options.signal);
+    const read = new Operation('get', key, options.partitionKey);
+    const giveUpAt = now() + (this.timeout * 2) / 3;
+    let deadline = now() + this.timeout;
+    for (;;) {
+      const reply = await table
+        .withTimeout(deadline - now())
+        .sendAlone(read, { envelope: true });
+      const old = reply ? new Item<T>(reply.value) : null;
+      const began = now();
+      const value = change(old);
+      deadline += now() - began;
+      if (value === null) return null;
+      const [data, contentType] =
+        old && options.contentType === undefined
+          ? encodeLike(old, value)
+          : encode(value, options.contentType);
+      const write = this.batch().put(key, data, {
+        ...options,
+        contentType,
+        ifAbsent: !old,
+        ifVersion: old?.version,
+      });
+      if (reply) {
+        const tableTtl = this.session.map.tables.get(this.name)?.ttl ?? 0;
+        inherit(write.operations[0]!, reply.value, tableTtl);
+      }
+      try {
+        await table.withTimeout(deadline - now()).write(write, {});
+        return value;
+      } catch (e) {
+        // After giveUpAt, there is too little time for another round.
+        if (!(e instanceof ConditionFailed) || now() > giveUpAt) throw e;
+      }
+    }
+  }
+
+  /** Deletes the item. Resolves to false if it did not exist. */
+  async delete(
+    key: Key,
+    options: VersionOptions & CallOptions = {},
+  ): Promise<boolean> {
+    return this.write(this.batch().delete(key, options), options);
+  }
+
+  /** Sets a new time to live. Resolves to false if the item does not exist. */
+  async touch(
+    key: Key,
+    ttl?: Duration | 'none',
+    options: WriteOptions & CallOptions = {},
+  ): Promise<boolean> {
+    return this.write(this.batch().touch(key, ttl, options), options);
+  }
+
+  /** Increments a counter and resolves to the new value. A missing item counts
+   * as 0; `ttl` only applies if the item is created. Retries do not count
+   * twice. If `by` is a bigint, so is the result. */
+  add(
+    key: Key,
+    by: bigint,
+    options?: TouchOptions & CallOptions,
+  ): Promise<bigint>;
+  add(
+    key: Key,
+    by?: number,
+    options?: TouchOptions & CallOptions,
+  ): Promise<number>;
+  async add(
+    key: Key,
+    by: number | bigint = 1,
+    options: TouchOptions & CallOptions = {},
+  ): Promise<number | bigint> {
+    const sum = await this.write(this.batch().add(key, by, options), options);
+    return typeof by === 'bigint' ? BigInt(sum) : Number(sum);
+  }
+
+  /** Combines operations into one call: `await table.batch().put('a',
+   * 1).delete('b').run()`. With `atomic`, either all or none take effect; the
+   * items must then have the same partition key. */
+  batch({ atomic = false } = {}): Batch {
+    return new Batch(this, atomic);
+  }
+
+  /** Iterates over all items in the order of their keys, or over those whose
+   * key begins with `prefix`. This is not a snapshot: items written or deleted
+   * in the meantime may or may not be included. */
+  list(prefix?: Key, options: ListOptions = {}): AsyncGenerator<Item<T>, void> {
+    const { start, end } = options;
+    return this.iterate('/items', { prefix, start, end }, options);
+  }
+
+  /** Iterates over the items with the value `eq`, or in the range from `start`
+   * to `end`, in the order of that value. */
+  query(
+    index: string,
+    options: QueryOptions = {},
+  ): AsyncGenerator<Item<T>, void> {
+    const { eq, start: from, end: to, descending } = options;
+    const bounds = { eq, from, to, order: descending ? 'desc' : undefined };
+    return this.iterate(`/indexes/${escape(index)}/items`, bounds, options);
+  }
+
+  /** Follows the changes of a table: `for await (const change of await
+   * table.watch('eu:'))`. Rejects with ChangesGone if the changes after the
+   * cursor have been discarded. */
+  async watch(prefix?: Key, options: WatchOptions = {}): Promise<Watch<T>> {
+    const { after = '', values = true, signal } = options;
+    const path = `${this.path}/changes${query({ values, prefix })}`;
+    const watch = new Watch<T>(this.withSignal(signal), path, after);
+    if (!after) await watch.poll(0);
+    return watch;
+  }
+
+  /** Calls `work` while holding the lock, and resolves to its result. Rejects
+   * with LockLost if the lock was lost in the meantime; `lock.signal` reports
+   * that immediately. The option `signal` ends only the wait for the lock. */
+  async lock<R>(
+    key: Key,
+    work: (lock: Lock) => R,
+    options: LockOptions = {},
+  ): Promise<Awaited<R>> {
+    const lock = await Lock.acquire(this, key, options);
+    let result: Awaited<R>;
+    try {
+      result = await work(lock);
+    } catch (e) {
+      await lock.release().catch(() => {}); // the first error matters more
+      throw e;
+    }
+    await lock.release();
+    return result;
+  }
+
+  /** `left`: what remains of the timeout. @internal */
+  call(request: Request, left = this.timeout): Promise<Reply> {
+    return this.session.call(request, this.scope, this.timeout, left);
+  }
+
+  /** @internal */
+  withTimeout(timeout: number): Table<T> {
+    return new Table(
+      this.session,
+      this.name,
+      this.options,
+      timeout,
+      this.scope,
+    );
+  }
+
+  /** @internal */
+  withSignal(signal: AbortSignal | undefined): Table<T> {
+    if (!signal) return this;
+    const scope = this.scope.with(signal);
+    return new Table(
+      this.session,
+      this.name,
+      this.options,
+      this.timeout,
+      scope,
+    );
+  }
+
+  /** @internal */
+  forLock(scope: Scope): Table {
+    const options = { acks: 'all' } as const;
+    return new Table(this.session, this.name, options, this.timeout, scope);
+  }
+
+  /** Sends a write alone, or in one request with other writes of the same turn
+   * of the event loop. */
+  private async write(
+    batch: Batch,
+    options: WriteOptions & CallOptions,
+  ): Promise<any> {
+    const { idempotencyKey, signal } = options;
+    const operation = batch.operations[0]!;
+    const leader = this.session.map.leader(this.name, operation.routingKey);
+    const isLarge = (operation.value?.length ?? 0) > SHARED_SIZE_MAX;
+    if (!leader || isLarge || signal || idempotencyKey !== undefined) {
+      return this.withSignal(signal).writeAlone(operation, idempotencyKey);
+    }
+    const deadline = now() + this.timeout;
+    if (!(await this.sharing.write(leader, operation))) {
+      return this.writeAlone(operation);
+    }
+    const { result } = operation;
+    if (!(result instanceof KvsError)) return result;
+    if (!isWorthRepeatingAlone(result) || now() >= deadline) throw result;
+    return this.withTimeout(deadline - now()).writeAlone(operation);
+  }
+
+  private async writeAlone(operation: Operation, key?: string): Promise<any> {
+    const shared = this.session.unresolved.get(key ?? '') ?? [];
+    if (shared.length === 0 && !operation.needsBatch) {
+      const reply = await this.sendAlone(operation, { key });
+      return operation.kind === 'put' ? reply!.version : reply !== undefined;
+    }
+    const same = shared.find(({ line }) => line === operation.line);
+    await new BatchRequest(this, same ? shared : [operation], { key }).send();
+    const { result } = same ?? operation;
+    if (result instanceof KvsError) throw result;
+    return result;
+  }
+
+  /** Sends a get, put or delete. Resolves to undefined if the item does not
+   * exist. */
+  private async sendAlone(
+    operation: Operation,
+    { key, unless, wait, envelope }: ItemRequestOptions = {},
+  ): Promise<Reply | undefined> {
+    const { kind, members } = operation;
+    const parameters = query({
+      partition_key: operation.partitionKey,
+      ttl: members.ttl,
+      read: kind === 'get' ? this.options.read : undefined,
+      acks: kind === 'get' ? undefined : this.options.acks,
+      format: envelope ? 'envelope' : undefined,
+    });
+    const path = `${this.path}/items/${escape(operation.key)}${parameters}`;
+    const parse = envelope ? parseEnvelope : checkVersion;
+    const request = new Request(kind.toUpperCase(), path, {
+      headers: itemHeaders(members, unless),
+      body: operation.value,
+      routingKey: operation.routingKey,
+      keyed: kind !== 'get',
+      key,
+      wait,
+      parse: kind === 'delete' ? undefined : parse,
+    });
+    try {
+      return await this.call(request);
+    } catch (e) {
+      if (e instanceof NotFound && e.code === 'not_found') return undefined;
+      throw e;
+    }
+  }
+
+  private async *iterate(
+    rest: string,
+    bounds: Record<string, unknown>,
+    { partitionKey, values = true, pageSize = 1000, signal }: ListOptions,
+  ): AsyncGenerator<Item<T>, void> {
+    const table = this.withSignal(signal);
+    const parameters = query({
+      ...bounds,
+      partition_key: partitionKey,
+      values: values ? undefined : false,
+      limit: pageSize,
+      read: this.options.read,
+    });
+    const options = {
+      routingKey:
+        partitionKey === undefined ? undefined : keyBytes(partitionKey),
+      parse: pageParser(Item, 'items'),
+    };
+    let cursor = '';
+    let deadline = now() + this.timeout; // for the next item: pages may be empty
+    for (;;) {
+      const path = this.path + rest + parameters + cursor;
+      const request = new Request('GET', path, options);
+      const { elements, next } = (await table.call(request, deadline - now()))
+        .value;
+      if (elements.length > 0) {
+        yield* elements;
+        deadline = now() + this.timeout;
+      }
+      if (!next) return;
+      cursor = `&cursor=${escape(next)}`;
+    }
+  }
+}
+
+/** Whether a write that shared a request was not applied, and would fare better
+ * alone: it is then retried until its deadline, and older servers report the
+ * item's version if a condition fails. */
+function isWorthRepeatingAlone(error: KvsError): boolean {
+  if (error instanceof ConditionFailed) return !error.version;
+  return error instanceof Unavailable && error.outcome === 'not_applied';
+}
+
+function itemHeaders(members: Record<string, any>, unless?: string): Header[] {
+  const headers: Header[] = [];
+  if (members.content_type)
+    headers.push(['Content-Type', members.content_type]);
+  if (members.if_absent || unless === '*') {
+    headers.push(['If-None-Match', '*']);
+  } else if (unless) {
+    headers.push(['If-None-Match', `"${unless}"`]);
+  }
+  if (members.if_version !== undefined) {
+    headers.push(['If-Match', `"${members.if_version}"`]);
+  }
+  return headers;
+}
+
+function checkVersion(reply: Reply): void {
+  if (!reply.version) throw new Error('it has no ETag');
+}
+
+function parseEnvelope(reply: Reply): void {
+  reply.value = fromJson(reply.text);
+  if (!reply.value.version) throw new Error('it has no version');
+}
+
+function makeItem(
+  reply: Reply | undefined,
+  { key, partitionKey }: Operation,
+): Item | null {
+  if (!reply) return null;
+  const json = {
+    version: reply.version,
+    content_type: reply.headers['content-type'],
+    expires_at: Number(reply.headers['kvs-expires-at'] ?? 0),
+  };
+  putBytes(json, 'key', key);
+  if (partitionKey) putBytes(json, 'partition_key', partitionKey);
+  return new Item(json, reply.body);
+}
