@@ -1,150 +1,194 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import static java.util.stream.Collectors.groupingBy;
-import static kvs.client.Json.object;
-
-import java.io.ByteArrayOutputStream;
-import java.util.*;
-import java.util.concurrent.*;
-import kvs.client.KvsException.*;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import kvs.client.Operation.Kind;
+import kvs.client.Options.Name;
 
 /**
  * Any number of operations in one call. Those on the same partition take effect in order, the
- * others in any order. The methods are those of Table.
+ * others in any order. Not thread-safe.
  *
- * The operations are split by partition, and the parts are sent in parallel. If those of one
+ * <p>The operations are split by partition, and the parts are sent in parallel. If those of one
  * partition do not fit into one request, the next request is sent after the previous one has
  * succeeded.
  */
 public final class Batch {
     private static final int OPERATIONS_MAX = 10_000;
     private static final int BYTES_MAX = (16 << 20) - 4096;
-    private static final int PARALLEL_MAX = 8; // threads per batch
+    private static final int THREADS_MAX = 8;
 
     private final Table table;
+    private final boolean isAtomic;
     private final List<Operation> operations = new ArrayList<>();
+    // It restarts whenever a request succeeds, so that it limits waiting, but not the batch's size.
+    private volatile long deadline;
 
-    Batch(Table table) {
+    Batch(Table table, boolean isAtomic) {
         this.table = table;
+        this.isAtomic = isAtomic;
     }
 
-    private boolean isAtomic() {
-        return table.options.containsKey("atomic");
-    }
-
+    /**
+     * Adds a {@link Table#get}. Its result is an {@code Optional<Item>}.
+     *
+     * @param key of the item
+     * @param more partitionKey
+     * @return this batch
+     */
     public Batch get(String key, Option... more) {
-        return append("get", key, null, more);
+        return append(new Operation(Kind.GET, key, Kind.GET.parse(more)));
     }
 
+    /**
+     * Adds a {@link Table#put}. Its result is the version.
+     *
+     * @param key of the item
+     * @param value to store
+     * @param more ttl, ifAbsent, ifVersion, partitionKey, indexes, contentType
+     * @return this batch
+     */
     public Batch put(String key, Object value, Option... more) {
-        return append("put", key, value, more);
+        return append(Operation.put(key, value, Kind.PUT.parse(more)));
     }
 
+    /**
+     * Adds a {@link Table#delete}. Its result is whether the item existed.
+     *
+     * @param key of the item
+     * @param more ifVersion, partitionKey
+     * @return this batch
+     */
     public Batch delete(String key, Option... more) {
-        return append("delete", key, null, more);
+        return append(new Operation(Kind.DELETE, key, Kind.DELETE.parse(more)));
     }
 
+    /**
+     * Adds a {@link Table#touch}. Its result is whether the item exists.
+     *
+     * @param key of the item
+     * @param more ttl, partitionKey
+     * @return this batch
+     */
     public Batch touch(String key, Option... more) {
-        return append("touch", key, null, more);
+        return append(new Operation(Kind.TOUCH, key, Kind.TOUCH.parse(more)));
     }
 
+    /**
+     * Adds a {@link Table#add}. Its result is the sum, a Long.
+     *
+     * @param key of the counter
+     * @param by the amount
+     * @param more ttl, partitionKey
+     * @return this batch
+     */
     public Batch add(String key, long by, Option... more) {
-        return append("add", key, by, more);
+        return append(Operation.add(key, by, Kind.ADD.parse(more)));
     }
 
-    private Batch append(String kind, String key, Object value, Option[] more) {
-        operations.add(new Operation(kind, key, value, more, "").encode());
+    /**
+     * Runs all operations.
+     *
+     * @param more idempotencyKey: one of your own, to be able to repeat a batch whose outcome is
+     *         unknown
+     * @return the results, in the order of the operations
+     * @throws KvsException BATCH_FAILED if any failed; see {@link KvsException#results}
+     */
+    public List<Object> run(Option... more) {
+        String key = Options.parse("run", more, Name.IDEMPOTENCY_KEY).idempotencyKey;
+        List<Object> results = new ArrayList<>();
+        if (operations.isEmpty()) {
+            return results;
+        }
+        KvsException cause = send(key);
+        int failed = 0;
+        for (Operation operation : operations) {
+            results.add(operation.result);
+            if (operation.result instanceof KvsException error) {
+                cause = cause == null ? error : cause;
+                failed++;
+            }
+        }
+        if (failed == 0) {
+            return results;
+        }
+        String count = failed + " of " + results.size() + " operations failed: ";
+        String message = "batch in " + table.name + ": " + count + cause.getMessage();
+        throw new KvsException(message + ". e.results has all", cause, key, results);
+    }
+
+    private Batch append(Operation operation) {
+        operation.line(); // so that it is checked now, and later changes of the value do not count
+        operations.add(operation);
         return this;
     }
 
-    /**
-     * Runs all operations and returns their results, in order. Throws BATCH_FAILED if any failed:
-     * `results` then contains an exception in place of each failed one. To be able to repeat a
-     * batch whose outcome is unknown, pass an idempotencyKey of your own.
-     */
-    public List<Object> run(Option... more) {
-        String key = (String) Option.of("run", more, "idempotency_key").get("idempotency_key");
-        table.calls.follow(Calls.now() + table.timeout());
-        ClusterMap.Places places = table.calls.map.places(isAtomic() ? null : table.name);
-        var parts = operations.stream().collect(groupingBy(one -> places.partition(one.place)));
-        // The requests need new threads, because all threads of `async` may be waiting here.
-        var threads = Executors.newFixedThreadPool(PARALLEL_MAX);
-        Executor executor = parts.size() == 1 ? Runnable::run : threads;
-        List<CompletableFuture<Void>> runs = new ArrayList<>();
-        parts.forEach((at, some) -> runs.add(CompletableFuture.runAsync(() -> {
-            List<Operation> left = some;
-            for (int n = 0; !left.isEmpty(); n++) {
-                // The idempotency key of each request is derived from `key`, so repeating a batch
-                // repeats the same requests.
-                left = send(left, key == null ? null : key + "." + at + "." + n);
-            }
-        }, executor)));
-        threads.shutdown();
-        runs.forEach(CompletableFuture::join);
-
-        List<Object> results = new ArrayList<>(operations.stream().map(one -> one.result).toList());
-        var failed = results.stream().filter(KvsException.class ::isInstance).toList();
-        if (!failed.isEmpty()) {
-            KvsException first = (KvsException) failed.get(0);
-            Reply last = new Reply("").because(first.code, "", first.getMessage());
-            last.status = first.status;
-            String message = "batch in " + table.name + ": " + failed.size() + " of "
-                    + results.size() + " operations failed, the first: " + first.getMessage()
-                    + ". `results` has all";
-            throw new KvsException(Reason.BATCH_FAILED, message, first.outcome, last, key, results);
+    /** Sets the results. If an atomic batch fails, returns the cause. */
+    private KvsException send(String key) {
+        deadline = table.deadline();
+        // A repetition must consist of the same requests, with or without a map. The form of their
+        // keys must not change either, because a newer client may repeat the batch.
+        String keyPrefix = key == null ? null : key + ".-1.";
+        if (isAtomic) {
+            var request =
+                    new BatchRequest(table, operations, key == null ? null : keyPrefix + 0, true);
+            request.send(deadline);
+            return request.cause();
         }
-        return results;
+        List<Runnable> tasks = new ArrayList<>();
+        for (List<Operation> part : key == null ? splitByPartition() : List.of(operations)) {
+            tasks.add(() -> sendInOrder(part, keyPrefix));
+        }
+        Threads.runAll(tasks, THREADS_MAX);
+        return null;
     }
 
-    /**
-     * Sends as many operations as fit into one request and sets their results. Returns the
-     * remaining operations. If the request failed, sets the results of all operations, and returns
-     * none.
-     */
-    List<Operation> send(List<Operation> every, String key) {
-        ByteArrayOutputStream body = new ByteArrayOutputStream();
-        int count = 0;
-        while (count < every.size()
-                && (isAtomic() || count == 0
-                        || count < OPERATIONS_MAX
-                                && body.size() + every.get(count).line.length <= BYTES_MAX)) {
-            body.writeBytes(every.get(count++).line);
-        }
-        List<Operation> some = every.subList(0, count);
-        List<Operation> rest = every.subList(count, every.size());
-        Request r = new Request("POST",
-                table.path() + "/batch" + Values.query(table.options, "acks atomic"),
-                some.get(0).place, new Values.Encoded(body.toByteArray(), "application/x-ndjson"));
-        r.read = reply -> {
-            List<Reply> lines = reply.text()
-                                        .lines()
-                                        .map(line -> new Reply(object(Json.read(line)), reply))
-                                        .toList();
-            KvsException.check(lines.size() == some.size(), lines.size() + " results");
-            for (int i = 0; i < lines.size(); i++) {
-                some.get(i).read(lines.get(i), r.doubt, lines.size() == 1 ? r.key : null);
+    private void sendInOrder(List<Operation> part, String keyPrefix) {
+        KvsException error = null;
+        int number = 0;
+        for (List<Operation> some : splitBySize(part)) {
+            String key = keyPrefix == null ? null : keyPrefix + number++;
+            BatchRequest request = new BatchRequest(table, some, key, false);
+            if (error != null) {
+                request.skip(error);
+                continue;
             }
-            // If one operation is worth retrying, all are sent again under the same key.
-            return lines.stream()
-                    .filter(one -> one.status >= 500 && one.isPassing())
-                    .findFirst()
-                    .orElse(reply);
-        };
-        try {
-            r.identify(key, table.calls.map);
-            table.calls.call(r, table.timeout()).orThrow(r);
-            return rest;
-        } catch (KvsException e) {
-            some.forEach(one -> one.result = e);
-            // With a key, an earlier call may have applied these operations.
-            KvsException notSent = key != null
-                    ? e
-                    : new KvsException(Reason.UNAVAILABLE,
-                            "not sent, because an operation before it failed: " + e.getMessage(),
-                            "not_sent", Outcome.NOT_APPLIED);
-            rest.forEach(one -> one.result = notSent);
-            return List.of();
+            error = request.send(deadline);
+            if (error == null) {
+                deadline = table.deadline();
+            }
         }
+    }
+
+    private Collection<List<Operation>> splitByPartition() {
+        table.session.loadMap(table.timeout, deadline);
+        ClusterMap.Layout layout = table.session.map.layout(table.name);
+        Map<Integer, List<Operation>> parts = new HashMap<>();
+        for (Operation operation : operations) {
+            int partition = layout.partition(operation.routingKey());
+            parts.computeIfAbsent(partition, number -> new ArrayList<>()).add(operation);
+        }
+        return parts.values();
+    }
+
+    /** Splits operations into parts that fit into one request. */
+    private static List<List<Operation>> splitBySize(List<Operation> all) {
+        List<List<Operation>> parts = new ArrayList<>();
+        List<Operation> part = null;
+        long size = 0;
+        for (Operation operation : all) {
+            size += operation.line().length;
+            if (part == null || size > BYTES_MAX || part.size() == OPERATIONS_MAX) {
+                part = new ArrayList<>();
+                parts.add(part);
+                size = operation.line().length;
+            }
+            part.add(operation);
+        }
+        return parts;
     }
 }

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import static kvs.client.Json.object;
-
 import java.time.Instant;
 import java.util.Map;
 
@@ -15,10 +13,16 @@ import java.util.Map;
  * @param writtenAt null for copies
  */
 public record Change(String kind, Item item, Instant writtenAt) {
-    static Change of(Map<String, Object> o) {
-        return new Change((String) o.get("kind"), Item.of(o), Item.time(o.get("written_at")));
+    static Change of(Map<String, Object> json) {
+        return new Change(
+                (String) json.get("kind"), Item.of(json), Item.time(json.get("written_at")));
     }
 
+    /**
+     * Returns the key of the item.
+     *
+     * @return "" for the kind "copied"
+     */
     public String key() {
         return item.key();
     }

@@ -1,15 +1,20 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import static kvs.client.Json.*;
-
-import java.util.*;
-import java.util.concurrent.*;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.function.Supplier;
+import java.util.regex.Pattern;
+import kvs.client.KvsException.Reason;
+import kvs.client.Options.Name;
 
 /**
- * A client for kvs, a durable, distributed, in-memory key-value store. Clients are thread-safe.
- * The jar contains more examples in META-INF/README.md.
+ * A client for kvs, a durable, distributed, in-memory key-value store. Clients are thread-safe. The
+ * jar contains more examples in META-INF/README.md.
  *
  * <pre>{@code
  * try (Client client = Client.connect("http://127.0.0.1:9200")) {
@@ -22,121 +27,161 @@ import java.util.function.Supplier;
  * }</pre>
  */
 public final class Client implements AutoCloseable {
-    private static final int THREADS = 64; // for `async`
+    private static final int ASYNC_THREADS = 64;
+    private static final Pattern PATH = Pattern.compile("/[!-~]*");
 
-    final Calls calls;
-    private final ExecutorService threads = Executors.newFixedThreadPool(THREADS, work -> {
-        Thread thread = new Thread(work, "kvs");
-        thread.setDaemon(true);
-        return thread;
-    });
+    private final Session session;
+    private final ExecutorService threads =
+            Executors.newFixedThreadPool(ASYNC_THREADS, task -> Threads.daemon("kvs", task));
 
-    private Client(Calls calls) {
-        this.calls = calls;
+    private Client(Session session) {
+        this.session = session;
     }
 
     /**
-     * Creates a client. It connects on the first call. `endpoints` are one or more servers of the
-     * cluster, separated by commas. Options: token, caFile, tls, timeout, tryTimeout,
-     * retriesPerSecond, maxAnswer.
+     * Creates a client. It connects on the first call.
+     *
+     * @param endpoints one or more servers of the cluster, separated by commas
+     * @param options token, caFile, tls, timeout, tryTimeout, retriesPerSecond, maxAnswer
+     * @return the client
      */
     public static Client connect(String endpoints, Option... options) {
-        return new Client(new Calls(endpoints,
-                Option.of("connect", options,
-                        "token tls timeout try_timeout retries_per_second max_answer")));
+        Options settings = Options.parse("connect", options, Name.TOKEN, Name.TLS, Name.TIMEOUT,
+                Name.TRY_TIMEOUT, Name.RETRIES_PER_SECOND, Name.MAX_ANSWER);
+        return new Client(new Session(endpoints, settings));
     }
 
     /**
-     * Runs a task on the client's thread pool: {@code client.async(() -> shop.get("42"))}. Up to
-     * 64 tasks run at a time, others wait.
+     * Runs a task on the client's thread pool: {@code client.async(() -> shop.get("42"))}. Up to 64
+     * tasks run at a time, others wait.
+     *
+     * @param <T> the type of the result
+     * @param work the task
+     * @return its result
      */
     public <T> CompletableFuture<T> async(Supplier<T> work) {
         return CompletableFuture.supplyAsync(work, threads);
     }
 
     /**
-     * Returns a Table for reading and writing items. Does not check that it exists. Options, for
-     * all calls made with it: timeout, read, acks.
+     * Gives access to the items of a table. Does not check that it exists.
+     *
+     * @param name of the table
+     * @param options for all calls made with it: timeout, read, acks
+     * @return the table
      */
     public Table table(String name, Option... options) {
-        return new Table(calls, name, Option.of("table", options, "timeout read acks"));
-    }
-
-    /** Returns all tables with their settings. */
-    public List<Map<String, Object>> tables() {
-        return list(object(request("GET", "/v1/tables", null)).get("tables"));
+        Options given = Options.parse("table", options, Name.TIMEOUT, Name.READ, Name.ACKS);
+        return new Table(session, name, given.timeoutOr(session.timeout), given.read, given.acks);
     }
 
     /**
-     * Creates a table, unless it already exists. Returns its settings.
+     * Lists the tables.
      *
+     * @return the settings of each
+     */
+    public List<Map<String, Object>> tables() {
+        return Json.list(Json.object(request("GET", "/v1/tables", null)).get("tables"));
+    }
+
+    /**
+     * Creates a table, unless it already exists. An existing table keeps its settings, and needs no
+     * administrator's token.
+     *
+     * @param name of the table
      * @param settings as in POST /v1/tables: partitions, replication_factor, ttl and so on.
-     * `indexes` maps names to the path of the indexed member in JSON values: {@code
-     * Map.of("customer", "/customer", "total", "/total:number")}. With the path "", `put`
-     * specifies the values to index
+     *         "indexes" maps names to the path of the indexed member in JSON values, such as
+     *         "/customer" or "/total:number". With the path "", {@link Table#put} specifies the
+     *         values to index
+     * @return the settings in effect
      */
     public Map<String, Object> createTable(String name, Map<String, ?> settings) {
         String path = table(name).path();
-        Map<String, Object> wanted = new LinkedHashMap<>(settings);
-        wanted.put("name", name);
+        Map<String, Object> body = new LinkedHashMap<>(settings);
+        body.put("name", name);
         if (settings.get("indexes") instanceof Map<?, ?> indexes) {
-            wanted.put("indexes",
-                    indexes.entrySet()
-                            .stream()
-                            .map(index -> {
-                                String[] parts = (index.getValue() + ":string")
-                                                         .split(":", 3); // the default type
-                                return parts[0].isEmpty()
-                                        ? Map.of("name", index.getKey(), "type", parts[1])
-                                        : Map.of("name", index.getKey(), "type", parts[1], "path",
-                                                parts[0]);
-                            })
-                            .toList());
+            body.put("indexes", indexes.entrySet().stream().map(Client::defineIndex).toList());
         }
         try {
-            return object(request("POST", "/v1/tables", wanted, Option.repeatable()));
-        } catch (KvsException e) {
-            if (!e.code.equals("already_exists")) {
-                throw e;
+            return Json.object(request("POST", "/v1/tables", body, Option.repeatable()));
+        } catch (KvsException refusal) {
+            if (!refusal.code.equals("already_exists") && !refusal.code.equals("forbidden")) {
+                throw refusal;
             }
-            return object(request("GET", path, null));
+            try {
+                return Json.object(request("GET", path, null));
+            } catch (KvsException e) {
+                boolean isAbsent = e.reason == Reason.NOT_FOUND || e.reason == Reason.ACCESS_DENIED;
+                throw isAbsent ? refusal : e;
+            }
         }
     }
 
-    /** Deletes a table and all its items. */
+    /**
+     * Deletes a table and all its items.
+     *
+     * @param name of the table
+     */
     public void deleteTable(String name) {
         request("DELETE", table(name).path(), null);
     }
 
     /**
      * Calls any other method of the API (see /openapi.json of a server). Requests other than GET
-     * are retried only if they were certainly not applied, or with the option `repeatable`.
-     * Options: repeatable, timeout.
+     * are retried only if they were certainly not applied, or with {@link Option#repeatable}.
+     *
+     * @param verb for example "GET"
+     * @param path percent-encoded, for example "/v1/nodes"
+     * @param body a value as for {@link Table#put}, or null
+     * @param options repeatable, timeout
+     * @return the response as {@link Item#value} would return it, or null if it is empty
      */
     public Object request(String verb, String path, Object body, Option... options) {
-        Map<String, Object> o = Option.of("request", options, "repeatable timeout");
-        KvsException.check(path.matches("/[!-~]*"),
-                "invalid path '" + path + "': it must begin with / and be percent-encoded");
-        Request r = new Request(verb, path, null, body == null ? null : Values.encode(body, null));
-        r.repeatable = o.containsKey("repeatable");
-        r.read = reply -> {
-            reply.value =
-                    reply.body.length == 0 ? null : Values.decode(reply.body, reply.contentType());
-            return reply;
-        };
-        long timeout = (long) o.getOrDefault("timeout", calls.timeout());
-        return calls.call(r, timeout).orThrow(r).value;
+        Options given = Options.parse("request", options, Name.REPEATABLE, Name.TIMEOUT);
+        if (!PATH.matcher(path).matches()) {
+            throw KvsException.invalid(
+                    "invalid path '" + path + "': it must begin with / and be percent-encoded");
+        }
+        Request request = new Request(verb, path);
+        if (body != null) {
+            request.setBody(Values.encode(body, null));
+        }
+        request.isHarmlessTwice = given.repeatable;
+        request.parser = Client::parseBody;
+        Reply reply = session.call(request, given.timeoutOr(session.timeout));
+        if (!reply.isSuccess()) {
+            throw request.error(reply);
+        }
+        return reply.value;
     }
 
-    /** Closes all connections. Further calls fail. */
+    /** Closes all connections. Calls in progress, watches and further calls fail as "closed". */
     @Override
     public void close() {
-        calls.close();
+        session.pool.close();
         threads.shutdown();
     }
 
     @Override
     public String toString() {
-        return "kvs client of " + String.join(", ", calls.map.servers.keySet());
+        return "kvs client of " + String.join(", ", session.map.servers.keySet());
+    }
+
+    private static Map<String, Object> defineIndex(Map.Entry<?, ?> index) {
+        String[] pathAndType = String.valueOf(index.getValue()).split(":", 2);
+        Map<String, Object> definition = new LinkedHashMap<>();
+        definition.put("name", index.getKey());
+        definition.put("type", pathAndType.length == 2 ? pathAndType[1] : "string");
+        if (!pathAndType[0].isEmpty()) {
+            definition.put("path", pathAndType[0]);
+        }
+        return definition;
+    }
+
+    private static Reply parseBody(Reply reply) {
+        if (reply.body.length > 0) {
+            reply.value = Values.decode(reply.body, reply.contentType());
+        }
+        return reply;
     }
 }

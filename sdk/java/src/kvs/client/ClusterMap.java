@@ -1,142 +1,184 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import static java.nio.charset.StandardCharsets.US_ASCII;
-import static kvs.client.Json.*;
-
-import java.security.SecureRandom;
-import java.util.*;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.Iterator;
+import java.util.List;
+import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.atomic.AtomicLong;
-import java.util.regex.*;
-import java.util.stream.Stream;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.Predicate;
 
-/** The cluster map: which servers there are, and which of them leads each partition. No I/O. */
+/** Which servers there are, which of them leads each partition, and which one to ask. No I/O. */
 final class ClusterMap {
-    private static final int KEY_TRIES = 256;
-    private static final Pattern URL =
-            Pattern.compile("https?://(\\[[0-9a-fA-F:.]+]|[\\w.-]+)(?::([1-9]\\d{0,4}))?");
+    /**
+     * The partitions of a table, and its default time to live. Without a seed, only servers can
+     * hash.
+     */
+    record Layout(Server[] leaders, Long seed, long ttlMs) {
+        static final Layout UNKNOWN = new Layout(null, null, 0);
 
-    /** The partitions of a table. Without a seed, only servers know where a key belongs. */
-    record Places(Server[] leaders, Long seed) {
-        /** Returns the partition of a partition key, or -1 if only servers can tell. */
-        int partition(byte[] place) {
-            return seed == null || place == null || place.length > Hashing.KEY_MAX
-                    ? -1
-                    : Hashing.jump(Hashing.hash64(place, seed), leaders.length);
+        /** Returns the partition of a key, or -1 if only servers can tell. */
+        int partition(byte[] routingKey) {
+            if (seed == null || routingKey == null || routingKey.length > Hashing.KEY_MAX) {
+                return -1;
+            }
+            return Hashing.jump(Hashing.hash64(routingKey, seed), leaders.length);
         }
 
-        /** Returns the leader for this partition key, or null if it is unknown. */
-        Server leader(byte[] place) {
-            int at = partition(place);
-            return at < 0 ? null : leaders[at];
+        /** Returns null if the leader is unknown. */
+        Server leader(byte[] routingKey) {
+            int partition = partition(routingKey);
+            return partition < 0 ? null : leaders[partition];
         }
     }
 
-    volatile long version; // 0 if there is none yet
-    final Map<String, Server> servers = new ConcurrentHashMap<>();
-    private volatile Map<Object, Places> tables = new HashMap<>(); // by name, and by id
-    private String cluster = "";
-    final Map<String, Object> options; // of the client
-    private final boolean httpsOnly;
-    private final String keyPrefix = Long.toUnsignedString(new SecureRandom().nextLong(), 36);
-    private final AtomicLong keyNumber = new AtomicLong();
+    /** A server to ask. If direct, it must lead the partition, or else refuse. */
+    record Route(Server server, boolean isDirect) {}
 
-    ClusterMap(String endpoints, Map<String, Object> options) {
-        this.options = options;
+    final Map<String, Server> servers = new ConcurrentHashMap<>();
+    volatile long version; // 0 until there is a map
+    volatile Server source; // the server that returned the map
+    private volatile Map<String, Layout> tables = new HashMap<>();
+    private final boolean httpsOnly;
+    private String clusterId = "";
+
+    ClusterMap(String endpoints) {
         httpsOnly = endpoints.contains("https://");
         for (String endpoint : endpoints.split(",")) {
-            KvsException.check(server(endpoint) != null,
-                    "endpoint '" + endpoint + "' is not like " + (httpsOnly ? "https" : "http")
-                            + "://host:9200");
+            Server server = learn(endpoint);
+            if (server == null) {
+                String example = httpsOnly ? "https://host:9200" : "http://host:9200";
+                throw KvsException.invalid("endpoint '" + endpoint + "' is not like " + example);
+            }
+            server.isGiven = true;
+        }
+        if (servers.isEmpty()) {
+            throw KvsException.invalid("no endpoint was given");
         }
     }
 
-    /** Returns the partitions of a table. */
-    Places places(String table) {
-        return tables.getOrDefault(table, new Places(null, null));
+    Layout layout(String table) {
+        return tables.getOrDefault(table, Layout.UNKNOWN);
     }
 
-    /**
-     * Returns an idempotency key that is unique across all clients. It hashes to the partition of
-     * the write if possible, because the server then stores it together with the write.
-     */
-    String newKey(String table, byte[] place) {
-        Places places = places(table);
-        int at = places.partition(place);
-        String key;
-        int tries = 0;
-        do {
-            key = keyPrefix + Long.toHexString(keyNumber.getAndIncrement());
-        } while (at >= 0 && places.partition(key.getBytes(US_ASCII)) != at && ++tries < KEY_TRIES);
-        return key;
-    }
-
-    /**
-     * Returns the server with this endpoint, which is added if necessary. "host" means
-     * http://host:9200. Returns null if this client cannot use it.
-     */
-    Server server(Object endpoint) {
-        String url = String.valueOf(endpoint).strip().replaceFirst("/+$", "");
-        if (!url.contains("://")) {
-            url = "http://" + url + (url.matches(".*:\\d+") ? "" : ":9200");
+    /** Returns the server at an endpoint, or null if this client cannot use it. */
+    Server learn(Object endpoint) {
+        Server server = endpoint instanceof String text ? Server.parse(text) : null;
+        if (server == null || httpsOnly && !server.usesTls) {
+            return null;
         }
-        Matcher parts = URL.matcher(url);
-        boolean isUsable = endpoint != null && parts.matches()
-                && new Server(parts, options).port < 65536
-                && (!httpsOnly || url.startsWith("https"));
-        return isUsable ? servers.computeIfAbsent(url, added -> new Server(parts, options)) : null;
+        return servers.computeIfAbsent(server.url, url -> server);
     }
 
     /**
-     * Reads the response to GET /v1/metadata. Throws any RuntimeException if it is not a map, and
-     * then changes nothing. Ignores older maps of the same cluster.
+     * Reads the response to GET /v1/metadata, unless it is an older map of the same cluster. Throws
+     * any RuntimeException if it is not a map.
      */
-    synchronized void read(Map<String, Object> root, Server source) {
-        long newVersion = (Long) root.get("version");
-        String newCluster = (String) root.get("cluster_id");
-        if (newCluster.equals(cluster) && newVersion < version) {
+    synchronized void update(Map<String, Object> document, Server from) {
+        long newVersion = (Long) document.get("version");
+        String newClusterId = (String) document.get("cluster_id");
+        if (newClusterId.equals(clusterId) && newVersion < version) {
             return;
         }
-        var members = list(root.get("members"));
-        var nodes = list(root.get("nodes"));
+        var members = Json.list(document.get("members"));
+        var nodes = Json.list(document.get("nodes"));
         // A single server is used at the address where it responded, whatever address it reports:
         // it may listen on all interfaces or be behind a proxy.
         boolean isAlone = members.size() == 1 && nodes.size() == 1
                 && members.get(0).get("id").equals(nodes.get(0).get("id"));
-        Map<Object, Server> ids = new HashMap<>();
-        Stream.of(members, nodes)
-                .flatMap(List::stream)
-                .forEach(one
-                        -> ids.put(one.get("id"),
-                                isAlone ? source
-                                        : ((List<?>) one.get("endpoints"))
-                                                  .stream()
-                                                  .map(this::server)
-                                                  .filter(Objects::nonNull)
-                                                  .findFirst()
-                                                  .orElse(null)));
-        Map<Object, Places> newTables = new HashMap<>();
-        for (var table : list(root.get("tables"))) {
-            Map<String, Object> hash = object(table.get("hash"));
-            boolean isKnown = "jump-xxh3-64".equals(hash.get("algorithm"))
-                    && Long.valueOf(1).equals(hash.get("version"));
-            Places one = new Places(new Server[Math.toIntExact((Long) table.get("partitions"))],
-                    isKnown ? Long.parseUnsignedLong((String) hash.get("seed")) : null);
-            newTables.put(table.get("id"), one);
-            newTables.put(table.get("name"), one);
-        }
-        for (var one : list(root.get("partitions"))) {
-            int at = Math.toIntExact((Long) one.get("partition"));
-            newTables.get(one.get("table")).leaders[at] = ids.get(one.get("leader"));
-        }
+        Map<Object, Server> metadata = readServers(members, isAlone ? from : null);
+        Map<Object, Server> storage = readServers(nodes, isAlone ? from : null);
+        tables = readTables(document, storage);
         for (Server server : servers.values()) {
-            server.storage = nodes.stream().anyMatch(one -> ids.get(one.get("id")) == server);
-            server.metadata |= server == source
-                    || members.stream().anyMatch(one -> ids.get(one.get("id")) == server);
+            server.isStorage = storage.containsValue(server);
+            server.isListed = server.isStorage || metadata.containsValue(server);
+            server.isMetadata |= server == from || metadata.containsValue(server);
         }
-        tables = newTables;
-        cluster = newCluster;
+        clusterId = newClusterId;
         version = newVersion;
+    }
+
+    /** Chooses the server to ask; {@code last} is that of the previous attempt. */
+    Route choose(Request request, Server last, long now) {
+        boolean forItems = request.table != null;
+        Server first = forItems ? layout(request.table).leader(request.routingKey) : source;
+        if (first != null && first.avoidUntil <= now && (forItems || first != last)) {
+            return new Route(first, forItems);
+        }
+        return new Route(chooseAny(forItems, last, now), false);
+    }
+
+    private Server chooseAny(boolean forItems, Server last, long now) {
+        List<Server> every = List.copyOf(servers.values());
+        List<Server> listed = select(every, s -> forItems ? s.isStorage : s.isMetadata);
+        // The advertised addresses may be unreachable from here, as with mapped ports.
+        List<Server> unlisted = select(every, s -> s.isGiven && !s.isListed);
+        List<Server> spare = select(unlisted, s -> forItems ? s.noItemsUntil <= now : !s.hasNoMap);
+        List<Server> able = firstNonEmpty(listed, spare, every);
+        Predicate<Server> isUsable = s -> s.avoidUntil <= now && s != last;
+
+        List<Server> choices = select(able, isUsable);
+        if (able.stream().anyMatch(s -> s.avoidUntil > now)) {
+            List<Server> proven = select(choices, s -> s.hasResponded);
+            choices = firstNonEmpty(proven, select(spare, isUsable), choices);
+        }
+        if (!choices.isEmpty()) {
+            return choices.get(ThreadLocalRandom.current().nextInt(choices.size()));
+        }
+        List<Server> rest = new ArrayList<>(able);
+        rest.addAll(spare);
+        Comparator<Server> avoidedLast = Comparator.comparing(s -> s.avoidUntil > now);
+        return Collections.min(rest, avoidedLast.thenComparingLong(s -> s.failedAt));
+    }
+
+    /** Returns servers by id, each at the first address that this client can use. */
+    private Map<Object, Server> readServers(List<Map<String, Object>> list, Server only) {
+        Map<Object, Server> byId = new HashMap<>();
+        for (Map<String, Object> entry : list) {
+            Server server = only;
+            Iterator<?> endpoints = ((List<?>) entry.get("endpoints")).iterator();
+            while (server == null && endpoints.hasNext()) {
+                server = learn(endpoints.next());
+            }
+            byId.put(entry.get("id"), server);
+        }
+        return byId;
+    }
+
+    private static Map<String, Layout> readTables(
+            Map<String, Object> document, Map<Object, Server> storage) {
+        Map<Object, Layout> byId = new HashMap<>();
+        Map<String, Layout> byName = new HashMap<>();
+        for (Map<String, Object> table : Json.list(document.get("tables"))) {
+            Map<String, Object> hash = Json.object(table.get("hash"));
+            boolean canHash = "jump-xxh3-64".equals(hash.get("algorithm"))
+                    && Long.valueOf(1).equals(hash.get("version"));
+            Long seed = canHash ? Long.parseUnsignedLong((String) hash.get("seed")) : null;
+            Server[] leaders = new Server[Math.toIntExact((Long) table.get("partitions"))];
+            Layout layout = new Layout(leaders, seed, (Long) table.getOrDefault("ttl_ms", 0L));
+            byId.put(table.get("id"), layout);
+            byName.put((String) table.get("name"), layout);
+        }
+        for (Map<String, Object> partition : Json.list(document.get("partitions"))) {
+            int number = Math.toIntExact((Long) partition.get("partition"));
+            byId.get(partition.get("table")).leaders[number] = storage.get(partition.get("leader"));
+        }
+        return byName;
+    }
+
+    private static List<Server> select(List<Server> from, Predicate<Server> condition) {
+        return from.stream().filter(condition).toList();
+    }
+
+    private static List<Server> firstNonEmpty(
+            List<Server> first, List<Server> second, List<Server> third) {
+        if (!first.isEmpty()) {
+            return first;
+        }
+        return second.isEmpty() ? third : second;
     }
 }

@@ -91,7 +91,7 @@ final class Hashing {
         return h ^ h >>> 32;
     }
 
-    /** Returns the bucket of a hash, out of `count` (Lamping and Veach, 2014). */
+    /** Returns the bucket of a hash, out of {@code count} (Lamping and Veach, 2014). */
     static int jump(long hash, int count) {
         long bucket = -1;
         for (long next = 0; next < count;) {

@@ -2,7 +2,6 @@
 package kvs.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
-import static kvs.client.Json.object;
 
 import java.time.Instant;
 import java.util.Map;
@@ -11,39 +10,60 @@ import java.util.Map;
  * An item as read from a server.
  *
  * @param key as text. Bytes that are not UTF-8 are represented as in {@link Values#keyOf}
+ * @param partitionKey the key, unless the item was written with another one
  * @param data the value as stored; null if it was not requested
- * @param version identifies the write that created it, such as "3-1042". Versions are never reused
+ * @param contentType of the value
+ * @param version identifies the write that created it, such as "3-1042"
  * @param expiresAt null if it does not expire
- * @param indexes the `indexes` it was written with; only set by list and query
+ * @param indexes its entries in secondary indexes; not set by {@link Table#get}
  */
 public record Item(String key, String partitionKey, byte[] data, String contentType, String version,
         Instant expiresAt, Map<String, Object> indexes) {
-    /** The value as a String, byte[] or parsed JSON (see {@link Json}), by its contentType. */
+    /**
+     * Decodes the value according to its content type.
+     *
+     * @return a String, a byte[], or parsed {@link Json}
+     */
     public Object value() {
         return data == null ? null : Values.decode(data, contentType);
     }
 
-    /** The value as a map, if it is a JSON object. */
+    /**
+     * Decodes a value that is a JSON object.
+     *
+     * @return a new, modifiable map
+     */
     public Map<String, Object> map() {
-        return object(value());
+        return Json.object(value());
     }
 
-    /** The value as text, for example to pass JSON to a mapper of your own. */
+    /**
+     * Decodes the value as UTF-8, for example to pass JSON to a mapper of your own.
+     *
+     * @return the text
+     */
     public String text() {
         return data == null ? null : new String(data, UTF_8);
     }
 
-    static Item of(Map<String, Object> o) {
-        byte[] name = Values.take(o, "key"); // "copied" has no key
-        String key = name == null ? "" : Values.keyOf(name);
-        byte[] place = Values.take(o, "partition_key"); // only present if it differs from the key
-        return new Item(key, place == null ? key : Values.keyOf(place), Values.take(o, "value"),
-                (String) o.getOrDefault("content_type", ""), (String) o.getOrDefault("version", ""),
-                time(o.get("expires_at")), object(o.getOrDefault("indexes", Map.of())));
+    static Item of(Map<String, Object> json) {
+        String key = keyOr(json, "key", ""); // "copied" has none
+        String partitionKey = keyOr(json, "partition_key", key);
+        byte[] data = Values.getBytes(json, "value");
+        String contentType = (String) json.getOrDefault("content_type", "");
+        String version = (String) json.getOrDefault("version", "");
+        Instant expiresAt = time(json.get("expires_at"));
+        Map<String, Object> indexes = Json.object(json.getOrDefault("indexes", Map.of()));
+        return new Item(key, partitionKey, data, contentType, version, expiresAt, indexes);
     }
 
     /** Converts ms, as a number or text. Returns null for null. */
     static Instant time(Object ms) {
         return ms == null ? null : Instant.ofEpochMilli(Long.parseLong(ms.toString()));
+    }
+
+    private static String keyOr(Map<String, Object> json, String name, String fallback) {
+        byte[] bytes = Values.getBytes(json, name);
+        return bytes == null ? fallback : Values.keyOf(bytes);
     }
 }

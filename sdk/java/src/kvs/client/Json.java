@@ -4,9 +4,17 @@ package kvs.client;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.time.temporal.Temporal;
-import java.util.*;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.HexFormat;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.StringJoiner;
+import java.util.UUID;
 import java.util.function.Consumer;
-import java.util.regex.*;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
 /**
  * JSON as Map, List, String, Boolean, null and numbers. Numbers are Long or Double if that is
@@ -24,7 +32,13 @@ public final class Json {
         this.text = text;
     }
 
-    /** Parses JSON. Throws IllegalArgumentException if it is invalid. */
+    /**
+     * Parses JSON.
+     *
+     * @param text one value
+     * @return the value
+     * @throws IllegalArgumentException if the text is invalid
+     */
     public static Object read(String text) {
         Json json = new Json(text);
         Object value = json.value(0);
@@ -35,6 +49,9 @@ public final class Json {
     /**
      * Converts a value to JSON. Also accepts arrays of objects, any Iterable and any Number.
      * Enums, times and UUIDs become text.
+     *
+     * @param value to convert
+     * @return the text, without blanks
      */
     public static String write(Object value) {
         if (value instanceof Map<?, ?> map) {
@@ -75,11 +92,13 @@ public final class Json {
     private static String quote(Object value) {
         StringBuilder out = new StringBuilder("\"");
         for (char c : String.valueOf(value).toCharArray()) {
-            out.append(c == '"' || c == '\\' ? "\\"
-                               : c < 16      ? "\\u000"
-                               : c < 32      ? "\\u001"
-                                             : "")
-                    .append(c < 32 ? Character.forDigit(c & 15, 16) : c);
+            if (c < ' ') {
+                out.append("\\u").append(HexFormat.of().toHexDigits(c));
+            } else if (c == '"' || c == '\\') {
+                out.append('\\').append(c);
+            } else {
+                out.append(c);
+            }
         }
         return out.append('"').toString();
     }
@@ -90,7 +109,9 @@ public final class Json {
         }
     }
 
-    /** Skips blanks and then `expected`. Returns false if something else follows the blanks. */
+    /**
+     * Skips blanks and then the expected text. Returns false if something else follows the blanks.
+     */
     private boolean skip(String expected) {
         while (at < text.length() && " \t\r\n".indexOf(text.charAt(at)) >= 0) {
             at++;
@@ -102,17 +123,26 @@ public final class Json {
 
     private Object value(int depth) {
         check(depth < DEPTH_MAX);
-        return skip("{")        ? all(new LinkedHashMap<>(), "}", map -> readMember(map, depth + 1))
-                : skip("[")     ? all(new ArrayList<>(), "]", list -> list.add(value(depth + 1)))
-                : skip("\"")    ? string()
-                : skip("true")  ? Boolean.TRUE
-                : skip("false") ? Boolean.FALSE
-                : skip("null")  ? null
-                                : number();
+        if (skip("{")) {
+            return readAll(new LinkedHashMap<>(), "}", map -> readMember(map, depth + 1));
+        }
+        if (skip("[")) {
+            return readAll(new ArrayList<>(), "]", list -> list.add(value(depth + 1)));
+        }
+        if (skip("\"")) {
+            return string();
+        }
+        if (skip("true")) {
+            return true;
+        }
+        if (skip("false")) {
+            return false;
+        }
+        return skip("null") ? null : number();
     }
 
     /** Reads the members of an object or the elements of an array, up to its end. */
-    private <T> T all(T into, String end, Consumer<T> read) {
+    private <T> T readAll(T into, String end, Consumer<T> read) {
         if (!skip(end)) {
             do {
                 read.accept(into);

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import java.util.*;
-import java.util.stream.Stream;
+import java.util.List;
+import java.util.Set;
 
-/** The exception of this package. `reason` is for programs, the message for people. */
+/** The exception of this package. {@link #reason} is for programs, the message for people. */
 @SuppressWarnings("serial")
 public final class KvsException extends RuntimeException {
+    /** The kind of an error. */
     public enum Reason {
         /** The request is invalid and would never succeed. */
         INVALID_REQUEST,
@@ -17,7 +18,10 @@ public final class KvsException extends RuntimeException {
          * Optional.
          */
         NOT_FOUND(404),
-        /** The item does not meet ifAbsent or ifVersion; `version` is its current version. */
+        /**
+         * The item does not meet ifAbsent or ifVersion; {@link KvsException#version} is its
+         * current version.
+         */
         CONDITION_FAILED(412),
         /** Changes after this cursor are no longer kept: begin again with after("start"). */
         CHANGES_GONE(410),
@@ -33,7 +37,7 @@ public final class KvsException extends RuntimeException {
         /** The server's disk or memory is full. Deletes still work. */
         STORAGE_FULL(507),
         /** No server could handle the request in time. A write was not applied. */
-        UNAVAILABLE(0, 421, 429, 503, 504),
+        UNAVAILABLE(0, 421, 429, 502, 503, 504),
         /**
          * The write may or may not have been applied. Repeat the same call with
          * idempotencyKey(e.idempotencyKey): it takes effect once.
@@ -41,31 +45,40 @@ public final class KvsException extends RuntimeException {
         OUTCOME_UNKNOWN,
         /** The server failed or sent an invalid response. */
         SERVER_FAILED,
-        /** Some operations of a batch failed: see `results`. */
+        /** Some operations of a batch failed: see {@link KvsException#results}. */
         BATCH_FAILED;
 
-        private final Set<Integer> statuses;
+        private final Set<Integer> statuses; // of HTTP
 
-        /** `statuses`: the HTTP statuses with this reason. */
         Reason(Integer... statuses) {
             this.statuses = Set.of(statuses);
         }
 
         static Reason of(int status) {
-            return Stream.of(values())
-                    .filter(one -> one.statuses.contains(status))
-                    .findFirst()
-                    .orElse(status >= 400 && status < 500 ? INVALID_REQUEST : SERVER_FAILED);
+            for (Reason reason : values()) {
+                if (reason.statuses.contains(status)) {
+                    return reason;
+                }
+            }
+            return status >= 400 && status < 500 ? INVALID_REQUEST : SERVER_FAILED;
         }
     }
 
     /** Whether a write was applied. */
-    public enum Outcome { NOT_APPLIED, APPLIED, UNKNOWN }
+    public enum Outcome {
+        /** It has had no effect, and never will. */
+        NOT_APPLIED,
+        /** It has taken effect. */
+        APPLIED,
+        /** It may have taken effect, or may still. */
+        UNKNOWN
+    }
 
+    /** What has happened. */
     public final Reason reason;
     /**
-     * The API's error code, such as "table_not_found". Without a valid response: "no_answer" or
-     * "bad_answer".
+     * The API's error code, such as "table_not_found". Without a valid response: "no_answer",
+     * "bad_answer", "closed" or "interrupted".
      */
     public final String code;
     /** Whether a write was applied; null for reads. */
@@ -83,30 +96,37 @@ public final class KvsException extends RuntimeException {
     /** For BATCH_FAILED: the result or the exception of each operation, in order. */
     public final transient List<Object> results;
 
-    KvsException(Reason reason, String message, Outcome outcome, Reply last, String idempotencyKey,
-            List<Object> results) {
+    /** For a call that has ended with this reply. */
+    KvsException(Reason reason, String message, Outcome outcome, Reply last, String key) {
         super(message);
         this.reason = reason;
         this.outcome = outcome;
-        this.idempotencyKey = idempotencyKey;
-        this.results = results;
         code = last.code();
         status = last.status;
         version = last.version();
         endpoint = last.endpoint;
         requestId = last.headers.getOrDefault("kvs-request-id", "");
+        idempotencyKey = key;
+        results = null;
     }
 
-    /** An exception without a response. */
+    /** For an error without a response. */
     KvsException(Reason reason, String message, String code, Outcome outcome) {
-        this(reason, message, outcome, new Reply("").because(code, "", message), null, null);
+        this(reason, message, outcome, Reply.missing(code, message, false), null);
     }
 
-    /** Throws an INVALID_REQUEST unless an argument is valid. */
-    static void check(boolean isValid, String message) {
-        if (!isValid) {
-            throw invalid(message);
-        }
+    /** For a batch, which has failed because of one of its operations. */
+    KvsException(String message, KvsException cause, String key, List<Object> results) {
+        super(message, cause);
+        reason = Reason.BATCH_FAILED;
+        outcome = cause.outcome;
+        code = cause.code;
+        status = cause.status;
+        version = cause.version;
+        endpoint = cause.endpoint;
+        requestId = cause.requestId;
+        idempotencyKey = key;
+        this.results = results;
     }
 
     /** An error that was found before sending anything. */

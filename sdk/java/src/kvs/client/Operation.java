@@ -2,67 +2,125 @@
 package kvs.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
-import static kvs.client.Json.object;
 
-import java.util.*;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
+import kvs.client.Options.Name;
 
 /** An operation on an item, on its own or in a batch. */
 final class Operation {
-    private static final Map<String, String> OPTIONS = Map.of("get", "partition_key", "await",
-            "version timeout partition_key", "update", "ttl partition_key indexes content_type",
-            "put", "ttl if_absent if_version partition_key indexes content_type", "delete",
-            "if_version partition_key", "touch", "ttl partition_key", "add", "ttl partition_key");
+    /** What to do, and the options that are allowed for it. */
+    enum Kind {
+        GET(Name.PARTITION_KEY),
+        PUT(Name.TTL, Name.IF_ABSENT, Name.IF_VERSION, Name.PARTITION_KEY, Name.INDEXES,
+                Name.CONTENT_TYPE),
+        DELETE(Name.IF_VERSION, Name.PARTITION_KEY),
+        TOUCH(Name.TTL, Name.PARTITION_KEY),
+        ADD(Name.TTL, Name.PARTITION_KEY);
 
-    final String kind;
+        final String text = name().toLowerCase(Locale.ROOT);
+        private final Name[] inBatch;
+        private final Name[] alone;
+
+        Kind(Name... allowed) {
+            inBatch = allowed;
+            alone = Arrays.copyOf(allowed, allowed.length + 1);
+            alone[allowed.length] = Name.IDEMPOTENCY_KEY;
+        }
+
+        Options parse(Option[] given) {
+            return Options.parse(text, given, inBatch);
+        }
+
+        /** For a write that is a call of its own, and may therefore have an idempotency key. */
+        Options parseWithKey(Option[] given) {
+            return Options.parse(text, given, alone);
+        }
+    }
+
+    final Kind kind;
     final String key;
-    final byte[] place; // partition key
-    final String idempotencyKey; // or null
-    final Map<String, Object> options;
-    final Values.Encoded value; // of a put
-    byte[] line; // the operation in the body of a batch
+    final byte[] keyBytes;
+    final Options options;
+    Values.Encoded value; // of a put
+    Long by; // of an add
+    Long expiresAt; // of an update, instead of a ttl
+    String replacedVersion; // of an update: makes servers skip index entries that they compute
     Object result; // or the exception it failed with
+    String writtenVersion; // of the item after a write in a batch
+    private byte[] line;
 
-    /** `value`: of a put, or what to add. `also`: further options that are possible. */
-    Operation(String kind, String key, Object value, Option[] more, String also) {
+    Operation(Kind kind, String key, Options options) {
         this.kind = kind;
         this.key = key;
-        options = Option.of(kind, more, OPTIONS.get(kind) + also);
-        idempotencyKey = (String) options.remove("idempotency_key");
-        place = Values.keyBytes(options.getOrDefault("partition_key", key));
-        this.value = kind.equals("put") ? Values.encode(value, options.get("content_type")) : null;
-        if (kind.equals("add")) {
-            options.put("by", value);
-        }
+        this.keyBytes = Values.keyBytes(key);
+        this.options = options;
     }
 
-    /** Sets `line`. */
-    Operation encode() {
-        Map<String, Object> o = new HashMap<>(options);
-        o.put("op", kind);
-        Values.put(o, "key", Values.keyBytes(key));
-        if (options.containsKey("partition_key")) {
-            Values.put(o, "partition_key", place);
-        }
-        if (value != null) {
-            Values.put(o, "value", value.data());
-            o.put("content_type", value.contentType());
-        }
-        line = (Json.write(o) + "\n").getBytes(UTF_8);
-        return this;
+    static Operation put(String key, Object value, Options options) {
+        Operation operation = new Operation(Kind.PUT, key, options);
+        operation.value = Values.encode(value, options.contentType);
+        return operation;
     }
 
-    /** Reads the result from a line of the response. */
-    void read(Reply reply, boolean doubt, String idempotencyKey) {
-        Map<String, Object> line = object(reply.value);
-        boolean isMissing = reply.code().equals("not_found") && !kind.equals("put");
-        boolean isFailed = reply.status >= 400 && !isMissing;
-        result = isFailed
-                ? reply.error(kind + " " + key, !kind.equals("get"), doubt, idempotencyKey)
-                : switch (kind) {
-                    case "get" -> Optional.ofNullable(object(line.get("item"))).map(Item::of);
-                    case "add" -> Long.valueOf((String) line.get("value"));
-                    case "put" -> reply.version();
-                    default -> !isMissing;
-                };
+    static Operation add(String key, long by, Options options) {
+        Operation operation = new Operation(Kind.ADD, key, options);
+        operation.by = by;
+        return operation;
+    }
+
+    byte[] routingKey() {
+        return options.partitionKey == null ? keyBytes : options.partitionKey;
+    }
+
+    /** Whether the API has this operation only in batches. */
+    boolean needsBatch() {
+        return kind == Kind.TOUCH || kind == Kind.ADD || options.indexes != null
+                || expiresAt != null;
+    }
+
+    /** Returns the operation as a line of a batch. */
+    byte[] line() {
+        if (line == null) {
+            Map<String, Object> members = new HashMap<>();
+            members.put("op", kind.text);
+            members.put("ttl", options.ttl);
+            members.put("if_absent", options.ifAbsent ? true : null);
+            members.put("if_version", options.ifVersion);
+            members.put("indexes", options.indexes);
+            members.put("by", by);
+            members.put("expires_at", expiresAt);
+            members.put("version", replacedVersion);
+            members.values().removeIf(Objects::isNull);
+            Values.putBytes(members, "key", keyBytes);
+            if (options.partitionKey != null) {
+                Values.putBytes(members, "partition_key", options.partitionKey);
+            }
+            if (value != null) {
+                Values.putBytes(members, "value", value.data());
+                members.put("content_type", value.contentType());
+            }
+            line = (Json.write(members) + "\n").getBytes(UTF_8);
+        }
+        return line;
+    }
+
+    /** Returns the result that a line of the response contains. */
+    Object parseSuccess(Map<String, Object> response) {
+        writtenVersion = (String) response.get("version");
+        switch (kind) {
+            case GET:
+                return Optional.of(Item.of(Json.object(response.get("item"))));
+            case PUT:
+                return Objects.requireNonNull(writtenVersion, "it has no version");
+            case ADD:
+                return Long.valueOf((String) response.get("value"));
+            default:
+                return true;
+        }
     }
 }

@@ -2,193 +2,281 @@
 package kvs.client;
 
 import java.time.Duration;
-import java.util.*;
-import java.util.regex.Pattern;
+import java.util.Map;
 import javax.net.ssl.SSLContext;
+import kvs.client.Options.Name;
 
 /**
- * Optional arguments: {@code import static kvs.client.Option.*}, and then {@code orders.put("42",
- * order, ttl(Duration.ofMinutes(30)), ifAbsent())}.
+ * An optional argument. Import the methods of this class statically, and then write {@code
+ * orders.put("42", order, ttl(Duration.ofMinutes(30)), ifAbsent())}.
+ *
+ * @param name identifies the option
+ * @param value its value
  */
 public record Option(String name, Object value) {
-    // ---- items ----
-
-    /** Time to live; null if the item does not expire. Default: the table's setting. */
+    /**
+     * Sets the time to live. The default is the table's setting.
+     *
+     * @param time null if the item does not expire
+     * @return the option
+     */
     public static Option ttl(Duration time) {
-        return new Option("ttl", time == null ? "none" : ms(time) + "ms");
-    }
-
-    /** Write only if the item does not exist, otherwise throw CONDITION_FAILED. */
-    public static Option ifAbsent() {
-        return new Option("if_absent", true);
-    }
-
-    /** Write only if the item still has this version, otherwise throw CONDITION_FAILED. */
-    public static Option ifVersion(String version) {
-        return new Option("if_version", version);
+        return Name.TTL.of(time == null ? "none" : millis(time) + "ms");
     }
 
     /**
-     * Items with the same partition key are stored in the same partition. It is part of the item's
-     * identity.
+     * Writes only if the item does not exist, and otherwise throws CONDITION_FAILED.
+     *
+     * @return the option
+     */
+    public static Option ifAbsent() {
+        return Name.IF_ABSENT.of(true);
+    }
+
+    /**
+     * Writes only if the item is unchanged, and otherwise throws CONDITION_FAILED.
+     *
+     * @param version what {@link Item#version} or {@link Table#put} has returned
+     * @return the option
+     */
+    public static Option ifVersion(String version) {
+        return Name.IF_VERSION.of(version);
+    }
+
+    /**
+     * Stores items with the same partition key in the same partition.
+     *
+     * @param key becomes part of the item's identity
+     * @return the option
      */
     public static Option partitionKey(String key) {
-        return new Option("partition_key", key);
-    }
-
-    /** From an OUTCOME_UNKNOWN exception: repeats that write safely. */
-    public static Option idempotencyKey(String key) {
-        return new Option("idempotency_key", key);
+        return Name.PARTITION_KEY.of(key);
     }
 
     /**
-     * Values for indexes without a path: text, numbers, or lists of them, by the name of the
-     * index.
+     * Repeats a write whose outcome is unknown, so that it takes effect once.
+     *
+     * @param key {@link KvsException#idempotencyKey} of the first call
+     * @return the option
+     */
+    public static Option idempotencyKey(String key) {
+        return Name.IDEMPOTENCY_KEY.of(key);
+    }
+
+    /**
+     * Gives the values for indexes without a path.
+     *
+     * @param values text, numbers, or lists of them, by the name of the index
+     * @return the option
      */
     public static Option indexes(Map<String, ?> values) {
-        return new Option("indexes", values);
+        return Name.INDEXES.of(values);
     }
-
-    /** Default: derived from the type of the value. */
-    public static Option contentType(String type) {
-        return new Option("content_type", type);
-    }
-
-    // ---- lists and queries ----
-
-    /** Only items with this value of the index. */
-    public static Option eq(Object value) {
-        return new Option("eq", value);
-    }
-
-    /** First key, or first value of the index. */
-    public static Option start(Object value) {
-        return new Option("start", value);
-    }
-
-    /** End of the range, exclusive. */
-    public static Option end(Object value) {
-        return new Option("end", value);
-    }
-
-    /** Largest value of the index first. */
-    public static Option descending() {
-        return new Option("order", "desc");
-    }
-
-    /** Return only keys and versions. */
-    public static Option withoutValues() {
-        return new Option("values", false);
-    }
-
-    public static Option pageSize(int items) {
-        return new Option("limit", items);
-    }
-
-    // ---- waiting, changes and locks ----
 
     /**
-     * The version you have: `await` waits until the item has a different one or is deleted. "*"
-     * waits until it is deleted.
+     * Sets the content type. The default depends on the class of the value.
+     *
+     * @param type for example "text/html"
+     * @return the option
+     */
+    public static Option contentType(String type) {
+        return Name.CONTENT_TYPE.of(type);
+    }
+
+    /**
+     * Selects the items with one value of the index.
+     *
+     * @param value text or a number
+     * @return the option
+     */
+    public static Option eq(Object value) {
+        return Name.EQ.of(value);
+    }
+
+    /**
+     * Sets the start of a range, inclusive.
+     *
+     * @param value a key, or a value of the index
+     * @return the option
+     */
+    public static Option start(Object value) {
+        return Name.START.of(value);
+    }
+
+    /**
+     * Sets the end of a range, exclusive.
+     *
+     * @param value a key, or a value of the index
+     * @return the option
+     */
+    public static Option end(Object value) {
+        return Name.END.of(value);
+    }
+
+    /**
+     * Begins with the largest value of the index.
+     *
+     * @return the option
+     */
+    public static Option descending() {
+        return Name.ORDER.of("desc");
+    }
+
+    /**
+     * Returns only keys and versions.
+     *
+     * @return the option
+     */
+    public static Option withoutValues() {
+        return Name.VALUES.of(false);
+    }
+
+    /**
+     * Sets how many items are fetched at a time.
+     *
+     * @param items by default 1,000
+     * @return the option
+     */
+    public static Option pageSize(int items) {
+        return Name.LIMIT.of(items);
+    }
+
+    /**
+     * Makes {@link Table#await} wait until the item has another version or is deleted.
+     *
+     * @param version the one you have; "*" waits until the item is deleted
+     * @return the option
      */
     public static Option version(String version) {
-        return new Option("version", version);
-    }
-
-    /** Continue after the cursor of an earlier watch. "start" begins with all existing items. */
-    public static Option after(String cursor) {
-        return new Option("after", cursor);
-    }
-
-    /** Stored in the lock's item, for example to show who holds the lock. */
-    public static Option value(Object value) {
-        return new Option("value", value);
-    }
-
-    // ---- clients and tables ----
-
-    /** API token, if the servers require one. */
-    public static Option token(String token) {
-        return new Option("token", token == null ? null : "Bearer " + token);
+        return Name.VERSION.of(version);
     }
 
     /**
-     * Timeout of a call, including retries; default 10s. For `await` and `lock`: how long to
-     * wait.
+     * Continues an earlier watch.
+     *
+     * @param cursor from {@link Watch#cursor}; "start" begins with all existing items
+     * @return the option
+     */
+    public static Option after(String cursor) {
+        return Name.AFTER.of(cursor);
+    }
+
+    /**
+     * Sets the value of a lock's item.
+     *
+     * @param value for example, who holds the lock
+     * @return the option
+     */
+    public static Option value(Object value) {
+        return Name.VALUE.of(value);
+    }
+
+    /**
+     * Sets the API token.
+     *
+     * @param token null if the servers require none
+     * @return the option
+     */
+    public static Option token(String token) {
+        return Name.TOKEN.of(token == null ? null : "Bearer " + token);
+    }
+
+    /**
+     * Limits a call, including its retries. For {@link Table#await} and {@link Table#lock}, it says
+     * how long to wait.
+     *
+     * @param time for calls, 10 seconds by default
+     * @return the option
      */
     public static Option timeout(Duration time) {
-        return new Option("timeout", ms(time));
-    }
-
-    /** Timeout of a single attempt. Default: a third of the timeout. */
-    public static Option tryTimeout(Duration time) {
-        return new Option("try_timeout", ms(time));
+        return Name.TIMEOUT.of(millis(time));
     }
 
     /**
-     * Limits retries, to protect a cluster in trouble: this many per second, plus one for every
-     * five calls. Default 10.
+     * Limits a single attempt.
+     *
+     * @param time by default, a third of the timeout
+     * @return the option
+     */
+    public static Option tryTimeout(Duration time) {
+        return Name.TRY_TIMEOUT.of(millis(time));
+    }
+
+    /**
+     * Limits retries, to protect a cluster in trouble. Every five calls earn one more.
+     *
+     * @param retries by default 10
+     * @return the option
      */
     public static Option retriesPerSecond(double retries) {
-        return new Option("retries_per_second", retries);
-    }
-
-    /** Maximum size of a response in bytes. Default 64 MiB. */
-    public static Option maxAnswer(int bytes) {
-        return new Option("max_answer", bytes);
-    }
-
-    /** CA certificate file (PEM). Default: the JVM's certificates. */
-    public static Option caFile(String path) {
-        return new Option("tls", Server.trust(path));
-    }
-
-    /** For everything caFile does not cover, such as a client certificate. */
-    public static Option tls(SSLContext context) {
-        return new Option("tls", context);
+        return Name.RETRIES_PER_SECOND.of(retries);
     }
 
     /**
-     * "committed" is the default. "uncommitted" returns the leader's latest value even if it is
-     * not replicated yet. "any" reads from any replica: slightly stale, but works without a
-     * leader.
+     * Limits the size of a response.
+     *
+     * @param bytes by default 64 MiB
+     * @return the option
+     */
+    public static Option maxAnswer(int bytes) {
+        return Name.MAX_ANSWER.of(bytes);
+    }
+
+    /**
+     * Trusts other certificates than those of the JVM.
+     *
+     * @param path of a file with CA certificates in PEM format
+     * @return the option
+     */
+    public static Option caFile(String path) {
+        return Name.TLS.of(Tls.trusting(path));
+    }
+
+    /**
+     * Configures what {@link #caFile} does not cover, such as a client certificate.
+     *
+     * @param context used for all connections
+     * @return the option
+     */
+    public static Option tls(SSLContext context) {
+        return Name.TLS.of(context);
+    }
+
+    /**
+     * Chooses the consistency of reads.
+     *
+     * @param which "committed" is the default. "uncommitted" returns the leader's latest value even
+     *         if it is not replicated yet. "any" reads from any replica: slightly stale, but works
+     *         without a leader
+     * @return the option
      */
     public static Option read(String which) {
-        return new Option("read", which);
-    }
-
-    /** What a write waits for: "none", "leader" or "all". Default: the table's setting. */
-    public static Option acks(String which) {
-        return new Option("acks", which);
-    }
-
-    /** The request may be applied more than once: see Client.request. */
-    public static Option repeatable() {
-        return new Option("repeatable", true);
-    }
-
-    private static long ms(Duration time) {
-        KvsException.check(!time.isNegative(), time + " is negative");
-        return time.toMillis();
+        return Name.READ.of(which);
     }
 
     /**
-     * Returns the options by name. Throws INVALID_REQUEST if `what` does not have one of them.
-     * `allowed`: their names, separated by blanks.
+     * Chooses what a write waits for. The default is the table's setting.
+     *
+     * @param which "none", "leader" or "all"
+     * @return the option
      */
-    static Map<String, Object> of(String what, Option[] options, String allowed) {
-        Map<String, Object> map = new LinkedHashMap<>();
-        for (Option option : options) {
-            if (!List.of(allowed.split(" ")).contains(option.name)) {
-                String names =
-                        Pattern.compile("_(.)")
-                                .matcher(allowed.replace(" ", ", "))
-                                .replaceAll(letter -> letter.group(1).toUpperCase(Locale.ROOT));
-                throw KvsException.invalid(
-                        what + " has no option " + option.name + ". Its options: " + names);
-            }
-            map.put(option.name, option.value);
+    public static Option acks(String which) {
+        return Name.ACKS.of(which);
+    }
+
+    /**
+     * Allows {@link Client#request} to send a request more than once.
+     *
+     * @return the option
+     */
+    public static Option repeatable() {
+        return Name.REPEATABLE.of(true);
+    }
+
+    private static long millis(Duration time) {
+        if (time.isNegative()) {
+            throw KvsException.invalid(time + " is negative");
         }
-        return map;
+        return time.toMillis();
     }
 }

@@ -2,62 +2,90 @@
 package kvs.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
-import static kvs.client.Json.object;
 
-import java.util.*;
-import kvs.client.KvsException.*;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Set;
+import kvs.client.KvsException.Outcome;
+import kvs.client.KvsException.Reason;
 
-/** The result of one attempt, or of one operation of a batch. */
+/** The response to a request or to one operation of a batch, or its absence. */
 final class Reply {
-    private static final Map<String, String> ADVICE = Map.of("table_not_found",
-            ". Create it with client.createTable", "unauthenticated", ". Pass a token to connect");
+    static final String NO_PROBLEM_DOCUMENT = "no_problem_document";
 
-    final String endpoint; // the server that was asked
+    private static final long RETRY_AFTER_MS_MAX = 3_600_000;
+    // A server would not return these if it had applied an earlier attempt.
+    private static final Set<Integer> CONCLUSIVE = Set.of(400, 404, 409, 412, 422);
+
+    final Map<String, String> headers; // names in lower case
+    final byte[] body;
     int status; // 0 if there was no response
-    final Map<String, String> headers = new TreeMap<>(String.CASE_INSENSITIVE_ORDER);
-    byte[] body = {};
-    Object value; // the parsed body
+    String endpoint = "";
     Map<String, Object> problem = Map.of(); // the problem document of an error
-    Reason hopeless; // why retrying is pointless, or null
+    Object value; // the parsed body
+    boolean sent = true; // the server may have received the request
+    boolean timedOut;
+    boolean doubt; // an earlier attempt may have been applied
+    Reason fatal; // why retrying is pointless, or null
 
-    Reply(String endpoint) {
-        this.endpoint = endpoint;
+    private Reply(int status, Map<String, String> headers, byte[] body) {
+        this.status = status;
+        this.headers = headers;
+        this.body = body;
     }
 
-    /** The result of one operation of a batch. */
-    Reply(Map<String, Object> line, Reply whole) {
-        this(whole.endpoint);
-        value = line;
-        status = Math.toIntExact((Long) line.get("status"));
-        problem = object(line.getOrDefault("problem", problem));
+    static Reply fromResponse(int status, Map<String, String> headers, byte[] body) {
+        Reply reply = new Reply(status, headers, body);
+        if (status >= 300 && status != 304) {
+            try {
+                reply.readProblem(Json.read(reply.text()));
+            } catch (IllegalArgumentException notJson) {
+                reply.readProblem(null);
+            }
+        }
+        return reply;
+    }
+
+    static Reply fromFailedLine(Map<String, Object> line, Reply batch) {
+        Map<String, String> headers = new HashMap<>(batch.headers);
         headers.put("etag", (String) line.get("version"));
-        headers.put("kvs-request-id", whole.headers.getOrDefault("kvs-request-id", ""));
+        Reply reply = new Reply(Math.toIntExact((Long) line.get("status")), headers, new byte[0]);
+        reply.endpoint = batch.endpoint;
+        reply.readProblem(line.get("problem"));
+        return reply;
     }
 
-    /** Sets a problem that no server has reported. `outcome`: of a write, or "" if unimportant. */
-    Reply because(String code, String outcome, String detail) {
-        problem = Map.of("code", code, "outcome", outcome, "detail", detail);
-        return this;
+    static Reply missing(String code, String detail, boolean sent) {
+        Reply reply = new Reply(0, Map.of(), new byte[0]);
+        reply.problem = Map.of("code", code, "detail", detail);
+        reply.sent = sent;
+        return reply;
     }
 
-    /**
-     * Reads the problem document of an error response. A response without one does not come from
-     * kvs.
-     */
-    void readProblem() {
-        because("no_problem_document", status >= 500 ? "unknown" : "",
-                "the server responded with " + status + " and gave no reason");
-        try {
-            Map<String, Object> document = json();
-            problem = document.get("code") instanceof String ? document : problem;
-        } catch (RuntimeException e) {
-            return; // it is not JSON
+    static Reply late(Server server, boolean sent) {
+        Reply reply = missing("no_answer", server.url + ": no response in time", sent);
+        reply.timedOut = true;
+        return reply;
+    }
+
+    private void readProblem(Object document) {
+        if (document instanceof Map && Json.object(document).get("code") instanceof String) {
+            problem = Json.object(document);
+        } else {
+            String detail = "the server responded with " + status + " and gave no reason";
+            problem = Map.of("code", NO_PROBLEM_DOCUMENT, "detail", detail);
         }
     }
 
-    /** The body, if it is a JSON object. */
+    /** Turns a success whose content is invalid into an error. */
+    void reject(RuntimeException reason) {
+        String detail = "invalid response from " + endpoint + ": " + reason.getMessage();
+        problem = Map.of("code", "bad_answer", "detail", detail, "outcome", "unknown");
+    }
+
+    /** Returns the body, which must be a JSON object. */
     Map<String, Object> json() {
-        return object(Json.read(text()));
+        return Json.object(Json.read(text()));
     }
 
     String text() {
@@ -72,55 +100,84 @@ final class Reply {
         return (String) problem.getOrDefault("code", "");
     }
 
-    /** The item's version, or null. */
+    /** Returns the item's version, or null. */
     String version() {
         String tag = headers.get("etag");
-        return tag == null ? null : tag.replace("\"", "");
+        if (tag == null) {
+            return null;
+        }
+        // Proxies that compress make the tag weak.
+        return tag.substring(tag.startsWith("W/") ? 2 : 0).replace("\"", "");
+    }
+
+    /** Returns how long to wait before retrying, in ms, according to the server. */
+    long retryAfter() {
+        long ms = problem.get("retry_after_ms") instanceof Long given ? given : 0;
+        return ms <= RETRY_AFTER_MS_MAX ? ms : 0;
     }
 
     boolean isSuccess() {
-        return problem.isEmpty() && (status >= 200 && status < 300 || status == 304);
+        return problem.isEmpty();
+    }
+
+    /** Whether the server did not respond, to this client or to a proxy. */
+    boolean isUnreachable() {
+        if (status == 0) {
+            return fatal == null;
+        }
+        return status >= 502 && status <= 504 && code().equals(NO_PROBLEM_DOCUMENT);
     }
 
     /** Whether retrying may help. */
-    boolean isPassing() {
-        boolean isRetryable = Boolean.TRUE.equals(problem.get("retryable"));
-        return hopeless == null
-                && (Reason.of(status) == Reason.UNAVAILABLE
-                        || isRetryable && status >= 500 && status != 507);
-    }
-
-    /** Whether this response leaves open if a write was applied. */
-    boolean isUnknown() {
-        Object outcome = problem.get("outcome");
-        return "unknown".equals(outcome) || outcome == null && status >= 500;
-    }
-
-    /** Returns this response if it is a success, otherwise throws an exception. */
-    Reply orThrow(Request r) {
-        if (!isSuccess()) {
-            throw error(r.toString(), r.isWrite(), r.doubt, r.key);
+    boolean isTransient() {
+        if (fatal != null || status == 507) {
+            return false;
         }
-        return this;
+        boolean isRetryable = status >= 500 && Boolean.TRUE.equals(problem.get("retryable"));
+        return isRetryable || Reason.of(status) == Reason.UNAVAILABLE;
     }
 
-    /**
-     * Returns the exception to throw if there are no more attempts. `doubt`: an earlier one may
-     * have been applied. `key`: idempotency key of a write.
-     */
-    KvsException error(String what, boolean isWrite, boolean doubt, String key) {
-        boolean isSettled = Set.of(400, 404, 409, 412, 422).contains(status);
-        Outcome outcome = !isWrite                         ? null
-                : "applied".equals(problem.get("outcome")) ? Outcome.APPLIED
-                : (doubt || isUnknown()) && !isSettled     ? Outcome.UNKNOWN
-                                                           : Outcome.NOT_APPLIED;
-        Reason reason = hopeless != null ? hopeless : Reason.of(status);
-        String advice = ADVICE.getOrDefault(code(), "");
+    /** Whether this attempt leaves open if a write was applied. */
+    boolean isAmbiguous() {
+        Object outcome = problem.get("outcome");
+        return outcome == null ? sent && (status == 0 || status >= 500) : outcome.equals("unknown");
+    }
+
+    /** Returns whether a write was applied, if there are no more attempts. */
+    Outcome outcome(boolean earlierDoubt) {
+        if ("applied".equals(problem.get("outcome"))) {
+            return Outcome.APPLIED;
+        }
+        if (CONCLUSIVE.contains(status) && !code().equals(NO_PROBLEM_DOCUMENT)) {
+            return Outcome.NOT_APPLIED;
+        }
+        return earlierDoubt || doubt || isAmbiguous() ? Outcome.UNKNOWN : Outcome.NOT_APPLIED;
+    }
+
+    /** Returns the exception to throw if there are no more attempts. */
+    KvsException error(String what, Outcome outcome, String idempotencyKey) {
+        Reason reason = fatal == null ? Reason.of(status) : fatal;
+        String advice = advice();
         if (outcome == Outcome.UNKNOWN) {
             reason = Reason.OUTCOME_UNKNOWN;
             advice = ". It may have been applied: repeat it with idempotencyKey(e.idempotencyKey)";
         }
-        return new KvsException(
-                reason, what + ": " + problem.get("detail") + advice, outcome, this, key, null);
+        String message = what + ": " + problem.getOrDefault("detail", code()) + advice;
+        return new KvsException(reason, message, outcome, this, idempotencyKey);
+    }
+
+    private String advice() {
+        if (problem.containsKey("needs")) {
+            return ". This needs the role " + problem.get("needs") + ", but the token has the role "
+                    + problem.get("role");
+        }
+        switch (code()) {
+            case "table_not_found":
+                return ". Create it with client.createTable";
+            case "unauthenticated":
+                return ". Pass a token to connect";
+            default:
+                return "";
+        }
     }
 }

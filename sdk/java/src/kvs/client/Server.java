@@ -1,230 +1,90 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import static kvs.client.KvsException.check;
+import java.net.InetAddress;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
-import java.io.*;
-import java.net.InetSocketAddress;
-import java.net.Socket;
-import java.security.GeneralSecurityException;
-import java.security.KeyStore;
-import java.security.cert.CertificateFactory;
-import java.util.*;
-import java.util.concurrent.*;
-import java.util.regex.MatchResult;
-import java.util.stream.Stream;
-import javax.net.ssl.*;
-import kvs.client.KvsException.Reason;
-
-/**
- * A server of any kind, and the connections to it: HTTP/1.1 over sockets. Threads share the
- * connections, but each connection serves one thread at a time. Lives as long as its client.
- */
+/** A server, and what the client has learned about it. */
 final class Server {
-    private static final int IDLE_MAX = 64; // connections
-    private static final int HEAD_SIZE_MAX = 64 << 10;
-    private static final int BUFFER_SIZE = 16 << 10;
-    private static final String CUT_OFF = "the connection ended before the response was complete";
-    private static final String LATE = "no response in time";
-    private static final String TOO_LARGE = "the response is larger than maxAnswer";
+    private static final long AVOID_MS = 1000;
+    // For what is unlikely to change: an advertised address that cannot be reached from here, or an
+    // endpoint that stores no items.
+    private static final long AVOID_LONG_MS = 60_000;
+    private static final Pattern URL =
+            Pattern.compile("https?://((\\[[0-9a-fA-F:.]+]|[\\w.-]+)(?::([1-9]\\d{0,4}))?)");
+    private static final Pattern NUMERIC = Pattern.compile("\\[.*]|\\d+(\\.\\d+){3}");
 
     final String url;
+    final String authority;
+    final String host;
     final int port;
-    volatile boolean metadata; // handles requests about the cluster
-    volatile boolean storage; // stores items
-    volatile boolean noMap; // does not have the map
-    volatile long badUntil; // avoid it until then, because it did not respond
-    private final String host;
-    private final Map<String, Object> options; // of the client
-    private final Deque<Connection> idle = new ConcurrentLinkedDeque<>();
+    final boolean usesTls;
+    volatile boolean isGiven; // one of the endpoints of Client.connect
+    volatile boolean isListed; // the map has this address
+    volatile boolean isMetadata;
+    volatile boolean isStorage;
+    volatile boolean hasNoMap;
+    volatile boolean hasResponded;
+    volatile long failedAt;
+    volatile long avoidUntil;
+    volatile long noItemsUntil;
+    private FutureTask<InetAddress[]> lookup;
 
-    /** `parts`: the URL, its host and its port. */
-    Server(MatchResult parts, Map<String, Object> options) {
+    private Server(Matcher parts) {
         url = parts.group();
-        host = parts.group(1);
-        port = parts.group(2) != null     ? Integer.parseInt(parts.group(2))
-                : url.startsWith("https") ? 443
-                                          : 80;
-        this.options = options;
+        authority = parts.group(1);
+        host = parts.group(2);
+        usesTls = url.startsWith("https");
+        int defaultPort = usesTls ? 443 : 80;
+        port = parts.group(3) == null ? defaultPort : Integer.parseInt(parts.group(3));
+    }
+
+    /** Returns null if the endpoint is invalid. "host" means http://host:9200. */
+    static Server parse(String endpoint) {
+        String url = endpoint.strip().replaceFirst("/+$", "");
+        if (!url.contains("://")) {
+            url = "http://" + url + (url.matches(".*:\\d+") ? "" : ":9200");
+        }
+        Matcher parts = URL.matcher(url);
+        Server server = parts.matches() ? new Server(parts) : null;
+        return server != null && server.port <= 65_535 ? server : null;
     }
 
     /**
-     * Sends a request and reads the response. If the server has closed an idle connection, the
-     * request is sent again on a new one. A request that must not be sent twice always uses a new
-     * one. `headers`: additional headers.
+     * Looks up the addresses in the background, because that has no timeout and cannot be
+     * interrupted. Attempts share a look-up that is under way.
      */
-    Reply exchange(Request r, String headers, long deadline) {
-        Connection kept = r.isOnce() ? null : idle.pollLast();
-        Connection connection = kept == null ? new Connection() : kept;
-        connection.deadline = deadline;
-        boolean isLate = Calls.now() >= deadline;
-        try {
-            if (kept == null) {
-                connection.open();
+    synchronized Future<InetAddress[]> resolve() {
+        if (lookup == null || lookup.isDone()) {
+            lookup = new FutureTask<>(() -> InetAddress.getAllByName(host));
+            if (NUMERIC.matcher(host).matches()) {
+                lookup.run();
+            } else {
+                Threads.daemon("kvs resolver", lookup).start();
             }
-            connection.write(r.data(url, headers));
-            Reply reply = new Reply(url);
-            boolean isReusable = connection.read(reply, r.verb) && idle.size() < IDLE_MAX;
-            if (!isReusable || !idle.add(connection)) {
-                connection.close();
-            }
-            return reply;
-        } catch (IOException | RuntimeException e) {
-            connection.close();
-            String why = Calls.now() >= deadline ? LATE : "" + e.getMessage();
-            Reply none = new Reply(url).because("no_answer",
-                    isLate || connection.in == null ? "not_applied" : "unknown", url + ": " + why);
-            none.hopeless = e instanceof SSLHandshakeException ? Reason.ACCESS_DENIED
-                    : why.equals(TOO_LARGE)                    ? Reason.TOO_LARGE
-                                                               : null;
-            if (kept == null || none.hopeless != null || why.equals(LATE)) {
-                return none;
-            }
-            disconnect(); // the others are most likely closed, too
-            r.doubt = true;
-            return exchange(r, headers, deadline);
+        }
+        return lookup;
+    }
+
+    /** Notes how an attempt has ended. */
+    void record(Reply reply) {
+        if (reply.isUnreachable()) {
+            boolean isUnroutable = reply.timedOut && !reply.sent && !isGiven && !hasResponded;
+            failedAt = Clock.now();
+            avoidUntil = failedAt + (isUnroutable ? AVOID_LONG_MS : AVOID_MS);
+        } else if (reply.status != 0) {
+            hasResponded = true;
+            avoidUntil = 0;
         }
     }
 
-    /** Closes the idle connections. */
-    void disconnect() {
-        Stream.generate(idle::poll).takeWhile(Objects::nonNull).forEach(Connection::close);
-    }
-
-    /** Returns a context that trusts only the CA certificates in this file. */
-    static SSLContext trust(String path) {
-        try (InputStream in = new FileInputStream(path)) {
-            KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
-            store.load(null, null);
-            for (var one : CertificateFactory.getInstance("X.509").generateCertificates(in)) {
-                store.setCertificateEntry("ca" + store.size(), one);
-            }
-            var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
-            trust.init(store);
-            SSLContext context = SSLContext.getInstance("TLS");
-            context.init(null, trust.getTrustManagers(), null);
-            return context;
-        } catch (IOException | GeneralSecurityException e) {
-            throw KvsException.invalid("caFile '" + path + "': " + e.getMessage());
-        }
-    }
-
-    private final class Connection {
-        private final Socket socket = new Socket();
-        private Socket stream = socket; // encrypts if necessary
-        private InputStream in; // null until it is open
-        private long deadline;
-
-        private int left() {
-            long ms = deadline - Calls.now();
-            check(ms > 0, LATE);
-            return (int) ms;
-        }
-
-        private void open() throws IOException {
-            socket.setTcpNoDelay(true);
-            socket.connect(new InetSocketAddress(host, port), left());
-            if (url.startsWith("https")) {
-                var factory = options.get("tls") instanceof SSLContext tls
-                        ? tls.getSocketFactory()
-                        : (SSLSocketFactory) SSLSocketFactory.getDefault();
-                SSLSocket secure = (SSLSocket) factory.createSocket(socket, host, port, true);
-                SSLParameters parameters = secure.getSSLParameters();
-                parameters.setEndpointIdentificationAlgorithm("HTTPS");
-                secure.setSSLParameters(parameters);
-                secure.setSoTimeout(left());
-                secure.startHandshake();
-                stream = secure;
-            }
-            in = new BufferedInputStream(new FilterInputStream(stream.getInputStream()) {
-                @Override
-                public int read(byte[] data, int from, int size) throws IOException {
-                    stream.setSoTimeout(left());
-                    return super.read(data, from, size);
-                }
-            }, BUFFER_SIZE);
-        }
-
-        private void close() {
-            try {
-                socket.close();
-            } catch (IOException e) {
-                return; // it is closed anyway
-            }
-        }
-
-        /**
-         * Sends a request. Sockets have no timeout for writing, so for a large request, a timer
-         * closes the connection at the deadline.
-         */
-        private void write(byte[] request) throws IOException {
-            var late = new FutureTask<>(this::close, null);
-            int left = left();
-            if (request.length > BUFFER_SIZE) {
-                CompletableFuture.delayedExecutor(left, TimeUnit.MILLISECONDS).execute(late);
-            }
-            stream.getOutputStream().write(request);
-            late.cancel(false);
-        }
-
-        /** Reads a line, without its end. */
-        private String line() throws IOException {
-            StringBuilder line = new StringBuilder(64);
-            for (int c = in.read(); c != '\n'; c = in.read()) {
-                check(c >= 0, CUT_OFF);
-                check(line.length() <= HEAD_SIZE_MAX, "the response header is too long");
-                line.append((char) c);
-            }
-            return line.toString().stripTrailing();
-        }
-
-        /** Reads `size` bytes of a body. MAX_VALUE: everything until the connection ends. */
-        private byte[] read(long size, int most) throws IOException {
-            byte[] data =
-                    in.readNBytes((int) Math.min(size, Math.min(most, Integer.MAX_VALUE - 1) + 1L));
-            check(data.length <= most, TOO_LARGE);
-            check(data.length == size || size == Long.MAX_VALUE, CUT_OFF);
-            return data;
-        }
-
-        private byte[] readPieces(int most) throws IOException {
-            ByteArrayOutputStream body = new ByteArrayOutputStream();
-            for (long size = -1; size != 0; line()) {
-                size = Long.parseLong(line().split(";", 2)[0].strip(), 16);
-                body.writeBytes(read(size, most - body.size()));
-            }
-            return body.toByteArray();
-        }
-
-        /**
-         * Reads the response to a request with this verb. Returns whether the connection can be
-         * reused.
-         */
-        private boolean read(Reply reply, String verb) throws IOException {
-            String first;
-            do {
-                first = line();
-                check(first.startsWith("HTTP/1."), "the server does not speak HTTP/1.1");
-                for (String line = line(); !line.isEmpty(); line = line()) {
-                    String[] pair = line.split(":", 2);
-                    reply.headers.put(pair[0], pair[pair.length - 1].strip());
-                }
-                reply.status = Integer.parseInt(first.substring(9, 12));
-            } while (reply.status < 200); // 1xx: the response follows
-            long size = reply.status == 204 || reply.status == 304
-                    ? 0
-                    : Long.parseLong(
-                            reply.headers.getOrDefault("content-length", "" + Long.MAX_VALUE));
-            boolean isChunked = "chunked".equalsIgnoreCase(reply.headers.get("transfer-encoding"));
-            int most = (int) options.getOrDefault("max_answer", 64 << 20);
-            reply.body = verb.equals("HEAD") ? reply.body // empty
-                    : isChunked              ? readPieces(most)
-                                             : read(size, most);
-            if (!reply.isSuccess()) {
-                reply.readProblem();
-            }
-            return (isChunked || size < Long.MAX_VALUE) && first.startsWith("HTTP/1.1")
-                    && !"close".equalsIgnoreCase(reply.headers.get("connection"));
-        }
+    void recordNoItems() {
+        isStorage = false;
+        failedAt = Clock.now();
+        avoidUntil = failedAt + AVOID_MS;
+        noItemsUntil = failedAt + AVOID_LONG_MS;
     }
 }

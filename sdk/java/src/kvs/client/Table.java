@@ -1,112 +1,149 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
-import java.time.Duration;
-import java.util.*;
+import java.time.Instant;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Optional;
 import java.util.function.Function;
-import java.util.stream.*;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+import java.util.stream.StreamSupport;
 import kvs.client.KvsException.Reason;
+import kvs.client.Operation.Kind;
+import kvs.client.Options.Name;
+import kvs.client.Values.Query;
 
 /**
  * The items of one table. Keys are strings of 1 to 1,024 bytes. Values are strings, bytes, or a
- * Map, Iterable, Number, Boolean or null, which are stored as JSON.
+ * Map, Iterable, Number, Boolean or null, which are stored as JSON. Tables are thread-safe.
+ *
+ * <p>All methods throw {@link KvsException}. If the thread is interrupted, they end at once with
+ * the code "interrupted", and the thread remains interrupted.
  */
 public final class Table {
-    private static final String KEYED = " idempotency_key"; // a further option of single writes
-
-    final Calls calls;
-    final String name;
-    final Map<String, Object> options;
-
-    Table(Calls calls, String name, Map<String, Object> options) {
-        KvsException.check(name.matches("[a-z][a-z0-9_-]{0,63}"),
-                "invalid table name '" + name
-                        + "': use up to 64 of a-z, 0-9, _ and -, beginning with a letter");
-        this.calls = calls;
-        this.name = name;
-        this.options = options;
-    }
-
-    String path() {
-        return "/v1/tables/" + name;
-    }
+    private static final Pattern NAME = Pattern.compile("[a-z][a-z0-9_-]{0,63}");
+    private static final Pattern MILLISECONDS = Pattern.compile("(\\d+)ms");
 
     /**
      * The result of a list or query; paging is automatic. This is not a snapshot: items written or
      * deleted in the meantime may or may not be included.
      */
     public interface Items extends Iterable<Item> {
+        /**
+         * Streams the items.
+         *
+         * @return a sequential stream that fetches pages as needed
+         */
         default Stream<Item> stream() {
             return StreamSupport.stream(spliterator(), false);
         }
     }
 
-    /** Returns the item, if it exists. Option: partitionKey. */
-    public Optional<Item> get(String key, Option... more) {
-        return read(new Operation("get", key, null, more, ""));
-    }
+    final Session session;
+    final String name;
+    final long timeout;
+    final String acks;
+    private final String read;
 
-    private Optional<Item> read(Operation one) {
-        return itemOf(item(one, 0), one);
+    Table(Session session, String name, long timeout, String read, String acks) {
+        if (!NAME.matcher(name).matches()) {
+            String rule = "use up to 64 of a-z, 0-9, _ and -, beginning with a letter";
+            throw KvsException.invalid("invalid table name '" + name + "': " + rule);
+        }
+        this.session = session;
+        this.name = name;
+        this.timeout = timeout;
+        this.read = read;
+        this.acks = acks;
     }
 
     /**
-     * Waits until the item exists, or with `version` until it changes or is deleted. After that,
-     * or when the timeout is over, returns what `get` returns. Options: version, timeout (30s),
-     * partitionKey.
+     * Reads an item.
+     *
+     * @param key of the item
+     * @param more partitionKey
+     * @return the item, if it exists
+     */
+    public Optional<Item> get(String key, Option... more) {
+        return get(new Operation(Kind.GET, key, Kind.GET.parse(more)));
+    }
+
+    /**
+     * Waits until the item exists, or with {@link Option#version} until it changes or is deleted.
+     *
+     * @param key of the item
+     * @param more version, timeout (30 seconds by default), partitionKey
+     * @return what {@link #get} returns after that, or when the timeout is over
      */
     public Optional<Item> await(String key, Option... more) {
-        Operation one = new Operation("await", key, null, more, "");
-        long end = Calls.now() + (long) one.options.getOrDefault("timeout", Calls.WAIT_MS);
-        for (long began = Calls.now(); began < end; began = Calls.now()) {
-            Reply reply = item(one, Math.min(began + Calls.WAIT_MS, end));
-            if (reply != null ? reply.status != 304 : one.options.containsKey("version")) {
-                return itemOf(reply, one);
+        Options options =
+                Options.parse("await", more, Name.VERSION, Name.TIMEOUT, Name.PARTITION_KEY);
+        Operation get = new Operation(Kind.GET, key, options);
+        long patience = options.timeoutOr(Request.LONG_POLL_MS_MAX);
+        long first = Clock.now();
+        for (long began = first; began - first < patience; began = Clock.now()) {
+            Request request = itemRequest(get, new Query());
+            request.waitMs = Math.min(Request.LONG_POLL_MS_MAX, patience - (began - first));
+            request.addHeader("If-None-Match", entityTag(options.version));
+            Reply reply = send(request);
+            if (reply == null ? options.version != null : reply.status != 304) {
+                return makeItem(reply, get);
             }
-            // A server that responds at once is too old to support `wait`.
-            Calls.sleep(Math.min(200, Math.min(end, began + 1000) - Calls.now()));
+            // A server that responds at once is too old to support waiting.
+            session.pool.sleep(Math.min(200, began + Math.min(request.waitMs, 1000) - Clock.now()));
         }
-        one.options.remove("version");
-        return read(one);
-    }
-
-    private static Optional<Item> itemOf(Reply reply, Operation one) {
-        return Optional.ofNullable(reply).map(found
-                -> new Item(one.key, (String) one.options.getOrDefault("partition_key", one.key),
-                        found.body, found.contentType(), found.version(),
-                        Item.time(found.headers.get("kvs-expires-at")), Map.of()));
+        return get(get);
     }
 
     /**
-     * Writes the item and returns its version. Options: ttl, ifAbsent, ifVersion, partitionKey,
-     * indexes, contentType, idempotencyKey.
+     * Writes an item.
+     *
+     * @param key of the item
+     * @param value to store
+     * @param more ttl, ifAbsent, ifVersion, partitionKey, indexes, contentType, idempotencyKey
+     * @return the item's new version
      */
     public String put(String key, Object value, Option... more) {
-        Operation one = new Operation("put", key, value, more, KEYED);
-        return one.options.containsKey("indexes") ? (String) send(one) : item(one, 0).version();
+        return (String) write(Operation.put(key, value, Kind.PUT.parseWithKey(more)));
     }
 
     /**
-     * Changes an item that others may change at the same time, and returns the new value. Options:
-     * ttl, partitionKey, indexes, contentType.
+     * Changes an item that others may change at the same time.
      *
-     * @param change receives what `get` returns, and returns the new value, or an empty Optional to
-     * write nothing. It is called again if the item has changed in the meantime
+     * <p>The item keeps its content type, index entries and deadline, unless they are given here. A
+     * table with a ttl extends the deadline, as with every write.
+     *
+     * @param <T> the type of the value
+     * @param key of the item
+     * @param change receives what {@link #get} returns, and returns the new value, or an empty
+     *         Optional to write nothing. It is called again if the item has changed in the meantime
+     * @param more ttl, partitionKey, indexes, contentType
+     * @return the new value
      */
     public <T> Optional<T> update(
             String key, Function<Optional<Item>, Optional<T>> change, Option... more) {
-        Operation one = new Operation("update", key, null, more, "");
-        Option[] all = Arrays.copyOf(more, more.length + 1);
-        for (long end = Calls.now() + timeout();;) {
-            Optional<Item> item = read(one);
-            Optional<T> value = change.apply(item);
-            all[more.length] = item.map(found -> Option.ifVersion(found.version()))
-                                       .orElseGet(Option::ifAbsent);
+        long deadline = deadline();
+        long giveUpAt = deadline - (deadline - Clock.now()) / 3; // a round needs some time
+        while (true) {
+            Options options = Options.parse(
+                    "update", more, Name.TTL, Name.PARTITION_KEY, Name.INDEXES, Name.CONTENT_TYPE);
+            Item old = withTimeout(deadline - Clock.now()).getWithIndexes(key, options);
+            long began = Clock.now();
+            Optional<T> value = change.apply(Optional.ofNullable(old));
+            deadline += Clock.now() - began;
+            if (value.isEmpty()) {
+                return value;
+            }
+            long tableTtl = session.map.layout(name).ttlMs();
+            Operation put = Update.replacing(old, key, value.get(), options, tableTtl);
             try {
-                value.ifPresent(found -> put(key, found, all));
+                withTimeout(deadline - Clock.now()).write(put);
                 return value;
             } catch (KvsException e) {
-                if (e.reason != Reason.CONDITION_FAILED || Calls.now() > end) {
+                if (e.reason != Reason.CONDITION_FAILED || Clock.now() > giveUpAt) {
                     throw e;
                 }
             }
@@ -114,157 +151,245 @@ public final class Table {
     }
 
     /**
-     * Deletes the item. Returns false if it did not exist. Options: ifVersion, partitionKey,
-     * idempotencyKey.
+     * Deletes an item.
+     *
+     * @param key of the item
+     * @param more ifVersion, partitionKey, idempotencyKey
+     * @return false if it did not exist
      */
     public boolean delete(String key, Option... more) {
-        return item(new Operation("delete", key, null, more, KEYED), 0) != null;
+        return (boolean) write(new Operation(Kind.DELETE, key, Kind.DELETE.parseWithKey(more)));
     }
 
     /**
-     * Sets a new time to live, by default the table's. Returns false if the item does not exist.
-     * Options: ttl, partitionKey, idempotencyKey.
+     * Sets a new time to live, by default the table's.
+     *
+     * @param key of the item
+     * @param more ttl, partitionKey, idempotencyKey
+     * @return false if the item does not exist
      */
     public boolean touch(String key, Option... more) {
-        return (boolean) send(new Operation("touch", key, null, more, KEYED));
+        return (boolean) write(new Operation(Kind.TOUCH, key, Kind.TOUCH.parseWithKey(more)));
     }
 
     /**
-     * Increments a counter and returns the new value. A missing item counts as 0; `ttl` only
-     * applies if the item is created. Retries do not count twice. Options: ttl, partitionKey,
-     * idempotencyKey.
+     * Increments a counter. A missing item counts as 0. Retries do not count twice.
+     *
+     * @param key of the counter
+     * @param by the amount
+     * @param more ttl (only if the item is created), partitionKey, idempotencyKey
+     * @return the new value
      */
     public long add(String key, long by, Option... more) {
-        return (long) send(new Operation("add", key, by, more, KEYED));
-    }
-
-    /** Sends a write that only batches support. */
-    private Object send(Operation one) {
-        batch().send(List.of(one.encode()), one.idempotencyKey);
-        if (one.result instanceof KvsException e) {
-            throw e;
-        }
-        return one.result;
+        return (long) write(Operation.add(key, by, Kind.ADD.parseWithKey(more)));
     }
 
     /**
-     * Sends one request for an item: a GET, PUT or DELETE. Returns null if the item does not
-     * exist. `until`: for a GET, the time until which the server may wait for a change, or 0.
+     * Combines operations into one call: {@code table.batch().put("a", 1).delete("b").run()}.
+     *
+     * @return an empty batch
      */
-    private Reply item(Operation one, long until) {
-        Map<String, Object> o = new HashMap<>(options);
-        o.putAll(one.options);
-        String verb = Map.of("put", "PUT", "delete", "DELETE").getOrDefault(one.kind, "GET");
-        String names = verb.equals("GET") ? "partition_key read" : "partition_key ttl acks";
-        Request r = new Request(verb,
-                path() + "/items/" + Values.escape(Values.keyBytes(one.key))
-                        + Values.query(o, names),
-                one.place, one.value);
-        r.until = until;
-        r.identify(one.idempotencyKey, calls.map);
-        Object not = o.containsKey("if_absent") ? "*" : o.get("version");
-        r.add("If-None-Match", not == null || not.equals("*") ? not : "\"" + not + "\"");
-        r.add("If-Match", o.containsKey("if_version") ? "\"" + o.get("if_version") + "\"" : null);
-        r.read = reply -> reply.version() == null && !verb.equals("DELETE") ? null : reply;
-        Reply reply = calls.call(r, timeout());
-        return reply.code().equals("not_found") ? null : reply.orThrow(r);
-    }
-
-    long timeout() {
-        return (long) options.getOrDefault("timeout", calls.timeout());
-    }
-
-    /** The same table with another option. */
-    Table with(String option, Object value) {
-        Map<String, Object> o = new HashMap<>(options);
-        o.put(option, value);
-        return new Table(calls, name, o);
-    }
-
-    /** Combines operations into one call: {@code table.batch().put("a", 1).delete("b").run()}. */
     public Batch batch() {
-        return new Batch(this);
+        return new Batch(this, false);
     }
 
     /**
-     * Like `batch`, but either all operations take effect or none. The items must have the same
-     * partitionKey.
+     * Like {@link #batch}, but either all operations take effect or none. The items must have the
+     * same partitionKey.
+     *
+     * @return an empty batch
      */
     public Batch atomicBatch() {
-        return new Batch(with("atomic", true));
+        return new Batch(this, true);
     }
 
     /**
-     * Returns the items whose key begins with `prefix` ("": all), in the order of their keys.
-     * Options: start, end, partitionKey, withoutValues, pageSize.
+     * Lists items in the order of their keys.
+     *
+     * @param prefix of the keys; "" for all
+     * @param more start, end, partitionKey, withoutValues, pageSize
+     * @return the items
      */
     public Items list(String prefix, Option... more) {
-        Map<String, Object> o = Option.of("list", more, "start end partition_key values limit");
-        o.put("prefix", prefix.isEmpty() ? null : prefix);
-        return items("/items", o);
+        Options options = Options.parse(
+                "list", more, Name.START, Name.END, Name.PARTITION_KEY, Name.VALUES, Name.LIMIT);
+        Query query = new Query();
+        query.add("prefix", prefix.isEmpty() ? null : prefix);
+        query.add("start", options.start);
+        query.add("end", options.end);
+        return items("/items", query, options);
     }
 
     /**
-     * Returns the items with the value `eq`, or in the range from `start` to `end`, in the order
-     * of that value. Options: eq, start, end, descending, partitionKey, withoutValues, pageSize.
+     * Finds items by a secondary index, in the order of its values.
+     *
+     * @param index its name
+     * @param more eq, or start and end; descending, partitionKey, withoutValues, pageSize
+     * @return the items
      */
     public Items query(String index, Option... more) {
-        Map<String, Object> o =
-                Option.of("query", more, "eq start end order partition_key values limit");
-        o.put("from", o.remove("start"));
-        o.put("to", o.remove("end"));
-        return items("/indexes/" + Values.escape(Values.keyBytes(index)) + "/items", o);
-    }
-
-    private Items items(String rest, Map<String, Object> o) {
-        o.put("read", options.get("read"));
-        o.putIfAbsent("limit", 1000);
-        String first = path() + rest + Values.query(o, String.join(" ", o.keySet()));
-        Object place = o.get("partition_key");
-        var source = new Pages.Source<>(first,
-                "&cursor=", place == null ? null : Values.keyBytes(place), "items", Item::of);
-        return () -> new Pages<>(this, source);
+        Options options = Options.parse("query", more, Name.EQ, Name.START, Name.END, Name.ORDER,
+                Name.PARTITION_KEY, Name.VALUES, Name.LIMIT);
+        Query query = new Query();
+        query.add("eq", options.eq);
+        query.add("from", options.start);
+        query.add("to", options.end);
+        query.add("order", options.descending ? "desc" : null);
+        return items(
+                "/indexes/" + Values.escape(Values.keyBytes(index)) + "/items", query, options);
     }
 
     /**
-     * Follows the changes of all keys that begin with `prefix` ("": all). Throws CHANGES_GONE if
-     * the changes after the cursor have been discarded. Options: after, withoutValues.
+     * Follows the changes of the table. Iterating throws CHANGES_GONE if the changes after the
+     * cursor have been discarded.
+     *
+     * @param prefix of the keys; "" for all
+     * @param more after, withoutValues
+     * @return the changes after this call, or after the cursor
      */
     public Watch watch(String prefix, Option... more) {
-        Map<String, Object> o = Option.of("watch", more, "after values");
-        o.putIfAbsent("values", true);
-        o.put("prefix", prefix.isEmpty() ? null : prefix);
-        return new Watch(this, path() + "/changes" + Values.query(o, "values prefix"),
-                (String) o.getOrDefault("after", ""));
+        Options options = Options.parse("watch", more, Name.AFTER, Name.VALUES);
+        Query query = new Query();
+        query.add("values", options.withValues);
+        query.add("prefix", prefix.isEmpty() ? null : prefix);
+        String after = Objects.requireNonNullElse(options.after, "");
+        return new Watch(this, path() + "/changes" + query, after);
     }
 
     /**
-     * Waits until the lock is free, and acquires it: {@code try (Lock lock = jobs.lock("nightly"))
-     * { .. }}. Options: ttl (15s), after which the lock expires unless it is renewed, which
-     * happens automatically; timeout, after which it throws CONDITION_FAILED; value.
+     * Waits until a lock is free, and acquires it: {@code try (Lock lock = jobs.lock("nightly"))}.
+     *
+     * @param key of the lock's item
+     * @param more ttl (15 seconds by default), after which the lock expires unless it is renewed,
+     *         which happens automatically; timeout; value
+     * @return the held lock
+     * @throws KvsException CONDITION_FAILED if the timeout is over
      */
     public Lock lock(String key, Option... more) {
-        Map<String, Object> o = Option.of("lock", more, "ttl timeout value");
-        String ttl = (String) o.getOrDefault("ttl", "15000ms");
-        KvsException.check(!ttl.equals("none"), "a lock needs a ttl, because its holder may die");
-        long until = Calls.now() + (long) o.getOrDefault("timeout", Long.MAX_VALUE / 2);
-        for (;;) {
-            try {
-                return new Lock(this, key, o.getOrDefault("value", ""),
-                        Long.parseLong(ttl.replace("ms", "")));
-            } catch (KvsException e) {
-                long left = Math.min(Calls.WAIT_MS, until - Calls.now());
-                boolean isTaken = e.reason == Reason.CONDITION_FAILED;
-                if (!isTaken || left <= 0 || Thread.currentThread().isInterrupted()) {
-                    throw e;
-                }
-                await(key, Option.version("*"), Option.timeout(Duration.ofMillis(left)));
-            }
+        Options options = Options.parse("lock", more, Name.TTL, Name.TIMEOUT, Name.VALUE);
+        Matcher ttl = MILLISECONDS.matcher(Objects.requireNonNullElse(options.ttl, "15000ms"));
+        if (!ttl.matches()) {
+            throw KvsException.invalid("a lock needs a ttl, because its holder may die");
         }
+        Table table = new Table(session, name, timeout, null, "all");
+        long waitMs = options.timeoutOr(Long.MAX_VALUE);
+        return Lock.acquire(table, key, options.value, Long.parseLong(ttl.group(1)), waitMs);
     }
 
     @Override
     public String toString() {
         return "kvs table " + name;
+    }
+
+    String path() {
+        return "/v1/tables/" + name;
+    }
+
+    /** Returns the deadline of a call that begins now. */
+    long deadline() {
+        return Session.deadline(timeout);
+    }
+
+    Table withTimeout(long ms) {
+        return new Table(session, name, ms, read, acks);
+    }
+
+    private Optional<Item> get(Operation get) {
+        return makeItem(send(itemRequest(get, new Query())), get);
+    }
+
+    /** Returns null if the item does not exist. */
+    private Item getWithIndexes(String key, Options options) {
+        Operation get = new Operation(Kind.GET, key, options);
+        Request request = itemRequest(get, new Query().add("format", "envelope"));
+        request.parser = Table::parseEnvelope;
+        Reply reply = send(request);
+        return reply == null ? null : (Item) reply.value;
+    }
+
+    /** Returns the result of a write, as it would be in a batch. */
+    private Object write(Operation operation) {
+        Options options = operation.options;
+        if (operation.needsBatch()) {
+            new BatchRequest(this, List.of(operation), options.idempotencyKey, false)
+                    .send(deadline());
+            if (operation.result instanceof KvsException error) {
+                throw error;
+            }
+            return operation.result;
+        }
+        Request request = itemRequest(operation, new Query().add("ttl", options.ttl));
+        request.useKey(options.idempotencyKey);
+        request.addHeader("If-None-Match", options.ifAbsent ? "*" : null);
+        request.addHeader(
+                "If-Match", options.ifVersion == null ? null : '"' + options.ifVersion + '"');
+        if (operation.kind == Kind.DELETE) {
+            return send(request) != null;
+        }
+        request.setBody(operation.value);
+        return send(request).version();
+    }
+
+    private Request itemRequest(Operation operation, Query query) {
+        query.add("partition_key", operation.options.partitionKey);
+        if (operation.kind == Kind.GET) {
+            query.add("read", read);
+        } else {
+            query.add("acks", acks);
+        }
+        String path = path() + "/items/" + Values.escape(operation.keyBytes) + query;
+        Request request = new Request(operation.kind.name(), path);
+        request.routingKey = operation.routingKey();
+        if (operation.kind != Kind.DELETE) {
+            request.parser = Table::checkVersion;
+        }
+        return request;
+    }
+
+    /** Returns null if the item does not exist. */
+    private Reply send(Request request) {
+        Reply reply = session.call(request, timeout);
+        if (reply.code().equals("not_found")) {
+            return null;
+        }
+        if (!reply.isSuccess()) {
+            throw request.error(reply);
+        }
+        return reply;
+    }
+
+    private Items items(String rest, Query query, Options options) {
+        query.add("partition_key", options.partitionKey);
+        query.add("values", options.withValues ? null : false);
+        query.add("limit", options.pageSize);
+        query.add("read", read);
+        String first = path() + rest + query;
+        var source = new Pages.Source<>(first, "cursor", options.partitionKey, "items", Item::of);
+        return () -> new Pages<>(this, source, "");
+    }
+
+    private static String entityTag(String version) {
+        return version == null || version.equals("*") ? version : '"' + version + '"';
+    }
+
+    private static Reply checkVersion(Reply reply) {
+        Objects.requireNonNull(reply.version(), "it has no ETag");
+        return reply;
+    }
+
+    private static Reply parseEnvelope(Reply reply) {
+        reply.value = Item.of(reply.json());
+        return checkVersion(reply);
+    }
+
+    private static Optional<Item> makeItem(Reply reply, Operation get) {
+        if (reply == null) {
+            return Optional.empty();
+        }
+        byte[] given = get.options.partitionKey;
+        String partitionKey = given == null ? get.key : Values.keyOf(given);
+        Instant expiresAt = Item.time(reply.headers.get("kvs-expires-at"));
+        return Optional.of(new Item(get.key, partitionKey, reply.body, reply.contentType(),
+                reply.version(), expiresAt, Map.of()));
     }
 }

@@ -7,8 +7,10 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.net.URLEncoder;
 import java.nio.ByteBuffer;
 import java.nio.CharBuffer;
-import java.util.*;
-import java.util.stream.*;
+import java.util.Arrays;
+import java.util.Base64;
+import java.util.Locale;
+import java.util.Map;
 
 /** Converts keys and values between Java and the API. */
 public final class Values {
@@ -17,32 +19,65 @@ public final class Values {
      * the byte.
      */
     private static final char BYTE = 0xDC00;
+    private static final int KEY_SIZE_MAX = 1024;
 
     private Values() {}
 
     record Encoded(byte[] data, String contentType) {}
 
-    /**
-     * Returns the bytes to store, and the content type. Everything except strings and bytes
-     * becomes JSON. `contentType` may be null.
-     */
-    static Encoded encode(Object value, Object contentType) {
-        boolean isText = value instanceof CharSequence;
-        byte[] data = value instanceof byte[] bytes
-                ? bytes
-                : (isText ? value.toString() : Json.write(value)).getBytes(UTF_8);
-        String type = isText    ? "text/plain; charset=utf-8"
-                : data == value ? "application/octet-stream"
-                                : "application/json";
-        return new Encoded(data, contentType == null ? type : (String) contentType);
+    /** What values of a content type are decoded as. */
+    enum Kind { JSON, TEXT, BYTES }
+
+    /** The parameters of a path: "?a=b&amp;c=d". */
+    static final class Query {
+        private final StringBuilder text = new StringBuilder();
+
+        /** Adds a parameter, unless its value is null. */
+        Query add(String name, Object value) {
+            if (value != null) {
+                text.append(text.length() == 0 ? '?' : '&').append(name).append('=');
+                text.append(escape(value instanceof byte[] bytes ? bytes : bytesOf(value)));
+            }
+            return this;
+        }
+
+        @Override
+        public String toString() {
+            return text.toString();
+        }
+    }
+
+    /** Everything except strings and bytes becomes JSON. The content type may be null. */
+    static Encoded encode(Object value, String contentType) {
+        Encoded encoded;
+        if (value instanceof byte[] bytes) {
+            encoded = new Encoded(bytes, "application/octet-stream");
+        } else if (value instanceof CharSequence) {
+            encoded = new Encoded(value.toString().getBytes(UTF_8), "text/plain; charset=utf-8");
+        } else {
+            encoded = new Encoded(Json.write(value).getBytes(UTF_8), "application/json");
+        }
+        return contentType == null ? encoded : new Encoded(encoded.data(), contentType);
+    }
+
+    static Kind kindOf(String contentType) {
+        String type = contentType.split(";", 2)[0].strip().toLowerCase(Locale.ROOT);
+        if (type.equals("application/json") || type.endsWith("+json")) {
+            return Kind.JSON;
+        }
+        return type.startsWith("text/") ? Kind.TEXT : Kind.BYTES;
     }
 
     static Object decode(byte[] data, String contentType) {
-        String kind = contentType.split(";", 2)[0].strip().toLowerCase(Locale.ROOT);
+        Kind kind = kindOf(contentType);
+        if (kind == Kind.BYTES) {
+            return data;
+        }
         String text = new String(data, UTF_8);
-        return kind.equals("application/json") || kind.endsWith("+json") ? Json.read(text)
-                : kind.startsWith("text/") && isExact(text, data)        ? text
-                                                                         : data;
+        if (kind == Kind.JSON) {
+            return Json.read(text);
+        }
+        return isExact(text, data) ? text : data; // the content type may be wrong
     }
 
     /** Returns false if some of the bytes are not UTF-8. */
@@ -50,7 +85,12 @@ public final class Values {
         return Arrays.equals(text.getBytes(UTF_8), data);
     }
 
-    /** Represents any bytes as a key, without loss. */
+    /**
+     * Represents any bytes as a key, without loss.
+     *
+     * @param bytes need not be UTF-8
+     * @return text in which each other byte is U+DC00 plus its value
+     */
     public static String keyOf(byte[] bytes) {
         var decoder = UTF_8.newDecoder();
         ByteBuffer in = ByteBuffer.wrap(bytes);
@@ -61,14 +101,16 @@ public final class Values {
         return out.flip().toString();
     }
 
-    /** The opposite of `keyOf`. */
+    /** The opposite of {@link #keyOf}. */
     static byte[] bytesOf(Object value) {
         var encoder = UTF_8.newEncoder();
         CharBuffer in = CharBuffer.wrap(String.valueOf(value));
         ByteBuffer out = ByteBuffer.allocate(3 * in.length());
         while (encoder.encode(in, out, true).isError()) {
             int b = in.get() - BYTE;
-            KvsException.check(b > 127 && b < 256, value + " contains half of a surrogate pair");
+            if (b < 128 || b > 255) {
+                throw KvsException.invalid(value + " contains half of a surrogate pair");
+            }
             out.put((byte) b);
         }
         return Arrays.copyOf(out.array(), out.position());
@@ -76,42 +118,33 @@ public final class Values {
 
     static byte[] keyBytes(Object key) {
         byte[] bytes = bytesOf(key);
-        KvsException.check(key != null && bytes.length > 0 && bytes.length <= 1024,
-                "a key must have 1 to 1024 bytes");
+        if (key == null || bytes.length == 0 || bytes.length > KEY_SIZE_MAX) {
+            throw KvsException.invalid("a key must have 1 to " + KEY_SIZE_MAX + " bytes");
+        }
         return bytes;
     }
 
     /** Returns the bytes in a JSON object, which are a string or base64; null if there are none. */
-    static byte[] take(Map<String, Object> o, String name) {
-        String text = (String) o.get(name);
-        String coded = (String) o.get(name + "_base64");
-        return text != null     ? text.getBytes(UTF_8)
-                : coded != null ? Base64.getDecoder().decode(coded)
-                                : null;
+    static byte[] getBytes(Map<String, Object> json, String name) {
+        if (json.get(name) instanceof String text) {
+            return text.getBytes(UTF_8);
+        }
+        String base64 = (String) json.get(name + "_base64");
+        return base64 == null ? null : Base64.getDecoder().decode(base64);
     }
 
-    static void put(Map<String, Object> o, String name, byte[] data) {
+    /** Adds bytes to a JSON object: as a string if they are UTF-8, otherwise as base64. */
+    static void putBytes(Map<String, Object> json, String name, byte[] data) {
         String text = new String(data, UTF_8);
-        boolean isText = isExact(text, data);
-        o.remove(name);
-        o.put(isText ? name : name + "_base64",
-                isText ? text : Base64.getEncoder().encodeToString(data));
+        if (isExact(text, data)) {
+            json.put(name, text);
+        } else {
+            json.put(name + "_base64", Base64.getEncoder().encodeToString(data));
+        }
     }
 
     /** Percent-encodes. */
     static String escape(byte[] bytes) {
         return URLEncoder.encode(new String(bytes, ISO_8859_1), ISO_8859_1).replace("+", "%20");
-    }
-
-    /**
-     * Returns "?a=b&c=d" with those of the parameters that are not null. `names`: separated by
-     * blanks.
-     */
-    static String query(Map<String, ?> parameters, String names) {
-        String query = Stream.of(names.split(" "))
-                               .filter(name -> parameters.get(name) != null)
-                               .map(name -> name + "=" + escape(bytesOf(parameters.get(name))))
-                               .collect(Collectors.joining("&"));
-        return query.isEmpty() ? "" : "?" + query;
     }
 }

@@ -6,23 +6,24 @@ import java.util.Iterator;
 /**
  * The changes of a table. Changes of the same key arrive in order, each at least once. Waits for
  * the next change and survives failures of servers. After an exception, iterating again continues
- * at the same change. Not thread-safe.
+ * at the same change. Not thread-safe: to end it, interrupt its thread or close the client.
  */
 public final class Watch extends Pages<Change> implements Iterable<Change> {
     Watch(Table table, String path, String after) {
-        super(table, new Source<>(path, "&after=", null, "changes", Change::of));
-        next = after;
+        super(table, new Source<>(path, "after", null, "changes", Change::of), after);
         if (after.isEmpty()) {
-            fetch(0, table.timeout());
+            fetch(0, table.deadline());
         }
     }
 
     /**
-     * Position of the last change. Store it after handling a change; after a restart, the option
-     * `after` continues there. The last changes may be repeated.
+     * Returns the position of the last change. Store it after handling a change; after a restart,
+     * {@link Option#after} continues there. The last changes may be repeated.
+     *
+     * @return an opaque text
      */
     public String cursor() {
-        return page.isEmpty() ? next : cursor;
+        return page.isEmpty() ? nextCursor : pageCursor;
     }
 
     @Override
@@ -30,11 +31,15 @@ public final class Watch extends Pages<Change> implements Iterable<Change> {
         return this;
     }
 
-    /** Waits for the next change. Always returns true. */
+    /**
+     * Waits for the next change.
+     *
+     * @return always true
+     */
     @Override
     public boolean hasNext() {
         while (page.isEmpty()) {
-            fetch(Calls.WAIT_MS, table.timeout());
+            fetch(Request.LONG_POLL_MS_MAX, table.deadline() + Request.LONG_POLL_MS_MAX);
         }
         return true;
     }

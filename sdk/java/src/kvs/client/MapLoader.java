@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: MIT
+package kvs.client;
+
+import java.lang.System.Logger.Level;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.regex.Pattern;
+
+/**
+ * Fetches the cluster map: before the first request, and again when a response suggests that there
+ * is a newer one. One thread at a time does so. Others wait for it only if there is no map yet.
+ */
+final class MapLoader {
+    private static final long RESPONSE_MS_MAX = 3000;
+    private static final long CHECK_MS = 5; // how often threads look for the first map
+    private static final Set<Integer> SIGNS_OF_CHANGE = Set.of(0, 421, 502, 503);
+    private static final Pattern VERSION = Pattern.compile("\\d{1,18}");
+    private static final System.Logger LOG = System.getLogger("kvs");
+
+    private final ClusterMap map;
+    private final ConnectionPool pool;
+    private final String headers;
+    private final AtomicBoolean isLoading = new AtomicBoolean();
+    private volatile boolean isStale;
+
+    MapLoader(ClusterMap map, ConnectionPool pool, String headers) {
+        this.map = map;
+        this.pool = pool;
+        this.headers = headers;
+    }
+
+    /** Notes whether a response suggests that the map is outdated. */
+    void observe(Reply reply) {
+        String version = reply.headers.get("kvs-map-version");
+        boolean isNewer = version != null && VERSION.matcher(version).matches()
+                && Long.parseLong(version) > map.version;
+        if (isNewer || SIGNS_OF_CHANGE.contains(reply.status)) {
+            isStale = true;
+        }
+    }
+
+    /** Fetches the map if that is due. */
+    void refresh(long deadline) {
+        if (isStale || map.version == 0) {
+            load(0, deadline);
+        }
+    }
+
+    /** Waits before a retry. A new map ends the pause. */
+    void pause(long ms, long deadline) {
+        long end = Clock.now() + ms;
+        long version = map.version;
+        if (version != 0) {
+            load(Math.min(ms, Request.LONG_POLL_MS_MAX), deadline);
+        }
+        if (map.version == version) {
+            pool.sleep(end - Clock.now());
+        }
+    }
+
+    /** The server may wait up to {@code wait} ms for a newer map. */
+    private void load(long wait, long deadline) {
+        if (isLoading.compareAndSet(false, true)) {
+            try {
+                isStale = false;
+                askServers(wait, deadline);
+            } finally {
+                isLoading.set(false);
+            }
+        }
+        while (map.version == 0 && isLoading.get() && mayContinue(deadline)) {
+            pool.sleep(CHECK_MS);
+        }
+    }
+
+    private boolean mayContinue(long deadline) {
+        return Clock.now() < deadline && !pool.isCancelled();
+    }
+
+    private void askServers(long wait, long deadline) {
+        Set<Server> asked = new HashSet<>();
+        while (mayContinue(deadline)) {
+            Server server = nextServer(asked);
+            if (server == null) {
+                map.source = null;
+                return;
+            }
+            asked.add(server);
+            try {
+                if (ask(server, wait, deadline)) {
+                    map.source = server;
+                    return;
+                }
+            } catch (RuntimeException e) {
+                LOG.log(Level.DEBUG, () -> server.url + " returned no map: " + e);
+            }
+        }
+    }
+
+    private Server nextServer(Set<Server> asked) {
+        Server next = null;
+        for (Server server : map.servers.values()) {
+            boolean mayHaveMap = (server.isMetadata || !server.isStorage) && !server.hasNoMap;
+            boolean isUsable = server.avoidUntil <= Clock.now() && !asked.contains(server);
+            if (mayHaveMap && isUsable && (next == null || server == map.source)) {
+                next = server;
+            }
+        }
+        return next;
+    }
+
+    /** Returns whether the server has the map. */
+    private boolean ask(Server server, long wait, long deadline) {
+        String query = map.version == 0 ? "" : "?after=" + map.version + "&wait=" + wait + "ms";
+        Reply reply = get(server, "/v1/metadata" + query, wait, deadline);
+        boolean isRefusal = reply.status == 404 || reply.status == 421;
+        if (reply.status == 200) {
+            map.update(reply.json(), server);
+        } else if (isRefusal && !reply.code().equals(Reply.NO_PROBLEM_DOCUMENT)) {
+            // A storage server: its response or its settings name a metadata server.
+            server.hasNoMap = true;
+            if (map.learn(reply.problem.get("leader")) == null) {
+                readSettings(get(server, "/v1/plugins", 0, deadline));
+            }
+        }
+        return reply.status == 200 || reply.status == 304;
+    }
+
+    private void readSettings(Reply reply) {
+        Map<String, Object> storage = findNamed(reply.json().get("plugins"), "storage");
+        Map<String, Object> option = findNamed(storage.get("options"), "metadata");
+        ((List<?>) option.get("value")).forEach(map::learn);
+    }
+
+    private static Map<String, Object> findNamed(Object list, String name) {
+        var matches = Json.list(list).stream().filter(entry -> name.equals(entry.get("name")));
+        return matches.findFirst().orElseThrow();
+    }
+
+    private Reply get(Server server, String path, long wait, long deadline) {
+        Request request = new Request("GET", path);
+        long limit = Math.min(deadline, Clock.now() + wait + RESPONSE_MS_MAX);
+        Reply reply = pool.exchange(server, request, request.encode(server, headers, 0), limit);
+        server.record(reply);
+        return reply;
+    }
+}

@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: MIT
+package kvs.client;
+
+import java.util.Locale;
+import java.util.Map;
+import java.util.StringJoiner;
+import javax.net.ssl.SSLContext;
+
+/** The options of one call, checked and typed. Null stands for an option that was not given. */
+final class Options {
+    /** An option, and the method of {@link Option} that makes it. */
+    enum Name {
+        ACKS("acks"),
+        AFTER("after"),
+        CONTENT_TYPE("contentType"),
+        END("end"),
+        EQ("eq"),
+        IDEMPOTENCY_KEY("idempotencyKey"),
+        IF_ABSENT("ifAbsent"),
+        IF_VERSION("ifVersion"),
+        INDEXES("indexes"),
+        LIMIT("pageSize"),
+        MAX_ANSWER("maxAnswer"),
+        ORDER("descending"),
+        PARTITION_KEY("partitionKey"),
+        READ("read"),
+        REPEATABLE("repeatable"),
+        RETRIES_PER_SECOND("retriesPerSecond"),
+        START("start"),
+        TIMEOUT("timeout"),
+        TLS("tls"),
+        TOKEN("token"),
+        TRY_TIMEOUT("tryTimeout"),
+        TTL("ttl"),
+        VALUE("value"),
+        VALUES("withoutValues"),
+        VERSION("version");
+
+        private final String method;
+        private final String text = name().toLowerCase(Locale.ROOT);
+
+        Name(String method) {
+            this.method = method;
+        }
+
+        Option of(Object value) {
+            return new Option(text, value);
+        }
+    }
+
+    // Items
+    String ttl; // as in the API: "500ms" or "none"
+    boolean ifAbsent;
+    String ifVersion;
+    byte[] partitionKey;
+    String idempotencyKey;
+    Map<String, Object> indexes;
+    String contentType;
+
+    // Lists and queries
+    Object eq;
+    Object start;
+    Object end;
+    boolean descending;
+    boolean withValues = true;
+    int pageSize = 1000;
+
+    // Waiting, changes and locks
+    String version;
+    String after;
+    Object value = "";
+
+    // Clients and tables
+    String authorization;
+    Long timeout; // ms
+    Long tryTimeout; // ms
+    double retriesPerSecond = 10;
+    int maxAnswer = 64 << 20;
+    SSLContext tls;
+    String read;
+    String acks;
+    boolean repeatable;
+
+    /** Throws INVALID_REQUEST if an option is not among those that the method allows. */
+    static Options parse(String method, Option[] given, Name... allowed) {
+        Options options = new Options();
+        for (Option option : given) {
+            options.set(find(method, option, allowed), option.value());
+        }
+        return options;
+    }
+
+    long timeoutOr(long fallback) {
+        return timeout == null ? fallback : timeout;
+    }
+
+    private static Name find(String method, Option option, Name[] allowed) {
+        StringJoiner methods = new StringJoiner(", ");
+        for (Name name : allowed) {
+            if (name.text.equals(option.name())) {
+                return name;
+            }
+            methods.add(name.method);
+        }
+        throw KvsException.invalid(
+                method + " has no option " + option.name() + ". Its options: " + methods);
+    }
+
+    private void set(Name name, Object given) {
+        switch (name) {
+            case ACKS:
+                acks = (String) given;
+                break;
+            case AFTER:
+                after = (String) given;
+                break;
+            case CONTENT_TYPE:
+                contentType = (String) given;
+                break;
+            case END:
+                end = given;
+                break;
+            case EQ:
+                eq = given;
+                break;
+            case IDEMPOTENCY_KEY:
+                idempotencyKey = (String) given;
+                break;
+            case IF_ABSENT:
+                ifAbsent = true;
+                break;
+            case IF_VERSION:
+                ifVersion = String.valueOf(given); // null must not make the write unconditional
+                break;
+            case INDEXES:
+                indexes = Json.object(given);
+                break;
+            case LIMIT:
+                pageSize = ((Number) given).intValue();
+                break;
+            case MAX_ANSWER:
+                maxAnswer = (int) given;
+                break;
+            case ORDER:
+                descending = "desc".equals(given);
+                break;
+            case PARTITION_KEY:
+                partitionKey = Values.keyBytes(given);
+                break;
+            case READ:
+                read = (String) given;
+                break;
+            case REPEATABLE:
+                repeatable = true;
+                break;
+            case RETRIES_PER_SECOND:
+                retriesPerSecond = (double) given;
+                break;
+            case START:
+                start = given;
+                break;
+            case TIMEOUT:
+                timeout = (Long) given;
+                break;
+            case TLS:
+                tls = (SSLContext) given;
+                break;
+            case TOKEN:
+                authorization = (String) given;
+                break;
+            case TRY_TIMEOUT:
+                tryTimeout = (Long) given;
+                break;
+            case TTL:
+                ttl = (String) given;
+                break;
+            case VALUE:
+                value = given;
+                break;
+            case VALUES:
+                withValues = (boolean) given;
+                break;
+            case VERSION:
+                version = (String) given;
+                break;
+            default:
+                throw new AssertionError(name);
+        }
+    }
+}

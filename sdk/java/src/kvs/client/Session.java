@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: MIT
+package kvs.client;
+
+import static java.nio.charset.StandardCharsets.US_ASCII;
+
+import java.lang.System.Logger.Level;
+import java.security.SecureRandom;
+import java.util.Set;
+import java.util.concurrent.atomic.AtomicLong;
+import kvs.client.ClusterMap.Route;
+
+/**
+ * The state of a client. Runs calls with all their attempts; sdk/client/protocol.md has the rules.
+ */
+final class Session {
+    private static final long TIMEOUT_MS_MAX = 86_400_000; // longer timeouts are shortened
+    private static final int KEY_TRIES_MAX = 256;
+    private static final System.Logger LOG = System.getLogger("kvs");
+
+    final ClusterMap map;
+    final ConnectionPool pool;
+    final long timeout;
+    private final Long tryTimeout;
+    private final String headers; // sent with every request
+    private final MapLoader loader;
+    private final Retry.Budget budget;
+    private final String keyPrefix = Long.toUnsignedString(new SecureRandom().nextLong(), 36);
+    private final AtomicLong keyNumber = new AtomicLong();
+
+    Session(String endpoints, Options options) {
+        map = new ClusterMap(endpoints);
+        pool = new ConnectionPool(options.tls, options.maxAnswer);
+        timeout = options.timeoutOr(10_000);
+        tryTimeout = options.tryTimeout;
+        headers = Request.formatHeader("Authorization", options.authorization);
+        loader = new MapLoader(map, pool, headers);
+        budget = new Retry.Budget(options.retriesPerSecond);
+    }
+
+    /** Returns the deadline of a call that begins now. */
+    static long deadline(long callTimeout) {
+        return Clock.now() + Math.min(callTimeout, TIMEOUT_MS_MAX);
+    }
+
+    /** Sends a request until it succeeds or fails permanently, and returns the last reply. */
+    Reply call(Request request, long callTimeout) {
+        return call(request, callTimeout, deadline(callTimeout) + request.waitMs);
+    }
+
+    /** The same for a request of a call that has already used a part of its timeout. */
+    Reply call(Request request, long callTimeout, long deadline) {
+        long waitUntil = Clock.now() + request.waitMs;
+        long attemptTimeout = attemptTimeout(callTimeout);
+        Retry retry = new Retry(budget, deadline);
+        budget.earn();
+        loadMap(callTimeout, deadline);
+        prepare(request);
+        Route route = map.choose(request, null, Clock.now());
+        while (true) {
+            Reply reply = attempt(request, route, waitUntil, attemptTimeout, deadline);
+            Reply verdict = examine(request, route.server(), reply);
+            if (verdict.isSuccess() || request.doubt && !request.isRepeatable()) {
+                return reply;
+            }
+            Server leader = verdict.status == 421 ? map.learn(verdict.problem.get("leader")) : null;
+            long pause = retry.pause(verdict, leader != null, Clock.now());
+            logFailure(request, verdict, pause);
+            if (pause > 0) {
+                loader.pause(pause, Math.min(deadline, Clock.now() + pause + attemptTimeout));
+            }
+            if (pause == Retry.GIVE_UP || Clock.now() >= deadline) {
+                return reply;
+            }
+            if (leader == null) {
+                loadMap(callTimeout, deadline);
+                route = map.choose(request, route.server(), Clock.now());
+            } else {
+                route = new Route(leader, true);
+            }
+        }
+    }
+
+    /**
+     * Fetches the map if that is due, for at most one attempt's time: calls also work without it.
+     */
+    void loadMap(long callTimeout, long deadline) {
+        loader.refresh(Math.min(deadline, Clock.now() + attemptTimeout(callTimeout)));
+    }
+
+    private long attemptTimeout(long callTimeout) {
+        return Math.min(tryTimeout == null ? callTimeout / 3 + 1 : tryTimeout, TIMEOUT_MS_MAX);
+    }
+
+    /**
+     * Adds what all attempts have in common. Older servers take the map version for a part of the
+     * request, which must not change under the same idempotency key.
+     */
+    private void prepare(Request request) {
+        if (request.table != null) {
+            request.addHeader("KVS-Map-Version", Long.toString(map.version));
+        }
+        if (request.isKeyed && request.key == null) {
+            request.key = newKey(map.layout(request.table), request.routingKey);
+        }
+        request.addHeader("Idempotency-Key", request.key);
+    }
+
+    /**
+     * Returns an idempotency key that is unique across all clients. It hashes to the partition of
+     * the write if possible, because the server then stores both together.
+     */
+    private String newKey(ClusterMap.Layout layout, byte[] routingKey) {
+        int wanted = layout.partition(routingKey);
+        for (int tries = 1;; tries++) {
+            String key = keyPrefix + Long.toHexString(keyNumber.getAndIncrement());
+            if (wanted < 0 || tries == KEY_TRIES_MAX
+                    || layout.partition(key.getBytes(US_ASCII)) == wanted) {
+                return key;
+            }
+        }
+    }
+
+    private Reply attempt(
+            Request request, Route route, long waitUntil, long attemptTimeout, long deadline) {
+        Server server = route.server();
+        long now = Clock.now();
+        if (now >= deadline) {
+            return Reply.late(server, false);
+        }
+        long wait = Math.max(0, waitUntil - now);
+        String moreHeaders = route.isDirect() ? headers + "KVS-Route: direct\r\n" : headers;
+        byte[] data = request.encode(server, moreHeaders, wait);
+        long limit = Math.min(deadline, now + wait + attemptTimeout);
+        Reply reply = pool.exchange(server, request, data, limit);
+        server.record(reply);
+        return reply;
+    }
+
+    /** Learns from a reply, and returns the one that decides whether to retry. */
+    private Reply examine(Request request, Server server, Reply reply) {
+        Reply verdict = reply;
+        reply.endpoint = server.url;
+        loader.observe(reply);
+        if (reply.isSuccess()) {
+            try {
+                verdict = request.parser.apply(reply);
+            } catch (RuntimeException e) {
+                reply.reject(e);
+            }
+        } else if (request.table != null && isMisdirected(reply)) {
+            server.recordNoItems();
+            reply.status = 421;
+        }
+        request.doubt |= request.isWrite && (reply.doubt || verdict.isAmbiguous());
+        return verdict;
+    }
+
+    /**
+     * Whether a 404 says nothing about the item, because it comes from a server that stores no
+     * items or is not kvs.
+     */
+    private static boolean isMisdirected(Reply reply) {
+        if (reply.status != 404 || reply.headers.containsKey("kvs-partition")) {
+            return false;
+        }
+        return Set.of("resource_not_found", Reply.NO_PROBLEM_DOCUMENT).contains(reply.code());
+    }
+
+    private static void logFailure(Request request, Reply reply, long pause) {
+        if (LOG.isLoggable(Level.DEBUG)) {
+            String action = pause == Retry.GIVE_UP ? "giving up" : "retrying in " + pause + " ms";
+            String what = reply.status + " " + reply.code();
+            LOG.log(Level.DEBUG, request + " at " + reply.endpoint + ": " + what + ", " + action);
+        }
+    }
+}
