@@ -25,6 +25,20 @@ static uint32_t fate_named(const char *outcome)
                                                : KVS_FATE_NONE;
 }
 
+/* Returns the message of a problem, with the role that a refused request needs. */
+static const char *detail_of(struct record *rec, const json_t *o)
+{
+    const char *detail = member(rec, o, "detail"), *needs = member(rec, o, "needs"), *longer;
+
+    if (*needs == '\0') {
+        return detail;
+    }
+    longer =
+        kvs_arena_printf(&rec->arena, "%s. This needs the role %s, but the token has the role %s",
+                         detail, needs, member(rec, o, "role"));
+    return longer == NULL ? detail : longer;
+}
+
 static void read_problem(struct record *rec, struct kvs_result *r, struct kvs_slice json,
                          struct facts *f, const char **ret_leader)
 {
@@ -32,7 +46,7 @@ static void read_problem(struct record *rec, struct kvs_result *r, struct kvs_sl
     json_int_t after = json_integer_value(json_object_get(o, "retry_after_ms"));
 
     r->problem = member(rec, o, "code");
-    r->detail = member(rec, o, "detail");
+    r->detail = detail_of(rec, o);
     r->retry_after_ms = after < 0 || after > 3600000 ? 0 : (uint64_t)after;
     f->retry_after_ms = r->retry_after_ms;
     f->outcome = fate_named(member(rec, o, "outcome"));
@@ -41,7 +55,8 @@ static void read_problem(struct record *rec, struct kvs_result *r, struct kvs_sl
         *ret_leader = member(rec, o, "leader");
     }
     json_decref(o);
-    if (*r->problem == '\0') {
+    f->foreign = *r->problem == '\0';
+    if (f->foreign) {
         char text[80];
 
         (void)snprintf(text, sizeof text, "the server responded with %d and gave no reason",
@@ -155,6 +170,18 @@ static int read_item(struct record *rec, struct kvs_json_reader *r, struct kvs_i
     }
     item->json = kvs_slice(begin, (size_t)(r->at - begin));
     return rc != 0 ? rc : more < 0 ? KVS_EPEER : 0;
+}
+
+int answer_item(struct record *rec, struct kvs_slice json)
+{
+    struct kvs_json_reader r;
+    struct kvs_json_value v;
+
+    kvs_json_begin(&r, json, &rec->arena);
+    if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
+        return KVS_EPEER;
+    }
+    return read_item(rec, &r, &rec->r.item);
 }
 
 static int read_items(struct record *rec, struct kvs_json_reader *r)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Calls any method of the API, and those for tables; see kvs/client.h. */
+#include <jansson.h>
 #include <stdio.h>
 
 #include "client_private.h"
@@ -110,13 +111,6 @@ int kvs_ask_run(struct kvs_client *c, const struct kvs_ask *ask, struct kvs_resu
 
 /* ---- tables ---------------------------------------------------------------------------------- */
 
-int kvs_table_create(struct kvs_client *c, const char *json, struct kvs_result **ret_result)
-{
-    const struct kvs_ask ask = {.verb = "POST", .path = "/v1/tables", .body = kvs_slice_str(json)};
-
-    return kvs_ask_run(c, &ask, ret_result);
-}
-
 static int ask_of_table(struct kvs_client *c, const char *verb, const char *table,
                         struct kvs_slice body, struct kvs_result **ret_result)
 {
@@ -130,6 +124,34 @@ static int ask_of_table(struct kvs_client *c, const char *verb, const char *tabl
     ask.path = path.failed ? "" : path.ptr; /* an empty path is refused */
     rc = kvs_ask_run(c, &ask, ret_result);
     kvs_buf_fini(&path);
+    return rc;
+}
+
+/* Whether the table that a body of POST /v1/tables names exists. */
+static int table_exists(struct kvs_client *c, const char *json)
+{
+    json_t *settings = json == NULL ? NULL : json_loads(json, 0, NULL);
+    const char *name = json_string_value(json_object_get(settings, "name"));
+    int exists = name != NULL && *name != '\0' &&
+                 ask_of_table(c, "GET", name, kvs_slice(NULL, 0), NULL) == 0;
+
+    json_decref(settings);
+    return exists;
+}
+
+int kvs_table_create(struct kvs_client *c, const char *json, struct kvs_result **ret_result)
+{
+    const struct kvs_ask ask = {.verb = "POST", .path = "/v1/tables", .body = kvs_slice_str(json)};
+    struct kvs_result *r;
+    int rc = kvs_ask_run(c, &ask, &r);
+
+    /* Programs create their tables at every start, usually with a writer's token. */
+    if (strcmp(r->problem, "forbidden") == 0 && table_exists(c, json)) {
+        kvs_result_free(r);
+        r = result_refusal(KVS_ECONFLICT, "already_exists", "this table already exists");
+        rc = r->code;
+    }
+    result_hand_over(r, ret_result);
     return rc;
 }
 

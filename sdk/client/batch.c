@@ -8,7 +8,9 @@
  * order. If one of these requests fails as a whole, the following ones are not sent.
  *
  * The call has one idempotency key, from which the keys of its requests are derived. If the caller
- * repeats the same operations with the same key, the requests have the same keys as before. */
+ * repeats the same operations with the same key, the requests must be the same as before, with or
+ * without a map. So the key decides about the parts: only keys that end with SPLIT_MARK, which this
+ * file makes, allow more than one. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +19,7 @@
 
 #define REQUEST_BYTES_MAX (KVS_BATCH_BODY_SIZE_MAX - 4096u)
 #define KEY_SIZE_MAX      96u /* a suffix is added; the result has at most 128 bytes */
+#define SPLIT_MARK        ".split"
 #define END               UINT32_MAX
 
 struct line {
@@ -24,6 +27,7 @@ struct line {
     size_t place, place_len;    /* where its partition key is in `text` */
     uint32_t next;              /* next line of the same part, or END */
     uint32_t is_read, is_wrong; /* is_wrong: refused before sending */
+    uint32_t doubt;             /* an earlier response left open whether it was applied */
 };
 
 struct part {
@@ -44,7 +48,7 @@ struct batch {
     struct kvs_buf text;
     struct line *lines; /* [count] */
     uint32_t count, flags, acks, left, single;
-    uint64_t timeout_ms;
+    struct kvs_slice kept_indexes; /* see single_start; valid until the lines are written */
     struct part *parts;
     const struct kvs_result **results; /* [count], in the arena of the record */
     char key[KEY_SIZE_MAX + 1];
@@ -76,15 +80,22 @@ static void put_text(struct kvs_buf *b, const char *name, const char *value)
     }
 }
 
-static void put_indexes(struct kvs_buf *b, const char *const *index)
+static void put_indexes(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept)
 {
+    const char *const *index = op->index;
     const char *comma = "";
 
-    if (index == NULL || index[0] == NULL) {
+    if (kept.len == 0 && (index == NULL || index[0] == NULL)) {
         return;
     }
+    /* With a version, servers skip the entries that they compute from the value. */
+    put_text(b, "version", kept.len == 0 ? NULL : op->if_version);
     kvs_buf_append_str(b, ",\"indexes\":{");
-    for (; index[0] != NULL && index[1] != NULL; index += 2) {
+    if (kept.len > 0) {
+        kvs_buf_append(b, kept.ptr, kept.len);
+        comma = ",";
+    }
+    for (; index != NULL && index[0] != NULL && index[1] != NULL; index += 2) {
         kvs_buf_append_str(b, comma);
         kvs_json_str(b, kvs_slice_str(index[0]));
         kvs_buf_append_str(b, ":");
@@ -94,7 +105,8 @@ static void put_indexes(struct kvs_buf *b, const char *const *index)
     kvs_buf_append_str(b, "}");
 }
 
-static void put_line(struct kvs_buf *b, const struct kvs_op *op, struct line *l)
+static void put_line(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes,
+                     struct line *l)
 {
     static const char *const NAMES[] = {"", "get", "put", "delete", "touch", "add"};
     struct kvs_slice place = op->partition_key.ptr != NULL ? op->partition_key : op->key;
@@ -115,7 +127,7 @@ static void put_line(struct kvs_buf *b, const struct kvs_op *op, struct line *l)
         kvs_json_bytes_member(b, "value", op->value);
         put_text(b, "content_type",
                  op->content_type == NULL ? "application/octet-stream" : op->content_type);
-        put_indexes(b, op->index);
+        put_indexes(b, op, kept_indexes);
         kvs_buf_append_str(b, (op->flags & KVS_OP_IF_ABSENT) != 0 ? ",\"if_absent\":true" : "");
     }
     if (op->kind == KVS_OP_ADD && op->by != 0) {
@@ -133,18 +145,33 @@ static void put_line(struct kvs_buf *b, const struct kvs_op *op, struct line *l)
 
 /* ---- the end --------------------------------------------------------------------------------- */
 
+/* Returns the result that stands for the whole batch, or NULL if it is empty: the first failure, or
+ * for an atomic batch the one that has caused the others. */
+static const struct kvs_result *decisive(const struct batch *b)
+{
+    const struct kvs_result *first = NULL;
+
+    for (uint32_t i = 0; i < b->count; i++) {
+        const struct kvs_result *r = b->results[i];
+        int is_effect =
+            strcmp(r->problem, "conflict") == 0 || (b->lines[i].is_read && r->status == 404);
+
+        if (r->code != 0 && ((b->flags & KVS_BATCH_ALL_OR_NONE) == 0 || !is_effect)) {
+            return r;
+        }
+        first = first == NULL && r->code != 0 ? r : first;
+    }
+    return first != NULL || b->count == 0 ? first : b->results[0];
+}
+
 static void batch_done(struct batch *b)
 {
     struct call *call = b->call;
     struct kvs_result *r = &call->record->r;
-    const struct kvs_result *bad = NULL;
+    const struct kvs_result *bad = decisive(b);
 
-    for (uint32_t i = b->count; i > 0; i--) {
-        bad = b->results[i - 1]->code != 0 ? b->results[i - 1] : bad;
-        r->tries = b->results[i - 1]->tries > r->tries ? b->results[i - 1]->tries : r->tries;
-    }
-    if (bad == NULL && b->count > 0) {
-        bad = b->results[0];
+    for (uint32_t i = 0; i < b->count; i++) {
+        r->tries = b->results[i]->tries > r->tries ? b->results[i]->tries : r->tries;
     }
     if (bad != NULL) {
         r->code = bad->code;
@@ -158,6 +185,8 @@ static void batch_done(struct batch *b)
     }
     if (b->single && bad != NULL) {
         r->item = bad->item;
+        r->idempotency_key =
+            *bad->idempotency_key == '\0' ? r->idempotency_key : bad->idempotency_key;
     } else {
         r->results = b->results;
         r->result_count = b->count;
@@ -167,25 +196,51 @@ static void batch_done(struct batch *b)
 
 /* ---- one request ----------------------------------------------------------------------------- */
 
+/* Whatever a retry reports, a write that has succeeded before was applied, and one whose outcome
+ * was unknown may have been. */
+static int remember(struct call *call, struct part *p, struct kvs_result *newer)
+{
+    uint32_t line = p->from;
+
+    for (uint32_t i = 0; i < p->count; i++, line = p->batch->lines[line].next) {
+        const struct kvs_result *old = &p->results[i];
+        const struct facts f = {.end = TRY_ANSWERED, .status = old->status, .outcome = old->fate};
+        struct line *l = &p->batch->lines[line];
+
+        l->doubt |= (uint32_t)retry_is_unknown(&call->retry, &f);
+        if (!l->is_read && retry_is_success(old->status)) {
+            newer[i] = *old;
+            if (record_keep(call->record, &newer[i].item.value) != 0) {
+                return KVS_ENOMEM;
+            }
+        }
+    }
+    return 0;
+}
+
 static int read_lines(struct call *call)
 {
     struct part *p = call->data;
     struct kvs_buf *body = &call->record->body, old = p->answer;
+    struct kvs_result *results;
     struct facts passing;
-    int rc;
+    int rc = answer_lines(call->record, kvs_buf_slice(body), p->count, &results, &passing);
 
-    p->results = NULL;
+    if (rc == 0 && p->results != NULL) {
+        rc = remember(call, p, results);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    p->results = results;
     p->attempt = call->record->r.tries;
     p->doubt = call->retry.doubt;
-    rc = answer_lines(call->record, kvs_buf_slice(body), p->count, &p->results, &passing);
-    if (rc == 0) {
-        p->answer = *body;
-        *body = old;
-    }
-    if (rc == 0 && passing.status != 0) {
+    p->answer = *body;
+    *body = old;
+    if (passing.status != 0) {
         call->facts = passing;
     }
-    return rc;
+    return 0;
 }
 
 /* Adds to the result of a line what is known about the request that contained it. */
@@ -244,12 +299,13 @@ static void part_done(void *arg, struct kvs_result *take_result)
     kvs_buf_fini(&p->answer);
     for (uint32_t i = 0; i < p->count; i++) {
         if (p->results != NULL) {
-            complete(&p->results[i], take_result, (int)b->lines[line].is_read, doubt);
+            complete(&p->results[i], take_result, (int)b->lines[line].is_read,
+                     doubt | b->lines[line].doubt);
         }
         b->results[line] = p->results != NULL ? &p->results[i] : take_result;
         line = b->lines[line].next;
     }
-    if (p->results == NULL) {
+    if (p->results == NULL || take_result->code == KVS_ECANCELED) {
         drop_rest(p);
     }
     if (p->first != END) {
@@ -339,6 +395,7 @@ static void send_more(struct part *p)
     }
     p->results = NULL;
     call->flags = CALL_ITEMS;
+    call->is_shielded = b->call->is_shielded;
     call->retry.write = 1;
     call->retry.doubt = b->call->has_key != 0; /* the user may be repeating an earlier batch */
     call->try_timeout_ms = b->call->try_timeout_ms;
@@ -348,8 +405,12 @@ static void send_more(struct part *p)
     call->read = read_lines;
     call->data = p;
     make_path(call, b);
-    key_of_request(p, key);
-    call_key(call, b->single && b->call->has_key ? b->key : key);
+    if (b->single) {
+        call_key(call, b->call->has_key ? b->key : NULL);
+    } else {
+        key_of_request(p, key);
+        call_key(call, key);
+    }
     call_header(call, "Content-Type", "application/x-ndjson");
     call->body.ptr = take_lines(p, &call->record->arena, &call->body.len);
     call->no_memory |= call->body.ptr == NULL;
@@ -359,15 +420,43 @@ static void send_more(struct part *p)
 
 /* ---- parts ----------------------------------------------------------------------------------- */
 
-/* Divides the lines into parts, one for each partition. If no map is available, there is a single
- * part, which goes to any server; that server distributes the operations. */
+/* Whether the batch is divided by partition. If this call has made the key, records that in it. */
+static int decide_split(struct batch *b, int can_split)
+{
+    struct record *rec = b->call->record;
+    size_t len = strlen(b->key), mark_len = strlen(SPLIT_MARK);
+
+    if (b->single || (b->flags & KVS_BATCH_ALL_OR_NONE) != 0) {
+        return 0;
+    }
+    if (b->call->has_key) {
+        return len > mark_len && strcmp(b->key + len - mark_len, SPLIT_MARK) == 0;
+    }
+    if (can_split) {
+        (void)snprintf(b->key + len, sizeof b->key - len, SPLIT_MARK);
+        rec->r.idempotency_key = record_text(rec, kvs_slice_str(b->key));
+    }
+    return can_split;
+}
+
+/* Divides the lines into parts, one for each partition. Otherwise there is a single part, which may
+ * go to any server; that server distributes the operations. */
 static void split(struct call *call)
 {
     struct batch *b = call->data;
     const struct table *t = map_table(&call->client->map, call->table);
-    int whole = (b->flags & KVS_BATCH_ALL_OR_NONE) != 0 || t == NULL || !t->known;
-    uint32_t part_count = whole ? 1 : t->partition_count;
+    int can_split = t != NULL && t->known, whole = !decide_split(b, can_split);
+    uint32_t part_count;
 
+    if (!whole && !can_split) {
+        call->record->r.fate = KVS_FATE_UNKNOWN;
+        call->record->r.problem = "not_sent";
+        record_fail(call->record, KVS_ETIMEDOUT, "repeating this batch needs a map with its table");
+        follow_want(call->client);
+        call_finish(call);
+        return;
+    }
+    part_count = whole ? 1 : t->partition_count;
     b->parts = calloc(part_count, sizeof *b->parts);
     if (b->parts == NULL) {
         record_fail(call->record, KVS_ENOMEM, "this program is out of memory");
@@ -431,7 +520,7 @@ static int write_down(struct batch *b, const char *table, const struct kvs_op *o
         b->lines[i] = (struct line){.next = END, .is_read = ops[i].kind == KVS_OP_GET};
         b->call->retry.write |= !b->lines[i].is_read;
         if (rc == 0) {
-            put_line(&b->text, &ops[i], &b->lines[i]);
+            put_line(&b->text, &ops[i], b->kept_indexes, &b->lines[i]);
         } else if ((b->flags & KVS_BATCH_ALL_OR_NONE) != 0) {
             const char *detail = rec->r.detail;
 
@@ -472,8 +561,9 @@ static int fill_in(struct batch *b, const char *table, const struct kvs_op *ops,
     return write_down(b, table, ops);
 }
 
+/* kept_indexes is NULL unless this is a single operation. */
 static int start(struct kvs_client *c, const char *table, const struct kvs_op *ops, size_t count,
-                 uint32_t flags, uint32_t single, kvs_done_fn done, void *arg)
+                 uint32_t flags, const struct kvs_slice *kept_indexes, kvs_done_fn done, void *arg)
 {
     struct batch *b = calloc(1, sizeof *b);
     int rc = KVS_ENOMEM;
@@ -487,25 +577,28 @@ static int start(struct kvs_client *c, const char *table, const struct kvs_op *o
     }
     kvs_buf_init(&b->text, &client_heap, &client_memory);
     b->flags = flags;
-    b->single = single;
+    b->single = kept_indexes != NULL;
+    b->kept_indexes = b->single ? *kept_indexes : kvs_slice(NULL, 0);
     b->call->flags = CALL_ITEMS;
     b->call->data = b;
     b->call->go = split;
     b->call->drop = batch_drop;
-    call_start(b->call, fill_in(b, table, ops, count));
+    rc = fill_in(b, table, ops, count);
+    b->call->retry.doubt = rc == 0 && b->call->has_key && b->call->retry.write;
+    call_start(b->call, rc);
     return 0;
 }
 
 int kvs_batch_start(struct kvs_client *c, const char *table, const struct kvs_op *ops, size_t count,
                     uint32_t flags, kvs_done_fn done, void *arg)
 {
-    return start(c, table, ops, count, flags, 0, done, arg);
+    return start(c, table, ops, count, flags, NULL, done, arg);
 }
 
-int single_start(struct kvs_client *c, const char *table, const struct kvs_op *op, kvs_done_fn done,
-                 void *arg)
+int single_start(struct kvs_client *c, const char *table, const struct kvs_op *op,
+                 struct kvs_slice kept_indexes, kvs_done_fn done, void *arg)
 {
-    return start(c, table, op, 1, 0, 1, done, arg);
+    return start(c, table, op, 1, 0, &kept_indexes, done, arg);
 }
 
 int kvs_batch_run(struct kvs_client *c, const char *table, const struct kvs_op *ops, size_t count,

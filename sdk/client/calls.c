@@ -2,19 +2,12 @@
  *
  * Runs a call from its first attempt to the last; see client_private.h.
  *
- * Choice of the server. A request for items goes to the server that a response with status 421 has
- * named, otherwise to the leader according to the map, with the header `KVS-Route: direct`. If that
- * server is unknown or has failed recently, the request goes to another storage server, which
- * forwards it. Everything else goes to a metadata server, always to the same one as long as it
- * responds.
- *
  * Each call is in one of three lists of the client: flying (an attempt is in progress), resting (it
  * waits for the end of a delay, or for the map) or finished (its callback is called next). */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "client_private.h"
-#include "kvs/hashing.h"
 
 #define POLL_QUICK_MS 1000u /* a server that responds "unchanged" sooner than this has not waited */
 #define POLL_PAUSE_MS 200u  /* delay until such a server is asked again */
@@ -81,6 +74,7 @@ void call_header(struct call *call, const char *name, const char *value)
 struct call *call_new(struct kvs_client *c, uint64_t timeout_ms, kvs_done_fn done, void *arg,
                       int *ret_code)
 {
+    process_check_fork(c);
     if (c->call_count >= c->conf.calls) {
         *ret_code = KVS_ETOOMANY;
         return NULL;
@@ -106,9 +100,9 @@ struct call *call_new_inner(struct kvs_client *c, uint64_t timeout_ms, kvs_done_
         *ret_code = KVS_ENOMEM;
         return NULL;
     }
-    timeout_ms = timeout_ms == 0 ? c->conf.timeout_ms : timeout_ms;
-    timeout_ms = timeout_ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : timeout_ms;
+    timeout_ms = client_timeout_ms(c, timeout_ms);
     call->client = c;
+    call->is_shielded = c->shields;
     call->done = done;
     call->arg = arg;
     call->retry.deadline_ms = wire_now_ms() + timeout_ms;
@@ -180,74 +174,6 @@ void call_headers_of_try(struct call *call)
     }
 }
 
-/* ---- choosing a server ----------------------------------------------------------------------- */
-
-static int is_bad(const struct server *s, uint64_t now)
-{
-    return s->bad_until_ms > now;
-}
-
-/* Finds a server of this kind, or any server if none of this kind is known. Prefers a server that
- * responds and is not `but`; otherwise returns the one whose last failure was the longest ago. */
-static struct server *any_server(struct kvs_client *c, uint32_t kind, const struct server *but,
-                                 uint64_t now)
-{
-    struct server *best = NULL;
-    int known = 0;
-
-    for (uint32_t i = 0; i < c->map.server_count; i++) {
-        known |= (c->map.servers[i]->kinds & kind) != 0;
-    }
-    c->turn++;
-    for (uint32_t i = 0; i < c->map.server_count; i++) {
-        struct server *s = c->map.servers[(c->turn + i) % c->map.server_count];
-
-        if (known && (s->kinds & kind) == 0) {
-            continue;
-        }
-        if (!is_bad(s, now) && s != but) {
-            return s;
-        }
-        if (best == NULL || s->bad_until_ms < best->bad_until_ms) {
-            best = s;
-        }
-    }
-    return best;
-}
-
-static struct server *choose(struct call *call, int *ret_direct)
-{
-    struct kvs_client *c = call->client;
-    uint64_t now = wire_now_ms();
-    struct server *s = call->redirect;
-    const struct table *t;
-    int partition;
-
-    *ret_direct = 0;
-    if (call->server != NULL) {
-        return map_find(&c->map, call->server);
-    }
-    if ((call->flags & CALL_ITEMS) == 0) {
-        s = c->follow.source;
-        return s != NULL && !is_bad(s, now) && s != call->asked
-                   ? s
-                   : any_server(c, SERVER_METADATA, call->asked, now);
-    }
-    *ret_direct = 1;
-    call->redirect = NULL;
-    if (s != NULL) {
-        return s;
-    }
-    t = map_table(&c->map, call->table);
-    partition = call->partition_key.ptr == NULL ? -1 : map_partition(t, call->partition_key);
-    s = partition < 0 ? NULL : t->leaders[partition];
-    if (s != NULL && !is_bad(s, now)) {
-        return s;
-    }
-    *ret_direct = 0;
-    return any_server(c, SERVER_STORAGE, call->asked, now);
-}
-
 /* ---- one attempt ----------------------------------------------------------------------------- */
 
 static void forget_answer(struct call *call)
@@ -289,6 +215,27 @@ static uint64_t poll_ms(struct call *call, uint64_t now)
     return ms;
 }
 
+/* Lets the call wait for the first map, once per attempt. Returns 0 if it need not. */
+static int wait_for_map(struct call *call, uint64_t now)
+{
+    struct kvs_client *c = call->client;
+    uint64_t due_ms = call->retry.deadline_ms, ms = c->conf.try_timeout_ms;
+
+    if (c->map.version != 0 || (call->flags & CALL_WAITS_MAP) != 0) {
+        return 0;
+    }
+    if (call->server == NULL) { /* it also works without a map, so the wait is limited */
+        ms = call->try_timeout_ms < ms ? call->try_timeout_ms : ms;
+        due_ms = now + ms < due_ms ? now + ms : due_ms;
+    } else if (strstr(call->server, "://") != NULL && map_find(&c->map, call->server) != NULL) {
+        return 0;
+    }
+    call->flags |= CALL_WAITS_MAP;
+    rest(call, due_ms);
+    follow_want(c);
+    return 1;
+}
+
 static void try_now(struct call *call)
 {
     struct kvs_client *c = call->client;
@@ -302,22 +249,17 @@ static void try_now(struct call *call)
                "no server responded in time");
         return;
     }
-    if (c->map.version == 0 && (call->flags & CALL_NO_MAP) == 0 &&
-        (call->server == NULL || strstr(call->server, "://") == NULL ||
-         map_find(&c->map, call->server) == NULL)) {
-        call->flags |= CALL_WAITS_MAP;
-        rest(call, call->retry.deadline_ms);
-        follow_want(c);
+    if (wait_for_map(call, now)) {
         return;
     }
-    call->flags &= ~(uint32_t)(CALL_NO_MAP | CALL_WAITS_MAP);
+    call->flags &= ~(uint32_t)CALL_WAITS_MAP;
     if (call->go != NULL) {
         call_unlink(call);
         call->go(call);
         return;
     }
     forget_answer(call);
-    s = choose(call, &direct);
+    s = choose_server(call, now, &direct);
     if (s == NULL) {
         refuse(call, KVS_ENOTFOUND, "there is no such server in the cluster");
         return;
@@ -343,6 +285,14 @@ static void try_now(struct call *call)
     }
     call_unlink(call);
     call_link(&c->flying, call);
+}
+
+void call_choose_again(struct call *call)
+{
+    queue_leave(call);
+    call->record->r.tries -= !call->sent;
+    call->asked = NULL;
+    rest(call, 0);
 }
 
 void call_wait(struct call *call, uint64_t wait_ms, int32_t still)
@@ -426,10 +376,11 @@ static void look_at_problem(struct call *call)
 
     answer_problem(call->record, kvs_buf_slice(&call->record->body), f, &leader);
     if (is_misdirected(call)) {
-        call->asked->kinds &= ~(uint32_t)SERVER_STORAGE;
-        call->asked->bad_until_ms = wire_now_ms() + CLIENT_BAD_MS;
+        server_has_no_items(call->asked, wire_now_ms());
         f->status = 421;
         f->outcome = KVS_FATE_NOT_APPLIED;
+    } else if (f->foreign && f->status >= 502 && f->status <= 504) {
+        server_failed(call->asked, 0, wire_now_ms()); /* its proxy cannot reach it */
     }
     if (f->status == 421 && *leader != '\0') {
         call->redirect = map_server(&call->client->map, kvs_slice_str(leader), &rc);
@@ -442,7 +393,7 @@ static int nobody_there(const struct kvs_client *c)
     uint64_t now = wire_now_ms();
 
     for (uint32_t i = 0; i < c->map.server_count; i++) {
-        if (!is_bad(c->map.servers[i], now)) {
+        if (!server_is_avoided(c->map.servers[i], now)) {
             return 0;
         }
     }
@@ -505,6 +456,26 @@ static int64_t poll_again(const struct call *call, uint64_t now)
     return wire_now_ns() - call->began_ns < POLL_QUICK_MS * UINT64_C(1000000) ? POLL_PAUSE_MS : 0;
 }
 
+static void note_end(struct call *call, uint64_t now)
+{
+    struct server *s = call->asked;
+
+    queue_leave(call);
+    call->record->r.status = call->facts.status;
+    if (call->facts.end == TRY_ANSWERED) {
+        server_responded(s);
+        return;
+    }
+    if (!server_is_avoided(s, now)) {
+        queue_dismiss(s);
+    }
+    server_failed(s, call->timed_out && !call->sent, now);
+    if (call->timed_out && call->sent) { /* a NAT may have forgotten the idle connections, too */
+        s->silent_ms = now;
+        plain_forget(s);
+    }
+}
+
 void call_ended(struct call *call)
 {
     struct kvs_client *c = call->client;
@@ -513,8 +484,7 @@ void call_ended(struct call *call)
     int64_t again = RETRY_END;
     int rc = 0;
 
-    call->record->r.status = f->status;
-    call->asked->bad_until_ms = f->end == TRY_ANSWERED ? 0 : now + CLIENT_BAD_MS;
+    note_end(call, now);
     if ((call->flags & CALL_INTERNAL) != 0) {
         tell(call, RETRY_END);
         follow_ended(c, call);
@@ -537,7 +507,7 @@ void call_ended(struct call *call)
         again = RETRY_END;
     }
     if (call->map_version > c->map.version || f->end != TRY_ANSWERED || f->status == 421 ||
-        f->status == 503) {
+        f->status == 502 || f->status == 503) {
         follow_want(c);
     }
     tell(call, again);
@@ -576,12 +546,7 @@ uint64_t calls_resume(struct kvs_client *c, uint64_t now)
 void calls_mapped(struct kvs_client *c, int changed)
 {
     for (struct call *call = c->resting; call != NULL; call = call->next) {
-        int waits = (call->flags & CALL_WAITS_MAP) != 0;
-
-        if (waits && c->map.version == 0) {
-            call->flags |= CALL_NO_MAP;
-        }
-        if (waits || changed) {
+        if ((call->flags & CALL_WAITS_MAP) != 0 || changed) {
             call->due_ms = 0;
             c->rest_due_ms = 0;
         }
@@ -618,8 +583,28 @@ void calls_deliver(struct kvs_client *c)
 
 void call_cancel(struct call *call)
 {
+    queue_leave(call);
     wire_cancel(call);
     refuse(call, KVS_ECANCELED, "the call was canceled");
+}
+
+uint32_t calls_interrupt(struct kvs_client *c)
+{
+    struct call *lists[] = {c->flying, c->resting};
+    uint32_t count = 0;
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(lists); i++) {
+        for (struct call *call = lists[i], *next; call != NULL; call = next) {
+            next = call->next;
+            if ((call->flags & CALL_INTERNAL) == 0 && !call->is_shielded) {
+                call->retry.doubt |= call->retry.write && i == 0 && call->sent;
+                call->record->r.problem = "interrupted";
+                call_cancel(call);
+                count++;
+            }
+        }
+    }
+    return count;
 }
 
 void calls_cancel(struct kvs_client *c)
@@ -654,22 +639,12 @@ void waiter_done(void *arg, struct kvs_result *take_result)
 int waiter_wait(struct kvs_client *c, int rc, struct waiter *w, struct kvs_result **ret_result)
 {
     if (rc != 0) { /* the call was not started */
-        struct record *rec = record_new();
-
-        if (rec != NULL) {
-            record_fail(rec, rc, "%s", kvs_code_text(rc));
-            rec->r.fate = KVS_FATE_NOT_APPLIED;
-        }
-        w->result = rec == NULL ? record_no_memory() : &rec->r;
+        w->result = result_refusal(rc, "", kvs_code_text(rc));
     }
     while (w->result == NULL) {
         client_turn(c, -1);
     }
     rc = w->result->code;
-    if (ret_result != NULL) {
-        *ret_result = w->result;
-    } else {
-        kvs_result_free(w->result);
-    }
+    result_hand_over(w->result, ret_result);
     return rc;
 }

@@ -10,7 +10,6 @@
 #include "client_private.h"
 
 #define TURNS_MAX 8 /* maximum number of turns in one kvs_client_process */
-#define NS_PER_MS 1000000u
 
 /* ---- configuration --------------------------------------------------------------------------- */
 
@@ -43,12 +42,14 @@ static int read_endpoints(struct kvs_client *c, const char *list, struct kvs_err
     c->map.https_only = strstr(list, "https://") != NULL;
     for (list += strspn(list, ", "); *list != '\0'; list += strspn(list, ", ")) {
         size_t len = strcspn(list, ", ");
+        struct server *s = map_server(&c->map, kvs_slice(list, len), &rc);
 
-        if (map_server(&c->map, kvs_slice(list, len), &rc) == NULL) {
+        if (s == NULL) {
             return kvs_err(err, rc, "endpoint '%.*s': %s", (int)len, list,
                            rc == KVS_EACCES ? "http cannot be mixed with https"
                                             : "not like http://host:9200");
         }
+        s->is_given = 1;
         list += len;
     }
     return c->map.server_count == 0 ? kvs_err(err, KVS_EINVAL, "no endpoint was given") : 0;
@@ -87,11 +88,22 @@ static int read_token(struct kvs_client *c, const char *token, struct kvs_error 
 
 /* ---- life cycle ------------------------------------------------------------------------------ */
 
+int client_seed(struct kvs_client *c, struct kvs_error *err)
+{
+    uint64_t random[2];
+
+    if (getrandom(random, sizeof random, 0) != (ssize_t)sizeof random) {
+        return kvs_err_os(err, errno, "cannot read random bytes");
+    }
+    c->random = random[0] | 1;
+    (void)snprintf(c->key_suffix, sizeof c->key_suffix, "-%016llx", (unsigned long long)random[1]);
+    return 0;
+}
+
 int kvs_client_new(const struct kvs_client_conf *conf, struct kvs_client **ret_client,
                    struct kvs_error *err)
 {
     struct kvs_client *c;
-    uint64_t random[2];
     int rc;
 
     if (!KVS_HAS(conf, endpoints)) {
@@ -102,17 +114,14 @@ int kvs_client_new(const struct kvs_client_conf *conf, struct kvs_client **ret_c
         free(c);
         return kvs_err(err, KVS_ENOMEM, "out of memory");
     }
-    c->wire.epoll = c->wire.timer = -1;
+    c->wire.epoll = c->wire.timer = c->wire.wake = -1;
     kvs_buf_init(&c->wire.request, &client_heap, &client_memory);
+    process_init(c);
     c->rest_due_ms = c->lease_due_ms = UINT64_MAX;
     map_init(&c->map);
     read_conf(&c->conf, conf);
     budget_init(&c->budget, c->conf.retries_per_second, wire_now_ms());
-    rc = getrandom(random, sizeof random, 0) == (ssize_t)sizeof random
-             ? 0
-             : kvs_err_os(err, errno, "cannot read random bytes");
-    c->random = random[0] | 1;
-    (void)snprintf(c->key_suffix, sizeof c->key_suffix, "-%016llx", (unsigned long long)random[1]);
+    rc = client_seed(c, err);
     rc = rc != 0 ? rc : read_endpoints(c, conf->endpoints, err);
     rc = rc != 0 ? rc : read_token(c, conf->token, err);
     rc = rc != 0 ? rc : read_file_name(&c->ca_file, conf->ca_file, err);
@@ -132,6 +141,7 @@ void kvs_client_free(struct kvs_client *c)
     if (c == NULL) {
         return;
     }
+    process_check_fork(c);
     c->closing = 1;
     calls_cancel(c);
     wire_close(c);
@@ -148,6 +158,12 @@ void kvs_client_free(struct kvs_client *c)
 }
 
 /* ---- running --------------------------------------------------------------------------------- */
+
+uint64_t client_timeout_ms(const struct kvs_client *c, uint64_t timeout_ms)
+{
+    timeout_ms = timeout_ms == 0 ? c->conf.timeout_ms : timeout_ms;
+    return timeout_ms > CLIENT_TIMEOUT_MS_MAX ? CLIENT_TIMEOUT_MS_MAX : timeout_ms;
+}
 
 uint32_t client_dice(struct kvs_client *c)
 {
@@ -204,27 +220,37 @@ static uint64_t due_ns(const struct kvs_client *c)
     if (c->conf.on_map != NULL && c->follow.call == NULL && c->follow.due_ms < ms) {
         ms = c->follow.due_ms;
     }
-    return ms < due / NS_PER_MS ? ms * NS_PER_MS : due;
+    return ms < due / CLIENT_NS_PER_MS ? ms * CLIENT_NS_PER_MS : due;
 }
 
 void client_turn(struct kvs_client *c, int timeout_ms)
 {
-    uint64_t due = due_ns(c), now = wire_now_ns();
+    uint32_t generation = c->generation;
+    uint64_t due, now;
 
+    process_check_fork(c);
+    if (generation != c->generation) {
+        return; /* the call that the caller waits for has just ended */
+    }
+    process_check_interrupt(c);
+    due = due_ns(c);
+    now = wire_now_ns();
     if (due <= now) {
         timeout_ms = 0;
     } else if (due != UINT64_MAX) {
-        uint64_t ms = (due - now + NS_PER_MS - 1) / NS_PER_MS;
+        uint64_t ms = (due - now + CLIENT_NS_PER_MS - 1) / CLIENT_NS_PER_MS;
 
         timeout_ms = timeout_ms < 0 || ms < (uint64_t)timeout_ms ? (int)ms : timeout_ms;
     }
     c->turning = 1;
     wire_turn(c, timeout_ms);
+    process_check_interrupt(c);
     calls_resume(c, wire_now_ms());
     follow_turn(c, wire_now_ms());
     leases_turn(c, wire_now_ms());
     calls_deliver(c);
-    mux_flush(c); /* sends the calls that callbacks have started, and replies to PINGs */
+    process_check_fork(c); /* a callback may have forked */
+    mux_flush(c);          /* sends the calls that callbacks have started, and replies to PINGs */
     c->turning = 0;
     if (c->polled) {
         wire_wake(c, due_ns(c));
@@ -233,6 +259,7 @@ void client_turn(struct kvs_client *c, int timeout_ms)
 
 int kvs_client_fd(struct kvs_client *c)
 {
+    process_check_fork(c);
     if (!c->polled) {
         c->polled = 1;
         wire_wake(c, due_ns(c));

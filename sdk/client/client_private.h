@@ -4,10 +4,11 @@
  *
  *   items.c batch.c pages.c ask.c   functions of the API: convert arguments to requests, and
  *                                   responses to results
- *   lock.c                          locks, renewed while the client runs
- *   calls.c                         runs a call from its first attempt to the last
+ *   lock.c update.c                 built from those: locks, and read-modify-write
+ *   process.c                       forks and interruptions
+ *   calls.c choose.c                run a call from its first attempt to the last
  *   follow.c                        the map, fetched when it is missing or outdated
- *   wire.c                          one attempt: libcurl with an epoll descriptor
+ *   wire.c queue.c                  one attempt: libcurl with an epoll descriptor
  *   mux.c message.c                 requests for items that share a connection to a server
  *   plain.c                         requests for items over plain HTTP, without libcurl
  *   reply.c                         reads responses into the call
@@ -26,6 +27,7 @@
 #define CLIENT_PRIVATE_H
 
 #include <curl/curl.h>
+#include <stdatomic.h>
 
 #include "kvs/client.h"
 #include "kvs/method.h"
@@ -42,6 +44,9 @@
 #define CLIENT_BAD_MS              1000u /* how long a server that did not respond is avoided */
 /* Maximum duration of a long poll, so that a server that has died is noticed. */
 #define CLIENT_WAIT_MS 30000u
+/* Older connections are not used: less than the idle_timeout of servers and of most NATs. */
+#define CLIENT_IDLE_MS_MAX 45000u
+#define CLIENT_NS_PER_MS   UINT64_C(1000000)
 
 /* ---- record.c: a result and its memory ------------------------------------------------------- */
 
@@ -59,6 +64,10 @@ struct record {
 struct record *record_new(void); /* returns NULL if out of memory */
 /* A constant result for calls that run out of memory. Freeing it does nothing. */
 struct kvs_result *record_no_memory(void);
+/* Gives a result to the caller of a blocking function, or frees it if ret_result is NULL. */
+void result_hand_over(struct kvs_result *take_result, struct kvs_result **ret_result);
+/* Makes the result of a call that this library refuses by itself. */
+struct kvs_result *result_refusal(int code, const char *problem, const char *detail);
 void record_fail(struct record *rec, int code, const char *fmt, ...) KVS_PRINTF(3, 4);
 /* Copies a string into the arena. Returns "" if out of memory. */
 const char *record_text(struct record *rec, struct kvs_slice text);
@@ -75,6 +84,8 @@ void answer_problem(struct record *rec, struct kvs_slice json, struct facts *f,
 /* Reads a page: {"items":[..],"next":".."}, or {"changes":[..],"next":".."}. Returns 0, KVS_EPEER
  * or KVS_ENOMEM. */
 int answer_page(struct record *rec, struct kvs_slice json);
+/* Reads an item in the form of JSON into the result. Returns 0, KVS_EPEER or KVS_ENOMEM. */
+int answer_item(struct record *rec, struct kvs_slice json);
 /* Reads the results of `count` operations, one JSON object per line, into an array in the arena of
  * rec. *ret_passing is the first failure that may be temporary; its `status` is 0 if there is none.
  */
@@ -88,10 +99,9 @@ enum call_flag {
     CALL_KEYED = 2,     /* has an Idempotency-Key */
     CALL_INTERNAL = 4,  /* made by the client itself; see follow.c */
     CALL_WAITS_MAP = 8, /* waits for the map */
-    CALL_NO_MAP = 16,   /* this attempt does not wait for a map, because none is available */
-    CALL_FRESH = 32,    /* needs a new connection; see wire.c */
-    CALL_DIRECT = 64,   /* only the leader may respond to this attempt */
-    CALL_ALONE = 128,   /* must not use a shared connection (link) */
+    CALL_FRESH = 16,    /* needs a new connection; see wire.c */
+    CALL_DIRECT = 32,   /* only the leader may respond to this attempt */
+    CALL_ALONE = 64,    /* must not use a shared connection (link) */
 };
 
 struct call {
@@ -99,6 +109,7 @@ struct call {
     struct kvs_client *client;
     struct record *record;
     uint32_t flags;
+    int is_shielded; /* kvs_client_interrupt does not end it */
 
     /* The request. Its strings are in the arena of the record. */
     const char *verb, *path;
@@ -130,8 +141,11 @@ struct call {
     struct call *before, *behind; /* links in the queue for a connection */
     struct link *link;            /* the connection of mux.c that this attempt uses */
     uint64_t link_id;             /* the id of the call on this link */
-    /* waits: the call is in the queue for a connection; opens: libcurl is opening one. */
-    int waits, opens;
+    int waits;                    /* the call is in the queue for a connection */
+    int admitted;                 /* it counts towards the connections of its server */
+    int opens;                    /* libcurl is opening a connection for plain.c */
+    /* There was no response in time; silent_before: the same for the previous attempt. */
+    int timed_out, silent_before;
     int sent; /* a server may have received the request */
     struct facts facts;
     uint64_t map_version; /* version of the map in the response; 0: none */
@@ -171,6 +185,8 @@ void call_start(struct call *call, int rc);
  * call. */
 void call_wait(struct call *call, uint64_t wait_ms, int32_t still);
 void call_cancel(struct call *call); /* ends it with KVS_ECANCELED */
+/* Takes a call out of the queue for a connection, and begins its attempt again. */
+void call_choose_again(struct call *call);
 void call_finish(struct call *call); /* called when the result is complete */
 void call_ended(struct call *call);  /* called when an attempt has ended; `facts` has its outcome */
 /* Continues the resting calls that are due. Returns when the next one is due, or UINT64_MAX. */
@@ -180,6 +196,7 @@ uint64_t calls_resume(struct kvs_client *c, uint64_t now_ms);
 void calls_mapped(struct kvs_client *c, int changed);
 void calls_deliver(struct kvs_client *c);
 void calls_cancel(struct kvs_client *c);
+uint32_t calls_interrupt(struct kvs_client *c); /* returns how many calls it has ended */
 void call_free(struct call *call); /* including its record, unless the user owns it already */
 void call_link(struct call **list, struct call *call);
 void call_unlink(struct call *call);
@@ -193,6 +210,25 @@ struct waiter {
 void waiter_done(void *arg, struct kvs_result *take_result);
 int waiter_wait(struct kvs_client *c, int rc, struct waiter *w, struct kvs_result **ret_result);
 
+/* ---- choose.c -------------------------------------------------------------------------------- */
+
+/* Returns the server for the next attempt, or NULL if the call names one that does not exist.
+ * *ret_direct: it must lead the partition, or else refuse. */
+struct server *choose_server(struct call *call, uint64_t now_ms, int *ret_direct);
+void server_responded(struct server *s);
+void server_failed(struct server *s, int connect_timed_out, uint64_t now_ms);
+void server_has_no_items(struct server *s, uint64_t now_ms);
+int server_is_avoided(const struct server *s, uint64_t now_ms);
+int server_is_unroutable(const struct server *s, uint64_t now_ms); /* avoided for long */
+
+/* ---- queue.c --------------------------------------------------------------------------------- */
+
+/* Returns 1 if the attempt may use a connection now. Otherwise the call waits in the queue. */
+int queue_admit(struct call *call);
+void queue_leave(struct call *call);    /* called when the attempt is over */
+void queue_serve(struct kvs_client *c); /* starts the attempts for which there is room */
+void queue_dismiss(struct server *s);   /* lets the waiting calls choose a server again */
+
 /* ---- follow.c -------------------------------------------------------------------------------- */
 
 /* Requests the map, or a newer version of it. The calls that wait for it continue when it has
@@ -204,6 +240,12 @@ void follow_ended(struct kvs_client *c, struct call *take_call);
 uint64_t follow_turn(struct kvs_client *c, uint64_t now_ms);
 
 /* ---- reply.c --------------------------------------------------------------------------------- */
+
+/* Unlike tolower, it does not depend on the locale. */
+static inline char ascii_lower(char c)
+{
+    return c >= 'A' && c <= 'Z' ? (char)(c - 'A' + 'a') : c;
+}
 
 /* Splits a line into the name and the value of a header. */
 void reply_split(const char *line, size_t len, struct kvs_slice *ret_name,
@@ -260,7 +302,8 @@ void mux_flush(struct kvs_client *c);
 /* Called when libcurl has finished with a handle. Returns 0 if it was not for a shared
  * connection. */
 int mux_opened(struct kvs_client *c, CURL *easy, CURLcode code);
-void mux_sweep(struct kvs_client *c); /* frees the connections that were closed in this turn */
+void mux_sweep(struct kvs_client *c);  /* frees the connections that were closed in this turn */
+void mux_disown(struct kvs_client *c); /* see wire_disown */
 void mux_close(struct kvs_client *c);
 
 /* ---- plain.c --------------------------------------------------------------------------------- */
@@ -274,8 +317,7 @@ int plain_send(struct call *call); /* returns 0 or KVS_ENOMEM */
  * libcurl has failed. */
 void plain_opened(struct call *call, int fd);
 void plain_leave(struct call *call); /* called when the attempt is over */
-/* Starts the calls that wait for a connection to this server, as far as its limit allows. */
-void plain_serve(struct kvs_client *c, struct server *s);
+void plain_forget(struct server *s); /* closes its idle connections */
 void plain_event(struct conn *k);
 void plain_sweep(struct kvs_client *c); /* frees the connections that were closed in this turn */
 void plain_close(struct kvs_client *c);
@@ -285,6 +327,8 @@ void plain_close(struct kvs_client *c);
 struct wire {
     CURLM *multi;
     int epoll, timer;
+    int wake;                                   /* an eventfd, for kvs_client_interrupt */
+    uint32_t queued_count;                      /* calls that wait for a connection */
     uint64_t curl_due_ns, try_due_ns, armed_ns; /* UINT64_MAX if not set */
     CURL **idle;                                /* [idle_count]; handles that can be used again */
     uint32_t idle_count, idle_cap;
@@ -296,8 +340,14 @@ struct wire {
 
 uint64_t wire_now_ns(void);
 uint64_t wire_now_ms(void);
+uint64_t wire_unix_ms(void);
 int wire_open(struct kvs_client *c, struct kvs_error *err);
 void wire_close(struct kvs_client *c);
+/* Called in a child process. Afterwards, calls can be canceled and the wire closed without any
+ * effect on the parent. */
+void wire_disown(struct kvs_client *c);
+/* Closes a descriptor that is in the epoll instance. */
+void wire_close_socket(const struct kvs_client *c, int fd);
 /* Sends an attempt to call->asked. Returns 0, or KVS_ENOMEM if it was not started. */
 int wire_send(struct call *call, uint64_t timeout_ms);
 /* Sends an attempt with libcurl. If `opens` is set, libcurl only opens the connection. */
@@ -344,6 +394,9 @@ struct kvs_client {
     uint64_t rest_due_ms;  /* when the first resting call is due; may be too early */
     uint32_t call_count;   /* number of calls that users wait for */
     uint32_t closing;
+    uint32_t generation;    /* process_generation of the process that uses it */
+    atomic_int interrupted; /* set by kvs_client_interrupt, until it has ended a call */
+    int shields;            /* calls that start now get is_shielded */
     uint64_t random, key_number;
     char key_suffix[18];
     uint64_t spare_keys[CLIENT_SPARE_KEYS]; /* numbers of unused keys, by partition; 0: none */
@@ -358,6 +411,10 @@ struct kvs_client {
     } follow;
 };
 
+/* Gives the client random numbers and idempotency keys of its own. */
+int client_seed(struct kvs_client *c, struct kvs_error *err);
+/* The timeout of a call that has asked for this one; 0 is the default. */
+uint64_t client_timeout_ms(const struct kvs_client *c, uint64_t timeout_ms);
 uint32_t client_dice(struct kvs_client *c);
 /* Creates an idempotency key that is unique among all clients. If possible, it hashes to
  * `partition`, so that the server can store it in the same commit as the write. -1 means any
@@ -366,12 +423,23 @@ void client_new_key(struct kvs_client *c, const struct table *t, int partition, 
 /* Does everything that is due. Waits for at most timeout_ms. */
 void client_turn(struct kvs_client *c, int timeout_ms);
 
+/* ---- process.c ------------------------------------------------------------------------------- */
+
+uint32_t process_generation(void); /* differs between a process and its children */
+void process_init(struct kvs_client *c);
+/* If this is a child of the process that has last used the client, drops what belongs to that
+ * process. Must be called before a function of the API touches a connection. */
+void process_check_fork(struct kvs_client *c);
+void process_check_interrupt(struct kvs_client *c);
+
 /* ---- lock.c ---------------------------------------------------------------------------------- */
 
 /* Renews the locks that are due, and determines when the next one is due. */
 void leases_turn(struct kvs_client *c, uint64_t now_ms);
 
 /* ---- items.c, batch.c ------------------------------------------------------------------------ */
+
+#define OP_ENVELOPE (1u << 31) /* flag of a get: read the item with its index entries */
 
 /* Appends a parameter to a URL: "?" or "&", the name, "=" and the percent-encoded value. Appends
  * nothing if value.ptr is NULL. */
@@ -388,8 +456,9 @@ void item_over_http(struct call *call);
 /* Sets the idempotency key of a call, or creates one. */
 void call_key(struct call *call, const char *idempotency_key);
 /* Runs an operation that the API has only in batches, such as touch. Sends a batch with this single
- * operation, whose result becomes the result of the call. */
-int single_start(struct kvs_client *c, const char *table, const struct kvs_op *op, kvs_done_fn done,
-                 void *arg);
+ * operation, whose result becomes the result of the call. kept_indexes: for a put, members of the
+ * object `indexes` of the item that it replaces; usually empty. */
+int single_start(struct kvs_client *c, const char *table, const struct kvs_op *op,
+                 struct kvs_slice kept_indexes, kvs_done_fn done, void *arg);
 
 #endif

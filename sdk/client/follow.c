@@ -33,7 +33,10 @@ static struct server *next_source(struct kvs_client *c)
         struct server *s = c->map.servers[i];
 
         if (!s->no_map && s->kinds != SERVER_STORAGE && may++ == f->failures) {
-            return s;
+            if (!server_is_unroutable(s, wire_now_ms())) {
+                return s;
+            }
+            f->failures++;
         }
     }
     return NULL;
@@ -120,7 +123,7 @@ static void take_map(struct kvs_client *c, const struct call *call)
         /* map_read sets the version to 0 if this is a delta from another cluster. Then begin()
          * requests the complete map. In all other cases the server has failed to send a map. */
         if (before == 0 || c->map.version > 0) {
-            s->bad_until_ms = wire_now_ms() + CLIENT_BAD_MS;
+            server_failed(s, 0, wire_now_ms());
             c->follow.failures++;
         }
         begin(c);
@@ -174,7 +177,7 @@ static void take_settings(struct kvs_client *c, const struct call *call)
 static int is_ours(struct call *call, const char **ret_leader)
 {
     answer_problem(call->record, kvs_buf_slice(&call->record->body), &call->facts, ret_leader);
-    return strcmp(call->record->r.problem, "no_problem_document") != 0;
+    return !call->facts.foreign;
 }
 
 void follow_ended(struct kvs_client *c, struct call *take_call)

@@ -76,14 +76,12 @@ static void index_headers(struct call *call, const char *const *index)
  * expiry time instead. */
 static uint64_t ttl_left(const struct kvs_op *op)
 {
-    struct timespec t;
     uint64_t now;
 
     if (op->expires_at_ms == 0) {
         return op->ttl_ms;
     }
-    (void)clock_gettime(CLOCK_REALTIME, &t);
-    now = (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
+    now = wire_unix_ms();
     return op->expires_at_ms > now ? op->expires_at_ms - now : 1;
 }
 
@@ -99,6 +97,9 @@ static void item_path(struct call *call, const struct kvs_op *op)
     query_bytes(&b, "ttl", kvs_slice_str(ttl_text(op->ttl_ms, ttl)));
     query_bytes(&b, op->kind == KVS_OP_GET ? "read" : "acks",
                 kvs_slice_str(op->kind == KVS_OP_GET ? read_name(op->read) : acks_name(op->acks)));
+    if (op->kind == KVS_OP_GET && (op->flags & OP_ENVELOPE) != 0) {
+        query_bytes(&b, "format", kvs_slice_str("envelope"));
+    }
     call->path = record_text(call->record, kvs_buf_slice(&b));
     call->no_memory |= b.failed || *call->path == '\0';
     kvs_buf_fini(&b);
@@ -203,6 +204,13 @@ static int read_value(struct call *call)
     return read_version(call);
 }
 
+static int read_envelope(struct call *call)
+{
+    int rc = answer_item(call->record, kvs_buf_slice(&call->record->body));
+
+    return rc != 0 ? rc : read_version(call);
+}
+
 void call_key(struct call *call, const char *idempotency_key)
 {
     call->flags |= CALL_KEYED;
@@ -274,6 +282,10 @@ static void make_request(struct call *call, const char *table, const struct kvs_
     }
     if (op->kind == KVS_OP_GET) {
         call->read = read_value;
+        if ((op->flags & OP_ENVELOPE) != 0) {
+            call->read = read_envelope;
+            call->flags |= CALL_ALONE;
+        }
         if (op->wait_ms > 0) {
             item_over_http(call);
             call_wait(call, op->wait_ms, op->if_version == NULL ? 404 : 304);
@@ -295,7 +307,7 @@ int kvs_item_start(struct kvs_client *c, const char *table, const struct kvs_op 
     int rc;
 
     if (op->kind == KVS_OP_TOUCH || op->kind == KVS_OP_ADD) {
-        return single_start(c, table, op, done, arg);
+        return single_start(c, table, op, kvs_slice(NULL, 0), done, arg);
     }
     call = call_new(c, op->timeout_ms, done, arg, &rc);
     if (call == NULL) {
@@ -360,11 +372,7 @@ int kvs_item_add(struct kvs_client *c, const char *table, struct kvs_slice key, 
     if (rc == 0 && ret_sum != NULL) {
         *ret_sum = sum;
     }
-    if (ret_result != NULL) {
-        *ret_result = r;
-    } else {
-        kvs_result_free(r);
-    }
+    result_hand_over(r, ret_result);
     return rc;
 }
 

@@ -25,6 +25,13 @@ struct server {
     uint32_t kinds;         /* SERVER_*; 0 if unknown */
     uint32_t no_map;        /* it has responded that it has no map */
     uint64_t bad_until_ms;  /* it has failed to respond recently, so avoid it until then */
+    uint32_t is_given;      /* the program has named it as an endpoint */
+    uint32_t has_responded;
+    uint64_t failed_ms;         /* when it last failed to respond */
+    uint64_t silent_ms;         /* when a request to it last timed out after it was sent */
+    uint64_t no_items_until_ms; /* it has responded that it stores no items */
+    uint32_t busy_count;        /* attempts that queue.c has admitted */
+    struct call *queue_first, *queue_last;
     char grpc_port[8];      /* port for gRPC on the same host, if that is as secure; or "" */
     struct plain *plain;    /* the connections of plain.c to this server */
     struct link *link;      /* shared connection of mux.c, or NULL */
@@ -35,7 +42,8 @@ struct table {
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
     uint32_t id, partition_count;
     uint64_t seed;
-    uint32_t known; /* the client supports the hash; otherwise only servers can locate keys */
+    uint64_t ttl_ms; /* the default of its items; 0: none */
+    uint32_t known;  /* the client supports the hash; otherwise only servers can locate keys */
     uint32_t reserved;
     struct server *leaders[]; /* [partition_count]; NULL if a partition has none */
 };

@@ -21,7 +21,6 @@
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include <nghttp2/nghttp2.h>
 
@@ -106,7 +105,7 @@ static void link_end(struct link *l)
     }
     close_easy(l);
     if (l->fd >= 0) {
-        (void)close(l->fd);
+        wire_close_socket(l->client, l->fd);
     }
     nghttp2_session_del(l->h2);
     l->h2 = NULL;
@@ -148,6 +147,14 @@ void mux_sweep(struct kvs_client *c)
         }
         *at = l->next;
         link_free(l);
+    }
+}
+
+void mux_disown(struct kvs_client *c)
+{
+    for (struct link *l = c->wire.links; l != NULL; l = l->next) {
+        l->easy = NULL;
+        l->server->link_after_ms = 0;
     }
 }
 
@@ -555,6 +562,11 @@ int mux_takes(const struct call *call)
     if (call->op == NULL || call->body.len > SHARED_BODY_MAX ||
         (call->flags & (CALL_DIRECT | CALL_ALONE)) != CALL_DIRECT) {
         return 0;
+    }
+    if (is_ready(l) && l->call_count == 0 &&
+        call->began_ns > l->heard_ns + CLIENT_IDLE_MS_MAX * CLIENT_NS_PER_MS) {
+        link_leave(l);
+        l = NULL;
     }
     if (!is_ready(l) && may_share(s) && are_many(call->client) &&
         wire_now_ms() >= s->link_after_ms) {

@@ -177,6 +177,7 @@ void kvs_iter_end(struct kvs_iter *it)
     if (it == NULL) {
         return;
     }
+    process_check_fork(it->client);
     if (it->coming != NULL && it->coming->result == NULL) {
         it->coming->is_unwanted = 1;
         if (it->of_changes) { /* the server may wait for a long time */

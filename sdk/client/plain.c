@@ -17,8 +17,7 @@
 
 #include "client_private.h"
 
-#define IDLE_MS_MAX   45000u /* less than a server's idle_timeout of 60 s */
-#define BODY_SIZE_MAX 8192u  /* the kernel takes this much in one call, including the headers */
+#define BODY_SIZE_MAX 8192u /* the kernel takes this much in one call, including the headers */
 
 struct conn {
     struct conn *next, **at; /* links in `idle` of its server, or in `closed` */
@@ -31,12 +30,10 @@ struct conn {
     struct reply reply;
 };
 
-/* The connections to a server, and the calls that wait for one. */
+/* The connections to a server. */
 struct plain {
     struct conn *idle;
-    struct call *first, *last;
-    uint32_t open; /* number of connections, including those that are being opened */
-    int odd;       /* the server's responses are not supported here, so libcurl is used */
+    int odd; /* the server's responses are not supported here, so libcurl is used */
 };
 
 static struct plain *plain_of(struct server *s)
@@ -75,9 +72,8 @@ static void conn_link(struct conn **list, struct conn *k)
 static void conn_close(struct conn *k)
 {
     conn_unlink(k);
-    (void)close(k->fd);
+    wire_close_socket(k->client, k->fd);
     k->fd = -1;
-    k->server->plain->open--;
     if (k->call != NULL) {
         k->call->conn = NULL;
         k->call = NULL;
@@ -109,7 +105,6 @@ static struct conn *conn_new(struct kvs_client *c, struct server *s, int fd)
     k->server = s;
     k->fd = fd;
     kvs_buf_init(&k->reply.head, &client_heap, &client_memory);
-    s->plain->open++;
     return k;
 }
 
@@ -170,7 +165,7 @@ static int conn_ask(struct conn *k, struct call *call)
 
     conn_unlink(k);
     write_request(b, call);
-    if ((k->kept && wire_now_ms() - k->idle_since_ms > IDLE_MS_MAX) || b->failed ||
+    if ((k->kept && wire_now_ms() - k->idle_since_ms > CLIENT_IDLE_MS_MAX) || b->failed ||
         send(k->fd, b->ptr, b->len, MSG_NOSIGNAL | MSG_DONTWAIT) != (ssize_t)b->len) {
         conn_close(k);
         return 0;
@@ -183,40 +178,23 @@ static int conn_ask(struct conn *k, struct call *call)
     return 1;
 }
 
-static void line_up(struct plain *p, struct call *call)
-{
-    call->behind = NULL;
-    call->before = p->last;
-    *(p->last == NULL ? &p->first : &p->last->behind) = call;
-    p->last = call;
-    call->waits = 1;
-    wire_watch(call);
-}
-
-static void step_out(struct plain *p, struct call *call)
-{
-    *(call->before == NULL ? &p->first : &call->before->behind) = call->behind;
-    *(call->behind == NULL ? &p->last : &call->behind->before) = call->before;
-    call->waits = 0;
-}
-
 void plain_leave(struct call *call)
 {
     if (call->conn != NULL) {
         conn_close(call->conn);
     }
-    if (call->waits) {
-        step_out(call->asked->plain, call);
-    }
-    if (call->opens) {
-        call->opens = 0;
-        call->asked->plain->open--;
+    call->opens = 0;
+}
+
+void plain_forget(struct server *s)
+{
+    while (s->plain != NULL && s->plain->idle != NULL) {
+        conn_close(s->plain->idle);
     }
 }
 
 int plain_send(struct call *call)
 {
-    struct kvs_client *c = call->client;
     struct plain *p = plain_of(call->asked);
 
     if (p == NULL) {
@@ -227,13 +205,8 @@ int plain_send(struct call *call)
             return 0;
         }
     }
-    if (p->open >= c->conf.connections) {
-        line_up(p, call);
-        return 0;
-    }
     call->opens = 1;
-    p->open++;
-    wire_watch(call); /* libcurl does not check the timeout while a call waits for a connection */
+    wire_watch(call);
     if (wire_begin(call) != 0) {
         plain_leave(call);
         return KVS_ENOMEM;
@@ -243,31 +216,17 @@ int plain_send(struct call *call)
 
 /* ---- responses ------------------------------------------------------------------------------- */
 
-void plain_serve(struct kvs_client *c, struct server *s)
-{
-    struct plain *p = s->plain;
-
-    while (p->first != NULL && (p->odd || p->idle != NULL || p->open < c->conf.connections)) {
-        struct call *call = p->first;
-
-        step_out(p, call);
-        wire_go_on(call, p->odd ? wire_begin(call) : plain_send(call));
-    }
-}
-
 void plain_opened(struct call *call, int fd)
 {
     struct conn *k = fd < 0 ? NULL : conn_new(call->client, call->asked, fd);
 
     if (k == NULL || !conn_ask(k, call)) {
         wire_go_on(call, wire_begin(call));
-        plain_serve(call->client, call->asked);
     }
 }
 
 static void answered(struct conn *k)
 {
-    struct server *s = k->server;
     struct call *call = k->call;
 
     call->facts = (struct facts){.end = TRY_ANSWERED, .status = k->reply.status};
@@ -277,7 +236,6 @@ static void answered(struct conn *k)
         conn_close(k);
     }
     call_ended(call);
-    plain_serve(k->client, s);
 }
 
 void plain_event(struct conn *k)
@@ -309,7 +267,6 @@ void plain_event(struct conn *k)
         (void)snprintf(call->why, sizeof call->why, "%s",
                        n == 0 ? "the response was cut off" : strerror(errno));
         wire_lose(call);
-        plain_serve(c, s);
         return;
     }
     state = reply_take(&k->reply, call, kvs_slice(c->wire.in, (size_t)n));
@@ -320,19 +277,14 @@ void plain_event(struct conn *k)
         conn_close(k);
         wire_doubt(call);
         wire_go_on(call, wire_begin(call));
-        plain_serve(c, s);
     }
 }
 
 void plain_close(struct kvs_client *c)
 {
     for (uint32_t i = 0; i < c->map.server_count; i++) {
-        struct plain *p = c->map.servers[i]->plain;
-
-        while (p != NULL && p->idle != NULL) {
-            conn_close(p->idle);
-        }
-        free(p);
+        plain_forget(c->map.servers[i]);
+        free(c->map.servers[i]->plain);
         c->map.servers[i]->plain = NULL;
     }
     plain_sweep(c);

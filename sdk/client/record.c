@@ -113,3 +113,25 @@ void record_fail(struct record *rec, int code, const char *fmt, ...)
     rec->r.code = code;
     rec->r.detail = record_text(rec, kvs_slice_str(text));
 }
+
+void result_hand_over(struct kvs_result *take_result, struct kvs_result **ret_result)
+{
+    if (ret_result != NULL) {
+        *ret_result = take_result;
+    } else {
+        kvs_result_free(take_result);
+    }
+}
+
+struct kvs_result *result_refusal(int code, const char *problem, const char *detail)
+{
+    struct record *rec = record_new();
+
+    if (rec == NULL) {
+        return record_no_memory();
+    }
+    rec->r.problem = problem;
+    rec->r.fate = KVS_FATE_NOT_APPLIED;
+    record_fail(rec, code, "%s", detail);
+    return &rec->r;
+}

@@ -7,8 +7,6 @@
  * with a known length. Everything else (chunks, HTTP/1.0, interim responses, folded lines) is left
  * to libcurl. */
 #define _GNU_SOURCE /* memmem */
-#include <strings.h>
-
 #include "client_private.h"
 
 #define HEAD_SIZE_MAX 32768u
@@ -34,7 +32,26 @@ void reply_split(const char *line, size_t len, struct kvs_slice *ret_name,
 /* Compares a name. Inline, so that the length of `text` is a constant. */
 static inline int is(struct kvs_slice name, const char *text)
 {
-    return name.len == strlen(text) && strncasecmp(name.ptr, text, name.len) == 0;
+    if (name.len != strlen(text)) {
+        return 0;
+    }
+    for (size_t i = 0; i < name.len; i++) {
+        if (name.ptr[i] != text[i] && ascii_lower(name.ptr[i]) != ascii_lower(text[i])) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+/* Reads "1-2", or W/"1-2": proxies that compress make the tag weak. */
+static void read_entity_tag(struct record *rec, struct kvs_slice tag)
+{
+    if (tag.len >= 2 && memcmp(tag.ptr, "W/", 2) == 0) {
+        tag = kvs_slice(tag.ptr + 2, tag.len - 2);
+    }
+    if (tag.len >= 2 && tag.ptr[0] == '"') {
+        rec->r.item.version = record_text(rec, kvs_slice(tag.ptr + 1, tag.len - 2));
+    }
 }
 
 void reply_header(struct call *call, struct kvs_slice name, struct kvs_slice v)
@@ -53,8 +70,8 @@ void reply_header(struct call *call, struct kvs_slice name, struct kvs_slice v)
         r->next = record_text(call->record, v);
     } else if (is(name, "Content-Type")) {
         r->item.content_type = record_text(call->record, v);
-    } else if (is(name, "ETag") && v.len >= 2 && v.ptr[0] == '"') {
-        r->item.version = record_text(call->record, kvs_slice(v.ptr + 1, v.len - 2));
+    } else if (is(name, "ETag")) {
+        read_entity_tag(call->record, v);
     } else if (is(name, "KVS-Not-Indexed")) {
         r->not_indexed = record_text(call->record, v);
     } else if (is(name, "KVS-Not-JSON")) {

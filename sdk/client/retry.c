@@ -54,8 +54,9 @@ int retry_is_unknown(const struct retry *r, const struct facts *f)
 
 static int is_passing(const struct facts *f)
 {
-    return f->end != TRY_ANSWERED || f->status == 421 || f->status == 429 || f->status == 503 ||
-           f->status == 504 || (f->status >= 500 && f->status != 507 && f->retryable);
+    return f->end != TRY_ANSWERED || f->status == 421 || f->status == 429 ||
+           (f->status >= 502 && f->status <= 504) ||
+           (f->status >= 500 && f->status != 507 && f->retryable);
 }
 
 static uint64_t pause_ms(struct retry *r, uint32_t dice)
@@ -101,9 +102,9 @@ int64_t retry_next(struct retry *r, struct budget *b, const struct facts *f, uin
 
 uint32_t retry_fate(const struct retry *r, const struct facts *f)
 {
-    int settled =
-        f->end == TRY_ANSWERED && (f->status == 400 || f->status == 404 || f->status == 409 ||
-                                   f->status == 412 || f->status == 422);
+    int settled = f->end == TRY_ANSWERED && !f->foreign &&
+                  (f->status == 400 || f->status == 404 || f->status == 409 || f->status == 412 ||
+                   f->status == 422);
 
     if (!r->write) {
         return KVS_FATE_NONE;
@@ -122,7 +123,8 @@ static int code_of_status(int32_t status)
     } CODES[] = {
         {401, KVS_EACCES},        {403, KVS_EACCES},  {404, KVS_ENOTFOUND}, {409, KVS_ECONFLICT},
         {412, KVS_EPRECONDITION}, {413, KVS_ETOOBIG}, {421, KVS_EBUSY},     {422, KVS_EREUSED},
-        {429, KVS_EBUSY},         {503, KVS_EBUSY},   {504, KVS_ETIMEDOUT}, {507, KVS_ENOSPC},
+        {429, KVS_EBUSY},         {502, KVS_EBUSY},   {503, KVS_EBUSY},     {504, KVS_ETIMEDOUT},
+        {507, KVS_ENOSPC},
     };
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(CODES); i++) {

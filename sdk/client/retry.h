@@ -8,7 +8,7 @@
  *   lost, no response in time           retry       retry, in doubt     end: unknown
  *   421                                 the leader  the leader          the leader
  *   429, 503 not applied                retry       retry               retry
- *   503, 504, 5xx, outcome unknown      retry       retry, in doubt     end: unknown
+ *   502 to 504, 5xx outcome unknown     retry       retry, in doubt     end: unknown
  *   2xx, other 4xx, 507                 end         end                 end
  *
  * "In doubt" means that an earlier attempt may have been applied. The doubt ends when an attempt
@@ -49,6 +49,7 @@ struct facts {
     uint32_t retryable; /* the response says that a retry may help */
     uint32_t to_leader; /* a 421 with the address of the leader */
     uint32_t hopeless;  /* a retry cannot help, for example if a certificate is not trusted */
+    uint32_t foreign;   /* the response has no problem document, so it comes from a proxy */
     uint64_t retry_after_ms;
 };
 

@@ -14,6 +14,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
 #include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
@@ -21,10 +23,8 @@
 #include "client_private.h"
 
 #define CONNECT_MS_MAX   5000u
-#define CONNECTION_AGE_S 45L /* less than a server's idle_timeout of 60 s */
 #define CONNECTIONS_KEPT 1024L
 #define EVENTS_MAX       64
-#define NS_PER_MS        1000000u
 #define NEVER            UINT64_MAX
 
 uint64_t wire_now_ns(void)
@@ -37,7 +37,15 @@ uint64_t wire_now_ns(void)
 
 uint64_t wire_now_ms(void)
 {
-    return wire_now_ns() / NS_PER_MS;
+    return wire_now_ns() / CLIENT_NS_PER_MS;
+}
+
+uint64_t wire_unix_ms(void)
+{
+    struct timespec t;
+
+    (void)clock_gettime(CLOCK_REALTIME, &t);
+    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / CLIENT_NS_PER_MS;
 }
 
 /* An epoll event contains a descriptor, or the address of a conn or link. The two lowest bits,
@@ -60,6 +68,21 @@ uint64_t wire_tag_link(struct link *l)
 }
 
 /* ---- sockets and timers ---------------------------------------------------------------------- */
+
+/* libcurl's own sockets would stay open in programs that this one starts. */
+static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *address)
+{
+    (void)arg;
+    (void)purpose;
+    return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+}
+
+void wire_close_socket(const struct kvs_client *c, int fd)
+{
+    /* close alone does not remove it while a child process has a copy of the descriptor. */
+    (void)epoll_ctl(c->wire.epoll, EPOLL_CTL_DEL, fd, NULL);
+    (void)close(fd);
+}
 
 static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *known)
 {
@@ -87,7 +110,8 @@ static int on_timer(CURLM *multi, long timeout_ms, void *arg)
     struct kvs_client *c = arg;
 
     (void)multi;
-    c->wire.curl_due_ns = timeout_ms < 0 ? NEVER : wire_now_ns() + (uint64_t)timeout_ms * NS_PER_MS;
+    c->wire.curl_due_ns =
+        timeout_ms < 0 ? NEVER : wire_now_ns() + (uint64_t)timeout_ms * CLIENT_NS_PER_MS;
     return 0;
 }
 
@@ -166,7 +190,7 @@ static int set_up(const struct kvs_client *c, CURL *easy)
     SET(easy, CURLOPT_NOPROXY, "*"); /* ignores proxies in the environment, too */
     SET(easy, CURLOPT_NOSIGNAL, 1L);
     SET(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    SET(easy, CURLOPT_MAXAGE_CONN, CONNECTION_AGE_S);
+    SET(easy, CURLOPT_OPENSOCKETFUNCTION, open_socket);
     SET(easy, CURLOPT_DNS_CACHE_TIMEOUT, 1L); /* a server may come back with another address */
 #if LIBCURL_VERSION_NUM >= 0x075700
     SET(easy, CURLOPT_QUICK_EXIT, 1L); /* kvs_client_free does not wait for name servers */
@@ -219,10 +243,25 @@ static void easy_put(struct kvs_client *c, CURL *easy)
     w->idle[w->idle_count++] = easy;
 }
 
+/* Keeps libcurl from using connections that a NAT may have forgotten: those that are old, and those
+ * that were already idle when another one turned out to be silent. */
+static int set_reuse(const struct call *call, CURL *easy)
+{
+    uint64_t silent_ms = call->asked->silent_ms, idle_ms = wire_now_ms() - silent_ms;
+    long is_once = (call->flags & CALL_FRESH) != 0;
+
+    idle_ms = silent_ms == 0 || idle_ms > CLIENT_IDLE_MS_MAX ? CLIENT_IDLE_MS_MAX : idle_ms;
+    SET(easy, CURLOPT_MAXAGE_CONN, idle_ms < 1000 ? 1L : (long)(idle_ms / 1000));
+    SET(easy, CURLOPT_FRESH_CONNECT, is_once || call->silent_before ? 1L : 0L);
+    SET(easy, CURLOPT_FORBID_REUSE, is_once); /* otherwise idle connections would pile up */
+    return 0;
+}
+
 static int set_request(const struct call *call, CURL *easy)
 {
     uint64_t now = wire_now_ns();
-    uint64_t timeout_ms = 1 + (call->try_due_ns > now ? (call->try_due_ns - now) / NS_PER_MS : 0);
+    uint64_t timeout_ms =
+        1 + (call->try_due_ns > now ? (call->try_due_ns - now) / CLIENT_NS_PER_MS : 0);
     uint64_t connect_ms = timeout_ms / 2 + 1; /* includes the TLS handshake */
 
     /* The path must not be normalized, because "." and ".." are valid keys. */
@@ -242,14 +281,13 @@ static int set_request(const struct call *call, CURL *easy)
     SET(easy, CURLOPT_CONNECTTIMEOUT_MS,
         (long)(connect_ms > CONNECT_MS_MAX ? CONNECT_MS_MAX : connect_ms));
     SET(easy, CURLOPT_CONNECT_ONLY, call->opens ? 1L : 0L);
-    SET(easy, CURLOPT_FRESH_CONNECT, (call->flags & CALL_FRESH) != 0 ? 1L : 0L);
     SET(easy, CURLOPT_PRIVATE, call);
     SET(easy, CURLOPT_PREREQFUNCTION, on_request);
     SET(easy, CURLOPT_PREREQDATA, call);
     SET(easy, CURLOPT_WRITEDATA, call);
     SET(easy, CURLOPT_HEADERDATA, call);
     SET(easy, CURLOPT_ERRORBUFFER, call->why);
-    return 0;
+    return set_reuse(call, easy);
 }
 
 int wire_begin(struct call *call)
@@ -271,14 +309,18 @@ int wire_begin(struct call *call)
 int wire_send(struct call *call, uint64_t timeout_ms)
 {
     call->why[0] = '\0';
-    call->headed = call->sent = 0;
+    call->silent_before = call->timed_out;
+    call->headed = call->sent = call->timed_out = 0;
     call->began_ns = wire_now_ns();
-    call->try_due_ns = call->began_ns + timeout_ms * NS_PER_MS;
+    call->try_due_ns = call->began_ns + timeout_ms * CLIENT_NS_PER_MS;
     return mux_takes(call) && mux_send(call) == 0 ? 0 : wire_send_alone(call);
 }
 
 int wire_send_alone(struct call *call)
 {
+    if (!queue_admit(call)) {
+        return 0;
+    }
     call_headers_of_try(call);
     return call->no_memory ? KVS_ENOMEM : plain_takes(call) ? plain_send(call) : wire_begin(call);
 }
@@ -315,8 +357,9 @@ void wire_go_on(struct call *call, int rc)
 
 static void no_answer(struct call *call)
 {
+    call->timed_out = 1;
     (void)snprintf(call->why, sizeof call->why, "no response within %llu ms",
-                   (unsigned long long)((wire_now_ns() - call->began_ns) / NS_PER_MS));
+                   (unsigned long long)((wire_now_ns() - call->began_ns) / CLIENT_NS_PER_MS));
 }
 
 /* Describes why there was no response: "connection refused", "no response within 3000 ms", or
@@ -330,7 +373,7 @@ static void explain(struct call *call, CURLcode code)
         no_answer(call);
     } else if (code == CURLE_COULDNT_CONNECT && os_errno != 0) {
         (void)snprintf(call->why, sizeof call->why, "%s", strerror((int)os_errno));
-        call->why[0] = (char)(call->why[0] | 0x20); /* in lower case, like all messages */
+        call->why[0] = ascii_lower(call->why[0]); /* like all messages */
     } else if (call->why[0] == '\0') {
         (void)snprintf(call->why, sizeof call->why, "%s", curl_easy_strerror(code));
     }
@@ -375,12 +418,8 @@ int wire_take_socket(const struct kvs_client *c, CURL *easy)
 
 static void try_done(struct call *call, CURLcode code)
 {
-    struct kvs_client *c = call->client;
-    struct server *s = call->asked;
-    int opens = call->opens;
-
-    if (opens && code == CURLE_OK) {
-        int fd = wire_take_socket(c, call->easy);
+    if (call->opens && code == CURLE_OK) {
+        int fd = wire_take_socket(call->client, call->easy);
 
         wire_cancel(call);
         plain_opened(call, fd);
@@ -389,9 +428,6 @@ static void try_done(struct call *call, CURLcode code)
     facts_of(call, code);
     wire_cancel(call);
     call_ended(call);
-    if (opens) {
-        plain_serve(c, s);
-    }
 }
 
 static void collect(struct kvs_client *c)
@@ -433,17 +469,14 @@ static void expire(struct kvs_client *c, uint64_t now_ns)
         if (call->link == NULL && call->conn == NULL && !call->waits && !call->opens) {
             continue; /* libcurl checks its timeout */
         }
-        if (call->try_due_ns <= now_ns) {
+        if (call->try_due_ns <= now_ns && call->waits) {
+            call_choose_again(call); /* which finds that the deadline has passed */
+        } else if (call->try_due_ns <= now_ns) {
             no_answer(call);
             wire_lose(call);
             next = c->flying; /* start again, because calls may have been added or removed */
         } else {
             wire_watch(call);
-        }
-    }
-    for (uint32_t i = 0; i < c->map.server_count; i++) {
-        if (c->map.servers[i]->plain != NULL) {
-            plain_serve(c, c->map.servers[i]);
         }
     }
 }
@@ -471,6 +504,8 @@ void wire_turn(struct kvs_client *c, int timeout_ms)
             plain_event((struct conn *)(uintptr_t)tag);
         } else if ((tag & TAGS) == TAG_LINK) {
             mux_event((struct link *)(uintptr_t)(tag - TAG_LINK));
+        } else if (tag == tag_fd(c->wire.wake)) {
+            (void)eventfd_read(c->wire.wake, &times);
         } else if (tag != tag_fd(c->wire.timer)) {
             (void)curl_multi_socket_action(c->wire.multi, (int)(tag >> 2), what, &running);
         } else if (read(c->wire.timer, &times, sizeof times) == (ssize_t)sizeof times) {
@@ -483,23 +518,29 @@ void wire_turn(struct kvs_client *c, int timeout_ms)
     }
     collect(c);
     expire(c, wire_now_ns());
+    queue_serve(c);
     plain_sweep(c);
     mux_sweep(c);
 }
 
 /* ---- life cycle ------------------------------------------------------------------------------ */
 
+static int watch_input(const struct wire *w, int fd)
+{
+    struct epoll_event e = {.events = EPOLLIN, .data.u64 = tag_fd(fd < 0 ? 0 : fd)};
+
+    return fd < 0 ? -1 : epoll_ctl(w->epoll, EPOLL_CTL_ADD, fd, &e);
+}
+
 int wire_open(struct kvs_client *c, struct kvs_error *err)
 {
     struct wire *w = &c->wire;
-    struct epoll_event e = {.events = EPOLLIN};
-    uint32_t opens;
 
     w->armed_ns = w->curl_due_ns = w->try_due_ns = NEVER;
-    w->timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
     w->epoll = epoll_create1(EPOLL_CLOEXEC);
-    e.data.u64 = tag_fd(w->timer);
-    if (w->timer < 0 || w->epoll < 0 || epoll_ctl(w->epoll, EPOLL_CTL_ADD, w->timer, &e) != 0) {
+    w->timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    w->wake = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    if (w->epoll < 0 || watch_input(w, w->timer) != 0 || watch_input(w, w->wake) != 0) {
         return kvs_err_os(err, errno, "cannot open a descriptor to wait on");
     }
     w->multi = curl_multi_init();
@@ -511,12 +552,34 @@ int wire_open(struct kvs_client *c, struct kvs_error *err)
     (void)curl_multi_setopt(w->multi, CURLMOPT_TIMERFUNCTION, on_timer);
     (void)curl_multi_setopt(w->multi, CURLMOPT_TIMERDATA, c);
     (void)curl_multi_setopt(w->multi, CURLMOPT_MAXCONNECTS, CONNECTIONS_KEPT);
-    /* libcurl also counts the connections that it opens for plain.c, which has a limit of its own.
-     * Allow for them, except with TLS, which plain.c does not use. */
-    opens = strncmp(c->map.servers[0]->url, "https:", 6) != 0 ? c->conf.connections : 0;
-    (void)curl_multi_setopt(w->multi, CURLMOPT_MAX_HOST_CONNECTIONS,
-                            (long)(c->conf.connections + opens));
     return 0;
+}
+
+static void close_descriptors(struct wire *w)
+{
+    int *fds[] = {&w->epoll, &w->timer, &w->wake};
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(fds); i++) {
+        if (*fds[i] >= 0) {
+            (void)close(*fds[i]);
+            *fds[i] = -1;
+        }
+    }
+}
+
+void wire_disown(struct kvs_client *c)
+{
+    /* The handles of libcurl are never freed: it would end the parent's TLS sessions, and wait for
+     * threads that do not exist here. This keeps them reachable, for leak checkers. */
+    static CURLM *_Atomic inherited;
+
+    atomic_store_explicit(&inherited, c->wire.multi, memory_order_relaxed);
+    c->wire.multi = NULL;
+    for (struct call *call = c->flying; call != NULL; call = call->next) {
+        call->easy = NULL;
+    }
+    mux_disown(c);
+    close_descriptors(&c->wire);
 }
 
 void wire_close(struct kvs_client *c)
@@ -526,15 +589,14 @@ void wire_close(struct kvs_client *c)
     mux_close(c);
     plain_close(c);
     kvs_buf_fini(&w->request);
+    kvs_buf_init(&w->request, &client_heap, &client_memory);
     while (w->idle_count > 0) {
         curl_easy_cleanup(w->idle[--w->idle_count]);
     }
     free(w->idle);
+    w->idle = NULL;
+    w->idle_cap = 0;
     (void)curl_multi_cleanup(w->multi);
-    if (w->timer >= 0) {
-        (void)close(w->timer);
-    }
-    if (w->epoll >= 0) {
-        (void)close(w->epoll);
-    }
+    w->multi = NULL;
+    close_descriptors(w);
 }

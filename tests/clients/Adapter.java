@@ -1,37 +1,23 @@
 // SPDX-License-Identifier: MIT
-import static kvs.client.Option.after;
-import static kvs.client.Option.descending;
-import static kvs.client.Option.end;
-import static kvs.client.Option.eq;
-import static kvs.client.Option.idempotencyKey;
-import static kvs.client.Option.ifAbsent;
-import static kvs.client.Option.ifVersion;
-import static kvs.client.Option.indexes;
-import static kvs.client.Option.maxAnswer;
-import static kvs.client.Option.pageSize;
-import static kvs.client.Option.partitionKey;
-import static kvs.client.Option.start;
-import static kvs.client.Option.timeout;
-import static kvs.client.Option.token;
-import static kvs.client.Option.tryTimeout;
-import static kvs.client.Option.ttl;
-import static kvs.client.Option.version;
+import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.BufferedReader;
+import java.io.IOException;
 import java.io.InputStreamReader;
-import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
-import java.util.regex.Pattern;
-import java.util.stream.Stream;
+import java.util.concurrent.TimeUnit;
 import kvs.client.Batch;
+import kvs.client.Change;
 import kvs.client.Client;
 import kvs.client.Item;
 import kvs.client.Json;
@@ -43,179 +29,295 @@ import kvs.client.Watch;
 
 /** Makes the suite's calls with the Java client: see README.md. */
 final class Adapter {
-    private Adapter() {}
+    private static final long SOON_MS = 200; // until a call is interrupted, or its client closed
+
+    /** A call of the suite: ["put", "k", "v", {"ttl": "1h"}]. */
+    private static final class Call {
+        final String name;
+        final List<Object> operands;
+        final Map<String, Object> options;
+
+        Call(Object json) {
+            List<Object> words = list(json);
+            Object last = words.get(words.size() - 1);
+            name = (String) words.get(0);
+            options = last instanceof Map ? map(last) : Map.of();
+            operands = words.subList(1, words.size() - (last instanceof Map ? 1 : 0));
+        }
+
+        String text(int index) {
+            return index < operands.size() ? (String) operands.get(index) : "";
+        }
+
+        long number(int index) {
+            return index < operands.size() ? (Long) operands.get(index) : 1;
+        }
+
+        Option[] more() {
+            return toOptions(options);
+        }
+    }
+
+    private final Client client;
+
+    private Adapter(Map<String, Object> question) {
+        List<String> endpoints =
+                list(question.get("endpoints")).stream().map(String::valueOf).toList();
+        client = Client.connect(String.join(",", endpoints), toOptions(question));
+    }
 
     @SuppressWarnings("unchecked")
     private static Map<String, Object> map(Object json) {
         return (Map<String, Object>) json;
     }
 
+    @SuppressWarnings("unchecked")
+    private static List<Object> list(Object json) {
+        return json == null ? List.of() : (List<Object>) json;
+    }
+
     /** Converts a result to the form that the suite compares. */
     private static Object shown(Object result) {
-        if (result instanceof KvsException e && e.results != null) {
-            return e.results.stream().map(Adapter::shown).toList();
-        } else if (result instanceof KvsException e) {
-            Map<String, Object> error = new HashMap<>();
-            error.put("error", Pattern.compile("_?([A-Z])([A-Z]*)").matcher(e.reason.name())
-                    .replaceAll(word -> word.group(1) + word.group(2).toLowerCase(Locale.ROOT)));
-            error.put("code", e.code);
-            error.put("outcome", e.outcome == null ? null : e.outcome.name().toLowerCase(Locale.ROOT));
-            error.put("version", e.version);
-            error.put("keyed", e.idempotencyKey != null);
-            error.put("detail", e.getMessage());
-            return error;
-        } else if (result instanceof List<?> list) {
-            return list.stream().map(Adapter::shown).toList();
-        } else if (result instanceof Optional<?> found) {
+        if (result instanceof KvsException error) {
+            return shownError(error);
+        }
+        if (result instanceof List) {
+            return list(result).stream().map(Adapter::shown).toList();
+        }
+        if (result instanceof Optional<?> found) {
             return found.map(Adapter::shown).orElse(false);
-        } else if (result instanceof Item item) {
-            Object value = item.value();
-            return value instanceof byte[] bytes ? Map.of("bytes", HexFormat.of().formatHex(bytes))
-                    : item.contentType().contains("json") ? Map.of("json", Json.write(value)) : value;
         }
-        return result;
+        if (!(result instanceof Item item)) {
+            return result;
+        }
+        if (item.value() instanceof byte[] bytes) {
+            return Map.of("bytes", HexFormat.of().formatHex(bytes));
+        }
+        boolean isJson = item.contentType().contains("json");
+        return isJson ? Map.of("json", Json.write(item.value())) : item.value();
     }
 
-    /** Parses "100ms", "1s" and "2h"; "none" becomes null. */
-    private static Duration duration(Object text) {
-        String digits = text.toString().replaceAll("\\D", "");
-        return text.equals("none") ? null : text.toString().endsWith("ms") ? Duration.ofMillis(Long.parseLong(digits))
-                : Duration.parse("PT" + text);
+    private static Map<String, Object> shownError(KvsException e) {
+        StringBuilder name = new StringBuilder();
+        for (String word : e.reason.name().split("_")) {
+            name.append(word.charAt(0)).append(word.substring(1).toLowerCase(Locale.ROOT));
+        }
+        Map<String, Object> error = new HashMap<>();
+        error.put("error", name);
+        error.put("code", e.code);
+        error.put("outcome", e.outcome == null ? null : e.outcome.name().toLowerCase(Locale.ROOT));
+        error.put("version", e.version);
+        error.put("keyed", e.idempotencyKey != null);
+        error.put("key", e.idempotencyKey);
+        error.put("detail", e.getMessage());
+        return error;
     }
 
-    private static Option[] options(Map<String, Object> given) {
-        List<Option> list = new ArrayList<>();
-        given.forEach((name, value) -> {
-            switch (name) {
-                case "if_absent" -> list.add(ifAbsent());
-                case "if_version" -> list.add(ifVersion((String) value));
-                case "idempotency_key" -> list.add(idempotencyKey((String) value));
-                case "partition_key" -> list.add(partitionKey((String) value));
-                case "indexes" -> list.add(indexes(map(value)));
-                case "ttl" -> list.add(ttl(duration(value)));
-                case "eq" -> list.add(eq(value));
-                case "start" -> list.add(start(value));
-                case "end" -> list.add(end(value));
-                case "descending" -> list.add(descending());
-                case "page_size" -> list.add(pageSize(((Long) value).intValue()));
-                case "version" -> list.add(version((String) value));
-                case "timeout", "wait" -> list.add(timeout(duration(value)));
-                case "after" -> list.add(after((String) value));
-                case "table", "prefix", "do", "until_lost" -> { }
-                default -> throw new IllegalArgumentException(name);
-            }
-        });
-        return list.toArray(new Option[0]);
+    /** Parses 100, "100ms", "1s" and "2h"; "none" becomes null. */
+    private static Duration duration(Object given) {
+        String text = given.toString();
+        if (given instanceof Long || text.endsWith("ms")) {
+            return Duration.ofMillis(Long.parseLong(text.replace("ms", "")));
+        }
+        return text.equals("none") ? null : Duration.parse("PT" + text);
     }
 
-    private static Object value(String kind, Object operand) {
-        return kind.equals("put_json") ? Json.read((String) operand)
-                : kind.equals("put_bytes") ? HexFormat.of().parseHex((String) operand) : operand;
+    private static Option[] toOptions(Map<String, Object> given) {
+        List<Option> options = new ArrayList<>();
+        given.forEach((name, value) -> options.add(toOption(name, value)));
+        options.removeIf(Objects::isNull);
+        return options.toArray(new Option[0]);
     }
 
-    /** Adds an operation to a batch. */
-    private static void add(Batch batch, List<Object> words) {
-        Map<String, Object> more = words.get(words.size() - 1) instanceof Map<?, ?> m ? map(m) : Map.of();
-        Object operand = words.size() > 2 && !(words.get(2) instanceof Map) ? words.get(2) : null;
-        String key = (String) words.get(1);
-        switch ((String) words.get(0)) {
-            case "get" -> batch.get(key, options(more));
-            case "put" -> batch.put(key, operand, options(more));
-            case "delete" -> batch.delete(key, options(more));
-            case "touch" -> batch.touch(key, ttl(duration(operand)));
-            case "add" -> batch.add(key, operand == null ? 1 : (long) operand);
-            default -> throw new IllegalArgumentException();
+    /** Returns null for what is meant for this adapter. */
+    private static Option toOption(String name, Object value) {
+        switch (name) {
+            case "after":
+                return Option.after((String) value);
+            case "content_type":
+                return Option.contentType((String) value);
+            case "descending":
+                return Option.descending();
+            case "end":
+                return Option.end(value);
+            case "eq":
+                return Option.eq(value);
+            case "idempotency_key":
+                return Option.idempotencyKey((String) value);
+            case "if_absent":
+                return Option.ifAbsent();
+            case "if_version":
+                return Option.ifVersion((String) value);
+            case "indexes":
+                return Option.indexes(map(value));
+            case "max_answer":
+                return Option.maxAnswer(((Long) value).intValue());
+            case "page_size":
+                return Option.pageSize(((Long) value).intValue());
+            case "partition_key":
+                return Option.partitionKey((String) value);
+            case "start":
+                return Option.start(value);
+            case "timeout":
+            case "wait":
+                return Option.timeout(duration(value));
+            case "token":
+                return Option.token((String) value);
+            case "try_timeout":
+                return Option.tryTimeout(duration(value));
+            case "ttl":
+                return Option.ttl(duration(value));
+            case "version":
+                return Option.version((String) value);
+            default:
+                return null;
         }
     }
 
-    @SuppressWarnings("unchecked")
-    private static Object run(Client client, List<Object> words) {
-        String kind = (String) words.get(0);
-        Map<String, Object> more = words.get(words.size() - 1) instanceof Map<?, ?> m ? map(m) : Map.of();
-        Option[] options = options(more);
-        String first = words.size() > 1 && words.get(1) instanceof String text ? text : "";
-        Object operand = words.size() > 2 && !(words.get(2) instanceof Map) ? words.get(2) : null;
-        Table table = client.table((String) more.getOrDefault("table", "t"));
-        return switch (kind) {
-            case "together" -> words.stream().skip(1)
-                    .map(call -> client.async(() -> attempt(client, (List<Object>) call))).toList().stream()
-                    .map(CompletableFuture::join).toList();
-            case "wait" -> table.await(first, options);
-            case "watch" -> {
-                Watch watch = table.watch((String) more.getOrDefault("prefix", ""), options);
-                answer(client, (List<Object>) more.getOrDefault("do", List.of()));
-                yield Stream.generate(watch::next).limit((Long) words.get(1))
-                        .map(change -> change.kind() + " " + change.key()).toList();
+    private Object run(Call call) {
+        Table table = client.table((String) call.options.getOrDefault("table", "t"));
+        switch (call.name) {
+            case "get":
+                return table.get(call.text(0), call.more());
+            case "wait":
+                return table.await(call.text(0), call.more());
+            case "put":
+                return table.put(call.text(0), call.text(1), call.more());
+            case "put_json":
+                return table.put(call.text(0), Json.read(call.text(1)));
+            case "put_bytes":
+                return table.put(call.text(0), HexFormat.of().parseHex(call.text(1)));
+            case "delete":
+                return table.delete(call.text(0), call.more());
+            case "touch":
+                return table.touch(call.text(0), Option.ttl(duration(call.text(1))));
+            case "add":
+                return table.add(call.text(0), call.number(1), call.more());
+            case "update":
+                return table.update(call.text(0),
+                        old -> old.map(item -> item.text() + call.text(1)), call.more());
+            case "list":
+                return table.list(call.text(0), call.more()).stream().map(Item::key).toList();
+            case "query":
+                return table.query(call.text(0), call.more()).stream().map(Item::key).toList();
+            case "batch":
+                return runBatch(table.batch(), call);
+            case "atomic":
+                return runBatch(table.atomicBatch(), call);
+            case "watch":
+                return watch(table, call);
+            case "lock":
+                return lock(table, call);
+            case "request":
+                return client.request(call.text(0), call.text(1), null);
+            case "create_table":
+                return client.createTable(call.text(0), Map.of()).get("name").equals(call.text(0));
+            case "together":
+                return together(call.operands);
+            case "many":
+                return many((int) call.number(0), call.operands.get(1));
+            case "interrupted":
+                return interrupted(call.operands.get(0));
+            case "closed":
+                soon(client::close);
+                return attempt(call.operands.get(0));
+            default:
+                throw new IllegalArgumentException(call.name);
+        }
+    }
+
+    private static Object runBatch(Batch batch, Call call) {
+        call.operands.forEach(operation -> append(batch, new Call(operation)));
+        try {
+            return batch.run(call.more());
+        } catch (KvsException e) {
+            return call.options.containsKey("whole") ? e : e.results;
+        }
+    }
+
+    private static Batch append(Batch batch, Call call) {
+        switch (call.name) {
+            case "get":
+                return batch.get(call.text(0), call.more());
+            case "put":
+                return batch.put(call.text(0), call.text(1), call.more());
+            case "delete":
+                return batch.delete(call.text(0), call.more());
+            case "touch":
+                return batch.touch(call.text(0), Option.ttl(duration(call.text(1))));
+            default:
+                return batch.add(call.text(0), call.number(1));
+        }
+    }
+
+    private List<String> watch(Table table, Call call) {
+        Watch watch = table.watch((String) call.options.getOrDefault("prefix", ""), call.more());
+        all(call.options.get("do"));
+        List<String> changes = new ArrayList<>();
+        while (changes.size() < call.number(0)) {
+            Change change = watch.next();
+            changes.add(change.kind() + " " + change.key());
+        }
+        return changes;
+    }
+
+    private List<Object> lock(Table table, Call call) {
+        try (Lock lock = table.lock(call.text(0), call.more())) {
+            if (call.options.containsKey("until_lost")) {
+                lock.lost().join();
             }
-            case "lock" -> {
-                try (Lock lock = table.lock(first, options)) {
-                    if (more.containsKey("until_lost")) {
-                        lock.lost().join();
-                    }
-                    yield answer(client, (List<Object>) more.getOrDefault("do", List.of()));
-                }
-            }
-            case "request" -> client.request(first, (String) operand, null);
-            case "get" -> table.get(first, options);
-            case "put", "put_json", "put_bytes" -> table.put(first, value(kind, operand), options);
-            case "delete" -> table.delete(first, options);
-            case "touch" -> table.touch(first, ttl(duration(operand)));
-            case "add" -> table.add(first, operand == null ? 1 : (long) operand, options);
-            case "list" -> table.list(first, options).stream().map(Item::key).toList();
-            case "query" -> table.query(first, options).stream().map(Item::key).toList();
-            default -> {
-                Batch batch = kind.equals("atomic") ? table.atomicBatch() : table.batch();
-                words.stream().skip(1).filter(List.class::isInstance)
-                        .forEach(operation -> add(batch, (List<Object>) operation));
-                yield batch.run(options);
-            }
-        };
+            boolean wantsFence = call.options.containsKey("fence");
+            return wantsFence ? List.of(lock.fence()) : all(call.options.get("do"));
+        }
+    }
+
+    private List<Object> together(List<Object> calls) {
+        List<CompletableFuture<Object>> results = new ArrayList<>();
+        calls.forEach(words -> results.add(client.async(() -> attempt(words))));
+        return results.stream().map(CompletableFuture::join).toList();
+    }
+
+    private long many(int count, Object words) {
+        List<Object> results = together(Collections.nCopies(count, words));
+        return count - results.stream().filter(KvsException.class ::isInstance).count();
+    }
+
+    private Object interrupted(Object words) {
+        soon(Thread.currentThread()::interrupt);
+        Object result = attempt(words);
+        return Thread.interrupted() ? result : "the thread is no longer interrupted";
+    }
+
+    private static void soon(Runnable action) {
+        CompletableFuture.delayedExecutor(SOON_MS, TimeUnit.MILLISECONDS).execute(action);
     }
 
     /** Returns the result of a call, or its exception. */
-    private static Object attempt(Client client, List<Object> words) {
+    private Object attempt(Object words) {
         try {
-            return run(client, words);
+            return run(new Call(words));
         } catch (KvsException e) {
             return e;
         }
     }
 
-    @SuppressWarnings("unchecked")
-    private static List<Object> answer(Client client, List<Object> calls) {
-        List<Object> results = new ArrayList<>();
-        for (Object words : calls) {
-            results.add(shown(attempt(client, (List<Object>) words)));
-        }
-        return results;
+    private List<Object> all(Object calls) {
+        return list(calls).stream().map(this::attempt).toList();
     }
 
-    private static Client connect(Map<String, Object> question) {
-        List<Option> options = new ArrayList<>(List.of(timeout(duration(question.get("timeout") + "ms"))));
-        if (question.containsKey("try_timeout")) {
-            options.add(tryTimeout(duration(question.get("try_timeout") + "ms")));
-        }
-        if (question.containsKey("token")) {
-            options.add(token((String) question.get("token")));
-        }
-        if (question.containsKey("max_answer")) {
-            options.add(maxAnswer(((Long) question.get("max_answer")).intValue()));
-        }
-        String endpoints = String.join(",", ((List<?>) question.get("endpoints")).stream().map(Object::toString).toList());
-        return Client.connect(endpoints, options.toArray(new Option[0]));
-    }
-
-    @SuppressWarnings("unchecked")
-    public static void main(String[] args) throws Exception {
-        BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
-        Client client = null;
+    public static void main(String[] args) throws IOException {
+        BufferedReader in = new BufferedReader(new InputStreamReader(System.in, UTF_8));
+        Adapter adapter = null;
         for (String line = in.readLine(); line != null; line = in.readLine()) {
             Map<String, Object> question = map(Json.read(line));
             if (question.containsKey("endpoints")) {
-                client = connect(question);
+                if (adapter != null) {
+                    adapter.client.close();
+                }
+                adapter = new Adapter(question);
             }
-            List<Object> results = answer(client, (List<Object>) question.get("calls"));
-            System.out.write((Json.write(results) + "\n").getBytes(StandardCharsets.UTF_8));
+            Object results = shown(adapter.all(question.get("calls")));
+            System.out.write((Json.write(results) + "\n").getBytes(UTF_8));
             System.out.flush();
         }
     }

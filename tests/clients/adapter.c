@@ -2,13 +2,18 @@
  *
  * Makes the suite's calls with libkvs-client: see README.md. */
 #include <jansson.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/time.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "kvs/client.h"
 
 #define OPERATIONS_MAX 16
 #define INDEXES_MAX    8
+#define SOON_US        200000 /* until a call is interrupted */
 
 static const char *text(const json_t *o, const char *name)
 {
@@ -66,9 +71,9 @@ static json_t *shown_error(const struct kvs_result *r)
 {
     static const char *const OUTCOMES[] = {NULL, "not_applied", "applied", "unknown"};
 
-    return json_pack("{s:s, s:s, s:s?, s:s?, s:b, s:s}", "error", class_of(r), "code", r->problem,
-                     "outcome", OUTCOMES[r->fate], "version", r->item.version, "keyed",
-                     *r->idempotency_key != '\0', "detail", r->detail);
+    return json_pack("{s:s, s:s, s:s?, s:s?, s:b, s:s, s:s}", "error", class_of(r), "code",
+                     r->problem, "outcome", OUTCOMES[r->fate], "version", r->item.version, "keyed",
+                     *r->idempotency_key != '\0', "key", r->idempotency_key, "detail", r->detail);
 }
 
 static json_t *shown_value(const struct kvs_item *item)
@@ -175,6 +180,9 @@ static void take_call(struct call *call, const json_t *words)
     }
     op->value = strcmp(name, "put_bytes") == 0 ? hex(json_string_value(operand), call->value)
                                                : slice(operand);
+    if (text(more, "content_type") != NULL) {
+        op->content_type = text(more, "content_type");
+    }
     op->ttl_ms = ttl_ms(op->kind == KVS_OP_TOUCH ? json_string_value(operand) : text(more, "ttl"));
     op->partition_key = slice(json_object_get(more, "partition_key"));
     op->if_version = text(more, "if_version");
@@ -200,6 +208,10 @@ static json_t *batch(struct kvs_client *c, const json_t *words, uint32_t flags)
     (void)kvs_batch_run(c, "t", ops, count, flags, &r);
     for (size_t i = 0; i < r->result_count; i++) {
         (void)json_array_append_new(out, shown(r->results[i], ops[i].kind));
+    }
+    if (json_is_true(json_object_get(more, "whole"))) {
+        json_decref(out);
+        out = shown_error(r);
     }
     kvs_result_free(r);
     return out;
@@ -333,6 +345,121 @@ static json_t *watch(struct kvs_client *c, const json_t *words)
     return out;
 }
 
+/* Returns what `work` returns in a child process. */
+static json_t *in_child(json_t *(*work)(struct kvs_client *c, void *arg), struct kvs_client *c,
+                        void *arg)
+{
+    json_t *out;
+    int ends[2];
+    pid_t child;
+
+    if (pipe(ends) != 0 || (child = fork()) < 0) {
+        abort();
+    }
+    if (child == 0) {
+        (void)json_dumpfd(work(c, arg), ends[1], JSON_ENCODE_ANY);
+        kvs_client_free(c);
+        _exit(0);
+    }
+    (void)close(ends[1]);
+    out = json_loadfd(ends[0], JSON_DECODE_ANY, NULL);
+    (void)close(ends[0]);
+    (void)waitpid(child, NULL, 0);
+    return out;
+}
+
+static json_t *run_argument(struct kvs_client *c, void *words)
+{
+    return run(c, words);
+}
+
+static json_t *forked(struct kvs_client *c, const json_t *words)
+{
+    return in_child(run_argument, c, json_array_get(words, 1));
+}
+
+static struct kvs_client *volatile to_interrupt;
+
+static void on_alarm(int number)
+{
+    (void)number;
+    kvs_client_interrupt(to_interrupt);
+}
+
+static json_t *interrupted(struct kvs_client *c, const json_t *words)
+{
+    to_interrupt = c;
+    (void)sigaction(SIGALRM, &(struct sigaction){.sa_handler = on_alarm}, NULL);
+    (void)setitimer(ITIMER_REAL, &(struct itimerval){.it_value.tv_usec = SOON_US}, NULL);
+    return run(c, json_array_get(words, 1));
+}
+
+static void count_success(void *count, struct kvs_result *take_result)
+{
+    *(json_int_t *)count += take_result->code == 0;
+    kvs_result_free(take_result);
+}
+
+static json_t *many(struct kvs_client *c, const json_t *words)
+{
+    json_int_t successes = 0;
+    struct call call;
+
+    take_call(&call, json_array_get(words, 2));
+    for (json_int_t n = json_integer_value(json_array_get(words, 1)); n > 0; n--) {
+        if (kvs_item_start(c, "t", &call.op, count_success, &successes) != 0) {
+            abort();
+        }
+    }
+    while (kvs_client_wait(c, -1) > 0) {
+    }
+    return json_integer(successes);
+}
+
+static int append_suffix(void *arg, const struct kvs_item *item, struct kvs_slice *ret_value)
+{
+    struct call *call = arg;
+
+    (void)snprintf(call->value, sizeof call->value, "%.*s%s", (int)item->value.len, item->value.ptr,
+                   call->op.value.ptr);
+    *ret_value = kvs_slice_str(call->value);
+    return 1;
+}
+
+static json_t *update(struct kvs_client *c, const json_t *words)
+{
+    struct kvs_result *r;
+    struct call call;
+    json_t *out;
+
+    take_call(&call, words);
+    out = kvs_item_update(c, "t", &call.op, append_suffix, &call, &r) == 0 ? json_string(call.value)
+                                                                           : shown_error(r);
+    kvs_result_free(r);
+    return out;
+}
+
+static json_t *create_table(struct kvs_client *c, const json_t *words)
+{
+    char settings[96];
+    struct kvs_result *r;
+    json_t *out;
+
+    (void)snprintf(settings, sizeof settings, "{\"name\":\"%s\"}",
+                   json_string_value(json_array_get(words, 1)));
+    (void)kvs_table_create(c, settings, &r);
+    out = r->code == 0 || strcmp(r->problem, "already_exists") == 0 ? json_true() : shown_error(r);
+    kvs_result_free(r);
+    return out;
+}
+
+/* Returns NULL if the lock was held until now. */
+static json_t *unlock(struct kvs_client *c, void *lease)
+{
+    (void)c;
+    return kvs_unlock(lease) == 0 ? NULL : json_pack("{s:s}", "error", "LockLost");
+}
+
 static json_t *lock(struct kvs_client *c, const json_t *words)
 {
     const json_t *more = json_array_get(words, 2);
@@ -341,7 +468,7 @@ static json_t *lock(struct kvs_client *c, const json_t *words)
                               .wait_ms = duration_ms(more, "wait", UINT64_MAX)};
     struct kvs_lease *lease;
     struct kvs_result *r;
-    json_t *out;
+    json_t *out, *lost;
 
     if (kvs_lock(c, "t", &op, &lease, &r) != 0) {
         out = shown_error(r);
@@ -353,9 +480,16 @@ static json_t *lock(struct kvs_client *c, const json_t *words)
     while (json_is_true(json_object_get(more, "until_lost")) && kvs_lease_left_ms(lease) > 0) {
         (void)kvs_client_wait(c, -1);
     }
-    if (kvs_unlock(lease) != 0) {
+    if (json_is_true(json_object_get(more, "fence"))) {
+        (void)json_array_append_new(out, json_string(kvs_lease_fence(lease)));
+    }
+    if (json_is_true(json_object_get(more, "fork"))) {
+        (void)json_array_append_new(out, in_child(unlock, c, lease));
+    }
+    lost = unlock(c, lease);
+    if (lost != NULL) {
         json_decref(out);
-        out = json_pack("{s:s}", "error", "LockLost");
+        out = lost;
     }
     return out;
 }
@@ -379,11 +513,11 @@ static json_t *run(struct kvs_client *c, const json_t *words)
     static const struct {
         const char *name;
         json_t *(*run)(struct kvs_client *c, const json_t *words);
-    } CALLS[] = {{"request", request},
-                 {"wait", wait_for},
-                 {"watch", watch},
-                 {"lock", lock},
-                 {"together", together}};
+    } CALLS[] = {{"request", request},   {"wait", wait_for},
+                 {"watch", watch},       {"lock", lock},
+                 {"together", together}, {"many", many},
+                 {"fork", forked},       {"interrupted", interrupted},
+                 {"update", update},     {"create_table", create_table}};
     const char *name = json_string_value(json_array_get(words, 0));
     const json_t *more = json_array_get(words, json_array_size(words) - 1);
     const char *table = text(more, "table");

@@ -1,123 +1,181 @@
 // SPDX-License-Identifier: MIT
-// Makes the suite's calls with the JavaScript client. This is CommonJS, because the other tests use
-// modules. With --fetch it uses the client for browsers.
+// Makes the suite's calls with the JavaScript client. This is CommonJS, because
+// the other tests use modules. With --fetch it uses the client for browsers.
 'use strict';
 const { join } = require('node:path');
 const { createInterface } = require('node:readline');
+const { setTimeout: sleep } = require('node:timers/promises');
 const { pathToFileURL } = require('node:url');
 
-const dist = join(__dirname, '../../sdk/javascript/dist');
-const camel = (name) =>
-  name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
-const options = (o) =>
-  Object.fromEntries(Object.entries(o).map(([k, v]) => [camel(k), v]));
-const isOptions = (v) =>
-  typeof v === 'object' && v !== null && !Array.isArray(v);
-const READ = {
-  put_json: JSON.parse,
-  put_bytes: (hex) => Buffer.from(hex, 'hex'),
+/** Milliseconds until a call is interrupted, or its client is closed. */
+const SOON = 200;
+/** How many arguments come before the options. */
+const OPERANDS = {
+  get: 1,
+  wait: 1,
+  delete: 1,
+  list: 1,
+  query: 1,
+  put: 2,
+  add: 2,
+  touch: 2,
 };
 
-async function main() {
-  const kvs = process.argv.includes('--fetch')
-    ? await import(pathToFileURL(join(dist, 'browser.js')))
-    : require(join(dist, 'cjs/index.js'));
+let kvs;
 
-  /** Converts a result to the form that the suite compares. */
-  function shown(result) {
-    if (result instanceof kvs.BatchFailed) return result.results.map(shown);
-    if (result instanceof kvs.KvsError) {
-      const {
-        name: error,
-        code,
-        outcome,
-        version,
-        idempotencyKey,
-        message: detail,
-      } = result;
-      return { error, code, outcome, version, keyed: !!idempotencyKey, detail };
-    }
-    if (Array.isArray(result)) return result.map(shown);
-    if (!(result instanceof kvs.Item)) return result;
-    if (result.value instanceof Uint8Array)
-      return { bytes: Buffer.from(result.value).toString('hex') };
-    return result.contentType.includes('json')
-      ? { json: JSON.stringify(result.value) }
-      : result.value;
+/** Splits a call into its name, its operands and its options. */
+function parse([name, ...operands]) {
+  const last = operands.at(-1);
+  const given = last?.constructor === Object ? operands.pop() : {};
+  const camel = (text) => text.replace(/_(.)/g, (_, c) => c.toUpperCase());
+  const entries = Object.entries(given).map(([k, v]) => [camel(k), v]);
+  operands.length = OPERANDS[name] ?? operands.length;
+  return { name, operands, options: Object.fromEntries(entries) };
+}
+
+/** Converts a result to the form that the suite compares. */
+function shown(result) {
+  if (result instanceof kvs.KvsError) {
+    const { name, code, outcome, version, idempotencyKey: key } = result;
+    return {
+      error: name,
+      code,
+      outcome,
+      version,
+      key,
+      keyed: !!key,
+      detail: result.message,
+    };
   }
+  if (result instanceof Error) throw result;
+  if (Array.isArray(result)) return result.map(shown);
+  if (!(result instanceof kvs.Item)) return result ?? null;
+  const { value, contentType } = result;
+  if (value instanceof Uint8Array)
+    return { bytes: Buffer.from(value).toString('hex') };
+  return contentType.includes('json') ? { json: JSON.stringify(value) } : value;
+}
 
-  async function run(client, [name, ...args]) {
-    if (name === 'request') return client.request(...args);
-    if (name === 'together')
-      return Promise.all(args.map((call) => attempt(client, call)));
-    const more = isOptions(args.at(-1)) ? options(args.pop()) : {};
-    const table = client.table(more.table ?? 't');
-    if (name === 'watch') {
-      const changes = await table.watch(more.prefix, more);
-      for (const call of more.do ?? []) await run(client, call);
-      const seen = [];
-      while (seen.length < args[0]) seen.push((await changes.next()).value);
-      return seen.map(({ kind, key }) => `${kind} ${key}`);
-    }
-    if (name === 'lock') {
-      const work = async (lock) => {
-        while (more.untilLost && lock.left > 0)
-          await new Promise((go) => setTimeout(go, 10));
-        return answer(client, more.do ?? []);
-      };
-      return table.lock(args[0], work, more);
-    }
-    if (name === 'batch' || name === 'atomic') {
-      const batch = table.batch({ atomic: name === 'atomic' });
-      for (const [kind, ...operands] of args)
-        batch[kind](...positional(kind, operands));
-      return batch.run(more);
-    }
-    if (READ[name]) return table.put(args[0], READ[name](args[1]), more);
-    if (name === 'list' || name === 'query') {
-      const keys = [];
-      if (name === 'list') args.length = 1;
-      for await (const item of table[name](...args, more)) keys.push(item.key);
-      return keys;
-    }
-    return table[name](...positional(name, [...args, more]));
-  }
-
-  /** Puts the options in their position, even if an argument before them is missing. */
-  function positional(name, args) {
-    const more = isOptions(args.at(-1)) ? options(args.pop()) : {};
-    args.length = { get: 1, wait: 1, delete: 1, put: 2, add: 2, touch: 2 }[
-      name
-    ];
-    return [...args, more];
+/** Has a method for each call that is more than a method of Table. */
+class Calls {
+  constructor({ endpoints, timeout, try_timeout, token, max_answer }) {
+    this.client = kvs.connect(endpoints, {
+      timeout: `${timeout}ms`,
+      tryTimeout: try_timeout && `${try_timeout}ms`,
+      token,
+      maxAnswer: max_answer,
+    });
+    this.table = this.client.table('t');
   }
 
   /** Resolves to the result of a call, or to its error. */
-  const attempt = (client, call) => run(client, call).catch((e) => e);
+  async attempt(words, more = {}) {
+    const { name, operands, options } = parse(words);
+    Object.assign(options, more);
+    try {
+      if (this[name]) return await this[name](operands, options);
+      const table = options.table
+        ? this.client.table(options.table)
+        : this.table;
+      const result = await table[name](...operands, options);
+      if (name !== 'list' && name !== 'query') return result;
+      const keys = [];
+      for await (const item of result) keys.push(item.key);
+      return keys;
+    } catch (e) {
+      return e;
+    }
+  }
 
-  async function answer(client, calls) {
+  async all(calls = []) {
     const results = [];
-    for (const call of calls)
-      results.push(shown(await attempt(client, call)) ?? null);
+    for (const words of calls) results.push(await this.attempt(words));
     return results;
   }
 
-  let client;
-  for await (const line of createInterface({ input: process.stdin })) {
-    const { endpoints, calls, timeout, try_timeout, token, max_answer } =
-      JSON.parse(line);
-    if (endpoints) {
-      client?.close();
-      client = kvs.connect(endpoints, {
-        timeout: `${timeout}ms`,
-        tryTimeout: try_timeout && `${try_timeout}ms`,
-        token,
-        maxAnswer: max_answer,
-      });
-    }
-    console.log(JSON.stringify(await answer(client, calls)));
+  request(operands) {
+    return this.client.request(...operands);
   }
-  client?.close();
+
+  async create_table([name]) {
+    const table = await this.client.createTable(name, { ifAbsent: true });
+    return table.name === name;
+  }
+
+  put_json([key, text]) {
+    return this.table.put(key, JSON.parse(text));
+  }
+
+  put_bytes([key, hex]) {
+    return this.table.put(key, Buffer.from(hex, 'hex'));
+  }
+
+  update([key, suffix], options) {
+    return this.table.update(key, (item) => item.value + suffix, options);
+  }
+
+  batch(operations, { atomic, whole, ...more }) {
+    const batch = this.table.batch({ atomic });
+    for (const { name, operands, options } of operations.map(parse)) {
+      batch[name](...operands, options);
+    }
+    return batch.run(more).catch((e) => (whole ? e : (e.results ?? e)));
+  }
+
+  atomic(operations, options) {
+    return this.batch(operations, { ...options, atomic: true });
+  }
+
+  async watch([count], options) {
+    const watch = await this.table.watch(options.prefix, options);
+    await this.all(options.do);
+    const changes = [];
+    while (changes.length < count) changes.push((await watch.next()).value);
+    return changes.map(({ kind, key }) => `${kind} ${key}`);
+  }
+
+  lock([key], options) {
+    const work = async (lock) => {
+      while (options.untilLost && !lock.signal.aborted) await sleep(10);
+      return options.fence ? [lock.fence] : this.all(options.do);
+    };
+    return this.table.lock(key, work, options);
+  }
+
+  together(calls) {
+    return Promise.all(calls.map((words) => this.attempt(words)));
+  }
+
+  async many([count, words]) {
+    const results = await this.together(Array(count).fill(words));
+    return results.filter((result) => !(result instanceof Error)).length;
+  }
+
+  interrupted([words]) {
+    return this.attempt(words, { signal: AbortSignal.timeout(SOON) });
+  }
+
+  closed([words]) {
+    setTimeout(() => this.client.close(), SOON);
+    return this.attempt(words);
+  }
+}
+
+async function main() {
+  const dist = join(__dirname, '../../sdk/javascript/dist');
+  kvs = process.argv.includes('--fetch')
+    ? await import(pathToFileURL(join(dist, 'browser.js')))
+    : require(join(dist, 'cjs/index.js'));
+  let calls;
+  for await (const line of createInterface({ input: process.stdin })) {
+    const question = JSON.parse(line);
+    if (question.endpoints) {
+      calls?.client.close();
+      calls = new Calls(question);
+    }
+    console.log(JSON.stringify(shown(await calls.all(question.calls))));
+  }
+  calls?.client.close();
 }
 
 main();

@@ -1,21 +1,34 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Makes the suite's calls with the Python client; with --asyncio, with the one for asyncio."""
+"""Makes the suite's calls with the Python client; with --asyncio, with the one for
+asyncio."""
 
 import asyncio
+import ctypes
 import inspect
 import json
+import os
+import signal
 import sys
+import threading
+from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 import kvs
 import kvs.asyncio
 
+IS_ASYNC = "--asyncio" in sys.argv
+SOON = 0.2  # seconds until a call is interrupted, or its client is closed
+READ = {"put_json": json.loads, "put_bytes": bytes.fromhex}
 
-def shown(result):
+
+class Interrupted(BaseException):
+    """Like KeyboardInterrupt."""
+
+
+def shown(result: Any) -> Any:
     """Converts a result to the form that the suite compares."""
-    if isinstance(result, kvs.BatchFailed):
-        return [shown(r) for r in result.results]
     if isinstance(result, kvs.Error):
         return {
             "error": type(result).__name__,
@@ -23,6 +36,7 @@ def shown(result):
             "outcome": result.outcome,
             "version": result.version,
             "keyed": bool(result.idempotency_key),
+            "key": result.idempotency_key,
             "detail": str(result),
         }
     if isinstance(result, kvs.Item):
@@ -30,117 +44,182 @@ def shown(result):
         if isinstance(value, bytes):
             return {"bytes": value.hex()}
         if "json" in result.content_type:
-            return {
-                "json": json.dumps(value, ensure_ascii=False, separators=(",", ":"))
-            }
+            text = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+            return {"json": text}
         return value
     return [shown(r) for r in result] if isinstance(result, list) else result
 
 
-READ = {"put_json": json.loads, "put_bytes": bytes.fromhex}
+async def finished(result: Any) -> Any:
+    return await result if inspect.isawaitable(result) else result
 
 
-async def watch(client, table, count, do=(), **options):
-    """Returns the next `count` changes, after making the calls in `do`."""
-    changes = table.watch(**options)
-    is_async = inspect.isawaitable(changes)
-    changes = await changes if is_async else changes
-    for words in do:
-        await call(client, *words)
-    return [
-        f"{c.kind} {c.key}"
-        for c in [
-            await changes.__anext__() if is_async else next(changes)
-            for _ in range(count)
-        ]
-    ]
+def in_child(work: Callable[[], Awaitable[Any]]) -> Any:
+    """Returns what `work` returns in a child process. Forks like uWSGI: from C, without
+    the hooks of os.fork."""
+    reading, writing = os.pipe()
+    child = ctypes.PyDLL(None).fork()
+    if child == 0:
+        try:
+            with ThreadPoolExecutor(1) as pool:  # this thread has a running loop
+                result = pool.submit(asyncio.run, work()).result()
+            os.write(writing, json.dumps(shown(result)).encode())
+        finally:
+            os._exit(0)
+    os.close(writing)
+    os.waitpid(child, 0)
+    with open(reading) as pipe:
+        return json.load(pipe)
 
 
-async def lock(client, table, key, do=(), until_lost=False, **options):
-    """Returns the results of the calls in `do`, made while holding the lock."""
+class Calls:
+    """Has a method for each call that is more than a method of Table."""
 
-    async def work(held):
-        while until_lost and held.left:
-            await asyncio.sleep(0.01)
-        return await answer(client, {"calls": do})
+    def __init__(self, question: dict[str, Any]) -> None:
+        options = {k: question[k] for k in ("token", "max_answer") if k in question}
+        for name in ("timeout", "try_timeout"):
+            if name in question:
+                options[name] = question[name] / 1000
+        module = kvs.asyncio if IS_ASYNC else kvs
+        self.client = module.connect(question["endpoints"], **options)
+        self.table = self.client.table("t")
 
-    if isinstance(client, kvs.Client):
-        with table.lock(key, **options) as held:
-            return await work(held)
-    async with table.lock(key, **options) as held:
-        return await work(held)
+    async def attempt(self, words: list[Any]) -> Any:
+        """Returns the result of a call, or its error."""
+        name, *args = words
+        options = dict(args.pop()) if args and isinstance(args[-1], dict) else {}
+        try:
+            if name in READ:
+                return await finished(self.table.put(args[0], READ[name](args[1])))
+            if hasattr(self, name):
+                return await getattr(self, name)(*args, **options)
+            table = self.client.table(options.pop("table", "t"))
+            result = await finished(getattr(table, name)(*args, **options))
+            if name not in ("list", "query"):
+                return result
+            return (
+                [i.key async for i in result] if IS_ASYNC else [i.key for i in result]
+            )
+        except kvs.Error as e:
+            return e
 
+    async def all(self, calls: list[Any]) -> list[Any]:
+        return [await self.attempt(words) for words in calls]
 
-async def call(client, name, *args):
-    """Makes a call; awaits the result if necessary."""
-    options = args[-1] if args and isinstance(args[-1], dict) else {}
-    args = args[: len(args) - bool(options)]
-    if name == "together":
-        if isinstance(client, kvs.Client):
-            with ThreadPoolExecutor() as pool:
-                return list(
-                    pool.map(lambda words: asyncio.run(attempt(client, words)), args)
-                )
-        return await asyncio.gather(*(attempt(client, words) for words in args))
-    if name in ("watch", "lock"):
-        work = watch if name == "watch" else lock
-        return await work(client, client.table("t"), *args, **options)
-    if name == "request":
-        result = client.request(*args)
-    else:
-        table = client.table(options.pop("table", "t"))
-        if name in READ:
-            args, name = (args[0], READ[name](args[1])), "put"
-        if name in ("batch", "atomic"):
-            batch = table.batch(atomic=name == "atomic")
-            for kind, *operands in args:
-                more = operands.pop() if isinstance(operands[-1], dict) else {}
-                getattr(batch, kind)(*operands, **more)
-            result = batch.run(**options)
-        else:
-            result = getattr(table, name)(*args, **options)
-    if inspect.isawaitable(result):
-        return await result
-    if name in ("list", "query"):
-        return (
-            [i.key async for i in result]
-            if hasattr(result, "__aiter__")
-            else [i.key for i in result]
+    async def request(self, *args: Any) -> Any:
+        return await finished(self.client.request(*args))
+
+    async def create_table(self, name: str) -> bool:
+        table = await finished(self.client.create_table(name, if_absent=True))
+        return table["name"] == name
+
+    async def update(self, key: str, suffix: str, **options: Any) -> Any:
+        return await finished(
+            self.table.update(key, lambda item: item.value + suffix, **options)
         )
-    return result
+
+    async def batch(
+        self,
+        *operations: Any,
+        atomic: bool = False,
+        whole: bool = False,
+        **options: Any,
+    ) -> Any:
+        batch = self.table.batch(atomic=atomic)
+        for kind, *operands in operations:
+            more = operands.pop() if isinstance(operands[-1], dict) else {}
+            getattr(batch, kind)(*operands, **more)
+        try:
+            return await finished(batch.run(**options))
+        except kvs.BatchFailed as e:
+            return e if whole else e.results
+
+    async def atomic(self, *operations: Any, **options: Any) -> Any:
+        return await self.batch(*operations, atomic=True, **options)
+
+    async def watch(self, count: int, do: Any = (), **options: Any) -> list[str]:
+        watch = await finished(self.table.watch(**options))
+        await self.all(do)
+        changes = [
+            await anext(watch) if IS_ASYNC else next(watch) for _ in range(count)
+        ]
+        return [f"{change.kind} {change.key}" for change in changes]
+
+    async def lock(
+        self,
+        key: str,
+        do: Any = (),
+        until_lost: bool = False,
+        fence: bool = False,
+        fork: bool = False,
+        **options: Any,
+    ) -> list[Any]:
+        async def release() -> Any:
+            try:
+                return await lock.__aexit__(None, None, None)
+            except kvs.LockLost as e:
+                return e
+
+        async def work() -> list[Any]:
+            while until_lost and lock.left:
+                await asyncio.sleep(0.01)
+            if fork:
+                return [in_child(release)]
+            return [lock.fence] if fence else await self.all(do)
+
+        lock = self.table.lock(key, **options)
+        if IS_ASYNC:
+            async with lock:
+                return await work()
+        with lock:
+            return await work()
+
+    async def together(self, *calls: Any) -> list[Any]:
+        attempts = [self.attempt(words) for words in calls]
+        if IS_ASYNC:
+            return await asyncio.gather(*attempts)
+        with ThreadPoolExecutor(len(calls)) as pool:
+            return list(pool.map(asyncio.run, attempts))
+
+    async def many(self, count: int, words: list[Any]) -> int:
+        results = await self.together(*[words] * count)
+        return sum(not isinstance(result, kvs.Error) for result in results)
+
+    async def fork(self, words: list[Any]) -> Any:
+        return in_child(lambda: self.attempt(words))
+
+    async def interrupted(self, words: list[Any]) -> Any:
+        def interrupt(*_: Any) -> None:
+            raise Interrupted
+
+        try:
+            if IS_ASYNC:
+                return await asyncio.wait_for(self.attempt(words), SOON)
+            signal.signal(signal.SIGALRM, interrupt)
+            signal.setitimer(signal.ITIMER_REAL, SOON)
+            return await self.attempt(words)
+        except (Interrupted, TimeoutError):
+            return {"code": "interrupted"}
+
+    async def closed(self, words: list[Any]) -> Any:
+        if not IS_ASYNC:
+            threading.Timer(SOON, self.client.close).start()
+            return await self.attempt(words)
+        attempt = asyncio.create_task(self.attempt(words))
+        await asyncio.sleep(SOON)
+        await self.client.close()
+        return await attempt
 
 
-def connect(module, question):
-    options = {
-        name: question[name] for name in ("token", "max_answer") if name in question
-    }
-    if "try_timeout" in question:
-        options["try_timeout"] = question["try_timeout"] / 1000
-    return module.connect(
-        question["endpoints"], timeout=question["timeout"] / 1000, **options
-    )
-
-
-async def attempt(client, words):
-    """Returns the result of a call, or its error."""
-    try:
-        return await call(client, *words)
-    except kvs.Error as e:
-        return e
-
-
-async def answer(client, question):
-    return [shown(await attempt(client, words)) for words in question["calls"]]
-
-
-async def main():
-    module = kvs.asyncio if "--asyncio" in sys.argv else kvs
-    client = None
+async def main() -> None:
+    calls = None
     for line in sys.stdin:
         question = json.loads(line)
         if "endpoints" in question:
-            client = connect(module, question)
-        print(json.dumps(await answer(client, question)), flush=True)
+            if calls is not None:
+                await finished(calls.client.close())
+            calls = Calls(question)
+        print(json.dumps(shown(await calls.all(question["calls"]))), flush=True)
 
 
 asyncio.run(main())

@@ -12,14 +12,19 @@ export PYTHONPATH=$source_dir/sdk/python PYTHONDONTWRITEBYTECODE=1
 
 # Sets `adapter`, and `suite` to options of suite.py. Returns 1 if something is not installed; `why` says what.
 adapter_of() { # NAME
-    suite=() why=''
+    # Only the library for C makes idempotency keys for whole batches. It has no close(), and only it and Python can fork.
+    suite=(--without 'keys of batches') why=''
     case $1 in
-        c) adapter=("$build_dir/tests/clients_adapter") ;;
+        c) adapter=("$build_dir/tests/clients_adapter") suite=(--without close) ;;
         python) adapter=(python3 "$here/adapter.py") ;;
         asyncio) adapter=(python3 "$here/adapter.py" --asyncio) ;;
-        javascript) adapter=(node "$here/adapter.js") ;;
-        fetch) adapter=(node "$here/adapter.js" --fetch) suite=(--browser) ;;
-        java) adapter=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp "$build_dir/java/kvs-client.jar:$build_dir/java" Adapter) ;;
+        javascript) adapter=(node "$here/adapter.js") suite+=(--without fork) ;;
+        fetch) adapter=(node "$here/adapter.js" --fetch) suite+=(--without fork --without sockets) ;;
+        java) # in a locale that has digits of its own
+            adapter=(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Duser.language=ar -Duser.country=EG
+                -cp "$build_dir/java/kvs-client.jar:$build_dir/java" Adapter)
+            suite+=(--without fork)
+            ;;
         *) why="there is no client '$1'" ;;
     esac
     if [ "${adapter[0]}" = node ] && [ ! -e "$source_dir/sdk/javascript/dist/index.js" ]; then

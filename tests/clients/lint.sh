@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 python=(sdk/python/kvs tests/clients tests/bench/programs/client_speed.py)
-mapfile -t java < <(git ls-files 'sdk/java/*.java' 'tests/clients/TestJava.java')
+mapfile -t java < <(git ls-files 'sdk/java/*.java' 'tests/clients/*.java')
 black=(--check --diff) clang_format=(--dry-run --Werror)
 if [ "${1:-}" = --fix ]; then
     black=() clang_format=(-i)
@@ -16,7 +16,7 @@ fi
 
 black --quiet "${black[@]}" "${python[@]}"
 # black decides about blanks in slices (E203) and about line breaks at operators (W503).
-flake8 --max-line-length 88 --extend-ignore E203,W503,E501 "${python[@]}"
+flake8 --max-line-length 88 --extend-ignore E203,W503 "${python[@]}"
 mypy --strict --python-version 3.9 --cache-dir build/mypy --no-error-summary sdk/python/kvs
 
 # Each version of clang-format breaks lines of Java differently, so only that of Debian 12 is asked.

@@ -3,7 +3,7 @@
 #
 # Runs situations.toml for one client.
 #
-#   suite.sh SOURCE_DIR BUILD_DIR CLIENT
+#   suite.sh SOURCE_DIR BUILD_DIR CLIENT [OPTIONS OF suite.py]
 set -euo pipefail
 source_dir=$1 build_dir=$2
 # shellcheck source=tests/clients/adapters.sh
@@ -12,4 +12,4 @@ adapter_of "$3" || {
     echo "clients_$3: skipped: $why"
     exit 77
 }
-exec python3 "$here/suite.py" "${suite[@]}" "${adapter[@]}"
+exec python3 "$here/suite.py" "${suite[@]}" "${@:4}" "${adapter[@]}"

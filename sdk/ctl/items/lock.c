@@ -9,7 +9,10 @@
  *
  * The command remains in the process group of kvsctl, so that terminals, Ctrl-C and pipes treat
  * both as one. Processes that outlive the command become children of kvsctl, so they can still be
- * found. */
+ * found.
+ *
+ * kvsctl may die without a chance to act. So the command is the child of a second process, the
+ * guard, which ends everything below it when kvsctl is gone. If the guard dies, kvsctl does that. */
 #define _GNU_SOURCE /* ppoll */
 #include <dirent.h>
 #include <errno.h>
@@ -25,6 +28,7 @@
 #define TTL_MS      15000u
 #define TTL_MIN_MS  1000u
 #define GRACE_SHARE 6u   /* a sixth of the time to live passes between SIGTERM and SIGKILL */
+#define IDLE_MS     250u /* interval of checks otherwise; timers do not count a suspension */
 #define LOOK_MS     100u /* interval of checks while a command is being ended */
 
 /* ---- acquiring the lock ---------------------------------------------------------------------- */
@@ -111,8 +115,9 @@ static pid_t parent_of(pid_t pid)
     return end == NULL || strncmp(end, ") Z ", 4) == 0 ? 0 : (pid_t)strtol(end + 3, NULL, 10);
 }
 
-/* Sends a signal to the command and all its descendants; returns their number. */
-static int signal_all(int signal)
+/* Sends a signal to all descendants of this process, or to those in a process group if `group` is
+ * not 0. Returns their number. */
+static int signal_all(int signal, pid_t group)
 {
     DIR *dir = opendir("/proc");
     const struct dirent *e;
@@ -124,7 +129,8 @@ static int signal_all(int signal)
         while (at > 1 && at != getpid()) {
             at = parent_of(at);
         }
-        if (at == getpid() && pid != at && kill(pid, signal) == 0) {
+        if (at == getpid() && pid != at && (group == 0 || getpgid(pid) == group) &&
+            kill(pid, signal) == 0) {
             count++;
         }
     }
@@ -132,6 +138,87 @@ static int signal_all(int signal)
         (void)closedir(dir);
     }
     return count;
+}
+
+/* Ends the processes that signal_all finds: with SIGTERM, and after grace_ms with SIGKILL. */
+static void end_all(pid_t group, uint64_t grace_ms)
+{
+    uint64_t kill_us = mono_us() + grace_ms * 1000;
+
+    (void)signal_all(SIGTERM, group);
+    while (signal_all(mono_us() < kill_us ? 0 : SIGKILL, group) > 0) {
+        (void)poll(NULL, 0, LOOK_MS / 5);
+    }
+}
+
+/* ---- the guard ------------------------------------------------------------------------------- */
+
+/* Whether kvsctl has begun to end the command; its SIGTERM also reaches the guard. */
+static int is_being_ended(void)
+{
+    sigset_t pending;
+
+    return sigpending(&pending) == 0 && sigismember(&pending, SIGTERM) == 1;
+}
+
+/* Reaps the children that have ended. Returns whether any are left. */
+static int reap(pid_t command, int *status)
+{
+    pid_t ended;
+    int one;
+
+    while ((ended = waitpid(-1, &one, WNOHANG)) > 0) {
+        *status = ended == command ? one : *status;
+    }
+    return ended == 0;
+}
+
+/* Waits for the command, and for all that it has started if they are being ended. Returns the
+ * command's status from wait(2), or -1 if the holder has died before it. */
+static int guard_wait(pid_t holder, pid_t command)
+{
+    sigset_t child;
+    int status = -1;
+
+    (void)sigemptyset(&child);
+    (void)sigaddset(&child, SIGCHLD);
+    while (reap(command, &status) && (status == -1 || is_being_ended()) && getppid() == holder) {
+        (void)sigwaitinfo(&child, NULL);
+    }
+    return status;
+}
+
+/* Runs the command, and returns the exit status of the guard. All signals are blocked. */
+static enum outcome guard(struct ctl *ctl, pid_t holder, uint64_t grace_ms, const sigset_t *mask)
+{
+    pid_t group = getpgrp(), command;
+    int status;
+
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+    (void)prctl(PR_SET_PDEATHSIG, SIGCHLD);
+    if (getppid() != holder) {
+        return REFUSED;
+    }
+    command = command_start(ctl, 2, -1, mask);
+    if (command < 0) {
+        (void)fail(ctl, REFUSED, "cannot start a process: %s", strerror(errno));
+        fail_end(ctl);
+        return REFUSED;
+    }
+    /* The guard must survive SIGKILL for the process group, or for all that are named kvsctl. */
+    (void)setpgid(0, 0);
+    (void)prctl(PR_SET_NAME, "kvs-lock-guard");
+    status = guard_wait(holder, command);
+    if (getppid() == holder && signal_all(0, group) > 0) {
+        /* The command has left processes behind, which may be writing its last output. Daemons,
+         * which have their own process group, are not its work. */
+        (void)poll(NULL, 0, LOOK_MS);
+        end_all(group, grace_ms);
+    }
+    if (getppid() != holder) {
+        end_all(0, is_being_ended() ? 0 : grace_ms);
+    }
+    return command_status(status);
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */
@@ -151,6 +238,12 @@ static void on_child(int n)
     (void)n; /* the signal only has to interrupt ppoll */
 }
 
+static void on_hangup(int n)
+{
+    (void)n;
+    interrupted = 1;
+}
+
 /* Ends the command if the lock is or will soon be lost, or the user interrupts: first with SIGTERM,
  * then with SIGKILL. Returns the ms until the next check. */
 static uint64_t watch_over(struct held *h)
@@ -167,34 +260,35 @@ static uint64_t watch_over(struct held *h)
     }
     if ((in_trouble || interrupted) && !h->is_ending) {
         h->is_ending = 1;
-        (void)signal_all(SIGTERM);
+        (void)signal_all(SIGTERM, 0);
     }
     if (h->kill_us != 0 && now >= h->kill_us) {
-        (void)signal_all(SIGKILL);
+        (void)signal_all(SIGKILL, 0);
     }
-    return h->is_ending ? LOOK_MS : left - h->grace_ms;
+    if (h->is_ending) {
+        return LOOK_MS;
+    }
+    return left - h->grace_ms < IDLE_MS ? left - h->grace_ms : IDLE_MS;
 }
 
 /* Renews the lock until the command has ended. If the command is being stopped, also waits for all
- * processes that it has started, so that none of them outlives the lock. Returns the command's
+ * processes that it has started, so that none of them outlives the lock. Returns the guard's
  * status from wait(2). */
 static int attend(struct held *h, pid_t pid, const sigset_t *mask)
 {
     struct pollfd fd = {.fd = kvs_client_fd(h->ctl->client), .events = POLLIN};
-    int status = 0, has_ended = 0, one;
+    int status = -1;
 
     for (;;) {
         uint64_t ms = watch_over(h);
-        const struct timespec t = {.tv_sec = (time_t)(ms / 1000),
-                                   .tv_nsec = (long)(ms % 1000) * 1000000};
-        int runs = h->is_ending && signal_all(0) > 0;
-        pid_t ended;
+        const struct timespec t = {.tv_nsec = (long)ms * 1000000};
+        int runs = h->is_ending && signal_all(0, 0) > 0;
 
-        while ((ended = waitpid(-1, &one, WNOHANG)) > 0) {
-            has_ended |= ended == pid;
-            status = ended == pid ? one : status;
+        (void)reap(pid, &status);
+        if (status != -1 && WIFSIGNALED(status) && !h->is_ending) { /* the guard was killed */
+            end_all(0, h->grace_ms);
         }
-        if (has_ended && !runs) {
+        if (status != -1 && !runs) {
             return status;
         }
         (void)ppoll(&fd, 1, &t, mask);
@@ -202,21 +296,36 @@ static int attend(struct held *h, pid_t pid, const sigset_t *mask)
     }
 }
 
+static void catch_signals(void)
+{
+    struct sigaction hangup;
+
+    (void)sigaction(SIGCHLD, &(struct sigaction){.sa_handler = on_child}, NULL);
+    (void)signal(SIGINT, SIG_IGN); /* the command gets Ctrl-C too */
+    if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) { /* not nohup */
+        (void)sigaction(SIGHUP, &(struct sigaction){.sa_handler = on_hangup}, NULL);
+    }
+}
+
 static enum outcome run_locked(struct held *h)
 {
-    const struct sigaction act = {.sa_handler = on_child};
-    sigset_t child, mask;
-    pid_t pid;
+    pid_t holder = getpid(), pid;
+    sigset_t blocked, mask;
     int status;
 
-    (void)sigaction(SIGCHLD, &act, NULL);
-    (void)sigemptyset(&child);
-    (void)sigaddset(&child, SIGCHLD);
-    (void)sigprocmask(SIG_BLOCK, &child, &mask);
-    (void)signal(SIGINT, SIG_IGN); /* the command gets Ctrl-C too */
+    catch_signals();
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     (void)setenv("KVS_LOCK_VERSION", kvs_lease_fence(h->lease), 1);
-    pid = command_start(h->ctl, 2, -1, &mask);
+    (void)sigfillset(&blocked);
+    (void)sigprocmask(SIG_BLOCK, &blocked, &mask);
+    (void)fflush(NULL);
+    pid = fork();
+    if (pid == 0) {
+        _exit((int)guard(h->ctl, holder, h->grace_ms, &mask));
+    }
+    blocked = mask;
+    (void)sigaddset(&blocked, SIGCHLD);
+    (void)sigprocmask(SIG_SETMASK, &blocked, NULL);
     if (pid < 0) {
         return fail(h->ctl, REFUSED, "cannot start a process: %s", strerror(errno));
     }

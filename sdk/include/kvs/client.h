@@ -27,8 +27,11 @@
  * functions that send requests block. Both kinds can be mixed.
  *
  * Threads  A client may be used by one thread at a time; give each thread its own. Results outlive
- *          their client and can be passed between threads. After fork(2) the child must not use the
- *          client.
+ *          their client and can be passed between threads.
+ * Fork     A child may use or free a client that no other thread was using at the time. It gets
+ *          connections, idempotency keys and a kvs_client_fd of its own. In the child, the parent's
+ *          calls end with KVS_ECANCELED, and its locks are not held.
+ * Proxies  Reverse proxies work. HTTP_PROXY and HTTPS_PROXY are not supported.
  * Memory   Allocated with malloc(3). Arguments are copied before a call returns. kvs_*_free accept
  *          NULL.
  * Limits   Those of keys, values and batches are in kvs/base.h. The codes are in kvs/error.h; the
@@ -76,7 +79,7 @@ struct kvs_client_conf {
 
     uint32_t timeout_ms;     /* limit for a call with all its attempts; 0: 10,000 */
     uint32_t try_timeout_ms; /* limit for one attempt; 0: a third of timeout_ms */
-    uint32_t connections;    /* maximum number per server; further requests are queued; 0: 64 */
+    uint32_t connections;    /* per server, besides long polls; further requests wait; 0: 64 */
     uint32_t calls; /* maximum number in progress; further calls get KVS_ETOOMANY; 0: 10,000 */
     /* Retries are limited to a budget: this many per second (0: 10), plus one for every five calls.
      * When it is used up, retries wait. This protects an overloaded cluster from its clients. */
@@ -161,8 +164,8 @@ struct kvs_result {
     uint32_t fate;  /* enum kvs_fate */
     uint32_t tries; /* number of requests sent */
     /* Code of the API, such as "not_leader", or of this library: "no_answer", "bad_answer",
-     * "no_problem_document" (from a proxy or another kind of server), "not_sent". "" after a
-     * success. */
+     * "no_problem_document" (from a proxy or another kind of server), "not_sent", "interrupted",
+     * "lock_too_late". "" after a success. */
     const char *problem;
     const char *detail;          /* message for people, or "" after a success */
     const char *request_id;      /* id that the server also logs; "" without a response */
@@ -203,7 +206,7 @@ struct kvs_result {
  *   KVS_ETIMEDOUT      no response in time; the outcome of a write is unknown
  *   KVS_EPEER          the response is malformed
  *   KVS_EFAILED        the server failed (5xx)
- *   KVS_ECANCELED      the client was freed
+ *   KVS_ECANCELED      the client was freed or interrupted
  *   KVS_ENOMEM         this program is out of memory */
 
 void kvs_result_free(struct kvs_result *r);
@@ -312,8 +315,8 @@ int kvs_item_start(struct kvs_client *c, const char *table, const struct kvs_op 
  * into requests that the server accepts, unless KVS_BATCH_ALL_OR_NONE is set.
  *
  * result->results has one result per operation, in order. result->code is 0 if all succeeded,
- * otherwise the code of the first failure. ops[0].idempotency_key and .timeout_ms apply to the
- * whole batch. */
+ * otherwise the code of the first failure, or with KVS_BATCH_ALL_OR_NONE that of the cause.
+ * ops[0].idempotency_key and .timeout_ms apply to the whole batch. */
 int kvs_batch_run(struct kvs_client *c, const char *table, const struct kvs_op *ops, size_t count,
                   uint32_t flags, struct kvs_result **ret_result);
 int kvs_batch_start(struct kvs_client *c, const char *table, const struct kvs_op *ops, size_t count,
@@ -395,7 +398,7 @@ struct kvs_lease;
  * Of `op` it uses key, partition_key, value and content_type (which can tell others who holds the
  * lock), ttl_ms (by default 15,000) and wait_ms: how long to wait while another client holds the
  * lock. Returns KVS_EPRECONDITION if the other client still holds it then, and the codes of
- * kvs_item_run. */
+ * kvs_item_run; KVS_EBUSY with "lock_too_late" if servers are too slow for this ttl_ms. */
 int kvs_lock(struct kvs_client *c, const char *table, const struct kvs_op *op,
              struct kvs_lease **ret_lease, struct kvs_result **ret_result);
 /* How long the lock is still guaranteed to be held; 0: it is lost. Check this before each step that
@@ -412,7 +415,8 @@ int kvs_unlock(struct kvs_lease *take_lease);
 /* ---- tables and the cluster ------------------------------------------------------------------ */
 
 /* json is the body of POST or PATCH /v1/tables, such as {"name":"notes","partitions":4}.
- * result->body has the table. */
+ * result->body has the table. If the table already exists, kvs_table_create returns KVS_ECONFLICT
+ * with "already_exists", even if the token could not have created it. */
 int kvs_table_create(struct kvs_client *c, const char *json, struct kvs_result **ret_result);
 int kvs_table_change(struct kvs_client *c, const char *table, const char *json,
                      struct kvs_result **ret_result);
@@ -453,6 +457,28 @@ struct kvs_location {
  * fetched. */
 int kvs_client_locate(struct kvs_client *c, const char *table, struct kvs_slice partition_key,
                       struct kvs_location *ret_location) KVS_MUST_CHECK;
+
+/* ---- since 0.3 ------------------------------------------------------------------------------- */
+
+/* Makes the calls in progress end with KVS_ECANCELED and the problem "interrupted", including a
+ * watch and the wait for a lock. If there are none, it applies to the next call, so it cannot be
+ * missed. Locks are still renewed and released, and the client remains usable.
+ *
+ * Unlike all other functions, it may be called from a signal handler or another thread. */
+void kvs_client_interrupt(struct kvs_client *c);
+
+/* Gets the item, or NULL if it does not exist. Returns 1 with the new value, or 0 to write nothing.
+ * The value must remain valid until the next call of this function, or the end of the update. */
+typedef int (*kvs_update_fn)(void *arg, const struct kvs_item *item, struct kvs_slice *ret_value);
+
+/* Changes an item that others may change at the same time; `change` is called again if they have.
+ *
+ * Of `op` it uses key, partition_key, acks and timeout_ms. The item keeps its content type, index
+ * entries and deadline, unless `op` has them. A table with a ttl extends the deadline, as with
+ * every write. Returns 0, also if nothing was written (the fate is then KVS_FATE_NONE), or
+ * KVS_EPRECONDITION if the item keeps changing, and the codes of kvs_item_run. */
+int kvs_item_update(struct kvs_client *c, const char *table, const struct kvs_op *op,
+                    kvs_update_fn change, void *arg, struct kvs_result **ret_result);
 
 #ifdef __cplusplus
 }

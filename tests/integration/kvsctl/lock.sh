@@ -73,6 +73,30 @@ grep -q "the lock long was lost" said || fail "it does not report that the lock 
 ! kill -0 "$(cat state)" 2>/dev/null || fail "processes started by the command are still running"
 status_is 0 kvsctl lock jobs long --wait 0s -- true
 
+# However kvsctl ends, so does the work of its command, even if that ignores SIGTERM.
+work_runs() { grep -qs '^State:.[^Z]' "/proc/$(cat state)/status"; }
+for how in HUP KILL guard; do
+    rm state
+    ignore="trap '' TERM"
+    [ $how != HUP ] || ignore=: # kvsctl lives on, and lets the command take its time
+    # shellcheck disable=SC2016
+    kvsctl lock jobs $how --ttl 3s -- sh -c "$ignore"'; sleep 600 & echo $PPID >guard; echo $! >state; wait' >said 2>&1 &
+    holder=$!
+    until [ -s state ]; do sleep 0.05; done
+    if [ $how = guard ]; then kill -KILL "$(cat guard)"; else kill -$how "$holder"; fi
+    wait "$holder" 2>/dev/null || true
+    for _ in $(seq 600); do
+        work_runs || break
+        sleep 0.05
+    done
+    ! work_runs || fail "after $how, the work of the command still runs"
+done
+
+# The command leaves a process behind: it ends before the lock is released.
+# shellcheck disable=SC2016
+status_is 7 kvsctl lock jobs left -- sh -c 'sleep 600 & echo $! >state; exit 7'
+! work_runs || fail "a process that the command has left behind still runs"
+
 # The server is down: the command is stopped before another client could get the lock.
 rm state
 kvsctl lock jobs last --ttl 1s --timeout 1s -- sh -c 'echo held >state; exec sleep 600' >said 2>&1 &
