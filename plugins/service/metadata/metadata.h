@@ -13,7 +13,7 @@
  *
  * Terms. A node is a storage server, a member is a metadata server. The map is the part of the
  * state that clients and storage servers need: the servers, the tables, and the leader and replicas
- * of each partition. R1 to R16 are the rules of replication; see storage/replication.md.
+ * of each partition. R1 to R17 are the rules of replication; see storage/replication.md.
  *
  * Who answers. The leader handles changes, and requests for what only it knows, such as heartbeats;
  * followers forward both. Every server answers reads: the leader after a barrier (linearizable), a
@@ -165,7 +165,10 @@ struct metadata {
     uint64_t quorum_ns; /* when a majority last confirmed this leader; 0: unknown */
     uint64_t tick_ns, rebalance_ns, balancing_ns; /* when each last ran */
     uint64_t monitor_ns;                          /* when the monitor last ran while leading */
-    uint64_t moves_ns; /* when moves began to wait for former leaders; 0: none do */
+    /* R14: leases that were granted under former settings may last until then. */
+    uint64_t former_leases_ns;
+    uint64_t moves_ns;   /* when moves began to wait for former leaders; 0: none do */
+    uint64_t started_ms; /* Unix time at which this process began */
     uint32_t leading, draining;
     /* Proposals of this server in progress: */
     uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording;
@@ -217,6 +220,8 @@ uint32_t metadata_voters(const struct metadata *self);
 /* On loop 0: runs `fn` when the view has at least that version, or `late` after wait_ms. */
 void metadata_wait(struct metadata *self, struct kvs_request *req, uint64_t min_version,
                    uint64_t wait_ms, metadata_fn *fn, metadata_fn *late);
+/* On loop 0: ends the long polls whose clients have left. */
+void metadata_drop_canceled(struct metadata *self);
 /* On loop 0: proposes the command for req, then runs `fn` on a view that contains the change. Takes
  * ownership of the command. Errors are answered here; `what` names the subject ("table 'x'"). */
 void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *take_command,
@@ -282,6 +287,8 @@ void traffic_fini(struct metadata *self);
 void reach_ask(struct metadata *self);
 /* The address at which the server does not respond, or NULL. */
 const char *reach_missing(const struct metadata *self, uint32_t slot);
+/* Whether the server runs, but does not accept the cluster secret of this one. */
+int reach_refuses(const struct metadata *self, uint32_t slot);
 void reach_fini(struct metadata *self);
 /* guide.c: guide_view is called with each new state. For guide_elsewhere, see kvs_service_ops. */
 void guide_view(struct metadata *self, const struct meta_state *s);

@@ -79,9 +79,22 @@ static void note_claim(struct metadata *self, const json_t *body)
     }
 }
 
+/* R17: how long a server that returns has to wait for its registration. The metadata may have been
+ * put back to an earlier copy, and the last process may have begun epochs in this tick. */
+static uint64_t tick_left_ms(const struct metadata *self, const json_t *body)
+{
+    uint64_t now_ms = kvs_now_ms(self->host);
+
+    return now_ms / EPOCH_TICK_MS == self->started_ms / EPOCH_TICK_MS &&
+                   state_node(&self->view->state, id_of(body), NULL) != NULL && !self->draining
+               ? EPOCH_TICK_MS - now_ms % EPOCH_TICK_MS
+               : 0;
+}
+
 static void register_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *body = metadata_body(self, req), *command;
+    uint64_t wait_ms = tick_left_ms(self, body);
     const char *cluster = json_string_value(json_object_get(body, "cluster_id"));
     static const char *const OPTIONAL[] = {"disk", "tried"};
 
@@ -94,6 +107,11 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
                          "the server belongs to cluster '%.40s', but this is cluster '%s'", cluster,
                          self->view->state.cluster_id);
         json_decref(body);
+        return;
+    }
+    if (wait_ms > 0) {
+        json_decref(body);
+        metadata_wait(self, req, UINT64_MAX, wait_ms, register_on_leader, register_on_leader);
         return;
     }
     note_claim(self, body);
@@ -188,7 +206,7 @@ static int moves_seen(const struct metadata *self, uint32_t slot)
  * that no server waits for acknowledgements of a process that has exited. Returns whether it has
  * answered. */
 static int shutdown_step(struct metadata *self, struct kvs_request *req, const struct meta_node *n,
-                         uint32_t slot)
+                         uint32_t slot, int for_disk)
 {
     struct node_watch *w = &self->nodes[slot];
     const char *op = NULL;
@@ -205,8 +223,8 @@ static int shutdown_step(struct metadata *self, struct kvs_request *req, const s
         return 0;
     }
     metadata_propose(self, req,
-                     json_pack("{s:s, s:s, s:I}", "op", op, "id", n->id, "node_epoch",
-                               (json_int_t)n->node_epoch),
+                     json_pack("{s:s, s:s, s:I, s:i}", "op", op, "id", n->id, "node_epoch",
+                               (json_int_t)n->node_epoch, "disk", for_disk),
                      "the node", shutdown_went_on);
     return 1;
 }
@@ -252,7 +270,7 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
     self->nodes[slot].heard_ns = kvs_mono_ns(self->host);
     self->nodes[slot].map_version = (uint64_t)json_integer_value(json_object_get(body, "version"));
     traffic_take(self, slot, json_object_get(body, "stats"));
-    if (!leaving || !shutdown_step(self, req, n, slot)) {
+    if (!leaving || !shutdown_step(self, req, n, slot, flag_of(body, "for_disk"))) {
         heartbeat_reply(self, req, n, 0);
     }
 }

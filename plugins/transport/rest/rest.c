@@ -37,7 +37,8 @@ static const struct kvs_opt options[] = {
      "Maximum time for a request to arrive completely, and for a client to accept more of its "
      "response. Slower clients are disconnected."},
     {"answer_timeout", KVS_OPT_DURATION, 0, "60s", 100, 3600000, AT(answer_timeout_ms), NULL,
-     "Maximum time for a service to respond, except for long polls. After that, the client gets "
+     "Maximum time for a service to respond, in addition to the time that the request asks to "
+     "wait. After that, the client gets "
      "status 504, and a write may or may not take effect."},
     {"idle_timeout", KVS_OPT_DURATION, 0, "60s", 100, 86400000, AT(idle_timeout_ms), NULL,
      "How long a connection may be idle between requests."},
@@ -109,6 +110,11 @@ static int rest_init(const struct kvs_host *host, const void *conf, void **ret_s
     }
     rest->host = host;
     rest->conf = conf;
+    rest->library = library_detect();
+    if (!rest->library.is_tested) {
+        KVS_LOG(host, KVS_LOG_INFO, "untested_library", "libmicrohttpd=%s effect='%s'",
+                MHD_get_version(), "waiting requests need more time and memory");
+    }
     rest->connections = host->metric(host->ctx, &CONNECTIONS, "");
     rest->refused = host->metric(host->ctx, &REFUSED, "");
     rc = tls_new(host, conf, &rest->tls, err);
@@ -341,6 +347,14 @@ static void rest_hang_up(void *self, const char *peer)
     }
 }
 
+static int rest_call_cancel(void *self, struct kvs_call *call)
+{
+    struct rest *rest = self;
+    struct client *c = rest->clients[rest->host->loop_current(rest->host->ctx)];
+
+    return c != NULL && client_cancel(c, call);
+}
+
 static const struct kvs_transport_ops ops = {
     .size = sizeof ops,
     .endpoint = rest_endpoint,
@@ -349,6 +363,7 @@ static const struct kvs_transport_ops ops = {
     .call = rest_call,
     .front = rest_front,
     .hang_up = rest_hang_up,
+    .call_cancel = rest_call_cancel,
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_TRANSPORT_CAP_CALL, .name = "rest",

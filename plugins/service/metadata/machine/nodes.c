@@ -52,6 +52,9 @@ static void node_settle(struct meta_work *w, uint32_t slot, int leave, int distr
                 partition_isr_leave(p, slot, t->spec.min_isr); /* R3 */
                 if (p->leader == (int32_t)slot) {
                     partition_leader_set(w, p, -1);
+                } else if (p->replica_count == 1 && w->level >= META_LEVEL_EDGES) {
+                    /* R17: an only replica accepts writes even if it is not elected. */
+                    p->leader_epoch = epoch_after(w, p->leader_epoch);
                 }
             }
             if (distrust || disk_gone) {
@@ -203,6 +206,9 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     r.fresh.drain = n->drain & DRAIN_OPERATOR;
     r.fresh.state = r.fresh.drain != 0 ? NODE_DRAINING : NODE_ACTIVE;
     *n = r.fresh;
+    if (restart && w->level >= META_LEVEL_EDGES) { /* R17: tables may be missing from this state */
+        s->dropped_epoch = epoch_after(w, s->dropped_epoch) - 1;
+    }
     node_settle(w, slot, restart, unclean, disk_gone);
     *ret_epoch = n->node_epoch;
     return 0;
@@ -259,16 +265,17 @@ void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain)
     }
 }
 
-/* R13: {"op":"node.shutdown","id","node_epoch"}: hands over the leaderships of a node that is about
- * to stop. The node remains a follower until it is fenced, but enters no ISR. */
+/* R13: {"op":"node.shutdown","id","node_epoch","disk":0|1?}: hands over the leaderships of a node
+ * that is about to stop. The node remains a follower until it is fenced, but enters no ISR. */
 int node_shutdown(struct meta_work *w, const json_t *cmd)
 {
     struct meta_node *n;
+    uint64_t disk = 0;
     uint32_t slot;
     int rc = node_of(w->s, cmd, &n, &slot);
 
-    if (rc != 0) {
-        return rc;
+    if (rc != 0 || command_u64(cmd, "disk", 1, &disk) != 0) {
+        return rc != 0 ? rc : KVS_EINVAL;
     }
     if (n->state == NODE_FENCED) {
         return KVS_ESTATE;
@@ -276,7 +283,9 @@ int node_shutdown(struct meta_work *w, const json_t *cmd)
     if ((n->drain & DRAIN_SHUTDOWN) != 0) {
         return COMMAND_NO_EFFECT;
     }
-    node_drain_set(w, slot, n->drain | DRAIN_SHUTDOWN);
+    node_drain_set(w, slot,
+                   n->drain | DRAIN_SHUTDOWN |
+                       (disk && w->level >= META_LEVEL_EDGES ? DRAIN_DISK : 0));
     return 0;
 }
 

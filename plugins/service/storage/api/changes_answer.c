@@ -6,6 +6,9 @@
  *   lines    {..}  {..}  {"next":"CURSOR"}          one object per line, repeated
  *   events   data: {..}  ..  id: CURSOR             browsers send the id when they reconnect
  *
+ * Some libraries drop an id that comes without data. So the id is part of the last event of a page,
+ * and a page without changes has an event of the type `cursor`, with the data {"next":"CURSOR"}.
+ *
  * A stream is a sequence of pages, each ending with its cursor. The next page is collected only
  * after the previous one was sent, so slow clients need no additional memory. If nothing changes, a
  * cursor is sent every HEARTBEAT_MS. A stream ends after several minutes; when clients reconnect,
@@ -25,6 +28,7 @@
 
 void follow_release(struct follow *f)
 {
+    kvs_on_cancel(f->req, NULL, NULL);
     kvs_timer_end(f->svc->host, &f->timer);
     if (f->has_place) {
         wait_leave(f->svc, f->req);
@@ -65,6 +69,16 @@ void follow_gone(struct follow *f, uint32_t reason, const char *why)
                 "%s: start again with after=start", why);
 }
 
+static int is_damaged(const struct follow *f)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < f->share_count; i++) {
+        n += f->shares[i].is_damaged;
+    }
+    return n > 0;
+}
+
 static void refuse(struct follow *f, uint32_t fault)
 {
     struct kvs_request *req = f->req;
@@ -75,16 +89,21 @@ static void refuse(struct follow *f, uint32_t fault)
         break;
     case FOLLOW_LOST:
         follow_gone(f, KVS_REASON_LOST,
-                    "changes that were already returned were lost in an unclean election");
+                    "changes that were already returned were lost, in an unclean election or "
+                    "because data was put back to an earlier copy");
         break;
     case FOLLOW_TOO_OLD:
-        follow_gone(f, KVS_REASON_TOO_OLD, "the changes after this cursor are no longer kept");
+        if (is_damaged(f)) {
+            follow_gone(f, KVS_REASON_LOST, "the changes after this cursor are damaged on disk");
+        } else {
+            follow_gone(f, KVS_REASON_TOO_OLD, "the changes after this cursor are no longer kept");
+        }
         break;
     case FOLLOW_BUSY:
         problem_too_many(f->svc, req);
         break;
     case FOLLOW_NO_MEMORY:
-        kvs_problem_code(req, KVS_ENOMEM, "out of memory, or the journal cannot be read");
+        kvs_no_memory(req);
         break;
     default:
         kvs_postpone(
@@ -150,7 +169,17 @@ static void put_stream(const struct follow *f, struct kvs_buf *b)
     }
 }
 
-/* Writes the changes, followed by the cursor. */
+static void put_event_id(struct kvs_buf *b, const char *next)
+{
+    if (b->len == 0) {
+        kvs_buf_printf(b, "event: cursor\ndata: {\"next\":\"%s\"}\n", next);
+    } else {
+        b->len--; /* the empty line that ends the last event */
+    }
+    kvs_buf_printf(b, "id: %s\n\n", next);
+}
+
+/* Writes the changes into an empty buffer, followed by the cursor. */
 static void put_answer(struct follow *f, struct kvs_buf *b)
 {
     /* Cursors have an arena of their own: in that of the request, they would accumulate for as long
@@ -160,19 +189,19 @@ static void put_answer(struct follow *f, struct kvs_buf *b)
 
     kvs_arena_init(&arena, f->svc->host, NULL, 0);
     next = follow_cursor(f, &arena);
-    if (f->form == FORM_PAGE) {
+    if (next == NULL) {
+        b->failed = 1;
+    } else if (f->form == FORM_PAGE) {
         kvs_buf_append_str(b, "{\"changes\":[");
         put_list(f, b);
-        kvs_buf_append_str(b, "],");
+        kvs_buf_printf(b, "],\"next\":\"%s\"}\n", next);
+    } else if (f->form == FORM_LINES) {
+        put_stream(f, b);
+        kvs_buf_printf(b, "{\"next\":\"%s\"}\n", next);
     } else {
         put_stream(f, b);
+        put_event_id(b, next);
     }
-    kvs_buf_append_str(b, f->form == FORM_EVENTS  ? "id: "
-                          : f->form == FORM_LINES ? "{\"next\":\""
-                                                  : "\"next\":\"");
-    kvs_buf_append_str(b, next == NULL ? "" : next);
-    kvs_buf_append_str(b, f->form == FORM_EVENTS ? "\n\n" : "\"}\n");
-    b->failed |= next == NULL;
     kvs_arena_fini(&arena);
 }
 
@@ -327,9 +356,13 @@ static int ask_others(struct follow *f, uint32_t fault)
 void follow_answer(struct follow *f)
 {
     uint32_t fault = follow_fault(f);
+    int waits = f->has_place || f->until_ns > f->req->start_ns;
 
-    if (f->has_place && atomic_load_explicit(&f->svc->draining, memory_order_relaxed) &&
-        (fault == FOLLOW_OK ? !follow_has_news(f) : fault <= FOLLOW_MOVED)) {
+    if (kvs_canceled(f->req)) {
+        kvs_no_client(f->req);
+        follow_finish(f);
+    } else if (waits && atomic_load_explicit(&f->svc->draining, memory_order_relaxed) &&
+               (fault == FOLLOW_OK ? !follow_has_news(f) : fault <= FOLLOW_MOVED)) {
         problem_stopping(f->req);
         follow_finish(f);
     } else if (ask_others(f, fault)) {
