@@ -10,7 +10,8 @@ out=${1:-$here}
 classes=$(mktemp -d)
 trap 'rm -rf "$classes"' EXIT
 mkdir -p "$out"
-find "$here/src" -name '*.java' -print0 | xargs -0 javac --release 17 -Xlint:all -Xdoclint:all,-missing -Werror -d "$classes"
+find "$here/src" -name '*.java' -print0 | xargs -0 javac --release 17 -encoding UTF-8 -Xlint:all -Xdoclint:all,-missing -Werror -d "$classes"
 install -D -m 644 "$here/README.md" "$classes/META-INF/README.md"
+install -D -m 644 "$here/pom.xml" "$classes/META-INF/maven/kvs/kvs-client/pom.xml"
 jar --create --file "$out/kvs-client.jar" -C "$classes" .
 jar --create --file "$out/kvs-client-sources.jar" -C "$here/src" .

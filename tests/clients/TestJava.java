@@ -28,6 +28,7 @@ import kvs.client.Item;
 import kvs.client.Json;
 import kvs.client.KvsException;
 import kvs.client.KvsException.Reason;
+import kvs.client.Lock;
 import kvs.client.Table;
 import kvs.client.Values;
 
@@ -166,10 +167,9 @@ final class TestJava {
         check(table.get("session"), Optional.empty());
     }
 
-    /** An interrupted thread stops waiting for a server that is down. */
+    /** An interrupted thread stops waiting for a server that hangs. */
     private static void anInterruptEndsACall() throws Exception {
         ServerSocket down = new ServerSocket(0, 0, InetAddress.getLoopbackAddress());
-        down.close();
         Client client = Client.connect(
                 "http://127.0.0.1:" + down.getLocalPort(), timeout(Duration.ofHours(1)));
         CompletableFuture<String> ended = new CompletableFuture<>();
@@ -183,12 +183,26 @@ final class TestJava {
         thread.start();
         thread.interrupt();
         check(ended.get(), "UNAVAILABLE true");
+        down.close();
     }
 
-    /** Docker Compose gives containers such names. */
-    private static void hostNamesMayHaveUnderscores() throws IOException {
+    /** A thread that is interrupted while it holds a lock still releases it. */
+    private static void anInterruptedThreadReleasesItsLock(Table table) {
+        try (Lock lock = table.lock("interrupted", ttl(Duration.ofHours(1)))) {
+            check(lock.left() > 0, true);
+            Thread.currentThread().interrupt();
+        }
+        check(Thread.interrupted(), true);
+        check(table.get("interrupted"), Optional.empty());
+    }
+
+    /**
+     * Nothing listens on the first address of the name. Docker Compose gives containers such
+     * names.
+     */
+    private static void everyAddressOfANameIsTried() throws IOException {
         Path hosts = Files.createTempFile("hosts", "");
-        Files.writeString(hosts, "127.0.0.1 kvs_1");
+        Files.writeString(hosts, "127.0.0.2 kvs_1\n127.0.0.1 kvs_1");
         System.setProperty("jdk.net.hosts.file", hosts.toString());
         try (Client client =
                         Client.connect(System.getenv("KVS_URL").replace("127.0.0.1", "kvs_1"))) {
@@ -198,7 +212,7 @@ final class TestJava {
     }
 
     public static void main(String[] args) throws Exception {
-        hostNamesMayHaveUnderscores();
+        everyAddressOfANameIsTried();
         Client client = Client.connect(System.getenv("KVS_URL"), timeout(Duration.ofMinutes(2)));
         client.createTable("java", Map.of("partitions", 4));
         Table table = client.table("java");
@@ -210,6 +224,7 @@ final class TestJava {
         concurrentUpdatesAllCount(client, table);
         anUpdateDoesNotRestoreADeletedItem(table);
         anInterruptEndsACall();
+        anInterruptedThreadReleasesItsLock(table);
         client.close();
         checkThrows(Reason.INVALID_REQUEST, client::tables);
     }

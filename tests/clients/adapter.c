@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
  * Makes the suite's calls with libkvs-client: see README.md. */
-#include <jansson.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "kvs/client.h"
+#include "adapter.h"
 
 #define OPERATIONS_MAX 16
 #define INDEXES_MAX    8
@@ -67,7 +66,7 @@ static const char *class_of(const struct kvs_result *r)
     return "ServerFailed";
 }
 
-static json_t *shown_error(const struct kvs_result *r)
+json_t *shown_error(const struct kvs_result *r)
 {
     static const char *const OUTCOMES[] = {NULL, "not_applied", "applied", "unknown"};
 
@@ -76,7 +75,7 @@ static json_t *shown_error(const struct kvs_result *r)
                      *r->idempotency_key != '\0', "key", r->idempotency_key, "detail", r->detail);
 }
 
-static json_t *shown_value(const struct kvs_item *item)
+json_t *shown_value(const struct kvs_item *item)
 {
     const char *type = item->content_type == NULL ? "" : item->content_type;
     char digits[256] = "";
@@ -261,8 +260,7 @@ static json_t *list(struct kvs_client *c, const json_t *words, int by_index)
     return keys;
 }
 
-/* "1h", "50ms" */
-static uint64_t duration_ms(const json_t *more, const char *name, uint64_t otherwise)
+uint64_t duration_ms(const json_t *more, const char *name, uint64_t otherwise)
 {
     const char *given = text(more, name);
     char *unit;
@@ -293,7 +291,7 @@ static json_t *wait_for(struct kvs_client *c, const json_t *words)
 
 static json_t *run(struct kvs_client *c, const json_t *words);
 
-static json_t *run_all(struct kvs_client *c, const json_t *calls)
+json_t *run_all(struct kvs_client *c, const json_t *calls)
 {
     json_t *out = json_array();
     const json_t *words;
@@ -525,6 +523,12 @@ static json_t *run(struct kvs_client *c, const json_t *words)
     struct call call;
     json_t *out;
 
+#ifdef ADAPTER_CXX
+    out = run_in_cxx(c, words);
+    if (out != NULL) {
+        return out;
+    }
+#endif
     for (size_t i = 0; i < KVS_ARRAY_COUNT(CALLS); i++) {
         if (strcmp(name, CALLS[i].name) == 0) {
             return CALLS[i].run(c, words);

@@ -7,7 +7,7 @@
 #   . "$source_dir/tests/clients/adapters.sh"
 #   for name in "${clients[@]}"; do if adapter_of "$name"; then "${adapter[@]}"; else echo "$why"; fi; done
 here=$source_dir/tests/clients
-clients=(c python asyncio javascript fetch java)
+clients=(c cxx python asyncio javascript fetch java)
 export PYTHONPATH=$source_dir/sdk/python PYTHONDONTWRITEBYTECODE=1
 
 # Sets `adapter`, and `suite` to options of suite.py. Returns 1 if something is not installed; `why` says what.
@@ -16,6 +16,7 @@ adapter_of() { # NAME
     suite=(--without 'keys of batches') why=''
     case $1 in
         c) adapter=("$build_dir/tests/clients_adapter") suite=(--without close) ;;
+        cxx) adapter=("$build_dir/tests/clients_adapter_cxx") suite=(--without close) ;;
         python) adapter=(python3 "$here/adapter.py") ;;
         asyncio) adapter=(python3 "$here/adapter.py" --asyncio) ;;
         javascript) adapter=(node "$here/adapter.js") suite+=(--without fork) ;;
@@ -29,6 +30,9 @@ adapter_of() { # NAME
     esac
     if [ "${adapter[0]}" = node ] && [ ! -e "$source_dir/sdk/javascript/dist/index.js" ]; then
         why="sdk/javascript is not built: (cd sdk/javascript && npm ci && npm run build)"
+    fi
+    if [ "$1" = cxx ] && [ ! -e "${adapter[0]}" ]; then
+        why="there was no compiler for C++ when this was built"
     fi
     if [ "$1" = java ] && [ ! -e "$build_dir/java/Adapter.class" ]; then
         why="javac was not installed when this was built"

@@ -4,6 +4,20 @@ add_executable(clients_adapter ${KVS_AREA_DIR}/adapter.c)
 set_target_properties(clients_adapter PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 target_link_libraries(clients_adapter PRIVATE kvs::client kvs-flags jansson)
 
+# The project itself needs no compiler for C++.
+find_program(KVS_CXX NAMES c++ g++ clang++)
+if(KVS_CXX AND NOT KVS_SANITIZE)
+  set(object ${CMAKE_CURRENT_BINARY_DIR}/clients_adapter_cxx.o)
+  set(include ${CMAKE_SOURCE_DIR}/sdk/include)
+  add_custom_command(OUTPUT ${object}
+    DEPENDS ${KVS_AREA_DIR}/adapter.cc ${KVS_AREA_DIR}/adapter.h ${include}/kvs/client.h ${include}/kvs/client.hpp
+    COMMAND ${KVS_CXX} -std=c++17 -fPIC -Wall -I${include} -c ${KVS_AREA_DIR}/adapter.cc -o ${object})
+  add_executable(clients_adapter_cxx ${KVS_AREA_DIR}/adapter.c ${object})
+  set_target_properties(clients_adapter_cxx PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+  target_compile_definitions(clients_adapter_cxx PRIVATE ADAPTER_CXX)
+  target_link_libraries(clients_adapter_cxx PRIVATE kvs::client kvs-flags jansson stdc++)
+endif()
+
 find_program(JAVAC javac)
 if(JAVAC)
   file(GLOB java CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sdk/java/src/kvs/client/*.java ${KVS_AREA_DIR}/*.java)
@@ -21,11 +35,20 @@ foreach(script live restart embedded packages secure)
   add_test(NAME clients_${script}
     COMMAND bash ${KVS_AREA_DIR}/${script}.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 endforeach()
-foreach(client c python asyncio javascript fetch java)
+foreach(client c cxx python asyncio javascript fetch java)
   list(APPEND tests clients_${client})
   add_test(NAME clients_${client}
     COMMAND bash ${KVS_AREA_DIR}/suite.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} ${client})
+  list(APPEND long_tests clients_${client}_long)
+  add_test(NAME clients_${client}_long
+    COMMAND bash ${KVS_AREA_DIR}/suite.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} ${client} --long)
 endforeach()
+foreach(script sessions jest)
+  list(APPEND long_tests clients_${script})
+  add_test(NAME clients_${script}
+    COMMAND bash ${KVS_AREA_DIR}/hosts/${script}.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
+endforeach()
+set_tests_properties(${long_tests} PROPERTIES LABELS "integration;long" TIMEOUT 300 SKIP_RETURN_CODE 77)
 set_tests_properties(${tests} PROPERTIES LABELS integration TIMEOUT 300 SKIP_RETURN_CODE 77
   ENVIRONMENT "CMAKE=${CMAKE_COMMAND}")
 set_tests_properties(clients_restart PROPERTIES RESOURCE_LOCK cluster)

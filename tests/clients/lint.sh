@@ -21,6 +21,12 @@ flake8 --max-line-length 88 --extend-ignore E203,W503 "${python[@]}"
 mypy --strict --python-version 3.9 --cache-dir build/mypy --no-error-summary sdk/python/kvs
 (cd sdk/javascript && npm run --silent "$prettier" && npm run --silent types)
 
+version=$(sed -n 's/^project(kvs VERSION \([0-9.]*\).*/\1/p' CMakeLists.txt)
+grep -qx "  <version>$version</version>" sdk/java/pom.xml || {
+    echo "sdk/java/pom.xml: not version $version" >&2
+    exit 1
+}
+
 # Each version of clang-format breaks lines of Java differently, so only that of Debian 12 is asked.
 if [[ $(clang-format --version) == *'version 14.'* ]]; then
     clang-format --style=file:sdk/java/.clang-format "${clang_format[@]}" "${java[@]}"

@@ -8,9 +8,14 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <fcntl.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "client_mock.h"
 
@@ -398,6 +403,87 @@ static void test_shared__ping__answered_when_idle(void **state)
     assert_int_equal(w->m->links[0].pongs, 1);
 }
 
+/* A child process that never uses the client has copies of its sockets. When they are closed, they
+ * must cause no more events: these would point to freed memory. */
+static void test_shared__idle_child__closed_sockets_are_quiet(void **state)
+{
+    struct world *w = *state;
+    struct pollfd events = {.fd = kvs_client_fd(w->c), .events = POLLIN};
+    int until_done[2], turns = 0;
+    pid_t child;
+    char none;
+
+    assert_true(warm(w));
+    assert_int_equal(pipe(until_done), 0);
+    child = fork();
+    if (child == 0) {
+        (void)close(until_done[1]);
+        _exit((int)read(until_done[0], &none, 1));
+    }
+    for (int i = 0; i < MOCK_CONNECTIONS; i++) {
+        (void)shutdown(w->m->connections[i].fd, SHUT_RDWR);
+    }
+    (void)shutdown(w->m->links[0].fd, SHUT_RDWR);
+    while (turns < 100 && poll(&events, 1, 20) > 0) {
+        (void)kvs_client_process(w->c);
+        turns++;
+    }
+    assert_in_range(turns, 0, 99);
+    (void)close(until_done[0]);
+    (void)close(until_done[1]);
+    assert_int_equal(waitpid(child, NULL, 0), child);
+}
+
+/* A child frees the client while the parent's calls are in progress, and these are not affected. */
+static void test_shared__child_frees_the_client__calls_go_on(void **state)
+{
+    struct world *w = *state;
+    int status;
+    pid_t child;
+
+    assert_true(warm(w));
+    forget(w);
+    w->m->serve = always_well;
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(kvs_item_start(w->c, "t", &PUT, on_done, w), 0);
+    }
+    child = fork();
+    if (child == 0) {
+        kvs_client_free(w->c);
+        _exit(w->count == 3 && w->results[0]->code == KVS_ECANCELED ? 0 : 1);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    while (w->count < 3) {
+        (void)kvs_client_wait(w->c, 1);
+        mock_turn(w->m);
+    }
+    assert_int_equal(w->results[2]->code, 0);
+    assert_int_equal(w->m->request_count, 3);
+    assert_true(is_shared(w));
+}
+
+/* No connection of the client stays open in a program that this one starts. */
+static void test_shared__sockets__close_on_exec(void **state)
+{
+    struct world *w = *state;
+    unsigned long metadata_port = strtoul(strrchr(w->m->urls[2], ':') + 1, NULL, 10);
+    int found = 0;
+
+    assert_true(warm(w));
+    for (int fd = 0; fd < 1024; fd++) {
+        struct sockaddr_in peer = {.sin_port = 0};
+        socklen_t size = sizeof peer;
+
+        if (getpeername(fd, (struct sockaddr *)&peer, &size) == 0 && peer.sin_family == AF_INET &&
+            ntohs(peer.sin_port) == metadata_port) {
+            assert_true(fcntl(fd, F_GETFD) & FD_CLOEXEC);
+            found++;
+        }
+    }
+    assert_true(found > 0);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, begin, end)
 
 int main(void)
@@ -416,6 +502,9 @@ int main(void)
         CASE(test_shared__no_grpc_there__http),
         CASE(test_shared__large_values__alone),
         CASE(test_shared__ping__answered_when_idle),
+        CASE(test_shared__idle_child__closed_sockets_are_quiet),
+        CASE(test_shared__child_frees_the_client__calls_go_on),
+        CASE(test_shared__sockets__close_on_exec),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
