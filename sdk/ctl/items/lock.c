@@ -12,7 +12,8 @@
  * found.
  *
  * kvsctl may die without a chance to act. So the command is the child of a second process, the
- * guard, which ends everything below it when kvsctl is gone. If the guard dies, kvsctl does that. */
+ * guard, which ends everything below it when kvsctl is gone. If the guard dies, kvsctl does
+ * that instead. */
 #define _GNU_SOURCE /* ppoll */
 #include <dirent.h>
 #include <errno.h>

@@ -4,7 +4,7 @@ import { TextDecoder, TextEncoder } from 'node:util';
 
 import { Client } from './client.js';
 import type { ConnectOptions } from './options.js';
-import { SocketTransport } from './sockets.js';
+import { SocketTransport } from './node/sockets.js';
 import { useTextClasses } from './text.js';
 
 export * from './common.js';

@@ -84,7 +84,7 @@ __all__ = [
 
 
 def _blocking(
-    method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]]
+    method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[Any, P], T]:
     """Makes a method of kvs.asyncio blocking."""
 
@@ -96,7 +96,7 @@ def _blocking(
 
 
 def _blocking_iterator(
-    method: Callable[Concatenate[S, P], AsyncIterator[T]]
+    method: Callable[Concatenate[S, P], AsyncIterator[T]],
 ) -> Callable[Concatenate[Any, P], Iterator[T]]:
     """Makes a method of kvs.asyncio blocking if it returns an iterator."""
 

@@ -8,6 +8,7 @@ import contextlib
 import socket
 import ssl
 import threading
+import time
 from typing import (
     Any,
     Awaitable,
@@ -40,7 +41,7 @@ THREADS_MAX = 8  # per batch
 # Seconds. Sockets keep this timeout until the deadline is nearer, because changing it
 # costs a system call.
 SOCKET_TIMEOUT = 1.0
-LOOKUP_CHECK_SECONDS = 0.05  # how soon a name look-up notices that it was aborted
+CHECK_SECONDS = 0.05  # how soon a pause or a name look-up notices `close`
 
 
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -84,7 +85,7 @@ class BlockingConnection(Connection):
         lookup = resolver.resolve(self.server)
         while not lookup.done():
             self._check_not_aborted()
-            seconds = min(LOOKUP_CHECK_SECONDS, time_left(self.deadline))
+            seconds = min(CHECK_SECONDS, time_left(self.deadline))
             concurrent.futures.wait([lookup], seconds)
         return list(lookup.result())
 
@@ -149,11 +150,6 @@ class BlockingPool(Pool):
     def __init__(self, tls: Optional[ssl.SSLContext], max_answer: int) -> None:
         super().__init__(tls, max_answer)
         self.sharing = ThreadSharing()
-        self._closing = Latch()
-
-    def close(self) -> None:
-        super().close()
-        self._closing.set()
 
     async def acquire(self, server: Server, deadline: float) -> bool:
         return True  # the number of threads is the limit
@@ -162,7 +158,10 @@ class BlockingPool(Pool):
         pass
 
     async def sleep(self, seconds: float) -> None:
-        self._closing.wait(seconds)
+        # Not a lock: one made before gevent's patch would block all greenlets.
+        end = time.monotonic() + seconds
+        while not self.closed and (left := end - time.monotonic()) > 0:
+            time.sleep(min(left, CHECK_SECONDS))
 
     async def run_all(self, jobs: Sequence[Job]) -> None:
         if len(jobs) == 1:

@@ -7,8 +7,7 @@ import threading
 
 
 class Latch:
-    """Like threading.Event, but it cannot be cleared. It costs a tenth as much, and
-    signal handlers can set it."""
+    """Like threading.Event, but it cannot be cleared, and costs a tenth as much."""
 
     def __init__(self) -> None:
         self.is_set = False

@@ -182,6 +182,7 @@ class Lock:
         self._stop_renewing = None
         if stop_renewing is None or self._pid != os.getpid():
             return False
+        valid_until = self._valid_until
         was_held = self.left > 0
         try:
             await stop_renewing()
@@ -189,11 +190,10 @@ class Lock:
             if self._renewal is not None:
                 await self._renew(timeout)
         finally:
-            valid_until = self._valid_until
             self._valid_until = 0.0
         is_ours = await self._delete(timeout)
         # If the release itself has outlasted the ttl, a missing item proves nothing.
-        return was_held and (is_ours or 0 < valid_until <= _now())
+        return was_held and (is_ours or valid_until <= _now())
 
     async def _delete(self, timeout: float) -> bool:
         """Returns False if the item was no longer ours."""
