@@ -4,8 +4,8 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
-import { TooLarge } from './errors.js';
-import { Reply } from './reply.js';
+import { TooLarge } from '../errors.js';
+import { Reply } from '../reply.js';
 
 const HEAD_SIZE_MAX = 64 << 10;
 

@@ -6,14 +6,14 @@ import * as os from 'node:os';
 import * as tls from 'node:tls';
 
 import { Connection } from './connection.js';
-import { AccessDenied, TooLarge } from './errors.js';
-import { Reply } from './reply.js';
+import { AccessDenied, TooLarge } from '../errors.js';
+import { Reply } from '../reply.js';
 import {
   MAX_ANSWER_DEFAULT,
   now,
   type Exchange,
   type Transport,
-} from './transport.js';
+} from '../transport.js';
 
 /** Less than the idle_timeout of servers and of most NATs. */
 const IDLE_MS_MAX = 45_000;
