@@ -8,48 +8,98 @@
     for item in shop.query("customer", eq="ann"):
         print(item.key, item.value["total"], item.version)
 
-Clients are thread-safe and survive a fork. kvs.asyncio has the same methods with `await`. All
-exceptions are subclasses of kvs.Error."""
+Clients are thread-safe and survive a fork. kvs.asyncio has the same methods with
+`await`. All exceptions are subclasses of kvs.Error."""
 
 from __future__ import annotations
 
 import contextlib
 import functools
-from typing import (TYPE_CHECKING, Any, AsyncIterator, Callable, Coroutine, Iterator, List,
-                    Optional, TypeVar)
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    AsyncIterator,
+    Callable,
+    Coroutine,
+    Iterator,
+    List,
+    Optional,
+    TypeVar,
+)
 
 from . import asyncio as _aio
-from ._errors import (AccessDenied, BatchFailed, ChangesGone, ConditionFailed, Conflict, Error,
-                      InvalidRequest, LockLost, NotFound, OutcomeUnknown, ServerFailed, StorageFull,
-                      TooLarge, Unavailable)
-from ._sockets import Blocking, run
+from ._blocking import BlockingPool, run
+from ._errors import (
+    AccessDenied,
+    BatchFailed,
+    ChangesGone,
+    ConditionFailed,
+    Conflict,
+    Error,
+    InvalidRequest,
+    LockLost,
+    NotFound,
+    OutcomeUnknown,
+    ServerFailed,
+    StorageFull,
+    TooLarge,
+    Unavailable,
+)
+from ._lock import Lock
+from ._session import Sessions
 from ._values import Duration, Item, Key
-from ._watch import Change, Lock, Watch
+from ._watch import Change, Watch
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec
+
     P = ParamSpec("P")
     S = TypeVar("S")
     T = TypeVar("T")
 
-__all__ = ["AccessDenied", "Batch", "BatchFailed", "Change", "ChangesGone", "Client",
-           "ConditionFailed", "Conflict", "Error", "InvalidRequest", "Item", "Lock", "LockLost",
-           "NotFound", "OutcomeUnknown", "ServerFailed", "StorageFull", "Table", "TooLarge",
-           "Unavailable", "Watch", "connect"]
+__all__ = [
+    "AccessDenied",
+    "Batch",
+    "BatchFailed",
+    "Change",
+    "ChangesGone",
+    "Client",
+    "ConditionFailed",
+    "Conflict",
+    "Error",
+    "InvalidRequest",
+    "Item",
+    "Lock",
+    "LockLost",
+    "NotFound",
+    "OutcomeUnknown",
+    "ServerFailed",
+    "StorageFull",
+    "Table",
+    "TooLarge",
+    "Unavailable",
+    "Watch",
+    "connect",
+]
 
 
-def _blocks(method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]]
-            ) -> Callable[Concatenate[Any, P], T]:
+def _blocking(
+    method: Callable[Concatenate[S, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Any, P], T]:
     """Makes a method of kvs.asyncio blocking."""
+
     @functools.wraps(method)
     def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         return run(method(self.inner, *args, **kwargs))
+
     return call
 
 
-def _iterates(method: Callable[Concatenate[S, P], AsyncIterator[T]]
-              ) -> Callable[Concatenate[Any, P], Iterator[T]]:
+def _blocking_iterator(
+    method: Callable[Concatenate[S, P], AsyncIterator[T]],
+) -> Callable[Concatenate[Any, P], Iterator[T]]:
     """Makes a method of kvs.asyncio blocking if it returns an iterator."""
+
     def each(items: Any) -> Iterator[T]:
         with contextlib.suppress(StopAsyncIteration):
             while True:
@@ -58,13 +108,15 @@ def _iterates(method: Callable[Concatenate[S, P], AsyncIterator[T]]
     @functools.wraps(method)
     def call(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         return each(method(self.inner, *args, **kwargs))
+
     return call
 
 
-def _wraps(kind: Callable[[Any], T], function: Callable[P, Any]) -> Callable[P, T]:
+def _returning(kind: Callable[[Any], T], function: Callable[P, Any]) -> Callable[P, T]:
     @functools.wraps(function)
     def call(*args: Any, **kwargs: Any) -> T:
         return kind(function(*args, **kwargs))
+
     return call
 
 
@@ -73,8 +125,7 @@ class Client:
 
     def __init__(self, inner: _aio.Client) -> None:
         self.inner = inner
-        connections = inner.calls.connections
-        inner.calls.connections = Blocking(connections.tls, connections.answer_max)
+        inner.calls = Sessions(inner.calls.settings, BlockingPool)
 
     def __repr__(self) -> str:
         return repr(self.inner)
@@ -85,57 +136,74 @@ class Client:
     def __exit__(self, *_: Any) -> None:
         self.close()
 
-    close = _blocks(_aio.Client.close)
-    tables = _blocks(_aio.Client.tables)
-    create_table = _blocks(_aio.Client.create_table)  # type: ignore[arg-type]
-    delete_table = _blocks(_aio.Client.delete_table)
-    request = _blocks(_aio.Client.request)
+    close = _blocking(_aio.Client.close)
+    tables = _blocking(_aio.Client.tables)
+    create_table = _blocking(_aio.Client.create_table)  # type: ignore[arg-type]
+    delete_table = _blocking(_aio.Client.delete_table)
+    request = _blocking(_aio.Client.request)
 
-    def table(self, name: str, *, timeout: Optional[Duration] = None, read: Optional[str] = None,
-              acks: Optional[str] = None) -> Table:
+    def table(
+        self,
+        name: str,
+        *,
+        timeout: Optional[Duration] = None,
+        read: Optional[str] = None,
+        acks: Optional[str] = None,
+    ) -> Table:
         return Table(self.inner.table(name, timeout=timeout, read=read, acks=acks))
 
     table.__doc__ = _aio.Client.table.__doc__
 
 
-connect = _wraps(Client, _aio.connect)
+connect = _returning(Client, _aio.connect)
 
 
 class Table:
     __doc__ = _aio.Table.__doc__
 
     def __init__(self, inner: _aio.Table) -> None:
-        self.inner, self.name = inner, inner.name
+        self.inner = inner
+        self.name = inner.name
 
     def __repr__(self) -> str:
         return repr(self.inner)
 
-    get = _blocks(_aio.Table.get)
-    wait = _blocks(_aio.Table.wait)
-    put = _blocks(_aio.Table.put)
-    update = _blocks(_aio.Table.update)
-    delete = _blocks(_aio.Table.delete)
-    touch = _blocks(_aio.Table.touch)
-    add = _blocks(_aio.Table.add)
-    list = _iterates(_aio.Table.list)
-    query = _iterates(_aio.Table.query)
-    watch = _blocks(_aio.Table.watch)
+    get = _blocking(_aio.Table.get)
+    wait = _blocking(_aio.Table.wait)
+    put = _blocking(_aio.Table.put)
+    update = _blocking(_aio.Table.update)
+    delete = _blocking(_aio.Table.delete)
+    touch = _blocking(_aio.Table.touch)
+    add = _blocking(_aio.Table.add)
+    list = _blocking_iterator(_aio.Table.list)
+    query = _blocking_iterator(_aio.Table.query)
+    watch = _blocking(_aio.Table.watch)
 
-    def lock(self, key: Key, *, ttl: Duration = "15s", wait: Optional[Duration] = None,
-             value: Any = "", on_lost: Optional[Callable[[], Any]] = None) -> Lock:
+    def lock(
+        self,
+        key: Key,
+        *,
+        ttl: Duration = "15s",
+        wait: Optional[Duration] = None,
+        value: Any = "",
+        on_lost: Optional[Callable[[], Any]] = None,
+    ) -> Lock:
         return self.inner.lock(key, ttl=ttl, wait=wait, value=value, on_lost=on_lost)
 
     lock.__doc__ = _aio.Table.lock.__doc__
 
     def batch(self, *, atomic: bool = False) -> Batch:
-        """Combines operations into one call: table.batch().put("a", 1).delete("b").run(). With
-        atomic=True, either all or none take effect; the items must then have the same
-        partition_key."""
+        """Combines operations into one call: table.batch().put("a", 1).run()
+
+        With atomic=True, either all or none take effect; the items must then have the
+        same partition_key."""
         return Batch(self.inner, atomic)
 
 
 class Batch(_aio.Batch):
     __doc__ = _aio.Batch.__doc__
 
-    def run(self, *, idempotency_key: Optional[str] = None) -> List[Any]:  # type: ignore[override]
+    def run(  # type: ignore[override]
+        self, *, idempotency_key: Optional[str] = None
+    ) -> List[Any]:
         return run(super().run(idempotency_key=idempotency_key))
