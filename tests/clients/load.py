@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Makes calls with a client until SIGTERM. No call may fail, and no write may get lost or count
-twice.
+"""Makes calls with a client until SIGTERM. No call may fail, and no write may get
+lost or count twice.
 
     load.py ENDPOINTS NAME ADAPTER [ARGUMENTS]
 
-Prints the number of successful rounds. After a failed round it says what is wrong and exits with
-1."""
+Prints the number of successful rounds. After a failed round it says what is wrong and
+exits with 1."""
 
 import json
 import signal
@@ -21,7 +21,9 @@ def main():
     endpoints, name, *adapter = sys.argv[1:]
     stopped = []
     signal.signal(signal.SIGTERM, lambda *_: stopped.append(True))
-    client = subprocess.Popen(adapter, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    client = subprocess.Popen(
+        adapter, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    )
     question = {"endpoints": endpoints.split(","), "timeout": TIMEOUT}
     rounds = 0
     while not stopped:
@@ -31,8 +33,10 @@ def main():
             calls += [["add", name], ["put", key, value], ["get", key]]
             want += [rounds * CALLS + i + 1, "*", value]
         watched = f"{name}/watched"
-        calls += [["watch", 1, {"prefix": watched, "do": [["put", watched, value]]}],
-                  ["lock", f"{name}/lock", {"do": [["get", watched]]}]]
+        calls += [
+            ["watch", 1, {"prefix": watched, "do": [["put", watched, value]]}],
+            ["lock", f"{name}/lock", {"do": [["get", watched]]}],
+        ]
         want += [[f"put {watched}"], [value]]
         print(json.dumps(question | {"calls": calls}), file=client.stdin, flush=True)
         question = {}  # keep using the same client

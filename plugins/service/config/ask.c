@@ -193,6 +193,7 @@ static void wait_end(struct config_ask *a)
 {
     const struct kvs_host *host = a->loop->self->host;
 
+    kvs_on_cancel(a->req, NULL, NULL);
     kvs_timer_end(host, &a->timer);
     *a->prev = a->next;
     if (a->next != NULL) {
@@ -236,12 +237,21 @@ static void on_time_over(void *arg)
     answer_nothing(a);
 }
 
+static void on_cancel(void *arg)
+{
+    struct config_ask *a = arg;
+
+    wait_end(a);
+    kvs_no_client(a->req);
+    complete(a);
+}
+
 static void wait_begin(struct config_ask *a, uint64_t until_ns)
 {
     const struct kvs_host *host = a->loop->self->host;
     uint64_t now = kvs_mono_ns(host);
 
-    if (now >= until_ns || a->loop->stopping) {
+    if (now >= until_ns || a->loop->stopping || kvs_canceled(a->req)) {
         answer_nothing(a);
         return;
     }
@@ -252,6 +262,7 @@ static void wait_begin(struct config_ask *a, uint64_t until_ns)
         complete(a);
         return;
     }
+    kvs_on_cancel(a->req, on_cancel, a);
     a->next = a->loop->waiting;
     a->prev = &a->loop->waiting;
     a->loop->waiting = a;

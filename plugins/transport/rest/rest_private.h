@@ -8,7 +8,9 @@
  *   body.c      the body of a request, and refusals
  *   head.c      checks the headers of a request strictly
  *   response.c  the response: headers, body, gzip
+ *   leave.c     notices clients that have left while their request waits
  *   park.c      long polls wait outside libmicrohttpd, which uses a lot of memory per connection
+ *   library.c   what depends on the version of libmicrohttpd
  *   refusal.c   replaces error pages of libmicrohttpd; built as a separate library
  *   peer.c      encoding of calls between servers; client.c makes them, with libcurl (multi.c)
  *   tls.c       certificates, client certificates, renewal
@@ -30,6 +32,7 @@
 #include "../names.h"
 #include "kvs/support.h"
 #include "kvs/transport.h"
+#include "library.h"
 #include "refusal.h"
 
 #define LOOP_MAX    64u
@@ -111,6 +114,7 @@ struct server {
 struct rest {
     const struct kvs_host *host;
     const struct rest_conf *conf;
+    struct library library;
     _Atomic uint32_t draining;
     _Atomic uint32_t open;   /* number of connections on all loops */
     _Atomic uint64_t bodies; /* bytes of request bodies in memory on all loops */
@@ -133,10 +137,6 @@ struct rest {
  * libmicrohttpd asks whether the response is there (exchange.c). Further requests, long polls, and
  * requests with TLS are suspended, which takes three system calls for each request. */
 #define IN_PLACE_MAX 128u
-
-/* A resumed connection needs this many runs of the daemon until libmicrohttpd watches it again: one
- * for the handler, one to send the response and one to complete the request. */
-#define SETTLE_RUNS 3u
 
 #define EXCHANGE_FIRST_SIZE 1600u /* size of the first chunk of a request's arena */
 
@@ -161,7 +161,11 @@ struct exchange {
     /* Refused by routing, or because it is too large: respond without dispatching it. */
     uint32_t refused;
     uint32_t dispatched, done, waiting, suspended, in_place;
-    uint32_t rests;   /* a long poll; stored here, because its service may be changing `req` */
+    uint32_t rests;    /* a long poll; stored here, because its service may be changing `req` */
+    uint32_t was_open; /* the client was seen to keep its side open while the request waited */
+    /* How long the service may take for the response, or for a piece of it; UINT64_MAX:
+     * unlimited. */
+    uint64_t answer_ms;
     uint32_t late;    /* status for a request that timed out, or whose token was revoked */
     uint32_t aborted; /* the server stops, so there will be no response */
     uint32_t gone; /* the connection has ended, so the exchange is freed when the service is done */
@@ -186,8 +190,8 @@ void exchange_suspend_waiting(struct server *s);
 /* Responds with this status, without waiting for the service any longer. */
 void exchange_late(struct exchange *x, uint32_t status);
 void exchange_abort(struct exchange *x); /* called at stop; releases a suspended connection */
-/* Suspends the connection after this run of the daemon, because it has nothing to do until the
- * service is done. */
+/* Suspends the connection, at the latest after this run of the daemon, because it has nothing to do
+ * until the service is done. */
 void exchange_wait(struct exchange *x);
 /* Lets the service continue after a piece of the body was read, or a piece of the response sent. */
 void exchange_next(struct exchange *x);
@@ -232,7 +236,8 @@ void server_count(struct server *s, int more);
 
 /* ---- head.c ---------------------------------------------------------------------------------- */
 
-#define LENGTH_NONE UINT64_MAX
+#define LENGTH_NONE             UINT64_MAX
+#define HEAD_FAULT_REQUEST_LINE "the request line is not 'METHOD TARGET HTTP/1.1'"
 
 /* Checks the headers. Returns NULL, or why they must not be trusted. Sets length, chunked, expects
  * and head_size. */
@@ -257,6 +262,17 @@ void response_head(struct exchange *x, int closes, struct kvs_buf *b);
 /* Writes a 401 or 504 as text. Does not use x->req.response or the arena of the request, because
  * the service may still be writing to them. */
 void response_late(struct exchange *x, struct kvs_buf *b);
+
+/* ---- leave.c --------------------------------------------------------------------------------- */
+
+enum client_state {
+    CLIENT_OPEN,
+    CLIENT_ENDED, /* it sends no more, but may still read */
+    CLIENT_GONE,
+};
+enum client_state client_state_of(int fd);
+/* Whether nobody waits for the response to c->active any more. */
+int client_has_left(struct connection *c);
 
 /* ---- park.c ---------------------------------------------------------------------------------- */
 
@@ -297,6 +313,8 @@ struct client *client_new(struct rest *rest);
 void client_free(struct client *c);
 /* See host->call. Returns KVS_EINVAL if the address of the peer is too long. */
 int client_call(struct client *c, struct kvs_call *call, struct kvs_error *err);
+/* See call_cancel in kvs/transport.h. */
+int client_cancel(struct client *c, const struct kvs_call *call);
 /* Ends the calls to this peer. */
 void client_hang_up(struct client *c, const char *peer);
 

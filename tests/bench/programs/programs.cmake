@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: MIT
-pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
-pkg_check_modules(MHD REQUIRED IMPORTED_TARGET libmicrohttpd)
-pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
-
+#
 #   bench_program(NAME [SOURCES file ...] LINK library ...)
 function(bench_program name)
   cmake_parse_arguments(B "" "" "SOURCES;LINK" ${ARGN})
@@ -31,6 +28,3 @@ if(TARGET consensus-raft-objects)
     LINK consensus-raft-objects kvs::sdk)
   target_include_directories(bench_raft PRIVATE ${CMAKE_SOURCE_DIR}/plugins/consensus/raft)
 endif()
-kvs_plugin(KIND service NAME journal-load SOURCES ${KVS_AREA_DIR}/journal_load.c NO_INSTALL
-  OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests/journal)
-target_compile_definitions(service-journal-load-objects PRIVATE _POSIX_C_SOURCE=200809L)

@@ -173,6 +173,22 @@ static void come_again(void *arg)
     world_after(t->world, AGAIN_MS * MS, come_again, arg);
 }
 
+/* Changes a replication factor, or balances the servers. */
+static void grow(const struct trouble *t)
+{
+    struct act *a;
+
+    if (t->amount % 3 == 0) {
+        act_ask(act_new(t->world, "cluster.balance", "dry_run", "false"));
+        return;
+    }
+    a = act_new(t->world, "tables.alter", "table", t->amount % 3 == 1 ? "hash" : "tree");
+    (void)snprintf(a->text, sizeof a->text, "{\"replication_factor\":%u}",
+                   t->no_loss ? 1 + t->amount / 3 % 4 : 2 + t->amount / 3 % 3);
+    a->body = a->text;
+    act_ask(a);
+}
+
 void operator_begin(struct trouble *t)
 {
     static const char *const TIMES[] = {
@@ -192,6 +208,9 @@ void operator_begin(struct trouble *t)
     case TROUBLE_MOVE:
         move(w, t->amount % 2 == 0 ? "tree" : "hash", t->amount / 2 % 2, t->node, replicas_of(t));
         break;
+    case TROUBLE_GROW:
+        grow(t);
+        break;
     case TROUBLE_MIN_ISR:
         change_min_isr(w, t->amount % 2 == 0 ? "tree" : "hash",
                        t->no_loss ? 1 + t->amount / 2 % 3 : 2 + t->amount / 2 % 2);
@@ -203,6 +222,7 @@ void operator_begin(struct trouble *t)
         cancel_jobs(w);
         break;
     case TROUBLE_REMOVE:
+    case TROUBLE_DEAF:
         act_ask(act_new(w, "nodes.remove", "id", w->nodes[t->node].id));
         come_again(t);
         break;
@@ -216,7 +236,7 @@ void operator_end(struct trouble *t)
     if (t->kind == TROUBLE_TIMES) {
         change_times(t->world, "{\"heartbeat_interval\":null,\"lease\":null,"
                                "\"session_timeout\":null,\"replica_lag_time_max\":null}");
-    } else if (t->kind == TROUBLE_REMOVE) {
+    } else if (t->kind == TROUBLE_REMOVE || t->kind == TROUBLE_DEAF) {
         cancel_jobs(t->world); /* it might wait forever */
     } else {
         act_ask(act_new(t->world, "nodes.undrain", "id", t->world->nodes[t->node].id));

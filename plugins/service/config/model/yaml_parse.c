@@ -65,7 +65,8 @@ static int take_scalar(struct parse *p, struct node *n, struct fy_token *token)
     const struct fy_mark *mark = token == NULL ? NULL : fy_token_start_mark(token);
 
     n->kind = style == FYSS_PLAIN ? NODE_WORD : NODE_TEXT;
-    if (mark == NULL) {
+    /* Since 0.8, libfyaml has an empty token for a missing value. */
+    if (mark == NULL || (style == FYSS_PLAIN && fy_token_get_text_length(token) == 0)) {
         return keep(p, token_text(token), &n->text);
     }
     locate(p, n, token, style == FYSS_SINGLE_QUOTED || style == FYSS_DOUBLE_QUOTED);

@@ -13,7 +13,7 @@
  *
  * Terms. A node is a storage server, a member is a metadata server. ISR: the in-sync replicas of a
  * partition. ELR: the eligible leader replicas, which left the ISR but still have all committed
- * records (R6). R1 to R16 are the rules of replication; see storage/replication.md.
+ * records (R6). R1 to R17 are the rules of replication; see storage/replication.md.
  *
  * Tables and indexes have ids that are never reused. A partition refers to its replicas by node
  * slot, the index in `nodes`; a slot is not reused while a partition may refer to it.
@@ -50,15 +50,30 @@
 
 /* The level of the commands that this release supports. It rises when there are new commands, or
  * commands with new fields; OPS in state.c has the level of each command. Release ba76ec6 had level
- * 1. A command is refused until every voter has reported a level that includes it, because a voter
- * that does not know the command would ignore it. */
-#define META_LEVEL 2u
+ * 1, and 92cb9301 level 2. A command is refused until every voter has reported a level that
+ * includes it, because a voter that does not know the command would ignore it.
+ *
+ * From level 3 on, each command also carries the level of the voters, as "rules". It selects the
+ * rules by which the command is applied, so that the log of an earlier release keeps its effect. */
+#define META_LEVEL 3u
+/* From this level on, leader epochs follow the clock (R17), every move that drops a replica ends
+ * with move.finish (R14), and moves find another server if theirs is lost (R12). The
+ * replication factor can change, and nodes can be balanced. */
+#define META_LEVEL_EDGES 3u
+
+/* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since
+ * 2026. In 2058, or with a clock that is far ahead, it stops, and leaves room for counting
+ * elections. */
+#define EPOCH_TICK_MS 250u
+uint32_t epoch_of_time(uint64_t unix_ms);
+#define EPOCH_FIRST_MAX 4000000000u /* the highest result, and the highest `first_epoch` */
 
 enum meta_node_state { NODE_ACTIVE = 0, NODE_FENCED = 1, NODE_DRAINING = 2, NODE_REMOVED = 3 };
 
 /* Requested by an operator or a removal; survives a restart of the node. */
 #define DRAIN_OPERATOR 1u
 #define DRAIN_SHUTDOWN 2u /* R13: its process is about to exit */
+#define DRAIN_DISK     4u /* with DRAIN_SHUTDOWN: it stays, but its disk is full or hangs */
 
 struct meta_endpoint {
     char url[128];
@@ -117,7 +132,7 @@ struct meta_partition {
     uint32_t partition_epoch;
     uint32_t unclean; /* number of unclean elections so far; each may have lost data */
     uint8_t replica_count, isr_count, elr_count, last_known_count, target_count, adding_count;
-    uint8_t handed; /* R14: a leader that is being removed has handed over; see move_settle */
+    uint8_t handed; /* R14: a replica that is being removed may have led; see move_settle */
     uint8_t reserved;
     uint16_t replicas[META_SLOT_MAX]; /* in order; the first is the preferred leader */
     uint16_t isr[META_SLOT_MAX];      /* sorted as in replicas, like elr and last_known */
@@ -128,7 +143,19 @@ struct meta_partition {
 
 KVS_STATIC_ASSERT(sizeof(struct meta_partition) == 144, "compared with memcmp: no padding");
 
-enum meta_job_kind { JOB_DRAIN = 0, JOB_REMOVE = 1, JOB_REASSIGN = 2 };
+/* The number of replicas after a running move. */
+static inline uint8_t state_final_count(const struct meta_partition *p)
+{
+    return p->target_count > 0 ? p->target_count : p->replica_count;
+}
+
+enum meta_job_kind {
+    JOB_DRAIN = 0,
+    JOB_REMOVE = 1,
+    JOB_REASSIGN = 2,
+    JOB_REPLICATE = 3,
+    JOB_BALANCE = 4,
+};
 enum meta_job_state { JOB_RUNNING = 0, JOB_DONE = 1, JOB_FAILED = 2, JOB_CANCELED = 3 };
 
 /* Work that takes many commands. The state machine advances it after each command (jobs.c), so all
@@ -136,10 +163,14 @@ enum meta_job_state { JOB_RUNNING = 0, JOB_DONE = 1, JOB_FAILED = 2, JOB_CANCELE
 struct meta_job {
     uint64_t id; /* also the log index of the command */
     uint64_t created_at, finished_at;
-    uint32_t kind;                /* enum meta_job_kind */
-    uint32_t state;               /* enum meta_job_state */
-    uint32_t total;               /* how much had to be moved at the start */
-    uint32_t table, partition;    /* JOB_REASSIGN */
+    uint32_t kind;  /* enum meta_job_kind */
+    uint32_t state; /* enum meta_job_state */
+    uint32_t total; /* how much had to be moved at the start */
+    uint32_t table; /* JOB_REASSIGN, JOB_REPLICATE */
+    union {
+        uint32_t partition; /* JOB_REASSIGN */
+        uint32_t min_isr;   /* JOB_REPLICATE: of the table at the end */
+    };
     uint32_t begun;               /* JOB_REASSIGN: the move has started */
     char node[META_NODE_ID_SIZE]; /* JOB_DRAIN, JOB_REMOVE */
     uint16_t target[META_SLOT_MAX];
@@ -180,8 +211,9 @@ struct meta_state {
     uint32_t node_cap, table_cap;
     uint32_t member_count, job_count;
     uint32_t jobs_running;
-    /* The highest leader epoch of any dropped table. New tables begin above it, so an item version,
-     * <leader epoch>-<offset>, never occurs again in a table of the same name. */
+    /* The highest leader epoch of any table that was dropped, or may have been lost (R17). New
+     * tables begin above it, so an item version, <leader epoch>-<offset>, never occurs again in a
+     * table of the same name. */
     uint32_t dropped_epoch;
     uint64_t unclean_elections;          /* of all tables, including dropped ones (R7) */
     struct meta_node *nodes;             /* by slot */
@@ -269,6 +301,26 @@ int state_move_waits(const struct meta_table *t, const struct meta_partition *p)
 /* How much a running job still has to move. */
 uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job);
 int state_slot_in(const uint16_t *list, uint8_t count, uint32_t slot);
+
+/* ---- plans (spread.c, growth.c) -------------------------------------------------------------- */
+
+/* New replicas for a partition, with the preferred leader first. */
+struct meta_change {
+    struct meta_table *table;
+    uint32_t partition;
+    uint8_t count;
+    uint16_t target[META_SLOT_MAX];
+};
+
+/* Returns nonzero to end the plan. It may start the move. */
+typedef int meta_change_fn(void *arg, const struct meta_change *change);
+/* Calls fn for each partition of the table with this id that can get `factor` replicas now. If both
+ * are 0, calls it for each partition of any table whose move makes the nodes more even. */
+void state_plan(const struct meta_state *s, uint32_t table, uint32_t factor, meta_change_fn *fn,
+                void *arg);
+/* The running JOB_REPLICATE of the table with this id or, for 0, the running JOB_BALANCE; or
+ * NULL. */
+struct meta_job *state_growth_running(const struct meta_state *s, uint32_t table);
 
 /* ---- changes of the ISR (alter.c) ------------------------------------------------------------ */
 

@@ -69,6 +69,22 @@ static void hang_up_fenced(const struct loop *l, const struct map *former)
     }
 }
 
+/* R14: a replica stays in the ISR at least this long, which is longer than its lease. */
+static uint64_t patience_ns(const struct cluster_settings *c)
+{
+    return (c->lag_ms < c->session_ms ? c->lag_ms : c->session_ms) * 1000000u;
+}
+
+static void note_settings(struct loop *l, const struct map *former)
+{
+    uint64_t until = kvs_mono_ns(l->svc->host) + patience_ns(&former->settings);
+
+    if (patience_ns(&l->map->settings) < patience_ns(&former->settings) &&
+        until > l->former_leases_ns) {
+        l->former_leases_ns = until;
+    }
+}
+
 static void adopt(struct kvs_task *task)
 {
     struct adoption *a = KVS_CONTAINER_OF(task, struct adoption, task);
@@ -78,7 +94,9 @@ static void adopt(struct kvs_task *task)
 
     l->map = a->map == NULL ? l->map : a->map;
     l->node_epoch = a->node_epoch;
+    l->has_joined |= (uint32_t)map_has_session(l->map, l->node_epoch);
     if (former != NULL) {
+        note_settings(l, former);
         leave_missing(l, former);
     } else if (a->map != NULL) {
         leave_orphans(l);
@@ -116,6 +134,14 @@ static void adoption_post(struct storage *s, uint32_t loop, struct map *m)
     kvs_post(s->host, loop, &a->task);
 }
 
+/* The server is ready once its loops have been sent a map that lets them lead. */
+static void ready_if_joined(const struct storage *s)
+{
+    if (map_has_session(s->newest, s->node_epoch)) {
+        s->host->ready_set(s->host->ctx, "data", 1, "");
+    }
+}
+
 /* Posts a new map to all loops. Its partitions exist and contain their data. */
 static void map_publish(struct storage *s, struct map *m)
 {
@@ -129,6 +155,7 @@ static void map_publish(struct storage *s, struct map *m)
     map_release(s, s->newest);
     s->newest = m;
     session_settings(s);
+    ready_if_joined(s);
 }
 
 /* Frees the parts that fill_parts has created; no loop knows them yet. */
@@ -333,10 +360,10 @@ static void on_recovered(struct storage *s, struct map *m)
 
 void map_registered(struct storage *s)
 {
-    s->host->ready_set(s->host->ctx, "data", 1, "");
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
         adoption_post(s, i, NULL);
     }
+    ready_if_joined(s);
     map_refresh(s);
     watch(s);
 }

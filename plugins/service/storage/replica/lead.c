@@ -49,6 +49,9 @@ void lead_advance(struct part *part)
         partition_hw_set(part->partition, hw); /* R1 */
         fetch_hw_moved(&part->svc->loops[part->loop]);
     }
+    if (partition_knows_committed(part->partition)) {
+        part->stale = 0;
+    }
 }
 
 int lead_lease(const struct part *part)
@@ -393,6 +396,9 @@ void lead_upkeep(struct part *part, uint64_t now_ns)
     }
     if (partition_failed(part->partition)) {
         return; /* its journal has failed: the followers stay in the ISR, so one can take over */
+    }
+    if (now_ns < part->svc->loops[part->loop].former_leases_ns) {
+        return;
     }
     for (uint32_t i = 0; i < lead->count; i++) {
         struct replica *r = &lead->replicas[i];
