@@ -39,6 +39,7 @@ struct placement {
 /* Cluster settings for storage servers. Changes apply without a restart. */
 struct cluster_settings {
     uint64_t heartbeat_ms; /* heartbeat_interval */
+    uint64_t lease_ms;     /* lease (R14) */
     uint64_t lag_ms;       /* replica_lag_time_max (R3) */
     /* session_timeout: how long a follower may be silent before it leaves the ISR (R3). */
     uint64_t session_ms;

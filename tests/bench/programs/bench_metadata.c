@@ -97,7 +97,7 @@ static json_int_t epoch_of(struct bench *b, uint64_t i)
 
 static void setup(struct bench *b)
 {
-    static const uint64_t CONF[1] = {600000};
+    static const uint64_t CONF[4] = {600000};
     struct kvs_error err;
     char body[200];
 

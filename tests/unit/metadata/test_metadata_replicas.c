@@ -18,6 +18,7 @@
 struct conf {
     uint64_t session_timeout_ms;
     const char *cluster_name;
+    struct kvs_str_list join;
 };
 
 /* How the node at "http://ID:1" answers a call. */
@@ -43,7 +44,7 @@ struct world {
 
 const struct kvs_plugin *kvs_plugin_entry(void);
 
-static const struct conf CONF = {3000, "test"};
+static const struct conf CONF = {3000, "test", {0}};
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
 

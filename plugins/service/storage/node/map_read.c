@@ -12,6 +12,7 @@
 
 /* Defaults for settings that the map does not have. */
 #define HEARTBEAT_MS          500u
+#define LEASE_MS 2000u
 #define LAG_MS                10000u
 #define SESSION_MS            3000u
 #define MOVE_BYTES_PER_SECOND (64u << 20)
@@ -52,6 +53,7 @@ static uint64_t setting_at(const json_t *settings, const char *name, uint64_t fa
 static void read_settings(struct map *m, const json_t *o)
 {
     m->settings.heartbeat_ms = setting_at(o, "heartbeat_interval", HEARTBEAT_MS);
+    m->settings.lease_ms = setting_at(o, "lease", LEASE_MS);
     m->settings.lag_ms = setting_at(o, "replica_lag_time_max", LAG_MS);
     m->settings.session_ms = setting_at(o, "session_timeout", SESSION_MS);
     m->settings.move_bytes_per_second =

@@ -69,18 +69,15 @@ static void hang_up_fenced(const struct loop *l, const struct map *former)
     }
 }
 
-/* R14: a replica stays in the ISR at least this long, which is longer than its lease. */
-static uint64_t patience_ns(const struct cluster_settings *c)
-{
-    return (c->lag_ms < c->session_ms ? c->lag_ms : c->session_ms) * 1000000u;
-}
-
+/* R14: a silent replica stays in the ISR for longer than a lease, but a former leader may still have
+ * a lease of the former settings. */
 static void note_settings(struct loop *l, const struct map *former)
 {
-    uint64_t until = kvs_mono_ns(l->svc->host) + patience_ns(&former->settings);
+    const struct cluster_settings *was = &former->settings;
+    uint64_t until =
+        kvs_mono_ns(l->svc->host) + (was->lease_ms + 2 * was->heartbeat_ms) * 1000000u;
 
-    if (patience_ns(&l->map->settings) < patience_ns(&former->settings) &&
-        until > l->former_leases_ns) {
+    if (l->map->settings.lease_ms < was->lease_ms && until > l->former_leases_ns) {
         l->former_leases_ns = until;
     }
 }
