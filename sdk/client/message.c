@@ -244,16 +244,6 @@ uint64_t message_id(struct kvs_slice message)
     return field_of(message, ID).v;
 }
 
-/* Stores the body of a response in the call. */
-static void read_body(struct call *call, struct kvs_slice bytes)
-{
-    call->too_big = bytes.len > call->client->conf.answer_bytes_max;
-    if (!call->too_big) {
-        kvs_buf_append(&call->record->body, bytes.ptr, bytes.len);
-        call->no_memory |= call->record->body.failed != 0;
-    }
-}
-
 int message_read(struct call *call, struct kvs_slice message)
 {
     struct record *rec = call->record;
@@ -291,7 +281,7 @@ int message_read(struct call *call, struct kvs_slice message)
             break;
         case PROBLEM:
         case VALUE:
-            read_body(call, f.bytes);
+            (void)reply_body(call, f.bytes.ptr, f.bytes.len); /* the call has the reason */
             break;
         default:
             break;

@@ -80,7 +80,7 @@ void reply_header(struct call *call, struct kvs_slice name, struct kvs_slice v)
         uint64_t n;
 
         if (kvs_u64_parse(v, &n) == 0 && n <= call->client->conf.answer_bytes_max) {
-            (void)kvs_buf_reserve(&call->record->body, n); /* reply_body notices if this fails */
+            (void)kvs_buf_reserve(&call->record->body, n + 1); /* reply_body notices a failure */
         }
     }
 }
@@ -93,8 +93,9 @@ int reply_body(struct call *call, const char *data, size_t n)
         call->too_big = 1;
         return -1;
     }
+    (void)kvs_buf_reserve(body, n + 1); /* for the NUL that follows the body of a result */
     kvs_buf_append(body, data, n);
-    call->no_memory = body->failed != 0;
+    call->no_memory |= body->failed != 0;
     return body->failed ? -1 : 0;
 }
 
