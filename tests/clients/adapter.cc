@@ -106,6 +106,13 @@ json_t *run(kvs_client *c, const json_t *words)
         o.content_type = "text/plain";
         return json_string(table.put(key, text(operand), o).c_str());
     }
+    if (name == "update") {
+        const auto append = [&](const std::optional<kvs::item> &old) {
+            return (old ? old->value : "") + text(operand);
+        };
+
+        return json_string(table.update(key, append, o)->c_str());
+    }
     if (name == "delete") {
         return json_boolean(table.erase(key, o));
     }

@@ -25,6 +25,7 @@
 #include <chrono>
 #include <cstdint>
 #include <deque>
+#include <exception>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -356,14 +357,8 @@ class table
     {
         const std::string apart = o.partition_key;
         const result r = found(run({KVS_OP_GET, key, {}, std::move(o)}));
-        std::optional<item> out;
 
-        if (r) {
-            out = item_of(r->item);
-            out->key = key;
-            out->partition_key = apart.empty() ? out->key : apart;
-        }
-        return out;
+        return item_at(r ? &r->item : nullptr, key, apart);
     }
     // Returns the version.
     std::string put(std::string_view key, std::string_view value, options o = {}) const
@@ -373,32 +368,39 @@ class table
     // Changes an item that others may change at the same time, and returns the new value. `change`
     // gets what get() returns, and returns the new value, or nothing to leave the item as it is. It
     // is called again if the item has changed in the meantime. If the item keeps changing until the
-    // timeout of a call has passed, throws an error with the code KVS_EPRECONDITION.
+    // timeout of a call has passed, throws an error with the code KVS_EPRECONDITION. The item
+    // keeps its content type, index entries and deadline; see kvs_item_update.
     template <typename Change>
     std::optional<std::string> update(std::string_view key, Change change, options o = {}) const
     {
-        using clock = std::chrono::steady_clock;
-        const auto limit = o.timeout.count() == 0 ? timeout_ : o.timeout;
-        const auto start = clock::now();
-        options where;
+        std::optional<std::string> value;
+        std::exception_ptr thrown; // must not pass through the C library
+        const std::string apart = o.partition_key;
+        auto step = [&](const kvs_item *now, bytes *ret_value) noexcept {
+            try {
+                const std::optional<item> old = item_at(now, key, apart);
 
-        where.partition_key = o.partition_key;
-        where.timeout = o.timeout;
-        for (;;) {
-            const std::optional<item> old = get(key, where);
-            const std::optional<std::string> value = change(old);
+                value = change(old);
+            } catch (...) {
+                thrown = std::current_exception();
+                value.reset();
+            }
+            *ret_value = value ? slice(*value) : bytes{};
+            return value ? 1 : 0;
+        };
+        const kvs_update_fn call = [](void *arg, const kvs_item *now, bytes *ret_value) {
+            return (*static_cast<decltype(step) *>(arg))(now, ret_value);
+        };
+        kvs_result *r;
 
-            if (!value) {
-                return value;
-            }
-            o.if_absent = !old;
-            o.if_version = old ? old->version : "";
-            result r = run({KVS_OP_PUT, key, *value, o});
-            if (r->code != KVS_EPRECONDITION || clock::now() - start >= limit) {
-                (void)checked(std::move(r));
-                return value;
-            }
+        o.timeout = o.timeout.count() == 0 ? timeout_ : o.timeout;
+        operation put(KVS_OP_PUT, key, {}, std::move(o));
+        (void)kvs_item_update(c_, name_.c_str(), &put.get(), call, &step, &r);
+        (void)checked(result(r));
+        if (thrown) {
+            std::rethrow_exception(thrown);
         }
+        return value;
     }
     // Returns whether the item existed.
     bool erase(std::string_view key, options o = {}) const
@@ -496,6 +498,19 @@ class table
         const bool is_missing = r->code == KVS_ENOTFOUND && text(r->problem) == "not_found";
 
         return is_missing ? std::move(r) : checked(std::move(r));
+    }
+    // The response for a single item does not repeat its keys.
+    static std::optional<item> item_at(const kvs_item *i, std::string_view key,
+                                       const std::string &partition_key)
+    {
+        std::optional<item> out;
+
+        if (i != nullptr) {
+            out = item_of(*i);
+            out->key = key;
+            out->partition_key = partition_key.empty() ? out->key : partition_key;
+        }
+        return out;
     }
     std::int64_t current(std::string_view key, const options &o) const
     {
