@@ -18,7 +18,7 @@ from released import Server, differences, fail
 VOLATILE = set("""instance created_at cluster_id seed expires_at registered_at heard_ms_ago incarnation
     node_epoch endpoints version retry_after_ms path abi help detail title summary now started_at term
     next build id origin memory_bytes last_index commit_index applied_index match_index map_version
-    next_table_id port at""".split())
+    feature_level next_table_id port at""".split())
 HEADERS_LEFT_OUT = {"date", "content-length", "etag", "kvs-next", "kvs-partition", "kvs-request-id",
                     "kvs-expires-at", "kvs-map-version"}
 

@@ -52,8 +52,7 @@ void metadata_failed(struct metadata *self, struct kvs_request *req, int rc)
 static const char *limit_of(const struct kvs_request *req)
 {
     static const char *const LIMITS[][2] = {
-        {"tables.create", "the cluster has table_count_max tables: delete one, or raise that "
-                          "setting with PATCH /v1/configuration"},
+        {"tables.create", "the cluster has reached its limit; see GET /v1/configuration"},
         {"tokens.create", "the tokens of the cluster fill their 64 KiB: delete some"},
         {"nodes.register", "a cluster has at most 1,024 storage servers: remove some"},
         {"quorum.endpoints", "a cluster has at most 16 metadata servers: remove some"},

@@ -36,7 +36,7 @@ NEEDS = {
         POST /v1/nodes/{id}/drain, POST /v1/nodes/{id}/undrain, POST /v1/nodes/{id}/snapshot,
         POST /v1/tables/{table}/partitions/{partition}/reassign, POST /v1/tables/{table}/elect-preferred,
         POST /v1/jobs/{id}/cancel, POST /v1/tables/{table}/backup, DELETE /v1/tables/{table}/backup, POST /v1/restore,
-        POST /v1/config/refresh, POST /v1/config/validate, POST /monitor""",
+        POST /v1/cluster/balance, POST /v1/config/refresh, POST /v1/config/validate, POST /monitor""",
     "admin": """
         DELETE /v1/nodes/{id}, PATCH /v1/configuration, POST /v1/quorum/members, DELETE /v1/quorum/members/{id},
         POST /v1/tables/{table}/partitions/{partition}/elect-unclean, POST /v1/quorum/transfer,
