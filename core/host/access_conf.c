@@ -310,7 +310,7 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
     }
     if (conf->cluster_secret_file != NULL && conf->cluster_secret_file[0] != '\0') {
         read_secrets(c, conf->cluster_secret_file, a);
-    } else if (a->has_tokens && is_local()) {
+    } else if (conf->tokens_file != NULL && a->has_tokens && is_local()) {
         read_local_secret(c, conf->tokens_file, a);
     }
     for (uint32_t i = 0; i < kvs__instance_count(); i++) {

@@ -69,8 +69,8 @@ static void hang_up_fenced(const struct loop *l, const struct map *former)
     }
 }
 
-/* R14: a silent replica stays in the ISR for longer than a lease, but a former leader may still have
- * a lease of the former settings. */
+/* R14: a silent replica stays in the ISR for longer than a lease, but a former leader may still
+ * have a lease of the former settings. */
 static void note_settings(struct loop *l, const struct map *former)
 {
     const struct cluster_settings *was = &former->settings;
