@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# Runs the commands in sdk/examples/recipes.md.
+# Runs the commands in sdk/manual/recipes.md.
 #
 #   recipes.sh SOURCE_DIR BUILD_DIR
 set -euo pipefail
@@ -18,12 +18,12 @@ trap 'kill -KILL $copy 2>/dev/null || true; cleanup' EXIT
 export COPY
 data=$work/here
 server_start
-export KVS_ENDPOINTS=$url
-awk -v to="$work/block" '/^```/ { n++; next } n % 2 { print > (to (n + 1) / 2) }' "$source_dir/sdk/examples/recipes.md"
+export KVS_ENDPOINTS=$url URL=$url
+awk -v to="$work/block" '/^```/ { n++; next } n % 2 { print > (to (n + 1) / 2) }' "$source_dir/sdk/manual/recipes.md"
 
 # Changes of all kinds after the recipe that copies a table, some of them while the copying process is stopped.
-tail -n 1 block6 >copy.start
-cat >>block6 <<'END'
+tail -n 1 block8 >copy.start
+cat >>block8 <<'END'
 carts() { kvsctl export carts "$@" | jq -cS 'del(.version)'; }
 same() { [ "$(carts)" = "$(carts --endpoint "$COPY")" ] && [ "$(carts | jq -r '.key // .key_base64' | xargs)" = "$1" ]; }
 await() { for _ in $(seq 400); do ! same "$1" || return; sleep 0.05; done; }
@@ -46,12 +46,14 @@ END
 
 # The condition that must become true after the commands of each recipe.
 shown=(
-    [1]='[ "$(tail -n 1 flags.log)" = "checkout is new" ]'
-    [2]='[ "$(sort jobs.log)" = "$(printf "%s is done\n" cat dog fox)" ]'
-    [3]='[ "$(sort leader.log)" = "$(printf "%s leads\n" a b)" ]'
-    [4]='[ "$(price tea)" = 4 ]'
-    [5]='[ "$(present | jq -c .)" = "{\"fox\":\"blue\"}" ]'
-    [6]='same "bob cleo eve gus aP8="'
+    [1]='grep -q ann out && [ -z "$(kvsctl items list sessions)" ]'
+    [2]='[ "$(render() { :; }; page index)" = "the page index" ]'
+    [3]='grep -q welcome out && ! allowed ann 1'
+    [4]='[ "$(tail -n 1 flags.log)" = "checkout is new" ]'
+    [5]='[ "$(sort jobs.log)" = "$(printf "%s is done\n" cat dog fox)" ]'
+    [6]='[ "$(sort leader.log)" = "$(printf "%s leads\n" a b)" ]'
+    [7]='[ "$(present | jq -c .)" = "{\"fox\":\"blue\"}" ]'
+    [8]='same "bob cleo eve gus aP8="'
 )
 [ ! -e "block$((${#shown[@]} + 1))" ] || fail "there are more recipes than this test knows"
 for n in "${!shown[@]}"; do

@@ -1,0 +1,4 @@
+# SPDX-License-Identifier: MIT
+# The manual, sdk/manual: its commands work, and its reference pages are current.
+kvs_scripts(pages.sh reference.py links.py)
+kvs_scripts(cluster.sh ALONE LABELS long) # four servers and their clocks

@@ -1,0 +1,210 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""The reference pages of the manual are current.
+
+sdk/manual/api.md is generated from /openapi.json of a standalone server, on which its examples also run. errors.md
+has the codes of kvs/method.h, and limits.md names only settings that exist.
+
+    reference.py SOURCE_DIR BUILD_DIR [--write]      --write: generate api.md again
+"""
+import contextlib
+import difflib
+import json
+import re
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+Json = dict[str, Any]
+
+INTRO = """\
+# HTTP API
+
+<!-- Generated from the method tables: tests/integration/manual/reference.py SOURCE_DIR BUILD_DIR --write -->
+
+These are the methods of a standalone server, or of a cluster. `GET /openapi.json` describes those of one server in OpenAPI 3.1,
+with the schemas of all responses. The examples use [`$URL`](README.md), and this table:
+
+```sh
+curl "$URL/v1/tables" --json '{"name": "notes", "indexes": [{"name": "color", "path": "/color"}]}'
+```
+
+With tokens, send `Authorization: Bearer TOKEN`. Every path that supports GET also supports HEAD. Write durations as `500ms`, `30s`,
+`5m`, `24h` or `7d`. Any method can also respond with an [error](errors.md). A `*` marks what is required.
+"""
+
+SECTIONS = {
+    "Items": ["items"],
+    "Tables and backups": ["tables", "backup"],
+    "The cluster": ["cluster", "metadata", "events", "outages", "configuration", "tokens"],
+    "Servers, partitions and jobs": ["nodes", "partitions", "jobs", "quorum"],
+    "One server": ["host"],
+}
+PATH_VALUES = {"table": "notes", "key": "fox", "index": "color", "partition": "0", "name": "shop", "id": "kvs-2"}
+
+# What an example needs beyond its path: a query, and options of curl.
+EXAMPLES = {
+    "items.put": ("?ttl=1h", """--json '{"color": "red"}'"""),
+    "items.list": ("?prefix=f&limit=10", ""),
+    "items.query": ("?eq=red", ""),
+    "items.batch": ("", """--json '[{"op": "put", "key": "owl", "value": "grey"}, {"op": "get", "key": "owl"}]'"""),
+    "items.changes": ("?after=start", ""),
+    "tables.create": ("", """--json '{"name": "carts", "ttl": "24h"}'"""),
+    "tables.alter": ("", """--json '{"ttl": "7d"}'"""),
+    "tables.restore": ("?table=notes-2", "--data-binary @notes.backup"),
+    "backup.begin": ("", "--fail -o notes.backup"),
+    "backup.page": ("?partition=0&cursor=$CURSOR", ""),
+    "backup.stop": ("?partition=1&cursor=$CURSOR", ""),
+    "configuration.set": ("", """--json '{"default_partitions": 16}'"""),
+    "tokens.create": ("", """--json '{"name": "shop", "role": "writer"}'"""),
+    "partitions.reassign": ("", """--json '{"replicas": ["kvs-2"]}'"""),
+    "partitions.elect_unclean": ("", """--json '{"accept_data_loss": true}'"""),
+    "quorum.add": ("", """--json '{"id": "kvs-2", "address": "kvs-2:9310"}'"""),
+    "quorum.transfer": ("", """--json '{"id": "kvs-2"}'"""),
+    "host.history": ("?from=$(date -d '1 hour ago' +%s000)&to=$(date +%s000)", ""),
+}
+# These examples need a second server, a job or tokens. Here they only have to be understood.
+NEED_MORE = ("nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop")
+RUN_LAST = ["tables.restore", "tables.drop"]
+
+
+def methods(api: Json) -> list[Json]:
+    found = [dict(method, verb=verb.upper(), path=path)
+             for path, verbs in api["paths"].items() for verb, method in verbs.items()]
+    order = sum(SECTIONS.values(), [])
+    return sorted(found, key=lambda method: order.index(method["tags"][0]))
+
+
+def example(method: Json) -> str:
+    name = method["operationId"]
+    query, options = EXAMPLES.get(name, ("", ""))
+    path = method["path"].format(**PATH_VALUES | ({"id": "1"} if name.startswith("jobs.") else {}))
+    verb = "" if method["verb"] == "GET" else f"-X {method['verb']} "
+    return f'curl {verb}"$URL{path}{query}" {options}'.strip()
+
+
+def kind(schema: Json) -> str:
+    if "enum" in schema:
+        text = ", ".join(f"`{json.dumps(value).strip(chr(34))}`" for value in schema["enum"])
+    elif "ms|s|m" in schema.get("pattern", ""):
+        text = "duration"
+    else:
+        types = schema.get("type", "object")
+        text = types if isinstance(types, str) else " or ".join(types)
+        if schema.get("maximum", 2**53) < 2**53:
+            text += f" {schema.get('minimum', 0)} to {schema['maximum']}"
+        if "maxLength" in schema:
+            text += f", up to {schema['maxLength']} bytes"
+    if "default" in schema:
+        text += f"; default `{json.dumps(schema['default']).strip(chr(34))}`"
+    return text
+
+
+def row(name: str, required: bool, place: str, schema: Json, meaning: str) -> str:
+    meaning = meaning.replace("|", r"\|").replace("*", r"\*")
+    return f"| `{name}`{'*' if required else ''} | {place} | {kind(schema)} | {meaning} |"
+
+
+def inputs(api: Json, method: Json) -> Iterator[str]:
+    for p in method.get("parameters", []):
+        if p["in"] != "path":
+            yield row(p["name"], p.get("required", False), p["in"], p["schema"], p.get("description", ""))
+    reference = method.get("requestBody", {}).get("content", {}).get("application/json", {}).get("schema", {})
+    body = api["components"]["schemas"].get(reference.get("$ref", "").split("/")[-1], {})
+    place = "each element" if "items" in body else "body"
+    body = body.get("items", body)
+    for name, member in body.get("properties", {}).items():
+        yield row(name, name in body.get("required", []), place, member, member.get("description", ""))
+
+
+def describe(api: Json, method: Json) -> Iterator[str]:
+    yield f"### {method['verb']} {method['path']}"
+    yield f"{method['summary']}. {method['description']}"
+    yield f"```sh\n{example(method)}\n```"
+    rows = list(inputs(api, method))
+    if rows:
+        yield "\n".join(["| name | in | type | meaning |", "|---|---|---|---|", *rows])
+    yield "\n".join(f"- **{status}** {response['description']}"
+                    for status, response in method["responses"].items() if "description" in response)
+
+
+def render(api: Json) -> str:
+    parts = [INTRO + "\n" + " · ".join(
+        f"[{title}](#{title.lower().replace(',', '').replace(' ', '-')})" for title in SECTIONS)]
+    for title, tags in SECTIONS.items():
+        parts.append(f"## {title}")
+        parts += [part for method in methods(api) if method["tags"][0] in tags for part in describe(api, method)]
+    return "\n\n".join(parts) + "\n"
+
+
+@contextlib.contextmanager
+def server(source: Path, build: Path, folder: str) -> Iterator[str]:
+    with subprocess.Popen([build / "bin/kvsd", "-c", source / "etc/standalone.yaml", "--set", f"node.data_dir={folder}/data",
+                           "--set", "plugins.transport.rest.listen=127.0.0.1:0", "--set", "node.log.level=error"]) as kvsd:
+        try:
+            while True:
+                assert kvsd.poll() is None, "kvsd exited during the start"
+                with contextlib.suppress(OSError, ValueError):
+                    url = json.loads(Path(folder, "data/endpoints.json").read_bytes())["endpoints"]["rest"][0]
+                    urllib.request.urlopen(url + "/readyz").close()
+                    break
+                time.sleep(0.05)
+            yield url
+        finally:
+            kvsd.terminate()
+
+
+def failing_examples(api: Json, url: str, folder: str) -> Iterator[str]:
+    commands = {"setup": re.findall(r"(?m)^curl .*", INTRO)[0]} | {m["operationId"]: example(m) for m in methods(api)}
+    for name in RUN_LAST:
+        commands[name] = commands.pop(name)
+    del commands["quorum.add"]  # the server would call that address
+    for name, command in commands.items():
+        script = f"URL={url} CURSOR=0; {command} -sS --retry 9 -w '%{{http_code}}'"
+        output = subprocess.run(["bash", "-c", script], cwd=folder, capture_output=True, text=True, check=False).stdout
+        if not output[-3:].startswith("2") and not (name.startswith(NEED_MORE) and output[-3:] in ("404", "409")):
+            yield f"api.md: {command}: {output}"
+
+
+def wrong_codes(source: Path) -> Iterator[str]:
+    header = (source / "sdk/include/kvs/method.h").read_text(encoding="utf-8")
+    listing = re.sub(r"\(.*?\)", "", re.findall(r"(?s)/\* Code words.*?( 400 .*?)\*/", header)[0])
+    page = (source / "sdk/manual/errors.md").read_text(encoding="utf-8")
+
+    def pairs(groups: list[tuple[str, str]]) -> set[tuple[str, str]]:
+        return {(status, code) for status, codes in groups for code in re.findall(r"[a-z_]+", codes)}
+
+    for status, code in pairs(re.findall(r"(\d{3})(\D+)", listing)) ^ pairs(re.findall(r"(?m)^\| (\d{3}) \|(.*?)\|", page)):
+        yield f"errors.md and kvs/method.h disagree about {status} {code}"
+
+
+def wrong_settings(source: Path, build: Path) -> Iterator[str]:
+    page = (source / "sdk/manual/limits.md").read_text(encoding="utf-8")
+    for plugin_kind, plugin, name in re.findall(r"`(\w+)\.(\w+)\.([\w.]+)`", page):
+        text = subprocess.check_output([build / "bin/kvsd", "--help-plugin", f"{plugin_kind}-{plugin}"], text=True)
+        if f"  {name}: " not in text:
+            yield f"limits.md: {plugin_kind}-{plugin} has no setting {name}"
+
+
+def main() -> str:
+    source, build = Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve()
+    page = source / "sdk/manual/api.md"
+    with tempfile.TemporaryDirectory() as folder, server(source, build, folder) as url:
+        with urllib.request.urlopen(url + "/openapi.json") as response:
+            api = json.load(response)
+        problems = list(failing_examples(api, url, folder))
+    if "--write" in sys.argv:
+        page.write_text(render(api), encoding="utf-8")
+    changes = list(difflib.unified_diff(page.read_text(encoding="utf-8").splitlines(), render(api).splitlines(), n=0))
+    if changes:
+        problems += [*changes[2:20], f"api.md is stale. Run: python3 {sys.argv[0]} {source} {build} --write"]
+    return "\n".join([*problems, *wrong_codes(source), *wrong_settings(source, build)])
+
+
+if __name__ == "__main__":
+    sys.exit(main() or 0)
