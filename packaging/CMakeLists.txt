@@ -16,9 +16,9 @@ install(FILES completion/kvsctl.fish
   DESTINATION ${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/etc/ DESTINATION ${CMAKE_INSTALL_SYSCONFDIR}/kvs
   FILES_MATCHING PATTERN "*.yaml" PATTERN sample EXCLUDE)
-# For operators: alerts with a runbook for each, and sample documents for the config server.
+# For operators: the manual, alerts with a runbook for each, and sample documents for the config server.
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/deploy/helm/kvs/monitoring ${PROJECT_SOURCE_DIR}/deploy/runbooks
-  ${PROJECT_SOURCE_DIR}/etc/sample DESTINATION ${CMAKE_INSTALL_DATADIR}/kvs)
+  ${PROJECT_SOURCE_DIR}/sdk/manual ${PROJECT_SOURCE_DIR}/etc/sample DESTINATION ${CMAKE_INSTALL_DATADIR}/kvs)
 # A sample application.
 kvs_install_program(example-shop ${CMAKE_INSTALL_LIBEXECDIR}/kvs)
 # The dashboard's pages, if they are built.

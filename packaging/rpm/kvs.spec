@@ -124,6 +124,7 @@ fi
 %dir %{_sysconfdir}/kvs
 %config(noreplace) %{_sysconfdir}/kvs/*.yaml
 %dir %{_datadir}/kvs
+%{_datadir}/kvs/manual
 %{_datadir}/kvs/monitoring
 %{_datadir}/kvs/runbooks
 %{_datadir}/kvs/sample
