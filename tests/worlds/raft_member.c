@@ -493,7 +493,8 @@ static int run(const struct raft_conf *conf)
 void raft_member_main(int argc, char **argv)
 {
     static const char *list[LIST_MAX];
-    struct raft_conf conf = {.cluster = "test", .advertise = "",
+    struct raft_conf conf = {.cluster = "test",
+                             .advertise = "",
                              .election_timeout_ms = 1000,
                              .heartbeat_timeout_ms = 100,
                              .snapshot_threshold = 8192,

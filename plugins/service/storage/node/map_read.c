@@ -12,7 +12,7 @@
 
 /* Defaults for settings that the map does not have. */
 #define HEARTBEAT_MS          500u
-#define LEASE_MS 2000u
+#define LEASE_MS              2000u
 #define LAG_MS                10000u
 #define SESSION_MS            3000u
 #define MOVE_BYTES_PER_SECOND (64u << 20)

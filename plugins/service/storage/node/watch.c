@@ -74,8 +74,7 @@ static void hang_up_fenced(const struct loop *l, const struct map *former)
 static void note_settings(struct loop *l, const struct map *former)
 {
     const struct cluster_settings *was = &former->settings;
-    uint64_t until =
-        kvs_mono_ns(l->svc->host) + (was->lease_ms + 2 * was->heartbeat_ms) * 1000000u;
+    uint64_t until = kvs_mono_ns(l->svc->host) + (was->lease_ms + 2 * was->heartbeat_ms) * 1000000u;
 
     if (l->map->settings.lease_ms < was->lease_ms && until > l->former_leases_ns) {
         l->former_leases_ns = until;
