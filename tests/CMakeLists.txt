@@ -3,9 +3,11 @@ set(KVS_SEED 100000 CACHE STRING "the first simulator seed of the tests *_sim_co
 
 # What runs under each sanitizer. Most unit tests, and the checks of indexes and codecs, use the fake host, which has no
 # threads.
-set(asan_labels "unit|contract|fault|short")
+set(asan_labels "unit|contract|fault|fuzz|short")
+set(asan_also "^test_client_|^config_(client|spring|fetch)$|^kvsctl_(transcripts|import|config|lock|watch)$")
 set(asan_not "^$")
 set(tsan_labels "contract|threads")
+set(tsan_also "^$")
 set(tsan_not "^check_(index|compression)_")
 
 # Gives the label `sanitized` to the tests of an area that suit the sanitizer. Programs that only other tests need are
@@ -15,8 +17,8 @@ function(choose_for_sanitizer tests targets)
   set(others)
   foreach(test ${tests})
     get_test_property(${test} LABELS labels)
-    if(labels MATCHES "${${KVS_SANITIZE}_labels}" AND NOT "long" IN_LIST labels
-        AND NOT test MATCHES "${${KVS_SANITIZE}_not}")
+    if((labels MATCHES "${${KVS_SANITIZE}_labels}" OR test MATCHES "${${KVS_SANITIZE}_also}")
+        AND NOT "long" IN_LIST labels AND NOT test MATCHES "${${KVS_SANITIZE}_not}")
       set_property(TEST ${test} APPEND PROPERTY LABELS sanitized)
       set(unused)
     elseif(test IN_LIST targets AND test MATCHES "^test_")
