@@ -206,8 +206,10 @@ static enum outcome guard(struct ctl *ctl, pid_t holder, uint64_t grace_ms, cons
         fail_end(ctl);
         return REFUSED;
     }
-    /* The guard must survive SIGKILL for the process group, or for all that are named kvsctl. */
-    (void)setpgid(0, 0);
+    /* The guard must survive SIGKILL for the process group, or for all that are named kvsctl. It
+     * leaves the session, too: otherwise the end of the command could orphan the caller's group,
+     * and the kernel would send it SIGHUP if one of its processes is paused. */
+    (void)setsid();
     (void)prctl(PR_SET_NAME, "kvs-lock-guard");
     status = guard_wait(holder, command);
     if (getppid() == holder && signal_all(0, group) > 0) {

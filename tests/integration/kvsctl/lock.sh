@@ -97,6 +97,11 @@ done
 status_is 7 kvsctl lock jobs left -- sh -c 'sleep 600 & echo $! >state; exit 7'
 ! work_runs || fail "a process that the command has left behind still runs"
 
+# Under cron or systemd, a paused process in the caller's group must not get SIGHUP when the command ends.
+# shellcheck disable=SC2016
+status_is 0 setsid -w bash -c 'sleep 600 & kill -STOP $!; kvsctl lock jobs beside -- sleep 0.3
+    grep -q "^State:.T" /proc/$!/status; rc=$?; kill -KILL $!; exit $rc'
+
 # The server is down: the command is stopped before another client could get the lock.
 rm state
 kvsctl lock jobs last --ttl 1s --timeout 1s -- sh -c 'echo held >state; exec sleep 600' >said 2>&1 &
