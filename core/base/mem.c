@@ -2,8 +2,10 @@
  *
  * Accounts and per-thread counters; see mem.h. The account of a tag is found through a hash table,
  * by the tag's address. Entries are never removed, so lookups need no lock. */
-#include <pthread.h>
+#define _GNU_SOURCE /* RTLD_NOLOAD */
+#include <dlfcn.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -19,25 +21,26 @@ static _Atomic(const struct kvs_mem_tag *) tags[TAG_MAX];
 /* The counters of all threads that have ever run. Never freed, because there are few threads. */
 static _Atomic(struct counts *) all_counts;
 static _Thread_local struct counts *mine;
-static atomic_llong fault_countdown = -1;
-static pthread_once_t fault_once = PTHREAD_ONCE_INIT;
+static _Atomic int64_t fault_countdown;
 
-static void fault_arm(void)
+int64_t kvs__mem_fail(int64_t nth)
 {
-    const char *n = getenv("KVS_FAULT_ALLOC");
-
-    if (n != NULL) {
-        atomic_store_explicit(&fault_countdown, strtoll(n, NULL, 10), memory_order_relaxed);
-    }
+    return atomic_exchange_explicit(&fault_countdown, nth, memory_order_relaxed);
 }
 
 static int fault_due(void)
 {
-    (void)pthread_once(&fault_once, fault_arm);
-    if (atomic_load_explicit(&fault_countdown, memory_order_relaxed) < 0) {
-        return 0;
+    return atomic_load_explicit(&fault_countdown, memory_order_relaxed) > 0 &&
+           atomic_fetch_sub_explicit(&fault_countdown, 1, memory_order_relaxed) == 1;
+}
+
+void *kvs__mem_needed(void *p)
+{
+    if (KVS_UNLIKELY(p == NULL)) {
+        (void)fputs("kvsd: out of memory. Add memory, or lower memory_limit\n", stderr);
+        abort();
     }
-    return atomic_fetch_sub_explicit(&fault_countdown, 1, memory_order_relaxed) == 1;
+    return p;
 }
 
 static struct counts *counts_of_thread(void)
@@ -47,10 +50,7 @@ static struct counts *counts_of_thread(void)
     if (KVS_LIKELY(c != NULL)) {
         return c;
     }
-    c = calloc(1, sizeof *c);
-    if (c == NULL) {
-        return NULL;
-    }
+    c = kvs__mem_needed(calloc(1, sizeof *c));
     c->next = atomic_load_explicit(&all_counts, memory_order_relaxed);
     /* Release: pairs with the acquire in sum_of. */
     while (!atomic_compare_exchange_weak_explicit(&all_counts, &c->next, c, memory_order_release,
@@ -80,26 +80,51 @@ static uint32_t tag_number(const struct kvs_mem_tag *tag)
 
 static void count(const struct kvs_mem_tag *tag, int64_t delta)
 {
-    struct counts *c = counts_of_thread();
+    _Atomic int64_t *cell = &counts_of_thread()->bytes[tag_number(tag)];
 
-    if (c != NULL) {
-        _Atomic int64_t *cell = &c->bytes[tag_number(tag)];
-
-        atomic_store_explicit(cell, atomic_load_explicit(cell, memory_order_relaxed) + delta,
-                              memory_order_relaxed);
-    }
+    atomic_store_explicit(cell, atomic_load_explicit(cell, memory_order_relaxed) + delta,
+                          memory_order_relaxed);
 }
 
-void *kvs__mem_alloc(const struct kvs_mem_tag *tag, size_t size)
+static void *allocate(const struct kvs_mem_tag *tag, size_t size)
 {
-    void *p = KVS_UNLIKELY(fault_due()) ? NULL
-              : size == KVS_PAGE_SIZE   ? aligned_alloc(size, size)
-                                        : malloc(size);
+    void *p = size == KVS_PAGE_SIZE ? aligned_alloc(size, size) : malloc(size);
 
     if (p != NULL) {
         count(tag, (int64_t)size);
     }
     return p;
+}
+
+void *kvs__mem_alloc(const struct kvs_mem_tag *tag, size_t size)
+{
+    return KVS_UNLIKELY(fault_due()) ? NULL : allocate(tag, size);
+}
+
+void *kvs__mem_xcalloc(const struct kvs_mem_tag *tag, size_t size)
+{
+    return memset(kvs__mem_needed(allocate(tag, size)), 0, size);
+}
+
+static void *jansson_alloc(size_t size)
+{
+    return kvs__mem_needed(malloc(size));
+}
+
+/* kvsd does not link jansson: its symbols would then replace those of other JSON libraries in
+ * plugins. */
+void kvs__mem_adopt_jansson(void)
+{
+    void *library = dlopen("libjansson.so.4", RTLD_NOW | RTLD_NOLOAD);
+    void *symbol = library == NULL ? NULL : dlsym(library, "json_set_alloc_funcs");
+    void (*set)(void *(*alloc)(size_t), void (*release)(void *));
+
+    while (dlerror() != NULL) { /* the second call frees the message */
+    }
+    if (symbol != NULL) {
+        memcpy(&set, &symbol, sizeof set);
+        set(jansson_alloc, free);
+    }
 }
 
 void *kvs__mem_realloc(const struct kvs_mem_tag *tag, void *ptr, size_t old_size, size_t new_size)
@@ -168,6 +193,12 @@ static void *host_alloc(void *ctx, const struct kvs_mem_tag *tag, size_t size)
     return kvs__mem_alloc(tag, size);
 }
 
+static void *host_alloc_or_abort(void *ctx, const struct kvs_mem_tag *tag, size_t size)
+{
+    (void)ctx;
+    return kvs__mem_needed(allocate(tag, size));
+}
+
 static void *host_realloc(void *ctx, const struct kvs_mem_tag *tag, void *ptr, size_t old_size,
                           size_t new_size)
 {
@@ -190,6 +221,7 @@ const struct kvs_host *kvs__mem_host(void)
         .alloc = host_alloc,
         .realloc = host_realloc,
         .free = host_free,
+        .alloc_or_abort = host_alloc_or_abort,
     };
 
     return &host;

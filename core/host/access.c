@@ -300,13 +300,10 @@ int kvs__access_admit(struct kvs_request *req)
                                 "share the secret in node.access.cluster_secret_file");
 }
 
-/* Copies the patterns of table names, since the token may be freed before the request. If out of
- * memory, the request may access no table. */
+/* Copies the patterns of table names, since the token may be freed before the request. */
 static const char *tables_kept(struct kvs_request *req, struct kvs_slice globs)
 {
-    const char *copy = globs.ptr == NULL ? NULL : kvs_arena_strdup(&req->arena, globs);
-
-    return globs.ptr != NULL && copy == NULL ? "" : copy;
+    return globs.ptr == NULL ? NULL : kvs_arena_xstrdup(&req->arena, globs);
 }
 
 static int has_expired(const struct kvs__token *t)
@@ -379,7 +376,7 @@ static int lower(struct kvs_request *req, struct who *who)
         return 0;
     }
     if (role.ptr == NULL) { /* see kvs_request.header */
-        kvs_no_memory(req);
+        kvs_arena_fail(&req->arena);
         return 1;
     }
     if (kvs_role_parse(role, &access) != 0) {
@@ -440,9 +437,9 @@ static void name_caller(struct kvs_request *req, const struct who *who)
     struct kvs_slice user = req->header(req, "KVS-User", 0);
     int known = who->is_known && kvs_credential_name_ok(user);
 
-    req->caller = kvs_arena_printf(&req->arena, "%s%s%.*s", who->name == NULL ? "" : who->name,
-                                   who->name != NULL && known ? "/" : "", known ? (int)user.len : 0,
-                                   user.ptr == NULL ? "" : user.ptr);
+    req->caller = kvs_arena_xprintf(&req->arena, "%s%s%.*s", who->name == NULL ? "" : who->name,
+                                    who->name != NULL && known ? "/" : "",
+                                    known ? (int)user.len : 0, user.ptr == NULL ? "" : user.ptr);
 }
 
 static int check_role(struct kvs_request *req, const struct who *who, uint32_t needs)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Reads the parameters of a request from the target and headers, or from the arguments of a call
- * between services, and checks them against the method's declaration. */
+ * between services, and checks them against the method's declaration. If the arena fails, they
+ * return 1 without a response; kvs__request_route sets it. */
 #include "host/host_private.h"
 
 const char *kvs__shown(struct kvs_slice s, char text[64])
@@ -50,7 +51,6 @@ static int decode(struct kvs_request *req, struct kvs_slice raw, int plus, struc
     }
     to = kvs_arena_alloc(&req->arena, raw.len + 1);
     if (to == NULL) {
-        kvs_no_memory(req);
         return 1;
     }
     if (kvs_percent_decode(raw, plus, to, raw.len + 1, &len) != 0) {
@@ -128,39 +128,33 @@ static int query_args(struct kvs_request *req, struct kvs_slice query)
 /* Either req->header or req->param. */
 typedef struct kvs_slice read_fn(struct kvs_request *req, const char *name, uint32_t nth);
 
-/* Reads a value; ptr is NULL if it is missing. Returns 1 with a response if there was no memory for
- * the value. The value must not count as missing: without an If-Match, for example, the request
- * would do what the caller wants to prevent. */
-static int read_value(struct kvs_request *req, read_fn *from, const char *name, uint32_t nth,
-                      struct kvs_slice *ret)
+/* Reads a value; ptr is NULL if it is missing. A value for which a transport has no memory must not
+ * count as missing: without an If-Match, the request would do what the caller wants to prevent. */
+static struct kvs_slice read_value(struct kvs_request *req, read_fn *from, const char *name,
+                                   uint32_t nth)
 {
-    *ret = from(req, name, nth);
-    if (KVS_LIKELY(ret->ptr != NULL || ret->len == 0)) {
-        return 0;
+    struct kvs_slice value = from(req, name, nth);
+
+    if (KVS_UNLIKELY(value.ptr == NULL && value.len != 0)) {
+        kvs_arena_fail(&req->arena);
     }
-    kvs_no_memory(req);
-    return 1;
+    return value;
 }
 
 /* Joins repeated headers that are lists (RFC 9110, 5.3). */
 static int join_lines(struct kvs_request *req, const struct kvs_param *p, struct kvs_arg *arg,
                       read_fn *from)
 {
-    struct kvs_slice more;
-
     for (uint32_t nth = 1;; nth++) {
+        struct kvs_slice more = read_value(req, from, p->name, nth);
         const char *joined;
 
-        if (read_value(req, from, p->name, nth, &more) != 0) {
-            return 1;
-        }
         if (more.ptr == NULL) {
             break;
         }
         joined = kvs_arena_printf(&req->arena, "%.*s, %.*s", (int)arg->text.len, arg->text.ptr,
                                   (int)more.len, more.ptr);
         if (joined == NULL) {
-            kvs_no_memory(req);
             return 1;
         }
         if (nth > 64) {
@@ -177,9 +171,7 @@ static int take_arg(struct kvs_request *req, uint32_t k, read_fn *from)
     const struct kvs_param *p = &req->method->params[k];
     struct kvs_arg *arg = &req->args[k];
 
-    if (read_value(req, from, p->name, 0, &arg->text) != 0) {
-        return 1;
-    }
+    arg->text = read_value(req, from, p->name, 0);
     if ((p->flags & KVS_PARAM_LIST) != 0 && arg->text.ptr != NULL) {
         return join_lines(req, p, arg, from);
     }
@@ -192,22 +184,15 @@ static int take_arg(struct kvs_request *req, uint32_t k, read_fn *from)
         if (nth > 64) {
             return bad_arg(req, p, "occurs more than 64 times");
         }
-        if (read_value(req, from, p->name, nth, &more) != 0) {
-            return 1;
-        }
+        more = read_value(req, from, p->name, nth);
         if (more.ptr == NULL) {
             break;
         }
         if ((p->flags & KVS_PARAM_REPEAT) == 0) {
             return bad_arg(req, p, "is given twice");
         }
-        arg->next = kvs_arena_alloc(&req->arena, sizeof *arg);
-        if (arg->next == NULL) {
-            kvs_no_memory(req);
-            return 1;
-        }
-        arg = arg->next;
-        *arg = (struct kvs_arg){.text = more};
+        arg = arg->next = kvs_arena_xcalloc(&req->arena, sizeof *arg);
+        arg->text = more;
     }
     return 0;
 }

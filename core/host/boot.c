@@ -168,16 +168,66 @@ static void raise_open_files(void)
     }
 }
 
+static const struct kvs_service_ops *const OWN_SERVICES[] = {&kvs__builtin_ops, &kvs__history_ops,
+                                                             &kvs__sample_ops};
+
+/* The partner of a service, if it does not run here but is installed; otherwise NULL. */
+static const struct kvs_service_ops *absent_partner(const struct kvs__instance *in)
+{
+    const struct kvs_service_ops *ops = in->plugin->ops;
+    const struct kvs_plugin *partner;
+    const char *path;
+
+    if (!KVS_HAS(ops, partner) || ops->partner == NULL ||
+        kvs_find(&in->host, KVS_KIND_SERVICE, ops->partner, NULL, NULL, NULL) == 0 ||
+        kvs__loader_open("service", ops->partner, &partner, &path, NULL) != 0) {
+        return NULL;
+    }
+    return partner->ops;
+}
+
+/* Describes the methods of this process, and those for which it refers clients to other servers. */
+static int describe_api(struct kvs_error *err)
+{
+    const struct kvs_service_ops
+        *all[KVS_ARRAY_COUNT(OWN_SERVICES) + (size_t)2 * KVS__INSTANCE_MAX];
+    uint32_t n = KVS_ARRAY_COUNT(OWN_SERVICES);
+
+    memcpy(all, OWN_SERVICES, sizeof OWN_SERVICES);
+    for (uint32_t i = 0; i < kvs__instance_count(); i++) {
+        const struct kvs__instance *in = kvs__instance(i);
+
+        if (in->plugin->kind == KVS_KIND_SERVICE) {
+            all[n++] = in->plugin->ops;
+            all[n] = absent_partner(in);
+            n += all[n] != NULL;
+        }
+    }
+    return kvs__openapi_make(all, n, err);
+}
+
+static int start_services(struct kvs_error *err)
+{
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(OWN_SERVICES); i++) {
+        if (kvs__router_add(OWN_SERVICES[i], NULL, err) != 0) {
+            return KVS_EFAILED;
+        }
+    }
+    if (kvs__instances_init(err) != 0 || describe_api(err) != 0 || kvs__instances_start(err) != 0) {
+        return KVS_EFAILED;
+    }
+    return kvs__served_follow(keep_served, on_served, err);
+}
+
 static int start(const struct kvs__node_conf *node, uint32_t threads, struct kvs_error *err)
 {
     const char *data_dir = "";
-    int rc = signals_open(err);
 
     raise_open_files();
-    rc = rc != 0 ? rc : kvs__datadir_open(node->data_dir, node->id, &data_dir, err);
-    rc = rc != 0 ? rc : kvs__loops_start(threads, err);
-    if (rc != 0) {
-        return rc;
+    if (signals_open(err) != 0 ||
+        kvs__datadir_open(node->data_dir, node->id, &data_dir, err) != 0 ||
+        kvs__loops_start(threads, err) != 0) {
+        return KVS_EFAILED;
     }
     kvs__datadir_remove(ENDPOINTS); /* left by a process that was killed */
     KVS__LOG(KVS_LOG_INFO, "host", "starting", "version=%s node=%s data_dir='%s' loops=%u build=%s",
@@ -185,15 +235,9 @@ static int start(const struct kvs__node_conf *node, uint32_t threads, struct kvs
     for (uint32_t i = 0; i < kvs__instance_count(); i++) {
         kvs__table_fill(kvs__instance(i), node, data_dir);
     }
+    kvs__mem_adopt_jansson();
     kvs__history_start();
-    rc = kvs__router_add(&kvs__builtin_ops, NULL, err);
-    rc = rc != 0 ? rc : kvs__router_add(&kvs__history_ops, NULL, err);
-    rc = rc != 0 ? rc : kvs__router_add(&kvs__sample_ops, NULL, err);
-    rc = rc != 0 ? rc : kvs__instances_init(err);
-    rc = rc != 0 ? rc : kvs__openapi_make(err);
-    rc = rc != 0 ? rc : kvs__instances_start(err);
-    rc = rc != 0 ? rc : kvs__served_follow(keep_served, on_served, err);
-    return rc;
+    return start_services(err);
 }
 
 /* ---- run ------------------------------------------------------------------------------------- */

@@ -38,12 +38,9 @@ static int rests(const struct kvs_request *req)
 
 static struct forward *forward_new(struct kvs_request *req)
 {
-    struct forward *f = rests(req) ? kvs__mem_alloc(&forward_tag, sizeof *f)
-                                   : kvs_arena_alloc(&req->arena, sizeof *f);
+    struct forward *f = rests(req) ? kvs__mem_xcalloc(&forward_tag, sizeof *f)
+                                   : kvs_arena_xcalloc(&req->arena, sizeof *f);
 
-    if (f == NULL) {
-        return NULL;
-    }
     *f = (struct forward){.req = req, .arena = rests(req) ? &f->own : &req->arena};
     if (rests(req)) {
         kvs_arena_init(&f->own, kvs__mem_host(), NULL, 0);
@@ -85,34 +82,30 @@ static uint64_t args_count(const struct kvs_request *req)
 }
 
 /* Adds an argument, copied into memory that is valid as long as the call. */
-static int arg_add(struct forward *f, struct kvs_call_arg *args, const char *name,
-                   struct kvs_slice text)
+static void arg_add(struct forward *f, struct kvs_call_arg *args, const char *name,
+                    struct kvs_slice text)
 {
     if (f->arena == &f->own) {
         text.ptr = kvs_arena_strdup(f->arena, text);
     }
     args[f->call.arg_count++] = (struct kvs_call_arg){name, text};
-    return text.ptr == NULL ? KVS_ENOMEM : 0;
 }
 
-static int args_take(struct forward *f)
+static void args_take(struct forward *f)
 {
     struct kvs_request *req = f->req;
-    uint64_t n = args_count(req);
-    struct kvs_call_arg *args = kvs_arena_alloc(f->arena, (n + 1) * sizeof *args);
-    int rc = args == NULL ? KVS_ENOMEM : 0;
+    struct kvs_call_arg *args = kvs_arena_xcalloc(f->arena, (args_count(req) + 1) * sizeof *args);
 
-    for (uint32_t i = 0; i < req->method->param_count && rc == 0; i++) {
-        for (const struct kvs_arg *a = &req->args[i]; a != NULL && a->text.ptr != NULL && rc == 0;
+    for (uint32_t i = 0; i < req->method->param_count; i++) {
+        for (const struct kvs_arg *a = &req->args[i]; a != NULL && a->text.ptr != NULL;
              a = a->next) {
-            rc = arg_add(f, args, req->method->params[i].name, a->text);
+            arg_add(f, args, req->method->params[i].name, a->text);
         }
     }
-    if (rc == 0 && req->tables != NULL) {
-        rc = arg_add(f, args, KVS__TABLES_ARG, kvs_slice_str(req->tables));
+    if (req->tables != NULL) {
+        arg_add(f, args, KVS__TABLES_ARG, kvs_slice_str(req->tables));
     }
     f->call.args = args;
-    return rc;
 }
 
 static void refuse(struct kvs_request *req, int rc)
@@ -130,31 +123,23 @@ static void refuse(struct kvs_request *req, int rc)
 }
 
 /* Copies the peer's response into the request, because it is valid only until the call is freed. */
-static int take_reply(struct kvs_request *req, const struct kvs_call *call)
+static void take_reply(struct kvs_request *req, const struct kvs_call *call)
 {
     struct kvs_response *r = &req->response;
 
     r->header_count = 0;
     r->status = call->status;
     for (uint64_t i = 0; i < call->reply_header_count && i < KVS_RESPONSE_HEADER_MAX; i++) {
-        char *name = kvs_arena_strdup(&req->arena, kvs_slice_str(call->reply_headers[i].name));
-        char *value = kvs_arena_strdup(&req->arena, kvs_slice_str(call->reply_headers[i].value));
+        const struct kvs_header *h = &call->reply_headers[i];
 
-        if (name == NULL || value == NULL) {
-            return KVS_ENOMEM;
-        }
-        kvs_response_header(req, name, value);
+        kvs_response_header(req, kvs_arena_xstrdup(&req->arena, kvs_slice_str(h->name)),
+                            kvs_arena_xstrdup(&req->arena, kvs_slice_str(h->value)));
     }
     if (call->reply_type != NULL) {
-        char *body = kvs_arena_strdup(&req->arena, call->reply);
-
-        r->content_type = kvs_arena_strdup(&req->arena, kvs_slice_str(call->reply_type));
-        if (body == NULL || r->content_type == NULL) {
-            return KVS_ENOMEM;
-        }
-        r->body = kvs_slice(body, call->reply.len);
+        r->content_type = kvs_arena_xstrdup(&req->arena, kvs_slice_str(call->reply_type));
+        r->body.ptr = kvs_arena_strdup(&req->arena, call->reply);
+        r->body.len = r->body.ptr == NULL ? 0 : call->reply.len;
     }
-    return 0;
 }
 
 /* Lets the service choose another server, if that may help. Returns 1 if the request has been
@@ -183,13 +168,8 @@ static void answer(struct kvs_request *req, const struct kvs_call *call, int rc)
     }
     if (rc != 0) {
         refuse(req, rc);
-    } else if (take_reply(req, call) != 0) { /* no memory, but the peer has executed the request */
-        req->response.header_count = 0;
-        kvs_problem(
-            req,
-            &(struct kvs_problem){
-                .status = 507, .code = "no_memory", .retryable = 1, .outcome = KVS_OUTCOME_UNKNOWN},
-            "out of memory");
+    } else {
+        take_reply(req, call);
     }
     kvs__request_complete(req);
 }
@@ -259,23 +239,22 @@ void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, 
         answer_canceled(req);
         return;
     }
-    f = forward_new(req);
-    if (f == NULL) {
-        kvs_no_memory(req);
+    if (kvs_arena_failed(&req->arena)) {
         kvs__request_complete(req);
         return;
     }
+    f = forward_new(req);
     kvs_on_cancel(req, rests(req) ? on_cancel : NULL, f);
     f->host = host;
-    f->call.peer = kvs_arena_strdup(f->arena, kvs_slice_str(peer));
+    f->call.peer = kvs_arena_xstrdup(f->arena, kvs_slice_str(peer));
     f->call.method = req->method->name;
     f->call.body = req->body;
-    f->call.content_type = kvs_arena_strdup(f->arena, req->content_type);
+    f->call.content_type = kvs_arena_xstrdup(f->arena, req->content_type);
     f->call.timeout_ms = timeout_ms;
     f->call.flags = KVS_CALL_FORWARDED;
     f->call.cb = on_reply;
-    rc = f->call.peer == NULL || f->call.content_type == NULL ? KVS_ENOMEM : args_take(f);
-    rc = rc != 0 ? rc : host->call(host->ctx, &f->call, &err);
+    args_take(f);
+    rc = kvs_arena_failed(f->arena) ? KVS_ENOMEM : host->call(host->ctx, &f->call, &err);
     if (rc != 0) {
         on_reply(&f->call, rc);
     }

@@ -117,10 +117,10 @@ static void show(struct kvs_work *work)
 
 static void handle_history(void *self, struct kvs_request *req)
 {
-    struct asked *a = kvs_arena_alloc(&req->arena, sizeof *a);
+    struct asked *a = kvs_arena_xcalloc(&req->arena, sizeof *a);
 
     (void)self;
-    if (a == NULL || queue == NULL) {
+    if (queue == NULL) {
         kvs_no_memory(req);
         kvs__request_complete(req);
         return;

@@ -214,8 +214,9 @@ void kvs__forwards_end(void *unused);
 uint64_t kvs__requests_in_flight(void);
 
 extern const struct kvs_service_ops kvs__builtin_ops;
-/* Builds the document from all methods at boot. */
-int kvs__openapi_make(struct kvs_error *err);
+/* Builds the document from the methods of these services. */
+int kvs__openapi_make(const struct kvs_service_ops *const *services, uint32_t count,
+                      struct kvs_error *err);
 struct kvs_slice kvs__openapi(void);
 void kvs__openapi_fini(void);
 

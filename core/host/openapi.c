@@ -6,11 +6,15 @@
 #include <inttypes.h>
 
 #include "base/mem.h"
-#include "host/history.h"
 #include "host/host_private.h"
-#include "host/sample.h"
 
 static struct kvs_buf document;
+
+/* The services that the document describes. */
+struct api {
+    const struct kvs_service_ops *const *services;
+    uint32_t count;
+};
 
 static const char *const VERBS[] = {"", "get", "put", "post", "delete", "patch", "head", "options"};
 
@@ -23,6 +27,21 @@ static struct kvs_slice tag_of(const struct kvs_method *m)
 static int is_public(const struct kvs_method *m)
 {
     return m->verb != KVS_VERB_NONE && m->access != KVS_ACCESS_PEER;
+}
+
+/* The i-th public method, or NULL after the last. */
+static const struct kvs_method *method_at(const struct api *api, uint32_t i)
+{
+    for (uint32_t s = 0; s < api->count; s++) {
+        for (uint32_t k = 0; k < api->services[s]->method_count; k++) {
+            const struct kvs_method *m = &api->services[s]->methods[k];
+
+            if (is_public(m) && i-- == 0) {
+                return m;
+            }
+        }
+    }
+    return NULL;
 }
 
 static void put_param_schema(struct kvs_buf *b, const struct kvs_param *p)
@@ -209,7 +228,7 @@ static int refers_to(const struct kvs_buf *b, const char *kind, const char *name
     char ref[96];
     int n = snprintf(ref, sizeof ref, "#/components/%s/%s\"", kind, name);
 
-    return memmem(b->ptr, b->len, ref, (size_t)n) != NULL;
+    return b->len > 0 && memmem(b->ptr, b->len, ref, (size_t)n) != NULL;
 }
 
 static void put_problems(struct kvs_buf *b)
@@ -246,6 +265,7 @@ static void put_description(struct kvs_buf *b, const struct kvs_method *m)
     }
     kvs_buf_append_str(b, ",\"description\":");
     kvs_json_str(b, kvs_buf_slice(&text));
+    b->failed |= text.failed;
     kvs_buf_fini(&text);
 }
 
@@ -274,46 +294,41 @@ static void put_method(struct kvs_buf *b, const struct kvs_method *m)
     kvs_buf_append_str(b, "}");
 }
 
-static void put_paths(struct kvs_buf *b)
+static void put_paths(struct kvs_buf *b, const struct api *api)
 {
-    const struct kvs__route *r, *other;
+    const struct kvs_method *m, *other;
 
-    for (uint32_t i = 0; (r = kvs__router_method(i)) != NULL; i++) {
+    for (uint32_t i = 0; (m = method_at(api, i)) != NULL; i++) {
         int seen = 0;
 
-        if (!is_public(r->method)) {
-            continue;
-        }
-        for (uint32_t k = 0; k < i; k++) {
-            other = kvs__router_method(k);
-            seen |= is_public(other->method) && strcmp(other->method->path, r->method->path) == 0;
+        for (uint32_t k = 0; k < i && (other = method_at(api, k)) != NULL; k++) {
+            seen |= strcmp(other->path, m->path) == 0;
         }
         if (seen) {
             continue;
         }
         kvs_json_comma(b);
-        kvs_buf_printf(b, "\"%s\":{", r->method->path);
-        for (uint32_t k = i; (other = kvs__router_method(k)) != NULL; k++) {
-            if (is_public(other->method) && strcmp(other->method->path, r->method->path) == 0) {
+        kvs_buf_printf(b, "\"%s\":{", m->path);
+        for (uint32_t k = i; (other = method_at(api, k)) != NULL; k++) {
+            if (strcmp(other->path, m->path) == 0) {
                 kvs_json_comma(b);
-                put_method(b, other->method);
+                put_method(b, other);
             }
         }
         kvs_buf_append_str(b, "}");
     }
 }
 
-static void put_tags(struct kvs_buf *b)
+static void put_tags(struct kvs_buf *b, const struct api *api)
 {
-    const struct kvs__route *r, *other;
+    const struct kvs_method *m, *other;
 
-    for (uint32_t i = 0; (r = kvs__router_method(i)) != NULL; i++) {
-        struct kvs_slice tag = tag_of(r->method);
-        int seen = !is_public(r->method);
+    for (uint32_t i = 0; (m = method_at(api, i)) != NULL; i++) {
+        struct kvs_slice tag = tag_of(m);
+        int seen = 0;
 
-        for (uint32_t k = 0; k < i; k++) {
-            other = kvs__router_method(k);
-            seen |= is_public(other->method) && kvs_slice_eq(tag_of(other->method), tag);
+        for (uint32_t k = 0; k < i && (other = method_at(api, k)) != NULL; k++) {
+            seen |= kvs_slice_eq(tag_of(other), tag);
         }
         if (!seen) {
             kvs_json_comma(b);
@@ -340,11 +355,14 @@ static void put_schemas(struct kvs_buf *b, const struct kvs_schema *schemas)
             (void)kvs_schema_put(b, s->json); /* checked by kvs-plugin-check */
         }
     }
+    b->failed |= all.failed;
     kvs_buf_fini(&all);
 }
 
-int kvs__openapi_make(struct kvs_error *err)
+int kvs__openapi_make(const struct kvs_service_ops *const *services, uint32_t count,
+                      struct kvs_error *err)
 {
+    const struct api api = {services, count};
     struct kvs_buf *b = &document;
 
     kvs_buf_init(b, kvs__mem_host(), &kvs__mem_core);
@@ -353,29 +371,23 @@ int kvs__openapi_make(struct kvs_error *err)
         "{\"openapi\":\"3.1.0\",\"info\":{\"title\":\"kvs\",\"version\":\"%s\","
         "\"contact\":{\"name\":\"the operator of this "
         "server\"},\"license\":{\"name\":\"MIT\",\"identifier\":\"MIT\"},\"description\":"
-        "\"The REST API of this server, generated from the methods that its plugins register. "
+        "\"The REST API, generated from the methods that plugins register. In a cluster, a "
+        "server that does not have a method responds with 421 and names one that does. "
         "Every path that supports GET supports HEAD. OPTIONS returns 204 with the header Allow, "
         "and an unsupported method 405 with Allow.\"},"
         "\"servers\":[{\"url\":\"/\"}],\"tags\":[",
         KVS_VERSION);
-    put_tags(b);
+    put_tags(b, &api);
     kvs_buf_append_str(b, "],\"paths\":{");
-    put_paths(b);
+    put_paths(b, &api);
     kvs_buf_append_str(b, "},\"components\":{\"securitySchemes\":{\"token\":{\"type\":\"http\","
                           "\"scheme\":\"bearer\",\"description\":\"A token that `kvsd token new` "
                           "printed. Needed if the server has node.access.tokens_file.\"}},"
                           "\"responses\":{");
     put_problems(b);
     kvs_buf_append_str(b, "},\"schemas\":{");
-    put_schemas(b, kvs__builtin_ops.schemas);
-    put_schemas(b, kvs__history_ops.schemas);
-    put_schemas(b, kvs__sample_ops.schemas);
-    for (uint32_t i = 0; i < kvs__instance_count(); i++) {
-        const struct kvs__instance *in = kvs__instance(i);
-
-        if (in->plugin->kind == KVS_KIND_SERVICE) {
-            put_schemas(b, ((const struct kvs_service_ops *)in->plugin->ops)->schemas);
-        }
+    for (uint32_t i = 0; i < count; i++) {
+        put_schemas(b, services[i]->schemas);
     }
     kvs_buf_append_str(b, "}}}\n");
     return b->failed ? kvs_err(err, KVS_ENOMEM, "out of memory") : 0;

@@ -42,7 +42,10 @@ int kvs__request_route(struct kvs_request *req)
 {
     int rc = kvs__router_route(req);
 
-    return req->method == NULL ? rc : kvs__access_check(req, rc);
+    if (req->method != NULL) {
+        rc = kvs__access_check(req, rc);
+    }
+    return kvs_arena_failed(&req->arena) ? kvs_response_judge(req) : rc;
 }
 
 void kvs__request_dispatch(struct kvs_request *req)
@@ -57,24 +60,32 @@ void kvs__request_dispatch(struct kvs_request *req)
     if (r->method->access == KVS_ACCESS_PEER && req->access != KVS_ACCESS_PEER) {
         kvs_refuse(req, 403, "forbidden", "this method is only for servers of the cluster");
         kvs__request_complete(req);
-    } else if (check_way(req) != 0 || kvs_body_check(req) != 0) {
+    } else if (check_way(req) != 0 || kvs_body_check(req) != 0 || kvs_arena_failed(&req->arena)) {
         kvs__request_complete(req);
     } else {
         r->method->handler(r->self, req);
     }
 }
 
-/* Sends a response. If the caller has lost its rights while the request waited, a refusal is sent
- * instead. A service that still has pieces to send is first called once more, to clean up and
- * complete the request. */
+/* Whether the caller has lost the right to this response while the request waited. */
+static int is_revoked(struct kvs_request *req)
+{
+    int reads = (req->method->flags & KVS_METHOD_WRITE) == 0 ||
+                (req->next != NULL && req->response.status != 0);
+
+    return reads && kvs__access_revoked(req);
+}
+
+/* Sends a response, or a refusal if the caller has lost its rights. A piece is not sent then, nor
+ * if memory has run out: the service is called once more, to clean up and complete the request. */
 static void deliver(struct kvs_request *req)
 {
     void (*next)(struct kvs_request * req) = req->next;
-    int reads =
-        (req->method->flags & KVS_METHOD_WRITE) == 0 || (next != NULL && req->response.status != 0);
+    int failed = (next != NULL || req->gone) && kvs_arena_failed(&req->arena);
+    int is_stopped = req->gone || is_revoked(req) || failed;
 
     kvs_on_cancel(req, NULL, NULL);
-    if (!req->gone && (!reads || KVS_LIKELY(!kvs__access_revoked(req)))) {
+    if (KVS_LIKELY(!is_stopped) || (failed && next == NULL)) {
         req->done(req);
         return;
     }
@@ -143,8 +154,8 @@ void kvs__request_complete(struct kvs_request *req)
     /* A request that was refused before its dispatch must not be completed: the transport answers
      * it. */
     KVS__ASSERT((req->flags & KVS__REQUEST_DISPATCHED) != 0);
+    (void)kvs_response_judge(req);
     compare_version(req);
-    kvs_effect_judge(req);
     if (req->next == NULL) {
         count(req);
     }
@@ -196,7 +207,7 @@ static struct kvs_slice call_arg(struct kvs_request *req, const char *name, uint
 }
 
 /* Reads the verb and target of a call such as "GET /v1/nodes?a=b". */
-static int take_target(struct kvs_request *req, const char *method)
+static void take_target(struct kvs_request *req, const char *method)
 {
     const char *target = strchr(method, ' ') + 1;
 
@@ -205,8 +216,7 @@ static int take_target(struct kvs_request *req, const char *method)
         (uint32_t)kvs_word_index(kvs_slice(method, (size_t)(target - 1 - method)), kvs__verb_names);
     req->method_name = NULL;
     req->header = call_arg;
-    req->target = kvs_slice(kvs_arena_strdup(&req->arena, kvs_slice_str(target)), strlen(target));
-    return req->target.ptr == NULL ? KVS_ENOMEM : 0;
+    req->target = kvs_slice_str(kvs_arena_xstrdup(&req->arena, kvs_slice_str(target)));
 }
 
 static void local_free(struct local_call *l)
@@ -264,13 +274,9 @@ static void local_timeout(void *arg)
 
 static int call_local(struct kvs_call *call, struct kvs_error *err)
 {
-    struct local_call *l = kvs__mem_alloc(&call_tag, sizeof *l);
+    struct local_call *l = kvs__mem_xcalloc(&call_tag, sizeof *l);
     struct kvs_request *req;
 
-    if (l == NULL) {
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
-    }
-    memset(l, 0, sizeof *l);
     l->call = call;
     call->host_data = l;
     req = &l->req;
@@ -289,15 +295,10 @@ static int call_local(struct kvs_call *call, struct kvs_error *err)
     if (call->body.len > 0) {
         req->body = kvs_slice(kvs_arena_strdup(&req->arena, call->body), call->body.len);
         req->content_type =
-            kvs_slice_str(kvs_arena_strdup(&req->arena, kvs_slice_str(call->content_type)));
-        if (req->body.ptr == NULL || req->content_type.ptr == NULL) {
-            local_free(l);
-            return kvs_err(err, KVS_ENOMEM, "out of memory");
-        }
+            kvs_slice_str(kvs_arena_xstrdup(&req->arena, kvs_slice_str(call->content_type)));
     }
-    if (strchr(call->method, ' ') != NULL && take_target(req, call->method) != 0) {
-        local_free(l);
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
+    if (strchr(call->method, ' ') != NULL) {
+        take_target(req, call->method);
     }
     if (kvs__request_route(req) != 0) {
         if (req->method == NULL && req->method_name != NULL) {

@@ -52,11 +52,9 @@ static struct step *step_get(struct step *at, const char *text, size_t len)
         where = &(*where)->next;
     }
     if (*where == NULL) {
-        *where = calloc(1, sizeof **where);
-        if (*where != NULL) {
-            (*where)->text = text;
-            (*where)->len = len;
-        }
+        *where = kvs__mem_needed(calloc(1, sizeof **where));
+        (*where)->text = text;
+        (*where)->len = len;
     }
     return *where;
 }
@@ -74,9 +72,6 @@ static int place(struct kvs__route *r, struct kvs_error *err)
 
         param_n += *p == '{';
         at = step_get(at, p, n);
-        if (at == NULL) {
-            return kvs_err(err, KVS_ENOMEM, "out of memory");
-        }
         p += n;
     }
     at->is_rest |= at->text[0] == '{' && param_n <= m->param_count &&
@@ -171,12 +166,11 @@ int kvs__router_add(const struct kvs_service_ops *ops, void *self, struct kvs_er
         if (route_named(m->name) != NULL) {
             return kvs_err(err, KVS_ECONFLICT, "method '%s' exists twice", m->name);
         }
-        r = route_n == METHOD_MAX || m->param_count > KVS_METHOD_PARAM_MAX ? NULL
-                                                                           : calloc(1, sizeof *r);
-        if (r == NULL) {
+        if (route_n == METHOD_MAX || m->param_count > KVS_METHOD_PARAM_MAX) {
             return kvs_err(err, KVS_ETOOMANY, "method '%s': too many methods or parameters",
                            m->name);
         }
+        r = kvs__mem_needed(calloc(1, sizeof *r));
         r->method = m;
         while (r->none_match < m->param_count &&
                strcmp(m->params[r->none_match].name, "If-None-Match") != 0) {
@@ -234,17 +228,13 @@ static int answer_any(struct kvs_request *req)
 
 static int refuse_place(struct kvs_request *req, const struct step *at)
 {
-    char *allow = kvs_arena_printf(&req->arena, "OPTIONS");
+    const char *allow = "OPTIONS";
 
     for (uint32_t v = 1; v < VERB_COUNT; v++) {
-        if (at->route[v] != NULL && allow != NULL) {
-            allow = kvs_arena_printf(&req->arena, "%s, %s%s", allow, kvs__verb_names[v],
-                                     v == KVS_VERB_GET ? ", HEAD" : "");
+        if (at->route[v] != NULL) {
+            allow = kvs_arena_xprintf(&req->arena, "%s, %s%s", allow, kvs__verb_names[v],
+                                      v == KVS_VERB_GET ? ", HEAD" : "");
         }
-    }
-    if (allow == NULL) {
-        kvs_no_memory(req);
-        return 1;
     }
     kvs_response_header(req, "Allow", allow);
     if (req->verb == KVS_VERB_OPTIONS) {

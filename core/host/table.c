@@ -347,6 +347,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .revoked = table_revoked,
         .tokens_set = table_tokens_set,
         .call_cancel = table_call_cancel,
+        .alloc_or_abort = kvs__mem_host()->alloc_or_abort,
     };
 }
 
@@ -366,10 +367,11 @@ void kvs__table_former(struct kvs_host *host)
 {
     /* Members added since the first release, beginning with the last. */
     static const size_t LATER[] = {
-        offsetof(struct kvs_host, call_cancel), offsetof(struct kvs_host, tokens_set),
-        offsetof(struct kvs_host, revoked),     offsetof(struct kvs_host, hang_up),
-        offsetof(struct kvs_host, cluster_key), offsetof(struct kvs_host, admit),
-        offsetof(struct kvs_host, forward),     offsetof(struct kvs_host, method_stats),
+        offsetof(struct kvs_host, split_arenas), offsetof(struct kvs_host, alloc_or_abort),
+        offsetof(struct kvs_host, call_cancel),  offsetof(struct kvs_host, tokens_set),
+        offsetof(struct kvs_host, revoked),      offsetof(struct kvs_host, hang_up),
+        offsetof(struct kvs_host, cluster_key),  offsetof(struct kvs_host, admit),
+        offsetof(struct kvs_host, forward),      offsetof(struct kvs_host, method_stats),
         offsetof(struct kvs_host, watch_modify)};
     char *bytes = (char *)host;
 

@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "base/mem.h"
 #include "obs/metrics.h"
 #include "obs/panic.h"
 #include "sched/sched.h"
@@ -282,10 +283,8 @@ static struct kvs_timer *timer_new(void)
         here->spare_count--;
         return t;
     }
-    t = calloc(1, sizeof *t);
-    if (t != NULL) {
-        (void)uv_timer_init(&here->uv, &t->uv);
-    }
+    t = kvs__mem_needed(calloc(1, sizeof *t));
+    (void)uv_timer_init(&here->uv, &t->uv);
     return t;
 }
 
@@ -309,9 +308,6 @@ struct kvs_timer *kvs__timer_start(uint64_t delay_ms, uint64_t period_ms, void (
 
     KVS__ASSERT(here != NULL);
     t = timer_new();
-    if (t == NULL) {
-        return NULL;
-    }
     t->fn = fn;
     t->arg = arg;
     t->once = period_ms == 0;

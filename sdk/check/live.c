@@ -76,6 +76,16 @@ static void *live_alloc(void *ctx, const struct kvs_mem_tag *tag, size_t size)
     return p;
 }
 
+static void *live_alloc_or_abort(void *ctx, const struct kvs_mem_tag *tag, size_t size)
+{
+    void *p;
+
+    live_lock();
+    p = live.base.alloc_or_abort(ctx, tag, size);
+    live_unlock();
+    return p;
+}
+
 static void *live_realloc(void *ctx, const struct kvs_mem_tag *tag, void *ptr, size_t old_size,
                           size_t new_size)
 {
@@ -310,6 +320,7 @@ const struct kvs_host *live_open(struct kvs_mock *m)
           "no pipe for waking up");
     live.host.data_dir = check_dir;
     live.host.alloc = live_alloc;
+    live.host.alloc_or_abort = live_alloc_or_abort;
     live.host.realloc = live_realloc;
     live.host.free = live_free;
     live.host.now_ms = live_now_ms;

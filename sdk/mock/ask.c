@@ -64,7 +64,7 @@ static const struct kvs_method *method_find(struct kvs_mock *m, const char *name
 
 static char *keep(struct kvs_request *req, struct kvs_slice text)
 {
-    return mock_need(kvs_arena_strdup(&req->arena, text));
+    return kvs_arena_xstrdup(&req->arena, text);
 }
 
 /* Returns a parameter as if the request came from another server. */
@@ -229,7 +229,7 @@ static void on_reply(struct kvs_call *call, int rc)
 static void forward(struct kvs_mock *m, struct kvs_request *req, const char *peer,
                     uint64_t timeout_ms)
 {
-    struct forward *f = mock_need(kvs_arena_alloc(&req->arena, sizeof *f));
+    struct forward *f = kvs_arena_xcalloc(&req->arena, sizeof *f);
     int rc;
 
     kvs_on_cancel(req, NULL, NULL);
@@ -263,6 +263,10 @@ static void mock_forward(void *ctx, struct kvs_request *req, const char *peer, u
 
     if (req->forwarded || m->current != req->loop) {
         mock_stop_test("a request is forwarded again, or on another loop than it came to");
+    }
+    if (kvs_arena_failed(&req->arena)) {
+        m->host.complete(m, req);
+        return;
     }
     if (req->done == ask_done) {
         forward(m, req, peer, timeout_ms);

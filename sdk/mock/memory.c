@@ -51,15 +51,14 @@ static uint32_t tag_index(struct kvs_mock *m, const char *name)
     return m->tag_count++;
 }
 
-static void *mock_alloc(void *ctx, const struct kvs_mem_tag *tag, size_t size)
+static void *allocate(struct kvs_mock *m, const struct kvs_mem_tag *tag, size_t size)
 {
-    struct kvs_mock *m = ctx;
     struct block *b;
 
     if (size == 0) {
         mock_stop_test("alloc(0)");
     }
-    if (mock_fault(m, &m->fail_alloc) || size > PTRDIFF_MAX - sizeof *b) {
+    if (size > PTRDIFF_MAX - sizeof *b) {
         return NULL;
     }
     b = block_new(size);
@@ -73,6 +72,18 @@ static void *mock_alloc(void *ctx, const struct kvs_mem_tag *tag, size_t size)
     LIST_INSERT_HEAD(&m->blocks, b, others);
     m->tags[b->tag].bytes += size;
     return b + 1;
+}
+
+static void *mock_alloc(void *ctx, const struct kvs_mem_tag *tag, size_t size)
+{
+    struct kvs_mock *m = ctx;
+
+    return mock_fault(m, &m->fail_alloc) ? NULL : allocate(m, tag, size);
+}
+
+static void *mock_alloc_or_abort(void *ctx, const struct kvs_mem_tag *tag, size_t size)
+{
+    return mock_need(allocate(ctx, tag, size));
 }
 
 static void mock_free_block(void *ctx, const struct kvs_mem_tag *tag, void *ptr, size_t size)
@@ -110,6 +121,7 @@ static void *mock_realloc(void *ctx, const struct kvs_mem_tag *tag, void *ptr, s
 void mock_memory_fill(struct kvs_mock *m)
 {
     m->host.alloc = mock_alloc;
+    m->host.alloc_or_abort = mock_alloc_or_abort;
     m->host.realloc = mock_realloc;
     m->host.free = mock_free_block;
 }
@@ -153,4 +165,9 @@ void kvs_mock_fail_alloc(struct kvs_mock *m, uint64_t nth, int once)
 {
     m->fail_alloc = (struct fault){nth, once, KVS_ENOMEM};
     m->fired = 0;
+}
+
+void kvs_mock_split_arenas(struct kvs_mock *m)
+{
+    m->host.split_arenas = 1;
 }

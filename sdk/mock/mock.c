@@ -177,10 +177,7 @@ static struct kvs_timer *mock_timer_start(void *ctx, uint64_t delay_ms, uint64_t
     if (m->current == KVS_LOOP_NONE) {
         mock_stop_test("timer outside a loop");
     }
-    t = mock_fault(m, &m->fail_alloc) ? NULL : calloc(1, sizeof *t);
-    if (t == NULL) {
-        return NULL;
-    }
+    t = mock_need(calloc(1, sizeof *t));
     t->due_ns = later(m->now_ns, delay_ms);
     t->period_ns = later(0, period_ms);
     t->loop = m->current;

@@ -51,13 +51,7 @@ static int take_param(struct kvs_request *req, const char *name, const char *val
         while (arg->next != NULL) {
             arg = arg->next;
         }
-        arg->next = kvs_arena_alloc(&req->arena, sizeof *arg);
-        if (arg->next == NULL) {
-            kvs_no_memory(req);
-            return 0;
-        }
-        arg = arg->next;
-        memset(arg, 0, sizeof *arg);
+        arg = arg->next = kvs_arena_xcalloc(&req->arena, sizeof *arg);
     }
     arg->text = kvs_slice_str(value == NULL ? "" : value);
     wrong = kvs_param_parse(&m->params[i], arg, text);
@@ -235,11 +229,11 @@ static void mock_complete(void *ctx, struct kvs_request *req)
 {
     struct kvs_mock *m = ctx;
 
-    if (req->magic != KVS_REQUEST_MAGIC || req->response.status == 0) {
+    if (req->magic != KVS_REQUEST_MAGIC ||
+        (!kvs_response_judge(req) && req->response.status == 0)) {
         mock_stop_test("a request was completed twice or without a status");
     }
     req->magic = 0;
-    kvs_effect_judge(req);
     if (m->current == req->loop) {
         kvs_on_cancel(req, NULL, NULL);
         req->done(req);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Writes problem documents (RFC 9457), the responses with status 400 or above; see kvs/method.h. */
+ * Writes and reads problem documents (RFC 9457), the responses with status 400 or above; see
+ * kvs/method.h. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -10,6 +11,7 @@
 
 static const struct kvs_mem_tag tag = {"request.problem"};
 
+static const char *const OUTCOMES[] = {NULL, "not_applied", "applied", "unknown", NULL};
 static const char NOT_APPLIED[] = "\"outcome\":\"not_applied\"";
 
 #define NO_MEMORY(outcome)                                                                         \
@@ -91,7 +93,6 @@ static void put_text(struct kvs_buf *b, const char *name, const char *text)
 static void compose(struct kvs_buf *b, const struct kvs_problem *p, const char *instance,
                     const char *detail)
 {
-    static const char *const OUTCOMES[] = {NULL, "not_applied", "applied", "unknown"};
     static const char *const REASONS[] = {NULL, "too_old", "lost", "new_table"};
 
     kvs_buf_printf(b, "{\"type\":\"about:blank\",\"title\":\"%s\",\"status\":%" PRIu32,
@@ -117,26 +118,11 @@ static void compose(struct kvs_buf *b, const struct kvs_problem *p, const char *
 struct kvs_slice kvs_problem_json(struct kvs_arena *arena, const struct kvs_problem *problem,
                                   const char *instance, const char *detail)
 {
-    struct kvs_slice text = {NULL, 0};
     struct kvs_buf b;
 
     kvs_buf_init(&b, arena->host, &tag);
     compose(&b, problem, instance, detail);
-    if (!b.failed) {
-        text.ptr = kvs_arena_strdup(arena, kvs_buf_slice(&b));
-        text.len = text.ptr == NULL ? 0 : b.len;
-    }
-    kvs_buf_fini(&b);
-    return text;
-}
-
-static void retry_after(struct kvs_request *req, uint64_t ms)
-{
-    char *text = kvs_arena_printf(&req->arena, "%" PRIu64, (ms + 999) / 1000);
-
-    if (text != NULL) {
-        kvs_response_header(req, "Retry-After", text);
-    }
+    return kvs_arena_keep(arena, &b);
 }
 
 /* Whether the request is a write. If no method was found for it, the verb decides, so that the
@@ -173,7 +159,9 @@ static void problem_set(struct kvs_request *req, struct kvs_problem p, const cha
         req->response.body = kvs_slice_str(NO_MEMORY_TEXTS[p.outcome & 3]);
     }
     if (p.retry_after_ms != 0) {
-        retry_after(req, p.retry_after_ms);
+        kvs_response_header(
+            req, "Retry-After",
+            kvs_arena_xprintf(&req->arena, "%" PRIu64, (p.retry_after_ms + 999) / 1000));
     }
 }
 
@@ -296,4 +284,81 @@ void kvs_effect_judge(struct kvs_request *req)
                             r->body.ptr, (int)(r->body.ptr + r->body.len - rest), rest);
     r->status = text == NULL ? 507 : r->status;
     r->body = kvs_slice_str(text == NULL ? NO_MEMORY_TEXTS[KVS_OUTCOME_UNKNOWN] : text);
+}
+
+int kvs_response_judge(struct kvs_request *req)
+{
+    struct kvs_response *r = &req->response;
+    struct kvs_problem_seen seen;
+    uint32_t outcome = KVS_OUTCOME_NONE;
+
+    if (KVS_LIKELY(!kvs_arena_failed(&req->arena)) || req->next != NULL) {
+        kvs_effect_judge(req);
+        return 0;
+    }
+    kvs_problem_read(r->status >= 400 ? r->body : kvs_slice(NULL, 0), &seen);
+    if (is_write(req) && seen.outcome != KVS_OUTCOME_NONE) {
+        outcome = seen.outcome;
+    } else if (is_write(req)) { /* status 0: the handler has stopped without a response */
+        outcome = r->status == 0 ? KVS_OUTCOME_NOT_APPLIED : KVS_OUTCOME_UNKNOWN;
+    }
+    if (outcome == KVS_OUTCOME_NOT_APPLIED && (req->flags & KVS_REQUEST_EFFECT) != 0) {
+        outcome = KVS_OUTCOME_UNKNOWN;
+    }
+    if (r->body_free != NULL) {
+        r->body_free(r->body_arg);
+    }
+    *r = (struct kvs_response){0};
+    kvs_problem(req,
+                &(struct kvs_problem){
+                    .status = 507, .code = "no_memory", .retryable = 1, .outcome = outcome},
+                "out of memory");
+    return 1;
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+static void text_read(const struct kvs_json_value *v, char *to, size_t size)
+{
+    size_t len = 0;
+
+    if (v->type != KVS_JSON_STRING || kvs_json_unescape(v->text, to, size - 1, &len) != 0) {
+        len = 0;
+    }
+    to[len] = '\0';
+}
+
+void kvs_problem_read(struct kvs_slice text, struct kvs_problem_seen *ret)
+{
+    struct kvs_json_reader r;
+    struct kvs_json_value v;
+    struct kvs_slice name;
+    uint32_t count = 0;
+
+    ret->outcome = KVS_OUTCOME_NONE;
+    ret->retryable = 0;
+    ret->code[0] = ret->leader[0] = ret->detail[0] = '\0';
+    if (text.len == 0) {
+        return;
+    }
+    kvs_json_begin(&r, text, NULL);
+    if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
+        return;
+    }
+    while (kvs_json_member(&r, &count, &name) > 0 && kvs_json_read(&r, &v) == 0) {
+        if (kvs_slice_eq_str(name, "code")) {
+            text_read(&v, ret->code, sizeof ret->code);
+        } else if (kvs_slice_eq_str(name, "leader")) {
+            text_read(&v, ret->leader, sizeof ret->leader);
+        } else if (kvs_slice_eq_str(name, "detail")) {
+            text_read(&v, ret->detail, sizeof ret->detail);
+        } else if (kvs_slice_eq_str(name, "retryable")) {
+            ret->retryable = v.type == KVS_JSON_TRUE;
+        } else if (kvs_slice_eq_str(name, "outcome") && v.type == KVS_JSON_STRING) {
+            ret->outcome = (uint32_t)(kvs_word_index(v.text, OUTCOMES + 1) + 1);
+        }
+        if (kvs_json_skip(&r, &v) != 0) {
+            return;
+        }
+    }
 }

@@ -31,13 +31,14 @@ static void body_free(void *arg)
 void kvs_respond_buf(struct kvs_request *req, uint32_t status, const char *type,
                      struct kvs_buf *take_body)
 {
-    struct kvs_buf *b = kvs_arena_alloc(&req->arena, sizeof *b);
+    struct kvs_buf *b;
 
-    if (b == NULL || take_body->failed) {
+    if (take_body->failed) {
         kvs_buf_fini(take_body);
         kvs_no_memory(req);
         return;
     }
+    b = kvs_arena_xcalloc(&req->arena, sizeof *b);
     *b = *take_body;
     kvs_buf_init(take_body, take_body->host, take_body->tag);
     kvs_respond(req, status, type, kvs_buf_slice(b));

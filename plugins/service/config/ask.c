@@ -120,28 +120,17 @@ static void complete(const struct config_ask *a)
 }
 
 /* Adds the ETag to the response. The host compares it with the one that the client has. */
-static int put_etag(struct config_ask *a, const char *etag)
+static void put_etag(struct config_ask *a, const char *etag)
 {
-    const char *copy = kvs_arena_strdup(&a->req->arena, kvs_slice_str(etag));
-
-    if (copy == NULL) {
-        return KVS_ENOMEM;
-    }
-    kvs_response_header(a->req, "ETag", copy);
+    kvs_response_header(a->req, "ETag", kvs_arena_xstrdup(&a->req->arena, kvs_slice_str(etag)));
     kvs_response_header(a->req, "Cache-Control", "private, no-cache");
-    return 0;
 }
 
 static void respond(struct config_ask *a, struct config_answer *take_answer)
 {
     struct kvs_response *r = &a->req->response;
 
-    if (put_etag(a, take_answer->etag) != 0) {
-        answer_unref(take_answer);
-        kvs_no_memory(a->req);
-        complete(a);
-        return;
-    }
+    put_etag(a, take_answer->etag);
     /* Browsers must not run the file as a page or script of this server. */
     if (a->make == make_file || a->make == make_plain) {
         kvs_response_header(a->req, "X-Content-Type-Options", "nosniff");
@@ -206,11 +195,8 @@ static void answer_unchanged(struct config_ask *a)
     char etag[ETAG_SIZE];
 
     make_etag(a, etag);
-    if (put_etag(a, etag) == 0) {
-        a->req->response.status = 304; /* the client has sent this version in `after` */
-    } else {
-        kvs_no_memory(a->req);
-    }
+    put_etag(a, etag);
+    a->req->response.status = 304; /* the client has sent this version in `after` */
     complete(a);
 }
 
@@ -257,11 +243,6 @@ static void wait_begin(struct config_ask *a, uint64_t until_ns)
     }
     a->timer =
         host->timer_start(host->ctx, (until_ns - now + 999999) / 1000000, 0, on_time_over, a);
-    if (a->timer == NULL) {
-        kvs_no_memory(a->req);
-        complete(a);
-        return;
-    }
     kvs_on_cancel(a->req, on_cancel, a);
     a->next = a->loop->waiting;
     a->prev = &a->loop->waiting;
@@ -313,6 +294,9 @@ static int make_text(struct config_ask *a, git_repository *repo, struct kvs_buf 
     kvs_buf_clear(b);
     kvs_arena_init(&a->arena, a->loop->self->host, NULL, 0);
     rc = a->make(a, repo, b, err);
+    if (kvs_arena_failed(&a->arena)) { /* an incomplete response must not get into the cache */
+        rc = kvs_err(err, KVS_ENOMEM, "out of memory");
+    }
     kvs_arena_fini(&a->arena);
     return rc;
 }
@@ -493,14 +477,8 @@ uint32_t ask_words(char *list, size_t len, const char **words, uint32_t word_max
 
 struct config_ask *ask_new(struct config *self, struct kvs_request *req, const char *label)
 {
-    struct config_ask *a = kvs_arena_alloc(&req->arena, sizeof *a);
+    struct config_ask *a = kvs_arena_xcalloc(&req->arena, sizeof *a);
 
-    if (a == NULL || label == NULL) {
-        kvs_no_memory(req);
-        kvs_complete(self->host, req);
-        return NULL;
-    }
-    memset(a, 0, sizeof *a);
     a->req = req;
     a->loop = &self->loops[req->loop];
     a->application = a->profile = "";
@@ -518,12 +496,7 @@ void ask_step_as(struct config_ask *a, const char *const *key)
     for (const char *const *k = key; *k != NULL; k++) {
         len += strlen(*k) + 1;
     }
-    text = kvs_arena_alloc(&a->req->arena, len + 2);
-    if (text == NULL) {
-        kvs_no_memory(a->req);
-        complete(a);
-        return;
-    }
+    text = kvs_arena_xcalloc(&a->req->arena, len + 2);
     a->key = kvs_slice(text, len + 1);
     *text++ = (char)('0' + a->flags);
     for (const char *const *k = key; *k != NULL; k++) {
@@ -586,10 +559,7 @@ void ask_refresh(struct config *self, struct kvs_request *req, struct kvs_slice 
     if (answer != NULL) {
         kvs_respond(req, 200, "application/json", kvs_slice_str(answer));
     }
-    if (config_sync_submit(self, signature.ptr == NULL ? NULL : bytes, on_refreshed, req) != 0) {
-        kvs_no_memory(req);
-        kvs_complete(self->host, req);
-    }
+    config_sync_submit(self, signature.ptr == NULL ? NULL : bytes, on_refreshed, req);
 }
 
 void ask_seal(struct config *self, struct kvs_request *req)

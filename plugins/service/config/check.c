@@ -274,6 +274,15 @@ static int check_imports(struct check *c, const struct document *d, struct kvs_a
     return rc;
 }
 
+/* Frees an arena. Returns rc, unless the arena has failed: then the check was incomplete. */
+static int arena_end(const struct check *c, struct kvs_arena *arena, int rc)
+{
+    int failed = kvs_arena_failed(arena);
+
+    kvs_arena_fini(arena);
+    return failed ? kvs_err(c->err, KVS_ENOMEM, "out of memory") : rc;
+}
+
 static int check_document(struct check *c, const char *path)
 {
     uint32_t before = c->problems->count;
@@ -302,8 +311,7 @@ static int check_document(struct check *c, const char *path)
                  ? rc
                  : hints_find(c->self, c->repo, c->commit, path, d, &arena, c->hints);
     }
-    kvs_arena_fini(&arena);
-    return rc;
+    return arena_end(c, &arena, rc);
 }
 
 static int check_path(void *arg, const char *path)
@@ -395,8 +403,7 @@ static int check_tree(struct check *c, int all)
     if (rc == 0 && c->left_out != NULL) {
         rc = mirror_changes(c->repo, c->tree, NULL, find_left_out, c, c->err);
     }
-    kvs_arena_fini(&c->arena);
-    return rc;
+    return arena_end(c, &c->arena, rc);
 }
 
 /* Finds one of the commits from which documents were served until now, by its index. Returns 0 if

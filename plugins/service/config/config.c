@@ -145,7 +145,7 @@ static void on_interval(void *arg)
 {
     struct config *self = arg;
 
-    (void)config_sync_submit(self, NULL, NULL, NULL); /* retried later if out of memory */
+    config_sync_submit(self, NULL, NULL, NULL);
 }
 
 static void start_timer(void *arg)

@@ -156,8 +156,8 @@ struct config_sync {
 
 /* Checks the source soon. Requests that arrive during a check share the next one. `signature` is
  * that of a webhook; it and `done` may be NULL. Must be called on an event loop. */
-int config_sync_submit(struct config *self, const unsigned char *signature,
-                       void (*done)(struct config_sync *sync), void *arg);
+void config_sync_submit(struct config *self, const unsigned char *signature,
+                        void (*done)(struct config_sync *sync), void *arg);
 /* Reports the progress of the first fetch. Called on the sync queue. */
 void config_sync_progress(struct config *self, const char *line);
 /* Serves the commit that the previous process served, if there is one. */
@@ -358,9 +358,7 @@ struct config_ask {
     struct config_answer *answer;
 };
 
-/* Starts a request for a branch, tag or commit. `label` is NULL if there was no memory to copy it.
- * Returns NULL if the request was answered. Otherwise set the other members, and call
- * ask_step_as. */
+/* Starts a request for a branch, tag or commit. Set the other members, and call ask_step_as. */
 struct config_ask *ask_new(struct config *self, struct kvs_request *req, const char *label);
 /* Splits "a,b" in place into words of letters, digits and ._-. Returns 0 if the list is invalid or
  * too long. */

@@ -10,19 +10,11 @@ static struct config_ask *begin(struct config *self, struct kvs_request *req, ui
 {
     struct kvs_arena *arena = &req->arena;
     struct kvs_slice application = kvs_arg(req, 0), profiles = kvs_arg(req, 1);
-    char *name = kvs_arena_strdup(arena, application), *list = kvs_arena_strdup(arena, profiles);
+    char *name = kvs_arena_xstrdup(arena, application), *list = kvs_arena_xstrdup(arena, profiles);
     struct config_ask *a =
-        ask_new(self, req, has_label ? kvs_arena_strdup(arena, kvs_arg(req, 2)) : self->label);
+        ask_new(self, req, has_label ? kvs_arena_xstrdup(arena, kvs_arg(req, 2)) : self->label);
 
-    if (a == NULL) {
-        return NULL;
-    }
-    a->profile = kvs_arena_strdup(arena, profiles);
-    if (name == NULL || list == NULL || a->profile == NULL) {
-        kvs_no_memory(req);
-        kvs_complete(self->host, req);
-        return NULL;
-    }
+    a->profile = kvs_arena_xstrdup(arena, profiles);
     a->who.name_count = ask_words(name, application.len, a->who.names, 1);
     a->who.profile_count = ask_words(list, profiles.len, a->who.profiles, CONFIG_PROFILE_MAX);
     if (a->who.name_count > 0 && a->who.profile_count > 0) {
@@ -47,14 +39,12 @@ static void step(struct config_ask *a, const char *more)
 
 void on_applications(void *self, struct kvs_request *req)
 {
-    const char *label = kvs_arg_given(req, 0) ? kvs_arena_strdup(&req->arena, kvs_arg(req, 0))
+    const char *label = kvs_arg_given(req, 0) ? kvs_arena_xstrdup(&req->arena, kvs_arg(req, 0))
                                               : ((struct config *)self)->label;
     struct config_ask *a = ask_new(self, req, label);
 
-    if (a != NULL) {
-        a->make = make_applications;
-        step(a, "");
-    }
+    a->make = make_applications;
+    step(a, "");
 }
 
 /* Positions of the query arguments, which follow those of the path. */
@@ -81,14 +71,9 @@ void on_config(void *arg, struct kvs_request *req)
 static void ask_more(struct config *self, struct kvs_request *req, config_make_fn *make)
 {
     struct config_ask *a = begin(self, req, 1);
-    const char *text = a == NULL ? NULL : kvs_arena_strdup(&req->arena, kvs_arg(req, 3));
+    const char *text = kvs_arena_xstrdup(&req->arena, kvs_arg(req, 3));
 
     if (a == NULL) {
-        return;
-    }
-    if (text == NULL) {
-        kvs_no_memory(req);
-        kvs_complete(self->host, req);
         return;
     }
     if (req->tables != NULL && make != make_changes && compose_is_foreign(self, text, &a->who)) {

@@ -122,7 +122,7 @@ static int read_body(struct monitor *m)
         collect_form(m, m->req->body);
     } else {
         kvs_json_begin(&r, m->req->body, &m->req->arena);
-        rc = collect(m, &r, 0, 0) == 0 ? 0 : kvs_json_no_memory(&r) ? KVS_ENOMEM : KVS_EINVAL;
+        rc = collect(m, &r, 0, 0) == 0 ? 0 : KVS_EINVAL;
     }
     if (rc == 0 && m->names.len == 0) {
         add_name(m, kvs_slice_str("*"));

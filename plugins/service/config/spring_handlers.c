@@ -24,12 +24,12 @@ static void refuse(const struct config *self, struct kvs_request *req, uint32_t 
 
 /* ---- names ----------------------------------------------------------------------------------- */
 
-/* Replaces "(_)" with slashes. Returns NULL if out of memory. */
+/* Replaces "(_)" with slashes. */
 static char *with_slashes(struct kvs_arena *arena, struct kvs_slice text)
 {
-    char *copy = kvs_arena_strdup(arena, text), *at = copy;
+    char *copy = kvs_arena_xstrdup(arena, text), *at = copy;
 
-    while (at != NULL && (at = strstr(at, "(_)")) != NULL) {
+    while ((at = strstr(at, "(_)")) != NULL) {
         *at = '/';
         memmove(at + 1, at + 3, strlen(at + 3) + 1);
     }
@@ -108,19 +108,12 @@ static struct config_ask *begin(struct config *self, struct kvs_request *req, st
                                 struct kvs_slice profiles, struct kvs_slice label)
 {
     struct kvs_arena *arena = &req->arena;
-    char *names = with_slashes(arena, name), *list = kvs_arena_strdup(arena, profiles);
+    char *names = with_slashes(arena, name), *list = kvs_arena_xstrdup(arena, profiles);
     struct config_ask *a =
         ask_new(self, req, label.ptr == NULL ? self->label : with_slashes(arena, label));
 
-    if (a == NULL) {
-        return NULL;
-    }
     a->application = with_slashes(arena, name);
-    a->profile = kvs_arena_strdup(arena, profiles);
-    if (names == NULL || list == NULL || a->application == NULL || a->profile == NULL) {
-        refuse(self, req, 507, "no_memory", "out of memory");
-        return NULL;
-    }
+    a->profile = kvs_arena_xstrdup(arena, profiles);
     a->who.name_count = split(names, a->who.names, CONFIG_APPLICATION_MAX);
     a->who.profile_count = split(list, a->who.profiles, CONFIG_PROFILE_MAX);
     a->is_cached = 1;
@@ -279,11 +272,7 @@ static void ask_plain(struct config *self, struct kvs_request *req, struct kvs_s
     if (a == NULL) {
         return;
     }
-    a->path = path.ptr == NULL ? NULL : with_slashes(&req->arena, path);
-    if (a->path == NULL) {
-        refuse(self, req, 507, "no_memory", "out of memory");
-        return;
-    }
+    a->path = with_slashes(&req->arena, path);
     if (strstr(a->path, "..") != NULL || strchr(a->path, '#') != NULL) {
         refuse(self, req, 400, "malformed", "a path must not contain '..' or '#'");
         return;
@@ -313,10 +302,10 @@ void on_spring_file(void *self, struct kvs_request *req)
     /* With useDefaultLabel, the path of the request has no label, so the argument `label` is the
      * beginning of the file's path. */
     if (kvs_arg_given(req, 4 + DEFAULT_LABEL)) {
-        const char *all = kvs_arena_printf(&req->arena, "%.*s/%.*s", (int)label.len, label.ptr,
-                                           (int)path.len, path.ptr);
+        const char *all = kvs_arena_xprintf(&req->arena, "%.*s/%.*s", (int)label.len, label.ptr,
+                                            (int)path.len, path.ptr);
 
-        path = all == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(all);
+        path = kvs_slice_str(all);
         label = kvs_slice(NULL, 0);
     }
     ask_plain(self, req, label, path, 4);

@@ -125,11 +125,8 @@ static void set_metrics(const struct config *self)
 /* Sends the current view to every loop. */
 static void publish(struct config *self)
 {
-    struct config_view *v = kvs_calloc(self->host, &config_memory, sizeof *v);
+    struct config_view *v = kvs_xcalloc(self->host, &config_memory, sizeof *v);
 
-    if (v == NULL) {
-        return; /* the next check of the source publishes again */
-    }
     v->refs = 1;
     v->is_first_look = self->version[0] == '\0' && self->error[0] == '\0';
     v->serial = ++self->serial;
@@ -140,16 +137,13 @@ static void publish(struct config *self)
     put_status(&v->status, self);
     say_ready(self, v->why_not);
     set_metrics(self);
-    for (uint32_t i = 0; i < self->loop_count; i++) {
-        struct notice *n = kvs_calloc(self->host, &config_memory, sizeof *n);
+    /* Without a status, the next check of the source publishes again. */
+    for (uint32_t i = 0; i < self->loop_count && !v->status.failed; i++) {
+        struct notice *n = kvs_xcalloc(self->host, &config_memory, sizeof *n);
 
-        if (n != NULL && !v->status.failed) {
-            config_view_ref(v);
-            *n = (struct notice){{NULL, on_notice}, &self->loops[i], v};
-            kvs_post(self->host, i, &n->task);
-        } else {
-            kvs_free(self->host, &config_memory, n, sizeof *n);
-        }
+        config_view_ref(v);
+        *n = (struct notice){{NULL, on_notice}, &self->loops[i], v};
+        kvs_post(self->host, i, &n->task);
     }
     config_view_unref(v);
 }
@@ -310,14 +304,11 @@ static void sync_done(struct kvs_work *work)
     kvs_free(s->self->host, &config_memory, s, sizeof *s);
 }
 
-int config_sync_submit(struct config *self, const unsigned char *signature,
-                       void (*done)(struct config_sync *sync), void *arg)
+void config_sync_submit(struct config *self, const unsigned char *signature,
+                        void (*done)(struct config_sync *sync), void *arg)
 {
-    struct config_sync *s = kvs_calloc(self->host, &config_memory, sizeof *s);
+    struct config_sync *s = kvs_xcalloc(self->host, &config_memory, sizeof *s);
 
-    if (s == NULL) {
-        return KVS_ENOMEM;
-    }
     s->work.reply_loop = self->host->loop_current(self->host->ctx);
     s->work.run = run_sync;
     s->work.done = sync_done;
@@ -330,5 +321,4 @@ int config_sync_submit(struct config *self, const unsigned char *signature,
         memcpy(s->signature, signature, sizeof s->signature);
     }
     self->host->queue_submit(self->host->ctx, self->sync, &s->work);
-    return 0;
 }

@@ -106,9 +106,6 @@ static int read_body(struct kvs_request *req, git_repository *repo, git_index *f
             rc = found ? read_files(&r, repo, files, err) : -1;
         }
     }
-    if (kvs_json_no_memory(&r)) {
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
-    }
     if (err->msg[0] != '\0') {
         return rc;
     }

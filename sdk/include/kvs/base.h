@@ -26,6 +26,7 @@ KVS_STATIC_ASSERT(sizeof(void *) == 8 && sizeof(size_t) == 8, "kvs plugins are L
 /* `args` is 0 if the function takes a va_list. */
 #define KVS_PRINTF(fmt, args) __attribute__((format(printf, fmt, args)))
 #define KVS_NORETURN          __attribute__((noreturn))
+#define KVS_NEVER_NULL        __attribute__((returns_nonnull))
 #define KVS_EXPORT            __attribute__((visibility("default")))
 #define KVS_UNUSED            __attribute__((unused))
 #define KVS_LIKELY(x)         __builtin_expect(!!(x), 1)

@@ -13,7 +13,17 @@
  *
  * Threads. The process has a main thread (life cycle, signals), `loop_count` event loops, each on
  * its own thread, and an I/O pool. Objects belong to one loop; threads exchange tasks instead of
- * using locks. */
+ * using locks.
+ *
+ * Out of memory. There are two kinds of allocations:
+ *
+ *   - Small ones, whose size is fixed or has a low limit, cannot fail: kvs_xcalloc, the functions
+ *     kvs_arena_x*, timers, and everything that jansson allocates. If there is no memory for them,
+ *     the host aborts the process. Do not check their results.
+ *   - Those whose size a client decides (bodies, items, pages) return NULL. In the arena of a
+ *     request the failure also sticks: whatever response the handler then sets, the host replaces
+ *     it with a 507. So a handler only has to stop, and need not pass on why. A struct kvs_buf
+ *     remembers a failure, too, and kvs_respond_buf checks it. */
 #ifndef KVS_HOST_H
 #define KVS_HOST_H
 
@@ -214,9 +224,9 @@ struct kvs_host {
     /* Runs fn(arg) on the given loop, and waits until it has returned. Only on the main thread. */
     void (*run_on)(void *ctx, uint32_t loop, void (*fn)(void *arg), void *arg);
 
-    /* timer_start starts a timer on the current loop, and returns NULL if out of memory. If
-     * period_ms is 0, the timer fires once, and the host then frees it. timer_stop stops and frees
-     * a timer, and must be called on the same loop. Only on loops. */
+    /* timer_start starts a timer on the current loop; it cannot fail. If period_ms is 0, the timer
+     * fires once, and the host then frees it. timer_stop stops and frees a timer, and must be
+     * called on the same loop. Only on loops. */
     struct kvs_timer *(*timer_start)(void *ctx, uint64_t delay_ms, uint64_t period_ms,
                                      void (*fn)(void *arg), void *arg);
     void (*timer_stop)(void *ctx, struct kvs_timer *timer);
@@ -319,6 +329,10 @@ struct kvs_host {
      * has become. cb is still called once, within this function or later: with KVS_ECANCELED, or
      * with the result if the call could not be stopped. */
     void (*call_cancel)(void *ctx, struct kvs_call *call);
+    /* Like alloc, but aborts the process instead of returning NULL. Tests never make it fail. */
+    void *(*alloc_or_abort)(void *ctx, const struct kvs_mem_tag *tag, size_t size);
+    /* Set in tests: arenas take each allocation from alloc separately, so that each can fail. */
+    uint64_t split_arenas;
     /* --- end of 1.2 --- */
 };
 
@@ -355,6 +369,15 @@ static inline void *kvs_calloc(const struct kvs_host *host, const struct kvs_mem
         memset(p, 0, size);
     }
     return p;
+}
+
+/* Allocates zeroed memory of a small size, and cannot fail; see "Out of memory" above. */
+static inline KVS_NEVER_NULL void *kvs_xcalloc(const struct kvs_host *host,
+                                               const struct kvs_mem_tag *tag, size_t size)
+{
+    void *p = host->alloc(host->ctx, tag, size);
+
+    return memset(KVS_LIKELY(p != NULL) ? p : host->alloc_or_abort(host->ctx, tag, size), 0, size);
 }
 
 static inline void kvs_free(const struct kvs_host *host, const struct kvs_mem_tag *tag, void *ptr,

@@ -330,14 +330,29 @@ struct kvs_buf;
 /* Writes the text of a kvs_schema as JSON. Returns KVS_EINVAL if it is malformed. */
 int kvs_schema_put(struct kvs_buf *b, const char *text);
 
-/* Allocates n bytes, aligned to 16. Returns NULL if out of memory. */
-void *kvs_arena_alloc(struct kvs_arena *arena, size_t n);
 /* Initializes an arena. The caller provides the first chunk, which may be NULL with size 0. */
 void kvs_arena_init(struct kvs_arena *arena, const struct kvs_host *host, void *first, size_t size);
 void kvs_arena_fini(struct kvs_arena *arena);
-/* Copies a text and adds a NUL. Returns NULL if out of memory. */
+
+/* For sizes that a client decides: n bytes, aligned to 16; a copy of a text with a NUL; a formatted
+ * text. If out of memory, they return NULL, and the arena has failed; see kvs/host.h. */
+void *kvs_arena_alloc(struct kvs_arena *arena, size_t n);
 char *kvs_arena_strdup(struct kvs_arena *arena, struct kvs_slice s);
 char *kvs_arena_printf(struct kvs_arena *arena, const char *fmt, ...) KVS_PRINTF(2, 3);
+/* For small sizes; they cannot fail. kvs_arena_xcalloc returns zeroed memory. */
+KVS_NEVER_NULL void *kvs_arena_xcalloc(struct kvs_arena *arena, size_t n);
+KVS_NEVER_NULL char *kvs_arena_xstrdup(struct kvs_arena *arena, struct kvs_slice s);
+KVS_NEVER_NULL char *kvs_arena_xprintf(struct kvs_arena *arena, const char *fmt, ...)
+    KVS_PRINTF(2, 3);
+/* Moves the contents of a buffer into the arena, with a NUL, and frees the buffer. If the buffer
+ * has failed, so has the arena, and ptr is NULL. */
+struct kvs_slice kvs_arena_keep(struct kvs_arena *arena, struct kvs_buf *take_b);
+
+/* Whether an allocation has failed since kvs_arena_init. Ask before a step that cannot be undone:
+ * its input may be incomplete. */
+int kvs_arena_failed(const struct kvs_arena *arena);
+/* Records that memory which the arena's owner needed could not be allocated elsewhere. */
+void kvs_arena_fail(struct kvs_arena *arena);
 
 /* Adds a response header. `value` must be valid as long as the arena. More than
  * KVS_RESPONSE_HEADER_MAX headers are a bug, which aborts the process. */
@@ -409,6 +424,9 @@ static inline void kvs_effect_none(struct kvs_request *req)
 /* For hosts, when a request is completed, and for transports that replace a response: applies the
  * rule of kvs_effect_possible. A write that has succeeded counts as one with an effect. */
 void kvs_effect_judge(struct kvs_request *req);
+/* For hosts, before a response goes to the transport: replaces it with a 507 if req->arena has
+ * failed, unless more pieces follow. Returns whether it did. Includes kvs_effect_judge. */
+int kvs_response_judge(struct kvs_request *req);
 
 /* For hosts: whether a forwarded request may be sent to another server after the first one has
  * returned this rc and status. That is safe if the first server did not execute the request, or if
@@ -504,10 +522,22 @@ void kvs_refuse(struct kvs_request *req, uint32_t status, const char *code, cons
 /* Like kvs_refuse, but the client may try again after this time. */
 void kvs_postpone(struct kvs_request *req, uint32_t status, const char *code, uint64_t after_ms,
                   const char *detail_fmt, ...) KVS_PRINTF(5, 6);
-/* Sets the response to 507, because the server is out of memory. */
+/* Sets the response to 507, because the server is out of memory. Not needed if the allocation was
+ * in req->arena. */
 void kvs_no_memory(struct kvs_request *req);
 /* Sets the response to 499, because the request was canceled. */
 void kvs_no_client(struct kvs_request *req);
+
+/* A problem as its recipient sees it. Members that are missing, or too long, are 0 or "". */
+struct kvs_problem_seen {
+    uint32_t outcome; /* enum kvs_outcome */
+    uint32_t retryable;
+    char code[64], leader[256], detail[2048];
+};
+
+/* Reads a problem document without allocating memory. The text is not trusted; if it is not a JSON
+ * object, everything is missing. */
+void kvs_problem_read(struct kvs_slice text, struct kvs_problem_seen *ret);
 
 /* ---- responses ------------------------------------------------------------------------------- */
 
@@ -520,8 +550,8 @@ void kvs_respond_buf(struct kvs_request *req, uint32_t status, const char *type,
                      struct kvs_buf *take_body);
 /* Completes a request whose response is set. */
 void kvs_complete(const struct kvs_host *host, struct kvs_request *req);
-/* Allocates zeroed memory that is freed with the request. If out of memory, responds with 507,
- * completes the request and returns NULL. */
+/* Allocates zeroed memory of a size that the client decides, which is freed with the request. If
+ * out of memory, responds with 507, completes the request and returns NULL. */
 void *kvs_request_alloc(const struct kvs_host *host, struct kvs_request *req, size_t n);
 
 /* ---- calls between services ------------------------------------------------------------------ */

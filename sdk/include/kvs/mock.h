@@ -133,8 +133,10 @@ void kvs_mock_work_time(struct kvs_mock *m, uint64_t max_ns);
 
 /* Inject faults. nth is 1 for the next call; 0 turns the fault off. If `once` is 0, all calls from
  * then on fail. kvs_mock_fault_fired returns whether the fault has occurred. kvs_mock_fail_alloc
- * affects everything that the host table allocates: memory, timers, queues and metrics. */
+ * affects everything that may fail for lack of memory: alloc, realloc, queues and metrics. */
 void kvs_mock_fail_alloc(struct kvs_mock *m, uint64_t nth, int once);
+/* Sets host->split_arenas, so that kvs_mock_fail_alloc reaches every allocation in an arena. */
+void kvs_mock_split_arenas(struct kvs_mock *m);
 /* Affects all functions of host->fs. */
 void kvs_mock_fail_io(struct kvs_mock *m, uint64_t nth, int once, int code);
 void kvs_mock_fail_sync(struct kvs_mock *m, uint64_t nth, int once);

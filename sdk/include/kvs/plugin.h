@@ -36,7 +36,7 @@
  *        (tests/data/abi). New flags: KVS_METHOD_FOREIGN, KVS_OPT_COMMAS, KVS_OPT_MAP.
  *   1.2  Requests and calls can be canceled: kvs_request.canceled and on_cancel, host->call_cancel,
  *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. `address` of consensus
- * plugins. */
+ *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

@@ -24,6 +24,10 @@ struct kvs_service_ops {
      * the wrong server of a cluster are referred to the right one. Only on loops. May be NULL. */
     size_t (*elsewhere)(void *self, struct kvs_slice path, char *buf, size_t buf_size);
     /* --- end of 1.1 --- */
+    /* The name of the service to which `elsewhere` refers, or NULL. /openapi.json also describes
+     * its methods if its plugin is installed, even if it does not run in this process. */
+    const char *partner;
+    /* --- end of 1.2 --- */
 };
 
 #endif

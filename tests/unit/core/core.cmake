@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-foreach(name mem router)
+foreach(name mem router host_memory)
   kvs_test(NAME test_${name} LABEL unit SOURCES ${KVS_AREA_DIR}/test_${name}.c LINK kvs-core)
 endforeach()
 # Units of the host.

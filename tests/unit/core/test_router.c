@@ -172,7 +172,7 @@ static int route(uint32_t verb, const char *target)
     request_clear();
     t.req.verb = verb;
     t.req.target = kvs_slice_str(target);
-    return kvs__router_route(&t.req);
+    return kvs__request_route(&t.req);
 }
 
 /* A GET of this target finds its method. */

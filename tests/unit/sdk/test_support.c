@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "kvs/batch.h"
+#include "kvs/binary.h"
 #include "kvs/mock.h"
 #include "kvs/support.h"
 
@@ -446,6 +447,111 @@ static void test_problem__after_a_possible_effect__outcome_is_unknown(void **sta
     }
 }
 
+/* Only allocations that may fail mark the arena, and the mark stays. */
+static void test_arena__allocation_fails__is_remembered(void **state)
+{
+    struct kvs_mock *m = *state;
+    struct kvs_arena arena;
+
+    kvs_arena_init(&arena, kvs_mock_host(m), NULL, 0);
+    kvs_mock_fail_alloc(m, 1, 0);
+    assert_string_equal(kvs_arena_xprintf(&arena, "%d", 7), "7");
+    assert_int_equal(((char *)kvs_arena_xcalloc(&arena, 5000))[4999], 0);
+    assert_false(kvs_arena_failed(&arena));
+    assert_null(kvs_arena_alloc(&arena, 5000));
+    kvs_mock_fail_alloc(m, 0, 0);
+    assert_non_null(kvs_arena_alloc(&arena, 5000));
+    assert_true(kvs_arena_failed(&arena));
+    kvs_arena_fini(&arena);
+    assert_false(kvs_arena_failed(&arena));
+}
+
+/* A handler has ignored a failed allocation. Its response is replaced, but its outcome is not. */
+static void test_response__arena_has_failed__is_507(void **state)
+{
+    static const struct kvs_method WRITE = {.name = "t.write", .flags = KVS_METHOD_WRITE};
+    static const struct {
+        uint32_t status, outcome, effect, expected;
+    } CASES[] = {
+        {201, KVS_OUTCOME_NONE, 0, KVS_OUTCOME_UNKNOWN},
+        {404, KVS_OUTCOME_NONE, 0, KVS_OUTCOME_NOT_APPLIED},
+        {404, KVS_OUTCOME_NONE, 1, KVS_OUTCOME_UNKNOWN},
+        {503, KVS_OUTCOME_APPLIED, 1, KVS_OUTCOME_APPLIED},
+        {0, KVS_OUTCOME_NONE, 0, KVS_OUTCOME_NOT_APPLIED},
+        {0, KVS_OUTCOME_NONE, 1, KVS_OUTCOME_UNKNOWN},
+    };
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(CASES); i++) {
+        struct kvs_request req = {.size = sizeof req, .method = &WRITE};
+        struct kvs_problem_seen seen;
+
+        kvs_arena_init(&req.arena, kvs_mock_host(*state), NULL, 0);
+        assert_null(kvs_arena_alloc(&req.arena, SIZE_MAX));
+        req.flags = CASES[i].effect ? KVS_REQUEST_EFFECT : 0;
+        req.response.status = CASES[i].status;
+        if (CASES[i].status >= 400) {
+            kvs_problem(&req,
+                        &(struct kvs_problem){
+                            .status = CASES[i].status, .code = "c", .outcome = CASES[i].outcome},
+                        "wrong");
+        }
+        kvs_response_header(&req, "ETag", "\"1-1\"");
+        assert_true(kvs_response_judge(&req));
+        kvs_problem_read(req.response.body, &seen);
+        assert_int_equal(req.response.status, 507);
+        assert_int_equal(req.response.header_count, 0);
+        assert_string_equal(seen.code, "no_memory");
+        assert_int_equal(seen.outcome, CASES[i].expected);
+        kvs_arena_fini(&req.arena);
+    }
+}
+
+static void test_problem__read__has_only_members_of_the_right_type(void **state)
+{
+    struct kvs_problem_seen seen;
+
+    (void)state;
+    kvs_problem_read(
+        kvs_slice_str("{\"x\":{\"code\":\"inner\"},\"detail\":\"a \\\"b\\\"\",\"leader\":1,"
+                      "\"retryable\":true,\"outcome\":\"unknown\"}"),
+        &seen);
+    assert_string_equal(seen.code, "");
+    assert_string_equal(seen.leader, "");
+    assert_string_equal(seen.detail, "a \"b\"");
+    assert_true(seen.retryable);
+    assert_int_equal(seen.outcome, KVS_OUTCOME_UNKNOWN);
+    kvs_problem_read(kvs_slice_str("<html>"), &seen);
+    assert_string_equal(seen.detail, "");
+    assert_int_equal(seen.outcome, KVS_OUTCOME_NONE);
+}
+
+/* Fields come back as they were written, and every shorter input fails. */
+static void test_binary__any_prefix__is_whole_or_fails(void **state)
+{
+    char bytes[32];
+    struct kvs_writer w = kvs_write_begin(bytes, sizeof bytes);
+
+    (void)state;
+    kvs_write_u8(&w, 0xfe);
+    kvs_write_u16(&w, 0x0102);
+    kvs_write_u32(&w, 3);
+    kvs_write_u64(&w, UINT64_MAX - 4);
+    kvs_write_varint(&w, 300);
+    kvs_write_varint(&w, 2);
+    kvs_write_bytes(&w, "ab", 2);
+    assert_memory_equal(bytes, "\xfe\x02\x01\x03", 4);
+    for (size_t len = 0; len <= kvs_written(&w); len++) {
+        struct kvs_reader r = kvs_read_begin(kvs_slice(bytes, len));
+        int same = kvs_read_u8(&r) == 0xfe && kvs_read_u16(&r) == 0x0102 && kvs_read_u32(&r) == 3 &&
+                   kvs_read_u64(&r) == UINT64_MAX - 4 && kvs_read_varint(&r) == 300 &&
+                   kvs_slice_eq_str(kvs_read_sized(&r), "ab");
+
+        assert_int_equal(same, len == kvs_written(&w));
+        assert_int_equal(r.failed, !same);
+        assert_int_equal(r.rest.len, 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -472,6 +578,14 @@ int main(void)
                                         free_host),
         cmocka_unit_test_setup_teardown(test_problem__after_a_possible_effect__outcome_is_unknown,
                                         make_host, free_host),
+        cmocka_unit_test_setup_teardown(test_arena__allocation_fails__is_remembered, make_host,
+                                        free_host),
+        cmocka_unit_test_setup_teardown(test_response__arena_has_failed__is_507, make_host,
+                                        free_host),
+        cmocka_unit_test_setup_teardown(test_problem__read__has_only_members_of_the_right_type,
+                                        make_host, free_host),
+        cmocka_unit_test_setup_teardown(test_binary__any_prefix__is_whole_or_fails, make_host,
+                                        free_host),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
