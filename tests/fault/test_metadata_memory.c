@@ -4,12 +4,9 @@
  * command has the same effect as on every other member, or stops the process. Loading and copying
  * succeed or change nothing. */
 #include <setjmp.h>
-#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -250,36 +247,12 @@ static void test_copy__nth_allocation_fails__done_or_nothing(void **state)
     fixture_close(&f);
 }
 
-static void test_json__no_memory__stops(void **state)
-{
-    /* The JSON library does not report that memory ran out, but produces wrong documents. So the
-     * process must stop before. */
-    pid_t child = fork();
-    int status = 0;
-
-    (void)state;
-    assert_true(child >= 0);
-    if (child == 0) {
-        json_malloc_t take;
-
-        (void)freopen("/dev/null", "w", stderr);
-        (void)signal(SIGABRT, SIG_DFL); /* replaces the handler of cmocka */
-        state_json_memory();
-        json_get_alloc_funcs(&take, NULL);
-        (void)take(SIZE_MAX / 2);
-        _exit(0);
-    }
-    assert_int_equal(waitpid(child, &status, 0), child);
-    assert_true(status != 0); /* SIGABRT, or what a sanitizer reports for such a size */
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_apply__nth_allocation_fails__as_on_every_member_or_stopped),
         cmocka_unit_test(test_load__nth_allocation_fails__done_or_as_it_was),
         cmocka_unit_test(test_copy__nth_allocation_fails__done_or_nothing),
-        cmocka_unit_test(test_json__no_memory__stops),
     };
 
     json_set_alloc_funcs(json_take, json_release);

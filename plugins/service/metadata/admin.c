@@ -12,9 +12,7 @@ enum { ARG_FIRST = 0, ARG_PARTITION = 1 };
 
 static const char *subject(struct kvs_request *req, const char *kind, const char *name)
 {
-    const char *text = kvs_arena_printf(&req->arena, "%s '%s'", kind, name);
-
-    return text == NULL ? kind : text;
+    return kvs_arena_xprintf(&req->arena, "%s '%s'", kind, name);
 }
 
 /* ---- jobs ------------------------------------------------------------------------------------ */
@@ -120,7 +118,7 @@ void job_accepted(struct metadata *self, struct kvs_request *req, uint32_t kind,
         if (job->kind == kind && strcmp(job->node, node) == 0 && job->table == table &&
             job->partition == partition) {
             kvs_response_header(req, "Location",
-                                kvs_arena_printf(&req->arena, "/v1/jobs/%" PRIu64, job->id));
+                                kvs_arena_xprintf(&req->arena, "/v1/jobs/%" PRIu64, job->id));
             metadata_reply(self, req, 202, job_view(s, job));
             return;
         }
@@ -232,10 +230,10 @@ static void snapshot_on_view(struct metadata *self, struct kvs_request *req)
 {
     uint32_t slot;
     const struct meta_node *n = nodes_wanted(self, req, &slot);
-    struct node_call *c = n == NULL ? NULL : kvs_request_alloc(self->host, req, sizeof *c);
+    struct node_call *c = kvs_arena_xcalloc(&req->arena, sizeof *c);
     int rc;
 
-    if (c == NULL) {
+    if (n == NULL) {
         return;
     }
     *c = (struct node_call){.self = self, .req = req};
@@ -354,7 +352,7 @@ static void recovered(struct metadata *self, struct kvs_request *req)
     json_t *o;
 
     if (t != NULL) {
-        o = partition_view(self, &t->partitions[partition]);
+        o = partition_view(self, req, &t->partitions[partition]);
         (void)json_object_set_new(o, "id", json_integer((json_int_t)partition));
         metadata_reply(self, req, 200, o);
     }

@@ -37,8 +37,8 @@ int node_call(struct metadata *self, struct kvs_request *req, const struct meta_
                                                      : KVS_ENOTFOUND;
 
     for (uint32_t i = 0; rc != 0 && i < n->endpoint_count; i++) {
-        call->peer = kvs_arena_strdup(&req->arena, kvs_slice_str(n->endpoints[i].url));
-        rc = call->peer == NULL ? KVS_ENOMEM : self->host->call(self->host->ctx, call, NULL);
+        call->peer = kvs_arena_xstrdup(&req->arena, kvs_slice_str(n->endpoints[i].url));
+        rc = self->host->call(self->host->ctx, call, NULL);
     }
     return rc;
 }

@@ -101,7 +101,7 @@ static void to_leader(struct metadata *self, struct kvs_request *req, struct hop
 {
     const char *url = self->view == NULL ? NULL : leader_url(self);
 
-    hop->peer = url == NULL ? NULL : kvs_arena_strdup(&req->arena, kvs_slice_str(url));
+    hop->peer = url == NULL ? NULL : kvs_arena_xstrdup(&req->arena, kvs_slice_str(url));
     if (hop->peer == NULL || req->forwarded || self->draining) {
         no_leader(self, req);
         return;
@@ -140,11 +140,9 @@ static void tell_age(struct metadata *self, struct kvs_request *req)
     uint64_t applied = atomic_load_explicit(&self->applied_ns, memory_order_relaxed);
     uint64_t now = kvs_mono_ns(self->host);
     const char *age =
-        kvs_arena_printf(&req->arena, "%" PRIu64, now > applied ? (now - applied) / 1000000u : 0);
+        kvs_arena_xprintf(&req->arena, "%" PRIu64, now > applied ? (now - applied) / 1000000u : 0);
 
-    if (age != NULL) {
-        kvs_response_header(req, "KVS-Map-Age-Ms", age);
-    }
+    kvs_response_header(req, "KVS-Map-Age-Ms", age);
 }
 
 void metadata_tell_age(struct metadata *self, struct kvs_request *req)
@@ -229,11 +227,8 @@ static void hop_arrives(struct kvs_task *task)
 void metadata_serve(struct metadata *self, struct kvs_request *req, enum metadata_need need,
                     metadata_fn *fn)
 {
-    struct hop *hop = kvs_request_alloc(self->host, req, sizeof *hop);
+    struct hop *hop = kvs_arena_xcalloc(&req->arena, sizeof *hop);
 
-    if (hop == NULL) {
-        return;
-    }
     hop->self = self;
     hop->req = req;
     hop->fn = fn;

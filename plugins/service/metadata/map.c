@@ -64,7 +64,8 @@ static void put_partition(struct kvs_buf *b, const struct meta_state *s,
     kvs_json_u64(b, p->unclean);
 }
 
-json_t *partition_view(const struct metadata *self, const struct meta_partition *p)
+json_t *partition_view(const struct metadata *self, struct kvs_request *req,
+                       const struct meta_partition *p)
 {
     struct kvs_buf b;
     json_t *o;
@@ -73,7 +74,10 @@ json_t *partition_view(const struct metadata *self, const struct meta_partition 
     kvs_buf_append_str(&b, "{");
     put_partition(&b, &self->view->state, p);
     kvs_buf_append_str(&b, "}");
-    o = b.failed ? NULL : json_loadb(b.ptr, b.len, 0, NULL);
+    if (b.failed) {
+        kvs_arena_fail(&req->arena);
+    }
+    o = json_loadb(b.ptr, b.len, 0, NULL);
     kvs_buf_fini(&b);
     return o;
 }
@@ -291,7 +295,7 @@ static void answer(struct metadata *self, struct kvs_request *req, int with_secr
     }
     metadata_tell_age(self, req);
     kvs_response_header(req, "ETag",
-                        kvs_arena_printf(&req->arena, "\"%" PRIu64 "\"", v->state.version));
+                        kvs_arena_xprintf(&req->arena, "\"%" PRIu64 "\"", v->state.version));
     req->response.status = status;
     req->response.content_type = "application/json";
     req->response.body = kvs_buf_slice(&map->text);

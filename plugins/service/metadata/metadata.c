@@ -89,10 +89,10 @@ static void fsm_applied(void *arg, uint64_t index)
     if (self->published == self->state.version + 1) {
         return; /* nothing has changed: it was a tick or a rejected command */
     }
-    v = kvs_calloc(self->host, &TAG, sizeof *v);
+    v = kvs_xcalloc(self->host, &TAG, sizeof *v);
     self->published = self->state.version + 1;
     /* A server that has no memory for a view can no longer answer correctly. */
-    KVS_ASSERT(self->host, v != NULL && state_copy(&self->state, &v->state) == 0);
+    KVS_ASSERT(self->host, state_copy(&self->state, &v->state) == 0);
     v->self = self;
     v->task.run = view_arrives;
     kvs_post(self->host, METADATA_HOME, &v->task);
@@ -232,18 +232,10 @@ void metadata_wait(struct metadata *self, struct kvs_request *req, uint64_t min_
         late(self, req);
         return;
     }
-    w = kvs_arena_alloc(&req->arena, sizeof *w);
-    if (w == NULL) {
-        out_of_memory(self, req);
-        return;
-    }
+    w = kvs_arena_xcalloc(&req->arena, sizeof *w);
     *w = (struct waiter){
         .self = self, .req = req, .min_version = min_version, .run = fn, .late = late};
     w->timer = self->host->timer_start(self->host->ctx, wait_ms, 0, waiter_late, w);
-    if (w->timer == NULL) {
-        out_of_memory(self, req);
-        return;
-    }
     w->next = self->waiters;
     w->link = &self->waiters;
     if (w->next != NULL) {
@@ -260,16 +252,13 @@ static void tell_map_version(const struct metadata *self, struct kvs_request *re
 {
     uint32_t count = req->method->param_count;
     uint64_t version = atomic_load_explicit(&self->version, memory_order_relaxed);
-    const char *text;
 
     if (count == 0 || strcmp(req->method->params[count - 1].name, METADATA_MAP_VERSION) != 0 ||
         !kvs_arg_given(req, count - 1) || req->args[count - 1].u >= version) {
         return;
     }
-    text = kvs_arena_printf(&req->arena, "%" PRIu64, version);
-    if (text != NULL) {
-        kvs_response_header(req, METADATA_MAP_VERSION, text);
-    }
+    kvs_response_header(req, METADATA_MAP_VERSION,
+                        kvs_arena_xprintf(&req->arena, "%" PRIu64, version));
 }
 
 void metadata_complete(struct metadata *self, struct kvs_request *req)
@@ -376,7 +365,6 @@ static int metadata_init(const struct kvs_host *host, const void *conf, void **r
     self->started_ms = kvs_now_ms(host);
     self->role_task.run = role_arrives;
     (void)pthread_mutex_init(&self->guide_lock, NULL);
-    state_json_memory();
     state_init(&self->state, host);
     outages_init(self);
     rc = host->find(host->ctx, KVS_KIND_CONSENSUS, NULL, &ops, &self->consensus_self, err);
@@ -417,8 +405,9 @@ static int metadata_start(void *arg, struct kvs_error *err)
 {
     struct metadata *self = arg;
 
+    (void)err;
     self->host->run_on(self->host->ctx, METADATA_HOME, start_on_loop, self);
-    return self->monitor == NULL ? kvs_err(err, KVS_ENOMEM, "out of memory") : 0;
+    return 0;
 }
 
 /* Ends long polls early. Changes in progress are answered by their own callbacks. */
@@ -500,6 +489,7 @@ static const struct kvs_service_ops OPS = {
     .schemas = METADATA_SCHEMAS,
     .drain = metadata_drain,
     .elsewhere = guide_elsewhere,
+    .partner = "storage",
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .name = "metadata", .version = "1.0.0",

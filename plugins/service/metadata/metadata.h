@@ -348,7 +348,8 @@ void outages_fini(struct metadata *self);
 void map_get(void *self, struct kvs_request *req);
 void map_watch(void *self, struct kvs_request *req);
 void map_text_unref(void *map_text); /* any thread */
-json_t *partition_view(const struct metadata *self, const struct meta_partition *p);
+json_t *partition_view(const struct metadata *self, struct kvs_request *req,
+                       const struct meta_partition *p);
 /* tables.c */
 kvs_handler_fn tables_create, tables_list, tables_get, tables_alter, tables_drop;
 json_t *table_view(const struct meta_table *t);

@@ -30,12 +30,11 @@ static void sign(const struct metadata *self, const char *text, size_t len, uint
 static const char *cursor_read(const struct metadata *self, struct kvs_request *req,
                                struct kvs_slice cursor, const char *plural)
 {
-    char *text = kvs_arena_alloc(&req->arena, CURSOR_MAX);
+    char *text = kvs_arena_xcalloc(&req->arena, CURSOR_MAX);
     size_t len = 0, plural_len = strlen(plural);
     uint8_t mac[MAC];
 
-    if (text == NULL ||
-        sodium_base642bin((uint8_t *)text, CURSOR_MAX, cursor.ptr, cursor.len, NULL, &len, NULL,
+    if (sodium_base642bin((uint8_t *)text, CURSOR_MAX, cursor.ptr, cursor.len, NULL, &len, NULL,
                           BASE64) != 0 ||
         len <= plural_len + 1 + MAC) {
         return NULL;

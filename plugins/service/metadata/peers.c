@@ -115,7 +115,7 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
         return;
     }
     note_claim(self, body);
-    req->state = kvs_arena_strdup(&req->arena, kvs_slice_str(id_of(body)));
+    req->state = kvs_arena_xstrdup(&req->arena, kvs_slice_str(id_of(body)));
     command =
         json_pack("{s:s, s:O?, s:O?, s:O?, s:O?, s:O?, s:i}", "op", "node.register", "id",
                   json_object_get(body, "id"), "rack", json_object_get(body, "rack"), "incarnation",

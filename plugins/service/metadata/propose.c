@@ -205,19 +205,18 @@ static int all_know(struct metadata *self, struct kvs_request *req, const json_t
 void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *take_command,
                       const char *what, metadata_fn *fn)
 {
-    struct op *op = kvs_arena_alloc(&req->arena, sizeof *op);
+    struct op *op = kvs_arena_xcalloc(&req->arena, sizeof *op);
     int rc;
 
     if (!all_know(self, req, take_command)) {
         json_decref(take_command);
         return;
     }
-    if (op == NULL || self->draining) {
+    if (self->draining || kvs_arena_failed(&req->arena)) {
         json_decref(take_command);
-        metadata_failed(self, req, op == NULL ? KVS_ENOMEM : KVS_ESTATE);
+        metadata_failed(self, req, KVS_ESTATE);
         return;
     }
-    memset(op, 0, sizeof *op);
     op->self = self;
     op->req = req;
     op->what = what;

@@ -227,13 +227,8 @@ static void change_begin(struct quorum_op *op)
 
 static struct quorum_op *op_new(struct metadata *self, struct kvs_request *req, enum change change)
 {
-    struct quorum_op *op = kvs_arena_alloc(&req->arena, sizeof *op);
+    struct quorum_op *op = kvs_arena_xcalloc(&req->arena, sizeof *op);
 
-    if (op == NULL) {
-        metadata_problem(self, req, 507, "no_memory", 1, "the server is out of memory");
-        return NULL;
-    }
-    memset(op, 0, sizeof *op);
     op->self = self;
     op->req = req;
     op->change = (uint32_t)change;
@@ -353,10 +348,8 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
 {
     struct quorum_op *op = op_new(self, req, CHANGE_REMOVE);
 
-    if (op != NULL) {
-        metadata_arg_text(req, ARG_ID, op->id, sizeof op->id);
-        change_begin(op);
-    }
+    metadata_arg_text(req, ARG_ID, op->id, sizeof op->id);
+    change_begin(op);
 }
 
 /* Transfers the leadership to the member that the body names, {"id":".."}, or to any member. */
@@ -376,11 +369,7 @@ static void transfer_on_leader(struct metadata *self, struct kvs_request *req)
 
 static void snapshot_on_view(struct metadata *self, struct kvs_request *req)
 {
-    struct quorum_op *op = op_new(self, req, CHANGE_SNAPSHOT);
-
-    if (op != NULL) {
-        change_begin(op);
-    }
+    change_begin(op_new(self, req, CHANGE_SNAPSHOT));
 }
 
 METADATA_HANDLER(quorum_add, NEED_LEADER, add_on_leader);

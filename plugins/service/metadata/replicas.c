@@ -86,7 +86,7 @@ static json_t *partition_json(const struct survey *v, const struct meta_table *t
     const struct meta_state *s = &v->self->view->state;
     const struct meta_partition *p = &t->partitions[i];
     const json_t *leader = p->leader < 0 ? NULL : row_of(asked_of(v, s, (uint16_t)p->leader), i);
-    json_t *replicas = json_array(), *o = partition_view(v->self, p);
+    json_t *replicas = json_array(), *o = partition_view(v->self, v->req, p);
 
     for (uint8_t r = 0; r < p->replica_count; r++) {
         (void)json_array_append_new(replicas, replica_json(v, s, p->replicas[r], i, leader));
@@ -98,12 +98,8 @@ static json_t *partition_json(const struct survey *v, const struct meta_table *t
 
 static void survey_sizes(struct survey *v)
 {
-    uint64_t *sizes = kvs_arena_alloc(&v->req->arena, v->partition_count * sizeof *sizes);
+    uint64_t *sizes = kvs_arena_xcalloc(&v->req->arena, v->partition_count * sizeof *sizes);
 
-    if (sizes == NULL) {
-        metadata_problem(v->self, v->req, 507, "no_memory", 1, "the server is out of memory");
-        return;
-    }
     for (uint32_t i = 0; i < v->partition_count; i++) {
         json_int_t most = 0;
 
@@ -165,13 +161,7 @@ static void rows_read(struct asked *a)
     size_t k;
     json_t *row;
 
-    a->rows = kvs_arena_alloc(&v->req->arena, v->partition_count * sizeof(json_t *));
-    if (a->rows == NULL) {
-        json_decref(a->reply);
-        a->reply = NULL;
-        return;
-    }
-    memset(a->rows, 0, v->partition_count * sizeof(json_t *));
+    a->rows = kvs_arena_xcalloc(&v->req->arena, v->partition_count * sizeof(json_t *));
     json_array_foreach(json_object_get(a->reply, "partitions"), k, row)
     {
         const char *node = json_string_value(json_object_get(row, "node"));
@@ -207,11 +197,11 @@ static void ask_node(struct asked *a, const struct meta_node *n)
     v->left += node_call(v->self, v->req, n, &a->call) == 0;
 }
 
-/* Collects the nodes with a replica of the table; returns 0 if out of memory. */
-static int nodes_find(struct survey *v, const struct meta_state *s, const struct meta_table *t)
+/* Collects the nodes with a replica of the table. */
+static void nodes_find(struct survey *v, const struct meta_state *s, const struct meta_table *t)
 {
-    v->nodes = kvs_arena_alloc(&v->req->arena, (s->node_count + 1) * sizeof *v->nodes);
-    for (uint32_t i = 0; v->nodes != NULL && i < t->spec.partitions; i++) {
+    v->nodes = kvs_arena_xcalloc(&v->req->arena, (s->node_count + 1) * sizeof *v->nodes);
+    for (uint32_t i = 0; i < t->spec.partitions; i++) {
         const struct meta_partition *p = &t->partitions[i];
 
         for (uint8_t r = 0; r < p->replica_count; r++) {
@@ -223,38 +213,28 @@ static int nodes_find(struct survey *v, const struct meta_state *s, const struct
             }
         }
     }
-    for (uint32_t i = 0; v->nodes != NULL && i < v->count; i++) {
+    for (uint32_t i = 0; i < v->count; i++) {
         v->nodes[i].id =
-            kvs_arena_strdup(&v->req->arena, kvs_slice_str(s->nodes[v->nodes[i].slot].id));
-        if (v->nodes[i].id == NULL) {
-            return 0;
-        }
+            kvs_arena_xstrdup(&v->req->arena, kvs_slice_str(s->nodes[v->nodes[i].slot].id));
     }
-    return v->nodes != NULL;
 }
 
 void replicas_measure(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
                       replicas_fn *fn)
 {
     const struct meta_state *s = &self->view->state;
-    struct survey *v = kvs_arena_alloc(&req->arena, sizeof *v);
+    struct survey *v = kvs_arena_xcalloc(&req->arena, sizeof *v);
 
-    if (v != NULL) {
-        memset(v, 0, sizeof *v);
-        v->self = self;
-        v->req = req;
-        v->fn = fn;
-        v->digest = fn == NULL && req->args[ARG_DIGEST].u != 0;
-        v->table_id = t->id;
-        v->partition_count = t->spec.partitions;
-        v->args[0] = (struct kvs_call_arg){
-            "table", kvs_slice_str(kvs_arena_printf(&req->arena, "%u", t->id))};
-        v->args[1] = (struct kvs_call_arg){"digest", kvs_slice_str(v->digest ? "true" : "false")};
-    }
-    if (v == NULL || v->args[0].value.ptr == NULL || !nodes_find(v, s, t)) {
-        metadata_problem(self, req, 507, "no_memory", 1, "the server is out of memory");
-        return;
-    }
+    v->self = self;
+    v->req = req;
+    v->fn = fn;
+    v->digest = fn == NULL && req->args[ARG_DIGEST].u != 0;
+    v->table_id = t->id;
+    v->partition_count = t->spec.partitions;
+    v->args[0] =
+        (struct kvs_call_arg){"table", kvs_slice_str(kvs_arena_xprintf(&req->arena, "%u", t->id))};
+    v->args[1] = (struct kvs_call_arg){"digest", kvs_slice_str(v->digest ? "true" : "false")};
+    nodes_find(v, s, t);
     v->left = 1; /* so that no response is sent before all nodes have been asked */
     for (uint32_t i = 0; i < v->count; i++) {
         ask_node(&v->nodes[i], &s->nodes[v->nodes[i].slot]);

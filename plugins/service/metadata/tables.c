@@ -54,9 +54,7 @@ struct meta_table *tables_wanted(struct metadata *self, struct kvs_request *req)
 
 static const char *subject(struct kvs_request *req, struct kvs_slice name)
 {
-    const char *text = kvs_arena_printf(&req->arena, "table '%.*s'", (int)name.len, name.ptr);
-
-    return text == NULL ? "the table" : text;
+    return kvs_arena_xprintf(&req->arena, "table '%.*s'", (int)name.len, name.ptr);
 }
 
 static void spec_problem(struct metadata *self, struct kvs_request *req, int rc, const char *member,
@@ -117,7 +115,7 @@ static void created(struct metadata *self, struct kvs_request *req)
         metadata_problem(self, req, 409, "conflict", 0, "the table was deleted in the meantime");
         return;
     }
-    kvs_response_header(req, "Location", kvs_arena_printf(&req->arena, "/v1/tables/%s", t->name));
+    kvs_response_header(req, "Location", kvs_arena_xprintf(&req->arena, "/v1/tables/%s", t->name));
     metadata_reply(self, req, 201, table_view(t));
 }
 
@@ -215,7 +213,7 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
     }
     spec_plain(body, &spec);
     self->host->random(self->host->ctx, &seed, sizeof seed);
-    req->state = kvs_arena_strdup(&req->arena, kvs_slice_str(name));
+    req->state = kvs_arena_xstrdup(&req->arena, kvs_slice_str(name));
     metadata_propose(self, req,
                      with_first_epoch(json_pack("{s:s, s:o, s:o}", "op", "table.create", "body",
                                                 body, "seed", json_sprintf("%016" PRIx64, seed)),

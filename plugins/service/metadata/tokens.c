@@ -165,14 +165,10 @@ static void created(struct metadata *self, struct kvs_request *req)
 static void token_propose(struct metadata *self, struct kvs_request *req, struct kvs_credential one,
                           uint64_t now_ms)
 {
-    struct made *m = kvs_arena_alloc(&req->arena, sizeof *m);
+    struct made *m = kvs_arena_xcalloc(&req->arena, sizeof *m);
     struct kvs_buf line;
     char hex[65];
 
-    if (m == NULL) {
-        metadata_failed(self, req, KVS_ENOMEM);
-        return;
-    }
     token_make(self->host, m->token, sizeof m->token, hex);
     (void)snprintf(m->name, sizeof m->name, "%.*s", (int)one.name.len, one.name.ptr);
     (void)snprintf(m->what, sizeof m->what, "token '%s'", m->name);

@@ -29,21 +29,14 @@ const char *version_text(char text[VERSION_TEXT_SIZE], struct version v)
 
 const char *render_version(struct kvs_arena *arena, struct version v)
 {
-    char *text = kvs_arena_alloc(arena, VERSION_TEXT_SIZE);
-
-    return text == NULL ? "" : version_text(text, v);
+    return version_text(kvs_arena_xcalloc(arena, VERSION_TEXT_SIZE), v);
 }
 
 const char *render_number(struct kvs_arena *arena, uint64_t v)
 {
-    char *text = kvs_arena_alloc(arena, VERSION_TEXT_SIZE), *at;
+    char *text = kvs_arena_xcalloc(arena, VERSION_TEXT_SIZE);
 
-    if (text == NULL) {
-        return "";
-    }
-    at = text + VERSION_TEXT_SIZE;
-    *--at = '\0';
-    return digits_before(at, v);
+    return digits_before(text + VERSION_TEXT_SIZE - 1, v);
 }
 
 void answer_malformed(struct storage *s, struct kvs_request *req, const char *detail)

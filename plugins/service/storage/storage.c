@@ -443,8 +443,8 @@ static const char *default_scheme(const struct storage *s)
  * process does not have. */
 static size_t storage_elsewhere(void *self, struct kvs_slice path, char *buf, size_t buf_size)
 {
-    static const char *const THEIRS[] = {"tables", "nodes",  "cluster", "configuration",
-                                         "jobs",   "events", "quorum",  "metadata"};
+    static const char *const THEIRS[] = {"tables", "nodes",  "cluster",  "configuration", "jobs",
+                                         "events", "quorum", "metadata", "outages",       "tokens"};
     const struct storage *s = self;
     const struct kvs_str_list *servers = &s->conf->metadata;
     struct kvs_error ignored;
@@ -475,6 +475,7 @@ static const struct kvs_service_ops ops = {
     .schemas = STORAGE_SCHEMAS,
     .drain = storage_drain,
     .elsewhere = storage_elsewhere,
+    .partner = "metadata",
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .name = "storage", .version = "1.0.0",

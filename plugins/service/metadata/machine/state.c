@@ -545,22 +545,6 @@ static int command(struct meta_work *w, const json_t *cmd, uint64_t *ret_value)
     return op->plain != NULL ? op->plain(w, cmd) : op->yields(w, cmd, ret_value);
 }
 
-static void *json_memory(size_t size)
-{
-    void *p = malloc(size);
-
-    if (p == NULL) {
-        (void)fputs("out of memory for the metadata\n", stderr);
-        abort();
-    }
-    return p;
-}
-
-void state_json_memory(void)
-{
-    json_set_alloc_funcs(json_memory, free);
-}
-
 int state_apply(struct meta_state *s, uint64_t index, struct kvs_slice entry, uint64_t *ret_value)
 {
     json_t *cmd = json_loadb(entry.ptr, entry.len, JSON_REJECT_DUPLICATES, NULL);

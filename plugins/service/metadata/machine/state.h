@@ -228,10 +228,6 @@ struct meta_state {
     uint64_t clock_ms;       /* Unix time of the last command; not part of the state */
 };
 
-/* Makes the JSON library abort the process when out of memory; it would otherwise produce wrong
- * documents silently. Affects the whole process. */
-void state_json_memory(void);
-
 void state_init(struct meta_state *s, const struct kvs_host *host);
 void state_fini(struct meta_state *s);
 

@@ -123,8 +123,8 @@ int backup_work(struct part *part, uint64_t now_ms)
  * Followers only accept cursors of a digest. */
 static const char *cursor_text(const struct route *r, const struct backup *b)
 {
-    return kvs_arena_printf(&r->req->arena, "%c%016" PRIx64 ".%" PRIu64,
-                            b->digest ? KIND_DIGEST : KIND_DATA, b->id, b->number + 1);
+    return kvs_arena_xprintf(&r->req->arena, "%c%016" PRIx64 ".%" PRIu64,
+                             b->digest ? KIND_DIGEST : KIND_DATA, b->id, b->number + 1);
 }
 
 /* Whether the cursor names the current page of this backup or the next one. */
@@ -154,8 +154,7 @@ static void answer_begun(const struct route *r, struct part *part, uint64_t offs
                    ",\"partition\":%" PRIu32 ",\"leader_epoch\":%" PRIu32 ",\"offset\":%" PRIu64
                    ",\"items\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"cursor\":\"%s\"}",
                    r->partition, part->leader_epoch, offset, st.item_count,
-                   st.key_bytes + st.value_bytes, cursor == NULL ? "" : cursor);
-    b.failed |= cursor == NULL;
+                   st.key_bytes + st.value_bytes, cursor);
     kvs_respond_buf(r->req, 201, "application/json", &b);
     if (r->req->response.status != 201) {
         backup_end(part);
@@ -318,8 +317,6 @@ static void answer_page(const struct route *r, const struct backup *b)
 
     kvs_buf_init(&copy, r->svc->host, &backup_memory);
     kvs_buf_append(&copy, b->page.ptr, b->page.len);
-    /* Fail without a cursor: the client would take this page for the last one. */
-    copy.failed |= !b->ended && next == NULL;
     kvs_respond_buf(r->req, 200, NDJSON, &copy);
     if (next != NULL) {
         kvs_response_header(r->req, "KVS-Next", next);

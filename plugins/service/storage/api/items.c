@@ -162,7 +162,7 @@ static void answer_write(struct write *w)
         }
         if (not_json(&w->op, text)) {
             kvs_response_header(req, "KVS-Not-JSON",
-                                kvs_arena_strdup(&req->arena, kvs_slice_str(text)));
+                                kvs_arena_xstrdup(&req->arena, kvs_slice_str(text)));
         }
         break;
     case WRITE_DELETED:
@@ -387,11 +387,10 @@ static void answer_value(struct kvs_request *req, const struct item_view *item)
 {
     const char *type = item->content_type.len == 0
                            ? "application/octet-stream"
-                           : kvs_arena_strdup(&req->arena, item->content_type);
+                           : kvs_arena_xstrdup(&req->arena, item->content_type);
     char *value = kvs_arena_strdup(&req->arena, item->value);
 
-    if (type == NULL || value == NULL) {
-        kvs_no_memory(req);
+    if (value == NULL) {
         return;
     }
     /* Browsers must not interpret a stored value as a page or script of this server. */

@@ -101,16 +101,11 @@ static void refuse(struct load *l, const char *why)
 static void finish(struct load *l)
 {
     struct kvs_request *req = l->req;
-    char *text =
-        kvs_arena_printf(&req->arena, "{\"name\":\"%s\",\"items\":%" PRIu64 "}", l->name, l->items);
+    char *text = kvs_arena_xprintf(&req->arena, "{\"name\":\"%s\",\"items\":%" PRIu64 "}", l->name,
+                                   l->items);
 
-    if (text == NULL) {
-        kvs_no_memory(req);
-        give_up(l);
-        return;
-    }
     kvs_respond(req, 201, "application/json", kvs_slice_str(text));
-    kvs_response_header(req, "Location", kvs_arena_printf(&req->arena, "/v1/tables/%s", l->name));
+    kvs_response_header(req, "Location", kvs_arena_xprintf(&req->arena, "/v1/tables/%s", l->name));
     complete(l);
 }
 
@@ -417,7 +412,7 @@ static void begin(struct load *l)
 
 static void run(struct load *l)
 {
-    const char *wrong;
+    const char *wrong = l->made ? fill_batch(l) : NULL;
 
     if (l->in.failed || l->batch.failed) {
         kvs_no_memory(l->req);
@@ -428,7 +423,6 @@ static void run(struct load *l)
         begin(l);
         return;
     }
-    wrong = fill_batch(l);
     if (wrong != NULL) {
         refuse(l, wrong);
     } else if (l->batch.len > 0) {

@@ -30,8 +30,8 @@ void wait_pass_on(const struct storage *s, struct kvs_request *req)
 {
     int64_t left = left_ms(s, req);
 
-    req->args[GET_WAIT].text =
-        kvs_slice_str(kvs_arena_printf(&req->arena, "%" PRId64 "ms", left > 0 ? left : INT64_C(0)));
+    req->args[GET_WAIT].text = kvs_slice_str(
+        kvs_arena_xprintf(&req->arena, "%" PRId64 "ms", left > 0 ? left : INT64_C(0)));
 }
 
 /* Whether nothing has changed since the version that the client knows. */

@@ -404,6 +404,9 @@ int partition_write(struct partition *p, struct write_batch *wb)
         wb->ops[i].not_indexed = NULL;
     }
     wb->replayed = wb->more = 0;
+    if (kvs_arena_failed(wb->arena)) {
+        return KVS_ENOMEM; /* the operations may be incomplete */
+    }
     if (wb->reads) {
         return read_ops(p, wb);
     }

@@ -118,10 +118,8 @@ static void adopt(struct kvs_task *task)
 /* Lets a loop use a map. m is NULL if the map stays the same and only the node epoch is new. */
 static void adoption_post(struct storage *s, uint32_t loop, struct map *m)
 {
-    struct adoption *a = kvs_calloc(s->host, &storage_service, sizeof *a);
+    struct adoption *a = kvs_xcalloc(s->host, &storage_service, sizeof *a);
 
-    /* Out of memory is fatal here, because loops must not have different maps. */
-    KVS_ASSERT(s->host, a != NULL);
     a->svc = s;
     a->map = m;
     a->node_epoch = s->node_epoch;

@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * At least one request for each method of the services, for test_method_memory.c. The server has
+ * the table t with the items a, b and c, the token "old", a table u that is being backed up, and
+ * a second storage server, b, that was drained. $NAME stands for a value that the test has seen in an earlier response,
+ * and ' for a double quote. */
+#ifndef TESTS_METHOD_SAMPLES_H
+#define TESTS_METHOD_SAMPLES_H
+
+#include <stdint.h>
+
+struct sample {
+    const char *method;
+    uint32_t status; /* without a failure */
+    const char *params[13], *body;
+};
+
+/* Methods that can tell the truth about a failure with another response. */
+static const struct {
+    const char *method, *says;
+} OTHER_TRUTHS[] = {
+    {"backup.begin", "backup_not_found"}, /* a backup that has lost an item ends */
+    {"backup.page", "backup_not_found"},
+    {"changes.share", "\n\1\4"},                       /* FOLLOW_NO_MEMORY */
+    {"tables.partitions", "\"unreachable\""},          /* the storage server has refused */
+    {"config.refresh", "\"synced_at\":1700000000000"}, /* the status before */
+};
+
+#define T           "table", "t"
+#define SHOP        "application", "shop", "profile", "prod"
+#define SPRING_SHOP "name", "shop", "profiles", "prod"
+
+/* clang-format off */
+static const struct sample SAMPLES[] = {
+    {"items.put", 201, {T, "key", "new"}, "{'color':'green'}"},
+    {"items.put", 204, {T, "key", "a", "KVS-Index", "tag=z", "Idempotency-Key", "k", "ttl", "1h"},
+     "not JSON"},
+    {"items.put", 412, {T, "key", "a", "If-Match", "'9-9'"}, "v"},
+    {"items.put", 400, {T, "key", "a", "KVS-Index", "tga=z"}, "v"},
+    {"items.delete", 204, {T, "key", "a", "Idempotency-Key", "k"}, NULL},
+    {"items.get", 200, {T, "key", "a"}, NULL},
+    {"items.get", 200, {T, "key", "b", "format", "envelope"}, NULL},
+    {"items.get", 404, {T, "key", "none", "wait", "20ms"}, NULL},
+    {"items.list", 200, {T, "limit", "2"}, NULL},
+    {"items.list", 200, {T, "prefix", "b", "Accept", "application/x-ndjson"}, NULL},
+    {"items.query", 200, {T, "index", "tag", "eq", "y"}, NULL},
+    {"items.query", 200, {T, "index", "color", "from", "q", "to", "s"}, NULL},
+    {"items.batch", 200, {T}, "[{'op':'put','key':'\\u00e4','value_base64':'/w=='}]"},
+    {"items.batch", 200, {T}, "[{'op':'get','key':'b'}]"},
+    {"items.batch", 200, {T, "atomic", "true", "Idempotency-Key", "k"},
+     "[{'op':'put','key':'p','partition_key':'z','value':'1','indexes':{'tag':'w'}},"
+     "{'op':'put','key':'q','partition_key':'z','value':'2'},"
+     "{'op':'get','key':'p','partition_key':'z'}]"},
+    {"items.batch", 400, {T}, "[{'op':"},
+    {"items.changes", 200, {T, "after", "start"}, NULL},
+    {"items.changes", 200, {T, "prefix", "b", "wait", "20ms"}, NULL},
+    {"backup.begin", 200, {T}, NULL},
+    {"backup.begin", 201, {T, "partition", "1"}, NULL},
+    {"backup.page", 200, {"table", "u", "partition", "0", "cursor", "$cursor"}, NULL},
+    {"backup.stop", 204, {"table", "u", "partition", "0", "cursor", "$cursor"}, NULL},
+    {"tables.restore", 201, {"table", "new", "replication_factor", "1"}, "$backup"},
+    {"items.share", 200, {NULL}, "$list_share"},
+    {"changes.share", 200, {NULL}, "$changes_share"},
+    {"replica.fetch", 200, {NULL}, "$fetch"},
+    {"replica.snapshot", 200, {NULL}, "$snapshot"},
+    {"storage.status", 200, {"table", "1"}, NULL},
+    {"storage.snapshot", 200, {"begin", "true"}, NULL},
+
+    {"metadata.get", 200, {NULL}, NULL},
+    {"metadata.watch", 200, {"after", "1", "delta", "true"}, NULL},
+    {"nodes.register", 200, {NULL},
+     "{'id':'c','rack':'c','incarnation':'c','endpoints':['http://c:1'],'clean_epoch':0}"},
+    {"nodes.heartbeat", 200, {NULL}, "$heartbeat"},
+    {"partitions.alter", 200, {NULL}, "$alter"},
+    {"tables.create", 201, {NULL}, "{'name':'new','partitions':1,'replication_factor':1}"},
+    {"tables.list", 200, {"limit", "1"}, NULL},
+    {"tables.get", 200, {T}, NULL},
+    {"tables.alter", 200, {T}, "{'ttl':'1h'}"},
+    {"tables.drop", 204, {T}, NULL},
+    {"tables.partitions", 200, {T}, NULL},
+    {"tables.elect_preferred", 200, {T}, NULL},
+    {"partitions.reassign", 202, {T, "partition", "0"}, "{'replicas':['mock-1']}"},
+    {"partitions.elect_unclean", 409, {T, "partition", "0"}, "{'accept_data_loss':true}"},
+    {"nodes.list", 200, {"limit", "1"}, NULL},
+    {"nodes.get", 200, {"id", "mock-1"}, NULL},
+    {"nodes.drain", 202, {"id", "mock-1"}, NULL},
+    {"nodes.undrain", 200, {"id", "b"}, NULL},
+    {"nodes.snapshot", 202, {"id", "mock-1"}, NULL},
+    {"nodes.snapshot_get", 200, {"id", "mock-1"}, NULL},
+    {"nodes.remove", 202, {"id", "b"}, NULL},
+    {"cluster.get", 200, {NULL}, NULL},
+    {"cluster.balance", 200, {"dry_run", "true"}, NULL},
+    {"events.list", 200, {"limit", "2"}, NULL},
+    {"outages.list", 200, {NULL}, NULL},
+    {"configuration.get", 200, {NULL}, NULL},
+    {"configuration.set", 200, {NULL}, "{'default_partitions':3}"},
+    {"jobs.list", 200, {NULL}, NULL},
+    {"jobs.get", 200, {"id", "$job"}, NULL},
+    {"jobs.cancel", 409, {"id", "$job"}, NULL},
+    {"quorum.get", 200, {NULL}, NULL},
+    {"quorum.endpoints", 200, {NULL}, "{'id':'mock-1','endpoints':['http://mock-1:1'],'level':3}"},
+    {"quorum.join", 201, {NULL}, "{'id':'m2','address':'m2:1'}"},
+    {"quorum.add", 201, {NULL}, "{'id':'m2','address':'m2:1','role':'standby'}"},
+    {"quorum.remove", 200, {"id", "m2"}, NULL},
+    {"quorum.transfer", 200, {NULL}, NULL},
+    {"quorum.snapshot", 200, {NULL}, NULL},
+    {"tokens.list", 200, {NULL}, NULL},
+    {"tokens.create", 201, {NULL}, "{'name':'new','role':'writer'}"},
+    {"tokens.delete", 204, {"name", "old"}, NULL},
+
+    {"config.status", 200, {NULL}, NULL},
+    {"config.applications", 200, {NULL}, NULL},
+    {"config.get", 200, {SHOP, "origins", "true"}, NULL},
+    {"config.get_label", 200, {SHOP, "label", "main"}, NULL},
+    {"config.file", 200, {SHOP, "label", "main", "path", "shop.yaml"}, NULL},
+    {"config.history", 200, {SHOP, "label", "main", "path", "shop.yaml"}, NULL},
+    {"config.changes", 200, {SHOP, "label", "main", "from", "main"}, NULL},
+    {"config.refresh", 200, {NULL}, NULL},
+    {"config.seal", 200, {NULL}, "secret"},
+    {"config.validate", 200, {NULL}, "{'files':{'a.yaml':'a: [1, x]\\nb: {c: ${a}}'}}"},
+    {"spring.document", 200, {"file", "shop-prod.yml"}, NULL},
+    {"spring.document", 200, {"file", "shop-prod.properties"}, NULL},
+    {"spring.sources", 200, {SPRING_SHOP}, NULL},
+    {"spring.sources_label", 200, {SPRING_SHOP, "label", "main"}, NULL},
+    {"spring.file", 200, {SPRING_SHOP, "label", "main", "path", "shop.yaml"}, NULL},
+    {"spring.health", 200, {NULL}, NULL},
+    {"spring.encrypt_status", 200, {NULL}, NULL},
+    {"spring.monitor", 200, {NULL}, "{'commits':[{'modified':['shop.yaml']}]}"},
+    {"spring.encrypt", 200, {NULL}, "secret"},
+    {"spring.encrypt_for", 200, {SPRING_SHOP}, "secret"},
+    {"spring.decrypt", 200, {NULL}, "$cipher"},
+    {"spring.decrypt_for", 200, {SPRING_SHOP}, "$cipher"},
+};
+/* clang-format on */
+
+#endif

@@ -1,0 +1,14 @@
+# SPDX-License-Identifier: MIT
+set(plugins index-btree compression-lz4 persistence-wal service-metadata service-storage service-config)
+foreach(plugin ${plugins})
+  if(NOT TARGET ${plugin})
+    return()
+  endif()
+endforeach()
+kvs_test(NAME test_method_memory LABEL fault
+  SOURCES ${KVS_AREA_DIR}/test_method_memory.c ${CMAKE_SOURCE_DIR}/tests/worlds/standalone.c
+    ${CMAKE_SOURCE_DIR}/tests/worlds/fake_consensus.c
+  LINK kvs-mock PkgConfig::SODIUM ${CMAKE_DL_LIBS} ARGS ${KVS_PLUGIN_OUTPUT_DIRECTORY} ${CMAKE_SOURCE_DIR}/etc/sample TIMEOUT 900)
+target_include_directories(test_method_memory PRIVATE ${CMAKE_SOURCE_DIR}/tests/worlds)
+target_compile_definitions(test_method_memory PRIVATE _GNU_SOURCE)
+add_dependencies(test_method_memory ${plugins})
