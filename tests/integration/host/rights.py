@@ -122,16 +122,22 @@ def look(kind, server, document, callers):
     return wrong, count
 
 
-def elsewhere(kind, server, documents, callers):
+def elsewhere(kind, server, paths, callers):
     """Resources of other kinds of servers: only authenticated callers may learn where they are."""
     wrong = []
-    for path in sorted({p for d in documents.values() for p in d["paths"]} - set(documents[kind]["paths"])):
+    for path, refers in paths.items():
         for caller in callers:
-            to = re.sub(r"\{\w+\}", "1", path)
-            status = server.ask("GET", to, None, caller.headers).status
-            if kind != "config" and status not in ((401, 404, 429) if caller.role == 0 else (404, 421)):
-                wrong.append(f"{kind}: {caller.name}: GET {to}, which is elsewhere: {status}")
+            status = server.ask("GET", re.sub(r"\{\w+\}", "1", path), None, caller.headers).status
+            allowed = (401, 429) if caller.role == 0 else (421,)
+            if kind != "config" and status not in (allowed if refers else (404,)):
+                wrong.append(f"{kind}: {caller.name}: GET {path}, which is elsewhere: {status}")
     return wrong
+
+
+def own_part(server, document):
+    """The document without the paths that this server leaves to others. OPTIONS needs no token for its own."""
+    return {"paths": {path: verbs for path, verbs in document["paths"].items()
+                      if server.ask("OPTIONS", re.sub(r"\{\w+\}", "1", path)).status == 204}}
 
 
 def peers(kind, server, callers):
@@ -171,11 +177,18 @@ def main():
     for kind in ("standalone", "metadata"):
         wire.expect(servers[kind].ask("POST", "/v1/tables", json.dumps({"name": "hidden", "partitions": 1}),
                                       [("Content-Type", "application/json"), *admin.headers]), 201)
+    wire.until(lambda: servers["metadata"].ask("GET", "/v1/restore", None, admin.headers).status == 421, "a storage server")
     total, wrong = 0, []
     documents = {kind: server.ask("GET", "/openapi.json").json() for kind, server in servers.items()}
     for kind, server in servers.items():
-        more, count = look(kind, server, documents[kind], callers)
-        wrong += more + elsewhere(kind, server, documents, callers) + peers(kind, server, callers)
+        check(kind == "config" or documents[kind]["paths"] == documents["standalone"]["paths"],
+              f"{kind} does not describe the whole API")
+        check(kind == "config" or documents[kind]["components"] == documents["standalone"]["components"],
+              f"{kind} lacks schemas")
+        own = own_part(server, documents[kind])
+        others = {p: p in documents[kind]["paths"] for d in documents.values() for p in d["paths"] if p not in own["paths"]}
+        more, count = look(kind, server, own, callers)
+        wrong += more + elsewhere(kind, server, others, callers) + peers(kind, server, callers)
         total += count
     for line in wrong:
         print(line)

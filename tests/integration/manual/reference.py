@@ -27,7 +27,7 @@ INTRO = """\
 
 <!-- Generated from the method tables: tests/integration/manual/reference.py SOURCE_DIR BUILD_DIR --write -->
 
-These are the methods of a standalone server, or of a cluster. `GET /openapi.json` describes those of one server in OpenAPI 3.1,
+These are the methods of a standalone server, or of a cluster. `GET /openapi.json` of any server describes them in OpenAPI 3.1,
 with the schemas of all responses. The examples use [`$URL`](README.md), and this table:
 
 ```sh
