@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "host/access.h"
+#include "access/access.h"
 #include "host/host.h"
 #include "kvs/plugin.h"
 

@@ -18,11 +18,11 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "api/sample.h"
 #include "base/mem.h"
 #include "base/notify.h"
 #include "host/history.h"
 #include "host/host_private.h"
-#include "host/sample.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
 #include "obs/panic.h"

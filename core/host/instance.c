@@ -235,6 +235,19 @@ void kvs__instances_load(struct kvs__conf *c)
     }
 }
 
+const struct kvs__access *kvs__instances_access(struct kvs__conf *c,
+                                                const struct kvs__access_conf *conf)
+{
+    struct kvs__access_plugin plugins[KVS__INSTANCE_MAX];
+
+    for (uint32_t n = 0; n < instance_n; n++) {
+        const struct kvs__instance *i = instances[n];
+
+        plugins[n] = (struct kvs__access_plugin){i->plugin, i->conf, i->node, i->conf_path};
+    }
+    return kvs__access_load(c, conf, plugins, instance_n);
+}
+
 /* ---- lifecycle ------------------------------------------------------------------------------- */
 
 int kvs__instances_init(struct kvs_error *err)

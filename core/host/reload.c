@@ -183,7 +183,7 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
         kvs__settings_read(fresh, &fresh_node, &threads);
         is_served = served_read(fresh, &served);
         kvs__plugins_each(fresh, prepare);
-        access = kvs__access_load(fresh, &fresh_node.access);
+        access = kvs__instances_access(fresh, &fresh_node.access);
         if (!kvs__access_lacks_secret()) {
             kvs__access_need_secret(fresh, access);
         }

@@ -192,7 +192,7 @@ int kvs__settings_load(const struct kvs__run_args *args, int is_check, struct kv
         kvs__settings_read(c, node, ret_threads);
         (void)kvs__loader_dirs(&node->plugin_dir);
         kvs__instances_load(c);
-        *ret_access = args->is_part ? NULL : kvs__access_load(c, &node->access);
+        *ret_access = args->is_part ? NULL : kvs__instances_access(c, &node->access);
         if (*ret_access != NULL && is_check) {
             kvs__access_need_secret(c, *ret_access);
         }

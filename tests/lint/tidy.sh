@@ -58,6 +58,7 @@ while read -r folder rooms; do
         above+="|$room"
     done
 done <<'ROOMS'
+core host api access conf sched obs base
 plugins/service/storage api reach node replica engine .
 sdk/ctl backup items files cluster config bench frame
 ROOMS

@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
+#include "access/access.h"
 #include "base/mem.h"
-#include "host/access.h"
 
 /* Comments, blank lines and unknown fields at the end of a line are ignored. */
 static void test_access__file__is_read(void **state)

@@ -9,9 +9,9 @@
 
 #include <cmocka.h>
 
+#include "api/sample.h"
 #include "base/mem.h"
 #include "host/host_private.h"
-#include "host/sample.h"
 
 static struct kvs_request req;
 static uint32_t sent, cleaned_up;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Requests: finding the method by verb and target, and checking parameters (core/host/router.c and
+ * Requests: finding the method by verb and target, and checking parameters (core/api/router.c and
  * request.c). */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
+#include "api/api.h"
 #include "base/mem.h"
-#include "host/host_private.h"
 #include "kvs/support.h"
 
 /* ---- the methods ----------------------------------------------------------------------------- */

@@ -4,9 +4,9 @@
 #include <stdatomic.h>
 #include <strings.h>
 
+#include "api/api.h"
+#include "api/sample.h"
 #include "base/mem.h"
-#include "host/host_private.h"
-#include "host/sample.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
 #include "obs/panic.h"

@@ -7,9 +7,8 @@
  *
  * Parameters from the path or query keep their names; members of the body are prefixed with "set.",
  * so that callers cannot forge other pairs of the line. */
+#include "access/access.h"
 #include "base/mem.h"
-#include "host/access.h"
-#include "host/host_private.h"
 #include "obs/log.h"
 
 #define VALUE_MAX 100u  /* longer values are truncated (bytes) */

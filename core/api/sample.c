@@ -6,9 +6,9 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "api/api.h"
+#include "api/sample.h"
 #include "base/mem.h"
-#include "host/host_private.h"
-#include "host/sample.h"
 #include "sched/sched.h"
 
 #define SLOW_COUNT 64u

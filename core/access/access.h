@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * Access control: access.c decides, access_conf.c reads the configuration, access_tokens.c has the
- * tokens of the cluster, access_verbs.c writes the files (`kvsd token`, `kvsd user`), audit.c logs
- * who changed what. */
+ * Access control: access.c decides, conf.c reads the configuration, tokens.c has the tokens of the
+ * cluster, verbs.c writes the files (`kvsd token`, `kvsd user`), audit.c logs who changed what. */
 #ifndef KVS_CORE_ACCESS_H
 #define KVS_CORE_ACCESS_H
 
 #include "conf/conf.h"
 #include "kvs/method.h"
+#include "kvs/plugin.h"
 
 #define KVS__TOKEN_HASH_SIZE  32u /* SHA-256 */
 #define KVS__SECRET_COUNT_MAX 4u
@@ -54,12 +54,22 @@ struct kvs__access_conf {
  * cluster on one machine use it, unless they have a cluster_secret_file. */
 #define KVS__LOCAL_SECRET "local-cluster-secret"
 
-struct kvs__node_conf;
+/* The settings of a plugin, which show who can reach it. */
+struct kvs__access_plugin {
+    const struct kvs_plugin *plugin;
+    const void *conf; /* the filled option structure */
+    const struct kvs__node *node;
+    const char *conf_path;
+};
 
-/* access_conf.c. Reads the files, and checks that access to every address that transports listen on
+#define KVS__TABLES_ARG       "kvs-tables" /* argument of a forwarded request: req->tables */
+#define KVS__REQUEST_ADMITTED 4u /* in req->flags: from a server of the cluster or this process */
+
+/* conf.c. Reads the files, and checks that access to every address that transports listen on
  * is protected. Problems are reported in c. The result is valid as long as c. */
-const struct kvs__access *kvs__access_load(struct kvs__conf *c,
-                                           const struct kvs__access_conf *conf);
+const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs__access_conf *conf,
+                                           const struct kvs__access_plugin *plugins,
+                                           uint32_t count);
 /* Reports in c if these settings would cut this server off from its cluster; see lacks_secret. That
  * is an error for --check and for a reload, but a server that starts with them only warns. */
 void kvs__access_need_secret(struct kvs__conf *c, const struct kvs__access *access);
@@ -95,7 +105,7 @@ uint32_t kvs__access_needs(const struct kvs_method *method);
 /* Declared here only for tests. */
 const struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token);
 
-/* access_tokens.c. Parses the NUL-terminated text of a tokens file into to->list. The tokens point
+/* tokens.c. Parses the NUL-terminated text of a tokens file into to->list. The tokens point
  * into the text, which is modified. */
 int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_error *err);
 size_t kvs__tokens_room(struct kvs_slice text); /* size of the list for this text in bytes */
@@ -117,7 +127,7 @@ void kvs__tokens_fini(void); /* after all event loops have ended */
 int kvs__audit_wants(const struct kvs_request *req);
 void kvs__audit(struct kvs_request *req);
 
-/* access_verbs.c. Runs `kvsd token` or `kvsd user`; argv[0] is "token" or "user". Returns the exit
+/* verbs.c. Runs `kvsd token` or `kvsd user`; argv[0] is "token" or "user". Returns the exit
  * status. */
 int kvs__access_verb(int argc, char **argv);
 

@@ -3,7 +3,7 @@
  * Access control. Each request is checked once, when its method and parameters are known.
  *
  *   Authorization: Bearer TOKEN   a client; the tokens file has its hash, role and tables, or else
- *                                 the cluster has them (access_tokens.c)
+ *                                 the cluster has them (tokens.c)
  *   Authorization: Basic ..       the same token as the password, only for KVS_METHOD_FOREIGN,
  *                                 because a browser that has stored a password also sends it for
  *                                 pages of other sites
@@ -23,16 +23,15 @@
  * bits and cannot be guessed.
  *
  * The access data are immutable and live as long as the configuration that they were read from
- * (access_conf.c). SIGHUP replaces them as a whole. */
+ * (conf.c). SIGHUP replaces them as a whole. */
 #include <arpa/inet.h>
 #include <sodium.h>
 #include <stdatomic.h>
 #include <strings.h>
 #include <time.h>
 
+#include "access/access.h"
 #include "base/mem.h"
-#include "host/access.h"
-#include "host/host_private.h"
 #include "obs/log.h"
 #include "sched/sched.h"
 

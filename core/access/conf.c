@@ -12,8 +12,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "host/access.h"
-#include "host/host_private.h"
+#include "access/access.h"
 #include "obs/log.h"
 
 #define SECRET_LEN_MIN 16u
@@ -143,7 +142,7 @@ int kvs__access_is_loopback(const char *listen)
 }
 
 /* The value of an instance's option by name; NULL if it has no such option. */
-static const void *option(const struct kvs__instance *i, const char *name, uint32_t type)
+static const void *option(const struct kvs__access_plugin *i, const char *name, uint32_t type)
 {
     for (const struct kvs_opt *o = i->plugin->opts; o != NULL && o->type != KVS_OPT_END; o++) {
         if (o->type == type && strcmp(o->name, name) == 0) {
@@ -154,7 +153,7 @@ static const void *option(const struct kvs__instance *i, const char *name, uint3
 }
 
 /* The values of an option that is a list or a single string; empty if there is no such option. */
-static struct kvs_str_list texts(const struct kvs__instance *i, const char *name)
+static struct kvs_str_list texts(const struct kvs__access_plugin *i, const char *name)
 {
     const struct kvs_str_list *list = option(i, name, KVS_OPT_LIST);
     const char *const *text = option(i, name, KVS_OPT_STR);
@@ -189,7 +188,7 @@ static int is_everywhere(const char *listen)
 /* Checks the addresses of a transport. Returns whether clients on other machines can connect
  * without a certificate. */
 static int check_listeners(struct kvs__conf *c, struct kvs__access *a,
-                           const struct kvs__instance *i)
+                           const struct kvs__access_plugin *i)
 {
     const struct kvs_str_list listen = texts(i, "listen");
     const struct kvs_str_list *advertise = option(i, "advertise", KVS_OPT_LIST);
@@ -230,7 +229,7 @@ static int check_listeners(struct kvs__conf *c, struct kvs__access *a,
 /* Checks that members of a consensus group do not connect without protection. They use addresses of
  * their own and authenticate with the cluster's secret. */
 static void check_members(struct kvs__conf *c, const struct kvs__access *a,
-                          const struct kvs__instance *i)
+                          const struct kvs__access_plugin *i)
 {
     const struct kvs_str_list listen = texts(i, "listen");
     char path[120];
@@ -250,12 +249,12 @@ static void check_members(struct kvs__conf *c, const struct kvs__access *a,
 
 /* Whether this server works with others: it calls metadata servers, has fellow members, or has the
  * metadata but no service that would use it here. */
-static int has_peers(void)
+static int has_peers(const struct kvs__access_plugin *plugins, uint32_t count)
 {
     int has_consensus = 0, has_user = 0;
 
-    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
-        const struct kvs__instance *i = kvs__instance(n);
+    for (uint32_t n = 0; n < count; n++) {
+        const struct kvs__access_plugin *i = &plugins[n];
         int is_consensus = i->plugin->kind == KVS_KIND_CONSENSUS;
 
         if (texts(i, "metadata").count > 0 || texts(i, "join").count > 0 ||
@@ -269,10 +268,10 @@ static int has_peers(void)
 }
 
 /* Whether only this machine can reach the addresses that servers use. */
-static int is_local(void)
+static int is_local(const struct kvs__access_plugin *plugins, uint32_t count)
 {
-    for (uint32_t n = 0; n < kvs__instance_count(); n++) {
-        const struct kvs_str_list listen = texts(kvs__instance(n), "listen");
+    for (uint32_t n = 0; n < count; n++) {
+        const struct kvs_str_list listen = texts(&plugins[n], "listen");
 
         for (uint64_t k = 0; k < listen.count; k++) {
             if (!kvs__access_is_loopback(listen.items[k]) && strchr(listen.items[k], '/') == NULL) {
@@ -296,7 +295,8 @@ static void read_local_secret(struct kvs__conf *c, const char *tokens_file, stru
     }
 }
 
-const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs__access_conf *conf)
+const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs__access_conf *conf,
+                                           const struct kvs__access_plugin *plugins, uint32_t count)
 {
     static uint32_t serial = 2; /* used only by the main thread */
     struct kvs__access *a = kvs__conf_alloc(c, sizeof *a);
@@ -310,14 +310,14 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
     }
     if (conf->cluster_secret_file != NULL && conf->cluster_secret_file[0] != '\0') {
         read_secrets(c, conf->cluster_secret_file, a);
-    } else if (conf->tokens_file != NULL && a->has_tokens && is_local()) {
+    } else if (conf->tokens_file != NULL && a->has_tokens && is_local(plugins, count)) {
         read_local_secret(c, conf->tokens_file, a);
     }
-    for (uint32_t i = 0; i < kvs__instance_count(); i++) {
-        if (kvs__instance(i)->plugin->kind == KVS_KIND_TRANSPORT) {
-            strangers |= check_listeners(c, a, kvs__instance(i));
-        } else if (kvs__instance(i)->plugin->kind == KVS_KIND_CONSENSUS) {
-            check_members(c, a, kvs__instance(i));
+    for (uint32_t i = 0; i < count; i++) {
+        if (plugins[i].plugin->kind == KVS_KIND_TRANSPORT) {
+            strangers |= check_listeners(c, a, &plugins[i]);
+        } else if (plugins[i].plugin->kind == KVS_KIND_CONSENSUS) {
+            check_members(c, a, &plugins[i]);
         }
     }
     a->tokens.serial = serial;
@@ -326,7 +326,7 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
         a->peers_open = !a->has_tokens && !strangers;
         if (!a->peers_open) {
             make_secret(c, a);
-            a->lacks_secret = a->has_tokens && has_peers();
+            a->lacks_secret = a->has_tokens && has_peers(plugins, count);
         }
     }
     return a;

@@ -18,8 +18,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "access/access.h"
 #include "base/mem.h"
-#include "host/access.h"
 
 #define PASSWORD_LEN_MIN 8u
 #define PASSWORD_SIZE    1024u

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Finds the method for a verb and target; see host_private.h.
+ * Finds the method for a verb and target; see api.h.
  *
  * Paths form a tree of segments: literal children first, then at most one parameter child. The tree
  * is built at boot and read-only afterwards, so any thread may use it. Segments are decoded only if
@@ -9,8 +9,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "api/api.h"
 #include "base/mem.h"
-#include "host/host_private.h"
 #include "obs/metrics.h"
 #include "obs/panic.h"
 #include "sched/sched.h"

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "access/access.h"
 #include "base/mem.h"
-#include "host/access.h"
 #include "obs/log.h"
 #include "sched/sched.h"
 

@@ -11,8 +11,8 @@
  * canceled. The request may be freed before the call ends, so such a call has memory of its own. */
 #include <sys/queue.h>
 
+#include "api/api.h"
 #include "base/mem.h"
-#include "host/host_private.h"
 #include "obs/panic.h"
 #include "sched/sched.h"
 

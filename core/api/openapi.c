@@ -5,8 +5,8 @@
 #define _GNU_SOURCE /* memmem */
 #include <inttypes.h>
 
+#include "api/api.h"
 #include "base/mem.h"
-#include "host/host_private.h"
 
 static struct kvs_buf document;
 

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Requests, from a transport to the method of a service and back; see kvs/method.h. This folder
+ * knows method tables, but no plugins.
+ *
+ *   router.c     finds the method for a verb and target     (any thread, read-only after boot)
+ *   arguments.c  reads and checks parameters                (any thread)
+ *   request.c    dispatch, completion, calls between services
+ *   forward.c    lets another server answer
+ *   openapi.c    the OpenAPI document
+ *   sample.c     slow requests and hot keys; see sample.h */
+#ifndef KVS_CORE_API_H
+#define KVS_CORE_API_H
+
+#include <stdio.h>
+
+#include "access/access.h"
+#include "kvs/service.h"
+#include "kvs/support.h"
+
+/* ---- router.c -------------------------------------------------------------------------------- */
+
+struct kvs__route {
+    const struct kvs_method *method;
+    void *self;
+    struct kvs_metric_ref *count[6]; /* requests by status / 100; [0] is unused */
+    struct kvs_metric_ref *seconds;
+    uint32_t none_match; /* index of the parameter If-None-Match, or param_count */
+};
+
+extern const char *const kvs__verb_names[]; /* indexed by verb; ends with NULL */
+/* Adds the methods of a service. Call it before the loops run. Returns KVS_ECONFLICT if two methods
+ * have the same name or path. */
+int kvs__router_add(const struct kvs_service_ops *ops, void *self, struct kvs_error *err);
+/* See host->method_stats. */
+int kvs__router_stats(void *unused, const char *method, struct kvs_method_stats *ret);
+void kvs__router_fini(void);
+/* The i-th method, NULL after the last. */
+const struct kvs__route *kvs__router_method(uint32_t i);
+/* Finds the method of a request. Returns 0, or 1 with a response. */
+int kvs__router_route(struct kvs_request *req);
+
+/* ---- arguments.c ----------------------------------------------------------------------------- */
+
+/* Calls kvs_refuse. The value of the expression is 1. */
+#define KVS__REFUSE(...) (kvs_refuse(__VA_ARGS__), 1)
+
+/* Reads and checks the parameters of req->method into req->args. Returns 0, or 1 with a response.
+ */
+int kvs__args_named(struct kvs_request *req); /* for calls by name */
+/* path: the undecoded path parameters. */
+int kvs__args_sent(struct kvs_request *req, const struct kvs_slice *path, uint32_t count,
+                   struct kvs_slice query);
+/* Makes text from a client printable and short enough for a message. */
+const char *kvs__shown(struct kvs_slice s, char text[64]);
+void kvs__request_id(struct kvs_request *req); /* assigns an id if the request has none */
+
+/* ---- request.c, forward.c -------------------------------------------------------------------- */
+
+#define KVS__REQUEST_DISPATCHED 1u /* flags in req->flags, besides KVS__REQUEST_ADMITTED */
+#define KVS__REQUEST_COMPLETED  2u
+
+/* Finds the method and checks parameters and rights. Returns 0, or 1 with a response. */
+int kvs__request_route(struct kvs_request *req);
+void kvs__request_dispatch(struct kvs_request *req);
+void kvs__request_complete(struct kvs_request *req);
+int kvs__request_call(const struct kvs_host *host, struct kvs_call *call, struct kvs_error *err);
+void kvs__request_call_cancel(const struct kvs_host *host, struct kvs_call *call);
+void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, const char *peer,
+                          uint64_t timeout_ms);
+/* Called on each loop when the server stops. Answers the forwarded long polls that are still
+ * waiting for a peer. */
+void kvs__forwards_end(void *unused);
+uint64_t kvs__requests_in_flight(void);
+
+/* ---- openapi.c ------------------------------------------------------------------------------- */
+
+/* Builds the document from the methods of these services. */
+int kvs__openapi_make(const struct kvs_service_ops *const *services, uint32_t count,
+                      struct kvs_error *err);
+struct kvs_slice kvs__openapi(void);
+void kvs__openapi_fini(void);
+
+#endif
