@@ -8,6 +8,7 @@
  * A request must not be sent twice, but libcurl repeats it if a kept connection turns out to be
  * closed. So the body comes from a function that refuses to start again once the body was read. The
  * second attempt then fails, and the caller gets KVS_EPEER: the outcome is unknown. */
+#include <errno.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -196,9 +197,23 @@ static int may_have_arrived(const struct outcall *o)
     return o->sent > 0 || sent > 0;
 }
 
+/* Whether the connection has failed because of the peer, and not for lack of sockets here. */
+static int nobody_accepts(const struct outcall *o, CURLcode code)
+{
+    long error = 0;
+
+    (void)curl_easy_getinfo(o->easy, CURLINFO_OS_ERRNO, &error);
+    return code == CURLE_OPERATION_TIMEDOUT ||
+           (code == CURLE_COULDNT_CONNECT &&
+            (error == ECONNREFUSED || error == EHOSTUNREACH || error == ENETUNREACH));
+}
+
 /* The code for a failed call. */
 static int outcome_of(const struct outcall *o, CURLcode code)
 {
+    if ((o->call->flags & KVS_CALL_KNOCK) != 0 && nobody_accepts(o, code)) {
+        return KVS_ENOTFOUND;
+    }
     switch (code) {
     case CURLE_OK:
         return 0;
@@ -371,6 +386,26 @@ static int set_headers(struct outcall *o)
     return 0;
 }
 
+/* KVS_CALL_KNOCK. It uses no TLS, because a busy process does not complete a handshake. */
+static int set_knock(struct outcall *o)
+{
+    const char *plain = kvs_arena_printf(&o->arena, "http%s", strstr(o->url, "://"));
+    char host[NAMES_HOST_SIZE], port[8];
+
+    if (plain == NULL) {
+        return KVS_ENOMEM;
+    }
+    if (names_split(o->url, host, port) == 0 && port[0] == '\0' &&
+        strncmp(o->url, "https", 5) == 0) {
+        SET(o, CURLOPT_PORT, 443L);
+    }
+    SET(o, CURLOPT_URL, plain);
+    SET(o, CURLOPT_CONNECT_ONLY, 1L);
+    SET(o, CURLOPT_FRESH_CONNECT, 1L);
+    SET(o, CURLOPT_FORBID_REUSE, 1L);
+    return 0;
+}
+
 static int set_request(struct outcall *o)
 {
     const struct kvs_call *call = o->call;
@@ -403,7 +438,7 @@ static int set_request(struct outcall *o)
     SET(o, CURLOPT_CONNECTTIMEOUT_MS, CONNECT_TIMEOUT_MS);
     SET(o, CURLOPT_MAXAGE_CONN, CONNECTION_AGE_S);
     SET(o, CURLOPT_TIMEOUT_MS, call->timeout_ms > 86400000 ? 86400000L : (long)call->timeout_ms);
-    return set_tls(o);
+    return (call->flags & KVS_CALL_KNOCK) != 0 ? set_knock(o) : set_tls(o);
 }
 
 /* ---- the peer's address ---------------------------------------------------------------------- */
