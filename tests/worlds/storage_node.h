@@ -20,7 +20,7 @@
 #include "kvs/service.h"
 #include "kvs/support.h"
 #include "kvs/transport.h"
-#include "record.h"
+#include "layout/record.h"
 #include "replica/wire.h"
 #include "wal_private.h"
 

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
+#include "layout/record.h"
 #include "partition_world.h"
-#include "record.h"
 
 #define OF(k, pk) .key = kvs_slice_str(k), .partition_key = kvs_slice_str(pk)
 

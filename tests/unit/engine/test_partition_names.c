@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "name.h"
+#include "layout/name.h"
 #include "partition_world.h"
 
 #define TEXT(s)                                                                                    \

@@ -11,7 +11,7 @@
 
 #include "kvs/mock.h"
 #include "kvs/support.h"
-#include "slab.h"
+#include "layout/slab.h"
 
 #define LIVE 4096u
 

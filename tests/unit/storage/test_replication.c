@@ -347,6 +347,72 @@ static void test_replication__r14_lease__ends_in_time(void **state)
     assert_int_equal(partition_role(replica_partition(&w, 0)), PARTITION_LEADER);
 }
 
+#define WAITS 1
+
+static void on_confirmed(void *result, int rc)
+{
+    *(int *)result = rc;
+}
+
+/* A read of node 0, which has no lease. */
+static void confirm(int *ret_result)
+{
+    *ret_result = WAITS;
+    kvs_mock_enter(w.node[0].mock, REPLICA_LOOP);
+    assert_true(partition_may_confirm(replica_partition(&w, 0)));
+    assert_int_equal(partition_confirm(replica_partition(&w, 0), on_confirmed, ret_result), 0);
+}
+
+/* R14: only a record that followers cannot have had confirms a read. */
+static void test_replication__r14_no_lease__reads_of_a_round_share_a_new_record(void **state)
+{
+    int first, second;
+    uint64_t was;
+
+    (void)state;
+    replica_put_text(&w, "a", "1");
+    replica_time(&w, 10);
+    was = replica_leo(&w, 0);
+    confirm(&first);
+    confirm(&second);
+    assert_int_equal(replica_leo(&w, 0), was + 1);
+    assert_int_equal(first, WAITS);
+    assert_true(replica_heal(&w));
+    assert_int_equal(first, 0);
+    assert_int_equal(second, 0);
+}
+
+static void test_replication__r14_no_lease_and_no_follower__reads_are_refused(void **state)
+{
+    int result;
+
+    (void)state;
+    confirm(&result);
+    silence(CONFIRM_WAIT_MS + 100);
+    replica_upkeep(&w, 0);
+    assert_int_equal(result, KVS_EUNREACHABLE);
+    assert_false(partition_may_confirm(replica_partition(&w, 0)));
+    assert_true(replica_heal(&w));
+    assert_true(partition_may_confirm(replica_partition(&w, 0)));
+}
+
+/* The high watermark of the next leader passes the offset for which the read has waited. */
+static void test_replication__r14_no_lease_and_replaced__read_fails(void **state)
+{
+    int result;
+
+    (void)state;
+    replica_elect(&w, 1);
+    replica_map(&w, 1);
+    replica_map(&w, 2);
+    confirm(&result);
+    replica_settle(&w);
+    assert_int_equal(result, WAITS);
+    replica_map(&w, 0);
+    assert_true(replica_heal(&w));
+    assert_int_equal(result, KVS_EUNREACHABLE);
+}
+
 /* R16: an expired item is gone on all replicas, whether or not it was removed, and does not return
  * after a failover. The removal is written to the log. */
 static void test_replication__r16_expired__is_not_resurrected(void **state)
@@ -538,6 +604,9 @@ int main(void)
         CASE(test_replication__r10_tail_of_a_former_leader__is_cut),
         CASE(test_replication__r11_new_leader__commits_its_own_record_first),
         CASE(test_replication__r14_lease__ends_in_time),
+        CASE(test_replication__r14_no_lease__reads_of_a_round_share_a_new_record),
+        CASE(test_replication__r14_no_lease_and_no_follower__reads_are_refused),
+        CASE(test_replication__r14_no_lease_and_replaced__read_fails),
         CASE(test_replication__r16_expired__is_not_resurrected),
         CASE(test_replication__r3_new_leader__gives_followers_their_time),
         CASE(test_replication__committed_after_a_poll_began__followers_hear),

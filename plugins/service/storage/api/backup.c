@@ -228,7 +228,9 @@ static void run_out(const struct part *part)
     }
 }
 
-static void begin(struct route *r, const struct table *t, struct partition *p)
+/* is_confirmed: this replica has still led at some moment after the request arrived (R14). */
+static void begin_copy(struct route *r, const struct table *t, struct partition *p,
+                       int is_confirmed)
 {
     const struct kvs_host *host = r->svc->host;
     struct part *part = t->parts[r->partition];
@@ -246,7 +248,8 @@ static void begin(struct route *r, const struct table *t, struct partition *p)
     rc = part->backup != NULL                   ? KVS_EBUSY
          : offset > partition_hw(p) + AHEAD_MAX ? KVS_ESTATE
                                                 : backup_new(part, offset, digest);
-    if (rc == 0 && !(digest ? part_whole(part) : part_may_read(part, READ_COMMITTED))) {
+    if (rc == 0 && !is_confirmed &&
+        !(digest ? part_whole(part) : part_may_read(part, READ_COMMITTED))) {
         backup_end(part);
         answer_no_leader(r->svc, r->req,
                          "this server does not know yet which records are committed");
@@ -258,6 +261,31 @@ static void begin(struct route *r, const struct table *t, struct partition *p)
         answer_not_begun(r, part, rc);
     }
     kvs_complete(host, r->req);
+}
+
+static void begin_confirmed(struct route *r, const struct table *t, struct partition *p)
+{
+    begin_copy(r, t, p, 1);
+}
+
+static void on_confirmed(void *route, int rc)
+{
+    struct route *r = route;
+
+    if (rc != 0) {
+        answer_no_leader(r->svc, r->req, UNCONFIRMED);
+        return;
+    }
+    r->run = begin_confirmed;
+    route_resume(r);
+}
+
+static void begin(struct route *r, const struct table *t, struct partition *p)
+{
+    if (r->req->args[BACKUP_DIGEST].u != 0 || partition_may_read(p, READ_COMMITTED) ||
+        !partition_may_confirm(p) || partition_confirm(p, on_confirmed, r) != 0) {
+        begin_copy(r, t, p, 0);
+    }
 }
 
 /* ---- pages ----------------------------------------------------------------------------------- */

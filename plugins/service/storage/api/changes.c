@@ -18,13 +18,24 @@
  * goes on if a page is sent meanwhile. */
 #define ASK_MS 5000u
 
-enum phase { PHASE_LOOK, PHASE_SETTLE, PHASE_REST, PHASE_END };
-
 const struct kvs_mem_tag follow_memory = {"storage.changes"};
 
-static void visit(struct follow *f, enum phase phase);
+static void visit(struct follow *f, enum follow_phase phase);
 static void visited(struct kvs_task *task);
 static void end_rest(void *arg);
+
+static void phase_enter(struct follow *f, enum follow_phase phase)
+{
+    static const uint32_t FROM[] = {
+        [FOLLOW_LOOK] = 1u << FOLLOW_LOOK | 1u << FOLLOW_SETTLE | 1u << FOLLOW_END,
+        [FOLLOW_SETTLE] = 1u << FOLLOW_LOOK | 1u << FOLLOW_SETTLE | 1u << FOLLOW_END,
+        [FOLLOW_REST] = 1u << FOLLOW_SETTLE,
+        [FOLLOW_END] = 1u << FOLLOW_SETTLE | 1u << FOLLOW_REST,
+    };
+
+    KVS_ASSERT(f->svc->host, (FROM[phase] & 1u << f->phase) != 0);
+    f->phase = phase;
+}
 
 static void on_gathered(struct gather *g)
 {
@@ -112,19 +123,18 @@ static struct kvs_task *part_of_loop(struct gather *g, uint32_t loop)
     return NULL;
 }
 
-static void visit(struct follow *f, enum phase phase)
+static void visit(struct follow *f, enum follow_phase phase)
 {
     uint32_t n = 0;
 
-    f->phase = phase;
+    phase_enter(f, phase);
     f->is_woken = 0;
     for (uint32_t i = 0; i < f->share_count; i++) {
         struct follow_share *sh = &f->shares[i];
 
-        sh->settles = phase == PHASE_SETTLE;
         sh->is_asked = sh->node < 0
-                           ? phase != PHASE_END || sh->rests
-                           : phase == PHASE_LOOK && sh->call == NULL && follow_active(sh) > 0;
+                           ? phase != FOLLOW_END || sh->rests
+                           : phase == FOLLOW_LOOK && sh->call == NULL && follow_active(sh) > 0;
         n += sh->is_asked;
     }
     gather_begin(&f->gather, f->svc, n, on_gathered);
@@ -143,8 +153,8 @@ static void end_rest(void *arg)
 {
     struct follow *f = arg;
 
-    if (f->phase == PHASE_REST) {
-        visit(f, PHASE_END);
+    if (f->phase == FOLLOW_REST) {
+        visit(f, FOLLOW_END);
     }
 }
 
@@ -171,12 +181,12 @@ void follow_answered(struct follow_share *sh)
 {
     struct follow *f = sh->follow;
 
-    if (f->phase == PHASE_LOOK && sh->is_asked) {
+    if (f->phase == FOLLOW_LOOK && sh->is_asked) {
         sh->is_asked = 0;
         gather_answered(&f->gather);
-    } else if (f->phase == PHASE_REST && follow_has_news(f)) {
-        visit(f, PHASE_END);
-    } else if (f->phase == PHASE_REST) {
+    } else if (f->phase == FOLLOW_REST && follow_has_news(f)) {
+        visit(f, FOLLOW_END);
+    } else if (f->phase == FOLLOW_REST) {
         ask_to_wait(sh);
     } /* in any other phase the next visit finds the changes */
 }
@@ -187,14 +197,14 @@ static void rest(struct follow *f)
     uint64_t now = kvs_mono_ns(host);
     uint64_t left = now < f->until_ns ? (f->until_ns - now + 999999) / 1000000u : 0;
 
-    f->phase = PHASE_REST;
+    phase_enter(f, FOLLOW_REST);
     kvs_on_cancel(f->req, end_rest, f);
     if (f->timer == NULL) {
         f->timer = host->timer_start(host->ctx, left < LOOK_MS ? left : LOOK_MS, 0, on_time, f);
     }
     if (f->timer == NULL) {
         f->shares[0].fault = FOLLOW_NO_MEMORY;
-        visit(f, PHASE_END);
+        visit(f, FOLLOW_END);
         return;
     }
     for (uint32_t i = 0; i < f->share_count; i++) {
@@ -230,26 +240,26 @@ static void visited(struct kvs_task *task)
     struct follow *f = KVS_CONTAINER_OF(task, struct follow, visited);
     int turns = copy_turns(f);
 
-    if (turns && f->phase == PHASE_LOOK && follow_fault(f) == FOLLOW_OK && !is_page_full(f)) {
-        visit(f, PHASE_LOOK);
-    } else if (f->phase == PHASE_SETTLE && !turns && all_rest(f) && !f->is_woken &&
+    if (turns && f->phase == FOLLOW_LOOK && follow_fault(f) == FOLLOW_OK && !is_page_full(f)) {
+        visit(f, FOLLOW_LOOK);
+    } else if (f->phase == FOLLOW_SETTLE && !turns && all_rest(f) && !f->is_woken &&
                !follow_has_news(f) && !is_over(f)) {
         rest(f);
     } else if (somebody_rests(f)) {
-        visit(f, PHASE_END);
+        visit(f, FOLLOW_END);
     } else if (follow_has_news(f) || turns || is_over(f)) {
         follow_answer(f);
     } else if (!f->has_place && !wait_enter(f->svc, f->req)) {
         follow_finish(f);
     } else {
         f->has_place = 1;
-        visit(f, PHASE_SETTLE);
+        visit(f, FOLLOW_SETTLE);
     }
 }
 
 void follow_look(struct follow *f)
 {
-    visit(f, PHASE_LOOK);
+    visit(f, FOLLOW_LOOK);
 }
 
 /* ---- start ----------------------------------------------------------------------------------- */

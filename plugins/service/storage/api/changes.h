@@ -35,6 +35,32 @@ enum follow_form {
     FORM_EVENTS,   /* a stream of server-sent events */
 };
 
+/* What a request does, on its own loop. Each phase but REST is a visit to its shares.
+ *
+ *            no changes             still none, and every share watches
+ *   -> LOOK ------------> SETTLE -----------------------------------------> REST
+ *       |                 |  ^  |                                             |
+ *       |                 |  |  '-- some watch ---> END <-- woken, or time ---'
+ *       |                 |  '----- no changes ---- / |
+ *       v                 v                           v
+ *       changes, a fault, or the time is up: the page is sent; a stream goes on with LOOK
+ *
+ * LOOK is repeated for each partition that is copied, and SETTLE if a page of a share was full of
+ * changes that the request does not want. END removes the watches, and reads once more. */
+enum follow_phase { FOLLOW_LOOK, FOLLOW_SETTLE, FOLLOW_REST, FOLLOW_END };
+
+/* What a share of this server does, on the loop of its partitions.
+ *
+ *          visit            has to wait for its turn or the journal
+ *   IDLE --------> READING <=======================================> RESUMED
+ *     ^             |  |  ^     (back: FOLLOW_SETTLE reads all again)    |
+ *     |--- done ----'  |  '------- visit ------.                         |
+ *     |                '-- settled --> WATCHING --> WOKEN                |
+ *     '------------------------------- done -----------------------------'
+ *
+ * The next visit ends WATCHING and WOKEN alike. */
+enum share_state { SHARE_IDLE, SHARE_READING, SHARE_RESUMED, SHARE_WATCHING, SHARE_WOKEN };
+
 struct follow;
 struct follow_share;
 struct follow_call;
@@ -62,15 +88,12 @@ struct follow_share {
     uint32_t fault;      /* enum follow_fault */
     uint32_t is_silent;  /* a replica has lost contact with its leader */
     uint32_t is_damaged; /* the reason for FOLLOW_TOO_OLD is that the journal cannot be read */
-    /* is_asked: this share is read in the current phase (enum phase in changes.c); settles: that
-     * read sets watches if it finds no changes. */
-    uint32_t is_asked, settles;
-    uint32_t rests; /* the read found no changes and has set watches */
+    uint32_t rests;      /* the last visit has ended in SHARE_WATCHING */
+    uint32_t is_asked;   /* it is visited in this phase; used by the loop of the request */
     /* Used by the loop that reads. first: index of the partition at which it has begun; done:
      * number of partitions read. */
     uint32_t first, done;
-    uint32_t is_interrupted; /* reading took more than one round of the loop */
-    uint32_t is_woken;
+    enum share_state state;
     int64_t looked; /* bytes of the log that were read for this page */
     int64_t room;   /* bytes that may still be read in this round */
     struct kvs_journal_read read;
@@ -98,8 +121,8 @@ struct follow {
     uint32_t share_count;
     struct gather gather; /* waits for the shares of the current phase */
     struct kvs_task visited;
+    enum follow_phase phase; /* changes only between visits */
     /* Used only on the loop of the request. */
-    uint32_t phase; /* enum phase in changes.c */
     uint32_t is_woken, has_place;
     /* The request starts at the current position, so a replica that is slightly behind is good
      * enough. */

@@ -63,7 +63,7 @@ static void take(void *arg, const struct log_change *c)
 static int is_silent(const struct storage *s, const struct part *part)
 {
     return partition_role(part->partition) == PARTITION_LEADER
-               ? !partition_may_read(part->partition, READ_COMMITTED)
+               ? !part_in_touch(part)
                : kvs_mono_ns(s->host) - part->heard_ns > SILENT_NS;
 }
 
@@ -257,18 +257,33 @@ static int look_at(struct follow_share *sh, struct followed *d)
 
 static void share_run(struct follow_share *sh);
 
+static void share_enter(struct follow_share *sh, enum share_state state)
+{
+    static const uint32_t FROM[] = {
+        [SHARE_IDLE] = 1u << SHARE_READING | 1u << SHARE_RESUMED,
+        [SHARE_READING] = ~(1u << SHARE_READING),
+        [SHARE_RESUMED] = 1u << SHARE_READING | 1u << SHARE_RESUMED,
+        [SHARE_WATCHING] = 1u << SHARE_READING,
+        [SHARE_WOKEN] = 1u << SHARE_WATCHING,
+    };
+
+    KVS_ASSERT(sh->follow->svc->host, (FROM[state] & 1u << sh->state) != 0);
+    sh->state = state;
+}
+
 static void on_woken(struct partition_watch *w)
 {
     struct follow_share *sh = KVS_CONTAINER_OF(w, struct followed, watch)->share;
 
-    if (!sh->is_woken) {
-        sh->is_woken = 1;
+    if (sh->state != SHARE_WOKEN) {
+        share_enter(sh, SHARE_WOKEN);
         run_there(sh->follow->svc, sh->follow->req->loop, &sh->woken, follow_woken);
     }
 }
 
 static void share_rest(struct follow_share *sh)
 {
+    share_enter(sh, SHARE_WATCHING);
     for (uint32_t i = 0; i < sh->count; i++) {
         struct followed *d = sh->parts[i];
         const struct part *part = part_of(sh, d);
@@ -327,12 +342,12 @@ static void share_run(struct follow_share *sh)
             continue;
         }
         if (sh->room <= 0) {
-            sh->is_interrupted = 1;
+            share_enter(sh, SHARE_RESUMED);
             wait_for_turn(sh);
             return;
         }
         if (look_at(sh, d)) {
-            sh->is_interrupted = 1;
+            share_enter(sh, SHARE_RESUMED);
             return;
         }
         if (d->at.offset + d->steps == before) {
@@ -341,13 +356,15 @@ static void share_run(struct follow_share *sh)
         }
     }
     read_finish(sh);
-    if (sh->settles && sh->out.len == 0 && !is_full(sh)) {
-        if (sh->is_interrupted) { /* the partitions that were read first may have changed since */
-            sh->is_interrupted = sh->done = 0;
-            share_run(sh);
-            return;
-        }
+    if (sh->follow->phase != FOLLOW_SETTLE || sh->out.len > 0 || is_full(sh)) {
+        share_enter(sh, SHARE_IDLE);
+    } else if (sh->state == SHARE_READING) {
         share_rest(sh);
+    } else { /* the partitions that were read first may have changed since */
+        share_enter(sh, SHARE_READING);
+        sh->done = 0;
+        share_run(sh);
+        return;
     }
     gather_answered(&sh->follow->gather);
 }
@@ -376,7 +393,8 @@ void follow_read(struct kvs_task *task)
     /* Start with a different partition each time, so that all of them make progress even if pages
      * fill up early. */
     sh->first = (uint32_t)((uint64_t)(l->fetch_turn++ * 2654435761u) * sh->count >> 32);
-    sh->done = sh->rests = sh->is_woken = sh->is_interrupted = sh->is_silent = 0;
+    share_enter(sh, SHARE_READING);
+    sh->done = sh->rests = sh->is_silent = 0;
     sh->looked = 0;
     sh->room = ROUND_BYTES;
     share_run(sh);

@@ -410,14 +410,37 @@ static int may_answer(const struct kvs_request *req, const struct part *part)
             part_lag_ns(part) <= req->args[GET_MAX_LAG].u * UINT64_C(1000000));
 }
 
+/* R14: whether the read can be answered without a lease, once it is confirmed. */
+static int may_confirm(const struct kvs_request *req, const struct part *part)
+{
+    return partition_may_confirm(part->partition) &&
+           (req->args[GET_WAIT].u == 0 || part_in_touch(part));
+}
+
+/* Sends the response that was held, or replaces it. */
+static void on_confirmed(void *route, int rc)
+{
+    const struct route *r = route;
+    struct kvs_response *held = &r->req->response;
+
+    if (rc == 0) {
+        kvs_complete(r->svc->host, r->req);
+        return;
+    }
+    if (held->body_free != NULL) {
+        held->body_free(held->body_arg);
+    }
+    *held = (struct kvs_response){0};
+    answer_unread(r->svc, r->req, 0, UNCONFIRMED);
+}
+
 /* Leaves a read to the leader, or to the next one if this replica is the leader. */
 static void pass_on(struct route *r, const struct table *t, const struct partition *p)
 {
     if (r->any_replica && partition_role(p) != PARTITION_LEADER) {
         route_to_leader(r, t, "this replica has fallen too far behind");
     } else {
-        answer_unread(r->svc, r->req, partition_too_few(p),
-                      "this server may no longer be the leader");
+        answer_unread(r->svc, r->req, partition_too_few(p), UNCONFIRMED);
     }
 }
 
@@ -428,8 +451,9 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
     struct item_view item;
     struct kvs_slice key = kvs_arg(req, GET_KEY), partition_key = kvs_arg(req, GET_PARTITION_KEY);
     int found = partition_get(p, key, partition_key, read, &item);
+    int is_certain = may_answer(req, t->parts[r->partition]);
 
-    if (!may_answer(req, t->parts[r->partition])) {
+    if (!is_certain && !may_confirm(req, t->parts[r->partition])) {
         pass_on(r, t, p);
         return;
     }
@@ -458,7 +482,11 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
             answer_value(req, &item);
         }
     }
-    kvs_complete(r->svc->host, req);
+    if (is_certain) {
+        kvs_complete(r->svc->host, req);
+    } else if (partition_confirm(p, on_confirmed, r) != 0) {
+        on_confirmed(r, KVS_ENOMEM);
+    }
 }
 
 void items_get(void *self, struct kvs_request *req)

@@ -135,17 +135,32 @@ static int is_asked(const struct share *sh, const struct table *t, uint32_t i)
 
 static int may_read(const struct share *sh, const struct part *part)
 {
-    return part != NULL && !part->waits && part_may_read(part, sh->list->q.read);
+    return part != NULL && !part->waits &&
+           (part_may_read(part, sh->list->q.read) || partition_may_confirm(part->partition));
+}
+
+static void on_confirmed(void *share, int rc)
+{
+    struct share *sh = share;
+
+    sh->not_leader |= rc != 0;
+    gather_answered(&sh->list->gather);
 }
 
 /* Checks after reading whether the rows may be returned. While they were read, this process can
- * have been paused, and another server can have become the leader. */
-static int may_tell(const struct share *sh, const struct table *t)
+ * have been paused, and another server can have become the leader. Without a lease, the response
+ * waits until each partition has confirmed the read (R14). */
+static int may_tell(struct share *sh, const struct table *t)
 {
     for (uint32_t i = 0; i < t->partition_count; i++) {
-        if (is_asked(sh, t, i) && !may_read(sh, t->parts[i])) {
+        if (!is_asked(sh, t, i) || part_may_read(t->parts[i], sh->list->q.read)) {
+            continue;
+        }
+        if (!partition_may_confirm(t->parts[i]->partition) ||
+            partition_confirm(t->parts[i]->partition, on_confirmed, sh) != 0) {
             return 0;
         }
+        gather_more(&sh->list->gather);
     }
     return 1;
 }
@@ -206,7 +221,7 @@ int share_run(struct share *sh)
     h.at = (struct partition_cursor **)(void *)(room + n);
     if (cursors(sh, t, room, &h)) {
         more = walk(sh, &h);
-        sh->not_leader = !may_tell(sh, t);
+        sh->not_leader |= !may_tell(sh, t);
     }
     kvs_free(host, &list_memory, room, bytes);
     sh->no_memory = sh->json.failed || sh->positions.failed || sh->rows.failed || sh->after.failed;

@@ -147,6 +147,10 @@ void batch_seal(struct partition *p)
         batch_release(b);
         return;
     }
+    KVS_ASSERT(p->host, p->role == PARTITION_LEADER);
+    KVS_ASSERT(p->host, b->append.base_offset + b->append.count == p->leo); /* the log has no gap */
+    /* R10, R17: an offset that a follower may have received is not given to another record. */
+    KVS_ASSERT(p->host, !p->conf.replicated || b->append.base_offset >= p->served);
     memset(&h, 0, sizeof h);
     h.raw_size = (uint32_t)(b->buf.len - KVS_BATCH_HEADER_SIZE);
     h.codec = maybe_compress(p, b);
@@ -294,6 +298,7 @@ void partition_give_up(struct partition *p)
         give_up(&p->waiters, &p->waiters_tail, now_ns);
         give_up(&p->durable_waiters, &p->durable_tail, now_ns);
         give_up(&p->lost, &p->lost_tail, now_ns);
+        confirmations_expire(p, now_ns);
     }
 }
 
@@ -312,6 +317,7 @@ void open_undo(struct partition *p)
  * open batch. */
 static void undo_from(struct partition *p, uint64_t offset, int rc)
 {
+    KVS_ASSERT(p->host, p->role != PARTITION_LEADER || offset >= p->hw); /* R1 */
     p->told = p->leo > p->told ? p->leo : p->told;
     open_undo(p);
     for (struct batch *b = p->flight; b != NULL; b = b->next) {
@@ -402,6 +408,7 @@ void close_check(struct partition *p)
 void partition_close(struct partition *p, void (*done)(void *arg), void *arg)
 {
     p->closing = 1;
+    confirmations_fail(p);
     purge_end(p);
     partition_wake(p);
     p->close_done = done;
@@ -415,22 +422,23 @@ void partition_close(struct partition *p, void (*done)(void *arg), void *arg)
 
 /* ---- commit and roll back -------------------------------------------------------------------- */
 
-/* Returns the code for a write that was waiting. A request that has added nothing to the log is a
- * read. Its response is only valid if this replica has led the whole time, in the same epoch (R14).
- * Otherwise another leader may have committed newer versions. */
-static int answer_rc(const struct partition *p, const struct write_batch *wb)
+/* Completes a write that was waiting. A request that has added nothing to the log is a read. Its
+ * response is only valid if this replica has led the whole time, in the same epoch (R14). Otherwise
+ * another leader may have committed newer versions. */
+static void answer_waiter(struct partition *p, struct write_batch *wb)
 {
-    if (!wb->looks || !p->conf.replicated ||
-        (p->conf.leader_epoch == wb->epoch && partition_may_read(p, READ_COMMITTED))) {
-        return 0;
+    if (!wb->looks || !p->conf.replicated) {
+        wb->cb(wb, 0);
+    } else if (p->conf.leader_epoch != wb->epoch || confirm_batch(p, wb) != 0) {
+        wb->cb(wb, wb->replayed ? KVS_ENOTLEADER : KVS_EUNREACHABLE);
     }
-    return wb->replayed ? KVS_ENOTLEADER : KVS_EUNREACHABLE;
 }
 
 /* Called when all records below `end` are in the journal. Commits them if there is only one
  * replica, otherwise completes writes with acks=leader. */
 static void durable_to(struct partition *p, uint64_t end)
 {
+    KVS_ASSERT(p->host, end <= sealed_end(p));
     p->durable = end;
     if (!p->conf.replicated) {
         commit_to(p, end);
@@ -443,13 +451,14 @@ static void durable_to(struct partition *p, uint64_t end)
         if (p->durable_waiters == NULL) {
             p->durable_tail = &p->durable_waiters;
         }
-        wb->cb(wb, answer_rc(p, wb));
+        answer_waiter(p, wb);
     }
     p->conf.on_progress(p->conf.on_progress_arg);
 }
 
 void commit_to(struct partition *p, uint64_t hw)
 {
+    KVS_ASSERT(p->host, p->purged <= p->hw && hw <= p->leo);
     if (p->hw < hw) {
         if (KVS_UNLIKELY(p->copy.state == COPY_WAITS) && p->copy.offset <= hw) {
             /* The copy has to contain the items as of exactly this offset. */
@@ -467,8 +476,9 @@ void commit_to(struct partition *p, uint64_t hw)
         if (p->waiters == NULL) {
             p->waiters_tail = &p->waiters;
         }
-        wb->cb(wb, answer_rc(p, wb));
+        answer_waiter(p, wb);
     }
+    confirmations_commit(p);
     lost_look(p);
 }
 

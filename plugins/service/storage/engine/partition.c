@@ -77,6 +77,7 @@ int partition_new(const struct partition_conf *conf, struct partition **ret_p,
     p->waiters_tail = &p->waiters;
     p->durable_tail = &p->durable_waiters;
     p->lost_tail = &p->lost;
+    STAILQ_INIT(&p->confirmations);
     p->role = conf->replicated ? PARTITION_IDLE : PARTITION_LEADER;
     kvs_buf_init(&p->scratch, p->host, &storage_other);
     kvs_buf_init(&p->build.name, p->host, &storage_other);
@@ -422,6 +423,7 @@ static int expire(struct partition *p, struct batch *b, const struct item *it)
     char room[KVS_KEY_SIZE_MAX];
     struct item *tombstone;
 
+    KVS_ASSERT(p->host, p->role == PARTITION_LEADER && (it->flags & ITEM_EXPIRES) != 0); /* R16 */
     item_parts(it, &parts, room);
     r.key = parts.key;
     r.partition_key = parts.partition_key;

@@ -35,7 +35,7 @@
 #include "kvs/index.h"
 #include "kvs/persistence.h"
 #include "kvs/support.h"
-#include "name.h"
+#include "layout/name.h"
 
 struct partition;
 
@@ -359,6 +359,8 @@ void partition_give_up(struct partition *p);
 void partition_slim(struct partition *p);
 /* R2: refuses writes with acks=all from now on, or accepts them again. */
 void partition_refuse_all(struct partition *p, uint32_t refuse);
+/* R14: whether another replica is in sync, so that a commit shows that this one still leads. */
+void partition_witnessed(struct partition *p, uint32_t is_witnessed);
 
 /* Appends batches to b, starting with the one that contains `from`: at least one, and about
  * max_bytes. Returns 0, with nothing appended if there is nothing new, or KVS_ENOTFOUND if the
@@ -401,6 +403,13 @@ int partition_truncate(struct partition *p, uint64_t offset);
  * reading: the process may have been paused, and another replica may lead by now. For uncommitted
  * reads, it only has to be the leader. */
 int partition_may_read(const struct partition *p, uint32_t read);
+/* R14: whether a leader that may not read for lack of a lease can use partition_confirm. */
+int partition_may_confirm(const struct partition *p);
+/* Called after reading. Calls `done` later: with 0 once it is certain that no other leader had
+ * committed anything at this moment, or with KVS_EUNREACHABLE if that is still unknown after
+ * CONFIRM_WAIT_MS. Returns KVS_ENOMEM, and then does not call it. */
+#define CONFIRM_WAIT_MS 500u
+int partition_confirm(struct partition *p, void (*done)(void *arg, int rc), void *arg);
 /* R11: whether this replica leads, and has committed everything that former leaders did. */
 int partition_knows_committed(const struct partition *p);
 /* Whether this leader serves no strong reads because too few replicas are in sync: since it became

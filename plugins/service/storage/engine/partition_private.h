@@ -2,11 +2,11 @@
  *
  * Shared by the files of the partition engine; partition.h is its interface.
  *
- *   name.c         names of items;  item.c  their layout;  slab.c  their memory
- *   record.c       records of the log
+ *   layout/        names of items, their layout, their memory; records of the log
  *   partition.c    life cycle, reads, statistics;  cursor.c  walks in order
  *   write.c        batches of operations;  operation.c  conditions, limits, new versions
  *   commit.c       batches on their way through the journal; commit and rollback
+ *   confirm.c      strong reads without a lease
  *   seal.c         decides when the batches of replicated partitions are sealed
  *   secondary.c    secondary indexes;  build.c  building them;  pointer.c  JSON Pointer
  *   purge.c        removes what commits supersede;  watch.c  notifies waiting requests
@@ -25,8 +25,10 @@
 #ifndef STORAGE_PARTITION_PRIVATE_H
 #define STORAGE_PARTITION_PRIVATE_H
 
-#include "item.h"
-#include "record.h"
+#include <sys/queue.h>
+
+#include "layout/item.h"
+#include "layout/record.h"
 
 #define TYPE_MAX          64u         /* maximum number of interned content types */
 #define OPEN_BATCH_SIZE   (1u << 20)  /* a batch of this size is sealed immediately */
@@ -187,8 +189,11 @@ struct partition {
     /* Waiting writes whose records were truncated after this replica stopped leading; see
      * waiters_lose. */
     struct write_batch *lost, **lost_tail;
-    uint64_t lost_from;  /* offset of the truncation */
-    uint32_t lost_epoch; /* the epoch in which they were written */
+    uint64_t lost_from;                        /* offset of the truncation */
+    uint32_t lost_epoch;                       /* the epoch in which they were written */
+    STAILQ_HEAD(, confirmation) confirmations; /* oldest first; see confirm.c */
+    uint32_t is_witnessed;                     /* see partition_witnessed */
+    uint64_t stalled_end; /* a confirmation has waited in vain for the records below this offset */
 
     char *types[TYPE_MAX];
     uint32_t type_count;
@@ -353,6 +358,9 @@ const struct batch *cache_find(const struct partition *p, uint64_t from);
 
 /* Appends an empty record. Returns 0 or KVS_ENOMEM. */
 int append_noop(struct partition *p);
+/* Writes empty records at offsets whose records the journal has refused. Those records may have
+ * been acknowledged (acks=none) or read uncommitted, and no version may be used twice. */
+int skip_told(struct partition *p);
 
 /* The offset after the last sealed batch. */
 uint64_t sealed_end(const struct partition *p);
@@ -398,6 +406,14 @@ void open_undo(struct partition *p);
 void roll_back(struct partition *p, uint64_t offset);
 /* Commits the records below `hw` and completes the writes that wait for them. */
 void commit_to(struct partition *p, uint64_t hw);
+/* Calls wb->cb for a request that has added nothing to the log, as soon as what it has seen may be
+ * told (R14). Returns 0, or a code without calling it. */
+int confirm_batch(struct partition *p, struct write_batch *wb);
+/* Ends the confirmations whose record is committed. */
+void confirmations_commit(struct partition *p);
+/* Ends the confirmations that have waited for too long, or all if there is a lease again. */
+void confirmations_expire(struct partition *p, uint64_t now_ns);
+void confirmations_fail(struct partition *p);
 void batches_free(struct partition *p);
 void close_check(struct partition *p);
 

@@ -355,6 +355,7 @@ int partition_lead(struct partition *p, uint32_t epoch)
     if (p->role == PARTITION_LEADER && former == epoch) {
         return 0;
     }
+    confirmations_fail(p);
     if (p->open != NULL) {
         batch_seal(p); /* these records belong to the previous epoch */
     }
@@ -381,6 +382,9 @@ int partition_lead(struct partition *p, uint32_t epoch)
         epochs_truncate(p, p->leo);
         return rc;
     }
+    /* R11: nothing of this epoch is committed yet. */
+    KVS_ASSERT(p->host,
+               !p->conf.replicated || (p->hw <= p->epoch_start && p->epoch_start < p->leo));
     p->role = PARTITION_LEADER;
     return 0;
 }
@@ -400,6 +404,7 @@ static void step_down(struct partition *p, uint32_t role)
     }
     p->refuse_all = 0;
     p->role = role;
+    confirmations_fail(p);
 }
 
 void partition_follow(struct partition *p, uint32_t epoch)

@@ -263,14 +263,11 @@ static int read_ops(struct partition *p, struct write_batch *wb)
     if (rc < 0) {
         return rc;
     }
-    if (!partition_may_read(p, READ_COMMITTED)) {
-        return partition_too_few(p) ? KVS_ENOREPLICAS : KVS_ENOTLEADER;
-    }
     if (rc != 0 && wb->atomic) {
         fail_others(wb);
     }
-    wb->cb(wb, 0);
-    return 0;
+    rc = confirm_batch(p, wb);
+    return rc != 0 && partition_too_few(p) ? KVS_ENOREPLICAS : rc;
 }
 
 /* Calls wb->cb now, or when everything below leo is committed: even a failed condition may depend
@@ -281,19 +278,23 @@ static int wait_or_answer(struct partition *p, struct write_batch *wb)
     /* Whether nothing remains to be committed or stored. Then nothing would call wb->cb later. */
     int settled = p->hw == p->leo || (p->conf.replicated && wb->acks == 1 && p->durable == p->leo);
 
-    if (settled && !partition_may_read(p, READ_COMMITTED)) {
-        if (!wb->replayed) {
-            return KVS_ENOTLEADER;
+    if (settled) {
+        int rc = confirm_batch(p, wb);
+
+        if (rc == 0 || !wb->replayed) {
+            return rc;
         }
         /* Passed to cb, this code means that the outcome is unknown: the first attempt may have
          * been executed. */
         wb->cb(wb, KVS_ENOTLEADER);
         return 0;
     }
-    if (wb->acks == 0 || settled) {
+    if (wb->acks == 0) {
         wb->cb(wb, 0);
         return 0;
     }
+    KVS_ASSERT(p->host, p->role == PARTITION_LEADER && p->hw < p->leo);
+    KVS_ASSERT(p->host, wb->acks != 2 || !p->refuse_all); /* R2 */
     wb->last_offset = p->leo - 1;
     wb->epoch = p->conf.leader_epoch;
     wb->since_ns = kvs_mono_ns(p->host);
@@ -350,9 +351,7 @@ static int replay_answer(struct partition *p, struct write_batch *wb)
     return rc;
 }
 
-/* Writes empty records at offsets whose records the journal has refused. Those records may have
- * been acknowledged (acks=none) or read uncommitted, and no version may be used twice. */
-static int skip_told(struct partition *p)
+int skip_told(struct partition *p)
 {
     int rc = 0;
 

@@ -299,11 +299,11 @@ static void heartbeat(void *arg)
     s->heartbeat_sent_ns = kvs_mono_ns(s->host);
     (void)snprintf(incarnation, sizeof incarnation, "%016" PRIx64, s->incarnation);
     if (ask_any(s, "nodes.heartbeat",
-                json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o}", "id", s->host->node_id,
+                json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o, s:b}", "id", s->host->node_id,
                           "node_epoch", (json_int_t)s->node_epoch, "incarnation", incarnation,
                           "want_shutdown", s->leaving || resigns, "for_disk",
                           resigns && !s->leaving, "failed", look_at_journal(s), "version",
-                          (json_int_t)map_in_use(s), "stats", figures(s)),
+                          (json_int_t)map_in_use(s), "stats", figures(s), "confirms_reads", 1),
                 0, UINT32_MAX, HEARTBEAT_MAX, NULL, on_heartbeat) != 0) {
         s->heartbeat_busy = 0;
     }

@@ -14,6 +14,11 @@ void gather_begin(struct gather *g, struct storage *s, uint32_t count,
     atomic_store_explicit(&g->left, count + 1, memory_order_relaxed);
 }
 
+void gather_more(struct gather *g)
+{
+    (void)atomic_fetch_add_explicit(&g->left, 1, memory_order_relaxed);
+}
+
 void gather_answered(struct gather *g)
 {
     /* Release and acquire, so that `done` sees what all parts have written. */

@@ -85,7 +85,8 @@ int part_missing(const struct storage *s, uint32_t table_id);
 #define NOTHING_COMMITTED                                                                          \
     "this server has only just become leader of the partition, and cannot write an item yet that " \
     "is about to expire: nothing was written, try again"
-#define UNDECIDED "an item has expired, and a newer version of it is not committed yet"
+#define UNCONFIRMED "this server may no longer be the leader"
+#define UNDECIDED   "an item has expired, and a newer version of it is not committed yet"
 #define DISK_FULL                                                                                  \
     "the disk of this server is full: writes are refused until there is space; reads and deletes " \
     "still work"
@@ -119,6 +120,8 @@ struct gather {
  * call gather_here. Each part must call gather_answered once. */
 void gather_begin(struct gather *g, struct storage *s, uint32_t count,
                   void (*done)(struct gather *g));
+/* Adds a part. Only a part that has not answered yet may call this. */
+void gather_more(struct gather *g);
 void gather_answered(struct gather *g);
 /* Runs the task that part_of returns for each loop, or nothing if it returns NULL. When gather_here
  * returns, the request may already have been freed. */

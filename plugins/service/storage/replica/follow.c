@@ -54,7 +54,7 @@ static void fetch_begin(struct fetcher *f);
 
 static int is_follower(const struct part *part)
 {
-    return !part->closed && !part->lost && part->leader[0] != '\0' &&
+    return !part->closed && !part->lost && part->role == ROLE_FOLLOWER &&
            partition_role(part->partition) == PARTITION_FOLLOWER;
 }
 
@@ -404,7 +404,7 @@ static void want(struct loop *l, struct part *part)
 {
     struct fetcher *f;
 
-    if (part == NULL || part->closed || part->leader[0] == '\0') {
+    if (part == NULL || part->closed || part->role != ROLE_FOLLOWER) {
         return;
     }
     f = fetcher_of(l, part->leader);

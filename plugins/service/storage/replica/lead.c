@@ -30,6 +30,24 @@ static int is_me(const struct part *part, const struct replica *r)
     return strcmp(r->id, part->svc->host->node_id) == 0;
 }
 
+/* R1: the number of members of the ISR that have the records below `end`. 0 if any member of the
+ * maximal ISR lacks them. */
+static uint32_t holders(const struct part *part, uint64_t end)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < part->lead->count; i++) {
+        const struct replica *r = &part->lead->replicas[i];
+        uint64_t has = is_me(part, r) ? partition_durable(part->partition) : r->match;
+
+        if ((r->in_isr || r->adding) && has < end) {
+            return 0;
+        }
+        n += r->in_isr;
+    }
+    return n;
+}
+
 void lead_advance(struct part *part)
 {
     const struct leader *lead = part->lead;
@@ -45,8 +63,10 @@ void lead_advance(struct part *part)
         }
     }
     partition_refuse_all(part->partition, in_sync < lead->min_isr); /* R2 */
+    partition_witnessed(part->partition, in_sync > 1);
     if (in_sync >= lead->min_isr && hw > partition_hw(part->partition)) {
-        partition_hw_set(part->partition, hw); /* R1 */
+        KVS_ASSERT(part->svc->host, holders(part, hw) >= lead->min_isr); /* R1 */
+        partition_hw_set(part->partition, hw);
         fetch_hw_moved(&part->svc->loops[part->loop]);
     }
     if (partition_knows_committed(part->partition)) {
@@ -191,9 +211,11 @@ static void alter_begin(struct part *part)
     a->partition = part->number;
     a->leader_epoch = part->leader_epoch;
     a->partition_epoch = lead->partition_epoch;
+    KVS_ASSERT(s->host, lead->altering || !lead->giving_up); /* R5: it withdraws a proposal */
     for (uint32_t i = 0; i < lead->count; i++) {
         const struct replica *r = &lead->replicas[i];
 
+        KVS_ASSERT(s->host, !r->removing || (r->in_isr && !r->adding && !is_me(part, r))); /* R3 */
         if (lead->giving_up ? r->in_isr : (r->in_isr && !r->removing) || r->adding) {
             memcpy(a->isr[a->count].id, r->id, sizeof r->id);
             a->isr[a->count].node_epoch = is_me(part, r)       ? l->node_epoch
@@ -327,6 +349,7 @@ void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64
     r->leo_seen = partition_leo(part->partition);
     r->fetched_ns = now;
     if (!r->in_isr && !part->lead->altering && may_enter(part, r, now)) {
+        KVS_ASSERT(part->svc->host, offset >= partition_hw(part->partition)); /* R4 */
         r->adding = 1;
         alter_begin(part);
     }

@@ -354,7 +354,7 @@ static void on_committed(struct kvs_snapshot_step *step, int rc)
     part->lost = 0;
     /* Follow the current leader, even if it has changed during the rebuild: what was committed
      * stays committed. */
-    if (part->leader[0] != '\0') {
+    if (part->role == ROLE_FOLLOWER) {
         partition_follow(part->partition, part->leader_epoch);
     }
     rebuild_free(r);
@@ -499,8 +499,8 @@ void rebuild_look(struct part *part)
     struct rebuild *r;
 
     if (!part->lost || part->rebuild != NULL || part->rebuild_timer != NULL || part->closed ||
-        part->leader[0] == '\0' || s->loops[part->loop].ending || !KVS_HAS(s->persistence, reset) ||
-        s->persistence->reset == NULL) {
+        part->role != ROLE_FOLLOWER || s->loops[part->loop].ending ||
+        !KVS_HAS(s->persistence, reset) || s->persistence->reset == NULL) {
         return;
     }
     r = kvs_calloc(s->host, &rebuild_memory, sizeof *r);

@@ -40,6 +40,19 @@ struct leader {
     uint64_t altered_ns;
 };
 
+/* What a replica does. Maps decide it, and only role_enter in roles.c changes it. Every role can
+ * follow every other, except that LEADER is reached through ELECTED alone, in each epoch anew:
+ *
+ *                map names this server           its earlier appends are complete
+ *   any role ---------------------------> ELECTED --------------------------------> LEADER
+ *      |
+ *      |-- map names another server ----> FOLLOWER
+ *      |-- map has no other replica ----> ALONE
+ *      '-- no leader, or it is removed -> NONE
+ *
+ * A replica that is incomplete (part_whole) is never ELECTED. */
+enum part_role { ROLE_NONE, ROLE_FOLLOWER, ROLE_ELECTED, ROLE_LEADER, ROLE_ALONE };
+
 /* The replica of a partition on this server. Only the loop of the partition may access it. */
 struct part {
     struct partition *partition;
@@ -53,10 +66,11 @@ struct part {
     uint32_t saving, saved;
     uint32_t busy; /* there are more items to delete or index */
     struct kvs_snapshot_step drop;
-    struct leader *lead;   /* set while it leads and has followers */
+    enum part_role role;
+    struct leader *lead;   /* of ROLE_LEADER; kept in ROLE_ELECTED if it led the epoch before */
     uint32_t leader_epoch; /* epoch of the current leader */
-    uint32_t epoch_wanted; /* epoch in which to lead as soon as its appends are complete; 0: none */
-    /* The leader that it follows (follow.c), by id, because indexes into the map's nodes change. */
+    uint32_t epoch_wanted; /* ROLE_ELECTED: the epoch in which it will lead */
+    /* ROLE_FOLLOWER: its leader, by id, because indexes into the map's nodes change; else "". */
     char leader[NODE_ID_SIZE];
     uint64_t leader_hw; /* high watermark in the last response of the leader */
     /* When the fetch in progress was sent to the leader; 0: there is none, or its response had new
@@ -140,6 +154,9 @@ int part_whole(const struct part *part);
  * that returns items or changes calls this, after reading. */
 #define READ_ANY 2u
 int part_may_read(const struct part *part, uint32_t read);
+/* Whether this leader can expect to see every change: it has a lease, or had one until a moment
+ * ago, as during an election of the metadata service. Requests wait for changes only then. */
+int part_in_touch(const struct part *part);
 /* How long ago this replica last had everything that is committed. That is no later than the end of
  * this server's lease: since then, there may be a leader that it does not know. */
 uint64_t part_lag_ns(const struct part *part);

@@ -6,6 +6,8 @@
 
 #include "replica/replica.h"
 
+#define LAPSE_NS UINT64_C(2000000000) /* see part_in_touch */
+
 static const struct placement *placement_of(const struct loop *l, const struct part *part)
 {
     const struct table *t =
@@ -34,6 +36,15 @@ int part_may_read(const struct part *part, uint32_t read)
     return part_whole(part) && !part->stale;
 }
 
+int part_in_touch(const struct part *part)
+{
+    uint64_t end_ns = atomic_load_explicit(&part->svc->lease_until_ns, memory_order_relaxed);
+
+    return partition_may_read(part->partition, READ_COMMITTED) ||
+           (partition_knows_committed(part->partition) && end_ns != 0 &&
+            kvs_mono_ns(part->svc->host) < end_ns + LAPSE_NS);
+}
+
 uint64_t part_lag_ns(const struct part *part)
 {
     const struct storage *s = part->svc;
@@ -55,21 +66,32 @@ static void led_count(struct part *part, int sign)
     (void)atomic_fetch_add_explicit(&part->svc->leading, (uint32_t)sign, memory_order_relaxed);
 }
 
-static void stop_leading(struct part *part)
+static void role_enter(struct part *part, enum part_role role)
 {
-    if (part->lead != NULL) {
-        kvs_free(part->svc->host, &storage_service, part->lead, sizeof *part->lead);
+    const struct kvs_host *host = part->svc->host;
+    const struct loop *l = &part->svc->loops[part->loop];
+    int leads = role == ROLE_ELECTED || role == ROLE_LEADER;
+
+    KVS_ASSERT(host, role != ROLE_LEADER || (part->role == ROLE_ELECTED && part->lead != NULL));
+    KVS_ASSERT(host, role != ROLE_ELECTED || part_whole(part));
+    if (role == ROLE_ELECTED || role == ROLE_FOLLOWER) {
+        KVS_ASSERT(host, map_has_session(l->map, l->node_epoch)); /* R9 */
+    }
+    if (!leads && part->lead != NULL) {
+        kvs_free(host, &storage_service, part->lead, sizeof *part->lead);
         part->lead = NULL;
         led_count(part, -1);
         part_progress(part); /* lets fetch.c answer the followers that wait */
     }
-    part->epoch_wanted = 0;
+    if (role != ROLE_FOLLOWER) {
+        part->leader[0] = '\0';
+    }
+    part->role = role;
 }
 
 void roles_leave(struct part *part)
 {
-    stop_leading(part);
-    part->leader[0] = '\0';
+    role_enter(part, ROLE_NONE);
     partition_idle(part->partition);
 }
 
@@ -89,11 +111,11 @@ static void lead_try(struct loop *l, struct part *part)
         return; /* on_round tries again: appends are in progress, or memory ran out */
     }
     part->leader_epoch = part->epoch_wanted;
-    part->epoch_wanted = 0;
     if (part->lead == NULL) {
         part->lead = lead;
         led_count(part, 1);
     }
+    role_enter(part, ROLE_LEADER);
     lead_begin(l, part, t);
     part_progress(part);
 }
@@ -102,7 +124,7 @@ static void follow(struct loop *l, struct part *part, const struct placement *pl
 {
     const char *id = l->map->nodes[pl->leader].id;
 
-    stop_leading(part);
+    role_enter(part, ROLE_FOLLOWER);
     if (part->leader_epoch == pl->leader_epoch && strcmp(part->leader, id) == 0 &&
         partition_role(part->partition) == PARTITION_FOLLOWER) {
         return;
@@ -141,14 +163,13 @@ static void take_replicated(struct loop *l, const struct table *t, struct part *
         return;
     }
     if (pl->leader == me) {
-        part->leader[0] = '\0';
         if (!part_whole(part)) {
+            role_enter(part, ROLE_NONE);
             cannot_lead(part, pl);
-            return;
-        }
-        if (part->lead != NULL && part->leader_epoch == pl->leader_epoch) {
+        } else if (part->role == ROLE_LEADER && part->leader_epoch == pl->leader_epoch) {
             lead_update(l, part, t);
         } else {
+            role_enter(part, ROLE_ELECTED);
             part->epoch_wanted = pl->leader_epoch;
             lead_try(l, part);
         }
@@ -164,8 +185,7 @@ static void take_replicated(struct loop *l, const struct table *t, struct part *
  * have lost versions of the former one that clients know. */
 static void lead_alone(const struct loop *l, struct part *part, const struct placement *pl)
 {
-    stop_leading(part);
-    part->leader[0] = '\0';
+    role_enter(part, ROLE_ALONE);
     part->leader_epoch = pl->leader_epoch;
     part->stale = 0;
     if (l->has_joined) {
@@ -215,7 +235,7 @@ static void on_round(struct kvs_task *task)
         if (part->closed) {
             continue;
         }
-        if (part->epoch_wanted != 0) {
+        if (part->role == ROLE_ELECTED) {
             lead_try(l, part);
         }
         if (part->lead != NULL) {
