@@ -3,7 +3,10 @@
  * R14: node A leads a partition, and answers strong reads while it has a lease. The metadata
  * service may move the leadership to B. The leader of the metadata service, M1, may be separated
  * from the other metadata servers, which then elect M2. A state is invalid if B may acknowledge a
- * write without A while A has a lease. */
+ * write without A while A has a lease.
+ *
+ * The model takes the worst case: an election needs no time, M1 never notices that it is replaced,
+ * and there is always evidence that A is gone. */
 #include "lease.h"
 
 /* Times are stored as age in ticks + 1, up to the age where more makes no difference; 0: never. */
@@ -14,7 +17,7 @@ struct moments {
     uint8_t answered;         /* ... the one whose response is in progress */
     uint8_t held;             /* ... the one from which its lease counts */
     uint8_t moved;            /* the leadership moved to B */
-    uint8_t office;           /* not a time: M2 leads the metadata service */
+    uint8_t office;           /* M2 began to lead the metadata service */
     uint8_t to;               /* the heartbeat goes to M1 or M2 */
     uint8_t fencing, out;     /* A's fencing is proposed; A left the ISR */
     uint8_t knows, told;      /* map of M1 when it was separated; map in the response */
@@ -24,15 +27,15 @@ struct moments {
 _Static_assert(sizeof(struct moments) % 8 == 0, "it is hashed by words");
 
 const struct lease_times LEASE_DEFAULTS = {
-    .election = 2, .lease = 3, .session = 6, .lag = 20, .drift = 0};
+    .lease = 4, .drift = 0, .horizon = 6, .silence = 5, .waiting = 7, .lag = 10};
 struct lease_times lease_times;
 enum lease_variant lease_wrong;
 
 int lease_times_safe(const struct lease_times *t)
 {
-    int needed = t->election + t->lease + t->drift;
+    int held = t->lease + t->drift, unconfirmed = t->horizon + t->drift;
 
-    return needed < t->session && needed < t->lag;
+    return held < t->silence && unconfirmed < t->waiting && unconfirmed < t->lag;
 }
 
 struct turn {
@@ -60,9 +63,10 @@ static void try_time(const struct turn *t)
     struct moments next = *t->s;
     int useful = lease_times.lease + lease_times.drift + 1;
 
-    older(&next.cut, 2 * lease_times.election + 1);
-    older(&next.heard1, lease_times.session);
-    older(&next.heard2, lease_times.session);
+    older(&next.cut, lease_times.horizon + 1);
+    older(&next.office, lease_times.waiting);
+    older(&next.heard1, lease_times.silence);
+    older(&next.heard2, lease_times.silence);
     older(&next.beat, useful);
     older(&next.answered, useful);
     older(&next.held, useful);
@@ -86,7 +90,7 @@ static void try_office(const struct turn *t)
         next.knows = map_of(t->s);
         next.fencing_when_cut = t->s->fencing;
         take(t, &next, "M1 is separated from the other metadata servers");
-    } else if (t->s->cut > lease_times.election && !t->s->office) {
+    } else if (!t->s->office) {
         next.office = next.heard2 = 1;
         take(t, &next, "M2 leads the metadata service, and restarts all sessions");
     }
@@ -98,10 +102,10 @@ static void try_fencing(const struct turn *t)
     struct moments next = *s;
     int heard = s->office ? s->heard2 : s->heard1;
 
-    if (!s->fencing && !s->out && heard > lease_times.session) {
+    if (!s->fencing && !s->out && heard > lease_times.silence &&
+        (!s->office || s->office > lease_times.waiting)) {
         next.fencing = 1;
-        take(t, &next,
-             "A sent no heartbeat for the duration of a session: its fencing is proposed");
+        take(t, &next, "A is silent and seems gone: its fencing is proposed");
     }
     if (s->fencing || (lease_wrong == FENCED_AT_ONCE && !s->out)) {
         next = *s;
@@ -147,11 +151,19 @@ static int refuses(const struct moments *s)
            (cut ? s->fencing_when_cut && lease_wrong != FENCING_FORGOTTEN : s->fencing);
 }
 
+/* By how many ticks M1 shortens a lease, so that it ends within the horizon. */
+static int beyond_horizon(const struct moments *s)
+{
+    int ticks = s->cut - 1 + lease_times.lease - lease_times.horizon;
+
+    return ticks > 0 && lease_wrong != NO_HORIZON ? ticks : 0;
+}
+
 static void try_answer(const struct turn *t)
 {
     const struct moments *s = t->s;
     struct moments next = *s;
-    int m1_leads = s->cut == 0 || s->cut <= 2 * lease_times.election + 1;
+    int m1_leads = lease_wrong == NO_HORIZON || s->cut <= lease_times.horizon + 1;
 
     next.beat = next.to = 0;
     take(t, &next, "the heartbeat is lost");
@@ -159,7 +171,7 @@ static void try_answer(const struct turn *t)
         return;
     }
     *(s->to == 1 ? &next.heard1 : &next.heard2) = 1;
-    next.answered = s->beat;
+    next.answered = (uint8_t)(s->beat + (s->to == 1 ? beyond_horizon(s) : 0));
     next.told = s->to == 1 && s->cut > 0 ? s->knows : map_of(s);
     take(t, &next, s->to == 1 ? "M1 answers the heartbeat" : "M2 answers the heartbeat");
 }

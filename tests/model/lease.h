@@ -6,9 +6,13 @@
 
 #include "search.h"
 
-/* Durations in ticks. In the defaults a tick is 500 ms. */
+/* Durations in ticks. */
 struct lease_times {
-    int election, lease, session, lag, drift;
+    int lease, drift;
+    int horizon; /* no lease lasts longer than this after a majority confirmed who grants it */
+    int silence; /* a node may be fenced this long after its last heartbeat, on any evidence */
+    int waiting; /* a new metadata leader fences nobody for this long */
+    int lag;
 };
 extern struct lease_times lease_times;
 extern const struct lease_times LEASE_DEFAULTS;
@@ -20,6 +24,7 @@ extern const struct lease_times LEASE_DEFAULTS;
     X(FENCING_FORGOTTEN, "r14-fencing-forgotten",                                                  \
       "a fencing that was not agreed on in time is considered void")                               \
     X(FENCED_AT_ONCE, "r14-fenced-at-once", "an operator's command fences a running node")         \
+    X(NO_HORIZON, "r14-no-horizon", "a metadata leader without a majority grants whole leases")    \
     X(EVICTED_AT_ONCE, "r14-evicted-at-once",                                                      \
       "a new leader immediately removes replicas that have not fetched yet from the ISR")
 
@@ -30,7 +35,7 @@ extern enum lease_variant lease_wrong;
 
 extern const struct model LEASE_MODEL;
 
-/* Nonzero: these times satisfy both inequalities of R14. */
+/* Nonzero: these times satisfy the inequalities of R14. */
 int lease_times_safe(const struct lease_times *t);
 
 #endif

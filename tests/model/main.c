@@ -176,22 +176,23 @@ static int lease_check(void)
     lease_times = LEASE_DEFAULTS;
     defaults = search_run(&LEASE_MODEL, STATES_MAX, 1);
     failed = tell("lease: the default times", defaults, defaults.exhausted != 0);
-    for (int i = 0; i < 2 * 3 * 2 * 3 * 3; i++) {
+    for (int i = 0; i < 2 * 2 * 2 * 4; i++) {
         struct lease_times *t = &lease_times;
+        int too_short = i / 8; /* which of the times lacks a tick; 0: none */
         struct search_result r;
-        int needed;
 
-        t->election = 1 + i % 2;
-        t->lease = 1 + i / 2 % 3;
-        t->drift = i / 6 % 2;
-        needed = t->election + t->lease + t->drift;
-        t->session = needed + i / 12 % 3 - 1;
-        t->lag = needed + i / 36 % 3 - 1;
+        t->lease = 1 + i % 2;
+        t->drift = i / 2 % 2;
+        t->horizon = t->lease + 1 + i / 4 % 2;
+        t->silence = t->lease + t->drift + (too_short != 1);
+        t->waiting = t->horizon + t->drift + (too_short != 2);
+        t->lag = t->horizon + t->drift + (too_short != 3);
         r = search_run(&LEASE_MODEL, STATES_MAX, 0);
         if ((r.broken == NULL) != lease_times_safe(t)) {
-            (void)printf("FAIL election %d, lease %d, drift %d, session %d, lag %d: %s\n",
-                         t->election, t->lease, t->drift, t->session, t->lag,
-                         r.broken != NULL ? r.broken : "holds");
+            (void)printf(
+                "FAIL lease %d, drift %d, horizon %d, silence %d, waiting %d, lag %d: %s\n",
+                t->lease, t->drift, t->horizon, t->silence, t->waiting, t->lag,
+                r.broken != NULL ? r.broken : "holds");
             failed = 1;
         }
     }

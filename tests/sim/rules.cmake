@@ -41,6 +41,10 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(r12 1 metadata machine/election.c "!move_ready(p, min_isr)" "p->target_count == 0")
   # A leader answers strong reads without checking that it still leads.
   broken_rule(r14 1 storage replica/lead.c "return part->lead == NULL ||" "return part != NULL ||")
+  # A leader without a lease answers before the read is confirmed.
+  broken_rule(r14_confirm 1 storage api/items.c "if (is_certain) {" "if (is_certain || p != NULL) {")
+  # Evidence that a server is gone ends its lease.
+  broken_rule(r14_early 1 metadata lease.c "now >= w->lease_end_ns + drift_ns" "w->lease_end_ns + drift_ns > 0")
   # A move drops a former leader that still has its lease.
   broken_rule(r14_move 1 metadata machine/election.c "p->target_count < p->replica_count" "0" --operators)
   # An only replica accepts writes in the epoch of its former process.

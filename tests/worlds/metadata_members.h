@@ -63,6 +63,15 @@ static void on_version(void *call_)
     call->cb(call, 0);
 }
 
+static const char *refusing = ""; /* the addresses that refuse connections */
+
+static void on_refused(void *call_)
+{
+    struct kvs_call *call = call_;
+
+    call->cb(call, (call->flags & KVS_CALL_KNOCK) != 0 ? KVS_ENOTFOUND : KVS_EUNREACHABLE);
+}
+
 /* The third member and node b cannot be reached at their addresses. */
 static int call_peer(void *self, struct kvs_call *call, struct kvs_error *err)
 {
@@ -74,7 +83,8 @@ static int call_peer(void *self, struct kvs_call *call, struct kvs_error *err)
         strcmp(call->method, "host.version") != 0) {
         return KVS_EUNREACHABLE;
     }
-    assert_non_null(host->timer_start(host->ctx, 1, 0, on_version, call));
+    assert_non_null(host->timer_start(
+        host->ctx, 1, 0, strstr(refusing, call->peer) != NULL ? on_refused : on_version, call));
     return 0;
 }
 
@@ -128,7 +138,7 @@ static void world_free(struct world *w)
     run(w, 100);
     for (uint32_t i = 0; i < w->c.member_count; i++) {
         plugin->stop(w->services[i]);
-        (void)kvs_mock_run(w->mocks[i], 0);
+        (void)kvs_mock_run(w->mocks[i], 1); /* calls in progress end */
         plugin->fini(w->services[i]);
         kvs_mock_free(w->mocks[i]);
     }

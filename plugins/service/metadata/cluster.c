@@ -259,8 +259,8 @@ static void configuration_on_view(struct metadata *self, struct kvs_request *req
     for (int i = 0; i < SETTING_COUNT; i++) {
         const struct setting_def *def = &SETTINGS[i];
         int set = s->settings[i] != UINT64_MAX;
-        uint64_t fallback =
-            i == SETTING_SESSION_TIMEOUT ? self->conf->session_timeout_ms : def->fallback;
+        uint64_t fallback = i == SETTING_SESSION_TIMEOUT ? self->conf->session_timeout_ms
+                                                         : setting_default(s, (enum meta_setting)i);
 
         (void)json_array_append_new(
             list, json_pack("{s:s, s:o, s:o, s:s, s:s, s:s, s:b}", "name", def->name, "value",
@@ -275,19 +275,25 @@ static void configuration_on_view(struct metadata *self, struct kvs_request *req
 /* The value of a setting after applying the body. */
 static uint64_t setting_after(struct metadata *self, const json_t *body, enum meta_setting which)
 {
-    const json_t *v = json_object_get(body, SETTINGS[which].name);
-    struct kvs_error ignored;
-    uint64_t parsed;
+    struct meta_state after = self->view->state; /* only its settings are used */
 
-    if (v != NULL && setting_parse(&SETTINGS[which], v, &parsed, &ignored) == 0) {
-        return parsed;
+    for (int i = 0; i < SETTING_COUNT; i++) {
+        const json_t *v = json_object_get(body, SETTINGS[i].name);
+
+        if (v != NULL && setting_parse(&SETTINGS[i], v, &after.settings[i], NULL) != 0) {
+            after.settings[i] = UINT64_MAX; /* null restores the default */
+        }
     }
-    if (v != NULL) { /* null restores the default */
-        return which == SETTING_SESSION_TIMEOUT ? self->conf->session_timeout_ms
-                                                : SETTINGS[which].fallback;
-    }
-    return which == SETTING_SESSION_TIMEOUT ? metadata_session_timeout(self)
-                                            : setting_get(&self->view->state, which);
+    return which == SETTING_SESSION_TIMEOUT && after.settings[which] == UINT64_MAX
+               ? self->conf->session_timeout_ms
+               : setting_get(&after, which);
+}
+
+/* Whether the body names the setting, or changes its default. */
+static int changes(struct metadata *self, const json_t *body, enum meta_setting which)
+{
+    return json_object_get(body, SETTINGS[which].name) != NULL ||
+           setting_after(self, body, which) != setting_after(self, NULL, which);
 }
 
 /* Checks that the times stay in the required order if the body changes one of them. A lease must
@@ -304,7 +310,7 @@ static int times_valid(struct metadata *self, struct kvs_request *req, const jso
     for (size_t i = 0; i < KVS_ARRAY_COUNT(PAIRS); i++) {
         const char *low = SETTINGS[PAIRS[i][0]].name, *high = SETTINGS[PAIRS[i][1]].name;
 
-        if ((json_object_get(body, low) != NULL || json_object_get(body, high) != NULL) &&
+        if ((changes(self, body, PAIRS[i][0]) || changes(self, body, PAIRS[i][1])) &&
             setting_after(self, body, PAIRS[i][0]) >= setting_after(self, body, PAIRS[i][1])) {
             metadata_problem(self, req, 400, "invalid_setting", 0, "'%s' must be below '%s'", low,
                              high);

@@ -60,7 +60,7 @@ static uint64_t silent_since(const struct look *l)
     uint64_t latest = 0, recent = 2 * metadata_session_timeout(l->self);
 
     for (uint32_t i = 0; i < s->node_count; i++) {
-        uint64_t at = s->nodes[i].state == NODE_FENCED ? monitor_silent_ms(l->self, i) : 0;
+        uint64_t at = s->nodes[i].state == NODE_FENCED ? lease_silent_since_ms(l->self, i) : 0;
 
         latest = at > latest ? at : latest;
     }
@@ -253,7 +253,7 @@ static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t be
         return;
     }
     if (n->state == NODE_FENCED) {
-        remember(l, monitor_silent_ms(l->self, slot), n->id, "lost", 0);
+        remember(l, lease_silent_since_ms(l->self, slot), n->id, "lost", 0);
         add(l, l->refused ? "bad" : "warn", n->id, "lost",
             "is down, or cannot reach the metadata servers", "check its log and start it");
     } else if (behind > 0) {

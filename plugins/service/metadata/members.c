@@ -54,7 +54,8 @@ void members_ask(struct metadata *self)
     }
 }
 
-uint32_t members_level(const struct metadata *self, const char **ret_behind)
+/* A standby that has not reported its level yet is joining, and does not count. */
+static uint32_t least_level(const struct metadata *self, int with_standbys, const char **ret_behind)
 {
     const struct meta_state *s = &self->view->state;
     struct kvs_consensus_status st = metadata_quorum(self);
@@ -63,14 +64,27 @@ uint32_t members_level(const struct metadata *self, const char **ret_behind)
     for (uint32_t i = 0; i < st.member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
         const struct meta_member *m = state_member(s, st.members[i].id);
         uint32_t level = m == NULL || m->level == 0 ? 1 : m->level;
+        int counts = st.members[i].role == KVS_ROLE_VOTER ||
+                     (with_standbys && st.members[i].role == KVS_ROLE_STANDBY && m != NULL);
 
-        if (st.members[i].role == KVS_ROLE_VOTER && level < least &&
-            strcmp(st.members[i].id, self->host->node_id) != 0) {
+        if (counts && level < least && strcmp(st.members[i].id, self->host->node_id) != 0) {
             least = level;
             *ret_behind = m == NULL ? "a metadata server" : m->id;
         }
     }
     return least;
+}
+
+uint32_t members_level(const struct metadata *self, const char **ret_behind)
+{
+    return least_level(self, 1, ret_behind);
+}
+
+uint32_t members_voters_level(const struct metadata *self)
+{
+    const char *behind;
+
+    return least_level(self, 0, &behind);
 }
 
 const char *members_configuration(const struct metadata *self, uint32_t i)

@@ -8,8 +8,6 @@
 
 #include "metadata.h"
 
-#define MONITOR_PERIOD_MS 100u
-
 static const struct kvs_mem_tag TAG = {"metadata.view"};
 
 /* ---- consensus thread ------------------------------------------------------------------------ */
@@ -407,10 +405,7 @@ fail:
 
 static void start_on_loop(void *arg)
 {
-    struct metadata *self = arg;
-
-    self->monitor = self->host->timer_start(self->host->ctx, MONITOR_PERIOD_MS, MONITOR_PERIOD_MS,
-                                            monitor_tick, self);
+    monitor_start(arg);
 }
 
 static int metadata_start(void *arg, struct kvs_error *err)

@@ -19,14 +19,9 @@
  * followers forward both. Every server answers reads: the leader after a barrier (linearizable), a
  * follower with the header KVS-Map-Age-Ms.
  *
- * Leases (R14). A storage server may serve strong reads until its lease ends. That is always before
- * a new metadata leader may fence the server, because the new leader first waits for a whole
- * session timeout, and leases are shorter. A lease counts from the last moment at which a majority
- * confirmed the old leader (quorum_ns).
- *
  * Files: machine/ (the replicated state, which does not use the other files); metadata.c (life
  * cycle, consensus, waiting, proposals), lead.c (who answers), monitor.c (periodic work of the
- * leader), traffic.c, members.c, reach.c, health.c, events.c, outages.c (information for people),
+ * leader), lease.c (leases and fencing), traffic.c, members.c, reach.c, health.c, events.c, outages.c (information for people),
  * map.c (the map), guide.c (refers clients to storage servers), page.c (lists in pages), tables.c,
  * replicas.c, cluster.c, tokens.c, admin.c, quorum.c (requests of clients and operators), peers.c
  * (requests of storage servers), methods.c and schemas.c (the declarations of methods). */
@@ -44,6 +39,7 @@
 
 #define METADATA_HOME 0u /* all requests run on this loop */
 
+#define NS_PER_MS            1000000u
 #define METADATA_MAP_VERSION "KVS-Map-Version"
 #define META_EVENT_MAX       1000u
 #define META_EVENT_STEP      32u /* maximum number of events per version of the state */
@@ -112,8 +108,8 @@ struct node_watch {
     uint64_t heard_ns;     /* monotonic; 0: never since this server became leader */
     uint64_t lease_end_ns; /* R14: it may serve strong reads until then, even if settings change */
     uint64_t node_epoch;
-    uint32_t fencing; /* a fence command is in progress */
-    uint32_t reserved;
+    uint32_t fencing;        /* a fence command is in progress */
+    uint32_t confirms_reads; /* R14: it says that it can serve strong reads without a lease */
     /* R14: the node epoch that is being fenced; the command may take effect at any time. */
     uint64_t doomed_epoch;
     uint64_t map_version;   /* the map version it uses; 0: unknown */
@@ -176,13 +172,16 @@ struct metadata {
     uint64_t quorum_ns; /* when a majority last confirmed this leader; 0: unknown */
     uint64_t tick_ns, rebalance_ns, balancing_ns; /* when each last ran */
     uint64_t monitor_ns;                          /* when the monitor last ran while leading */
+    uint64_t monitor_ms;                          /* its period */
+    uint64_t awake_ns;      /* when this process last continued after a pause */
+    uint64_t next_early_ns; /* no node is fenced early before then */
     /* R14: leases that were granted under former settings may last until then. */
     uint64_t former_leases_ns;
     uint64_t moves_ns;   /* when moves began to wait for former leaders; 0: none do */
     uint64_t started_ms; /* Unix time at which this process began */
     uint32_t leading, draining;
     /* Proposals of this server in progress: */
-    uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording;
+    uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording, shortening;
     uint32_t pending;        /* proposals and barriers in progress */
     struct kvs_call telling; /* the call in which a follower reports its address to the leader */
     char *telling_body;      /* NULL: no such call in progress */
@@ -274,20 +273,25 @@ uint64_t metadata_session_timeout(const struct metadata *self);
 
 /* monitor.c: all on loop 0 */
 void monitor_role(struct metadata *self);
-/* When the storage server stopped sending heartbeats, in Unix ms. The current time if this server
- * does not lead, because only the leader receives heartbeats. */
-uint64_t monitor_silent_ms(const struct metadata *self, uint32_t slot);
-void monitor_tick(void *self);
+/* Starts the periodic work, or adapts its period. self->monitor stays NULL if out of memory. */
+void monitor_start(struct metadata *self);
 /* Sets metrics, and records and logs what has changed since the current view. Called before `v`
  * replaces that view. */
 void monitor_view(struct metadata *self, const struct view *v);
-/* The lease granted by a heartbeat that is answered now, in milliseconds (R14). */
-uint64_t monitor_lease(const struct metadata *self);
 /* R15: makes the command that gives at most `max` leaderships back to preferred replicas. If
  * `table` is NULL, it applies to all tables. The caller owns the command. */
 json_t *monitor_prefer(const struct metadata *self, const char *table, uint64_t max);
 /* Whether another live process has been trying for a while to register with this node's id. */
 int monitor_claimed(const struct metadata *self, uint32_t slot);
+/* lease.c: all on loop 0. lease_tick fences the nodes that are lost; only the leader calls it. */
+void lease_tick(struct metadata *self, uint64_t now);
+/* Called before the state `is` replaces `was`, which is NULL at first. */
+void lease_view(struct metadata *self, const struct meta_state *was, const struct meta_state *is);
+/* The lease granted by a heartbeat that is answered now (R14). */
+uint64_t lease_length_ms(const struct metadata *self);
+/* When the storage server stopped sending heartbeats, in Unix ms. The current time if this server
+ * does not lead, because only the leader receives heartbeats. */
+uint64_t lease_silent_since_ms(const struct metadata *self, uint32_t slot);
 /* traffic.c: traffic_take stores the figures from a node's heartbeat, and traffic_show adds them to
  * the node's JSON. */
 void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats);
@@ -312,14 +316,19 @@ void reach_ask(struct metadata *self);
 const char *reach_missing(const struct metadata *self, uint32_t slot);
 /* Whether the server runs, but does not accept the cluster secret of this one. */
 int reach_refuses(const struct metadata *self, uint32_t slot);
+/* When a connection to the server last began that nothing accepted; 0: never, or that means
+ * nothing, since the address does not work from here anyway. Also opens the next one. */
+uint64_t reach_gone_ns(struct metadata *self, uint32_t slot, uint64_t now);
 void reach_fini(struct metadata *self);
 /* guide.c: guide_view is called with each new state. For guide_elsewhere, see kvs_service_ops. */
 void guide_view(struct metadata *self, const struct meta_state *s);
 size_t guide_elsewhere(void *self, struct kvs_slice path, char *buf, size_t buf_size);
 
-/* The highest META_LEVEL that every voter supports. If this server supports a higher one,
- * *ret_behind names a member that does not. */
+/* The highest META_LEVEL that every member supports which applies the log. If this server supports
+ * a higher one, *ret_behind names a member that does not. */
 uint32_t members_level(const struct metadata *self, const char **ret_behind);
+/* The same, of the voters alone. */
+uint32_t members_voters_level(const struct metadata *self);
 /* members.c: members_ask requests the configuration versions of all metadata servers.
  * members_configuration returns the version of the i-th server, or "" if it is unknown. */
 void members_ask(struct metadata *self);

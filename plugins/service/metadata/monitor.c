@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Periodic work of the metadata leader: it proves that it still leads, fences nodes that stopped
- * sending heartbeats, finishes moves, and returns leaderships to preferred replicas. Every member
+ * Periodic work of the metadata leader: it proves that it still leads, watches the nodes (lease.c),
+ * finishes moves, and returns leaderships to preferred replicas. Every member
  * reports its address, looks for problems and sets metrics. */
 #include <inttypes.h>
 #include <sodium.h>
@@ -10,7 +10,8 @@
 
 #include "metadata.h"
 
-#define NS_PER_MS          1000000u
+#define PERIOD_MS          100u
+#define QUICK_PERIOD_MS    25u /* of a leader with short leases: it adds to each failover */
 #define UNCLEAN_LOGGED_MAX 16u /* maximum number of partitions logged after one command */
 #define TELL_PERIOD_MS     200u
 #define TELL_TIMEOUT_MS    3000u
@@ -156,50 +157,7 @@ static void tick(struct metadata *self, uint64_t now)
     metadata_propose_own(self, json_pack("{s:s}", "op", "tick"), &self->ticking);
 }
 
-static uint64_t session_in(const struct metadata *self, const struct meta_state *s)
-{
-    return s->settings[SETTING_SESSION_TIMEOUT] == UINT64_MAX
-               ? self->conf->session_timeout_ms
-               : s->settings[SETTING_SESSION_TIMEOUT];
-}
-
-/* R14: no lease lasts longer than this after a majority has last confirmed the leader that grants
- * it. It is shorter than a session, because clocks do not run at the same speed. */
-static uint64_t horizon_ms(const struct metadata *self, const struct meta_state *s)
-{
-    uint64_t session = session_in(self, s) - session_in(self, s) / 10;
-    uint64_t needed =
-        setting_get(s, SETTING_LEASE) + 2 * setting_get(s, SETTING_HEARTBEAT_INTERVAL);
-
-    return needed < session ? needed : session;
-}
-
-static uint64_t with_drift_ns(uint64_t ms)
-{
-    return (ms + ms / 10) * NS_PER_MS;
-}
-
-uint64_t monitor_lease(const struct metadata *self)
-{
-    uint64_t horizon = horizon_ms(self, &self->view->state), since = 0;
-    uint64_t lease = setting_get(&self->view->state, SETTING_LEASE);
-
-    if (metadata_voters(self) > 1) {
-        if (self->quorum_ns == 0) {
-            return 0;
-        }
-        since = (kvs_mono_ns(self->host) - self->quorum_ns) / NS_PER_MS + 1;
-    }
-    horizon = since < horizon ? horizon - since : 0;
-    return lease < horizon ? lease : horizon;
-}
-
 /* ---- nodes ----------------------------------------------------------------------------------- */
-
-uint64_t metadata_session_timeout(const struct metadata *self)
-{
-    return session_in(self, &self->view->state);
-}
 
 int monitor_claimed(const struct metadata *self, uint32_t slot)
 {
@@ -208,64 +166,6 @@ int monitor_claimed(const struct metadata *self, uint32_t slot)
 
     return w->claimed_last_ns - w->claimed_ns > 2 * session_ns &&
            kvs_mono_ns(self->host) - w->claimed_last_ns < session_ns;
-}
-
-/* If this process was paused or starved, heartbeats may be waiting to be read, so all nodes get a
- * full session timeout again. */
-static void forgive_pause(struct metadata *self, uint64_t now)
-{
-    uint64_t late = self->monitor_ns == 0 ? 0 : now - self->monitor_ns;
-
-    self->monitor_ns = now;
-    if (late > metadata_session_timeout(self) * (uint64_t)NS_PER_MS / 3) {
-        KVS_LOG(self->host, KVS_LOG_WARN, "paused", "ms=%" PRIu64 " sessions_extended=true",
-                late / NS_PER_MS);
-        self->leader_since_ns = now;
-    }
-}
-
-/* Returns for how long a node has sent no heartbeats. A new leader counts from the time when it was
- * elected, because it does not know when the former leader received the last heartbeats. */
-static uint64_t silent_ns(const struct metadata *self, uint32_t slot, uint64_t now)
-{
-    uint64_t heard = self->nodes[slot].heard_ns;
-
-    return now - (heard > self->leader_since_ns ? heard : self->leader_since_ns);
-}
-
-uint64_t monitor_silent_ms(const struct metadata *self, uint32_t slot)
-{
-    return kvs_now_ms(self->host) -
-           (self->leading ? silent_ns(self, slot, kvs_mono_ns(self->host)) / NS_PER_MS : 0);
-}
-
-/* Fences nodes that were silent for a session timeout. If the outcome of the command is unknown,
- * the command is repeated even if the node responds again, since the lease of that node is no
- * longer renewed. */
-static void fence_silent(struct metadata *self, uint64_t now)
-{
-    uint64_t limit_ns = metadata_session_timeout(self) * (uint64_t)NS_PER_MS;
-    const struct meta_state *s = &self->view->state;
-
-    for (uint32_t i = 0; i < s->node_count; i++) {
-        const struct meta_node *n = &s->nodes[i];
-        struct node_watch *w = &self->nodes[i];
-        uint64_t silent = silent_ns(self, i, now);
-        int doomed = w->doomed_epoch == n->node_epoch;
-
-        if (n->state == NODE_FENCED || n->state == NODE_REMOVED ||
-            (silent <= limit_ns && !doomed) || now < w->lease_end_ns ||
-            now < self->former_leases_ns || w->fencing) {
-            continue;
-        }
-        w->doomed_epoch = n->node_epoch;
-        KVS_LOG(self->host, KVS_LOG_WARN, "node_lost", "node=%s silent_ms=%" PRIu64 " fencing=true",
-                n->id, silent / NS_PER_MS);
-        metadata_propose_own(self,
-                             json_pack("{s:s, s:s, s:I}", "op", "node.fence", "id", n->id,
-                                       "node_epoch", (json_int_t)n->node_epoch),
-                             &w->fencing);
-    }
 }
 
 json_t *monitor_prefer(const struct metadata *self, const char *table, uint64_t max)
@@ -383,11 +283,12 @@ static int look_if_due(struct metadata *self, uint64_t now)
     return 1;
 }
 
-void monitor_tick(void *arg)
+static void monitor_tick(void *arg)
 {
     struct metadata *self = arg;
     uint64_t now = kvs_mono_ns(self->host);
 
+    monitor_start(self);
     init_cluster(self);
     metadata_drop_canceled(self);
     join_tick(self, now);
@@ -398,18 +299,34 @@ void monitor_tick(void *arg)
         self->monitor_ns = 0;
         self->moves_ns = 0;
         traffic_measure(self);
-        (void)look_if_due(self, now);
+        if (look_if_due(self, now) && !self->draining) {
+            reach_ask(self); /* a new leader must know which addresses have worked */
+        }
         return;
     }
     tick(self, now);
-    forgive_pause(self, now);
-    fence_silent(self, now);
+    lease_tick(self, now);
     finish_moves(self, now);
     rebalance(self, now);
     if (look_if_due(self, now)) {
         traffic_measure(self);
         members_ask(self);
         reach_ask(self);
+    }
+}
+
+void monitor_start(struct metadata *self)
+{
+    const struct kvs_host *host = self->host;
+    int is_quick = self->leading && self->view != NULL && self->view->state.short_leases;
+    uint64_t ms = is_quick ? QUICK_PERIOD_MS : PERIOD_MS;
+    struct kvs_timer *timer =
+        ms == self->monitor_ms ? NULL : host->timer_start(host->ctx, ms, ms, monitor_tick, self);
+
+    if (timer != NULL) {
+        kvs_timer_end(host, &self->monitor);
+        self->monitor = timer;
+        self->monitor_ms = ms;
     }
 }
 
@@ -435,36 +352,6 @@ static void log_unclean(struct metadata *self, const struct meta_state *was,
     }
 }
 
-/* R14: notes which nodes have lost a leadership in the new view. Their leases are renewed only when
- * they use a map that is at least as new. */
-static void note_unled(struct metadata *self, const struct meta_state *was,
-                       const struct meta_state *is)
-{
-    for (uint32_t k = 0; k < is->table_count; k++) {
-        const struct meta_table *t = is->tables[k];
-        const struct meta_table *b = t->changed > was->version ? state_table_then(was, t) : NULL;
-
-        for (uint32_t i = 0; b != NULL && i < t->spec.partitions; i++) {
-            if (b->partitions[i].leader >= 0 &&
-                b->partitions[i].leader_epoch != t->partitions[i].leader_epoch) {
-                self->nodes[b->partitions[i].leader].unled_version = is->version;
-            }
-        }
-    }
-}
-
-/* R14: a member that becomes leader does not know the leases of the former one. They end within
- * the horizon, but that is the horizon of the settings under which they were granted. */
-static void note_settings(struct metadata *self, const struct meta_state *was,
-                          const struct meta_state *is)
-{
-    uint64_t until = kvs_mono_ns(self->host) + with_drift_ns(horizon_ms(self, was));
-
-    if (horizon_ms(self, is) < horizon_ms(self, was) && until > self->former_leases_ns) {
-        self->former_leases_ns = until;
-    }
-}
-
 void monitor_view(struct metadata *self, const struct view *v)
 {
     const struct kvs_host *host = self->host;
@@ -484,17 +371,16 @@ void monitor_view(struct metadata *self, const struct view *v)
             host->metric_set(host->ctx, self->metrics[i], values[i]);
         }
     }
+    lease_view(self, was, &v->state);
     if (was == NULL) {
         return;
     }
-    note_settings(self, was, &v->state);
     if (was->cluster_id[0] != '\0' && was->version != v->state.version) {
         events_view(self, was, &v->state);
     }
     if (!self->leading) {
         return;
     }
-    note_unled(self, was, &v->state);
     offline_before = cluster_count(was).offline;
     if (is.offline != offline_before) {
         KVS_LOG(host, is.offline > offline_before ? KVS_LOG_WARN : KVS_LOG_INFO,

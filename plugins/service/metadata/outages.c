@@ -25,6 +25,7 @@
 
 #include "metadata.h"
 
+#define ELECTION_MS  2000u
 #define QUIET_MS_MIN 3000u /* how long a problem must last if no requests fail */
 
 struct name {
@@ -119,8 +120,8 @@ static void compare(struct metadata *self, uint64_t now_ms, json_t *ended)
 static void note_idle(struct metadata *self, uint64_t now_ms, json_t *began, json_t *ended)
 {
     uint64_t idle_ms = atomic_exchange_explicit(&self->idle_ms, 0, memory_order_relaxed);
-    /* R14: until their leases end, storage servers answer as before. */
-    uint64_t from_ms = idle_ms + setting_get(&self->view->state, SETTING_LEASE);
+    /* An ordinary election is no outage: storage servers answer as before (R14). */
+    uint64_t from_ms = idle_ms + ELECTION_MS;
 
     if (idle_ms != 0 && from_ms < now_ms && metadata_voters(self) > 1) {
         struct name n = name_of("no_quorum", "cluster");

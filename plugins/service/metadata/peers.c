@@ -139,7 +139,7 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
 static uint64_t renew_lease(struct metadata *self, uint32_t slot)
 {
     struct node_watch *w = &self->nodes[slot];
-    uint64_t lease_ms = monitor_lease(self), end_ns;
+    uint64_t lease_ms = lease_length_ms(self), end_ns;
 
     if (w->unled_version == 0 && lease_ms > 0) {
         w->unled_version = self->view->state.version;
@@ -216,7 +216,10 @@ static int shutdown_step(struct metadata *self, struct kvs_request *req, const s
     } else if (state_leads_movable(&self->view->state, slot) > 0) {
         w->moved_version = 0;
     } else {
-        w->moved_version = w->moved_version == 0 ? self->view->state.version : w->moved_version;
+        /* It may have led again between two heartbeats, as the last replica in sync. */
+        if (w->moved_version == 0 || w->moved_version < w->unled_version) {
+            w->moved_version = self->view->state.version;
+        }
         op = moves_seen(self, slot) ? "node.fence" : NULL;
     }
     if (op == NULL) {
@@ -269,6 +272,7 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
     }
     self->nodes[slot].heard_ns = kvs_mono_ns(self->host);
     self->nodes[slot].map_version = (uint64_t)json_integer_value(json_object_get(body, "version"));
+    self->nodes[slot].confirms_reads = (uint32_t)flag_of(body, "confirms_reads");
     traffic_take(self, slot, json_object_get(body, "stats"));
     if (!leaving || !shutdown_step(self, req, n, slot, flag_of(body, "for_disk"))) {
         heartbeat_reply(self, req, n, 0);

@@ -288,11 +288,10 @@ static int may_vote(struct metadata *self, const char *id)
     const struct meta_member *m = state_member(&self->view->state, id);
     uint64_t now = kvs_mono_ns(self->host);
     uint32_t voters = metadata_voters(self);
-    const char *behind;
     int has_partner = self->candidate[0] != '\0' && strcmp(self->candidate, id) != 0 &&
                       now - self->candidate_ns < CANDIDATE_NS;
 
-    if (voters >= QUORUM_VOTERS_WANTED || m == NULL || m->level < members_level(self, &behind)) {
+    if (voters >= QUORUM_VOTERS_WANTED || m == NULL || m->level < members_voters_level(self)) {
         return 0;
     }
     (void)snprintf(self->candidate, sizeof self->candidate, "%s", id);

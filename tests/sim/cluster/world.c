@@ -131,10 +131,11 @@ static int turn(struct world *w)
             continue;
         }
         w->steps++;
+        if (ran != KVS_MOCK_CUT && !n->is_metadata) {
+            watch_step(n); /* also before a power failure: others may hear of this step */
+        }
         if (ran == KVS_MOCK_CUT || (n->fuse > 0 && --n->fuse == 0)) {
             node_cut(n);
-        } else if (!n->is_metadata) {
-            watch_step(n);
         }
         return 1;
     }

@@ -80,7 +80,7 @@ static int call(void *self, struct kvs_call *call, struct kvs_error *err)
         (void)snprintf(url, sizeof url, "http://%s:1", w->nodes[i].id);
         n = strcmp(call->peer, url) == 0 ? &w->nodes[i] : n;
     }
-    if (n == NULL || n->manner == NOT_HTTP) {
+    if (n == NULL || n->manner == NOT_HTTP || strcmp(call->method, "host.version") == 0) {
         return KVS_ENOTSUP;
     }
     assert_string_equal(call->method, "storage.status");

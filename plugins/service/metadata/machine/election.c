@@ -289,6 +289,7 @@ static int move_settle(struct meta_work *w, struct meta_partition *p, uint32_t m
     if (p->handed && !w->finishing) {
         return 0;
     }
+    KVS_ASSERT(w->s->host, p->isr_count >= min_isr); /* R12 */
     memcpy(p->replicas, p->target, sizeof p->replicas);
     p->replica_count = p->target_count;
     p->adding_count = 0;
@@ -332,6 +333,24 @@ static int leads_well(const struct meta_work *w, const struct meta_partition *p)
     return 1;
 }
 
+/* What holds after every change of a partition, whatever the state and the command were. A failed
+ * assertion would stop every member, so nothing here may depend on those. */
+static void assert_settled(const struct meta_work *w, const struct meta_table *t,
+                           const struct meta_partition *p, const struct meta_partition *before)
+{
+    const struct kvs_host *host = w->s->host;
+
+    KVS_ASSERT(host, p->isr_count < t->spec.min_isr || p->elr_count == 0); /* R6 */
+    if (p->leader >= 0) {
+        uint32_t state = w->s->nodes[p->leader].state;
+
+        KVS_ASSERT(host, state_slot_in(p->isr, p->isr_count, (uint32_t)p->leader)); /* R7 */
+        KVS_ASSERT(host, state == NODE_ACTIVE || state == NODE_DRAINING);           /* R9 */
+        KVS_ASSERT(host, p->leader == before->leader ||
+                             p->leader_epoch != before->leader_epoch); /* R17 */
+    }
+}
+
 int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_partition *p,
                      const struct meta_partition *before)
 {
@@ -350,6 +369,7 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
     if (new_epoch) {
         p->leader_epoch = epoch_after(w, p->leader_epoch);
     }
+    assert_settled(w, t, p, before);
     if (memcmp(p, before, sizeof *p) == 0) {
         return 0;
     }
@@ -371,6 +391,7 @@ void table_settle(struct meta_work *w, struct meta_table *t)
 static void partition_lead_by(struct meta_work *w, struct meta_table *t, struct meta_partition *p,
                               uint32_t slot)
 {
+    KVS_ASSERT(w->s->host, state_slot_in(p->isr, p->isr_count, slot)); /* R15 */
     partition_leader_set(w, p, (int32_t)slot);
     p->leader_epoch = epoch_after(w, p->leader_epoch);
     p->partition_epoch++;

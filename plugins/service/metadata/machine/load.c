@@ -453,6 +453,7 @@ static int load_rest(struct meta_state *s, const json_t *root)
     if (rc == 0 && json_object_get(root, "unclean_elections") != NULL) {
         rc = load_u64(root, "unclean_elections", INT64_MAX, &s->unclean_elections);
     }
+    s->short_leases = json_is_true(json_object_get(root, "short_leases"));
     rc = rc != 0 ? rc : load_members(s, json_object_get(root, "members"));
     rc = rc != 0 ? rc : load_jobs(s, json_object_get(root, "jobs"));
     rc = rc != 0 ? rc : load_tokens(s, root);

@@ -10,6 +10,7 @@
  *    "tables":[{"id","name","seed":hex,"created_at","changed","next_index_id","spec":{..},
  *               "partitions":["<numbers>",..]}],
  *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target]]],
+ *    "short_leases":true,                             only if it is set
  *    "tokens":"<lines>","tokens_version":N,           both only if there has been a token
  *    "outages":"<lines>","lasting":"<object>"}        each only if there are any
  *
@@ -211,6 +212,9 @@ char *state_save(const struct meta_state *s)
     }
     if (s->tokens_version > 0) {
         tokens_save(s, root);
+    }
+    if (s->short_leases) {
+        (void)json_object_set_new(root, "short_leases", json_true());
     }
     text_save(root, "outages", &s->outages);
     text_save(root, "lasting", &s->lasting);

@@ -6,6 +6,9 @@
 #include "kvs/support.h"
 #include "state.h"
 
+#define SHORT_HEARTBEAT_MS   100u
+#define HEARTBEATS_PER_LEASE 4u
+
 const struct setting_def SETTINGS[SETTING_COUNT] = {
     [SETTING_SESSION_TIMEOUT] =
         {"session_timeout", "ms", 3000, 500, 600000, 0,
@@ -41,11 +44,25 @@ const struct setting_def SETTINGS[SETTING_COUNT] = {
          "bytes per second that a storage server reads to fill new replicas; 0: no limit"},
 };
 
+uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
+{
+    uint64_t beat_ms = s->settings[SETTING_HEARTBEAT_INTERVAL], fallback = SETTINGS[which].fallback;
+
+    beat_ms = beat_ms == UINT64_MAX ? SHORT_HEARTBEAT_MS : beat_ms;
+    if (s->short_leases && which == SETTING_HEARTBEAT_INTERVAL) {
+        return SHORT_HEARTBEAT_MS;
+    }
+    if (s->short_leases && which == SETTING_LEASE && beat_ms < fallback / HEARTBEATS_PER_LEASE) {
+        return beat_ms * HEARTBEATS_PER_LEASE;
+    }
+    return fallback;
+}
+
 uint64_t setting_get(const struct meta_state *s, enum meta_setting which)
 {
     uint64_t v = s->settings[which];
 
-    return v == UINT64_MAX ? SETTINGS[which].fallback : v;
+    return v == UINT64_MAX ? setting_default(s, which) : v;
 }
 
 int setting_find(const char *name)

@@ -483,6 +483,16 @@ static int settings_set(struct meta_work *w, const json_t *cmd)
     return 0;
 }
 
+static int leases_shorten(struct meta_work *w, const json_t *cmd)
+{
+    (void)cmd;
+    if (w->s->short_leases) {
+        return COMMAND_NO_EFFECT;
+    }
+    w->s->short_leases = 1;
+    return 0;
+}
+
 /* `level`: see META_LEVEL. */
 static const struct meta_op {
     const char *op;
@@ -514,6 +524,7 @@ static const struct meta_op {
     {"token.delete", 2, token_delete, NULL},
     {"outages.note", 2, outages_note, NULL},
     {"cluster.balance", 3, NULL, job_balance},
+    {"leases.shorten", 3, leases_shorten, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)

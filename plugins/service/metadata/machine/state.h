@@ -50,15 +50,15 @@
 
 /* The level of the commands that this release supports. It rises when there are new commands, or
  * commands with new fields; OPS in state.c has the level of each command. Release ba76ec6 had level
- * 1, and 92cb9301 level 2. A command is refused until every voter has reported a level that
- * includes it, because a voter that does not know the command would ignore it.
+ * 1, and 92cb9301 level 2. A command is refused until every member has reported a level that
+ * includes it, because one that does not know the command would ignore it.
  *
  * From level 3 on, each command also carries the level of the voters, as "rules". It selects the
  * rules by which the command is applied, so that the log of an earlier release keeps its effect. */
 #define META_LEVEL 3u
 /* From this level on, leader epochs follow the clock (R17), every move that drops a replica ends
  * with move.finish (R14), and moves find another server if theirs is lost (R12). The
- * replication factor can change, and nodes can be balanced. */
+ * replication factor can change, nodes can be balanced, and leases can be short. */
 #define META_LEVEL_EDGES 3u
 
 /* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since
@@ -215,9 +215,10 @@ struct meta_state {
      * tables begin above it, so an item version, <leader epoch>-<offset>, never occurs again in a
      * table of the same name. */
     uint32_t dropped_epoch;
-    uint64_t unclean_elections;          /* of all tables, including dropped ones (R7) */
-    struct meta_node *nodes;             /* by slot */
-    struct meta_table **tables;          /* sorted by name */
+    uint32_t short_leases;      /* R14: all servers can do with short leases; see setting_default */
+    uint64_t unclean_elections; /* of all tables, including dropped ones (R7) */
+    struct meta_node *nodes;    /* by slot */
+    struct meta_table **tables; /* sorted by name */
     uint64_t settings[META_SETTING_MAX]; /* by setting index; UINT64_MAX: default */
     struct meta_member members[META_MEMBER_MAX];
     struct meta_job *jobs;   /* [META_JOB_MAX] by id; NULL until the first job */
@@ -403,6 +404,9 @@ struct setting_def {
 
 extern const struct setting_def SETTINGS[SETTING_COUNT];
 
+/* The value of a setting that is not set. With s->short_leases, heartbeats are frequent, and a
+ * lease lasts for a few of them. */
+uint64_t setting_default(const struct meta_state *s, enum meta_setting which);
 uint64_t setting_get(const struct meta_state *s, enum meta_setting which);
 /* The index of the setting, or -1. */
 int setting_find(const char *name);

@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Leases and fencing (R14), on the metadata leader.
+ *
+ * Evidence decides whether a silent node is fenced; only the end of its lease decides when. Wrong
+ * evidence therefore costs a failover, but never a stale read.
+ *
+ *   after two missed heartbeats                    probably              fenced
+ *   its port refuses a connection (reach.c)        the process is gone   when its lease has ended
+ *   another process registers with its id          it has restarted      when its lease has ended
+ *   a connection gets no answer                    the machine is gone   when its lease has ended
+ *   a connection is accepted                       the process is busy   after session_timeout
+ *
+ * A new leader does not know the leases that the former one has granted. None of them lasts beyond
+ * the horizon after a majority last confirmed that leader, so the new one waits for a horizon.
+ *
+ * Leases are short, and nodes are fenced early, only if the state has `short_leases`. A leader of
+ * an older release grants longer ones, and an older storage server cannot read without a lease. */
+#include <inttypes.h>
+
+#include "metadata.h"
+
+#define MISSED_HEARTBEATS 2u
+#define PAUSE_MS          250u /* a longer pause of this process may have let a knock time out unread */
+
+/* ---- leases ---------------------------------------------------------------------------------- */
+
+static uint64_t session_in(const struct metadata *self, const struct meta_state *s)
+{
+    return s->settings[SETTING_SESSION_TIMEOUT] == UINT64_MAX
+               ? self->conf->session_timeout_ms
+               : s->settings[SETTING_SESSION_TIMEOUT];
+}
+
+uint64_t metadata_session_timeout(const struct metadata *self)
+{
+    return session_in(self, &self->view->state);
+}
+
+/* No lease lasts longer than this after a majority has last confirmed the leader that grants
+ * it. It is shorter than a session, because clocks do not run at the same speed. */
+static uint64_t horizon_ms(const struct metadata *self, const struct meta_state *s)
+{
+    uint64_t session = session_in(self, s) - session_in(self, s) / 10;
+    uint64_t needed =
+        setting_get(s, SETTING_LEASE) + 2 * setting_get(s, SETTING_HEARTBEAT_INTERVAL);
+
+    return needed < session ? needed : session;
+}
+
+static uint64_t with_drift_ns(uint64_t ms)
+{
+    return (ms + ms / 10) * NS_PER_MS;
+}
+
+uint64_t lease_length_ms(const struct metadata *self)
+{
+    uint64_t horizon = horizon_ms(self, &self->view->state), since = 0;
+    uint64_t lease = setting_get(&self->view->state, SETTING_LEASE);
+
+    if (metadata_voters(self) > 1) {
+        if (self->quorum_ns == 0) {
+            return 0;
+        }
+        since = (kvs_mono_ns(self->host) - self->quorum_ns) / NS_PER_MS + 1;
+    }
+    horizon = since < horizon ? horizon - since : 0;
+    return lease < horizon ? lease : horizon;
+}
+
+/* Whether every lease that the node can have from this leader has ended. */
+static int lease_ended(const struct metadata *self, const struct node_watch *w, uint64_t now)
+{
+    uint64_t drift_ns = setting_get(&self->view->state, SETTING_LEASE) / 10 * NS_PER_MS;
+
+    return now >= w->lease_end_ns + drift_ns && now >= self->former_leases_ns;
+}
+
+/* Whether the leases of former leaders have ended. A leader that can grant leases has committed a
+ * command, so its view has the settings that they used. */
+static int former_leases_ended(const struct metadata *self, uint64_t now)
+{
+    return lease_length_ms(self) > 0 &&
+           now - self->leader_since_ns > with_drift_ns(horizon_ms(self, &self->view->state));
+}
+
+static int has_session(const struct meta_node *n)
+{
+    return n->state != NODE_FENCED && n->state != NODE_REMOVED;
+}
+
+/* Shortens the leases once all servers are ready for it. An only storage server has no successor,
+ * so it is spared the frequent heartbeats. */
+static void shorten_leases(struct metadata *self)
+{
+    const struct meta_state *s = &self->view->state;
+    const char *behind;
+    uint32_t count = 0;
+
+    if (s->short_leases || self->shortening) {
+        return;
+    }
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        if (has_session(&s->nodes[i]) && !self->nodes[i].confirms_reads) {
+            return;
+        }
+        count += (uint32_t)has_session(&s->nodes[i]);
+    }
+    if (count > 1 && members_level(self, &behind) >= state_op_level("leases.shorten")) {
+        metadata_propose_own(self, json_pack("{s:s}", "op", "leases.shorten"), &self->shortening);
+    }
+}
+
+/* ---- fencing --------------------------------------------------------------------------------- */
+
+/* If this process was paused or starved, heartbeats may be waiting to be read. After a long pause,
+ * all nodes get a full session timeout again. */
+static void forgive_pause(struct metadata *self, uint64_t now)
+{
+    uint64_t late = self->monitor_ns == 0 ? 0 : now - self->monitor_ns;
+
+    self->monitor_ns = now;
+    if (late > PAUSE_MS * (uint64_t)NS_PER_MS) {
+        self->awake_ns = now;
+    }
+    if (late > metadata_session_timeout(self) * (uint64_t)NS_PER_MS / 3) {
+        KVS_LOG(self->host, KVS_LOG_WARN, "paused", "ms=%" PRIu64 " sessions_extended=true",
+                late / NS_PER_MS);
+        self->leader_since_ns = now;
+    }
+}
+
+/* Returns for how long a node has sent no heartbeats. A new leader counts from the time when it was
+ * elected, because it does not know when the former leader received the last heartbeats. */
+static uint64_t silent_ns(const struct metadata *self, uint32_t slot, uint64_t now)
+{
+    uint64_t heard = self->nodes[slot].heard_ns;
+
+    return now - (heard > self->leader_since_ns ? heard : self->leader_since_ns);
+}
+
+uint64_t lease_silent_since_ms(const struct metadata *self, uint32_t slot)
+{
+    return kvs_now_ms(self->host) -
+           (self->leading ? silent_ns(self, slot, kvs_mono_ns(self->host)) / NS_PER_MS : 0);
+}
+
+/* Whether there is evidence that the node's process has ended. A new leader looks for it at once,
+ * while it has to wait for the horizon anyway. */
+static int seems_gone(struct metadata *self, uint32_t slot, uint64_t now)
+{
+    const struct node_watch *w = &self->nodes[slot];
+    uint64_t beat_ns = setting_get(&self->view->state, SETTING_HEARTBEAT_INTERVAL) * NS_PER_MS;
+    uint64_t since_ns = now - silent_ns(self, slot, now);
+
+    if (w->heard_ns != 0 && now - w->heard_ns <= MISSED_HEARTBEATS * beat_ns) {
+        return 0;
+    }
+    since_ns = since_ns > self->awake_ns ? since_ns : self->awake_ns;
+    return w->claimed_last_ns > since_ns || reach_gone_ns(self, slot, now) > since_ns;
+}
+
+/* Whether the node may be fenced before its session has ended. That happens to one node per session
+ * at most: if several seem gone, it may be this server that has lost its way to them. */
+static int may_fence_early(struct metadata *self, uint32_t slot, uint64_t now)
+{
+    return self->view->state.short_leases && seems_gone(self, slot, now) &&
+           now >= self->next_early_ns && former_leases_ended(self, now);
+}
+
+/* If the outcome of the command is unknown, it is repeated even if the node responds again, since
+ * the lease of that node is no longer renewed. */
+static void fence_if_lost(struct metadata *self, uint32_t slot, uint64_t now)
+{
+    uint64_t session_ns = metadata_session_timeout(self) * (uint64_t)NS_PER_MS;
+    const struct meta_node *n = &self->view->state.nodes[slot];
+    struct node_watch *w = &self->nodes[slot];
+    uint64_t silent = silent_ns(self, slot, now);
+    int is_due = silent > session_ns || w->doomed_epoch == n->node_epoch;
+
+    if (w->fencing || (!is_due && !may_fence_early(self, slot, now)) ||
+        !lease_ended(self, w, now)) {
+        return;
+    }
+    if (!is_due) {
+        self->next_early_ns = now + session_ns;
+    }
+    KVS_ASSERT(self->host, now >= w->lease_end_ns); /* R14 */
+    w->doomed_epoch = n->node_epoch;
+    KVS_LOG(self->host, KVS_LOG_WARN, "node_lost", "node=%s silent_ms=%" PRIu64 " fencing=true",
+            n->id, silent / NS_PER_MS);
+    metadata_propose_own(self,
+                         json_pack("{s:s, s:s, s:I}", "op", "node.fence", "id", n->id, "node_epoch",
+                                   (json_int_t)n->node_epoch),
+                         &w->fencing);
+}
+
+void lease_tick(struct metadata *self, uint64_t now)
+{
+    forgive_pause(self, now);
+    for (uint32_t i = 0; i < self->view->state.node_count; i++) {
+        if (has_session(&self->view->state.nodes[i])) {
+            fence_if_lost(self, i, now);
+        }
+    }
+    shorten_leases(self);
+}
+
+/* ---- views ----------------------------------------------------------------------------------- */
+
+/* Notes which nodes have lost a leadership in the new view. Their leases are renewed only when
+ * they use a map that is at least as new. */
+static void note_unled(struct metadata *self, const struct meta_state *was,
+                       const struct meta_state *is)
+{
+    for (uint32_t k = 0; k < is->table_count; k++) {
+        const struct meta_table *t = is->tables[k];
+        const struct meta_table *b = t->changed > was->version ? state_table_then(was, t) : NULL;
+
+        for (uint32_t i = 0; b != NULL && i < t->spec.partitions; i++) {
+            if (b->partitions[i].leader >= 0 &&
+                b->partitions[i].leader_epoch != t->partitions[i].leader_epoch) {
+                self->nodes[b->partitions[i].leader].unled_version = is->version;
+            }
+        }
+    }
+}
+
+/* Leases end within the horizon of the settings under which they were granted. A member that has
+ * just started does not know whether those were others, and assumes a whole session. */
+static void note_settings(struct metadata *self, const struct meta_state *was,
+                          const struct meta_state *is)
+{
+    uint64_t ms =
+        was == NULL ? session_in(self, is) - session_in(self, is) / 10 : horizon_ms(self, was);
+    uint64_t until = kvs_mono_ns(self->host) + with_drift_ns(ms);
+
+    if (horizon_ms(self, is) < ms && until > self->former_leases_ns) {
+        self->former_leases_ns = until;
+    }
+}
+
+void lease_view(struct metadata *self, const struct meta_state *was, const struct meta_state *is)
+{
+    if (is->node_count > 0) {
+        note_settings(self, was, is);
+    }
+    if (was != NULL && self->leading) {
+        note_unled(self, was, is);
+    }
+}
