@@ -21,7 +21,7 @@
 #include "metadata.h"
 
 #define MISSED_HEARTBEATS 2u
-#define PAUSE_MS          250u /* a longer pause of this process may have let a knock time out unread */
+#define PAUSE_MS          250u /* after a longer pause here, a knock may have timed out unread */
 
 /* ---- leases ---------------------------------------------------------------------------------- */
 

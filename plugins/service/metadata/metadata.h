@@ -21,10 +21,11 @@
  *
  * Files: machine/ (the replicated state, which does not use the other files); metadata.c (life
  * cycle, consensus, waiting, proposals), lead.c (who answers), monitor.c (periodic work of the
- * leader), lease.c (leases and fencing), traffic.c, members.c, reach.c, health.c, events.c, outages.c (information for people),
- * map.c (the map), guide.c (refers clients to storage servers), page.c (lists in pages), tables.c,
- * replicas.c, cluster.c, tokens.c, admin.c, quorum.c (requests of clients and operators), peers.c
- * (requests of storage servers), methods.c and schemas.c (the declarations of methods). */
+ * leader), lease.c (leases and fencing), traffic.c, members.c, reach.c, health.c, events.c,
+ * outages.c (information for people), map.c (the map), guide.c (refers clients to storage servers),
+ * page.c (lists in pages), tables.c, replicas.c, cluster.c, tokens.c, admin.c, quorum.c (requests
+ * of clients and operators), peers.c (requests of storage servers), methods.c and schemas.c (the
+ * declarations of methods). */
 #ifndef KVS_METADATA_METADATA_H
 #define KVS_METADATA_METADATA_H
 
@@ -301,7 +302,8 @@ struct node_memory {
     uint64_t used, limit; /* in bytes; 0: unknown, or no limit */
 };
 struct node_memory traffic_memory(const struct metadata *self, uint32_t slot);
-/* How much of its memory limit the node uses; 0: there is no limit, or the node is down. */
+/* How much of its memory limit the node uses, without what it can evict; 0: there is no limit, or
+ * the node is down. */
 uint32_t traffic_memory_percent(const struct metadata *self, uint32_t slot);
 /* *ret_off_ms: how far the node's clock is ahead of this server's. Returns 0 if it is unknown. */
 int traffic_clock(const struct metadata *self, uint32_t slot, int64_t *ret_off_ms);

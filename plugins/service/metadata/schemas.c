@@ -9,7 +9,9 @@
 #define ALTERABLE                                                                                  \
     "min_in_sync_replicas?: integer 1.., acks?: 'none'|'leader'|'all', ttl?: string|null (a "      \
     "duration, or none), max_value_bytes?: integer|string, max_items?: integer|string, "           \
-    "max_bytes?: integer|string, unclean_recovery?: 'manual'|'balanced'|'proactive', "             \
+    "max_bytes?: integer|string, when_full?: 'refuse'|'evict' (evict: remove items that are "      \
+    "rarely read to make room. Default: refuse), unclean_recovery?: "                              \
+    "'manual'|'balanced'|'proactive', "                                                            \
     "indexes?: " INDEXES
 /* The name of the first member is missing in SPEC and TOKEN. It is added where they are used,
  * because that member is optional in requests ("partitions?: "), but not in responses. */
@@ -48,7 +50,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "role?: 'none'|'leader'|'follower', leader_epoch?: integer, leo?: integer (Log end offset.), "
      "hw?: integer|null (High watermark: all records below it are committed.), lag?: integer "
      "(Records behind the leader.), items?: integer, bytes?: integer, memory_bytes?: integer, "
-     "reads?: integer (Reads of an item or a page since the server started.), digest?: "
+     "reads?: integer (Reads of an item or a page since the server started.), hits?: integer (Gets "
+     "that found their item.), misses?: integer, evictions?: integer, digest?: "
      "string|null, building?: [{index: string, done: integer}] (Indexes that are not complete yet, "
      "and how many of the items each has.)}"},
     {"Preferred", "{partitions: integer, led_by_preferred: integer}"},
@@ -71,7 +74,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "[string], node_epoch?: integer, incarnation?: string, registered_at?: integer, "
      "heard_ms_ago?: integer|null, leads?: integer, holds?: integer, version?: string, "
      "configuration?: string, items?: integer, bytes?: integer, memory_limit_bytes?: integer, "
-     "full_partitions?: integer, " FLOWS ", history?: [{at?: integer, " FLOWS "}]}"},
+     "evictable_bytes?: integer, full_partitions?: integer, " FLOWS
+     ", history?: [{at?: integer, " FLOWS "}]}"},
     {"NodeSnapshot",
      "{node: string, done: boolean, waiting: integer (partitions), failed: integer}"},
     {"Nodes", "{next?: string, nodes: [Node]}"},

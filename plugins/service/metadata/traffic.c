@@ -25,6 +25,7 @@ static const struct {
     {"bytes", "bytes", 0},
     {"memory_limit_bytes", "memory_limit_bytes", 0},
     {"full_partitions", "full_partitions", 0},
+    {"evictable_bytes", "evictable_bytes", 0},
     {"memory_bytes", "memory_bytes", 0},
     {"behind", "lag", 0},
     {"reads_per_second", "reads_per_second", 0},
@@ -35,12 +36,13 @@ static const struct {
     {"write_p99_us", "write_p99_ms", 1e-3},
 };
 
-#define FIGURE_COUNT KVS_ARRAY_COUNT(FIGURES)
-#define FIGURE_LIMIT 2u
-#define FIGURE_FULL  3u
-#define FIGURE_POINT 4u /* memory_bytes */
-#define FIGURE_LAG   5u
-#define FIGURE_READS 6u /* followed by the writes */
+#define FIGURE_COUNT     KVS_ARRAY_COUNT(FIGURES)
+#define FIGURE_LIMIT     2u
+#define FIGURE_FULL      3u
+#define FIGURE_EVICTABLE 4u
+#define FIGURE_POINT     5u /* memory_bytes */
+#define FIGURE_LAG       6u
+#define FIGURE_READS     7u /* followed by the writes */
 
 /* Each server keeps the history of its metrics on its own disk. The metadata servers also keep
  * these sums, so that charts of the cluster still include a server that was lost. */
@@ -166,8 +168,13 @@ struct node_memory traffic_memory(const struct metadata *self, uint32_t slot)
 uint32_t traffic_memory_percent(const struct metadata *self, uint32_t slot)
 {
     struct node_memory m = traffic_memory(self, slot);
+    uint64_t evictable = m.limit == 0 ? 0 : self->traffic[slot]->value[FIGURE_EVICTABLE];
 
-    return m.limit == 0 ? 0 : (uint32_t)(m.used * 100 / m.limit);
+    if (m.used > m.limit) { /* writes are refused */
+        evictable = 0;
+    }
+    return m.limit == 0 || m.used < evictable ? 0
+                                              : (uint32_t)((m.used - evictable) * 100 / m.limit);
 }
 
 int traffic_clock(const struct metadata *self, uint32_t slot, int64_t *ret_off_ms)

@@ -48,6 +48,8 @@ enum storage_metric {
     METRIC_MEMORY,
     METRIC_MEMORY_LIMIT,
     METRIC_REMEMBERED,
+    METRIC_EVICTABLE,
+    METRIC_EVICTIONS,
     METRIC_NOT_INDEXED,
     METRIC_LAG,
     METRIC_FULL,
@@ -86,6 +88,9 @@ struct loop {
     uint64_t pinned_ms; /* time of this loop's oldest record that is not in a snapshot */
     _Atomic uint64_t pinned_shown_ms; /* a copy of pinned_ms for other loops */
     uint64_t forget_ms; /* responses from before this time are forgotten early (memory.c) */
+    /* By how many percent tables that evict have to shrink for memory_limit (memory.c). 0: they
+     * must not grow; SHRINK_NONE: they may. */
+    int shrink;
     uint64_t failed_ms; /* when a snapshot of this loop last failed; 0: never */
     /* For requests to take a snapshot of every partition (snapshots.c). wish: number of the latest
      * request; unsaved: partitions that still need a snapshot for it. */
@@ -123,12 +128,18 @@ struct loop {
 };
 
 /* Figures for heartbeats and metrics (figures.c). Each loop writes its own. */
+#define SHRINK_NONE (-1)
+#define SHRINK_MAX  5 /* percent in one upkeep */
+
 struct sums {
     _Atomic uint64_t items, bytes;
     _Atomic uint64_t behind; /* records that leaders have and this server has not received yet */
     _Atomic uint64_t full;   /* partitions whose writes recently failed because the disk was full */
     /* Bytes of remembered responses, and the time of the oldest one; UINT64_MAX: there is none. */
     _Atomic uint64_t remembered, remembered_since_ms;
+    /* Bytes of items that will be freed once their logs are committed, and bytes of the other items
+     * in tables that evict. */
+    _Atomic uint64_t leaving, cached;
 };
 
 /* Rate and latency of reads or writes, and the counters from which they were computed. */

@@ -67,13 +67,14 @@ static void on_drained(void *arg)
 
 /* ---- upkeep ---------------------------------------------------------------------------------- */
 
-/* Runs one slice of the long work of a partition: removes expired items, builds indexes, ends
+/* Runs one slice of the long work of a partition: removes and evicts items, builds indexes, ends
  * abandoned backups. */
 static void part_work(struct part *part, uint64_t now_ms)
 {
     struct loop *l = &part->svc->loops[part->loop];
 
     part->busy = partition_expire(part->partition, now_ms, WORK_MAX) == WORK_MAX;
+    part->busy |= partition_evict(part->partition, WORK_MAX) >= WORK_MAX;
     part->busy |= partition_forget(part->partition, l->forget_ms, WORK_MAX) == WORK_MAX;
     part->busy |= partition_build_step(part->partition, WORK_MAX) != 0;
     part->busy |= backup_work(part, now_ms) != 0;
@@ -106,7 +107,7 @@ static void on_work(struct kvs_task *task)
 /* Totals over the partitions of a loop. */
 struct totals {
     uint64_t memory, items, bytes, behind, full;
-    uint64_t remembered, remembered_since_ms;
+    uint64_t remembered, remembered_since_ms, leaving, cached;
 };
 
 static int was_full(const struct partition_stats *st, uint64_t now_ns)
@@ -124,7 +125,8 @@ static void forget_full(struct storage *s)
     }
 }
 
-static void upkeep_part(struct loop *l, struct part *part, uint64_t now_ms, struct totals *sum)
+static void upkeep_part(struct loop *l, const struct table *t, struct part *part, uint64_t now_ms,
+                        struct totals *sum)
 {
     struct storage *s = l->svc;
     struct partition_stats st;
@@ -139,11 +141,18 @@ static void upkeep_part(struct loop *l, struct part *part, uint64_t now_ms, stru
         return;
     }
     partition_give_up(part->partition);
+    partition_shrink(part->partition, lead_shrink(part, l->shrink, now_ns));
     part_work(part, now_ms);
     partition_slim(part->partition);
     partition_stats(part->partition, &st);
     sum->memory += st.memory_bytes;
     sum->remembered += st.remembered_bytes;
+    sum->leaving += st.leaving_bytes;
+    if (t->limits.evicts) {
+        sum->cached += st.memory_bytes - st.remembered_bytes - st.leaving_bytes;
+        figures_evicted(s, st.evictions > part->evictions ? st.evictions - part->evictions : 0);
+        part->evictions = st.evictions;
+    }
     if (st.remembered_since_ms < sum->remembered_since_ms) {
         sum->remembered_since_ms = st.remembered_since_ms;
     }
@@ -166,7 +175,7 @@ static void upkeep(void *arg)
 
         for (uint32_t k = 0; k < t->partition_count; k++) {
             if (loop_of(s, t->id, k) == l->index) {
-                upkeep_part(l, t->parts[k], now_ms, &sum);
+                upkeep_part(l, t, t->parts[k], now_ms, &sum);
             }
         }
     }
@@ -180,6 +189,8 @@ static void upkeep(void *arg)
     atomic_store_explicit(&s->sums[l->index].remembered, sum.remembered, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].remembered_since_ms, sum.remembered_since_ms,
                           memory_order_relaxed);
+    atomic_store_explicit(&s->sums[l->index].leaving, sum.leaving, memory_order_relaxed);
+    atomic_store_explicit(&s->sums[l->index].cached, sum.cached, memory_order_relaxed);
     total = memory_judge(l, now_ms);
     if (l->index == 0) {
         figures_show(s, total);
@@ -219,6 +230,7 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
     for (uint32_t i = 0; i < STORAGE_LOOP_MAX; i++) {
         s->loops[i].svc = s;
         s->loops[i].index = i;
+        s->loops[i].shrink = SHRINK_NONE;
         s->loops[i].work.run = on_work;
         s->loops[i].pinned_ms = UINT64_MAX;
         atomic_init(&s->loops[i].pinned_shown_ms, UINT64_MAX);

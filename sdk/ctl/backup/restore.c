@@ -21,10 +21,18 @@
 #define LARGE_BYTES       (8u << 20)
 #define FIRST_EPOCH_LEVEL 3u /* the feature level from which tables accept `first_epoch` */
 
-static const char *const SPEC[] = {
-    "partitions",      "replication_factor", "min_in_sync_replicas", "acks",      "ttl",
-    "index",           "compression",        "max_value_bytes",      "max_items", "max_bytes",
-    "unclean_recovery"};
+static const char *const SPEC[] = {"partitions",
+                                   "replication_factor",
+                                   "min_in_sync_replicas",
+                                   "acks",
+                                   "ttl",
+                                   "index",
+                                   "compression",
+                                   "max_value_bytes",
+                                   "max_items",
+                                   "max_bytes",
+                                   "unclean_recovery",
+                                   "when_full"};
 
 struct target {
     const json_t *saved; /* the table in the manifest */

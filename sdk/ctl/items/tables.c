@@ -118,6 +118,9 @@ static void show_facts(struct ctl *ctl, const json_t *table)
             right[r++] = (struct fact){LIMITS[i], number_or_bytes(ctl, table, LIMITS[i])};
         }
     }
+    if (has(table, "when_full")) {
+        left[l++] = (struct fact){"when_full", s_of(table, "when_full")};
+    }
     put_facts(ctl, left, right, l > r ? l : r);
 }
 
@@ -168,6 +171,8 @@ static const struct option_row CREATE_OPTIONS[] = {
     {"max-value-bytes", "1MiB", "refuse larger values", OPTION_BYTES},
     {"max-items", "N", "limit for the whole table; 0: none", OPTION_NUMBER},
     {"max-bytes", "1GiB", "limit for the whole table; 0: none", OPTION_BYTES},
+    {"when-full", "refuse|evict",
+     "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
     {"keys", "btree|hash", "hash: less memory, but items cannot be listed", OPTION_CHOICE},
     {"compression", "lz4|zlib|none", "compression on disk", OPTION_TEXT},
     {"unclean-recovery", "manual|balanced|proactive",
@@ -189,6 +194,8 @@ static const struct option_row CHANGE_OPTIONS[] = {
     {"max-value-bytes", "1MiB", "refuse larger values", OPTION_BYTES},
     {"max-items", "N", "limit for the whole table; 0: none", OPTION_NUMBER},
     {"max-bytes", "1GiB", "limit for the whole table; 0: none", OPTION_BYTES},
+    {"when-full", "refuse|evict",
+     "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
     {"unclean-recovery", "manual|balanced|proactive",
      "if no replica is in sync: wait for an admin,\nelect the one last in sync, or elect any",
      OPTION_CHOICE},

@@ -57,7 +57,9 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} fail"
           runbook_url: deploy/runbooks/KvsRequestsFail.md
       - alert: KvsMemoryHigh
-        expr: kvs_storage_memory_bytes / (kvs_storage_memory_limit_bytes > 0) > 0.85
+        expr: >-
+          (kvs_storage_memory_bytes - kvs_storage_evictable_bytes or kvs_storage_memory_bytes)
+          / (kvs_storage_memory_limit_bytes > 0) > 0.85
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -29,6 +29,7 @@ static const char *const MEMBERS[] = {
     "max_value_bytes",
     "max_items",
     "max_bytes",
+    "when_full",
     "unclean_recovery",
     NULL,
 };
@@ -36,6 +37,7 @@ static const char *const MEMBERS[] = {
 static const char *const INDEX_MEMBERS[] = {"name", "type", "path", "id", NULL};
 static const char *const ACKS[] = {"none", "leader", "all", NULL};
 static const char *const RECOVERIES[] = {"manual", "balanced", "proactive", NULL};
+static const char *const WHEN_FULL[] = {"refuse", "evict", NULL};
 static const char *const INDEX_TYPES[] = {"string", "number", NULL};
 
 static int copy_text(char *dst, size_t size, const char *text)
@@ -350,6 +352,10 @@ static int parse_member(const char *key, const json_t *v, const json_t *body,
     if (strcmp(key, "unclean_recovery") == 0) {
         return parse_word(v, key, RECOVERIES, &spec->unclean_recovery, err);
     }
+    if (strcmp(key, "when_full") == 0) {
+        spec->evicts = 0;
+        return json_is_null(v) ? 0 : parse_word(v, key, WHEN_FULL, &spec->evicts, err);
+    }
     if (strcmp(key, "ttl") == 0) {
         return parse_ttl(v, &spec->ttl_ms, err);
     }
@@ -505,18 +511,20 @@ static json_t *indexes_json(const struct meta_spec *spec)
     return list;
 }
 
+/* `when_full` is left out unless it is set, because 0.2.0 refuses snapshots that have it. */
 json_t *spec_json(const struct meta_spec *spec)
 {
     char ttl[32];
 
     return json_pack(
-        "{s:I, s:I, s:I, s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:s, s:o}", "partitions",
+        "{s:I, s:I, s:I, s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:s*, s:s, s:o}", "partitions",
         (json_int_t)spec->partitions, "replication_factor", (json_int_t)spec->replication_factor,
         "min_in_sync_replicas", (json_int_t)spec->min_isr, "acks", ACKS[spec->acks], "ttl",
         spec->ttl_ms == 0 ? "none" : kvs_duration_text(spec->ttl_ms, ttl), "index", spec->index,
         "compression", spec->compression, "max_value_bytes", (json_int_t)spec->max_value_bytes,
         "max_items", (json_int_t)spec->max_items, "max_bytes", (json_int_t)spec->max_bytes,
-        "unclean_recovery", RECOVERIES[spec->unclean_recovery], "indexes", indexes_json(spec));
+        "when_full", spec->evicts ? WHEN_FULL[1] : NULL, "unclean_recovery",
+        RECOVERIES[spec->unclean_recovery], "indexes", indexes_json(spec));
 }
 
 void spec_plain(json_t *body, const struct meta_spec *spec)

@@ -58,7 +58,8 @@
 #define META_LEVEL 3u
 /* From this level on, leader epochs follow the clock (R17), every move that drops a replica ends
  * with move.finish (R14), and moves find another server if theirs is lost (R12). The
- * replication factor can change, nodes can be balanced, and leases can be short. */
+ * replication factor can change, nodes can be balanced, tables can evict, and leases can be
+ * short. */
 #define META_LEVEL_EDGES 3u
 
 /* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since
@@ -118,6 +119,7 @@ struct meta_spec {
     uint64_t max_value_bytes;
     uint64_t max_items; /* of the table; 0: none */
     uint64_t max_bytes; /* of keys and values of the table; 0: none */
+    uint32_t evicts;    /* when_full is "evict" */
     uint32_t index_count;
     uint32_t unclean_recovery; /* enum meta_recovery (R7) */
     struct meta_index indexes[KVS_INDEX_COUNT_MAX];

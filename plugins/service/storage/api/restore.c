@@ -162,10 +162,10 @@ static json_t *spec_of(const json_t *table, const char *name, uint64_t replicas)
 /* The body of PATCH /v1/tables/{table} that sets the limits; null means the default. */
 static char *limits_of(const json_t *table)
 {
-    json_t *limits = json_pack("{s:O?, s:O?, s:O?}", "max_value_bytes",
-                               json_object_get(table, "max_value_bytes"), "max_items",
-                               json_object_get(table, "max_items"), "max_bytes",
-                               json_object_get(table, "max_bytes"));
+    json_t *limits = json_pack(
+        "{s:O?, s:O?, s:O?, s:O*}", "max_value_bytes", json_object_get(table, "max_value_bytes"),
+        "max_items", json_object_get(table, "max_items"), "max_bytes",
+        json_object_get(table, "max_bytes"), "when_full", json_object_get(table, "when_full"));
     char *text = json_dumps(limits, JSON_COMPACT);
 
     json_decref(limits);

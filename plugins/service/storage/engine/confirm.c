@@ -33,10 +33,11 @@ int partition_may_confirm(const struct partition *p)
 
 int partition_confirm(struct partition *p, void (*done)(void *arg, int rc), void *arg)
 {
-    int rc = skip_told(p);
     struct confirmation *c;
+    int rc;
 
     KVS_ASSERT(p->host, partition_may_confirm(p));
+    rc = skip_told(p);
     if (rc == 0 && sealed_end(p) == p->leo) { /* followers may have every record */
         rc = append_noop(p);
     }

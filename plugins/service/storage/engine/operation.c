@@ -33,12 +33,21 @@ static int conditions_hold(struct write_op *op, const struct item *it)
            (it != NULL && it->epoch == op->if_version.epoch && it->offset == op->if_version.offset);
 }
 
+int op_would_run(const struct partition *p, struct write_op *op, const struct item *it)
+{
+    return conditions_hold(op, it) &&
+           (op->kind != WRITE_PUT || op->value.len <= p->conf.limits.max_value_bytes);
+}
+
 static int over_limits(const struct partition *p, const struct write_op *op, const struct item *it)
 {
     const struct table_limits *l = &p->conf.limits;
     uint64_t had = it == NULL ? 0 : item_key_bytes(it) + it->value_len;
     uint64_t bytes = p->key_bytes + p->value_bytes - had + op->key.len + op->value.len;
 
+    if (p->is_overdrawn) {
+        return 0;
+    }
     return (l->max_items != 0 && it == NULL && p->item_count >= l->max_items) ||
            (l->max_bytes != 0 && bytes > l->max_bytes && op->key.len + op->value.len > had);
 }
@@ -277,10 +286,7 @@ static uint32_t op_get(struct partition *p, const struct write_batch *wb, struct
                : WRITE_GOT;
 }
 
-/* Whether the disk has just refused an append of any partition. A put that tries it again takes the
- * deletes in the same write of the journal with it, so the whole server pauses, not each
- * partition. */
-static int disk_is_full(const struct partition *p)
+int disk_is_full(const struct partition *p)
 {
     uint64_t at_ns = p->conf.full_at_ns == NULL
                          ? 0
@@ -295,6 +301,9 @@ uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *
 {
     struct item *it = op_present(p, op, now_ms);
 
+    if (op->kind == WRITE_GET) {
+        get_count(p, it);
+    }
     if (!conditions_hold(op, it)) {
         return it == NULL && op->kind == WRITE_DELETE ? WRITE_NOT_FOUND : WRITE_PRECONDITION;
     }
@@ -323,12 +332,13 @@ uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *
 uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write_op *op,
                  uint32_t read)
 {
-    const struct item *it = seen(p, op, read, kvs_now_ms(p->host));
+    struct item *it = seen(p, op, read, kvs_now_ms(p->host));
 
     if (it == NULL && read == READ_COMMITTED &&
         partition_undecided(p, op->key, op->partition_key)) {
         return WRITE_UNDECIDED;
     }
+    get_count(p, it);
     return !conditions_hold(op, it) ? WRITE_PRECONDITION
            : it == NULL             ? WRITE_NOT_FOUND
                                     : op_get(p, wb, op, it);

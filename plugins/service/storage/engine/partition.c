@@ -78,6 +78,7 @@ int partition_new(const struct partition_conf *conf, struct partition **ret_p,
     p->durable_tail = &p->durable_waiters;
     p->lost_tail = &p->lost;
     STAILQ_INIT(&p->confirmations);
+    kvs_buf_init(&p->hand.name, p->host, &storage_other);
     p->role = conf->replicated ? PARTITION_IDLE : PARTITION_LEADER;
     kvs_buf_init(&p->scratch, p->host, &storage_other);
     kvs_buf_init(&p->build.name, p->host, &storage_other);
@@ -141,6 +142,7 @@ void partition_free(struct partition *p)
     kvs_buf_fini(&p->scratch);
     kvs_buf_fini(&p->build.name);
     kvs_buf_fini(&p->copy.name);
+    kvs_buf_fini(&p->hand.name);
     kvs_free(p->host, &storage_other, p, sizeof *p);
 }
 
@@ -215,6 +217,7 @@ void counters_add(struct partition *p, const struct item *it, int sign)
         return;
     }
     p->item_count += one;
+    p->live_bytes += one * item_size(it);
     p->key_bytes += one * item_key_bytes(it);
     p->value_bytes += one * it->value_len;
 }
@@ -333,13 +336,15 @@ int version_undecided(const struct partition *p, const struct item *newest, uint
 int partition_get(struct partition *p, struct kvs_slice key, struct kvs_slice partition_key,
                   uint32_t read, struct item_view *ret_item)
 {
-    const struct item *it;
+    struct item *it;
     char room[KVS_KEY_SIZE_MAX];
 
     p->reads++;
     partition_key = meant_partition_key(p, key, partition_key);
     it = version_visible(p, newest_version(p, key, partition_key), read);
-    if (it == NULL || gone_by(p, it)) {
+    it = it == NULL || gone_by(p, it) ? NULL : it;
+    get_count(p, it);
+    if (it == NULL) {
         return 0;
     }
     item_view_fill(p, it, ret_item, room);
@@ -381,114 +386,12 @@ void partition_item_indexes(struct partition *p, const struct item_view *item,
     }
 }
 
-/* ---- expiry ---------------------------------------------------------------------------------- */
-
-static int expiry_add_visit(void *arg, void *entry)
-{
-    struct partition *p = arg;
-    const struct item *it = entry;
-    void *old;
-
-    if ((it->flags & (ITEM_EXPIRES | ITEM_TOMBSTONE)) != ITEM_EXPIRES) {
-        return 0;
-    }
-    return p->conf.ordered->put(p->expiry, entry, &old);
-}
-
-static struct item *expiry_first(struct partition *p)
-{
-    struct kvs_index_cursor c;
-
-    if (p->expiry_dirty && p->conf.index->each(p->index, expiry_add_visit, p) == 0) {
-        p->expiry_dirty = 0; /* `each` has added the entries that were missing for lack of memory */
-    }
-    p->conf.ordered->seek(p->expiry, kvs_slice(NULL, 0), KVS_INDEX_GE, &c);
-    return c.entry;
-}
-
-/* The expired item with the earliest deadline, or NULL. */
-static const struct item *past_first(struct partition *p, uint64_t now_ms)
-{
-    const struct item *it = p->expiry == NULL || p->failed != 0 ? NULL : expiry_first(p);
-
-    return it == NULL || item_expires_at(it) > now_ms ? NULL : it;
-}
-
-/* Writes a delete record for an expired item. After KVS_ENOMEM, the item remains, but readers do
- * not see it, and the next call tries again. */
-static int expire(struct partition *p, struct batch *b, const struct item *it)
-{
-    struct record r = {.kind = RECORD_DELETE};
-    struct item_parts parts;
-    char room[KVS_KEY_SIZE_MAX];
-    struct item *tombstone;
-
-    KVS_ASSERT(p->host, p->role == PARTITION_LEADER && (it->flags & ITEM_EXPIRES) != 0); /* R16 */
-    item_parts(it, &parts, room);
-    r.key = parts.key;
-    r.partition_key = parts.partition_key;
-    if (record_reserve(&b->buf, &r) != 0) {
-        return KVS_ENOMEM;
-    }
-    parts = (struct item_parts){.key = r.key,
-                                .partition_key = r.partition_key,
-                                .tombstone = 1,
-                                .epoch = p->conf.leader_epoch,
-                                .offset = p->leo};
-    tombstone = item_make(p, &parts);
-    if (tombstone == NULL || version_apply(p, tombstone) != 0) {
-        if (tombstone != NULL) {
-            item_discard(p, tombstone);
-        }
-        return KVS_ENOMEM;
-    }
-    record_put(&b->buf, &r);
-    b->append.count++;
-    return 0;
-}
-
-uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
-{
-    uint32_t n = 0, forgotten = answers_trim(p, now_ms, max);
-
-    /* R16: only the leader removes expired items. Their delete records are in separate batches,
-     * whose flag tells clients that follow changes that the items have expired. */
-    while (n < max && !p->closing && p->role == PARTITION_LEADER && past_first(p, now_ms) != NULL) {
-        struct batch *b;
-
-        if (p->open != NULL && !p->open->expires) {
-            batch_seal(p);
-        }
-        b = batch_open(p, 0);
-        /* Look up the item only now: if the journal has refused the previous batch, the items in it
-         * were freed. */
-        const struct item *it = b == NULL ? NULL : past_first(p, now_ms);
-
-        if (it == NULL || expire(p, b, it) != 0) {
-            break;
-        }
-        b->expires = 1;
-        p->written++;
-        n++;
-    }
-    if (p->open != NULL && p->open->expires) {
-        batch_seal(p);
-    }
-    return n > forgotten ? n : forgotten;
-}
-
-uint64_t partition_next_expiry(struct partition *p)
-{
-    const struct item *it = p->expiry == NULL ? NULL : expiry_first(p);
-
-    return it == NULL ? 0 : item_expires_at(it);
-}
-
 /* ---- statistics ------------------------------------------------------------------------------ */
 
 void partition_limits_set(struct partition *p, const struct table_limits *limits)
 {
     p->conf.limits = *limits;
+    p->is_overdrawn = 0;
 }
 
 const char *partition_codec(const struct partition *p)
@@ -521,6 +424,10 @@ void partition_stats(const struct partition *p, struct partition_stats *ret)
     ret->remembered_bytes = p->answer_bytes + p->conf.index->memory(p->answers);
     ret->remembered_since_ms = p->answer_oldest == NULL ? UINT64_MAX : p->answer_oldest->time_ms;
     ret->reads = p->reads;
+    ret->hits = p->hits;
+    ret->misses = p->misses;
+    ret->evictions = p->evictions;
+    ret->leaving_bytes = p->item_bytes - p->live_bytes;
     ret->leo = p->leo;
     ret->hw = p->hw;
     ret->log_start = p->snapshot_offset;

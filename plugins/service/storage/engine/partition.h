@@ -60,6 +60,7 @@ struct table_limits {
     uint64_t max_value_bytes;
     uint64_t max_items; /* limit of one partition; 0: none */
     uint64_t max_bytes; /* limit for keys and values of one partition; 0: none */
+    uint32_t evicts;    /* items are removed to stay within these limits; see evict.c */
 };
 
 /* A link in a ring of watches (struct partition_watch), or the head of the ring. */
@@ -574,6 +575,11 @@ void partition_change_indexes(struct partition *p, const struct log_change *c,
 /* Writes delete records for at most `max` expired items, and removes at most `max` remembered
  * responses. Returns the larger of the two numbers; if that is `max`, there may be more. */
 uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max);
+/* Evicts about `max` items at most while the partition exceeds its limits. Returns their number. */
+uint32_t partition_evict(struct partition *p, uint32_t max);
+/* Gives a partition that evicts one more limit: its present size less `percent`. 0 keeps a limit
+ * that is already set, and a negative number lifts it. */
+void partition_shrink(struct partition *p, int percent);
 /* Removes at most `max` responses that were remembered before this time, although their window has
  * not ended. Returns their number. */
 uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max);
@@ -626,7 +632,9 @@ void partition_close(struct partition *p, void (*done)(void *arg), void *arg);
 
 struct partition_stats {
     uint64_t item_count, key_bytes, value_bytes, memory_bytes;
-    uint64_t reads; /* number of gets, and of walks started */
+    uint64_t reads;                   /* number of gets, and of walks started */
+    uint64_t hits, misses, evictions; /* since this process started; the first two count gets */
+    uint64_t leaving_bytes; /* the part of memory_bytes that is freed once the log is committed */
     uint64_t leo, hw, log_start;
     uint64_t tombstones, expiring, idempotency_keys;
     /* The part of memory_bytes that remembered responses use, and the time of the oldest one. */

@@ -6,6 +6,7 @@
  *   partition.c    life cycle, reads, statistics;  cursor.c  walks in order
  *   write.c        batches of operations;  operation.c  conditions, limits, new versions
  *   commit.c       batches on their way through the journal; commit and rollback
+ *   expire.c       removes expired items;  evict.c  and others, to make room
  *   confirm.c      strong reads without a lease
  *   seal.c         decides when the batches of replicated partitions are sealed
  *   secondary.c    secondary indexes;  build.c  building them;  pointer.c  JSON Pointer
@@ -157,7 +158,14 @@ struct partition {
     struct copy copy;
 
     uint32_t role, refuse_all;
-    uint64_t reads;
+    uint64_t reads, hits, misses, evictions;
+    /* Where eviction continues, in an ordered table and in an unordered one. */
+    struct {
+        struct kvs_buf name;
+        uint64_t scan;
+    } hand;
+    uint64_t ceiling;      /* of live_bytes; 0: none. See partition_shrink */
+    uint32_t is_overdrawn; /* this write may exceed the limits: eviction will catch up with it */
     uint64_t leo, hw, purged, durable;
     struct partition *purge_next; /* the next one in the list of its purger, if `purging` is set */
     uint64_t written;             /* work of the writes since the last purge */
@@ -211,6 +219,7 @@ struct partition {
 
     uint64_t item_count, key_bytes, value_bytes, tombstones;
     uint64_t item_bytes;                /* size of all versions, including those not purged yet */
+    uint64_t live_bytes;                /* size of the newest versions, without tombstones */
     uint64_t entry_bytes, answer_bytes; /* size of index entries and of remembered responses */
     uint64_t answer_count;
     uint64_t work;          /* work done so far, in the unit of write_batch.work */
@@ -260,6 +269,16 @@ static inline struct pending *pending_at(const struct partition *p, uint64_t off
     return &p->ring[offset & (p->ring_cap - 1)];
 }
 
+/* Counts a get that has found this item, or NULL. */
+static inline void get_count(struct partition *p, struct item *it)
+{
+    p->hits += it != NULL;
+    p->misses += it == NULL;
+    if (it != NULL && p->conf.limits.evicts) {
+        item_use(it);
+    }
+}
+
 static inline int item_pending(const struct partition *p, const struct item *it)
 {
     return it->offset >= p->hw && it->offset < p->leo;
@@ -279,9 +298,29 @@ static inline struct item *version_older(const struct partition *p, const struct
 int version_apply(struct partition *p, struct item *fresh);
 /* Makes room for n more pending records. */
 int ring_reserve(struct partition *p, uint64_t n);
+/* Leaves the operations after the first `count` to a later call. */
+void write_end_behind(struct write_batch *wb, uint32_t count);
+
+/* ---- expire.c -------------------------------------------------------------------------------- */
+
+/* The expired item with the earliest deadline, or NULL. */
+struct item *expired_first(struct partition *p, uint64_t now_ms);
+/* The batch for item_remove, or NULL if out of memory. It may seal another one, and that may free
+ * items that are not committed. removals_seal must be called before anything else is written. */
+struct batch *removals_open(struct partition *p);
+void removals_seal(struct partition *p);
+/* Writes a delete record that no client has asked for. Returns 0 or KVS_ENOMEM. */
+int item_remove(struct partition *p, struct batch *b, const struct item *it);
+
+/* ---- evict.c --------------------------------------------------------------------------------- */
+
+/* Evicts as many items as this write needs, or fewer if it will be refused anyway. May shorten
+ * it. */
+void room_make(struct partition *p, struct write_batch *wb);
 
 /* ---- operation.c ----------------------------------------------------------------------------- */
 
+#define NUMBER_LEN_MAX    20u  /* of the value that an add writes */
 #define RECORD_SIZE_EXTRA 128u /* maximum size of a record without its key, value and indexes */
 
 /* Executes an operation and returns its result (enum write_result). */
@@ -292,6 +331,12 @@ uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write
                  uint32_t read);
 /* The newest version. Operations are based on it, even if it is not committed yet. */
 struct item *op_present(struct partition *p, const struct write_op *op, uint64_t now_ms);
+/* Whether the conditions of the operation hold for this item, and its value is not too large. */
+int op_would_run(const struct partition *p, struct write_op *op, const struct item *it);
+/* Whether the disk has just refused an append of any partition. A put that tries it again takes the
+ * deletes in the same write of the journal with it, so the whole server pauses, not each
+ * partition. */
+int disk_is_full(const struct partition *p);
 int op_changed(uint32_t result); /* whether this result means that there is a new version */
 
 /* ---- snapshot.c ------------------------------------------------------------------------------ */

@@ -58,6 +58,7 @@ int version_apply(struct partition *p, struct item *fresh)
     previous = old;
     if (previous != NULL) {
         previous->flags |= ITEM_SUPERSEDED;
+        fresh->uses = (fresh->flags & ITEM_TOMBSTONE) != 0 ? 0 : previous->uses;
         if (p->expiry != NULL && in_expiry(previous) &&
             p->conf.ordered->get(p->expiry, item_expiry_key(previous)) == previous) {
             (void)p->conf.ordered->del(p->expiry, item_expiry_key(previous));
@@ -73,7 +74,7 @@ int version_apply(struct partition *p, struct item *fresh)
     return 0;
 }
 
-static void end_behind(struct write_batch *wb, uint32_t count)
+void write_end_behind(struct write_batch *wb, uint32_t count)
 {
     wb->more |= count < wb->count;
     wb->count = count;
@@ -92,7 +93,7 @@ static void take_some(struct write_batch *wb)
     do {
         work += 1 + wb->ops[n].index_count + wb->ops[n].value.len / WRITE_WORK_SIZE;
     } while (++n < wb->count && work < *wb->work);
-    end_behind(wb, n);
+    write_end_behind(wb, n);
 }
 
 static void spend(struct write_batch *wb, uint64_t work)
@@ -222,7 +223,7 @@ static int each_op(struct partition *p, struct batch *b, struct write_batch *wb,
             return KVS_ETOOBIG;
         }
         if (!wb->atomic && wb->work != NULL && p->work - begun >= *wb->work) {
-            end_behind(wb, i + 1);
+            write_end_behind(wb, i + 1);
         }
     }
     spend(wb, p->work - begun);
@@ -424,6 +425,9 @@ int partition_write(struct partition *p, struct write_batch *wb)
     bytes = bytes_needed(wb);
     if (bytes > KVS_BATCH_SIZE_MAX - KVS_BATCH_HEADER_SIZE) {
         return KVS_ETOOBIG;
+    }
+    if (p->conf.limits.evicts) {
+        room_make(p, wb);
     }
     b = skip_told(p) != 0 ? NULL : batch_open(p, bytes);
     rc = b == NULL ? KVS_ENOMEM : run_ops(p, b, wb);

@@ -24,6 +24,13 @@ static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
         "kvs_storage_idempotency_bytes", GAUGE, "bytes",
         "Memory used by responses that are remembered under an Idempotency-Key.",
         "At a quarter of memory_limit, they are forgotten before idempotency.window ends."),
+    [METRIC_EVICTABLE] = KVS_METRIC(
+        "kvs_storage_evictable_bytes", GAUGE, "bytes",
+        "Memory that tables with when_full=evict give up before writes are refused.", NULL),
+    [METRIC_EVICTIONS] = KVS_METRIC(
+        "kvs_storage_evictions_total", COUNTER, "",
+        "Items that this server has evicted to make room.",
+        "If too few reads find their item, raise max_bytes of the table or memory_limit."),
     [METRIC_NOT_INDEXED] = KVS_METRIC("kvs_storage_not_indexed_total", COUNTER, "",
                                       "Items written with keys that an index could not store.",
                                       "Queries of that index do not find them. The response to the "
@@ -75,11 +82,17 @@ void figures_show(struct storage *s, uint64_t memory)
     host->metric_set(host->ctx, s->metrics[METRIC_MEMORY], (int64_t)memory);
     host->metric_set(host->ctx, s->metrics[METRIC_MEMORY_LIMIT], (int64_t)s->conf->memory_limit);
     host->metric_set(host->ctx, s->metrics[METRIC_REMEMBERED], (int64_t)remembered);
+    host->metric_set(host->ctx, s->metrics[METRIC_EVICTABLE], (int64_t)memory_evictable(s));
     host->metric_set(host->ctx, s->metrics[METRIC_LAG], (int64_t)behind);
     host->metric_set(host->ctx, s->metrics[METRIC_FULL], (int64_t)full);
     host->metric_set(host->ctx, s->metrics[METRIC_CHANGES_WAITING],
                      atomic_load_explicit(&s->waiting[0], memory_order_relaxed) +
                          (int64_t)atomic_load_explicit(&s->waiting[1], memory_order_relaxed));
+}
+
+void figures_evicted(struct storage *s, uint64_t count)
+{
+    s->host->metric_add(s->host->ctx, s->metrics[METRIC_EVICTIONS], (int64_t)count);
 }
 
 void figures_not_indexed(struct storage *s)
@@ -195,12 +208,13 @@ json_t *figures(struct storage *s)
         ask_version(s);
     }
     return json_pack(
-        "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "version",
-        host->version, "configuration", s->configuration, "clock_ms", (json_int_t)kvs_now_ms(host),
-        "items", (json_int_t)items, "bytes", (json_int_t)bytes, "memory_bytes", (json_int_t)memory,
-        "memory_limit_bytes", (json_int_t)s->conf->memory_limit, "full_partitions",
-        (json_int_t)full, "behind", (json_int_t)behind, "reads_per_second",
-        (json_int_t)s->reads.per_second, "writes_per_second", (json_int_t)s->writes.per_second,
-        "read_p50_us", (json_int_t)s->reads.p50_us, "read_p99_us", (json_int_t)s->reads.p99_us,
-        "write_p50_us", (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us);
+        "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}",
+        "version", host->version, "configuration", s->configuration, "clock_ms",
+        (json_int_t)kvs_now_ms(host), "items", (json_int_t)items, "bytes", (json_int_t)bytes,
+        "memory_bytes", (json_int_t)memory, "memory_limit_bytes", (json_int_t)s->conf->memory_limit,
+        "evictable_bytes", (json_int_t)memory_evictable(s), "full_partitions", (json_int_t)full,
+        "behind", (json_int_t)behind, "reads_per_second", (json_int_t)s->reads.per_second,
+        "writes_per_second", (json_int_t)s->writes.per_second, "read_p50_us",
+        (json_int_t)s->reads.p50_us, "read_p99_us", (json_int_t)s->reads.p99_us, "write_p50_us",
+        (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us);
 }

@@ -4,12 +4,18 @@
  *
  * Remembered responses count against the limit, but deleting items does not free them. So they get
  * only a share of it. Beyond that, the oldest responses of the whole server are forgotten before
- * their window ends, and do not keep items from being written. */
+ * their window ends, and do not keep items from being written.
+ *
+ * Tables that evict give way to the others. Near the limit they stop growing, and shrink by what
+ * the server is above that mark, until they have only a small part of it left. Memory that waits
+ * for a commit counts as freed; otherwise a follower that stalls would empty them. */
 #include <inttypes.h>
 
 #include "node/node.h"
 
-#define REMEMBERED_PART 4u /* remembered responses may use a quarter of the limit */
+#define REMEMBERED_PART 4u  /* remembered responses may use a quarter of the limit */
+#define SPARE_PART      10u /* tables that evict leave a tenth of it free, for bursts */
+#define CACHE_PART      10u /* and keep a tenth for themselves */
 #define TELL_NS         UINT64_C(600000000000)
 
 static void tell_forgetting(struct storage *s, uint64_t age_ms)
@@ -35,11 +41,34 @@ static uint64_t forget_before(uint64_t since_ms, uint64_t now_ms, uint64_t bytes
     return since_ms + 1 + (uint64_t)((double)(now_ms - since_ms) * excess);
 }
 
+uint64_t memory_evictable(const struct storage *s)
+{
+    uint64_t cached = 0, kept = s->conf->memory_limit / CACHE_PART;
+
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        cached += atomic_load_explicit(&s->sums[i].cached, memory_order_relaxed);
+    }
+    return cached > kept ? cached - kept : 0;
+}
+
+/* See loop.shrink. staying: the memory in use, less what is about to be freed. */
+static int shrink_for(const struct storage *s, uint64_t staying)
+{
+    uint64_t limit = s->conf->memory_limit, mark = limit - limit / SPARE_PART;
+    uint64_t evictable = memory_evictable(s), percent;
+
+    if (limit == 0 || staying <= mark || evictable == 0) {
+        return SHRINK_NONE;
+    }
+    percent = (staying - mark) * 100 / (evictable + limit / CACHE_PART);
+    return percent < SHRINK_MAX ? (int)percent : SHRINK_MAX;
+}
+
 uint64_t memory_judge(struct loop *l, uint64_t now_ms)
 {
     struct storage *s = l->svc;
     uint64_t limit = s->conf->memory_limit, share = limit / REMEMBERED_PART;
-    uint64_t total = 0, remembered = 0, since_ms = now_ms, excess;
+    uint64_t total = 0, remembered = 0, leaving = 0, since_ms = now_ms, excess;
 
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
         uint64_t since =
@@ -47,6 +76,7 @@ uint64_t memory_judge(struct loop *l, uint64_t now_ms)
 
         total += atomic_load_explicit(&s->memory[i], memory_order_relaxed);
         remembered += atomic_load_explicit(&s->sums[i].remembered, memory_order_relaxed);
+        leaving += atomic_load_explicit(&s->sums[i].leaving, memory_order_relaxed);
         since_ms = since != 0 && since < since_ms ? since : since_ms;
     }
     excess = limit != 0 && remembered > share ? remembered - share : 0;
@@ -54,6 +84,7 @@ uint64_t memory_judge(struct loop *l, uint64_t now_ms)
     if (excess > 0 && since_ms < now_ms && l->index == 0) {
         tell_forgetting(s, now_ms - since_ms);
     }
+    l->shrink = shrink_for(s, total > leaving + excess ? total - leaving - excess : 0);
     atomic_store_explicit(&s->over_memory, limit != 0 && total > limit + excess,
                           memory_order_relaxed);
     return total;

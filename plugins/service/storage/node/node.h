@@ -100,8 +100,10 @@ void recover_begin(struct storage *s, struct map *m,
 /* ---- memory.c -------------------------------------------------------------------------------- */
 
 /* Called by the upkeep of each loop, after it has published its sums. Decides whether puts are
- * refused, and sets l->forget_ms. Returns the memory that all loops use. */
+ * refused, and sets l->forget_ms and l->shrink. Returns the memory that all loops use. */
 uint64_t memory_judge(struct loop *l, uint64_t now_ms);
+/* The memory that tables which evict would give up before puts are refused. */
+uint64_t memory_evictable(const struct storage *s);
 
 /* ---- figures.c ------------------------------------------------------------------------------- */
 
@@ -111,6 +113,7 @@ json_t *figures(struct storage *s);
 void figures_begin(struct storage *s);
 void figures_show(struct storage *s, uint64_t memory);
 /* Counts an item for which an index could not store every key. */
+void figures_evicted(struct storage *s, uint64_t count);
 void figures_not_indexed(struct storage *s);
 /* Counts changes that were sent to clients. oldest_ms: when the first of them was written; 0 if
  * unknown. */

@@ -60,6 +60,7 @@ struct fetch {
     char id[NODE_ID_SIZE];
     uint64_t node_epoch;
     uint32_t max_bytes, wait_ms, count;
+    int shrink;                 /* of the follower; see loop.shrink */
     uint32_t share_bytes;       /* part of max_bytes for each loop */
     uint32_t phase, woken;      /* used by the request's loop */
     struct fetch_position *at;  /* [count], grouped by loop */
@@ -230,6 +231,10 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
     e.status = diverges(part->partition, at, &e) ? FETCH_DIVERGING : FETCH_OK;
     if (e.status == FETCH_OK) {
         lead_fetched(part, sh->fetch->id, sh->fetch->node_epoch, at->offset);
+    }
+    if (e.status == FETCH_OK && sh->fetch->shrink != SHRINK_NONE) {
+        /* A request that has waited tells how things were before the last evictions. */
+        lead_asked_to_shrink(part, at->offset, sh->final ? 0 : sh->fetch->shrink);
     }
     e.hw = partition_hw(part->partition);
     e.leo = partition_leo(part->partition);
@@ -582,6 +587,7 @@ static int read_head(const struct storage *s, struct kvs_slice b, struct fetch *
     }
     cluster_len = (uint8_t)b.ptr[1];
     id_len = (uint8_t)b.ptr[2];
+    f->shrink = (uint8_t)b.ptr[3] - 1;
     f->count = kvs_get_u32(b.ptr + 4);
     f->node_epoch = kvs_get_u64(b.ptr + 8);
     f->max_bytes = kvs_get_u32(b.ptr + 16);

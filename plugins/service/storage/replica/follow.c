@@ -147,7 +147,8 @@ static void put_head(struct fetcher *f)
 {
     const struct storage *s = f->svc;
     size_t cluster_len = strlen(s->cluster_id), id_len = strlen(s->host->node_id);
-    char head[FETCH_HEAD_SIZE] = {FETCH_VERSION, (char)cluster_len, (char)id_len};
+    char head[FETCH_HEAD_SIZE] = {FETCH_VERSION, (char)cluster_len, (char)id_len,
+                                  (char)(1 + s->loops[f->loop].shrink)};
 
     kvs_put_u64(head + 8, s->loops[f->loop].node_epoch);
     kvs_put_u32(head + 16, FETCH_BYTES);

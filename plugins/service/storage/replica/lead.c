@@ -18,6 +18,7 @@
 
 #define ALTER_RETRY_NS 500000000u
 #define REFUSED_NS     10000000000u
+#define SHRINK_NS      1000000000u   /* how long a follower's lack of memory is remembered */
 #define HOLD_NS        300000000000u /* how long the journal is kept for a silent follower */
 /* A silent follower counts as late only after this many calls of lead_upkeep. If this loop was
  * paused, it might not have read the requests of the follower yet. */
@@ -356,6 +357,30 @@ void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64
     if (r->in_isr || r->adding) {
         lead_advance(part);
     }
+}
+
+/* A follower that is catching up has not seen the evictions that were already made for it. */
+void lead_asked_to_shrink(struct part *part, uint64_t offset, int percent)
+{
+    struct leader *lead = part->lead;
+
+    lead->shrink_ns = kvs_mono_ns(part->svc->host);
+    if (offset >= partition_hw(part->partition) && percent > lead->shrink) {
+        lead->shrink = percent < SHRINK_MAX ? percent : SHRINK_MAX;
+    }
+}
+
+int lead_shrink(struct part *part, int own, uint64_t now_ns)
+{
+    struct leader *lead = part->lead;
+    int asked;
+
+    if (lead == NULL || lead->shrink_ns == 0 || now_ns - lead->shrink_ns > SHRINK_NS) {
+        return own;
+    }
+    asked = lead->shrink;
+    lead->shrink = 0;
+    return asked > own ? asked : own;
 }
 
 void lead_hold(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset)

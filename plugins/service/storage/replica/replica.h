@@ -38,6 +38,8 @@ struct leader {
     uint32_t altering;     /* a change of the ISR is in progress */
     uint32_t giving_up;    /* the change was refused and is being withdrawn (R5) */
     uint64_t altered_ns;
+    int shrink; /* the most that followers have asked for since the last upkeep; see loop.shrink */
+    uint64_t shrink_ns; /* when one last asked; 0: never */
 };
 
 /* What a replica does. Maps decide it, and only role_enter in roles.c changes it. Every role can
@@ -94,6 +96,7 @@ struct part {
     struct kvs_timer *rebuild_timer;
     uint32_t rebuild_unreachable; /* failed calls to the leader */
     uint64_t held;                /* the journal is kept from this offset on, for followers */
+    uint64_t evictions;           /* of `partition`, as far as the metric has counted them */
     struct part *next_dirty;
     /* For adding and removing replicas (leave.c). waits: it gets no role until the former replica
      * with the same stream is removed; forgetting: its stream is being deleted. */
@@ -175,6 +178,11 @@ void lead_advance(struct part *part);
 /* Called when a follower has fetched. This proves that it has everything below `offset` (R3,
  * R4). */
 void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset);
+/* Called when a follower that has the records below `offset` is short of memory; see
+ * loop.shrink. */
+void lead_asked_to_shrink(struct part *part, uint64_t offset, int percent);
+/* By how much the partition has to shrink: for this server (`own`), or for a follower. */
+int lead_shrink(struct part *part, int own, uint64_t now_ns);
 /* R3: proposes to remove replicas that have fallen behind from the ISR. */
 void lead_upkeep(struct part *part, uint64_t now_ns);
 /* Keeps the journal for a replica that is being rebuilt and will follow from `offset`. UINT64_MAX

@@ -93,7 +93,8 @@ struct item *item_new(const struct kvs_host *host, struct slabs *slabs,
     it->epoch = parts->epoch;
     it->value_len = (uint32_t)parts->value.len;
     it->name_len = (uint16_t)name.len;
-    it->partition_key_len = alone ? 0 : (uint16_t)parts->partition_key.len;
+    it->partition_key_len = alone ? 0 : parts->partition_key.len & 0x1fffu;
+    it->uses = it->is_spared = 0;
     it->type = type < 0 ? 0 : (uint8_t)type;
     it->flags = (uint8_t)(packed | (parts->tombstone ? ITEM_TOMBSTONE : 0));
     if (parts->expires_at_ms != 0) {

@@ -10,7 +10,7 @@
  *   [type]        u8 length and content type, if it is not interned
  *   value
  *
- * Apart from its flags, a version never changes. */
+ * Apart from its flags and the members for eviction, a version never changes. */
 #ifndef STORAGE_ITEM_H
 #define STORAGE_ITEM_H
 
@@ -34,8 +34,9 @@ struct item {
     uint32_t epoch;
     uint32_t value_len;
     uint16_t name_len;
-    uint16_t partition_key_len; /* 0: the partition key equals the key */
-    uint8_t type;               /* number of the interned content type */
+    uint16_t partition_key_len : 13;  /* 0: the partition key equals the key */
+    uint16_t uses : 2, is_spared : 1; /* see evict.c */
+    uint8_t type;                     /* number of the interned content type */
     uint8_t flags;
     char data[];
     /* An alignment of 8 would cost two more bytes on average. */
@@ -73,6 +74,14 @@ static inline struct kvs_slice item_expiry_key(const struct item *it)
 static inline uint64_t item_key_bytes(const struct item *it)
 {
     return (uint64_t)it->name_len - it->partition_key_len - 2;
+}
+
+/* Counts a read, for evict.c. */
+static inline void item_use(struct item *it)
+{
+    if (it->uses < 3) {
+        it->uses++;
+    }
 }
 
 uint64_t item_expires_at(const struct item *it); /* 0: never */

@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Removes items whose deadline has passed; see partition_private.h.
+ *
+ * R16: only the leader does so, with delete records. They are in batches of their own, whose flag
+ * tells clients that follow changes that nobody has asked for these deletes. */
+#include "partition_private.h"
+
+static int expiry_add_visit(void *arg, void *entry)
+{
+    struct partition *p = arg;
+    const struct item *it = entry;
+    void *old;
+
+    if ((it->flags & (ITEM_EXPIRES | ITEM_TOMBSTONE)) != ITEM_EXPIRES) {
+        return 0;
+    }
+    return p->conf.ordered->put(p->expiry, entry, &old);
+}
+
+static struct item *expiry_first(struct partition *p)
+{
+    struct kvs_index_cursor c;
+
+    if (p->expiry_dirty && p->conf.index->each(p->index, expiry_add_visit, p) == 0) {
+        p->expiry_dirty = 0; /* `each` has added the entries that were missing for lack of memory */
+    }
+    p->conf.ordered->seek(p->expiry, kvs_slice(NULL, 0), KVS_INDEX_GE, &c);
+    return c.entry;
+}
+
+struct item *expired_first(struct partition *p, uint64_t now_ms)
+{
+    struct item *it = p->expiry == NULL || p->failed != 0 ? NULL : expiry_first(p);
+
+    return it == NULL || item_expires_at(it) > now_ms ? NULL : it;
+}
+
+struct batch *removals_open(struct partition *p)
+{
+    if (p->open != NULL && !p->open->expires) {
+        batch_seal(p);
+    }
+    return skip_told(p) != 0 ? NULL : batch_open(p, 0);
+}
+
+void removals_seal(struct partition *p)
+{
+    if (p->open != NULL && p->open->expires) {
+        batch_seal(p);
+    }
+}
+
+int item_remove(struct partition *p, struct batch *b, const struct item *it)
+{
+    struct record r = {.kind = RECORD_DELETE};
+    struct item_parts parts;
+    char room[KVS_KEY_SIZE_MAX];
+    struct item *tombstone;
+
+    KVS_ASSERT(p->host, p->role == PARTITION_LEADER); /* R16 */
+    item_parts(it, &parts, room);
+    r.key = parts.key;
+    r.partition_key = parts.partition_key;
+    if (record_reserve(&b->buf, &r) != 0) {
+        return KVS_ENOMEM;
+    }
+    parts = (struct item_parts){.key = r.key,
+                                .partition_key = r.partition_key,
+                                .tombstone = 1,
+                                .epoch = p->conf.leader_epoch,
+                                .offset = p->leo};
+    tombstone = item_make(p, &parts);
+    if (tombstone == NULL || version_apply(p, tombstone) != 0) {
+        if (tombstone != NULL) {
+            item_discard(p, tombstone);
+        }
+        return KVS_ENOMEM;
+    }
+    record_put(&b->buf, &r);
+    b->append.count++;
+    b->expires = 1;
+    p->written++;
+    return 0;
+}
+
+uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
+{
+    uint32_t n = 0, forgotten = answers_trim(p, now_ms, max);
+
+    while (n < max && !p->closing && p->role == PARTITION_LEADER &&
+           expired_first(p, now_ms) != NULL) {
+        struct batch *b = removals_open(p);
+        /* Look up the item only now: if the journal has refused the previous batch, the items in it
+         * were freed. */
+        const struct item *it = b == NULL ? NULL : expired_first(p, now_ms);
+
+        if (it == NULL || item_remove(p, b, it) != 0) {
+            break; /* readers do not see the item, and the next call tries again */
+        }
+        n++;
+    }
+    removals_seal(p);
+    return n > forgotten ? n : forgotten;
+}
+
+uint64_t partition_next_expiry(struct partition *p)
+{
+    const struct item *it = p->expiry == NULL ? NULL : expiry_first(p);
+
+    return it == NULL ? 0 : item_expires_at(it);
+}
