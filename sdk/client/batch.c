@@ -9,9 +9,7 @@
  *
  * The call has one idempotency key, from which the keys of its requests are derived. If the caller
  * repeats the same operations with the same key, the requests must be the same as before, with or
- * without a map. So the key decides about the parts: only keys that end with SPLIT_MARK, which this
- * file makes, allow more than one. */
-#include <inttypes.h>
+ * without a map; see "Repeating a batch" in protocol.md. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -19,8 +17,18 @@
 
 #define REQUEST_BYTES_MAX (KVS_BATCH_BODY_SIZE_MAX - 4096u)
 #define KEY_SIZE_MAX      96u /* a suffix is added; the result has at most 128 bytes */
-#define SPLIT_MARK        ".split"
 #define END               UINT32_MAX
+
+enum form { FORM_WHOLE, FORM_SPLIT };
+
+/* How the form of a batch is recorded: at the end of a key that this file makes, or else as the
+ * condition of a delete, with a version that no item has. */
+static const struct {
+    const char *mark, *version;
+} FORMS[] = {
+    [FORM_WHOLE] = {".whole", "4294967295-0"},
+    [FORM_SPLIT] = {".split", "4294967295-1"},
+};
 
 struct line {
     size_t at, len;             /* where the line is in `text` */
@@ -48,6 +56,7 @@ struct batch {
     struct kvs_buf text;
     struct line *lines; /* [count] */
     uint32_t count, flags, acks, left, single;
+    enum form form;
     struct kvs_slice kept_indexes; /* see single_start; valid until the lines are written */
     struct part *parts;
     const struct kvs_result **results; /* [count], in the arena of the record */
@@ -68,79 +77,6 @@ static void batch_drop(struct call *call)
         free(b);
         call->data = NULL;
     }
-}
-
-/* ---- lines ----------------------------------------------------------------------------------- */
-
-static void put_text(struct kvs_buf *b, const char *name, const char *value)
-{
-    if (value != NULL) {
-        kvs_buf_printf(b, ",\"%s\":", name);
-        kvs_json_str(b, kvs_slice_str(value));
-    }
-}
-
-static void put_indexes(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept)
-{
-    const char *const *index = op->index;
-    const char *comma = "";
-
-    if (kept.len == 0 && (index == NULL || index[0] == NULL)) {
-        return;
-    }
-    /* With a version, servers skip the entries that they compute from the value. */
-    put_text(b, "version", kept.len == 0 ? NULL : op->if_version);
-    kvs_buf_append_str(b, ",\"indexes\":{");
-    if (kept.len > 0) {
-        kvs_buf_append(b, kept.ptr, kept.len);
-        comma = ",";
-    }
-    for (; index != NULL && index[0] != NULL && index[1] != NULL; index += 2) {
-        kvs_buf_append_str(b, comma);
-        kvs_json_str(b, kvs_slice_str(index[0]));
-        kvs_buf_append_str(b, ":");
-        kvs_json_bytes(b, kvs_slice_str(index[1]));
-        comma = ",";
-    }
-    kvs_buf_append_str(b, "}");
-}
-
-static void put_line(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes,
-                     struct line *l)
-{
-    static const char *const NAMES[] = {"", "get", "put", "delete", "touch", "add"};
-    struct kvs_slice place = op->partition_key.ptr != NULL ? op->partition_key : op->key;
-    char ttl[32];
-
-    l->place = b->len;
-    l->place_len = place.len;
-    kvs_buf_append(b, place.ptr, place.len);
-    l->at = b->len;
-    kvs_buf_printf(b, "{\"op\":\"%s\",", NAMES[op->kind]);
-    kvs_json_bytes_member(b, "key", op->key);
-    if (op->partition_key.ptr != NULL) {
-        kvs_buf_append_str(b, ",");
-        kvs_json_bytes_member(b, "partition_key", op->partition_key);
-    }
-    if (op->kind == KVS_OP_PUT) {
-        kvs_buf_append_str(b, ",");
-        kvs_json_bytes_member(b, "value", op->value);
-        put_text(b, "content_type",
-                 op->content_type == NULL ? "application/octet-stream" : op->content_type);
-        put_indexes(b, op, kept_indexes);
-        kvs_buf_append_str(b, (op->flags & KVS_OP_IF_ABSENT) != 0 ? ",\"if_absent\":true" : "");
-    }
-    if (op->kind == KVS_OP_ADD && op->by != 0) {
-        kvs_buf_printf(b, ",\"by\":%" PRId64, op->by);
-    }
-    if (op->kind == KVS_OP_PUT && op->expires_at_ms != 0) {
-        kvs_buf_printf(b, ",\"expires_at\":%" PRIu64, op->expires_at_ms);
-    } else if (op->kind != KVS_OP_GET && op->kind != KVS_OP_DELETE) {
-        put_text(b, "ttl", ttl_text(op->ttl_ms, ttl));
-    }
-    put_text(b, "if_version", op->if_version);
-    kvs_buf_append_str(b, "}\n");
-    l->len = b->len - l->at;
 }
 
 /* ---- the end --------------------------------------------------------------------------------- */
@@ -259,22 +195,23 @@ static void complete(struct kvs_result *r, const struct kvs_result *whole, int i
     r->tries = whole->tries;
 }
 
-/* Sets the results of the lines that were not sent because an earlier request has failed. If the
- * user has given an idempotency key, this batch may be a repetition, and the lines may have been
- * applied the first time. */
-static void drop_rest(struct part *p)
-{
 #define NOT_SENT(its_fate)                                                                         \
     {                                                                                              \
         .code = KVS_ECANCELED, .fate = (its_fate), .problem = "not_sent",                          \
         .detail = "not sent, because the operations before it failed", .request_id = "",           \
         .endpoint = "", .idempotency_key = "",                                                     \
     }
-    static const struct kvs_result RESULTS[] = {NOT_SENT(KVS_FATE_NOT_APPLIED),
-                                                NOT_SENT(KVS_FATE_UNKNOWN)};
 
+/* By whether the user has given an idempotency key. If so, this batch may be a repetition, and the
+ * lines may have been applied the first time. */
+static const struct kvs_result NOT_SENT_RESULTS[] = {NOT_SENT(KVS_FATE_NOT_APPLIED),
+                                                     NOT_SENT(KVS_FATE_UNKNOWN)};
+
+/* Sets the results of the lines that were not sent because an earlier request has failed. */
+static void drop_rest(struct part *p)
+{
     for (; p->first != END; p->first = p->batch->lines[p->first].next) {
-        p->batch->results[p->first] = &RESULTS[p->batch->call->has_key != 0];
+        p->batch->results[p->first] = &NOT_SENT_RESULTS[p->batch->call->has_key != 0];
     }
 }
 
@@ -375,17 +312,28 @@ static void make_path(struct call *call, const struct batch *b)
     kvs_buf_fini(&path);
 }
 
+/* Makes a call for one request of the batch. Returns NULL if that is not possible. */
+static struct call *inner_call(const struct batch *b, kvs_done_fn done, void *arg)
+{
+    uint64_t now = wire_now_ms(), deadline = b->call->retry.deadline_ms;
+    int rc;
+    struct call *call =
+        call_new_inner(b->call->client, now < deadline ? deadline - now : 1, done, arg, &rc);
+
+    if (call != NULL) {
+        call->is_shielded = b->call->is_shielded;
+        call->try_timeout_ms = b->call->try_timeout_ms;
+    }
+    return call;
+}
+
 static void send_more(struct part *p)
 {
     struct batch *b = p->batch;
-    struct kvs_client *c = b->call->client;
-    uint64_t now = wire_now_ms(), deadline = b->call->retry.deadline_ms;
     const struct line *l = &b->lines[p->first];
-    struct call *call;
+    struct call *call = inner_call(b, part_done, p);
     char key[128];
-    int rc;
 
-    call = call_new_inner(c, now < deadline ? deadline - now : 1, part_done, p, &rc);
     if (call == NULL) {
         drop_rest(p);
         if (--b->left == 0) {
@@ -395,10 +343,8 @@ static void send_more(struct part *p)
     }
     p->results = NULL;
     call->flags = CALL_ITEMS;
-    call->is_shielded = b->call->is_shielded;
     call->retry.write = 1;
     call->retry.doubt = b->call->has_key != 0; /* the user may be repeating an earlier batch */
-    call->try_timeout_ms = b->call->try_timeout_ms;
     call->verb = "POST";
     call->table = record_text(call->record, kvs_slice_str(b->call->table));
     call->partition_key = kvs_slice(b->text.ptr + l->place, l->place_len);
@@ -420,40 +366,49 @@ static void send_more(struct part *p)
 
 /* ---- parts ----------------------------------------------------------------------------------- */
 
-/* Whether the batch is divided by partition. If this call has made the key, records that in it. */
-static int decide_split(struct batch *b, int can_split)
+/* Ends a batch of which nothing was sent. */
+static void fail_all(struct batch *b, const struct kvs_result *why)
 {
-    struct record *rec = b->call->record;
-    size_t len = strlen(b->key), mark_len = strlen(SPLIT_MARK);
+    struct kvs_result *r = kvs_arena_alloc(&b->call->record->arena, sizeof *r);
 
-    if (b->single || (b->flags & KVS_BATCH_ALL_OR_NONE) != 0) {
-        return 0;
+    if (r == NULL) {
+        b->call->record->r.fate = KVS_FATE_UNKNOWN;
+        record_fail(b->call->record, KVS_ENOMEM, "this program is out of memory");
+        call_finish(b->call);
+        return;
     }
-    if (b->call->has_key) {
-        return len > mark_len && strcmp(b->key + len - mark_len, SPLIT_MARK) == 0;
+    *r = *why;
+    r->idempotency_key = b->call->record->r.idempotency_key;
+    for (uint32_t i = 0; i < b->count; i++) {
+        b->results[i] = b->lines[i].is_wrong ? b->results[i] : r;
     }
-    if (can_split) {
-        (void)snprintf(b->key + len, sizeof b->key - len, SPLIT_MARK);
-        rec->r.idempotency_key = record_text(rec, kvs_slice_str(b->key));
-    }
-    return can_split;
+    batch_done(b);
 }
 
-/* Divides the lines into parts, one for each partition. Otherwise there is a single part, which may
+static int can_split(const struct call *call)
+{
+    const struct table *t = map_table(&call->client->map, call->table);
+
+    return t != NULL && t->known;
+}
+
+/* Divides the lines into parts, one for each partition. A whole batch is a single part, which may
  * go to any server; that server distributes the operations. */
 static void split(struct call *call)
 {
     struct batch *b = call->data;
     const struct table *t = map_table(&call->client->map, call->table);
-    int can_split = t != NULL && t->known, whole = !decide_split(b, can_split);
+    int whole = b->form == FORM_WHOLE;
     uint32_t part_count;
 
-    if (!whole && !can_split) {
-        call->record->r.fate = KVS_FATE_UNKNOWN;
-        call->record->r.problem = "not_sent";
+    if (!whole && !can_split(call)) {
+        struct kvs_result *r = &call->record->r;
+
+        r->fate = KVS_FATE_UNKNOWN;
+        r->problem = "not_sent";
         record_fail(call->record, KVS_ETIMEDOUT, "repeating this batch needs a map with its table");
         follow_want(call->client);
-        call_finish(call);
+        fail_all(b, r);
         return;
     }
     part_count = whole ? 1 : t->partition_count;
@@ -490,6 +445,68 @@ static void split(struct call *call)
     }
 }
 
+static void form_recorded(void *arg, struct kvs_result *take_result)
+{
+    struct batch *b = arg;
+    struct record *rec = (struct record *)(void *)take_result;
+
+    rec->next = b->call->record->parts;
+    b->call->record->parts = rec;
+    if (take_result->status == 422) { /* an earlier call has taken the other form */
+        b->form = b->form == FORM_WHOLE ? FORM_SPLIT : FORM_WHOLE;
+    } else if (take_result->status != 412 && strcmp(take_result->problem, "not_found") != 0) {
+        fail_all(b, take_result);
+        return;
+    }
+    split(b->call);
+}
+
+/* Has the cluster remember the form of a batch whose key the user has given. */
+static void record_form(struct batch *b)
+{
+    char name[KEY_SIZE_MAX + sizeof ".how"];
+    struct kvs_op op = {.kind = KVS_OP_DELETE,
+                        .acks = b->acks,
+                        .if_version = FORMS[b->form].version,
+                        .idempotency_key = name};
+    struct call *call = inner_call(b, form_recorded, b);
+
+    if (call == NULL) {
+        fail_all(b, &NOT_SENT_RESULTS[1]);
+        return;
+    }
+    (void)snprintf(name, sizeof name, "%s.how", b->key);
+    op.key = kvs_slice_str(name);
+    item_start(call, b->call->table, &op);
+}
+
+static int has_mark(const char *key, enum form form)
+{
+    size_t len = strlen(key), mark_len = strlen(FORMS[form].mark);
+
+    return len > mark_len && strcmp(key + len - mark_len, FORMS[form].mark) == 0;
+}
+
+static void choose_form(struct call *call)
+{
+    struct batch *b = call->data;
+    size_t len = strlen(b->key);
+
+    b->form = can_split(call) ? FORM_SPLIT : FORM_WHOLE;
+    if (b->single || (b->flags & KVS_BATCH_ALL_OR_NONE) != 0 || has_mark(b->key, FORM_WHOLE)) {
+        b->form = FORM_WHOLE;
+    } else if (has_mark(b->key, FORM_SPLIT)) {
+        b->form = FORM_SPLIT;
+    } else if (!call->has_key) {
+        (void)snprintf(b->key + len, sizeof b->key - len, "%s", FORMS[b->form].mark);
+        call->record->r.idempotency_key = record_text(call->record, kvs_slice_str(b->key));
+    } else if (call->retry.write) {
+        record_form(b);
+        return;
+    }
+    split(call);
+}
+
 /* ---- the call -------------------------------------------------------------------------------- */
 
 /* Sets the result of an operation that op_check has refused. */
@@ -510,6 +527,18 @@ static int refuse_one(struct batch *b, uint32_t i)
     return 0;
 }
 
+static void put_line(struct batch *b, const struct kvs_op *op, struct line *l)
+{
+    struct kvs_slice place = op->partition_key.ptr != NULL ? op->partition_key : op->key;
+
+    l->place = b->text.len;
+    l->place_len = place.len;
+    kvs_buf_append(&b->text, place.ptr, place.len);
+    l->at = b->text.len;
+    line_write(&b->text, op, b->kept_indexes);
+    l->len = b->text.len - l->at;
+}
+
 static int write_down(struct batch *b, const char *table, const struct kvs_op *ops)
 {
     struct record *rec = b->call->record;
@@ -520,7 +549,7 @@ static int write_down(struct batch *b, const char *table, const struct kvs_op *o
         b->lines[i] = (struct line){.next = END, .is_read = ops[i].kind == KVS_OP_GET};
         b->call->retry.write |= !b->lines[i].is_read;
         if (rc == 0) {
-            put_line(&b->text, &ops[i], b->kept_indexes, &b->lines[i]);
+            put_line(b, &ops[i], &b->lines[i]);
         } else if ((b->flags & KVS_BATCH_ALL_OR_NONE) != 0) {
             const char *detail = rec->r.detail;
 
@@ -581,7 +610,7 @@ static int start(struct kvs_client *c, const char *table, const struct kvs_op *o
     b->kept_indexes = b->single ? *kept_indexes : kvs_slice(NULL, 0);
     b->call->flags = CALL_ITEMS;
     b->call->data = b;
-    b->call->go = split;
+    b->call->go = choose_form;
     b->call->drop = batch_drop;
     rc = fill_in(b, table, ops, count);
     b->call->retry.doubt = rc == 0 && b->call->has_key && b->call->retry.write;

@@ -11,7 +11,7 @@
  *   wire.c queue.c                  one attempt: libcurl with an epoll descriptor
  *   mux.c message.c                 requests for items that share a connection to a server
  *   plain.c                         requests for items over plain HTTP, without libcurl
- *   reply.c                         reads responses into the call
+ *   line.c reply.c                  write an operation of a batch; read responses into the call
  *   retry.c map.c answer.c record.c decisions, map, responses, memory; no sockets, no clock
  *
  * Words:
@@ -437,7 +437,7 @@ void process_check_interrupt(struct kvs_client *c);
 /* Renews the locks that are due, and determines when the next one is due. */
 void leases_turn(struct kvs_client *c, uint64_t now_ms);
 
-/* ---- items.c, batch.c ------------------------------------------------------------------------ */
+/* ---- items.c, batch.c, line.c ---------------------------------------------------------------- */
 
 #define OP_ENVELOPE (1u << 31) /* flag of a get: read the item with its index entries */
 
@@ -451,8 +451,12 @@ const char *read_name(uint32_t read);
 const char *ttl_text(uint64_t ttl_ms, char buf[32]);
 /* Checks an operation. Returns 0, or a code and stores the reason in rec. */
 int op_check(struct record *rec, const char *table, const struct kvs_op *op);
+/* Starts a new call as a get, put or delete. */
+void item_start(struct call *call, const char *table, const struct kvs_op *op);
 /* Sets path and headers of a request for an item, which only HTTP/1.1 needs. */
 void item_over_http(struct call *call);
+/* Appends an operation as a line of a batch. kept_indexes: see single_start. */
+void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes);
 /* Sets the idempotency key of a call, or creates one. */
 void call_key(struct call *call, const char *idempotency_key);
 /* Runs an operation that the API has only in batches, such as touch. Sends a batch with this single

@@ -300,6 +300,17 @@ static void make_request(struct call *call, const char *table, const struct kvs_
     }
 }
 
+void item_start(struct call *call, const char *table, const struct kvs_op *op)
+{
+    int rc = op_check(call->record, table, op);
+
+    call->retry.write = op->kind != KVS_OP_GET;
+    if (rc == 0) {
+        make_request(call, table, op);
+    }
+    call_start(call, rc);
+}
+
 int kvs_item_start(struct kvs_client *c, const char *table, const struct kvs_op *op,
                    kvs_done_fn done, void *arg)
 {
@@ -313,12 +324,7 @@ int kvs_item_start(struct kvs_client *c, const char *table, const struct kvs_op 
     if (call == NULL) {
         return rc;
     }
-    call->retry.write = op->kind != KVS_OP_GET;
-    rc = op_check(call->record, table, op);
-    if (rc == 0) {
-        make_request(call, table, op);
-    }
-    call_start(call, rc);
+    item_start(call, table, op);
     return 0;
 }
 

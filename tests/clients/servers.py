@@ -48,7 +48,8 @@ class Servers:
     def __init__(self, situation: Json, answers: Json) -> None:
         self.situation = situation
         self.answers = answers
-        self.requests: list[Request] = []  # except those for the map
+        self.requests: list[Request] = []  # except those for the map and for forms
+        self.forms: dict[str, str] = {}  # of batches, by idempotency key
         self.has_map = not situation.get("map_later")
         self.listeners: dict[str, asyncio.Server] = {}
         self.ports: dict[str, int] = {}
@@ -141,6 +142,8 @@ class Servers:
         if path.startswith("/v1/metadata"):
             return await self.send(await self.map_answer(name, path), writer)
         request = Request(name, connection, first, headers)
+        if (request.key or "").endswith(".how") and "serve_form" not in self.situation:
+            return await self.send(self.record_form(request), writer)
         self.requests.append(request)
         what = self.choose(request)
         if not what.get("deaf"):
@@ -152,6 +155,12 @@ class Servers:
         if what.get("per_line"):
             what = {"body": what["per_line"] * request.body.count("\n")}
         return await self.send(what, writer)
+
+    def record_form(self, request: Request) -> Json:
+        """Remembers the condition of the first request with each key."""
+        form = request.headers["if-match"]
+        is_same = self.forms.setdefault(request.key or "", form) == form
+        return self.answers["changed" if is_same else "reused"]
 
     def choose(self, request: Request) -> Json:
         """Returns the next response from the list for this server, verb, or all."""

@@ -96,7 +96,7 @@ async def play(situation: Json, answers: Json, ask: Ask) -> list[str]:
     got = await ask(client | {"calls": with_text(situation["calls"], "$large", LARGE)})
     first = len(servers.requests)
     if "then" in situation:
-        servers.has_map = True
+        servers.has_map = not situation.get("map_lost")
         key = got[-1].get("key") if isinstance(got[-1], dict) else None
         calls = with_text(situation["then"], "$key", key or "")
         got += await ask(client | {"calls": calls})

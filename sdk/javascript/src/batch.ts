@@ -5,7 +5,13 @@
 // succeeded.
 
 import { BatchRequest } from './batch-request.js';
-import { BatchFailed, InvalidRequest, KvsError } from './errors.js';
+import {
+  BatchFailed,
+  InvalidRequest,
+  KvsError,
+  OutcomeUnknown,
+} from './errors.js';
+import type { TableLayout } from './map.js';
 import { Operation, type Kind } from './operation.js';
 import type {
   CallOptions,
@@ -27,6 +33,9 @@ import {
 const OPERATIONS_MAX = 10_000;
 /** Up to 3 bytes each; servers accept 16 MiB. */
 const CHARACTERS_MAX = 5 << 20;
+/** Versions that no item has. They record the form of a batch. */
+const DIVIDED = '4294967295-1';
+const WHOLE = '4294967295-0';
 const OPTION_NAMES = [
   'ttl',
   'ifAbsent',
@@ -137,22 +146,26 @@ export class Batch {
   ): Promise<KvsError | undefined> {
     const { atomic, operations } = this;
     let deadline = now() + table.timeout;
-    let parts = [operations];
-    // A repetition must consist of the same requests, with or without a map.
-    if (!atomic && key === undefined) {
-      await table.session.loadMap(table.scope, table.timeout, deadline);
-      parts = splitByPartition(table, operations);
+    let layout: TableLayout | undefined;
+    try {
+      if (!atomic) layout = await this.chooseLayout(table, deadline, key);
+    } catch (e) {
+      if (!(e instanceof KvsError)) throw e;
+      e.idempotencyKey = key;
+      for (const operation of operations) operation.result = e;
+      return undefined;
     }
     const began = now();
-    const chains = parts.map((part) =>
-      (atomic ? [part] : splitBySize(part)).map(
-        // The form of this key must not change: a newer client may repeat it.
-        (some, n) =>
-          new BatchRequest(table, some, {
-            atomic,
-            key: key && `${key}.-1.${n}`,
-          }),
-      ),
+    const chains = [...splitByPartition(layout, operations)].map(
+      ([partition, part]) =>
+        (atomic ? [part] : splitBySize(part)).map(
+          // The form of this key must not change: a newer client may repeat it.
+          (some, n) =>
+            new BatchRequest(table, some, {
+              atomic,
+              key: key && `${key}.${partition}.${n}`,
+            }),
+        ),
     );
     deadline += now() - began;
 
@@ -171,20 +184,60 @@ export class Batch {
     await Promise.all(chains.map(sendInOrder));
     return atomic ? chains[0]![0]!.cause() : undefined;
   }
+
+  /** Resolves to how to divide the batch, or to undefined to send it whole. See
+   * "Repeating a batch" in sdk/client/protocol.md. */
+  private async chooseLayout(
+    table: Table,
+    deadline: number,
+    key?: string,
+  ): Promise<TableLayout | undefined> {
+    await table.session.loadMap(table.scope, table.timeout, deadline);
+    const layout = table.session.map.tables.get(table.name);
+    const canDivide = layout?.canHash ?? false;
+    if (key === undefined || this.operations.every((o) => o.kind === 'get')) {
+      return layout;
+    }
+    const limited = table.withTimeout(deadline - now());
+    if (await recordForm(limited, key, canDivide)) return layout;
+    if (canDivide) return undefined;
+    throw new OutcomeUnknown(
+      'repeating this batch needs a map with its table',
+      { code: 'not_sent', outcome: 'unknown' },
+    );
+  }
 }
 
-function splitByPartition(
+/** Resolves to false if an earlier call with this key has taken the other
+ * form. */
+async function recordForm(
   table: Table,
+  key: string,
+  isDivided: boolean,
+): Promise<boolean> {
+  const name = `${key}.how`;
+  const ifVersion = isDivided ? DIVIDED : WHOLE;
+  try {
+    await table.delete(name, { ifVersion, idempotencyKey: name });
+    return true;
+  } catch (e) {
+    if (!(e instanceof KvsError) || ![412, 422].includes(e.status)) throw e;
+    return e.status === 412;
+  }
+}
+
+/** Without a layout, all operations are in partition -1. */
+function splitByPartition(
+  layout: TableLayout | undefined,
   operations: Operation[],
-): Operation[][] {
-  const layout = table.session.map.tables.get(table.name);
-  const parts = new Map<number | undefined, Operation[]>();
+): Map<number, Operation[]> {
+  const parts = new Map<number, Operation[]>();
   for (const operation of operations) {
-    const partition = layout?.partition(operation.routingKey);
+    const partition = layout?.partition(operation.routingKey) ?? -1;
     if (!parts.has(partition)) parts.set(partition, []);
     parts.get(partition)!.push(operation);
   }
-  return [...parts.values()];
+  return parts;
 }
 
 /** Splits operations into parts that fit into one request. */

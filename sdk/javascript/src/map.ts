@@ -15,7 +15,7 @@ export class TableLayout {
   readonly ttl: number;
   private readonly count: number;
   private readonly seed: bigint;
-  private readonly canHash: boolean;
+  readonly canHash: boolean;
   // The last result is kept, because each call needs it at least twice.
   private lastKey?: Uint8Array;
   private lastPartition = -1;

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Dict, Iterator, List, Mapping, Optional, 
 
 from . import _errors
 from ._errors import Error
+from ._map import TableLayout
 from ._operation import Operation
 from ._reply import Reply
 from ._request import Request, table_path
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 
 OPERATIONS_MAX = 10_000
 BYTES_MAX = (16 << 20) - 4096
+# Versions that no item has. By whether a batch is divided, they record its form.
+FORM_VERSIONS = {True: "4294967295-1", False: "4294967295-0"}
 
 B = TypeVar("B", bound="Batch")
 
@@ -182,14 +185,19 @@ class _BatchRun:
     async def execute(self, operations: List[Operation]) -> Optional[Error]:
         """Sets the results. If an atomic batch fails, returns the cause."""
         session = self._table.calls.current()
-        if self._atomic or self._key is not None:
-            # A repetition must consist of the same requests, with or without a map.
-            parts = [operations]
-        else:
-            await session.load_map(self._deadline, self._table.timeout)
-            parts = self._split_by_partition(operations)
+        try:
+            layout = await self._choose_layout(operations)
+        except Error as error:
+            error.idempotency_key = self._key
+            for operation in operations:
+                operation.result = error
+            return None
         began = time.monotonic()
-        chains = [self._make_requests(part) for part in parts]
+        parts: Dict[Optional[int], List[Operation]] = {}
+        for operation in operations:
+            partition = layout.partition(operation.routing_key) if layout else None
+            parts.setdefault(partition, []).append(operation)
+        chains = [self._make_requests(*part) for part in parts.items()]
         self._deadline += time.monotonic() - began
         try:
             await session.pool.run_all(
@@ -200,19 +208,49 @@ class _BatchRun:
                 request.abandon()  # other threads continue if this one is interrupted
         return self._requests[0].cause() if self._atomic else None
 
-    def _split_by_partition(self, operations: List[Operation]) -> List[List[Operation]]:
-        layout = self._table.calls.current().map.tables.get(self._table.name)
-        parts: Dict[Optional[int], List[Operation]] = {}
-        for operation in operations:
-            partition = layout.partition(operation.routing_key) if layout else None
-            parts.setdefault(partition, []).append(operation)
-        return list(parts.values())
+    async def _choose_layout(
+        self, operations: List[Operation]
+    ) -> Optional[TableLayout]:
+        """Returns how to divide the batch, or None to send it whole. See "Repeating a
+        batch" in sdk/client/protocol.md."""
+        if self._atomic:
+            return None
+        session = self._table.calls.current()
+        await session.load_map(self._deadline, self._table.timeout)
+        layout = session.map.tables.get(self._table.name)
+        can_divide = layout is not None and layout.can_hash
+        if self._key is None or all(one.kind == "get" for one in operations):
+            return layout
+        if await self._record_form(can_divide):
+            return layout
+        if can_divide:
+            return None
+        raise _errors.OutcomeUnknown(
+            "repeating this batch needs a map with its table",
+            code="not_sent",
+            outcome=_errors.UNKNOWN,
+        )
 
-    def _make_requests(self, part: List[Operation]) -> List[BatchRequest]:
+    async def _record_form(self, is_divided: bool) -> bool:
+        """Returns False if an earlier call with this key has taken the other form."""
+        name = f"{self._key}.how"
+        try:
+            await self._table._until(self._deadline).delete(
+                name, if_version=FORM_VERSIONS[is_divided], idempotency_key=name
+            )
+        except Error as error:
+            if error.status not in (412, 422):
+                raise
+            return error.status == 412
+        return True
+
+    def _make_requests(
+        self, partition: Optional[int], part: List[Operation]
+    ) -> List[BatchRequest]:
         requests = []
         for number, some in enumerate([part] if self._atomic else _split_by_size(part)):
             # The form of this key must not change: a newer client may repeat the batch.
-            key = self._key and f"{self._key}.None.{number}"
+            key = self._key and f"{self._key}.{partition}.{number}"
             requests.append(BatchRequest(self._table, some, key, atomic=self._atomic))
         self._requests += requests
         return requests

@@ -24,11 +24,11 @@ class TableLayout:
         self.ttl_ms = int(table.get("ttl_ms", 0))
         self.leaders: List[Optional[Server]] = [None] * self.count
         algorithm = (how.get("algorithm"), how.get("version"))
-        self._can_hash = algorithm == ("jump-xxh3-64", 1)
+        self.can_hash = algorithm == ("jump-xxh3-64", 1)
 
     def partition(self, routing_key: Optional[bytes]) -> Optional[int]:
         """Returns the partition of a key, or None if only servers can tell."""
-        if routing_key is None or not self._can_hash:
+        if routing_key is None or not self.can_hash:
             return None
         return _hashing.partition(routing_key, self.seed, self.count)
 

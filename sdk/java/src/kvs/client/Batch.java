@@ -2,10 +2,11 @@
 package kvs.client;
 
 import java.util.ArrayList;
-import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import kvs.client.KvsException.Outcome;
+import kvs.client.KvsException.Reason;
 import kvs.client.Operation.Kind;
 import kvs.client.Options.Name;
 
@@ -21,6 +22,9 @@ public final class Batch {
     private static final int OPERATIONS_MAX = 10_000;
     private static final int BYTES_MAX = (16 << 20) - 4096;
     private static final int THREADS_MAX = 8;
+    // Versions that no item has. They record the form of a batch.
+    private static final String DIVIDED = "4294967295-1";
+    private static final String WHOLE = "4294967295-0";
 
     private final Table table;
     private final boolean isAtomic;
@@ -130,19 +134,25 @@ public final class Batch {
     /** Sets the results. If an atomic batch fails, returns the cause. */
     private KvsException send(String key) {
         deadline = table.deadline();
-        // A repetition must consist of the same requests, with or without a map. The form of their
-        // keys must not change either, because a newer client may repeat the batch.
-        String keyPrefix = key == null ? null : key + ".-1.";
+        // The form of the keys must not change, because a newer client may repeat the batch.
         if (isAtomic) {
             var request =
-                    new BatchRequest(table, operations, key == null ? null : keyPrefix + 0, true);
+                    new BatchRequest(table, operations, key == null ? null : key + ".-1.0", true);
             request.send(deadline);
             return request.cause();
         }
-        List<Runnable> tasks = new ArrayList<>();
-        for (List<Operation> part : key == null ? splitByPartition() : List.of(operations)) {
-            tasks.add(() -> sendInOrder(part, keyPrefix));
+        Map<Integer, List<Operation>> parts;
+        try {
+            parts = divide(key);
+        } catch (KvsException e) {
+            KvsException error = new KvsException(e, key);
+            operations.forEach(operation -> operation.result = error);
+            return null;
         }
+        List<Runnable> tasks = new ArrayList<>();
+        parts.forEach((partition, part) -> {
+            tasks.add(() -> sendInOrder(part, key == null ? null : key + "." + partition + "."));
+        });
         Threads.runAll(tasks, THREADS_MAX);
         return null;
     }
@@ -164,7 +174,11 @@ public final class Batch {
         }
     }
 
-    private Collection<List<Operation>> splitByPartition() {
+    /**
+     * Returns the operations by partition; -1 stands for the whole batch. See "Repeating a batch"
+     * in sdk/client/protocol.md.
+     */
+    private Map<Integer, List<Operation>> divide(String key) {
         table.session.loadMap(table.timeout, deadline);
         ClusterMap.Layout layout = table.session.map.layout(table.name);
         Map<Integer, List<Operation>> parts = new HashMap<>();
@@ -172,7 +186,32 @@ public final class Batch {
             int partition = layout.partition(operation.routingKey());
             parts.computeIfAbsent(partition, number -> new ArrayList<>()).add(operation);
         }
-        return parts.values();
+        boolean canDivide = layout.seed() != null;
+        boolean onlyReads = operations.stream().allMatch(operation -> operation.kind == Kind.GET);
+        if (key == null || onlyReads || recordForm(key, canDivide)) {
+            return parts;
+        }
+        if (canDivide) {
+            return Map.of(-1, operations);
+        }
+        String message = "repeating this batch needs a map with its table";
+        throw new KvsException(Reason.OUTCOME_UNKNOWN, message, "not_sent", Outcome.UNKNOWN);
+    }
+
+    /** Returns false if an earlier call with this key has taken the other form. */
+    private boolean recordForm(String key, boolean isDivided) {
+        String name = key + ".how";
+        Option version = Option.ifVersion(isDivided ? DIVIDED : WHOLE);
+        Table limited = table.withTimeout(deadline - Clock.now());
+        try {
+            limited.delete(name, version, Option.idempotencyKey(name));
+            return true;
+        } catch (KvsException e) {
+            if (e.status != 412 && e.status != 422) {
+                throw e;
+            }
+            return e.status == 412;
+        }
     }
 
     /** Splits operations into parts that fit into one request. */

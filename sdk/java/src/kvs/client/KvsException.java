@@ -117,8 +117,18 @@ public final class KvsException extends RuntimeException {
 
     /** For a batch, which has failed because of one of its operations. */
     KvsException(String message, KvsException cause, String key, List<Object> results) {
+        this(Reason.BATCH_FAILED, message, cause, key, results);
+    }
+
+    /** The same error, for a call with this idempotency key. */
+    KvsException(KvsException cause, String key) {
+        this(cause.reason, cause.getMessage(), cause, key, null);
+    }
+
+    private KvsException(
+            Reason reason, String message, KvsException cause, String key, List<Object> results) {
         super(message, cause);
-        reason = Reason.BATCH_FAILED;
+        this.reason = reason;
         outcome = cause.outcome;
         code = cause.code;
         status = cause.status;

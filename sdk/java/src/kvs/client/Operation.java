@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.util.Arrays;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
@@ -86,27 +87,47 @@ final class Operation {
     /** Returns the operation as a line of a batch. */
     byte[] line() {
         if (line == null) {
-            Map<String, Object> members = new HashMap<>();
-            members.put("op", kind.text);
-            members.put("ttl", options.ttl);
-            members.put("if_absent", options.ifAbsent ? true : null);
-            members.put("if_version", options.ifVersion);
-            members.put("indexes", options.indexes);
-            members.put("by", by);
-            members.put("expires_at", expiresAt);
-            members.put("version", replacedVersion);
-            members.values().removeIf(Objects::isNull);
-            Values.putBytes(members, "key", keyBytes);
-            if (options.partitionKey != null) {
-                Values.putBytes(members, "partition_key", options.partitionKey);
-            }
-            if (value != null) {
-                Values.putBytes(members, "value", value.data());
-                members.put("content_type", value.contentType());
-            }
-            line = (Json.write(members) + "\n").getBytes(UTF_8);
+            line = (Json.write(members()) + "\n").getBytes(UTF_8);
         }
         return line;
+    }
+
+    /**
+     * Servers recognize a repeated batch by its bytes, so the members must have the order that they
+     * have in version 0.2. It depends on how the HashMap is created and filled.
+     */
+    private Map<String, Object> members() {
+        Map<String, Object> given = new LinkedHashMap<>();
+        for (Option option : options.given) {
+            given.put(option.name(), null);
+        }
+        given.remove("idempotency_key");
+        putIfSet(given, "by", by);
+        Map<String, Object> members = new HashMap<>(given);
+        members.put("op", kind.text);
+        Values.putBytes(members, "key", keyBytes);
+        if (options.partitionKey != null) {
+            members.remove("partition_key");
+            Values.putBytes(members, "partition_key", options.partitionKey);
+        }
+        if (value != null) {
+            Values.putBytes(members, "value", value.data());
+            members.put("content_type", value.contentType());
+        }
+        putIfSet(members, "ttl", options.ttl);
+        putIfSet(members, "if_absent", options.ifAbsent ? true : null);
+        putIfSet(members, "if_version", options.ifVersion);
+        putIfSet(members, "indexes", options.indexes);
+        putIfSet(members, "expires_at", expiresAt);
+        putIfSet(members, "version", replacedVersion);
+        members.values().removeIf(Objects::isNull);
+        return members;
+    }
+
+    private static void putIfSet(Map<String, Object> members, String name, Object value) {
+        if (value != null) {
+            members.put(name, value);
+        }
     }
 
     /** Returns the result that a line of the response contains. */

@@ -48,6 +48,8 @@ final class Options {
         }
     }
 
+    Option[] given = {};
+
     // Items
     String ttl; // as in the API: "500ms" or "none"
     boolean ifAbsent;
@@ -84,6 +86,7 @@ final class Options {
     /** Throws INVALID_REQUEST if an option is not among those that the method allows. */
     static Options parse(String method, Option[] given, Name... allowed) {
         Options options = new Options();
+        options.given = given;
         for (Option option : given) {
             options.set(find(method, option, allowed), option.value());
         }

@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Writes an operation as a line of a batch. Servers recognize a repeated batch by these bytes, so
+ * they must stay the same from version to version. */
+#include <inttypes.h>
+
+#include "client_private.h"
+
+static void put_text(struct kvs_buf *b, const char *name, const char *value)
+{
+    if (value != NULL) {
+        kvs_buf_printf(b, ",\"%s\":", name);
+        kvs_json_str(b, kvs_slice_str(value));
+    }
+}
+
+static void put_indexes(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept)
+{
+    const char *const *index = op->index;
+    const char *comma = "";
+
+    if (kept.len == 0 && (index == NULL || index[0] == NULL)) {
+        return;
+    }
+    /* With a version, servers skip the entries that they compute from the value. */
+    put_text(b, "version", kept.len == 0 ? NULL : op->if_version);
+    kvs_buf_append_str(b, ",\"indexes\":{");
+    if (kept.len > 0) {
+        kvs_buf_append(b, kept.ptr, kept.len);
+        comma = ",";
+    }
+    for (; index != NULL && index[0] != NULL && index[1] != NULL; index += 2) {
+        kvs_buf_append_str(b, comma);
+        kvs_json_str(b, kvs_slice_str(index[0]));
+        kvs_buf_append_str(b, ":");
+        kvs_json_bytes(b, kvs_slice_str(index[1]));
+        comma = ",";
+    }
+    kvs_buf_append_str(b, "}");
+}
+
+void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes)
+{
+    static const char *const NAMES[] = {"", "get", "put", "delete", "touch", "add"};
+    char ttl[32];
+
+    kvs_buf_printf(b, "{\"op\":\"%s\",", NAMES[op->kind]);
+    kvs_json_bytes_member(b, "key", op->key);
+    if (op->partition_key.ptr != NULL) {
+        kvs_buf_append_str(b, ",");
+        kvs_json_bytes_member(b, "partition_key", op->partition_key);
+    }
+    if (op->kind == KVS_OP_PUT) {
+        kvs_buf_append_str(b, ",");
+        kvs_json_bytes_member(b, "value", op->value);
+        put_text(b, "content_type",
+                 op->content_type == NULL ? "application/octet-stream" : op->content_type);
+        put_indexes(b, op, kept_indexes);
+        kvs_buf_append_str(b, (op->flags & KVS_OP_IF_ABSENT) != 0 ? ",\"if_absent\":true" : "");
+    }
+    if (op->kind == KVS_OP_ADD && op->by != 0) {
+        kvs_buf_printf(b, ",\"by\":%" PRId64, op->by);
+    }
+    if (op->kind == KVS_OP_PUT && op->expires_at_ms != 0) {
+        kvs_buf_printf(b, ",\"expires_at\":%" PRIu64, op->expires_at_ms);
+    } else if (op->kind != KVS_OP_GET && op->kind != KVS_OP_DELETE) {
+        put_text(b, "ttl", ttl_text(op->ttl_ms, ttl));
+    }
+    put_text(b, "if_version", op->if_version);
+    kvs_buf_append_str(b, "}\n");
+}
