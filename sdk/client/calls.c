@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Runs a call from its first attempt to the last; see client_private.h.
- *
- * Each call is in one of three lists of the client: flying (an attempt is in progress), resting (it
- * waits for the end of a delay, or for the map) or finished (its callback is called next). */
+ * Runs a call from its first attempt to the last; see client_private.h. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -12,28 +9,7 @@
 #define POLL_QUICK_MS 1000u /* a server that responds "unchanged" sooner than this has not waited */
 #define POLL_PAUSE_MS 200u  /* delay until such a server is asked again */
 
-/* ---- lists and life cycle -------------------------------------------------------------------- */
-
-void call_link(struct call **list, struct call *call)
-{
-    call->next = *list;
-    call->at = list;
-    if (call->next != NULL) {
-        call->next->at = &call->next;
-    }
-    *list = call;
-}
-
-void call_unlink(struct call *call)
-{
-    if (call->at != NULL) {
-        *call->at = call->next;
-        if (call->next != NULL) {
-            call->next->at = call->at;
-        }
-        call->at = NULL;
-    }
-}
+/* ---- life cycle ------------------------------------------------------------------------------ */
 
 int header_ok(const char *value)
 {
@@ -127,18 +103,16 @@ void call_free(struct call *call)
 
 void call_finish(struct call *call)
 {
-    call_unlink(call);
-    call_link(&call->client->finished, call);
+    call_move(call, CALL_FINISHED);
 }
 
-static void rest(struct call *call, uint64_t due_ms)
+static void rest(struct call *call, enum call_state state, uint64_t due_ms)
 {
-    call_unlink(call);
+    call_move(call, state);
     call->due_ms = due_ms;
     if (due_ms < call->client->rest_due_ms) {
         call->client->rest_due_ms = due_ms;
     }
-    call_link(&call->client->resting, call);
 }
 
 /* ---- headers of an attempt ------------------------------------------------------------------- */
@@ -215,13 +189,13 @@ static uint64_t poll_ms(struct call *call, uint64_t now)
     return ms;
 }
 
-/* Lets the call wait for the first map, once per attempt. Returns 0 if it need not. */
+/* Lets the call wait for the first map. Returns 0 if it need not. */
 static int wait_for_map(struct call *call, uint64_t now)
 {
     struct kvs_client *c = call->client;
     uint64_t due_ms = call->retry.deadline_ms, ms = c->conf.try_timeout_ms;
 
-    if (c->map.version != 0 || (call->flags & CALL_WAITS_MAP) != 0) {
+    if (c->map.version != 0) {
         return 0;
     }
     if (call->server == NULL) { /* it also works without a map, so the wait is limited */
@@ -230,13 +204,31 @@ static int wait_for_map(struct call *call, uint64_t now)
     } else if (strstr(call->server, "://") != NULL && map_find(&c->map, call->server) != NULL) {
         return 0;
     }
-    call->flags |= CALL_WAITS_MAP;
-    rest(call, due_ms);
+    rest(call, CALL_WAITS_MAP, due_ms);
     follow_want(c);
     return 1;
 }
 
-static void try_now(struct call *call)
+/* Lets follow_check abandon this attempt, if it is safe to repeat and goes to one partition. */
+static void watch_leader(struct call *call, uint64_t now)
+{
+    struct kvs_client *c = call->client;
+
+    call->overdue_ms = UINT64_MAX;
+    call->map_version_chosen = c->map.version;
+    if (call->partition_key.ptr == NULL || call->server != NULL || call->poll != NULL ||
+        (call->retry.write && !call->retry.keyed) || c->map.server_count < 2) {
+        return;
+    }
+    call->leader = (call->flags & CALL_DIRECT) != 0 ? call->asked : choose_leader(call);
+    call->overdue_ms = now + CLIENT_OVERDUE_MS;
+    if (call->overdue_ms < c->follow.check_ms) {
+        c->follow.check_ms = call->overdue_ms;
+    }
+}
+
+/* Begins an attempt of a call that is ready. It waits for the first map at most once. */
+static void try_now(struct call *call, int has_waited)
 {
     struct kvs_client *c = call->client;
     uint64_t now = wire_now_ms(), left = call->retry.deadline_ms - now, most;
@@ -249,12 +241,11 @@ static void try_now(struct call *call)
                "no server responded in time");
         return;
     }
-    if (wait_for_map(call, now)) {
+    if (!has_waited && wait_for_map(call, now)) {
         return;
     }
-    call->flags &= ~(uint32_t)CALL_WAITS_MAP;
     if (call->go != NULL) {
-        call_unlink(call);
+        call_move(call, CALL_PARTS);
         call->go(call);
         return;
     }
@@ -279,20 +270,13 @@ static void try_now(struct call *call)
     call->record->r.tries++;
     most = call->try_timeout_ms + poll_ms(call, now);
     left = most < left ? most : left;
+    watch_leader(call, now);
+    call_move(call, CALL_FLYING);
     if (call->no_memory || wire_send(call, left) != 0) {
+        queue_leave(call);
+        wire_cancel(call);
         refuse(call, KVS_ENOMEM, "this program is out of memory");
-        return;
     }
-    call_unlink(call);
-    call_link(&c->flying, call);
-}
-
-void call_choose_again(struct call *call)
-{
-    queue_leave(call);
-    call->record->r.tries -= !call->sent;
-    call->asked = NULL;
-    rest(call, 0);
 }
 
 void call_wait(struct call *call, uint64_t wait_ms, int32_t still)
@@ -324,7 +308,7 @@ void call_start(struct call *call, int rc)
         refuse(call, rc, rc == KVS_ENOMEM ? "this program is out of memory" : detail);
     } else {
         budget_earn(&c->budget);
-        try_now(call);
+        try_now(call, 0);
     }
     if (c->polled && !c->turning) {
         wire_wake(c, wire_now_ns());
@@ -506,6 +490,9 @@ void call_ended(struct call *call)
     if (f->end == TRY_NOT_SENT && c->conf.fail_fast && nobody_there(c)) {
         again = RETRY_END;
     }
+    if (again > 0 && call->map_version_chosen != c->map.version) {
+        again = 0; /* the map that would end this pause has already arrived */
+    }
     if (call->map_version > c->map.version || f->end != TRY_ANSWERED || f->status == 421 ||
         f->status == 502 || f->status == 503) {
         follow_want(c);
@@ -514,8 +501,24 @@ void call_ended(struct call *call)
     if (again == RETRY_END) {
         conclude(call, rc);
     } else {
-        rest(call, now + (uint64_t)again);
+        rest(call, CALL_PAUSED, now + (uint64_t)again);
     }
+}
+
+void call_choose_again(struct call *call)
+{
+    queue_leave(call);
+    wire_cancel(call);
+    wire_doubt(call);
+    if (call->sent) {
+        call->facts = (struct facts){.end = TRY_LOST};
+        (void)snprintf(call->why, sizeof call->why, "no response, so trying another server");
+        tell(call, 0);
+    } else {
+        call->record->r.tries--;
+    }
+    call->asked = NULL;
+    rest(call, CALL_PAUSED, 0);
 }
 
 /* ---- all calls ------------------------------------------------------------------------------- */
@@ -536,8 +539,10 @@ uint64_t calls_resume(struct kvs_client *c, uint64_t now)
             }
         }
         while ((call = due) != NULL) {
-            call_unlink(call);
-            try_now(call);
+            int has_waited = call->state == CALL_WAITS_MAP;
+
+            call_move(call, CALL_READY);
+            try_now(call, has_waited);
         }
     }
     return c->rest_due_ms;
@@ -546,7 +551,7 @@ uint64_t calls_resume(struct kvs_client *c, uint64_t now)
 void calls_mapped(struct kvs_client *c, int changed)
 {
     for (struct call *call = c->resting; call != NULL; call = call->next) {
-        if ((call->flags & CALL_WAITS_MAP) != 0 || changed) {
+        if (call->state == CALL_WAITS_MAP || changed) {
             call->due_ms = 0;
             c->rest_due_ms = 0;
         }

@@ -126,12 +126,18 @@ static struct server *any_server(struct kvs_client *c, uint32_t kind, const stru
     return best;
 }
 
+struct server *choose_leader(const struct call *call)
+{
+    const struct table *t = map_table(&call->client->map, call->table);
+    int partition = call->partition_key.ptr == NULL ? -1 : map_partition(t, call->partition_key);
+
+    return partition < 0 ? NULL : t->leaders[partition];
+}
+
 struct server *choose_server(struct call *call, uint64_t now_ms, int *ret_direct)
 {
     struct kvs_client *c = call->client;
     struct server *s = call->redirect;
-    const struct table *t;
-    int partition;
 
     *ret_direct = 0;
     if (call->server != NULL) {
@@ -148,9 +154,7 @@ struct server *choose_server(struct call *call, uint64_t now_ms, int *ret_direct
     if (s != NULL) {
         return s;
     }
-    t = map_table(&c->map, call->table);
-    partition = call->partition_key.ptr == NULL ? -1 : map_partition(t, call->partition_key);
-    s = partition < 0 ? NULL : t->leaders[partition];
+    s = choose_leader(call);
     if (s != NULL && !server_is_avoided(s, now_ms)) {
         return s;
     }

@@ -117,7 +117,7 @@ int kvs_client_new(const struct kvs_client_conf *conf, struct kvs_client **ret_c
     c->wire.epoll = c->wire.timer = c->wire.wake = -1;
     kvs_buf_init(&c->wire.request, &client_heap, &client_memory);
     process_init(c);
-    c->rest_due_ms = c->lease_due_ms = UINT64_MAX;
+    c->rest_due_ms = c->lease_due_ms = c->follow.check_ms = UINT64_MAX;
     map_init(&c->map);
     read_conf(&c->conf, conf);
     budget_init(&c->budget, c->conf.retries_per_second, wire_now_ms());
@@ -217,9 +217,8 @@ static uint64_t due_ns(const struct kvs_client *c)
     if (c->finished != NULL) {
         return 0;
     }
-    if (c->conf.on_map != NULL && c->follow.call == NULL && c->follow.due_ms < ms) {
-        ms = c->follow.due_ms;
-    }
+    ms = c->follow.check_ms < ms ? c->follow.check_ms : ms;
+    ms = follow_due_ms(c) < ms ? follow_due_ms(c) : ms;
     return ms < due / CLIENT_NS_PER_MS ? ms * CLIENT_NS_PER_MS : due;
 }
 
@@ -245,6 +244,7 @@ void client_turn(struct kvs_client *c, int timeout_ms)
     c->turning = 1;
     wire_turn(c, timeout_ms);
     process_check_interrupt(c);
+    follow_check(c, wire_now_ms());
     calls_resume(c, wire_now_ms());
     follow_turn(c, wire_now_ms());
     leases_turn(c, wire_now_ms());

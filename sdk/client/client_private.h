@@ -6,7 +6,7 @@
  *                                   responses to results
  *   lock.c update.c                 built from those: locks, and read-modify-write
  *   process.c                       forks and interruptions
- *   calls.c choose.c                run a call from its first attempt to the last
+ *   calls.c choose.c state.c        run a call from its first attempt to the last
  *   follow.c                        the map, fetched when it is missing or outdated
  *   wire.c queue.c                  one attempt: libcurl with an epoll descriptor
  *   mux.c message.c                 requests for items that share a connection to a server
@@ -22,6 +22,7 @@
  *   conn     a connection of plain.c, for one attempt at a time
  *   link     a connection of mux.c, which many calls share
  *   resting  said of a call that waits for the end of a delay, or for the map
+ *   overdue  said of an attempt that has had no response for CLIENT_OVERDUE_MS
  *   turn     one run of client_turn, which does everything that is due */
 #ifndef CLIENT_PRIVATE_H
 #define CLIENT_PRIVATE_H
@@ -42,6 +43,8 @@
 #define CLIENT_ANSWER_MAX_DEFAULT  (64u << 20) /* bytes */
 #define CLIENT_TIMEOUT_MS_MAX      86400000u
 #define CLIENT_BAD_MS              1000u /* how long a server that did not respond is avoided */
+/* After this time without a response, the client watches the map for another leader. */
+#define CLIENT_OVERDUE_MS 700u
 /* Maximum duration of a long poll, so that a server that has died is noticed. */
 #define CLIENT_WAIT_MS 30000u
 /* Older connections are not used: less than the idle_timeout of servers and of most NATs. */
@@ -50,7 +53,8 @@
 
 /* ---- record.c: a result and its memory ------------------------------------------------------- */
 
-extern const struct kvs_host client_heap; /* uses malloc, for functions of the support library */
+extern const struct kvs_host
+    client_heap; /* malloc and abort, for functions of the support library */
 extern const struct kvs_mem_tag client_memory;
 
 struct record {
@@ -94,20 +98,41 @@ int answer_lines(struct record *rec, struct kvs_slice lines, uint32_t count,
 
 /* ---- calls.c --------------------------------------------------------------------------------- */
 
+/* The states of a call:
+ *
+ *    WAITS_MAP <---> READY -------> FLYING <---> QUEUED
+ *        |           | | ^           |  |
+ *        |           | | '- PAUSED <-'  |
+ *        |           | v      |         |
+ *        |           | PARTS  |         |
+ *        v           v v      v         v
+ *       ------------ FINISHED ------------
+ *
+ * A call that the client makes for itself is freed when its only attempt has ended. */
+enum call_state {
+    CALL_READY,     /* new, or about to begin an attempt; in no list */
+    CALL_WAITS_MAP, /* waits for the first map, until due_ms; in `resting` */
+    CALL_FLYING,    /* an attempt is in progress; in `flying` */
+    CALL_QUEUED,    /* the attempt waits for a connection; in `flying` and in the server's queue */
+    CALL_PAUSED,    /* waits for due_ms or a newer map; in `resting` */
+    CALL_PARTS,     /* waits for the calls that `go` has started; in no list */
+    CALL_FINISHED,  /* its callback is called next; in `finished` */
+};
+
 enum call_flag {
-    CALL_ITEMS = 1,     /* goes to storage servers; other calls go to metadata servers */
-    CALL_KEYED = 2,     /* has an Idempotency-Key */
-    CALL_INTERNAL = 4,  /* made by the client itself; see follow.c */
-    CALL_WAITS_MAP = 8, /* waits for the map */
-    CALL_FRESH = 16,    /* needs a new connection; see wire.c */
-    CALL_DIRECT = 32,   /* only the leader may respond to this attempt */
-    CALL_ALONE = 64,    /* must not use a shared connection (link) */
+    CALL_ITEMS = 1,    /* goes to storage servers; other calls go to metadata servers */
+    CALL_KEYED = 2,    /* has an Idempotency-Key */
+    CALL_INTERNAL = 4, /* made by the client itself; see follow.c */
+    CALL_FRESH = 8,    /* needs a new connection; see wire.c */
+    CALL_DIRECT = 16,  /* only the leader may respond to this attempt */
+    CALL_ALONE = 32,   /* must not use a shared connection (link) */
 };
 
 struct call {
     struct call *next, **at; /* links in one of the client's lists */
     struct kvs_client *client;
     struct record *record;
+    enum call_state state; /* changed only by call_move */
     uint32_t flags;
     int is_shielded; /* kvs_client_interrupt does not end it */
 
@@ -135,13 +160,15 @@ struct call {
     uint64_t map_version_sent;
 
     /* The current attempt. */
+    uint64_t overdue_ms;         /* UINT64_MAX if it must not be abandoned */
+    const struct server *leader; /* of the partition, as far as known when it began; or NULL */
+    uint64_t map_version_chosen; /* the version of the map at that time */
     CURL *easy;
     uint64_t began_ns, try_due_ns;
     struct conn *conn;            /* the connection of plain.c that this attempt uses */
     struct call *before, *behind; /* links in the queue for a connection */
     struct link *link;            /* the connection of mux.c that this attempt uses */
     uint64_t link_id;             /* the id of the call on this link */
-    int waits;                    /* the call is in the queue for a connection */
     int admitted;                 /* it counts towards the connections of its server */
     int opens;                    /* libcurl is opening a connection for plain.c */
     /* There was no response in time; silent_before: the same for the previous attempt. */
@@ -185,7 +212,7 @@ void call_start(struct call *call, int rc);
  * call. */
 void call_wait(struct call *call, uint64_t wait_ms, int32_t still);
 void call_cancel(struct call *call); /* ends it with KVS_ECANCELED */
-/* Takes a call out of the queue for a connection, and begins its attempt again. */
+/* Gives up the attempt, or its place in the queue for a connection, and begins another at once. */
 void call_choose_again(struct call *call);
 void call_finish(struct call *call); /* called when the result is complete */
 void call_ended(struct call *call);  /* called when an attempt has ended; `facts` has its outcome */
@@ -198,8 +225,6 @@ void calls_deliver(struct kvs_client *c);
 void calls_cancel(struct kvs_client *c);
 uint32_t calls_interrupt(struct kvs_client *c); /* returns how many calls it has ended */
 void call_free(struct call *call); /* including its record, unless the user owns it already */
-void call_link(struct call **list, struct call *call);
-void call_unlink(struct call *call);
 /* Whether the value may be used in a header: printable, without line breaks. */
 int header_ok(const char *value);
 
@@ -210,11 +235,21 @@ struct waiter {
 void waiter_done(void *arg, struct kvs_result *take_result);
 int waiter_wait(struct kvs_client *c, int rc, struct waiter *w, struct kvs_result **ret_result);
 
+/* ---- state.c --------------------------------------------------------------------------------- */
+
+/* Changes the state of a call, and puts it into the list for that state. Aborts if the drawing at
+ * enum call_state has no such arrow. */
+void call_move(struct call *call, enum call_state to);
+void call_unlink(struct call *call); /* before a call is freed */
+void call_link(struct call **list, struct call *call);
+
 /* ---- choose.c -------------------------------------------------------------------------------- */
 
 /* Returns the server for the next attempt, or NULL if the call names one that does not exist.
  * *ret_direct: it must lead the partition, or else refuse. */
 struct server *choose_server(struct call *call, uint64_t now_ms, int *ret_direct);
+/* The leader of the call's partition according to the map, or NULL if that is unknown. */
+struct server *choose_leader(const struct call *call);
 void server_responded(struct server *s);
 void server_failed(struct server *s, int connect_timed_out, uint64_t now_ms);
 void server_has_no_items(struct server *s, uint64_t now_ms);
@@ -235,9 +270,13 @@ void queue_dismiss(struct server *s);   /* lets the waiting calls choose a serve
  * arrived or turns out to be unavailable. */
 void follow_want(struct kvs_client *c);
 void follow_ended(struct kvs_client *c, struct call *take_call);
-/* If the program has an on_map callback: requests the next map when it is due. Returns the time at
- * which this function must be called again, or UINT64_MAX. */
-uint64_t follow_turn(struct kvs_client *c, uint64_t now_ms);
+/* Watches the map while attempts are overdue, and abandons those for which it names another
+ * leader. Must be called at follow.check_ms. */
+void follow_check(struct kvs_client *c, uint64_t now_ms);
+/* When the next map must be requested, or UINT64_MAX. The client keeps asking if the program has an
+ * on_map callback, or while calls that wanted a newer map are resting. */
+uint64_t follow_due_ms(const struct kvs_client *c);
+void follow_turn(struct kvs_client *c, uint64_t now_ms);
 
 /* ---- reply.c --------------------------------------------------------------------------------- */
 
@@ -404,10 +443,15 @@ struct kvs_client {
     uint32_t turning;
     uint32_t turn; /* for choosing between equivalent servers */
     struct follow {
-        struct call *call;     /* the call in progress, or NULL */
-        struct server *source; /* the server that sent the last map */
-        uint32_t failures;     /* number of servers in a row that sent no map */
-        uint64_t due_ms;       /* with on_map: earliest time for the next request */
+        struct call *call;           /* the call in progress, or NULL */
+        struct server *source;       /* the server that sent the last map */
+        uint32_t failures;           /* number of servers in a row that sent no map */
+        uint64_t due_ms;             /* earliest time for the next request that no call asks for */
+        int is_wanted;               /* by a call that may still be resting */
+        uint64_t check_ms;           /* when follow_check is due; may be too early */
+        const struct server *silent; /* the server of an overdue attempt */
+        uint64_t hurry_until_ms;     /* attempts were overdue recently, so requests are short */
+        int is_hurried;              /* `call` is such a request */
     } follow;
 };
 

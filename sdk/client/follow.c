@@ -6,34 +6,50 @@
  * The first request may go to any server. A storage server does not provide the map, but its
  * response or its settings name the metadata servers. When a call needs a newer map, a long poll
  * waits for it, so that the call continues as soon as a new leader is elected. If no server
- * provides a map, calls continue without one, and storage servers forward the requests. */
+ * provides a map, calls continue without one, and storage servers forward the requests.
+ *
+ * While an attempt is overdue, its server may have vanished, and the source of the map with it. The
+ * client then hurries: it sends short polls, and soon gives up on a source that does not respond. */
 #include <jansson.h>
 #include <stdio.h>
 
 #include "client_private.h"
 
-#define WAIT_S        2u    /* how long a server may wait for a newer map that a call needs */
-#define WATCH_S       30u   /* with on_map: how long a server may wait for any newer map */
-#define ANSWER_MS     3000u /* time for the response, unless the timeout of an attempt is shorter */
-#define PAUSE_MS      500u  /* with on_map: pause if no server has responded */
-#define PATH_MAP      "/v1/metadata"
-#define PATH_SETTINGS "/v1/plugins"
+#define WAIT_S            2u  /* how long a server may wait for a newer map that a call needs */
+#define WATCH_S           30u /* with on_map: how long a server may wait for any newer map */
+#define ANSWER_MS         3000u /* time for the response, unless the timeout of an attempt is shorter */
+#define PAUSE_MS          500u  /* pause if no server has responded */
+#define CHECK_MS          50u   /* how often overdue attempts are looked at */
+#define HURRY_MS          1000u /* how long the client hurries after it has seen one */
+#define HURRIED_WAIT_MS   100u
+#define HURRIED_ANSWER_MS 500u
+#define PATH_MAP          "/v1/metadata"
+#define PATH_SETTINGS     "/v1/plugins"
+
+static int is_unpromising(const struct follow *f, const struct server *s, uint64_t now)
+{
+    if (f->is_hurried) {
+        return s == f->silent || server_is_avoided(s, now);
+    }
+    return server_is_unroutable(s, now);
+}
 
 /* Chooses the server to ask: the one that sent the last map, otherwise each in turn. Returns NULL
  * if all were asked. */
 static struct server *next_source(struct kvs_client *c)
 {
     struct follow *f = &c->follow;
+    uint64_t now = wire_now_ms();
     uint32_t may = 0;
 
-    if (f->source != NULL && f->failures == 0) {
+    if (f->source != NULL && f->failures == 0 && !is_unpromising(f, f->source, now)) {
         return f->source;
     }
     for (uint32_t i = 0; i < c->map.server_count; i++) {
         struct server *s = c->map.servers[i];
 
         if (!s->no_map && s->kinds != SERVER_STORAGE && may++ == f->failures) {
-            if (!server_is_unroutable(s, wire_now_ms())) {
+            if (!is_unpromising(f, s, now)) {
                 return s;
             }
             f->failures++;
@@ -65,51 +81,115 @@ static void ask(struct kvs_client *c, struct server *s, const char *path, uint64
     call->path = record_text(call->record, kvs_slice_str(path));
     call->record->r.endpoint = s->url;
     call->asked = s;
+    call->overdue_ms = UINT64_MAX;
     if (call->no_memory || wire_send(call, timeout_ms) != 0) {
         call_free(call);
         give_up(c);
         return;
     }
     c->follow.call = call;
-    call_link(&c->flying, call);
+    call_move(call, CALL_FLYING);
 }
 
 static void begin(struct kvs_client *c)
 {
-    struct server *s = next_source(c);
-    uint32_t wait_s = c->conf.on_map != NULL ? WATCH_S : WAIT_S;
+    uint32_t wait_ms = (c->conf.on_map != NULL ? WATCH_S : WAIT_S) * 1000u;
     uint32_t answer_ms = c->conf.try_timeout_ms < ANSWER_MS ? c->conf.try_timeout_ms : ANSWER_MS;
     char path[128] = PATH_MAP;
+    struct server *s;
 
+    c->follow.is_hurried = wire_now_ms() < c->follow.hurry_until_ms;
+    s = next_source(c);
     if (s == NULL) {
         give_up(c);
         return;
     }
     if (c->map.version > 0) {
-        answer_ms = ANSWER_MS + wait_s * 1000u;
-        (void)snprintf(path, sizeof path, PATH_MAP "?after=%llu&delta=true&wait=%us",
-                       (unsigned long long)c->map.version, wait_s);
+        wait_ms = c->follow.is_hurried ? HURRIED_WAIT_MS : wait_ms;
+        answer_ms = wait_ms + (c->follow.is_hurried ? HURRIED_ANSWER_MS : ANSWER_MS);
+        (void)snprintf(path, sizeof path, PATH_MAP "?after=%llu&delta=true&wait=%ums",
+                       (unsigned long long)c->map.version, wait_ms);
     }
     ask(c, s, path, answer_ms);
 }
 
 void follow_want(struct kvs_client *c)
 {
+    c->follow.is_wanted = 1;
     if (c->follow.call == NULL && !c->closing) {
         begin(c);
     }
 }
 
-uint64_t follow_turn(struct kvs_client *c, uint64_t now)
+uint64_t follow_due_ms(const struct kvs_client *c)
 {
-    if (c->conf.on_map == NULL || c->follow.call != NULL) {
-        return UINT64_MAX;
+    const struct follow *f = &c->follow;
+
+    if (f->call == NULL && (c->conf.on_map != NULL || (f->is_wanted && c->resting != NULL))) {
+        return f->due_ms;
     }
-    if (now >= c->follow.due_ms) {
+    return UINT64_MAX;
+}
+
+void follow_turn(struct kvs_client *c, uint64_t now)
+{
+    c->follow.is_wanted &= c->resting != NULL;
+    if (now >= follow_due_ms(c)) {
         begin(c);
-        return UINT64_MAX;
     }
-    return c->follow.due_ms;
+}
+
+/* ---- overdue attempts ------------------------------------------------------------------------ */
+
+static int is_superseded(const struct call *call)
+{
+    const struct server *leader = choose_leader(call);
+
+    return call->client->map.version != call->map_version_chosen && leader != NULL &&
+           leader != call->leader;
+}
+
+static void hurry(struct kvs_client *c, const struct server *silent, uint64_t now)
+{
+    struct follow *f = &c->follow;
+
+    f->silent = silent;
+    f->hurry_until_ms = now + HURRY_MS;
+    if (f->call != NULL && !f->is_hurried) {
+        wire_cancel(f->call);
+        call_unlink(f->call);
+        call_free(f->call);
+        f->call = NULL;
+    }
+    follow_want(c);
+}
+
+void follow_check(struct kvs_client *c, uint64_t now)
+{
+    const struct server *silent = NULL;
+
+    if (now < c->follow.check_ms) {
+        return;
+    }
+    c->follow.check_ms = UINT64_MAX;
+    for (struct call *call = c->flying, *next; call != NULL; call = next) {
+        uint64_t due_ms = call->overdue_ms;
+
+        next = call->next;
+        if (due_ms <= now && is_superseded(call)) {
+            call_choose_again(call);
+            next = c->flying; /* start again, because on_try may have changed the list */
+            continue;
+        }
+        if (due_ms <= now) {
+            silent = call->asked;
+            due_ms = now + CHECK_MS;
+        }
+        c->follow.check_ms = due_ms < c->follow.check_ms ? due_ms : c->follow.check_ms;
+    }
+    if (silent != NULL && c->map.version != 0) {
+        hurry(c, silent, now);
+    }
 }
 
 /* ---- answers --------------------------------------------------------------------------------- */
@@ -132,6 +212,12 @@ static void take_map(struct kvs_client *c, const struct call *call)
     s->kinds |= SERVER_METADATA;
     c->follow.source = s;
     c->follow.failures = 0;
+    if (c->map.version != before) {
+        budget_init(&c->budget, c->budget.per_second, wire_now_ms());
+        c->follow.check_ms = 0;
+    } else {
+        c->follow.due_ms = wire_now_ms() + CHECK_MS;
+    }
     calls_mapped(c, c->map.version != before);
     if (c->map.version != before && c->conf.on_map != NULL) {
         c->conf.on_map(c->conf.arg, c->map.version);
@@ -195,6 +281,7 @@ void follow_ended(struct kvs_client *c, struct call *take_call)
     } else if (status == 200) {
         take_map(c, call);
     } else if (status == 304) {
+        c->follow.due_ms = wire_now_ms() + CHECK_MS; /* in case the server does not wait */
         c->follow.source = call->asked;
         c->follow.failures = 0;
     } else if ((status == 404 || status == 421) && is_ours(call, &leader)) {

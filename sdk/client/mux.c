@@ -525,9 +525,9 @@ static int is_quiet(const struct link *l)
 }
 
 /* Whether other calls are in progress, each of which would need a connection of its own. */
-static int are_many(const struct kvs_client *c)
+static int are_many(const struct call *newest)
 {
-    return c->flying != NULL && (c->flying->flags & CALL_INTERNAL) == 0;
+    return newest->next != NULL && (newest->next->flags & CALL_INTERNAL) == 0;
 }
 
 /* Whether calls to this server may share a connection. Connections with TLS are left to libcurl,
@@ -568,8 +568,7 @@ int mux_takes(const struct call *call)
         link_leave(l);
         l = NULL;
     }
-    if (!is_ready(l) && may_share(s) && are_many(call->client) &&
-        wire_now_ms() >= s->link_after_ms) {
+    if (!is_ready(l) && may_share(s) && are_many(call) && wire_now_ms() >= s->link_after_ms) {
         if (l != NULL) {
             link_leave(l); /* this link did not become ready */
         }

@@ -14,7 +14,7 @@ static void step_out(struct call *call)
     *(call->before == NULL ? &s->queue_first : &call->before->behind) = call->behind;
     *(call->behind == NULL ? &s->queue_last : &call->behind->before) = call->before;
     call->client->wire.queued_count--;
-    call->waits = 0;
+    call_move(call, CALL_FLYING);
 }
 
 int queue_admit(struct call *call)
@@ -34,7 +34,7 @@ int queue_admit(struct call *call)
     *(s->queue_last == NULL ? &s->queue_first : &s->queue_last->behind) = call;
     s->queue_last = call;
     call->client->wire.queued_count++;
-    call->waits = 1;
+    call_move(call, CALL_QUEUED);
     call->try_due_ns = call->retry.deadline_ms * CLIENT_NS_PER_MS;
     wire_watch(call);
     return 0;
@@ -42,7 +42,7 @@ int queue_admit(struct call *call)
 
 void queue_leave(struct call *call)
 {
-    if (call->waits) {
+    if (call->state == CALL_QUEUED) {
         step_out(call);
     }
     if (call->admitted) {

@@ -33,11 +33,19 @@ static void heap_free(void *ctx, const struct kvs_mem_tag *tag, void *ptr, size_
     free(ptr);
 }
 
+KVS_NORETURN static void heap_panic(void *ctx, const char *file, int line, const char *what)
+{
+    (void)ctx;
+    (void)fprintf(stderr, "libkvs-client: %s:%d: bug: %s\n", file, line, what);
+    abort();
+}
+
 const struct kvs_host client_heap = {
     .size = sizeof(struct kvs_host),
     .alloc = heap_alloc,
     .realloc = heap_realloc,
     .free = heap_free,
+    .panic = heap_panic,
 };
 
 static struct kvs_result no_memory = {

@@ -20,7 +20,7 @@
 #include "kvs/client.h"
 
 #define RETRY_PAUSE_MS     10u /* the first delay, which doubles with each retry */
-#define RETRY_PAUSE_MS_MAX 500u
+#define RETRY_PAUSE_MS_MAX 100u
 /* How often a request is sent immediately to the leader that a response names. After that it is
  * delayed, because the servers probably do not have the same map yet. */
 #define RETRY_REDIRECTS_MAX 3u

@@ -465,11 +465,13 @@ static void expire(struct kvs_client *c, uint64_t now_ns)
     }
     c->wire.try_due_ns = NEVER;
     for (call = c->flying; call != NULL; call = next) {
+        int is_queued = call->state == CALL_QUEUED;
+
         next = call->next;
-        if (call->link == NULL && call->conn == NULL && !call->waits && !call->opens) {
+        if (call->link == NULL && call->conn == NULL && !is_queued && !call->opens) {
             continue; /* libcurl checks its timeout */
         }
-        if (call->try_due_ns <= now_ns && call->waits) {
+        if (call->try_due_ns <= now_ns && is_queued) {
             call_choose_again(call); /* which finds that the deadline has passed */
         } else if (call->try_due_ns <= now_ns) {
             no_answer(call);

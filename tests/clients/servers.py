@@ -2,6 +2,7 @@
 """Plays the servers of a situation; README.md describes its members."""
 
 import asyncio
+import contextlib
 import dataclasses
 import json
 import random
@@ -14,6 +15,7 @@ from typing import Any
 HOST = "127.{}.{}.{}".format(*random.choices(range(1, 255), k=3))
 MAP_VERSION = 7
 HOUR = 3600
+FAILOVER = 1.0  # seconds; longer than clients wait before they ask for the map
 
 Json = dict[str, Any]
 
@@ -58,6 +60,8 @@ class Servers:
         self.writers: set[asyncio.StreamWriter] = set()
         self.tasks: set[Any] = set()
         self.connections = 0
+        self.has_failed = False  # the leader; see `fails_over`
+        self.failed_over = asyncio.Event()
         self.forgotten = 0  # connections up to this number get no more responses
 
     async def start(self) -> None:
@@ -72,7 +76,7 @@ class Servers:
     def advertise(self, name: str) -> int:
         """Returns the port that the map has for a server."""
         how = self.situation.get("advertise")
-        if how is None:
+        if how is None or name not in self.situation.get("advertise_for", "abc"):
             return self.ports[name]
         closed = socket.socket()
         closed.bind((HOST, 0))
@@ -113,6 +117,12 @@ class Servers:
         for name in self.situation["down"]:
             await self.listen(name)
 
+    def fail(self) -> None:
+        """Makes b the leader after a while."""
+        if self.situation.get("fails_over") and not self.has_failed:
+            self.has_failed = True
+            asyncio.get_running_loop().call_later(FAILOVER, self.failed_over.set)
+
     def stop(self) -> None:
         for one in [*self.listeners.values(), *self.sockets]:
             one.close()
@@ -145,6 +155,7 @@ class Servers:
         if (request.key or "").endswith(".how") and "serve_form" not in self.situation:
             return await self.send(self.record_form(request), writer)
         self.requests.append(request)
+        self.fail()
         what = self.choose(request)
         if not what.get("deaf"):
             body = await reader.readexactly(int(headers.get("content-length", 0)))
@@ -239,9 +250,21 @@ class Servers:
         head = [f"HTTP/1.1 {status} X", f"Content-Length: {len(data)}", *headers]
         return "\r\n".join([*head, "", ""]).encode() + data
 
+    async def wait_for_newer_map(self, path: str) -> bool:
+        wait = re.search(r"wait=(\d+)(ms|s)", path)
+        seconds = int(wait[1]) / (1000 if wait[2] == "ms" else 1) if wait else 0
+        if f"after={MAP_VERSION}&" not in path:
+            await asyncio.sleep(seconds)
+            return False
+        self.fail()
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self.failed_over.wait(), seconds)
+        return self.failed_over.is_set()
+
     async def map_answer(self, name: str, path: str) -> Json:
         leader = self.situation.get("leader", "a")
-        if name == self.situation.get("map_hangs"):
+        is_gone = self.has_failed and name == leader
+        if is_gone or name == self.situation.get("map_hangs"):
             return self.answers["silent"]
         if name not in self.situation.get("map_at", "abc"):
             return self.answers["ask_c"]
@@ -249,10 +272,10 @@ class Servers:
             return self.answers["no_leader"]
         if not leader:
             return self.answers["no_such_path"]
-        if "?" in path:  # there is never a newer map
-            if wait := re.search(r"wait=(\d+)(ms|s)", path):
-                await asyncio.sleep(int(wait[1]) / (1000 if wait[2] == "ms" else 1))
+        if "?" in path and not await self.wait_for_newer_map(path):
             return {"status": 304}
+        if self.failed_over.is_set():
+            leader = "b"
         servers = [
             {"id": name, "endpoints": [f"http://{HOST}:{port}"]}
             for name, port in self.advertised.items()
@@ -270,7 +293,7 @@ class Servers:
         ]
         return {
             "json": {
-                "version": MAP_VERSION,
+                "version": MAP_VERSION + self.failed_over.is_set(),
                 "cluster_id": "c",
                 "members": servers[2:],
                 "nodes": servers[:2],

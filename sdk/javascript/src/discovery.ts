@@ -5,12 +5,16 @@
 import type { Scope } from './cancel.js';
 import type { ClusterMap } from './map.js';
 import { NO_PROBLEM_DOCUMENT, type Reply } from './reply.js';
+import type { RetryBudget } from './retry.js';
 import type { Server } from './server.js';
-import { now, type Header, type Transport } from './transport.js';
+import { CHECK_MS, now, type Header, type Transport } from './transport.js';
 
 const RESPONSE_MS_MAX = 3000;
-/** How long a server may wait for a newer map. */
-const WAIT_MS_MAX = 2000;
+/** For a newer map, while there is another server to ask. */
+const QUICK_RESPONSE_MS_MAX = 500;
+/** How long a server may wait for a newer map; short, so that a silent
+ * server is noticed. */
+const WAIT_MS_MAX = 200;
 const SIGNS_OF_CHANGE = [0, 421, 502, 503];
 
 /** All calls share one request for the map, which runs in the background. */
@@ -24,6 +28,7 @@ export class MapLoader {
     private readonly headers: Header[],
     private readonly tryTimeout: number,
     private readonly clientScope: Scope,
+    private readonly budget: RetryBudget,
   ) {}
 
   /** Notes whether a response suggests that the map is outdated. */
@@ -42,24 +47,35 @@ export class MapLoader {
     return undefined;
   }
 
-  /** Waits before a retry. A new map ends the pause. */
-  async pause(ms: number, scope: Scope): Promise<void> {
+  /** Waits before a retry. A map other than `version` ends the pause. */
+  async pause(ms: number, version: number, scope: Scope): Promise<void> {
     const end = now() + ms;
-    const { version } = this.map;
-    await scope.sleep(ms, this.load(Math.min(ms, WAIT_MS_MAX)));
-    if (this.map.version === version) await scope.sleep(end - now());
+    const isOver = () =>
+      this.map.version !== version || scope.reason || now() >= end;
+    while (!isOver()) {
+      const left = end - now();
+      await scope.sleep(left, this.load(Math.min(left, WAIT_MS_MAX)));
+      if (!isOver()) await scope.sleep(Math.min(CHECK_MS, end - now()));
+    }
   }
 
-  private load(wait: number): Promise<void> {
-    this.loading ??= this.askServers(wait).finally(() => {
+  /** Looks for a newer map, on behalf of all attempts that are overdue. */
+  check(silent: Server): void {
+    if (this.map.version !== 0) void this.load(WAIT_MS_MAX, silent);
+  }
+
+  /** The server may wait up to `wait` ms for a newer map. `silent` is not
+   * asked. */
+  private load(wait: number, silent?: Server): Promise<void> {
+    this.loading ??= this.askServers(wait, silent).finally(() => {
       this.loading = undefined;
     });
     return this.loading;
   }
 
-  private async askServers(wait: number): Promise<void> {
+  private async askServers(wait: number, silent?: Server): Promise<void> {
     const { map } = this;
-    const asked = new Set<Server>();
+    const asked = new Set([silent]);
     this.isStale = false;
     while (!this.clientScope.reason) {
       const candidates = [...map.servers.values()]
@@ -68,8 +84,10 @@ export class MapLoader {
       const server = candidates.find((s) => s === map.source) ?? candidates[0];
       if (!server) break;
       asked.add(server);
+      const isQuick = map.version !== 0 && candidates.length > 1;
+      const limit = isQuick ? QUICK_RESPONSE_MS_MAX : RESPONSE_MS_MAX;
       // An invalid document is no map.
-      if (await this.ask(server, wait).catch(() => false)) {
+      if (await this.ask(server, wait, limit).catch(() => false)) {
         map.source = server;
         return;
       }
@@ -78,18 +96,23 @@ export class MapLoader {
   }
 
   /** Resolves to whether the server has the map. */
-  private async ask(server: Server, wait: number): Promise<boolean> {
+  private async ask(
+    server: Server,
+    wait: number,
+    limit: number,
+  ): Promise<boolean> {
     const { version } = this.map;
     const query = version ? `?after=${version}&wait=${Math.round(wait)}ms` : '';
-    const reply = await this.get(server, `/v1/metadata${query}`, wait);
+    const reply = await this.get(server, `/v1/metadata${query}`, wait, limit);
     const isRefusal = reply.status === 404 || reply.status === 421;
     if (reply.status === 200) {
       this.map.update(JSON.parse(reply.text), server);
+      this.budget.refill();
     } else if (isRefusal && reply.code !== NO_PROBLEM_DOCUMENT) {
       // A storage server: its response or its settings name a metadata server.
       server.hasNoMap = true;
       if (!this.map.learn(reply.problem.leader)) {
-        this.readSettings(await this.get(server, '/v1/plugins', 0));
+        this.readSettings(await this.get(server, '/v1/plugins', 0, limit));
       }
     }
     return reply.status === 200 || reply.status === 304;
@@ -106,6 +129,7 @@ export class MapLoader {
     server: Server,
     path: string,
     wait: number,
+    limit: number,
   ): Promise<Reply> {
     const reply = await this.transport.exchange({
       url: server.url,
@@ -113,7 +137,7 @@ export class MapLoader {
       path,
       headers: this.headers,
       repeatable: true,
-      deadline: now() + wait + Math.min(RESPONSE_MS_MAX, this.tryTimeout),
+      deadline: now() + wait + Math.min(limit, this.tryTimeout),
       scope: this.clientScope,
     });
     server.record(reply, now());

@@ -5,7 +5,7 @@ import { InvalidRequest, TooLarge } from './errors.js';
 import { Reply } from './reply.js';
 import {
   MAX_ANSWER_DEFAULT,
-  now,
+  watchExchange,
   type Exchange,
   type Transport,
 } from './transport.js';
@@ -23,7 +23,7 @@ export class FetchTransport implements Transport {
     }
     const controller = new AbortController();
     const abort = () => controller.abort();
-    const unwatch = scope.watch(exchange.deadline - now(), abort);
+    const unwatch = watchExchange(exchange, abort);
     try {
       const response = await fetch(target, {
         method: exchange.verb,

@@ -42,6 +42,8 @@ export class Reply {
   /** The server may have received the request. */
   sent = true;
   timedOut = false;
+  /** The attempt was abandoned, because there is another leader. */
+  superseded = false;
   /** An earlier attempt may have been applied. */
   doubt = false;
   /** What to throw if retrying is pointless, as with an untrusted

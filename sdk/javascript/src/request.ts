@@ -61,6 +61,12 @@ export class Request {
       checkHeader(['Idempotency-Key', options.key]);
   }
 
+  /** Whether an attempt may be given up for one at a new leader. */
+  get mayBeAbandoned(): boolean {
+    const { routingKey, wait } = this.options;
+    return this.repeatable && routingKey !== undefined && !wait;
+  }
+
   /** Returns the path of an attempt for which the server may wait `ms`. */
   pathWithWait(ms: number): string {
     if (!this.options.wait) return this.path;

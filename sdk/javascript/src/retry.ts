@@ -6,7 +6,7 @@ import type { Reply } from './reply.js';
 
 /** In ms; doubles with each retry. */
 const FIRST_PAUSE = 10;
-const PAUSE_MAX = 500;
+const PAUSE_MAX = 100;
 /** Followed immediately; after that with pauses, because maps may disagree. */
 const REDIRECTS_MAX = 3;
 const SAVED_MS = 10_000;
@@ -20,6 +20,10 @@ export class RetryBudget {
 
   constructor(perSecond: number) {
     this.interval = 1000 / Math.max(perSecond, 1e-9);
+  }
+
+  refill(): void {
+    this.spentUntil = -Infinity;
   }
 
   earn(): void {
@@ -46,6 +50,7 @@ export class Retry {
   /** Returns the ms until the next attempt, or undefined if there is none. */
   pause(reply: Reply, isRedirect: boolean, now: number): number | undefined {
     if (!reply.isTransient) return undefined;
+    if (reply.superseded) return 0;
     let pause = 0;
     if (isRedirect) this.redirects++;
     if (!isRedirect || this.redirects > REDIRECTS_MAX) {

@@ -72,6 +72,7 @@ export class Session {
       this.headers,
       this.tryTimeout ?? this.timeout / 3,
       this.scope,
+      this.budget,
     );
   }
 
@@ -97,6 +98,7 @@ export class Session {
     for (;;) {
       const firstMap = this.loadMap(scope, timeout, deadline);
       if (firstMap && !call.redirect) await firstMap;
+      const { version } = this.map;
       const reply = await this.attempt(call);
       const verdict = this.examine(call, reply);
       if (verdict.ok) return reply;
@@ -104,7 +106,7 @@ export class Session {
       const pause = maySendAgain
         ? retry.pause(verdict, call.redirect !== undefined, now())
         : undefined;
-      if (pause) await this.loader.pause(pause, scope);
+      if (pause) await this.loader.pause(pause, version, scope);
       if (pause === undefined || now() >= deadline)
         return conclude(request, reply);
     }
@@ -128,6 +130,7 @@ export class Session {
     // Long polls take no slot, so that they cannot hold up other calls.
     const needsSlot = !request.options.wait;
     let chosenAt = now();
+    let { version } = this.map;
     let route = call.redirect
       ? { server: call.redirect, direct: true }
       : this.map.choose(request, last, chosenAt);
@@ -136,9 +139,11 @@ export class Session {
       if (!(await route.server.slots.wait(deadline, scope))) {
         return notSent(call, 'no connection became free in time');
       }
-      if (route.server.failedAt <= chosenAt) break;
-      route.server.slots.release(); // it has failed in the meantime
+      if (route.server.failedAt <= chosenAt && this.map.version === version)
+        break;
+      route.server.slots.release(); // the choice may be outdated
       chosenAt = now();
+      version = this.map.version;
       route = this.map.choose(request, last, chosenAt);
     }
     call.server = route.server;
@@ -147,18 +152,29 @@ export class Session {
         return notSent(call, 'no response in time');
       }
       const reply = await this.send(call, route);
-      route.server.record(reply, now());
+      if (!reply.superseded) route.server.record(reply, now());
       return reply;
     } finally {
       if (needsSlot) route.server.slots.release();
     }
   }
 
-  private send(call: Call, { server, direct }: Route): Promise<Reply> {
+  private async send(call: Call, { server, direct }: Route): Promise<Reply> {
     const { request, scope } = call;
     const headers = (call.headers ??= this.makeHeaders(request));
     const wait = Math.max(0, call.waitUntil - now());
-    return this.transport.exchange({
+    const findLeader = () =>
+      this.map.leader(request.table!, request.options.routingKey);
+    const leader = direct ? server : findLeader();
+    const { version } = this.map;
+    let superseded = false;
+    const isSuperseded = () => {
+      superseded =
+        this.map.version !== version && (findLeader() ?? leader) !== leader;
+      if (!superseded) this.loader.check(server);
+      return superseded;
+    };
+    const reply = await this.transport.exchange({
       url: server.url,
       verb: request.verb,
       path: request.pathWithWait(wait),
@@ -167,7 +183,10 @@ export class Session {
       repeatable: request.repeatable,
       deadline: Math.min(call.deadline, now() + wait + call.tryTimeout),
       scope,
+      isSuperseded: request.mayBeAbandoned ? isSuperseded : undefined,
     });
+    reply.superseded = superseded && reply.status === 0;
+    return reply;
   }
 
   /** Returns what all attempts have in common. Older servers take the map

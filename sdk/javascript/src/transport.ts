@@ -19,6 +19,9 @@ export interface Exchange {
   repeatable: boolean;
   deadline: number;
   scope: Scope;
+  /** Asked repeatedly once the response is overdue. True ends the attempt like
+   * its deadline. */
+  isSuperseded?: () => boolean;
 }
 
 export interface Transport {
@@ -31,6 +34,33 @@ export interface Transport {
 }
 
 export const MAX_ANSWER_DEFAULT = 64 << 20;
+/** After this time without a response, there may be another leader. */
+const OVERDUE_MS = 700;
+/** How often an overdue attempt looks for one. */
+export const CHECK_MS = 50;
 
 /** The clock of deadlines, in ms. */
 export const now = (): number => performance.now();
+
+/** Calls `abort` when an attempt must end, but not after the returned function
+ * was called. */
+export function watchExchange(
+  exchange: Exchange,
+  abort: () => void,
+): () => void {
+  const { scope, deadline, isSuperseded } = exchange;
+  let unwatch: () => void;
+  function checkAfter(ms: number): void {
+    const left = deadline - now();
+    unwatch =
+      left <= ms
+        ? scope.watch(left, abort)
+        : scope.watch(ms, () => {
+            unwatch();
+            if (scope.reason || isSuperseded!()) abort();
+            else checkAfter(CHECK_MS);
+          });
+  }
+  checkAfter(isSuperseded ? OVERDUE_MS : Infinity);
+  return () => unwatch();
+}

@@ -23,7 +23,6 @@ from typing import (
 from ._latch import Latch
 from ._pool import (
     Connection,
-    DeadlineExceeded,
     Job,
     PeriodicJob,
     Pool,
@@ -38,9 +37,6 @@ T = TypeVar("T")
 
 RECEIVE_SIZE = 64 << 10
 THREADS_MAX = 8  # per batch
-# Seconds. Sockets keep this timeout until the deadline is nearer, because changing it
-# costs a system call.
-SOCKET_TIMEOUT = 1.0
 CHECK_SECONDS = 0.05  # how soon a pause or a name look-up notices `close`
 
 
@@ -67,7 +63,7 @@ class BlockingConnection(Connection):
             # Each address gets its share of the time, in case it does not respond.
             seconds = time_left(self.deadline) / len(addresses)
             try:
-                self._connect(addresses.pop(0), seconds)
+                await self._connect(addresses.pop(0), time.monotonic() + seconds)
                 break
             except OSError as error:
                 self.close()
@@ -79,7 +75,7 @@ class BlockingConnection(Connection):
                 server_hostname=self.server.host,
                 do_handshake_on_connect=False,
             )
-            self._perform(secure.do_handshake)
+            await self._perform(self.deadline, secure.do_handshake)
 
     def _resolve(self, resolver: Resolver) -> List[Address]:
         lookup = resolver.resolve(self.server)
@@ -89,36 +85,39 @@ class BlockingConnection(Connection):
             concurrent.futures.wait([lookup], seconds)
         return list(lookup.result())
 
-    def _connect(self, address: Address, seconds: float) -> None:
+    async def _connect(self, address: Address, until: float) -> None:
         family, where = address
         self._socket = socket.socket(family, socket.SOCK_STREAM)
         self._has_socket = True
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._socket.settimeout(seconds)
+        self._socket.settimeout(await self.next_wait(until))
         self._check_not_aborted()
         try:
             self._socket.connect(where)
         except socket.timeout as error:
             if is_from_signal_handler(error):
                 raise
-            raise DeadlineExceeded from None
+            # The kernel continues to connect, and sending waits for the result.
+            await self._perform(until, self._socket.send, b"")
 
     async def send(self, data: bytes) -> None:
         rest = memoryview(data)
         while rest:
-            rest = rest[self._perform(self._socket.send, rest) :]
+            rest = rest[await self._perform(self.deadline, self._socket.send, rest) :]
 
     async def receive(self) -> bytes:
-        data = self._perform(self._socket.recv, RECEIVE_SIZE)
+        data = await self._perform(self.deadline, self._socket.recv, RECEIVE_SIZE)
         if not data:
             self._check_not_aborted()  # that would not be the end of a response
         return data
 
-    def _perform(self, operation: Callable[..., T], *args: Any) -> T:
-        """Calls a method of the socket until it succeeds or the deadline has passed."""
+    async def _perform(
+        self, until: float, operation: Callable[..., T], *args: Any
+    ) -> T:
+        """Calls a method of the socket until it succeeds or the time is over."""
         while True:
             self._check_not_aborted()
-            seconds = min(SOCKET_TIMEOUT, time_left(self.deadline))
+            seconds = await self.next_wait(until)
             if self._socket.gettimeout() != seconds:
                 self._socket.settimeout(seconds)
             try:

@@ -10,13 +10,17 @@ import time
 from typing import List, Optional
 
 from ._map import ClusterMap
-from ._pool import Pool
+from ._pool import CHECK_SECONDS, Pool
 from ._reply import NO_PROBLEM_DOCUMENT, Reply
 from ._request import Request
+from ._retry import RetryBudget
 from ._server import Server
 
 RESPONSE_SECONDS_MAX = 3.0
-CHECK_SECONDS = 0.005  # how often calls look for the first map, while one fetches it
+# For a newer map, while there is another server to ask.
+QUICK_RESPONSE_SECONDS_MAX = 0.5
+WAIT_SECONDS_MAX = 0.2  # for a newer map; short, so that a silent server is noticed
+LOOK_SECONDS = 0.005  # how often calls look for the first map, while one fetches it
 # What reading a document of an unexpected shape raises.
 PARSE_ERRORS = (ValueError, LookupError, TypeError, AttributeError)
 
@@ -26,11 +30,15 @@ logger = logging.getLogger("kvs")
 class MapLoader:
     """One call at a time fetches the map. Others wait for it only if there is none."""
 
-    def __init__(self, cluster: ClusterMap, pool: Pool, headers: str) -> None:
+    def __init__(
+        self, cluster: ClusterMap, pool: Pool, headers: str, budget: RetryBudget
+    ) -> None:
         self._map = cluster
         self._pool = pool
         self._headers = headers
+        self._budget = budget
         self._is_stale = False
+        self._check_at = 0.0
         # A time instead of a flag, which an ill-timed exception could leave set.
         self._busy_until = 0.0
 
@@ -45,32 +53,49 @@ class MapLoader:
         if is_newer or reply.status in (0, 421, 502, 503):
             self._is_stale = True
 
-    async def pause(self, seconds: float, try_timeout: float, deadline: float) -> None:
-        """Waits before a retry. A new map ends the pause."""
+    async def pause(
+        self, seconds: float, version: int, try_timeout: float, deadline: float
+    ) -> None:
+        """Waits before a retry. A map other than `version` ends the pause."""
         end = time.monotonic() + seconds
-        version = self._map.version
-        if version != 0:
-            await self.load(seconds, min(deadline, end + try_timeout))
-        if self._map.version == version:
-            await self._pool.sleep(end - time.monotonic())
+        while self._map.version == version and not self._pool.closed:
+            if (left := end - time.monotonic()) <= 0:
+                return
+            if version != 0:
+                await self.load(
+                    min(left, WAIT_SECONDS_MAX), min(deadline, end + try_timeout)
+                )
+            if self._map.version == version:
+                await self._pool.sleep(min(CHECK_SECONDS, end - time.monotonic()))
 
-    async def load(self, wait: float, deadline: float) -> None:
-        """Fetches a newer map; the server may wait up to `wait` seconds for one."""
+    async def check(self, silent: Server, deadline: float) -> None:
+        """Looks for a newer map, on behalf of all attempts that are overdue."""
+        if self._map.version != 0 and time.monotonic() >= self._check_at:
+            self._check_at = time.monotonic() + CHECK_SECONDS
+            await self.load(0, deadline, silent)
+
+    async def load(
+        self, wait: float, deadline: float, silent: Optional[Server] = None
+    ) -> None:
+        """Fetches a newer map, but not from `silent`. The server may wait up to `wait`
+        seconds for one."""
         if time.monotonic() >= self._busy_until:
             try:
                 self._busy_until = deadline
                 self._is_stale = False
-                self._map.source = await self._ask_servers(wait, deadline)
+                self._map.source = await self._ask_servers(wait, deadline, silent)
             finally:
                 self._busy_until = 0.0
         while self._map.version == 0 and not self._pool.closed:
             if time.monotonic() >= min(deadline, self._busy_until):
                 return
-            await self._pool.sleep(CHECK_SECONDS)
+            await self._pool.sleep(LOOK_SECONDS)
 
-    async def _ask_servers(self, wait: float, deadline: float) -> Optional[Server]:
+    async def _ask_servers(
+        self, wait: float, deadline: float, silent: Optional[Server]
+    ) -> Optional[Server]:
         """Returns the server that has the map."""
-        asked: List[Server] = []
+        asked: List[Optional[Server]] = [silent]
         while (now := time.monotonic()) < deadline:
             candidates = [
                 server
@@ -84,8 +109,11 @@ class MapLoader:
                 break
             server = min(candidates, key=lambda one: one is not self._map.source)
             asked.append(server)
+            limit = deadline
+            if self._map.version != 0 and len(candidates) > 1:
+                limit = min(deadline, now + wait + QUICK_RESPONSE_SECONDS_MAX)
             try:
-                if await self._ask(server, wait, deadline):
+                if await self._ask(server, wait, limit):
                     return server
             except PARSE_ERRORS as error:
                 logger.debug("%s returned no map: %r", server.url, error)
@@ -94,10 +122,11 @@ class MapLoader:
     async def _ask(self, server: Server, wait: float, deadline: float) -> bool:
         path = "/v1/metadata"
         if self._map.version != 0:
-            path += f"?after={self._map.version}&wait={min(wait, 30) * 1000:.0f}ms"
+            path += f"?after={self._map.version}&wait={wait * 1000:.0f}ms"
         reply = await self._get(server, path, wait, deadline)
         if reply.status == 200:
             self._map.update(json.loads(reply.body), server)
+            self._budget.refill()
         elif reply.status in (404, 421) and reply.code != NO_PROBLEM_DOCUMENT:
             # A storage server: its response or its settings name a metadata server.
             server.has_no_map = True

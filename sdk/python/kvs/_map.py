@@ -100,6 +100,9 @@ class ClusterMap:
         partition = layout.partition(routing_key)
         return None if partition is None else layout.leaders[partition]
 
+    def leader_of(self, request: Request) -> Optional[Server]:
+        return self.leader(request.table or "", request.routing_key)
+
     def choose(
         self, request: Request, last: Optional[Server], now: float
     ) -> Tuple[Server, bool]:

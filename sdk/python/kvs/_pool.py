@@ -33,7 +33,12 @@ from ._share import WriteSharing
 
 CONNECTIONS_MAX = 64  # per server; for threads, only idle connections count
 IDLE_SECONDS_MAX = 45  # less than the idle_timeout of servers and of most NATs
+OVERDUE_SECONDS = 0.7  # without a response; then there may be another leader
+CHECK_SECONDS = 0.05  # how often an overdue attempt looks for one
+UNWATCHED_SECONDS = 1.0
 
+# Tells whether the attempt should be abandoned, because there is another leader.
+Watch = Callable[[], Awaitable[bool]]
 Job = Callable[[], Coroutine[Any, Any, None]]
 # Returns the seconds until it is to be called again, or None.
 PeriodicJob = Callable[[], Coroutine[Any, Any, Optional[float]]]
@@ -71,10 +76,21 @@ class Connection(ABC):
 
     deadline = 0.0
     idle_since = 0.0
+    watch: Optional[Watch] = None
+    overdue_at = 0.0
 
     def __init__(self, server: Server, tls: Optional[ssl.SSLContext]) -> None:
         self.server = server
         self.tls = tls if server.uses_tls else None
+
+    async def next_wait(self, until: float) -> float:
+        """Returns how long to wait before asking again, or raises DeadlineExceeded.
+        It is mostly the same time, because a socket needs a system call for another."""
+        is_overdue = time.monotonic() >= self.overdue_at
+        if self.watch is not None and is_overdue and await self.watch():
+            self.deadline = 0.0
+        most = UNWATCHED_SECONDS if self.watch is None else CHECK_SECONDS
+        return min(most, time_left(min(until, self.deadline)))
 
     @abstractmethod
     async def open(self, resolver: Resolver) -> None:
@@ -141,18 +157,23 @@ class Pool(ABC):
             self._drop_idle(server)
 
     async def exchange(
-        self, server: Server, request: bytes, deadline: float, reuse: bool = True
+        self,
+        server: Server,
+        request: bytes,
+        deadline: float,
+        reuse: bool = True,
+        watch: Optional[Watch] = None,
     ) -> Reply:
         """Sends a request and reads the response. If the server has closed an idle
         connection, the request is sent again on a new one; `reuse=False` avoids that.
         """
         idle = self._take_idle(server) if reuse else None
-        reply = await self._exchange_on(idle, server, request, deadline)
+        reply = await self._exchange_on(idle, server, request, deadline, watch)
         if reply.status == 0 and not reply.fatal:
             # The others are most likely closed, too, or forgotten by a NAT.
             self._drop_idle(server)
             if idle is not None and not reply.timed_out:
-                reply = await self._exchange_on(None, server, request, deadline)
+                reply = await self._exchange_on(None, server, request, deadline, watch)
                 reply.doubt = True
         reply.endpoint = server.url
         return reply
@@ -163,9 +184,12 @@ class Pool(ABC):
         server: Server,
         request: bytes,
         deadline: float,
+        watch: Optional[Watch],
     ) -> Reply:
         connection = idle or self.connection_class(server, self._tls)
         connection.deadline = deadline
+        connection.watch = watch
+        connection.overdue_at = time.monotonic() + OVERDUE_SECONDS
         reader = ResponseReader(connection.receive, self._max_answer)
         sent = False
         try:
@@ -184,6 +208,7 @@ class Pool(ABC):
             return self._describe_failure(error, connection, sent)
         finally:
             self._busy.discard(connection)
+            connection.watch = None  # it refers to the request
             if reader.reusable:
                 self._keep_idle(connection)
             else:  # also if interrupted: the next request must not read this response

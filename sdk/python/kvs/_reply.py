@@ -32,6 +32,7 @@ class Reply:
     value      the parsed body
     sent       the server may have received the request
     timed_out  there was no response in time
+    superseded the attempt was abandoned, because there is another leader
     doubt      an earlier attempt may have been applied
     fatal      what to raise if retrying is pointless, as with an untrusted certificate
     """
@@ -39,6 +40,7 @@ class Reply:
     value: Any = None
     sent = True
     timed_out = False
+    superseded = False
     doubt = False
     fatal: Optional[Type[Error]] = None
 

@@ -74,6 +74,11 @@ class Request:
     def __str__(self) -> str:
         return f"{self.verb} {self.path.partition('?')[0]}"
 
+    @property
+    def may_be_abandoned(self) -> bool:
+        """Whether an attempt may be given up for one at a new leader."""
+        return self.repeatable and self.routing_key is not None and not self.wait
+
     def add_header(self, name: str, value: Optional[str]) -> None:
         if value is not None:
             self._headers += format_header(name, value)

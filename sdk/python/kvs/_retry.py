@@ -9,7 +9,7 @@ from typing import Optional
 from ._reply import Reply
 
 FIRST_PAUSE = 0.01  # seconds; doubles with each retry
-PAUSE_MAX = 0.5
+PAUSE_MAX = 0.1
 REDIRECTS_MAX = 3  # followed immediately; then with pauses, because maps may disagree
 SAVED_SECONDS = 10
 
@@ -23,6 +23,9 @@ class RetryBudget:
 
     def __init__(self, per_second: float) -> None:
         self._interval = 1 / max(per_second, 1e-9)  # seconds
+        self.refill()
+
+    def refill(self) -> None:
         self._spent_until = -float("inf")
 
     def earn(self) -> None:
@@ -47,6 +50,8 @@ class Retry:
         """Returns the seconds until the next attempt, or None if there is none."""
         if not reply.is_transient:
             return None
+        if reply.superseded:
+            return 0.0
         pause = 0.0
         self._redirects += is_redirect
         if not is_redirect or self._redirects > REDIRECTS_MAX:

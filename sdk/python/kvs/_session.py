@@ -65,9 +65,9 @@ class Session:
         self.pool = pool_class(settings.tls, settings.max_answer)
         self.map = ClusterMap(settings.endpoints)
         self._settings = settings
-        self._loader = MapLoader(self.map, self.pool, settings.headers)
         self._keys = KeyGenerator()
         self._budget = RetryBudget(settings.retries_per_second)
+        self._loader = MapLoader(self.map, self.pool, settings.headers, self._budget)
 
     async def call(
         self, request: Request, timeout: float, deadline: Optional[float] = None
@@ -86,6 +86,7 @@ class Session:
             if redirect is None and self._loader.is_due:
                 await self.load_map(deadline, timeout)
             self._prepare(request)
+            version = self.map.version
             server, reply = await self._attempt(
                 request, server, redirect, wait_until, try_timeout, deadline
             )
@@ -100,7 +101,7 @@ class Session:
                 pause = retry.pause(verdict, redirect is not None, time.monotonic())
             _log_failure(request, verdict, pause)
             if pause:
-                await self._loader.pause(pause, try_timeout, deadline)
+                await self._loader.pause(pause, version, try_timeout, deadline)
             if pause is None or request.abandoned or time.monotonic() >= deadline:
                 return _conclude(request, reply)
 
@@ -133,6 +134,7 @@ class Session:
         deadline: float,
     ) -> Tuple[Server, Reply]:
         now = time.monotonic()
+        version = self.map.version
         server, is_direct = (
             (redirect, True) if redirect else self.map.choose(request, last, now)
         )
@@ -141,10 +143,11 @@ class Session:
             if not await self.pool.acquire(server, deadline):
                 detail = f"{server.url}: no connection became free in time"
                 return server, Reply.missing(detail, sent=False)
-            if server.failed_at <= now:
+            if server.failed_at <= now and self.map.version == version:
                 break
-            self.pool.release(server)  # it has failed in the meantime: choose again
+            self.pool.release(server)  # the choice may be outdated
             now = time.monotonic()
+            version = self.map.version
             server, is_direct = self.map.choose(request, last, now)
         try:
             if self.pool.closed:
@@ -156,13 +159,27 @@ class Session:
             headers = self._settings.headers
             if is_direct:
                 headers += "KVS-Route: direct\r\n"
+            limit = min(deadline, now + wait + try_timeout)
+            leader = server if is_direct else self.map.leader_of(request)
+            is_superseded = False
+
+            async def watch() -> bool:
+                nonlocal is_superseded
+                await self._loader.check(server, limit)
+                if self.map.version != version:
+                    is_superseded = self.map.leader_of(request) not in (None, leader)
+                return is_superseded
+
             reply = await self.pool.exchange(
                 server,
                 request.encode(server.authority, headers, wait),
-                min(deadline, now + wait + try_timeout),
+                limit,
                 reuse=request.repeatable,
+                watch=watch if request.may_be_abandoned else None,
             )
-            server.record(reply, time.monotonic())
+            reply.superseded = is_superseded and reply.timed_out
+            if not reply.superseded:
+                server.record(reply, time.monotonic())
             return server, reply
         finally:
             if not request.wait:

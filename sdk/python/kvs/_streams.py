@@ -85,8 +85,9 @@ class StreamConnection(Connection):
         """Awaits a step of `open`, which `abort` can cancel."""
         self._opening = opening = asyncio.ensure_future(step)
         try:
-            if not self._aborted:
-                await asyncio.wait([opening], timeout=seconds)
+            until = time.monotonic() + seconds
+            while not self._aborted and not opening.done():
+                await asyncio.wait([opening], timeout=await self.next_wait(until))
             if not opening.done() or opening.cancelled():
                 raise DeadlineExceeded
             return opening.result()
@@ -101,14 +102,14 @@ class StreamConnection(Connection):
 
     async def receive(self) -> bytes:
         receiver = self._receiver
-        seconds = time_left(self.deadline)
-        if not receiver.data and not receiver.has_ended:
+        time_left(self.deadline)
+        while not receiver.data and not receiver.has_ended:
             loop = asyncio.get_running_loop()
             waiter = receiver.waiter = loop.create_future()
+            seconds = await self.next_wait(self.deadline)
             timer = loop.call_later(seconds, _resolve, waiter, False)
             try:
-                if not await waiter and not receiver.data:
-                    raise DeadlineExceeded
+                await waiter
             finally:
                 timer.cancel()
         data = receiver.data

@@ -11,6 +11,7 @@ import { Reply } from '../reply.js';
 import {
   MAX_ANSWER_DEFAULT,
   now,
+  watchExchange,
   type Exchange,
   type Transport,
 } from '../transport.js';
@@ -63,7 +64,7 @@ export class SocketTransport implements Transport {
     const left = exchange.deadline - now();
     const connection = idle ?? new Connection(this.connect(url, left));
     const abort = () => connection.close(new DeadlineExceeded());
-    const unwatch = scope.watch(left, abort);
+    const unwatch = watchExchange(exchange, abort);
     connection.socket.ref();
     try {
       const isHead = verb === 'HEAD';

@@ -37,7 +37,7 @@ final class ClusterMap {
     }
 
     /** A server to ask. If direct, it must lead the partition, or else refuse. */
-    record Route(Server server, boolean isDirect) {}
+    record Route(Server server, boolean isDirect, long mapVersion) {}
 
     final Map<String, Server> servers = new ConcurrentHashMap<>();
     volatile long version; // 0 until there is a map
@@ -102,14 +102,20 @@ final class ClusterMap {
         version = newVersion;
     }
 
+    /** Returns null if the leader of the request's partition is unknown. */
+    Server leader(Request request) {
+        return layout(request.table).leader(request.routingKey);
+    }
+
     /** Chooses the server to ask; {@code last} is that of the previous attempt. */
     Route choose(Request request, Server last, long now) {
         boolean forItems = request.table != null;
-        Server first = forItems ? layout(request.table).leader(request.routingKey) : source;
+        long before = version; // another thread may be updating the map
+        Server first = forItems ? leader(request) : source;
         if (first != null && first.avoidUntil <= now && (forItems || first != last)) {
-            return new Route(first, forItems);
+            return new Route(first, forItems, before);
         }
-        return new Route(chooseAny(forItems, last, now), false);
+        return new Route(chooseAny(forItems, last, now), false, before);
     }
 
     private Server chooseAny(boolean forItems, Server last, long now) {

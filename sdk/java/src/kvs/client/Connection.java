@@ -18,6 +18,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.function.BooleanSupplier;
 import javax.net.ssl.SSLContext;
 
 /**
@@ -25,9 +26,13 @@ import javax.net.ssl.SSLContext;
  *
  * <p>It uses a channel, because an interrupt does not end the operations of a plain socket. At the
  * deadline, a timer closes the channel, which covers connecting, the handshake, writing and reading
- * alike.
+ * alike. The same timer asks whether an overdue attempt should be abandoned.
  */
 final class Connection {
+    /** How often an overdue attempt looks for another leader. */
+    static final long CHECK_MS = 50;
+
+    private static final long OVERDUE_MS = 700; // without a response; then there may be one
     private static final int BUFFER_SIZE = 16 << 10;
     private static final long LOOKUP_CHECK_MS = 50; // how soon a look-up notices close()
 
@@ -40,11 +45,25 @@ final class Connection {
     private SocketChannel channel;
     private boolean isClosed;
     private long deadline = Long.MAX_VALUE;
+    private BooleanSupplier isSuperseded;
+    private long checkDue = Long.MAX_VALUE;
+    private boolean isAbandoned;
     private Future<?> timer;
     private long timerDue = Long.MAX_VALUE;
 
     Connection(Server server) {
         this.server = server;
+    }
+
+    /** Makes the next request fail once it is overdue and the condition holds. */
+    synchronized void watch(BooleanSupplier condition) {
+        isSuperseded = condition;
+        checkDue = Clock.now() + OVERDUE_MS;
+    }
+
+    /** Whether the condition of {@link #watch} has closed the connection. */
+    synchronized boolean isAbandoned() {
+        return isAbandoned;
     }
 
     /** Connects to one of the addresses of the server. */
@@ -68,6 +87,8 @@ final class Connection {
     /** Ends the request. Returns whether the connection is still open. */
     synchronized boolean finish() {
         deadline = Long.MAX_VALUE;
+        checkDue = Long.MAX_VALUE;
+        isSuperseded = null;
         return !isClosed && channel.isOpen();
     }
 
@@ -128,7 +149,7 @@ final class Connection {
     private synchronized void setDeadline(long until) throws IOException {
         checkNotClosed();
         deadline = until;
-        if (until < timerDue) {
+        if (Math.min(until, checkDue) < timerDue) {
             startTimer();
         }
     }
@@ -137,13 +158,19 @@ final class Connection {
         if (timer != null) {
             timer.cancel(false);
         }
-        timerDue = deadline;
-        timer = Threads.schedule(this::checkDeadline, deadline - Clock.now());
+        timerDue = Math.min(deadline, checkDue);
+        timer = Threads.schedule(this::checkDeadline, timerDue - Clock.now());
     }
 
     private synchronized void checkDeadline() {
         timerDue = Long.MAX_VALUE;
-        if (Clock.now() >= deadline) {
+        if (Clock.now() >= checkDue && !isClosed) {
+            checkDue = Clock.now() + CHECK_MS;
+            isAbandoned = isSuperseded.getAsBoolean();
+        }
+        if (isAbandoned) {
+            close();
+        } else if (Clock.now() >= deadline) {
             closeChannel();
         } else if (deadline != Long.MAX_VALUE && !isClosed) {
             startTimer();

@@ -11,6 +11,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingDeque;
 import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
 import javax.net.ssl.SSLContext;
 import kvs.client.KvsException.Reason;
 
@@ -54,25 +55,27 @@ final class ConnectionPool {
     /**
      * Sends a request and reads the response. If the server has closed an idle connection, the
      * request is sent again on a new one. A request that is not repeatable always gets a new one.
+     * {@code isSuperseded} is for {@link Connection#watch}; it must not block, and may be null.
      */
-    Reply exchange(Server server, Request request, byte[] data, long deadline) {
+    Reply exchange(Server server, Request request, byte[] data, long deadline,
+            BooleanSupplier isSuperseded) {
         if (isCancelled()) {
             return cancelled(false);
         }
         Connection kept = request.isRepeatable() ? takeIdle(server) : null;
-        Reply reply = exchangeOn(kept, server, request, data, deadline);
+        Reply reply = exchangeOn(kept, server, request, data, deadline, isSuperseded);
         if (reply.status == 0 && reply.fatal == null) {
             dropIdle(server); // the others are most likely closed, too, or forgotten by a NAT
             if (kept != null && !reply.timedOut) {
-                reply = exchangeOn(null, server, request, data, deadline);
+                reply = exchangeOn(null, server, request, data, deadline, isSuperseded);
                 reply.doubt = true;
             }
         }
         return reply;
     }
 
-    private Reply exchangeOn(
-            Connection kept, Server server, Request request, byte[] data, long deadline) {
+    private Reply exchangeOn(Connection kept, Server server, Request request, byte[] data,
+            long deadline, BooleanSupplier isSuperseded) {
         Connection connection = kept == null ? new Connection(server) : kept;
         boolean sent = false;
         boolean isReusable = false;
@@ -80,6 +83,9 @@ final class ConnectionPool {
         try {
             if (isCancelled()) {
                 return cancelled(false);
+            }
+            if (isSuperseded != null) {
+                connection.watch(isSuperseded);
             }
             if (kept == null) {
                 connection.open(tls, deadline);
@@ -90,7 +96,7 @@ final class ConnectionPool {
             isReusable = reader.isReusable() && connection.finish();
             return reply;
         } catch (IOException e) {
-            return describeFailure(e, server, sent, deadline);
+            return describeFailure(e, connection, sent, deadline);
         } finally {
             busy.remove(connection);
             if (isReusable) {
@@ -101,12 +107,16 @@ final class ConnectionPool {
         }
     }
 
-    private Reply describeFailure(IOException error, Server server, boolean sent, long deadline) {
+    private Reply describeFailure(
+            IOException error, Connection connection, boolean sent, long deadline) {
+        Server server = connection.server;
         if (isCancelled()) {
             return cancelled(sent);
         }
-        if (Clock.now() >= deadline) {
-            return Reply.late(server, sent);
+        if (connection.isAbandoned() || Clock.now() >= deadline) {
+            Reply late = Reply.late(server, sent);
+            late.superseded = connection.isAbandoned();
+            return late;
         }
         Reply reply = Reply.missing("no_answer", server.url + ": " + error.getMessage(), sent);
         if (error instanceof ResponseReader.TooLargeException) {

@@ -15,7 +15,10 @@ import java.util.regex.Pattern;
  */
 final class MapLoader {
     private static final long RESPONSE_MS_MAX = 3000;
-    private static final long CHECK_MS = 5; // how often threads look for the first map
+    // For a newer map, while there is another server to ask.
+    private static final long QUICK_RESPONSE_MS_MAX = 500;
+    private static final long WAIT_MS_MAX = 200; // short, so that a silent server is noticed
+    private static final long LOOK_MS = 5; // how often threads look for the first map
     private static final Set<Integer> SIGNS_OF_CHANGE = Set.of(0, 421, 502, 503);
     private static final Pattern VERSION = Pattern.compile("\\d{1,18}");
     private static final System.Logger LOG = System.getLogger("kvs");
@@ -23,13 +26,16 @@ final class MapLoader {
     private final ClusterMap map;
     private final ConnectionPool pool;
     private final String headers;
+    private final Retry.Budget budget;
     private final AtomicBoolean isLoading = new AtomicBoolean();
     private volatile boolean isStale;
+    private long checkDue; // only for the timer's thread
 
-    MapLoader(ClusterMap map, ConnectionPool pool, String headers) {
+    MapLoader(ClusterMap map, ConnectionPool pool, String headers, Retry.Budget budget) {
         this.map = map;
         this.pool = pool;
         this.headers = headers;
+        this.budget = budget;
     }
 
     /** Notes whether a response suggests that the map is outdated. */
@@ -45,34 +51,46 @@ final class MapLoader {
     /** Fetches the map if that is due. */
     void refresh(long deadline) {
         if (isStale || map.version == 0) {
-            load(0, deadline);
+            load(0, deadline, null);
         }
     }
 
-    /** Waits before a retry. A new map ends the pause. */
-    void pause(long ms, long deadline) {
+    /** Waits before a retry. A map other than {@code version} ends the pause. */
+    void pause(long ms, long version, long deadline) {
         long end = Clock.now() + ms;
-        long version = map.version;
-        if (version != 0) {
-            load(Math.min(ms, Request.LONG_POLL_MS_MAX), deadline);
-        }
-        if (map.version == version) {
-            pool.sleep(end - Clock.now());
+        while (map.version == version && mayContinue(end)) {
+            if (version != 0) {
+                long left = Math.max(0, end - Clock.now());
+                load(Math.min(left, WAIT_MS_MAX), deadline, null);
+            }
+            if (map.version == version) {
+                pool.sleep(Math.min(Connection.CHECK_MS, end - Clock.now()));
+            }
         }
     }
 
-    /** The server may wait up to {@code wait} ms for a newer map. */
-    private void load(long wait, long deadline) {
+    /** Looks for a newer map in the background, on behalf of all attempts that are overdue. */
+    void check(Server silent) {
+        long now = Clock.now();
+        if (map.version != 0 && !isLoading.get() && now >= checkDue) {
+            checkDue = now + Connection.CHECK_MS;
+            Runnable task = () -> load(WAIT_MS_MAX, now + RESPONSE_MS_MAX, silent);
+            Threads.daemon("kvs map", task).start();
+        }
+    }
+
+    /** The server may wait up to {@code wait} ms for a newer map. {@code silent} is not asked. */
+    private void load(long wait, long deadline, Server silent) {
         if (isLoading.compareAndSet(false, true)) {
             try {
                 isStale = false;
-                askServers(wait, deadline);
+                askServers(wait, deadline, silent);
             } finally {
                 isLoading.set(false);
             }
         }
         while (map.version == 0 && isLoading.get() && mayContinue(deadline)) {
-            pool.sleep(CHECK_MS);
+            pool.sleep(LOOK_MS);
         }
     }
 
@@ -80,8 +98,9 @@ final class MapLoader {
         return Clock.now() < deadline && !pool.isCancelled();
     }
 
-    private void askServers(long wait, long deadline) {
+    private void askServers(long wait, long deadline, Server silent) {
         Set<Server> asked = new HashSet<>();
+        asked.add(silent);
         while (mayContinue(deadline)) {
             Server server = nextServer(asked);
             if (server == null) {
@@ -89,8 +108,12 @@ final class MapLoader {
                 return;
             }
             asked.add(server);
+            long limit = deadline;
+            if (map.version != 0 && nextServer(asked) != null) {
+                limit = Math.min(deadline, Clock.now() + wait + QUICK_RESPONSE_MS_MAX);
+            }
             try {
-                if (ask(server, wait, deadline)) {
+                if (ask(server, wait, limit)) {
                     map.source = server;
                     return;
                 }
@@ -119,6 +142,7 @@ final class MapLoader {
         boolean isRefusal = reply.status == 404 || reply.status == 421;
         if (reply.status == 200) {
             map.update(reply.json(), server);
+            budget.refill();
         } else if (isRefusal && !reply.code().equals(Reply.NO_PROBLEM_DOCUMENT)) {
             // A storage server: its response or its settings name a metadata server.
             server.hasNoMap = true;
@@ -143,7 +167,8 @@ final class MapLoader {
     private Reply get(Server server, String path, long wait, long deadline) {
         Request request = new Request("GET", path);
         long limit = Math.min(deadline, Clock.now() + wait + RESPONSE_MS_MAX);
-        Reply reply = pool.exchange(server, request, request.encode(server, headers, 0), limit);
+        Reply reply =
+                pool.exchange(server, request, request.encode(server, headers, 0), limit, null);
         server.record(reply);
         return reply;
     }

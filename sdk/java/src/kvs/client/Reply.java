@@ -25,6 +25,7 @@ final class Reply {
     Object value; // the parsed body
     boolean sent = true; // the server may have received the request
     boolean timedOut;
+    boolean superseded; // the attempt was abandoned, because there is another leader
     boolean doubt; // an earlier attempt may have been applied
     Reason fatal; // why retrying is pointless, or null
 

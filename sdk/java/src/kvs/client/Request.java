@@ -76,6 +76,11 @@ final class Request {
         return !isWrite || isKeyed || isHarmlessTwice;
     }
 
+    /** Whether an attempt may be given up for one at a new leader. */
+    boolean mayBeAbandoned() {
+        return isRepeatable() && routingKey != null && waitMs == 0;
+    }
+
     /** Returns the bytes of an attempt for which the server may wait {@code wait} ms. */
     byte[] encode(Server server, String moreHeaders, long wait) {
         StringBuilder text = new StringBuilder(256).append(verb).append(' ').append(path);

@@ -9,7 +9,7 @@ final class Retry {
     static final long GIVE_UP = -1;
 
     private static final double FIRST_PAUSE_MS = 10;
-    private static final double PAUSE_MS_MAX = 500;
+    private static final double PAUSE_MS_MAX = 100;
     // Followed immediately; after that with pauses, because maps may disagree.
     private static final int REDIRECTS_MAX = 3;
 
@@ -25,6 +25,10 @@ final class Retry {
 
         Budget(double perSecond) {
             interval = 1000 / Math.max(perSecond, 1e-9);
+        }
+
+        synchronized void refill() {
+            spentUntil = Double.NEGATIVE_INFINITY;
         }
 
         synchronized void earn() {
@@ -52,6 +56,9 @@ final class Retry {
     long pause(Reply reply, boolean isRedirect, long now) {
         if (!reply.isTransient()) {
             return GIVE_UP;
+        }
+        if (reply.superseded) {
+            return 0;
         }
         ThreadLocalRandom random = ThreadLocalRandom.current();
         double pause = 0;

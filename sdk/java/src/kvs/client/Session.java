@@ -7,6 +7,7 @@ import java.lang.System.Logger.Level;
 import java.security.SecureRandom;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.BooleanSupplier;
 import kvs.client.ClusterMap.Route;
 
 /**
@@ -33,8 +34,8 @@ final class Session {
         timeout = options.timeoutOr(10_000);
         tryTimeout = options.tryTimeout;
         headers = Request.formatHeader("Authorization", options.authorization);
-        loader = new MapLoader(map, pool, headers);
         budget = new Retry.Budget(options.retriesPerSecond);
+        loader = new MapLoader(map, pool, headers, budget);
     }
 
     /** Returns the deadline of a call that begins now. */
@@ -66,7 +67,8 @@ final class Session {
             long pause = retry.pause(verdict, leader != null, Clock.now());
             logFailure(request, verdict, pause);
             if (pause > 0) {
-                loader.pause(pause, Math.min(deadline, Clock.now() + pause + attemptTimeout));
+                long limit = Math.min(deadline, Clock.now() + pause + attemptTimeout);
+                loader.pause(pause, route.mapVersion(), limit);
             }
             if (pause == Retry.GIVE_UP || Clock.now() >= deadline) {
                 return reply;
@@ -75,7 +77,7 @@ final class Session {
                 loadMap(callTimeout, deadline);
                 route = map.choose(request, route.server(), Clock.now());
             } else {
-                route = new Route(leader, true);
+                route = new Route(leader, true, map.version);
             }
         }
     }
@@ -131,9 +133,25 @@ final class Session {
         String moreHeaders = route.isDirect() ? headers + "KVS-Route: direct\r\n" : headers;
         byte[] data = request.encode(server, moreHeaders, wait);
         long limit = Math.min(deadline, now + wait + attemptTimeout);
-        Reply reply = pool.exchange(server, request, data, limit);
-        server.record(reply);
+        BooleanSupplier isSuperseded = request.mayBeAbandoned() ? watch(request, route) : null;
+        Reply reply = pool.exchange(server, request, data, limit, isSuperseded);
+        if (!reply.superseded) {
+            server.record(reply);
+        }
         return reply;
+    }
+
+    /** Returns the condition that a newer map names another leader. It also looks for that map. */
+    private BooleanSupplier watch(Request request, Route route) {
+        Server leader = route.isDirect() ? route.server() : map.leader(request);
+        return () -> {
+            Server current = map.leader(request);
+            if (map.version != route.mapVersion() && current != null && current != leader) {
+                return true;
+            }
+            loader.check(route.server());
+            return false;
+        };
     }
 
     /** Learns from a reply, and returns the one that decides whether to retry. */
