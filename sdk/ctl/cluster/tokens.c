@@ -86,7 +86,7 @@ const struct command TOKENS_COMMANDS[] = {
      COMMAND_FIRST, NULL},
     {"tokens", "create", "NAME", "create an API token and print it", CREATE_OPTIONS,
      "kvsctl tokens create shop --role writer --tables 'orders-*'\n"
-     "kvsctl tokens create backup --role operator --expires 90d > backup.token",
+     "kvsctl tokens create backup --role viewer --expires 90d > backup.token",
      create_run, 0, NULL},
     {"tokens", "delete", "NAME", "delete an API token", NULL, "kvsctl tokens delete shop",
      delete_run, 0, NULL},

@@ -23,6 +23,7 @@ NEEDS = {
         GET /v1/outages, GET /v1/configuration, GET /v1/nodes/{id}/snapshot, GET /v1/jobs, GET /v1/jobs/{id}, GET /v1/quorum,
         GET /v1/tables/{table}/items/{key}, GET /v1/tables/{table}/items,
         GET /v1/tables/{table}/indexes/{index}/items, GET /v1/tables/{table}/backup, GET /v1/tables/{table}/changes,
+        POST /v1/tables/{table}/backup, DELETE /v1/tables/{table}/backup,
         GET /v1/config, GET /v1/config/applications, GET /v1/config/{application}/{profile},
         GET /v1/config/{application}/{profile}/{label}, GET /v1/config/{application}/{profile}/{label}/files/{path},
         GET /v1/config/{application}/{profile}/{label}/history/{path},
@@ -35,7 +36,7 @@ NEEDS = {
         GET /v1/requests, POST /v1/tables, PATCH /v1/tables/{table}, DELETE /v1/tables/{table},
         POST /v1/nodes/{id}/drain, POST /v1/nodes/{id}/undrain, POST /v1/nodes/{id}/snapshot,
         POST /v1/tables/{table}/partitions/{partition}/reassign, POST /v1/tables/{table}/elect-preferred,
-        POST /v1/jobs/{id}/cancel, POST /v1/tables/{table}/backup, DELETE /v1/tables/{table}/backup, POST /v1/restore,
+        POST /v1/jobs/{id}/cancel, POST /v1/restore,
         POST /v1/cluster/balance, POST /v1/config/refresh, POST /v1/config/validate, POST /monitor""",
     "admin": """
         DELETE /v1/nodes/{id}, PATCH /v1/configuration, POST /v1/quorum/members, DELETE /v1/quorum/members/{id},
@@ -171,6 +172,9 @@ def main():
     for kind in ("standalone", "metadata"):
         wire.expect(servers[kind].ask("POST", "/v1/tables", json.dumps({"name": "hidden", "partitions": 1}),
                                       [("Content-Type", "application/json"), *admin.headers]), 201)
+    viewer = next(c for c in callers if c.name == "viewer")  # may back up, but `at` writes to the log
+    wire.expect(servers["standalone"].ask("POST", "/v1/tables/hidden/backup?partition=0&at=9", "", viewer.headers),
+                403, "forbidden")
     total, wrong = 0, []
     documents = {kind: server.ask("GET", "/openapi.json").json() for kind, server in servers.items()}
     for kind, server in servers.items():

@@ -425,7 +425,17 @@ static void begin_table(struct storage *s, struct kvs_request *req)
 
 void backup_begin(void *self, struct kvs_request *req)
 {
-    if (kvs_arg_given(req, BACKUP_PARTITION)) {
+    const struct storage *s = self;
+
+    if (kvs_arg_given(req, BACKUP_AT) && req->access < KVS_ACCESS_OPERATOR) {
+        kvs_problem(req,
+                    &(struct kvs_problem){.status = 403,
+                                          .code = "forbidden",
+                                          .role = kvs_role_name(req->access),
+                                          .needs = kvs_role_name(KVS_ACCESS_OPERATOR)},
+                    "the caller lacks permission for `at`, which writes to the log");
+        kvs_complete(s->host, req);
+    } else if (kvs_arg_given(req, BACKUP_PARTITION)) {
         start(self, req, req->args[BACKUP_DIGEST].u != 0, begin);
     } else {
         begin_table(self, req);

@@ -193,7 +193,7 @@ static const struct kvs_param BACKUP_PARAMS[] = {
     MAP_VERSION,
     KVS_QUERY("at", UINT, .max = INT64_MAX,
               .help = "copy the items as of this offset; the leader writes empty records until the "
-                      "log reaches it. Default: the items as of now"),
+                      "log reaches it. Requires the role operator. Default: the items as of now"),
     KVS_QUERY("digest", BOOL, .fallback = "false",
               .help = "return a one-line summary instead of the items; any replica can do this"),
 };
@@ -313,7 +313,7 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                        "`after` to get only later changes. Then repeat the request with the "
                        "cursor, on any server. The changes of a key are returned in order and at "
                        "least once. The copy is complete at the change of kind `copied`."),
-    KVS_METHOD("backup.begin", POST, "/v1/tables/{table}/backup", OPERATOR, backup_begin,
+    KVS_METHOD("backup.begin", POST, "/v1/tables/{table}/backup", VIEWER, backup_begin,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(BACKUP_PARAMS), KVS_ANSWERS(BACKUP_ANSWERS),
                .summary = "Back up a table, or start a backup of a partition",
                .help = "The backup contains the items as of now, while writes continue. POST "
@@ -322,7 +322,7 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
     KVS_METHOD("backup.page", GET, "/v1/tables/{table}/backup", VIEWER, backup_page,
                KVS_PARAMS(BACKUP_PAGE_PARAMS), KVS_ANSWERS(BACKUP_PAGE_ANSWERS),
                .summary = "Read the next items of a partition's backup"),
-    KVS_METHOD("backup.stop", DELETE, "/v1/tables/{table}/backup", OPERATOR, backup_stop,
+    KVS_METHOD("backup.stop", DELETE, "/v1/tables/{table}/backup", VIEWER, backup_stop,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(BACKUP_PAGE_PARAMS),
                KVS_ANSWERS(BACKUP_STOP_ANSWERS),
                .summary = "End a partition's backup before its last page"),
