@@ -127,13 +127,14 @@ static enum outcome settle_files(struct backup *b)
 
     for (size_t i = 0; i < b->pull.table_count && !interrupted; i++) {
         const struct pull_table *t = &b->pull.tables[i];
+        const struct file file = file_whole(file_name(ctl, b->folder, t->name));
         const char *wrong;
 
         if (fsync(b->files[i]) != 0) {
             return cannot_write(b, i);
         }
         live(ctl, textf(ctl, "%s  verifying what was written", t->name));
-        wrong = file_check(ctl, file_name(ctl, b->folder, t->name), &t->sum, 0, NULL);
+        wrong = file_check(ctl, &file, &t->sum, 0, NULL);
         if (wrong != NULL && !interrupted) {
             return fail(ctl, REFUSED, "%s", wrong);
         }

@@ -6,6 +6,8 @@
  *
  *   pull.c      reads the items of tables at one moment, from all leaders in parallel
  *   manifest.c  checksums, files, the manifest
+ *   single.c    reads the single file that the API returns as the backup of a table
+ *   write.c     writes the items of a backup to a table
  *   backup.c, restore.c  the commands */
 #ifndef CTL_BACKUP_H
 #define CTL_BACKUP_H
@@ -14,6 +16,7 @@
 
 #define MANIFEST_NAME   "manifest.json"
 #define MANIFEST_FORMAT "kvs-backup-1"
+#define PATIENCE_US     60000000u /* to wait for the leader of a partition */
 
 /* Checksums of lines. */
 struct sum {
@@ -55,13 +58,25 @@ enum outcome pull_run(struct pull *pull);
 
 /* ---- manifest.c ------------------------------------------------------------------------------ */
 
+/* Where the lines of a table are. */
+struct file {
+    const char *path;
+    int fd;              /* -1: the path is opened whenever it is read */
+    uint64_t begin, end; /* only these bytes */
+};
+
+static inline struct file file_whole(const char *path)
+{
+    return (struct file){.path = path, .fd = -1, .end = UINT64_MAX};
+}
+
 char *file_name(struct ctl *ctl, const char *folder, const char *table);
 /* Reads a file and passes it to `take` in pieces of whole lines. An incomplete last line is passed
  * separately. Returns 0, an errno, or the first result of `take` that is not 0. */
-int file_read(const char *path, int (*take)(void *arg, struct kvs_slice lines), void *arg);
+int file_read(const struct file *file, int (*take)(void *arg, struct kvs_slice lines), void *arg);
 /* Compares the size and the CRC of a file with `should`. Returns what is wrong, or NULL. *ret_sum
  * becomes the checksums of the file, see sum_add; ret_sum may be NULL. */
-const char *file_check(struct ctl *ctl, const char *path, const struct sum *should,
+const char *file_check(struct ctl *ctl, const struct file *file, const struct sum *should,
                        uint64_t after_ms, struct sum *ret_sum);
 /* Returns DONE, or another outcome after printing the reason. */
 enum outcome manifest_write(struct ctl *ctl, const char *folder, const struct pull *pull);
@@ -69,5 +84,19 @@ enum outcome manifest_write(struct ctl *ctl, const char *folder, const struct pu
  * partitions. Returns NULL after printing the reason if that fails. */
 const json_t *manifest_read(struct ctl *ctl, const char *folder);
 struct sum manifest_sum(const json_t *table);
+/* Makes the entry of a table in a manifest. Of the partitions, a restore only needs the epochs. */
+json_t *manifest_table(const json_t *definition, const struct sum *sum, const json_t *partitions);
+
+/* ---- single.c -------------------------------------------------------------------------------- */
+
+/* Checks a file of POST /v1/tables/{table}/backup. Returns a list with its table, like
+ * manifest_read, and sets *ret_file to its items. Returns NULL after printing the reason. */
+const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_file);
+
+/* ---- write.c --------------------------------------------------------------------------------- */
+
+/* Writes the lines of a file to a table. `saved` is their entry in the manifest. */
+enum outcome items_write(struct ctl *ctl, const char *table, const json_t *saved,
+                         const struct file *file);
 
 #endif

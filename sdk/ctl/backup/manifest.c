@@ -60,21 +60,26 @@ char *file_name(struct ctl *ctl, const char *folder, const char *table)
     return textf(ctl, "%s/%s.ndjson", folder, table);
 }
 
-static int read_pieces(int fd, struct kvs_buf *b, int (*take)(void *arg, struct kvs_slice lines),
-                       void *arg)
+static int read_pieces(struct file f, struct kvs_buf *b,
+                       int (*take)(void *arg, struct kvs_slice lines), void *arg)
 {
-    ssize_t n;
     int rc = 0;
 
-    while (rc == 0 && (n = read(fd, kvs_buf_reserve(b, READ_BYTES), READ_BYTES)) != 0) {
+    while (rc == 0 && f.begin < f.end) {
+        size_t whole,
+            wanted = f.end - f.begin < READ_BYTES ? (size_t)(f.end - f.begin) : READ_BYTES;
+        ssize_t n = pread(f.fd, kvs_buf_reserve(b, wanted), wanted, (off_t)f.begin);
         const char *eol;
-        size_t whole;
 
         if (n < 0) {
             return errno;
         }
+        if (n == 0) {
+            break;
+        }
+        f.begin += (size_t)n;
         b->len += (size_t)n;
-        eol = memrchr(b->ptr, '\n', b->len);
+        eol = memrchr(b->ptr + b->len - n, '\n', (size_t)n);
         if (eol != NULL) {
             whole = (size_t)(eol - b->ptr) + 1;
             rc = take(arg, kvs_slice(b->ptr, whole));
@@ -85,18 +90,22 @@ static int read_pieces(int fd, struct kvs_buf *b, int (*take)(void *arg, struct 
     return rc != 0 || b->len == 0 ? rc : take(arg, kvs_buf_slice(b));
 }
 
-int file_read(const char *path, int (*take)(void *arg, struct kvs_slice lines), void *arg)
+int file_read(const struct file *file, int (*take)(void *arg, struct kvs_slice lines), void *arg)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC), rc = errno;
+    struct file f = *file;
     struct kvs_buf b;
+    int rc;
 
-    if (fd < 0) {
-        return rc;
+    f.fd = f.fd < 0 ? open(f.path, O_RDONLY | O_CLOEXEC) : f.fd;
+    if (f.fd < 0) {
+        return errno;
     }
     kvs_buf_init(&b, &ctl_heap, &ctl_memory);
-    rc = read_pieces(fd, &b, take, arg);
+    rc = read_pieces(f, &b, take, arg);
     kvs_buf_fini(&b);
-    (void)close(fd);
+    if (file->fd < 0) {
+        (void)close(f.fd);
+    }
     return rc;
 }
 
@@ -113,11 +122,12 @@ static int check_piece(void *arg, struct kvs_slice lines)
     return interrupted ? EINTR : 0;
 }
 
-const char *file_check(struct ctl *ctl, const char *path, const struct sum *should,
+const char *file_check(struct ctl *ctl, const struct file *file, const struct sum *should,
                        uint64_t after_ms, struct sum *ret_sum)
 {
     struct checking c = {.after_ms = after_ms};
-    int rc = file_read(path, check_piece, &c);
+    int rc = file_read(file, check_piece, &c);
+    const char *path = file->path;
 
     if (ret_sum != NULL) {
         *ret_sum = c.sum;
@@ -157,6 +167,14 @@ static json_t *checksum_of(json_t *manifest)
     return sum;
 }
 
+json_t *manifest_table(const json_t *definition, const struct sum *sum, const json_t *partitions)
+{
+    return json_pack("{s:s, s:I, s:I, s:o, s:o, s:O, s:O}", "name", s_of(definition, "name"),
+                     "items", (json_int_t)sum->items, "bytes", (json_int_t)sum->bytes, "crc32c",
+                     hex(sum->crc32c, 8), "digest", hex(sum->digest, 16), "definition", definition,
+                     "partitions", partitions);
+}
+
 static json_t *make(struct ctl *ctl, const struct pull *pull)
 {
     json_t *list = json_array(), *o;
@@ -164,11 +182,7 @@ static json_t *make(struct ctl *ctl, const struct pull *pull)
     for (size_t i = 0; i < pull->table_count; i++) {
         const struct pull_table *t = &pull->tables[i];
 
-        (void)json_array_append_new(
-            list, json_pack("{s:s, s:I, s:I, s:o, s:o, s:O, s:O}", "name", t->name, "items",
-                            (json_int_t)t->sum.items, "bytes", (json_int_t)t->sum.bytes, "crc32c",
-                            hex(t->sum.crc32c, 8), "digest", hex(t->sum.digest, 16), "definition",
-                            t->definition, "partitions", t->partitions));
+        (void)json_array_append_new(list, manifest_table(t->definition, &t->sum, t->partitions));
     }
     o = json_pack("{s:s, s:s, s:I, s:I, s:o}", "format", MANIFEST_FORMAT, "cluster",
                   cluster_name(ctl), "as_of", (json_int_t)pull->as_of_ms, "within_ms",

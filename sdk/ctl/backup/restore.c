@@ -2,23 +2,16 @@
  *
  * kvsctl restore: restores tables of a backup into new or empty ones. All files are checked before
  * anything is written. Then the items are written with their expiry times, and read back. */
-#include <errno.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "backup/backup.h"
 #include "cluster/cluster.h"
-#include "files/files.h"
 
-#define PIECE_LINES 2000u
-#define PIECE_BYTES (4u << 20)
-#define PIECES      4u        /* requests in progress */
-#define PATIENCE_US 60000000u /* to wait for the leader of a partition */
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
-#define READ_BACK_MS 60000u
-/* Longer lines are written without a batch, because a batch can have at most 16 MiB. */
-#define LARGE_BYTES       (8u << 20)
+#define READ_BACK_MS      60000u
 #define FIRST_EPOCH_LEVEL 3u /* the feature level from which tables accept `first_epoch` */
 
 static const char *const SPEC[] = {
@@ -28,13 +21,15 @@ static const char *const SPEC[] = {
 
 struct target {
     const json_t *saved; /* the table in the manifest */
-    const char *from, *name, *file;
+    const char *from, *name;
+    struct file file;
     const json_t *there; /* the table in the cluster; NULL until it exists */
 };
 
 struct restore {
     struct ctl *ctl;
     const char *folder;
+    struct file single; /* the items of a backup that is one file; else its path is NULL */
     struct target *targets;
     size_t count;
 };
@@ -68,7 +63,8 @@ static enum outcome choose(struct restore *r, const json_t *tables)
         *t = (struct target){.from = textf(ctl, "%.*s", (int)len, word)};
         t->name = word[len] == '=' ? word + len + 1 : t->from;
         t->saved = find_in(tables, "name", t->from);
-        t->file = file_name(ctl, r->folder, t->from);
+        t->file =
+            r->single.path != NULL ? r->single : file_whole(file_name(ctl, r->folder, t->from));
         if (t->saved == NULL) {
             return not_in_backup(r, tables, t->from);
         }
@@ -95,7 +91,7 @@ static enum outcome check_files(struct restore *r)
         const char *wrong;
 
         live(ctl, textf(ctl, "%s  checking the backup", t->from));
-        wrong = file_check(ctl, t->file, &should, 0, NULL);
+        wrong = file_check(ctl, &t->file, &should, 0, NULL);
         if (wrong != NULL && !interrupted) {
             (void)fail(ctl, REFUSED, "%s cannot be restored: %s", t->from, wrong);
             bad++;
@@ -177,209 +173,7 @@ static enum outcome check_targets(struct restore *r)
     return how;
 }
 
-/* ---- writing --------------------------------------------------------------------------------- */
-
-/* Lines of the backup that are written with one batch request. */
-struct piece {
-    struct kvs_buf body;
-    size_t lines, open;
-    struct kvs_result *result;
-};
-
-struct writing {
-    struct ctl *ctl;
-    const char *table, *path; /* path: for batch requests */
-    const json_t *indexes;    /* of the table */
-    struct piece pieces[PIECES];
-    size_t at; /* the piece being filled */
-    struct progress progress;
-    enum outcome how;
-};
-
-static void on_written(void *arg, struct kvs_result *result)
-{
-    struct piece *p = arg;
-
-    p->result = result;
-    p->open = 0;
-}
-
-static void send_piece(struct writing *w, struct piece *p)
-{
-    const struct kvs_ask ask = {.verb = "POST",
-                                .path = w->path,
-                                .body = kvs_buf_slice(&p->body),
-                                .content_type = "application/x-ndjson",
-                                .flags =
-                                    KVS_ASK_REPEATABLE}; /* repeating the same items is harmless */
-
-    need_memory(kvs_ask_start(w->ctl->client, &ask, on_written, p) == 0);
-    p->open = 1;
-}
-
-/* The first line of the response that reports a failure, or NULL. */
-static json_t *refusal(const struct kvs_result *r)
-{
-    static const char GOOD[] = "{\"status\":2";
-    const char *at = r->body.ptr, *end = at + r->body.len, *eol;
-
-    while (at < end && (size_t)(end - at) > sizeof GOOD && memcmp(at, GOOD, sizeof GOOD - 1) == 0) {
-        eol = memchr(at, '\n', (size_t)(end - at));
-        at = eol == NULL ? end : eol + 1;
-    }
-    return at >= end ? NULL : json_loadb(at, (size_t)(end - at), JSON_DISABLE_EOF_CHECK, NULL);
-}
-
-/* Waits until a piece is written. Sends it again if a partition could not accept its items yet. */
-static void settle_piece(struct writing *w, struct piece *p)
-{
-    uint64_t until = mono_us() + PATIENCE_US;
-    int repeat = 1;
-
-    while (repeat && w->how == DONE) {
-        json_t *o;
-        uint64_t status;
-
-        while (p->open > 0) {
-            (void)kvs_client_wait(w->ctl->client, 200);
-            progress_show(w->ctl, &w->progress);
-        }
-        repeat = 0;
-        if (p->result == NULL) {
-            break;
-        }
-        o = p->result->code != 0 ? NULL : refusal(p->result);
-        status = u_of(o, "status");
-        if (p->result->code != 0) {
-            w->how = fail_result(w->ctl, p->result);
-        } else if (o != NULL && (status == 429 || status == 503 || status == 504) &&
-                   mono_us() < until && !interrupted) {
-            repeat = 1;
-        } else if (o != NULL) {
-            w->how = fail(w->ctl, status >= 500 ? LATER : REFUSED, "an item was refused: %s",
-                          s_of(json_object_get(o, "problem"), "detail"));
-        } else {
-            w->progress.done += p->lines;
-        }
-        json_decref(o);
-        kvs_result_free(p->result);
-        p->result = NULL;
-        if (repeat) {
-            (void)kvs_client_wait(w->ctl->client, 200);
-            send_piece(w, p);
-        }
-    }
-    kvs_buf_clear(&p->body);
-    p->lines = 0;
-}
-
-/* Sends the piece that was filled, and waits until the next one is free. */
-static void turn(struct writing *w)
-{
-    if (w->pieces[w->at].lines > 0 && w->how == DONE) {
-        send_piece(w, &w->pieces[w->at]);
-    }
-    w->at = (w->at + 1) % PIECES;
-    settle_piece(w, &w->pieces[w->at]);
-}
-
-/* Adds an operation on an item ("{..}") to the piece being filled. */
-static void add_operation(struct writing *w, const char *op, struct kvs_slice item)
-{
-    struct piece *p = &w->pieces[w->at];
-
-    kvs_buf_printf(&p->body, "{\"op\":\"%s\",", op);
-    kvs_buf_append(&p->body, item.ptr + 1, item.len - 1);
-    kvs_buf_append_str(&p->body, "\n");
-    if (++p->lines == PIECE_LINES || p->body.len >= PIECE_BYTES) {
-        turn(w);
-    }
-}
-
-/* Writes an item that may be too long for a batch. Its expiry time is set afterwards, by an
- * operation in a batch. */
-static void write_large(struct writing *w, struct kvs_slice line)
-{
-    struct ctl *ctl = w->ctl;
-    struct kvs_arena arena;
-    struct kvs_result *r;
-    struct kvs_op op;
-    const char *wrong;
-    struct kvs_buf touch;
-
-    kvs_arena_init(&arena, &ctl_heap, NULL, 0);
-    wrong = item_of_line(&arena, w->indexes, line, &op);
-    if (wrong != NULL) {
-        w->how = fail(ctl, REFUSED, "a line of the backup is not an item: %s", wrong);
-    } else if (op.ttl_ms != TTL_OVER) {
-        r = ctl_item(ctl, w->table, &op);
-        w->how = r->code != 0 ? fail_result(ctl, r) : DONE;
-        kvs_result_free(r);
-    }
-    if (w->how == DONE && op.expires_at_ms != 0 && op.ttl_ms != TTL_OVER) {
-        kvs_buf_init(&touch, &ctl_heap, &ctl_memory);
-        kvs_buf_append_str(&touch, "{");
-        kvs_json_bytes_member(&touch, "key", op.key);
-        kvs_buf_append_str(&touch, ",");
-        kvs_json_bytes_member(&touch, "partition_key",
-                              op.partition_key.ptr == NULL ? op.key : op.partition_key);
-        kvs_buf_printf(&touch, ",\"expires_at\":%" PRIu64 "}", op.expires_at_ms);
-        add_operation(w, "touch", kvs_buf_slice(&touch));
-        kvs_buf_fini(&touch);
-    }
-    kvs_arena_fini(&arena);
-}
-
-static int write_lines(void *arg, struct kvs_slice lines)
-{
-    struct writing *w = arg;
-    const char *at = lines.ptr, *end = at + lines.len;
-
-    while (at < end && w->how == DONE && !interrupted) {
-        const char *eol = memchr(at, '\n', (size_t)(end - at));
-        struct kvs_slice line = {at, (size_t)((eol == NULL ? end : eol) - at)};
-
-        if (line.len > LARGE_BYTES) {
-            write_large(w, line);
-        } else {
-            add_operation(w, "put", line);
-        }
-        at = eol == NULL ? end : eol + 1;
-    }
-    return w->how != DONE ? ECANCELED : interrupted ? EINTR : 0;
-}
-
-static enum outcome write_items(struct restore *r, const struct target *t)
-{
-    struct ctl *ctl = r->ctl;
-    struct writing w = {.ctl = ctl,
-                        .table = t->name,
-                        .path = path_of(ctl, "/v1/tables/%s/batch", t->name),
-                        .indexes =
-                            json_object_get(json_object_get(t->saved, "definition"), "indexes")};
-    int rc;
-
-    progress_begin(&w.progress, t->name, "items", u_of(t->saved, "items"));
-    for (size_t i = 0; i < PIECES; i++) {
-        kvs_buf_init(&w.pieces[i].body, &ctl_heap, &ctl_memory);
-    }
-    rc = file_read(t->file, write_lines, &w);
-    for (size_t i = 0; i < PIECES; i++) {
-        turn(&w);
-    }
-    for (size_t i = 0; i < PIECES; i++) {
-        while (w.pieces[i].open > 0) {
-            (void)kvs_client_wait(ctl->client, 200);
-        }
-        kvs_result_free(w.pieces[i].result);
-        kvs_buf_fini(&w.pieces[i].body);
-    }
-    live(ctl, "");
-    return w.how != DONE ? w.how
-           : interrupted ? INTERRUPTED
-           : rc != 0     ? fail(ctl, REFUSED, "%s cannot be read: %s", t->file, strerror(rc))
-                         : DONE;
-}
+/* ---- the table ------------------------------------------------------------------------------- */
 
 /* Uses the number of replicas that the user gives, or else that of the saved table. The cluster
  * would refuse more replicas than there are servers, so in that case the user gets a command that
@@ -535,7 +329,7 @@ static enum outcome verify(struct restore *r, const struct target *t, uint64_t t
                         .table_count = 1,
                         .subject = textf(ctl, "%s  reading back", t->name),
                         .after_ms = now_ms() + took_ms + READ_BACK_MS};
-    const char *wrong = file_check(ctl, t->file, &should, pull.after_ms, &saved);
+    const char *wrong = file_check(ctl, &t->file, &should, pull.after_ms, &saved);
     enum outcome how = wrong != NULL ? fail(ctl, REFUSED, "%s", wrong) : pull_run(&pull);
 
     if (how == DONE && (table.sum.items != saved.items || table.sum.digest != saved.digest)) {
@@ -557,7 +351,7 @@ static enum outcome restore_table(struct restore *r, struct target *t)
     if (how != DONE) {
         return how;
     }
-    how = write_items(r, t);
+    how = items_write(ctl, t->name, t->saved, &t->file);
     took_ms = (mono_us() - begin) / 1000;
     how = how == DONE ? verify(r, t, took_ms) : how;
     if (how != DONE) {
@@ -587,7 +381,10 @@ static enum outcome restore_table(struct restore *r, struct target *t)
 static enum outcome restore_run(struct ctl *ctl)
 {
     struct restore r = {.ctl = ctl, .folder = ctl->line.words[0]};
-    const json_t *tables = manifest_read(ctl, r.folder);
+    struct stat st;
+    const json_t *tables = stat(r.folder, &st) == 0 && S_ISREG(st.st_mode)
+                               ? single_read(ctl, r.folder, &r.single)
+                               : manifest_read(ctl, r.folder);
     enum outcome how = tables == NULL ? REFUSED : choose(&r, tables);
 
     catch_interrupt();
@@ -612,7 +409,7 @@ static const struct option_row OPTIONS[] = {
 };
 
 const struct command RESTORE_COMMANDS[] = {
-    {"restore", NULL, "FOLDER [TABLE[=NEW]..]", "restore a backup into new or empty tables",
+    {"restore", NULL, "BACKUP [TABLE[=NEW]..]", "restore a backup into new or empty tables",
      OPTIONS,
      "kvsctl restore /srv/backup/monday\n"
      "kvsctl restore /srv/backup/monday orders=orders-old\n"

@@ -71,7 +71,7 @@ static enum outcome resume(struct export *e)
     }
     end = read_lines(e, &last, &len);
     ok = last == NULL ? is_begun(e->to)
-                      : item_of_line(&ctl->arena, NULL, kvs_slice(last, len), &op) == NULL;
+                      : item_of_line(&ctl->arena, kvs_slice(last, len), &op) == NULL;
     free(last);
     if (!ok) {
         return fail(ctl, MISUSED, "%s cannot be continued: its last line is not an item", e->file);

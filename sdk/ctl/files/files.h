@@ -52,9 +52,8 @@ struct kvs_slice buf_keep(struct kvs_arena *arena, struct kvs_buf *take_b);
 
 /* Returns the value of member `name` or `name`_base64; ptr is NULL if neither exists. */
 struct kvs_slice item_bytes(struct kvs_arena *arena, const json_t *o, const char *name);
-/* Converts a line of an export to a put operation, whose strings are in the arena. `indexes` are
- * those of the table. Returns what is wrong, or NULL. */
-const char *item_of_line(struct kvs_arena *arena, const json_t *indexes, struct kvs_slice line,
-                         struct kvs_op *op);
+/* Converts a line of an export to a put operation, whose strings are in the arena. Index entries
+ * are left out. Returns what is wrong, or NULL. */
+const char *item_of_line(struct kvs_arena *arena, struct kvs_slice line, struct kvs_op *op);
 
 #endif

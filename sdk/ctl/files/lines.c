@@ -299,15 +299,12 @@ const char *item_read(const struct reading *rd, struct kvs_slice line, struct it
     return wrong;
 }
 
-const char *item_of_line(struct kvs_arena *arena, const json_t *indexes, struct kvs_slice line,
-                         struct kvs_op *op)
+const char *item_of_line(struct kvs_arena *arena, struct kvs_slice line, struct kvs_op *op)
 {
     struct fields none = {0};
     struct item item;
-    const char *wrong = item_read(
-        &(struct reading){.arena = arena, .indexes = indexes, .fields = &none}, line, &item);
+    const char *wrong = item_read(&(struct reading){.arena = arena, .fields = &none}, line, &item);
 
     *op = item.op;
-    return wrong == NULL && item.entries.ptr != NULL ? "an entry of its 'indexes' contains \\0"
-                                                     : wrong;
+    return wrong;
 }

@@ -39,10 +39,10 @@ ctl 0 import orders <many || true
 kvsctl import orders <many >/dev/null || fail "the items cannot be written"
 for i in $(seq 50); do put points "p$i" "$i"; done
 request PUT '/v1/tables/orders/items/%00%22,%22version%22:%221?partition_key=%FF&ttl=none' --data-binary $'\x00\xff' \
-    -H 'KVS-Index: tag=%FF%00' -H 'Content-Type: a/b'
+    -H 'KVS-Index: tag=%FF%00' -H 'KVS-Index: tag=a%00b' -H 'Content-Type: a/b'
 expect 201
 head -c 14000000 /dev/urandom >large # too large for a batch as JSON
-request PUT '/v1/tables/orders/items/large' --data-binary @large
+request PUT '/v1/tables/orders/items/large' --data-binary @large -H 'KVS-Index: tag=a%00b' -H 'KVS-Index: tag=%FF'
 expect 201
 head -c 2000000 /dev/zero >zeros # text for JSON, where each byte takes six
 request PUT '/v1/tables/orders/items/zeros%00' --data-binary @zeros
@@ -87,6 +87,19 @@ for i in 1 25 50; do
 done
 request GET /v1/tables/orders-2
 expect_json '[.ttl, .partitions, (.indexes | map(.name))]' '["1d",4,["n","tag"]]'
+
+# The single file that the API returns is a backup, too.
+curl -sS --fail -X POST "$url/v1/tables/orders/backup" -o single
+ctl 0 restore single orders=orders-3
+items orders-3 | cmp - before >/dev/null || fail "the table from a single file differs from orders"
+head -n -1 single >short
+ctl 1 restore short orders=new
+says 'short is incomplete'
+sed '2s/"version":"/&1/' single >changed
+ctl 1 restore changed orders=new
+says 'changed is damaged'
+ctl 1 restore many orders=new
+says 'many is not a backup'
 
 # An export contains the same as a backup. Index entries are kept, or their item is refused.
 head -c 3 /dev/zero | kvsctl items put orders coded-zeros -q >said
