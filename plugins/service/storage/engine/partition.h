@@ -35,7 +35,7 @@
 #include "kvs/index.h"
 #include "kvs/persistence.h"
 #include "kvs/support.h"
-#include "name.h"
+#include "layout/name.h"
 
 struct partition;
 
@@ -60,6 +60,7 @@ struct table_limits {
     uint64_t max_value_bytes;
     uint64_t max_items; /* limit of one partition; 0: none */
     uint64_t max_bytes; /* limit for keys and values of one partition; 0: none */
+    uint32_t evicts;    /* items are removed to stay within these limits; see evict.c */
 };
 
 /* A link in a ring of watches (struct partition_watch), or the head of the ring. */
@@ -359,6 +360,8 @@ void partition_give_up(struct partition *p);
 void partition_slim(struct partition *p);
 /* R2: refuses writes with acks=all from now on, or accepts them again. */
 void partition_refuse_all(struct partition *p, uint32_t refuse);
+/* R14: whether another replica is in sync, so that a commit shows that this one still leads. */
+void partition_witnessed(struct partition *p, uint32_t is_witnessed);
 
 /* Appends batches to b, starting with the one that contains `from`: at least one, and about
  * max_bytes. Returns 0, with nothing appended if there is nothing new, or KVS_ENOTFOUND if the
@@ -401,6 +404,13 @@ int partition_truncate(struct partition *p, uint64_t offset);
  * reading: the process may have been paused, and another replica may lead by now. For uncommitted
  * reads, it only has to be the leader. */
 int partition_may_read(const struct partition *p, uint32_t read);
+/* R14: whether a leader that may not read for lack of a lease can use partition_confirm. */
+int partition_may_confirm(const struct partition *p);
+/* Called after reading. Calls `done` later: with 0 once it is certain that no other leader had
+ * committed anything at this moment, or with KVS_EUNREACHABLE if that is still unknown after
+ * CONFIRM_WAIT_MS. Returns KVS_ENOMEM, and then does not call it. */
+#define CONFIRM_WAIT_MS 500u
+int partition_confirm(struct partition *p, void (*done)(void *arg, int rc), void *arg);
 /* R11: whether this replica leads, and has committed everything that former leaders did. */
 int partition_knows_committed(const struct partition *p);
 /* Whether this leader serves no strong reads because too few replicas are in sync: since it became
@@ -565,6 +575,11 @@ void partition_change_indexes(struct partition *p, const struct log_change *c,
 /* Writes delete records for at most `max` expired items, and removes at most `max` remembered
  * responses. Returns the larger of the two numbers; if that is `max`, there may be more. */
 uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max);
+/* Evicts about `max` items at most while the partition exceeds its limits. Returns their number. */
+uint32_t partition_evict(struct partition *p, uint32_t max);
+/* Gives a partition that evicts one more limit: its present size less `percent`. 0 keeps a limit
+ * that is already set, and a negative number lifts it. */
+void partition_shrink(struct partition *p, int percent);
 /* Removes at most `max` responses that were remembered before this time, although their window has
  * not ended. Returns their number. */
 uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max);
@@ -617,7 +632,9 @@ void partition_close(struct partition *p, void (*done)(void *arg), void *arg);
 
 struct partition_stats {
     uint64_t item_count, key_bytes, value_bytes, memory_bytes;
-    uint64_t reads; /* number of gets, and of walks started */
+    uint64_t reads;                   /* number of gets, and of walks started */
+    uint64_t hits, misses, evictions; /* since this process started; the first two count gets */
+    uint64_t leaving_bytes; /* the part of memory_bytes that is freed once the log is committed */
     uint64_t leo, hw, log_start;
     uint64_t tombstones, expiring, idempotency_keys;
     /* The part of memory_bytes that remembered responses use, and the time of the oldest one. */
