@@ -3,7 +3,7 @@
  * Reads the parameters of a request from the target and headers, or from the arguments of a call
  * between services, and checks them against the method's declaration. If the arena fails, they
  * return 1 without a response; kvs__request_route sets it. */
-#include "api/api.h"
+#include "api/requests.h"
 
 const char *kvs__shown(struct kvs_slice s, char text[64])
 {

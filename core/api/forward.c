@@ -11,7 +11,7 @@
  * canceled. The request may be freed before the call ends, so such a call has memory of its own. */
 #include <sys/queue.h>
 
-#include "api/api.h"
+#include "api/requests.h"
 #include "base/mem.h"
 #include "obs/panic.h"
 #include "sched/sched.h"

@@ -5,7 +5,7 @@
 #define _GNU_SOURCE /* memmem */
 #include <inttypes.h>
 
-#include "api/api.h"
+#include "api/requests.h"
 #include "base/mem.h"
 
 static struct kvs_buf document;

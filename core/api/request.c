@@ -4,7 +4,7 @@
 #include <stdatomic.h>
 #include <strings.h>
 
-#include "api/api.h"
+#include "api/requests.h"
 #include "api/sample.h"
 #include "base/mem.h"
 #include "obs/log.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Finds the method for a verb and target; see api.h.
+ * Finds the method for a verb and target; see requests.h.
  *
  * Paths form a tree of segments: literal children first, then at most one parameter child. The tree
  * is built at boot and read-only afterwards, so any thread may use it. Segments are decoded only if
@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "api/api.h"
+#include "api/requests.h"
 #include "base/mem.h"
 #include "obs/metrics.h"
 #include "obs/panic.h"

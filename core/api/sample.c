@@ -6,7 +6,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#include "api/api.h"
+#include "api/requests.h"
 #include "api/sample.h"
 #include "base/mem.h"
 #include "sched/sched.h"

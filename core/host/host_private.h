@@ -17,7 +17,7 @@
 #ifndef KVS_CORE_HOST_PRIVATE_H
 #define KVS_CORE_HOST_PRIVATE_H
 
-#include "api/api.h"
+#include "api/requests.h"
 #include "conf/conf.h"
 #include "conf/served.h"
 #include "host/host.h"

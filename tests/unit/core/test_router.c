@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "api/api.h"
+#include "api/requests.h"
 #include "base/mem.h"
 #include "kvs/support.h"
 

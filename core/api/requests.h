@@ -9,8 +9,8 @@
  *   forward.c    lets another server answer
  *   openapi.c    the OpenAPI document
  *   sample.c     slow requests and hot keys; see sample.h */
-#ifndef KVS_CORE_API_H
-#define KVS_CORE_API_H
+#ifndef KVS_CORE_REQUESTS_H
+#define KVS_CORE_REQUESTS_H
 
 #include <stdio.h>
 
