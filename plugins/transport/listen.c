@@ -92,20 +92,6 @@ int advertise_check(const struct kvs_str_list *urls, const char *scheme, struct 
     return 0;
 }
 
-int tls_options_check(const char *certificate, const char *key, const char *client_ca,
-                      struct kvs_error *err)
-{
-    int cert = certificate[0] != '\0';
-
-    if (cert != (key[0] != '\0')) {
-        return kvs_err(err, KVS_EINVAL, "%s: tls.certificate and tls.key must be set together",
-                       cert ? "tls.certificate" : "tls.key");
-    }
-    return client_ca[0] == '\0' || cert
-               ? 0
-               : kvs_err(err, KVS_EINVAL, "tls.client_ca: requires tls.certificate and tls.key");
-}
-
 /* Finds the address from which this machine sends to other networks. The system selects it when a
  * UDP socket is connected, which sends no packet. */
 static int own_address(char *host, size_t size)

@@ -18,9 +18,6 @@ int listen_check(const char *address, struct kvs_error *err);
 /* Checks the option `advertise`. If `scheme` is "http", each item must be "http://host:port" or
  * "https://host:port". */
 int advertise_check(const struct kvs_str_list *urls, const char *scheme, struct kvs_error *err);
-/* Checks that the options for TLS are set together; "" means that an option is not set. */
-int tls_options_check(const char *certificate, const char *key, const char *client_ca,
-                      struct kvs_error *err);
 /* Opens the listening socket of one event loop for "host:port"; all loops share the port
  * (SO_REUSEPORT). The caller sets *port to 0 for the first loop, and passes the same variable for
  * the others. So they use the port of the first one, even if the system has chosen it. Writes the

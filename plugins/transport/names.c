@@ -105,7 +105,7 @@ static void on_look(struct kvs_work *work)
 
 static struct entry *entry_new(struct names *n, const char *host)
 {
-    struct entry *e = strlen(host) < NAMES_HOST_SIZE ? kvs_calloc(n->host, &TAG, sizeof *e) : NULL;
+    struct entry *e = strlen(host) < NAMES_HOST_SIZE ? kvs_xcalloc(n->host, &TAG, sizeof *e) : NULL;
 
     if (e != NULL) {
         memcpy(e->host, host, strlen(host) + 1);
@@ -187,10 +187,7 @@ int names_find(struct names *n, const char *host, struct names_answer *ret,
         freeaddrinfo(info);
         return 1;
     }
-    w = kvs_calloc(n->host, &TAG, sizeof *w);
-    if (w == NULL) {
-        return -1;
-    }
+    w = kvs_xcalloc(n->host, &TAG, sizeof *w);
     *w = (struct names_wait){
         .host = n->host, .loop = n->host->loop_current(n->host->ctx), .cb = cb, .arg = arg};
     e = entry_of(n, host);
@@ -242,12 +239,8 @@ void names_forget(struct names_wait *wait)
 
 struct names *names_new(const struct kvs_host *host, names_look_fn look, struct kvs_error *err)
 {
-    struct names *n = kvs_calloc(host, &TAG, sizeof *n);
+    struct names *n = kvs_xcalloc(host, &TAG, sizeof *n);
 
-    if (n == NULL) {
-        (void)kvs_err(err, KVS_ENOMEM, "out of memory");
-        return NULL;
-    }
     n->host = host;
     n->look = look == NULL ? system_look : look;
     if (host->queue_new(host->ctx, "names", 1, &n->queue, err) != 0) {

@@ -135,7 +135,7 @@ static void outcall_rest(struct outcall *o)
         outcall_free(o);
         return;
     }
-    if (l->dead || l->closing != 0 || l->idle_count >= IDLE_MAX || !o->is_whole) {
+    if (l->state != LINK_OPEN || l->idle_count >= IDLE_MAX || !o->is_whole) {
         outcall_reset(o);
         return;
     }
@@ -294,6 +294,14 @@ static int on_frame_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *
     return 0;
 }
 
+/* Lets the next call create a new link. */
+static void link_retire(struct link *l)
+{
+    if (l->state == LINK_OPEN) {
+        link_move(l, LINK_CLOSING);
+    }
+}
+
 static int on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
 {
     const struct outcall *o = nghttp2_session_get_stream_user_data(h2, frame->hd.stream_id);
@@ -302,7 +310,7 @@ static int on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
     l->greeted = 1;
     link_touch(l);
     if (frame->hd.type == NGHTTP2_GOAWAY) {
-        l->closing = 1; /* the next call creates a new link */
+        link_retire(l);
         for (struct outcall *idle = l->idle; idle != NULL; idle = idle->next) {
             outcall_reset(idle);
         }
@@ -412,7 +420,7 @@ static void on_found(void *arg, const struct names_answer *answer)
 
     l->finding = NULL;
     l->where = *answer;
-    if (!l->dead) {
+    if (l->state != LINK_DEAD) {
         connect_next(l);
     }
 }
@@ -424,14 +432,14 @@ static struct link *link_to(struct hub *hub, const char *endpoint)
     int found;
 
     while (l != NULL &&
-           (!l->is_client || l->dead || l->closing != 0 || strcmp(l->endpoint, endpoint) != 0)) {
+           (!l->is_client || l->state > LINK_OPEN || strcmp(l->endpoint, endpoint) != 0)) {
         l = LIST_NEXT(l, others);
     }
     if (l != NULL) {
         return l;
     }
     l = link_new(hub, -1, 1, strstr(endpoint, "://") + 3);
-    if (l == NULL || l->dead) {
+    if (l->state == LINK_DEAD) {
         return NULL;
     }
     (void)snprintf(l->endpoint, sizeof l->endpoint, "%s", endpoint);
@@ -475,9 +483,7 @@ static int outcall_submit(struct outcall *o)
     o->id = nghttp2_submit_request(l->h2, NULL, nv, n, &data, o);
     link_touch(l);
     if (o->id == NGHTTP2_ERR_STREAM_ID_NOT_AVAILABLE) {
-        /* All stream ids of this link are used (after a billion calls), so the next call creates a
-         * new link. */
-        l->closing = 1;
+        link_retire(l); /* after a billion calls, all its stream ids are used */
     }
     return o->id > 0 ? 0 : o->id == NGHTTP2_ERR_NOMEM ? KVS_ENOMEM : KVS_EUNREACHABLE;
 }
@@ -520,19 +526,17 @@ static struct outcall *idle_take(struct link *l, const struct kvs_call *call)
 static struct outcall *outcall_new(struct link *l, const struct kvs_call *call)
 {
     const struct kvs_host *host = l->hub->grpc->host;
-    struct outcall *o = kvs_calloc(host, &grpc_memory, sizeof *o);
+    struct outcall *o = kvs_xcalloc(host, &grpc_memory, sizeof *o);
     struct kvs_slice credential = credential_of(call);
 
-    if (o != NULL) {
-        o->hub = l->hub;
-        o->link = l;
-        kvs_arena_init(&o->arena, host, NULL, 0);
-        kvs_buf_init(&o->head, host, &grpc_memory);
-        kvs_buf_init(&o->credential, host, &grpc_memory);
-        kvs_buf_append(&o->credential, credential.ptr, credential.len);
-        LIST_INSERT_HEAD(&l->calls, o, others);
-        l->stream_count++;
-    }
+    o->hub = l->hub;
+    o->link = l;
+    kvs_arena_init(&o->arena, host, NULL, 0);
+    kvs_buf_init(&o->head, host, &grpc_memory);
+    kvs_buf_init(&o->credential, host, &grpc_memory);
+    kvs_buf_append(&o->credential, credential.ptr, credential.len);
+    LIST_INSERT_HEAD(&l->calls, o, others);
+    l->stream_count++;
     return o;
 }
 
@@ -547,7 +551,6 @@ static int outcall_send(struct outcall *o, struct kvs_call *call)
     rc = o->head.failed || o->credential.failed ? KVS_ENOMEM : 0;
     if (rc == 0 && call->timeout_ms != 0) {
         o->timer = host->timer_start(host->ctx, call->timeout_ms, 0, on_timeout, o);
-        rc = o->timer == NULL ? KVS_ENOMEM : 0;
     }
     o->call = rc == 0 ? call : NULL;
     if (o->id != 0) {
@@ -573,10 +576,13 @@ static int outcall_send(struct outcall *o, struct kvs_call *call)
 static int call_begin(struct hub *hub, const char *endpoint, struct kvs_call *call)
 {
     struct link *l = link_to(hub, endpoint);
-    struct outcall *o = l == NULL ? NULL : idle_take(l, call);
+    struct outcall *o;
 
-    o = o == NULL && l != NULL ? outcall_new(l, call) : o;
-    return o == NULL ? KVS_ENOMEM : outcall_send(o, call);
+    if (l == NULL) {
+        return KVS_ENOMEM;
+    }
+    o = idle_take(l, call);
+    return outcall_send(o != NULL ? o : outcall_new(l, call), call);
 }
 
 int client_call(struct hub *hub, struct kvs_call *call, struct kvs_error *err)

@@ -57,15 +57,15 @@ static const struct kvs_opt options[] = {
     {"drain_timeout", KVS_OPT_DURATION, 0, "2s", 0, 3600000, AT(drain_timeout_ms), NULL,
      "How long a shutdown waits for requests that are arriving, responses that are being sent, and "
      "clients to disconnect."},
-    {"tls.certificate", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls_certificate), NULL,
+    {"tls.certificate", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.certificate), NULL,
      "PEM file with the certificate and its chain. With tls.key, the server uses TLS. Also "
      "presented to other servers. Reloaded on SIGHUP."},
-    {"tls.key", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls_key), NULL,
+    {"tls.key", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.key), NULL,
      "PEM file with the private key of tls.certificate. Reloaded on SIGHUP."},
-    {"tls.client_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls_client_ca), NULL,
+    {"tls.client_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.client_ca), NULL,
      "CA certificate file. Clients must present a certificate signed by it. Without "
      "node.access.tokens_file, each of these clients is an administrator."},
-    {"tls.peer_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls_peer_ca), NULL,
+    {"tls.peer_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.peer_ca), NULL,
      "CA certificate file for the other servers. Default: tls.client_ca."},
     KVS_OPTS_END,
 };
@@ -110,7 +110,7 @@ static void on_accept(void *arg, uint32_t events)
         }
         address_text((const struct sockaddr *)&at, len, peer, sizeof peer);
         l = link_new(hub, fd, 0, peer);
-        if (l != NULL && !l->dead) {
+        if (l->state != LINK_DEAD) {
             link_connected(l);
         }
     }
@@ -167,7 +167,7 @@ static void start_on_loop(void *arg)
     const struct kvs_host *host = hub->grpc->host;
 
     hub->sweep = host->timer_start(host->ctx, SWEEP_MS, SWEEP_MS, on_sweep, hub);
-    hub->started = hub->sweep != NULL;
+    hub->started = 1;
 }
 
 static void stop_on_loop(void *arg)
@@ -203,7 +203,7 @@ static void count_on_loop(void *arg)
 
     hub->open_count = 0;
     for (const struct link *l = LIST_FIRST(&hub->links); l != NULL; l = LIST_NEXT(l, others)) {
-        hub->open_count += !l->is_client && !l->dead;
+        hub->open_count += !l->is_client && l->state != LINK_DEAD;
     }
 }
 
@@ -232,9 +232,7 @@ static int grpc_check(const void *conf_, struct kvs_error *err)
         rc = listen_check(conf->listen.items[i], err);
     }
     rc = rc != 0 ? rc : advertise_check(&conf->advertise, "grpc", err);
-    return rc != 0
-               ? rc
-               : tls_options_check(conf->tls_certificate, conf->tls_key, conf->tls_client_ca, err);
+    return rc != 0 ? rc : tls_files_check(&conf->tls, err);
 }
 
 static void grpc_fini(void *self)
@@ -253,26 +251,19 @@ static void grpc_fini(void *self)
     kvs_free(host, &grpc_memory, grpc, sizeof *grpc);
 }
 
-static int hubs_new(struct grpc *grpc)
+static void hubs_new(struct grpc *grpc)
 {
     const struct kvs_host *host = grpc->host;
 
     for (uint32_t loop = 0; loop < host->loop_count && loop < HUB_MAX; loop++) {
-        struct hub *hub = kvs_calloc(host, &grpc_memory, sizeof *hub);
+        struct hub *hub = kvs_xcalloc(host, &grpc_memory, sizeof *hub);
 
-        if (hub == NULL) {
-            return KVS_ENOMEM;
-        }
         hub->grpc = grpc;
         hub->loop = loop;
-        TAILQ_INIT(&hub->hungry);
+        TAILQ_INIT(&hub->scheduled);
         grpc->hubs[grpc->hub_count++] = hub;
-        hub->scratch = kvs_alloc(host, &grpc_memory, SCRATCH_SIZE);
-        if (hub->scratch == NULL) {
-            return KVS_ENOMEM;
-        }
+        hub->scratch = kvs_xcalloc(host, &grpc_memory, SCRATCH_SIZE);
     }
-    return 0;
 }
 
 static int nghttp2_prepare(struct grpc *grpc)
@@ -297,17 +288,15 @@ static int grpc_init(const struct kvs_host *host, const void *conf, void **ret_s
     static const struct kvs_metric CONNECTIONS = KVS_METRIC(
         "kvs_grpc_connections", GAUGE, "", "Open gRPC connections, both from clients and to peers.",
         "If this reaches plugins.transport.grpc.connections_max, further clients are refused.");
-    struct grpc *grpc = kvs_calloc(host, &grpc_memory, sizeof *grpc);
+    struct grpc *grpc = kvs_xcalloc(host, &grpc_memory, sizeof *grpc);
     int rc;
 
-    if (grpc == NULL) {
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
-    }
     grpc->host = host;
     grpc->conf = conf;
     grpc->connections = host->metric(host->ctx, &CONNECTIONS, "");
+    hubs_new(grpc);
     rc = tls_new(host, conf, &grpc->tls, err);
-    if (rc == 0 && (hubs_new(grpc) != 0 || nghttp2_prepare(grpc) != 0)) {
+    if (rc == 0 && nghttp2_prepare(grpc) != 0) {
         rc = kvs_err(err, KVS_ENOMEM, "out of memory");
     }
     if (rc != 0) {
@@ -346,7 +335,7 @@ static int start_address(struct grpc *grpc, const char *address, struct kvs_erro
     }
     n = atomic_load_explicit(&grpc->endpoint_count, memory_order_relaxed);
     (void)snprintf(grpc->endpoints[n], sizeof grpc->endpoints[0], "%s://%s",
-                   grpc->conf->tls_certificate[0] != '\0' ? "grpcs" : "grpc", endpoint);
+                   grpc->conf->tls.certificate[0] != '\0' ? "grpcs" : "grpc", endpoint);
     atomic_store_explicit(&grpc->endpoint_count, n + 1, memory_order_release);
     return 0;
 }
@@ -378,7 +367,6 @@ static int grpc_start(void *self, struct kvs_error *err)
     rc = grpc->names == NULL ? KVS_ENOMEM : 0;
     for (uint32_t i = 0; i < grpc->hub_count && rc == 0; i++) {
         host->run_on(host->ctx, i, start_on_loop, grpc->hubs[i]);
-        rc = grpc->hubs[i]->started ? 0 : kvs_err(err, KVS_ENOMEM, "out of memory");
     }
     if (rc == 0 && grpc->conf->listen.count == 0) {
         rc = start_address(grpc, "127.0.0.1:9300", err);

@@ -3,6 +3,7 @@
  * Shared by the files of transport-grpc.
  *
  *   message.c   encoding of gRPC: framing, timeouts, status, the messages of kvs.v1.Peer
+ *   state.c     the transitions of links and streams
  *   link.c      an HTTP/2 connection of either side: socket, nghttp2 session, writing, closing
  *   intake.c    incoming requests: headers and messages
  *   server.c    passes requests to the host, and sends responses and trailers
@@ -27,6 +28,7 @@
 #include <sys/socket.h>
 
 #include "../names.h"
+#include "../tls_files.h"
 #include "kvs/support.h"
 #include "kvs/transport.h"
 
@@ -83,7 +85,7 @@ struct grpc_conf {
     uint64_t message_size_max, bodies_size_max;
     uint64_t request_timeout_ms, answer_timeout_ms, idle_timeout_ms, connect_timeout_ms;
     uint64_t keepalive_interval_ms, keepalive_timeout_ms, drain_timeout_ms;
-    const char *tls_certificate, *tls_key, *tls_client_ca, *tls_peer_ca;
+    struct tls_files tls;
 };
 
 struct grpc;
@@ -162,6 +164,23 @@ void peer_response_write(struct kvs_buf *b, const struct kvs_response *r);
 
 /* ---- link.c ---------------------------------------------------------------------------------- */
 
+/* The life of a connection. Only link_move changes it. Every state can lead to DEAD.
+ *
+ *   CONNECTING -> HANDSHAKING -> OPEN -> CLOSING -> DRAINING -> LINGERING -> DEAD
+ *        |                       ^ |        |                      ^
+ *        +----- without TLS -----+ +--------+- the client ends it -+
+ *
+ * Only a server is ever DRAINING or LINGERING. */
+enum link_state {
+    LINK_CONNECTING,  /* the address or TCP */
+    LINK_HANDSHAKING, /* TLS */
+    LINK_OPEN,
+    LINK_CLOSING,   /* a GOAWAY has announced the end, so a client starts no more calls */
+    LINK_DRAINING,  /* the final GOAWAY has named the last request; responses are still sent */
+    LINK_LINGERING, /* everything was sent; it waits until the client closes the connection */
+    LINK_DEAD,      /* it is freed in the last step of the round */
+};
+
 /* An HTTP/2 connection. */
 struct link {
     LIST_ENTRY(link) others; /* in hub->links */
@@ -173,17 +192,14 @@ struct link {
     uint32_t watching;  /* KVS_WATCH_* flags in use */
     struct secure *tls; /* NULL without TLS */
     uint32_t is_client;
-    uint32_t connecting;  /* the connection, or the TLS handshake, is not complete */
-    uint32_t handshaking; /* the TLS handshake is in progress */
-    uint32_t greeted;     /* the SETTINGS of the other side have arrived */
-    /* 1: a first GOAWAY was sent or received, 2: the final one was sent, 3: everything was sent. */
-    uint32_t closing;
-    uint32_t dirty, dead;
-    char *rest; /* bytes that the socket has not accepted yet */
+    enum link_state state;
+    uint32_t greeted; /* the SETTINGS of the other side have arrived */
+    uint32_t dirty;   /* it is in hub->dirty */
+    char *rest;       /* bytes that the socket has not accepted yet */
     size_t rest_at, rest_len, rest_cap;
-    size_t held;     /* bytes of requests that are in memory */
-    size_t owed;     /* bytes of responses that the client has not read yet */
-    uint32_t parked; /* number of requests that wait until the client has read more */
+    size_t held;      /* bytes of requests that are in memory */
+    size_t owed;      /* bytes of responses that the client has not read yet */
+    uint32_t delayed; /* number of streams with INPUT_DELAYED */
     uint32_t stream_count;
     uint32_t used;               /* a request has ended since the last hub_sweep */
     LIST_HEAD(, stream) streams; /* for the server side */
@@ -191,7 +207,7 @@ struct link {
     struct outcall *idle;        /* streams that are kept for later calls */
     uint32_t idle_count;
     uint32_t is_old;            /* the peer does not have the method Peer/Calls */
-    uint64_t since_ns;          /* when it started; with closing 3: when that state began */
+    uint64_t since_ns;          /* when it started; or began to linger */
     uint64_t heard_ns;          /* when the last bytes arrived */
     uint64_t unheard;           /* number of bytes sent since then */
     uint64_t used_ns;           /* when it was used last, to the precision of hub_sweep */
@@ -232,10 +248,9 @@ struct hub {
     struct listener listeners[LISTENER_MAX];
     LIST_HEAD(, link) links;
     struct link *dirty;
-    struct outcall *finished; /* calls whose callbacks have to run */
-    /* Streams that wait for their turn to continue; see stream_hungry. */
-    TAILQ_HEAD(, stream) hungry;
-    struct stream *spare; /* free streams, for reuse */
+    struct outcall *finished;       /* calls whose callbacks have to run */
+    TAILQ_HEAD(, stream) scheduled; /* see stream_schedule */
+    struct stream *spare;           /* free streams, for reuse */
     uint32_t spare_count;
     struct kvs_task round;
     uint32_t round_due, in_round;
@@ -266,7 +281,7 @@ struct grpc {
 extern const struct kvs_mem_tag grpc_memory;
 
 /* Creates a link on a connected socket. From then on, the link owns the socket, which is also
- * closed after an error. fd is -1 if the link will connect later. */
+ * closed after an error; the link is then DEAD. fd is -1 if the link will connect later. */
 struct link *link_new(struct hub *hub, int fd, int is_client, const char *peer);
 /* Called when TCP is connected. Starts TLS if required, then HTTP/2. */
 void link_connected(struct link *l);
@@ -308,13 +323,36 @@ struct rpc {
 #define STREAM_FIRST_SIZE  1024u
 #define REQUEST_FIRST_SIZE 1200u
 
+/* The two directions of a stream. Only stream_input and stream_output change them.
+ *
+ *   ARRIVING -> COMPLETE <-> DELAYED
+ *
+ *   NONE -> SENDING <-> IDLE
+ *     |        |         |
+ *     +--------+---------+--> ENDED -> CLOSED       every state can lead to CLOSED
+ *
+ * A stream is freed when its output is CLOSED and it is not busy. */
+enum stream_input {
+    INPUT_ARRIVING,
+    INPUT_COMPLETE, /* the client has sent everything */
+    INPUT_DELAYED,  /* it is not served until the client has read earlier responses */
+};
+
+enum stream_output {
+    OUTPUT_NONE,
+    OUTPUT_SENDING, /* nghttp2 takes what there is */
+    OUTPUT_IDLE,    /* it has taken everything, and must be notified when there is more */
+    OUTPUT_ENDED,   /* the trailers are set, and follow the rest */
+    OUTPUT_CLOSED,  /* the stream or its link has ended, so no response is needed */
+};
+
 /* A request: a stream of HTTP/2, and the requests to the host that it needs. A call of a pipeline
  * has such a structure, too, but no stream of its own. */
 struct stream {
     struct kvs_request req;    /* must be first, so that both have the same address */
     LIST_ENTRY(stream) others; /* in link->streams */
     struct stream *next;       /* in hub->spare */
-    TAILQ_ENTRY(stream) next_hungry;
+    TAILQ_ENTRY(stream) next_scheduled;
     struct hub *hub;
     struct link *link; /* NULL if the stream has ended and only the service is still working */
     int32_t id;        /* 0 for a call of a pipeline */
@@ -325,7 +363,6 @@ struct stream {
     struct kvs_arena arena;
     struct message in;
     size_t held, owed; /* bytes of this request that link->held and link->owed include */
-    uint32_t parked;
     /* The request headers. */
     uint32_t is_post, is_grpc, is_encoded, header_bytes;
     uint32_t metadata_count;
@@ -333,18 +370,13 @@ struct stream {
     uint64_t since_ns;
     struct kvs_timer *deadline;
     uint64_t due_ns; /* when the host must have answered `req`; 0: never */
-    /* State of the request. */
-    uint32_t heard_all; /* the client has sent everything */
-    uint32_t served;    /* the request message is complete */
+    enum stream_input input;
+    enum stream_output output;
+    uint32_t busy; /* the host is processing `req`; for a pipeline: number of its calls */
     /* The host has accepted a request of this stream, so further ones are allowed while
      * draining. */
     uint32_t begun;
-    uint32_t busy;      /* the host is processing `req`; for a pipeline: number of its calls */
-    uint32_t gone;      /* nghttp2 has closed the stream, so the response is not needed */
-    uint32_t open;      /* the response has begun */
-    uint32_t ended;     /* the trailers are set */
-    uint32_t deferred;  /* nghttp2 must be notified when there is more data */
-    uint32_t is_hungry; /* it is in hub->hungry */
+    uint32_t is_scheduled; /* it is in hub->scheduled */
     /* The response. */
     struct kvs_buf out;
     size_t out_at;
@@ -365,6 +397,17 @@ struct stream {
 };
 
 extern const struct rpc RPCS[]; /* the last row has the path NULL */
+
+/* state.c. These make a transition, and assert that it is allowed. */
+void link_move(struct link *l, enum link_state to);
+void stream_input(struct stream *st, enum stream_input to);
+void stream_output(struct stream *st, enum stream_output to);
+
+/* Whether nothing more can be added to the response. */
+static inline int stream_is_ended(const struct stream *st)
+{
+    return st->output == OUTPUT_ENDED || st->output == OUTPUT_CLOSED;
+}
 
 struct stream *stream_new(struct link *l, int32_t id);
 /* Prepares st->req for stream_request, which calls a method of the host by its name. */
@@ -411,16 +454,16 @@ void stream_owe(struct stream *st, size_t size);
 /* Queues a stream that has sent everything, or has not started, to call rpc->more later. Each round
  * continues only one stream of this queue, so that a client with many requests does not delay
  * others. Streams of clients that have not read earlier responses are skipped. */
-void stream_hungry(struct stream *st);
-void stream_feed_hungry(struct hub *hub);
+void stream_schedule(struct stream *st);
+void stream_run_scheduled(struct hub *hub);
 void stream_spare_free(struct hub *hub);
 /* intake.c */
 /* Handles a complete message, or lets it wait until the client has read earlier responses. */
 void stream_serve(struct stream *st);
 int server_callbacks_new(nghttp2_session_callbacks **ret);
 /* Whether requests that wait because the client has not read earlier responses can continue. */
-int server_can_unpark(const struct link *l);
-void server_unpark(struct link *l);
+int server_can_resume(const struct link *l);
+void server_resume(struct link *l);
 void server_sweep(struct link *l, uint64_t now_ns);
 
 /* stream_pause calls rpc->more after a delay; stream_wake ends the delay early. */
@@ -429,7 +472,7 @@ void stream_wake(struct stream *st);
 
 /* ---- service.c ------------------------------------------------------------------------------- */
 
-/* Parses a request into st->message. If that fails, ends the stream and returns KVS_EINVAL. */
+/* Parses a request into st->message. If that fails, ends the stream and returns an error. */
 int stream_unpack(struct stream *st, struct kvs_slice bytes);
 /* The field of the reply for a response header, or NULL. */
 const ProtobufCFieldDescriptor *reply_field(const struct stream *st, const char *header);
@@ -467,9 +510,6 @@ ProtobufCMessage *message_unpack(const ProtobufCMessageDescriptor *d, struct kvs
                                  struct kvs_arena *arena);
 const ProtobufCFieldDescriptor *field_named(const ProtobufCMessageDescriptor *d,
                                             struct kvs_slice name);
-/* Returns a text from an arena as the value of a parameter. If `text` is NULL, the result says that
- * there was no memory; see kvs_request.header. */
-struct kvs_slice made_text(const char *text);
 /* The value of a field as the text of a parameter; ptr is NULL if it is not set. */
 struct kvs_slice field_text(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
                             struct kvs_arena *arena);

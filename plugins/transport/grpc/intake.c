@@ -21,7 +21,7 @@ static void refuse_http(struct stream *st, const char *status)
 {
     const nghttp2_nv nv[] = {NV(":status", status, 3)};
 
-    st->open = st->ended = 1;
+    stream_output(st, OUTPUT_ENDED);
     (void)nghttp2_submit_response(st->link->h2, st->id, nv, 1, NULL);
     link_touch(st->link);
 }
@@ -63,32 +63,31 @@ void stream_serve(struct stream *st)
 {
     int is_public = st->rpc->request != NULL;
 
-    st->served = 1;
     if (is_public && owes_much(st->link)) {
-        st->parked = 1;
-        st->link->parked++;
+        stream_input(st, INPUT_DELAYED);
     } else {
         st->rpc->serve(st);
     }
 }
 
-int server_can_unpark(const struct link *l)
+int server_can_resume(const struct link *l)
 {
-    return l->parked > 0 && !owes_much(l);
+    return l->delayed > 0 && !owes_much(l);
 }
 
-void server_unpark(struct link *l)
+void server_resume(struct link *l)
 {
-    while (server_can_unpark(l)) {
+    while (server_can_resume(l)) {
         struct stream *oldest = NULL;
 
         for (struct stream *st = LIST_FIRST(&l->streams); st != NULL; st = LIST_NEXT(st, others)) {
-            oldest = st->parked && (oldest == NULL || st->id <= oldest->id) ? st : oldest;
+            oldest = st->input == INPUT_DELAYED && (oldest == NULL || st->id <= oldest->id)
+                         ? st
+                         : oldest;
         }
         KVS_ASSERT(l->hub->grpc->host, oldest != NULL);
-        oldest->parked = 0;
-        l->parked--;
-        if (!oldest->ended) {
+        stream_input(oldest, INPUT_COMPLETE);
+        if (!stream_is_ended(oldest)) {
             oldest->rpc->serve(oldest);
         }
     }
@@ -97,8 +96,8 @@ void server_unpark(struct link *l)
 /* Called when the client has sent everything. */
 static void on_request_end(struct stream *st)
 {
-    st->heard_all = 1;
-    if (st->ended || st->served) {
+    stream_input(st, INPUT_COMPLETE);
+    if (stream_is_ended(st)) {
         return;
     }
     if (st->rpc->many && stream_is_between(st)) {
@@ -134,7 +133,7 @@ static int take_messages(struct stream *st, struct kvs_slice bytes)
         bodies_full(st, bytes.len)) {
         return KVS_ETOOMANY;
     }
-    while (rc == 0 && bytes.len > 0 && !st->ended) {
+    while (rc == 0 && bytes.len > 0 && !stream_is_ended(st)) {
         if (st->in.complete) {
             if (!st->rpc->many || st->busy || !stream_is_sent(st)) {
                 return KVS_EINVAL;
@@ -181,7 +180,7 @@ static int on_data(nghttp2_session *h2, uint8_t flags, int32_t id, const uint8_t
     (void)flags;
     (void)nghttp2_session_consume(h2, id, len);
     link_touch(arg); /* so that nghttp2 sends WINDOW_UPDATE */
-    if (st != NULL && !st->ended && !st->served) {
+    if (st != NULL && !stream_is_ended(st)) {
         refuse_message(st, take_messages(st, kvs_slice(data, len)));
     }
     return 0;
@@ -203,9 +202,6 @@ static int on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame, voi
         return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
     }
     st = stream_new(l, frame->hd.stream_id);
-    if (st == NULL) {
-        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
-    }
     st->timeout_ms = UINT64_MAX;
     return nghttp2_session_set_stream_user_data(h2, frame->hd.stream_id, st);
 }
@@ -228,23 +224,17 @@ static int begins_with(struct kvs_slice s, const char *text)
 }
 
 /* Keeps the headers that the caller has set, since services may ask for them. */
-static int keep_metadata(struct stream *st, struct kvs_slice name, struct kvs_slice value)
+static void keep_metadata(struct stream *st, struct kvs_slice name, struct kvs_slice value)
 {
-    char *n, *v;
+    struct kvs_slice *pair = &st->metadata[(size_t)2 * st->metadata_count];
 
     if (st->metadata_count == METADATA_MAX || name.len == 0 || name.ptr[0] == ':' ||
         begins_with(name, "grpc-") || kvs_slice_eq_str(name, "te")) {
-        return 0;
+        return;
     }
-    n = kvs_arena_strdup(&st->arena, name);
-    v = kvs_arena_strdup(&st->arena, value);
-    if (n == NULL || v == NULL) {
-        return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
-    }
-    st->metadata[(size_t)2 * st->metadata_count] = kvs_slice(n, name.len);
-    st->metadata[(size_t)2 * st->metadata_count + 1] = kvs_slice(v, value.len);
+    pair[0] = kvs_slice(kvs_arena_xstrdup(&st->arena, name), name.len);
+    pair[1] = kvs_slice(kvs_arena_xstrdup(&st->arena, value), value.len);
     st->metadata_count++;
-    return 0;
 }
 
 static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name_,
@@ -275,7 +265,7 @@ static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint
     } else if (kvs_slice_eq_str(name, "grpc-timeout")) {
         (void)timeout_parse(value, &st->timeout_ms); /* an invalid timeout is ignored */
     } else {
-        return keep_metadata(st, name, value);
+        keep_metadata(st, name, value);
     }
     return 0;
 }
@@ -293,10 +283,11 @@ static int on_frame(nghttp2_session *h2, const nghttp2_frame *frame, void *arg)
     if (st == NULL || (frame->hd.type != NGHTTP2_DATA && frame->hd.type != NGHTTP2_HEADERS)) {
         return 0;
     }
-    if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
+    if (frame->hd.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST &&
+        !stream_is_ended(st)) { /* the headers may have arrived too late */
         on_head(st);
     }
-    if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0) {
+    if ((frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0 && st->input == INPUT_ARRIVING) {
         on_request_end(st);
     }
     return 0;
@@ -309,7 +300,7 @@ static int on_frame_sent(nghttp2_session *h2, const nghttp2_frame *frame, void *
 {
     const struct link *l = arg;
 
-    return frame->hd.type == NGHTTP2_GOAWAY && l->closing == 1
+    return frame->hd.type == NGHTTP2_GOAWAY && l->state == LINK_CLOSING
                ? nghttp2_submit_ping(h2, NGHTTP2_FLAG_NONE, NULL)
                : 0;
 }
@@ -345,7 +336,7 @@ static int is_abandoned(const struct stream *st)
 {
     const struct stream *carrier = st->pipeline != NULL ? st->pipeline : st;
 
-    return stream_is_asking(st) && (carrier->gone || carrier->ended) && !kvs_canceled(&st->req);
+    return stream_is_asking(st) && stream_is_ended(carrier) && !kvs_canceled(&st->req);
 }
 
 static void cancel_abandoned(struct link *l)
@@ -382,16 +373,18 @@ void server_sweep(struct link *l, uint64_t now)
     uint64_t timeout_ns = l->hub->grpc->conf->request_timeout_ms * 1000000u;
 
     for (struct stream *st = LIST_FIRST(&l->streams); st != NULL; st = LIST_NEXT(st, others)) {
-        if (stream_is_asking(st) && !st->ended && !st->gone) {
+        if (stream_is_asking(st) && !stream_is_ended(st)) {
             check_asking(st, now);
         }
-        if (st->heard_all || now - st->since_ns < timeout_ns || (!st->ended && st->rpc->many)) {
+        if (st->input != INPUT_ARRIVING || now - st->since_ns < timeout_ns) {
             continue;
         }
-        if (!st->ended && !st->served) {
-            stream_end(st, GRPC_DEADLINE_EXCEEDED, "the request did not arrive in time");
-        } else if (st->ended) {
+        if (st->output == OUTPUT_ENDED) {
             (void)nghttp2_submit_rst_stream(l->h2, NGHTTP2_FLAG_NONE, st->id, NGHTTP2_NO_ERROR);
+        } else if (st->rpc == NULL || !st->rpc->many) {
+            stream_end(st, GRPC_DEADLINE_EXCEEDED, "the request did not arrive in time");
+        } else {
+            continue;
         }
         link_touch(l);
     }

@@ -2,8 +2,6 @@
  *
  * An HTTP/2 connection, on the client or on the server side; see grpc_private.h.
  *
- *   connecting -> (handshaking) -> open -> closing -> dead -> freed in the round's last step
- *
  * To close a connection gracefully, a server first sends a GOAWAY that announces the end. Once a
  * PING has been answered, it sends another GOAWAY that names the last request, and after the last
  * response it shuts down its side of the connection. Then it waits until the client closes the
@@ -121,22 +119,15 @@ static void link_count(struct hub *hub, int more)
 struct link *link_new(struct hub *hub, int fd, int is_client, const char *peer)
 {
     const struct kvs_host *host = hub->grpc->host;
-    struct link *l = kvs_calloc(host, &grpc_memory, sizeof *l);
+    struct link *l = kvs_xcalloc(host, &grpc_memory, sizeof *l);
     int on = 1;
 
-    if (l == NULL) {
-        if (fd >= 0) {
-            (void)close(fd);
-        }
-        return NULL;
-    }
     if (fd >= 0) {
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     }
     l->hub = hub;
     l->fd = fd;
     l->is_client = is_client != 0;
-    l->connecting = 1;
     l->since_ns = l->heard_ns = l->used_ns = kvs_mono_ns(host);
     (void)snprintf(l->peer, sizeof l->peer, "%s", peer);
     LIST_INSERT_HEAD(&hub->links, l, others);
@@ -147,10 +138,18 @@ struct link *link_new(struct hub *hub, int fd, int is_client, const char *peer)
     return l;
 }
 
+static int speaks(const struct link *l)
+{
+    return l->state == LINK_OPEN || l->state == LINK_CLOSING || l->state == LINK_DRAINING;
+}
+
 void link_close(struct link *l, const char *why)
 {
-    if (!l->dead) {
-        l->dead = 1;
+    if (speaks(l)) {
+        tls_bye(l);
+    }
+    if (l->state != LINK_DEAD) {
+        link_move(l, LINK_DEAD);
         KVS_LOG(l->hub->grpc->host, KVS_LOG_DEBUG, "link_closed", "peer=%s side=%s why='%s'",
                 l->peer, l->is_client ? "client" : "server", why);
         link_touch(l);
@@ -173,9 +172,6 @@ static void link_free(struct link *l)
         stream_detach(LIST_FIRST(&l->streams));
     }
     client_detach(l);
-    if (l->closing < 3) {
-        tls_bye(l);
-    }
     tls_close(l);
     if (l->fd >= 0) {
         (void)close(l->fd);
@@ -294,7 +290,7 @@ static size_t fill(struct link *l)
 /* Sends everything, but no more than a link may send in one round. */
 static void link_write(struct link *l)
 {
-    for (uint32_t i = 0; i < WRITES_PER_ROUND && !l->dead; i++) {
+    for (uint32_t i = 0; i < WRITES_PER_ROUND && l->state != LINK_DEAD; i++) {
         size_t len, sent;
 
         if (l->rest_len > 0 && !send_rest(l)) {
@@ -305,7 +301,7 @@ static void link_write(struct link *l)
             return;
         }
         sent = send_some(l, l->hub->scratch, len);
-        if (sent < len && !l->dead) {
+        if (sent < len && l->state != LINK_DEAD) {
             keep_rest(l, l->hub->scratch + sent, len - sent);
         }
     }
@@ -327,7 +323,7 @@ static void link_finish(struct link *l)
         link_close(l, "both sides are finished");
         return;
     }
-    l->closing = 3;
+    link_move(l, LINK_LINGERING);
     l->since_ns = kvs_mono_ns(l->hub->grpc->host);
     while (!LIST_EMPTY(&l->streams)) { /* a client that violates the protocol may leave some */
         stream_detach(LIST_FIRST(&l->streams));
@@ -338,33 +334,28 @@ static void link_finish(struct link *l)
     }
 }
 
-static int speaks(const struct link *l)
-{
-    return !l->dead && !l->connecting && l->closing < 3;
-}
-
 static void link_flush(struct link *l)
 {
     if (speaks(l)) {
-        server_unpark(l);
+        server_resume(l);
         link_write(l);
     }
     if (speaks(l)) {
         int write = wants_write(l);
 
-        if (!write &&
-            (nghttp2_session_want_read(l->h2) == 0 || (l->closing == 2 && l->stream_count == 0))) {
+        if (!write && (nghttp2_session_want_read(l->h2) == 0 ||
+                       (l->state == LINK_DRAINING && l->stream_count == 0))) {
             link_finish(l);
         } else if (link_watch(l, KVS_WATCH_READ | (write ? KVS_WATCH_WRITE : 0u)) != 0) {
             link_close(l, "the event loop cannot watch the socket");
         }
     }
-    if (l->dead) {
+    if (l->state == LINK_DEAD) {
         link_free(l); /* it is still dirty, so that ending its streams does not queue it again */
         return;
     }
     l->dirty = 0;
-    if (server_can_unpark(l)) {
+    if (server_can_resume(l)) {
         link_touch(l); /* responses were sent, so requests that wait may continue */
     }
 }
@@ -389,7 +380,7 @@ static void on_round(struct kvs_task *task)
     flush_dirty(hub);
     hub->round_due = 0;
     client_finish(hub); /* for calls whose connection has failed */
-    stream_feed_hungry(hub);
+    stream_run_scheduled(hub);
     if (hub->dirty != NULL) {
         hub_round(hub);
     }
@@ -455,20 +446,20 @@ static void link_handshake(struct link *l)
         link_close(l, why);
         return;
     }
-    l->handshaking = l->connecting = 0;
+    link_move(l, LINK_OPEN);
     link_touch(l);
     link_read(l); /* read what has arrived together with the last message of the handshake */
 }
 
 void link_connected(struct link *l)
 {
-    int secure = l->hub->grpc->conf->tls_certificate[0] != '\0';
+    int secure = l->hub->grpc->conf->tls.certificate[0] != '\0';
 
     if (l->is_client) {
         secure = strncmp(l->endpoint, "grpcs://", 8) == 0;
     }
     if (!secure) {
-        l->connecting = 0;
+        link_move(l, LINK_OPEN);
         link_touch(l);
         return;
     }
@@ -476,7 +467,7 @@ void link_connected(struct link *l)
         link_close(l, "TLS cannot start: out of memory, or no CA certificate is configured");
         return;
     }
-    l->handshaking = 1;
+    link_move(l, LINK_HANDSHAKING);
     link_handshake(l);
 }
 
@@ -484,17 +475,25 @@ static void link_on_events(void *arg, uint32_t events)
 {
     struct link *l = arg;
 
-    if (l->dead) {
-        return;
-    }
-    if (l->handshaking) {
-        link_handshake(l);
-    } else if (l->connecting) {
+    switch (l->state) {
+    case LINK_CONNECTING:
         client_connected(l);
-    } else if (l->closing == 3) {
+        break;
+    case LINK_HANDSHAKING:
+        link_handshake(l);
+        break;
+    case LINK_OPEN:
+    case LINK_CLOSING:
+    case LINK_DRAINING:
+        if ((events & KVS_WATCH_READ) != 0) {
+            link_read(l);
+        }
+        break;
+    case LINK_LINGERING:
         link_ignore(l);
-    } else if ((events & KVS_WATCH_READ) != 0) {
-        link_read(l);
+        break;
+    case LINK_DEAD:
+        return;
     }
     link_touch(l);
 }
@@ -503,14 +502,14 @@ static void link_on_events(void *arg, uint32_t events)
 
 void link_shutdown(struct link *l)
 {
-    if (l->dead || l->closing != 0) {
+    if (l->state > LINK_OPEN) {
         return;
     }
-    l->closing = 1;
-    if (l->connecting || l->is_client) {
+    if (l->state != LINK_OPEN || l->is_client) {
         link_close(l, "stopping");
         return;
     }
+    link_move(l, LINK_CLOSING);
     if (nghttp2_submit_shutdown_notice(l->h2) != 0) {
         link_close(l, "out of memory");
     }
@@ -539,8 +538,8 @@ static int is_idle(const struct link *l)
 void link_ping_answered(struct link *l)
 {
     l->pinged_ns = 0;
-    if (l->closing == 1 && !l->is_client) {
-        l->closing = 2;
+    if (l->state == LINK_CLOSING && !l->is_client) {
+        link_move(l, LINK_DRAINING);
         (void)nghttp2_submit_goaway(l->h2, NGHTTP2_FLAG_NONE,
                                     nghttp2_session_get_last_proc_stream_id(l->h2),
                                     NGHTTP2_NO_ERROR, NULL, 0);
@@ -592,10 +591,10 @@ void hub_sweep(struct hub *hub)
     for (struct link *l = LIST_FIRST(&hub->links); l != NULL; l = LIST_NEXT(l, others)) {
         uint64_t age = now - l->since_ns;
 
-        if (l->dead) {
+        if (l->state == LINK_DEAD) {
             continue;
         }
-        if (l->closing == 3) {
+        if (l->state == LINK_LINGERING) {
             if (age > LINGER_NS) {
                 link_close(l, "the other side did not close the connection in time");
             }

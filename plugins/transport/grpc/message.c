@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "grpc_private.h"
+#include "kvs/binary.h"
 
 /* ---- framing --------------------------------------------------------------------------------- */
 
@@ -189,75 +190,55 @@ uint32_t status_of(uint32_t http_status, struct kvs_slice problem_code)
 
 /* ---- fields of protobuf ---------------------------------------------------------------------- */
 
-static int take_fixed(struct kvs_slice *from, size_t n, uint64_t *ret_v)
-{
-    if (from->len < n) {
-        return -1;
-    }
-    *ret_v = n == 8 ? kvs_get_u64(from->ptr) : kvs_get_u32(from->ptr);
-    *from = kvs_slice(from->ptr + n, from->len - n);
-    return 0;
-}
-
-static int take_varint(struct kvs_slice *from, uint64_t *ret_v)
-{
-    size_t n = kvs_varint_get(*from, ret_v);
-
-    *from = kvs_slice(from->ptr + n, from->len - n);
-    return n == 0 ? -1 : 0;
-}
-
 int field_next(struct kvs_slice *from, struct field *f)
 {
+    struct kvs_reader r = kvs_read_begin(*from);
     uint64_t tag;
 
     if (from->len == 0) {
         return 0;
     }
-    if (take_varint(from, &tag) != 0 || tag >> 3 == 0 || tag >> 3 >= 1u << 29) {
+    tag = kvs_read_varint(&r);
+    if (tag >> 3 == 0 || tag >> 3 >= 1u << 29) {
         return -1;
     }
     *f = (struct field){.number = (uint32_t)(tag >> 3), .wire = (uint32_t)(tag & 7)};
     switch (f->wire) {
     case 0:
-        return take_varint(from, &f->v) != 0 ? -1 : 1;
+        f->v = kvs_read_varint(&r);
+        break;
     case 1:
-    case 5:
-        return take_fixed(from, f->wire == 1 ? 8 : 4, &f->v) != 0 ? -1 : 1;
+        f->v = kvs_read_u64(&r);
+        break;
     case 2:
-        if (take_varint(from, &f->v) != 0 || f->v > from->len) {
-            return -1;
-        }
-        f->bytes = kvs_slice(from->ptr, (size_t)f->v);
-        *from = kvs_slice(from->ptr + f->v, from->len - (size_t)f->v);
-        return 1;
+        f->bytes = kvs_read_sized(&r);
+        f->v = f->bytes.len;
+        break;
+    case 5:
+        f->v = kvs_read_u32(&r);
+        break;
     default:
         return -1;
     }
-}
-
-static void put_varint(struct kvs_buf *b, uint64_t v)
-{
-    char *at = kvs_buf_reserve(b, 10);
-
-    b->len += at == NULL ? 0 : kvs_varint_put(at, v);
+    *from = r.rest;
+    return r.failed ? -1 : 1;
 }
 
 void field_put_tag(struct kvs_buf *b, uint32_t number, uint32_t wire)
 {
-    put_varint(b, (uint64_t)number << 3 | wire);
+    kvs_buf_varint(b, (uint64_t)number << 3 | wire);
 }
 
 void field_put_varint(struct kvs_buf *b, uint32_t number, uint64_t v)
 {
     field_put_tag(b, number, 0);
-    put_varint(b, v);
+    kvs_buf_varint(b, v);
 }
 
 void field_put_bytes_head(struct kvs_buf *b, uint32_t number, size_t len)
 {
     field_put_tag(b, number, 2);
-    put_varint(b, len);
+    kvs_buf_varint(b, len);
 }
 
 void field_put_bytes(struct kvs_buf *b, uint32_t number, struct kvs_slice bytes)
@@ -267,6 +248,8 @@ void field_put_bytes(struct kvs_buf *b, uint32_t number, struct kvs_slice bytes)
 }
 
 /* ---- kvs.v1.Peer ----------------------------------------------------------------------------- */
+
+#define METHOD_LEN_MAX 256u
 
 enum { METHOD = 1, ARGUMENTS = 2, REQUEST_TYPE = 3, FLAGS = 4, REQUEST_VERSION = 5, BODY = 15 };
 enum { STATUS = 1, RESPONSE_TYPE = 2, HEADERS = 3 };
@@ -320,10 +303,7 @@ int peer_request_read(struct kvs_slice bytes, struct kvs_arena *arena, struct pe
     if (count < 0 || count > CALL_ARGUMENTS_MAX) {
         return KVS_EINVAL;
     }
-    ret->arguments = kvs_arena_alloc(arena, ((size_t)count + 1) * 2 * sizeof *ret->arguments);
-    if (ret->arguments == NULL) {
-        return KVS_ENOMEM;
-    }
+    ret->arguments = kvs_arena_xcalloc(arena, ((size_t)count + 1) * 2 * sizeof *ret->arguments);
     while (field_next(&bytes, &f) > 0) {
         if (f.number == FLAGS && f.wire == 0) {
             ret->flags = f.v;
@@ -344,7 +324,7 @@ int peer_request_read(struct kvs_slice bytes, struct kvs_arena *arena, struct pe
             ret->argument_count++;
         }
     }
-    return ret->method.len == 0 ? KVS_EINVAL : 0;
+    return ret->method.len == 0 || ret->method.len > METHOD_LEN_MAX ? KVS_EINVAL : 0;
 }
 
 void peer_request_write(struct kvs_buf *b, const struct kvs_call *call)
@@ -390,10 +370,7 @@ int peer_response_read(struct kvs_slice bytes, struct kvs_arena *arena, struct k
     if (count < 0 || count > CALL_HEADERS_MAX) {
         return KVS_EINVAL;
     }
-    headers = kvs_arena_alloc(arena, ((size_t)count + 1) * sizeof *headers);
-    if (headers == NULL) {
-        return KVS_ENOMEM;
-    }
+    headers = kvs_arena_xcalloc(arena, ((size_t)count + 1) * sizeof *headers);
     call->status = 0;
     call->reply = kvs_slice("", 0);
     call->reply_type = NULL;

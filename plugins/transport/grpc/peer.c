@@ -30,18 +30,10 @@ int peer_admit(struct stream *st)
 void peer_serve(struct stream *st)
 {
     struct peer_request *p = &st->peer;
-    char *method = NULL;
-    int rc;
 
     stream_request_begin(st);
-    rc = peer_request_read(kvs_slice(st->in.data, st->in.len), &st->req.arena, p);
-    if (rc == 0) {
-        method = kvs_arena_strdup(&st->req.arena, p->method);
-    }
-    if (method == NULL) {
-        stream_end(st, rc == KVS_EINVAL ? GRPC_INVALID_ARGUMENT : GRPC_RESOURCE_EXHAUSTED,
-                   rc == KVS_EINVAL ? "the message is not a CallRequest, or has no method"
-                                    : "out of memory");
+    if (peer_request_read(kvs_slice(st->in.data, st->in.len), &st->req.arena, p) != 0) {
+        stream_end(st, GRPC_INVALID_ARGUMENT, "the message is not a CallRequest, or has no method");
         return;
     }
     if (p->version != PEER_VERSION) {
@@ -55,7 +47,8 @@ void peer_serve(struct stream *st)
     st->req.access = KVS_ACCESS_PEER;
     st->req.forwarded = (p->flags & KVS_CALL_FORWARDED) != 0;
     st->begun = 0;
-    stream_request(st, method, peer_param, p->body, p->content_type);
+    stream_request(st, kvs_arena_xstrdup(&st->req.arena, p->method), peer_param, p->body,
+                   p->content_type);
 }
 
 void peer_answer(struct stream *st)

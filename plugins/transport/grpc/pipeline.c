@@ -57,13 +57,11 @@ static struct stream *call_new(struct stream *pipeline, const struct rpc *rpc, u
 {
     struct stream *st = stream_new(pipeline->link, 0);
 
-    if (st != NULL) {
-        st->pipeline = pipeline;
-        st->call_id = id;
-        st->rpc = rpc;
-        st->heard_all = 1;
-        pipeline->busy++;
-    }
+    st->pipeline = pipeline;
+    st->call_id = id;
+    st->rpc = rpc;
+    stream_input(st, INPUT_COMPLETE);
+    pipeline->busy++;
     return st;
 }
 
@@ -77,10 +75,8 @@ void pipeline_serve(struct stream *pipeline)
         call_read(kvs_slice(pipeline->in.data, pipeline->in.len), &id, &request);
     struct stream *st = rpc == NULL ? NULL : call_new(pipeline, rpc, id);
 
-    if (rpc == NULL) {
+    if (st == NULL) {
         stream_end(pipeline, GRPC_INVALID_ARGUMENT, "a message is malformed, or has no call");
-    } else if (st == NULL) {
-        stream_end(pipeline, GRPC_RESOURCE_EXHAUSTED, "out of memory");
     } else if (is_full) {
         stream_request_begin(st);
         kvs_problem(&st->req,
@@ -122,7 +118,7 @@ static void call_answer(struct stream *st)
     struct kvs_buf *b = &pipeline->out;
     size_t begin;
 
-    if (pipeline->ended || pipeline->gone) {
+    if (stream_is_ended(pipeline)) {
         return;
     }
     if (pipeline->out_at > b->len / 2) {

@@ -36,10 +36,7 @@ struct stream *stream_new(struct link *l, int32_t id)
         hub->spare = st->next;
         hub->spare_count--;
     } else {
-        st = kvs_alloc(host, &grpc_memory, sizeof *st);
-        if (st == NULL) {
-            return NULL;
-        }
+        st = kvs_xcalloc(host, &grpc_memory, sizeof *st);
     }
     memset((char *)st + sizeof st->req, 0, offsetof(struct stream, metadata) - sizeof st->req);
     st->req.response.body_free = NULL;
@@ -105,7 +102,7 @@ static int stream_is_over(struct stream *st)
         stream_free(st);
         return 1;
     }
-    if (st->gone) {
+    if (st->output == OUTPUT_CLOSED) {
         link_touch(st->link); /* the link may wait for the end of this request */
         stream_detach(st);
         return 1;
@@ -117,12 +114,12 @@ void stream_rest(struct stream *st)
 {
     const struct link *l = st->link;
 
-    if (st->busy > 0 || stream_is_over(st) || l->dead || l->closing == 3) {
+    if (st->busy > 0 || stream_is_over(st) || l->state == LINK_DEAD || l->state == LINK_LINGERING) {
         return;
     }
-    if (st->heard_all) {
+    if (st->input != INPUT_ARRIVING) {
         stream_end(st, GRPC_OK, NULL);
-    } else if (l->closing == 2) {
+    } else if (l->state == LINK_DRAINING) {
         stream_end(st, GRPC_UNAVAILABLE, "this server is stopping: try another server");
     }
 }
@@ -138,19 +135,19 @@ void stream_spare_free(struct hub *hub)
     hub->spare_count = 0;
 }
 
-void stream_hungry(struct stream *st)
+void stream_schedule(struct stream *st)
 {
-    if (!st->is_hungry) {
-        st->is_hungry = 1;
-        TAILQ_INSERT_TAIL(&st->hub->hungry, st, next_hungry);
+    if (!st->is_scheduled) {
+        st->is_scheduled = 1;
+        TAILQ_INSERT_TAIL(&st->hub->scheduled, st, next_scheduled);
     }
 }
 
-static void hungry_drop(struct stream *st)
+static void unschedule(struct stream *st)
 {
-    if (st->is_hungry) {
-        st->is_hungry = 0;
-        TAILQ_REMOVE(&st->hub->hungry, st, next_hungry);
+    if (st->is_scheduled) {
+        st->is_scheduled = 0;
+        TAILQ_REMOVE(&st->hub->scheduled, st, next_scheduled);
     }
 }
 
@@ -165,7 +162,7 @@ static void timers_stop(struct stream *st)
 void stream_closed(struct stream *st)
 {
     if (st->busy) {
-        st->gone = 1;
+        stream_output(st, OUTPUT_CLOSED);
         timers_stop(st);
         if (st->rpc->many) { /* calls of a pipeline may wait until these replies have been read */
             kvs_buf_fini(&st->out);
@@ -191,9 +188,14 @@ void stream_detach(struct stream *st)
     l->stream_count--;
     stream_hold(st, 0);
     l->owed -= st->owed;
-    l->parked -= st->parked;
+    if (st->input == INPUT_DELAYED) {
+        stream_input(st, INPUT_COMPLETE);
+    }
+    if (st->output != OUTPUT_CLOSED) {
+        stream_output(st, OUTPUT_CLOSED);
+    }
     l->used = 1;
-    hungry_drop(st);
+    unschedule(st);
     timers_stop(st);
     st->link = NULL;
     if (!st->busy) {
@@ -219,22 +221,16 @@ static void trailer_put(struct stream *st, const char *name, struct kvs_slice va
     }
 }
 
-/* Encodes an arbitrary text for a header, in the arena. */
+/* Encodes an arbitrary text for a header, in the arena. It is empty if out of memory. */
 static struct kvs_slice encoded(struct stream *st,
                                 void (*encode)(struct kvs_buf *b, struct kvs_slice text),
                                 struct kvs_slice text)
 {
-    struct kvs_slice ret = {NULL, 0};
     struct kvs_buf b;
 
     kvs_buf_init(&b, st->hub->grpc->host, &grpc_memory);
     encode(&b, text);
-    if (!b.failed && b.len > 0) {
-        ret.ptr = kvs_arena_strdup(&st->arena, kvs_buf_slice(&b));
-        ret.len = ret.ptr == NULL ? 0 : b.len;
-    }
-    kvs_buf_fini(&b);
-    return ret;
+    return kvs_arena_keep(&st->arena, &b);
 }
 
 /* Whether this is a header that only browsers use. */
@@ -253,13 +249,12 @@ static void trailers_of_headers(struct stream *st)
 
     for (uint32_t i = 0; i < r->header_count; i++) {
         const char *name = r->headers[i].name;
-        char *lower = (has_reply && reply_field(st, name) != NULL) || for_browsers(name)
-                          ? NULL
-                          : kvs_arena_strdup(&st->arena, kvs_slice_str(name));
+        char *lower;
 
-        if (lower == NULL) {
+        if ((has_reply && reply_field(st, name) != NULL) || for_browsers(name)) {
             continue;
         }
+        lower = kvs_arena_xstrdup(&st->arena, kvs_slice_str(name));
         for (char *p = lower; *p != '\0'; p++) {
             *p = (char)tolower((unsigned char)*p);
         }
@@ -274,9 +269,8 @@ static void open_response(struct stream *st)
                                       NV("content-type", "application/grpc", 16),
                                       NV("grpc-accept-encoding", "identity", 8)};
     uint32_t n = 3;
-    int nothing = st->ended && st->out.len == 0 && st->body.len == 0;
+    int nothing = st->output == OUTPUT_ENDED && st->out.len == 0 && st->body.len == 0;
 
-    st->open = 1;
     if (nothing) { /* the response consists only of trailers */
         memcpy(nv + n, st->trailers, st->trailer_count * sizeof *nv);
         n += st->trailer_count;
@@ -291,18 +285,27 @@ void stream_owe(struct stream *st, size_t size)
     st->owed = size;
 }
 
-void stream_send(struct stream *st)
+/* Hands the response to nghttp2; `to` is OUTPUT_SENDING or OUTPUT_ENDED. */
+static void send_as(struct stream *st, enum stream_output to)
 {
-    if (st->link == NULL) {
-        return;
+    enum stream_output from = st->output;
+
+    if (from != to) {
+        stream_output(st, to);
     }
     stream_owe(st, st->out.len + st->body.len);
-    if (!st->open) {
+    if (from == OUTPUT_NONE) {
         open_response(st);
-    } else if (st->deferred) {
-        st->deferred = 0;
+    } else if (from == OUTPUT_IDLE) {
         (void)nghttp2_session_resume_data(st->link->h2, st->id);
         link_touch(st->link);
+    }
+}
+
+void stream_send(struct stream *st)
+{
+    if (!stream_is_ended(st)) {
+        send_as(st, OUTPUT_SENDING);
     }
 }
 
@@ -311,7 +314,7 @@ void stream_end(struct stream *st, uint32_t status, const char *message)
     static const char *const NUMBERS[] = {"0", "1",  "2",  "3",  "4",  "5",  "6",  "7", "8",
                                           "9", "10", "11", "12", "13", "14", "15", "16"};
 
-    if (st->ended || st->link == NULL) {
+    if (stream_is_ended(st)) {
         return;
     }
     if (st->pipeline != NULL) { /* see pipeline.c */
@@ -321,7 +324,6 @@ void stream_end(struct stream *st, uint32_t status, const char *message)
         }
         return;
     }
-    st->ended = 1;
     trailer_put(st, "grpc-status", kvs_slice_str(NUMBERS[status]));
     if (message != NULL) {
         trailer_put(st, "grpc-message", encoded(st, status_text, kvs_slice_str(message)));
@@ -330,57 +332,30 @@ void stream_end(struct stream *st, uint32_t status, const char *message)
         trailer_put(st, "kvs-request-id", kvs_slice_str(st->req.id));
     }
     timers_stop(st);
-    stream_send(st);
-}
-
-/* Reads the members `code`, `detail` and `leader` of a problem. */
-static void problem_read(struct stream *st, struct kvs_slice body, struct kvs_slice *ret_code,
-                         struct kvs_slice *ret_detail, struct kvs_slice *ret_leader)
-{
-    struct kvs_json_reader r;
-    struct kvs_json_value v;
-    struct kvs_slice name;
-    uint32_t count = 0;
-
-    *ret_code = *ret_detail = *ret_leader = kvs_slice("", 0);
-    kvs_json_begin(&r, body, &st->arena);
-    if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
-        return;
-    }
-    while (kvs_json_member(&r, &count, &name) > 0 && kvs_json_read(&r, &v) == 0) {
-        if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "code")) {
-            *ret_code = v.text;
-        } else if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "detail")) {
-            *ret_detail = v.text;
-        } else if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "leader")) {
-            *ret_leader = v.text;
-        }
-        if (kvs_json_skip(&r, &v) != 0) {
-            return;
-        }
-    }
+    send_as(st, OUTPUT_ENDED);
 }
 
 void stream_end_problem(struct stream *st)
 {
     const struct kvs_response *r = &st->req.response;
     int no_method = st->req.method == NULL && r->status == 404;
-    struct kvs_slice code, detail, leader;
+    struct kvs_problem_seen seen;
 
-    if (st->ended || st->link == NULL) {
+    if (stream_is_ended(st)) {
         return;
     }
-    problem_read(st, r->body, &code, &detail, &leader);
-    trailer_put(st, "grpc-message", encoded(st, status_text, detail));
+    kvs_problem_read(r->body, &seen);
+    trailer_put(st, "grpc-message", encoded(st, status_text, kvs_slice_str(seen.detail)));
     trailer_put(st, "kvs-problem-bin", encoded(st, kvs_base64, r->body));
-    trailer_put(st, "kvs-leader", encoded(st, status_text, leader));
+    trailer_put(st, "kvs-leader", encoded(st, status_text, kvs_slice_str(seen.leader)));
     trailers_of_headers(st);
-    stream_end(st, no_method ? GRPC_UNIMPLEMENTED : status_of(r->status, code), NULL);
+    stream_end(st, no_method ? GRPC_UNIMPLEMENTED : status_of(r->status, kvs_slice_str(seen.code)),
+               NULL);
 }
 
 void stream_end_well(struct stream *st)
 {
-    if (!st->ended && st->link != NULL) {
+    if (!stream_is_ended(st)) {
         trailers_of_headers(st);
         stream_end(st, GRPC_OK, NULL);
     }
@@ -422,7 +397,7 @@ static ssize_t on_read(nghttp2_session *h2, int32_t id, uint8_t *to, size_t room
     if (st->out_at < st->out.len || st->body_at < st->body.len) {
         return (ssize_t)n;
     }
-    if (st->ended) {
+    if (st->output == OUTPUT_ENDED) {
         *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
         return nghttp2_submit_trailer(h2, id, st->trailers, st->trailer_count) != 0
                    ? NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE
@@ -432,9 +407,9 @@ static ssize_t on_read(nghttp2_session *h2, int32_t id, uint8_t *to, size_t room
         return (ssize_t)n;
     }
     stream_answered(st);
-    st->deferred = 1;
+    stream_output(st, OUTPUT_IDLE);
     if (st->rpc->more != NULL) {
-        stream_hungry(st);
+        stream_schedule(st);
     }
     return NGHTTP2_ERR_DEFERRED;
 }
@@ -448,22 +423,22 @@ static int must_wait(const struct link *l)
 
 /* Lets the next list continue. This happens once per round, because a page may take many
  * milliseconds. */
-void stream_feed_hungry(struct hub *hub)
+void stream_run_scheduled(struct hub *hub)
 {
-    struct stream *st = TAILQ_FIRST(&hub->hungry);
+    struct stream *st = TAILQ_FIRST(&hub->scheduled);
 
     while (st != NULL && must_wait(st->link)) {
         /* Skip this stream until its client has read more. */
-        st = TAILQ_NEXT(st, next_hungry);
+        st = TAILQ_NEXT(st, next_scheduled);
     }
     if (st == NULL) {
         return;
     }
-    hungry_drop(st);
-    if (!st->busy && !st->ended && st->pause == NULL) {
+    unschedule(st);
+    if (!st->busy && !stream_is_ended(st) && st->pause == NULL) {
         st->rpc->more(st);
     }
-    if (!TAILQ_EMPTY(&hub->hungry)) {
+    if (!TAILQ_EMPTY(&hub->scheduled)) {
         hub_round(hub);
     }
 }
@@ -491,9 +466,6 @@ void stream_pause(struct stream *st, uint64_t ms)
     const struct kvs_host *host = st->hub->grpc->host;
 
     st->pause = host->timer_start(host->ctx, ms, 0, on_pause, st);
-    if (st->pause == NULL) {
-        stream_end(st, GRPC_RESOURCE_EXHAUSTED, "out of memory");
-    }
 }
 
 /* ---- requests of the host -------------------------------------------------------------------- */
@@ -531,7 +503,7 @@ void stream_request_begin(struct stream *st)
     req->done = on_done;
     req->transport = "grpc";
     req->peer =
-        st->link == NULL ? NULL : kvs_arena_strdup(&req->arena, kvs_slice_str(st->link->peer));
+        st->link == NULL ? NULL : kvs_arena_xstrdup(&req->arena, kvs_slice_str(st->link->peer));
     req->transport_data = st;
 }
 
@@ -613,7 +585,7 @@ static void on_done(struct kvs_request *req)
         req->response.body.len = 0; /* the client already has what the body would contain */
     }
     st->busy = 0;
-    if (stream_is_over(st) || st->ended) {
+    if (stream_is_over(st) || stream_is_ended(st)) {
         return;
     }
     if (owes_too_much(st)) {

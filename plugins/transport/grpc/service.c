@@ -59,7 +59,6 @@ static struct kvs_slice index_text(const struct stream *st, struct kvs_arena *ar
 {
     struct kvs_slice name, value;
     struct kvs_buf b;
-    char *text;
 
     if (!message_index(st->message, nth, &name, &value, arena)) {
         return kvs_slice(NULL, 0);
@@ -68,9 +67,7 @@ static struct kvs_slice index_text(const struct stream *st, struct kvs_arena *ar
     kvs_percent_encode(&b, name);
     kvs_buf_append_str(&b, "=");
     kvs_percent_encode(&b, value);
-    text = b.failed || value.ptr == NULL ? NULL : kvs_arena_strdup(arena, kvs_buf_slice(&b));
-    kvs_buf_fini(&b);
-    return made_text(text);
+    return kvs_arena_keep(arena, &b);
 }
 
 static struct kvs_slice alias_text(struct kvs_slice text, uint32_t how, struct kvs_arena *arena)
@@ -82,7 +79,7 @@ static struct kvs_slice alias_text(struct kvs_slice text, uint32_t how, struct k
     case HOW_TAG: /* the entity tag has quotes, the version has none */
         return text.ptr[0] == '"' || kvs_slice_eq_str(text, "*")
                    ? text
-                   : made_text(kvs_arena_printf(arena, "\"%.*s\"", (int)text.len, text.ptr));
+                   : kvs_slice_str(kvs_arena_printf(arena, "\"%.*s\"", (int)text.len, text.ptr));
     case HOW_STAR:
         return kvs_slice_str("*");
     case HOW_NOT:
@@ -158,6 +155,10 @@ struct kvs_slice field_param(struct kvs_request *req, const char *name, uint32_t
 int stream_unpack(struct stream *st, struct kvs_slice bytes)
 {
     st->message = message_unpack(st->rpc->request, bytes, &st->arena);
+    if (kvs_arena_failed(&st->arena)) {
+        stream_end(st, GRPC_RESOURCE_EXHAUSTED, "out of memory");
+        return KVS_ENOMEM;
+    }
     if (st->message == NULL) {
         stream_end(st, GRPC_INVALID_ARGUMENT,
                    "the message is malformed, or a string is not UTF-8 or contains NUL");
@@ -167,29 +168,25 @@ int stream_unpack(struct stream *st, struct kvs_slice bytes)
 }
 
 /* Creates the body of the request: the bytes of a value, or a part of the message as JSON. */
-static int body_make(struct stream *st, struct kvs_slice *ret_body, struct kvs_slice *ret_type)
+static void body_make(struct stream *st, struct kvs_slice *ret_body, struct kvs_slice *ret_type)
 {
     const ProtobufCFieldDescriptor *f =
         st->rpc->body == NULL ? NULL : field_named(st->rpc->request, kvs_slice_str(st->rpc->body));
     struct kvs_buf b;
-    char *text;
 
     *ret_body = *ret_type = kvs_slice("", 0);
     if (f == NULL) {
-        return 0;
+        return;
     }
     if (f->type == PROTOBUF_C_TYPE_BYTES) {
         *ret_body = field_text(st->message, f, &st->req.arena);
         *ret_type = field_param(&st->req, "Content-Type", 0);
-        return 0;
+        return;
     }
     kvs_buf_init(&b, st->hub->grpc->host, &grpc_memory);
     message_json(&b, st->message, f);
-    text = b.failed ? NULL : kvs_arena_strdup(&st->req.arena, kvs_buf_slice(&b));
-    *ret_body = kvs_slice(text, b.len);
+    *ret_body = kvs_arena_keep(&st->req.arena, &b);
     *ret_type = kvs_slice_str("application/json");
-    kvs_buf_fini(&b);
-    return text == NULL ? KVS_ENOMEM : 0;
 }
 
 static void request_make(struct stream *st)
@@ -197,10 +194,7 @@ static void request_make(struct stream *st)
     struct kvs_slice body, type;
 
     stream_request_begin(st);
-    if (body_make(st, &body, &type) != 0) {
-        stream_end(st, GRPC_RESOURCE_EXHAUSTED, "out of memory");
-        return;
-    }
+    body_make(st, &body, &type);
     stream_request(st, st->rpc->method, st->rpc->param, body, type);
 }
 
@@ -220,6 +214,7 @@ static int put_json(struct stream *st, struct kvs_slice json, const char *list)
 
     kvs_arena_init(&arena, st->hub->grpc->host, NULL, 0);
     rc = json_to_message(json, st->rpc->reply, list, &arena, &st->out);
+    rc = kvs_arena_failed(&arena) ? KVS_ENOMEM : rc;
     kvs_arena_fini(&arena);
     return rc;
 }
@@ -339,9 +334,10 @@ struct kvs_slice page_param(struct kvs_request *req, const char *name, uint32_t 
         return kvs_slice_str(PAGE_BYTES);
     }
     if (strcmp(name, "limit") == 0) {
-        return made_text(st->limit == 0 || st->limit - st->count >= PAGE_ITEMS_MAX
-                             ? PAGE_ITEMS
-                             : kvs_arena_printf(&req->arena, "%" PRIu64, st->limit - st->count));
+        return kvs_slice_str(
+            st->limit == 0 || st->limit - st->count >= PAGE_ITEMS_MAX
+                ? PAGE_ITEMS
+                : kvs_arena_xprintf(&req->arena, "%" PRIu64, st->limit - st->count));
     }
     if (strcmp(name, "cursor") == 0 && st->cursor.len > 0) {
         return kvs_buf_slice(&st->cursor);
@@ -361,7 +357,7 @@ void pages_serve(struct stream *st)
     if (limit.ptr != NULL) {
         (void)kvs_u64_parse(limit, &st->limit);
     }
-    stream_hungry(st);
+    stream_schedule(st);
 }
 
 void pages_more(struct stream *st)
@@ -442,8 +438,8 @@ static struct kvs_slice watch_wait(struct kvs_request *req, const struct stream 
     uint64_t passed_ms = (kvs_mono_ns(st->hub->grpc->host) - st->since_ns) / 1000000u;
     uint64_t left_ms = st->timeout_ms > passed_ms ? st->timeout_ms - passed_ms : 1;
 
-    return made_text(
-        kvs_arena_printf(&req->arena, "%" PRIu64 "ms", left_ms < max_ms ? left_ms : max_ms));
+    return kvs_slice_str(
+        kvs_arena_xprintf(&req->arena, "%" PRIu64 "ms", left_ms < max_ms ? left_ms : max_ms));
 }
 
 struct kvs_slice watch_param(struct kvs_request *req, const char *name, uint32_t nth)

@@ -4,8 +4,7 @@
  *
  * ALPN must select HTTP/2. A server asks for a client certificate if tls.client_ca is set. A client
  * checks that the peer's certificate was issued for the name of the peer and signed by tls.peer_ca.
- * SIGHUP loads new credentials for later connections. Old ones are never freed while the server
- * runs, because sessions may use them; renewals are rare. */
+ * SIGHUP loads new credentials for later connections. */
 #include <errno.h>
 #include <gnutls/gnutls.h>
 #include <stdio.h>
@@ -14,17 +13,9 @@
 
 #define PRIORITY "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
 
-/* The credentials that were loaded together. */
-struct credentials {
-    struct credentials *older;
-    gnutls_certificate_credentials_t server, client;
-};
-
 struct tls {
-    const struct kvs_host *host;
-    const struct grpc_conf *conf;
+    struct tls_store store;
     gnutls_priority_t priority;
-    _Atomic(struct credentials *) current;
 };
 
 struct secure {
@@ -35,73 +26,6 @@ struct secure {
 
 /* ---- credentials ----------------------------------------------------------------------------- */
 
-static void credentials_free(struct tls *tls, struct credentials *c)
-{
-    while (c != NULL) {
-        struct credentials *older = c->older;
-
-        if (c->server != NULL) {
-            gnutls_certificate_free_credentials(c->server);
-        }
-        if (c->client != NULL) {
-            gnutls_certificate_free_credentials(c->client);
-        }
-        kvs_free(tls->host, &grpc_memory, c, sizeof *c);
-        c = older;
-    }
-}
-
-static int load(const struct grpc_conf *conf, const char *option, const char *ca,
-                gnutls_certificate_credentials_t *ret, struct kvs_error *err)
-{
-    int rc = gnutls_certificate_allocate_credentials(ret);
-
-    if (rc < 0) {
-        *ret = NULL;
-        return kvs_err(err, KVS_ENOMEM, "%s", gnutls_strerror(rc));
-    }
-    if (conf->tls_certificate[0] != '\0') {
-        rc = gnutls_certificate_set_x509_key_file(*ret, conf->tls_certificate, conf->tls_key,
-                                                  GNUTLS_X509_FMT_PEM);
-        if (rc < 0) {
-            return kvs_err(err, KVS_EIO, "tls.certificate '%s', tls.key '%s': %s",
-                           conf->tls_certificate, conf->tls_key, gnutls_strerror(rc));
-        }
-    }
-    if (ca[0] != '\0') {
-        rc = gnutls_certificate_set_x509_trust_file(*ret, ca, GNUTLS_X509_FMT_PEM);
-        if (rc <= 0) {
-            return kvs_err(err, KVS_EIO, "%s '%s': %s", option, ca,
-                           rc == 0 ? "it has no certificate" : gnutls_strerror(rc));
-        }
-    }
-    return 0;
-}
-
-static int credentials_load(struct tls *tls, struct kvs_error *err)
-{
-    const struct grpc_conf *conf = tls->conf;
-    struct credentials *c = kvs_calloc(tls->host, &grpc_memory, sizeof *c);
-    int own_ca = conf->tls_peer_ca[0] != '\0';
-    int rc;
-
-    if (c == NULL) {
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
-    }
-    rc = load(conf, "tls.client_ca", conf->tls_client_ca, &c->server, err);
-    if (rc == 0) {
-        rc = load(conf, own_ca ? "tls.peer_ca" : "tls.client_ca",
-                  own_ca ? conf->tls_peer_ca : conf->tls_client_ca, &c->client, err);
-    }
-    if (rc != 0) {
-        credentials_free(tls, c);
-        return rc;
-    }
-    c->older = atomic_load_explicit(&tls->current, memory_order_relaxed);
-    atomic_store_explicit(&tls->current, c, memory_order_release);
-    return 0;
-}
-
 int tls_new(const struct kvs_host *host, const struct grpc_conf *conf, struct tls **ret_tls,
             struct kvs_error *err)
 {
@@ -109,18 +33,15 @@ int tls_new(const struct kvs_host *host, const struct grpc_conf *conf, struct tl
     int rc;
 
     *ret_tls = NULL;
-    if (conf->tls_certificate[0] == '\0' && conf->tls_peer_ca[0] == '\0') {
+    if (conf->tls.certificate[0] == '\0' && conf->tls.peer_ca[0] == '\0') {
         return 0;
     }
-    tls = kvs_calloc(host, &grpc_memory, sizeof *tls);
-    if (tls == NULL) {
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
-    }
-    tls->host = host;
-    tls->conf = conf;
+    tls = kvs_xcalloc(host, &grpc_memory, sizeof *tls);
+    tls->store.host = host;
+    tls->store.files = &conf->tls;
     rc = gnutls_priority_init(&tls->priority, PRIORITY, NULL) < 0
              ? kvs_err(err, KVS_ENOMEM, "out of memory")
-             : credentials_load(tls, err);
+             : tls_store_load(&tls->store, err);
     if (rc != 0) {
         tls_free(tls);
         return rc;
@@ -131,7 +52,7 @@ int tls_new(const struct kvs_host *host, const struct grpc_conf *conf, struct tl
 
 int tls_reload(struct tls *tls, struct kvs_error *err)
 {
-    return credentials_load(tls, err);
+    return tls_store_load(&tls->store, err);
 }
 
 void tls_free(struct tls *tls)
@@ -139,16 +60,16 @@ void tls_free(struct tls *tls)
     if (tls == NULL) {
         return;
     }
-    credentials_free(tls, atomic_load_explicit(&tls->current, memory_order_relaxed));
+    tls_store_fini(&tls->store);
     if (tls->priority != NULL) {
         gnutls_priority_deinit(tls->priority);
     }
-    kvs_free(tls->host, &grpc_memory, tls, sizeof *tls);
+    kvs_free(tls->store.host, &grpc_memory, tls, sizeof *tls);
 }
 
 /* ---- sessions -------------------------------------------------------------------------------- */
 
-static int session_prepare(struct link *l, struct tls *tls, struct credentials *c)
+static int session_prepare(struct link *l, struct tls *tls, const struct tls_credentials *c)
 {
     static const gnutls_datum_t H2 = {(unsigned char *)(uintptr_t) "h2", 2};
     gnutls_session_t s = l->tls->session;
@@ -162,7 +83,7 @@ static int session_prepare(struct link *l, struct tls *tls, struct credentials *
             rc |= gnutls_server_name_set(s, GNUTLS_NAME_DNS, l->tls->host, strlen(l->tls->host));
         }
         gnutls_session_set_verify_cert(s, l->tls->host, 0);
-    } else if (tls->conf->tls_client_ca[0] != '\0') {
+    } else if (tls->store.files->client_ca[0] != '\0') {
         gnutls_certificate_server_set_request(s, GNUTLS_CERT_REQUIRE);
         gnutls_session_set_verify_cert(s, NULL, 0);
     }
@@ -179,20 +100,17 @@ int tls_open(struct link *l)
     if (tls == NULL) {
         return KVS_EINVAL;
     }
-    l->tls = kvs_calloc(tls->host, &grpc_memory, sizeof *l->tls);
-    if (l->tls == NULL) {
-        return KVS_ENOMEM;
-    }
+    l->tls = kvs_xcalloc(tls->store.host, &grpc_memory, sizeof *l->tls);
     if (gnutls_init(&l->tls->session, flags) < 0) {
         l->tls->session = NULL;
         return KVS_ENOMEM;
     }
-    return session_prepare(l, tls, atomic_load_explicit(&tls->current, memory_order_acquire));
+    return session_prepare(l, tls, tls_store_current(&tls->store));
 }
 
 void tls_bye(struct link *l)
 {
-    if (l->tls != NULL && l->tls->session != NULL && !l->connecting) {
+    if (l->tls != NULL) {
         /* Sends only what the socket accepts now. */
         (void)gnutls_bye(l->tls->session, GNUTLS_SHUT_WR);
     }

@@ -238,18 +238,12 @@ const ProtobufCFieldDescriptor *field_named(const ProtobufCMessageDescriptor *d,
     return NULL;
 }
 
-struct kvs_slice made_text(const char *text)
-{
-    return kvs_slice(text, text == NULL ? 1 : strlen(text));
-}
-
 struct kvs_slice field_text(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
                             struct kvs_arena *arena)
 {
     struct kvs_slice none = {NULL, 0};
     struct kvs_buf b;
     union value v;
-    char *text;
 
     if (f->label == PROTOBUF_C_LABEL_REPEATED || !is_set(m, f)) {
         return none;
@@ -265,13 +259,11 @@ struct kvs_slice field_text(const ProtobufCMessage *m, const ProtobufCFieldDescr
     case PROTOBUF_C_TYPE_ENUM:
         kvs_buf_init(&b, arena->host, &grpc_memory);
         enum_text(&b, f->descriptor, v.u);
-        text = b.failed ? NULL : kvs_arena_strdup(arena, kvs_buf_slice(&b));
-        kvs_buf_fini(&b);
-        return made_text(text);
+        return kvs_arena_keep(arena, &b);
     case PROTOBUF_C_TYPE_MESSAGE:
         return none;
     default:
-        return made_text(kvs_arena_printf(arena, "%" PRIu64, v.u));
+        return kvs_slice_str(kvs_arena_xprintf(arena, "%" PRIu64, v.u));
     }
 }
 
@@ -348,7 +340,7 @@ static struct kvs_slice scalar_text(const ProtobufCMessage *m, struct kvs_arena 
         const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 
         if (is_set(m, f) && f->type == PROTOBUF_C_TYPE_DOUBLE) {
-            return kvs_slice_str(kvs_arena_printf(arena, "%.17g", value_of(m, f).d));
+            return kvs_slice_str(kvs_arena_xprintf(arena, "%.17g", value_of(m, f).d));
         }
         if (is_set(m, f)) {
             return field_text(m, f, arena);

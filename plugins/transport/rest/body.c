@@ -12,7 +12,8 @@ void exchange_refuse(struct exchange *x, const struct kvs_problem *problem, cons
 {
     x->req.response.header_count = 0;
     kvs_problem(&x->req, problem, "%s", detail);
-    x->refused = 1;
+    kvs_effect_judge(&x->req); /* of earlier pieces of the body */
+    exchange_move(x, EXCHANGE_REFUSED);
 }
 
 void exchange_refuse_as(struct exchange *x, uint32_t status)
@@ -58,27 +59,29 @@ void exchange_refuse_size(struct exchange *x)
         "the body is larger than this method accepts");
 }
 
-int body_reserve(struct exchange *x, size_t n)
+void body_reserve(struct exchange *x, size_t n)
 {
     size_t cap = x->body_cap == 0 ? n : x->body_cap;
     char *grown;
 
     if (x->body_cap - x->body_len >= n) {
-        return 0;
+        return;
     }
     while (cap - x->body_len < n) {
         cap *= 2;
     }
     grown = kvs_arena_alloc(&x->req.arena, cap);
     if (grown == NULL) {
-        return KVS_ENOMEM;
+        exchange_refuse(x,
+                        &(struct kvs_problem){.status = 507, .code = "no_memory", .retryable = 1},
+                        "out of memory");
+        return;
     }
     if (x->body_len > 0) {
         memcpy(grown, x->body, x->body_len);
     }
     x->body = grown;
     x->body_cap = cap;
-    return 0;
 }
 
 /* Whether the bodies of all requests use too much memory. Small bodies are always accepted, so that
@@ -94,7 +97,7 @@ static int bodies_full(const struct exchange *x, size_t n)
 
 void body_take(struct exchange *x, const char *data, size_t n)
 {
-    if (x->refused) {
+    if (x->state == EXCHANGE_REFUSED) {
         return;
     }
     if (n > x->req.body_size_max - x->body_len) {
@@ -104,10 +107,10 @@ void body_take(struct exchange *x, const char *data, size_t n)
                         &(struct kvs_problem){
                             .status = 503, .code = "busy", .retryable = 1, .retry_after_ms = 1000},
                         "the requests in progress have reached bodies_size_max: try again");
-    } else if (body_reserve(x, n) != 0) {
-        kvs_no_memory(&x->req);
-        x->refused = 1;
     } else {
+        body_reserve(x, n);
+    }
+    if (x->state == EXCHANGE_BODY) {
         memcpy(x->body + x->body_len, data, n);
         x->body_len += n;
         (void)atomic_fetch_add_explicit(&x->server->rest->bodies, n, memory_order_relaxed);

@@ -284,7 +284,7 @@ static int speaks_http(const char *peer)
            strncmp(peer, "https://", 8) == 0;
 }
 
-static int url_make(struct outcall *o)
+static void url_make(struct outcall *o)
 {
     const struct kvs_call *call = o->call;
     const char *scheme = strstr(call->peer, "://") != NULL ? ""
@@ -292,13 +292,9 @@ static int url_make(struct outcall *o)
                                                            : "http://";
     const char *target = plain_target(call);
 
-    if (strlen(call->peer) > PEER_LEN_MAX) {
-        return KVS_EINVAL;
-    }
     o->url =
-        kvs_arena_printf(&o->arena, "%s%s%s%s", scheme, call->peer,
-                         target != NULL ? "" : "/v1/peer/", target != NULL ? "" : call->method);
-    return o->url == NULL ? KVS_ENOMEM : 0;
+        kvs_arena_xprintf(&o->arena, "%s%s%s%s", scheme, call->peer,
+                          target != NULL ? "" : "/v1/peer/", target != NULL ? "" : call->method);
 }
 
 #define SET(o, option, value)                                                                      \
@@ -311,15 +307,15 @@ static int url_make(struct outcall *o)
 static int set_tls(struct outcall *o)
 {
     const struct rest_conf *conf = o->client->rest->conf;
-    const char *ca = conf->tls_peer_ca[0] != '\0' ? conf->tls_peer_ca : conf->tls_client_ca;
+    const char *ca = conf->tls.peer_ca[0] != '\0' ? conf->tls.peer_ca : conf->tls.client_ca;
 
     if (ca[0] != '\0') {
         SET(o, CURLOPT_CAINFO, ca);
         SET(o, CURLOPT_CAPATH, NULL); /* trust only the configured CA, not those of the system */
     }
     if (o->client->rest->tls != NULL) {
-        SET(o, CURLOPT_SSLCERT, conf->tls_certificate);
-        SET(o, CURLOPT_SSLKEY, conf->tls_key);
+        SET(o, CURLOPT_SSLCERT, conf->tls.certificate);
+        SET(o, CURLOPT_SSLKEY, conf->tls.key);
     }
     return 0;
 }
@@ -338,10 +334,10 @@ static int add_header(struct outcall *o, const char *line)
 static int set_plain(struct outcall *o)
 {
     const struct kvs_call *call = o->call;
-    char *verb = kvs_arena_strdup(&o->arena, kvs_slice(call->method, strcspn(call->method, " ")));
+    char *verb = kvs_arena_xstrdup(&o->arena, kvs_slice(call->method, strcspn(call->method, " ")));
     int has_body = call->body.len > 0;
 
-    if (verb == NULL || add_header(o, "Expect:") != 0) {
+    if (add_header(o, "Expect:") != 0) {
         return KVS_ENOMEM;
     }
     for (uint64_t i = 0; i < call->arg_count; i++) {
@@ -389,12 +385,9 @@ static int set_headers(struct outcall *o)
 /* KVS_CALL_KNOCK. It uses no TLS, because a busy process does not complete a handshake. */
 static int set_knock(struct outcall *o)
 {
-    const char *plain = kvs_arena_printf(&o->arena, "http%s", strstr(o->url, "://"));
+    const char *plain = kvs_arena_xprintf(&o->arena, "http%s", strstr(o->url, "://"));
     char host[NAMES_HOST_SIZE], port[8];
 
-    if (plain == NULL) {
-        return KVS_ENOMEM;
-    }
     if (names_split(o->url, host, port) == 0 && port[0] == '\0' &&
         strncmp(o->url, "https", 5) == 0) {
         SET(o, CURLOPT_PORT, 443L);
@@ -525,12 +518,23 @@ static int find_and_send(struct outcall *o)
     }
     patience_ms = o->call->timeout_ms < patience_ms ? o->call->timeout_ms : patience_ms;
     o->patience = host->timer_start(host->ctx, patience_ms, 0, on_impatient, o);
-    if (o->patience == NULL) {
-        names_forget(o->wait);
-        o->wait = NULL;
+    return 0;
+}
+
+static int outcall_start(struct outcall *o)
+{
+    int rc;
+
+    o->easy = curl_easy_init();
+    if (o->easy == NULL || o->head.failed) {
         return KVS_ENOMEM;
     }
-    return 0;
+    if (strlen(o->call->peer) > PEER_LEN_MAX) {
+        return KVS_EINVAL;
+    }
+    url_make(o);
+    rc = set_request(o);
+    return rc != 0 ? rc : find_and_send(o);
 }
 
 int client_call(struct client *c, struct kvs_call *call, struct kvs_error *err)
@@ -542,12 +546,10 @@ int client_call(struct client *c, struct kvs_call *call, struct kvs_error *err)
     if (!speaks_http(call->peer)) {
         return KVS_ENOTSUP;
     }
-    o = kvs_calloc(host, &rest_memory, sizeof *o);
-    if (o == NULL || c->stopping) {
-        kvs_free(host, &rest_memory, o, sizeof *o);
-        return kvs_err(err, o == NULL ? KVS_ENOMEM : KVS_ESTATE, "call '%s' of '%s': %s",
-                       call->method, call->peer, o == NULL ? "out of memory" : "stopping");
+    if (c->stopping) {
+        return kvs_err(err, KVS_ESTATE, "call '%s' of '%s': stopping", call->method, call->peer);
     }
+    o = kvs_xcalloc(host, &rest_memory, sizeof *o);
     o->client = c;
     o->call = call;
     LIST_INSERT_HEAD(&c->calls, o, others);
@@ -557,10 +559,7 @@ int client_call(struct client *c, struct kvs_call *call, struct kvs_error *err)
     if (plain_target(call) == NULL) {
         peer_encode(&o->head, call);
     }
-    o->easy = curl_easy_init();
-    rc = o->easy == NULL || o->head.failed ? KVS_ENOMEM : url_make(o);
-    rc = rc != 0 ? rc : set_request(o);
-    rc = rc != 0 ? rc : find_and_send(o);
+    rc = outcall_start(o);
     if (rc != 0) {
         outcall_detach(o);
         outcall_free(o);
@@ -620,11 +619,8 @@ static void client_check(struct client *c)
 
 struct client *client_new(struct rest *rest)
 {
-    struct client *c = kvs_calloc(rest->host, &rest_memory, sizeof *c);
+    struct client *c = kvs_xcalloc(rest->host, &rest_memory, sizeof *c);
 
-    if (c == NULL) {
-        return NULL;
-    }
     c->rest = rest;
     if (multi_open(&c->multi, c->rest->host, on_progress, c) != 0) {
         kvs_free(rest->host, &rest_memory, c, sizeof *c);

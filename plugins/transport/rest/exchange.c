@@ -45,10 +45,7 @@ static struct exchange *exchange_new(struct server *s)
         s->spare = x->next;
         s->spare_count--;
     } else {
-        x = kvs_alloc(host, &rest_memory, sizeof *x);
-        if (x == NULL) {
-            return NULL;
-        }
+        x = kvs_xcalloc(host, &rest_memory, sizeof *x);
     }
     /* req.args and the array `first` are not cleared, because they are large. Routing clears the
      * arguments that it uses. */
@@ -100,12 +97,8 @@ void *exchange_begin(void *arg, const char *uri, struct MHD_Connection *mhd)
 {
     struct exchange *x = exchange_new(arg);
     size_t len = strlen(uri);
-    char *copy;
+    char *copy = kvs_arena_strdup(&x->req.arena, kvs_slice(uri, len));
 
-    if (x == NULL) {
-        return NULL;
-    }
-    copy = kvs_arena_strdup(&x->req.arena, kvs_slice(uri, len));
     if (copy == NULL) {
         exchange_free(x);
         return NULL;
@@ -116,12 +109,10 @@ void *exchange_begin(void *arg, const char *uri, struct MHD_Connection *mhd)
     x->length = LENGTH_NONE;
     x->mhd = mhd;
     x->connection = library_connection(mhd);
-    if (x->connection != NULL) {
-        x->req.peer = kvs_arena_strdup(&x->req.arena, kvs_slice_str(x->connection->peer));
-        x->connection->active = x;
-        x->connection->look = LOOK_NONE;
-        x->connection->since_ns = x->server->now_ns;
-    }
+    x->req.peer = kvs_arena_xstrdup(&x->req.arena, kvs_slice_str(x->connection->peer));
+    x->connection->active = x;
+    x->connection->look = LOOK_NONE;
+    x->connection->since_ns = x->server->now_ns;
     return x;
 }
 
@@ -166,7 +157,7 @@ static struct kvs_slice exchange_header(struct kvs_request *req, const char *nam
     if (x->parked != NULL) {
         return park_header(x->parked, name, nth);
     }
-    if (x->gone) {
+    if (x->mhd == NULL) {
         return kvs_slice(NULL, 0);
     }
     if (nth > 0) {
@@ -194,15 +185,10 @@ static uint32_t verb_of(const char *method)
 /* Checks the client's certificate, once per connection. */
 static int client_ok(struct exchange *x)
 {
-    if (x->connection == NULL || !x->connection->client_ok) {
-        if (!tls_client_ok(x->server->rest->tls, x->mhd)) {
-            return 0;
-        }
-        if (x->connection != NULL) {
-            x->connection->client_ok = 1;
-        }
+    if (!x->connection->client_ok) {
+        x->connection->client_ok = (uint32_t)tls_client_ok(x->server->rest->tls, x->mhd);
     }
-    return 1;
+    return (int)x->connection->client_ok;
 }
 
 static int in_pieces(const struct exchange *x)
@@ -257,7 +243,7 @@ static void exchange_route(struct exchange *x, const char *method, const char *f
     const struct kvs_host *host = rest->host;
     int rc;
 
-    x->routed = 1;
+    exchange_move(x, EXCHANGE_BODY);
     x->req.verb = verb_of(method);
     x->req.method_name = x->server->front;
     x->peer = x->req.method_name == NULL && peer_is(x);
@@ -267,7 +253,7 @@ static void exchange_route(struct exchange *x, const char *method, const char *f
         return;
     }
     if (rc != 0) {
-        x->refused = 1;
+        exchange_move(x, EXCHANGE_REFUSED);
         return;
     }
     x->req.pieces = !x->peer;
@@ -294,18 +280,13 @@ static enum MHD_Result exchange_head(struct exchange *x, const char *method, con
 
     x->is_old = strcmp(version, "HTTP/1.1") != 0;
     exchange_route(x, method, fault);
-    if (x->refused &&
+    if (x->state == EXCHANGE_REFUSED &&
         (fault != NULL || (body && (x->chunked || x->expects || x->length > SWALLOW_SIZE_MAX)))) {
-        if (x->connection != NULL) {
-            x->connection->linger = 1;
-        }
+        x->connection->linger = 1;
         return response_send(x);
     }
-    if (!x->refused && body && !x->chunked &&
-        body_reserve(x, in_pieces(x) && x->length > PIECE_SIZE ? PIECE_SIZE : (size_t)x->length) !=
-            0) {
-        kvs_no_memory(&x->req);
-        x->refused = 1;
+    if (x->state == EXCHANGE_BODY && body && !x->chunked) {
+        body_reserve(x, in_pieces(x) && x->length > PIECE_SIZE ? PIECE_SIZE : (size_t)x->length);
     }
     return MHD_YES;
 }
@@ -317,24 +298,10 @@ static int may_wait_in_place(const struct exchange *x)
            (x->req.method->flags & KVS_METHOD_BODY_PIECES) == 0 && !x->rests;
 }
 
-static void leave_place(struct exchange *x)
+void exchange_resume(struct exchange *x)
 {
-    x->server->in_place -= x->in_place;
-    x->in_place = 0;
-}
-
-static void suspend(struct exchange *x)
-{
-    x->suspended = 1;
-    MHD_suspend_connection(x->mhd);
-}
-
-static void resume(struct exchange *x)
-{
-    if (x->suspended) {
-        x->suspended = 0;
-        library_settle(x->server);
-        MHD_resume_connection(x->mhd);
+    if (x->place == PLACE_SUSPENDED) {
+        exchange_put(x, PLACE_RUNNING);
     }
 }
 
@@ -343,28 +310,20 @@ void exchange_next(struct exchange *x)
     void (*next)(struct kvs_request * req) = x->req.next;
 
     x->req.next = NULL;
-    x->dispatched = 1;
-    x->done = x->late = 0;
+    exchange_move(x, EXCHANGE_SERVING);
     next(&x->req);
 }
 
-/* Frees the exchange, which the connection no longer needs. If the service handles the request in
- * pieces and has not finished, first lets the service stop. */
-static void exchange_leave(struct exchange *x)
+void exchange_settle(struct exchange *x)
 {
-    x->gone = 1;
-    if (x->req.next != NULL) {
+    if (x->place != PLACE_GONE || exchange_is_served(x)) {
+        return;
+    }
+    if (x->req.next != NULL) { /* the service expects more pieces, so it has to stop first */
         x->req.gone = 1;
-        exchange_next(x); /* when the service has stopped, exchange_done frees the exchange */
+        exchange_next(x);
     } else {
         exchange_free(x);
-    }
-}
-
-void exchange_unparked(struct exchange *x)
-{
-    if (x->done && !x->is_held) { /* otherwise it is still in use and freed later */
-        exchange_leave(x);
     }
 }
 
@@ -372,16 +331,24 @@ static void exchange_done(struct kvs_request *req)
 {
     struct exchange *x = req->transport_data;
 
-    x->done = 1;
-    if (x->gone) {
-        exchange_unparked(x);
-    } else if (x->parked != NULL) {
+    exchange_move(x, EXCHANGE_ANSWERED);
+    switch (x->place) {
+    case PLACE_IN_PLACE:
+    case PLACE_SUSPENDED:
+        exchange_resume(x);
+        server_kick(x->server);
+        break;
+    case PLACE_PARKING:
+    case PLACE_PARKED:
         park_answer(x);
-    } else if (x->in_place) {
-        server_kick(x->server);
-    } else if (x->suspended) {
-        resume(x);
-        server_kick(x->server);
+        break;
+    case PLACE_GONE:
+        exchange_settle(x);
+        break;
+    case PLACE_RUNNING: /* the daemon is running, or about to */
+    case PLACE_QUEUED:
+    case PLACE_RELEASED:
+        break;
     }
 }
 
@@ -404,12 +371,8 @@ static int refuse_busy(struct exchange *x)
 
 void exchange_wait(struct exchange *x)
 {
-    if (library_suspends_in_callback(x->server)) {
-        suspend(x);
-    } else if (!x->waiting) {
-        x->waiting = 1;
-        x->next = x->server->waiting;
-        x->server->waiting = x;
+    if (x->place == PLACE_RUNNING) { /* libmicrohttpd may ask several times in one run */
+        exchange_put(x, library_suspends_in_callback(x->server) ? PLACE_SUSPENDED : PLACE_QUEUED);
     }
 }
 
@@ -421,9 +384,7 @@ static enum MHD_Result exchange_answer(struct exchange *x)
         return response_send(x);
     }
     response_write(x, x->mhd);
-    if (x->connection != NULL) {
-        x->connection->linger = 1;
-    }
+    x->connection->linger = 1;
     return MHD_NO;
 }
 
@@ -431,14 +392,12 @@ static enum MHD_Result exchange_answer(struct exchange *x)
  * room for it. */
 static int piece_taken(struct exchange *x)
 {
-    if (!x->done || x->req.next == NULL || x->req.response.status != 0) {
+    if (x->req.next == NULL || x->req.response.status != 0) {
         return 0;
     }
-    x->done = x->dispatched = x->late = 0;
+    exchange_move(x, EXCHANGE_BODY);
     body_drop(x);
-    if (x->connection != NULL) {
-        x->connection->since_ns = x->server->now_ns;
-    }
+    x->connection->since_ns = x->server->now_ns;
     return 1;
 }
 
@@ -450,7 +409,7 @@ static enum MHD_Result exchange_dispatch(struct exchange *x)
     x->req.body = kvs_slice(x->body, x->body_len);
     x->req.content_type = exchange_header(&x->req, "Content-Type", 0);
     if (x->peer && peer_route(x) != 0) {
-        x->refused = 1;
+        exchange_move(x, EXCHANGE_REFUSED);
         return response_send(x);
     }
     if (x->req.next != NULL) {
@@ -458,22 +417,19 @@ static enum MHD_Result exchange_dispatch(struct exchange *x)
     } else if (refuse_stopping(x) || refuse_busy(x)) {
         return exchange_answer(x);
     } else {
-        x->dispatched = 1;
+        exchange_move(x, EXCHANGE_SERVING);
         x->rests = (uint32_t)kvs_may_rest(&x->req);
         x->answer_ms = x->peer || (x->req.method->flags & KVS_METHOD_LONG_POLL) != 0
                            ? UINT64_MAX
                            : x->server->rest->conf->answer_timeout_ms + kvs_wait_ms(&x->req);
         host->dispatch(host->ctx, &x->req);
     }
-    if (x->connection != NULL) {
-        x->connection->since_ns = x->server->now_ns;
-    }
-    if (x->done) {
+    x->connection->since_ns = x->server->now_ns;
+    if (x->state == EXCHANGE_ANSWERED) {
         return piece_taken(x) ? MHD_YES : exchange_answer(x);
     }
     if (may_wait_in_place(x)) {
-        x->in_place = 1;
-        x->server->in_place++;
+        exchange_put(x, PLACE_IN_PLACE);
     } else {
         exchange_wait(x);
     }
@@ -483,12 +439,12 @@ static enum MHD_Result exchange_dispatch(struct exchange *x)
 /* Called when a part of the body has arrived. */
 static enum MHD_Result exchange_upload(struct exchange *x, const char *data, size_t *size)
 {
-    if (in_pieces(x) && !x->refused && x->body_len + *size > PIECE_SIZE) {
+    if (in_pieces(x) && x->state == EXCHANGE_BODY && x->body_len + *size > PIECE_SIZE) {
         enum MHD_Result rc;
 
         x->req.body_more = 1;
         rc = exchange_dispatch(x);
-        if (rc != MHD_YES || x->dispatched) {
+        if (rc != MHD_YES || x->state != EXCHANGE_BODY) {
             return rc; /* the service is still processing the previous piece */
         }
     }
@@ -497,19 +453,19 @@ static enum MHD_Result exchange_upload(struct exchange *x, const char *data, siz
     return MHD_YES;
 }
 
-void exchange_suspend_waiting(struct server *s)
+void exchange_suspend_queued(struct server *s)
 {
-    while (s->waiting != NULL) {
-        struct exchange *x = s->waiting;
+    while (s->queued != NULL) {
+        struct exchange *x = s->queued;
 
-        s->waiting = x->next;
-        x->waiting = 0;
-        if (!x->done && !x->aborted) {
-            suspend(x);
-            if (park(x)) {
-                resume(x); /* so that libmicrohttpd frees the connection, which has no client now */
-                server_kick(s);
-            }
+        if (!exchange_is_served(x) || s->stopped) {
+            exchange_put(x, PLACE_RUNNING);
+            continue;
+        }
+        exchange_put(x, PLACE_SUSPENDED);
+        if (park(x)) {
+            server_kick(
+                s); /* so that libmicrohttpd frees the connection, which has no client now */
         }
     }
 }
@@ -520,20 +476,25 @@ static enum MHD_Result exchange_give_up(struct exchange *x, void **con_cls)
 {
     struct kvs_buf b;
 
-    leave_place(x);
-    *con_cls = NULL;
-    if (x->connection != NULL) {
-        x->connection->active = NULL;
-        x->connection->since_ns = x->server->now_ns;
-        x->connection->linger = 1;
-    }
-    x->gone = 1;
     kvs_buf_init(&b, x->server->rest->host, &rest_memory);
     response_late(x, &b);
     response_send_text(x->mhd, &b);
     kvs_buf_fini(&b);
+    *con_cls = NULL;
+    x->connection->linger = 1;
+    exchange_put(x, PLACE_GONE);
     kvs_cancel(&x->req);
     return MHD_NO;
+}
+
+/* Called for a part of the body, and with none at its end. */
+static enum MHD_Result exchange_body(struct exchange *x, const char *data, size_t *size)
+{
+    if (*size > 0) {
+        return exchange_upload(x, data, size);
+    }
+    x->req.body_more = 0;
+    return x->state == EXCHANGE_REFUSED ? response_send(x) : exchange_dispatch(x);
 }
 
 enum MHD_Result exchange_handle(void *arg, struct MHD_Connection *mhd, const char *url,
@@ -541,37 +502,33 @@ enum MHD_Result exchange_handle(void *arg, struct MHD_Connection *mhd, const cha
                                 size_t *upload_data_size, void **con_cls)
 {
     struct exchange *x = *con_cls;
+    struct server *s = arg;
 
-    (void)arg;
     (void)mhd;
-    if (x == NULL) {
-        return MHD_NO; /* there was no memory when the request began */
+    if (x == NULL || x->mhd == NULL) {
+        return MHD_NO; /* there was no memory for the target, or park.c has taken the socket */
     }
-    if (x->is_held) {
-        return MHD_NO;
-    }
-    if (x->in_place && !x->done && !x->aborted && !x->late) {
-        return MHD_YES;
-    }
-    x->server->progress = 1;
-    if (x->late && !x->done) {
-        return exchange_give_up(x, con_cls);
-    }
-    if (!x->routed) {
+    s->progress |= x->state != EXCHANGE_SERVING || x->place != PLACE_IN_PLACE || s->stopped;
+    switch (x->state) {
+    case EXCHANGE_HEAD:
         return exchange_head(x, method, url, version);
+    case EXCHANGE_SERVING:
+        return s->stopped ? MHD_NO : MHD_YES;
+    case EXCHANGE_LATE:
+        return exchange_give_up(x, con_cls);
+    case EXCHANGE_ANSWERED:
+        if (x->place == PLACE_IN_PLACE) {
+            exchange_put(x, PLACE_RUNNING);
+        }
+        if (!piece_taken(x)) {
+            return exchange_answer(x);
+        }
+        break;
+    case EXCHANGE_BODY:
+    case EXCHANGE_REFUSED:
+        break;
     }
-    if (x->dispatched && !x->done) {
-        return x->aborted ? MHD_NO : MHD_YES; /* called again before the connection was suspended */
-    }
-    if (x->done && !piece_taken(x)) {
-        leave_place(x);
-        return exchange_answer(x);
-    }
-    if (*upload_data_size > 0) {
-        return exchange_upload(x, upload_data, upload_data_size);
-    }
-    x->req.body_more = 0;
-    return x->refused ? response_send(x) : exchange_dispatch(x);
+    return exchange_body(x, upload_data, upload_data_size);
 }
 
 void exchange_completed(void *arg, struct MHD_Connection *mhd, void **con_cls,
@@ -586,48 +543,27 @@ void exchange_completed(void *arg, struct MHD_Connection *mhd, void **con_cls,
         return;
     }
     *con_cls = NULL;
-    if (x->is_held) {
-        x->is_held = 0;
-        if (x->parked == NULL) {
-            exchange_unparked(x);
-        }
+    if (x->connection == NULL) {
+        exchange_put(x, x->place == PLACE_PARKING ? PLACE_PARKED : PLACE_GONE);
+        exchange_settle(x);
         return;
     }
-    leave_place(x);
     (void)atomic_fetch_sub_explicit(&x->server->rest->unsent, x->unsent, memory_order_relaxed);
-    if (x->connection != NULL) {
-        x->connection->active = NULL;
-        x->connection->look = LOOK_NONE;
-        x->connection->since_ns = x->server->now_ns;
-        park_note(x->connection, x);
-    }
-    if (x->waiting) {
-        struct exchange **at = &x->server->waiting;
-
-        while (*at != x) {
-            at = &(*at)->next;
-        }
-        *at = x->next;
-        x->waiting = 0;
-    }
-    if (x->dispatched && !x->done) {
-        x->gone = 1; /* the service is still working; done() frees the exchange */
-        kvs_cancel(&x->req);
+    x->connection->look = LOOK_NONE;
+    park_note(x->connection, x);
+    exchange_put(x, PLACE_GONE);
+    if (exchange_is_served(x)) {
+        kvs_cancel(&x->req); /* exchange_done frees the exchange */
     } else {
-        exchange_leave(x);
+        exchange_settle(x);
     }
 }
 
 void exchange_late(struct exchange *x, uint32_t status)
 {
-    x->late = status;
-    resume(x);
-}
-
-void exchange_abort(struct exchange *x)
-{
-    x->aborted = 1;
-    resume(x);
+    x->late_status = status;
+    exchange_move(x, EXCHANGE_LATE);
+    exchange_resume(x);
 }
 
 /* Called when libmicrohttpd refuses a request that was read only partly or not at all. Creates an
@@ -642,8 +578,7 @@ void exchange_refused(struct MHD_Connection *mhd, unsigned status)
         return; /* libmicrohttpd sends its own page */
     }
     host = c->server->rest->host;
-    /* Makes exchange_header return nothing, because the headers have possibly not been read. */
-    x->gone = 1;
+    /* Without x->mhd, it has no headers: they may not have been read. */
     (void)host->route(host->ctx, &x->req);
     exchange_refuse_as(x, status);
     response_write(x, mhd);

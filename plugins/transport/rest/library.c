@@ -103,7 +103,7 @@ int library_run(struct server *s)
         refusal_worded_by(is_tested(s) ? exchange_refused : NULL);
         (void)MHD_run(s->daemon);
         refusal_worded_by(NULL);
-        exchange_suspend_waiting(s);
+        exchange_suspend_queued(s);
         if (s->settling > 0) {
             s->settling--;
             s->progress = 1;

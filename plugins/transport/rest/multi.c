@@ -110,11 +110,7 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *so
         }
         return 0;
     }
-    w = kvs_calloc(host, &rest_memory, sizeof *w);
-    if (w == NULL) {
-        m->broken = 1;
-        return -1;
-    }
+    w = kvs_xcalloc(host, &rest_memory, sizeof *w);
     *w = (struct socket_watch){.of = m, .fd = fd, .events = events, .next = m->sockets};
     if (host->watch_start(host->ctx, fd, events, on_socket_event, w, &w->watch, NULL) != 0) {
         kvs_free(host, &rest_memory, w, sizeof *w);
@@ -142,8 +138,6 @@ static int on_timer(CURLM *multi, long timeout_ms, void *arg)
     kvs_timer_end(host, &m->timer);
     if (timeout_ms >= 0) {
         m->timer = host->timer_start(host->ctx, (uint64_t)timeout_ms, 0, on_time, m);
-        m->broken |= m->timer == NULL;
-        return m->timer == NULL ? -1 : 0;
     }
     return 0;
 }

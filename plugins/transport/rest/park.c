@@ -104,10 +104,10 @@ static int may_park(const struct exchange *x)
 {
     uint64_t all;
 
-    return x->connection != NULL && !x->server->secure && !x->peer && !x->server->stopped &&
-           x->rests && (x->req.verb == KVS_VERB_GET || x->req.verb == KVS_VERB_HEAD) &&
-           !x->chunked && (x->length == LENGTH_NONE || x->length == 0) &&
-           received(x->connection->fd, &all) && all == x->connection->heard + x->head_size;
+    return !x->server->secure && !x->peer && !x->server->stopped && x->rests &&
+           (x->req.verb == KVS_VERB_GET || x->req.verb == KVS_VERB_HEAD) && !x->chunked &&
+           (x->length == LENGTH_NONE || x->length == 0) && received(x->connection->fd, &all) &&
+           all == x->connection->heard + x->head_size;
 }
 
 static void parked_free(struct parked *p)
@@ -133,11 +133,12 @@ int park(struct exchange *x)
 {
     struct server *s = x->server;
     const struct kvs_host *host = s->rest->host;
-    struct parked *p = may_park(x) ? kvs_calloc(host, &rest_memory, sizeof *p) : NULL;
+    struct parked *p;
 
-    if (p == NULL) {
+    if (!may_park(x)) {
         return 0;
     }
+    p = kvs_xcalloc(host, &rest_memory, sizeof *p);
     p->x = x;
     kvs_buf_init(&p->headers, host, &rest_memory);
     kvs_buf_init(&p->head, host, &rest_memory);
@@ -149,11 +150,9 @@ int park(struct exchange *x)
         return 0;
     }
     LIST_INSERT_HEAD(&s->parked, p, others);
-    x->connection->active = NULL;
     x->connection->is_parked = 1;
-    x->connection = NULL;
     x->parked = p;
-    x->is_held = 1;
+    exchange_put(x, PLACE_PARKING);
     return 1;
 }
 
@@ -193,7 +192,8 @@ static void end(struct parked *p, int is_whole)
     LIST_REMOVE(p, others);
     parked_free(p);
     x->parked = NULL;
-    exchange_unparked(x);
+    exchange_put(x, x->place == PLACE_PARKING ? PLACE_RELEASED : PLACE_GONE);
+    exchange_settle(x);
 }
 
 static void on_writable(void *arg, uint32_t events);
@@ -262,14 +262,13 @@ static void end_late(struct parked *p, uint32_t status)
     struct kvs_buf b;
 
     kvs_buf_init(&b, x->server->rest->host, &rest_memory);
-    x->late = status;
+    exchange_late(x, status);
     response_late(x, &b);
     if (!b.failed) {
         (void)send(p->fd, b.ptr + p->sent, b.len - p->sent, MSG_NOSIGNAL | MSG_DONTWAIT);
     }
     kvs_buf_fini(&b);
     p->closes = 1;
-    x->gone = 1;
     end(p, 1);
     kvs_cancel(&x->req);
 }
@@ -307,7 +306,7 @@ void park_sweep(struct server *s, uint64_t now)
 
     for (struct parked *p = LIST_FIRST(&s->parked); p != NULL; p = next) {
         next = LIST_NEXT(p, others);
-        if (!p->x->done) {
+        if (exchange_is_served(p->x)) {
             check_waiting(p, now);
         } else if (now - p->since_ns > server_patience_ms(s) * 1000000u) {
             end(p, 0);
@@ -320,7 +319,7 @@ uint32_t park_busy(const struct server *s)
     uint32_t count = 0;
 
     for (const struct parked *p = LIST_FIRST(&s->parked); p != NULL; p = LIST_NEXT(p, others)) {
-        count += p->x->done;
+        count += p->x->state == EXCHANGE_ANSWERED;
     }
     return count;
 }
@@ -328,10 +327,7 @@ uint32_t park_busy(const struct server *s)
 void park_stop(struct server *s)
 {
     while (!LIST_EMPTY(&s->parked)) {
-        struct parked *p = LIST_FIRST(&s->parked);
-
-        p->x->gone |= !p->x->done;
-        end(p, 0);
+        end(LIST_FIRST(&s->parked), 0);
     }
 }
 
@@ -340,15 +336,13 @@ void park_stop(struct server *s)
 void linger(struct server *s, int fd)
 {
     const struct kvs_host *host = s->rest->host;
-    struct lingering *l = NULL;
+    struct lingering *l;
 
-    if (s->lingering_count < LINGERING_MAX) {
-        l = kvs_alloc(host, &rest_memory, sizeof *l);
-    }
-    if (l == NULL) {
+    if (s->lingering_count == LINGERING_MAX) {
         (void)close(fd);
         return;
     }
+    l = kvs_xcalloc(host, &rest_memory, sizeof *l);
     l->fd = fd;
     l->since_ns = kvs_mono_ns(host);
     l->next = s->lingering;

@@ -13,7 +13,7 @@
  * The arguments are part of the body, because they may not fit into a request line. This also means
  * that the body is never empty, which is needed to prevent libcurl from sending a call twice
  * (client.c). */
-#include "kvs/support.h"
+#include "kvs/binary.h"
 #include "rest_private.h"
 
 #define VERSION       1u
@@ -29,54 +29,20 @@ int peer_is(const struct exchange *x)
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
-static void put_bytes(struct kvs_buf *b, struct kvs_slice bytes)
-{
-    char *at = kvs_buf_reserve(b, 10 + bytes.len);
-
-    if (at != NULL) {
-        b->len += kvs_varint_put(at, bytes.len);
-        kvs_buf_append(b, bytes.ptr, bytes.len);
-    }
-}
-
 void peer_encode(struct kvs_buf *b, const struct kvs_call *call)
 {
     const char head[2] = {VERSION, (char)call->flags};
-    char *at;
 
     kvs_buf_append(b, head, sizeof head);
-    at = kvs_buf_reserve(b, 10);
-    b->len += at == NULL ? 0 : kvs_varint_put(at, call->arg_count);
+    kvs_buf_varint(b, call->arg_count);
     for (uint64_t i = 0; i < call->arg_count; i++) {
-        put_bytes(b, kvs_slice_str(call->args[i].name));
-        put_bytes(b, call->args[i].value);
+        kvs_buf_sized(b, kvs_slice_str(call->args[i].name));
+        kvs_buf_sized(b, call->args[i].value);
     }
-    put_bytes(b, kvs_slice_str(call->content_type));
+    kvs_buf_sized(b, kvs_slice_str(call->content_type));
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */
-
-static int take_number(struct kvs_slice *from, uint64_t *ret_v)
-{
-    size_t n = kvs_varint_get(*from, ret_v);
-
-    from->ptr += n;
-    from->len -= n;
-    return n == 0 ? KVS_EINVAL : 0;
-}
-
-static int take_bytes(struct kvs_slice *from, struct kvs_slice *ret)
-{
-    uint64_t len;
-
-    if (take_number(from, &len) != 0 || len > from->len) {
-        return KVS_EINVAL;
-    }
-    *ret = kvs_slice(from->ptr, (size_t)len);
-    from->ptr += len;
-    from->len -= (size_t)len;
-    return 0;
-}
 
 static struct kvs_slice peer_param(struct kvs_request *req, const char *name, uint32_t nth)
 {
@@ -92,33 +58,26 @@ static struct kvs_slice peer_param(struct kvs_request *req, const char *name, ui
 
 static int decode(struct exchange *x)
 {
-    struct kvs_slice from = x->req.body, type;
+    struct kvs_reader r = kvs_read_begin(x->req.body);
+    uint8_t version = kvs_read_u8(&r);
     uint64_t n;
 
-    if (from.len < 2 || (uint8_t)from.ptr[0] != VERSION) {
+    x->req.forwarded = (kvs_read_u8(&r) & KVS_CALL_FORWARDED) != 0;
+    if (r.failed || version != VERSION) {
         return KVS_EFORMAT;
     }
-    x->req.forwarded = ((uint8_t)from.ptr[1] & KVS_CALL_FORWARDED) != 0;
-    from = kvs_slice(from.ptr + 2, from.len - 2);
-    if (take_number(&from, &n) != 0 || n > ARG_COUNT_MAX) {
+    n = kvs_read_varint(&r);
+    if (n > ARG_COUNT_MAX) {
         return KVS_EINVAL;
     }
-    x->peer_args = kvs_arena_alloc(&x->req.arena, (size_t)(2 * n + 1) * sizeof *x->peer_args);
-    if (x->peer_args == NULL) {
-        return KVS_ENOMEM;
-    }
-    for (uint64_t i = 0; i < 2 * n; i++) {
-        if (take_bytes(&from, &x->peer_args[i]) != 0) {
-            return KVS_EINVAL;
-        }
-    }
+    x->peer_args = kvs_arena_xcalloc(&x->req.arena, (size_t)(2 * n) * sizeof *x->peer_args);
     x->peer_arg_count = n;
-    if (take_bytes(&from, &type) != 0) {
-        return KVS_EINVAL;
+    for (uint64_t i = 0; i < 2 * n; i++) {
+        x->peer_args[i] = kvs_read_sized(&r);
     }
-    x->req.content_type = type;
-    x->req.body = from;
-    return 0;
+    x->req.content_type = kvs_read_sized(&r);
+    x->req.body = r.rest;
+    return r.failed ? KVS_EINVAL : 0;
 }
 
 int peer_route(struct exchange *x)
@@ -135,14 +94,11 @@ int peer_route(struct exchange *x)
             VERSION);
         return rc;
     }
-    if (rc == 0) {
-        x->req.method_name = kvs_arena_strdup(&x->req.arena, name);
-        x->req.param = peer_param;
-        rc = x->req.method_name == NULL ? KVS_ENOMEM : 0;
-    }
     if (rc != 0) {
-        kvs_problem_code(&x->req, rc, rc == KVS_ENOMEM ? "out of memory" : "not a peer call");
+        kvs_refuse(&x->req, 400, "malformed", "not a peer call");
         return rc;
     }
+    x->req.method_name = kvs_arena_xstrdup(&x->req.arena, name);
+    x->req.param = peer_param;
     return host->route(host->ctx, &x->req);
 }

@@ -121,10 +121,8 @@ static void vary_by_encoding(struct kvs_request *req)
 
     for (uint32_t i = 0; i < r->header_count; i++) {
         if (strcmp(r->headers[i].name, "Vary") == 0) {
-            const char *both =
-                kvs_arena_printf(&req->arena, "%s, Accept-Encoding", r->headers[i].value);
-
-            r->headers[i].value = both == NULL ? "*" : both;
+            r->headers[i].value =
+                kvs_arena_xprintf(&req->arena, "%s, Accept-Encoding", r->headers[i].value);
             return;
         }
     }
@@ -185,17 +183,15 @@ static ssize_t read_pieces(void *arg, uint64_t at, char *to, size_t size)
     size_t n;
 
     (void)at;
-    if (x->done && x->sent == r->body.len && x->req.next != NULL) {
+    if (x->state == EXCHANGE_ANSWERED && x->sent == r->body.len && x->req.next != NULL) {
         x->sent = 0;
         exchange_next(x);
-        if (x->connection != NULL) {
-            x->connection->since_ns = x->server->now_ns;
-        }
+        x->connection->since_ns = x->server->now_ns;
     }
-    if (!x->done && (x->late || x->aborted)) {
+    if (x->state == EXCHANGE_LATE || (x->state == EXCHANGE_SERVING && x->server->stopped)) {
         return MHD_CONTENT_READER_END_WITH_ERROR;
     }
-    if (!x->done) {
+    if (x->state == EXCHANGE_SERVING) {
         exchange_wait(x);
         return 0;
     }
@@ -218,7 +214,7 @@ static struct MHD_Response *response_of(struct exchange *x)
     /* libmicrohttpd only reads the body, but its parameter is not const. */
     uintptr_t body = (uintptr_t)r->body.ptr;
 
-    return x->req.next != NULL
+    return x->state == EXCHANGE_ANSWERED && x->req.next != NULL
                ? MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, READ_SIZE, read_pieces, x,
                                                    NULL)
                : MHD_create_response_from_buffer(r->body.len, (void *)body, /* NOLINT */
@@ -300,9 +296,9 @@ static void maybe_as_event(struct exchange *x)
     for (uint32_t i = 0; i < r->header_count; i++) {
         seconds = strcmp(r->headers[i].name, "Retry-After") == 0 ? r->headers[i].value : seconds;
     }
-    text = kvs_arena_printf(&x->req.arena, "retry: %s000\nevent: problem\ndata: %.*s\n\n", seconds,
-                            (int)r->body.len, r->body.ptr);
-    kvs_respond(&x->req, 200, EVENTS, kvs_slice_str(text == NULL ? "retry: 1000\n\n" : text));
+    text = kvs_arena_xprintf(&x->req.arena, "retry: %s000\nevent: problem\ndata: %.*s\n\n", seconds,
+                             (int)r->body.len, r->body.ptr);
+    kvs_respond(&x->req, 200, EVENTS, kvs_slice_str(text));
 }
 
 enum MHD_Result response_send(struct exchange *x)
@@ -310,9 +306,7 @@ enum MHD_Result response_send(struct exchange *x)
     struct MHD_Response *m;
     enum MHD_Result ok;
 
-    if (x->connection != NULL) {
-        x->connection->since_ns = x->server->now_ns;
-    }
+    x->connection->since_ns = x->server->now_ns;
     maybe_as_event(x);
     maybe_gzip(x);
     m = compose(x);
@@ -341,8 +335,8 @@ static struct kvs_slice late_problem(const struct exchange *x, struct kvs_arena 
 {
     const struct kvs_method *method = x->req.method;
     int writes = method != NULL && (method->flags & KVS_METHOD_WRITE) != 0;
-    int revoked = x->late == 401;
-    struct kvs_problem problem = {.status = x->late,
+    int revoked = x->late_status == 401;
+    struct kvs_problem problem = {.status = x->late_status,
                                   .code = revoked ? "unauthenticated" : "timeout",
                                   .retryable = !revoked,
                                   .outcome = writes ? KVS_OUTCOME_UNKNOWN : KVS_OUTCOME_NONE};
@@ -402,11 +396,12 @@ void response_late(struct exchange *x, struct kvs_buf *b)
 
     kvs_arena_init(&arena, x->server->rest->host, first, sizeof first);
     text = late_problem(x, &arena);
-    put_status(b, x, x->late);
+    put_status(b, x, x->late_status);
     kvs_buf_printf(b,
                    "Content-Type: application/problem+json\r\n%s"
                    "Connection: close\r\nContent-Length: %zu\r\n\r\n",
-                   x->late == 401 ? "WWW-Authenticate: Bearer realm=\"kvs\"\r\n" : "", text.len);
+                   x->late_status == 401 ? "WWW-Authenticate: Bearer realm=\"kvs\"\r\n" : "",
+                   text.len);
     kvs_buf_append(b, text.ptr, x->req.verb == KVS_VERB_HEAD ? 0 : text.len);
     kvs_arena_fini(&arena);
 }

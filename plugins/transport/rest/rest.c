@@ -50,15 +50,15 @@ static const struct kvs_opt options[] = {
      "reading are disconnected after a second; above the full amount, requests get status 503."},
     {"gzip_size_min", KVS_OPT_BYTES, 0, "16KiB", 0, 1 << 30, AT(gzip_size_min), NULL,
      "Compress JSON responses of at least this size if the client accepts gzip; 0: never."},
-    {"tls.certificate", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls_certificate), NULL,
+    {"tls.certificate", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.certificate), NULL,
      "PEM file with the certificate and its chain. With tls.key, the server speaks HTTPS. Reloaded "
      "on SIGHUP."},
-    {"tls.key", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls_key), NULL,
+    {"tls.key", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.key), NULL,
      "PEM file with the private key of tls.certificate. Reloaded on SIGHUP."},
-    {"tls.client_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls_client_ca), NULL,
+    {"tls.client_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.client_ca), NULL,
      "CA certificate file. Clients must present a certificate signed by it. Without "
      "node.access.tokens_file, each of these clients is an administrator."},
-    {"tls.peer_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls_peer_ca), NULL,
+    {"tls.peer_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.peer_ca), NULL,
      "CA certificate file for the other servers. Default: tls.client_ca, or the system's CA "
      "certificates."},
     KVS_OPTS_END,
@@ -89,7 +89,7 @@ static int rest_check(const void *conf, struct kvs_error *err)
         rc = rc != 0 ? rc : listen_check(address, err);
     }
     rc = rc != 0 ? rc : advertise_check(&c->advertise, "http", err);
-    return rc != 0 ? rc : tls_check(c, err);
+    return rc != 0 ? rc : tls_files_check(&c->tls, err);
 }
 
 static int rest_init(const struct kvs_host *host, const void *conf, void **ret_self,
@@ -102,12 +102,9 @@ static int rest_init(const struct kvs_host *host, const void *conf, void **ret_s
         "kvs_rest_connections_refused_total", COUNTER, "",
         "Connections closed immediately because connections_max were already open.",
         "New connections are being refused: raise plugins.transport.rest.connections_max.");
-    struct rest *rest = kvs_calloc(host, &rest_memory, sizeof *rest);
+    struct rest *rest = kvs_xcalloc(host, &rest_memory, sizeof *rest);
     int rc;
 
-    if (rest == NULL) {
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
-    }
     rest->host = host;
     rest->conf = conf;
     rest->library = library_detect();
@@ -183,10 +180,7 @@ static int start_address(struct rest *rest, const char *listen, struct kvs_error
                            "listen: at most %u addresses are allowed with %u event loops",
                            SERVER_MAX / host->loop_count, host->loop_count);
         }
-        s = kvs_calloc(host, &rest_memory, sizeof *s);
-        if (s == NULL) {
-            return kvs_err(err, KVS_ENOMEM, "out of memory");
-        }
+        s = kvs_xcalloc(host, &rest_memory, sizeof *s);
         s->rest = rest;
         s->loop = loop;
         s->front = front == NULL ? NULL : front->method;

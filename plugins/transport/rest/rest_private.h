@@ -5,6 +5,7 @@
  *   rest.c      options, life cycle
  *   server.c    a libmicrohttpd daemon on its event loop
  *   exchange.c  a request: target, body, dispatch, suspending and resuming
+ *   state.c     the transitions of its states
  *   body.c      the body of a request, and refusals
  *   head.c      checks the headers of a request strictly
  *   response.c  the response: headers, body, gzip
@@ -18,9 +19,7 @@
  * struct server is the state of an address on one event loop; no other thread uses it. A round is
  * one iteration of the loop. A run is one call of MHD_run, in which the daemon processes everything
  * that is ready; a round may have several.
- *
- * A request that has no response yet waits in place (see IN_PLACE_MAX), suspended, or parked
- * (park.c). */
+ */
 #ifndef REST_PRIVATE_H
 #define REST_PRIVATE_H
 
@@ -30,6 +29,7 @@
 
 #include "../listen.h"
 #include "../names.h"
+#include "../tls_files.h"
 #include "kvs/support.h"
 #include "kvs/transport.h"
 #include "library.h"
@@ -44,7 +44,7 @@ struct rest_conf {
     int64_t connections_max;
     uint64_t header_size_max, body_size_max, gzip_size_min, bodies_size_max, answers_size_max;
     uint64_t request_timeout_ms, answer_timeout_ms, idle_timeout_ms, drain_timeout_ms;
-    const char *tls_certificate, *tls_key, *tls_client_ca, *tls_peer_ca;
+    struct tls_files tls;
 };
 
 struct rest;
@@ -88,9 +88,8 @@ struct server {
     LIST_HEAD(, connection) connections;
     struct lingering *lingering;
     uint32_t lingering_count;
-    struct exchange *spare; /* free exchanges, for reuse */
-    /* Requests that were dispatched, have no response yet, and have to be suspended. */
-    struct exchange *waiting;
+    struct exchange *spare;  /* free exchanges, for reuse */
+    struct exchange *queued; /* see PLACE_QUEUED */
     LIST_HEAD(, parked) parked;
     int stand_in;         /* a socket that replaces parked ones in libmicrohttpd */
     struct kvs_task kick; /* runs the daemon at the end of this round or in the next one */
@@ -140,12 +139,54 @@ struct rest {
 
 #define EXCHANGE_FIRST_SIZE 1600u /* size of the first chunk of a request's arena */
 
+/* How far a request is. Only exchange_move changes it.
+ *
+ *   HEAD -> BODY ----------> SERVING ----------> ANSWERED
+ *     |      |  ^             |   ^               ^  |  |
+ *     v      v  |             +---|---> LATE -----+  |  |
+ *     REFUSED --|---------------->+<--- next piece --+  |
+ *               +------------ wants more of the body ---+
+ *
+ * REFUSED leads to SERVING only to let a service that has had pieces of the body clean up. */
+enum exchange_state {
+    EXCHANGE_HEAD,     /* the headers are arriving */
+    EXCHANGE_BODY,     /* the body, or a piece of it, is arriving */
+    EXCHANGE_REFUSED,  /* the response is a problem; the rest of the body is discarded */
+    EXCHANGE_SERVING,  /* the service has the request */
+    EXCHANGE_LATE,     /* it still has it, but the client is about to get late_status */
+    EXCHANGE_ANSWERED, /* the service has completed it, or a piece of it */
+};
+
+/* Where its connection is meanwhile. Only exchange_put changes it.
+ *
+ *   IN_PLACE <-> RUNNING <-> QUEUED -> SUSPENDED -> PARKING -> PARKED
+ *      |          |  ^ |        |        |  ^          |         |
+ *      |          |  +-|--------|--------+  |          v         |
+ *      |          |    +--------|-----------+       RELEASED     |
+ *      +----------+-------------+------> GONE <--------+---------+
+ *
+ * An exchange is freed when it is GONE and its service does not have it. */
+enum exchange_place {
+    PLACE_RUNNING,   /* libmicrohttpd reads or writes */
+    PLACE_IN_PLACE,  /* it asks for the response in every run; see IN_PLACE_MAX */
+    PLACE_QUEUED,    /* in server->queued, to be suspended after this run */
+    PLACE_SUSPENDED, /* libmicrohttpd ignores it */
+    PLACE_PARKING,   /* park.c has the socket, and libmicrohttpd has yet to forget the exchange */
+    PLACE_PARKED,    /* only park.c has it */
+    PLACE_RELEASED,  /* park.c has finished before libmicrohttpd has forgotten the exchange */
+    PLACE_GONE,      /* the connection has ended, or has gone on to its next request */
+};
+
 struct exchange {
     struct kvs_request req; /* must be first, so that both have the same address */
     struct server *server;
+    enum exchange_state state;
+    enum exchange_place place;
+    /* Both are NULL from PARKING on, and when it is GONE. */
     struct MHD_Connection *mhd;
     struct connection *connection;
-    struct exchange *next; /* next one in server->spare or server->waiting */
+    struct parked *parked; /* while PARKING or PARKED */
+    struct exchange *next; /* next one in server->spare or server->queued */
     size_t body_len, body_cap;
     char *body;
     struct kvs_slice *peer_args; /* [2 * peer_arg_count]: name, value */
@@ -156,28 +197,30 @@ struct exchange {
     size_t sent;                  /* bytes sent of the current piece of the response */
     uint32_t chunked;             /* Transfer-Encoding: chunked */
     uint32_t expects;             /* the client waits for permission to send the body (Expect) */
-    uint32_t peer;   /* a call of another server, which is routed when its body is complete */
-    uint32_t routed; /* the headers have been checked */
-    /* Refused by routing, or because it is too large: respond without dispatching it. */
-    uint32_t refused;
-    uint32_t dispatched, done, waiting, suspended, in_place;
+    uint32_t peer;     /* a call of another server, which is routed when its body is complete */
     uint32_t rests;    /* a long poll; stored here, because its service may be changing `req` */
     uint32_t was_open; /* the client was seen to keep its side open while the request waited */
     /* How long the service may take for the response, or for a piece of it; UINT64_MAX:
      * unlimited. */
     uint64_t answer_ms;
-    uint32_t late;    /* status for a request that timed out, or whose token was revoked */
-    uint32_t aborted; /* the server stops, so there will be no response */
-    uint32_t gone; /* the connection has ended, so the exchange is freed when the service is done */
-    uint32_t is_old;  /* HTTP/1.0 */
-    uint32_t is_held; /* parked, but libmicrohttpd still refers to it */
-    struct parked *parked;
+    uint32_t late_status; /* 504 after that time, or 401 if the token was revoked */
+    uint32_t is_old;      /* HTTP/1.0 */
     char first[EXCHANGE_FIRST_SIZE];
 };
 
 extern const struct kvs_mem_tag rest_memory;
 
 /* ---- exchange.c ------------------------------------------------------------------------------ */
+
+/* These make a transition, and assert that it is allowed. */
+void exchange_move(struct exchange *x, enum exchange_state to);
+void exchange_put(struct exchange *x, enum exchange_place to);
+
+/* Whether the service has the request. It may then be changing x->req, on any thread. */
+static inline int exchange_is_served(const struct exchange *x)
+{
+    return x->state == EXCHANGE_SERVING || x->state == EXCHANGE_LATE;
+}
 
 void *exchange_begin(void *arg, const char *uri, struct MHD_Connection *mhd);
 enum MHD_Result exchange_handle(void *arg, struct MHD_Connection *mhd, const char *url,
@@ -186,18 +229,17 @@ enum MHD_Result exchange_handle(void *arg, struct MHD_Connection *mhd, const cha
 void exchange_completed(void *arg, struct MHD_Connection *mhd, void **con_cls,
                         enum MHD_RequestTerminationCode how);
 /* Suspends the connections that wait for their response. Called after each run of the daemon. */
-void exchange_suspend_waiting(struct server *s);
+void exchange_suspend_queued(struct server *s);
 /* Responds with this status, without waiting for the service any longer. */
 void exchange_late(struct exchange *x, uint32_t status);
-void exchange_abort(struct exchange *x); /* called at stop; releases a suspended connection */
+void exchange_resume(struct exchange *x); /* does nothing unless it is suspended */
 /* Suspends the connection, at the latest after this run of the daemon, because it has nothing to do
  * until the service is done. */
 void exchange_wait(struct exchange *x);
 /* Lets the service continue after a piece of the body was read, or a piece of the response sent. */
 void exchange_next(struct exchange *x);
-/* Frees the exchange of a parked request that was answered, or whose client has disconnected. Does
- * nothing while the service or libmicrohttpd still uses the exchange. */
-void exchange_unparked(struct exchange *x);
+/* Frees the exchange if it is GONE and its service does not have it. */
+void exchange_settle(struct exchange *x);
 
 void exchange_spare_free(struct server *s);
 /* Writes the response when libmicrohttpd refuses a request by itself. */
@@ -210,8 +252,8 @@ void exchange_refuse(struct exchange *x, const struct kvs_problem *problem, cons
 /* Refuses a request that is not valid HTTP, or too large for this server. */
 void exchange_refuse_as(struct exchange *x, uint32_t status);
 void exchange_refuse_size(struct exchange *x); /* the body is too large for the method */
-/* Makes room for n more bytes of the body. */
-int body_reserve(struct exchange *x, size_t n);
+/* Makes room for n more bytes of the body. Refuses the request if that fails. */
+void body_reserve(struct exchange *x, size_t n);
 /* Adds a part of the body. Refuses the request if there is no room for it; does nothing if the
  * request was refused before. */
 void body_take(struct exchange *x, const char *data, size_t n);
@@ -306,8 +348,8 @@ void peer_encode(struct kvs_buf *b, const struct kvs_call *call);
 
 /* ---- client.c -------------------------------------------------------------------------------- */
 
-/* Creates the client of a loop, which is used and freed on that loop. Returns NULL if out of
- * memory. */
+/* Creates the client of a loop, which is used and freed on that loop. Returns NULL if libcurl is
+ * out of memory. */
 struct client *client_new(struct rest *rest);
 /* Frees the client. Calls in progress end with KVS_ECANCELED. Accepts NULL. */
 void client_free(struct client *c);
@@ -320,7 +362,6 @@ void client_hang_up(struct client *c, const char *peer);
 
 /* ---- tls.c ----------------------------------------------------------------------------------- */
 
-int tls_check(const struct rest_conf *conf, struct kvs_error *err);
 int tls_new(const struct kvs_host *host, const struct rest_conf *conf, struct tls **ret_tls,
             struct kvs_error *err);
 int tls_reload(struct tls *tls, struct kvs_error *err);

@@ -109,9 +109,6 @@ static void check_waiting(struct connection *c, uint64_t age_ms)
     const struct kvs_host *host = c->server->rest->host;
     struct exchange *x = c->active;
 
-    if (x->late) {
-        return;
-    }
     if (!x->peer && host->revoked(host->ctx, &x->req)) {
         exchange_late(x, 401);
     } else if (age_ms > x->answer_ms) {
@@ -124,21 +121,31 @@ static void check_waiting(struct connection *c, uint64_t age_ms)
 static int overdue(struct server *s, struct connection *c, uint64_t now)
 {
     const struct rest_conf *conf = s->rest->conf;
-    uint64_t age_ms = (now - c->since_ns) / 1000000u, limit_ms;
+    uint64_t age_ms = (now - c->since_ns) / 1000000u;
 
     if (c->active == NULL) {
         return age_ms > conf->idle_timeout_ms || ended(c);
     }
-    if (c->active->dispatched && !c->active->done) {
+    switch (c->active->state) {
+    case EXCHANGE_HEAD:
+    case EXCHANGE_BODY:
+    case EXCHANGE_REFUSED:
+        return age_ms > conf->request_timeout_ms || ended(c);
+    case EXCHANGE_SERVING:
         check_waiting(c, age_ms);
-        return 0;
+        break;
+    case EXCHANGE_LATE:
+        break;
+    case EXCHANGE_ANSWERED:
+        if (age_ms > server_patience_ms(s)) {
+            if (!moves_on(c)) {
+                return 1;
+            }
+            c->since_ns = now;
+        }
+        break;
     }
-    limit_ms = c->active->done ? server_patience_ms(s) : conf->request_timeout_ms;
-    if (age_ms > limit_ms && c->active->done && moves_on(c)) {
-        c->since_ns = now;
-        return 0;
-    }
-    return age_ms > limit_ms || (!c->active->done && ended(c));
+    return 0;
 }
 
 /* Ends connections that are idle for too long, whose request does not arrive, or whose response is
@@ -211,10 +218,7 @@ static void on_connection(void *arg, struct MHD_Connection *mhd, void **socket_c
         if (s->secure) {
             tls_begin(s->rest->tls, mhd);
         }
-        c = kvs_calloc(host, &rest_memory, sizeof *c);
-        if (c == NULL) {
-            return; /* the connection works without it, but has no timeouts */
-        }
+        c = kvs_xcalloc(host, &rest_memory, sizeof *c);
         c->fd = library_socket(mhd);
         c->server = s;
         if (s->secure) {
@@ -296,7 +300,6 @@ void server_start(void *arg)
     }
     if (s->rc == 0) {
         s->timer = host->timer_start(host->ctx, SWEEP_MS, SWEEP_MS, on_sweep, s);
-        s->rc = s->timer == NULL ? kvs_err(&s->err, KVS_ENOMEM, "out of memory") : 0;
     }
 }
 
@@ -319,7 +322,7 @@ void server_stop(void *arg)
         for (struct connection *c = LIST_FIRST(&s->connections); c != NULL;
              c = LIST_NEXT(c, others)) {
             if (c->active != NULL) {
-                exchange_abort(c->active);
+                exchange_resume(c->active);
             }
         }
         run_daemon(s);
@@ -357,6 +360,6 @@ void server_busy(void *arg)
     s->busy = s->lingering_count + park_busy(s);
     for (const struct connection *c = LIST_FIRST(&s->connections); c != NULL;
          c = LIST_NEXT(c, others)) {
-        s->busy += c->active != NULL && (c->active->done || !c->active->dispatched);
+        s->busy += c->active != NULL && !exchange_is_served(c->active);
     }
 }

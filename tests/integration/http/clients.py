@@ -325,6 +325,27 @@ def hoarding():
     server.stop()
 
 
+def refused_piece():
+    """A body is refused after its service has had a piece of it. The client gets the refusal, and the service cleans up."""
+    server = serve(REST + "bodies_size_max=20MiB", REST + "request_timeout=300s")
+    head = expect(server.ask("POST", "/v1/tables/t/backup"), 200).body.split(b"\n")[0] + b"\n"
+    lines = (b'{"key":"k","value":"' + b"x" * 1000 + b'"}\n') * 1100
+    restore = server.connect()
+    restore.send(request("POST", "/v1/restore?table=part", headers=[("Content-Length", len(head) + 2 * len(lines))]) + head + lines)
+    until(lambda: server.ask("GET", "/v1/tables/part/items/k").status == 200, "the first piece is restored")
+    clients = [server.connect() for _ in range(400)]  # small bodies are never refused, so these pass the limit
+    for c in clients:
+        c.send(request("PUT", LARGE, headers=[("Content-Length", 70000)]) + b"x" * 60000)
+    until(lambda: server.ask("PUT", LARGE, b"x" * 70000).status == 503, "a request gets a 503")
+    restore.send(lines)
+    answer = expect(restore.answer(), 503, "busy")
+    check(answer.json()["outcome"] == "unknown", "the outcome of a restore that has begun", answer)
+    until(lambda: server.ask("GET", "/v1/tables/part").status == 404, "the incomplete table is dropped")
+    for c in [restore, *clients]:
+        c.close()
+    server.stop()
+
+
 def hanging_disk():
     """A write without a result gets a 504, and may still take effect later."""
     if len(sys.argv) < 4:
@@ -431,6 +452,7 @@ def main():
     too_many()
     deaf()
     hoarding()
+    refused_piece()
     hanging_disk()
     stopping()
     print("clients: as expected")

@@ -8,3 +8,8 @@ if(TARGET transport-grpc-objects)
   target_include_directories(test_grpc_message PRIVATE
     ${CMAKE_SOURCE_DIR}/plugins/transport/grpc)
 endif()
+if(TARGET transport-rest-objects)
+  kvs_test(NAME test_rest_client LABEL unit SOURCES ${KVS_AREA_DIR}/test_rest_client.c
+    LINK transport-rest-objects)
+  target_include_directories(test_rest_client PRIVATE ${CMAKE_SOURCE_DIR}/plugins/transport/rest)
+endif()

@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Loads the TLS files of a transport; see tls_files.h. */
+#include "tls_files.h"
+
+#include <errno.h>
+#include <stdatomic.h>
+#include <unistd.h>
+
+static const struct kvs_mem_tag TAG = {"transport.tls"};
+
+/* Explains why a file cannot be loaded. If it cannot be read, GnuTLS does not know the reason, but
+ * the system does. */
+static const char *why_not(const char *path, int rc)
+{
+    return rc == GNUTLS_E_FILE_ERROR && access(path, R_OK) != 0 ? strerror(errno)
+                                                                : gnutls_strerror(rc);
+}
+
+static int trust(gnutls_certificate_credentials_t to, const char *option, const char *path,
+                 struct kvs_error *err)
+{
+    int rc;
+
+    if (path[0] == '\0') {
+        return 0;
+    }
+    rc = gnutls_certificate_set_x509_trust_file(to, path, GNUTLS_X509_FMT_PEM);
+    if (rc <= 0) {
+        return kvs_err(err, KVS_EINVAL, "%s: '%s': %s", option, path,
+                       rc == 0 ? "contains no certificate" : why_not(path, rc));
+    }
+    return 0;
+}
+
+static int present(gnutls_certificate_credentials_t to, const struct tls_files *files,
+                   struct kvs_error *err)
+{
+    int rc;
+
+    if (files->certificate[0] == '\0') {
+        return 0;
+    }
+    rc = gnutls_certificate_set_x509_key_file(to, files->certificate, files->key,
+                                              GNUTLS_X509_FMT_PEM);
+    if (rc >= 0) {
+        return 0;
+    }
+    /* GnuTLS does not say which of the two files is wrong, so read the certificate alone. */
+    if (trust(to, "tls.certificate", files->certificate, err) != 0) {
+        return KVS_EINVAL;
+    }
+    return kvs_err(err, KVS_EINVAL, "tls.key: '%s', for the certificate '%s': %s", files->key,
+                   files->certificate, why_not(files->key, rc));
+}
+
+/* The caller calls unload, also after an error. */
+static int load(const struct tls_files *files, struct tls_credentials *to, struct kvs_error *err)
+{
+    const char *peer_ca = files->peer_ca[0] != '\0' ? files->peer_ca : files->client_ca;
+
+    if (gnutls_certificate_allocate_credentials(&to->server) < 0 ||
+        gnutls_certificate_allocate_credentials(&to->client) < 0) {
+        return kvs_err(err, KVS_ENOMEM, "tls: out of memory");
+    }
+    if (present(to->server, files, err) != 0 || present(to->client, files, err) != 0 ||
+        trust(to->server, "tls.client_ca", files->client_ca, err) != 0) {
+        return KVS_EINVAL;
+    }
+    return trust(to->client, "tls.peer_ca", peer_ca, err);
+}
+
+static void unload(struct tls_credentials *c)
+{
+    if (c->server != NULL) {
+        gnutls_certificate_free_credentials(c->server);
+    }
+    if (c->client != NULL) {
+        gnutls_certificate_free_credentials(c->client);
+    }
+}
+
+int tls_files_check(const struct tls_files *files, struct kvs_error *err)
+{
+    int has_certificate = files->certificate[0] != '\0', rc;
+    struct tls_credentials c = {0};
+
+    if (has_certificate != (files->key[0] != '\0')) {
+        return kvs_err(err, KVS_EINVAL, "%s: tls.certificate and tls.key must be set together",
+                       has_certificate ? "tls.certificate" : "tls.key");
+    }
+    if (!has_certificate && files->client_ca[0] != '\0') {
+        return kvs_err(err, KVS_EINVAL, "tls.client_ca: requires tls.certificate and tls.key");
+    }
+    rc = load(files, &c, err);
+    unload(&c);
+    return rc;
+}
+
+int tls_store_load(struct tls_store *store, struct kvs_error *err)
+{
+    struct tls_credentials loaded = {0}, *kept;
+    int rc = load(store->files, &loaded, err);
+
+    if (rc != 0) {
+        unload(&loaded);
+        return rc;
+    }
+    kept = kvs_xcalloc(store->host, &TAG, sizeof *kept);
+    *kept = loaded;
+    kept->older = atomic_load_explicit(&store->current, memory_order_relaxed);
+    /* Release: pairs with the acquire in tls_store_current. */
+    atomic_store_explicit(&store->current, kept, memory_order_release);
+    return 0;
+}
+
+const struct tls_credentials *tls_store_current(struct tls_store *store)
+{
+    return atomic_load_explicit(&store->current, memory_order_acquire);
+}
+
+void tls_store_fini(struct tls_store *store)
+{
+    struct tls_credentials *c = atomic_load_explicit(&store->current, memory_order_relaxed);
+
+    while (c != NULL) {
+        struct tls_credentials *older = c->older;
+
+        unload(c);
+        kvs_free(store->host, &TAG, c, sizeof *c);
+        c = older;
+    }
+}
