@@ -41,16 +41,16 @@ int file_replace(struct wal *w, const char *dir, const char *name, struct kvs_sl
     struct kvs_slice slices[2];
     struct kvs_file *file = NULL;
     uint8_t h[BLOB_HEADER];
+    struct kvs_writer to = header_begin(h, sizeof h, BLOB_MAGIC);
     char path[PATH_SIZE], beside[PATH_SIZE];
     int rc;
 
     path_of(path, dir, name, "");
     path_of(beside, dir, name, "~");
     *ret_named = 0;
-    kvs_put_u32(h, BLOB_MAGIC);
-    kvs_put_u32(h + 8, BLOB_FORMAT);
-    kvs_put_u32(h + 12, (uint32_t)bytes.len);
-    kvs_put_u32(h + 4, kvs_crc32c(kvs_crc32c(0, h + 8, sizeof h - 8), bytes.ptr, bytes.len));
+    kvs_write_u32(&to, BLOB_FORMAT);
+    kvs_write_u32(&to, (uint32_t)bytes.len);
+    header_end(h, sizeof h, bytes);
     slices[0] = kvs_slice(h, sizeof h);
     slices[1] = bytes;
     rc = fs->open(fs->ctx, beside, KVS_FS_WRITE | KVS_FS_CREATE, &file, err);
@@ -76,18 +76,23 @@ int file_replace(struct wal *w, const char *dir, const char *name, struct kvs_sl
 
 static int content_check(const char *path, const uint8_t *p, size_t len, struct kvs_error *err)
 {
-    if (len < BLOB_HEADER || kvs_get_u32(p) != BLOB_MAGIC ||
-        kvs_get_u32(p + 12) != len - BLOB_HEADER) {
+    struct kvs_reader from = kvs_read_begin(kvs_slice(p, len));
+    uint32_t magic = kvs_read_u32(&from);
+    uint32_t crc = kvs_read_u32(&from);
+    uint32_t format = kvs_read_u32(&from);
+    uint32_t size = kvs_read_u32(&from);
+
+    if (from.failed || magic != BLOB_MAGIC || size != from.rest.len) {
         return kvs_err(err, KVS_ECORRUPT, "'%s' is damaged at offset 0: incomplete blob", path);
     }
-    if (kvs_crc32c(0, p + 8, len - 8) != kvs_get_u32(p + 4)) {
+    if (header_crc(p, BLOB_HEADER, from.rest) != crc) {
         return kvs_err(err, KVS_ECORRUPT, "'%s' is damaged at offset 4: wrong checksum", path);
     }
-    if (kvs_get_u32(p + 8) != BLOB_FORMAT) {
+    if (format != BLOB_FORMAT) {
         return kvs_err(err, KVS_EFORMAT,
                        "'%s' is in blob format %" PRIu32
                        ", but this version of kvs reads only format %u",
-                       path, kvs_get_u32(p + 8), BLOB_FORMAT);
+                       path, format, BLOB_FORMAT);
     }
     return 0;
 }

@@ -75,14 +75,16 @@ static int dropped_write(struct wal *w, struct kvs_error *err)
 {
     size_t size = w->dropped_count * DROPPED_SIZE;
     uint8_t *bytes = kvs_alloc(w->host, &wal_memory, size);
+    struct kvs_writer to;
     int rc;
 
     if (bytes == NULL) {
         return kvs_err(err, KVS_ENOMEM, "out of memory");
     }
+    to = kvs_write_begin(bytes, size);
     for (size_t i = 0; i < w->dropped_count; i++) {
-        kvs_put_u64(bytes + i * DROPPED_SIZE, w->dropped[i].stream);
-        kvs_put_u64(bytes + i * DROPPED_SIZE + 8, w->dropped[i].seq);
+        kvs_write_u64(&to, w->dropped[i].stream);
+        kvs_write_u64(&to, w->dropped[i].seq);
     }
     rc = file_put(w, "journal", "dropped", kvs_slice(bytes, size), err);
     kvs_free(w->host, &wal_memory, bytes, size);
@@ -91,15 +93,17 @@ static int dropped_write(struct wal *w, struct kvs_error *err)
 
 int dropped_read(struct wal *w, struct kvs_error *err)
 {
+    struct kvs_reader from;
     struct kvs_buf bytes;
     int rc;
 
     kvs_buf_init(&bytes, w->host, &wal_memory);
     rc = file_get(w, "journal", "dropped", (size_t)DROPPED_MAX * DROPPED_SIZE, &bytes, err);
-    for (size_t at = 0; at + DROPPED_SIZE <= bytes.len && rc == 0; at += DROPPED_SIZE) {
-        uint64_t stream = kvs_get_u64(bytes.ptr + at);
+    from = kvs_read_begin(kvs_buf_slice(&bytes));
+    while (from.rest.len >= DROPPED_SIZE && rc == 0) {
+        uint64_t stream = kvs_read_u64(&from);
 
-        rc = dropped_add(w, stream, kvs_get_u64(bytes.ptr + at + 8));
+        rc = dropped_add(w, stream, kvs_read_u64(&from));
         rc = rc != 0 ? rc : stream_map_raise(w, &w->snapshots, stream, STREAM_DROPPED);
         rc = rc != 0 ? kvs_err(err, rc, "cannot read 'journal/dropped': %s", kvs_code_text(rc)) : 0;
     }
@@ -259,10 +263,7 @@ int wal_stream_drop(void *self, uint64_t stream, struct kvs_snapshot_step *step)
     if (atomic_load_explicit(&w->open, memory_order_acquire) == 0) {
         return KVS_ESTATE;
     }
-    d = kvs_calloc(host, &wal_memory, sizeof *d);
-    if (d == NULL) {
-        return KVS_ENOMEM;
-    }
+    d = kvs_xcalloc(host, &wal_memory, sizeof *d);
     step->loop = loop;
     d->step = step;
     d->stream = stream;

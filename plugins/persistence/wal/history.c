@@ -142,6 +142,7 @@ static int become_old(struct wal *w, struct segment *s, struct kvs_error *err)
     char from[64], to[64];
     int rc;
 
+    KVS_ASSERT(w->host, s == segments_needed(w) && s->next != NULL); /* oldest first */
     segment_path(from, s->seq);
     old_path(to, s->seq);
     rc = fs->rename(fs->ctx, from, to, err);
@@ -160,6 +161,7 @@ static int oldest_retire(struct wal *w, int on_full_disk, struct kvs_error *err)
     struct segment *s = w->segments;
     int rc;
 
+    KVS_ASSERT(w->host, s->next != NULL && s != w->current);
     if (!segment_unlink(w, on_full_disk)) {
         return KVS_EBUSY;
     }
@@ -225,6 +227,7 @@ static int trim(struct wal *w, int *ret_changed, struct kvs_error *err)
         if (stays && s->is_old) {
             continue;
         }
+        KVS_ASSERT(w->host, stays || s == w->segments); /* frame numbers get no gaps */
         rc = stays ? become_old(w, s, err) : oldest_retire(w, 0, err);
         *ret_changed |= rc == 0;
     }

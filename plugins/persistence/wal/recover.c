@@ -107,16 +107,17 @@ static int tail_scan(struct reader *r, const struct segment *s, uint64_t missing
         const uint8_t *p, *payload;
         struct frame f;
         uint64_t end;
-        int ok, rc = reader_at(r, at, FRAME_HEADER_SIZE, &p, err);
+        uint32_t crc;
+        int is_header, ok, rc = reader_at(r, at, FRAME_HEADER_SIZE, &p, err);
 
         if (rc != 0 || p == NULL) {
             return rc;
         }
-        if (kvs_get_u64(p + 16) != s->salt &&
-            (at > s->end || kvs_get_u32(p) != FRAME_MAGIC || kvs_get_u64(p + 24) != missing)) {
+        is_header = frame_read(p, &f, &crc);
+        if (f.salt != s->salt && (at > s->end || !is_header || f.number != missing)) {
             continue;
         }
-        end = at + frame_total(kvs_get_u32(p + 8));
+        end = at + frame_total(f.size);
         *ret_torn = (end < r->size ? end : r->size) - s->end;
         rc = frame_at(r, s->salt, at, &ok, &f, &payload, err);
         if (rc != 0) {
@@ -160,30 +161,33 @@ static int tail(struct recovery *v, struct reader *r, struct segment *s, struct 
 /* Checks the header of a segment and copies its fields to s. */
 static int head_read(struct reader *r, struct segment *s, struct kvs_error *err)
 {
+    struct kvs_reader from;
     const uint8_t *p;
     int rc = reader_at(r, 0, SEGMENT_HEADER_SIZE, &p, err);
 
     if (rc != 0) {
         return rc;
     }
-    if (p == NULL || kvs_get_u32(p) != SEGMENT_MAGIC ||
-        kvs_get_u32(p + 4) != kvs_crc32c(0, p + 8, SEGMENT_HEADER_SIZE - 8)) {
+    from = kvs_read_begin(kvs_slice(p, p == NULL ? 0 : SEGMENT_HEADER_SIZE));
+    if (p == NULL || kvs_read_u32(&from) != SEGMENT_MAGIC ||
+        kvs_read_u32(&from) != header_crc(p, SEGMENT_HEADER_SIZE, kvs_slice(NULL, 0))) {
         return damaged(r, 0, "the header of the segment is damaged", err);
     }
-    if (kvs_get_u32(p + 8) == 0 || kvs_get_u32(p + 8) > SEGMENT_FORMAT) {
+    s->format = kvs_read_u32(&from);
+    (void)kvs_read_u32(&from); /* reserved */
+    if (s->format == 0 || s->format > SEGMENT_FORMAT) {
         return kvs_err(err, KVS_EFORMAT,
                        "'%s' is in journal format %" PRIu32
                        ", but this version of kvs reads only formats up to %u",
-                       r->path, kvs_get_u32(p + 8), SEGMENT_FORMAT);
+                       r->path, s->format, SEGMENT_FORMAT);
     }
-    if (kvs_get_u64(p + 16) != s->seq) {
+    if (kvs_read_u64(&from) != s->seq) {
         return damaged(r, 16, "the header belongs to another segment", err);
     }
-    s->format = kvs_get_u32(p + 8);
-    s->salt = kvs_get_u64(p + 24);
-    s->first_number = kvs_get_u64(p + 32);
-    s->made_size = kvs_get_u64(p + 40);
-    s->begun_ms = kvs_get_u64(p + 48);
+    s->salt = kvs_read_u64(&from);
+    s->first_number = kvs_read_u64(&from);
+    s->made_size = kvs_read_u64(&from);
+    s->begun_ms = kvs_read_u64(&from);
     s->begun_ms = s->begun_ms == 0 ? kvs_now_ms(r->w->host) : s->begun_ms;
     s->size = r->size;
     s->end = SEGMENT_HEADER_SIZE;

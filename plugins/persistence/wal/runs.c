@@ -56,6 +56,7 @@ static int push(struct wal *w, struct run_index *x, const struct run *r)
     if (known && join(x, &x->runs[last], r)) {
         return 0;
     }
+    KVS_ASSERT(w->host, x->count < x->cap);
     rc = ends_set(w, x, r->stream, known ? first : x->count, x->count);
     if (rc != 0) {
         return rc;
@@ -83,7 +84,9 @@ static void thin(struct wal *w, struct run_index *x)
         struct run r = x->runs[i];
 
         if (r.stream != UINT64_MAX) {
-            (void)push(w, x, &r); /* cannot fail: the map already had all of these streams */
+            int rc = push(w, x, &r);
+
+            KVS_ASSERT(w->host, rc == 0); /* the map already had all of these streams */
         }
     }
 }

@@ -179,17 +179,18 @@ void segment_note(struct wal *w, struct segment *s, uint64_t stream, uint64_t en
 static int header_write(struct wal *w, struct kvs_file *file, const struct segment *s,
                         struct kvs_error *err)
 {
-    uint8_t h[SEGMENT_HEADER_SIZE] = {0};
+    uint8_t h[SEGMENT_HEADER_SIZE];
+    struct kvs_writer to = header_begin(h, sizeof h, SEGMENT_MAGIC);
     struct kvs_slice bytes = {(const char *)h, sizeof h};
 
-    kvs_put_u32(h, SEGMENT_MAGIC);
-    kvs_put_u32(h + 8, SEGMENT_FORMAT);
-    kvs_put_u64(h + 16, s->seq);
-    kvs_put_u64(h + 24, s->salt);
-    kvs_put_u64(h + 32, s->first_number);
-    kvs_put_u64(h + 40, s->size);
-    kvs_put_u64(h + 48, s->begun_ms);
-    kvs_put_u32(h + 4, kvs_crc32c(0, h + 8, sizeof h - 8));
+    kvs_write_u32(&to, SEGMENT_FORMAT);
+    kvs_write_u32(&to, 0);
+    kvs_write_u64(&to, s->seq);
+    kvs_write_u64(&to, s->salt);
+    kvs_write_u64(&to, s->first_number);
+    kvs_write_u64(&to, s->size);
+    kvs_write_u64(&to, s->begun_ms);
+    header_end(h, sizeof h, kvs_slice(NULL, 0));
     return w->host->fs->write(w->host->fs->ctx, file, 0, &bytes, 1, err);
 }
 
@@ -262,6 +263,7 @@ static void segment_shorten(struct wal *w)
     if (s == NULL || s->size <= s->end) {
         return;
     }
+    KVS_ASSERT(w->host, w->current->seq > s->seq);
     segment_path(path, s->seq);
     rc = fs->open(fs->ctx, path, KVS_FS_WRITE, &file, &err);
     rc = rc != 0 ? rc : fs->truncate(fs->ctx, file, s->end, &err);
@@ -288,10 +290,8 @@ int segment_roll(struct wal *w, uint64_t frame_size, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
-    s = kvs_calloc(w->host, &wal_memory, sizeof *s);
-    if (s == NULL) {
-        return kvs_err(err, KVS_ENOMEM, "cannot create a segment: out of memory");
-    }
+    KVS_ASSERT(w->host, w->durable_number == w->next_number && !w->erase);
+    s = kvs_xcalloc(w->host, &wal_memory, sizeof *s);
     s->seq = w->next_seq;
     s->format = SEGMENT_FORMAT;
     s->first_number = w->next_number;

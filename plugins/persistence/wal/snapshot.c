@@ -115,7 +115,8 @@ static int write_at_end(struct kvs_snapshot *s, const struct kvs_slice *slices, 
 static int header_put(struct kvs_snapshot *s, struct kvs_error *err)
 {
     const struct kvs_fs *fs = s->wal->host->fs;
-    uint8_t h[SNAPSHOT_HEADER_SIZE] = {0};
+    uint8_t h[SNAPSHOT_HEADER_SIZE];
+    struct kvs_writer to = header_begin(h, sizeof h, SNAPSHOT_MAGIC);
     struct kvs_slice slices[2] = {{(const char *)h, sizeof h}, s->info.meta};
     char path[80];
     int rc;
@@ -126,16 +127,14 @@ static int header_put(struct kvs_snapshot *s, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
-    kvs_put_u32(h, SNAPSHOT_MAGIC);
-    kvs_put_u32(h + 8, SNAPSHOT_FORMAT);
-    kvs_put_u32(h + 12, s->codec == NULL ? KVS_CODEC_NONE : s->codec->id);
-    kvs_put_u64(h + 16, s->info.stream);
-    kvs_put_u64(h + 24, s->info.offset);
-    kvs_put_u64(h + 32, s->info.item_count);
-    kvs_put_u32(h + 40, s->info.leader_epoch);
-    kvs_put_u32(h + 44, (uint32_t)s->info.meta.len);
-    kvs_put_u32(h + 4,
-                kvs_crc32c(kvs_crc32c(0, h + 8, sizeof h - 8), s->info.meta.ptr, s->info.meta.len));
+    kvs_write_u32(&to, SNAPSHOT_FORMAT);
+    kvs_write_u32(&to, s->codec == NULL ? KVS_CODEC_NONE : s->codec->id);
+    kvs_write_u64(&to, s->info.stream);
+    kvs_write_u64(&to, s->info.offset);
+    kvs_write_u64(&to, s->info.item_count);
+    kvs_write_u32(&to, s->info.leader_epoch);
+    kvs_write_u32(&to, (uint32_t)s->info.meta.len);
+    header_end(h, sizeof h, s->info.meta);
     return write_at_end(s, slices, 2, err);
 }
 
@@ -156,19 +155,28 @@ static struct kvs_slice compress(struct kvs_snapshot *s, struct kvs_slice raw)
     return kvs_slice(s->stored, len);
 }
 
+uint32_t block_crc(const uint8_t head[SNAPSHOT_BLOCK_HEADER], struct kvs_slice stored)
+{
+    uint32_t crc = kvs_crc32c(0, head + sizeof crc, SNAPSHOT_BLOCK_HEADER - sizeof crc);
+
+    return kvs_crc32c(crc, stored.ptr, stored.len);
+}
+
 static int block_put(struct kvs_snapshot *s, struct kvs_slice raw, struct kvs_error *err)
 {
     struct kvs_slice stored = compress(s, raw), slices[2];
     uint8_t h[SNAPSHOT_BLOCK_HEADER];
+    struct kvs_writer to = kvs_write_begin(h, sizeof h);
     int rc = s->file == NULL ? header_put(s, err) : 0;
 
     if (rc != 0) {
         return rc;
     }
-    kvs_put_u32(h + 4, (uint32_t)stored.len);
-    kvs_put_u32(h + 8, (uint32_t)raw.len);
-    kvs_put_u32(h + 12, s->block_count);
-    kvs_put_u32(h, kvs_crc32c(kvs_crc32c(0, h + 4, sizeof h - 4), stored.ptr, stored.len));
+    kvs_write_u32(&to, 0);
+    kvs_write_u32(&to, (uint32_t)stored.len);
+    kvs_write_u32(&to, (uint32_t)raw.len);
+    kvs_write_u32(&to, s->block_count);
+    kvs_put_u32(h, block_crc(h, stored));
     slices[0] = kvs_slice(h, sizeof h);
     slices[1] = stored;
     s->block_count++;
@@ -448,10 +456,7 @@ int wal_snapshot_begin(void *self, const struct kvs_snapshot_info *info, const c
     if (atomic_load_explicit(&w->open, memory_order_acquire) == 0) {
         return kvs_err(err, KVS_ESTATE, "the journal is not open");
     }
-    s = kvs_calloc(w->host, &wal_memory, sizeof *s);
-    if (s == NULL) {
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
-    }
+    s = kvs_xcalloc(w->host, &wal_memory, sizeof *s);
     s->wal = w;
     s->info = *info;
     s->info.meta.len = 0;

@@ -88,14 +88,24 @@ static int read_head(struct file *f, struct kvs_snapshot_info *info, uint32_t *r
                      struct kvs_error *err)
 {
     uint8_t h[SNAPSHOT_HEADER_SIZE];
-    uint32_t meta_len;
+    struct kvs_reader from = kvs_read_begin(kvs_slice(h, sizeof h));
+    uint32_t magic, crc, format, meta_len;
+    uint64_t stream, offset;
     int rc = read_exact(f, h, sizeof h, err);
 
     if (rc != 0) {
         return rc;
     }
-    meta_len = kvs_get_u32(h + 44);
-    if (kvs_get_u32(h) != SNAPSHOT_MAGIC || meta_len > KVS_SNAPSHOT_META_MAX) {
+    magic = kvs_read_u32(&from);
+    crc = kvs_read_u32(&from);
+    format = kvs_read_u32(&from);
+    *ret_codec = kvs_read_u32(&from);
+    stream = kvs_read_u64(&from);
+    offset = kvs_read_u64(&from);
+    info->item_count = kvs_read_u64(&from);
+    info->leader_epoch = kvs_read_u32(&from);
+    meta_len = kvs_read_u32(&from);
+    if (magic != SNAPSHOT_MAGIC || meta_len > KVS_SNAPSHOT_META_MAX) {
         return broken(f, 0, "not a snapshot", err);
     }
     rc = room_for(f, &f->raw, &f->raw_cap, meta_len, err);
@@ -103,22 +113,19 @@ static int read_head(struct file *f, struct kvs_snapshot_info *info, uint32_t *r
     if (rc != 0) {
         return rc;
     }
-    if (kvs_crc32c(kvs_crc32c(0, h + 8, sizeof h - 8), f->raw, meta_len) != kvs_get_u32(h + 4)) {
+    if (header_crc(h, sizeof h, kvs_slice(f->raw, meta_len)) != crc) {
         return broken(f, 0, "the header fails its checksum", err);
     }
-    if (kvs_get_u32(h + 8) > SNAPSHOT_FORMAT) {
+    if (format > SNAPSHOT_FORMAT) {
         return kvs_err(err, KVS_EFORMAT,
                        "'%s' is in snapshot format %" PRIu32
                        ", but this version of kvs reads only formats up to %u",
-                       f->path, kvs_get_u32(h + 8), SNAPSHOT_FORMAT);
+                       f->path, format, SNAPSHOT_FORMAT);
     }
-    if (kvs_get_u64(h + 16) != info->stream || kvs_get_u64(h + 24) != info->offset) {
+    if (stream != info->stream || offset != info->offset) {
         return broken(f, 16, "the stream or offset in its header does not match the file name",
                       err);
     }
-    *ret_codec = kvs_get_u32(h + 12);
-    info->item_count = kvs_get_u64(h + 32);
-    info->leader_epoch = kvs_get_u32(h + 40);
     info->meta = kvs_slice(f->raw, meta_len);
     return 0;
 }
@@ -128,15 +135,17 @@ static int read_block(struct file *f, uint32_t index, const struct kvs_compressi
 {
     uint64_t at = f->at;
     uint8_t h[SNAPSHOT_BLOCK_HEADER];
-    uint32_t stored_len, raw_len;
+    struct kvs_reader from = kvs_read_begin(kvs_slice(h, sizeof h));
+    uint32_t crc, stored_len, raw_len;
     int rc = read_exact(f, h, sizeof h, err);
 
     if (rc != 0) {
         return rc;
     }
-    stored_len = kvs_get_u32(h + 4);
-    raw_len = kvs_get_u32(h + 8);
-    if (stored_len > raw_len || raw_len > KVS_SNAPSHOT_BLOCK_MAX || kvs_get_u32(h + 12) != index) {
+    crc = kvs_read_u32(&from);
+    stored_len = kvs_read_u32(&from);
+    raw_len = kvs_read_u32(&from);
+    if (stored_len > raw_len || raw_len > KVS_SNAPSHOT_BLOCK_MAX || kvs_read_u32(&from) != index) {
         return broken(f, at, "not a block", err);
     }
     if (stored_len > f->size - f->at) {
@@ -147,7 +156,7 @@ static int read_block(struct file *f, uint32_t index, const struct kvs_compressi
     if (rc != 0) {
         return rc;
     }
-    if (kvs_crc32c(kvs_crc32c(0, h + 4, sizeof h - 4), f->stored, stored_len) != kvs_get_u32(h)) {
+    if (block_crc(h, kvs_slice(f->stored, stored_len)) != crc) {
         return broken(f, at, "a block fails its checksum", err);
     }
     *ret_raw = kvs_slice(f->stored, stored_len);
@@ -276,10 +285,7 @@ static int find_visit(void *arg, const char *name)
         f->offset = offset;
         return 0;
     }
-    f = kvs_calloc(l->w->host, &wal_memory, sizeof *f);
-    if (f == NULL) {
-        return kvs_err(l->err, KVS_ENOMEM, "cannot list the directory 'snapshots': out of memory");
-    }
+    f = kvs_xcalloc(l->w->host, &wal_memory, sizeof *f);
     f->stream = stream;
     f->offset = offset;
     f->next = l->first;

@@ -116,13 +116,13 @@ static int list_write(struct wal *w, const struct voided *list, size_t count, in
         return kvs_err(err, KVS_ENOMEM, "cannot write 'journal/" VOIDS_NAME "': out of memory");
     }
     for (size_t i = 0; i < count; i++) {
-        uint8_t *at = bytes + i * VOID_SIZE;
+        struct kvs_writer to = kvs_write_begin(bytes + i * VOID_SIZE, VOID_SIZE);
 
-        kvs_put_u64(at, list[i].stream);
-        kvs_put_u64(at + 8, list[i].offset);
-        kvs_put_u64(at + 16, list[i].number);
-        kvs_put_u64(at + 24, list[i].seq);
-        kvs_put_u32(at + 32, list[i].flags);
+        kvs_write_u64(&to, list[i].stream);
+        kvs_write_u64(&to, list[i].offset);
+        kvs_write_u64(&to, list[i].number);
+        kvs_write_u64(&to, list[i].seq);
+        kvs_write_u32(&to, list[i].flags);
     }
     rc = file_replace(w, "journal", VOIDS_NAME, kvs_slice(bytes, size), ret_named, err);
     kvs_free(w->host, &wal_memory, bytes, size + 1);
@@ -151,10 +151,14 @@ static int list_read(struct wal *w, const struct kvs_buf *bytes, struct kvs_erro
     }
     w->void_cap = w->void_size = count;
     for (size_t i = 0; i < count; i++) {
-        const char *at = bytes->ptr + i * VOID_SIZE;
+        struct kvs_reader from = kvs_read_begin(kvs_slice(bytes->ptr + i * VOID_SIZE, VOID_SIZE));
+        struct voided *v = &w->voids[i];
 
-        w->voids[i] = (struct voided){kvs_get_u64(at), kvs_get_u64(at + 8), kvs_get_u64(at + 16),
-                                      kvs_get_u64(at + 24), kvs_get_u32(at + 32)};
+        v->stream = kvs_read_u64(&from);
+        v->offset = kvs_read_u64(&from);
+        v->number = kvs_read_u64(&from);
+        v->seq = kvs_read_u64(&from);
+        v->flags = kvs_read_u32(&from);
     }
     qsort(w->voids, count, sizeof *w->voids, by_stream);
     return 0;
@@ -289,6 +293,7 @@ int voids_commit(struct wal *w, struct kvs_task *first, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
+    KVS_ASSERT(w->host, w->durable_number == w->next_number); /* so no frame number repeats */
     for (struct kvs_task *t = first; t != NULL; t = t->next) {
         cap++;
     }
@@ -437,10 +442,7 @@ static int ask_begin(struct wal *w, uint64_t stream, uint64_t offset, enum void_
     if (rc != 0) {
         return rc;
     }
-    ask = kvs_calloc(host, &wal_memory, sizeof *ask);
-    if (ask == NULL) {
-        return KVS_ENOMEM;
-    }
+    ask = kvs_xcalloc(host, &wal_memory, sizeof *ask);
     ask->wal = w;
     ask->step = step;
     ask->kind = kind;

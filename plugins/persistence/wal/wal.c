@@ -257,10 +257,7 @@ static int wal_init(const struct kvs_host *host, const void *conf, void **ret_se
         return kvs_err(err, KVS_ETOOMANY, "persistence-wal serves at most %u event loops",
                        WAL_LOOP_MAX);
     }
-    w = kvs_calloc(host, &wal_memory, sizeof *w);
-    if (w == NULL) {
-        return kvs_err(err, KVS_ENOMEM, "out of memory");
-    }
+    w = kvs_xcalloc(host, &wal_memory, sizeof *w);
     w->host = host;
     w->conf = conf;
     append_list_clear(&w->inbox);
@@ -280,8 +277,8 @@ static int wal_init(const struct kvs_host *host, const void *conf, void **ret_se
         w->loops[i].completed.run = on_completed;
     }
     metrics_make(w);
-    w->slices = kvs_alloc(host, &wal_memory, SLICES_MAX * sizeof *w->slices);
-    rc = w->slices == NULL ? kvs_err(err, KVS_ENOMEM, "out of memory") : make_dirs(w, err);
+    w->slices = kvs_xcalloc(host, &wal_memory, SLICES_MAX * sizeof *w->slices);
+    rc = make_dirs(w, err);
     rc = rc != 0 ? rc : host->queue_new(host->ctx, "journal", 1, &w->journal, err);
     rc = rc != 0 ? rc : host->queue_new(host->ctx, "snapshot", 0, &w->pool, err);
     rc = rc != 0 ? rc : host->queue_new(host->ctx, "journal-read", 0, &w->reads, err);

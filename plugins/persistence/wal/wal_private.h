@@ -36,6 +36,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "kvs/binary.h"
 #include "kvs/compression.h"
 #include "kvs/persistence.h"
 #include "kvs/support.h"
@@ -73,8 +74,36 @@ struct wal_conf {
 #define SLICES_MAX  (GROUP_COUNT_MAX + 2u + AHEAD_SIZE / ZEROS_SIZE)
 #define SPARE_SHARE 64u /* 1/64 of each segment is reserved for deletes on a full disk */
 
+/* The headers of segments, frames, snapshots and blobs begin with a magic number and a checksum.
+ * That covers the rest of the header, and `more`. */
+#define HEADER_CRC_AT  4u
+#define HEADER_CRC_END 8u
+
+static inline uint32_t header_crc(const uint8_t *head, size_t size, struct kvs_slice more)
+{
+    uint32_t crc = kvs_crc32c(0, head + HEADER_CRC_END, size - HEADER_CRC_END);
+
+    return more.len == 0 ? crc : kvs_crc32c(crc, more.ptr, more.len);
+}
+
+/* Begins a header, whose other bytes are 0. header_end sets the checksum. */
+static inline struct kvs_writer header_begin(uint8_t *head, size_t size, uint32_t magic)
+{
+    struct kvs_writer to = kvs_write_begin(memset(head, 0, size), size);
+
+    kvs_write_u32(&to, magic);
+    kvs_write_u32(&to, 0);
+    return to;
+}
+
+static inline void header_end(uint8_t *head, size_t size, struct kvs_slice more)
+{
+    kvs_put_u32(head + HEADER_CRC_AT, header_crc(head, size, more));
+}
+
 struct frame {
-    uint32_t size;    /* size of the payload in bytes, at least 1 */
+    uint32_t size; /* size of the payload in bytes, at least 1 */
+    uint32_t reserved;
     uint64_t salt;    /* the segment's random number, new each time a file is reused */
     uint64_t number;  /* continuous across all segments */
     uint64_t durable; /* frames below this number were synced before this one was written */
@@ -86,9 +115,11 @@ static inline uint64_t frame_total(uint64_t size)
     return (FRAME_HEADER_SIZE + size + FRAME_ALIGN - 1) & ~(uint64_t)(FRAME_ALIGN - 1);
 }
 
-void frame_encode(uint8_t out[FRAME_HEADER_SIZE], const struct frame *f, uint32_t crc);
-/* Parses the header of a frame. Returns 1 if it is valid and the frame belongs to the segment with
- * this salt. Does not verify the checksum. */
+void frame_encode(uint8_t head[FRAME_HEADER_SIZE], const struct frame *f, uint32_t crc);
+/* Reads the fields of a frame's header, valid or not. Returns whether it has the magic number. */
+int frame_read(const uint8_t *head, struct frame *ret_f, uint32_t *ret_crc);
+/* Like frame_read, but returns 1 only if the header is valid and the frame belongs to the segment
+ * with this salt. Does not verify the checksum. */
 int frame_decode(const uint8_t *head, uint64_t salt, struct frame *ret_f, uint32_t *ret_crc);
 /* The checksum of the header. The caller continues it with the payload. */
 uint32_t frame_crc(const uint8_t *head);
@@ -459,6 +490,9 @@ void wal_snapshot_abort(void *self, struct kvs_snapshot *snapshot);
 #define SNAPSHOT_FORMAT       1u
 #define SNAPSHOT_HEADER_SIZE  56u
 #define SNAPSHOT_BLOCK_HEADER 16u
+
+/* The checksum of a block, which is the first field of its header. */
+uint32_t block_crc(const uint8_t head[SNAPSHOT_BLOCK_HEADER], struct kvs_slice stored);
 
 void snapshot_path(char out[80], uint64_t stream, uint64_t offset, int tmp);
 /* Whether a snapshot with at least this offset is being written. Called with streams_lock held. */

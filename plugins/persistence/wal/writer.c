@@ -11,33 +11,41 @@
  * with zeros. The next small frames are then synced quickly. */
 #include "wal_private.h"
 
-void frame_encode(uint8_t out[FRAME_HEADER_SIZE], const struct frame *f, uint32_t crc)
+void frame_encode(uint8_t head[FRAME_HEADER_SIZE], const struct frame *f, uint32_t crc)
 {
-    memset(out, 0, FRAME_HEADER_SIZE);
-    kvs_put_u32(out, FRAME_MAGIC);
-    kvs_put_u32(out + 4, crc);
-    kvs_put_u32(out + 8, f->size);
-    kvs_put_u64(out + 16, f->salt);
-    kvs_put_u64(out + 24, f->number);
-    kvs_put_u64(out + 32, f->durable);
-}
+    struct kvs_writer to = header_begin(head, FRAME_HEADER_SIZE, FRAME_MAGIC);
 
-int frame_decode(const uint8_t *head, uint64_t salt, struct frame *ret_f, uint32_t *ret_crc)
-{
-    if (kvs_get_u32(head) != FRAME_MAGIC || kvs_get_u64(head + 16) != salt) {
-        return 0;
-    }
-    *ret_crc = kvs_get_u32(head + 4);
-    ret_f->size = kvs_get_u32(head + 8);
-    ret_f->salt = salt;
-    ret_f->number = kvs_get_u64(head + 24);
-    ret_f->durable = kvs_get_u64(head + 32);
-    return ret_f->size != 0 && kvs_get_u32(head + 12) == 0;
+    kvs_write_u32(&to, f->size);
+    kvs_write_u32(&to, 0);
+    kvs_write_u64(&to, f->salt);
+    kvs_write_u64(&to, f->number);
+    kvs_write_u64(&to, f->durable);
+    kvs_put_u32(head + HEADER_CRC_AT, crc);
 }
 
 uint32_t frame_crc(const uint8_t *head)
 {
-    return kvs_crc32c(0, head + 8, FRAME_HEADER_SIZE - 8);
+    return header_crc(head, FRAME_HEADER_SIZE, kvs_slice(NULL, 0));
+}
+
+int frame_read(const uint8_t *head, struct frame *ret_f, uint32_t *ret_crc)
+{
+    struct kvs_reader from = kvs_read_begin(kvs_slice(head, FRAME_HEADER_SIZE));
+    uint32_t magic = kvs_read_u32(&from);
+
+    *ret_crc = kvs_read_u32(&from);
+    ret_f->size = kvs_read_u32(&from);
+    ret_f->reserved = kvs_read_u32(&from);
+    ret_f->salt = kvs_read_u64(&from);
+    ret_f->number = kvs_read_u64(&from);
+    ret_f->durable = kvs_read_u64(&from);
+    return magic == FRAME_MAGIC;
+}
+
+int frame_decode(const uint8_t *head, uint64_t salt, struct frame *ret_f, uint32_t *ret_crc)
+{
+    return frame_read(head, ret_f, ret_crc) && ret_f->salt == salt && ret_f->size != 0 &&
+           ret_f->reserved == 0;
 }
 
 /* ---- failures -------------------------------------------------------------------------------- */
@@ -63,6 +71,7 @@ int writer_sync(struct wal *w, struct kvs_error *err)
     if (w->file == NULL || !w->dirty) {
         return 0;
     }
+    KVS_ASSERT(host, atomic_load(&w->failed) == 0); /* a second fsync could hide a loss */
     rc = host->fault(host->ctx, "wal.sync");
     rc = rc != 0 ? kvs_err(err, rc, "injected") : host->fs->sync(host->fs->ctx, w->file, err);
     if (rc != 0) {
@@ -170,6 +179,11 @@ static int frame_write(struct wal *w, struct group *g, uint64_t total, struct kv
     uint8_t head[FRAME_HEADER_SIZE];
     uint32_t n = 1, crc;
 
+    /* It follows the last frame, in whole sectors of the newest segment. */
+    KVS_ASSERT(w->host, w->current->next == NULL && !w->erase);
+    KVS_ASSERT(w->host, w->current->end % FRAME_ALIGN == 0);
+    KVS_ASSERT(w->host, w->current->end + total <= w->current->size);
+    KVS_ASSERT(w->host, f.durable <= f.number);
     frame_encode(head, &f, 0);
     crc = frame_crc(head);
     for (struct kvs_task *t = g->list.head; t != NULL; t = t->next) {
@@ -178,10 +192,11 @@ static int frame_write(struct wal *w, struct group *g, uint64_t total, struct kv
         crc = kvs_crc32c(crc, batch.ptr, batch.len);
         w->slices[n++] = batch;
     }
-    kvs_put_u32(head + 4, crc);
+    kvs_put_u32(head + HEADER_CRC_AT, crc);
     w->slices[0] = kvs_slice(head, sizeof head);
     w->slices[n++] = kvs_slice(zeros, total - FRAME_HEADER_SIZE - g->size);
     n = write_ahead(w, w->current->end + total, n);
+    KVS_ASSERT(w->host, n <= SLICES_MAX);
     return w->host->fs->write(w->host->fs->ctx, w->file, w->current->end, w->slices, n, err);
 }
 
@@ -274,6 +289,7 @@ static void group_publish(struct wal *w, const struct group *g)
 {
     uint64_t pos = w->current->end - frame_total(g->size) + FRAME_HEADER_SIZE;
 
+    KVS_ASSERT(w->host, w->conf->sync != WAL_SYNC_ALWAYS || w->durable_number == w->next_number);
     (void)pthread_mutex_lock(&w->read_lock);
     for (struct kvs_task *t = g->list.head; t != NULL; t = t->next) {
         const struct kvs_append *a = append_of(t);
