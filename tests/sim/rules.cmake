@@ -48,7 +48,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A move drops a former leader that still has its lease.
   broken_rule(r14_move 1 metadata machine/election.c "p->target_count < p->replica_count" "0" --operators)
   # An only replica accepts writes in the epoch of its former process.
-  broken_rule(r17 1 storage replica/roles.c "if (l->has_joined)" "if (l != NULL)" --operators)
+  broken_rule(r17 205 storage replica/roles.c "if (l->has_joined)" "if (l != NULL)" --operators)
   # A replica that has restarted serves its last snapshot.
   broken_rule(stale 1 storage replica/part.c "part->stale = t" "part->stale = s->newest != NULL && t")
   # A follower of a table receives uncommitted changes.
