@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Requests: finding the method by verb and target, and checking parameters (core/host/router.c and
+ * Requests: finding the method by verb and target, and checking parameters (core/api/router.c and
  * request.c). */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
+#include "api/requests.h"
 #include "base/mem.h"
-#include "host/host_private.h"
 #include "kvs/support.h"
 
 /* ---- the methods ----------------------------------------------------------------------------- */
@@ -172,7 +172,7 @@ static int route(uint32_t verb, const char *target)
     request_clear();
     t.req.verb = verb;
     t.req.target = kvs_slice_str(target);
-    return kvs__router_route(&t.req);
+    return kvs__request_route(&t.req);
 }
 
 /* A GET of this target finds its method. */

@@ -3,7 +3,7 @@
  * Access control. Each request is checked once, when its method and parameters are known.
  *
  *   Authorization: Bearer TOKEN   a client; the tokens file has its hash, role and tables, or else
- *                                 the cluster has them (access_tokens.c)
+ *                                 the cluster has them (tokens.c)
  *   Authorization: Basic ..       the same token as the password, only for KVS_METHOD_FOREIGN,
  *                                 because a browser that has stored a password also sends it for
  *                                 pages of other sites
@@ -23,16 +23,15 @@
  * bits and cannot be guessed.
  *
  * The access data are immutable and live as long as the configuration that they were read from
- * (access_conf.c). SIGHUP replaces them as a whole. */
+ * (conf.c). SIGHUP replaces them as a whole. */
 #include <arpa/inet.h>
 #include <sodium.h>
 #include <stdatomic.h>
 #include <strings.h>
 #include <time.h>
 
+#include "access/access.h"
 #include "base/mem.h"
-#include "host/access.h"
-#include "host/host_private.h"
 #include "obs/log.h"
 #include "sched/sched.h"
 
@@ -300,13 +299,10 @@ int kvs__access_admit(struct kvs_request *req)
                                 "share the secret in node.access.cluster_secret_file");
 }
 
-/* Copies the patterns of table names, since the token may be freed before the request. If out of
- * memory, the request may access no table. */
+/* Copies the patterns of table names, since the token may be freed before the request. */
 static const char *tables_kept(struct kvs_request *req, struct kvs_slice globs)
 {
-    const char *copy = globs.ptr == NULL ? NULL : kvs_arena_strdup(&req->arena, globs);
-
-    return globs.ptr != NULL && copy == NULL ? "" : copy;
+    return globs.ptr == NULL ? NULL : kvs_arena_xstrdup(&req->arena, globs);
 }
 
 static int has_expired(const struct kvs__token *t)
@@ -379,7 +375,7 @@ static int lower(struct kvs_request *req, struct who *who)
         return 0;
     }
     if (role.ptr == NULL) { /* see kvs_request.header */
-        kvs_no_memory(req);
+        kvs_arena_fail(&req->arena);
         return 1;
     }
     if (kvs_role_parse(role, &access) != 0) {
@@ -440,9 +436,9 @@ static void name_caller(struct kvs_request *req, const struct who *who)
     struct kvs_slice user = req->header(req, "KVS-User", 0);
     int known = who->is_known && kvs_credential_name_ok(user);
 
-    req->caller = kvs_arena_printf(&req->arena, "%s%s%.*s", who->name == NULL ? "" : who->name,
-                                   who->name != NULL && known ? "/" : "", known ? (int)user.len : 0,
-                                   user.ptr == NULL ? "" : user.ptr);
+    req->caller = kvs_arena_xprintf(&req->arena, "%s%s%.*s", who->name == NULL ? "" : who->name,
+                                    who->name != NULL && known ? "/" : "",
+                                    known ? (int)user.len : 0, user.ptr == NULL ? "" : user.ptr);
 }
 
 static int check_role(struct kvs_request *req, const struct who *who, uint32_t needs)
