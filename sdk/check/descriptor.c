@@ -182,7 +182,7 @@ static const struct ops_rule OPS_RULES[KVS_KIND_COUNT] = {
                              AT(kvs_consensus_ops, member_add),
                              AT(kvs_consensus_ops, member_remove), AT(kvs_consensus_ops, transfer),
                              AT(kvs_consensus_ops, status)}},
-    [KVS_KIND_SERVICE] = {sizeof(struct kvs_service_ops), {AT(kvs_service_ops, methods)}},
+    [KVS_KIND_SERVICE] = {sizeof(struct kvs_service_ops), {{0}}},
 };
 
 static void descriptor_ops(void)

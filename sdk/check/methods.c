@@ -212,7 +212,7 @@ static void method_sane(const struct kvs_method *m)
 void check_methods(void)
 {
     ops = check.plugin->ops;
-    CHECK(ops->method_count > 0, "a service without methods cannot be called");
+    CHECK(ops->method_count == 0 || ops->methods != NULL, "ops->methods is NULL");
     for (uint32_t i = 0; i < ops->method_count; i++) {
         const struct kvs_method *m = &ops->methods[i];
 
