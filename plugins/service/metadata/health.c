@@ -352,6 +352,21 @@ static void look_members(struct look *l)
     }
 }
 
+static void look_archives(struct look *l)
+{
+    json_t *archives = archives_current(l->self), *report;
+    const char *server;
+
+    json_object_foreach(archives, server, report)
+    {
+        if (json_is_true(json_object_get(report, "late"))) {
+            add(l, "warn", server, "archive_late",
+                "is late with the archive: recent changes or backups are missing from it",
+                "kvsctl archive status");
+        }
+    }
+}
+
 json_t *health_reasons(struct metadata *self, const char *globs)
 {
     const struct meta_state *s = &self->view->state;
@@ -368,6 +383,7 @@ json_t *health_reasons(struct metadata *self, const char *globs)
         look_node(&l, i, shares[i].leads, shares[i].behind);
     }
     look_clocks(&l);
+    look_archives(&l);
     for (uint32_t k = 0; k < s->table_count; k++) {
         look_table(&l, s->tables[k]);
         look_factor(&l, s->tables[k]);

@@ -460,6 +460,7 @@ static void metadata_fini(void *arg)
     view_free(self->view);
     state_fini(&self->state);
     traffic_fini(self);
+    json_decref(self->archives);
     reach_fini(self);
     outages_fini(self);
     (void)pthread_mutex_destroy(&self->guide_lock);

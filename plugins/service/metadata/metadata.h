@@ -163,6 +163,7 @@ struct metadata {
     struct kvs_metric_ref *traffic_metrics[2];
     struct reach *reach[META_NODE_MAX]; /* by slot; or NULL */
     struct member_watch members[META_MEMBER_MAX];
+    json_t *archives; /* used by archives.c */
     /* Used by outages.c: JSON objects with a member for each problem. known: when the problems of
      * the previous check began; seen: when those of the current check began; outages: what the
      * current check wants to record. */
@@ -306,6 +307,9 @@ uint64_t traffic_full(const struct metadata *self, uint32_t slot);
 uint64_t traffic_lag(const struct metadata *self, uint32_t slot); /* records to catch up with */
 void traffic_measure(struct metadata *self); /* sets the metrics that are sums over all nodes */
 void traffic_fini(struct metadata *self);
+
+/* archives.c, on loop 0: the current reports of service-backup, by server; or NULL. */
+json_t *archives_current(struct metadata *self);
 /* reach.c: checks the addresses of storage servers */
 void reach_ask(struct metadata *self);
 /* The address at which the server does not respond, or NULL. */
@@ -342,6 +346,8 @@ uint64_t outages_recorded(const struct metadata *self, const char *subject, cons
  * ended, which the leader records in the log. */
 void outages_settle(struct metadata *self, uint64_t now_ms);
 void outages_list(void *self, struct kvs_request *req);
+void archives_list(void *self, struct kvs_request *req);
+void archives_report(void *self, struct kvs_request *req);
 void outages_init(struct metadata *self);
 void outages_fini(struct metadata *self);
 /* map.c */
@@ -407,7 +413,7 @@ kvs_handler_fn tokens_list, tokens_create, tokens_delete;
 void tokens_tell(struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 40
+#define METADATA_METHOD_COUNT 42
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

@@ -122,6 +122,8 @@ static const struct kvs_answer EVENTS_ANSWER[] = {
     ONE_ANSWER(200, "Events", "the last thousand events, or those after `after`")};
 static const struct kvs_answer OUTAGES_ANSWER[] = {
     ONE_ANSWER(200, "Outages", "the latest past outages, oldest first")};
+static const struct kvs_answer ARCHIVES_ANSWER[] = {
+    ONE_ANSWER(200, "Archives", "an entry for each server that archives; none without one")};
 static const struct kvs_answer SETTINGS_ANSWER[] = {ONE_ANSWER(200, "Settings", "all settings")};
 static const struct kvs_answer QUORUM_ANSWER[] = {ONE_ANSWER(200, "Quorum", "the metadata quorum")};
 static const struct kvs_answer MEMBER_ANSWER[] = {
@@ -204,6 +206,12 @@ const struct kvs_method METADATA_METHODS[] = {
     KVS_METHOD("outages.list", GET, "/v1/outages", VIEWER, outages_list, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(OUTAGES_ANSWER),
                .summary = "List past outages: what failed, when, and which requests were refused"),
+    KVS_METHOD("cluster.archives", GET, "/v1/cluster/archives", VIEWER, archives_list,
+               KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(ARCHIVES_ANSWER),
+               .summary = "Get the moments to which the archive can restore each table"),
+    KVS_METHOD("archive.report", NONE, NULL, PEER, archives_report,
+               .flags = KVS_METHOD_BODY_REQUIRED, KVS_ANSWERS(OBJECT_ANSWER),
+               .body_types = "application/json", .summary = "Report the state of an archive"),
     KVS_METHOD("configuration.get", GET, "/v1/configuration", VIEWER, configuration_get,
                KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(SETTINGS_ANSWER),
                .summary = "List the settings of the cluster with their values, defaults, origins "

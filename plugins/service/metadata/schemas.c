@@ -92,6 +92,10 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Events",
      "{next?: string, events: [{id: integer, at: integer, severity: string, kind?: string (The "
      "kind of the subject: server, table or setting.), subject: string, text: string}]}"},
+    {"Archives",
+     "{archives: [{server: string, to: string, late: boolean, error?: string (Why the last attempt "
+     "failed.), tables: [{name: string, from?: integer (Missing until the first backup is "
+     "complete.), until?: integer, backup_at?: integer}]}]}"},
     {"Outages",
      "{outages: [{code: string (As in the reasons of GET /v1/cluster.), subject: string, began_at: "
      "integer, ended_at: integer, partitions?: integer (The number of partitions that refused "

@@ -20,6 +20,7 @@ NEEDS = {
     "viewer": """
         GET /metrics, GET /v1/plugins, GET /v1/history, GET /v1/metadata, GET /v1/tables, GET /v1/tables/{table},
         GET /v1/tables/{table}/partitions, GET /v1/nodes, GET /v1/nodes/{id}, GET /v1/cluster, GET /v1/events,
+        GET /v1/cluster/archives,
         GET /v1/outages, GET /v1/configuration, GET /v1/nodes/{id}/snapshot, GET /v1/jobs, GET /v1/jobs/{id}, GET /v1/quorum,
         GET /v1/tables/{table}/items/{key}, GET /v1/tables/{table}/items,
         GET /v1/tables/{table}/indexes/{index}/items, GET /v1/tables/{table}/backup, GET /v1/tables/{table}/changes,
