@@ -8,7 +8,9 @@
  *   manifest.c  checksums, files, the manifest
  *   single.c    reads the single file that the API returns as the backup of a table
  *   write.c     writes the items of a backup to a table
- *   backup.c, restore.c  the commands */
+ *   backup.c, restore.c  the commands
+ *
+ * archived.h describes the files that read an archive. */
 #ifndef CTL_BACKUP_H
 #define CTL_BACKUP_H
 
@@ -25,6 +27,7 @@ struct sum {
     /* These do not depend on the order of the lines and ignore versions, so they are the same after
      * a restore. */
     uint64_t items, digest;
+    int ignores_indexes; /* set by the caller: `digest` leaves out index entries */
 };
 
 /* Adds complete lines. `items` and `digest` ignore items that expire at after_ms or earlier. */
@@ -63,6 +66,7 @@ struct file {
     const char *path;
     int fd;              /* -1: the path is opened whenever it is read */
     uint64_t begin, end; /* only these bytes */
+    int is_folded;       /* made from an archive, so it lacks the entries of indexes with a path */
 };
 
 static inline struct file file_whole(const char *path)

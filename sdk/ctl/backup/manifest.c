@@ -20,6 +20,8 @@
  * escaped. */
 static const char VERSION[] = ",\"version\":\"", EXPIRES[] = "\",\"expires_at\":";
 
+static const char INDEXES[] = ",\"indexes\":";
+
 static void add_line(struct sum *sum, const char *line, size_t len, uint64_t after_ms)
 {
     const char *version = memmem(line, len, VERSION, sizeof VERSION - 1), *end = line + len;
@@ -35,6 +37,11 @@ static void add_line(struct sum *sum, const char *line, size_t len, uint64_t aft
         if (expires_at != 0 && expires_at <= after_ms) {
             return;
         }
+    }
+    if (sum->ignores_indexes) {
+        const char *indexes = memmem(rest, (size_t)(end - rest), INDEXES, sizeof INDEXES - 1);
+
+        end = indexes == NULL ? end : indexes;
     }
     sum->items++;
     sum->digest += kvs_hash64(kvs_slice(rest, (size_t)(end - rest)),
@@ -125,7 +132,7 @@ static int check_piece(void *arg, struct kvs_slice lines)
 const char *file_check(struct ctl *ctl, const struct file *file, const struct sum *should,
                        uint64_t after_ms, struct sum *ret_sum)
 {
-    struct checking c = {.after_ms = after_ms};
+    struct checking c = {.sum.ignores_indexes = file->is_folded, .after_ms = after_ms};
     int rc = file_read(file, check_piece, &c);
     const char *path = file->path;
 

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * kvsctl restore: restores tables of a backup into new or empty ones. All files are checked before
+ * kvsctl restore: restores tables of a backup or an archive into new or empty ones. All files are checked before
  * anything is written. Then the items are written with their expiry times, and read back. */
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
 
-#include "backup/backup.h"
+#include "backup/archived.h"
 #include "cluster/cluster.h"
+#include "files/files.h"
 
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
@@ -20,7 +21,8 @@ static const char *const SPEC[] = {
     "unclean_recovery"};
 
 struct target {
-    const json_t *saved; /* the table in the manifest */
+    const json_t *saved; /* the table in the manifest; from an archive, only its name at first */
+    const struct range *range; /* its series in an archive, or NULL */
     const char *from, *name;
     struct file file;
     const json_t *there; /* the table in the cluster; NULL until it exists */
@@ -33,6 +35,21 @@ struct restore {
     struct target *targets;
     size_t count;
 };
+
+/* The command that restores one table under a name, with the options of this one. */
+static const char *command_for(const struct restore *r, const char *from, const char *name)
+{
+    struct ctl *ctl = r->ctl;
+    const char *text = textf(ctl, "kvsctl restore %s %s", quoted(ctl, r->folder), from);
+
+    text = strcmp(from, name) == 0 ? text : textf(ctl, "%s=%s", text, name);
+    for (const struct option_row *o = ctl->line.command->options; o->name != NULL; o++) {
+        if (o->value != NULL && option_set(ctl, o->name)) {
+            text = textf(ctl, "%s --%s %s", text, o->name, quoted(ctl, option_text(ctl, o->name)));
+        }
+    }
+    return text;
+}
 
 /* ---- which tables ---------------------------------------------------------------------------- */
 
@@ -137,7 +154,7 @@ static enum outcome check_empty(struct restore *r, const struct target *t)
     const json_t *partitions = ctl_get(ctl, path_of(ctl, "/v1/tables/%s/partitions", t->name));
     json_t *here = indexes_of(t->there),
            *saved = indexes_of(json_object_get(t->saved, "definition"));
-    int same = json_equal(here, saved);
+    int same = json_equal(here, saved) || !has(t->saved, "definition"); /* not read yet */
     uint64_t items, bytes;
 
     json_decref(here);
@@ -150,8 +167,7 @@ static enum outcome check_empty(struct restore *r, const struct target *t)
         (void)fail(ctl, REFUSED,
                    "%s already has %s. Restore into a new or empty table, for example:", t->name,
                    plural(ctl, items, "item", "items"));
-        return advise(ctl, "kvsctl restore %s %s=%s-restored", quoted(ctl, r->folder), t->from,
-                      t->from);
+        return advise(ctl, "%s", command_for(r, t->from, textf(ctl, "%s-restored", t->from)));
     }
     return same ? DONE
                 : fail(ctl, REFUSED, "%s is empty, but its indexes differ from those in the backup",
@@ -323,7 +339,8 @@ static enum outcome verify(struct restore *r, const struct target *t, uint64_t t
 {
     struct ctl *ctl = r->ctl;
     struct sum should = manifest_sum(t->saved), saved;
-    struct pull_table table = {.name = t->name, .definition = t->there};
+    struct pull_table table = {
+        .name = t->name, .definition = t->there, .sum.ignores_indexes = t->file.is_folded};
     struct pull pull = {.ctl = ctl,
                         .tables = &table,
                         .table_count = 1,
@@ -342,6 +359,29 @@ static enum outcome verify(struct restore *r, const struct target *t, uint64_t t
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
+static void say_restored(struct ctl *ctl, const struct target *t, uint64_t took_ms)
+{
+    static const char *const MEMBERS[] = {"items", "as_of", "backup_at", "changes"};
+
+    if (!for_people(ctl)) {
+        json_t *o = json_pack("{s:s}", "name", t->name);
+
+        for (size_t i = 0; i < KVS_ARRAY_COUNT(MEMBERS); i++) {
+            (void)json_object_set(o, MEMBERS[i], json_object_get(t->saved, MEMBERS[i]));
+        }
+        put_new(ctl, o, "name");
+        return;
+    }
+    tell(ctl, "restored %s: %s, %s", t->name, plural(ctl, u_of(t->saved, "items"), "item", "items"),
+         span_text(ctl, took_ms / 100 * 100));
+    if (t->range != NULL) {
+        tell(ctl, "as of %s: the backup of %s and %s", moment_text(ctl, u_of(t->saved, "as_of")),
+             moment_text(ctl, u_of(t->saved, "backup_at") / 1000 * 1000),
+             plural(ctl, u_of(t->saved, "changes"), "change", "changes"));
+    }
+    tell(ctl, "verified: it matches the %s", t->range != NULL ? "archive" : "backup");
+}
+
 static enum outcome restore_table(struct restore *r, struct target *t)
 {
     struct ctl *ctl = r->ctl;
@@ -359,52 +399,118 @@ static enum outcome restore_table(struct restore *r, struct target *t)
         explain(ctl, textf(ctl, "%s%s is incomplete. To start again:",
                            how == INTERRUPTED ? "Stopped. " : "", t->name));
         advise(ctl, "kvsctl tables delete %s --confirm %s", t->name, t->name);
-        advise(ctl, "kvsctl restore %s %s%s%s", quoted(ctl, r->folder), t->from,
-               strcmp(t->from, t->name) == 0 ? "" : "=",
-               strcmp(t->from, t->name) == 0 ? "" : t->name);
+        advise(ctl, "%s", command_for(r, t->from, t->name));
         return how;
     }
-    if (for_people(ctl)) {
-        tell(ctl, "restored %s: %s, %s", t->name,
-             plural(ctl, u_of(t->saved, "items"), "item", "items"),
-             span_text(ctl, took_ms / 100 * 100));
-        tell(ctl, "verified: it matches the backup");
-    } else {
-        put_new(
-            ctl,
-            json_pack("{s:s, s:I}", "name", t->name, "items", (json_int_t)u_of(t->saved, "items")),
-            "name");
-    }
+    say_restored(ctl, t, took_ms);
     return DONE;
+}
+
+static enum outcome restore_all(struct restore *r)
+{
+    enum outcome how = check_targets(r);
+
+    how = how == DONE ? check_files(r) : how;
+    if (how == DONE && option_set(r->ctl, "dry-run")) {
+        tell(r->ctl, "%s can be restored. Nothing was written.",
+             plural(r->ctl, r->count, "table", "tables"));
+        return DONE;
+    }
+    for (size_t i = 0; i < r->count && how == DONE; i++) {
+        how = restore_table(r, &r->targets[i]);
+    }
+    return how;
+}
+
+static enum outcome from_backup(struct restore *r)
+{
+    struct ctl *ctl = r->ctl;
+    struct stat st;
+    const json_t *tables = stat(r->folder, &st) == 0 && S_ISREG(st.st_mode)
+                               ? single_read(ctl, r->folder, &r->single)
+                               : manifest_read(ctl, r->folder);
+    enum outcome how = tables == NULL ? REFUSED : choose(r, tables);
+
+    if (how == DONE && option_set(ctl, "at")) {
+        return fail(ctl, MISUSED, "%s is a backup of one moment: --at needs an archive", r->folder);
+    }
+    catch_interrupt();
+    return how == DONE ? restore_all(r) : how;
+}
+
+/* Returns 0 after printing the reason if --at is not a moment. */
+static uint64_t moment_given(struct ctl *ctl)
+{
+    const char *text = option_text(ctl, "at");
+    uint64_t ms;
+    int has_zone;
+
+    if (text == NULL) {
+        return LATEST;
+    }
+    if (kvs_u64_parse(kvs_slice_str(text), &ms) == 0 && ms > UINT32_MAX && ms < INT64_MAX) {
+        return ms;
+    }
+    ms = time_parse(kvs_slice_str(text), &has_zone);
+    if (ms == 0 || !has_zone) {
+        (void)fail(ctl, MISUSED,
+                   "--at needs a date and a time with its zone, such as 2026-03-02T14:02:00Z or "
+                   "2026-03-02T15:02+01:00, or milliseconds since 1970");
+        return 0;
+    }
+    return ms;
+}
+
+/* Everything that is quick to check comes before the archive is read. */
+static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t at_ms)
+{
+    struct ctl *ctl = r->ctl;
+    const json_t *tables = archive_tables(a, at_ms, ctl->line.word_count == 1);
+    enum outcome how = tables == NULL ? ctl->outcome : choose(r, tables);
+
+    for (struct target *t = r->targets; how == DONE && t < r->targets + r->count; t++) {
+        t->range = range_choose(a, t->from, at_ms);
+        how = t->range == NULL ? ctl->outcome : DONE;
+    }
+    how = how == DONE ? check_targets(r) : how;
+    catch_interrupt();
+    for (struct target *t = r->targets; how == DONE && t < r->targets + r->count; t++) {
+        t->saved = range_unpack(a, t->range, at_ms, &t->file);
+        if (t->saved == NULL) {
+            explain(ctl, "Nothing was written.");
+            how = interrupted ? INTERRUPTED : ctl->outcome;
+        }
+    }
+    return how == DONE ? restore_all(r) : how;
 }
 
 static enum outcome restore_run(struct ctl *ctl)
 {
     struct restore r = {.ctl = ctl, .folder = ctl->line.words[0]};
-    struct stat st;
-    const json_t *tables = stat(r.folder, &st) == 0 && S_ISREG(st.st_mode)
-                               ? single_read(ctl, r.folder, &r.single)
-                               : manifest_read(ctl, r.folder);
-    enum outcome how = tables == NULL ? REFUSED : choose(&r, tables);
+    uint64_t at_ms = moment_given(ctl);
+    struct archive archive;
+    enum outcome how;
 
-    catch_interrupt();
-    how = how == DONE ? check_targets(&r) : how;
-    how = how == DONE ? check_files(&r) : how;
-    if (how == DONE && option_set(ctl, "dry-run")) {
-        tell(ctl, "%s can be restored. Nothing was written.",
-             plural(ctl, r.count, "table", "tables"));
-        return DONE;
+    if (at_ms == 0) {
+        return MISUSED;
     }
-    for (size_t i = 0; i < r.count && how == DONE; i++) {
-        how = restore_table(&r, &r.targets[i]);
+    if (!is_archive(ctl, r.folder)) {
+        return from_backup(&r);
     }
+    how = archive_open(ctl, r.folder, &archive);
+    how = how == DONE ? from_archive(&r, &archive, at_ms) : how;
+    archive_close(&archive);
     return how;
 }
 
 static const struct option_row OPTIONS[] = {
+    {"at", "MOMENT", "of an archive, as in 2026-03-02T14:02:00Z;\ndefault: the latest",
+     OPTION_TEXT},
     {"dry-run", NULL, "check everything, write nothing", OPTION_FLAG},
     {"partitions", "N", "partitions of new tables; default: as in the backup", OPTION_NUMBER},
     {"replication-factor", "N", "replicas of new tables; default: as in the backup", OPTION_NUMBER},
+    {"cluster", "ID", "if the archive has tables of several clusters", OPTION_TEXT},
+    OPTIONS_S3,
     {NULL, NULL, NULL, 0},
 };
 
@@ -414,7 +520,8 @@ const struct command RESTORE_COMMANDS[] = {
      "kvsctl restore /srv/backup/monday\n"
      "kvsctl restore /srv/backup/monday orders=orders-old\n"
      "kvsctl restore /srv/backup/monday orders=wider --partitions 64\n"
-     "kvsctl restore /srv/backup/monday --dry-run",
+     "kvsctl restore /srv/backup/monday --dry-run\n"
+     "kvsctl restore s3://backups/shop orders=before --at 2026-03-02T14:02:00Z",
      restore_run, 0, NULL},
     {.noun = NULL},
 };

@@ -46,6 +46,12 @@ struct kvs_slice decoded(struct kvs_arena *arena, struct kvs_slice base64);
 /* Moves the contents of a buffer into the arena, and frees the buffer. */
 struct kvs_slice buf_keep(struct kvs_arena *arena, struct kvs_buf *take_b);
 
+/* ---- times.c --------------------------------------------------------------------------------- */
+
+/* Reads a date such as 2026-12-17T10:33:20+01:00; without a zone, it is UTC. Returns milliseconds
+ * since 1970; 1 for earlier times; 0 if the text is not a date. */
+uint64_t time_parse(struct kvs_slice text, int *ret_has_zone);
+
 /* ---- lines.c --------------------------------------------------------------------------------- */
 
 #define TTL_OVER (UINT64_MAX - 1) /* ttl_ms of an item that has already expired */

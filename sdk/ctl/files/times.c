@@ -136,24 +136,30 @@ static int64_t take_zone(struct cursor *c)
     return minutes * 60000;
 }
 
-/* Returns milliseconds since 1970; 1 for earlier times; 0 if the text is not a time. */
-static uint64_t date_read(const struct reading *rd, const struct member *m, struct kvs_slice text)
+uint64_t time_parse(struct kvs_slice text, int *ret_has_zone)
 {
     struct cursor c = {text.ptr, text.ptr + text.len, 0};
     int64_t ms = take_day(&c) * 1000;
-    int has_zone;
 
     ms += skip(&c, "Tt ") ? take_clock(&c) : 0;
-    has_zone = c.at < c.end;
+    *ret_has_zone = c.at < c.end;
     ms -= take_zone(&c);
     if (c.is_wrong || c.at < c.end) {
         return 0;
     }
-    if (!has_zone) {
+    return ms <= 0 ? 1 : (uint64_t)ms;
+}
+
+static uint64_t date_read(const struct reading *rd, const struct member *m, struct kvs_slice text)
+{
+    int has_zone;
+    uint64_t ms = time_parse(text, &has_zone);
+
+    if (ms != 0 && !has_zone) {
         reading_warn(rd, "its '%s' has no time zone, and is read as UTC",
                      name_text(rd->arena, m->name));
     }
-    return ms <= 0 ? 1 : (uint64_t)ms;
+    return ms;
 }
 
 /* ---- deadlines ------------------------------------------------------------------------------- */

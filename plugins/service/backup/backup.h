@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Declarations shared by the files of service-backup; see README.md. */
+#ifndef SERVICE_BACKUP_H
+#define SERVICE_BACKUP_H
+
+#include <inttypes.h>
+#include <semaphore.h>
+#include <stdio.h>
+
+#include "archive/archive.h"
+#include "kvs/consensus.h"
+#include "kvs/service.h"
+
+#define HOME       0u         /* the loop on which the plugin runs */
+#define FILE_BYTES (8u << 20) /* a file is written when it has this much, before compression */
+#define CALL_MS    10000u
+
+struct backup_conf {
+    struct store_conf store;
+    struct kvs_str_list tables;
+    uint64_t every_ms, changes_every_ms, keep_ms, late_after_ms;
+};
+
+/* A backup in progress. */
+struct copy {
+    struct archive_backup name; /* begun_ms is 0 if there is none */
+    json_t *partitions;         /* for the manifest: those that are complete */
+    uint64_t piece;             /* number of the next file */
+    /* The partition being copied. */
+    char cursor[72]; /* of its next page; "": it has not begun */
+    uint64_t leader_epoch, offset, first_piece;
+};
+
+/* A table of the cluster that is archived. */
+struct table {
+    struct table *next;
+    struct series series;
+    /* In the map of this turn. */
+    json_t *definition;
+    size_t first_partition; /* index in its list of partitions */
+    uint32_t partition_count;
+    /* What the archive has; valid if is_loaded. */
+    uint32_t is_loaded;
+    uint64_t file_count;         /* the number of the next file of changes */
+    uint64_t until_ms, saved_ms; /* saved_ms: until_ms as the cluster's file has it */
+    json_t *stored_definition;
+    json_t *cursors;                      /* [partition_count] */
+    struct archive_backup oldest, newest; /* all zero without a backup */
+    /* Reading changes. */
+    uint32_t resume;    /* the partition to read first */
+    uint32_t is_behind; /* the last file was full, so the next one follows at once */
+    uint64_t safe_ms; /* the latest moment that can be restored, or when the table was first seen */
+    struct copy copy;
+    uint64_t copy_again_ns; /* after a failure, the backup pauses until then */
+    uint64_t read_ms[];     /* [partition_count]; all changes before this time were read */
+};
+
+enum job { JOB_CHANGES, JOB_COPY, JOB_PRUNE, JOB_COUNT };
+
+/* The result of the last turn. */
+struct outcome {
+    uint64_t safe_ms;    /* the minimum of all tables */
+    uint64_t overdue_ms; /* when the first table will have missed a whole backup */
+    uint64_t failures;   /* in that turn */
+    char *tables;        /* for the report, as JSON from malloc; or NULL */
+    struct kvs_error error;
+};
+
+/* A call that the queue makes through the loop. */
+struct ask {
+    struct kvs_task task;
+    struct kvs_call call;
+    sem_t answered;
+    int rc;
+    uint32_t is_open; /* used on the loop: the call can be canceled */
+    struct kvs_buf reply;
+    char next[72]; /* the header KVS-Next, or "" */
+};
+
+struct archiver {
+    const struct kvs_host *host;
+    const struct backup_conf *conf;
+    const struct kvs_consensus_ops *consensus; /* NULL unless this is a metadata server */
+    void *consensus_self;
+    struct kvs_queue *queue;
+    volatile int stop; /* atomic; set on the loop */
+    struct ask ask;
+
+    /* Used on the loop. */
+    struct kvs_timer *ticker, *pause;
+    struct kvs_work work;
+    struct kvs_call map_call, report_call;
+    struct kvs_call_arg map_arg;
+    char map_tag[24];
+    struct kvs_buf report;
+    struct outcome shown;
+    uint32_t is_active, is_in_turn, is_fetching, is_reporting, is_late;
+    struct kvs_metric_ref *age, *late, *failures;
+    void (*drained)(void *arg);
+    void *drained_arg;
+
+    /* Used on the queue during a turn, and on the loop between turns. */
+    struct kvs_buf map_text; /* empty if `map` is current */
+    json_t *map;
+    json_t *silent; /* names of the servers that did not respond in this turn */
+    struct store *store;
+    struct table *tables;
+    json_t *series;   /* the names of all series, if they were listed in this turn */
+    json_t *progress; /* `series` of the cluster's file */
+    uint32_t has_progress_changed;
+    struct kvs_buf changes, items; /* of the files being filled */
+    json_t *to_prune;              /* names of series, or NULL */
+    uint32_t has_pruned;
+    uint64_t changes_due_ns, prune_due_ns, next_turn_ns;
+    struct kvs_error errors[JOB_COUNT]; /* of the last attempt */
+    uint64_t logged_ns[JOB_COUNT];
+    struct outcome outcome;
+};
+
+extern const struct kvs_mem_tag backup_memory;
+
+static inline int is_stopped(const struct archiver *a)
+{
+    return __atomic_load_n(&a->stop, __ATOMIC_RELAXED);
+}
+
+static inline uint64_t ns_after(const struct archiver *a, uint64_t ms)
+{
+    return kvs_mono_ns(a->host) + ms * UINT64_C(1000000);
+}
+
+static inline int is_restorable(const struct table *t)
+{
+    return t->oldest.finished_ms != 0 && t->oldest.finished_ms <= t->until_ms;
+}
+
+static inline int no_memory(struct kvs_error *err)
+{
+    return kvs_err(err, KVS_ENOMEM, "out of memory");
+}
+
+/* ---- schedule.c: on the loop ----------------------------------------------------------------- */
+
+void schedule_start(void *archiver);
+/* Ends the turn, then calls a->drained if it is set. */
+void schedule_stop(void *archiver);
+
+/* ---- ask.c ----------------------------------------------------------------------------------- */
+
+/* Calls a method for a partition on its leader, with the table and these arguments, which end with
+ * a zero row. The response is in a->ask. Returns 0, KVS_ECONFLICT if the cursor in `args` is no
+ * longer valid, or KVS_EPEER for any other failure of the cluster. */
+int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, const char *method,
+               const struct kvs_call_arg *args, struct kvs_error *err) KVS_MUST_CHECK;
+void ask_cancel(struct archiver *a); /* on the loop */
+
+/* ---- on the queue ---------------------------------------------------------------------------- */
+
+/* turn.c. Sets a->outcome and a->next_turn_ns. */
+void turn_run(struct archiver *a);
+/* Drops all that is known about the archive. Also called between turns. */
+void turn_forget(struct archiver *a);
+
+/* changes.c. Writes at most one file with the new changes of a table. */
+int changes_collect(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
+/* Sets the oldest and the newest backup of a table from a list of series_backups. */
+void table_set_backups(struct table *t, const json_t *backups);
+
+/* copy.c. Returns the table whose backup should continue or begin now, or NULL. */
+struct table *copy_choose(const struct archiver *a);
+/* Copies one page, or completes the backup. */
+int copy_step(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
+void copy_clear(struct copy *c);
+
+/* prune.c. Begins to clean up, or continues until the deadline. It is complete when a->to_prune is
+ * NULL again. */
+int prune_step(struct archiver *a, uint64_t deadline_ns, struct kvs_error *err) KVS_MUST_CHECK;
+
+#endif

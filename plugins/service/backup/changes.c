@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Appends the changes of a table to its series.
+ *
+ * Each partition is read by itself, and from its leader. Only then does a page that is not full
+ * prove that there are no more changes: a follower may be behind, and a page of several partitions
+ * may end early for one of them. Pages are stored as they arrive, without being parsed. */
+#include "backup.h"
+
+#define PAGE_BYTES      1048576u
+#define PAGE_BYTES_TEXT "1048576"
+
+static const char EMPTY[] = "{\"changes\":[]";
+
+/* ---- where the series ends ------------------------------------------------------------------- */
+
+void table_set_backups(struct table *t, const json_t *backups)
+{
+    t->oldest = series_backup_at(backups, 0);
+    t->newest = series_backup_at(backups, json_array_size(backups) - 1);
+}
+
+/* Takes the state of the table from the head of its last file; NULL: the series is empty. */
+static int continue_from(struct table *t, const json_t *head, struct kvs_error *err)
+{
+    json_decref(t->cursors);
+    json_decref(t->stored_definition);
+    t->stored_definition = json_incref(json_object_get(head, "table"));
+    t->cursors = json_array();
+    for (uint32_t i = 0; i < t->partition_count; i++) {
+        json_t *cursor = json_array_get(json_object_get(head, "cursors"), i);
+
+        if (json_array_append_new(t->cursors,
+                                  head == NULL ? json_string("now") : json_incref(cursor)) != 0) {
+            return no_memory(err);
+        }
+        t->read_ms[i] = t->until_ms;
+    }
+    t->is_loaded = 1;
+    return 0;
+}
+
+/* Leaves a series that cannot be continued. The next one may exist already, from another server. */
+static void begin_series(const struct archiver *a, struct table *t, const char *why)
+{
+    KVS_LOG(a->host, KVS_LOG_WARN, "archive_gap",
+            "table=%s reason='%s' effect='a new backup is taken; the moments until it is "
+            "complete cannot be restored'",
+            t->series.table, why);
+    t->series.number++;
+    t->is_loaded = 0;
+    t->is_behind = 1;
+    t->until_ms = t->saved_ms = 0;
+    table_set_backups(t, NULL);
+    copy_clear(&t->copy);
+}
+
+/* Finds the latest series of the table. */
+static int find_series(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    int rc =
+        a->series != NULL ? 0 : store_list(a->store, ARCHIVE_TABLES, "", SIZE_MAX, &a->series, err);
+    struct series s;
+    json_t *name;
+    size_t i;
+
+    json_array_foreach(a->series, i, name)
+    {
+        if (series_parse(json_string_value(name), &s) && s.table_id == t->series.table_id &&
+            strcmp(s.cluster, t->series.cluster) == 0 && strcmp(s.table, t->series.table) == 0 &&
+            s.number > t->series.number) {
+            t->series = s;
+            t->until_ms = t->saved_ms = 0;
+            copy_clear(&t->copy);
+        }
+    }
+    return rc;
+}
+
+/* Returns KVS_ECONFLICT if the series cannot be continued. */
+static int load(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE], name[ARCHIVE_SERIES_SIZE];
+    json_t *backups = NULL, *head = NULL;
+    const json_t *progress;
+    int rc = find_series(a, t, err);
+
+    rc = rc != 0 ? rc : series_backups(a->store, &t->series, &backups, err);
+    rc = rc != 0 ? rc : series_end(a->store, &t->series, backups, &t->file_count, err);
+    if (rc != 0) {
+        json_decref(backups);
+        return rc;
+    }
+    progress = json_object_get(a->progress, series_name(&t->series, name));
+    if (archive_number(progress, "next") >= t->file_count) {
+        t->file_count = archive_number(progress, "next");
+        t->until_ms = archive_number(progress, "until");
+    }
+    if (t->file_count > 0) {
+        rc = archive_get(a->store, series_changes(&t->series, t->file_count - 1, path), &head, NULL,
+                         err);
+        rc = rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? KVS_ECONFLICT : rc;
+    }
+    if (rc == 0) {
+        uint64_t until_ms = archive_number(head, "until");
+
+        t->until_ms = until_ms > t->until_ms ? until_ms : t->until_ms;
+        table_set_backups(t, backups);
+        rc = continue_from(t, head, err);
+    }
+    json_decref(head);
+    json_decref(backups);
+    return rc;
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+/* The cursor at the end of a page: ..,"next":"CURSOR"}\n. Returns NULL if there is none. */
+static json_t *cursor_of(struct kvs_slice page)
+{
+    static const char BEFORE[] = ",\"next\":\"", AFTER[] = "\"}\n";
+    size_t end = page.len - strlen(AFTER), begin = end;
+
+    if (page.len < sizeof EMPTY || memcmp(page.ptr + end, AFTER, strlen(AFTER)) != 0) {
+        return NULL;
+    }
+    while (begin > strlen(BEFORE) && page.ptr[begin - 1] != '"') {
+        begin--;
+    }
+    return memcmp(page.ptr + begin - strlen(BEFORE), BEFORE, strlen(BEFORE)) == 0
+               ? json_stringn(page.ptr + begin, end - begin)
+               : NULL;
+}
+
+/* Adds pages of a partition to a->changes, until there are no more or the file is full. */
+static int read_partition(struct archiver *a, struct table *t, uint32_t partition, int *has_moved,
+                          struct kvs_error *err)
+{
+    char number[12];
+
+    (void)snprintf(number, sizeof number, "%" PRIu32, partition);
+    while (a->changes.len < FILE_BYTES) {
+        json_t *after = json_array_get(t->cursors, partition), *next;
+        const struct kvs_call_arg args[] = {{"partitions", kvs_slice_str(number)},
+                                            {"after", kvs_slice_str(json_string_value(after))},
+                                            {"max_bytes", kvs_slice_str(PAGE_BYTES_TEXT)},
+                                            {NULL, {NULL, 0}}};
+        uint64_t asked_ms = kvs_now_ms(a->host);
+        int rc = ask_leader(a, t, partition, "items.changes", args, err);
+        struct kvs_slice page = kvs_buf_slice(&a->ask.reply);
+
+        next = rc != 0 ? NULL : cursor_of(page);
+        if (next == NULL) {
+            return rc != 0 ? rc : kvs_err(err, KVS_EPEER, "a page of changes has no cursor");
+        }
+        if (memcmp(page.ptr, EMPTY, strlen(EMPTY)) != 0) {
+            kvs_buf_append(&a->changes, page.ptr, page.len);
+        }
+        *has_moved |= !json_equal(after, next);
+        if (json_array_set_new(t->cursors, partition, next) != 0 || a->changes.failed) {
+            return no_memory(err);
+        }
+        if (page.len < PAGE_BYTES) {
+            t->read_ms[partition] = asked_ms;
+            break;
+        }
+    }
+    return 0;
+}
+
+/* Reads all partitions that can be read. Returns KVS_EPEER if some could not. */
+static int read_table(struct archiver *a, struct table *t, int *has_moved, struct kvs_error *err)
+{
+    int result = 0;
+
+    for (uint32_t n = 0; n < t->partition_count && !t->is_behind && !is_stopped(a); n++) {
+        int rc = read_partition(a, t, t->resume, has_moved, err);
+
+        if (rc != 0 && rc != KVS_EPEER) {
+            return rc;
+        }
+        result = rc != 0 ? rc : result;
+        t->resume = (t->resume + 1) % t->partition_count;
+        t->is_behind = a->changes.len >= FILE_BYTES;
+    }
+    return result;
+}
+
+/* ---- writing --------------------------------------------------------------------------------- */
+
+static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+    int rc = archive_put(a->store, series_changes(&t->series, t->file_count, path),
+                         json_pack("{s:I, s:O, s:O}", "until", (json_int_t)until_ms, "table",
+                                   t->definition, "cursors", t->cursors),
+                         kvs_buf_slice(&a->changes), STORE_CREATE, err);
+
+    if (rc == 0) {
+        t->file_count++;
+        json_decref(t->stored_definition);
+        t->stored_definition = json_incref(t->definition);
+    }
+    return rc;
+}
+
+static void note_progress(struct archiver *a, struct table *t, uint64_t until_ms)
+{
+    char name[ARCHIVE_SERIES_SIZE];
+
+    t->until_ms = until_ms;
+    (void)json_object_set_new(
+        a->progress, series_name(&t->series, name),
+        json_pack("{s:I, s:I}", "next", (json_int_t)t->file_count, "until", (json_int_t)until_ms));
+    a->has_progress_changed = 1;
+}
+
+static int collect(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    int has_moved = 0, rc = 0, unread = read_table(a, t, &has_moved, err);
+    uint64_t until_ms = UINT64_MAX;
+
+    if (unread != 0 && unread != KVS_EPEER) {
+        return unread;
+    }
+    for (uint32_t i = 0; i < t->partition_count; i++) {
+        until_ms = t->read_ms[i] < until_ms ? t->read_ms[i] : until_ms;
+    }
+    if (t->file_count == 0 && (unread != 0 || is_stopped(a))) {
+        t->is_loaded = 0; /* the first file needs a cursor for every partition */
+        return unread;
+    }
+    if (has_moved || !json_equal(t->definition, t->stored_definition)) {
+        rc = write_file(a, t, until_ms, err);
+    }
+    if (rc == 0) {
+        note_progress(a, t, until_ms);
+    }
+    return rc != 0 ? rc : unread;
+}
+
+int changes_collect(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    int rc = t->is_loaded ? 0 : load(a, t, err);
+
+    t->is_behind = 0;
+    kvs_buf_clear(&a->changes);
+    rc = rc != 0 ? rc : collect(a, t, err);
+    if (rc == KVS_ECONFLICT && t->file_count > 0) {
+        begin_series(a, t, err->msg);
+        return 0;
+    }
+    if (rc != 0 && rc != KVS_EPEER) {
+        t->is_loaded = t->is_behind = 0; /* the cursors may be ahead of the archive */
+    }
+    return rc == KVS_EEXIST ? 0 : rc; /* another server has stored these changes */
+}

@@ -1,0 +1,195 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Takes the backup of a table, one page at a time, so that changes can be archived in between.
+ * Only one partition of one table is copied at a time. */
+#include "backup.h"
+
+#define AGAIN_MS 2000u /* longest pause after a failure */
+
+void copy_clear(struct copy *c)
+{
+    json_decref(c->partitions);
+    *c = (struct copy){0};
+}
+
+struct table *copy_choose(const struct archiver *a)
+{
+    uint64_t now_ms = kvs_now_ms(a->host), now_ns = kvs_mono_ns(a->host);
+    struct table *chosen = NULL;
+
+    for (struct table *t = a->tables; t != NULL; t = t->next) {
+        int is_due = t->copy.name.begun_ms != 0 || t->newest.begun_ms == 0 ||
+                     now_ms >= t->newest.begun_ms + a->conf->every_ms;
+
+        if (t->copy.cursor[0] != '\0') {
+            return t; /* a->items has its lines */
+        }
+        if (is_due && t->is_loaded && t->file_count > 0 && now_ns >= t->copy_again_ns &&
+            (chosen == NULL || t->newest.begun_ms < chosen->newest.begun_ms)) {
+            chosen = t;
+        }
+    }
+    return chosen;
+}
+
+/* ---- one partition --------------------------------------------------------------------------- */
+
+static int ask_partition(struct archiver *a, const struct table *t, const char *method,
+                         struct kvs_error *err)
+{
+    uint32_t partition = (uint32_t)json_array_size(t->copy.partitions);
+    char number[12];
+    int len = snprintf(number, sizeof number, "%" PRIu32, partition);
+    const struct kvs_call_arg args[] = {
+        {"partition", kvs_slice(number, (size_t)len)},
+        {t->copy.cursor[0] == '\0' ? NULL : "cursor", kvs_slice_str(t->copy.cursor)},
+        {NULL, {NULL, 0}}};
+
+    return ask_leader(a, t, partition, method, args, err);
+}
+
+static int begin_partition(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    struct copy *c = &t->copy;
+    int rc = ask_partition(a, t, "backup.begin", err);
+    json_t *begun = rc != 0 ? NULL : json_loadb(a->ask.reply.ptr, a->ask.reply.len, 0, NULL);
+
+    (void)snprintf(c->cursor, sizeof c->cursor, "%s", archive_text(begun, "cursor"));
+    c->leader_epoch = archive_number(begun, "leader_epoch");
+    c->offset = archive_number(begun, "offset");
+    c->first_piece = c->piece;
+    json_decref(begun);
+    kvs_buf_clear(&a->items);
+    return rc != 0 || c->cursor[0] != '\0' ? rc : no_memory(err);
+}
+
+static int write_piece(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+    /* The number is used up even if the write fails, because the file may exist then. */
+    int rc = archive_put(
+        a->store, series_items(&t->series, t->copy.name.begun_ms, t->copy.piece++, path),
+        json_pack("{s:O}", "table", t->definition), kvs_buf_slice(&a->items), STORE_CREATE, err);
+
+    kvs_buf_clear(&a->items);
+    return rc;
+}
+
+static int copy_page(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    struct copy *c = &t->copy;
+    int rc = ask_partition(a, t, "backup.page", err), is_last;
+
+    if (rc != 0) {
+        return rc;
+    }
+    kvs_buf_append(&a->items, a->ask.reply.ptr, a->ask.reply.len);
+    if (a->items.failed) {
+        return no_memory(err);
+    }
+    is_last = a->ask.next[0] == '\0';
+    if (a->items.len >= FILE_BYTES || (is_last && a->items.len > 0)) {
+        rc = write_piece(a, t, err);
+    }
+    if (rc == 0 && is_last &&
+        json_array_append_new(
+            c->partitions,
+            json_pack("{s:I, s:I, s:I, s:I}", "leader_epoch", (json_int_t)c->leader_epoch, "offset",
+                      (json_int_t)c->offset, "first_piece", (json_int_t)c->first_piece,
+                      "piece_count", (json_int_t)(c->piece - c->first_piece))) != 0) {
+        rc = no_memory(err);
+    }
+    if (rc == 0) {
+        memcpy(c->cursor, a->ask.next, sizeof c->cursor);
+    }
+    return rc;
+}
+
+/* Ends the copy of a partition after a failure. Whatever cannot be undone here does no harm: the
+ * server ends an unused copy, and files without a manifest are pruned. */
+static void abandon_partition(struct archiver *a, struct table *t)
+{
+    struct copy *c = &t->copy;
+    char path[STORE_NAME_SIZE];
+    struct kvs_error ignored;
+    int rc = ask_partition(a, t, "backup.stop", &ignored);
+
+    (void)rc;
+    c->cursor[0] = '\0';
+    for (uint64_t i = c->first_piece; i < c->piece; i++) {
+        if (store_remove(a->store, series_items(&t->series, c->name.begun_ms, i, path), &ignored) !=
+            0) {
+            break;
+        }
+    }
+}
+
+/* ---- the table ------------------------------------------------------------------------------- */
+
+/* Writes the manifest, unless another server has completed a backup meanwhile: its cleanup may then
+ * have deleted files that this one needs. */
+static int finish(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    struct copy *c = &t->copy;
+    char path[STORE_NAME_SIZE];
+    json_t *backups;
+    int rc = series_backups(a->store, &t->series, &backups, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    table_set_backups(t, backups);
+    json_decref(backups);
+    if (t->newest.finished_ms <= c->name.begun_ms) {
+        c->name.finished_ms = kvs_now_ms(a->host);
+        rc = archive_put(
+            a->store, series_manifest(&t->series, &c->name, path),
+            json_pack("{s:O, s:O}", "table", t->definition, "partitions", c->partitions),
+            kvs_slice(NULL, 0), STORE_CREATE, err);
+        if (rc != 0) {
+            return rc;
+        }
+        KVS_LOG(a->host, KVS_LOG_INFO, "backup_complete", "table=%s files=%" PRIu64 " ms=%" PRIu64,
+                t->series.table, c->piece, c->name.finished_ms - c->name.begun_ms);
+        t->newest = c->name;
+        t->oldest = t->oldest.finished_ms == 0 ? c->name : t->oldest;
+    }
+    t->is_behind = 1; /* the backup can be restored once the changes have reached its end */
+    copy_clear(c);
+    return 0;
+}
+
+int copy_step(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    struct copy *c = &t->copy;
+    uint64_t every_ms = a->conf->changes_every_ms;
+    int rc;
+
+    if (c->name.begun_ms == 0) {
+        c->partitions = json_array();
+        if (c->partitions == NULL) {
+            return no_memory(err);
+        }
+        c->name = (struct archive_backup){.begun_ms = kvs_now_ms(a->host), .first = t->file_count};
+    }
+    if (c->cursor[0] != '\0') {
+        rc = copy_page(a, t, err);
+    } else if (json_array_size(c->partitions) < t->partition_count) {
+        rc = begin_partition(a, t, err);
+    } else {
+        rc = finish(a, t, err);
+    }
+    if (rc == KVS_EEXIST) { /* another server has begun a backup in the same millisecond */
+        c->first_piece = c->piece;
+    }
+    if (rc != 0 && c->cursor[0] != '\0') {
+        abandon_partition(a, t);
+    }
+    if (rc == KVS_EEXIST) {
+        copy_clear(c);
+    }
+    if (rc != 0) {
+        t->copy_again_ns = ns_after(a, every_ms < AGAIN_MS ? every_ms : AGAIN_MS);
+    }
+    return rc;
+}

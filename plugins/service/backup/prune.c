@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Deletes what is no longer needed to restore the moments within `keep`.
+ *
+ *   a series that continues  keeps the newest backup that is older than `keep`, and all after it
+ *   a series that has ended  is deleted `keep` after its table was deleted, or after a later series
+ *                            of the table could be restored
+ *
+ * Manifests go first, so a backup that has one is complete, wherever this is interrupted. */
+#include "backup.h"
+
+#define NAMES_MAX 1000u /* listed at a time */
+
+/* Removes the files of a folder that come before the path `limit`; NULL: all. Returns KVS_EBUSY if
+ * some are left at the deadline. */
+static int remove_before(struct archiver *a, const char *folder, const char *limit,
+                         uint64_t deadline_ns, struct kvs_error *err)
+{
+    char path[2 * STORE_NAME_SIZE];
+    json_t *names = NULL;
+    int rc = store_list(a->store, folder, "", NAMES_MAX, &names, err);
+
+    for (size_t i = 0; rc == 0 && i < json_array_size(names); i++) {
+        (void)snprintf(path, sizeof path, "%s/%s", folder,
+                       json_string_value(json_array_get(names, i)));
+        if (limit != NULL && strcmp(path, limit) >= 0) {
+            break;
+        }
+        rc = store_remove(a->store, path, err);
+        if (rc == 0 && (i + 1 == NAMES_MAX || kvs_mono_ns(a->host) > deadline_ns)) {
+            rc = KVS_EBUSY;
+        }
+    }
+    json_decref(names);
+    return rc;
+}
+
+/* Removes the files of a series that are older than a backup; NULL: all. */
+static int remove_older(struct archiver *a, const struct series *s,
+                        const struct archive_backup *kept, uint64_t deadline_ns,
+                        struct kvs_error *err)
+{
+    const struct archive_backup b = kept != NULL ? *kept : (struct archive_backup){.first = 1};
+    char folder[STORE_NAME_SIZE], limits[SERIES_FOLDER_COUNT][STORE_NAME_SIZE];
+    int rc = 0;
+
+    (void)series_manifest(s, &(struct archive_backup){.finished_ms = b.finished_ms},
+                          limits[SERIES_BACKUPS]);
+    (void)series_items(s, b.begun_ms, 0, limits[SERIES_ITEMS]);
+    /* The file before the first one may be the last of all, which has the cursors. */
+    (void)series_changes(s, b.first - 1, limits[SERIES_CHANGES]);
+    for (enum series_folder i = 0; i < SERIES_FOLDER_COUNT && rc == 0; i++) {
+        rc = remove_before(a, series_folder(s, i, folder), kept == NULL ? NULL : limits[i],
+                           deadline_ns, err);
+        if (rc == 0 && kept == NULL) { /* removes the folder if it was left empty */
+            rc = store_remove(a->store, limits[i], err);
+        }
+    }
+    return rc;
+}
+
+static int prune_current(struct archiver *a, struct table *t, uint64_t deadline_ns,
+                         struct kvs_error *err)
+{
+    uint64_t now_ms = kvs_now_ms(a->host);
+    struct archive_backup kept = {.begun_ms = UINT64_MAX, .first = UINT64_MAX};
+    json_t *backups;
+    int rc = series_backups(a->store, &t->series, &backups, err), is_old = 0;
+
+    if (rc != 0) {
+        return rc;
+    }
+    table_set_backups(t, backups);
+    /* The backups of two servers may overlap, so the oldest files may belong to any of them. */
+    for (size_t i = json_array_size(backups); i > 0 && !is_old; i--) {
+        t->oldest = series_backup_at(backups, i - 1);
+        kept.finished_ms = t->oldest.finished_ms;
+        kept.begun_ms = t->oldest.begun_ms < kept.begun_ms ? t->oldest.begun_ms : kept.begun_ms;
+        kept.first = t->oldest.first < kept.first ? t->oldest.first : kept.first;
+        is_old = kept.finished_ms + a->conf->keep_ms <= now_ms && kept.finished_ms <= t->until_ms;
+    }
+    json_decref(backups);
+    return is_old ? remove_older(a, &t->series, &kept, deadline_ns, err) : 0;
+}
+
+static int prune_ended(struct archiver *a, const struct series *s, uint64_t deadline_ns,
+                       struct kvs_error *err)
+{
+    char name[ARCHIVE_SERIES_SIZE];
+    json_t *progress = json_object_get(a->progress, series_name(s, name));
+    uint64_t now_ms = kvs_now_ms(a->host), ended_ms = archive_number(progress, "ended");
+    int rc;
+
+    if (ended_ms == 0) {
+        if (progress == NULL && json_object_set_new(a->progress, name, json_object()) != 0) {
+            return no_memory(err);
+        }
+        (void)json_object_set_new(json_object_get(a->progress, name), "ended",
+                                  json_integer((json_int_t)now_ms));
+        a->has_progress_changed = 1;
+        return 0;
+    }
+    if (ended_ms + a->conf->keep_ms > now_ms) {
+        return 0;
+    }
+    rc = remove_older(a, s, NULL, deadline_ns, err);
+    if (rc == 0) {
+        (void)json_object_del(a->progress, name);
+        a->has_progress_changed = 1;
+    }
+    return rc;
+}
+
+static int prune_series(struct archiver *a, const char *name, uint64_t deadline_ns,
+                        struct kvs_error *err)
+{
+    struct table *t = a->tables;
+    struct series s;
+
+    /* A table that is newer than the map has not been deleted: another server has seen it first. */
+    if (!series_parse(name, &s) || strcmp(s.cluster, archive_text(a->map, "cluster_id")) != 0 ||
+        s.table_id >= archive_number(a->map, "next_table_id")) {
+        return 0;
+    }
+    while (t != NULL &&
+           (t->series.table_id != s.table_id || strcmp(t->series.table, s.table) != 0)) {
+        t = t->next;
+    }
+    if (t == NULL || (s.number < t->series.number && is_restorable(t))) {
+        return prune_ended(a, &s, deadline_ns, err);
+    }
+    return s.number == t->series.number ? prune_current(a, t, deadline_ns, err) : 0;
+}
+
+/* Lists the series: those in the archive, and those that only the cluster's file still names. */
+static int begin(struct archiver *a, uint64_t deadline_ns, struct kvs_error *err)
+{
+    int rc = archive_claim(a->store, err); /* in case the archive was emptied */
+    const char *name;
+    json_t *progress;
+
+    if (rc == 0 && !a->has_pruned) {
+        rc = remove_before(a, STORE_INCOMING, NULL, deadline_ns, err);
+    }
+    rc = rc != 0 ? rc : store_list(a->store, ARCHIVE_TABLES, "", SIZE_MAX, &a->to_prune, err);
+    if (rc != 0) {
+        return rc;
+    }
+    a->has_pruned = 1;
+    json_object_foreach(a->progress, name, progress)
+    {
+        if (archive_number(progress, "ended") != 0) {
+            (void)json_array_append_new(a->to_prune, json_string(name));
+        }
+    }
+    return 0;
+}
+
+int prune_step(struct archiver *a, uint64_t deadline_ns, struct kvs_error *err)
+{
+    size_t count = json_array_size(a->to_prune);
+    int rc;
+
+    if (a->to_prune == NULL) {
+        rc = begin(a, deadline_ns, err);
+        return rc == KVS_EBUSY ? 0 : rc;
+    }
+    if (count == 0) {
+        json_decref(a->to_prune);
+        a->to_prune = NULL;
+        return 0;
+    }
+    rc = prune_series(a, json_string_value(json_array_get(a->to_prune, count - 1)), deadline_ns,
+                      err);
+    if (rc == KVS_EBUSY) {
+        return 0;
+    }
+    (void)json_array_remove(a->to_prune, count - 1); /* after a failure, the next cleanup retries */
+    return rc;
+}

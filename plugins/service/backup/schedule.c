@@ -1,0 +1,234 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Starts the turns of the archiver, and tells how it is doing. All of this runs on the loop, so an
+ * archive becomes late even if the queue hangs in a write.
+ *
+ *   pause -> fetch the map -> the turn, on the queue -> report -> pause */
+#include <stdlib.h>
+
+#include "backup.h"
+
+#define TICK_MS 1000u
+
+static const struct kvs_metric AGE = KVS_METRIC(
+    "kvs_backup_age_seconds", GAUGE, "",
+    "Age of the latest moment to which all tables can be restored; 0 if another server archives.",
+    "Changes of this time would be lost with the cluster. See `kvsctl archive status`.");
+static const struct kvs_metric LATE = KVS_METRIC(
+    "kvs_backup_late", GAUGE, "",
+    "1 if the archive is more than late_after behind, or a table has missed a whole backup.",
+    "`kvsctl archive status` and the log of this server name the cause.");
+static const struct kvs_metric FAILURES =
+    KVS_METRIC("kvs_backup_failures_total", COUNTER, "", "Steps of the archiver that failed.",
+               "They are retried. If this keeps growing, see `kvsctl archive status`.");
+
+/* ---- reports --------------------------------------------------------------------------------- */
+
+static void measure(struct archiver *a)
+{
+    const struct kvs_host *host = a->host;
+    uint64_t now = kvs_now_ms(host);
+    uint64_t age = a->is_active && now > a->shown.safe_ms ? now - a->shown.safe_ms : 0;
+    uint64_t overdue = a->is_active && now > a->shown.overdue_ms ? now - a->shown.overdue_ms : 0;
+
+    a->is_late = age > a->conf->late_after_ms || overdue > a->conf->late_after_ms;
+    if (a->age != NULL && a->late != NULL) {
+        host->metric_set(host->ctx, a->age, (int64_t)(age / 1000));
+        host->metric_set(host->ctx, a->late, a->is_late);
+    }
+}
+
+static void on_reported(struct kvs_call *call, int rc)
+{
+    (void)rc; /* the next report replaces this one */
+    KVS_CONTAINER_OF(call, struct archiver, report_call)->is_reporting = 0;
+}
+
+/* A message may have been cut in the middle of a character. */
+static void put_error(struct kvs_buf *b, const char *message)
+{
+    struct kvs_slice text = kvs_slice_str(message);
+
+    while (!kvs_utf8_valid(text)) {
+        text.len--;
+    }
+    kvs_buf_append_str(b, ",\"error\":");
+    kvs_json_str(b, text);
+}
+
+static void report(struct archiver *a)
+{
+    struct kvs_buf *b = &a->report;
+
+    measure(a);
+    if (!a->is_active || a->is_reporting) {
+        return;
+    }
+    kvs_buf_clear(b);
+    kvs_buf_append_str(b, "{");
+    kvs_json_text(b, "server", a->host->node_id);
+    kvs_json_text(b, "to", a->conf->store.where);
+    kvs_buf_printf(b, ",\"late\":%s,\"tables\":", a->is_late ? "true" : "false");
+    kvs_buf_append_str(b, a->shown.tables == NULL ? "[]" : a->shown.tables);
+    if (a->shown.error.code != 0) {
+        put_error(b, a->shown.error.msg);
+    }
+    kvs_buf_append_str(b, "}");
+    a->report_call = (struct kvs_call){.method = "archive.report",
+                                       .body = kvs_buf_slice(b),
+                                       .content_type = "application/json",
+                                       .timeout_ms = CALL_MS,
+                                       .cb = on_reported};
+    a->is_reporting = !b->failed && a->host->call(a->host->ctx, &a->report_call, NULL) == 0;
+}
+
+/* ---- turns ----------------------------------------------------------------------------------- */
+
+static void begin_turn(void *arg);
+
+static void end_drain(struct archiver *a)
+{
+    void (*drained)(void *arg) = a->drained;
+
+    if (drained != NULL && !a->is_in_turn) {
+        a->drained = NULL;
+        drained(a->drained_arg);
+    }
+}
+
+/* If the timer cannot be started, the next tick begins the turn. */
+static void end_turn(struct archiver *a, uint64_t pause_ms)
+{
+    a->is_in_turn = 0;
+    if (is_stopped(a)) {
+        end_drain(a);
+        return;
+    }
+    report(a);
+    a->pause = a->host->timer_start(a->host->ctx, pause_ms, 0, begin_turn, a);
+}
+
+static uint64_t retry_ms(const struct archiver *a)
+{
+    return a->conf->changes_every_ms < TICK_MS ? a->conf->changes_every_ms : TICK_MS;
+}
+
+static void work_run(struct kvs_work *work)
+{
+    turn_run(KVS_CONTAINER_OF(work, struct archiver, work));
+}
+
+static void work_done(struct kvs_work *work)
+{
+    struct archiver *a = KVS_CONTAINER_OF(work, struct archiver, work);
+    uint64_t now = kvs_mono_ns(a->host);
+
+    free(a->shown.tables);
+    a->shown = a->outcome;
+    a->outcome.tables = NULL;
+    if (a->failures != NULL) {
+        a->host->metric_add(a->host->ctx, a->failures, (int64_t)a->shown.failures);
+    }
+    end_turn(a, a->next_turn_ns > now ? (a->next_turn_ns - now + 999999) / 1000000 : 0);
+}
+
+static void on_map(struct kvs_call *call, int rc)
+{
+    struct archiver *a = KVS_CONTAINER_OF(call, struct archiver, map_call);
+
+    a->is_fetching = 0;
+    kvs_buf_clear(&a->map_text);
+    if (rc == 0 && call->status == 200) {
+        kvs_buf_append(&a->map_text, call->reply.ptr, call->reply.len);
+    }
+    if (is_stopped(a) || rc != 0 || a->map_text.failed ||
+        (call->status != 200 && call->status != 304)) {
+        end_turn(a, retry_ms(a));
+        return;
+    }
+    a->work = (struct kvs_work){.reply_loop = HOME, .run = work_run, .done = work_done};
+    a->host->queue_submit(a->host->ctx, a->queue, &a->work);
+}
+
+/* Starts or stops archiving on this server, when it gains or loses the lead. */
+static void choose_role(struct archiver *a)
+{
+    struct kvs_consensus_status quorum;
+    uint32_t is_active = 0;
+
+    if (a->consensus != NULL) {
+        a->consensus->status(a->consensus_self, &quorum);
+        is_active = !store_is_s3(a->conf->store.where) || quorum.state == KVS_CONSENSUS_LEADER;
+    }
+    if (is_active != a->is_active) {
+        KVS_LOG(a->host, KVS_LOG_INFO, is_active ? "archiving" : "standing_by", "to='%s'",
+                a->conf->store.where);
+        turn_forget(a);
+        free(a->shown.tables);
+        a->outcome = (struct outcome){.safe_ms = kvs_now_ms(a->host), .overdue_ms = UINT64_MAX};
+        a->shown = a->outcome;
+        a->is_active = is_active;
+    }
+}
+
+static void begin_turn(void *arg)
+{
+    struct archiver *a = arg;
+
+    a->pause = NULL; /* a timer that has fired is freed by the host */
+    choose_role(a);
+    (void)snprintf(a->map_tag, sizeof a->map_tag, "\"%" PRIu64 "\"",
+                   archive_number(a->map, "version"));
+    a->map_arg = (struct kvs_call_arg){"If-None-Match", kvs_slice_str(a->map_tag)};
+    a->map_call = (struct kvs_call){.method = "metadata.get",
+                                    .args = &a->map_arg,
+                                    .arg_count = a->map != NULL,
+                                    .timeout_ms = CALL_MS,
+                                    .cb = on_map};
+    a->is_fetching = a->is_active && a->host->call(a->host->ctx, &a->map_call, NULL) == 0;
+    a->is_in_turn = a->is_fetching;
+    if (!a->is_in_turn) {
+        end_turn(a, retry_ms(a));
+    }
+}
+
+static void on_tick(void *arg)
+{
+    struct archiver *a = arg;
+
+    if (!a->is_in_turn && a->pause == NULL) {
+        begin_turn(a);
+    } else {
+        report(a);
+    }
+}
+
+void schedule_start(void *archiver)
+{
+    struct archiver *a = archiver;
+    const struct kvs_host *host = a->host;
+
+    a->age = host->metric(host->ctx, &AGE, "");
+    a->late = host->metric(host->ctx, &LATE, "");
+    a->failures = host->metric(host->ctx, &FAILURES, "");
+    a->ticker = host->timer_start(host->ctx, retry_ms(a), TICK_MS, on_tick, a);
+}
+
+void schedule_stop(void *archiver)
+{
+    struct archiver *a = archiver;
+
+    if (!is_stopped(a)) {
+        __atomic_store_n(&a->stop, 1, __ATOMIC_RELAXED);
+        kvs_timer_end(a->host, &a->ticker);
+        kvs_timer_end(a->host, &a->pause);
+        if (a->is_reporting) {
+            a->host->call_cancel(a->host->ctx, &a->report_call);
+        }
+        if (a->is_fetching) {
+            a->host->call_cancel(a->host->ctx, &a->map_call);
+        }
+        ask_cancel(a);
+    }
+    end_drain(a);
+}

@@ -1,0 +1,341 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * One turn of the archiver, on its queue. The changes of all tables come first, if they are due.
+ * Backups and the cleanup then get a slice of time each, and continue in the next turn. */
+#include <stdlib.h>
+
+#include "backup.h"
+
+#define SLICE_MS     500u
+#define LOG_AGAIN_MS 60000u   /* a job that keeps failing is logged this often */
+#define PRUNE_MS_MAX 3600000u /* the longest time between cleanups */
+
+/* ---- the tables ------------------------------------------------------------------------------ */
+
+static size_t table_size(uint32_t partition_count)
+{
+    return sizeof(struct table) + partition_count * sizeof(uint64_t);
+}
+
+static void tables_free(const struct archiver *a, struct table *t)
+{
+    while (t != NULL) {
+        struct table *next = t->next;
+
+        json_decref(t->definition);
+        json_decref(t->stored_definition);
+        json_decref(t->cursors);
+        copy_clear(&t->copy);
+        kvs_free(a->host, &backup_memory, t, table_size(t->partition_count));
+        t = next;
+    }
+}
+
+static int is_chosen(const struct archiver *a, const char *name)
+{
+    const struct kvs_str_list *patterns = &a->conf->tables;
+    uint64_t i = 0;
+
+    while (i < patterns->count && !kvs_table_in(patterns->items[i], kvs_slice_str(name))) {
+        i++;
+    }
+    return patterns->count == 0 || i < patterns->count;
+}
+
+/* Takes a table out of a list, or makes a new one. Returns NULL if out of memory. */
+static struct table *table_take(const struct archiver *a, struct table **list,
+                                const json_t *definition)
+{
+    uint32_t id = (uint32_t)archive_number(definition, "id");
+    uint32_t count = (uint32_t)archive_number(definition, "partitions");
+    struct table *t;
+
+    while (*list != NULL && (*list)->series.table_id != id) {
+        list = &(*list)->next;
+    }
+    t = *list;
+    if (t != NULL) {
+        *list = t->next;
+        t->next = NULL;
+        return t;
+    }
+    t = kvs_calloc(a->host, &backup_memory, table_size(count));
+    if (t != NULL) {
+        t->series = (struct series){.table_id = id, .number = 1};
+        (void)snprintf(t->series.table, sizeof t->series.table, "%s",
+                       archive_text(definition, "name"));
+        (void)snprintf(t->series.cluster, sizeof t->series.cluster, "%s",
+                       archive_text(a->map, "cluster_id"));
+        t->partition_count = count;
+        t->safe_ms = kvs_now_ms(a->host);
+    }
+    return t;
+}
+
+/* Updates the tables from a new map, which lists the partitions in the order of their tables. */
+static int take_map(struct archiver *a, struct kvs_error *err)
+{
+    struct table *before = a->tables, **end = &a->tables;
+    size_t i, first_partition = 0;
+    json_t *definition;
+
+    json_decref(a->map);
+    a->map = json_loadb(a->map_text.ptr, a->map_text.len, 0, NULL);
+    kvs_buf_fini(&a->map_text);
+    a->tables = NULL;
+    json_array_foreach(json_object_get(a->map, "tables"), i, definition)
+    {
+        if (is_chosen(a, archive_text(definition, "name"))) {
+            *end = table_take(a, &before, definition);
+            if (*end == NULL) { /* with some tables missing, the cleanup would delete theirs */
+                json_decref(a->map);
+                a->map = NULL;
+                break;
+            }
+            json_decref((*end)->definition);
+            (*end)->definition = json_incref(definition);
+            (*end)->first_partition = first_partition;
+            end = &(*end)->next;
+        }
+        first_partition += archive_number(definition, "partitions");
+    }
+    a->prune_due_ns = before != NULL ? 0 : a->prune_due_ns; /* it marks their series as ended */
+    tables_free(a, before);
+    return a->map == NULL ? no_memory(err) : 0;
+}
+
+/* ---- the store ------------------------------------------------------------------------------- */
+
+static void drop_store(struct archiver *a)
+{
+    store_close(a->store);
+    a->store = NULL;
+}
+
+static int load_progress(struct archiver *a, struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+    json_t *head = NULL;
+    int rc = archive_get(a->store, archive_progress(archive_text(a->map, "cluster_id"), path),
+                         &head, NULL, err);
+
+    if (rc != 0 && rc != KVS_ENOTFOUND && rc != KVS_ECORRUPT) {
+        return rc;
+    }
+    a->progress = rc == 0 ? json_incref(json_object_get(head, "series")) : json_object();
+    json_decref(head);
+    return a->progress == NULL ? no_memory(err) : 0;
+}
+
+static int save_progress(struct archiver *a, struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+    int rc = archive_put(a->store, archive_progress(archive_text(a->map, "cluster_id"), path),
+                         json_pack("{s:O}", "series", a->progress), kvs_slice(NULL, 0),
+                         STORE_REPLACE, err);
+
+    a->has_progress_changed = 0;
+    for (struct table *t = a->tables; t != NULL && rc == 0; t = t->next) {
+        t->safe_ms = is_restorable(t) ? t->until_ms : t->safe_ms;
+        t->saved_ms = t->until_ms;
+    }
+    return rc;
+}
+
+static int open_store(struct archiver *a, struct kvs_error *err)
+{
+    int rc = store_open(a->host, &a->conf->store, &a->stop, &a->store, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = archive_claim(a->store, err);
+    if (rc == 0 && a->progress == NULL) {
+        rc = load_progress(a, err);
+    }
+    if (rc != 0) {
+        drop_store(a);
+    }
+    return rc;
+}
+
+/* ---- jobs ------------------------------------------------------------------------------------ */
+
+/* Keeps the error of a job for the status, and logs it. Ends the turn if the store is unusable. */
+static void note_failure(struct archiver *a, enum job job, int rc, const struct kvs_error *err)
+{
+    if (is_stopped(a)) {
+        return;
+    }
+    a->outcome.failures++;
+    a->errors[job] = *err;
+    a->errors[job].code = rc;
+    if (kvs_mono_ns(a->host) >= a->logged_ns[job]) {
+        a->logged_ns[job] = ns_after(a, LOG_AGAIN_MS);
+        KVS_LOG(a->host, rc == KVS_EPEER ? KVS_LOG_WARN : KVS_LOG_ERROR, "archive_failed",
+                "to='%s' error='%s' next=retrying", a->conf->store.where, err->msg);
+    }
+    if (rc == KVS_EUNREACHABLE || rc == KVS_EACCES) {
+        drop_store(a);
+    }
+}
+
+static int can_work(const struct archiver *a)
+{
+    return a->store != NULL && !is_stopped(a);
+}
+
+static void collect_changes(struct archiver *a, int is_due)
+{
+    struct kvs_error err;
+
+    for (struct table *t = a->tables; t != NULL && can_work(a); t = t->next) {
+        int rc = is_due || t->is_behind ? changes_collect(a, t, &err) : 0;
+
+        if (rc != 0) {
+            (void)kvs_err_wrap(&err, "changes of %s", t->series.table);
+            note_failure(a, JOB_CHANGES, rc, &err);
+        }
+    }
+}
+
+static void take_backups(struct archiver *a)
+{
+    uint64_t deadline_ns = ns_after(a, SLICE_MS);
+    struct kvs_error err;
+    struct table *t;
+
+    while (can_work(a) && kvs_mono_ns(a->host) < deadline_ns && (t = copy_choose(a)) != NULL) {
+        int rc = copy_step(a, t, &err);
+
+        if (rc != 0) {
+            (void)kvs_err_wrap(&err, "backup of %s", t->series.table);
+            note_failure(a, JOB_COPY, rc, &err);
+        }
+    }
+    for (t = a->tables; t != NULL && t->copy.name.begun_ms == 0; t = t->next) {
+    }
+    if (t == NULL) { /* no backup is in progress, so none is failing */
+        a->errors[JOB_COPY].code = 0;
+        kvs_buf_fini(&a->items);
+    }
+}
+
+static void prune(struct archiver *a)
+{
+    uint64_t deadline_ns = ns_after(a, SLICE_MS), every_ms = a->conf->keep_ms / 4;
+    struct kvs_error err;
+
+    if (a->to_prune == NULL && kvs_mono_ns(a->host) < a->prune_due_ns) {
+        return;
+    }
+    if (a->to_prune == NULL) {
+        a->errors[JOB_PRUNE].code = 0;
+        a->prune_due_ns = ns_after(a, every_ms < PRUNE_MS_MAX ? every_ms : PRUNE_MS_MAX);
+    }
+    do {
+        int rc = prune_step(a, deadline_ns, &err);
+
+        if (rc != 0) {
+            (void)kvs_err_wrap(&err, "cleanup");
+            note_failure(a, JOB_PRUNE, rc, &err);
+        }
+    } while (a->to_prune != NULL && can_work(a) && kvs_mono_ns(a->host) < deadline_ns);
+}
+
+static void run_jobs(struct archiver *a)
+{
+    int is_due = kvs_mono_ns(a->host) >= a->changes_due_ns, rc = 0;
+    struct kvs_error err;
+
+    if (is_due) {
+        a->changes_due_ns = ns_after(a, a->conf->changes_every_ms);
+        a->errors[JOB_CHANGES].code = 0;
+    }
+    if (a->map_text.len > 0) {
+        rc = take_map(a, &err);
+    }
+    if (rc == 0 && a->store == NULL) {
+        rc = open_store(a, &err);
+    }
+    if (rc == 0) {
+        collect_changes(a, is_due);
+        rc = can_work(a) && a->has_progress_changed ? save_progress(a, &err) : 0;
+    }
+    if (rc != 0) {
+        note_failure(a, JOB_CHANGES, rc, &err);
+    }
+    if (a->map != NULL && can_work(a)) {
+        take_backups(a);
+    }
+    if (a->map != NULL && can_work(a)) {
+        prune(a);
+    }
+}
+
+/* ---- the result ------------------------------------------------------------------------------ */
+
+static json_t *table_status(const struct table *t)
+{
+    json_t *o = json_pack("{s:s}", "name", t->series.table);
+
+    if (t->oldest.finished_ms != 0 && t->oldest.finished_ms <= t->saved_ms) {
+        (void)json_object_set_new(o, "from", json_integer((json_int_t)t->oldest.finished_ms));
+        (void)json_object_set_new(o, "until", json_integer((json_int_t)t->saved_ms));
+        (void)json_object_set_new(o, "backup_at", json_integer((json_int_t)t->newest.finished_ms));
+    }
+    return o;
+}
+
+static void sum_up(struct archiver *a)
+{
+    struct outcome *o = &a->outcome;
+    json_t *tables = json_array();
+    int has_more = a->to_prune != NULL || copy_choose(a) != NULL;
+
+    o->error.code = 0;
+    for (enum job job = 0; job < JOB_COUNT && o->error.code == 0; job++) {
+        o->error = a->errors[job];
+    }
+    o->overdue_ms = UINT64_MAX;
+    o->safe_ms = a->tables != NULL || o->error.code == 0 ? kvs_now_ms(a->host) : o->safe_ms;
+    for (const struct table *t = a->tables; t != NULL; t = t->next) {
+        uint64_t overdue_ms =
+            t->newest.finished_ms == 0 ? UINT64_MAX : t->newest.finished_ms + 2 * a->conf->every_ms;
+
+        o->safe_ms = t->safe_ms < o->safe_ms ? t->safe_ms : o->safe_ms;
+        o->overdue_ms = overdue_ms < o->overdue_ms ? overdue_ms : o->overdue_ms;
+        has_more |= (int)t->is_behind;
+        (void)json_array_append_new(tables, table_status(t));
+    }
+    o->tables = json_dumps(tables, JSON_COMPACT);
+    json_decref(tables);
+    a->next_turn_ns = has_more && a->store != NULL && a->map != NULL ? 0 : a->changes_due_ns;
+}
+
+void turn_run(struct archiver *a)
+{
+    a->outcome.failures = 0;
+    a->silent = json_object();
+    run_jobs(a);
+    sum_up(a);
+    json_decref(a->silent);
+    json_decref(a->series);
+    a->silent = a->series = NULL;
+}
+
+void turn_forget(struct archiver *a)
+{
+    drop_store(a);
+    tables_free(a, a->tables);
+    json_decref(a->map);
+    json_decref(a->progress);
+    json_decref(a->to_prune);
+    kvs_buf_fini(&a->changes);
+    kvs_buf_fini(&a->items);
+    kvs_buf_fini(&a->ask.reply);
+    a->tables = NULL;
+    a->map = a->progress = a->to_prune = NULL;
+    a->changes_due_ns = a->prune_due_ns = 0;
+    memset(a->errors, 0, sizeof a->errors);
+}

@@ -1,0 +1,332 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The names and contents of the files of an archive; see archive.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <lz4frame.h>
+
+#include "archive/archive.h"
+
+#define SUFFIX      ".lz4"
+#define TIME        "%013" PRIu64
+#define NUMBER      "%010" PRIu64
+#define PIECE_BYTES (1u << 20)
+
+/* ---- names ----------------------------------------------------------------------------------- */
+
+static int take_text(struct kvs_slice *rest, char *to, size_t size)
+{
+    struct kvs_slice text = kvs_list_next(rest, '.');
+
+    if (text.len == 0 || text.len >= size) {
+        return 0;
+    }
+    memcpy(to, text.ptr, text.len);
+    to[text.len] = '\0';
+    return 1;
+}
+
+static int take_number(struct kvs_slice *rest, char separator, uint64_t *ret)
+{
+    return kvs_u64_parse(kvs_list_next(rest, separator), ret) == 0;
+}
+
+int series_parse(const char *name, struct series *ret)
+{
+    struct kvs_slice rest = kvs_slice_str(name);
+    char again[ARCHIVE_SERIES_SIZE];
+    uint64_t id, number;
+
+    if (!take_text(&rest, ret->table, sizeof ret->table) ||
+        !take_text(&rest, ret->cluster, sizeof ret->cluster) || !take_number(&rest, '.', &id) ||
+        !take_number(&rest, '.', &number)) {
+        return 0;
+    }
+    ret->table_id = (uint32_t)id;
+    ret->number = (uint32_t)number;
+    return strcmp(series_name(ret, again), name) == 0;
+}
+
+int archive_backup_parse(const char *name, struct archive_backup *ret)
+{
+    struct kvs_slice rest = kvs_slice_str(name);
+
+    return take_number(&rest, '-', &ret->finished_ms) && take_number(&rest, '-', &ret->begun_ms) &&
+           take_number(&rest, '.', &ret->first) && kvs_slice_eq_str(rest, &SUFFIX[1]) &&
+           ret->first > 0;
+}
+
+char *series_name(const struct series *s, char name[ARCHIVE_SERIES_SIZE])
+{
+    (void)snprintf(name, ARCHIVE_SERIES_SIZE, "%s.%s.%" PRIu32 ".%" PRIu32, s->table, s->cluster,
+                   s->table_id, s->number);
+    return name;
+}
+
+char *series_folder(const struct series *s, enum series_folder which, char path[STORE_NAME_SIZE])
+{
+    static const char *const FOLDERS[] = {"backups", "items", "changes"};
+    char name[ARCHIVE_SERIES_SIZE];
+
+    (void)snprintf(path, STORE_NAME_SIZE, ARCHIVE_TABLES "/%s/%s", series_name(s, name),
+                   FOLDERS[which]);
+    return path;
+}
+
+char *series_changes(const struct series *s, uint64_t number, char path[STORE_NAME_SIZE])
+{
+    size_t len = strlen(series_folder(s, SERIES_CHANGES, path));
+
+    (void)snprintf(path + len, STORE_NAME_SIZE - len, "/" NUMBER SUFFIX, number);
+    return path;
+}
+
+char *series_items(const struct series *s, uint64_t begun_ms, uint64_t piece,
+                   char path[STORE_NAME_SIZE])
+{
+    size_t len = strlen(series_folder(s, SERIES_ITEMS, path));
+
+    (void)snprintf(path + len, STORE_NAME_SIZE - len, "/" TIME "-" NUMBER SUFFIX, begun_ms, piece);
+    return path;
+}
+
+char *series_manifest(const struct series *s, const struct archive_backup *b,
+                      char path[STORE_NAME_SIZE])
+{
+    size_t len = strlen(series_folder(s, SERIES_BACKUPS, path));
+
+    (void)snprintf(path + len, STORE_NAME_SIZE - len, "/" TIME "-" TIME "-" NUMBER SUFFIX,
+                   b->finished_ms, b->begun_ms, b->first);
+    return path;
+}
+
+char *archive_progress(const char *cluster, char path[STORE_NAME_SIZE])
+{
+    (void)snprintf(path, STORE_NAME_SIZE, "clusters/%s" SUFFIX, cluster);
+    return path;
+}
+
+/* ---- the mark -------------------------------------------------------------------------------- */
+
+static const char MARK[] = ARCHIVE_FORMAT "\n";
+
+int archive_check(struct store *store, struct kvs_error *err)
+{
+    struct kvs_buf text;
+    int rc;
+
+    kvs_buf_init(&text, store->host, &store_memory);
+    rc = store_get(store, ARCHIVE_MARK, &text, err);
+    if (rc == 0 && !kvs_slice_eq_str(kvs_buf_slice(&text), MARK)) {
+        rc = kvs_err(err, KVS_EFORMAT,
+                     "its file '" ARCHIVE_MARK "' does not say " ARCHIVE_FORMAT
+                     ": a newer kvs may have written it");
+    }
+    kvs_buf_fini(&text);
+    return rc;
+}
+
+int archive_claim(struct store *store, struct kvs_error *err)
+{
+    int rc = archive_check(store, err);
+
+    if (rc == KVS_ENOTFOUND) {
+        rc = store_put(store, ARCHIVE_MARK, kvs_slice_str(MARK), STORE_CREATE, err);
+    }
+    if (rc != 0) {
+        return rc == KVS_EEXIST ? 0 : rc;
+    }
+    /* Any refusal will do. A store that is full must be usable, so that files can be deleted. */
+    if (store_is_s3(store->where) &&
+        store_put(store, ARCHIVE_MARK, kvs_slice_str(MARK), STORE_CREATE, NULL) == 0) {
+        return kvs_err(err, KVS_ENOTSUP,
+                       "the storage ignores If-None-Match, so servers could overwrite each other's "
+                       "files: upgrade it, or use a folder");
+    }
+    return 0;
+}
+
+/* ---- files ----------------------------------------------------------------------------------- */
+
+/* Appends a frame with these texts. Returns 0 if out of memory. */
+static int pack(struct kvs_buf *out, const struct kvs_slice *texts, size_t count)
+{
+    const LZ4F_preferences_t how = {.frameInfo.contentChecksumFlag = LZ4F_contentChecksumEnabled};
+    size_t room = LZ4F_HEADER_SIZE_MAX + LZ4F_compressBound(0, &how), n;
+    LZ4F_cctx *lz4;
+
+    for (size_t i = 0; i < count; i++) {
+        room += LZ4F_compressBound(texts[i].len, &how);
+    }
+    if (kvs_buf_reserve(out, room) == NULL ||
+        LZ4F_isError(LZ4F_createCompressionContext(&lz4, LZ4F_VERSION))) {
+        return 0;
+    }
+    n = LZ4F_compressBegin(lz4, out->ptr, room, &how);
+    for (size_t i = 0; i <= count && !LZ4F_isError(n); i++) {
+        out->len += n;
+        n = i == count ? LZ4F_compressEnd(lz4, out->ptr + out->len, room - out->len, NULL)
+                       : LZ4F_compressUpdate(lz4, out->ptr + out->len, room - out->len,
+                                             texts[i].ptr, texts[i].len, NULL);
+    }
+    (void)LZ4F_freeCompressionContext(lz4);
+    out->len += LZ4F_isError(n) ? 0 : n;
+    return !LZ4F_isError(n);
+}
+
+int archive_put(struct store *store, const char *path, json_t *take_head, struct kvs_slice lines,
+                enum store_mode mode, struct kvs_error *err)
+{
+    int is_whole = json_object_set_new(take_head, "format", json_string(ARCHIVE_FORMAT)) == 0 &&
+                   json_object_set_new(take_head, "name", json_string(path)) == 0;
+    char *head = is_whole ? json_dumps(take_head, JSON_COMPACT) : NULL;
+    const struct kvs_slice texts[] = {kvs_slice_str(head), kvs_slice_str("\n"), lines};
+    struct kvs_buf packed;
+    int rc;
+
+    kvs_buf_init(&packed, store->host, &store_memory);
+    rc = head != NULL && pack(&packed, texts, lines.len > 0 ? 3 : 2)
+             ? store_put(store, path, kvs_buf_slice(&packed), mode, err)
+             : kvs_err(err, KVS_ENOMEM, "cannot write '%s': out of memory", path);
+    kvs_buf_fini(&packed);
+    free(head);
+    json_decref(take_head);
+    return rc;
+}
+
+/* Appends the content of one whole frame. Returns 0, KVS_ECORRUPT or KVS_ENOMEM. */
+static int unpack(struct kvs_slice frame, struct kvs_buf *out)
+{
+    size_t wanted = 1, made = 1;
+    LZ4F_dctx *lz4;
+
+    if (LZ4F_isError(LZ4F_createDecompressionContext(&lz4, LZ4F_VERSION))) {
+        return KVS_ENOMEM;
+    }
+    while (wanted != 0 && (frame.len > 0 || made > 0) && out->len <= STORE_FILE_SIZE_MAX &&
+           kvs_buf_reserve(out, PIECE_BYTES) != NULL) {
+        size_t used = frame.len;
+
+        made = PIECE_BYTES;
+        wanted = LZ4F_decompress(lz4, out->ptr + out->len, &made, frame.ptr, &used, NULL);
+        if (LZ4F_isError(wanted)) {
+            break;
+        }
+        out->len += made;
+        frame = kvs_slice(frame.ptr + used, frame.len - used);
+    }
+    (void)LZ4F_freeDecompressionContext(lz4);
+    return out->failed ? KVS_ENOMEM : wanted == 0 && frame.len == 0 ? 0 : KVS_ECORRUPT;
+}
+
+/* Replaces the contents of `lines` with the lines of a file, and returns its head. */
+static int open_file(const char *path, struct kvs_slice frame, json_t **ret_head,
+                     struct kvs_buf *lines, struct kvs_error *err)
+{
+    const char *eol;
+    json_error_t why;
+    json_t *head;
+    int rc;
+
+    kvs_buf_clear(lines);
+    rc = frame.len == 0 ? KVS_ECORRUPT : unpack(frame, lines);
+    eol = rc != 0 ? NULL : memchr(lines->ptr, '\n', lines->len);
+    head = eol == NULL ? NULL : json_loadb(lines->ptr, (size_t)(eol - lines->ptr), 0, &why);
+    if (rc == KVS_ENOMEM ||
+        (eol != NULL && head == NULL && json_error_code(&why) == json_error_out_of_memory)) {
+        return kvs_err(err, KVS_ENOMEM, "cannot read '%s': out of memory", path);
+    }
+    if (head == NULL) {
+        return kvs_err(err, KVS_ECORRUPT, "'%s' is damaged: its checksum does not match", path);
+    }
+    if (strcmp(archive_text(head, "name"), path) != 0) {
+        json_decref(head);
+        return kvs_err(err, KVS_ECORRUPT, "'%s' is damaged: it has the contents of another file",
+                       path);
+    }
+    kvs_buf_drop(lines, (size_t)(eol + 1 - lines->ptr));
+    *ret_head = head;
+    return 0;
+}
+
+int archive_get(struct store *store, const char *path, json_t **ret_head, struct kvs_buf *lines,
+                struct kvs_error *err)
+{
+    struct kvs_buf frame, unwanted;
+    int rc;
+
+    kvs_buf_init(&frame, store->host, &store_memory);
+    kvs_buf_init(&unwanted, store->host, &store_memory);
+    rc = store_get(store, path, &frame, err);
+    if (rc == KVS_ENOTFOUND) {
+        rc = kvs_err(err, KVS_ENOTFOUND, "'%s' is missing", path);
+    } else if (rc == 0) {
+        rc = open_file(path, kvs_buf_slice(&frame), ret_head, lines != NULL ? lines : &unwanted,
+                       err);
+    }
+    kvs_buf_fini(&unwanted);
+    kvs_buf_fini(&frame);
+    return rc;
+}
+
+/* ---- what a series has ----------------------------------------------------------------------- */
+
+int series_backups(struct store *store, const struct series *s, json_t **ret_names,
+                   struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+    struct archive_backup b;
+    json_t *names;
+    int rc = store_list(store, series_folder(s, SERIES_BACKUPS, path), "", SIZE_MAX, &names, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = json_array_size(names); i > 0; i--) {
+        if (!archive_backup_parse(json_string_value(json_array_get(names, i - 1)), &b)) {
+            (void)json_array_remove(names, i - 1);
+        }
+    }
+    *ret_names = names;
+    return 0;
+}
+
+struct archive_backup series_backup_at(const json_t *names, size_t i)
+{
+    const char *name = json_string_value(json_array_get(names, i));
+    struct archive_backup b;
+
+    return name != NULL && archive_backup_parse(name, &b) ? b : (struct archive_backup){0};
+}
+
+int series_end(struct store *store, const struct series *s, const json_t *backups,
+               uint64_t *ret_next, struct kvs_error *err)
+{
+    /* The file before the first one of the newest backup did exist, so older ones do not matter. */
+    uint64_t next = series_backup_at(backups, json_array_size(backups) - 1).first, number;
+    char path[STORE_NAME_SIZE], after[32] = "";
+    json_t *names, *name;
+    size_t i;
+    int rc;
+
+    if (next > 0) {
+        (void)snprintf(after, sizeof after, NUMBER SUFFIX, next - 1);
+    }
+    rc = store_list(store, series_folder(s, SERIES_CHANGES, path), after, SIZE_MAX, &names, err);
+    if (rc != 0) {
+        return rc;
+    }
+    json_array_foreach(names, i, name)
+    {
+        struct kvs_slice rest = kvs_slice_str(json_string_value(name));
+
+        if (take_number(&rest, '.', &number) && kvs_slice_eq_str(rest, &SUFFIX[1])) {
+            next = number + 1;
+        }
+    }
+    json_decref(names);
+    *ret_next = next;
+    return 0;
+}

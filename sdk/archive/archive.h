@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The names and contents of the files of an archive; README.md describes the format. Functions
+ * block, and return the codes of store.h besides those named here. */
+#ifndef ARCHIVE_H
+#define ARCHIVE_H
+
+#include "archive/store.h"
+
+#define ARCHIVE_FORMAT       "kvs-archive-1"
+#define ARCHIVE_MARK         "kvs-archive" /* the file that has the version of the format */
+#define ARCHIVE_TABLES       "tables"
+#define ARCHIVE_CLUSTER_SIZE 40u
+#define ARCHIVE_SERIES_SIZE  136u
+
+/* A member that is a number; 0 if it is missing or negative. */
+static inline uint64_t archive_number(const json_t *o, const char *name)
+{
+    json_int_t n = json_integer_value(json_object_get(o, name));
+
+    return n < 0 ? 0 : (uint64_t)n;
+}
+
+/* A member that is a string; "" if it is missing. */
+static inline const char *archive_text(const json_t *o, const char *name)
+{
+    const char *text = json_string_value(json_object_get(o, name));
+
+    return text == NULL ? "" : text;
+}
+
+/* ---- names ----------------------------------------------------------------------------------- */
+
+/* The history of one table without a gap. */
+struct series {
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1], cluster[ARCHIVE_CLUSTER_SIZE];
+    uint32_t table_id, number;
+};
+
+struct archive_backup {
+    uint64_t finished_ms, begun_ms;
+    uint64_t first; /* the first file of changes that it needs */
+};
+
+enum series_folder { SERIES_BACKUPS, SERIES_ITEMS, SERIES_CHANGES, SERIES_FOLDER_COUNT };
+
+/* These two return 0 if the name is of something else. */
+int series_parse(const char *name, struct series *ret);
+int archive_backup_parse(const char *name, struct archive_backup *ret);
+
+/* These write a name or path into their last argument, and return it. */
+char *series_name(const struct series *s, char name[ARCHIVE_SERIES_SIZE]);
+char *series_folder(const struct series *s, enum series_folder which, char path[STORE_NAME_SIZE]);
+char *series_changes(const struct series *s, uint64_t number, char path[STORE_NAME_SIZE]);
+char *series_items(const struct series *s, uint64_t begun_ms, uint64_t piece,
+                   char path[STORE_NAME_SIZE]);
+char *series_manifest(const struct series *s, const struct archive_backup *b,
+                      char path[STORE_NAME_SIZE]);
+char *archive_progress(const char *cluster, char path[STORE_NAME_SIZE]);
+
+/* ---- files ----------------------------------------------------------------------------------- */
+
+/* Returns 0 if the store is an archive, KVS_ENOTFOUND if not, or KVS_EFORMAT for a newer one. */
+int archive_check(struct store *store, struct kvs_error *err) KVS_MUST_CHECK;
+/* Makes the store an archive, unless it is one. Returns KVS_EFORMAT for a newer one, and
+ * KVS_ENOTSUP if the store overwrites files that it should only create. */
+int archive_claim(struct store *store, struct kvs_error *err) KVS_MUST_CHECK;
+
+/* Writes a file with this head and these lines. take_head is NULL if memory ran out. */
+int archive_put(struct store *store, const char *path, json_t *take_head, struct kvs_slice lines,
+                enum store_mode mode, struct kvs_error *err) KVS_MUST_CHECK;
+/* Reads and checks a file. The lines after its head replace the contents of `lines`, which may be
+ * NULL. Returns KVS_ENOTFOUND or KVS_ECORRUPT if it is missing or damaged. */
+int archive_get(struct store *store, const char *path, json_t **ret_head, struct kvs_buf *lines,
+                struct kvs_error *err) KVS_MUST_CHECK;
+
+/* Returns the names of the complete backups of a series, oldest first. */
+int series_backups(struct store *store, const struct series *s, json_t **ret_names,
+                   struct kvs_error *err) KVS_MUST_CHECK;
+/* The i-th of those backups; all zero if there is none. */
+struct archive_backup series_backup_at(const json_t *names, size_t i);
+/* Returns the number after that of the last file of changes; 0 if there is none. `backups` are from
+ * series_backups. */
+int series_end(struct store *store, const struct series *s, const json_t *backups,
+               uint64_t *ret_next, struct kvs_error *err) KVS_MUST_CHECK;
+
+#endif

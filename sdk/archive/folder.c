@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A store in a folder; see store.h. A file is written under another name and synced, and then gets
+ * its own name: with link(2), which fails if that exists, or with rename(2). */
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "archive/store_private.h"
+
+#define PATH_SIZE  2048u /* store_check limits the folder's path, and STORE_NAME_SIZE a name */
+#define READ_BYTES (1u << 20)
+
+static char *path_of(const struct store *s, const char *name, char path[PATH_SIZE])
+{
+    (void)snprintf(path, PATH_SIZE, "%s/%s", s->where, name);
+    return path;
+}
+
+static int folder_get(struct store *s, const char *name, struct kvs_buf *out, struct kvs_error *err)
+{
+    char path[PATH_SIZE];
+    int fd = open(path_of(s, name, path), O_RDONLY | O_CLOEXEC), rc = 0;
+    ssize_t n = 1;
+
+    if (fd < 0) {
+        return kvs_err_os(err, errno, "cannot read '%s'", name);
+    }
+    while (rc == 0 && n != 0) {
+        char *to = out->len > STORE_FILE_SIZE_MAX ? NULL : kvs_buf_reserve(out, READ_BYTES);
+
+        n = to == NULL ? 0 : read(fd, to, READ_BYTES);
+        if (to == NULL) {
+            rc = kvs_err(err, KVS_ENOMEM, "cannot read '%s': it is too large", name);
+        } else if (n < 0 && errno != EINTR) {
+            rc = kvs_err_os(err, errno, "cannot read '%s'", name);
+        }
+        out->len += n > 0 ? (size_t)n : 0;
+    }
+    (void)close(fd);
+    return rc;
+}
+
+/* ---- writing: these functions return 0 or an errno ------------------------------------------- */
+
+/* Makes the name of a file or folder durable. */
+static int sync_parent(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    char parent[PATH_SIZE];
+    int fd, e;
+
+    (void)snprintf(parent, sizeof parent, "%.*s.", slash == NULL ? 0 : (int)(slash + 1 - path),
+                   path);
+    fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return errno;
+    }
+    e = fsync(fd) == 0 ? 0 : errno;
+    (void)close(fd);
+    return e;
+}
+
+/* Creates the folders of a path, from the store's own on. Those above it must exist: if they do
+ * not, a disk is probably not mounted. */
+static int make_parents(const struct store *s, char *path)
+{
+    int e = 0;
+
+    for (char *slash = path + strlen(s->where); slash != NULL && e == 0;
+         slash = strchr(slash + 1, '/')) {
+        *slash = '\0';
+        if (mkdir(path, 0750) == 0) {
+            e = sync_parent(path);
+        } else if (errno != EEXIST) {
+            e = errno;
+        }
+        *slash = '/';
+    }
+    return e;
+}
+
+static int write_file(const char *path, struct kvs_slice bytes)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640), e = 0;
+
+    if (fd < 0) {
+        return errno;
+    }
+    while (e == 0 && bytes.len > 0) {
+        ssize_t n = write(fd, bytes.ptr, bytes.len);
+
+        if (n >= 0) {
+            bytes = kvs_slice(bytes.ptr + n, bytes.len - (size_t)n);
+        } else if (errno != EINTR) {
+            e = errno;
+        }
+    }
+    if (e == 0 && fsync(fd) != 0) {
+        e = errno;
+    }
+    return close(fd) != 0 && e == 0 ? errno : e;
+}
+
+static int publish(const char *from, const char *to, enum store_mode mode)
+{
+    return (mode == STORE_CREATE ? link(from, to) : rename(from, to)) == 0 ? sync_parent(to)
+                                                                           : errno;
+}
+
+static int folder_put(struct store *s, const char *name, struct kvs_slice bytes,
+                      enum store_mode mode, struct kvs_error *err)
+{
+    char path[PATH_SIZE], incoming[PATH_SIZE];
+    uint64_t chance;
+    int e;
+
+    s->host->random(s->host->ctx, &chance, sizeof chance);
+    (void)snprintf(incoming, sizeof incoming, "%s/" STORE_INCOMING "/%016" PRIx64, s->where,
+                   chance);
+    e = make_parents(s, incoming);
+    e = e != 0 ? e : write_file(incoming, bytes);
+    e = e != 0 ? e : make_parents(s, path_of(s, name, path));
+    e = e != 0 ? e : publish(incoming, path, mode);
+    (void)unlink(incoming);
+    return e == 0 ? 0 : kvs_err_os(err, e, "cannot write '%s'", name);
+}
+
+/* ---- the rest -------------------------------------------------------------------------------- */
+
+static int folder_remove(struct store *s, const char *name, struct kvs_error *err)
+{
+    char path[PATH_SIZE];
+    const char *top = path_of(s, name, path) + strlen(s->where);
+
+    if (unlink(path) != 0 && errno != ENOENT) {
+        return kvs_err_os(err, errno, "cannot remove '%s'", name);
+    }
+    for (char *slash = strrchr(path, '/'); slash > top; slash = strrchr(path, '/')) {
+        *slash = '\0';
+        if (rmdir(path) != 0 && errno != ENOENT) {
+            break;
+        }
+    }
+    return 0;
+}
+
+static int folder_list(struct store *s, const char *folder, const char *after, size_t max,
+                       struct kvs_buf *out, struct kvs_error *err)
+{
+    char path[PATH_SIZE];
+    DIR *d = opendir(path_of(s, folder, path));
+    const struct dirent *entry;
+    int e;
+
+    (void)after;
+    (void)max;
+    if (d == NULL) {
+        return errno == ENOENT ? 0 : kvs_err_os(err, errno, "cannot list '%s'", folder);
+    }
+    for (errno = 0; (entry = readdir(d)) != NULL; errno = 0) {
+        kvs_buf_append(out, entry->d_name, strlen(entry->d_name) + 1);
+    }
+    e = errno;
+    (void)closedir(d);
+    return e == 0 ? 0 : kvs_err_os(err, e, "cannot list '%s'", folder);
+}
+
+static void folder_close(struct store *s)
+{
+    kvs_free(s->host, &store_memory, s, sizeof *s);
+}
+
+int folder_open(const struct kvs_host *host, struct store **ret_store, struct kvs_error *err)
+{
+    static const struct store_ops OPS = {folder_get, folder_put, folder_remove, folder_list,
+                                         folder_close};
+    struct store *s = kvs_calloc(host, &store_memory, sizeof *s);
+
+    if (s == NULL) {
+        return kvs_err(err, KVS_ENOMEM, "out of memory");
+    }
+    s->ops = &OPS;
+    *ret_store = s;
+    return 0;
+}

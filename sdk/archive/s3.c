@@ -1,0 +1,355 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A store in S3-compatible storage; see store.h. The bucket is part of the path of a request, and
+ * libcurl signs it (AWS Signature Version 4).
+ *
+ * libcurl 7.88 signs a URL as it is written. So the parameters of a query must be sorted and
+ * percent-encoded, and names must not need encoding. Each request has the hash of its body, with
+ * which the server checks the upload. */
+#define _GNU_SOURCE /* memmem */
+#include <poll.h>
+#include <stdio.h>
+
+#include <curl/curl.h>
+#include <sodium.h>
+
+#include "archive/store_private.h"
+
+#define CONNECT_S    10L
+#define STALL_S      30L /* a transfer without progress fails after this time */
+#define READ_TRIES   4
+#define AGAIN_MS     100 /* the pause before the second try; it then doubles */
+#define SETTING_SIZE 1008u
+
+struct s3 {
+    struct store store; /* must be first */
+    CURL *curl;
+    char endpoint[SETTING_SIZE], bucket[SETTING_SIZE];
+    char prefix[SETTING_SIZE]; /* "", or ends with a slash */
+    char signature[128];       /* CURLOPT_AWS_SIGV4 */
+    struct credentials keys;
+    struct kvs_buf url, reply;
+};
+
+struct request {
+    const char *verb;
+    const char *action, *name; /* for errors: "read", and the file */
+    struct kvs_slice body;     /* for PUT */
+    const char *condition;     /* a header, or NULL */
+    struct kvs_buf *out;
+};
+
+/* Returns the text of the next element with this tag, and moves `xml` past it. ptr is NULL if there
+ * is none. */
+static struct kvs_slice xml_next(struct kvs_slice *xml, const char *tag)
+{
+    const char *begin = xml->len == 0 ? NULL : memmem(xml->ptr, xml->len, tag, strlen(tag)), *end;
+    size_t left;
+
+    if (begin == NULL) {
+        return kvs_slice(NULL, 0);
+    }
+    begin += strlen(tag);
+    left = xml->len - (size_t)(begin - xml->ptr);
+    end = memchr(begin, '<', left);
+    end = end == NULL ? begin + left : end;
+    *xml = kvs_slice(end, left - (size_t)(end - begin));
+    return kvs_slice(begin, (size_t)(end - begin));
+}
+
+static struct kvs_slice xml_text(const struct kvs_buf *document, const char *tag)
+{
+    struct kvs_slice xml = kvs_buf_slice(document), text = xml_next(&xml, tag);
+
+    return text.ptr == NULL ? kvs_slice("", 0) : text;
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+static size_t on_bytes(char *bytes, size_t size, size_t count, void *arg)
+{
+    struct kvs_buf *out = arg;
+
+    kvs_buf_append(out, bytes, size * count);
+    return out->failed || out->len > STORE_FILE_SIZE_MAX ? 0 : size * count;
+}
+
+static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+{
+    const struct store *s = arg;
+
+    (void)a, (void)b, (void)c, (void)d;
+    return __atomic_load_n(s->stop, __ATOMIC_RELAXED) != 0;
+}
+
+/* Returns NULL if out of memory. */
+static struct curl_slist *headers_of(const struct s3 *s, const struct request *r)
+{
+    char hex[2 * crypto_hash_sha256_BYTES + 1], hash[128], token[sizeof s->keys.token + 32];
+    const char *lines[] = {hash, s->keys.token[0] == '\0' ? NULL : token, r->condition,
+                           r->body.ptr == NULL ? NULL : "Content-Type: application/octet-stream"};
+    uint8_t sum[crypto_hash_sha256_BYTES];
+    struct curl_slist *list = NULL;
+
+    (void)crypto_hash_sha256(sum, (const uint8_t *)(r->body.ptr == NULL ? "" : r->body.ptr),
+                             r->body.len);
+    (void)snprintf(hash, sizeof hash, "x-amz-content-sha256: %s",
+                   sodium_bin2hex(hex, sizeof hex, sum, sizeof sum));
+    (void)snprintf(token, sizeof token, "x-amz-security-token: %s", s->keys.token);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(lines); i++) {
+        struct curl_slist *longer = lines[i] == NULL ? list : curl_slist_append(list, lines[i]);
+
+        if (longer == NULL) {
+            curl_slist_free_all(list);
+            return NULL;
+        }
+        list = longer;
+    }
+    return list;
+}
+
+static CURLcode transfer(struct s3 *s, const struct request *r, long *ret_status)
+{
+    struct curl_slist *headers = s->url.failed ? NULL : headers_of(s, r);
+    CURL *c = s->curl;
+    CURLcode code;
+
+    if (headers == NULL) {
+        return CURLE_OUT_OF_MEMORY;
+    }
+    kvs_buf_clear(r->out);
+    curl_easy_reset(c); /* keeps the connection */
+    (void)curl_easy_setopt(c, CURLOPT_URL, s->url.ptr);
+    (void)curl_easy_setopt(c, CURLOPT_CUSTOMREQUEST, r->verb);
+    (void)curl_easy_setopt(c, CURLOPT_HTTPHEADER, headers);
+    (void)curl_easy_setopt(c, CURLOPT_USERNAME, s->keys.id);
+    (void)curl_easy_setopt(c, CURLOPT_PASSWORD, s->keys.secret);
+    (void)curl_easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
+    (void)curl_easy_setopt(c, CURLOPT_CONNECTTIMEOUT, CONNECT_S);
+    (void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_LIMIT, 1L);
+    (void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_TIME, STALL_S);
+    (void)curl_easy_setopt(c, CURLOPT_WRITEFUNCTION, on_bytes);
+    (void)curl_easy_setopt(c, CURLOPT_WRITEDATA, r->out);
+    (void)curl_easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
+    (void)curl_easy_setopt(c, CURLOPT_XFERINFODATA, s);
+    (void)curl_easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
+    if (r->body.ptr != NULL) {
+        (void)curl_easy_setopt(c, CURLOPT_POSTFIELDS, r->body.ptr);
+        (void)curl_easy_setopt(c, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)r->body.len);
+    }
+    /* Without this option, libcurl would send the secret key as a password. */
+    code = curl_easy_setopt(c, CURLOPT_AWS_SIGV4, s->signature);
+    code = code != CURLE_OK ? code : curl_easy_perform(c);
+    (void)curl_easy_getinfo(c, CURLINFO_RESPONSE_CODE, ret_status);
+    curl_slist_free_all(headers);
+    return code;
+}
+
+static int refused(const struct s3 *s, const struct request *r, long status, struct kvs_error *err)
+{
+    struct kvs_slice code = xml_text(r->out, "<Code>"), why = xml_text(r->out, "<Message>");
+
+    if (kvs_slice_eq_str(code, "NoSuchBucket")) {
+        return kvs_err(err, KVS_EACCES, "there is no bucket '%s' at %s", s->bucket, s->endpoint);
+    }
+    if (kvs_slice_eq_str(code, "NoSuchKey")) {
+        return kvs_err(err, KVS_ENOTFOUND, "cannot %s '%s': there is no such file", r->action,
+                       r->name);
+    }
+    if (status == 412) {
+        return kvs_err(err, KVS_EEXIST, "cannot %s '%s': it already exists", r->action, r->name);
+    }
+    if (status == 401 || status == 403) {
+        return kvs_err(err, KVS_EACCES,
+                       "%s refused to %s '%s' (%ld %.*s): check the credentials, their rights and "
+                       "the region",
+                       s->endpoint, r->action, r->name, status, (int)code.len, code.ptr);
+    }
+    return kvs_err(err, KVS_EIO, "cannot %s '%s': %s returned %ld %.*s%s%.*s", r->action, r->name,
+                   s->endpoint, status, (int)code.len, code.ptr, why.len > 0 ? ": " : "",
+                   (int)why.len, why.ptr);
+}
+
+/* Sends the request to s->url. Only reads are repeated; the archiver repeats its writes itself. */
+static int request_run(struct s3 *s, const struct request *r, struct kvs_error *err)
+{
+    int tries = strcmp(r->verb, "GET") == 0 ? READ_TRIES : 1;
+    long status = 0;
+    CURLcode code;
+
+    kvs_buf_append(&s->url, "", 1);
+    code = transfer(s, r, &status);
+    for (int i = 1; i < tries && (code != CURLE_OK || status >= 500) &&
+                    !on_progress(s, 0, 0, 0, 0) && code != CURLE_OPERATION_TIMEDOUT;
+         i++) {
+        (void)poll(NULL, 0, AGAIN_MS << (i - 1));
+        code = transfer(s, r, &status);
+    }
+    if (code == CURLE_ABORTED_BY_CALLBACK) {
+        return kvs_err(err, KVS_ECANCELED, "canceled");
+    }
+    if (code == CURLE_OUT_OF_MEMORY || code == CURLE_WRITE_ERROR) {
+        return kvs_err(err, KVS_ENOMEM, "cannot %s '%s': out of memory", r->action, r->name);
+    }
+    if (code != CURLE_OK) {
+        return kvs_err(err, KVS_EUNREACHABLE, "cannot reach %s: %s", s->endpoint,
+                       curl_easy_strerror(code));
+    }
+    return status / 100 == 2 ? 0 : refused(s, r, status, err);
+}
+
+/* ---- files ----------------------------------------------------------------------------------- */
+
+static int file_request(struct store *store, struct request r, struct kvs_error *err)
+{
+    struct s3 *s = (struct s3 *)store;
+
+    r.out = r.out != NULL ? r.out : &s->reply;
+    kvs_buf_clear(&s->url);
+    kvs_buf_printf(&s->url, "%s/%s/%s%s", s->endpoint, s->bucket, s->prefix, r.name);
+    return request_run(s, &r, err);
+}
+
+static int s3_get(struct store *s, const char *name, struct kvs_buf *out, struct kvs_error *err)
+{
+    return file_request(
+        s, (struct request){.verb = "GET", .action = "read", .name = name, .out = out}, err);
+}
+
+static int s3_put(struct store *s, const char *name, struct kvs_slice bytes, enum store_mode mode,
+                  struct kvs_error *err)
+{
+    return file_request(
+        s,
+        (struct request){.verb = "PUT",
+                         .action = "write",
+                         .name = name,
+                         .body = bytes,
+                         .condition = mode == STORE_CREATE ? "If-None-Match: *" : NULL},
+        err);
+}
+
+static int s3_remove(struct store *s, const char *name, struct kvs_error *err)
+{
+    int rc =
+        file_request(s, (struct request){.verb = "DELETE", .action = "remove", .name = name}, err);
+
+    return rc == KVS_ENOTFOUND ? 0 : rc;
+}
+
+/* ---- lists ----------------------------------------------------------------------------------- */
+
+static void url_add_path(struct s3 *s, const char *parameter, const char *folder, const char *name)
+{
+    kvs_buf_printf(&s->url, "&%s=", parameter);
+    kvs_percent_encode(&s->url, kvs_slice_str(s->prefix));
+    kvs_percent_encode(&s->url, kvs_slice_str(folder));
+    kvs_buf_printf(&s->url, "%%2F%s", name);
+}
+
+/* Appends the names in the elements with this tag, without their first `skip` bytes. Returns their
+ * number. */
+static size_t take_names(struct kvs_slice xml, const char *tag, size_t skip, struct kvs_buf *out)
+{
+    struct kvs_slice key;
+    size_t count = 0;
+
+    while ((key = xml_next(&xml, tag)).ptr != NULL) {
+        if (key.len > skip) {
+            kvs_buf_append(out, key.ptr + skip, key.len - skip - (key.ptr[key.len - 1] == '/'));
+            kvs_buf_append(out, "", 1);
+            count++;
+        }
+    }
+    return count;
+}
+
+static int s3_list(struct store *store, const char *folder, const char *after, size_t max,
+                   struct kvs_buf *out, struct kvs_error *err)
+{
+    struct s3 *s = (struct s3 *)store;
+    const struct request r = {.verb = "GET", .action = "list", .name = folder, .out = &s->reply};
+    size_t count = 0, skip = strlen(s->prefix) + strlen(folder) + 1;
+    struct kvs_slice token = {NULL, 0};
+
+    do {
+        int rc;
+
+        kvs_buf_clear(&s->url);
+        kvs_buf_printf(&s->url, "%s/%s?%s", s->endpoint, s->bucket,
+                       token.len > 0 ? "continuation-token=" : "");
+        kvs_percent_encode(&s->url, token);
+        kvs_buf_printf(&s->url, "%sdelimiter=%%2F&list-type=2", token.len > 0 ? "&" : "");
+        url_add_path(s, "prefix", folder, "");
+        if (*after != '\0' && token.len == 0) {
+            url_add_path(s, "start-after", folder, after);
+        }
+        rc = request_run(s, &r, err);
+        if (rc != 0) {
+            return rc;
+        }
+        if (xml_text(&s->reply, "<IsTruncated>").len == 0) {
+            return kvs_err(err, KVS_EIO, "%s did not return a list. Is it an S3 server?",
+                           s->endpoint);
+        }
+        count += take_names(kvs_buf_slice(&s->reply), "<Key>", skip, out);
+        count += take_names(kvs_buf_slice(&s->reply), "<Prefix>", skip, out);
+        token = xml_text(&s->reply, "<NextContinuationToken>");
+    } while (token.len > 0 && count < max);
+    return 0;
+}
+
+/* ---- the store ------------------------------------------------------------------------------- */
+
+static void s3_close(struct store *store)
+{
+    struct s3 *s = (struct s3 *)store;
+    const struct kvs_host *host = s->url.host;
+
+    curl_easy_cleanup(s->curl);
+    kvs_buf_fini(&s->url);
+    kvs_buf_fini(&s->reply);
+    sodium_memzero(&s->keys, sizeof s->keys);
+    kvs_free(host, &store_memory, s, sizeof *s);
+}
+
+static int without_slash(const char *text)
+{
+    size_t len = strlen(text);
+
+    return (int)len - (len > 0 && text[len - 1] == '/');
+}
+
+int s3_open(const struct kvs_host *host, const struct store_conf *conf, struct store **ret_store,
+            struct kvs_error *err)
+{
+    static const struct store_ops OPS = {s3_get, s3_put, s3_remove, s3_list, s3_close};
+    const char *endpoint = setting_or(conf->endpoint, "AWS_ENDPOINT_URL");
+    const char *region = setting_or(conf->region, "AWS_REGION");
+    const char *bucket = conf->where + strlen("s3://"), *end = bucket + strcspn(bucket, "/");
+    const char *prefix = end + (*end == '/');
+    struct s3 *s = kvs_calloc(host, &store_memory, sizeof *s);
+    int rc;
+
+    if (s == NULL) {
+        return kvs_err(err, KVS_ENOMEM, "out of memory");
+    }
+    s->store.ops = &OPS;
+    kvs_buf_init(&s->url, host, &store_memory);
+    kvs_buf_init(&s->reply, host, &store_memory);
+    (void)snprintf(s->endpoint, sizeof s->endpoint, "%.*s", without_slash(endpoint), endpoint);
+    (void)snprintf(s->bucket, sizeof s->bucket, "%.*s", (int)(end - bucket), bucket);
+    (void)snprintf(s->prefix, sizeof s->prefix, "%.*s%s", without_slash(prefix), prefix,
+                   *prefix == '\0' ? "" : "/");
+    (void)snprintf(s->signature, sizeof s->signature, "aws:amz:%.64s:s3",
+                   *region == '\0' ? "us-east-1" : region);
+    s->curl = curl_easy_init();
+    rc = s->curl == NULL ? kvs_err(err, KVS_ENOMEM, "out of memory")
+                         : credentials_find(host, conf, &s->keys, err);
+    if (rc != 0) {
+        s3_close(&s->store);
+        return rc;
+    }
+    *ret_store = &s->store;
+    return 0;
+}

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * kvsctl archive status: the moments to which tables can be restored, as the cluster reports them
+ * or as the files of an archive show them. */
+#include "backup/archived.h"
+
+static void put_tables(struct ctl *ctl, const json_t *tables)
+{
+    const json_t *o;
+    struct table t;
+    size_t i;
+
+    table_begin(&t, ctl, "TABLE|FROM|UNTIL|>AGE|CLUSTER");
+    json_array_foreach(tables, i, o)
+    {
+        uint64_t until_ms = u_of(o, "until"), now = now_ms();
+        const char *ends[2] = {"no backup yet", NULL};
+
+        if (has(o, "from")) {
+            range_texts(ctl, u_of(o, "from"), until_ms, ends);
+        }
+        TABLE_ROW(&t, has(o, "from") ? ' ' : '!', s_of(o, "name"), ends[0], ends[1],
+                  has(o, "from") ? span_text(ctl, now > until_ms ? (now - until_ms) / 100 * 100 : 0)
+                                 : NULL,
+                  has(o, "cluster") ? textf(ctl, "%.8s", s_of(o, "cluster")) : NULL);
+    }
+    table_print_below(&t);
+}
+
+/* ---- as the cluster reports it --------------------------------------------------------------- */
+
+static void put_report(struct ctl *ctl, const json_t *report)
+{
+    int is_late = json_is_true(json_object_get(report, "late"));
+
+    (void)printf("%s archives to %s%s.\n", shown(ctl, s_of(report, "server")),
+                 shown(ctl, s_of(report, "to")), is_late ? ", but is late" : "");
+    if (has(report, "error")) {
+        (void)printf("%s The last attempt failed: %s\n", painted(ctl, is_late ? 'X' : '!'),
+                     shown(ctl, s_of(report, "error")));
+    }
+    put_tables(ctl, json_object_get(report, "tables"));
+}
+
+static enum outcome status_of_cluster(struct ctl *ctl)
+{
+    const json_t *reports = json_object_get(ctl_get(ctl, "/v1/cluster/archives"), "archives"), *o;
+    enum outcome how = DONE;
+    size_t i;
+
+    if (reports == NULL) {
+        return ctl->outcome;
+    }
+    if (json_array_size(reports) == 0) {
+        (void)fail(ctl, MISSING,
+                   "no server of %s reports an archive. Set plugins.service.backup.to on the "
+                   "metadata servers; these are its settings:",
+                   cluster_name(ctl));
+        return advise(ctl, "kvsd --help-plugin service-backup");
+    }
+    json_array_foreach(reports, i, o)
+    {
+        how = json_is_true(json_object_get(o, "late")) || has(o, "error") ? TROUBLE : how;
+        if (for_people(ctl)) {
+            (void)fputs(i == 0 ? "" : "\n", stdout);
+            put_report(ctl, o);
+        } else {
+            put_one(ctl, o, "to");
+        }
+    }
+    return how;
+}
+
+/* ---- as its files show it -------------------------------------------------------------------- */
+
+static json_t *range_json(const struct range *r)
+{
+    json_t *o = json_pack("{s:s, s:s}", "name", r->series.table, "cluster", r->series.cluster);
+    struct archive_backup newest = series_backup_at(r->backups, json_array_size(r->backups) - 1);
+
+    if (r->from_ms != 0) {
+        (void)json_object_update_new(o, json_pack("{s:I, s:I, s:I}", "from", (json_int_t)r->from_ms,
+                                                  "until", (json_int_t)r->until_ms, "backup_at",
+                                                  (json_int_t)newest.finished_ms));
+    }
+    return o;
+}
+
+static enum outcome status_of_files(struct ctl *ctl, const char *where)
+{
+    struct archive a;
+    enum outcome how = archive_open(ctl, where, &a);
+    json_t *tables = json_array();
+
+    for (size_t i = 0; i < a.count && how == DONE; i++) {
+        how = range_survey(&a, &a.ranges[i]);
+        (void)json_array_append_new(tables, range_json(&a.ranges[i]));
+    }
+    if (how == DONE && for_people(ctl)) {
+        (void)printf("%s has %s.\n", shown(ctl, where),
+                     a.count == 0 ? "no tables" : "these moments");
+        put_tables(ctl, tables);
+    } else if (how == DONE) {
+        put_list(ctl, tables, "name");
+    }
+    json_decref(tables);
+    archive_close(&a);
+    return how;
+}
+
+static enum outcome status_run(struct ctl *ctl)
+{
+    if (ctl->line.word_count > 0) {
+        return status_of_files(ctl, ctl->line.words[0]);
+    }
+    return session_open(ctl) == DONE ? status_of_cluster(ctl) : ctl->outcome;
+}
+
+static const struct option_row OPTIONS[] = {
+    OPTIONS_S3,
+    {NULL, NULL, NULL, 0},
+};
+
+const struct command ARCHIVE_COMMANDS[] = {
+    {"archive", "status", "[ARCHIVE]", "show the moments that can be restored", OPTIONS,
+     "kvsctl archive status\n"
+     "kvsctl archive status /srv/archive\n"
+     "kvsctl archive status s3://backups/shop --s3-endpoint https://s3.example.org",
+     status_run, COMMAND_FIRST | COMMAND_LOCAL, NULL},
+    {.noun = NULL},
+};

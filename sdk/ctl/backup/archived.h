@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Reads an archive of service-backup; sdk/archive/README.md has the format. A restore first turns
+ * the archive into the lines of an ordinary backup, in a temporary file. So every file it needs is
+ * checked, and read only once, before anything is written.
+ *
+ *   ranges.c   which moments an archive has, and which series to restore
+ *   unpack.c   reads a backup and the changes up to a moment
+ *   fold.c     reduces them to the last state of each item
+ *   archive.c  kvsctl archive status */
+#ifndef CTL_ARCHIVED_H
+#define CTL_ARCHIVED_H
+
+#include "archive/archive.h"
+#include "backup/backup.h"
+
+#define LATEST UINT64_MAX /* as a moment: with all changes that the archive has */
+
+#define OPTIONS_S3                                                                                 \
+    {"s3-endpoint", "URL", "of the storage; default: AWS_ENDPOINT_URL", OPTION_TEXT},              \
+        {"s3-region", "NAME", "default: AWS_REGION, or us-east-1", OPTION_TEXT},                   \
+    {                                                                                              \
+        "s3-credentials", "FILE", "default: AWS_ACCESS_KEY_ID and\nAWS_SECRET_ACCESS_KEY",         \
+            OPTION_TEXT                                                                            \
+    }
+
+/* ---- ranges.c -------------------------------------------------------------------------------- */
+
+/* A series, and the moments to which it can be restored. */
+struct range {
+    struct series series;
+    const json_t *backups;      /* names; NULL until range_survey */
+    uint64_t file_count;        /* the number after that of its last file of changes */
+    uint64_t from_ms, until_ms; /* from_ms is 0 if it cannot be restored yet */
+    int has_ended;
+};
+
+struct archive {
+    struct ctl *ctl;
+    const char *where;
+    struct store *store;
+    struct range *ranges; /* [count], sorted by table */
+    size_t count;
+    json_t *progress;   /* by cluster: `series` of its file */
+    struct file folded; /* the temporary file; fd is -1 until it is needed */
+};
+
+int is_archive(struct ctl *ctl, const char *where);
+/* Lists the series. The archive must be closed even if this fails. */
+enum outcome archive_open(struct ctl *ctl, const char *where, struct archive *ret);
+void archive_close(struct archive *a);
+/* Reports an error of the store. */
+enum outcome archive_fail(const struct archive *a, int rc, const struct kvs_error *err);
+/* Prints a line about something that does not stop the command. */
+void archive_warn(const struct archive *a, const char *line);
+/* Fills in everything but the series of a range. */
+enum outcome range_survey(struct archive *a, struct range *r);
+/* Returns a list with the `name` of each table. With is_whole, it has only those that can be
+ * restored to the moment and existed then; the others are named. Returns NULL after printing the
+ * reason. */
+const json_t *archive_tables(struct archive *a, uint64_t at_ms, int is_whole);
+/* Returns the series that has this moment of a table, or NULL after printing the reason. */
+const struct range *range_choose(struct archive *a, const char *table, uint64_t at_ms);
+/* 2026-03-02T14:02:00Z, with milliseconds if there are any. */
+const char *moment_text(struct ctl *ctl, uint64_t ms);
+/* The same for the ends of a range, in whole seconds within it unless it is too short. */
+void range_texts(struct ctl *ctl, uint64_t from_ms, uint64_t until_ms, const char *ret_texts[2]);
+
+/* ---- unpack.c -------------------------------------------------------------------------------- */
+
+/* Writes the items of a moment to a->folded, and sets *ret_file to them. Returns their entry for a
+ * manifest, with `as_of`, `backup_at` and `changes` in addition; or NULL after printing why not. */
+const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at_ms,
+                           struct file *ret_file);
+
+/* ---- fold.c ---------------------------------------------------------------------------------- */
+
+enum step_kind { STEP_ITEM, STEP_PUT, STEP_TOUCH, STEP_DELETE };
+
+/* An item of a backup, or a change. Texts are JSON as the server wrote it; ptr is NULL if missing. */
+struct step {
+    enum step_kind kind;
+    struct kvs_slice key, partition_key, value; /* whole members, such as "key_base64":"/w==" */
+    struct kvs_slice content_type, version, indexes;
+    uint64_t expires_at_ms;
+};
+
+struct fold;
+
+/* Opens a temporary file that has no name. Returns its descriptor, or -1 after printing why not. */
+int scratch_open(struct ctl *ctl);
+struct fold *fold_new(struct ctl *ctl); /* NULL after printing the reason */
+void fold_free(struct fold *f);
+/* The steps that follow were written under this definition of the table. */
+void fold_define(struct fold *f, const json_t *definition);
+/* Adds a step. Those of an item must come in their order. */
+enum outcome fold_add(struct fold *f, const struct step *s);
+/* Appends the items to a file at out->end, and moves that. Leaves out items that have expired, and
+ * entries of indexes that this definition lacks. */
+enum outcome fold_finish(struct fold *f, const json_t *definition, struct file *out,
+                         struct sum *sum);
+
+#endif

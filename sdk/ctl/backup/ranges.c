@@ -1,0 +1,294 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Finds out which moments an archive has, and which series a restore needs; see archived.h. */
+#include <errno.h>
+#include <unistd.h>
+
+#include "backup/archived.h"
+
+/* ---- texts ----------------------------------------------------------------------------------- */
+
+const char *moment_text(struct ctl *ctl, uint64_t ms)
+{
+    char text[32];
+    int len = (int)strlen(kvs_time_text(ms / 1000, text)) - 1; /* without the Z */
+
+    return ms % 1000 == 0 ? textf(ctl, "%s", text)
+                          : textf(ctl, "%.*s.%03uZ", len, text, (unsigned)(ms % 1000));
+}
+
+void range_texts(struct ctl *ctl, uint64_t from_ms, uint64_t until_ms, const char *ret_texts[2])
+{
+    uint64_t unit = until_ms - from_ms < 60000 ? 1 : 1000;
+
+    ret_texts[0] = moment_text(ctl, (from_ms + unit - 1) / unit * unit);
+    ret_texts[1] = moment_text(ctl, until_ms / unit * unit);
+}
+
+static const char *range_text(struct ctl *ctl, const struct range *r)
+{
+    const char *ends[2];
+
+    range_texts(ctl, r->from_ms, r->until_ms, ends);
+    return textf(ctl, "from %s to %s", ends[0], ends[1]);
+}
+
+/* ---- the archive ----------------------------------------------------------------------------- */
+
+int is_archive(struct ctl *ctl, const char *where)
+{
+    return strstr(where, "://") != NULL || access(textf(ctl, "%s/" ARCHIVE_MARK, where), F_OK) == 0;
+}
+
+enum outcome archive_fail(const struct archive *a, int rc, const struct kvs_error *err)
+{
+    if (interrupted) {
+        a->ctl->outcome = INTERRUPTED;
+        return INTERRUPTED;
+    }
+    return fail(a->ctl,
+                rc == KVS_EINVAL         ? MISUSED
+                : rc == KVS_EACCES       ? DENIED
+                : rc == KVS_EUNREACHABLE ? LATER
+                                         : REFUSED,
+                "%s: %s", a->where, err->msg);
+}
+
+void archive_warn(const struct archive *a, const char *line)
+{
+    live(a->ctl, "");
+    (void)fprintf(stderr, "warning: %s\n", shown(a->ctl, line));
+}
+
+static const char *option_or_empty(const struct ctl *ctl, const char *name)
+{
+    const char *text = option_text(ctl, name);
+
+    return text == NULL ? "" : text;
+}
+
+enum outcome archive_open(struct ctl *ctl, const char *where, struct archive *ret)
+{
+    const struct store_conf conf = {.where = where,
+                                    .endpoint = option_or_empty(ctl, "s3-endpoint"),
+                                    .region = option_or_empty(ctl, "s3-region"),
+                                    .credentials_file = option_or_empty(ctl, "s3-credentials"),
+                                    .access_key_id = "",
+                                    .secret_access_key = ""};
+    const char *cluster = option_or_empty(ctl, "cluster");
+    struct kvs_error err;
+    json_t *names = NULL, *name;
+    size_t i;
+    int rc;
+
+    *ret = (struct archive){.ctl = ctl,
+                            .where = where,
+                            .progress = json_object(),
+                            .folded = {.path = "a temporary file", .fd = -1, .is_folded = 1}};
+    rc = store_open(&ctl_heap, &conf, &interrupted, &ret->store, &err);
+    if (rc == 0 && (rc = archive_check(ret->store, &err)) == KVS_ENOTFOUND) {
+        return fail(ctl, REFUSED, "there is no archive at %s: it has no file '" ARCHIVE_MARK "'",
+                    where);
+    }
+    rc = rc != 0 ? rc : store_list(ret->store, ARCHIVE_TABLES, "", SIZE_MAX, &names, &err);
+    if (rc != 0) {
+        return archive_fail(ret, rc, &err);
+    }
+    ret->ranges = kvs_arena_alloc(&ctl->arena, (json_array_size(names) + 1) * sizeof *ret->ranges);
+    json_array_foreach(names, i, name)
+    {
+        struct range *r = &ret->ranges[ret->count];
+
+        *r = (struct range){0};
+        ret->count += series_parse(json_string_value(name), &r->series) &&
+                      strncmp(r->series.cluster, cluster, strlen(cluster)) == 0;
+    }
+    json_decref(names);
+    return ret->count > 0 || *cluster == '\0'
+               ? DONE
+               : fail(ctl, MISSING, "%s has no tables of a cluster '%s'", where, cluster);
+}
+
+void archive_close(struct archive *a)
+{
+    store_close(a->store);
+    json_decref(a->progress);
+    if (a->folded.fd >= 0) {
+        (void)close(a->folded.fd);
+    }
+}
+
+/* ---- one series ------------------------------------------------------------------------------ */
+
+/* Reads the head of a file that only says how far a series goes. If it is damaged, a restore can
+ * still use the moments before, so *ret_head is then NULL and a warning is printed. */
+static int get_head(struct archive *a, const char *path, json_t **ret_head, struct kvs_error *err)
+{
+    int rc = archive_get(a->store, path, ret_head, NULL, err);
+
+    if (rc == KVS_ECORRUPT) {
+        archive_warn(a, textf(a->ctl, "%s, so the last moments are missing", err->msg));
+    }
+    if (rc != 0) {
+        *ret_head = NULL;
+    }
+    return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? 0 : rc;
+}
+
+static int find_progress(struct archive *a, const struct series *s, const json_t **ret_progress,
+                         struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE], name[ARCHIVE_SERIES_SIZE];
+    json_t *head = NULL;
+    int rc = 0;
+
+    if (json_object_get(a->progress, s->cluster) == NULL) {
+        rc = get_head(a, archive_progress(s->cluster, path), &head, err);
+        (void)json_object_set_new(a->progress, s->cluster, head != NULL ? head : json_object());
+    }
+    *ret_progress = json_object_get(
+        json_object_get(json_object_get(a->progress, s->cluster), "series"), series_name(s, name));
+    return rc;
+}
+
+enum outcome range_survey(struct archive *a, struct range *r)
+{
+    char path[STORE_NAME_SIZE];
+    json_t *backups = NULL, *head = NULL;
+    const json_t *progress;
+    struct kvs_error err;
+    int rc;
+
+    if (r->backups != NULL) {
+        return DONE;
+    }
+    rc = find_progress(a, &r->series, &progress, &err);
+    rc = rc != 0 ? rc : series_backups(a->store, &r->series, &backups, &err);
+    (void)json_array_append_new(a->ctl->documents, backups);
+    rc = rc != 0 ? rc : series_end(a->store, &r->series, backups, &r->file_count, &err);
+    if (rc == 0 && r->file_count > u_of(progress, "next")) {
+        rc = get_head(a, series_changes(&r->series, r->file_count - 1, path), &head, &err);
+    } else {
+        r->file_count = u_of(progress, "next");
+    }
+    if (rc != 0) {
+        return archive_fail(a, rc, &err);
+    }
+    r->backups = backups;
+    r->has_ended = has(progress, "ended");
+    r->until_ms = u_of(head, "until") > u_of(progress, "until") ? u_of(head, "until")
+                                                                : u_of(progress, "until");
+    r->from_ms = series_backup_at(backups, 0).finished_ms;
+    r->from_ms = r->from_ms <= r->until_ms ? r->from_ms : 0;
+    json_decref(head);
+    return DONE;
+}
+
+/* ---- choosing -------------------------------------------------------------------------------- */
+
+static int has_moment(const struct range *r, uint64_t at_ms)
+{
+    return r->from_ms != 0 && (at_ms == LATEST || (r->from_ms <= at_ms && at_ms <= r->until_ms));
+}
+
+static enum outcome two_clusters(struct archive *a, const struct range *one,
+                                 const struct range *other)
+{
+    struct ctl *ctl = a->ctl;
+
+    (void)fail(ctl, MISUSED, "%s has tables of several clusters. Choose one:", a->where);
+    for (const struct range *r = one; r != NULL; r = r == one ? other : NULL) {
+        (void)advise(ctl, "%s  # %s %s",
+                     again(ctl, textf(ctl, " --cluster %.8s", r->series.cluster)), r->series.table,
+                     range_text(ctl, r));
+    }
+    return MISUSED;
+}
+
+/* Finds the latest series of a table that has the moment; *ret_range is NULL if there is none. */
+static enum outcome find(struct archive *a, const char *table, uint64_t at_ms,
+                         const struct range **ret_range)
+{
+    const struct range *best = NULL;
+
+    for (struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (strcmp(r->series.table, table) != 0) {
+            continue;
+        }
+        if (range_survey(a, r) != DONE) {
+            return a->ctl->outcome;
+        }
+        if (!has_moment(r, at_ms)) {
+            continue;
+        }
+        if (best != NULL && strcmp(best->series.cluster, r->series.cluster) != 0) {
+            return two_clusters(a, best, r);
+        }
+        best = best == NULL || r->until_ms > best->until_ms ? r : best;
+    }
+    *ret_range = best;
+    return DONE;
+}
+
+/* Says which moments the archive has of a table. */
+static const char *ranges_text(const struct archive *a, const char *table)
+{
+    const char *text = NULL;
+
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (strcmp(r->series.table, table) == 0 && r->from_ms != 0) {
+            text = textf(a->ctl, "%s %s",
+                         text == NULL ? "the archive has it" : textf(a->ctl, "%s, and", text),
+                         range_text(a->ctl, r));
+        }
+    }
+    return text != NULL ? text : "the archive has no complete backup of it yet";
+}
+
+const struct range *range_choose(struct archive *a, const char *table, uint64_t at_ms)
+{
+    const struct range *r = NULL;
+
+    if (find(a, table, at_ms, &r) == DONE && r == NULL) {
+        (void)fail(a->ctl, REFUSED, "%s cannot be restored%s%s: %s", table,
+                   at_ms == LATEST ? "" : " to ", at_ms == LATEST ? "" : moment_text(a->ctl, at_ms),
+                   ranges_text(a, table));
+    }
+    return r;
+}
+
+const json_t *archive_tables(struct archive *a, uint64_t at_ms, int is_whole)
+{
+    struct ctl *ctl = a->ctl;
+    json_t *tables = json_array();
+    const struct range *first = NULL;
+
+    (void)json_array_append_new(ctl->documents, tables);
+    for (size_t i = 0; i < a->count; i++) {
+        const char *table = a->ranges[i].series.table;
+        const struct range *r = NULL;
+
+        if (i > 0 && strcmp(table, a->ranges[i - 1].series.table) == 0) {
+            continue;
+        }
+        if (is_whole && find(a, table, at_ms, &r) != DONE) {
+            return NULL;
+        }
+        if (is_whole && (r == NULL || (at_ms == LATEST && r->has_ended))) {
+            archive_warn(a, textf(ctl, "%s is left out: %s", table, ranges_text(a, table)));
+            continue;
+        }
+        first = first != NULL ? first : r;
+        if (r != NULL && strcmp(first->series.cluster, r->series.cluster) != 0) {
+            (void)two_clusters(a, first, r);
+            return NULL;
+        }
+        (void)json_array_append_new(tables, json_pack("{s:s}", "name", table));
+    }
+    if (is_whole && first == NULL) {
+        (void)fail(ctl, REFUSED, "%s has no table that can be restored%s%s", a->where,
+                   at_ms == LATEST ? "" : " to ", at_ms == LATEST ? "" : moment_text(ctl, at_ms));
+        return NULL;
+    }
+    return tables;
+}

@@ -1,0 +1,361 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Reads a backup of an archive, and its changes up to a moment; see archived.h, and "Restoring a
+ * moment" in sdk/archive/README.md. */
+#include "backup/archived.h"
+#include "files/files.h"
+
+/* A change may be archived later than its time says: while it waits for replicas, or if the clocks
+ * differ. So files are read until they are this far past the moment. */
+#define MARGIN_MS 60000u
+
+#define STOPPED 1 /* in place of a code of the store: the reason has been printed */
+
+struct part {
+    uint64_t epoch, offset; /* of its copy in the backup */
+    int has_passed;         /* a change after the moment was seen */
+};
+
+struct unpack {
+    struct archive *a;
+    const struct range *range;
+    uint64_t at_ms;
+    struct archive_backup backup;
+    struct fold *fold;
+    json_t *definition;
+    struct part *parts; /* [part_count] */
+    uint64_t part_count, passed_count;
+    uint64_t epoch, change_count; /* epoch: the highest that was seen */
+    uint64_t until_ms;            /* all changes before this time have been read */
+    char path[STORE_NAME_SIZE];   /* the file being read */
+    struct kvs_buf lines;
+    struct progress progress;
+    struct kvs_error err;
+};
+
+static int damaged(struct unpack *u)
+{
+    return kvs_err(&u->err, KVS_ECORRUPT, "'%s' is damaged: its contents cannot be understood",
+                   u->path);
+}
+
+/* ---- items and changes ----------------------------------------------------------------------- */
+
+struct entry {
+    struct step step;
+    struct kvs_slice kind;
+    uint64_t partition, written_at_ms;
+};
+
+static int starts(struct kvs_slice text, const char *start)
+{
+    return text.len >= strlen(start) && memcmp(text.ptr, start, strlen(start)) == 0;
+}
+
+static void take_member(struct entry *e, struct kvs_slice name, struct kvs_slice text)
+{
+    struct kvs_slice whole = {name.ptr - 1, (size_t)(text.ptr + text.len - name.ptr) + 1};
+
+    if (starts(name, "key")) {
+        e->step.key = whole;
+    } else if (starts(name, "partition_key")) {
+        e->step.partition_key = whole;
+    } else if (starts(name, "value")) {
+        e->step.value = whole;
+    } else if (kvs_slice_eq_str(name, "content_type")) {
+        e->step.content_type = text;
+    } else if (kvs_slice_eq_str(name, "version")) {
+        e->step.version = text;
+    } else if (kvs_slice_eq_str(name, "indexes")) {
+        e->step.indexes = text;
+    } else if (kvs_slice_eq_str(name, "expires_at")) {
+        (void)kvs_u64_parse(text, &e->step.expires_at_ms); /* null leaves 0 */
+    } else if (kvs_slice_eq_str(name, "kind")) {
+        e->kind = text;
+    } else if (kvs_slice_eq_str(name, "partition")) {
+        (void)kvs_u64_parse(text, &e->partition);
+    } else if (kvs_slice_eq_str(name, "written_at")) {
+        (void)kvs_u64_parse(text, &e->written_at_ms);
+    }
+}
+
+/* Reads an item or a change. Returns 0 if it is neither. */
+static int entry_read(struct kvs_json_reader *r, struct entry *e)
+{
+    struct kvs_json_value v;
+    struct kvs_slice name, text;
+    uint32_t count = 0;
+
+    *e = (struct entry){.partition = UINT64_MAX};
+    if (kvs_json_read(r, &v) != 0 || v.type != KVS_JSON_OBJECT) {
+        return 0;
+    }
+    while (kvs_json_member(r, &count, &name) > 0 && (text = json_piece(r, &v)).ptr != NULL) {
+        take_member(e, name, text);
+    }
+    e->step.kind = e->kind.ptr == NULL                      ? STEP_ITEM
+                   : kvs_slice_eq_str(e->kind, "\"put\"")   ? STEP_PUT
+                   : kvs_slice_eq_str(e->kind, "\"touch\"") ? STEP_TOUCH
+                                                            : STEP_DELETE; /* or expire */
+    return r->wrong == NULL && e->step.key.ptr != NULL && e->step.version.len > 2 &&
+           (e->step.value.ptr != NULL || e->step.kind > STEP_PUT);
+}
+
+static int take_item(struct unpack *u, struct kvs_slice line)
+{
+    struct kvs_json_reader r;
+    struct entry e;
+
+    kvs_json_begin(&r, line, NULL);
+    if (!entry_read(&r, &e) || e.step.kind != STEP_ITEM) {
+        return damaged(u);
+    }
+    return fold_add(u->fold, &e.step) == DONE ? 0 : STOPPED;
+}
+
+static int take_change(struct unpack *u, const struct entry *e)
+{
+    struct kvs_slice version = {e->step.version.ptr + 1, e->step.version.len - 2};
+    uint64_t epoch, offset;
+    struct part *p;
+
+    if (e->partition >= u->part_count || e->step.kind == STEP_ITEM ||
+        kvs_u64_parse(kvs_list_next(&version, '-'), &epoch) != 0 ||
+        kvs_u64_parse(version, &offset) != 0) {
+        return damaged(u);
+    }
+    p = &u->parts[e->partition];
+    u->epoch = epoch > u->epoch ? epoch : u->epoch;
+    /* After an unclean election, a later epoch may use offsets again that the copy has seen. */
+    if (p->has_passed || (offset < p->offset && epoch <= p->epoch)) {
+        return 0;
+    }
+    if (e->written_at_ms > u->at_ms) {
+        p->has_passed = 1;
+        u->passed_count++;
+        return 0;
+    }
+    u->change_count++;
+    return fold_add(u->fold, &e->step) == DONE ? 0 : STOPPED;
+}
+
+static int take_page(struct unpack *u, struct kvs_slice line)
+{
+    struct kvs_json_reader r;
+    struct kvs_json_value v;
+    struct kvs_slice name;
+    uint32_t members = 0, elements = 0;
+    struct entry e;
+    int rc = 0;
+
+    kvs_json_begin(&r, line, NULL);
+    if (kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_OBJECT ||
+        kvs_json_member(&r, &members, &name) <= 0 || !kvs_slice_eq_str(name, "changes") ||
+        kvs_json_read(&r, &v) != 0 || v.type != KVS_JSON_ARRAY) {
+        return damaged(u);
+    }
+    while (rc == 0 && kvs_json_element(&r, &elements) > 0) {
+        rc = entry_read(&r, &e) ? take_change(u, &e) : damaged(u);
+    }
+    return rc == 0 && r.wrong != NULL ? damaged(u) : rc;
+}
+
+/* ---- files ----------------------------------------------------------------------------------- */
+
+/* Reads the file u->path. Its head is the caller's if ret_head is not NULL. */
+static int take_file(struct unpack *u, int (*take)(struct unpack *u, struct kvs_slice line),
+                     json_t **ret_head)
+{
+    json_t *head = NULL;
+    int rc =
+        interrupted ? KVS_ECANCELED : archive_get(u->a->store, u->path, &head, &u->lines, &u->err);
+    struct kvs_slice lines = kvs_buf_slice(&u->lines);
+
+    if (rc == 0) {
+        fold_define(u->fold, json_object_get(head, "table"));
+    }
+    while (rc == 0 && lines.len > 0) {
+        rc = take(u, kvs_list_next(&lines, '\n'));
+    }
+    if (rc == 0 && ret_head != NULL) {
+        *ret_head = json_incref(head);
+    }
+    json_decref(head);
+    u->progress.done++;
+    progress_show(u->a->ctl, &u->progress);
+    return rc;
+}
+
+static int take_backup(struct unpack *u)
+{
+    const struct series *s = &u->range->series;
+    json_t *manifest, *partitions, *p;
+    size_t i;
+    int rc;
+
+    rc =
+        archive_get(u->a->store, series_manifest(s, &u->backup, u->path), &manifest, NULL, &u->err);
+    if (rc != 0) {
+        return rc;
+    }
+    (void)json_array_append_new(u->a->ctl->documents, manifest);
+    partitions = json_object_get(manifest, "partitions");
+    json_decref(u->definition);
+    u->definition = json_deep_copy(json_object_get(manifest, "table"));
+    u->part_count = json_array_size(partitions);
+    if (u->part_count == 0 || u->part_count != u_of(u->definition, "partitions")) {
+        return damaged(u);
+    }
+    u->parts = kvs_arena_alloc(&u->a->ctl->arena, (size_t)u->part_count * sizeof *u->parts);
+    json_array_foreach(partitions, i, p)
+    {
+        u->parts[i] = (struct part){.epoch = u_of(p, "leader_epoch"), .offset = u_of(p, "offset")};
+        u->epoch = u->parts[i].epoch > u->epoch ? u->parts[i].epoch : u->epoch;
+        for (uint64_t k = 0; k < u_of(p, "piece_count") && rc == 0; k++) {
+            (void)series_items(s, u->backup.begun_ms, u_of(p, "first_piece") + k, u->path);
+            rc = take_file(u, take_item, NULL);
+        }
+    }
+    return rc;
+}
+
+/* The table gets its last definition before the moment. The next one may have been in force at the
+ * moment, too, so its indexes are added: otherwise entries could be lost. */
+static void take_definition(struct unpack *u, const json_t *head)
+{
+    json_t *table = json_object_get(head, "table"), *index;
+    json_t *indexes = json_object_get(u->definition, "indexes");
+    size_t i;
+
+    if (u_of(head, "until") <= u->at_ms) {
+        json_decref(u->definition);
+        u->definition = json_deep_copy(table);
+    } else if (u->until_ms <= u->at_ms) {
+        json_array_foreach(json_object_get(table, "indexes"), i, index)
+        {
+            if (find_in(indexes, "name", s_of(index, "name")) == NULL) {
+                (void)json_array_append(indexes, index);
+            }
+        }
+    }
+}
+
+static int is_past(const struct unpack *u, uint64_t margin_ms)
+{
+    return u->passed_count == u->part_count ||
+           (u->until_ms >= u->at_ms && u->until_ms - u->at_ms >= margin_ms);
+}
+
+static int take_changes(struct unpack *u)
+{
+    for (uint64_t n = u->backup.first; n < u->range->file_count && !is_past(u, MARGIN_MS); n++) {
+        json_t *head = NULL;
+        int rc;
+
+        (void)series_changes(&u->range->series, n, u->path);
+        rc = take_file(u, take_page, &head);
+        if (rc != 0) {
+            return (rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT) && is_past(u, 0) ? 0 : rc;
+        }
+        take_definition(u, head);
+        u->until_ms = u_of(head, "until");
+        json_decref(head);
+    }
+    return 0;
+}
+
+/* ---- the table ------------------------------------------------------------------------------- */
+
+/* Reads the newest backup before the moment that is intact. */
+static int choose_backup(struct unpack *u)
+{
+    struct ctl *ctl = u->a->ctl;
+    uint64_t at_ms = u->at_ms == LATEST ? u->range->until_ms : u->at_ms;
+    int rc = KVS_ENOTFOUND;
+
+    for (size_t i = json_array_size(u->range->backups);
+         i > 0 && (rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT); i--) {
+        u->backup = series_backup_at(u->range->backups, i - 1);
+        if (u->backup.finished_ms > at_ms) {
+            continue;
+        }
+        if (u->fold != NULL) {
+            archive_warn(u->a, textf(ctl, "%s, so an earlier backup is used", u->err.msg));
+            fold_free(u->fold);
+        }
+        u->fold = fold_new(ctl);
+        rc = u->fold == NULL ? STOPPED : take_backup(u);
+    }
+    return rc;
+}
+
+static const json_t *finish(struct unpack *u, struct file *ret_file)
+{
+    struct archive *a = u->a;
+    struct file file = a->folded;
+    struct sum sum = {.ignores_indexes = 1};
+    json_t *partitions, *saved;
+
+    if (fold_finish(u->fold, u->definition, &a->folded, &sum) != DONE) {
+        return NULL;
+    }
+    file.begin = file.end;
+    file.end = a->folded.end;
+    *ret_file = file;
+    partitions = json_pack("[{s:I}]", "leader_epoch", (json_int_t)u->epoch);
+    saved = manifest_table(u->definition, &sum, partitions);
+    json_decref(partitions);
+    (void)json_object_update_new(
+        saved,
+        json_pack("{s:I, s:I, s:I}", "as_of",
+                  (json_int_t)(u->at_ms == LATEST ? u->range->until_ms : u->at_ms), "backup_at",
+                  (json_int_t)u->backup.finished_ms, "changes", (json_int_t)u->change_count));
+    (void)json_array_append_new(a->ctl->documents, saved);
+    return saved;
+}
+
+static void report(const struct unpack *u, int rc)
+{
+    struct ctl *ctl = u->a->ctl;
+
+    if (rc != KVS_ENOTFOUND && rc != KVS_ECORRUPT) {
+        (void)archive_fail(u->a, rc, &u->err);
+        return;
+    }
+    (void)fail(ctl, REFUSED, "%s cannot be restored from %s: %s", u->range->series.table,
+               u->a->where, u->err.msg);
+    if (u->until_ms >= u->backup.finished_ms) {
+        explain(ctl, "The latest moment that does not need this file:");
+        (void)advise(ctl, "%s", again(ctl, textf(ctl, " --at %s", moment_text(ctl, u->until_ms))));
+    }
+}
+
+const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at_ms,
+                           struct file *ret_file)
+{
+    struct ctl *ctl = a->ctl;
+    struct unpack u = {.a = a, .range = r, .at_ms = at_ms};
+    const json_t *saved = NULL;
+    int rc;
+
+    a->folded.fd = a->folded.fd >= 0 ? a->folded.fd : scratch_open(ctl);
+    if (a->folded.fd < 0) {
+        return NULL;
+    }
+    kvs_buf_init(&u.lines, &ctl_heap, &ctl_memory);
+    progress_begin(&u.progress, textf(ctl, "%s  reading the archive", r->series.table), "files", 0);
+    rc = choose_backup(&u);
+    rc = rc != 0 ? rc : take_changes(&u);
+    kvs_buf_fini(&u.lines);
+    live(ctl, "");
+    if (rc == 0) {
+        saved = finish(&u, ret_file);
+    } else if (rc != STOPPED) {
+        report(&u, rc);
+    }
+    if (u.fold != NULL) {
+        fold_free(u.fold);
+    }
+    json_decref(u.definition);
+    return saved;
+}

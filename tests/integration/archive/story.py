@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: MIT
+"""Load, scheduled backups, a mistaken deletion, the loss of the server, and a restore on a new one, equal to the model.
+
+    story.py SOURCE_DIR BUILD_DIR"""
+import datetime
+import json
+import time
+
+from world import INDEXES, Folder, Model, Server, check, now, until
+
+
+def text_of(moment, hours=0):
+    zone = datetime.timezone(datetime.timedelta(hours=hours))
+    return (datetime.datetime.fromtimestamp(moment // 1000, zone) +
+            datetime.timedelta(milliseconds=moment % 1000)).isoformat()
+
+
+def load(server, orders):
+    """Changes the table while three backups of it are taken."""
+    backups = set()
+
+    def has_three():
+        orders.change()
+        time.sleep(0.02)
+        backups.add(server.range_of("orders").get("backup_at"))
+        return len(backups - {None}) >= 3
+    until(has_three, "three backups")
+
+
+def renew_sessions(orders):
+    """One session is renewed after the first deadline was archived; the other one ends."""
+    deadline = now() + 300
+    orders.write({"op": "put", "key": b"renewed", "value": b"1", "expires_at": deadline},
+                 {"op": "touch", "key": b"renewed", "expires_at": deadline + 86400000},
+                 {"op": "put", "key": b"ended", "value": b"2", "expires_at": deadline})
+    del orders.items[b"ended", b"ended"]
+    until(lambda: now() > deadline, "the deadline")
+
+
+def replace_index(server, notes):
+    """Entries of a deleted index do not come back in a new one with its name."""
+    notes.write({"op": "put", "key": b"old", "value": b"", "indexes": {"tag": ["red"]}})
+    server.archived("notes")
+    before = notes.mark()
+    server.archived("notes")
+    server.ctl("tables", "change", "notes", "--drop-index", "tag")
+    server.ctl("tables", "change", "notes", "--add-index", "tag:number")
+    notes.items[b"old", b"old"] = (b"", "application/octet-stream", None, [])
+    until(lambda: server.ask("PUT", "/v1/tables/notes/items/new", "", [("KVS-Index", "tag=7")]).status < 300 and
+          server.items("notes")[b"new", b"new"][3] == [7], "the new index")
+    notes.items[b"new", b"new"] = (b"", "application/octet-stream", None, [7])
+    return before, notes.mark()
+
+
+def tell(archive):
+    server = Server(archive, every="300ms", tables="orders,notes,carts")
+    server.send("POST", "/v1/tables", {"name": "orders", "partitions": 3, "indexes": INDEXES, "ttl": "1h"}, 201)
+    server.send("POST", "/v1/tables", {"name": "notes", "partitions": 1, "index": "hash", "indexes": INDEXES}, 201)
+    server.send("POST", "/v1/tables", {"name": "carts", "partitions": 1, "indexes": INDEXES}, 201)
+    server.send("POST", "/v1/tables", {"name": "cache", "partitions": 1}, 201)
+    orders, notes, carts = (Model(server, table) for table in ("orders", "notes", "carts"))
+    load(server, orders)
+    renew_sessions(orders)
+    with_old_index, with_new_index = replace_index(server, notes)
+    server.archived("carts")
+    before_drop = carts.change()
+    server.archived("carts")
+    server.send("DELETE", "/v1/tables/carts", status=204)
+
+    orders.write(*({"op": "put", "key": b"large%d" % i, "value": b"%d" % i * 900000, "expires_at": None}
+                   for i in range(10)))  # more than one file holds
+    before_mistake = orders.change()
+    orders.write(*({"op": "delete", "key": key, "partition_key": place} for key, place in list(orders.items)[5:]))
+    for table in ("orders", "notes", "orders"):
+        server.archived(table)
+    server.ctl("archive", "status", "-o", "table", says="standalone-1 archives to " + archive.where)
+    check(server.send("GET", "/v1/cluster")["status"] == "healthy", "an archive on time is no reason to worry")
+    version = server.send("GET", "/v1/tables/orders/partitions")["partitions"][0]["leader_epoch"]
+    server.kill()
+
+    new = Server()
+    ranges = {r["name"]: r for r in new.ranges(archive)}
+    check(sorted(ranges) == ["carts", "notes", "orders"], f"the archive has {ranges}")
+    said = new.restores(archive, "orders", text_of(before_mistake, hours=2), orders.moments[before_mistake])
+    check(said["as_of"] == before_mistake and said["table"]["ttl"] == "1h" and len(said["table"]["indexes"]) == 2, said)
+    moments = orders.within(ranges["orders"])
+    for moment in moments[:-1:len(moments) // 4 + 1]:
+        new.restores(archive, "orders", moment, orders.moments[moment], "--partitions", 2)
+    new.restores(archive, "orders", None, orders.items)
+    new.restores(archive, "carts", before_drop, carts.items)
+    for moment in (with_old_index, with_new_index):
+        new.restores(archive, "notes", moment, notes.moments[moment])
+
+    restored = new.ctl("restore", archive.where, *archive.options, says="carts is left out")
+    check([json.loads(line)["name"] for line in restored.splitlines()] == ["notes", "orders"], restored)
+    check(new.items("orders") == orders.items, "orders differs after the restore of all tables")
+    check(new.send("GET", "/v1/tables/orders/partitions")["partitions"][0]["leader_epoch"] > version, "versions fell")
+    new.stop()
+
+
+if __name__ == "__main__":
+    tell(Folder("archive"))
+    print("the story ends well")
