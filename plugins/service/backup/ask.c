@@ -76,7 +76,9 @@ static int call_server(struct archiver *a, const char *id)
         }
         json_array_foreach(json_object_get(node, "endpoints"), k, endpoint)
         {
-            rc = call_at(a, json_string_value(endpoint));
+            int result = call_at(a, json_string_value(endpoint));
+
+            rc = result == KVS_ENOTSUP ? rc : result;
             if (rc == 0 || rc == KVS_ETIMEDOUT || rc == KVS_ECANCELED) {
                 break;
             }

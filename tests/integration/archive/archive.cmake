@@ -4,7 +4,7 @@ if(TARGET service-backup AND TARGET consensus-raft AND TARGET service-storage AN
   kvs_scripts(story.py bad_input.py LABELS short threads)
   kvs_scripts(kills.py late.py)
   kvs_scripts(cluster.sh ALONE)
-#  kvs_scripts(s3.py ALONE LABELS long TIMEOUT 1200)
+  kvs_scripts(s3.py ALONE LABELS long TIMEOUT 1200)
   add_library(archive_steps MODULE ${KVS_AREA_DIR}/steps.c)
   target_compile_definitions(archive_steps PRIVATE _GNU_SOURCE)
   target_link_libraries(archive_steps PRIVATE kvs-flags)

@@ -30,6 +30,8 @@ wait_isr t 3
 load_start -c 4 -I -m put=60,cas=15,del=10,batch=15
 load_wait 300
 archived
+KVS_ENDPOINTS=$(node_url "$(partition_leader t 0)") kvsctl archive status >"$work/said" || [ $? = 8 ] ||
+    fail "a storage server does not lead to the status"
 node_kill "$(partition_leader t 0)"
 load_wait 300
 node_kill "$(quorum_leader)"
@@ -46,8 +48,6 @@ sleep 0.01
 run kvsctl items delete t "$(head -n 1 "$work/before" | jq -r .key)" \
     --partition-key "$(head -n 1 "$work/before" | jq -r .partition_key)"
 archived
-KVS_ENDPOINTS=$(node_url "$(partition_leader t 0)") kvsctl archive status >"$work/said" || [ $? = 8 ] ||
-    fail "a storage server does not lead to the status"
 for name in "${nodes[@]}"; do
     ! node_runs "$name" || node_kill "$name"
 done
