@@ -58,6 +58,7 @@ int version_apply(struct partition *p, struct item *fresh)
     previous = old;
     if (previous != NULL) {
         previous->flags |= ITEM_SUPERSEDED;
+        fresh->uses = (fresh->flags & ITEM_TOMBSTONE) != 0 ? 0 : previous->uses;
         if (p->expiry != NULL && in_expiry(previous) &&
             p->conf.ordered->get(p->expiry, item_expiry_key(previous)) == previous) {
             (void)p->conf.ordered->del(p->expiry, item_expiry_key(previous));
@@ -73,7 +74,7 @@ int version_apply(struct partition *p, struct item *fresh)
     return 0;
 }
 
-static void end_behind(struct write_batch *wb, uint32_t count)
+void write_end_behind(struct write_batch *wb, uint32_t count)
 {
     wb->more |= count < wb->count;
     wb->count = count;
@@ -92,7 +93,7 @@ static void take_some(struct write_batch *wb)
     do {
         work += 1 + wb->ops[n].index_count + wb->ops[n].value.len / WRITE_WORK_SIZE;
     } while (++n < wb->count && work < *wb->work);
-    end_behind(wb, n);
+    write_end_behind(wb, n);
 }
 
 static void spend(struct write_batch *wb, uint64_t work)
@@ -222,7 +223,7 @@ static int each_op(struct partition *p, struct batch *b, struct write_batch *wb,
             return KVS_ETOOBIG;
         }
         if (!wb->atomic && wb->work != NULL && p->work - begun >= *wb->work) {
-            end_behind(wb, i + 1);
+            write_end_behind(wb, i + 1);
         }
     }
     spend(wb, p->work - begun);
@@ -263,14 +264,11 @@ static int read_ops(struct partition *p, struct write_batch *wb)
     if (rc < 0) {
         return rc;
     }
-    if (!partition_may_read(p, READ_COMMITTED)) {
-        return partition_too_few(p) ? KVS_ENOREPLICAS : KVS_ENOTLEADER;
-    }
     if (rc != 0 && wb->atomic) {
         fail_others(wb);
     }
-    wb->cb(wb, 0);
-    return 0;
+    rc = confirm_batch(p, wb);
+    return rc != 0 && partition_too_few(p) ? KVS_ENOREPLICAS : rc;
 }
 
 /* Calls wb->cb now, or when everything below leo is committed: even a failed condition may depend
@@ -281,19 +279,23 @@ static int wait_or_answer(struct partition *p, struct write_batch *wb)
     /* Whether nothing remains to be committed or stored. Then nothing would call wb->cb later. */
     int settled = p->hw == p->leo || (p->conf.replicated && wb->acks == 1 && p->durable == p->leo);
 
-    if (settled && !partition_may_read(p, READ_COMMITTED)) {
-        if (!wb->replayed) {
-            return KVS_ENOTLEADER;
+    if (settled) {
+        int rc = confirm_batch(p, wb);
+
+        if (rc == 0 || !wb->replayed) {
+            return rc;
         }
         /* Passed to cb, this code means that the outcome is unknown: the first attempt may have
          * been executed. */
         wb->cb(wb, KVS_ENOTLEADER);
         return 0;
     }
-    if (wb->acks == 0 || settled) {
+    if (wb->acks == 0) {
         wb->cb(wb, 0);
         return 0;
     }
+    KVS_ASSERT(p->host, p->role == PARTITION_LEADER && p->hw < p->leo);
+    KVS_ASSERT(p->host, wb->acks != 2 || !p->refuse_all); /* R2 */
     wb->last_offset = p->leo - 1;
     wb->epoch = p->conf.leader_epoch;
     wb->since_ns = kvs_mono_ns(p->host);
@@ -350,9 +352,7 @@ static int replay_answer(struct partition *p, struct write_batch *wb)
     return rc;
 }
 
-/* Writes empty records at offsets whose records the journal has refused. Those records may have
- * been acknowledged (acks=none) or read uncommitted, and no version may be used twice. */
-static int skip_told(struct partition *p)
+int skip_told(struct partition *p)
 {
     int rc = 0;
 
@@ -425,6 +425,9 @@ int partition_write(struct partition *p, struct write_batch *wb)
     bytes = bytes_needed(wb);
     if (bytes > KVS_BATCH_SIZE_MAX - KVS_BATCH_HEADER_SIZE) {
         return KVS_ETOOBIG;
+    }
+    if (p->conf.limits.evicts) {
+        room_make(p, wb);
     }
     b = skip_told(p) != 0 ? NULL : batch_open(p, bytes);
     rc = b == NULL ? KVS_ENOMEM : run_ops(p, b, wb);

@@ -54,7 +54,7 @@ static void fetch_begin(struct fetcher *f);
 
 static int is_follower(const struct part *part)
 {
-    return !part->closed && !part->lost && part->leader[0] != '\0' &&
+    return !part->closed && !part->lost && part->role == ROLE_FOLLOWER &&
            partition_role(part->partition) == PARTITION_FOLLOWER;
 }
 
@@ -147,7 +147,8 @@ static void put_head(struct fetcher *f)
 {
     const struct storage *s = f->svc;
     size_t cluster_len = strlen(s->cluster_id), id_len = strlen(s->host->node_id);
-    char head[FETCH_HEAD_SIZE] = {FETCH_VERSION, (char)cluster_len, (char)id_len};
+    char head[FETCH_HEAD_SIZE] = {FETCH_VERSION, (char)cluster_len, (char)id_len,
+                                  (char)(1 + s->loops[f->loop].shrink)};
 
     kvs_put_u64(head + 8, s->loops[f->loop].node_epoch);
     kvs_put_u32(head + 16, FETCH_BYTES);
@@ -404,7 +405,7 @@ static void want(struct loop *l, struct part *part)
 {
     struct fetcher *f;
 
-    if (part == NULL || part->closed || part->leader[0] == '\0') {
+    if (part == NULL || part->closed || part->role != ROLE_FOLLOWER) {
         return;
     }
     f = fetcher_of(l, part->leader);

@@ -38,7 +38,22 @@ struct leader {
     uint32_t altering;     /* a change of the ISR is in progress */
     uint32_t giving_up;    /* the change was refused and is being withdrawn (R5) */
     uint64_t altered_ns;
+    int shrink; /* the most that followers have asked for since the last upkeep; see loop.shrink */
+    uint64_t shrink_ns; /* when one last asked; 0: never */
 };
+
+/* What a replica does. Maps decide it, and only role_enter in roles.c changes it. Every role can
+ * follow every other, except that LEADER is reached through ELECTED alone, in each epoch anew:
+ *
+ *                map names this server           its earlier appends are complete
+ *   any role ---------------------------> ELECTED --------------------------------> LEADER
+ *      |
+ *      |-- map names another server ----> FOLLOWER
+ *      |-- map has no other replica ----> ALONE
+ *      '-- no leader, or it is removed -> NONE
+ *
+ * A replica that is incomplete (part_whole) is never ELECTED. */
+enum part_role { ROLE_NONE, ROLE_FOLLOWER, ROLE_ELECTED, ROLE_LEADER, ROLE_ALONE };
 
 /* The replica of a partition on this server. Only the loop of the partition may access it. */
 struct part {
@@ -53,10 +68,11 @@ struct part {
     uint32_t saving, saved;
     uint32_t busy; /* there are more items to delete or index */
     struct kvs_snapshot_step drop;
-    struct leader *lead;   /* set while it leads and has followers */
+    enum part_role role;
+    struct leader *lead;   /* of ROLE_LEADER; kept in ROLE_ELECTED if it led the epoch before */
     uint32_t leader_epoch; /* epoch of the current leader */
-    uint32_t epoch_wanted; /* epoch in which to lead as soon as its appends are complete; 0: none */
-    /* The leader that it follows (follow.c), by id, because indexes into the map's nodes change. */
+    uint32_t epoch_wanted; /* ROLE_ELECTED: the epoch in which it will lead */
+    /* ROLE_FOLLOWER: its leader, by id, because indexes into the map's nodes change; else "". */
     char leader[NODE_ID_SIZE];
     uint64_t leader_hw; /* high watermark in the last response of the leader */
     /* When the fetch in progress was sent to the leader; 0: there is none, or its response had new
@@ -80,6 +96,7 @@ struct part {
     struct kvs_timer *rebuild_timer;
     uint32_t rebuild_unreachable; /* failed calls to the leader */
     uint64_t held;                /* the journal is kept from this offset on, for followers */
+    uint64_t evictions;           /* of `partition`, as far as the metric has counted them */
     struct part *next_dirty;
     /* For adding and removing replicas (leave.c). waits: it gets no role until the former replica
      * with the same stream is removed; forgetting: its stream is being deleted. */
@@ -140,6 +157,9 @@ int part_whole(const struct part *part);
  * that returns items or changes calls this, after reading. */
 #define READ_ANY 2u
 int part_may_read(const struct part *part, uint32_t read);
+/* Whether this leader can expect to see every change: it has a lease, or had one until a moment
+ * ago, as during an election of the metadata service. Requests wait for changes only then. */
+int part_in_touch(const struct part *part);
 /* How long ago this replica last had everything that is committed. That is no later than the end of
  * this server's lease: since then, there may be a leader that it does not know. */
 uint64_t part_lag_ns(const struct part *part);
@@ -158,6 +178,11 @@ void lead_advance(struct part *part);
 /* Called when a follower has fetched. This proves that it has everything below `offset` (R3,
  * R4). */
 void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset);
+/* Called when a follower that has the records below `offset` is short of memory; see
+ * loop.shrink. */
+void lead_asked_to_shrink(struct part *part, uint64_t offset, int percent);
+/* By how much the partition has to shrink: for this server (`own`), or for a follower. */
+int lead_shrink(struct part *part, int own, uint64_t now_ns);
 /* R3: proposes to remove replicas that have fallen behind from the ISR. */
 void lead_upkeep(struct part *part, uint64_t now_ns);
 /* Keeps the journal for a replica that is being rebuilt and will follow from `offset`. UINT64_MAX
