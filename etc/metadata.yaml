@@ -36,3 +36,8 @@ plugins:
       heartbeat_timeout: 100ms
   service:
     metadata: {session_timeout: 3s}
+    # backup:                           # scheduled backups, and restores to any moment: kvsctl archive status
+    #   to: s3://backups/shop           # the same on all metadata servers; or a folder
+    #   endpoint: https://s3.example.org
+    #   credentials_file: /etc/kvs/s3
+    #   keep: 14d

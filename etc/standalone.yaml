@@ -46,3 +46,6 @@ plugins:
     metadata: {cluster_name: standalone, session_timeout: 3s}
     storage: {}
     dashboard: {}                     # add users: kvsd user new alice --role admin --file DATA_DIR/users
+    # backup:                         # scheduled backups, and restores to any moment: kvsctl archive status
+    #   to: /var/lib/kvs/archive      # mount another disk there, or use S3 as in metadata.yaml
+    #   keep: 14d

@@ -42,7 +42,8 @@ chart_certificate() {
 
 chart_render() { # DIR: creates kvs.yaml and tls.yaml
     local sets=(--set "storage.replicas=4,config.replicas=1,shop.enabled=true" --set config.repository=/usr/share/kvs/sample
-        --set config.settings.plugins.service.config.backend=directory)
+        --set config.settings.plugins.service.config.backend=directory
+        --set metadata.settings.plugins.service.backup.to=/var/lib/kvs/archive)
     mkdir -p "$1"
     helm template kvs $CHART "${sets[@]}" >"$1/kvs.yaml"
     helm template kvs $CHART "${sets[@]}" --set tls.secret=kvs-tls >"$1/tls.yaml"

@@ -19,7 +19,13 @@ metadata:
   disk: 4Gi
   storageClass: "" # default: the default of the cluster
   join: false # true: a member without data waits to be added with `kvsctl quorum add`
+  secret: "" # name of a secret, mounted at /etc/kvs/secret
   settings: {}
+  # For scheduled backups and restores to any moment (sdk/manual/backups.md), put the S3 credentials in that secret, and:
+  # settings:
+  #   plugins:
+  #     service:
+  #       backup: {to: "s3://backups/shop", endpoint: "https://s3.example.org", credentials_file: /etc/kvs/secret/s3}
 
 # Storage servers contain the items.
 storage:

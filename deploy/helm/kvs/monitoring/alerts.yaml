@@ -83,6 +83,13 @@ groups:
         annotations:
           summary: "one in a hundred writes waits {{ $value | humanizeDuration }} for the disk of {{ $labels.instance }}"
           runbook_url: deploy/runbooks/KvsDiskSlow.md
+      - alert: KvsArchiveLate
+        expr: kvs_backup_late == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is late with the archive: recent changes or backups are missing from it"
+          runbook_url: deploy/runbooks/KvsArchiveLate.md
       - alert: KvsHistoryShort
         # A new server also has a short history, but not for long. It does not matter if no clients follow tables.
         expr: >-
