@@ -41,7 +41,7 @@ verb_bench() {
     build_release
     [ $# -gt 0 ] || all=1
     if [ $all = 1 ]; then
-        set -- get put cache memory snapshot pages growth metadata cluster client clients grpc config watch
+        set -- get put cache memory snapshot pages growth metadata cluster client clients grpc config watch archive
     fi
     for script in "$@"; do
         scripts+=("$script")
