@@ -1,21 +1,19 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# Runs the examples of sdk/java/README.md: the last one is a program, the others are pasted into jshell.
+# Runs the examples of sdk/java: those of the README in jshell, and Sessions.java as a program.
 #
-#   java.sh README CLASSPATH URL
+#   java.sh SDK_JAVA_DIR CLASSPATH URL
 set -euo pipefail
 dir=$(mktemp -d)
 app=''
 trap '[ -z "$app" ] || kill "$app" 2>/dev/null || true; rm -rf "$dir"' EXIT
-sed "s|http://127.0.0.1:9200|$3|; s|\"127.0.0.1\", 8000|\"127.0.0.1\", 0|" "$1" |
-    awk -v to="$dir/block" '/^```java$/ { n++; inside = 1; next } /^```$/ { inside = 0 } inside { print > (to n) }'
-last=$(find "$dir" -name 'block*' | wc -l)
-mv "$dir/block$last" "$dir/App.java"
-for n in $(seq $((last - 1))); do cat "$dir/block$n"; done |
+here="s|http://127.0.0.1:9200|$3|; s|\"127.0.0.1\", 8000|\"127.0.0.1\", 0|"
+sed "$here" "$1/README.md" | awk '/^```/ { inside = $0 == "```java"; next } inside' |
     jshell --class-path "$2" -s - >"$dir/said"
 
-java -cp "$2" "$dir/App.java" >"$dir/url" &
+sed "$here" "$1/examples/Sessions.java" >"$dir/Sessions.java"
+java -cp "$2" "$dir/Sessions.java" >"$dir/url" &
 app=$!
 until [ -s "$dir/url" ]; do
     kill -0 "$app"
@@ -26,4 +24,4 @@ for path in login visit visit logout visit; do
     echo
 done >>"$dir/said"
 sed -E 's/[0-9]+-[0-9]+/VERSION/; s/[0-9]{4}-.*Z/TIME/' "$dir/said" |
-    diff - <(printf '%s\n' '10 VERSION TIME' '42 10 VERSION' true 'put 45' true INDEX true Welcome 'visit 1' 'visit 2' Bye 'Log in')
+    diff - <(printf '%s\n' '10 VERSION TIME' '42 10 VERSION' true 'put 45' true Welcome 'visit 1' 'visit 2' Bye 'Log in')

@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-python=(sdk/python/kvs tests/clients tests/bench/programs/client_speed.py)
+python=(sdk/python/{kvs,examples} tests/clients tests/bench/programs/client_speed.py)
 mapfile -t java < <(git ls-files 'sdk/java/*.java' 'tests/clients/*.java')
 black=(--check --diff) clang_format=(--dry-run --Werror) prettier=check
 if [ "${1:-}" = --fix ]; then

@@ -30,7 +30,7 @@ for name in "${clients[@]}"; do
             ;;
         java)
             { java -cp "$build_dir/java/kvs-client.jar:$build_dir/java" TestJava &&
-                bash "$here/java.sh" "$source_dir/sdk/java/README.md" "$build_dir/java/kvs-client.jar" "$url"; } >"$work/said" 2>&1
+                bash "$here/java.sh" "$source_dir/sdk/java" "$build_dir/java/kvs-client.jar" "$url"; } >"$work/said" 2>&1
             ;;
     esac || fail "the tests of $name: $(grep -A 30 "^not ok" "$work/said" || tail -n 40 "$work/said")"
     echo "clients_live: $name passed"

@@ -284,7 +284,10 @@ test('the README says what works', async () => {
   const blocks = [...text.matchAll(/^```js\n(.*?)^```/gms)].map((match) =>
     match[1].replace('http://127.0.0.1:9200', url),
   );
-  const sessions = blocks.pop(); // a program of its own
+  const sessions = readFileSync(
+    new URL('examples/sessions.mjs', folder),
+    'utf8',
+  ).replace('http://127.0.0.1:9200', url);
   const program = new URL('dist/readme.mjs', folder); // in the package, so that it finds kvs and express
   const run = async (code) => {
     writeFileSync(program, code);
@@ -305,9 +308,6 @@ test('the README says what works', async () => {
     await ask('/logout', 'POST');
     console.log((await ask('/')).includes('Log in'));
     server.close();`);
-  assert.match(
-    said,
-    /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n)put 45\nfalse\nINDEX\ntrue\n$/,
-  );
+  assert.match(said, /^10 \d+-\d+ \d{4}-.*\n(42 10 .*\n)put 45\nfalse\n$/);
   assert.equal(visits, 'visit 1, visit 2\ntrue\n');
 });

@@ -368,21 +368,26 @@ class Readme(unittest.TestCase):
         text = (HERE / "../../sdk/python/README.md").read_text()
         known, said = {"__name__": "__main__"}, io.StringIO()
         for code in re.findall(r"^```python\n(.*?)^```", text, re.M | re.S):
-            if "import flask" not in code or importlib.util.find_spec("flask"):
-                with contextlib.redirect_stdout(said):
-                    exec(code.replace("http://127.0.0.1:9200", URL), known)
+            with contextlib.redirect_stdout(said):
+                exec(code.replace("http://127.0.0.1:9200", URL), known)
         self.assertRegex(
             said.getvalue(),
-            r"10 \d+-\d+ \d{4}-.*\n42 10 .*\n\['43'\]\nput 45\nTrue\n" r"INDEX\nTrue\n",
+            r"10 \d+-\d+ \d{4}-.*\n42 10 .*\n\['43'\]\nput 45\nTrue\n",
         )
-        if "app" in known:
-            browser = known["app"].test_client()
-            self.assertIn("Log in", browser.get("/").text)
-            browser.post("/login")
-            self.assertEqual(
-                [browser.get("/").text for _ in range(2)], ["visit 1", "visit 2"]
-            )
-            self.assertIn("Log in", browser.post("/logout", follow_redirects=True).text)
+        known["client"].close()
+
+    @unittest.skipUnless(importlib.util.find_spec("flask"), "needs Flask")
+    def test_sessions(self):
+        code = (HERE / "../../sdk/python/examples/sessions.py").read_text()
+        known = {"__name__": "__main__"}
+        exec(code.replace("http://127.0.0.1:9200", URL), known)
+        browser = known["app"].test_client()
+        self.assertIn("Log in", browser.get("/").text)
+        browser.post("/login")
+        self.assertEqual(
+            [browser.get("/").text for _ in range(2)], ["visit 1", "visit 2"]
+        )
+        self.assertIn("Log in", browser.post("/logout", follow_redirects=True).text)
         known["client"].close()
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# The session examples of the READMEs in real application servers. They reach kvs through nginx, which compresses,
+# The session examples in real application servers. They reach kvs through nginx, which compresses,
 # and which responds with 502 while kvs restarts.
 #
 #   sessions.sh SOURCE_DIR BUILD_DIR
@@ -33,10 +33,9 @@ wait_for() { # PID URL
     done
 }
 
-# LANGUAGE README: prints its last example, for the address of nginx.
+# FILE in sdk: prints this example, for the address of nginx.
 example() {
-    awk -v fence="\`\`\`$1" '$0 == fence { code = ""; inside = 1; next } /^```$/ { inside = 0 }
-        inside { code = code $0 "\n" } END { printf "%s", code }' "$2" | sed "s|http://127.0.0.1:9200|$proxy_url|"
+    sed "s|http://127.0.0.1:9200|$proxy_url|" "$source_dir/sdk/$1"
 }
 
 # NAME COMMAND..: starts the application on $port, and restarts kvs while users visit it.
@@ -87,7 +86,7 @@ nginx -c "$work/nginx.conf" -e "$work/nginx.log" >"$work/said" 2>&1 &
 proxy=$!
 wait_for "$proxy" "$proxy_url/readyz"
 
-example python "$source_dir/sdk/python/README.md" >app.py
+example python/examples/sessions.py >app.py
 port=$(free_port)
 serves uWSGI uwsgi_python3 --http-socket "127.0.0.1:$port" --master --processes 4 --module app:app --disable-logging
 port=$(free_port)
@@ -100,7 +99,7 @@ if adapter_of javascript; then
     ln -s "$source_dir/sdk/javascript" node_modules/kvs
     ln -s "$source_dir/sdk/javascript/node_modules/express" node_modules/express
     port=$(free_port)
-    example js "$source_dir/sdk/javascript/README.md" | sed "s/listen(3000/listen($port, '127.0.0.1'/" >app.mjs
+    example javascript/examples/sessions.mjs | sed "s/listen(3000/listen($port, '127.0.0.1'/" >app.mjs
     serves Express node app.mjs
     # Like a browser, this one accepts compressed responses, which have weak ETags.
     port=$(free_port)

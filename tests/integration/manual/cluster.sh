@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# Runs the commands of sdk/manual/cluster.md. Each machine has its own network, host name and /etc, in namespaces;
+# Runs the commands of sdk/manual/cluster.md, and on that cluster the retry loop and the backups.
+# Each machine has its own network, host name and /etc, in namespaces;
 # machine.sh stands in for ssh, sudo and systemctl.
 #
 #   cluster.sh SOURCE_DIR BUILD_DIR
@@ -69,19 +70,27 @@ ssh kvs-1 'kvsctl tables create early --partitions 1 && kvsctl items put early k
 run_sections cluster 'Create the credentials' 'Configure the machines' 'Start the first server' 'Add servers'
 kvsctl tables change early --replication-factor 3 >>"$work/log"
 run_sections cluster 'Give each program a token'
+kvsctl tables create stock >>"$work/log"
 eventually is_healthy
 
 xargs kill -KILL <"$MACHINES/kvs-3/kvsd.pid"
 rm "$MACHINES/kvs-3/kvsd.pid"
-kvsctl items put orders second hello >>"$work/log" || fail "no writes without kvs-3"
+kvsctl items put accounts second hello >>"$work/log" || fail "no writes without kvs-3"
+KVS_ENDPOINTS=https://kvs-3:9200,$KVS_ENDPOINTS run_sections guarantees 'Retry safely'
+[ "$(kvsctl items get stock coffee)" = 4 ] || fail "the retry loop has not counted once"
 eventually eval '! is_healthy'
 run_sections cluster 'Replace a server'
 eventually is_healthy
+
+curl() { command curl --cacert "$KVS_CA_FILE" -H "Authorization: Bearer $KVS_TOKEN" "$@"; } # as README.md says
+URL=https://kvs-1:9200 run_page backups
+unset -f curl
+[ "$(kvsctl items get orders 42)" = paid ] || fail "the backup was not restored"
 
 run_sections cluster 'Rotate certificates and the secret' 'Monitor it'
 eventually serves_its_certificate kvs-2
 ssh kvs-1 systemctl restart kvs@standalone # it must be accepted with the new secret and certificate
 eventually is_healthy
-[ "$(kvsctl items get early key)$(kvsctl items get orders second)" = valuehello ] || fail "items are missing"
+[ "$(kvsctl items get early key)$(kvsctl items get accounts second)" = valuehello ] || fail "items are missing"
 all_sections_ran cluster
 echo "ok: a cluster with TLS, secret and tokens"

@@ -39,8 +39,7 @@ returns() { # EXIT_STATUS FAULTS ARGUMENTS OF kvs_write
 }
 
 run_page concepts
-value_is orders 42 '{"status": "paid", "total": 10}'
-kvsctl tables delete orders --confirm orders >/dev/null
+value_is quotes 42 '{"status": "paid", "total": 10}'
 
 run_page guarantees
 value_is stock coffee 4
@@ -65,8 +64,8 @@ grep -q table_not_found "$work/out" || fail "errors.md: $(cat "$work/out")"
 
 run_page changes
 grep -qE 'fence [0-9]+' "$work/out" || fail "changes.md: no fence: $(cat "$work/out")"
-eventually grep -q copied notes.ndjson
-eventually grep -q copied notes.events
+eventually grep -q copied posts.ndjson
+eventually grep -q copied posts.events
 server_stop # also ends the streams
 wait
 echo "ok: the commands of the manual"

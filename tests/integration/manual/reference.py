@@ -3,7 +3,8 @@
 """The reference pages of the manual are current.
 
 sdk/manual/api.md is generated from /openapi.json of a standalone server, on which its examples also run. errors.md
-has the codes of kvs/method.h, and limits.md names only settings that exist.
+has the codes of kvs/method.h and of the sources, and limits.md names only settings that exist. No two pages create
+the same table, so that a reader can try all of them on one server.
 
     reference.py SOURCE_DIR BUILD_DIR [--write]      --write: generate api.md again
 """
@@ -54,7 +55,7 @@ EXAMPLES = {
     "items.query": ("?eq=red", ""),
     "items.batch": ("", """--json '[{"op": "put", "key": "owl", "value": "grey"}, {"op": "get", "key": "owl"}]'"""),
     "items.changes": ("?after=start", ""),
-    "tables.create": ("", """--json '{"name": "carts", "ttl": "24h"}'"""),
+    "tables.create": ("", """--json '{"name": "baskets", "ttl": "24h"}'"""),
     "tables.alter": ("", """--json '{"ttl": "7d"}'"""),
     "tables.restore": ("?table=notes-2", "--data-binary @notes.backup"),
     "backup.begin": ("", "--fail -o notes.backup"),
@@ -179,8 +180,27 @@ def wrong_codes(source: Path) -> Iterator[str]:
     def pairs(groups: list[tuple[str, str]]) -> set[tuple[str, str]]:
         return {(status, code) for status, codes in groups for code in re.findall(r"[a-z_]+", codes)}
 
-    for status, code in pairs(re.findall(r"(\d{3})(\D+)", listing)) ^ pairs(re.findall(r"(?m)^\| (\d{3}) \|(.*?)\|", page)):
+    described = pairs(re.findall(r"(?m)^\| (\d{3}) \|(.*?)\|", page))
+    for status, code in pairs(re.findall(r"(\d{3})(\D+)", listing)) ^ described:
         yield f"errors.md and kvs/method.h disagree about {status} {code}"
+    for status, code in codes_in_sources(source) - described:
+        yield f"errors.md lacks {status} {code}, with which a server can respond"
+
+
+def codes_in_sources(source: Path) -> set[tuple[str, str]]:
+    patterns = [r'\.status = (\d{3}),\s+\.code = "(\w+)"', r'kvs_refuse\([^,()]+,\s+(\d{3}),\s+"(\w+)"']
+    files = [file for folder in ("core", "plugins", "sdk/support") for file in (source / folder).rglob("*.c")]
+    return {pair for file in files if not {"config", "dashboard"} & set(file.relative_to(source).parts)
+            for pattern in patterns for pair in re.findall(pattern, file.read_text(encoding="utf-8"))}
+
+
+def shared_tables(source: Path) -> Iterator[str]:
+    owners: dict[str, str] = {}
+    for page in sorted((source / "sdk/manual").glob("*.md")):
+        for table in re.findall(r"""(?:tables create |/v1/tables" --json '\{"name": ")([a-z][\w-]*)""",
+                                page.read_text(encoding="utf-8")):
+            if owners.setdefault(table, page.name) != page.name:
+                yield f"{owners[table]} and {page.name} both create the table {table}"
 
 
 def wrong_settings(source: Path, build: Path) -> Iterator[str]:
@@ -203,7 +223,7 @@ def main() -> str:
     changes = list(difflib.unified_diff(page.read_text(encoding="utf-8").splitlines(), render(api).splitlines(), n=0))
     if changes:
         problems += [*changes[2:20], f"api.md is stale. Run: python3 {sys.argv[0]} {source} {build} --write"]
-    return "\n".join([*problems, *wrong_codes(source), *wrong_settings(source, build)])
+    return "\n".join([*problems, *wrong_codes(source), *wrong_settings(source, build), *shared_tables(source)])
 
 
 if __name__ == "__main__":
