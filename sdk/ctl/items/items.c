@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "files/files.h"
+#include "items/items.h"
 
 #define READ_SIZE 65536u
 
@@ -432,7 +433,22 @@ static enum outcome say_deleted(struct ctl *ctl, const struct kvs_op *ops, size_
     return how;
 }
 
-static enum outcome delete_run(struct ctl *ctl)
+static enum outcome delete_prefix(struct ctl *ctl, const char *prefix)
+{
+    struct kvs_op op;
+
+    if (ctl->line.word_count > 1 || option_set(ctl, "if-version") ||
+        option_set(ctl, "idempotency-key")) {
+        return fail(ctl, MISUSED, "--prefix takes no KEY, --if-version or --idempotency-key");
+    }
+    if (*prefix == '\0') { /* probably a variable that is not set */
+        (void)fail(ctl, MISUSED, "--prefix is empty. To delete all items, delete the table:");
+        return advise(ctl, "kvsctl tables delete %s", quoted(ctl, ctl->line.words[0]));
+    }
+    return take_op(ctl, KVS_OP_DELETE, prefix, &op) ? deletion_by_prefix(ctl, &op) : MISUSED;
+}
+
+static enum outcome delete_keys(struct ctl *ctl)
 {
     const struct line *line = &ctl->line;
     size_t count = line->word_count - 1;
@@ -456,6 +472,18 @@ static enum outcome delete_run(struct ctl *ctl)
                                                : say_deleted(ctl, ops, count, r);
     kvs_result_free(r);
     return how;
+}
+
+static enum outcome delete_run(struct ctl *ctl)
+{
+    if (option_set(ctl, "prefix")) {
+        return delete_prefix(ctl, option_text(ctl, "prefix"));
+    }
+    if (ctl->line.word_count == 1) {
+        (void)fail(ctl, MISUSED, "KEY is missing:");
+        return advise(ctl, "kvsctl items delete TABLE KEY..");
+    }
+    return delete_keys(ctl);
 }
 
 /* ---- rows ------------------------------------------------------------------------------------ */
@@ -512,8 +540,15 @@ static const struct option_row GET_OPTIONS[] = {
 };
 
 static const struct option_row DELETE_OPTIONS[] = {
-    {OPTION_VERSION},     {OPTION_ACKS}, {OPTION_PARTITION_KEY},
-    {OPTION_IDEMPOTENCY}, {OPTION_E},    {NULL, NULL, NULL, 0},
+    {"prefix", "KEY", "all items whose keys start with this;\ncounts them and asks first",
+     OPTION_TEXT},
+    {OPTION_CONFIRM},
+    {OPTION_VERSION},
+    {OPTION_ACKS},
+    {OPTION_PARTITION_KEY},
+    {OPTION_IDEMPOTENCY},
+    {OPTION_E},
+    {NULL, NULL, NULL, 0},
 };
 
 const struct command ITEMS_COMMANDS[] = {
@@ -529,9 +564,10 @@ const struct command ITEMS_COMMANDS[] = {
      "kvsctl items add counters visits\n"
      "kvsctl items add limits 203.0.113.7 --ttl 1m",
      add_run, 0, NULL},
-    {"items", "delete", "TABLE KEY..", "delete one or more items", DELETE_OPTIONS,
+    {"items", "delete", "TABLE [KEY..]", "delete one or more items", DELETE_OPTIONS,
      "kvsctl items delete notes first fox\n"
-     "kvsctl items delete notes first --if-version 1-4",
+     "kvsctl items delete notes first --if-version 1-4\n"
+     "kvsctl items delete notes --prefix draft/",
      delete_run, 0, NULL},
     {.noun = NULL},
 };

@@ -2,9 +2,9 @@
  *
  * kvsctl tables. */
 #include <ctype.h>
-#include <unistd.h>
 
 #include "cluster/cluster.h"
+#include "items/items.h"
 
 /* ---- list ------------------------------------------------------------------------------------ */
 
@@ -328,36 +328,6 @@ static enum outcome change_run(struct ctl *ctl)
 
 /* ---- delete ---------------------------------------------------------------------------------- */
 
-/* Checks that the user confirms the deletion by giving the name of the table. */
-static enum outcome confirm(struct ctl *ctl, const char *name, uint64_t items)
-{
-    const char *given = option_text(ctl, "confirm");
-    char line[128] = "";
-
-    if (given != NULL) {
-        return strcmp(given, name) == 0
-                   ? DONE
-                   : fail(ctl, MISUSED, "not deleted: --confirm says '%s', the table is '%s'",
-                          given, name);
-    }
-    if (!isatty(STDIN_FILENO) || !ctl->err_tty) {
-        (void)fail(ctl, MISUSED, "this permanently deletes %s with %s. To confirm:", name,
-                   plural(ctl, items, "item", "items"));
-        return advise(ctl, "%s", again(ctl, textf(ctl, " --confirm %s", quoted(ctl, name))));
-    }
-    (void)fprintf(
-        stderr,
-        "This permanently deletes %s on %s with %s.\nType the name of the table to continue: ",
-        name, cluster_name(ctl), plural(ctl, items, "item", "items"));
-    (void)fflush(stderr);
-    if (fgets(line, sizeof line, stdin) == NULL) {
-        (void)fputc('\n', stderr);
-    }
-    line[strcspn(line, "\r\n")] = '\0';
-    return strcmp(line, name) == 0 ? DONE
-                                   : fail(ctl, MISUSED, "not deleted: that is not '%s'", name);
-}
-
 static enum outcome delete_run(struct ctl *ctl)
 {
     const char *name = ctl->line.words[0];
@@ -369,7 +339,7 @@ static enum outcome delete_run(struct ctl *ctl)
         return ctl->outcome;
     }
     partitions_size(partitions, &items, &bytes);
-    how = confirm(ctl, name, items);
+    how = deletion_confirm(ctl, name, textf(ctl, "with %s", plural(ctl, items, "item", "items")));
     if (how != DONE) {
         return how;
     }
@@ -382,7 +352,7 @@ static enum outcome delete_run(struct ctl *ctl)
 }
 
 static const struct option_row DELETE_OPTIONS[] = {
-    {"confirm", "TABLE", "the table's name, to skip the prompt", OPTION_TEXT},
+    {OPTION_CONFIRM},
     {NULL, NULL, NULL, 0},
 };
 
