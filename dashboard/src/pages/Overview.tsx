@@ -26,6 +26,7 @@ import {
   linesOf,
   mean,
   requestsOf,
+  sum,
   type Past,
 } from '../lib/charts/history.ts';
 import { incidentsOf, lasting, settledAt } from '../lib/cluster/outages.ts';
@@ -104,6 +105,19 @@ function memory(past: Past): Figures {
   };
 }
 
+/* Only if requests have failed in the time range. Older servers do not count them, so a line of
+ * zeros would prove nothing. */
+function errors(past: Past): Figures[] {
+  const lines: Figures['lines'] = [
+    ['reads', joined(linesOf(past, 'failed_reads'), sum)],
+    ['writes', joined(linesOf(past, 'failed_writes'), sum)],
+  ];
+
+  return lines.some(([, line]) => line.some(Boolean))
+    ? [{ title: 'Errors per second', kind: 'count', lines }]
+    : [];
+}
+
 /* Metadata servers count requests. Only storage servers know the other figures, which are left out
  * while none of these servers responds. */
 function figuresOf(past: Past): Figures[] {
@@ -121,6 +135,7 @@ function figuresOf(past: Past): Figures[] {
   }
   return [
     counts,
+    ...errors(past),
     {
       title: 'p99 latency of the slowest server',
       kind: 'ms',

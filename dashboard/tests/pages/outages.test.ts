@@ -215,6 +215,9 @@ async function anHourLater(page: Page): Promise<void> {
             'kvs_request_seconds{method="items.put"}:rate': line(200, 0),
             'kvs_request_seconds{method="items.get"}:p99': line(0.0004),
             'kvs_request_seconds{method="items.put"}:p99': line(0.004),
+            'kvs_request_failed_seconds{method="items.put"}:rate': line(600).map((v, i) =>
+              line(1, 0)[i] === 0 ? v : null,
+            ),
             kvs_storage_memory_bytes: line(6e6),
             kvs_storage_memory_limit_bytes: line(16e6),
             kvs_storage_lag_records: line(2),
@@ -233,6 +236,7 @@ test('an hour later the outages are the first thing below the verdict', async ()
   await page.getByText('storage-2 and storage-3 were down for 4 min').waitFor();
   await page.getByText('Writes to 12 partitions of orders failed for 4 min.').waitFor();
   await page.getByText('storage-1 had a full disk for 7 min').waitFor();
+  await page.getByText('Errors per second').waitFor();
   await picture(page, 'later');
   expect(errors).toEqual([]);
 });

@@ -3,28 +3,25 @@ import { expect, test } from 'vitest';
 import { placeLabels } from '../../src/lib/charts/labels.ts';
 
 /* Each character is 5 pixels wide, and each shape 10. */
-const place = (shapes: number[], names: string[], high = 300) =>
-  placeLabels(shapes, 10, names, (text) => text.length * 5, [0, high]);
+const place = (shapes: number[], names: string[]) =>
+  placeLabels(shapes, 10, names, (text) => text.length * 5, 300);
 
-test('a label is to the right of its shape, at the edge to the left', () => {
-  expect(place([100], ['a down'])).toEqual([{ text: 'a down', at: 114 }]);
-  expect(place([290], ['a down'])).toEqual([{ text: 'a down', at: 256 }]);
+test('a label is to the right of its shape, at the edge below it', () => {
+  expect(place([100], ['a down'])).toEqual([{ text: 'a down', downwards: false }]);
+  expect(place([290], ['a down'])).toEqual([{ text: 'a down', downwards: true }]);
 });
 
 test('shapes that touch share the label of the newest outage', () => {
-  expect(place([290, 282, 100], ['b down', 'a down', 'c down'])).toEqual([
-    { text: 'b down, 1 earlier', at: 193 },
-    null,
-    { text: 'c down', at: 114 },
+  expect(place([290, 282, 100], ['b down', 'a down', 'c down']).map((l) => l?.text)).toEqual([
+    'b down, 1 earlier',
+    undefined,
+    'c down',
   ]);
 });
 
-test('a label that would meet another one is left out', () => {
-  expect(place([290, 240], ['b is down', 'a'])).toEqual([null, { text: 'a', at: 254 }]);
-  expect(place([290, 200], ['b is down', 'a is down for long'])).toEqual([
-    { text: 'b is down', at: 241 },
-    { text: 'a is down for long', at: 106 },
-  ]);
+test('a label that would meet the next shape is below its own', () => {
+  expect(place([290, 240], ['b', 'a'])[1]?.downwards).toBe(false);
+  expect(place([290, 240], ['b', 'a is down for long'])[1]?.downwards).toBe(true);
 });
 
 test('without shapes there are no labels', () => {

@@ -63,7 +63,7 @@ const FORMATS: Record<Kind, Format> = {
     tick: latency,
     ticks: [1, 100, 1e4],
     at: slowness,
-    none: 'no requests',
+    none: 'none',
   },
   percent: {
     value: (v) => `${v.toFixed(0)} %`,

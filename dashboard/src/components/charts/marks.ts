@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Marks outages in a chart: a shaded time, with a shape and, if there is room, a label above it. */
+ * Marks outages in a chart: a shaded time, with a shape and a label where it begins. */
 import type { Severity } from '../../api/types.ts';
-import { placeLabels } from '../../lib/charts/labels.ts';
+import { GAP, placeLabels } from '../../lib/charts/labels.ts';
 import type { Incident } from '../../lib/cluster/outages.ts';
 
 export interface Mark {
@@ -53,7 +53,7 @@ export function drawMarks(
     SHAPE,
     shown.map((m) => m.label),
     (text) => c.measureText(text).width,
-    [left, right],
+    right,
   );
 
   const shade = (from: number, to: number) => {
@@ -76,8 +76,14 @@ export function drawMarks(
     }
     c.globalAlpha = 1;
     c.fillStyle = token('--ink-2');
-    if (label) {
-      c.fillText(label.text, label.at, top - SHAPE / 2 - 2);
+    if (label?.downwards) {
+      c.save();
+      c.translate(shapes[i]! + SHAPE / 2, top + GAP);
+      c.rotate(Math.PI / 2);
+      c.fillText(label.text, 0, 0, height - GAP);
+      c.restore();
+    } else if (label) {
+      c.fillText(label.text, shapes[i]! + SHAPE + GAP, top - SHAPE / 2 - 2);
     }
     c.fillStyle = token(`--${kind}-mark`);
     c.save();

@@ -161,7 +161,9 @@ function Row({ partition: p, status, open, onToggle }: Props & { status?: Partit
       <div>
         <button class="name" aria-expanded={open} onClick={() => onToggle(p.name, !open)}>
           <Icon name={p.severity} />
-          <b title={p.name}>{p.name}</b>
+          <b title={p.name}>
+            <span>{p.table}</span>/{p.index}
+          </b>
           {!open && <small>{reason.short}</small>}
         </button>
         {open && (

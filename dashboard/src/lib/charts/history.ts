@@ -22,6 +22,9 @@ export const has = (line: Line) => line.some((v) => v !== null);
 export const UP = 'process_resident_memory_bytes'; // every server that is up reports it
 const requests = (methods: string[], figure: string) =>
   methods.map((m) => `kvs_request_seconds{method="items.${m}"}:${figure}`);
+/* Servers count requests that fail apart from the others, which alone are throughput and latency. */
+const failures = (methods: string[]) =>
+  methods.map((m) => `kvs_request_failed_seconds{method="items.${m}"}:rate`);
 const READS = ['get', 'list', 'query'];
 const WRITES = ['put', 'delete', 'batch'];
 
@@ -30,6 +33,8 @@ const WRITES = ['put', 'delete', 'batch'];
 const FIGURES = {
   reads: { metrics: requests(READS, 'rate'), join: sum, quiet: 0 },
   writes: { metrics: requests(WRITES, 'rate'), join: sum, quiet: 0 },
+  failed_reads: { metrics: failures(READS), join: sum, quiet: 0 },
+  failed_writes: { metrics: failures(WRITES), join: sum, quiet: 0 },
   /* Of all servers together, as reported by the metadata leader. */
   all_reads: { metrics: ['kvs_metadata_reads_per_second'], join: highest },
   all_writes: { metrics: ['kvs_metadata_writes_per_second'], join: highest },
@@ -47,7 +52,7 @@ const FIGURES = {
 export type Figure = keyof typeof FIGURES;
 
 /* The beginnings of the names of the metrics to request. */
-export const METRICS = `kvs_request_seconds{method="items.,kvs_storage_,kvs_wal_fsync_seconds:p99,process_,kvs_metadata_`;
+export const METRICS = `kvs_request_seconds{method="items.,kvs_request_failed_seconds{method="items.,kvs_storage_,kvs_wal_fsync_seconds:p99,process_,kvs_metadata_`;
 
 export const timesOf = ({ from, step, count }: Past) =>
   Array.from({ length: count }, (_, i) => (from + i * step) / 1000);
