@@ -14,7 +14,7 @@
 
 #define STORE_FILE_SIZE_MAX (512u << 20)
 #define STORE_NAME_SIZE     256u
-#define STORE_INCOMING      ".incoming" /* a writer that is killed may leave a file in this folder */
+#define STORE_INCOMING      ".incoming" /* a killed writer may leave a file in this folder */
 
 /* No text is NULL; "" means not set. */
 struct store_conf {

@@ -2,8 +2,8 @@
  *
  * At least one request for each method of the services, for test_method_memory.c. The server has
  * the table t with the items a, b and c, the token "old", a table u that is being backed up, and
- * a second storage server, b, that was drained. $NAME stands for a value that the test has seen in an earlier response,
- * and ' for a double quote. */
+ * a second storage server, b, that was drained. $NAME stands for a value that the test has seen in
+ * an earlier response, and ' for a double quote. */
 #ifndef TESTS_METHOD_SAMPLES_H
 #define TESTS_METHOD_SAMPLES_H
 

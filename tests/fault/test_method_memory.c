@@ -206,7 +206,8 @@ static struct kvs_slice member(struct kvs_slice json, const char *name)
 
 /* ---- the server ------------------------------------------------------------------------------ */
 
-/* The replicated state must not diverge, so it aborts instead of failing: test_metadata_memory.c. */
+/* The replicated state must not diverge, so it aborts instead of failing:
+ * test_metadata_memory.c. */
 static void *alloc(void *ctx, const struct kvs_mem_tag *tag, size_t size)
 {
     const struct kvs_host *h = kvs_mock_host(ctx);

@@ -77,7 +77,8 @@ const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at
 
 enum step_kind { STEP_ITEM, STEP_PUT, STEP_TOUCH, STEP_DELETE };
 
-/* An item of a backup, or a change. Texts are JSON as the server wrote it; ptr is NULL if missing. */
+/* An item of a backup, or a change. Texts are JSON as the server wrote it; ptr is NULL if
+ * missing. */
 struct step {
     enum step_kind kind;
     struct kvs_slice key, partition_key, value; /* whole members, such as "key_base64":"/w==" */

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * kvsctl restore: restores tables of a backup or an archive into new or empty ones. All files are checked before
- * anything is written. Then the items are written with their expiry times, and read back. */
+ * kvsctl restore: restores tables of a backup or an archive into new or empty ones. All files are
+ * checked before anything is written. Then the items are written with their expiry times, and read
+ * back. */
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
