@@ -32,10 +32,13 @@
 
 #include "access/access.h"
 #include "base/mem.h"
+#include "kvs/batch.h"
 #include "obs/log.h"
 #include "sched/sched.h"
 
-#define BASIC_SIZE 1024u /* maximum length of a decoded NAME:PASSWORD */
+#define HASHED_MAX   64u   /* slots for connections on each loop */
+#define HASHED_WORDS 10u   /* longer tokens than ours are hashed each time */
+#define BASIC_SIZE   1024u /* maximum length of a decoded NAME:PASSWORD */
 
 static _Atomic(const struct kvs__access *) in_effect;
 static struct kvs_failures failures; /* counts invalid tokens by address */
@@ -170,18 +173,45 @@ static struct kvs_slice token_of(struct kvs_request *req, char text[BASIC_SIZE])
     return colon == NULL ? token : kvs_slice(colon + 1, len - (size_t)(colon + 1 - text));
 }
 
+/* The token that a connection has sent last, and its hash. Only the hashing is saved: each request
+ * still looks the hash up, so a token that is deleted ends at once. */
+struct hashed {
+    uint64_t words[HASHED_WORDS];
+    size_t len; /* 0: there is none */
+    unsigned char hash[KVS__TOKEN_HASH_SIZE];
+};
+
+/* The result is valid until the next call. The address of the client chooses the slot, and all
+ * bytes are compared, so that the time reveals nothing about another client's token. */
+static const unsigned char *token_hash(struct kvs_slice token, const char *peer)
+{
+    static _Thread_local struct hashed slots[HASHED_MAX];
+    struct hashed *h = &slots[peer == NULL ? 0 : kvs_crc32c(0, peer, strlen(peer)) % HASHED_MAX];
+    uint64_t words[HASHED_WORDS] = {0}, differ = h->len ^ token.len;
+    int fits = token.len > 0 && token.len <= sizeof words;
+
+    memcpy(words, token.ptr, fits ? token.len : 0);
+    for (uint32_t i = 0; i < HASHED_WORDS; i++) {
+        differ |= words[i] ^ h->words[i];
+    }
+    if (!fits || differ != 0) {
+        (void)crypto_hash_sha256(h->hash, (const unsigned char *)token.ptr, token.len);
+        memcpy(h->words, words, sizeof words);
+        h->len = fits ? token.len : 0;
+    }
+    return h->hash;
+}
+
 /* Finds a token by its hash, so that timing reveals nothing about valid tokens. A token in this
  * server's file hides a token of the cluster with the same name. This way an administrator can
  * block a name here even while the cluster is unreachable. */
-const struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token)
+const struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token,
+                                           const char *peer)
 {
-    unsigned char hash[KVS__TOKEN_HASH_SIZE];
+    const unsigned char *hash = token_hash(token, peer);
     const struct kvs__tokens *shared = kvs__tokens_shared();
     const struct kvs__token *found;
 
-    if (crypto_hash_sha256(hash, (const unsigned char *)token.ptr, token.len) != 0) {
-        return NULL;
-    }
     found = kvs__tokens_find(&a->tokens, hash);
     if (found != NULL || shared == NULL) {
         return found;
@@ -342,7 +372,7 @@ static int identify(const struct kvs__access *a, struct kvs_request *req, struct
     if (token.ptr == NULL) {
         return refuse_unknown(req, 0, "a token is required: Authorization: Bearer TOKEN");
     }
-    t = kvs__access_token(a, token);
+    t = kvs__access_token(a, token, req->peer);
     if (t == NULL && kvs__tokens_awaited()) {
         return refuse(
             req,
@@ -498,7 +528,7 @@ int kvs__access_revoked(struct kvs_request *req)
         return 0;
     }
     token = token_of(req, text);
-    t = token.ptr == NULL ? NULL : kvs__access_token(a, token);
+    t = token.ptr == NULL ? NULL : kvs__access_token(a, token, req->peer);
     return t == NULL || has_expired(t) || t->role < kvs__access_needs(req->method) ||
            !same_tables(t->tables, req->tables);
 }

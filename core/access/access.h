@@ -103,7 +103,8 @@ int kvs__access_cluster_key(void *unused, const char *purpose, uint32_t index, u
 uint32_t kvs__access_needs(const struct kvs_method *method);
 
 /* Declared here only for tests. */
-const struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token);
+const struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token,
+                                           const char *peer);
 
 /* tokens.c. Parses the NUL-terminated text of a tokens file into to->list. The tokens point
  * into the text, which is modified. */

@@ -50,6 +50,7 @@
 #define OWED_MAX       (64u << 20)
 #define SPARE_MAX      1024u
 #define KNOWN_NAME_MAX 251u /* size of hub->names; a prime number spreads addresses evenly */
+#define BINDING_MAX    64u  /* at least the number of gRPC methods */
 #define SWEEP_MS       250u
 
 /* A header for nghttp2: a literal name, and a value of `len` bytes. */
@@ -233,7 +234,13 @@ struct place {
     const ProtobufCFieldDescriptor *field; /* NULL: there is none */
     uint32_t how;
 };
-/* Caches a struct place. */
+/* The places of a method's parameters in a message. They are looked up once per loop. */
+struct binding {
+    const ProtobufCMessageDescriptor *message;
+    const struct kvs_method *method;
+    struct place places[KVS_METHOD_PARAM_MAX]; /* in the order of method->params */
+};
+/* Caches the place of any other name. */
 struct known_name {
     struct place (*find)(const ProtobufCMessageDescriptor *d, const char *name);
     const ProtobufCMessageDescriptor *message;
@@ -258,6 +265,7 @@ struct hub {
     uint32_t open_count; /* for the shutdown: number of connections from clients still open */
     struct kvs_timer *sweep;
     char *scratch; /* SCRATCH_SIZE bytes, for reading and writing */
+    struct binding bindings[BINDING_MAX];
     struct known_name names[KNOWN_NAME_MAX];
 };
 
@@ -386,7 +394,9 @@ struct stream {
     /* For methods that need several requests to the host. */
     struct peer_request peer;
     ProtobufCMessage *message;
-    uint64_t limit, count; /* number of items requested (0: all), and sent */
+    const struct binding *binding; /* of `message`; NULL until a parameter is read */
+    uint32_t param_at;             /* the parameter that was read last */
+    uint64_t limit, count;         /* number of items requested (0: all), and sent */
     struct kvs_buf cursor; /* where the next page starts, or the version of the map that was sent */
     struct kvs_timer *pause;
     /* What follows is not cleared for a new request. */

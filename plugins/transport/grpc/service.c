@@ -137,10 +137,46 @@ static struct place place_of(struct hub *hub, const ProtobufCMessageDescriptor *
     return k->place;
 }
 
+static const struct binding *binding_of(struct hub *hub, const ProtobufCMessageDescriptor *d,
+                                        const struct kvs_method *m)
+{
+    struct binding *b = hub->bindings;
+
+    while (b->message != NULL && (b->message != d || b->method != m)) {
+        b++;
+        KVS_ASSERT(hub->grpc->host, b < hub->bindings + BINDING_MAX);
+    }
+    if (b->message == NULL) {
+        b->message = d;
+        b->method = m;
+        for (uint32_t i = 0; i < m->param_count; i++) {
+            b->places[i] = param_place(d, m->params[i].name);
+        }
+    }
+    return b;
+}
+
+/* The host asks for the parameters of a method in order, with the very names of its table. */
+static struct place bound_place(struct stream *st, const char *name)
+{
+    const struct kvs_method *m = st->req.method;
+
+    for (uint32_t i = st->param_at; m != NULL && i < m->param_count; i++) {
+        if (m->params[i].name == name) {
+            if (st->binding == NULL) {
+                st->binding = binding_of(st->hub, st->message->descriptor, m);
+            }
+            st->param_at = i;
+            return st->binding->places[i];
+        }
+    }
+    return place_of(st->hub, st->message->descriptor, name, param_place);
+}
+
 struct kvs_slice field_param(struct kvs_request *req, const char *name, uint32_t nth)
 {
-    const struct stream *st = req->transport_data;
-    struct place at = place_of(st->hub, st->message->descriptor, name, param_place);
+    struct stream *st = req->transport_data;
+    struct place at = bound_place(st, name);
 
     if (at.field != NULL && at.how == HOW_INDEX) {
         return index_text(st, &req->arena, nth);
@@ -194,6 +230,7 @@ static void request_make(struct stream *st)
     struct kvs_slice body, type;
 
     stream_request_begin(st);
+    st->param_at = 0;
     body_make(st, &body, &type);
     stream_request(st, st->rpc->method, st->rpc->param, body, type);
 }

@@ -120,7 +120,7 @@ static void test_access__added_entry__is_found(void **state)
 
 static const char *known(const struct kvs__access *a, const char *token)
 {
-    const struct kvs__token *t = kvs__access_token(a, kvs_slice_str(token));
+    const struct kvs__token *t = kvs__access_token(a, kvs_slice_str(token), "127.0.0.1:1");
 
     return t == NULL ? "" : t->name;
 }
@@ -153,6 +153,8 @@ static void test_access__tokens_of_the_cluster__count_beside_the_file(void **sta
     assert_true(kvs__tokens_state(kvs__tokens_shared()) > before);
     assert_string_equal(known(&none, "two"), "shop");
     assert_string_equal(known(&none, "one"), "old");
+    assert_string_equal(known(&none, "on"), ""); /* the connection's last hash is not reused */
+    assert_string_equal(known(&none, ""), "");
     assert_string_equal(known(&file, "one"), "shop");
     assert_string_equal(known(&file, "two"), ""); /* the file has a token with the same name */
 
