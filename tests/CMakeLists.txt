@@ -52,7 +52,8 @@ endforeach()
 # Tests that take long begin first. Otherwise they would run alone at the end.
 foreach(test cluster_sim test_raft journal_kill kvsctl_backup_cluster tables_settings tables_passes cluster_power_cut
     cluster_leader_kill journal_damage http_clients clients_live tables_lists test_wal_io test_store cluster_sim_short
-    grpc_python grpc_node test_metadata_lives test_rebuild test_rebuild_random test_wal_crash test_replica)
+    grpc_python grpc_node test_metadata_lives test_rebuild test_rebuild_random test_wal_crash test_replica
+    test_method_memory)
   if(TEST ${test})
     set_tests_properties(${test} PROPERTIES COST 1)
   endif()

@@ -30,6 +30,12 @@
 #define N_MAX     5000u
 #define SETTLE_MS 3000u /* fake time in which the server repeats what has failed */
 
+#ifdef __SANITIZE_ADDRESS__
+#define ONLY_ONCE 1 /* no permanent failures, because each fork is slow */
+#else
+#define ONLY_ONCE 0
+#endif
+
 struct text {
     size_t len;
     char bytes[TEXT_SIZE];
@@ -463,7 +469,7 @@ static uint32_t sweep(const struct sample *s, const struct attempt *idle)
         (void)fprintf(stderr, "%s without a failure: %s\n", s->method, normal.response.bytes);
         return 1;
     }
-    for (int once = 0; once < 2; once++) {
+    for (int once = ONLY_ONCE; once < 2; once++) {
         a.fired = 1;
         for (uint64_t n = 1; a.fired; n++) {
             const char *why = attempt(s, n, once, &a) ? judge(s, &a, &normal, idle) : "it crashed";

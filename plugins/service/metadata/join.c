@@ -36,11 +36,9 @@ static void tell_why(struct metadata *self, const char *why)
     }
 }
 
-static const char *refusal_of(const struct kvs_call *call, int rc, const json_t *problem)
+static const char *refusal_of(const struct kvs_call *call, int rc,
+                              const struct kvs_problem_seen *problem)
 {
-    const char *detail = json_string_value(json_object_get(problem, "detail"));
-    const char *code = json_string_value(json_object_get(problem, "code"));
-
     if (rc != 0) {
         return "it does not respond: check the address, and with https also tls.peer_ca";
     }
@@ -48,10 +46,10 @@ static const char *refusal_of(const struct kvs_call *call, int rc, const json_t 
         return "it does not accept the secret of this server: give both the same "
                "node.access.cluster_secret_file";
     }
-    if (call->status == 404 && (code == NULL || strcmp(code, "member_not_found") != 0)) {
+    if (call->status == 404 && strcmp(problem->code, "member_not_found") != 0) {
         return "it is no metadata server, or older than 0.3.0";
     }
-    return detail != NULL ? detail : "it is no kvs server";
+    return problem->detail[0] != '\0' ? problem->detail : "it is no kvs server";
 }
 
 static void on_answer(struct kvs_call *call, int rc)
@@ -59,19 +57,19 @@ static void on_answer(struct kvs_call *call, int rc)
     struct metadata *self = KVS_CONTAINER_OF(call, struct metadata, joining.call);
     struct joining *j = &self->joining;
     int is_foreign = rc == 0 && call->status == 409 && j->had_data && call->peer != NULL;
-    json_t *problem = rc != 0 ? NULL : json_loadb(call->reply.ptr, call->reply.len, 0, NULL);
+    struct kvs_problem_seen problem;
     char why[sizeof j->why] = "";
 
+    kvs_problem_read(rc != 0 ? kvs_slice(NULL, 0) : call->reply, &problem);
     if (rc == 0 && call->status < 300) {
         j->admitted = 1;
     } else if (call->peer != NULL && (!j->had_data || is_foreign)) {
         (void)snprintf(why, sizeof why, "cannot join %.100s: %.250s", call->peer,
-                       refusal_of(call, rc, problem));
+                       refusal_of(call, rc, &problem));
     }
     j->ended |= is_foreign || (rc == 0 && call->status == 404 && j->had_data); /* or was removed */
     j->tries++;
     tell_why(self, why);
-    json_decref(problem);
     free(j->body);
     j->body = NULL;
 }

@@ -466,29 +466,26 @@ int session_identify(struct storage *s, struct kvs_error *err)
 /* Reports in /readyz and the log why the cluster refuses this server. */
 static void refused(struct storage *s, const struct ask *a)
 {
-    json_t *problem = json_loadb(a->call.reply.ptr, a->call.reply.len, 0, NULL);
-    const char *code = json_string_value(json_object_get(problem, "code"));
-    const char *detail = json_string_value(json_object_get(problem, "detail"));
+    struct kvs_problem_seen problem;
     uint32_t tries = s->register_refused++;
     char why[256];
 
-    code = code == NULL ? "" : code;
-    s->removed = strcmp(code, "stale_epoch") == 0;
+    kvs_problem_read(a->call.reply, &problem);
+    s->removed = strcmp(problem.code, "stale_epoch") == 0;
     if (s->removed) {
         (void)snprintf(
             why, sizeof why,
             "this server was removed from the cluster. Restart it to join again as a new server");
-    } else if (strcmp(code, "node_active") == 0) {
+    } else if (strcmp(problem.code, "node_active") == 0) {
         (void)snprintf(
             why, sizeof why,
             "another process in the cluster uses the node.id '%s'. If it is the previous process "
             "of this server, wait a few seconds; otherwise change node.id",
             s->host->node_id);
     } else {
-        (void)snprintf(why, sizeof why, "the metadata service refuses this server: %s",
-                       detail == NULL ? "no reason given" : detail);
+        (void)snprintf(why, sizeof why, "the metadata service refuses this server: %.200s",
+                       problem.detail[0] == '\0' ? "no reason given" : problem.detail);
     }
-    json_decref(problem);
     s->host->ready_set(s->host->ctx, "data", 0, why);
     if (s->removed || tries % TRIES_LOGGED == 0) {
         KVS_LOG(s->host, s->removed ? KVS_LOG_ERROR : KVS_LOG_WARN, "not_registered",

@@ -23,18 +23,25 @@ int errand_again(struct errand *e)
 {
     const struct kvs_host *host = e->svc->host;
 
-    return !over(e) && host->timer_start(host->ctx, AGAIN_MS, 0, ask, e) != NULL;
+    if (over(e)) {
+        return 0;
+    }
+    (void)host->timer_start(host->ctx, AGAIN_MS, 0, ask, e);
+    return 1;
 }
 
-static int problem_says(const struct errand *e, const char *member, const char *word)
+/* The problem in the last response; empty if that was a success. */
+static const struct kvs_problem_seen *problem_of(const struct errand *e, struct kvs_problem_seen *p)
 {
-    json_t *o =
-        e->call.status < 400 ? NULL : json_loadb(e->call.reply.ptr, e->call.reply.len, 0, NULL);
-    const char *said = json_string_value(json_object_get(o, member));
-    int is_same = said != NULL && strcmp(said, word) == 0;
+    kvs_problem_read(e->call.status < 400 ? kvs_slice(NULL, 0) : e->call.reply, p);
+    return p;
+}
 
-    json_decref(o);
-    return is_same;
+static uint32_t outcome_of(const struct errand *e)
+{
+    struct kvs_problem_seen p;
+
+    return problem_of(e, &p)->outcome;
 }
 
 static void on_answer(struct kvs_call *call, int rc)
@@ -42,7 +49,7 @@ static void on_answer(struct kvs_call *call, int rc)
     struct errand *e = (struct errand *)call;
     uint32_t nobody = rc == KVS_EUNREACHABLE || (rc == 0 && call->status == 503);
 
-    e->in_doubt |= rc != 0 ? rc != KVS_EUNREACHABLE : problem_says(e, "outcome", "unknown");
+    e->in_doubt |= rc != 0 ? rc != KVS_EUNREACHABLE : outcome_of(e) == KVS_OUTCOME_UNKNOWN;
     e->server += nobody; /* ask the next server: it may know the leader */
     if ((nobody || (rc == 0 && call->status == 429)) && errand_again(e)) {
         return;
@@ -76,39 +83,33 @@ void errand_run(struct errand *e)
 
     e->in_doubt = 0;
     e->until_ns = kvs_mono_ns(host) + PATIENCE_S * UINT64_C(1000000000);
-    if (host->timer_start(host->ctx, 0, 0, ask, e) == NULL) {
-        ask(e);
-    }
+    (void)host->timer_start(host->ctx, 0, 0, ask, e);
 }
 
 int errand_had_no_effect(const struct errand *e)
 {
-    return !e->in_doubt && (e->call.status == 0 || problem_says(e, "outcome", "not_applied"));
+    return !e->in_doubt && (e->call.status == 0 || outcome_of(e) == KVS_OUTCOME_NOT_APPLIED);
 }
 
 int errand_refused_as(const struct errand *e, const char *code)
 {
-    return problem_says(e, "code", code);
+    struct kvs_problem_seen p;
+
+    return strcmp(problem_of(e, &p)->code, code) == 0;
 }
 
 void errand_refuse(const struct errand *e, struct kvs_request *req)
 {
-    json_t *o =
-        e->call.status < 400 ? NULL : json_loadb(e->call.reply.ptr, e->call.reply.len, 0, NULL);
-    const char *code = json_string_value(json_object_get(o, "code"));
-    const char *detail = json_string_value(json_object_get(o, "detail"));
+    struct kvs_problem_seen p;
 
-    if (code != NULL && detail != NULL) {
-        kvs_problem(
-            req,
-            &(struct kvs_problem){.status = e->call.status,
-                                  .code = code,
-                                  .retryable = json_is_true(json_object_get(o, "retryable"))},
-            "%s", detail);
+    if (problem_of(e, &p)->code[0] != '\0') {
+        kvs_problem(req,
+                    &(struct kvs_problem){
+                        .status = e->call.status, .code = p.code, .retryable = p.retryable},
+                    "%s", p.detail);
     } else {
         kvs_postpone(req, 503, "no_leader", 1000,
                      e->to_metadata ? "no metadata server responded"
                                     : "the leader of a partition did not respond");
     }
-    json_decref(o);
 }

@@ -50,13 +50,10 @@ void gather_here(struct gather *g, struct kvs_task *(*part_of)(struct gather *g,
 /* The error code for a response with status 503. */
 static int refusal_of(const struct kvs_call *call)
 {
-    json_t *problem = json_loadb(call->reply.ptr, call->reply.len, 0, NULL);
-    const char *code = json_string_value(json_object_get(problem, "code"));
-    int rc = code != NULL && strcmp(code, "not_enough_replicas") == 0 ? KVS_ENOREPLICAS
-                                                                      : KVS_EUNREACHABLE;
+    struct kvs_problem_seen problem;
 
-    json_decref(problem);
-    return rc;
+    kvs_problem_read(call->reply, &problem);
+    return strcmp(problem.code, "not_enough_replicas") == 0 ? KVS_ENOREPLICAS : KVS_EUNREACHABLE;
 }
 
 static void on_reply(struct kvs_call *call, int rc)
