@@ -70,6 +70,22 @@ static void test_health__lost_node__is_a_reason_and_an_event(void **state)
     world_free(w);
 }
 
+static void test_health__hands_over_for_its_disk__was_not_stopped(void **state)
+{
+    struct world *w = world_new(1);
+    json_int_t epochs[3];
+
+    (void)state;
+    cluster_of(w, epochs, 3, TABLE(""));
+    for (int i = 0; i < 3; i++) {
+        (void)heartbeat(w, "a", epochs[0], ",\"want_shutdown\":true,\"for_disk\":true");
+    }
+    assert_int_equal(ask(w, 0, "events.list", NULL, NULL), 200);
+    assert_true(tells(w, "events", "a", "text", "has handed over its partitions: its disk is full or hangs"));
+    assert_false(tells(w, "events", "a", "text", "was stopped"));
+    world_free(w);
+}
+
 static void test_health__returned_node__says_how_far_it_is_behind(void **state)
 {
     struct world *w = world_new(1);
@@ -322,6 +338,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_health__lost_node__is_a_reason_and_an_event),
+        cmocka_unit_test(test_health__hands_over_for_its_disk__was_not_stopped),
         cmocka_unit_test(test_health__returned_node__says_how_far_it_is_behind),
         cmocka_unit_test(test_health__most_nodes_lost__names_them_before_tables),
         cmocka_unit_test(test_health__two_servers_with_one_id__are_named),

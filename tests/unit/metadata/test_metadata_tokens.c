@@ -262,6 +262,23 @@ static void test_service__bad_requests__are_explained(void **state)
     world_free(w);
 }
 
+static void test_service__too_many_tokens__says_what_to_do(void **state)
+{
+    struct world *w = world_new(1);
+    uint32_t status = 201;
+
+    (void)state;
+    for (uint32_t i = 0; i <= META_TOKEN_MAX && status == 201; i++) {
+        char body[64];
+
+        (void)snprintf(body, sizeof body, "{\"name\":\"t%u\",\"role\":\"viewer\"}", i);
+        status = ask(w, 0, "tokens.create", body, NULL);
+    }
+    assert_string_equal(code(w), "limit_reached");
+    assert_non_null(strstr(text(w, "detail"), "delete some"));
+    world_free(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -271,6 +288,7 @@ int main(void)
         cmocka_unit_test(test_service__token__reaches_every_server),
         cmocka_unit_test(test_service__older_member__refuses_tokens),
         cmocka_unit_test(test_service__delta__has_changed_tokens),
+        cmocka_unit_test(test_service__too_many_tokens__says_what_to_do),
         cmocka_unit_test(test_service__bad_requests__are_explained),
     };
 

@@ -209,7 +209,7 @@ static const struct kvs_param BACKUP_PAGE_PARAMS[] = {
 static const struct kvs_param RESTORE_PARAMS[] = {
     KVS_QUERY("table", STR, .min = 1, .max = KVS_TABLE_NAME_SIZE_MAX,
               .help = "name of the new table; default: the name in the backup"),
-    KVS_QUERY("replication_factor", UINT, .min = 1, .max = STORAGE_REPLICA_MAX,
+    KVS_QUERY("replication_factor", UINT, .min = 1, .max = STORAGE_FACTOR_MAX,
               .help = "number of replicas of the new table; default: as in the backup"),
     KVS_QUERY("partitions", UINT, .min = 1, .max = KVS_PARTITION_COUNT_MAX,
               .help = "number of partitions of the new table; default: as in the backup"),
