@@ -176,36 +176,48 @@ static void put_given(struct kvs_buf *b, struct partition *p, const struct log_c
     }
 }
 
+/* Faster than kvs_buf_printf, which matters when every change is archived. */
+static void put_number(struct kvs_buf *b, const char *before, uint64_t n)
+{
+    kvs_buf_append_str(b, before);
+    kvs_json_u64(b, n);
+}
+
 void render_change(struct kvs_buf *b, struct partition *p, uint32_t partition,
                    const struct log_change *c, int with_value)
 {
     static const char *const KINDS[] = {"", "put", "touch", "delete", "expire", "copy"};
 
-    kvs_buf_printf(b, "{\"partition\":%u,\"kind\":\"%s\",", partition, KINDS[c->kind]);
+    put_number(b, "{\"partition\":", partition);
+    kvs_buf_append_str(b, ",\"kind\":\"");
+    kvs_buf_append_str(b, KINDS[c->kind]);
+    kvs_buf_append_str(b, "\",");
     kvs_json_bytes_member(b, "key", c->key);
     if (c->partition_key.len > 0) {
         kvs_buf_append_str(b, ",");
         kvs_json_bytes_member(b, "partition_key", c->partition_key);
     }
-    kvs_buf_printf(b, ",\"version\":\"%u-%" PRIu64 "\"", c->version.epoch, c->version.offset);
+    put_number(b, ",\"version\":\"", c->version.epoch);
+    put_number(b, "-", c->version.offset);
+    kvs_buf_append_str(b, "\"");
     if ((c->kind == CHANGE_PUT || c->kind == CHANGE_COPY) && with_value) {
         kvs_buf_append_str(b, ",");
         kvs_json_bytes_member(b, "value", c->value);
     } else if (c->kind == CHANGE_PUT || c->kind == CHANGE_COPY) {
-        kvs_buf_printf(b, ",\"value_bytes\":%zu", c->value.len);
+        put_number(b, ",\"value_bytes\":", c->value.len);
     }
     if (c->content_type.len > 0) {
         kvs_buf_append_str(b, ",\"content_type\":");
         kvs_json_str(b, c->content_type);
     }
     if (c->expires_at_ms != 0) {
-        kvs_buf_printf(b, ",\"expires_at\":%" PRIu64, c->expires_at_ms);
+        put_number(b, ",\"expires_at\":", c->expires_at_ms);
     } else if (c->kind == CHANGE_TOUCH) {
         kvs_buf_append_str(b, ",\"expires_at\":null");
     }
     put_given(b, p, c);
     if (c->written_at_ms != 0) {
-        kvs_buf_printf(b, ",\"written_at\":%" PRIu64, c->written_at_ms);
+        put_number(b, ",\"written_at\":", c->written_at_ms);
     }
     kvs_buf_append_str(b, "}");
 }
