@@ -16,18 +16,13 @@
 #define READ_BACK_MS      60000u
 #define FIRST_EPOCH_LEVEL 3u /* the feature level from which tables accept `first_epoch` */
 
-static const char *const SPEC[] = {"partitions",
-                                   "replication_factor",
-                                   "min_in_sync_replicas",
-                                   "acks",
-                                   "ttl",
-                                   "index",
-                                   "compression",
-                                   "max_value_bytes",
-                                   "max_items",
-                                   "max_bytes",
-                                   "unclean_recovery",
-                                   "when_full"};
+static const char *const SPEC[] = {
+    "partitions", "replication_factor", "min_in_sync_replicas", "acks", "ttl",
+    "index",      "compression",        "unclean_recovery",     NULL};
+/* These are set last. The backup may have more than they allow: they can be lowered, and a table
+ * that evicts may spread its items differently. */
+static const char *const LIMITS[] = {"max_value_bytes", "max_items", "max_bytes", "when_full",
+                                     NULL};
 
 struct target {
     const json_t *saved; /* the table in the manifest; from an archive, only its name at first */
@@ -306,18 +301,28 @@ static enum outcome adopt_table(struct restore *r, const struct target *t)
                        : fail(ctl, LATER, "not all servers of %s have the current map", t->name);
 }
 
+/* Returns the members of the saved table that have these names. */
+static json_t *settings_of(const struct target *t, const char *const *names)
+{
+    const json_t *definition = json_object_get(t->saved, "definition");
+    json_t *o = json_object();
+
+    for (; *names != NULL; names++) {
+        if (has(definition, *names)) {
+            (void)json_object_set(o, *names, json_object_get(definition, *names));
+        }
+    }
+    return o;
+}
+
 static enum outcome make_table(struct restore *r, struct target *t)
 {
     enum outcome how;
     const json_t *definition = json_object_get(t->saved, "definition");
-    json_t *o = json_object();
+    json_t *o = settings_of(t, SPEC);
 
     (void)json_object_set_new(o, "name", json_string(t->name));
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(SPEC); i++) {
-        if (has(definition, SPEC[i])) {
-            (void)json_object_set(o, SPEC[i], json_object_get(definition, SPEC[i]));
-        }
-    }
+    (void)json_object_set_new(o, "max_value_bytes", json_integer(KVS_VALUE_SIZE_MAX));
     (void)json_object_set_new(o, "indexes", indexes_of(definition));
     if (option_set(r->ctl, "partitions")) {
         (void)json_object_set_new(o, "partitions",
@@ -395,7 +400,8 @@ static enum outcome restore_table(struct restore *r, struct target *t)
 {
     struct ctl *ctl = r->ctl;
     uint64_t begin = mono_us(), took_ms;
-    enum outcome how = t->there != NULL ? adopt_table(r, t) : make_table(r, t);
+    int is_new = t->there == NULL;
+    enum outcome how = is_new ? make_table(r, t) : adopt_table(r, t);
 
     if (how != DONE) {
         return how;
@@ -403,6 +409,11 @@ static enum outcome restore_table(struct restore *r, struct target *t)
     how = items_write(ctl, t->name, t->saved, &t->file);
     took_ms = (mono_us() - begin) / 1000;
     how = how == DONE ? verify(r, t, took_ms) : how;
+    if (how == DONE && is_new &&
+        ctl_send(ctl, "PATCH", path_of(ctl, "/v1/tables/%s", t->name), settings_of(t, LIMITS)) ==
+            NULL) {
+        how = ctl->outcome;
+    }
     if (how != DONE) {
         live(ctl, "");
         explain(ctl, textf(ctl, "%s%s is incomplete. To start again:",

@@ -8,6 +8,8 @@
 #include "frame/ctl.h"
 
 #define TOKEN_MAX 4096u
+/* A page may have the longest value, with every byte escaped. */
+#define ANSWER_BYTES_MAX (UINT64_C(7) * KVS_VALUE_SIZE_MAX)
 
 static enum outcome read_token(struct ctl *ctl, const char *path)
 {
@@ -125,8 +127,8 @@ enum outcome session_open(struct ctl *ctl)
                             .key_file = ctl->key_file,
                             .timeout_ms = (uint32_t)(ctl->timeout_ms > 86400000u ? 86400000u
                                                                                  : ctl->timeout_ms),
-                            .connections = (uint32_t)clients, .fail_fast = 1, .on_try = on_try,
-                            .arg = ctl),
+                            .connections = (uint32_t)clients, .fail_fast = 1,
+                            .answer_bytes_max = ANSWER_BYTES_MAX, .on_try = on_try, .arg = ctl),
             &ctl->client, &err) != 0) {
         return fail(ctl, MISUSED, "%s", err.msg);
     }

@@ -101,6 +101,18 @@ says 'changed is damaged'
 ctl 1 restore many orders=new
 says 'many is not a backup'
 
+# Limits may have been lowered below what a table has. With every byte escaped, this value exceeds 64 MiB.
+create_table '{"name": "lowered", "partitions": 1, "max_value_bytes": 16777216}'
+head -c 11500000 /dev/zero >zeros
+request PUT /v1/tables/lowered/items/zeros --data-binary @zeros
+put lowered small x
+ctl 0 tables change lowered --max-items 1 --max-value-bytes 10
+ctl 0 backup low lowered
+ctl 0 restore low lowered=lowered-2
+request GET /v1/tables/lowered-2
+expect_json '[.max_items, .max_value_bytes]' '[1,10]'
+for table in lowered lowered-2; do ctl 0 tables delete $table --confirm $table; done
+
 # An export contains the same as a backup. Index entries are kept, or their item is refused.
 head -c 3 /dev/zero | kvsctl items put orders coded-zeros -q >said
 [ "$(kvsctl items get orders coded-zeros -o json | jq -r '.value | length')" = 3 ] || fail "an item with \\0 is not shown"
