@@ -288,13 +288,14 @@ static int s3_list(struct store *store, const char *folder, const char *after, s
         if (rc != 0) {
             return rc;
         }
-        if (xml_text(&s->reply, "<IsTruncated>").len == 0) {
-            return kvs_err(err, KVS_EIO, "%s did not return a list. Is it an S3 server?",
+        token = xml_text(&s->reply, "<NextContinuationToken>");
+        if (token.len == 0 && !kvs_slice_eq_str(xml_text(&s->reply, "<IsTruncated>"), "false")) {
+            return kvs_err(err, KVS_EIO,
+                           "%s did not return a whole list: it must support ListObjectsV2",
                            s->endpoint);
         }
         count += take_names(kvs_buf_slice(&s->reply), "<Key>", skip, out);
         count += take_names(kvs_buf_slice(&s->reply), "<Prefix>", skip, out);
-        token = xml_text(&s->reply, "<NextContinuationToken>");
     } while (token.len > 0 && count < max);
     return 0;
 }

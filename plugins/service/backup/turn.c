@@ -322,6 +322,8 @@ void turn_run(struct archiver *a)
     json_decref(a->silent);
     json_decref(a->series);
     a->silent = a->series = NULL;
+    kvs_buf_fini(&a->changes); /* a large value may have made them large */
+    kvs_buf_fini(&a->ask.reply);
 }
 
 void turn_forget(struct archiver *a)
@@ -331,9 +333,7 @@ void turn_forget(struct archiver *a)
     json_decref(a->map);
     json_decref(a->progress);
     json_decref(a->to_prune);
-    kvs_buf_fini(&a->changes);
     kvs_buf_fini(&a->items);
-    kvs_buf_fini(&a->ask.reply);
     a->tables = NULL;
     a->map = a->progress = a->to_prune = NULL;
     a->changes_due_ns = a->prune_due_ns = 0;

@@ -76,13 +76,15 @@ def with_a_folder():
 
 
 class Careless(http.server.BaseHTTPRequestHandler):
-    """S3 storage that accepts every write, and never responds below /hangs."""
+    """S3 storage that accepts every write. It never responds below /hangs, and cuts lists below /short."""
     has_hung = threading.Event()
 
     def do_GET(self):
         if self.path.startswith("/hangs"):
             self.has_hung.set()
             self.rfile.read()
+        elif self.path.startswith("/short"):
+            self.reply(200, b"<IsTruncated>true</IsTruncated>" if "?" in self.path else b"kvs-archive-1\n")
         else:
             self.reply(404, b"<Error><Code>NoSuchKey</Code></Error>")
 
@@ -117,6 +119,8 @@ def with_bad_storage():
         server.stop()
     server = server_of("hangs", storage.server_port)
     until(lambda: Careless.has_hung.is_set() and reasons(server) == ["archive_late"], "an archiver that hangs is late")
+    server.ctl("archive", "status", "s3://short", "--s3-endpoint", place.settings["endpoint"], status=1,
+               says="did not return a whole list", env={"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"})
     server.stop()
 
 
