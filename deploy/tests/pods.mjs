@@ -8,6 +8,7 @@ import { chmodSync, chownSync, mkdirSync, openSync, readFileSync, rmSync, symlin
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { isDeepStrictEqual } from 'node:util';
 
 const enter = join(dirname(fileURLToPath(import.meta.url)), '../image/enter.sh');
 const ip = (...args) => execFileSync('ip', args, { stdio: ['ignore', 'ignore', 'inherit'] });
@@ -34,16 +35,45 @@ function bridge(isIPv6) {
 
 export class Cluster {
   constructor(manifests, root, work, isIPv6) {
-    Object.assign(this, { manifests, root, work, net: bridge(isIPv6), pods: [] });
+    Object.assign(this, { root, work, net: bridge(isIPv6), pods: [], podCount: 0 });
+    this.adopt(manifests);
+    this.isSecure = this.pods[0].spec.volumes.some((volume) => volume.name === 'tls');
+  }
+
+  // Creates the pods that do not exist yet, and returns them.
+  adopt(manifests) {
+    const added = [];
+    this.manifests = manifests;
     for (const set of [...this.all('StatefulSet'), ...this.all('Deployment')]) {
       for (let i = 0; i < set.spec.replicas; i++) {
-        this.pods.push(new Pod(this, set, i, this.pods.length + 1));
+        if (!this.pod(`${set.metadata.name}-${i}`)) added.push(new Pod(this, set, i, ++this.podCount));
       }
     }
+    added.forEach((pod) => pod.join());
+    this.pods.push(...added);
     this.servers = this.pods.filter((pod) => pod.set.kind === 'StatefulSet');
-    this.isSecure = this.pods[0].spec.volumes.some((volume) => volume.name === 'tls');
-    this.pods.forEach((pod) => pod.join());
-    writeFileSync(join(work, 'hosts'), `127.0.0.1 localhost\n${this.names().join('\n')}\n`);
+    writeFileSync(join(this.work, 'hosts'), `127.0.0.1 localhost\n${this.names().join('\n')}\n`);
+    return added;
+  }
+
+  // Like `helm upgrade --wait`: keeps the secrets, removes and adds pods, and then restarts those that have changed.
+  async upgrade(manifests) {
+    const setOf = (pod) => manifests.find((m) => m.kind === pod.set.kind && m.metadata.name === pod.set.metadata.name);
+    for (const pod of this.pods.filter((p) => p.index >= setOf(p).spec.replicas)) {
+      await pod.stop();
+      ip('netns', 'del', pod.space);
+      this.pods.splice(this.pods.indexOf(pod), 1);
+    }
+    const added = this.adopt([...this.all('Secret'), ...manifests.filter((m) => m.kind !== 'Secret')]);
+    added.forEach((pod) => pod.start());
+    await Promise.all(added.map((pod) => pod.ready()));
+    for (const pod of [...this.pods].reverse()) {
+      if (isDeepStrictEqual(pod.set.spec.template, setOf(pod).spec.template)) continue;
+      await pod.stop();
+      pod.use(setOf(pod));
+      pod.start();
+      await pod.ready();
+    }
   }
 
   all(kind) {
@@ -99,16 +129,21 @@ export class Cluster {
 
 class Pod {
   constructor(cluster, set, index, number) {
-    Object.assign(this, { cluster, set, number, name: `${set.metadata.name}-${index}` });
+    Object.assign(this, { cluster, index, number, name: `${set.metadata.name}-${index}` });
     this.address = cluster.net.address(number);
     this.namespace = set.metadata.namespace ?? 'default';
     this.space = `${cluster.net.name}-${number}`;
     this.labels = { ...set.spec.template.metadata.labels, 'topology.kubernetes.io/zone': `zone-${index % 3}` };
-    this.spec = set.spec.template.spec;
-    this.container = this.spec.containers[0];
+    this.use(set);
     this.folder = join(cluster.work, this.name);
     this.log = join(cluster.work, `${this.name}.log`);
     this.isReady = false;
+  }
+
+  use(set) {
+    this.set = set;
+    this.spec = set.spec.template.spec;
+    this.container = this.spec.containers[0];
   }
 
   join() {

@@ -48,6 +48,7 @@ chart_render() { # DIR: creates kvs.yaml and tls.yaml
     helm template kvs $CHART "${sets[@]}" --set tls.secret=kvs-tls >"$1/tls.yaml"
     chart_certificate >>"$1/tls.yaml"
     helm template other $CHART --set "$CHART_ALL" --set-json 'networkPolicy.clients=[]' >"$1/all.yaml"
+    helm template kvs $CHART --set metadata.replicas=0,tls.secret=tls >"$1/combined.yaml"
     # After `helm upgrade --reuse-values` from the released chart, newer values are missing.
     helm template kvs $CHART --set-json shop=null >"$1/reused.yaml"
 }
@@ -68,6 +69,8 @@ verb_chart() {
     say "chart: run it with TLS, on IPv6 only"
     as_root env NODE_TLS_REJECT_UNAUTHORIZED=0 NODE_NO_WARNINGS=1 "$node" deploy/tests/chart.mjs $out/tls.yaml \
         build/image/root ipv6
+    say "chart: scale it"
+    as_root "$node" deploy/tests/scaling.mjs "$(command -v helm)" $CHART build/image/root
     say "compose: validate and run it"
     docker-compose -f deploy/compose.yaml --profile cluster config -q
     as_root "$node" deploy/tests/compose.mjs deploy/compose.yaml build/image/root

@@ -11,14 +11,16 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of secrets
 
-# Metadata servers manage tables, partitions and leaders: a quorum of 1, 3 or 5.
+# Metadata servers manage tables, partitions and leaders: a quorum of 1, 3 or 5. With 0, the first three storage
+# servers do this as well; then only `join` and the settings of consensus.raft and service.metadata apply. Whether it is
+# 0 cannot be changed after the installation.
 metadata:
   replicas: 3
   cpu: 1 # reserved processors, and number of event loops
   memory: 512Mi # reserved memory, and its limit
   disk: 4Gi
   storageClass: "" # default: the default of the cluster
-  join: false # true: a member without data waits to be added with `kvsctl quorum add`
+  join: false # true: a member without data joins the existing quorum instead of forming one; see deploy/README.md
   settings: {}
 
 # Storage servers contain the items.

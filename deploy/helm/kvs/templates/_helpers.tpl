@@ -25,12 +25,23 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ ternary "https" "http" (ne .Values.tls.secret "") }}
 {{- end }}
 
-{{- /* The metadata servers as a list: `form` receives the id and the host of each. */ -}}
+{{- /* The metadata servers as a list: `form` receives the id and the host of each. If they have no pods of their own,
+they are the first three storage servers, or the only one. */ -}}
 {{- define "kvs.metadata" -}}
-{{- $name := printf "%s-metadata" (include "kvs.name" .root) }}
-{{- range $i := until (int .root.Values.metadata.replicas) }}
+{{- $own := int .root.Values.metadata.replicas }}
+{{- $storage := int .root.Values.storage.replicas }}
+{{- if and (not $own) (eq $storage 2) }}
+{{- fail "with metadata.replicas=0, storage.replicas must be 1, or at least 3: a quorum of two survives no failure" }}
+{{- end }}
+{{- $name := printf "%s-%s" (include "kvs.name" .root) (ternary "storage" "metadata" (not $own)) }}
+{{- range $i := until (int ($own | default (min 3 $storage))) }}
 - {{ printf $.form (printf "%s-%d" $name $i) (printf "%s-%d.%s.%s.svc" $name $i $name $.root.Release.Namespace) }}
 {{- end }}
+{{- end }}
+
+{{- /* The URLs of the metadata servers, as a list. */ -}}
+{{- define "kvs.metadata.urls" -}}
+{{- include "kvs.metadata" (dict "root" . "form" (printf "%s://%%[2]s:9200" (include "kvs.scheme" .))) }}
 {{- end }}
 
 {{- /* Three quarters of a size like 2Gi, in MiB. */ -}}

@@ -1,6 +1,7 @@
 {{- /* SPDX-License-Identifier: MIT */ -}}
 {{- define "kvs.pod" -}}
 {{- $selector := printf "%s\napp.kubernetes.io/component: %s" (include "kvs.selector" .root) .kind -}}
+{{- $isCombined := not .root.Values.metadata.replicas -}}
 {{ include "kvs.pod.common" .root }}
 terminationGracePeriodSeconds: 120 # enough for preStop and node.shutdown_timeout
 topologySpreadConstraints:
@@ -14,7 +15,20 @@ topologySpreadConstraints:
 containers:
   - name: kvsd
     {{- include "kvs.container.common" .root | nindent 4 }}
+    {{- if and $isCombined (eq .kind "storage") }}
+    {{- $plugins := (mustMergeOverwrite (include "kvs.settings.metadata" .root | fromYaml) .root.Values.metadata.settings).plugins }}
+    command: # only the first three get the further arguments, which make them metadata servers, too
+      - /bin/sh
+      - -c
+      - 'case $POD_NAME in *-[012]) ;; *) set -- "$1" ;; esac; exec kvsd "$@"'
+      - kvsd
+      - --config=/etc/kvs/storage.yaml
+      - --set=plugins.service.storage.metadata=[] # this process
+      - {{ printf "--set=plugins.consensus.raft=%s" (toJson $plugins.consensus.raft) | quote }}
+      - {{ printf "--set=plugins.service.metadata=%s" (toJson $plugins.service.metadata) | quote }}
+    {{- else }}
     args: [-c, /etc/kvs/{{ .kind }}.yaml]
+    {{- end }}
     env:
       - name: POD_NAME
         valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -24,7 +38,7 @@ containers:
       {{- end }}
       # For kvsctl in this container.
       - name: KVS_ENDPOINTS
-        value: {{ include "kvs.scheme" .root }}://{{ include "kvs.name" .root }}-metadata:9200
+        value: {{ include "kvs.scheme" .root }}://{{ include "kvs.name" .root }}{{ if not $isCombined }}-metadata{{ end }}:9200
       {{- if .root.Values.tls.secret }}
       - {name: KVS_CA_FILE, value: /etc/kvs/tls/ca.crt}
       {{- end }}

@@ -30,6 +30,9 @@ plugins:
   service:
     metadata:
       cluster_name: {{ .Release.Name }}
+      {{- if and .Values.metadata.join (not .Values.metadata.replicas) }}
+      join: {{- include "kvs.metadata.urls" . | nindent 8 }}
+      {{- end }}
 {{- end }}
 
 {{- define "kvs.settings.storage" -}}
@@ -45,7 +48,7 @@ plugins:
       {{- end }}
   service:
     storage:
-      metadata: {{- include "kvs.metadata" (dict "root" . "form" (printf "%s://%%[2]s:9200" (include "kvs.scheme" .))) | nindent 8 }}
+      metadata: {{- include "kvs.metadata.urls" . | nindent 8 }}
       memory_limit: {{ include "kvs.memoryLimit" .Values.storage.memory }}
 {{- end }}
 
@@ -57,7 +60,7 @@ plugins:
   service:
     dashboard:
       name: {{ .Release.Name }}
-      cluster: {{- include "kvs.metadata" (dict "root" . "form" (printf "%s://%%[2]s:9200" (include "kvs.scheme" .))) | nindent 8 }}
+      cluster: {{- include "kvs.metadata.urls" . | nindent 8 }}
       token_file: /etc/kvs/access/admin-token
       users_file: /var/lib/kvs/users
 {{- end }}
