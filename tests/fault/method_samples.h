@@ -89,6 +89,8 @@ static const struct sample SAMPLES[] = {
     {"nodes.snapshot_get", 200, {"id", "mock-1"}, NULL},
     {"nodes.remove", 202, {"id", "b"}, NULL},
     {"cluster.get", 200, {NULL}, NULL},
+    {"cluster.archives", 200, {NULL}, NULL},
+    {"archive.report", 200, {NULL}, "{'server':'b','tables':[]}"},
     {"cluster.balance", 200, {"dry_run", "true"}, NULL},
     {"events.list", 200, {"limit", "2"}, NULL},
     {"outages.list", 200, {NULL}, NULL},

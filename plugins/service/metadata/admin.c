@@ -229,8 +229,8 @@ static void on_snapshot(struct kvs_call *call, int rc)
 static void snapshot_on_view(struct metadata *self, struct kvs_request *req)
 {
     uint32_t slot;
-    const struct meta_node *n = nodes_wanted(self, req, &slot);
     struct node_call *c = kvs_arena_xcalloc(&req->arena, sizeof *c);
+    const struct meta_node *n = nodes_wanted(self, req, &slot);
     int rc;
 
     if (n == NULL) {
