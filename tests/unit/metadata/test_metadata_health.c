@@ -81,7 +81,8 @@ static void test_health__hands_over_for_its_disk__was_not_stopped(void **state)
         (void)heartbeat(w, "a", epochs[0], ",\"want_shutdown\":true,\"for_disk\":true");
     }
     assert_int_equal(ask(w, 0, "events.list", NULL, NULL), 200);
-    assert_true(tells(w, "events", "a", "text", "has handed over its partitions: its disk is full or hangs"));
+    assert_true(tells(w, "events", "a", "text",
+                      "has handed over its partitions: its disk is full or hangs"));
     assert_false(tells(w, "events", "a", "text", "was stopped"));
     world_free(w);
 }
