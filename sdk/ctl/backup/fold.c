@@ -195,7 +195,7 @@ enum outcome fold_add(struct fold *f, const struct step *s)
     kvs_buf_append(&b->chunk, &b->last, sizeof b->last);
     b->last = (struct place){f->spool.end, b->chunk.len};
     how = append(f->ctl, &f->spool, &b->chunk);
-    if (b->chunk.cap > 4 * CHUNK_BYTES) { /* it had a large item */
+    if (b->chunk.cap > (size_t)4 * CHUNK_BYTES) { /* it had a large item */
         kvs_buf_fini(&b->chunk);
     }
     return how;
