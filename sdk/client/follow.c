@@ -9,15 +9,15 @@
  * provides a map, calls continue without one, and storage servers forward the requests.
  *
  * While an attempt is overdue, its server may have vanished, and the source of the map with it. The
- * client then hurries: it sends short polls, and soon gives up on a source that does not respond. */
+ * client then hurries: it sends short polls, and soon gives up on a silent source. */
 #include <jansson.h>
 #include <stdio.h>
 
 #include "client_private.h"
 
-#define WAIT_S            2u  /* how long a server may wait for a newer map that a call needs */
-#define WATCH_S           30u /* with on_map: how long a server may wait for any newer map */
-#define ANSWER_MS         3000u /* time for the response, unless the timeout of an attempt is shorter */
+#define WAIT_S            2u    /* how long a server may wait for a newer map that a call needs */
+#define WATCH_S           30u   /* with on_map: how long a server may wait for any newer map */
+#define ANSWER_MS         3000u /* for the response, unless the timeout of an attempt is shorter */
 #define PAUSE_MS          500u  /* pause if no server has responded */
 #define CHECK_MS          50u   /* how often overdue attempts are looked at */
 #define HURRY_MS          1000u /* how long the client hurries after it has seen one */

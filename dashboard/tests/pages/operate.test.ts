@@ -59,7 +59,7 @@ test('a server is drained and taken back, then leads again what it prefers', asy
   expect(await stateOf('storage-1')).toBe('active');
 
   await page.goto(stage.address('partitions'));
-  await page.getByText(/not led by the preferred server, storage-1/).waitFor();
+  await page.getByText(/not led by the preferred server \(storage-1\)/).waitFor();
   await button(page, 'Elect preferred leaders').click();
   await page.getByText('Every partition is led by its preferred server').waitFor();
   expect(await carried('storage-1')).toEqual(before);

@@ -161,7 +161,7 @@ test('afterwards it says who was down, from when to when, and what failed', asyn
   end(); // at once: it is listed, however short it was
   await page
     .locator('.past li', {
-      hasText: /storage-\d and storage-\d were down for .*Writes to 12 partitions of orders/,
+      hasText: /storage-\d and storage-\d were down for .*Writes to 12 partitions of table orders/,
     })
     .first()
     .waitFor();
@@ -234,7 +234,7 @@ test('an hour later the outages are the first thing below the verdict', async ()
   await anHourLater(page);
   await page.goto(stage.address('overview'));
   await page.getByText('storage-2 and storage-3 were down for 4 min').waitFor();
-  await page.getByText('Writes to 12 partitions of orders failed for 4 min.').waitFor();
+  await page.getByText('Writes to 12 partitions of table orders failed for 4 min.').waitFor();
   await page.getByText('storage-1 had a full disk for 7 min').waitFor();
   await page.getByText('Errors per second').waitFor();
   await picture(page, 'later');
