@@ -368,6 +368,10 @@ static void look_at_problem(struct call *call)
     }
     if (f->status == 421 && *leader != '\0') {
         call->redirect = map_server(&call->client->map, kvs_slice_str(leader), &rc);
+        if (call->redirect != NULL && call->redirect->is_fenced &&
+            (call->flags & CALL_ITEMS) != 0) {
+            call->redirect = NULL; /* the server that names it has an older map */
+        }
         f->to_leader = call->redirect != NULL;
     }
 }

@@ -226,6 +226,7 @@ static void read_servers(struct map *m, const json_t *root, struct server *from)
     from = is_one_process(root) ? from : NULL;
     for (uint32_t i = 0; i < m->server_count; i++) {
         m->servers[i]->id[0] = '\0';
+        m->servers[i]->is_fenced = 0;
         m->servers[i]->kinds &= ~(uint32_t)SERVER_STORAGE;
     }
     for (size_t k = 0; k < KVS_ARRAY_COUNT(LISTS); k++) {
@@ -238,6 +239,7 @@ static void read_servers(struct map *m, const json_t *root, struct server *from)
 
             if (s != NULL) {
                 s->kinds |= LISTS[k].kind;
+                s->is_fenced |= strcmp(text_of(o, "state"), "fenced") == 0;
                 read_grpc_port(s, json_object_get(o, "endpoints"));
                 (void)snprintf(s->id, sizeof s->id, "%s", text_of(o, "id"));
             }

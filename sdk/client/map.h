@@ -27,6 +27,7 @@ struct server {
     uint64_t bad_until_ms;  /* it has failed to respond recently, so avoid it until then */
     uint32_t is_given;      /* the program has named it as an endpoint */
     uint32_t has_responded;
+    uint32_t is_fenced;         /* according to the map, so it leads nothing */
     uint64_t failed_ms;         /* when it last failed to respond */
     uint64_t silent_ms;         /* when a request to it last timed out after it was sent */
     uint64_t no_items_until_ms; /* it has responded that it stores no items */

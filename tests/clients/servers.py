@@ -291,6 +291,8 @@ class Servers:
         partitions = [
             {"table": 1, "partition": i, "leader": leader} for i in range(count)
         ]
+        if self.failed_over.is_set():
+            servers[0]["state"] = "fenced"
         return {
             "json": {
                 "version": MAP_VERSION + self.failed_over.is_set(),

@@ -104,7 +104,11 @@ export class ClusterMap {
     const tables = readTables(document, byId);
     const storage = new Set(nodes.map(({ id }: any) => byId.get(id)));
     const metadata = new Set(members.map(({ id }: any) => byId.get(id)));
+    const fenced = nodes
+      .filter(({ state }: any) => state === 'fenced')
+      .map(({ id }: any) => byId.get(id));
     for (const server of this.servers.values()) {
+      server.isFenced = fenced.includes(server);
       server.isStorage = storage.has(server);
       server.isListed = storage.has(server) || metadata.has(server);
       server.isMetadata ||= metadata.has(server) || server === source;

@@ -33,6 +33,8 @@ export class Server {
   isGiven = false;
   /** The map has this address. */
   isListed = false;
+  /** According to the map, so it leads nothing. */
+  isFenced = false;
   isMetadata = false;
   isStorage = false;
   hasNoMap = false;

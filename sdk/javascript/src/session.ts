@@ -226,6 +226,9 @@ export class Session {
       verdict.status === 421
         ? this.map.learn(verdict.problem.leader)
         : undefined;
+    if (call.redirect?.isFenced && request.table !== undefined) {
+      call.redirect = undefined; // the server that names it has an older map
+    }
     return verdict;
   }
 }

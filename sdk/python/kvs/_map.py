@@ -85,7 +85,9 @@ class ClusterMap:
             layouts[one["table"]].leaders[one["partition"]] = by_id.get(one["leader"])
         storage = {by_id[one["id"]] for one in nodes}
         metadata = {by_id[one["id"]] for one in members}
+        fenced = {by_id[one["id"]] for one in nodes if one.get("state") == "fenced"}
         for server in list(self.servers.values()):
+            server.is_fenced = server in fenced
             server.is_storage = server in storage
             server.is_listed = server in storage or server in metadata
             server.is_metadata |= server in metadata or server is source

@@ -41,6 +41,7 @@ class Server:
         self.port = parts.port or (443 if self.uses_tls else 80)
         self.is_given = False  # one of the endpoints of `connect`
         self.is_listed = False  # the map has this address
+        self.is_fenced = False  # according to the map, so it leads nothing
         self.is_metadata = False
         self.is_storage = False
         self.has_no_map = False

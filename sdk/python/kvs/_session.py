@@ -96,6 +96,8 @@ class Session:
             redirect = None
             if verdict.status == 421:
                 redirect = self.map.learn(verdict.problem.get("leader"))
+            if redirect and redirect.is_fenced and request.table is not None:
+                redirect = None  # the server that names it has an older map
             pause = None
             if request.repeatable or not request.doubt:
                 pause = retry.pause(verdict, redirect is not None, time.monotonic())

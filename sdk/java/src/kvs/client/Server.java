@@ -24,6 +24,7 @@ final class Server {
     final boolean usesTls;
     volatile boolean isGiven; // one of the endpoints of Client.connect
     volatile boolean isListed; // the map has this address
+    volatile boolean isFenced; // according to the map, so it leads nothing
     volatile boolean isMetadata;
     volatile boolean isStorage;
     volatile boolean hasNoMap;

@@ -64,6 +64,9 @@ final class Session {
                 return reply;
             }
             Server leader = verdict.status == 421 ? map.learn(verdict.problem.get("leader")) : null;
+            if (leader != null && leader.isFenced && request.table != null) {
+                leader = null; // the server that names it has an older map
+            }
             long pause = retry.pause(verdict, leader != null, Clock.now());
             logFailure(request, verdict, pause);
             if (pause > 0) {
