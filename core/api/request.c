@@ -140,8 +140,11 @@ static void count(struct kvs_request *req)
     req->flags |= KVS__REQUEST_COMPLETED;
     (void)atomic_fetch_sub_explicit(&in_flight, 1, memory_order_relaxed);
     kvs__metric_add(r->count[k], 1);
-    /* Long polls are left out, because their duration says nothing about this server. */
-    if ((req->flags & KVS_REQUEST_WAITS) == 0) {
+    /* Failures are neither throughput nor latency. Long polls are left out, because their duration
+     * says nothing about this server. */
+    if (k == 5 || req->response.status == 429) {
+        kvs__metric_observe(r->failed_seconds, duration_ns);
+    } else if ((req->flags & KVS_REQUEST_WAITS) == 0) {
         kvs__metric_observe(r->seconds, duration_ns);
     }
     kvs__sample_take(req, duration_ns);

@@ -24,7 +24,7 @@ struct kvs__route {
     const struct kvs_method *method;
     void *self;
     struct kvs_metric_ref *count[6]; /* requests by status / 100; [0] is unused */
-    struct kvs_metric_ref *seconds;
+    struct kvs_metric_ref *seconds, *failed_seconds;
     uint32_t none_match; /* index of the parameter If-None-Match, or param_count */
 };
 

@@ -93,8 +93,12 @@ static void metrics_make(struct kvs__route *r)
                    "If the share of 5xx rises, requests are failing: see the log.");
     static const struct kvs_metric SECONDS =
         KVS_METRIC("kvs_request_seconds", HISTOGRAM, "seconds",
-                   "Time from routing a request to its response, by method.",
+                   "Time from routing a request to its response, by method; without failures.",
                    "Writes wait for the disk: compare with kvs_wal_fsync_seconds.");
+    static const struct kvs_metric FAILED =
+        KVS_METRIC("kvs_request_failed_seconds", HISTOGRAM, "seconds",
+                   "The same as kvs_request_seconds for requests that failed with 429 or 5xx.",
+                   "Their responses say why; see also `kvsctl cluster status`.");
     char labels[128];
 
     for (uint32_t k = 1; k < 6; k++) {
@@ -103,6 +107,7 @@ static void metrics_make(struct kvs__route *r)
     }
     (void)snprintf(labels, sizeof labels, "method=\"%s\"", r->method->name);
     r->seconds = kvs__metric(&SECONDS, labels);
+    r->failed_seconds = kvs__metric(&FAILED, labels);
 }
 
 /* The index in by_name at which a method of that name is, or would be inserted. */

@@ -435,6 +435,8 @@ memory_limit() {
         sleep 0.05
     done
     expect_code 507 memory_limit
+    curl -sf "$url/metrics" | grep '^kvs_request_failed_seconds_count{method="items.put"} [1-9]' >/dev/null ||
+        fail "the refusal does not count as a failure"
     expect_json '[.outcome,.retryable]' '["not_applied",true]'
     batch memory '[{"op":"put","key":"more","value":"v"},{"op":"get","key":"k1"},{"op":"delete","key":"k1"}]'
     expect_json '[.[].status]' '[507,200,204]'
