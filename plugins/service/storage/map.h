@@ -13,7 +13,7 @@
 #include "partition.h"
 
 /* Maximum number of replicas of a partition, including those being added or removed. */
-#define STORAGE_FACTOR_MAX 9u /* a partition has more replicas only during a move */
+#define STORAGE_FACTOR_MAX  9u /* a partition has more replicas only during a move */
 #define STORAGE_REPLICA_MAX 12u
 #define NODE_ID_SIZE        64u
 
