@@ -59,7 +59,8 @@ class Row:
         p = answer.json()
         _, operation = document.find(self.method, self.target.partition("?")[0])
         writes = self.method not in ("GET", "HEAD", "OPTIONS") if operation is None else (
-            operation["x-kvs-access"] not in ("viewer", "none"))
+            operation["x-kvs-access"] not in ("viewer", "none") or
+            operation["operationId"] in ("backup.begin", "backup.stop"))
         check(("outcome" in p) == writes, "only writes have an outcome", answer)
         if writes:
             check(p["outcome"] == "not_applied", "the outcome", answer)
