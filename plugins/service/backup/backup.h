@@ -26,6 +26,7 @@ struct backup_conf {
 struct copy {
     struct archive_backup name; /* begun_ms is 0 if there is none */
     json_t *partitions;         /* for the manifest: those that are complete */
+    uint32_t has_failed;        /* no partition was completed since the last failure */
     uint64_t piece;             /* number of the next file */
     /* The partition being copied. */
     char cursor[72]; /* of its next page; "": it has not begun */

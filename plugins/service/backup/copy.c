@@ -101,6 +101,7 @@ static int copy_page(struct archiver *a, struct table *t, struct kvs_error *err)
     }
     if (rc == 0) {
         memcpy(c->cursor, a->ask.next, sizeof c->cursor);
+        c->has_failed &= !is_last;
     }
     return rc;
 }
@@ -189,6 +190,7 @@ int copy_step(struct archiver *a, struct table *t, struct kvs_error *err)
         copy_clear(c);
     }
     if (rc != 0) {
+        c->has_failed = 1;
         t->copy_again_ns = ns_after(a, every_ms < AGAIN_MS ? every_ms : AGAIN_MS);
     }
     return rc;

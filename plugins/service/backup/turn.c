@@ -213,10 +213,12 @@ static void take_backups(struct archiver *a)
             note_failure(a, JOB_COPY, rc, &err);
         }
     }
-    for (t = a->tables; t != NULL && t->copy.name.begun_ms == 0; t = t->next) {
+    for (t = a->tables; t != NULL && !t->copy.has_failed; t = t->next) {
     }
-    if (t == NULL) { /* no backup is in progress, so none is failing */
+    if (t == NULL) {
         a->errors[JOB_COPY].code = 0;
+    }
+    if (copy_choose(a) == NULL) {
         kvs_buf_fini(&a->items);
     }
 }

@@ -75,7 +75,8 @@ static enum outcome status_of_cluster(struct ctl *ctl)
 
 static json_t *range_json(const struct range *r)
 {
-    json_t *o = json_pack("{s:s, s:s}", "name", r->series.table, "cluster", r->series.cluster);
+    json_t *o = json_pack("{s:s, s:s, s:b}", "name", r->series.table, "cluster", r->series.cluster,
+                          "ended", r->has_ended);
     struct archive_backup newest = series_backup_at(r->backups, json_array_size(r->backups) - 1);
 
     if (r->from_ms != 0) {

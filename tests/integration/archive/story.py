@@ -45,6 +45,8 @@ def replace_index(server, notes):
     server.archived("notes")
     server.ctl("tables", "change", "notes", "--drop-index", "tag")
     server.ctl("tables", "change", "notes", "--add-index", "tag:number")
+    for _ in range(2):  # the turn in progress may have the old definition
+        server.archived("notes")
     notes.items[b"old", b"old"] = (b"", "application/octet-stream", None, [])
     until(lambda: server.ask("PUT", "/v1/tables/notes/items/new", "", [("KVS-Index", "tag=7")]).status < 300 and
           server.items("notes")[b"new", b"new"][3] == [7], "the new index")
@@ -71,10 +73,10 @@ def tell(archive):
                    for i in range(10)))  # more than one file holds
     before_mistake = orders.change()
     orders.write(*({"op": "delete", "key": key, "partition_key": place} for key, place in list(orders.items)[5:]))
-    for table in ("orders", "notes", "orders"):
+    for table in ("orders", "notes"):
         server.archived(table)
-    server.ctl("archive", "status", "-o", "table", says="standalone-1 archives to " + archive.where)
-    check(server.send("GET", "/v1/cluster")["status"] == "healthy", "an archive on time is no reason to worry")
+    until(lambda: any(r["ended"] for r in server.ranges(archive)), "the archive knows that carts was deleted")
+    server.ctl("archive", "status", "-o", "table", status=None, says="standalone-1 archives to " + archive.where + ".")
     version = server.send("GET", "/v1/tables/orders/partitions")["partitions"][0]["leader_epoch"]
     server.kill()
 
