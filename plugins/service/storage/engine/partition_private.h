@@ -152,8 +152,8 @@ struct partition {
     struct secondary *secondaries[KVS_INDEX_COUNT_MAX];
     uint32_t secondary_count, path_count; /* path_count: number of indexes with a path */
     struct secondary *dropped;            /* removed indexes, whose entries are freed in steps */
-    uint32_t mark;                        /* ITEM_MARK or 0, for new versions; see build.c */
     struct build build;
+    uint32_t mark;   /* ITEM_MARK or 0, for new versions; see build.c */
     uint32_t copied; /* ITEM_COPIED or 0, for new versions; see copy.c */
     struct copy copy;
 
@@ -164,12 +164,12 @@ struct partition {
         struct kvs_buf name;
         uint64_t scan;
     } hand;
-    uint64_t ceiling;      /* of live_bytes; 0: none. See partition_shrink */
-    uint32_t is_overdrawn; /* this write may exceed the limits: eviction will catch up with it */
+    uint64_t ceiling; /* of live_bytes; 0: none. See partition_shrink */
     uint64_t leo, hw, purged, durable;
     struct partition *purge_next; /* the next one in the list of its purger, if `purging` is set */
     uint64_t written;             /* work of the writes since the last purge */
     uint32_t purging;
+    uint32_t is_overdrawn; /* this write may exceed the limits: eviction will catch up with it */
     struct watches watches;
     struct epoch *epochs; /* [epoch_count], with room for epoch_cap; sorted by start */
     uint32_t epoch_count, epoch_cap;

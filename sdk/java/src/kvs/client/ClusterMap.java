@@ -94,8 +94,8 @@ final class ClusterMap {
         Map<Object, Server> storage = readServers(nodes, isAlone ? from : null);
         tables = readTables(document, storage);
         for (Server server : servers.values()) {
-            server.isFenced = nodes.stream().anyMatch(node ->
-                    storage.get(node.get("id")) == server && "fenced".equals(node.get("state")));
+            server.isFenced = nodes.stream().anyMatch(node
+                    -> storage.get(node.get("id")) == server && "fenced".equals(node.get("state")));
             server.isStorage = storage.containsValue(server);
             server.isListed = server.isStorage || metadata.containsValue(server);
             server.isMetadata |= server == from || metadata.containsValue(server);
