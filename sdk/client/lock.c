@@ -230,6 +230,14 @@ static struct kvs_result *create_item(struct kvs_lease *l, const struct kvs_op *
     }
 }
 
+/* Ask after the put: before it, the client may not have a map. */
+static int table_evicts(const struct kvs_lease *l)
+{
+    const struct table *t = map_table(&l->client->map, l->table);
+
+    return t != NULL && t->evicts;
+}
+
 /* Takes the lock, and again if less than half of its time is left when it is granted. */
 static struct kvs_result *take(struct kvs_lease *l, const struct kvs_op *op)
 {
@@ -247,6 +255,13 @@ static struct kvs_result *take(struct kvs_lease *l, const struct kvs_op *op)
             return r;
         }
         (void)snprintf(l->version, sizeof l->version, "%s", r->item.version);
+        if (table_evicts(l)) {
+            kvs_result_free(r);
+            (void)delete_item(l, l->op.ttl_ms); /* otherwise it expires */
+            return result_refusal(KVS_EINVAL, "table_evicts",
+                                  "the table evicts items, so a lock in it could have two holders. "
+                                  "Keep locks in a table with when_full=refuse");
+        }
         if (lease_now_ms() - l->sent_ms <= l->op.ttl_ms / 2) {
             return r;
         }

@@ -263,6 +263,7 @@ static struct table *table_new(const json_t *o)
         t->id = (uint32_t)number_of(o, "id");
         t->partition_count = (uint32_t)count;
         t->ttl_ms = number_of(o, "ttl_ms");
+        t->evicts = strcmp(text_of(o, "when_full"), "evict") == 0;
         t->known = kvs_u64_parse(kvs_slice_str(text_of(hash, "seed")), &t->seed) == 0 &&
                    strcmp(text_of(hash, "algorithm"), KVS_HASH_ALGORITHM) == 0 &&
                    number_of(hash, "version") == KVS_HASH_VERSION;

@@ -45,7 +45,7 @@ struct table {
     uint64_t seed;
     uint64_t ttl_ms; /* the default of its items; 0: none */
     uint32_t known;  /* the client supports the hash; otherwise only servers can locate keys */
-    uint32_t reserved;
+    uint32_t evicts; /* when it is full */
     struct server *leaders[]; /* [partition_count]; NULL if a partition has none */
 };
 

@@ -288,6 +288,8 @@ class Servers:
             "ttl_ms": self.situation.get("table_ttl", 0),
             "hash": {"algorithm": "jump-xxh3-64", "version": 1, "seed": "5"},
         }
+        if "when_full" in self.situation:
+            table["when_full"] = self.situation["when_full"]
         partitions = [
             {"table": 1, "partition": i, "leader": leader} for i in range(count)
         ]

@@ -4,6 +4,7 @@
 import { BatchRequest } from './batch-request.js';
 import {
   ConditionFailed,
+  InvalidRequest,
   LockLost,
   OutcomeUnknown,
   Unavailable,
@@ -104,6 +105,16 @@ export class Lock {
         const timeout = durationOf(Math.min(giveUpAt - now(), LONG_POLL_MAX));
         await waiting.wait(key, { version: '*', timeout });
         continue;
+      }
+      // Before the put, the client may not have had a map.
+      if (table.session.map.tables.get(table.name)?.evicts) {
+        // If this fails, the item expires.
+        await holding.delete(key, { ifVersion: version }).catch(() => {});
+        throw new InvalidRequest(
+          `the table ${table.name} evicts items, so a lock in it could have ` +
+            'two holders. Keep locks in a table with when_full=refuse',
+          { code: 'table_evicts', outcome: 'not_applied' },
+        );
       }
       if (sent.elapsed <= milliseconds(ttl) / 2) {
         return new Lock(holding, key, milliseconds(ttl), version, sent);

@@ -13,6 +13,7 @@ export class TableLayout {
   /** Set if all partitions have the same leader, which saves hashing. */
   onlyLeader?: Server;
   readonly ttl: number;
+  readonly evicts: boolean;
   private readonly count: number;
   private readonly seed: bigint;
   readonly canHash: boolean;
@@ -26,6 +27,7 @@ export class TableLayout {
       throw new TypeError('a table has no partitions');
     this.count = table.partitions;
     this.ttl = table.ttl_ms ?? 0;
+    this.evicts = table.when_full === 'evict';
     this.seed = BigInt(seed ?? 0);
     this.canHash = algorithm === 'jump-xxh3-64' && version === 1;
   }

@@ -116,6 +116,7 @@ class Lock:
                     raise
                 await self._table.wait(self._key, "*", timeout=patience)
                 continue
+            await self._refuse_eviction(version)
             if _now() - sent <= self._ttl / 2:
                 self._hold(version, sent)
                 return
@@ -126,6 +127,20 @@ class Lock:
             f"{self._name}: acquiring it took more than half of its ttl, "
             f"{LATE_GRANTS_MAX} times. Use a longer ttl",
             code="lock_too_late",
+            outcome=_errors.NOT_APPLIED,
+        )
+
+    async def _refuse_eviction(self, version: str) -> None:
+        """Call it after the put: before it, the client may not have a map."""
+        layout = self._table.calls.current().map.tables.get(self._table.name)
+        if layout is None or not layout.evicts:
+            return
+        with contextlib.suppress(_errors.Error):  # it will expire
+            await self._table.delete(self._key, if_version=version)
+        raise _errors.InvalidRequest(
+            f"{self._name}: the table evicts items, so the lock could have two "
+            "holders. Keep locks in a table with when_full=refuse",
+            code="table_evicts",
             outcome=_errors.NOT_APPLIED,
         )
 

@@ -15,13 +15,14 @@ from ._server import Server, normalize_endpoint
 
 
 class TableLayout:
-    """The partitions of a table, and its default time to live."""
+    """The partitions of a table, and the settings that the client needs."""
 
     def __init__(self, table: Dict[str, Any]) -> None:
         how = table.get("hash") or {}
         self.count = int(table["partitions"])
         self.seed = int(how.get("seed", 0))
         self.ttl_ms = int(table.get("ttl_ms", 0))
+        self.evicts = table.get("when_full") == "evict"
         self.leaders: List[Optional[Server]] = [None] * self.count
         algorithm = (how.get("algorithm"), how.get("version"))
         self.can_hash = algorithm == ("jump-xxh3-64", 1)

@@ -18,8 +18,8 @@ final class ClusterMap {
      * The partitions of a table, and its default time to live. Without a seed, only servers can
      * hash.
      */
-    record Layout(Server[] leaders, Long seed, long ttlMs) {
-        static final Layout UNKNOWN = new Layout(null, null, 0);
+    record Layout(Server[] leaders, Long seed, long ttlMs, boolean evicts) {
+        static final Layout UNKNOWN = new Layout(null, null, 0, false);
 
         /** Returns the partition of a key, or -1 if only servers can tell. */
         int partition(byte[] routingKey) {
@@ -94,8 +94,8 @@ final class ClusterMap {
         Map<Object, Server> storage = readServers(nodes, isAlone ? from : null);
         tables = readTables(document, storage);
         for (Server server : servers.values()) {
-            server.isFenced = nodes.stream().anyMatch(node ->
-                    storage.get(node.get("id")) == server && "fenced".equals(node.get("state")));
+            server.isFenced = nodes.stream().anyMatch(node
+                    -> storage.get(node.get("id")) == server && "fenced".equals(node.get("state")));
             server.isStorage = storage.containsValue(server);
             server.isListed = server.isStorage || metadata.containsValue(server);
             server.isMetadata |= server == from || metadata.containsValue(server);
@@ -167,7 +167,9 @@ final class ClusterMap {
                     && Long.valueOf(1).equals(hash.get("version"));
             Long seed = canHash ? Long.parseUnsignedLong((String) hash.get("seed")) : null;
             Server[] leaders = new Server[Math.toIntExact((Long) table.get("partitions"))];
-            Layout layout = new Layout(leaders, seed, (Long) table.getOrDefault("ttl_ms", 0L));
+            long ttlMs = (Long) table.getOrDefault("ttl_ms", 0L);
+            boolean evicts = "evict".equals(table.get("when_full"));
+            Layout layout = new Layout(leaders, seed, ttlMs, evicts);
             byId.put(table.get("id"), layout);
             byName.put((String) table.get("name"), layout);
         }

@@ -67,6 +67,14 @@ public final class Lock implements AutoCloseable {
                 table.await(key, Option.version("*"), Option.timeout(Duration.ofMillis(patience)));
                 continue;
             }
+            // Before the put, the client may not have had a map.
+            if (table.session.map.layout(table.name).evicts()) {
+                delete(table, key, version);
+                String message = "the table '" + table.name + "' evicts items, so a lock in it "
+                        + "could have two holders. Keep locks in a table with when_full=refuse";
+                throw new KvsException(
+                        Reason.INVALID_REQUEST, message, "table_evicts", Outcome.NOT_APPLIED);
+            }
             if (sent.elapsed() <= ttl / 2) {
                 Lock lock = new Lock(table, key, ttl, version, sent);
                 Threads.daemon("kvs lock", lock::keepAlive).start();
