@@ -41,6 +41,9 @@ returns() { # EXIT_STATUS FAULTS ARGUMENTS OF kvs_write
 run_page concepts
 value_is quotes 42 '{"status": "paid", "total": 10}'
 
+! kvsctl lock thumbnails nightly -- true 2>"$work/out" || fail "a cache holds a lock"
+grep -q when_full=refuse "$work/out" || fail "a lock in a cache: $(cat "$work/out")"
+
 run_page guarantees
 value_is stock coffee 4
 returns 0 'refused partly lost 503:not_applied 429:not_applied lost 504:unknown' \
