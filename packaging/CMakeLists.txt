@@ -19,6 +19,12 @@ install(DIRECTORY ${PROJECT_SOURCE_DIR}/etc/ DESTINATION ${CMAKE_INSTALL_SYSCONF
 # For operators: the manual, alerts with a runbook for each, and sample documents for the config server.
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/deploy/helm/kvs/monitoring ${PROJECT_SOURCE_DIR}/deploy/runbooks
   ${PROJECT_SOURCE_DIR}/sdk/manual ${PROJECT_SOURCE_DIR}/etc/sample DESTINATION ${CMAKE_INSTALL_DATADIR}/kvs)
+install(CODE "set(MANUAL \"${CMAKE_INSTALL_DATADIR}/kvs/manual\")
+  if(NOT IS_ABSOLUTE \"\${MANUAL}\")
+    set(MANUAL \"\${CMAKE_INSTALL_PREFIX}/\${MANUAL}\")
+  endif()
+  string(PREPEND MANUAL \"\$ENV{DESTDIR}\")")
+install(SCRIPT manual-links.cmake)
 # A sample application.
 kvs_install_program(example-shop ${CMAKE_INSTALL_LIBEXECDIR}/kvs)
 # The dashboard's pages, if they are built.

@@ -1,12 +1,17 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
 """Every link between the Markdown pages leads to a file, and to a heading if it names one.
+The same holds for the manual as it is installed.
 
     links.py SOURCE_DIR
 """
 import os
 import re
+import shutil
+import subprocess
 import sys
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 FOLDERS = ["core", "dashboard", "deploy", "etc", "packaging", "plugins", "sdk", "tests"]
@@ -38,5 +43,16 @@ def broken_links(page):
             yield f"{page}: broken link: {link}"
 
 
+def broken_when_installed(source: Path) -> Iterator[str]:
+    with tempfile.TemporaryDirectory() as share:
+        manual = shutil.copytree(source / "sdk/manual", Path(share, "manual"))
+        shutil.copytree(source / "deploy/runbooks", Path(share, "runbooks"))
+        subprocess.run(["cmake", f"-DMANUAL={manual}", "-P", source / "packaging/manual-links.cmake"], check=True)
+        for page in Path(share).glob("*/*.md"):
+            yield from broken_links(page)
+
+
 if __name__ == "__main__":
-    sys.exit("\n".join(line for page in pages(Path(sys.argv[1])) for line in broken_links(page)) or 0)
+    root = Path(sys.argv[1])
+    broken = [line for page in pages(root) for line in broken_links(page)]
+    sys.exit("\n".join([*broken, *broken_when_installed(root)]) or 0)

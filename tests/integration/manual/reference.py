@@ -2,11 +2,11 @@
 # SPDX-License-Identifier: MIT
 """The reference pages of the manual are current.
 
-sdk/manual/api.md is generated from /openapi.json of a standalone server, on which its examples also run. errors.md
-has the codes of kvs/method.h and of the sources, and limits.md names only settings that exist. No two pages create
-the same table, so that a reader can try all of them on one server.
+sdk/manual/api.md is generated from /openapi.json of a standalone server, on which its examples also run. The table
+of errors.md is generated from errors.toml, and has the codes of kvs/method.h and of the sources. limits.md names only
+settings that exist. No two pages create the same table, so that a reader can try all of them on one server.
 
-    reference.py SOURCE_DIR BUILD_DIR [--write]      --write: generate api.md again
+    reference.py SOURCE_DIR BUILD_DIR [--write]      --write: generate both pages again
 """
 import contextlib
 import difflib
@@ -16,12 +16,19 @@ import subprocess
 import sys
 import tempfile
 import time
+import tomllib
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 Json = dict[str, Any]
+
+ERRORS_HEAD = """\
+<!-- Generated from errors.toml: tests/integration/manual/reference.py SOURCE_DIR BUILD_DIR --write -->
+
+| status | code | cause | retry | what to do |
+|---|---|---|---|---|"""
 
 INTRO = """\
 # HTTP API
@@ -172,6 +179,23 @@ def failing_examples(api: Json, url: str, folder: str) -> Iterator[str]:
             yield f"api.md: {command}: {output}"
 
 
+def render_errors(source: Path) -> str:
+    page = (source / "sdk/manual/errors.md").read_text(encoding="utf-8")
+    lines = [page.partition(ERRORS_HEAD)[0] + ERRORS_HEAD]
+    for error in tomllib.loads(Path(__file__).with_name("errors.toml").read_text(encoding="utf-8"))["error"]:
+        codes = " ".join(f"`{code}`" for code in error["codes"])
+        cells = [str(error["status"]), codes, error["cause"], error["retry"], error["action"]]
+        lines.append("|" + "".join(f" {cell} |" if cell else " |" for cell in cells))
+    return "\n".join(lines) + "\n"
+
+
+def stale(page: Path, text: str) -> list[str]:
+    if "--write" in sys.argv:
+        page.write_text(text, encoding="utf-8")
+    changes = list(difflib.unified_diff(page.read_text(encoding="utf-8").splitlines(), text.splitlines(), n=0))
+    return [*changes[2:20], f"{page.name} is stale. Run: python3 {' '.join(sys.argv)} --write"] if changes else []
+
+
 def wrong_codes(source: Path) -> Iterator[str]:
     header = (source / "sdk/include/kvs/method.h").read_text(encoding="utf-8")
     listing = re.sub(r"\(.*?\)", "", re.findall(r"(?s)/\* Code words.*?( 400 .*?)\*/", header)[0])
@@ -182,9 +206,9 @@ def wrong_codes(source: Path) -> Iterator[str]:
 
     described = pairs(re.findall(r"(?m)^\| (\d{3}) \|(.*?)\|", page))
     for status, code in pairs(re.findall(r"(\d{3})(\D+)", listing)) ^ described:
-        yield f"errors.md and kvs/method.h disagree about {status} {code}"
+        yield f"errors.toml and kvs/method.h disagree about {status} {code}"
     for status, code in codes_in_sources(source) - described:
-        yield f"errors.md lacks {status} {code}, with which a server can respond"
+        yield f"errors.toml lacks {status} {code}, with which a server can respond"
 
 
 def codes_in_sources(source: Path) -> set[tuple[str, str]]:
@@ -213,16 +237,12 @@ def wrong_settings(source: Path, build: Path) -> Iterator[str]:
 
 def main() -> str:
     source, build = Path(sys.argv[1]).resolve(), Path(sys.argv[2]).resolve()
-    page = source / "sdk/manual/api.md"
     with tempfile.TemporaryDirectory() as folder, server(source, build, folder) as url:
         with urllib.request.urlopen(url + "/openapi.json") as response:
             api = json.load(response)
         problems = list(failing_examples(api, url, folder))
-    if "--write" in sys.argv:
-        page.write_text(render(api), encoding="utf-8")
-    changes = list(difflib.unified_diff(page.read_text(encoding="utf-8").splitlines(), render(api).splitlines(), n=0))
-    if changes:
-        problems += [*changes[2:20], f"api.md is stale. Run: python3 {sys.argv[0]} {source} {build} --write"]
+    problems += stale(source / "sdk/manual/api.md", render(api))
+    problems += stale(source / "sdk/manual/errors.md", render_errors(source))
     return "\n".join([*problems, *wrong_codes(source), *wrong_settings(source, build), *shared_tables(source)])
 
 
