@@ -99,6 +99,7 @@ export interface Table {
   max_value_bytes: number;
   max_items: number; // 0: no limit
   max_bytes: number;
+  when_full?: 'evict'; // absent: it refuses writes
   unclean_recovery: 'manual' | 'balanced' | 'proactive';
   indexes: Index[];
   created_at: number;

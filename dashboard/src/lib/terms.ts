@@ -8,6 +8,7 @@ const LABELS: Record<string, string> = {
   max_value_bytes: 'Maximum size of a value',
   max_items: 'Maximum number of items',
   max_bytes: 'Maximum size of all items',
+  when_full: 'When full',
   ttl: 'Expires after',
   expires: 'Expires after',
   partition_key: 'Partition key',

@@ -15,7 +15,7 @@ import { go, href } from '../../lib/route.ts';
 import { BackupButton } from './Backup.tsx';
 import { Confirm } from '../Confirm.tsx';
 import { Icon } from '../Icon.tsx';
-import { RECOVERIES, TableForm, WAITS } from './TableForm.tsx';
+import { RECOVERIES, TableForm, WAITS, WHEN_FULL } from './TableForm.tsx';
 
 const Fact = ({ name, children }: { name: string; children: ComponentChildren }) => (
   <div>
@@ -72,6 +72,7 @@ function Facts({ table }: { table: Table }) {
           {table.replication_factor}, at least {table.min_in_sync_replicas} in sync to write
         </Fact>
         <Fact name="Items expire after">{table.ttl_ms ? table.ttl : 'never'}</Fact>
+        <Fact name="When full">{WHEN_FULL[table.when_full ?? 'refuse']}</Fact>
         <Fact name="Writes wait for">{WAITS[table.acks]}</Fact>
         <Fact name="If no replica is in sync">{RECOVERIES[table.unclean_recovery]}</Fact>
         <Fact name="At most">{limits(table)}</Fact>

@@ -19,6 +19,7 @@ const COPIES = 3; // if there are that many servers
 const LARGEST_VALUE = 1024 ** 2;
 
 export const WAITS = { all: 'all in-sync replicas', leader: 'the leader', none: 'nothing' };
+export const WHEN_FULL = { refuse: 'refuse writes', evict: 'evict items that are rarely read' };
 export const RECOVERIES = {
   manual: 'wait for one to return',
   balanced: 'elect the replica that was in sync last',
@@ -83,6 +84,12 @@ function Limits({ table, draft }: { table: Table | undefined; draft: Draft }) {
         'Maximum size of all items',
         table?.max_bytes ? exactBytes(table.max_bytes) : '',
       )}
+      <Choice
+        name="when_full"
+        label="When full"
+        options={WHEN_FULL}
+        value={draft.of('when_full', table?.when_full ?? 'refuse')}
+      />
     </>
   );
 }
@@ -110,6 +117,7 @@ export function TableForm({ table, onDone }: Props) {
 
   async function save(fields: FormData): Promise<void> {
     const value = (name: string) => String(fields.get(name) ?? '').trim();
+    const whenFull = value('when_full');
     const common = {
       min_in_sync_replicas: Number(value('needed')),
       acks: value('acks'),
@@ -117,6 +125,8 @@ export function TableForm({ table, onDone }: Props) {
       max_value_bytes: sizeOf(fields, 'max_value_bytes', 'the largest value'),
       max_items: value('max_items') ? sizeOf(fields, 'max_items', 'the number of items') : 0,
       max_bytes: value('max_bytes') ? sizeOf(fields, 'max_bytes', 'the size of the table') : 0,
+      // Only if it changes: a cluster that is being upgraded does not know this member yet.
+      when_full: whenFull === (table?.when_full ?? 'refuse') ? undefined : whenFull,
       unclean_recovery: value('unclean_recovery'),
     };
 
