@@ -46,12 +46,23 @@ static int present(gnutls_certificate_credentials_t to, const struct tls_files *
     if (rc >= 0) {
         return 0;
     }
-    /* GnuTLS does not say which of the two files is wrong, so read the certificate alone. */
-    if (trust(to, "tls.certificate", files->certificate, err) != 0) {
-        return KVS_EINVAL;
-    }
     return kvs_err(err, KVS_EINVAL, "tls.key: '%s', for the certificate '%s': %s", files->key,
                    files->certificate, why_not(files->key, rc));
+}
+
+/* Reads the certificate alone. When GnuTLS reads it together with the key, it does not say which of
+ * the two files is wrong, and leaks memory if it is this one. */
+static int check_certificate(const struct tls_files *files, struct kvs_error *err)
+{
+    gnutls_certificate_credentials_t scratch;
+    int rc;
+
+    if (gnutls_certificate_allocate_credentials(&scratch) < 0) {
+        return kvs_err(err, KVS_ENOMEM, "tls: out of memory");
+    }
+    rc = trust(scratch, "tls.certificate", files->certificate, err);
+    gnutls_certificate_free_credentials(scratch);
+    return rc;
 }
 
 /* The caller calls unload, also after an error. */
@@ -63,7 +74,8 @@ static int load(const struct tls_files *files, struct tls_credentials *to, struc
         gnutls_certificate_allocate_credentials(&to->client) < 0) {
         return kvs_err(err, KVS_ENOMEM, "tls: out of memory");
     }
-    if (present(to->server, files, err) != 0 || present(to->client, files, err) != 0 ||
+    if (check_certificate(files, err) != 0 || present(to->server, files, err) != 0 ||
+        present(to->client, files, err) != 0 ||
         trust(to->server, "tls.client_ca", files->client_ca, err) != 0) {
         return KVS_EINVAL;
     }

@@ -169,6 +169,7 @@ static int range_of(struct kvs_slice text, uint32_t count, uint64_t *ret_first, 
 static int take_partitions(struct follow *f, const struct table *t)
 {
     struct kvs_request *req = f->req;
+    struct followed *parts;
     uint64_t first, last;
 
     if (range_of(kvs_arg(req, CHANGES_PARTITIONS), t->partition_count, &first, &last) != 0) {
@@ -190,10 +191,11 @@ static int take_partitions(struct follow *f, const struct table *t)
         return 1;
     }
     f->part_count = (uint32_t)(last - first) + 1;
-    f->parts = kvs_request_alloc(f->svc->host, req, f->part_count * sizeof *f->parts);
-    if (f->parts == NULL) {
-        return 1;
+    parts = kvs_request_alloc(f->svc->host, req, f->part_count * sizeof *parts);
+    if (parts == NULL) {
+        return 1; /* f has been freed with the request */
     }
+    f->parts = parts;
     for (uint32_t i = 0; i < f->part_count; i++) {
         f->parts[i].partition = (uint32_t)first + i;
         f->parts[i].from_now = 1;
