@@ -39,6 +39,7 @@ verb_bench() {
     bench_packages
     bench_etcd
     build_release
+    build_javascript
     [ $# -gt 0 ] || all=1
     if [ $all = 1 ]; then
         set -- get put cache memory snapshot pages growth metadata cluster client clients grpc config watch archive

@@ -13,12 +13,12 @@ compare() { # NAME WHAT HOW..: rows of `one`, `many`, `loop`
     for what in one many loop; do
         kvs=$(awk -v what=$what '$1 == what { print $2 }' "$work/$name" | median)
         other=$(awk -v what=$what '$1 == what { print $3 }' "$work/$name" | median)
-        [ -n "$kvs" ] || continue
+        [ -n "$kvs" ] && [ "${other%.*}" != 0 ] || continue # for Java, there is no Redis client to compare with
         kvs=${kvs%.*} other=${other%.*}
         case $what in
             one) row "$name client, one GET at a time, compared with its bare HTTP client" "$kvs us" "$other us" "$(ratio "$kvs" "$other")" "at most 1.15" ;;
-            many) row "$name client, 64 durable PUTs at once, compared with $redis" "$kvs/s" "$([ "$other" = 0 ] || echo "$other/s")" \
-                "$([ "$other" = 0 ] || ratio "$kvs" "$other")" "1.0" ;;
+            many) row "$name client, 64 durable PUTs at once, compared with $redis" "$kvs/s" "$other/s" \
+                "$(ratio "$kvs" "$other")" "1.0" ;;
             loop) row "$name client in an event loop, the same" "$kvs/s" "$other/s" "$(ratio "$kvs" "$other")" "1.0" ;;
         esac
     done
@@ -38,4 +38,4 @@ for _ in $(seq "$RUNS"); do
 done
 compare Python redis-py
 [ ! -e "$work/JavaScript" ] || compare JavaScript ioredis
-[ ! -e "$work/Java" ] || compare Java nothing
+[ ! -e "$work/Java" ] || compare Java ''

@@ -5,7 +5,7 @@
 import http from 'node:http';
 import { createRequire } from 'node:module';
 
-import { connect } from '../../sdk/javascript/dist/index.js';
+import { connect } from '../../../sdk/javascript/dist/index.js';
 
 const Redis = createRequire(`${process.cwd()}/`)('ioredis');
 const [ONE, MANY, AT_ONCE] = [4000, 20000, 64];
