@@ -5,7 +5,8 @@
  *   loaded -> checked -> inited -> started -> stopped -> finished        (any state can fail)
  *
  * Plugins start by kind, so that dependencies run first, and within a kind in configured order:
- * compression, index, persistence, consensus, service, transport. They stop in reverse order. */
+ * compression, index, persistence, consensus, procedure, service, transport. They stop in reverse
+ * order. */
 #include <stdlib.h>
 
 #include "host/host_private.h"
@@ -17,7 +18,7 @@ static uint32_t instance_n;
 
 static const uint32_t KIND_RANK[KVS_KIND_COUNT] = {
     [KVS_KIND_COMPRESSION] = 1, [KVS_KIND_INDEX] = 2,   [KVS_KIND_PERSISTENCE] = 3,
-    [KVS_KIND_CONSENSUS] = 4,   [KVS_KIND_SERVICE] = 5, [KVS_KIND_TRANSPORT] = 6,
+    [KVS_KIND_CONSENSUS] = 4,   [KVS_KIND_PROCEDURE] = 5, [KVS_KIND_SERVICE] = 6, [KVS_KIND_TRANSPORT] = 7,
 };
 
 struct kvs__instance *kvs__instance(uint32_t i)

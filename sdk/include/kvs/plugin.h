@@ -36,7 +36,8 @@
  *        (tests/data/abi). New flags: KVS_METHOD_FOREIGN, KVS_OPT_COMMAS, KVS_OPT_MAP.
  *   1.2  Requests and calls can be canceled: kvs_request.canceled and on_cancel, host->call_cancel,
  *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. `address` of consensus
- *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails. */
+ *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails.
+ *        The kind `procedure`. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -61,7 +62,8 @@ enum kvs_kind {
     KVS_KIND_INDEX = 4,
     KVS_KIND_CONSENSUS = 5,
     KVS_KIND_SERVICE = 6,
-    KVS_KIND_COUNT = 7,
+    KVS_KIND_PROCEDURE = 7, /* since 1.2 */
+    KVS_KIND_COUNT = 8,
 };
 
 struct kvs_plugin {

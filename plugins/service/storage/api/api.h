@@ -31,10 +31,6 @@ int accepts_ndjson(struct kvs_slice accept);
 
 /* ---- items.c --------------------------------------------------------------------------------- */
 
-/* Whether `type` can be returned as a Content-Type. It must be printable ASCII of at most
- * KVS_CONTENT_TYPE_SIZE_MAX bytes. */
-#define CONTENT_TYPE_RULE "content_type must be printable ASCII of at most 128 bytes"
-int content_type_ok(struct kvs_slice type);
 /* Journals of format 1 contain this hash for each idempotency key. It recognizes repeats of those
  * requests. For a single write, the caller adds the content type to the hash. */
 uint64_t former_hash(const struct kvs_request *req);

@@ -300,16 +300,6 @@ static uint32_t acks_of(const struct kvs_request *req, uint32_t arg, const struc
     return kvs_arg_given(req, arg) ? (uint32_t)req->args[arg].u : t->acks;
 }
 
-int content_type_ok(struct kvs_slice type)
-{
-    for (size_t i = 0; i < type.len; i++) {
-        if (type.ptr[i] < ' ' || type.ptr[i] > '~') {
-            return 0;
-        }
-    }
-    return type.len <= KVS_CONTENT_TYPE_SIZE_MAX;
-}
-
 void items_put(void *self, struct kvs_request *req)
 {
     struct storage *s = self;

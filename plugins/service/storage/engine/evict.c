@@ -16,6 +16,7 @@
 #define VICTIMS_MAX   64u   /* chosen at a time */
 #define PATIENCE      128u  /* after this many items in vain, the hand takes any */
 #define LOOKS_MAX     4096u /* then it gives up: all are deleted, or belong to the write */
+#define PARTS_MAX     16384u /* or if it has passed so many parts, which it never takes */
 #define EVICTIONS_MAX 4096u /* for one write; partition_evict does the rest */
 
 /* What a write adds to the partition. */
@@ -23,13 +24,24 @@ struct need {
     uint64_t items, bytes;
 };
 
+/* What remains of a total when procedures have deleted the parts of removed items, if those are of
+ * average size. */
+static uint64_t staying(const struct partition *p, uint64_t total)
+{
+    if (KVS_LIKELY(p->parts_leaving == 0)) {
+        return total;
+    }
+    return p->parts_leaving >= p->item_count ? 0 : total - total / p->item_count * p->parts_leaving;
+}
+
 static int is_crowded(const struct partition *p, struct need n)
 {
     const struct table_limits *l = &p->conf.limits;
+    uint64_t bytes = p->key_bytes + p->value_bytes;
 
-    return (l->max_items != 0 && p->item_count + n.items > l->max_items) ||
-           (l->max_bytes != 0 && p->key_bytes + p->value_bytes + n.bytes > l->max_bytes) ||
-           (p->ceiling != 0 && p->live_bytes + n.bytes > p->ceiling);
+    return (l->max_items != 0 && staying(p, p->item_count) + n.items > l->max_items) ||
+           (l->max_bytes != 0 && staying(p, bytes) + n.bytes > l->max_bytes) ||
+           (p->ceiling != 0 && staying(p, p->live_bytes) + n.bytes > p->ceiling);
 }
 
 /* Whether evictions would be committed, and so free memory. */
@@ -46,6 +58,7 @@ struct choice {
     struct item *victims[VICTIMS_MAX];
     uint32_t count, wanted;
     uint32_t looks; /* since the last victim */
+    uint32_t parts;
 };
 
 static void look_at(void *choice, void *entry)
@@ -54,6 +67,10 @@ static void look_at(void *choice, void *entry)
     struct item *it = entry;
 
     if (c->count == VICTIMS_MAX) {
+        return;
+    }
+    if (it->type == TYPE_PART) {
+        c->parts++;
         return;
     }
     c->looks++;
@@ -70,7 +87,7 @@ static void look_at(void *choice, void *entry)
 
 static int goes_on(const struct choice *c)
 {
-    return c->count < c->wanted && c->looks < LOOKS_MAX;
+    return c->count < c->wanted && c->looks < LOOKS_MAX && c->parts < PARTS_MAX;
 }
 
 static void turn_ordered(struct partition *p, struct choice *c)
@@ -115,7 +132,8 @@ static void choose(struct partition *p, struct choice *c, uint64_t now_ms)
 static uint32_t evict(struct partition *p, struct need need, uint32_t max)
 {
     uint64_t now_ms = kvs_now_ms(p->host);
-    uint32_t spare = p->item_count / 100 < SPARE_MAX ? (uint32_t)p->item_count / 100 : SPARE_MAX;
+    uint64_t percent = (p->item_count - p->part_count) / 100;
+    uint32_t spare = percent < SPARE_MAX ? (uint32_t)percent : SPARE_MAX;
     uint32_t n = 0, before;
 
     do {

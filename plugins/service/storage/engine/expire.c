@@ -80,6 +80,9 @@ int item_remove(struct partition *p, struct batch *b, const struct item *it)
     record_put(&b->buf, &r);
     b->append.count++;
     b->expires = 1;
+    if (p->procedures != NULL) {
+        procedures_tell_removed(p, it);
+    }
     p->written++;
     return 0;
 }

@@ -45,7 +45,7 @@ static int over_limits(const struct partition *p, const struct write_op *op, con
     uint64_t had = it == NULL ? 0 : item_key_bytes(it) + it->value_len;
     uint64_t bytes = p->key_bytes + p->value_bytes - had + op->key.len + op->value.len;
 
-    if (p->is_overdrawn) {
+    if (p->is_overdrawn || (l->evicts && p->parts_leaving > 0)) {
         return 0;
     }
     return (l->max_items != 0 && it == NULL && p->item_count >= l->max_items) ||
@@ -296,10 +296,23 @@ int disk_is_full(const struct partition *p)
     return KVS_UNLIKELY(until_ns != 0) && kvs_mono_ns(p->host) < until_ns;
 }
 
+uint32_t op_write(struct partition *p, struct batch *b, struct write_op *op, struct item *it,
+                  struct kvs_arena *arena)
+{
+    if (op->kind == WRITE_DELETE) {
+        return op_delete(p, b, op);
+    }
+    if (disk_is_full(p)) {
+        return WRITE_NO_SPACE;
+    }
+    return op->kind == WRITE_PUT ? op_put(p, b, op, it, arena) : op_touch(p, b, op, it);
+}
+
 uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *wb,
                 struct write_op *op, uint64_t now_ms)
 {
     struct item *it = op_present(p, op, now_ms);
+    int adds = op->kind == WRITE_PUT || op->kind == WRITE_ADD;
 
     if (op->kind == WRITE_GET) {
         get_count(p, it);
@@ -307,26 +320,16 @@ uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *
     if (!conditions_hold(op, it)) {
         return it == NULL && op->kind == WRITE_DELETE ? WRITE_NOT_FOUND : WRITE_PRECONDITION;
     }
-    if (op->kind != WRITE_DELETE && op->kind != WRITE_GET && disk_is_full(p)) {
-        return WRITE_NO_SPACE;
-    }
-    if (op->kind == WRITE_PUT) {
-        return wb->over_memory ? WRITE_OVER_MEMORY : op_put(p, b, op, it, wb->arena);
+    if (adds && wb->over_memory) {
+        return WRITE_OVER_MEMORY;
     }
     if (op->kind == WRITE_ADD) {
-        return wb->over_memory ? WRITE_OVER_MEMORY : op_add(p, b, op, it, wb->arena);
+        return disk_is_full(p) ? WRITE_NO_SPACE : op_add(p, b, op, it, wb->arena);
     }
-    if (it == NULL) {
+    if (it == NULL && !adds) {
         return WRITE_NOT_FOUND;
     }
-    switch (op->kind) {
-    case WRITE_DELETE:
-        return op_delete(p, b, op);
-    case WRITE_TOUCH:
-        return op_touch(p, b, op, it);
-    default:
-        return op_get(p, wb, op, it);
-    }
+    return op->kind == WRITE_GET ? op_get(p, wb, op, it) : op_write(p, b, op, it, wb->arena);
 }
 
 uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write_op *op,

@@ -74,6 +74,8 @@ int partition_new(const struct partition_conf *conf, struct partition **ret_p,
     }
     p->conf = *conf;
     p->host = conf->host;
+    p->types[p->type_count++] = kvs_slice_str("");
+    p->types[p->type_count++] = kvs_slice_str(KVS_PART_TYPE);
     p->waiters_tail = &p->waiters;
     p->durable_tail = &p->durable_waiters;
     p->lost_tail = &p->lost;
@@ -122,6 +124,7 @@ void partition_free(struct partition *p)
         return;
     }
     purge_end(p);
+    procedures_free(p);
     ring_free(p);
     secondaries_free(p);
     if (p->expiry != NULL) {
@@ -136,8 +139,8 @@ void partition_free(struct partition *p)
     former_free(p);
     batches_free(p);
     kvs_free(p->host, &storage_other, p->epochs, p->epoch_cap * sizeof *p->epochs);
-    for (uint32_t i = 0; i < p->type_count; i++) {
-        kvs_free(p->host, &storage_other, p->types[i], strlen(p->types[i]) + 1);
+    for (uint32_t i = TYPE_PART + 1; i < p->type_count; i++) {
+        kvs_free(p->host, &storage_other, (void *)(uintptr_t)p->types[i].ptr, p->types[i].len);
     }
     kvs_buf_fini(&p->scratch);
     kvs_buf_fini(&p->build.name);
@@ -148,42 +151,29 @@ void partition_free(struct partition *p)
 
 /* ---- versions -------------------------------------------------------------------------------- */
 
+/* Returns the number of a content type, or -1 if the item has to contain it. */
 static int type_intern(struct partition *p, struct kvs_slice type)
 {
     char *copy;
 
     for (uint32_t i = 0; i < p->type_count; i++) {
-        if (kvs_slice_eq_str(type, p->types[i])) {
+        if (kvs_slice_eq(type, p->types[i])) {
             return (int)i;
         }
     }
-    if (p->type_count == TYPE_MAX || memchr(type.ptr, '\0', type.len) != NULL) {
-        return -1;
-    }
-    copy = kvs_alloc(p->host, &storage_other, type.len + 1);
+    copy = p->type_count == TYPE_MAX ? NULL : kvs_alloc(p->host, &storage_other, type.len);
     if (copy == NULL) {
         return -1;
     }
-    memcpy(copy, type.ptr, type.len);
-    copy[type.len] = '\0';
-    p->types[p->type_count] = copy;
+    p->types[p->type_count] = kvs_slice(memcpy(copy, type.ptr, type.len), type.len);
     return (int)p->type_count++;
 }
 
-/* Allocates an item. The empty content type is interned first, so number 0 means "no type". */
 struct item *item_make(struct partition *p, const struct item_parts *parts)
 {
+    int type = type_intern(p, parts->content_type);
     struct item *it;
-    int type;
 
-    if (p->type_count == 0) {
-        (void)type_intern(p, kvs_slice("", 0));
-    }
-    type =
-        p->type_count == 0 && parts->content_type.len == 0
-            ? 0
-            : type_intern(p, kvs_slice(parts->content_type.len == 0 ? "" : parts->content_type.ptr,
-                                       parts->content_type.len));
     if (p->slabs == NULL && p->item_count >= PACK_COUNT_MIN) {
         p->slabs = slabs_new(p->host, &storage_items);
     }
@@ -217,6 +207,7 @@ void counters_add(struct partition *p, const struct item *it, int sign)
         return;
     }
     p->item_count += one;
+    p->part_count += it->type == TYPE_PART ? one : 0;
     p->live_bytes += one * item_size(it);
     p->key_bytes += one * item_key_bytes(it);
     p->value_bytes += one * it->value_len;
@@ -241,8 +232,8 @@ void version_parts(const struct partition *p, const struct item *it, struct item
                    char room[KVS_KEY_SIZE_MAX])
 {
     item_parts(it, ret, room);
-    if ((it->flags & ITEM_TYPE_INLINE) == 0 && p->type_count > 0) {
-        ret->content_type = kvs_slice_str(p->types[it->type]);
+    if ((it->flags & ITEM_TYPE_INLINE) == 0) {
+        ret->content_type = p->types[it->type];
     }
 }
 

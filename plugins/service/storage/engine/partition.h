@@ -230,6 +230,10 @@ struct write_op {
     int32_t failed; /* for the caller: the code with which the write failed */
 };
 
+/* Whether `type` can be returned as a Content-Type. */
+#define CONTENT_TYPE_RULE "content_type must be printable ASCII of at most 128 bytes"
+int content_type_ok(struct kvs_slice type);
+
 struct kvs_arena;
 
 /* The work of an operation is estimated as 1, plus 1 for each index key and for each

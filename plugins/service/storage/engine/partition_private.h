@@ -5,6 +5,7 @@
  *   layout/        names of items, their layout, their memory; records of the log
  *   partition.c    life cycle, reads, statistics;  cursor.c  walks in order
  *   write.c        batches of operations;  operation.c  conditions, limits, new versions
+ *   transaction.c  procedures: their reads and writes, and their state
  *   commit.c       batches on their way through the journal; commit and rollback
  *   expire.c       removes expired items;  evict.c  and others, to make room
  *   confirm.c      strong reads without a lease
@@ -30,8 +31,10 @@
 
 #include "layout/item.h"
 #include "layout/record.h"
+#include "transaction.h"
 
 #define TYPE_MAX          64u         /* maximum number of interned content types */
+#define TYPE_PART         1u          /* the number of KVS_PART_TYPE; 0 is the empty type */
 #define OPEN_BATCH_SIZE   (1u << 20)  /* a batch of this size is sealed immediately */
 #define SPARE_BATCH_SIZE  (64u << 10) /* larger buffers are not kept for the next batch */
 #define COMPRESS_SIZE_MIN 1024u
@@ -140,6 +143,21 @@ struct watches {
     uint32_t length_count;
 };
 
+/* What a procedure keeps for a partition (transaction.c). */
+struct procedure_state {
+    struct procedure_state *next;
+    const struct kvs_procedure_ops *ops;
+    void *state;
+};
+
+/* Counts deletes by the hash of the name, for the stamps of missing items. */
+#define DELETE_COUNTS 4096u
+
+struct deletes {
+    uint64_t base; /* random, so that the stamps of another leader are different */
+    uint32_t counts[DELETE_COUNTS];
+};
+
 struct partition {
     struct partition_conf conf;
     const struct kvs_host *host;
@@ -203,8 +221,13 @@ struct partition {
     uint32_t is_witnessed;                     /* see partition_witnessed */
     uint64_t stalled_end; /* a confirmation has waited in vain for the records below this offset */
 
-    char *types[TYPE_MAX];
+    struct kvs_slice types[TYPE_MAX]; /* those above TYPE_PART are allocated */
     uint32_t type_count;
+
+    uint32_t procedures_epoch; /* the leader epoch to which the next members belong */
+    struct procedure_state *procedures;
+    struct deletes *deletes; /* NULL until a procedure needs it */
+    uint64_t parts_leaving;  /* parts that procedures are about to delete */
 
     int32_t failed;
     uint32_t closing, expiry_dirty;
@@ -218,6 +241,7 @@ struct partition {
     uint32_t recover_former; /* the snapshot being recovered has journal format 1 */
 
     uint64_t item_count, key_bytes, value_bytes, tombstones;
+    uint64_t part_count; /* items of TYPE_PART, which item_count includes */
     uint64_t item_bytes;                /* size of all versions, including those not purged yet */
     uint64_t live_bytes;                /* size of the newest versions, without tombstones */
     uint64_t entry_bytes, answer_bytes; /* size of index entries and of remembered responses */
@@ -300,6 +324,25 @@ int version_apply(struct partition *p, struct item *fresh);
 int ring_reserve(struct partition *p, uint64_t n);
 /* Leaves the operations after the first `count` to a later call. */
 void write_end_behind(struct write_batch *wb, uint32_t count);
+/* Calls wb->cb now, or when everything below leo is committed: even a failed condition may depend
+ * on versions that could still be lost. If there is nothing to commit, the write counts as a read,
+ * and R14 applies. */
+int wait_or_answer(struct partition *p, struct write_batch *wb);
+/* Whether this item could expire before a write of it is committed. Until a new leader has
+ * committed its first record, such a write is refused, and the client tries again: the former
+ * leader may still serve reads. It does not know this write, and would report that the item has
+ * expired. */
+int expires_meanwhile(const struct partition *p, const struct item *it, uint64_t now_ms);
+/* Whether the disk cannot keep up with clients that do not wait for it. */
+int disk_is_behind(const struct partition *p);
+
+/* ---- transaction.c --------------------------------------------------------------------------- */
+
+/* The counter for this name in p->deletes. */
+uint32_t *delete_count(struct partition *p, struct kvs_slice name);
+/* Tells the procedures of an item that has expired or is evicted. */
+void procedures_tell_removed(struct partition *p, const struct item *it);
+void procedures_free(struct partition *p);
 
 /* ---- expire.c -------------------------------------------------------------------------------- */
 
@@ -326,6 +369,10 @@ void room_make(struct partition *p, struct write_batch *wb);
 /* Executes an operation and returns its result (enum write_result). */
 uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *wb,
                 struct write_op *op, uint64_t now_ms);
+/* Executes a put, delete or touch whose conditions hold. `it` is the result of op_present, and may
+ * be NULL only for a put. */
+uint32_t op_write(struct partition *p, struct batch *b, struct write_op *op, struct item *it,
+                  struct kvs_arena *arena);
 /* Reads an item without writing: for batches of reads, and for repeated requests. */
 uint32_t op_read(struct partition *p, const struct write_batch *wb, struct write_op *op,
                  uint32_t read);
@@ -477,6 +524,8 @@ void purge_end(struct partition *p);
 /* Called for each committed record if p->watches.count > 0. Notifies the requests that wait for its
  * key. */
 void watches_pass(struct partition *p, const struct pending *e);
+/* Notifies the requests that wait for this key, although nothing has changed. */
+void watches_wake(struct partition *p, struct kvs_slice key);
 
 /* ---- secondary.c ----------------------------------------------------------------------------- */
 

@@ -277,3 +277,15 @@ void watches_pass(struct partition *p, const struct pending *e)
         buckets_free(p);
     }
 }
+
+void watches_wake(struct partition *p, struct kvs_slice key)
+{
+    char room[NAME_SIZE_MAX];
+
+    if (p->watches.count > 0) {
+        wake_all(p, hash_of(name_from(key, room), 0));
+    }
+    if (p->watches.count == 0) {
+        buckets_free(p);
+    }
+}

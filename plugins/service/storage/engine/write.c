@@ -66,6 +66,9 @@ int version_apply(struct partition *p, struct item *fresh)
         counters_add(p, previous, -1);
     }
     counters_add(p, fresh, 1);
+    if (KVS_UNLIKELY(p->deletes != NULL) && (fresh->flags & ITEM_TOMBSTONE) != 0) {
+        ++*delete_count(p, item_name(fresh));
+    }
     if (KVS_UNLIKELY(p->former != NULL)) {
         former_look(p, fresh);
     }
@@ -271,10 +274,7 @@ static int read_ops(struct partition *p, struct write_batch *wb)
     return rc != 0 && partition_too_few(p) ? KVS_ENOREPLICAS : rc;
 }
 
-/* Calls wb->cb now, or when everything below leo is committed: even a failed condition may depend
- * on versions that could still be lost. If there is nothing to commit, the write counts as a read,
- * and R14 applies. */
-static int wait_or_answer(struct partition *p, struct write_batch *wb)
+int wait_or_answer(struct partition *p, struct write_batch *wb)
 {
     /* Whether nothing remains to be committed or stored. Then nothing would call wb->cb later. */
     int settled = p->hw == p->leo || (p->conf.replicated && wb->acks == 1 && p->durable == p->leo);
@@ -362,26 +362,33 @@ int skip_told(struct partition *p)
     return rc;
 }
 
-/* Whether an item of this write could expire before the write is committed. Until a new leader has
- * committed its first record, such a write is refused, and the client tries again: the former
- * leader may still serve reads. It does not know this write, and would report that the item has
- * expired. */
-static int expires_meanwhile(struct partition *p, const struct write_batch *wb)
+static int is_new_leader(const struct partition *p)
 {
-    uint64_t now_ms;
+    return p->conf.replicated && p->hw <= p->epoch_start;
+}
 
-    if (KVS_LIKELY(!p->conf.replicated || p->hw > p->epoch_start)) {
-        return 0;
-    }
-    now_ms = kvs_now_ms(p->host);
+int expires_meanwhile(const struct partition *p, const struct item *it, uint64_t now_ms)
+{
+    return is_new_leader(p) && item_expired(it, now_ms + WRITE_WAIT_MS);
+}
+
+static int any_expires_meanwhile(struct partition *p, const struct write_batch *wb)
+{
+    uint64_t now_ms = kvs_now_ms(p->host);
+
     for (uint32_t i = 0; i < wb->count; i++) {
         const struct item *it = op_present(p, &wb->ops[i], now_ms);
 
-        if (it != NULL && item_expired(it, now_ms + WRITE_WAIT_MS)) {
+        if (it != NULL && expires_meanwhile(p, it, now_ms)) {
             return 1;
         }
     }
     return 0;
+}
+
+int disk_is_behind(const struct partition *p)
+{
+    return atomic_load_explicit(p->conf.flight_bytes, memory_order_relaxed) > FLIGHT_BYTES_MAX;
 }
 
 int partition_write(struct partition *p, struct write_batch *wb)
@@ -413,16 +420,15 @@ int partition_write(struct partition *p, struct write_batch *wb)
     if (p->refuse_all && wb->acks == 2) {
         return KVS_ENOREPLICAS; /* R2 */
     }
-    if (wb->acks == 0 &&
-        atomic_load_explicit(p->conf.flight_bytes, memory_order_relaxed) > FLIGHT_BYTES_MAX) {
-        return KVS_EBUSY; /* the disk cannot keep up with clients that do not wait for it */
+    if (wb->acks == 0 && disk_is_behind(p)) {
+        return KVS_EBUSY;
     }
     rc = replay_answer(p, wb);
     if (rc != 0) {
         return rc < 0 ? rc : 0;
     }
     take_some(wb);
-    if (expires_meanwhile(p, wb)) {
+    if (is_new_leader(p) && any_expires_meanwhile(p, wb)) {
         return KVS_ECONFLICT;
     }
     bytes = bytes_needed(wb);

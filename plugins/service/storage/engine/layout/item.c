@@ -126,3 +126,13 @@ void item_free(const struct kvs_host *host, struct slabs *slabs, struct item *it
         kvs_free(host, &storage_items, it, item_size(it));
     }
 }
+
+int content_type_ok(struct kvs_slice type)
+{
+    for (size_t i = 0; i < type.len; i++) {
+        if (type.ptr[i] < ' ' || type.ptr[i] > '~') {
+            return 0;
+        }
+    }
+    return type.len <= KVS_CONTENT_TYPE_SIZE_MAX;
+}

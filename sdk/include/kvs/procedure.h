@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Kind `procedure`: a function that runs atomically in one partition of a table.
+ *
+ * The methods procedures.run and procedures.read of the storage service pass the body of a request
+ * to it, and return its output. It runs on the partition's leader, on the loop that owns the
+ * partition, and nothing else happens there meanwhile. It must not block, and should return within
+ * a few milliseconds.
+ *
+ * It reads the newest versions of items, including its own writes. Only these writes are stored and
+ * replicated, as ordinary records, so other replicas never run it, and it need not be
+ * deterministic. All writes of a call are committed together or not at all. The response waits
+ * until everything that the call has written or seen is committed.
+ *
+ * A call may be repeated if its writes were not committed, and is when it waits. So it should have
+ * no other effects.
+ *
+ * With a partition key, a call sees only the items that have this partition key. Without one, the
+ * table must have a single partition, and the call sees the items that have none. */
+#ifndef KVS_PROCEDURE_H
+#define KVS_PROCEDURE_H
+
+#include "kvs/plugin.h"
+#include "kvs/support.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#define KVS_PROCEDURE_INPUT_MAX  (33u << 20)
+#define KVS_PROCEDURE_OUTPUT_MAX (66u << 20)
+#define KVS_UNIT_WRITES_MAX      60000u      /* puts, deletes and touches of one unit */
+#define KVS_UNIT_SIZE_MAX        (60u << 20) /* and their bytes */
+
+/* The content type of items that are parts of another one. Eviction never takes them: when it has
+ * taken the other item, the procedure deletes them; see `removed`. */
+#define KVS_PART_TYPE "application/x.kvs-part"
+
+/* The slices of an item that was read stay valid until the call returns or `undo` is called, even
+ * if the item is replaced meanwhile. */
+struct kvs_txn_item {
+    struct kvs_slice key, value;
+    struct kvs_slice content_type; /* empty if it has none */
+    uint64_t expires_at_ms;        /* Unix time; 0: never */
+};
+
+/* How a walk goes, and whether it leaves out the key at which it starts. */
+#define KVS_WALK_BACKWARD 1u
+#define KVS_WALK_AFTER    2u
+
+/* Walks through the items whose keys have a prefix, in the order of the keys. Writes may happen
+ * between its steps, but not `undo`. It need not be freed. */
+struct kvs_txn_cursor {
+    struct kvs_txn_item item; /* the current one; its key is valid only until the next step */
+    uint64_t opaque[16];
+    char room[KVS_KEY_SIZE_MAX];
+};
+
+struct kvs_txn_counts {
+    uint64_t items; /* in the partition, without parts; some may have expired a moment ago */
+    uint64_t expiring, memory_bytes;
+    uint64_t hits, misses, evictions; /* since this server started */
+};
+
+#define KVS_TXN_READ_ONLY 1u /* the call came through procedures.read */
+#define KVS_TXN_ORDERED   2u /* the table keeps its keys in order, so that it can be walked */
+#define KVS_TXN_EVICTS    4u /* the table removes items when it is full */
+
+/* For put: it belongs to a step that frees memory, so the limits on memory do not refuse it. */
+#define KVS_PUT_FREES 1u
+
+/* The access of one call to its partition. */
+struct kvs_txn {
+    uint32_t size;
+    uint32_t flags;  /* KVS_TXN_* */
+    uint64_t now_ms; /* the time of the whole call: no item expires while it runs */
+
+    /* Return 1 and the item, or 0 if there is none. `get` counts as a use of the item, for the
+     * table's hit rate and for eviction. */
+    int (*get)(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_item *ret);
+    int (*peek)(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_item *ret);
+    /* `seek` starts a walk at `key`, which must have the prefix, or at the first or last item if
+     * key.ptr is NULL. The prefix must stay valid. `how` has KVS_WALK_* flags. Both return 1 if the
+     * cursor is at an item, and 0 at the end. Without KVS_TXN_ORDERED, the call is refused. */
+    int (*seek)(struct kvs_txn *txn, struct kvs_txn_cursor *c, struct kvs_slice prefix,
+                struct kvs_slice key, uint32_t how);
+    int (*next)(struct kvs_txn *txn, struct kvs_txn_cursor *c);
+
+    /* Writes take effect immediately. `del` and `touch` do nothing if there is no such item. If
+     * they fail, nothing has changed:
+     *
+     *   KVS_EINVAL     the key is empty or too long, or the content type is malformed
+     *   KVS_EACCES     the call may only read
+     *   KVS_ETOOBIG    the value is larger than the table's max_value_bytes
+     *   KVS_ETOOMANY   the unit has reached KVS_UNIT_WRITES_MAX or KVS_UNIT_SIZE_MAX
+     *   KVS_ENOMEM     the table or the server is full
+     *   KVS_ENOSPC     the disk is full
+     *   KVS_ECANCELED  the partition takes no writes now. The whole call is undone and refused */
+    int (*put)(struct kvs_txn *txn, const struct kvs_txn_item *item, uint32_t flags);
+    int (*del)(struct kvs_txn *txn, struct kvs_slice key);
+    int (*touch)(struct kvs_txn *txn, struct kvs_slice key, uint64_t expires_at_ms);
+
+    /* A call starts with one unit. If its input consists of independent steps, `begin` starts a
+     * unit for the next one. It returns 0 if the call has had its share of time or has written
+     * much: then the output should tell the caller to send the rest again. `undo` takes back the
+     * writes of the current unit. */
+    int (*begin)(struct kvs_txn *txn);
+    void (*undo)(struct kvs_txn *txn);
+
+    /* A number that is different after any change of the item, also if it is created and deleted
+     * again. For a missing item, it may change without a reason. */
+    uint64_t (*stamp)(struct kvs_txn *txn, struct kvs_slice key);
+    /* If the request of a call that only reads may still wait, its output is discarded, and it is
+     * run again when one of these keys changes, after limit_ms (0: a few seconds), or when its time
+     * is over. `wake` runs the calls that wait for a key, as if it had changed. */
+    void (*wait)(struct kvs_txn *txn, struct kvs_slice key, uint64_t limit_ms);
+    void (*wake)(struct kvs_txn *txn, struct kvs_slice key);
+    void (*count)(struct kvs_txn *txn, struct kvs_txn_counts *ret);
+    /* --- end of 1.2 --- */
+};
+
+struct kvs_procedure_ops {
+    uint32_t size;
+    uint32_t reserved;
+    const char *content_type; /* of the output */
+    const char *example;      /* a valid input, which kvs-plugin-check varies */
+    /* Appends the response to `output` and returns 0. Otherwise it returns the code that describes
+     * the problem best, with a message in `err`, and all writes of the call are undone:
+     * KVS_EINVAL (status 400), KVS_ENOTFOUND (404), KVS_ECONFLICT (409), or that of a write. If
+     * `output` has failed, the call is undone, too. `state` is that of `open`, or else `self`,
+     * which all loops share. */
+    int (*run)(void *state, struct kvs_txn *txn, struct kvs_slice input, struct kvs_buf *output,
+               struct kvs_error *err);
+
+    /* The following functions may be NULL.
+     *
+     * `open` creates the state for a partition before its first call; it cannot fail. `close`
+     * frees it when this server no longer leads the partition, perhaps on the main thread. */
+    void *(*open)(void *self);
+    void (*close)(void *state);
+    /* Called ten times per second for a partition that has state, without a partition key. Does a
+     * small piece of work, and returns 1 if it should be called again at once. */
+    int (*upkeep)(void *state, struct kvs_txn *txn);
+    /* Tells a partition that has state of an item that expires or is evicted, if it has a content
+     * type. Returns how many parts `upkeep` will delete for that reason, so that eviction does not
+     * take other items in their place. Items may also disappear without notice. */
+    uint64_t (*removed)(void *state, const struct kvs_txn_item *item);
+    /* --- end of 1.2 --- */
+};
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
