@@ -216,7 +216,7 @@ uint64_t kvs__loop_silence_ms(uint32_t loop)
 
 /* ---- run_on ---------------------------------------------------------------------------------- */
 
-struct errand {
+struct blocking_call {
     struct kvs_task task;
     void (*fn)(void *arg);
     void *arg;
@@ -225,9 +225,9 @@ struct errand {
     int done; /* guarded by: lock */
 };
 
-static void errand_run(struct kvs_task *task)
+static void blocking_call_run(struct kvs_task *task)
 {
-    struct errand *e = KVS_CONTAINER_OF(task, struct errand, task);
+    struct blocking_call *e = KVS_CONTAINER_OF(task, struct blocking_call, task);
 
     e->fn(e->arg);
     (void)pthread_mutex_lock(&e->lock);
@@ -238,7 +238,7 @@ static void errand_run(struct kvs_task *task)
 
 void kvs__loop_run_on(uint32_t loop, void (*fn)(void *arg), void *arg)
 {
-    struct errand e = {.task = {.run = errand_run}, .fn = fn, .arg = arg};
+    struct blocking_call e = {.task = {.run = blocking_call_run}, .fn = fn, .arg = arg};
 
     KVS__ASSERT(here == NULL); /* a loop that waits for another could deadlock */
     (void)pthread_mutex_init(&e.lock, NULL);

@@ -76,7 +76,7 @@ static void detach(struct call *call)
 }
 
 /* Continues the attempt without the link. The request may have been executed. */
-static void let_down(struct call *call)
+static void send_alone(struct call *call)
 {
     detach(call);
     call->flags |= CALL_ALONE;
@@ -111,7 +111,7 @@ static void link_end(struct link *l)
     l->h2 = NULL;
     for (uint32_t i = 0; i < SLOTS; i++) {
         if (l->calls[i] != NULL) {
-            let_down(l->calls[i]);
+            send_alone(l->calls[i]);
         }
     }
 }
@@ -311,7 +311,7 @@ static int settle(struct link *l)
             call->facts = (struct facts){.end = TRY_ANSWERED, .status = status};
             call_ended(call);
         } else {
-            let_down(call);
+            send_alone(call);
         }
     }
     kvs_buf_drop(&l->heard, l->heard.len - left.len);

@@ -21,7 +21,7 @@ static const struct {
 } OTHER_TRUTHS[] = {
     {"backup.begin", "backup_not_found"}, /* a backup that has lost an item ends */
     {"backup.page", "backup_not_found"},
-    {"changes.share", "\n\1\4"},                       /* FOLLOW_NO_MEMORY */
+    {"changes.share", "\n\1\4"},                       /* FEED_NO_MEMORY */
     {"tables.partitions", "\"unreachable\""},          /* the storage server has refused */
     {"config.refresh", "\"synced_at\":1700000000000"}, /* the status before */
 };

@@ -24,7 +24,7 @@ static void seal(uint8_t *at, size_t len)
         struct fetch_entry e;
         size_t left;
 
-        fetch_entry_get((const char *)at, &e);
+        fetch_entry_get(&(struct kvs_reader){kvs_slice(at, len), 0}, &e);
         at += FETCH_ENTRY_SIZE;
         len -= FETCH_ENTRY_SIZE;
         left = e.size < len ? e.size : len;

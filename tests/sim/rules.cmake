@@ -60,7 +60,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # C6, epochs of cursors, matters only after an unclean election: test_partition_changes checks it.
   # Changes that are only in the journal are reported as gone.
   broken_rule(c8 1 storage api/changes_read.c "return read_begin(sh, part, d->at.offset);"
-    "fail(sh, FOLLOW_TOO_OLD); return part == NULL ? read_begin(sh, part, 0) : 0;" --changes)
+    "fail(sh, FEED_TOO_OLD); return part == NULL ? read_begin(sh, part, 0) : 0;" --changes)
   # A client that waits for an item is not notified of its change.
   broken_rule(c10 1 storage api/wait.c "partition_watch(p, kvs_arg(req, GET_KEY), &w->watch) != 0" "0 != 0" --changes)
 endif()

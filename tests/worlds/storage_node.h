@@ -232,7 +232,7 @@ static void fetched(struct reply *r, struct kvs_slice body)
         char entry[FETCH_ENTRY_SIZE];
         struct kvs_buf batch;
 
-        fetch_position_get(body.ptr + at, &p);
+        fetch_position_get(&(struct kvs_reader){kvs_slice(body.ptr + at, body.len - at), 0}, &p);
         kvs_buf_init(&batch, kvs_mock_host(w->mock), &test_memory);
         if (p.last_epoch < epoch && p.offset > w->end) {
             e.status = FETCH_DIVERGING;

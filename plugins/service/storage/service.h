@@ -30,6 +30,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "kvs/binary.h"
 #include "kvs/hashing.h"
 #include "kvs/service.h"
 #include "kvs/support.h"
@@ -117,7 +118,7 @@ struct loop {
     struct fetch_share *fetches; /* fetches of followers that wait for new records */
     /* Requests that read many changes take turns: each round of the loop continues one of them
      * (api/changes.c). They form a ring, and this is its last element or NULL. */
-    struct follow_share *turns;
+    struct feed_share *turns;
     struct kvs_task turn;
     /* Selects the partition with which the next fetch starts, so that every partition gets its
      * turn. */
@@ -151,7 +152,7 @@ struct flow {
 struct map_wait;
 struct recovery;
 struct fetch_share;
-struct follow_share;
+struct feed_share;
 struct fetcher;
 struct rebuild;
 struct alter;

@@ -215,11 +215,13 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
     s->host = host;
     s->conf = conf;
     host->random(host->ctx, &s->incarnation, sizeof s->incarnation);
-    rc = sodium_init() < 0 ? kvs_err(err, KVS_EIO, "cannot initialize libsodium") : 0;
-    rc = rc != 0
-             ? rc
-             : host->find(host->ctx, KVS_KIND_PERSISTENCE, NULL, &ops, &s->persistence_self, err);
-    rc = rc != 0 ? rc : host->queue_new(host->ctx, "recovery", 0, &s->queue, err);
+    rc = host->find(host->ctx, KVS_KIND_PERSISTENCE, NULL, &ops, &s->persistence_self, err);
+    if (rc == 0 && sodium_init() < 0) {
+        rc = kvs_err(err, KVS_EIO, "cannot initialize libsodium");
+    }
+    if (rc == 0) {
+        rc = host->queue_new(host->ctx, "recovery", 0, &s->queue, err);
+    }
     if (rc != 0) {
         kvs_free(host, &storage_service, s, sizeof *s);
         return rc;
@@ -366,8 +368,7 @@ static void leave(struct kvs_task *task)
         s->leave_timer =
             s->host->timer_start(s->host->ctx, LEAVE_TICK_MS, LEAVE_TICK_MS, on_leave_tick, s);
         session_heartbeat(s);
-    }
-    if (s->leave_timer == NULL) {
+    } else {
         s->stopped = 1;
         drain_begin(s);
     }

@@ -104,6 +104,12 @@ static inline struct kvs_slice kvs_read_sized(struct kvs_reader *r)
     return kvs_read_bytes(r, kvs_read_varint(r));
 }
 
+/* Whether all fields were read, and nothing follows them. */
+static inline int kvs_read_done(const struct kvs_reader *r)
+{
+    return !r->failed && r->rest.len == 0;
+}
+
 /* ---- writing --------------------------------------------------------------------------------- */
 
 /* Writes into memory whose size the caller has calculated. A field that does not fit is a bug,
@@ -175,6 +181,35 @@ static inline void kvs_write_varint(struct kvs_writer *w, uint64_t v)
 }
 
 /* For formats whose size is not known in advance: append to a buffer. */
+static inline void kvs_buf_u8(struct kvs_buf *b, uint8_t v)
+{
+    kvs_buf_append(b, &v, 1);
+}
+
+static inline void kvs_buf_u16(struct kvs_buf *b, uint16_t v)
+{
+    char bytes[sizeof v];
+
+    kvs_put_u16(bytes, v);
+    kvs_buf_append(b, bytes, sizeof bytes);
+}
+
+static inline void kvs_buf_u32(struct kvs_buf *b, uint32_t v)
+{
+    char bytes[sizeof v];
+
+    kvs_put_u32(bytes, v);
+    kvs_buf_append(b, bytes, sizeof bytes);
+}
+
+static inline void kvs_buf_u64(struct kvs_buf *b, uint64_t v)
+{
+    char bytes[sizeof v];
+
+    kvs_put_u64(bytes, v);
+    kvs_buf_append(b, bytes, sizeof bytes);
+}
+
 static inline void kvs_buf_varint(struct kvs_buf *b, uint64_t v)
 {
     char *at = kvs_buf_reserve(b, KVS_VARINT_SIZE_MAX);

@@ -237,6 +237,12 @@ struct kvs_response {
 #define KVS_REQUEST_WAITS  16u /* it has a parameter with KVS_PARAM_WAIT; see kvs_may_rest */
 #define KVS_REQUEST_EFFECT 32u /* it may have taken effect; see kvs_effect_possible */
 
+/* For a service that sends requests on; 0 at first. */
+struct kvs_routing {
+    uint16_t restarts; /* how often it has started the request again */
+    uint16_t stage;    /* where the request is */
+};
+
 struct kvs_request {
     uint32_t magic; /* KVS_REQUEST_MAGIC */
     uint32_t size;
@@ -285,7 +291,10 @@ struct kvs_request {
     /* Another server has forwarded this request, so it must not be forwarded again; set by the
      * transport. */
     uint32_t forwarded;
-    uint32_t looks; /* for the service: how often it has restarted this request */
+    union {
+        struct kvs_routing routing;
+        uint32_t looks; /* the same place, for the sources of older services */
+    };
     /* Name of the caller, for methods that require operator or admin; or NULL. */
     const char *caller;
     /* The only tables that the caller may access, see kvs_table_in; NULL: all. */

@@ -171,7 +171,10 @@ static void test_replication__r11_fetch_of_an_old_leader_epoch__is_told(void **s
     assert_int_equal(w.message_count, 1);
     assert_int_equal(w.messages[0].status, 200);
     assert_int_equal(w.messages[0].len, FETCH_ANSWER_SIZE + FETCH_ENTRY_SIZE);
-    fetch_entry_get(w.messages[0].bytes + FETCH_ANSWER_SIZE, &e);
+    fetch_entry_get(
+        &(struct kvs_reader){kvs_slice(w.messages[0].bytes + FETCH_ANSWER_SIZE, FETCH_ENTRY_SIZE),
+                             0},
+        &e);
     assert_int_equal(e.status, FETCH_NOT_LEADER);
     assert_int_equal(replica_of(1, 2)->node_epoch, 0);
     free(w.messages[0].call);
@@ -231,7 +234,8 @@ static void test_replication__leader_never_knows__fetch_is_told(void **state)
     }
     assert_non_null(told);
     assert_int_equal(told->len, FETCH_ANSWER_SIZE + FETCH_ENTRY_SIZE);
-    fetch_entry_get(told->bytes + FETCH_ANSWER_SIZE, &e);
+    fetch_entry_get(
+        &(struct kvs_reader){kvs_slice(told->bytes + FETCH_ANSWER_SIZE, FETCH_ENTRY_SIZE), 0}, &e);
     assert_int_equal(e.status, FETCH_NOT_LEADER);
     replica_maps(&w);
     assert_true(replica_heal(&w));

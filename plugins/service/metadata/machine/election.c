@@ -346,6 +346,7 @@ static void assert_settled(const struct meta_work *w, const struct meta_table *t
 
         KVS_ASSERT(host, state_slot_in(p->isr, p->isr_count, (uint32_t)p->leader)); /* R7 */
         KVS_ASSERT(host, state == NODE_ACTIVE || state == NODE_DRAINING);           /* R9 */
+        KVS_ASSERT(host, leads_well(w, p));                                         /* R13 */
         KVS_ASSERT(host, p->leader == before->leader ||
                              p->leader_epoch != before->leader_epoch); /* R17 */
     }

@@ -58,7 +58,11 @@ static void node_settle(struct meta_work *w, uint32_t slot, int leave, int distr
                 }
             }
             if (distrust || disk_gone) {
-                partition_distrust(p, slot, disk_gone); /* R8 */
+                partition_distrust(p, slot, disk_gone);
+                /* R8: it can be elected only if no other replica can have more. */
+                KVS_ASSERT(s->host, !state_slot_in(p->isr, p->isr_count, slot));
+                KVS_ASSERT(s->host, !state_slot_in(p->elr, p->elr_count, slot) ||
+                                        p->isr_count + p->elr_count == 1);
             }
             (void)partition_settle(w, t, p, &before);
         }

@@ -130,6 +130,16 @@ enum {
     PUT_CONTENT_TYPE,
     PUT_MAP_VERSION
 };
+/* The choices of `format` and `order`; those of `read` are READ_COMMITTED and so on. */
+enum item_format { FORMAT_RAW, FORMAT_ENVELOPE };
+enum query_order { ORDER_ASCENDING, ORDER_DESCENDING };
+
+/* Which versions a read sees, by its parameter `read`. */
+static inline uint32_t versions_read(const struct kvs_request *req, uint32_t arg)
+{
+    return req->args[arg].u == READ_UNCOMMITTED ? READ_UNCOMMITTED : READ_COMMITTED;
+}
+
 enum {
     GET_TABLE,
     GET_KEY,

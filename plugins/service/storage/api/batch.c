@@ -114,20 +114,21 @@ static int slice_key(struct group *g, struct kvs_slice *key)
 static int group_write(struct group *g, uint32_t *work)
 {
     struct storage *svc = g->b->svc;
-    struct slice *s = kvs_arena_alloc(&g->arena, sizeof *s), rest;
+    struct slice *s = kvs_arena_xcalloc(&g->arena, sizeof *s);
     const struct table *t;
     struct partition *p = part_here(svc, g->b->table_id, g->partition, &t);
-    int rc = s == NULL ? KVS_ENOMEM : p == NULL ? part_missing(svc, g->b->table_id) : 0;
+    int rc;
 
-    s = s == NULL ? &rest : s;
     *s = (struct slice){g->wb, g};
     s->wb.ops += g->given;
     s->wb.count -= g->given;
     s->wb.work = work;
     s->wb.cb = on_written;
-    rc = rc != 0 ? rc : slice_key(g, &s->wb.idempotency_key);
+    rc = p == NULL ? part_missing(svc, g->b->table_id) : slice_key(g, &s->wb.idempotency_key);
     g->under_way += g->given == 0 ? 2 : 1;
-    rc = rc != 0 ? rc : partition_write(p, &s->wb);
+    if (rc == 0) {
+        rc = partition_write(p, &s->wb);
+    }
     if (rc != 0) { /* refused immediately, so neither this slice nor a later one was written */
         s->wb.count = g->wb.count - g->given;
         slice_failed(s, rc == KVS_ENOTLEADER ? KVS_EUNREACHABLE : rc);
@@ -527,7 +528,9 @@ static void read_some(struct batch_request *b, const struct table *t)
         batch_later(b, read_on);
         return;
     }
-    rc = rc != 0 ? rc : group_up(b, t);
+    if (rc == 0) {
+        rc = group_up(b, t);
+    }
     if (rc != 0) {
         refuse(b, rc, detail);
         return;

@@ -454,7 +454,9 @@ static int read_lines(struct reading *rd)
         if (kvs_json_end(&rd->r) != 0) {
             rd->r.wrong = NULL; /* the error only meant that the line is not empty */
             rc = read_operation(rd);
-            rc = rc == 0 && kvs_json_end(&rd->r) != 0 ? KVS_EINVAL : rc;
+            if (rc == 0 && kvs_json_end(&rd->r) != 0) {
+                rc = KVS_EINVAL;
+            }
         }
         rd->r.at += rc == 0 && rd->r.end < end;
     }

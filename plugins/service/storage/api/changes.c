@@ -18,19 +18,19 @@
  * goes on if a page is sent meanwhile. */
 #define ASK_MS 5000u
 
-const struct kvs_mem_tag follow_memory = {"storage.changes"};
+const struct kvs_mem_tag feed_memory = {"storage.changes"};
 
-static void visit(struct follow *f, enum follow_phase phase);
+static void visit(struct feed *f, enum feed_phase phase);
 static void visited(struct kvs_task *task);
 static void end_rest(void *arg);
 
-static void phase_enter(struct follow *f, enum follow_phase phase)
+static void phase_enter(struct feed *f, enum feed_phase phase)
 {
     static const uint32_t FROM[] = {
-        [FOLLOW_LOOK] = 1u << FOLLOW_LOOK | 1u << FOLLOW_SETTLE | 1u << FOLLOW_END,
-        [FOLLOW_SETTLE] = 1u << FOLLOW_LOOK | 1u << FOLLOW_SETTLE | 1u << FOLLOW_END,
-        [FOLLOW_REST] = 1u << FOLLOW_SETTLE,
-        [FOLLOW_END] = 1u << FOLLOW_SETTLE | 1u << FOLLOW_REST,
+        [FEED_LOOK] = 1u << FEED_LOOK | 1u << FEED_SETTLE | 1u << FEED_END,
+        [FEED_SETTLE] = 1u << FEED_LOOK | 1u << FEED_SETTLE | 1u << FEED_END,
+        [FEED_REST] = 1u << FEED_SETTLE,
+        [FEED_END] = 1u << FEED_SETTLE | 1u << FEED_REST,
     };
 
     KVS_ASSERT(f->svc->host, (FROM[phase] & 1u << f->phase) != 0);
@@ -39,50 +39,50 @@ static void phase_enter(struct follow *f, enum follow_phase phase)
 
 static void on_gathered(struct gather *g)
 {
-    struct follow *f = KVS_CONTAINER_OF(g, struct follow, gather);
+    struct feed *f = KVS_CONTAINER_OF(g, struct feed, gather);
 
     run_last(f->svc, f->req->loop, &f->visited, visited);
 }
 
-void follow_woken(struct kvs_task *task)
+void feed_woken(struct kvs_task *task)
 {
-    struct follow *f = KVS_CONTAINER_OF(task, struct follow_share, woken)->follow;
+    struct feed *f = KVS_CONTAINER_OF(task, struct feed_share, woken)->feed;
 
     f->is_woken = 1;
     end_rest(f);
 }
 
-static int is_over(const struct follow *f)
+static int is_over(const struct feed *f)
 {
     return kvs_mono_ns(f->svc->host) >= f->until_ns || kvs_canceled(f->req) ||
            atomic_load_explicit(&f->svc->draining, memory_order_relaxed);
 }
 
-uint32_t follow_fault(const struct follow *f)
+uint32_t feed_fault(const struct feed *f)
 {
-    uint32_t fault = FOLLOW_OK, is_silent = 0, news = 0;
+    uint32_t fault = FEED_OK, is_silent = 0, news = 0;
 
     for (uint32_t i = 0; i < f->share_count; i++) {
-        const struct follow_share *sh = &f->shares[i];
+        const struct feed_share *sh = &f->shares[i];
 
         fault = sh->fault > fault ? sh->fault : fault;
         is_silent |= sh->is_silent;
         news |= sh->out.len > 0;
     }
-    return fault != FOLLOW_OK || news || !is_silent || f->is_first ? fault : FOLLOW_SILENT;
+    return fault != FEED_OK || news || !is_silent || f->is_first ? fault : FEED_SILENT;
 }
 
-int follow_has_news(const struct follow *f)
+int feed_has_news(const struct feed *f)
 {
     uint32_t n = 0;
 
     for (uint32_t i = 0; i < f->share_count; i++) {
-        n += f->shares[i].out.len > 0 || f->shares[i].fault != FOLLOW_OK;
+        n += f->shares[i].out.len > 0 || f->shares[i].fault != FEED_OK;
     }
     return n > 0 || f->has_copied;
 }
 
-static int is_page_full(const struct follow *f)
+static int is_page_full(const struct feed *f)
 {
     uint64_t bytes = 0;
 
@@ -93,7 +93,7 @@ static int is_page_full(const struct follow *f)
 }
 
 /* If the partition being copied is complete, selects the next one. Returns 1 if there is one. */
-static int copy_turns(struct follow *f)
+static int copy_turns(struct feed *f)
 {
     if (f->copying == f->part_count || !f->copied->is_all) {
         return 0;
@@ -110,39 +110,38 @@ static int copy_turns(struct follow *f)
 
 static struct kvs_task *part_of_loop(struct gather *g, uint32_t loop)
 {
-    struct follow *f = KVS_CONTAINER_OF(g, struct follow, gather);
+    struct feed *f = KVS_CONTAINER_OF(g, struct feed, gather);
 
     for (uint32_t i = 0; i < f->share_count; i++) {
-        struct follow_share *sh = &f->shares[i];
+        struct feed_share *sh = &f->shares[i];
 
         if (sh->node < 0 && sh->loop == loop && sh->is_asked) {
-            sh->visit.run = follow_read;
+            sh->visit.run = feed_read;
             return &sh->visit;
         }
     }
     return NULL;
 }
 
-static void visit(struct follow *f, enum follow_phase phase)
+static void visit(struct feed *f, enum feed_phase phase)
 {
     uint32_t n = 0;
 
     phase_enter(f, phase);
     f->is_woken = 0;
     for (uint32_t i = 0; i < f->share_count; i++) {
-        struct follow_share *sh = &f->shares[i];
+        struct feed_share *sh = &f->shares[i];
 
-        sh->is_asked = sh->node < 0
-                           ? phase != FOLLOW_END || sh->rests
-                           : phase == FOLLOW_LOOK && sh->call == NULL && follow_active(sh) > 0;
+        sh->is_asked = sh->node < 0 ? phase != FEED_END || sh->rests
+                                    : phase == FEED_LOOK && sh->call == NULL && feed_active(sh) > 0;
         n += sh->is_asked;
     }
     gather_begin(&f->gather, f->svc, n, on_gathered);
     for (uint32_t i = 0; i < f->share_count; i++) {
-        struct follow_share *sh = &f->shares[i];
+        struct feed_share *sh = &f->shares[i];
 
-        if (sh->node >= 0 && sh->is_asked && follow_ask(sh, 0) != 0) {
-            sh->fault = FOLLOW_NO_MEMORY;
+        if (sh->node >= 0 && sh->is_asked && feed_ask(sh, 0) != 0) {
+            sh->fault = FEED_NO_MEMORY;
             gather_answered(&f->gather);
         }
     }
@@ -151,71 +150,65 @@ static void visit(struct follow *f, enum follow_phase phase)
 
 static void end_rest(void *arg)
 {
-    struct follow *f = arg;
+    struct feed *f = arg;
 
-    if (f->phase == FOLLOW_REST) {
-        visit(f, FOLLOW_END);
+    if (f->phase == FEED_REST) {
+        visit(f, FEED_END);
     }
 }
 
 static void on_time(void *arg)
 {
-    struct follow *f = arg;
+    struct feed *f = arg;
 
     f->timer = NULL; /* a timer that has fired is freed by the host */
     end_rest(f);
 }
 
-static void ask_to_wait(struct follow_share *sh)
+static void ask_to_wait(struct feed_share *sh)
 {
-    const struct follow *f = sh->follow;
+    const struct feed *f = sh->feed;
     uint64_t now = kvs_mono_ns(f->svc->host);
     uint64_t left = now < f->until_ns ? (f->until_ns - now) / 1000000u : 0;
 
-    if (follow_ask(sh, left < ASK_MS ? left : ASK_MS) != 0) {
-        sh->fault = FOLLOW_NO_MEMORY; /* reported when the timer fires */
+    if (feed_ask(sh, left < ASK_MS ? left : ASK_MS) != 0) {
+        sh->fault = FEED_NO_MEMORY; /* reported when the timer fires */
     }
 }
 
-void follow_answered(struct follow_share *sh)
+void feed_answered(struct feed_share *sh)
 {
-    struct follow *f = sh->follow;
+    struct feed *f = sh->feed;
 
-    if (f->phase == FOLLOW_LOOK && sh->is_asked) {
+    if (f->phase == FEED_LOOK && sh->is_asked) {
         sh->is_asked = 0;
         gather_answered(&f->gather);
-    } else if (f->phase == FOLLOW_REST && follow_has_news(f)) {
-        visit(f, FOLLOW_END);
-    } else if (f->phase == FOLLOW_REST) {
+    } else if (f->phase == FEED_REST && feed_has_news(f)) {
+        visit(f, FEED_END);
+    } else if (f->phase == FEED_REST) {
         ask_to_wait(sh);
     } /* in any other phase the next visit finds the changes */
 }
 
-static void rest(struct follow *f)
+static void rest(struct feed *f)
 {
     const struct kvs_host *host = f->svc->host;
     uint64_t now = kvs_mono_ns(host);
     uint64_t left = now < f->until_ns ? (f->until_ns - now + 999999) / 1000000u : 0;
 
-    phase_enter(f, FOLLOW_REST);
+    phase_enter(f, FEED_REST);
     kvs_on_cancel(f->req, end_rest, f);
     if (f->timer == NULL) {
         f->timer = host->timer_start(host->ctx, left < LOOK_MS ? left : LOOK_MS, 0, on_time, f);
     }
-    if (f->timer == NULL) {
-        f->shares[0].fault = FOLLOW_NO_MEMORY;
-        visit(f, FOLLOW_END);
-        return;
-    }
     for (uint32_t i = 0; i < f->share_count; i++) {
-        if (f->shares[i].node >= 0 && f->shares[i].call == NULL &&
-            follow_active(&f->shares[i]) > 0) {
+        if (f->shares[i].node >= 0 && f->shares[i].call == NULL && feed_active(&f->shares[i]) > 0) {
             ask_to_wait(&f->shares[i]);
         }
     }
 }
 
-static int all_rest(const struct follow *f)
+static int all_rest(const struct feed *f)
 {
     uint32_t n = 0;
 
@@ -225,7 +218,7 @@ static int all_rest(const struct follow *f)
     return n == 0;
 }
 
-static int somebody_rests(const struct follow *f)
+static int somebody_rests(const struct feed *f)
 {
     uint32_t n = 0;
 
@@ -237,44 +230,44 @@ static int somebody_rests(const struct follow *f)
 
 static void visited(struct kvs_task *task)
 {
-    struct follow *f = KVS_CONTAINER_OF(task, struct follow, visited);
+    struct feed *f = KVS_CONTAINER_OF(task, struct feed, visited);
     int turns = copy_turns(f);
 
-    if (turns && f->phase == FOLLOW_LOOK && follow_fault(f) == FOLLOW_OK && !is_page_full(f)) {
-        visit(f, FOLLOW_LOOK);
-    } else if (f->phase == FOLLOW_SETTLE && !turns && all_rest(f) && !f->is_woken &&
-               !follow_has_news(f) && !is_over(f)) {
+    if (turns && f->phase == FEED_LOOK && feed_fault(f) == FEED_OK && !is_page_full(f)) {
+        visit(f, FEED_LOOK);
+    } else if (f->phase == FEED_SETTLE && !turns && all_rest(f) && !f->is_woken &&
+               !feed_has_news(f) && !is_over(f)) {
         rest(f);
     } else if (somebody_rests(f)) {
-        visit(f, FOLLOW_END);
-    } else if (follow_has_news(f) || turns || is_over(f)) {
-        follow_answer(f);
+        visit(f, FEED_END);
+    } else if (feed_has_news(f) || turns || is_over(f)) {
+        feed_answer(f);
     } else if (!f->has_place && !wait_enter(f->svc, f->req)) {
-        follow_finish(f);
+        feed_finish(f);
     } else {
         f->has_place = 1;
-        visit(f, FOLLOW_SETTLE);
+        visit(f, FEED_SETTLE);
     }
 }
 
-void follow_look(struct follow *f)
+void feed_look(struct feed *f)
 {
-    visit(f, FOLLOW_LOOK);
+    visit(f, FEED_LOOK);
 }
 
 /* ---- start ----------------------------------------------------------------------------------- */
 
 /* Finds or creates the share of a loop (node -1) or of another server. */
-static struct follow_share *share_of(struct follow *f, int node, uint32_t loop)
+static struct feed_share *share_of(struct feed *f, int node, uint32_t loop)
 {
-    struct follow_share *sh = f->shares;
+    struct feed_share *sh = f->shares;
 
     while (sh < f->shares + f->share_count && (sh->node != node || sh->loop != loop)) {
         sh++;
     }
     if (sh == f->shares + f->share_count) {
-        *sh = (struct follow_share){.follow = f, .node = node, .loop = loop};
-        kvs_buf_init(&sh->out, f->svc->host, &follow_memory);
+        *sh = (struct feed_share){.feed = f, .node = node, .loop = loop};
+        kvs_buf_init(&sh->out, f->svc->host, &feed_memory);
         f->share_count++;
     }
     return sh;
@@ -282,11 +275,11 @@ static struct follow_share *share_of(struct follow *f, int node, uint32_t loop)
 
 /* The server that reads partition i: this one if it has a replica, otherwise the leader. After a
  * failed attempt, it is always the leader. */
-static int holder_of(const struct follow *f, const struct map *m, const struct table *t, uint32_t i)
+static int holder_of(const struct feed *f, const struct map *m, const struct table *t, uint32_t i)
 {
     int owner = owner_of(m, t, i);
 
-    if (t->parts[i] != NULL && (f->is_away || f->req->looks == 0)) {
+    if (t->parts[i] != NULL && (f->is_away || f->req->routing.restarts == 0)) {
         return OWNER_HERE;
     }
     return owner >= 0 && f->is_away ? OWNER_NONE : owner;
@@ -294,20 +287,20 @@ static int holder_of(const struct follow *f, const struct map *m, const struct t
 
 /* Divides the partitions into shares. Returns KVS_ENOTLEADER if a partition has neither a leader
  * nor a replica on this server. */
-static int shares_make(struct follow *f, const struct table *t)
+static int shares_make(struct feed *f, const struct table *t)
 {
     const struct storage *s = f->svc;
     const struct map *m = loop_here(s)->map;
     struct kvs_arena *arena = &f->req->arena;
     size_t most = s->host->loop_count + m->node_count;
-    struct followed **order = kvs_arena_alloc(arena, f->part_count * sizeof(struct followed *));
+    struct feed_part **order = kvs_arena_alloc(arena, f->part_count * sizeof(struct feed_part *));
 
     f->shares = kvs_arena_alloc(arena, most * sizeof *f->shares);
     if (f->shares == NULL || order == NULL) {
         return KVS_ENOMEM;
     }
     for (uint32_t i = 0; i < f->part_count; i++) {
-        struct followed *d = &f->parts[i];
+        struct feed_part *d = &f->parts[i];
         int node = holder_of(f, m, t, d->partition);
 
         if (node == OWNER_NONE) {
@@ -328,23 +321,23 @@ static int shares_make(struct follow *f, const struct table *t)
     return 0;
 }
 
-void follow_begin(struct follow *f, const struct table *t)
+void feed_begin(struct feed *f, const struct table *t)
 {
     struct storage *s = f->svc;
     struct kvs_request *req = f->req;
     int rc = shares_make(f, t);
 
     if (rc == KVS_ENOTLEADER) {
-        follow_release(f);
+        feed_release(f);
         answer_no_leader(s, req,
                          "a partition has no leader at the moment, and no replica on this server");
     } else if (rc != 0) {
         kvs_problem_code(req, rc, "out of memory");
-        follow_finish(f);
+        feed_finish(f);
     } else if (f->form != FORM_PAGE && !wait_enter(s, req)) {
-        follow_finish(f);
+        feed_finish(f);
     } else {
         f->has_place = f->form != FORM_PAGE;
-        follow_look(f);
+        feed_look(f);
     }
 }

@@ -26,7 +26,7 @@
 
 /* ---- the end --------------------------------------------------------------------------------- */
 
-void follow_release(struct follow *f)
+void feed_release(struct feed *f)
 {
     kvs_on_cancel(f->req, NULL, NULL);
     kvs_timer_end(f->svc->host, &f->timer);
@@ -36,18 +36,18 @@ void follow_release(struct follow *f)
     }
     for (uint32_t i = 0; i < f->share_count; i++) {
         kvs_buf_fini(&f->shares[i].out);
-        follow_leave(&f->shares[i]);
+        feed_leave(&f->shares[i]);
     }
 }
 
-static void put_line(const struct follow *f, struct kvs_buf *b, struct kvs_slice line)
+static void put_line(const struct feed *f, struct kvs_buf *b, struct kvs_slice line)
 {
     kvs_buf_append_str(b, f->form == FORM_EVENTS ? "data: " : "");
     kvs_buf_append(b, line.ptr, line.len);
     kvs_buf_append_str(b, f->form == FORM_EVENTS ? "\n\n" : "\n");
 }
 
-void follow_finish(struct follow *f)
+void feed_finish(struct feed *f)
 {
     struct kvs_request *req = f->req;
     const struct kvs_host *host = f->svc->host;
@@ -57,11 +57,11 @@ void follow_finish(struct follow *f)
         put_line(f, &f->piece, req->response.body);
         req->response.body = kvs_buf_slice(&f->piece);
     }
-    follow_release(f);
+    feed_release(f);
     kvs_complete(host, req);
 }
 
-void follow_gone(struct follow *f, uint32_t reason, const char *why)
+void feed_gone(struct feed *f, uint32_t reason, const char *why)
 {
     figures_changes_gone(f->svc);
     kvs_problem(f->req,
@@ -69,7 +69,7 @@ void follow_gone(struct follow *f, uint32_t reason, const char *why)
                 "%s: start again with after=start", why);
 }
 
-static int is_damaged(const struct follow *f)
+static int is_damaged(const struct feed *f)
 {
     uint32_t n = 0;
 
@@ -79,30 +79,30 @@ static int is_damaged(const struct follow *f)
     return n > 0;
 }
 
-static void refuse(struct follow *f, uint32_t fault)
+static void refuse(struct feed *f, uint32_t fault)
 {
     struct kvs_request *req = f->req;
 
     switch (fault) {
-    case FOLLOW_DROPPED:
+    case FEED_DROPPED:
         kvs_refuse(req, 404, "table_not_found", "the table was deleted");
         break;
-    case FOLLOW_LOST:
-        follow_gone(f, KVS_REASON_LOST,
-                    "changes that were already returned were lost, in an unclean election or "
-                    "because data was put back to an earlier copy");
+    case FEED_LOST:
+        feed_gone(f, KVS_REASON_LOST,
+                  "changes that were already returned were lost, in an unclean election or "
+                  "because data was put back to an earlier copy");
         break;
-    case FOLLOW_TOO_OLD:
+    case FEED_TOO_OLD:
         if (is_damaged(f)) {
-            follow_gone(f, KVS_REASON_LOST, "the changes after this cursor are damaged on disk");
+            feed_gone(f, KVS_REASON_LOST, "the changes after this cursor are damaged on disk");
         } else {
-            follow_gone(f, KVS_REASON_TOO_OLD, "the changes after this cursor are no longer kept");
+            feed_gone(f, KVS_REASON_TOO_OLD, "the changes after this cursor are no longer kept");
         }
         break;
-    case FOLLOW_BUSY:
+    case FEED_BUSY:
         problem_too_many(f->svc, req);
         break;
-    case FOLLOW_NO_MEMORY:
+    case FEED_NO_MEMORY:
         kvs_no_memory(req);
         break;
     default:
@@ -110,7 +110,7 @@ static void refuse(struct follow *f, uint32_t fault)
             req, 503, "no_leader", 1000,
             "this server has lost contact with the leader of a partition: try another server");
     }
-    follow_finish(f);
+    feed_finish(f);
 }
 
 /* ---- formats --------------------------------------------------------------------------------- */
@@ -128,7 +128,7 @@ static struct kvs_slice line_next(struct kvs_slice *lines)
 static const char COPIED[] = "{\"kind\":\"copied\"}\n";
 
 /* Converts the lines to members of a JSON array. */
-static void put_list(const struct follow *f, struct kvs_buf *b)
+static void put_list(const struct feed *f, struct kvs_buf *b)
 {
     size_t begin = b->len;
 
@@ -146,14 +146,14 @@ static void put_list(const struct follow *f, struct kvs_buf *b)
     }
 }
 
-static void put_events(const struct follow *f, struct kvs_buf *b, struct kvs_slice lines)
+static void put_events(const struct feed *f, struct kvs_buf *b, struct kvs_slice lines)
 {
     while (lines.len > 0) {
         put_line(f, b, line_next(&lines));
     }
 }
 
-static void put_stream(const struct follow *f, struct kvs_buf *b)
+static void put_stream(const struct feed *f, struct kvs_buf *b)
 {
     for (uint32_t i = 0; i < f->share_count; i++) {
         const struct kvs_buf *out = &f->shares[i].out;
@@ -180,7 +180,7 @@ static void put_event_id(struct kvs_buf *b, const char *next)
 }
 
 /* Writes the changes into an empty buffer, followed by the cursor. */
-static void put_answer(struct follow *f, struct kvs_buf *b)
+static void put_answer(struct feed *f, struct kvs_buf *b)
 {
     /* Cursors have an arena of their own: in that of the request, they would accumulate for as long
      * as the stream lasts. */
@@ -188,7 +188,7 @@ static void put_answer(struct follow *f, struct kvs_buf *b)
     const char *next;
 
     kvs_arena_init(&arena, f->svc->host, NULL, 0);
-    next = follow_cursor(f, &arena);
+    next = feed_cursor(f, &arena);
     if (next == NULL) {
         b->failed = 1;
     } else if (f->form == FORM_PAGE) {
@@ -209,39 +209,38 @@ static void put_answer(struct follow *f, struct kvs_buf *b)
 
 static void piece_free(void *arg)
 {
-    struct follow *f = arg;
+    struct feed *f = arg;
 
     (void)atomic_fetch_sub_explicit(&f->svc->pieces, f->piece_size, memory_order_relaxed);
     f->piece_size = 0;
     kvs_buf_fini(&f->piece);
 }
 
-static void look_for_next(struct follow *f)
+static void look_for_next(struct feed *f)
 {
     const struct kvs_host *host = f->svc->host;
 
     f->until_ns = kvs_mono_ns(host) + HEARTBEAT_MS * UINT64_C(1000000);
-    follow_look(f);
+    feed_look(f);
 }
 
 static void on_room(void *arg);
 
 /* Waits if the pages being sent to all clients need too much memory. */
-static void wait_for_room(struct follow *f)
+static void wait_for_room(struct feed *f)
 {
     const struct kvs_host *host = f->svc->host;
 
     if (atomic_load_explicit(&f->svc->pieces, memory_order_relaxed) > PIECES_SIZE_MAX) {
         f->timer = host->timer_start(host->ctx, NO_ROOM_MS, 0, on_room, f);
-    }
-    if (f->timer == NULL) {
+    } else {
         look_for_next(f);
     }
 }
 
 static void on_room(void *arg)
 {
-    struct follow *f = arg;
+    struct feed *f = arg;
 
     f->timer = NULL; /* a timer that has fired is freed by the host */
     wait_for_room(f);
@@ -250,10 +249,10 @@ static void on_room(void *arg)
 /* Called when the previous page was sent, or the client has disconnected. */
 static void go_on(struct kvs_request *req)
 {
-    struct follow *f = req->state;
+    struct feed *f = req->state;
 
     if (req->gone) {
-        follow_release(f);
+        feed_release(f);
         kvs_complete(f->svc->host, req);
         return;
     }
@@ -262,7 +261,7 @@ static void go_on(struct kvs_request *req)
     wait_for_room(f);
 }
 
-static void give_piece(struct follow *f)
+static void give_piece(struct feed *f)
 {
     struct kvs_request *req = f->req;
     const struct storage *s = f->svc;
@@ -273,7 +272,7 @@ static void give_piece(struct follow *f)
     (void)atomic_fetch_add_explicit(&f->svc->pieces, f->piece_size, memory_order_relaxed);
     if (f->piece.failed) {
         piece_free(f);
-        refuse(f, FOLLOW_NO_MEMORY);
+        refuse(f, FEED_NO_MEMORY);
         return;
     }
     for (uint32_t i = 0; i < f->share_count; i++) {
@@ -296,42 +295,42 @@ static void give_piece(struct follow *f)
     if (kvs_mono_ns(s->host) < f->ends_ns) {
         req->next = go_on;
     } else {
-        follow_release(f);
+        feed_release(f);
     }
     kvs_complete(s->host, req);
 }
 
-void follow_lasts(struct follow *f, uint32_t form)
+void feed_lasts(struct feed *f, uint32_t form)
 {
     uint32_t more;
 
     f->form = form;
-    kvs_buf_init(&f->piece, f->svc->host, &follow_memory);
+    kvs_buf_init(&f->piece, f->svc->host, &feed_memory);
     f->svc->host->random(f->svc->host->ctx, &more, sizeof more);
     f->ends_ns = f->req->start_ns + (LIFE_MS + more % LIFE_MORE_MS) * UINT64_C(1000000);
 }
 
 /* ---- answers --------------------------------------------------------------------------------- */
 
-static void give_page(struct follow *f, uint32_t fault)
+static void give_page(struct feed *f, uint32_t fault)
 {
     struct kvs_request *req = f->req;
     struct kvs_buf b;
 
-    kvs_buf_init(&b, f->svc->host, &follow_memory);
+    kvs_buf_init(&b, f->svc->host, &feed_memory);
     if (f->is_away) {
-        follow_encode(f, fault, &b);
+        feed_encode(f, fault, &b);
     } else {
         put_answer(f, &b);
     }
     kvs_respond_buf(req, 200, f->is_away ? "application/octet-stream" : "application/json", &b);
     kvs_response_header(req, "KVS-Served-By", f->svc->host->node_id);
-    follow_release(f);
+    feed_release(f);
     kvs_complete(f->svc->host, req);
 }
 
 /* Starts the request again if another server may have the changes. Otherwise returns 0. */
-static int ask_others(struct follow *f, uint32_t fault)
+static int ask_others(struct feed *f, uint32_t fault)
 {
     struct storage *s = f->svc;
     struct kvs_request *req = f->req;
@@ -339,35 +338,36 @@ static int ask_others(struct follow *f, uint32_t fault)
     if (f->is_away || f->has_begun) {
         return 0;
     }
-    if (fault == FOLLOW_MOVED) {
-        follow_release(f);
+    if (fault == FEED_MOVED) {
+        feed_release(f);
         answer_no_leader(s, req, "a replica is moving, or its leader cannot be reached");
         return 1;
     }
-    if (fault == FOLLOW_TOO_OLD && req->looks == 0 && (req->flags & KVS_REQUEST_DIRECT) == 0) {
-        follow_release(f);
-        req->looks = 1; /* ask the leaders next, since they may have kept more changes */
+    if (fault == FEED_TOO_OLD && req->routing.restarts == 0 &&
+        (req->flags & KVS_REQUEST_DIRECT) == 0) {
+        feed_release(f);
+        req->routing.restarts = 1; /* ask the leaders next, since they may have kept more changes */
         items_changes(s, req);
         return 1;
     }
     return 0;
 }
 
-void follow_answer(struct follow *f)
+void feed_answer(struct feed *f)
 {
-    uint32_t fault = follow_fault(f);
+    uint32_t fault = feed_fault(f);
     int waits = f->has_place || f->until_ns > f->req->start_ns;
 
     if (kvs_canceled(f->req)) {
         kvs_no_client(f->req);
-        follow_finish(f);
+        feed_finish(f);
     } else if (waits && atomic_load_explicit(&f->svc->draining, memory_order_relaxed) &&
-               (fault == FOLLOW_OK ? !follow_has_news(f) : fault <= FOLLOW_MOVED)) {
+               (fault == FEED_OK ? !feed_has_news(f) : fault <= FEED_MOVED)) {
         problem_stopping(f->req);
-        follow_finish(f);
+        feed_finish(f);
     } else if (ask_others(f, fault)) {
         return;
-    } else if (fault != FOLLOW_OK && !f->is_away) {
+    } else if (fault != FEED_OK && !f->is_away) {
         refuse(f, fault);
     } else if (f->form != FORM_PAGE) {
         give_piece(f);

@@ -32,116 +32,99 @@ static int is_foreign(const struct storage *s, struct kvs_slice b)
            kvs_get_u32(b.ptr + b.len - 4) == kvs_crc32c(0, b.ptr, b.len - 4);
 }
 
-const char *follow_cursor(const struct follow *f, struct kvs_arena *arena)
+const char *feed_cursor(const struct feed *f, struct kvs_arena *arena)
 {
     int copies = f->copying < f->part_count;
     size_t size =
         HEAD + (f->part_count + 3u) * 20u + (copies ? f->copied->len : 0) + TAIL + CURSOR_MAC;
-    char *bytes = kvs_arena_alloc(arena, size), *at = bytes;
+    char *bytes = kvs_arena_alloc(arena, size);
+    struct kvs_writer w;
 
     if (bytes == NULL) {
         return NULL;
     }
-    *at = FORMAT;
-    kvs_put_u64(at + 1, f->query);
-    kvs_put_u32(at + 9, f->table_id);
-    at += HEAD;
-    at += kvs_varint_put(at, copies ? f->copying + 1u : 0);
+    w = kvs_write_begin(bytes, size - CURSOR_MAC);
+    kvs_write_u8(&w, FORMAT);
+    kvs_write_u64(&w, f->query);
+    kvs_write_u32(&w, f->table_id);
+    kvs_write_varint(&w, copies ? f->copying + 1u : 0);
     if (copies) {
-        at += kvs_varint_put(at, !f->parts[f->copying].from_now);
-        at += kvs_varint_put(at, f->copied->len);
-        memcpy(at, f->copied->name, f->copied->len);
-        at += f->copied->len;
+        kvs_write_varint(&w, !f->parts[f->copying].from_now);
+        kvs_write_varint(&w, f->copied->len);
+        kvs_write_bytes(&w, f->copied->name, f->copied->len);
     }
     for (uint32_t i = 0; i < f->part_count; i++) {
-        at += kvs_varint_put(at, f->parts[i].at.epoch);
-        at += kvs_varint_put(at, f->parts[i].at.offset);
+        kvs_write_varint(&w, f->parts[i].at.epoch);
+        kvs_write_varint(&w, f->parts[i].at.offset);
     }
-    kvs_put_u32(at, cluster_mark(f->svc));
-    kvs_put_u32(at + 4, kvs_crc32c(0, bytes, (size_t)(at + 4 - bytes)));
-    return cursor_seal(f->svc, arena, bytes, (size_t)(at + TAIL - bytes));
+    kvs_write_u32(&w, cluster_mark(f->svc));
+    kvs_write_u32(&w, kvs_crc32c(0, bytes, kvs_written(&w)));
+    return cursor_seal(f->svc, arena, bytes, kvs_written(&w));
 }
 
-static int take_varint(struct kvs_slice *s, uint64_t *ret)
+void feed_copies(struct feed *f, uint32_t from)
 {
-    size_t n = kvs_varint_get(*s, ret);
-
-    *s = kvs_slice(s->ptr + n, s->len - n);
-    return n == 0 ? KVS_EINVAL : 0;
-}
-
-int follow_copies(struct follow *f, uint32_t from)
-{
-    f->copied = kvs_arena_alloc(&f->req->arena, sizeof *f->copied);
-    if (f->copied == NULL) {
-        return KVS_ENOMEM;
-    }
-    f->copied->len = f->copied->is_all = 0;
+    f->copied = kvs_arena_xcalloc(&f->req->arena, sizeof *f->copied);
     f->copying = from;
-    return 0;
 }
 
-static int take_copy(struct follow *f, struct kvs_slice *b)
+static void take_copy(struct feed *f, struct kvs_reader *in)
 {
-    uint64_t copying, begun = 0, len = 0;
-    int rc = take_varint(b, &copying);
+    uint64_t copying = kvs_read_varint(in), begun;
+    struct kvs_slice name;
 
-    if (rc != 0 || copying == 0) {
-        return rc;
+    if (copying == 0) {
+        return;
     }
-    rc = take_varint(b, &begun);
-    rc = rc != 0 ? rc : take_varint(b, &len);
-    if (rc != 0 || copying > f->part_count || len > NAME_SIZE_MAX || len > b->len) {
-        return KVS_EINVAL;
+    begun = kvs_read_varint(in);
+    name = kvs_read_sized(in);
+    if (copying > f->part_count || name.len > NAME_SIZE_MAX) {
+        kvs_read_fail(in);
+        return;
     }
-    rc = follow_copies(f, (uint32_t)copying - 1);
-    if (rc == 0) {
-        memcpy(f->copied->name, b->ptr, len);
-        f->copied->len = (uint32_t)len;
-        *b = kvs_slice(b->ptr + len, b->len - len);
-    }
+    feed_copies(f, (uint32_t)copying - 1);
+    memcpy(f->copied->name, name.ptr, name.len);
+    f->copied->len = (uint32_t)name.len;
     for (uint64_t i = copying - 1 + (begun != 0); i < f->part_count; i++) {
         f->parts[i].from_now = 1;
     }
-    return rc;
 }
 
 /* Reads a cursor. Returns KVS_EINVAL with the reason in *ret_why, or KVS_ENOTFOUND if the cursor
  * belongs to another table, in this cluster or in another one. */
-static int cursor_take(struct follow *f, struct kvs_slice text, const char **ret_why)
+static int cursor_take(struct feed *f, struct kvs_slice text, const char **ret_why)
 {
-    struct kvs_slice b;
-    int rc = cursor_open(f->svc, &f->req->arena, text, FORMAT, &b);
+    struct kvs_reader in = {0};
+    int rc = cursor_open(f->svc, &f->req->arena, text, FORMAT, &in.rest);
+    uint64_t query;
 
     *ret_why =
         "`after` is not a cursor of this cluster: use `next` of the previous response, unchanged";
     if (rc == KVS_EACCES) {
-        return is_foreign(f->svc, b) ? KVS_ENOTFOUND : KVS_EINVAL;
+        return is_foreign(f->svc, in.rest) ? KVS_ENOTFOUND : KVS_EINVAL;
     }
-    if (rc != 0 || b.len < HEAD) {
+    if (rc != 0 || in.rest.len < HEAD) {
         return rc != 0 ? rc : KVS_EINVAL;
     }
-    if (kvs_get_u32(b.ptr + 9) != f->table_id) {
+    (void)kvs_read_u8(&in); /* the format */
+    query = kvs_read_u64(&in);
+    if (kvs_read_u32(&in) != f->table_id) {
         return KVS_ENOTFOUND;
     }
-    if (kvs_get_u64(b.ptr + 1) != f->query) {
+    if (query != f->query) {
         *ret_why =
             "the cursor belongs to another query: send the same `prefix` and `partitions` with it";
         return KVS_EINVAL;
     }
-    b = kvs_slice(b.ptr + HEAD, b.len - HEAD);
     for (uint32_t i = 0; i < f->part_count; i++) {
         f->parts[i].from_now = 0;
     }
-    rc = take_copy(f, &b);
-    for (uint32_t i = 0; i < f->part_count && rc == 0; i++) {
-        uint64_t epoch = 0;
-
-        rc = take_varint(&b, &epoch);
-        rc = rc != 0 ? rc : take_varint(&b, &f->parts[i].at.offset);
-        f->parts[i].at.epoch = (uint32_t)epoch;
+    take_copy(f, &in);
+    for (uint32_t i = 0; i < f->part_count; i++) {
+        f->parts[i].at.epoch = (uint32_t)kvs_read_varint(&in);
+        f->parts[i].at.offset = kvs_read_varint(&in);
     }
-    return rc;
+    return in.failed ? KVS_EINVAL : 0;
 }
 
 /* ---- parameters ------------------------------------------------------------------------------ */
@@ -166,10 +149,10 @@ static int range_of(struct kvs_slice text, uint32_t count, uint64_t *ret_first, 
 }
 
 /* Reads the parameter `partitions`. Returns nonzero if the request was refused. */
-static int take_partitions(struct follow *f, const struct table *t)
+static int take_partitions(struct feed *f, const struct table *t)
 {
     struct kvs_request *req = f->req;
-    struct followed *parts;
+    struct feed_part *parts;
     uint64_t first, last;
 
     if (range_of(kvs_arg(req, CHANGES_PARTITIONS), t->partition_count, &first, &last) != 0) {
@@ -183,7 +166,7 @@ static int take_partitions(struct follow *f, const struct table *t)
         kvs_complete(f->svc->host, req);
         return 1;
     }
-    if (last - first >= FOLLOW_PARTITIONS_MAX) {
+    if (last - first >= FEED_PARTITIONS_MAX) {
         answer_malformed(
             f->svc, req,
             "a request can follow at most 256 partitions: send several requests, each with a "
@@ -205,7 +188,7 @@ static int take_partitions(struct follow *f, const struct table *t)
     return 0;
 }
 
-static int take_after(struct follow *f, const struct table *t)
+static int take_after(struct feed *f, const struct table *t)
 {
     struct kvs_request *req = f->req;
     /* When a browser reconnects, it repeats the URL, including its old `after`, and sends the last
@@ -226,12 +209,16 @@ static int take_after(struct follow *f, const struct table *t)
             "this table has a hash index, which is not ordered: after=start requires btree");
         return KVS_EINVAL;
     }
-    f->is_first = (uint32_t)starts;
-    rc = starts ? follow_copies(f, 0) : cursor_take(f, after, &why);
+    if (starts) {
+        f->is_first = 1;
+        feed_copies(f, 0);
+        return 0;
+    }
+    rc = cursor_take(f, after, &why);
     if (rc == KVS_ENOTFOUND) {
-        follow_gone(f, KVS_REASON_NEW_TABLE,
-                    "the cursor belongs to another table, such as one of this name that was "
-                    "deleted, or restored from another cluster");
+        feed_gone(f, KVS_REASON_NEW_TABLE,
+                  "the cursor belongs to another table, such as one of this name that was "
+                  "deleted, or restored from another cluster");
         kvs_complete(f->svc->host, req);
     } else if (rc != 0) {
         answer_unreadable(f->svc, req, rc, why);
@@ -241,7 +228,7 @@ static int take_after(struct follow *f, const struct table *t)
 
 /* Reads from the header Accept whether the client wants a page or a stream. Returns nonzero if the
  * request was refused. */
-static int take_form(struct follow *f)
+static int take_form(struct feed *f)
 {
     const struct kvs_request *req = f->req;
     struct kvs_slice accept = kvs_arg(req, CHANGES_ACCEPT), rest = accept;
@@ -257,7 +244,7 @@ static int take_form(struct follow *f)
         answer_malformed(f->svc, f->req, "leave out `wait`: a stream stays open anyway");
         return 1;
     }
-    follow_lasts(f, form);
+    feed_lasts(f, form);
     return 0;
 }
 
@@ -265,7 +252,7 @@ void items_changes(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
     const struct table *t = route_table(s, req, CHANGES_MAP_VERSION);
-    struct follow *f = t == NULL ? NULL : kvs_request_alloc(s->host, req, sizeof *f);
+    struct feed *f = t == NULL ? NULL : kvs_request_alloc(s->host, req, sizeof *f);
 
     if (f == NULL) {
         return;
@@ -279,6 +266,6 @@ void items_changes(void *self, struct kvs_request *req)
     f->prefix = kvs_arg(req, CHANGES_PREFIX);
     f->prefix = f->prefix.ptr == NULL ? kvs_slice("", 0) : f->prefix;
     if (take_form(f) == 0 && take_partitions(f, t) == 0 && take_after(f, t) == 0) {
-        follow_begin(f, t);
+        feed_begin(f, t);
     }
 }

@@ -20,22 +20,22 @@
 
 /* How many bytes this share may add to a page. During a copy, all items come from one share, which
  * may fill the page. */
-static uint64_t room_of(const struct follow_share *sh)
+static uint64_t room_of(const struct feed_share *sh)
 {
-    const struct follow *f = sh->follow;
+    const struct feed *f = sh->feed;
 
     return f->copying < f->part_count && f->parts[f->copying].share == sh ? f->max_bytes
                                                                           : f->share_bytes;
 }
 
-static int is_full(const struct follow_share *sh)
+static int is_full(const struct feed_share *sh)
 {
-    return sh->fault != FOLLOW_OK || sh->out.len >= room_of(sh) || sh->looked >= VISIT_BYTES;
+    return sh->fault != FEED_OK || sh->out.len >= room_of(sh) || sh->looked >= VISIT_BYTES;
 }
 
 struct taker {
-    struct follow_share *share;
-    const struct followed *of;
+    struct feed_share *share;
+    const struct feed_part *of;
     struct partition *p;
     struct change_reader reader;
     uint32_t count;     /* number of changes */
@@ -45,8 +45,8 @@ struct taker {
 static void take(void *arg, const struct log_change *c)
 {
     struct taker *k = arg;
-    struct follow_share *sh = k->share;
-    const struct follow *f = sh->follow;
+    struct feed_share *sh = k->share;
+    const struct feed *f = sh->feed;
 
     if (c->key.len < f->prefix.len ||
         (f->prefix.len > 0 && memcmp(c->key.ptr, f->prefix.ptr, f->prefix.len) != 0)) {
@@ -67,39 +67,39 @@ static int is_silent(const struct storage *s, const struct part *part)
                : kvs_mono_ns(s->host) - part->heard_ns > SILENT_NS;
 }
 
-static void fail(struct follow_share *sh, uint32_t fault)
+static void fail(struct feed_share *sh, uint32_t fault)
 {
     sh->fault = fault > sh->fault ? fault : sh->fault;
 }
 
 /* Notes why changes could not be read. */
-static void fail_reading(struct follow_share *sh, int rc)
+static void fail_reading(struct feed_share *sh, int rc)
 {
     if (rc == KVS_ENOMEM) {
-        fail(sh, FOLLOW_NO_MEMORY);
+        fail(sh, FEED_NO_MEMORY);
     } else if (rc == KVS_ENOTFOUND) {
-        fail(sh, FOLLOW_TOO_OLD);
+        fail(sh, FEED_TOO_OLD);
     } else if (rc == KVS_ECORRUPT || rc == KVS_EIO) {
-        KVS_LOG(sh->follow->svc->host, KVS_LOG_ERROR, "journal_unreadable",
+        KVS_LOG(sh->feed->svc->host, KVS_LOG_ERROR, "journal_unreadable",
                 "table_id=%u error='%s' effect='clients that need these changes start again' "
                 "hint='check the disk; take a snapshot before the next restart'",
-                sh->follow->table_id, kvs_code_text(rc));
+                sh->feed->table_id, kvs_code_text(rc));
         sh->is_damaged = 1;
-        fail(sh, FOLLOW_TOO_OLD);
+        fail(sh, FEED_TOO_OLD);
     } else {
-        fail(sh, FOLLOW_MOVED); /* the journal is being closed */
+        fail(sh, FEED_MOVED); /* the journal is being closed */
     }
 }
 
-static struct part *part_of(struct follow_share *sh, const struct followed *d)
+static struct part *part_of(struct feed_share *sh, const struct feed_part *d)
 {
-    const struct loop *l = &sh->follow->svc->loops[sh->loop];
-    struct part *part = part_find(l, sh->follow->table_id, d->partition);
+    const struct loop *l = &sh->feed->svc->loops[sh->loop];
+    struct part *part = part_find(l, sh->feed->table_id, d->partition);
 
-    if (l->map == NULL || map_table_by_id(l->map, sh->follow->table_id) == NULL) {
-        fail(sh, FOLLOW_DROPPED);
+    if (l->map == NULL || map_table_by_id(l->map, sh->feed->table_id) == NULL) {
+        fail(sh, FEED_DROPPED);
     } else if (part == NULL || part->closed || part->waits || !part_may_read(part, READ_ANY)) {
-        fail(sh, FOLLOW_MOVED);
+        fail(sh, FEED_MOVED);
     } else {
         return part;
     }
@@ -107,7 +107,7 @@ static struct part *part_of(struct follow_share *sh, const struct followed *d)
 }
 
 /* Removes a watch and moves the position past the changes that the watch ignored. */
-static void end_watch(struct followed *d)
+static void end_watch(struct feed_part *d)
 {
     if (partition_watches(&d->watch)) {
         struct version passed = partition_passed(d->watch.partition);
@@ -117,37 +117,37 @@ static void end_watch(struct followed *d)
     partition_unwatch(&d->watch);
 }
 
-static struct taker taker_of(struct follow_share *sh, const struct followed *d, struct partition *p)
+static struct taker taker_of(struct feed_share *sh, const struct feed_part *d, struct partition *p)
 {
     return (struct taker){
         .share = sh, .of = d, .p = p, .reader = {.at = d->at, .room = sh->room, .take = take}};
 }
 
-static void count_taken(struct follow_share *sh, const struct taker *k)
+static void count_taken(struct feed_share *sh, const struct taker *k)
 {
     sh->looked += sh->room - k->reader.room;
     sh->room = k->reader.room;
     if (k->count > 0) {
-        figures_changes_sent(sh->follow->svc, k->count, k->oldest_ms);
+        figures_changes_sent(sh->feed->svc, k->count, k->oldest_ms);
     }
 }
 
 /* Adds changes to the page: those in `batches`, which were read from the journal, or if it is NULL,
  * those in memory. Returns the code of the engine. */
-static int take_changes(struct follow_share *sh, struct followed *d, struct partition *p,
+static int take_changes(struct feed_share *sh, struct feed_part *d, struct partition *p,
                         struct kvs_slice *batches)
 {
     struct taker k = taker_of(sh, d, p);
     int rc;
 
     k.reader.arg = &k;
-    k.reader.copied = follow_is_copying(d) ? sh->follow->copied : NULL;
+    k.reader.copied = feed_is_copying(d) ? sh->feed->copied : NULL;
     rc = batches == NULL ? partition_changes(p, &k.reader)
                          : partition_changes_of(p, batches, sh->read_end, &k.reader);
     count_taken(sh, &k);
     d->at = k.reader.at;
     if (sh->out.failed) {
-        fail(sh, FOLLOW_NO_MEMORY);
+        fail(sh, FEED_NO_MEMORY);
     } else if (rc != 0 && rc != KVS_ENOTFOUND) {
         fail_reading(sh, rc);
     }
@@ -158,14 +158,14 @@ static int take_changes(struct follow_share *sh, struct followed *d, struct part
 
 static void on_read(struct kvs_journal_read *r, int rc);
 
-static int read_begin(struct follow_share *sh, const struct part *part, uint64_t offset)
+static int read_begin(struct feed_share *sh, const struct part *part, uint64_t offset)
 {
-    const struct storage *s = sh->follow->svc;
+    const struct storage *s = sh->feed->svc;
     uint64_t room = room_of(sh) - sh->out.len;
     int rc;
 
     if (!KVS_HAS(s->persistence, read) || s->persistence->read == NULL) {
-        fail(sh, FOLLOW_TOO_OLD);
+        fail(sh, FEED_TOO_OLD);
         return 0;
     }
     sh->read_end = partition_hw(part->partition);
@@ -181,7 +181,7 @@ static int read_begin(struct follow_share *sh, const struct part *part, uint64_t
     return rc == 0;
 }
 
-static void read_finish(struct follow_share *sh)
+static void read_finish(struct feed_share *sh)
 {
     if (sh->has_read) {
         sh->has_read = 0;
@@ -190,7 +190,7 @@ static void read_finish(struct follow_share *sh)
 }
 
 /* Adds changes that are no longer in memory. Returns 1 if they are being read from the journal. */
-static int take_older(struct follow_share *sh, struct followed *d, const struct part *part)
+static int take_older(struct feed_share *sh, struct feed_part *d, const struct part *part)
 {
     uint64_t before = d->at.offset;
 
@@ -198,10 +198,10 @@ static int take_older(struct follow_share *sh, struct followed *d, const struct 
         return read_begin(sh, part, d->at.offset);
     }
     if (take_changes(sh, d, part->partition, &sh->batches) == KVS_ENOTFOUND) {
-        fail(sh, FOLLOW_TOO_OLD);
+        fail(sh, FEED_TOO_OLD);
     } else if (d->at.offset == before) {
         /* Nothing could be read: the batch was not committed when the read began. */
-        fail(sh, FOLLOW_MOVED);
+        fail(sh, FEED_MOVED);
     }
     if (sh->batches.len == 0 || d->at.offset >= sh->read_end) {
         read_finish(sh);
@@ -213,18 +213,18 @@ static int take_older(struct follow_share *sh, struct followed *d, const struct 
 
 /* Copies the next items. All changes so far must have been read in the same round: the items
  * already contain them, and an older version must not follow a newer one. */
-static void take_items(struct follow_share *sh, struct followed *d, struct partition *p)
+static void take_items(struct feed_share *sh, struct feed_part *d, struct partition *p)
 {
     struct taker k = taker_of(sh, d, p);
 
     k.reader.arg = &k;
-    partition_copy_on(p, sh->follow->prefix, sh->follow->copied, &k.reader);
+    partition_copy_on(p, sh->feed->prefix, sh->feed->copied, &k.reader);
     count_taken(sh, &k);
     d->steps++;
 }
 
 /* Reads one partition. Returns 1 if the journal is being read; then on_read continues. */
-static int look_at(struct follow_share *sh, struct followed *d)
+static int look_at(struct feed_share *sh, struct feed_part *d)
 {
     struct part *part = part_of(sh, d);
     struct partition *p = part == NULL ? NULL : part->partition;
@@ -239,25 +239,25 @@ static int look_at(struct follow_share *sh, struct followed *d)
     }
     rc = partition_follows(p, d->at);
     if (rc == KVS_ECONFLICT) {
-        fail(sh, FOLLOW_LOST);
+        fail(sh, FEED_LOST);
     } else if (rc == 0 && take_changes(sh, d, p, NULL) == KVS_ENOTFOUND) {
         return take_older(sh, d, part);
     } else if (rc == KVS_ESTATE && d->at.epoch > part->leader_epoch) {
         /* Either this replica has missed an election, or that epoch is lost. The leader knows. */
-        fail(sh, FOLLOW_MOVED);
-    } else if (rc == 0 && follow_is_copying(d) && !sh->follow->copied->is_all && !is_full(sh) &&
+        fail(sh, FEED_MOVED);
+    } else if (rc == 0 && feed_is_copying(d) && !sh->feed->copied->is_all && !is_full(sh) &&
                d->at.offset == partition_hw(p)) {
         take_items(sh, d, p);
     }
-    sh->is_silent |= (uint32_t)is_silent(sh->follow->svc, part);
+    sh->is_silent |= (uint32_t)is_silent(sh->feed->svc, part);
     return 0;
 }
 
 /* ---- one loop -------------------------------------------------------------------------------- */
 
-static void share_run(struct follow_share *sh);
+static void share_run(struct feed_share *sh);
 
-static void share_enter(struct follow_share *sh, enum share_state state)
+static void share_enter(struct feed_share *sh, enum share_state state)
 {
     static const uint32_t FROM[] = {
         [SHARE_IDLE] = 1u << SHARE_READING | 1u << SHARE_RESUMED,
@@ -267,34 +267,34 @@ static void share_enter(struct follow_share *sh, enum share_state state)
         [SHARE_WOKEN] = 1u << SHARE_WATCHING,
     };
 
-    KVS_ASSERT(sh->follow->svc->host, (FROM[state] & 1u << sh->state) != 0);
+    KVS_ASSERT(sh->feed->svc->host, (FROM[state] & 1u << sh->state) != 0);
     sh->state = state;
 }
 
 static void on_woken(struct partition_watch *w)
 {
-    struct follow_share *sh = KVS_CONTAINER_OF(w, struct followed, watch)->share;
+    struct feed_share *sh = KVS_CONTAINER_OF(w, struct feed_part, watch)->share;
 
     if (sh->state != SHARE_WOKEN) {
         share_enter(sh, SHARE_WOKEN);
-        run_there(sh->follow->svc, sh->follow->req->loop, &sh->woken, follow_woken);
+        run_there(sh->feed->svc, sh->feed->req->loop, &sh->woken, feed_woken);
     }
 }
 
-static void share_rest(struct follow_share *sh)
+static void share_rest(struct feed_share *sh)
 {
     share_enter(sh, SHARE_WATCHING);
     for (uint32_t i = 0; i < sh->count; i++) {
-        struct followed *d = sh->parts[i];
+        struct feed_part *d = sh->parts[i];
         const struct part *part = part_of(sh, d);
         int rc = 0;
 
         d->watch.woken = on_woken;
         if (part != NULL) {
-            rc = partition_watch_prefix(part->partition, sh->follow->prefix, &d->watch);
+            rc = partition_watch_prefix(part->partition, sh->feed->prefix, &d->watch);
         }
         if (rc != 0) {
-            fail(sh, rc == KVS_ENOMEM ? FOLLOW_NO_MEMORY : FOLLOW_MOVED);
+            fail(sh, rc == KVS_ENOMEM ? FEED_NO_MEMORY : FEED_MOVED);
         }
     }
     sh->rests = 1;
@@ -304,7 +304,7 @@ static void share_rest(struct follow_share *sh)
 static void on_turn(struct kvs_task *task)
 {
     struct loop *l = KVS_CONTAINER_OF(task, struct loop, turn);
-    struct follow_share *last = l->turns, *first = last->behind;
+    struct feed_share *last = l->turns, *first = last->behind;
 
     last->behind = first->behind;
     l->turns = first == last ? NULL : last;
@@ -315,9 +315,9 @@ static void on_turn(struct kvs_task *task)
     share_run(first);
 }
 
-static void wait_for_turn(struct follow_share *sh)
+static void wait_for_turn(struct feed_share *sh)
 {
-    struct loop *l = &sh->follow->svc->loops[sh->loop];
+    struct loop *l = &sh->feed->svc->loops[sh->loop];
 
     sh->behind = l->turns == NULL ? sh : l->turns->behind;
     if (l->turns == NULL) {
@@ -331,13 +331,13 @@ static void wait_for_turn(struct follow_share *sh)
 
 /* Reads the partitions, continuing where the previous call stopped. Watches can only be set after
  * all partitions were read in a single round of the loop and none had changes. */
-static void share_run(struct follow_share *sh)
+static void share_run(struct feed_share *sh)
 {
     while (sh->done < sh->count && !is_full(sh)) {
-        struct followed *d = sh->parts[(sh->first + sh->done) % sh->count];
+        struct feed_part *d = sh->parts[(sh->first + sh->done) % sh->count];
         uint64_t before = d->at.offset + d->steps;
 
-        if (follow_is_later(d)) {
+        if (feed_is_later(d)) {
             sh->done++;
             continue;
         }
@@ -356,7 +356,7 @@ static void share_run(struct follow_share *sh)
         }
     }
     read_finish(sh);
-    if (sh->follow->phase != FOLLOW_SETTLE || sh->out.len > 0 || is_full(sh)) {
+    if (sh->feed->phase != FEED_SETTLE || sh->out.len > 0 || is_full(sh)) {
         share_enter(sh, SHARE_IDLE);
     } else if (sh->state == SHARE_READING) {
         share_rest(sh);
@@ -366,12 +366,12 @@ static void share_run(struct follow_share *sh)
         share_run(sh);
         return;
     }
-    gather_answered(&sh->follow->gather);
+    gather_answered(&sh->feed->gather);
 }
 
 static void on_read(struct kvs_journal_read *r, int rc)
 {
-    struct follow_share *sh = KVS_CONTAINER_OF(r, struct follow_share, read);
+    struct feed_share *sh = KVS_CONTAINER_OF(r, struct feed_share, read);
 
     sh->has_read = rc == 0;
     sh->batches = r->bytes;
@@ -381,10 +381,10 @@ static void on_read(struct kvs_journal_read *r, int rc)
     wait_for_turn(sh);
 }
 
-void follow_read(struct kvs_task *task)
+void feed_read(struct kvs_task *task)
 {
-    struct follow_share *sh = KVS_CONTAINER_OF(task, struct follow_share, visit);
-    struct loop *l = &sh->follow->svc->loops[sh->loop];
+    struct feed_share *sh = KVS_CONTAINER_OF(task, struct feed_share, visit);
+    struct loop *l = &sh->feed->svc->loops[sh->loop];
 
     /* End all watches now: if the page fills up, this visit does not reach every partition. */
     for (uint32_t i = 0; i < sh->count; i++) {

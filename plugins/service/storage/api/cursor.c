@@ -57,31 +57,30 @@ int cursor_open(const struct storage *s, struct kvs_arena *arena, struct kvs_sli
 
 const char *cursor_make(struct storage *s, struct kvs_arena *arena, const struct cursor *c)
 {
-    char *bytes = kvs_arena_alloc(arena, HEAD + c->position.len + CURSOR_MAC);
+    size_t size = HEAD + c->position.len;
+    struct kvs_writer w = kvs_write_begin(kvs_arena_xcalloc(arena, size + CURSOR_MAC), size);
 
-    if (bytes == NULL) {
-        return NULL;
-    }
-    bytes[0] = FORMAT;
-    kvs_put_u64(bytes + 1, c->query);
-    kvs_put_u32(bytes + 9, c->table_id);
-    kvs_put_u32(bytes + 13, c->secondary_id);
-    memcpy(bytes + HEAD, c->position.ptr, c->position.len);
-    return cursor_seal(s, arena, bytes, HEAD + c->position.len);
+    kvs_write_u8(&w, FORMAT);
+    kvs_write_u64(&w, c->query);
+    kvs_write_u32(&w, c->table_id);
+    kvs_write_u32(&w, c->secondary_id);
+    kvs_write_bytes(&w, c->position.ptr, c->position.len);
+    return cursor_seal(s, arena, w.begin, size);
 }
 
 int cursor_read(struct storage *s, struct kvs_arena *arena, struct kvs_slice text,
                 struct cursor *ret_c)
 {
-    struct kvs_slice b;
-    int rc = cursor_open(s, arena, text, FORMAT, &b);
+    struct kvs_reader in = {0};
+    int rc = cursor_open(s, arena, text, FORMAT, &in.rest);
 
-    if (rc != 0 || b.len < HEAD || b.len > HEAD + KVS_INDEX_MAP_KEY_MAX) {
+    if (rc != 0) {
         return rc == KVS_ENOMEM ? rc : KVS_EINVAL;
     }
-    ret_c->query = kvs_get_u64(b.ptr + 1);
-    ret_c->table_id = kvs_get_u32(b.ptr + 9);
-    ret_c->secondary_id = kvs_get_u32(b.ptr + 13);
-    ret_c->position = kvs_slice(b.ptr + HEAD, b.len - HEAD);
-    return 0;
+    (void)kvs_read_u8(&in); /* the format */
+    ret_c->query = kvs_read_u64(&in);
+    ret_c->table_id = kvs_read_u32(&in);
+    ret_c->secondary_id = kvs_read_u32(&in);
+    ret_c->position = in.rest;
+    return in.failed || in.rest.len > KVS_INDEX_MAP_KEY_MAX ? KVS_EINVAL : 0;
 }

@@ -21,11 +21,8 @@ struct write {
 
 static struct write *write_new(struct storage *s, struct kvs_request *req, uint32_t kind)
 {
-    struct write *w = kvs_request_alloc(s->host, req, sizeof *w);
+    struct write *w = kvs_arena_xcalloc(&req->arena, sizeof *w);
 
-    if (w == NULL) {
-        return NULL;
-    }
     w->route.svc = s;
     w->route.req = req;
     w->op.kind = kind;
@@ -332,9 +329,6 @@ void items_put(void *self, struct kvs_request *req)
         return;
     }
     w = write_new(s, req, WRITE_PUT);
-    if (w == NULL) {
-        return;
-    }
     w->op.key = kvs_arg(req, PUT_KEY);
     w->op.partition_key = kvs_arg(req, PUT_PARTITION_KEY);
     w->op.value = req->body.ptr == NULL ? kvs_slice("", 0) : req->body;
@@ -357,11 +351,12 @@ void items_delete(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
     const struct table *t = route_table(s, req, DEL_MAP_VERSION);
-    struct write *w = t == NULL ? NULL : write_new(s, req, WRITE_DELETE);
+    struct write *w;
 
-    if (w == NULL) {
+    if (t == NULL) {
         return;
     }
+    w = write_new(s, req, WRITE_DELETE);
     w->op.key = kvs_arg(req, DEL_KEY);
     w->op.partition_key = kvs_arg(req, DEL_PARTITION_KEY);
     w->if_match = kvs_arg(req, DEL_IF_MATCH);
@@ -446,7 +441,7 @@ static void pass_on(struct route *r, const struct table *t, const struct partiti
 static void get_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct kvs_request *req = r->req;
-    uint32_t read = req->args[GET_READ].u == 1 ? READ_UNCOMMITTED : READ_COMMITTED;
+    uint32_t read = versions_read(req, GET_READ);
     struct item_view item;
     struct kvs_slice key = kvs_arg(req, GET_KEY), partition_key = kvs_arg(req, GET_PARTITION_KEY);
     int found = partition_get(p, key, partition_key, read, &item);
@@ -456,7 +451,8 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
         pass_on(r, t, p);
         return;
     }
-    if (!found && req->args[GET_READ].u == 0 && partition_undecided(p, key, partition_key)) {
+    if (!found && req->args[GET_READ].u == READ_COMMITTED &&
+        partition_undecided(p, key, partition_key)) {
         answer_headers(r->svc, req, r->partition);
         answer_undecided(r->svc, req);
         return;
@@ -475,7 +471,7 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
         answer_expiry(req, item.expires_at_ms);
         if (match.ptr != NULL && !kvs_tags_name(match, tag, 0)) {
             kvs_refuse(req, 412, "precondition_failed", "the item has a different version");
-        } else if (req->args[GET_FORMAT].u == 1) {
+        } else if (req->args[GET_FORMAT].u == FORMAT_ENVELOPE) {
             answer_envelope(r, p, &item);
         } else {
             answer_value(req, &item);
@@ -492,9 +488,9 @@ void items_get(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
     const struct table *t = route_table(s, req, GET_MAP_VERSION);
-    struct wait *w = t == NULL ? NULL : kvs_request_alloc(s->host, req, sizeof *w);
+    struct wait *w;
 
-    if (w == NULL) {
+    if (t == NULL) {
         return;
     }
     if (req->args[GET_WAIT].u > 0) {
@@ -507,9 +503,8 @@ void items_get(void *self, struct kvs_request *req)
         }
         wait_pass_on(s, req);
     }
-    *w = (struct wait){.route = {.svc = s,
-                                 .req = req,
-                                 .run = get_run,
-                                 .any_replica = req->args[GET_READ].u == READ_ANY}};
+    w = kvs_arena_xcalloc(&req->arena, sizeof *w);
+    w->route = (struct route){
+        .svc = s, .req = req, .run = get_run, .any_replica = req->args[GET_READ].u == READ_ANY};
     route_key(&w->route, t, kvs_arg(req, GET_KEY), kvs_arg(req, GET_PARTITION_KEY));
 }

@@ -311,10 +311,7 @@ static void begin(struct storage *s, struct kvs_request *req, const struct table
         route_to_leader(&r, t, "the leader of this partition cannot be reached");
         return;
     }
-    l = kvs_request_alloc(s->host, req, sizeof *l);
-    if (l == NULL) {
-        return;
-    }
+    l = kvs_arena_xcalloc(&req->arena, sizeof *l);
     l->svc = s;
     l->req = req;
     l->q = *q;
@@ -323,7 +320,9 @@ static void begin(struct storage *s, struct kvs_request *req, const struct table
         answer_no_leader(s, req, "a partition of the table has no leader at the moment");
         return;
     }
-    rc = rc != 0 ? rc : shares_make(l, t);
+    if (rc == 0) {
+        rc = shares_make(l, t);
+    }
     if (rc != 0) {
         kvs_no_memory(req);
         kvs_complete(s->host, req);
@@ -418,7 +417,7 @@ void items_list(void *self, struct kvs_request *req)
     q.with_value = req->args[LIST_VALUES].u != 0;
     q.limit = req->args[LIST_LIMIT].u;
     q.max_bytes = page_bytes(req, LIST_MAX_BYTES);
-    q.read = req->args[LIST_READ].u == 1 ? READ_UNCOMMITTED : READ_COMMITTED;
+    q.read = versions_read(req, LIST_READ);
     q.ndjson = (uint32_t)accepts_ndjson(kvs_arg(req, LIST_ACCEPT));
     q.now_ms = kvs_now_ms(s->host);
     take_partition(t, &q, kvs_arg(req, LIST_PARTITION_KEY));
@@ -535,14 +534,14 @@ void items_query(void *self, struct kvs_request *req)
     }
     q.table_id = t->id;
     q.secondary_id = def->id;
-    q.descending = req->args[QUERY_ORDER].u == 1;
+    q.descending = req->args[QUERY_ORDER].u == ORDER_DESCENDING;
     q.hash = mix(mix(mix(mix(2 + q.descending, kvs_arg(req, QUERY_EQ)), kvs_arg(req, QUERY_FROM)),
                      kvs_arg(req, QUERY_TO)),
                  kvs_arg(req, QUERY_PARTITION_KEY));
     q.with_value = req->args[QUERY_VALUES].u != 0;
     q.limit = req->args[QUERY_LIMIT].u;
     q.max_bytes = page_bytes(req, QUERY_MAX_BYTES);
-    q.read = req->args[QUERY_READ].u == 1 ? READ_UNCOMMITTED : READ_COMMITTED;
+    q.read = versions_read(req, QUERY_READ);
     q.ndjson = (uint32_t)accepts_ndjson(kvs_arg(req, QUERY_ACCEPT));
     q.now_ms = kvs_now_ms(s->host);
     take_partition(t, &q, kvs_arg(req, QUERY_PARTITION_KEY));

@@ -16,7 +16,6 @@
 #include "api/list.h"
 
 #define VERSION     2u
-#define HEAD_SIZE   36u
 #define ANSWER_SIZE 8u
 #define ROW_SIZE    8u
 
@@ -32,57 +31,46 @@ int node_leads(const struct table *t, uint32_t node)
 
 /* ---- requests -------------------------------------------------------------------------------- */
 
-static void put_u32(struct kvs_buf *b, uint32_t v)
-{
-    char bytes[4];
-
-    kvs_put_u32(bytes, v);
-    kvs_buf_append(b, bytes, sizeof bytes);
-}
-
 static void put_slice(struct kvs_buf *b, struct kvs_slice s)
 {
-    put_u32(b, s.ptr == NULL ? UINT32_MAX : (uint32_t)s.len);
+    kvs_buf_u32(b, s.ptr == NULL ? UINT32_MAX : (uint32_t)s.len);
     kvs_buf_append(b, s.ptr, s.ptr == NULL ? 0 : s.len);
 }
 
 static int take_rows(struct share *sh, struct kvs_slice b)
 {
-    uint32_t n;
+    struct kvs_reader in = kvs_read_begin(b);
+    uint8_t version = kvs_read_u8(&in);
+    uint8_t more = kvs_read_u8(&in);
+    uint8_t status = (uint8_t)kvs_read_u16(&in);
+    uint32_t n = kvs_read_u32(&in);
     size_t positions = 0, json = 0;
 
-    if (b.len < ANSWER_SIZE || (uint8_t)b.ptr[0] != VERSION) {
+    if (in.failed || version != VERSION) {
         return KVS_EPEER;
     }
-    sh->more = (uint8_t)b.ptr[1];
-    sh->building = b.ptr[2] == SHARE_BUILDING;
-    sh->gone = b.ptr[2] == SHARE_GONE;
-    sh->not_leader = b.ptr[2] == SHARE_NOT_LEADER;
-    n = kvs_get_u32(b.ptr + 4);
-    b = kvs_slice(b.ptr + ANSWER_SIZE, b.len - ANSWER_SIZE);
+    sh->more = more;
+    sh->building = status == SHARE_BUILDING;
+    sh->gone = status == SHARE_GONE;
+    sh->not_leader = status == SHARE_NOT_LEADER;
     /* If there are more rows, there must be at least one to continue after. */
-    if (n > b.len / ROW_SIZE || (sh->more && n == 0)) {
+    if (n > in.rest.len / ROW_SIZE || (more && n == 0)) {
         return KVS_EPEER;
     }
     for (uint32_t i = 0; i < n; i++) {
-        const char *at = b.ptr + (size_t)i * ROW_SIZE;
-        struct row row = {.position_at = (uint32_t)positions,
-                          .position_len = kvs_get_u32(at),
-                          .json_at = (uint32_t)json,
-                          .json_len = kvs_get_u32(at + 4)};
+        struct row row = {.position_at = (uint32_t)positions, .json_at = (uint32_t)json};
 
+        row.position_len = kvs_read_u32(&in);
+        row.json_len = kvs_read_u32(&in);
         positions += row.position_len;
         json += row.json_len;
-        if (positions + json > b.len) {
-            return KVS_EPEER;
-        }
         kvs_buf_append(&sh->rows, &row, sizeof row);
     }
-    if (b.len != (size_t)n * ROW_SIZE + positions + json) {
+    if (in.rest.len != positions + json) {
         return KVS_EPEER;
     }
-    kvs_buf_append(&sh->positions, b.ptr + (size_t)n * ROW_SIZE, positions);
-    kvs_buf_append(&sh->json, b.ptr + (size_t)n * ROW_SIZE + positions, json);
+    kvs_buf_append(&sh->positions, kvs_read_bytes(&in, positions).ptr, positions);
+    kvs_buf_append(&sh->json, in.rest.ptr, json);
     sh->no_memory = sh->rows.failed || sh->positions.failed || sh->json.failed;
     return 0;
 }
@@ -105,16 +93,17 @@ int share_make_away(struct share *sh, const struct table *t, const struct map *m
 {
     const struct query *q = &sh->list->q;
     struct kvs_buf *b = &sh->asked;
-    char head[HEAD_SIZE] = {VERSION, (char)q->descending, (char)q->with_value,
-                            (char)(q->read == READ_UNCOMMITTED)};
     uint32_t n = 0;
 
-    kvs_put_u32(head + 4, q->table_id);
-    kvs_put_u32(head + 8, q->secondary_id);
-    kvs_put_u64(head + 12, q->limit);
-    kvs_put_u64(head + 20, q->max_bytes);
-    kvs_put_u64(head + 28, q->now_ms);
-    kvs_buf_append(b, head, sizeof head);
+    kvs_buf_u8(b, VERSION);
+    kvs_buf_u8(b, (uint8_t)q->descending);
+    kvs_buf_u8(b, (uint8_t)q->with_value);
+    kvs_buf_u8(b, q->read == READ_UNCOMMITTED);
+    kvs_buf_u32(b, q->table_id);
+    kvs_buf_u32(b, q->secondary_id);
+    kvs_buf_u64(b, q->limit);
+    kvs_buf_u64(b, q->max_bytes);
+    kvs_buf_u64(b, q->now_ms);
     put_slice(b, q->prefix);
     put_slice(b, q->low);
     put_slice(b, q->high);
@@ -122,10 +111,10 @@ int share_make_away(struct share *sh, const struct table *t, const struct map *m
     for (uint32_t i = 0; i < t->partition_count; i++) {
         n += t->placements[i].leader == (int)node;
     }
-    put_u32(b, n);
+    kvs_buf_u32(b, n);
     for (uint32_t i = 0; i < t->partition_count; i++) {
         if (t->placements[i].leader == (int)node) {
-            put_u32(b, i);
+            kvs_buf_u32(b, i);
         }
     }
     sh->away.answered = on_answer;
@@ -133,7 +122,7 @@ int share_make_away(struct share *sh, const struct table *t, const struct map *m
     sh->away.call.method = "items.share";
     sh->away.call.body = kvs_buf_slice(b);
     sh->away.call.content_type = "application/octet-stream";
-    return sh->away.call.peer == NULL || b->failed ? KVS_ENOMEM : 0;
+    return b->failed ? KVS_ENOMEM : 0;
 }
 
 /* ---- responses ------------------------------------------------------------------------------- */
@@ -142,117 +131,86 @@ void share_encode(const struct share *sh, struct kvs_buf *b)
 {
     const struct row *rows = (const struct row *)(const void *)sh->rows.ptr;
     uint32_t n = (uint32_t)(sh->rows.len / sizeof *rows);
-    char head[ANSWER_SIZE] = {VERSION, (char)sh->more};
 
-    kvs_put_u32(head + 4, n);
-    kvs_buf_append(b, head, sizeof head);
+    kvs_buf_u8(b, VERSION);
+    kvs_buf_u8(b, (uint8_t)sh->more);
+    kvs_buf_u16(b, 0);
+    kvs_buf_u32(b, n);
     for (uint32_t i = 0; i < n; i++) {
-        put_u32(b, rows[i].position_len);
-        put_u32(b, rows[i].json_len);
+        kvs_buf_u32(b, rows[i].position_len);
+        kvs_buf_u32(b, rows[i].json_len);
     }
     kvs_buf_append(b, sh->positions.ptr, sh->positions.len);
     kvs_buf_append(b, sh->json.ptr, sh->json.len);
 }
 
-static int take_u32(struct kvs_slice *b, uint32_t *ret)
+static struct kvs_slice take_slice(struct kvs_reader *in)
 {
-    if (b->len < 4) {
-        return KVS_EINVAL;
-    }
-    *ret = kvs_get_u32(b->ptr);
-    *b = kvs_slice(b->ptr + 4, b->len - 4);
-    return 0;
+    uint32_t len = kvs_read_u32(in);
+
+    return len == UINT32_MAX ? kvs_slice(NULL, 0) : kvs_read_bytes(in, len);
 }
 
-static int take_slice(struct kvs_slice *b, struct kvs_slice *ret)
+static int read_query(struct kvs_reader *in, struct query *q)
 {
-    uint32_t len;
+    uint8_t version = kvs_read_u8(in);
 
-    *ret = kvs_slice(NULL, 0);
-    if (take_u32(b, &len) != 0 || (len != UINT32_MAX && len > b->len)) {
-        return KVS_EINVAL;
-    }
-    if (len != UINT32_MAX) {
-        *ret = kvs_slice(b->ptr, len);
-        *b = kvs_slice(b->ptr + len, b->len - len);
-    }
-    return 0;
-}
-
-static int read_query(struct kvs_slice b, struct query *q)
-{
-    if (b.len < HEAD_SIZE) {
-        return KVS_EINVAL;
-    }
-    if ((uint8_t)b.ptr[0] != VERSION) {
+    q->descending = kvs_read_u8(in) == 1;
+    q->with_value = kvs_read_u8(in) == 1;
+    q->read = kvs_read_u8(in) == 1 ? READ_UNCOMMITTED : READ_COMMITTED;
+    q->table_id = kvs_read_u32(in);
+    q->secondary_id = kvs_read_u32(in);
+    q->limit = kvs_read_u64(in);
+    q->max_bytes = kvs_read_u64(in);
+    q->now_ms = kvs_read_u64(in);
+    if (!in->failed && version != VERSION) {
         return KVS_EFORMAT;
     }
-    q->descending = b.ptr[1] == 1;
-    q->with_value = b.ptr[2] == 1;
-    q->read = b.ptr[3] == 1 ? READ_UNCOMMITTED : READ_COMMITTED;
-    q->table_id = kvs_get_u32(b.ptr + 4);
-    q->secondary_id = kvs_get_u32(b.ptr + 8);
-    q->limit = kvs_get_u64(b.ptr + 12);
-    q->max_bytes = kvs_get_u64(b.ptr + 20);
-    q->now_ms = kvs_get_u64(b.ptr + 28);
-    b = kvs_slice(b.ptr + HEAD_SIZE, b.len - HEAD_SIZE);
-    return take_slice(&b, &q->prefix) != 0 || take_slice(&b, &q->low) != 0 ||
-                   take_slice(&b, &q->high) != 0 || take_slice(&b, &q->after) != 0 ||
-                   q->limit == 0 || q->limit > KVS_LIST_LIMIT_MAX
-               ? KVS_EINVAL
-               : 0;
+    q->prefix = take_slice(in);
+    q->low = take_slice(in);
+    q->high = take_slice(in);
+    q->after = take_slice(in);
+    return in->failed || q->limit == 0 || q->limit > KVS_LIST_LIMIT_MAX ? KVS_EINVAL : 0;
 }
 
-/* Reads the numbers of the partitions, which are at the end of the body. */
-static int read_partitions(struct kvs_slice body, const struct table *t, uint8_t *only)
+/* Reads the numbers of the partitions, which follow the query. */
+static int read_partitions(struct kvs_reader *in, const struct table *t, uint8_t *only)
 {
-    struct kvs_slice b = {body.ptr + HEAD_SIZE, body.len - HEAD_SIZE}, skip;
-    uint32_t n, number;
+    for (uint32_t n = kvs_read_u32(in); n > 0; n--) {
+        uint32_t number = kvs_read_u32(in);
 
-    for (uint32_t i = 0; i < 4; i++) {
-        if (take_slice(&b, &skip) != 0) {
-            return KVS_EINVAL;
-        }
-    }
-    if (take_u32(&b, &n) != 0 || b.len != (size_t)n * 4) {
-        return KVS_EINVAL;
-    }
-    while (n-- > 0) {
-        if (take_u32(&b, &number) != 0 || number >= t->partition_count) {
+        if (in->failed || number >= t->partition_count) {
             return KVS_EINVAL;
         }
         only[number] = 1;
     }
-    return 0;
+    return kvs_read_done(in) ? 0 : KVS_EINVAL;
 }
 
 void share_refuse(struct storage *s, struct kvs_request *req, enum share_status status)
 {
-    char *text = kvs_request_alloc(s->host, req, ANSWER_SIZE);
+    struct kvs_writer w = kvs_write_begin(kvs_arena_xcalloc(&req->arena, ANSWER_SIZE), ANSWER_SIZE);
 
-    if (text != NULL) {
-        text[0] = VERSION;
-        text[2] = (char)status;
-        kvs_respond(req, 200, "application/octet-stream", kvs_slice(text, ANSWER_SIZE));
-        kvs_complete(s->host, req);
-    }
+    kvs_write_u8(&w, VERSION);
+    kvs_write_u8(&w, 0);
+    kvs_write_u8(&w, (uint8_t)status);
+    kvs_respond(req, 200, "application/octet-stream", kvs_slice(w.begin, ANSWER_SIZE));
+    kvs_complete(s->host, req);
 }
 
 void items_share(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
     const struct loop *loop = loop_here(s);
-    struct list *l = kvs_request_alloc(s->host, req, sizeof *l);
+    struct list *l = kvs_arena_xcalloc(&req->arena, sizeof *l);
+    struct kvs_reader in = kvs_read_begin(req->body);
     const struct table *t;
     uint8_t *only;
     int rc;
 
-    if (l == NULL) {
-        return;
-    }
     l->svc = s;
     l->req = req;
-    rc = read_query(req->body, &l->q);
+    rc = read_query(&in, &l->q);
     if (rc != 0) {
         peer_refuse(s, req, rc, "items.share");
         return;
@@ -268,7 +226,7 @@ void items_share(void *self, struct kvs_request *req)
     if (only == NULL) {
         return;
     }
-    if (read_partitions(req->body, t, only) != 0 || (l->q.secondary_id == 0 && !t->ordered)) {
+    if (read_partitions(&in, t, only) != 0 || (l->q.secondary_id == 0 && !t->ordered)) {
         peer_refuse(s, req, KVS_EINVAL, "items.share");
         return;
     }

@@ -147,14 +147,14 @@ static void watch(struct wait *w, struct partition *p, uint64_t ms)
     LIST_INSERT_HEAD(&w->route.svc->loops[host->loop_current(host->ctx)].waits, w, others);
     w->watch.woken = on_woken;
     w->timer = host->timer_start(host->ctx, ms < LOOK_MS ? ms : LOOK_MS, 0, on_time, w);
-    if (w->timer == NULL || partition_watch(p, kvs_arg(req, GET_KEY), &w->watch) != 0) {
+    if (partition_watch(p, kvs_arg(req, GET_KEY), &w->watch) != 0) {
         unwatch(w);
         kvs_no_memory(req);
         complete(w);
         return;
     }
     w->has_waited = 1;
-    req->looks = 0; /* the request may be routed again as often as a new one */
+    req->routing.restarts = 0; /* the request may be routed again as often as a new one */
 }
 
 int wait_begin(struct wait *w, struct partition *p, const struct item_view *item)

@@ -120,7 +120,9 @@ static int take_batch(struct partition *p, const struct kvs_batch_header *h,
     char *owned;
     int rc = batch_unpack(p, h, &payload, &owned, NULL);
 
-    rc = rc != 0 ? rc : take_records(h, payload, r);
+    if (rc == 0) {
+        rc = take_records(h, payload, r);
+    }
     kvs_free(p->host, &storage_batches, owned, (size_t)h->raw_size + 1);
     if (rc == 0) {
         r->room -= (int64_t)h->total_size + h->raw_size + (int64_t)h->count * LOOK_BYTES;

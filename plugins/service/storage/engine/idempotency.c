@@ -177,35 +177,26 @@ void answer_results(struct kvs_buf *b, const struct write_batch *wb)
 {
     for (uint32_t i = 0; i < wb->count; i++) {
         char *room = kvs_buf_reserve(b, ANSWER_OF_ONE_MAX);
-        char *at = room;
+        struct kvs_writer w;
 
         if (room == NULL) {
             return;
         }
-        *at++ = (char)wb->ops[i].result;
-        at += kvs_varint_put(at, wb->ops[i].version.epoch);
-        at += kvs_varint_put(at, wb->ops[i].version.offset);
-        at += kvs_varint_put(at, wb->ops[i].expires_at_ms);
+        w = kvs_write_begin(room, ANSWER_OF_ONE_MAX);
+        kvs_write_u8(&w, (uint8_t)wb->ops[i].result);
+        kvs_write_varint(&w, wb->ops[i].version.epoch);
+        kvs_write_varint(&w, wb->ops[i].version.offset);
+        kvs_write_varint(&w, wb->ops[i].expires_at_ms);
         if (wb->ops[i].kind == WRITE_ADD) {
-            at += kvs_varint_put(at, (uint64_t)wb->ops[i].number);
+            kvs_write_varint(&w, (uint64_t)wb->ops[i].number);
         }
-        b->len += (size_t)(at - room);
+        b->len += kvs_written(&w);
     }
-}
-
-static uint64_t take(struct kvs_slice *s)
-{
-    uint64_t v = 0;
-    size_t n = kvs_varint_get(*s, &v);
-
-    s->ptr += n;
-    s->len -= n;
-    return v;
 }
 
 int answer_give(const struct answer *a, struct write_batch *wb)
 {
-    struct kvs_slice s = {a->data + a->key_len, a->results_len};
+    struct kvs_reader in = kvs_read_begin(kvs_slice(a->data + a->key_len, a->results_len));
 
     if (a->hash != (a->former ? wb->former_hash : wb->idempotency_hash)) {
         return KVS_EREUSED;
@@ -215,20 +206,18 @@ int answer_give(const struct answer *a, struct write_batch *wb)
         uint64_t expires_at_ms;
 
         /* The first attempt stopped here, because its work was limited (write_batch.work). */
-        if (s.len < 1) {
+        if (in.rest.len == 0) {
             wb->count = i;
             wb->more = 1;
             break;
         }
-        op->result = (uint8_t)s.ptr[0];
-        s.ptr++;
-        s.len--;
-        op->version.epoch = (uint32_t)take(&s);
-        op->version.offset = take(&s);
-        expires_at_ms = a->former ? op->expires_at_ms : take(&s);
+        op->result = kvs_read_u8(&in);
+        op->version.epoch = (uint32_t)kvs_read_varint(&in);
+        op->version.offset = kvs_read_varint(&in);
+        expires_at_ms = a->former ? op->expires_at_ms : kvs_read_varint(&in);
         op->expires_at_ms = op->result <= WRITE_TOUCHED ? expires_at_ms : op->expires_at_ms;
         if (op->kind == WRITE_ADD) {
-            op->number = (int64_t)take(&s);
+            op->number = (int64_t)kvs_read_varint(&in);
         }
     }
     wb->replayed = 1;

@@ -81,7 +81,9 @@ static uint32_t commit_version(struct partition *p, struct batch *b, struct writ
     rc = secondaries_add(p, fresh, op->kind == WRITE_PUT ? &left_out : NULL);
     if (rc == 0) {
         rc = indexes_say(p, op, left_out, arena);
-        rc = rc != 0 ? rc : version_apply(p, fresh);
+        if (rc == 0) {
+            rc = version_apply(p, fresh);
+        }
         if (rc != 0) {
             secondaries_remove(p, fresh);
         }

@@ -86,7 +86,9 @@ int partition_new(const struct partition_conf *conf, struct partition **ret_p,
     p->ring_cap = RING_MIN;
     p->ring = kvs_alloc(p->host, &storage_other, p->ring_cap * sizeof *p->ring);
     rc = p->ring == NULL ? KVS_ENOMEM : maps_new(p);
-    rc = rc != 0 ? rc : partition_secondaries_set(p, conf->secondaries, conf->secondary_count, err);
+    if (rc == 0) {
+        rc = partition_secondaries_set(p, conf->secondaries, conf->secondary_count, err);
+    }
     if (rc != 0) {
         partition_free(p);
         return kvs_err(err, rc, "partition: %s", kvs_code_text(rc));

@@ -28,6 +28,7 @@
 
 #include <sys/queue.h>
 
+#include "kvs/binary.h"
 #include "layout/item.h"
 #include "layout/record.h"
 

@@ -85,20 +85,17 @@ static int replay_any(struct partition *p, struct record *r, int former, uint32_
 int partition_recover_block(struct partition *p, struct kvs_slice raw, struct kvs_error *err)
 {
     while (raw.len > 0) {
-        uint64_t epoch, offset;
+        struct kvs_reader in = kvs_read_begin(raw);
+        uint64_t epoch = kvs_read_varint(&in);
+        uint64_t offset = kvs_read_varint(&in);
         struct record r;
-        size_t n = kvs_varint_get(raw, &epoch);
         int rc;
 
-        raw.ptr += n;
-        raw.len -= n;
-        if (n == 0 || epoch > UINT32_MAX) {
+        raw = in.rest;
+        if (in.failed || epoch > UINT32_MAX) {
             return damaged(err, "a snapshot block has a damaged version");
         }
-        n = kvs_varint_get(raw, &offset);
-        raw.ptr += n;
-        raw.len -= n;
-        if (n == 0 || offset >= REPLAY_POSITION || record_take(&raw, &r) != 0 ||
+        if (offset >= REPLAY_POSITION || record_take(&raw, &r) != 0 ||
             (r.kind != RECORD_PUT && r.kind != RECORD_ANSWER)) {
             return damaged(err, "a snapshot block has a damaged record");
         }
@@ -201,7 +198,9 @@ int partition_recover_batch(struct partition *p, const struct kvs_batch_header *
         return kvs_err(err, KVS_ENOMEM, "recover: out of memory");
     }
     rc = batch_unpack(p, h, &payload, &owned, err);
-    rc = rc != 0 ? rc : replay_records(p, h, payload, &adds, err);
+    if (rc == 0) {
+        rc = replay_records(p, h, payload, &adds, err);
+    }
     kvs_free(p->host, &storage_batches, owned, (size_t)h->raw_size + 1);
     if (rc == 0) {
         p->journaled_bytes += h->total_size;

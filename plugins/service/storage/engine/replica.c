@@ -62,11 +62,8 @@ void epochs_truncate(struct partition *p, uint64_t offset)
 void epochs_encode(const struct partition *p, uint64_t end, struct kvs_buf *b)
 {
     for (uint32_t i = 0; i < p->epoch_count && p->epochs[i].start < end; i++) {
-        char bytes[12];
-
-        kvs_put_u32(bytes, p->epochs[i].epoch);
-        kvs_put_u64(bytes + 4, p->epochs[i].start);
-        kvs_buf_append(b, bytes, sizeof bytes);
+        kvs_buf_u32(b, p->epochs[i].epoch);
+        kvs_buf_u64(b, p->epochs[i].start);
     }
 }
 
@@ -77,14 +74,15 @@ void partition_epochs(const struct partition *p, uint64_t offset, struct kvs_buf
 
 int epochs_decode(struct partition *p, struct kvs_slice meta)
 {
+    struct kvs_reader in = kvs_read_begin(meta);
     uint64_t start = 0;
 
     if (meta.len % 12 != 0 || meta.len / 12 > EPOCH_MAX) {
         return KVS_ECORRUPT;
     }
-    for (; meta.len > 0; meta.ptr += 12, meta.len -= 12) {
-        uint32_t next_epoch = kvs_get_u32(meta.ptr);
-        uint64_t next_start = kvs_get_u64(meta.ptr + 4);
+    while (in.rest.len > 0) {
+        uint32_t next_epoch = kvs_read_u32(&in);
+        uint64_t next_start = kvs_read_u64(&in);
 
         if (p->epoch_count > 0 && next_start <= start) {
             return KVS_ECORRUPT;
@@ -525,7 +523,9 @@ static int apply_batch(struct partition *p, const struct kvs_batch_header *h,
     char *owned;
     int rc = batch_unpack(p, h, &raw, &owned, err);
 
-    rc = rc != 0 ? rc : replay_records(p, h, raw, ret_adds, err);
+    if (rc == 0) {
+        rc = replay_records(p, h, raw, ret_adds, err);
+    }
     kvs_free(p->host, &storage_batches, owned, (size_t)h->raw_size + 1);
     p->written += p->work - begun;
     if (rc != 0) {
@@ -581,13 +581,17 @@ int partition_replicate(struct partition *p, struct kvs_slice batches, struct kv
     while (batches.len > 0) {
         struct kvs_batch_header h;
         struct kvs_slice payload;
-        int rc = p->role != PARTITION_FOLLOWER || p->closing || p->failed != 0
-                     ? kvs_err(err, p->failed != 0 ? KVS_EFAILED : KVS_ESTATE,
-                               "this replica accepts no records: it is not a follower, is closing, "
-                               "or has failed")
-                     : kvs_batch_open(batches, &h, &payload, err);
+        int rc;
 
-        rc = rc != 0 ? rc : replicate_one(p, batches, &h, payload, err);
+        if (p->role != PARTITION_FOLLOWER || p->closing || p->failed != 0) {
+            return kvs_err(err, p->failed != 0 ? KVS_EFAILED : KVS_ESTATE,
+                           "this replica accepts no records: it is not a follower, is closing, "
+                           "or has failed");
+        }
+        rc = kvs_batch_open(batches, &h, &payload, err);
+        if (rc == 0) {
+            rc = replicate_one(p, batches, &h, payload, err);
+        }
         if (rc != 0) {
             return rc;
         }

@@ -499,15 +499,8 @@ const char *secondaries_names(const struct partition *p, uint32_t set, struct kv
 
 static void explicit_put(struct kvs_buf *b, uint32_t id, struct kvs_slice encoded)
 {
-    char *room = kvs_buf_reserve(b, encoded.len + 20);
-
-    if (room != NULL) {
-        size_t n = kvs_varint_put(room, id);
-
-        n += kvs_varint_put(room + n, encoded.len);
-        memcpy(room + n, encoded.ptr, encoded.len);
-        b->len += n + encoded.len;
-    }
+    kvs_buf_varint(b, id);
+    kvs_buf_sized(b, encoded);
 }
 
 /* Encodes the values, grouped by index, because they are returned in that order. */

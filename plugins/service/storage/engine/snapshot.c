@@ -76,15 +76,12 @@ static uint32_t blocks_busy(const struct snapshot_run *run)
 /* The size of the first version and record in `bytes`. */
 static size_t record_size(struct kvs_slice bytes)
 {
-    struct kvs_slice s = bytes;
-    uint64_t value = 0;
+    struct kvs_reader in = kvs_read_begin(bytes);
 
-    for (int i = 0; i < 3; i++) { /* epoch, offset, length of the rest */
-        size_t n = kvs_varint_get(s, &value);
-
-        s = kvs_slice(s.ptr + n, s.len - n);
-    }
-    return (size_t)(s.ptr - bytes.ptr) + value;
+    (void)kvs_read_varint(&in); /* epoch */
+    (void)kvs_read_varint(&in); /* offset */
+    (void)kvs_read_sized(&in);
+    return bytes.len - in.rest.len;
 }
 
 /* The part of the buffer that is written as one block. That is all of it, unless the table was read
@@ -134,13 +131,8 @@ static void on_block(struct kvs_snapshot_step *step, int rc)
 
 static void put_version(struct kvs_buf *b, uint32_t epoch, uint64_t offset)
 {
-    char *room = kvs_buf_reserve(b, 20);
-
-    if (room != NULL) {
-        size_t n = kvs_varint_put(room, epoch);
-
-        b->len += n + kvs_varint_put(room + n, offset);
-    }
+    kvs_buf_varint(b, epoch);
+    kvs_buf_varint(b, offset);
 }
 
 static void put_item(const struct partition *p, struct kvs_buf *b, const struct item *it)
@@ -374,10 +366,10 @@ int partition_snapshot_begin(struct partition *p, uint32_t slice_items,
     kvs_buf_init(&meta, p->host, &storage_other);
     epochs_encode(p, run->offset, &meta);
     info.meta = kvs_buf_slice(&meta);
-    rc = meta.failed ? KVS_ENOMEM : 0;
-    rc = rc != 0 ? rc
-                 : p->conf.persistence->snapshot_begin(p->conf.persistence_self, &info,
-                                                       p->conf.codec_name, &run->snapshot, &err);
+    rc = meta.failed
+             ? KVS_ENOMEM
+             : p->conf.persistence->snapshot_begin(p->conf.persistence_self, &info,
+                                                   p->conf.codec_name, &run->snapshot, &err);
     kvs_buf_fini(&meta); /* the plugin has made a copy */
     if (rc != 0) {
         kvs_free(p->host, &storage_other, run, sizeof *run);

@@ -158,9 +158,8 @@ static void recover_done(struct kvs_work *work)
 
 void recover_begin(struct storage *s, struct map *m, void (*done)(struct storage *s, struct map *m))
 {
-    struct recovery *v = kvs_calloc(s->host, &storage_service, sizeof *v);
+    struct recovery *v = kvs_xcalloc(s->host, &storage_service, sizeof *v);
 
-    KVS_ASSERT(s->host, v != NULL); /* unlikely to fail: the process has only just started */
     v->svc = s;
     v->map = m;
     v->done = done;

@@ -93,14 +93,10 @@ static int ask_any(struct storage *s, const char *method, json_t *take_body, uin
                    uint32_t wait_ms, uint32_t timeout_ms, void *arg,
                    void (*fn)(struct storage *s, struct ask *a, int rc))
 {
-    struct ask *a = kvs_calloc(s->host, &storage_service, sizeof *a);
+    struct ask *a = kvs_xcalloc(s->host, &storage_service, sizeof *a);
     struct kvs_error err = {0};
     int rc;
 
-    if (a == NULL) {
-        json_decref(take_body);
-        return KVS_ENOMEM;
-    }
     a->svc = s;
     a->arg = arg;
     a->fn = fn;
@@ -346,15 +342,16 @@ static void note_put(struct storage *s, uint64_t node_epoch, const uint64_t *tri
     struct kvs_persistence_status st = {0};
     struct kvs_error err = {0};
     char bytes[NOTE_SIZE + sizeof s->tried];
+    struct kvs_writer w = kvs_write_begin(bytes, sizeof bytes);
 
     s->persistence->status(s->persistence_self, &st);
-    kvs_put_u64(bytes, node_epoch);
-    bytes[8] = (char)(st.synced != 0);
+    kvs_write_u64(&w, node_epoch);
+    kvs_write_u8(&w, st.synced != 0);
     for (uint32_t i = 0; i < count; i++) {
-        kvs_put_u64(bytes + NOTE_SIZE + i * sizeof *tried, tried[i]);
+        kvs_write_u64(&w, tried[i]);
     }
-    if (s->persistence->blob_put(s->persistence_self, "session",
-                                 kvs_slice(bytes, NOTE_SIZE + count * sizeof *tried), &err) != 0) {
+    if (s->persistence->blob_put(s->persistence_self, "session", kvs_slice(bytes, kvs_written(&w)),
+                                 &err) != 0) {
         KVS_LOG(s->host, KVS_LOG_WARN, "session_not_noted",
                 "error='%s' effect='after the next start this server has to catch up before it can "
                 "lead'",
@@ -372,15 +369,13 @@ static void note_run(struct kvs_work *work)
 
 static void note_epoch(struct storage *s)
 {
-    struct note *n = kvs_calloc(s->host, &storage_service, sizeof *n);
+    struct note *n = kvs_xcalloc(s->host, &storage_service, sizeof *n);
 
-    if (n != NULL) {
-        n->svc = s;
-        n->node_epoch = s->node_epoch;
-        n->work.reply_loop = KVS_LOOP_NONE;
-        n->work.run = note_run;
-        s->host->queue_submit(s->host->ctx, s->queue, &n->work);
-    }
+    n->svc = s;
+    n->node_epoch = s->node_epoch;
+    n->work.reply_loop = KVS_LOOP_NONE;
+    n->work.run = note_run;
+    s->host->queue_submit(s->host->ctx, s->queue, &n->work);
 }
 
 /* Reads the id of this data directory, or creates one. If the directory was erased, it gets a new
@@ -406,18 +401,22 @@ static int disk_name(struct storage *s, struct kvs_error *err)
  * stays 0 (unknown). */
 static void note_get(struct storage *s, uint32_t clean_shutdown)
 {
-    char bytes[NOTE_SIZE + sizeof s->tried] = {0}; /* older versions wrote only eight bytes */
-    size_t len = 0;
+    char bytes[NOTE_SIZE + sizeof s->tried];
+    struct kvs_reader in = kvs_read_begin(kvs_slice(bytes, 0));
     struct kvs_error err;
+    uint64_t epoch;
 
-    if (s->persistence->blob_get(s->persistence_self, "session", bytes, sizeof bytes, &len, &err) !=
-            0 ||
-        len < 8 || (!clean_shutdown && bytes[8] == 0)) {
+    if (s->persistence->blob_get(s->persistence_self, "session", bytes, sizeof bytes, &in.rest.len,
+                                 &err) != 0) {
         return;
     }
-    s->clean_epoch = kvs_get_u64(bytes);
-    for (size_t at = NOTE_SIZE; at + sizeof *s->tried <= len; at += sizeof *s->tried) {
-        s->tried[s->tried_count++] = kvs_get_u64(bytes + at);
+    epoch = kvs_read_u64(&in);
+    if (kvs_read_u8(&in) == 0 && !clean_shutdown) { /* older versions wrote only the epoch */
+        return;
+    }
+    s->clean_epoch = epoch;
+    while (in.rest.len >= sizeof *s->tried) {
+        s->tried[s->tried_count++] = kvs_read_u64(&in);
     }
 }
 
@@ -557,6 +556,8 @@ static void enrol(struct storage *s)
         session_begin_soon(s, 5);
         return;
     }
+    /* R8: recovery has read the note, and added this attempt to it. */
+    KVS_ASSERT(s->host, atomic_load_explicit(&s->recovered, memory_order_relaxed));
     s->registering = 1;
     tried = json_array();
     for (uint32_t i = 0; i < s->tried_count; i++) {

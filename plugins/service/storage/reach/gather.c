@@ -85,5 +85,5 @@ void gather_away(struct storage *s, struct away *a)
 
 const char *away_peer(struct kvs_request *req, const struct map_node *node)
 {
-    return kvs_arena_xstrdup(&req->arena, kvs_slice_str(node_way(node, req->looks)));
+    return kvs_arena_xstrdup(&req->arena, kvs_slice_str(node_way(node, req->routing.restarts)));
 }

@@ -10,6 +10,23 @@
 
 /* ---- route.c --------------------------------------------------------------------------------- */
 
+/* Where a request is (kvs_routing.stage). Only route_move changes it, on the thread that has the
+ * request. Any stage but PARKED can end with the response.
+ *
+ *                  route_here                      .--. route_here (another partition),
+ *   FIRST, AGAIN -------------> AT_PARTITION <-----'--' route_resume (after a wait there)
+ *     |   |   ^                   |    |
+ *     |   |   |     route_away    |    |
+ *     |   '---|---> FORWARDED <---'    |
+ *     |       |--------' turned back   |
+ *     |       |                        |
+ *     |       '-- a newer map --.      |
+ *     '---------------------> PARKED <-'  route_again, route_wait; from FIRST also route_table
+ *
+ * In FIRST and AGAIN the request is in its handler, or the handler asks several partitions
+ * (gather.c). */
+enum route_stage { ROUTE_FIRST, ROUTE_AGAIN, ROUTE_AT_PARTITION, ROUTE_FORWARDED, ROUTE_PARKED };
+
 /* The route of a request to the loop of its partition. Allocated in the request's arena. */
 struct route {
     struct storage *svc;
@@ -136,7 +153,7 @@ struct away {
     void (*answered)(struct away *a, int rc);
 };
 void gather_away(struct storage *s, struct away *a);
-/* The address to use for this attempt, allocated in the request's arena; NULL if out of memory. */
+/* The address to use for this attempt, allocated in the request's arena. */
 const char *away_peer(struct kvs_request *req, const struct map_node *node);
 
 /* ---- errand.c -------------------------------------------------------------------------------- */

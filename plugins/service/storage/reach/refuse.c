@@ -68,10 +68,11 @@ struct kvs_problem write_problem(int rc, int begun, const char **ret_detail)
     struct kvs_problem problem;
     size_t i = KVS_ARRAY_COUNT(WHY) - 1;
 
-    rc = rc == KVS_ECANCELED                      ? KVS_ESTATE
-         : rc == KVS_ETIMEDOUT || rc == KVS_EPEER ? KVS_ENOTLEADER
-                                                  : rc;
-    rc = rc == KVS_ENOTLEADER && !begun ? KVS_EUNREACHABLE : rc;
+    if (rc == KVS_ECANCELED) {
+        rc = KVS_ESTATE;
+    } else if (rc == KVS_ETIMEDOUT || rc == KVS_EPEER || rc == KVS_ENOTLEADER) {
+        rc = begun ? KVS_ENOTLEADER : KVS_EUNREACHABLE;
+    }
     while (i > 0 && WHY[i].rc != rc) {
         i--;
     }

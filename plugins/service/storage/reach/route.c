@@ -11,8 +11,6 @@
  * While the leader changes, not all servers have the same map: a request may reach a server that no
  * longer leads, or does not lead yet. Then the newest map is fetched, and the request is routed
  * again. This is repeated for about a second, and for long polls as long as they may wait. */
-#include <inttypes.h>
-
 #include "reach/reach.h"
 
 struct parked {
@@ -28,13 +26,26 @@ struct parked {
     1000u /* the shortest timeout, for a call that begins when a request is nearly due */
 /* If another server returns a long poll after more than this time, that server had accepted it at
  * first. The attempts are then counted from zero again. */
-#define HEARD_NS   UINT64_C(1000000000)
-#define LOOKS_MAX  10u
-#define LOOKS_HERE 2u  /* attempts for a request that another server forwarded */
-#define LOOKS_LONG 60u /* attempts for a long poll */
-#define NOT_HERE   "this server no longer leads the partition"
+#define HEARD_NS           UINT64_C(1000000000)
+#define RESTARTS_MAX       10u
+#define RESTARTS_FORWARDED 2u /* for a request that another server forwarded */
+#define RESTARTS_LONG_POLL 60u
+#define NOT_HERE           "this server no longer leads the partition"
 
-static char looked_twice; /* value of req->state after the request has waited for a map */
+#define TO(stage) (1u << (stage))
+#define ONWARD    (TO(ROUTE_AT_PARTITION) | TO(ROUTE_FORWARDED) | TO(ROUTE_PARKED))
+
+static void route_move(const struct storage *s, struct kvs_request *req, enum route_stage to)
+{
+    static const uint32_t ALLOWED[] = {
+        [ROUTE_FIRST] = ONWARD,           [ROUTE_AGAIN] = ONWARD,
+        [ROUTE_AT_PARTITION] = ONWARD,    [ROUTE_FORWARDED] = TO(ROUTE_AGAIN),
+        [ROUTE_PARKED] = TO(ROUTE_AGAIN),
+    };
+
+    KVS_ASSERT(s->host, (ALLOWED[req->routing.stage] & TO(to)) != 0);
+    req->routing.stage = (uint16_t)to;
+}
 
 /* Refuses a request for an unknown table. If no metadata server responds, the map may be older than
  * the table. */
@@ -65,28 +76,24 @@ static void park_again(struct kvs_task *task)
 {
     struct parked *k = KVS_CONTAINER_OF(task, struct parked, w.task);
 
+    route_move(k->w.svc, k->req, ROUTE_AGAIN);
     k->then(k->w.svc, k->req);
 }
 
-/* Makes the request wait for a newer map, then calls `then`. Returns KVS_ENOMEM if that failed; the
- * caller then has to answer. */
-static int park(struct storage *s, struct kvs_request *req,
-                void (*then)(struct storage *s, struct kvs_request *req))
+/* Makes the request wait for a newer map, then calls `then`. */
+static void park(struct storage *s, struct kvs_request *req,
+                 void (*then)(struct storage *s, struct kvs_request *req))
 {
-    struct parked *k = kvs_arena_alloc(&req->arena, sizeof *k);
+    struct parked *k = kvs_arena_xcalloc(&req->arena, sizeof *k);
 
-    if (k == NULL) {
-        return KVS_ENOMEM;
-    }
-    *k = (struct parked){
-        .w = {.svc = s, .run = park_again, .loop = req->loop, .patient = req->looks >= 2},
-        .req = req,
-        .then = then};
-    if (req->state == NULL) {
-        req->state = &looked_twice;
-    }
+    *k = (struct parked){.w = {.svc = s,
+                               .run = park_again,
+                               .loop = req->loop,
+                               .patient = req->routing.restarts >= 2},
+                         .req = req,
+                         .then = then};
+    route_move(s, req, ROUTE_PARKED);
     map_await(&k->w);
-    return 0;
 }
 
 static void begin_anew(struct storage *s, struct kvs_request *req)
@@ -98,11 +105,12 @@ static void begin_anew(struct storage *s, struct kvs_request *req)
     }
 }
 
-static uint32_t looks_max(const struct kvs_request *req)
+static uint32_t restarts_max(const struct kvs_request *req)
 {
-    return req->forwarded                          ? LOOKS_HERE
-           : (req->flags & KVS_REQUEST_WAITS) != 0 ? LOOKS_LONG
-                                                   : LOOKS_MAX;
+    if (req->forwarded) {
+        return RESTARTS_FORWARDED;
+    }
+    return (req->flags & KVS_REQUEST_WAITS) != 0 ? RESTARTS_LONG_POLL : RESTARTS_MAX;
 }
 
 static uint64_t due_in_ms(const struct storage *s, const struct kvs_request *req)
@@ -125,13 +133,14 @@ int route_wait(struct storage *s, struct kvs_request *req,
 {
     const struct loop *l = loop_here(s);
 
-    if (req->looks == looks_max(req) || l->ending || goes_direct(req) || kvs_canceled(req) ||
-        due_in_ms(s, req) == 0) {
+    if (req->routing.restarts == restarts_max(req) || l->ending || goes_direct(req) ||
+        kvs_canceled(req) || due_in_ms(s, req) == 0) {
         return 0;
     }
-    req->looks++;
+    req->routing.restarts++;
     req->response = (struct kvs_response){0};
-    return park(s, req, then) == 0;
+    park(s, req, then);
+    return 1;
 }
 
 int route_again(struct storage *s, struct kvs_request *req)
@@ -150,9 +159,10 @@ static void on_turned_back(struct kvs_request *req)
 {
     const struct onward *o = req->state;
 
+    route_move(o->svc, req, ROUTE_AGAIN);
     if ((req->flags & KVS_REQUEST_WAITS) != 0 &&
         kvs_mono_ns(o->svc->host) - o->since_ns > HEARD_NS) {
-        req->looks = 0;
+        req->routing.restarts = 0;
     }
     if (!route_again(req->service, req)) {
         answer_no_leader(req->service, req, "the leader of this partition cannot be reached");
@@ -164,14 +174,8 @@ static void on_turned_back(struct kvs_request *req)
 /* Tells the client in a header if its map is older than the current one. */
 static void tell_map_version(struct kvs_request *req, uint32_t arg, const struct map *m)
 {
-    char *text;
-
-    if (!kvs_arg_given(req, arg) || req->args[arg].u >= m->version) {
-        return;
-    }
-    text = kvs_arena_printf(&req->arena, "%" PRIu64, m->version);
-    if (text != NULL) {
-        kvs_response_header(req, "KVS-Map-Version", text);
+    if (kvs_arg_given(req, arg) && req->args[arg].u < m->version) {
+        kvs_response_header(req, "KVS-Map-Version", render_number(&req->arena, m->version));
     }
 }
 
@@ -194,7 +198,8 @@ const struct table *route_table(struct storage *s, struct kvs_request *req, uint
     }
     t = map_table_by_name(l->map, kvs_arg(req, 0));
     t = t == NULL || is_meant(req, t) ? t : NULL;
-    if (t == NULL && req->state == NULL && park(s, req, begin_anew) == 0) {
+    if (t == NULL && req->routing.stage == ROUTE_FIRST) {
+        park(s, req, begin_anew);
         return NULL;
     }
     tell_map_version(req, map_version, l->map);
@@ -248,6 +253,7 @@ static void arrive(struct kvs_task *task)
 
 void route_resume(struct route *r)
 {
+    KVS_ASSERT(r->svc->host, r->req->routing.stage == ROUTE_AT_PARTITION);
     arrive(&r->req->task);
 }
 
@@ -256,6 +262,7 @@ void route_here(struct route *r, const struct table *t, uint32_t partition)
     const struct kvs_host *host = r->svc->host;
     uint32_t loop = loop_of(r->svc, t->id, partition);
 
+    route_move(r->svc, r->req, ROUTE_AT_PARTITION);
     r->table_id = t->id;
     r->partition = partition;
     r->req->state = r;
@@ -289,29 +296,18 @@ static void forward_on_loop(struct kvs_task *task)
 
 static void forward(struct storage *s, struct kvs_request *req, const char *peer)
 {
-    struct onward *o = kvs_arena_alloc(&req->arena, sizeof *o);
+    struct onward *o = kvs_arena_xcalloc(&req->arena, sizeof *o);
 
-    if (o != NULL) {
-        *o = (struct onward){s, kvs_arena_strdup(&req->arena, kvs_slice_str(peer)), 0};
-    }
-    if (o == NULL || o->peer == NULL) {
-        kvs_no_memory(req);
-        kvs_complete(s->host, req);
-        return;
-    }
+    *o = (struct onward){s, kvs_arena_xstrdup(&req->arena, kvs_slice_str(peer)), 0};
+    route_move(s, req, ROUTE_FORWARDED);
     req->turned_back = on_turned_back;
     req->state = o;
-    req->task.run = forward_on_loop;
-    if (s->host->loop_current(s->host->ctx) == req->loop) {
-        forward_on_loop(&req->task);
-    } else {
-        kvs_post(s->host, req->loop, &req->task);
-    }
+    run_there(s, req->loop, &req->task, forward_on_loop);
 }
 
 int route_away(struct storage *s, struct kvs_request *req, const struct map_node *node)
 {
-    const char *way = goes_direct(req) ? node->rest : node_way(node, req->looks);
+    const char *way = goes_direct(req) ? node->rest : node_way(node, req->routing.restarts);
 
     if (way[0] == '\0' || req->forwarded) {
         return 0;

@@ -134,10 +134,7 @@ static int read_begin(struct fetch_share *sh, const struct fetch_position *p,
     if (!KVS_HAS(s->persistence, read) || s->persistence->read == NULL) {
         return KVS_ENOTSUP;
     }
-    r = kvs_calloc(s->host, &fetch_memory, sizeof *r);
-    if (r == NULL) {
-        return KVS_ENOMEM;
-    }
+    r = kvs_xcalloc(s->host, &fetch_memory, sizeof *r);
     r->share = sh;
     r->entry = *e;
     r->r.stream = p->stream;
@@ -429,7 +426,6 @@ static void answer(struct fetch *f)
 {
     struct kvs_request *req = f->req;
     const struct kvs_host *host = f->svc->host;
-    char head[FETCH_ANSWER_SIZE] = {FETCH_VERSION};
     struct kvs_buf b;
     uint32_t entries = 0;
 
@@ -438,8 +434,8 @@ static void answer(struct fetch *f)
         entries += f->shares[i].entries;
     }
     kvs_buf_init(&b, host, &fetch_memory);
-    kvs_put_u32(head + 4, entries);
-    kvs_buf_append(&b, head, sizeof head);
+    kvs_buf_u32(&b, FETCH_VERSION);
+    kvs_buf_u32(&b, entries);
     for (uint32_t i = 0; i < host->loop_count; i++) {
         struct kvs_buf *out = &f->shares[i].out;
 
@@ -534,32 +530,32 @@ static void home_visited(struct kvs_task *task)
         hw_news |= sh->hw_news;
     }
     f->phase = PHASE_WAIT;
-    if (!news && f->wait_ms > 0) {
-        f->timer = host->timer_start(host->ctx, hw_news ? NEWS_MS : f->wait_ms, 0, on_time, f);
-    }
-    if (f->timer == NULL) {
+    if (news || f->wait_ms == 0) {
         visit_last(f);
+        return;
     }
+    f->timer = host->timer_start(host->ctx, hw_news ? NEWS_MS : f->wait_ms, 0, on_time, f);
 }
 
 /* ---- the request ----------------------------------------------------------------------------- */
 
 void peer_refuse(struct storage *s, struct kvs_request *req, int rc, const char *method)
 {
-    const struct kvs_problem p = {.status = rc == KVS_ESTATE      ? 503
-                                            : rc == KVS_ECONFLICT ? 409
-                                                                  : 400,
-                                  .retryable = rc == KVS_ESTATE,
-                                  .code = rc == KVS_EFORMAT     ? "peer_version"
-                                          : rc == KVS_ECONFLICT ? "foreign_cluster"
-                                          : rc == KVS_ESTATE    ? "not_ready"
-                                                                : "malformed"};
-
-    kvs_problem(req, &p, "%s: %s", method,
-                rc == KVS_EFORMAT     ? "the caller uses another version of this request"
-                : rc == KVS_ECONFLICT ? "the caller belongs to another cluster"
-                : rc == KVS_ESTATE    ? "this server has no map yet"
-                                      : "the body is malformed");
+    switch (rc) {
+    case KVS_EFORMAT:
+        kvs_refuse(req, 400, "peer_version", "%s: the caller uses another version of this request",
+                   method);
+        break;
+    case KVS_ECONFLICT:
+        kvs_refuse(req, 409, "foreign_cluster", "%s: the caller belongs to another cluster",
+                   method);
+        break;
+    case KVS_ESTATE:
+        kvs_postpone(req, 503, "not_ready", 0, "%s: this server has no map yet", method);
+        break;
+    default:
+        kvs_refuse(req, 400, "malformed", "%s: the body is malformed", method);
+    }
     kvs_complete(s->host, req);
 }
 
@@ -573,42 +569,36 @@ int peer_cluster(const struct storage *s, struct kvs_slice id)
     return kvs_slice_eq_str(id, s->cluster_id) ? 0 : KVS_ECONFLICT;
 }
 
-static int read_head(const struct storage *s, struct kvs_slice b, struct fetch *f,
-                     const char **ret_positions)
+/* Reads up to the positions, and checks their size. */
+static int read_head(struct fetch *f, struct kvs_reader *in)
 {
-    size_t cluster_len, id_len;
-    int rc;
+    uint8_t version = kvs_read_u8(in);
+    uint8_t cluster_len = kvs_read_u8(in);
+    uint8_t id_len = kvs_read_u8(in);
+    struct kvs_slice cluster, id;
 
-    if (b.len < FETCH_HEAD_SIZE) {
-        return KVS_EINVAL;
-    }
-    if ((uint8_t)b.ptr[0] != FETCH_VERSION) {
+    f->shrink = kvs_read_u8(in) - 1;
+    f->count = kvs_read_u32(in);
+    f->node_epoch = kvs_read_u64(in);
+    f->max_bytes = kvs_read_u32(in);
+    f->wait_ms = kvs_read_u32(in);
+    if (!in->failed && version != FETCH_VERSION) {
         return KVS_EFORMAT;
     }
-    cluster_len = (uint8_t)b.ptr[1];
-    id_len = (uint8_t)b.ptr[2];
-    f->shrink = (uint8_t)b.ptr[3] - 1;
-    f->count = kvs_get_u32(b.ptr + 4);
-    f->node_epoch = kvs_get_u64(b.ptr + 8);
-    f->max_bytes = kvs_get_u32(b.ptr + 16);
-    f->wait_ms = kvs_get_u32(b.ptr + 20);
-    if (id_len == 0 || id_len >= sizeof f->id || f->count > FETCH_COUNT_MAX ||
-        b.len != FETCH_HEAD_SIZE + cluster_len + id_len + (size_t)f->count * FETCH_POSITION_SIZE) {
+    cluster = kvs_read_bytes(in, cluster_len);
+    id = kvs_read_bytes(in, id_len);
+    if (id.len == 0 || id.len >= sizeof f->id || f->count > FETCH_COUNT_MAX || in->failed ||
+        in->rest.len != (size_t)f->count * FETCH_POSITION_SIZE) {
         return KVS_EINVAL;
     }
-    rc = peer_cluster(s, kvs_slice(b.ptr + FETCH_HEAD_SIZE, cluster_len));
-    if (rc != 0) {
-        return rc;
-    }
-    memcpy(f->id, b.ptr + FETCH_HEAD_SIZE + cluster_len, id_len);
+    memcpy(f->id, id.ptr, id.len);
     f->max_bytes = f->max_bytes > BYTES_MAX ? BYTES_MAX : f->max_bytes;
     f->wait_ms = f->wait_ms > WAIT_MS_MAX ? WAIT_MS_MAX : f->wait_ms;
-    *ret_positions = b.ptr + FETCH_HEAD_SIZE + cluster_len + id_len;
-    return 0;
+    return peer_cluster(f->svc, cluster);
 }
 
 /* Groups the positions by the loop of their partitions. */
-static int sort(struct fetch *f, const char *positions)
+static int sort(struct fetch *f, struct kvs_slice positions)
 {
     struct storage *s = f->svc;
     uint32_t n = s->host->loop_count, at = 0, used = 0;
@@ -621,6 +611,7 @@ static int sort(struct fetch *f, const char *positions)
     memset(f->shares, 0, n * sizeof *f->shares);
     for (uint32_t loop = 0; loop < n; loop++) {
         struct fetch_share *sh = &f->shares[loop];
+        struct kvs_reader in = kvs_read_begin(positions);
 
         sh->fetch = f;
         sh->loop = loop;
@@ -629,7 +620,7 @@ static int sort(struct fetch *f, const char *positions)
         for (uint32_t i = 0; i < f->count; i++) {
             struct fetch_position p;
 
-            fetch_position_get(positions + (size_t)i * FETCH_POSITION_SIZE, &p);
+            fetch_position_get(&in, &p);
             if (loop_of(s, (uint32_t)(p.stream >> 32), (uint32_t)p.stream) == loop) {
                 f->at[at++] = p;
             }
@@ -645,22 +636,21 @@ static int sort(struct fetch *f, const char *positions)
 void replica_fetch(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
-    struct fetch *f =
-        answer_without_map(s, req) ? NULL : kvs_request_alloc(s->host, req, sizeof *f);
-    const char *positions;
+    struct fetch *f = kvs_arena_xcalloc(&req->arena, sizeof *f);
+    struct kvs_reader in = kvs_read_begin(req->body);
     int rc;
 
-    if (f == NULL) {
+    if (answer_without_map(s, req)) {
         return;
     }
     f->svc = s;
     f->req = req;
-    rc = read_head(s, req->body, f, &positions);
+    rc = read_head(f, &in);
     if (rc != 0) {
         peer_refuse(s, req, rc, "replica.fetch");
         return;
     }
-    if (sort(f, positions) != 0) {
+    if (sort(f, in.rest) != 0) {
         kvs_no_memory(req);
         kvs_complete(s->host, req);
         return;

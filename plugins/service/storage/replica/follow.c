@@ -143,19 +143,23 @@ static int note_fresh(struct fetcher *f, struct part *part)
     return 0;
 }
 
-static void put_head(struct fetcher *f)
+/* Fills the first bytes of the request, for which fetch_begin has left room. */
+static void put_head(struct fetcher *f, size_t size, uint32_t wait_ms)
 {
     const struct storage *s = f->svc;
     size_t cluster_len = strlen(s->cluster_id), id_len = strlen(s->host->node_id);
-    char head[FETCH_HEAD_SIZE] = {FETCH_VERSION, (char)cluster_len, (char)id_len,
-                                  (char)(1 + s->loops[f->loop].shrink)};
+    struct kvs_writer w = kvs_write_begin(f->body.ptr, size);
 
-    kvs_put_u64(head + 8, s->loops[f->loop].node_epoch);
-    kvs_put_u32(head + 16, FETCH_BYTES);
-    kvs_buf_clear(&f->body);
-    kvs_buf_append(&f->body, head, sizeof head);
-    kvs_buf_append(&f->body, s->cluster_id, cluster_len);
-    kvs_buf_append(&f->body, s->host->node_id, id_len);
+    kvs_write_u8(&w, FETCH_VERSION);
+    kvs_write_u8(&w, (uint8_t)cluster_len);
+    kvs_write_u8(&w, (uint8_t)id_len);
+    kvs_write_u8(&w, (uint8_t)(1 + s->loops[f->loop].shrink));
+    kvs_write_u32(&w, (uint32_t)((f->body.len - size) / FETCH_POSITION_SIZE));
+    kvs_write_u64(&w, s->loops[f->loop].node_epoch);
+    kvs_write_u32(&w, FETCH_BYTES);
+    kvs_write_u32(&w, wait_ms);
+    kvs_write_bytes(&w, s->cluster_id, cluster_len);
+    kvs_write_bytes(&w, s->host->node_id, id_len);
 }
 
 static int call(struct fetcher *f)
@@ -192,8 +196,9 @@ static void fetch_begin(struct fetcher *f)
         return;
     }
     endpoint_choose(f);
-    put_head(f);
-    head = f->body.len;
+    head = FETCH_HEAD_SIZE + strlen(f->svc->cluster_id) + strlen(f->svc->host->node_id);
+    kvs_buf_clear(&f->body);
+    f->body.len = kvs_buf_reserve(&f->body, head) == NULL ? 0 : head;
     f->asked_ns = kvs_mono_ns(f->svc->host);
     f->durable_seen = f->waiting = 0;
     (void)each_part(f, put_position);
@@ -211,8 +216,7 @@ static void fetch_begin(struct fetcher *f)
         return;
     }
     wait_ms = f->waiting > 0 && f->waiting < FETCH_WAIT_MS ? f->waiting : FETCH_WAIT_MS;
-    kvs_put_u32(f->body.ptr + 20, wait_ms);
-    kvs_put_u32(f->body.ptr + 4, (uint32_t)((f->body.len - head) / FETCH_POSITION_SIZE));
+    put_head(f, head, wait_ms);
     f->busy = 1;
     if (call(f) != 0) {
         f->busy = 0;
@@ -287,28 +291,23 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
 /* Applies a response. Returns KVS_EPEER if it is malformed. */
 static int take_answer(struct fetcher *f, struct kvs_slice b)
 {
-    uint32_t n;
+    struct kvs_reader in = kvs_read_begin(b);
 
-    if (b.len < FETCH_ANSWER_SIZE || (uint8_t)b.ptr[0] != FETCH_VERSION) {
+    if ((uint8_t)kvs_read_u32(&in) != FETCH_VERSION) {
         return KVS_EPEER;
     }
-    n = kvs_get_u32(b.ptr + 4);
-    b = kvs_slice(b.ptr + FETCH_ANSWER_SIZE, b.len - FETCH_ANSWER_SIZE);
-    for (uint32_t i = 0; i < n; i++) {
+    for (uint32_t n = kvs_read_u32(&in); n > 0; n--) {
         struct fetch_entry e;
+        struct kvs_slice batches;
 
-        if (b.len < FETCH_ENTRY_SIZE) {
+        fetch_entry_get(&in, &e);
+        batches = kvs_read_bytes(&in, e.size);
+        if (in.failed) {
             return KVS_EPEER;
         }
-        fetch_entry_get(b.ptr, &e);
-        b = kvs_slice(b.ptr + FETCH_ENTRY_SIZE, b.len - FETCH_ENTRY_SIZE);
-        if (e.size > b.len) {
-            return KVS_EPEER;
-        }
-        take_entry(f, &e, kvs_slice(b.ptr, e.size));
-        b = kvs_slice(b.ptr + e.size, b.len - e.size);
+        take_entry(f, &e, batches);
     }
-    if (b.len > 0) {
+    if (!kvs_read_done(&in)) {
         return KVS_EPEER;
     }
     (void)each_part(f, note_fresh);
@@ -384,10 +383,7 @@ static struct fetcher *fetcher_of(struct loop *l, const char *id)
         f = f->next;
     }
     if (f == NULL) {
-        f = kvs_calloc(l->svc->host, &follow_memory, sizeof *f);
-        if (f == NULL) {
-            return NULL; /* tried again with the next map */
-        }
+        f = kvs_xcalloc(l->svc->host, &follow_memory, sizeof *f);
         f->svc = l->svc;
         f->loop = l->index;
         f->call.cb = on_fetched;
@@ -409,11 +405,9 @@ static void want(struct loop *l, struct part *part)
         return;
     }
     f = fetcher_of(l, part->leader);
-    if (f != NULL) {
-        f->wanted = 1;
-        /* If out of memory, the partition is added with the next map. */
-        kvs_buf_append(&f->parts, &part, sizeof(struct part *));
-    }
+    f->wanted = 1;
+    /* If out of memory, the partition is added with the next map. */
+    kvs_buf_append(&f->parts, &part, sizeof(struct part *));
 }
 
 static int is_unasked(struct fetcher *f, struct part *part)
@@ -435,10 +429,8 @@ static void ask_anew(struct loop *l, struct fetcher *f)
         f->id[0] = '\0';
         f->wanted = 0;
         fresh = fetcher_of(l, id);
-        if (fresh != NULL) {
-            fresh->wanted = 1;
-            kvs_buf_append(&fresh->parts, f->parts.ptr, f->parts.len);
-        }
+        fresh->wanted = 1;
+        kvs_buf_append(&fresh->parts, f->parts.ptr, f->parts.len);
     }
 }
 

@@ -197,15 +197,9 @@ static void alter_begin(struct part *part)
 {
     struct storage *s = part->svc;
     const struct loop *l = &s->loops[part->loop];
-    struct alter *a = kvs_calloc(s->host, &storage_service, sizeof *a);
+    struct alter *a = kvs_xcalloc(s->host, &storage_service, sizeof *a);
     struct leader *lead = part->lead;
 
-    if (a == NULL) {
-        if (!lead->altering) {
-            alter_end(lead); /* tried again later */
-        }
-        return;
-    }
     a->svc = s;
     a->loop = part->loop;
     a->table = (uint32_t)(part->stream >> 32);

@@ -168,12 +168,13 @@ void partition_discard(struct loop *l, struct partition *take_p)
     const struct kvs_host *host = l->svc->host;
     /* At shutdown, the queue is freed before the partitions. */
     struct kvs_queue *queue = l->ending ? NULL : l->svc->queue;
-    struct discard *d = queue == NULL ? NULL : kvs_calloc(host, &storage_service, sizeof *d);
+    struct discard *d;
 
-    if (d == NULL) {
+    if (queue == NULL) {
         partition_free(take_p);
         return;
     }
+    d = kvs_xcalloc(host, &storage_service, sizeof *d);
     d->host = host;
     d->p = take_p;
     d->work.run = discard_run;

@@ -158,7 +158,9 @@ int table_parts_new(struct storage *s, const struct map *m, struct table *t, str
     for (uint32_t i = 0; i < t->partition_count && rc == 0; i++) {
         if (t->parts[i] == NULL && placement_has(&t->placements[i], m->me)) {
             rc = conf.host == NULL ? conf_fill(s, t, &conf, err) : 0;
-            rc = rc != 0 ? rc : part_new(s, &conf, t, i, err);
+            if (rc == 0) {
+                rc = part_new(s, &conf, t, i, err);
+            }
             if (rc == 0) {
                 t->parts[i]->born = m->version;
             }

@@ -35,7 +35,6 @@
 #include "replica/replica.h"
 
 #define VERSION     1u
-#define HEAD_SIZE   24u
 #define ANSWER_SIZE 32u
 #define PAGE_BYTES  (1u << 20)
 #define CALL_MS     30000u
@@ -71,37 +70,38 @@ struct page {
 
 static int page_answer(struct page *pg, struct part *part, struct kvs_buf *out)
 {
+    static const char NOT_LEADER[ANSWER_SIZE] = {VERSION};
     struct kvs_buf block, meta, next;
-    char head[ANSWER_SIZE] = {VERSION};
     uint64_t offset = 0;
     uint32_t done = 0;
-    int leads = part != NULL && part->lead != NULL && part->leader_epoch == pg->leader_epoch,
-        rc = 0;
+    int rc;
 
+    if (part == NULL || part->lead == NULL || part->leader_epoch != pg->leader_epoch) {
+        kvs_buf_append(out, NOT_LEADER, sizeof NOT_LEADER);
+        return 0;
+    }
     kvs_buf_init(&block, pg->svc->host, &rebuild_memory);
     kvs_buf_init(&meta, pg->svc->host, &rebuild_memory);
     kvs_buf_init(&next, pg->svc->host, &rebuild_memory);
-    if (!leads) {
-        kvs_buf_append(out, head, sizeof head);
-    } else {
-        rc = partition_export(part->partition, pg->after, PAGE_BYTES, &block, &meta, &offset, &next,
-                              &done);
-    }
-    if (rc == 0 && leads && pg->after.len == 0 && pg->oldest < offset) {
+    rc = partition_export(part->partition, pg->after, PAGE_BYTES, &block, &meta, &offset, &next,
+                          &done);
+    if (rc == 0 && pg->after.len == 0 && pg->oldest < offset) {
         offset = pg->oldest;
         kvs_buf_clear(&meta);
         partition_epochs(part->partition, offset, &meta);
         rc = meta.failed ? KVS_ENOMEM : 0;
     }
-    if (rc == 0 && leads) {
+    if (rc == 0) {
         lead_hold(part, pg->id, pg->node_epoch, pg->after.len == 0 ? offset : UINT64_MAX);
-        head[1] = (char)done;
-        kvs_put_u32(head + 4, part->leader_epoch);
-        kvs_put_u64(head + 8, offset);
-        kvs_put_u32(head + 16, (uint32_t)meta.len);
-        kvs_put_u32(head + 20, (uint32_t)next.len);
-        kvs_put_u32(head + 24, (uint32_t)block.len);
-        kvs_buf_append(out, head, sizeof head);
+        kvs_buf_u8(out, VERSION);
+        kvs_buf_u8(out, (uint8_t)done);
+        kvs_buf_u16(out, 0);
+        kvs_buf_u32(out, part->leader_epoch);
+        kvs_buf_u64(out, offset);
+        kvs_buf_u32(out, (uint32_t)meta.len);
+        kvs_buf_u32(out, (uint32_t)next.len);
+        kvs_buf_u32(out, (uint32_t)block.len);
+        kvs_buf_u32(out, 0);
         kvs_buf_append(out, meta.ptr, meta.len);
         kvs_buf_append(out, next.ptr, next.len);
         kvs_buf_append(out, block.ptr, block.len);
@@ -166,42 +166,36 @@ static void page_arrives(struct kvs_task *task)
 
 static int page_read(struct page *pg, struct kvs_slice b)
 {
-    size_t cluster_len, id_len;
-    int rc;
+    struct kvs_reader in = kvs_read_begin(b);
+    uint8_t version = kvs_read_u8(&in);
+    uint8_t cluster_len = kvs_read_u8(&in);
+    uint8_t id_len = kvs_read_u8(&in);
+    struct kvs_slice cluster, id;
 
-    if (b.len < HEAD_SIZE) {
-        return KVS_EINVAL;
-    }
-    if ((uint8_t)b.ptr[0] != VERSION) {
+    (void)kvs_read_u8(&in);
+    pg->leader_epoch = kvs_read_u32(&in);
+    pg->stream = kvs_read_u64(&in);
+    pg->node_epoch = kvs_read_u64(&in);
+    if (!in.failed && version != VERSION) {
         return KVS_EFORMAT;
     }
-    cluster_len = (uint8_t)b.ptr[1];
-    id_len = (uint8_t)b.ptr[2];
-    pg->leader_epoch = kvs_get_u32(b.ptr + 4);
-    pg->stream = kvs_get_u64(b.ptr + 8);
-    pg->node_epoch = kvs_get_u64(b.ptr + 16);
-    if (b.len < HEAD_SIZE + cluster_len + id_len || id_len == 0 || id_len >= sizeof pg->id ||
-        b.len - HEAD_SIZE - cluster_len - id_len > EXPORT_POSITION_MAX) {
+    cluster = kvs_read_bytes(&in, cluster_len);
+    id = kvs_read_bytes(&in, id_len);
+    if (in.failed || id.len == 0 || id.len >= sizeof pg->id || in.rest.len > EXPORT_POSITION_MAX) {
         return KVS_EINVAL;
     }
-    rc = peer_cluster(pg->svc, kvs_slice(b.ptr + HEAD_SIZE, cluster_len));
-    if (rc != 0) {
-        return rc;
-    }
-    memcpy(pg->id, b.ptr + HEAD_SIZE + cluster_len, id_len);
-    pg->after = kvs_slice(b.ptr + HEAD_SIZE + cluster_len + id_len,
-                          b.len - HEAD_SIZE - cluster_len - id_len);
-    return 0;
+    memcpy(pg->id, id.ptr, id.len);
+    pg->after = in.rest;
+    return peer_cluster(pg->svc, cluster);
 }
 
 void replica_snapshot(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
-    struct page *pg =
-        answer_without_map(s, req) ? NULL : kvs_request_alloc(s->host, req, sizeof *pg);
+    struct page *pg = kvs_arena_xcalloc(&req->arena, sizeof *pg);
     int rc;
 
-    if (pg == NULL) {
+    if (answer_without_map(s, req)) {
         return;
     }
     pg->svc = s;
@@ -266,7 +260,6 @@ static void ask_now(struct rebuild *r)
     struct part *part = r->part;
     const struct loop *l = &s->loops[part->loop];
     size_t cluster_len = strlen(s->cluster_id), id_len = strlen(s->host->node_id);
-    char head[HEAD_SIZE] = {VERSION, (char)cluster_len, (char)id_len};
     int leader = l->map == NULL ? -1 : map_node_index(l->map, part->leader), rc;
     const char *endpoint =
         leader < 0 ? "" : node_way(&l->map->nodes[leader], part->rebuild_unreachable);
@@ -275,11 +268,14 @@ static void ask_now(struct rebuild *r)
         rebuild_end(r, KVS_ENOTLEADER, "ask for a page");
         return;
     }
-    kvs_put_u32(head + 4, r->leader_epoch);
-    kvs_put_u64(head + 8, part->stream);
-    kvs_put_u64(head + 16, l->node_epoch);
     kvs_buf_clear(&r->body);
-    kvs_buf_append(&r->body, head, sizeof head);
+    kvs_buf_u8(&r->body, VERSION);
+    kvs_buf_u8(&r->body, (uint8_t)cluster_len);
+    kvs_buf_u8(&r->body, (uint8_t)id_len);
+    kvs_buf_u8(&r->body, 0);
+    kvs_buf_u32(&r->body, r->leader_epoch);
+    kvs_buf_u64(&r->body, part->stream);
+    kvs_buf_u64(&r->body, l->node_epoch);
     kvs_buf_append(&r->body, s->cluster_id, cluster_len);
     kvs_buf_append(&r->body, s->host->node_id, id_len);
     kvs_buf_append(&r->body, r->after.ptr, r->after.len);
@@ -313,8 +309,7 @@ static void ask_page(struct rebuild *r)
 
     if (wait_ms > 0 && !part->closed) {
         part->rebuild_timer = host->timer_start(host->ctx, wait_ms, 0, on_pace, part);
-    }
-    if (part->rebuild_timer == NULL) {
+    } else {
         ask_now(r);
     }
 }
@@ -394,36 +389,45 @@ static int snapshot_begin(struct rebuild *r)
 /* Adds a page to the partition. Returns an error if the page is invalid. */
 static int take_page(struct rebuild *r, struct kvs_slice b)
 {
-    uint32_t meta_len, next_len, block_len;
-    const char *at;
+    struct kvs_reader in = kvs_read_begin(b);
+    uint8_t version = kvs_read_u8(&in);
+    uint8_t done = kvs_read_u8(&in);
+    uint32_t leader_epoch, meta_len, next_len, block_len;
+    struct kvs_slice meta, next;
+    uint64_t offset;
     int rc = 0;
 
-    if (b.len < ANSWER_SIZE || (uint8_t)b.ptr[0] != VERSION) {
+    (void)kvs_read_u16(&in);
+    leader_epoch = kvs_read_u32(&in);
+    offset = kvs_read_u64(&in);
+    meta_len = kvs_read_u32(&in);
+    next_len = kvs_read_u32(&in);
+    block_len = kvs_read_u32(&in);
+    (void)kvs_read_u32(&in);
+    if (in.failed || version != VERSION) {
         return KVS_EPEER;
     }
-    if (kvs_get_u32(b.ptr + 4) != r->leader_epoch) {
+    if (leader_epoch != r->leader_epoch) {
         return KVS_ENOTLEADER;
     }
-    meta_len = kvs_get_u32(b.ptr + 16);
-    next_len = kvs_get_u32(b.ptr + 20);
-    block_len = kvs_get_u32(b.ptr + 24);
-    r->done = (uint8_t)b.ptr[1];
-    at = b.ptr + ANSWER_SIZE;
-    if (b.len != ANSWER_SIZE + (uint64_t)meta_len + next_len + block_len ||
-        meta_len > KVS_SNAPSHOT_META_MAX || next_len > EXPORT_POSITION_MAX ||
-        block_len > KVS_SNAPSHOT_BLOCK_MAX || (!r->done && next_len == 0)) {
+    r->done = done;
+    meta = kvs_read_bytes(&in, meta_len);
+    next = kvs_read_bytes(&in, next_len);
+    if (in.failed || in.rest.len != block_len || meta_len > KVS_SNAPSHOT_META_MAX ||
+        next_len > EXPORT_POSITION_MAX || block_len > KVS_SNAPSHOT_BLOCK_MAX ||
+        (!done && next_len == 0)) {
         return KVS_EPEER;
     }
     if (r->first) {
         r->first = 0;
-        r->offset = kvs_get_u64(b.ptr + 8);
-        kvs_buf_append(&r->meta, at, meta_len);
+        r->offset = offset;
+        kvs_buf_append(&r->meta, meta.ptr, meta.len);
         rc = snapshot_begin(r);
     }
     kvs_buf_clear(&r->after);
-    kvs_buf_append(&r->after, at + meta_len, next_len);
+    kvs_buf_append(&r->after, next.ptr, next.len);
     kvs_buf_clear(&r->block);
-    kvs_buf_append(&r->block, at + meta_len + next_len, block_len);
+    kvs_buf_append(&r->block, in.rest.ptr, block_len);
     if (rc == 0 && (r->after.failed || r->block.failed || r->meta.failed)) {
         rc = KVS_ENOMEM;
     }
@@ -503,10 +507,7 @@ void rebuild_look(struct part *part)
         !KVS_HAS(s->persistence, reset) || s->persistence->reset == NULL) {
         return;
     }
-    r = kvs_calloc(s->host, &rebuild_memory, sizeof *r);
-    if (r == NULL) {
-        return; /* upkeep calls this again */
-    }
+    r = kvs_xcalloc(s->host, &rebuild_memory, sizeof *r);
     r->svc = s;
     r->part = part;
     r->first = 1;

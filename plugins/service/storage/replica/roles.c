@@ -101,18 +101,13 @@ static void lead_try(struct loop *l, struct part *part)
 {
     const struct table *t = map_table_by_id(l->map, (uint32_t)(part->stream >> 32));
     const struct kvs_host *host = part->svc->host;
-    struct leader *lead =
-        part->lead != NULL ? part->lead : kvs_calloc(host, &storage_service, sizeof *part->lead);
 
-    if (lead == NULL || t == NULL || partition_lead(part->partition, part->epoch_wanted) != 0) {
-        if (lead != part->lead) {
-            kvs_free(host, &storage_service, lead, sizeof *lead);
-        }
+    if (t == NULL || partition_lead(part->partition, part->epoch_wanted) != 0) {
         return; /* on_round tries again: appends are in progress, or memory ran out */
     }
     part->leader_epoch = part->epoch_wanted;
     if (part->lead == NULL) {
-        part->lead = lead;
+        part->lead = kvs_xcalloc(host, &storage_service, sizeof *part->lead);
         led_count(part, 1);
     }
     role_enter(part, ROLE_LEADER);

@@ -24,7 +24,7 @@
 #ifndef STORAGE_WIRE_H
 #define STORAGE_WIRE_H
 
-#include "kvs/support.h"
+#include "kvs/binary.h"
 
 #define FETCH_VERSION       1u
 #define FETCH_HEAD_SIZE     24u
@@ -54,44 +54,48 @@ struct fetch_entry {
 
 static inline void fetch_position_put(char out[FETCH_POSITION_SIZE], const struct fetch_position *p)
 {
-    kvs_put_u64(out, p->stream);
-    kvs_put_u64(out + 8, p->offset);
-    kvs_put_u64(out + 16, p->hw);
-    kvs_put_u32(out + 24, p->last_epoch);
-    kvs_put_u32(out + 28, p->leader_epoch);
+    struct kvs_writer w = kvs_write_begin(out, FETCH_POSITION_SIZE);
+
+    kvs_write_u64(&w, p->stream);
+    kvs_write_u64(&w, p->offset);
+    kvs_write_u64(&w, p->hw);
+    kvs_write_u32(&w, p->last_epoch);
+    kvs_write_u32(&w, p->leader_epoch);
 }
 
-static inline void fetch_position_get(const char *in, struct fetch_position *p)
+static inline void fetch_position_get(struct kvs_reader *in, struct fetch_position *p)
 {
-    p->stream = kvs_get_u64(in);
-    p->offset = kvs_get_u64(in + 8);
-    p->hw = kvs_get_u64(in + 16);
-    p->last_epoch = kvs_get_u32(in + 24);
-    p->leader_epoch = kvs_get_u32(in + 28);
+    p->stream = kvs_read_u64(in);
+    p->offset = kvs_read_u64(in);
+    p->hw = kvs_read_u64(in);
+    p->last_epoch = kvs_read_u32(in);
+    p->leader_epoch = kvs_read_u32(in);
 }
 
 static inline void fetch_entry_put(char out[FETCH_ENTRY_SIZE], const struct fetch_entry *e)
 {
-    kvs_put_u64(out, e->stream);
-    kvs_put_u32(out + 8, e->status);
-    kvs_put_u32(out + 12, e->leader_epoch);
-    kvs_put_u64(out + 16, e->hw);
-    kvs_put_u64(out + 24, e->leo);
-    kvs_put_u32(out + 32, e->epoch);
-    kvs_put_u32(out + 36, e->size);
-    kvs_put_u64(out + 40, e->end);
+    struct kvs_writer w = kvs_write_begin(out, FETCH_ENTRY_SIZE);
+
+    kvs_write_u64(&w, e->stream);
+    kvs_write_u32(&w, e->status);
+    kvs_write_u32(&w, e->leader_epoch);
+    kvs_write_u64(&w, e->hw);
+    kvs_write_u64(&w, e->leo);
+    kvs_write_u32(&w, e->epoch);
+    kvs_write_u32(&w, e->size);
+    kvs_write_u64(&w, e->end);
 }
 
-static inline void fetch_entry_get(const char *in, struct fetch_entry *e)
+static inline void fetch_entry_get(struct kvs_reader *in, struct fetch_entry *e)
 {
-    e->stream = kvs_get_u64(in);
-    e->status = kvs_get_u32(in + 8);
-    e->leader_epoch = kvs_get_u32(in + 12);
-    e->hw = kvs_get_u64(in + 16);
-    e->leo = kvs_get_u64(in + 24);
-    e->epoch = kvs_get_u32(in + 32);
-    e->size = kvs_get_u32(in + 36);
-    e->end = kvs_get_u64(in + 40);
+    e->stream = kvs_read_u64(in);
+    e->status = kvs_read_u32(in);
+    e->leader_epoch = kvs_read_u32(in);
+    e->hw = kvs_read_u64(in);
+    e->leo = kvs_read_u64(in);
+    e->epoch = kvs_read_u32(in);
+    e->size = kvs_read_u32(in);
+    e->end = kvs_read_u64(in);
 }
 
 #endif
