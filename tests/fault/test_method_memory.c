@@ -6,7 +6,10 @@
  *
  * The response is the same as without the failure, byte for byte, and so is the stored data. Or the
  * request is refused with a status of 500 or above; then the data is as its outcome says. Nothing
- * leaks. Each attempt runs in a child process, so that all begin with the same server. */
+ * leaks. Each attempt runs in a child process, so that all begin with the same server.
+ *
+ * The host's own methods are in tests/unit/core/test_host_memory.c, and dashboard.front is in
+ * test_dashboard_memory.c. */
 #include <ftw.h>
 #include <setjmp.h>
 #include <signal.h>

@@ -271,6 +271,9 @@ static void login_done(struct kvs_work *work)
                    "--file %s",
                    d->users_file);
         answer(d, req);
+    } else if (l->err.code == KVS_ENOMEM) {
+        kvs_no_memory(req);
+        answer(d, req);
     } else if (l->err.code != 0) {
         kvs_refuse(req, 401, "unauthenticated", "the users file cannot be read: %s: %s",
                    d->users_file, l->err.msg);

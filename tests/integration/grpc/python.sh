@@ -29,6 +29,10 @@ grpc_start --set "node.access.tokens_file=$work/tokens" --set "node.access.clust
 grpc_python strangers.py
 server_stop
 
+grpc_start --set plugins.transport.grpc.request_timeout=1s
+grpc_python late.py
+server_stop
+
 pki_mutual "$work" transport.grpc
 target=localhost:0
 grpc_start "${tls[@]}"

@@ -2,6 +2,7 @@
 foreach(name mem router host_memory)
   kvs_test(NAME test_${name} LABEL unit SOURCES ${KVS_AREA_DIR}/test_${name}.c LINK kvs-core)
 endforeach()
+target_compile_definitions(test_host_memory PRIVATE _GNU_SOURCE)
 # Units of the host.
 foreach(name access conf former_plugins options log metrics recorder sched fs processors)
   kvs_test(NAME test_${name} LABEL unit SOURCES ${KVS_AREA_DIR}/test_${name}.c LINK kvs-core)

@@ -2,19 +2,26 @@
  *
  * The host when an allocation fails: its own methods, and handlers that ignore the failure. The
  * methods of services are in tests/fault/test_method_memory.c. */
+#include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include <cmocka.h>
 
 #include "api/sample.h"
 #include "base/mem.h"
+#include "host/history.h"
 #include "host/host_private.h"
 
 static struct kvs_request req;
-static uint32_t sent, cleaned_up;
+static _Atomic uint32_t sent; /* the history answers on its own thread */
+static uint32_t cleaned_up;
+static const char *front; /* the method that gets all requests of an address, or NULL */
+static char data_dir[] = "/tmp/kvs-host-memory-XXXXXX";
 
 static struct kvs_slice no_header(struct kvs_request *r, const char *name, uint32_t nth)
 {
@@ -47,6 +54,7 @@ static uint32_t ask(uint32_t verb, const char *target)
                                .loop = KVS_LOOP_NONE, /* so it is completed at once */
                                .verb = verb,
                                .target = kvs_slice_str(target),
+                               .method_name = front,
                                .header = no_header,
                                .transport = "test",
                                .done = on_done};
@@ -54,6 +62,9 @@ static uint32_t ask(uint32_t verb, const char *target)
     sent = 0;
     if (kvs__request_route(&req) == 0) {
         kvs__request_dispatch(&req);
+        while (sent == 0) {
+            (void)nanosleep(&(struct timespec){.tv_nsec = 100000}, NULL);
+        }
         assert_int_equal(sent, 1);
     }
     return req.response.status;
@@ -84,15 +95,19 @@ static const struct kvs_method METHODS[] = {
 };
 static const struct kvs_service_ops OPS = {
     .size = sizeof OPS, .method_count = KVS_ARRAY_COUNT(METHODS), .methods = METHODS};
-/* Without history, which needs a data directory and a thread. */
-static const struct kvs_service_ops *const SERVICES[] = {&kvs__builtin_ops, &kvs__sample_ops, &OPS};
+static const struct kvs_service_ops *const SERVICES[] = {&kvs__builtin_ops, &kvs__sample_ops,
+                                                         &kvs__history_ops, &OPS};
 
 static int setup(void **state)
 {
     static const char *const SETS[] = {"node.id=a", "node.data_dir=/nonexistent"};
     static struct kvs__node_conf node;
     uint32_t threads;
+    const char *path;
 
+    assert_non_null(mkdtemp(data_dir));
+    assert_int_equal(kvs__datadir_open(data_dir, "a", &path, NULL), 0);
+    kvs__history_start();
     *state = kvs__conf_load(NULL, SETS, KVS_ARRAY_COUNT(SETS));
     kvs__settings_read(*state, &node, &threads);
     kvs__settings_show(*state, &node);
@@ -102,13 +117,23 @@ static int setup(void **state)
     return kvs__openapi_make(SERVICES, KVS_ARRAY_COUNT(SERVICES), NULL);
 }
 
+static int remove_one(const char *path, const struct stat *st, int type, struct FTW *walk)
+{
+    (void)st;
+    (void)type;
+    (void)walk;
+    return remove(path);
+}
+
 static int teardown(void **state)
 {
+    kvs__history_stop();
+    kvs__datadir_close();
     request_free();
     kvs__openapi_fini();
     kvs__router_fini();
     kvs__conf_free(*state);
-    return 0;
+    return nftw(data_dir, remove_one, 4, FTW_DEPTH | FTW_PHYS);
 }
 
 static void test_handler__ignores_a_failure__response_is_507(void **state)
@@ -163,11 +188,18 @@ static void test_methods__nth_allocation_fails__whole_or_507(void **state)
     (void)state;
     for (size_t i = 0; SERVICES[i] != &OPS; i++) {
         for (uint32_t k = 0; k < SERVICES[i]->method_count; k++) {
-            if (SERVICES[i]->methods[k].verb == KVS_VERB_GET) {
-                sweep(SERVICES[i]->methods[k].path);
+            const struct kvs_method *m = &SERVICES[i]->methods[k];
+
+            front = m->verb == KVS_VERB_NONE ? m->name : NULL;
+            if (front != NULL) {
+                sweep("/healthz");
+                sweep("/readyz");
+            } else {
+                sweep(SERVICES[i] == &kvs__history_ops ? "/v1/history?from=0&to=600000" : m->path);
             }
         }
     }
+    front = NULL;
 }
 
 int main(void)
