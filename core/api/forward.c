@@ -33,7 +33,9 @@ static _Thread_local int stopping;
 
 static int rests(const struct kvs_request *req)
 {
-    return kvs_may_rest(req) && req->method->verb == KVS_VERB_GET;
+    return kvs_may_rest(req) &&
+           (req->method->verb == KVS_VERB_GET || ((req->flags & KVS_REQUEST_WAITS) != 0 &&
+                                                  (req->method->flags & KVS_METHOD_WRITE) == 0));
 }
 
 static struct forward *forward_new(struct kvs_request *req)
@@ -249,6 +251,9 @@ void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, 
     f->call.peer = kvs_arena_xstrdup(f->arena, kvs_slice_str(peer));
     f->call.method = req->method->name;
     f->call.body = req->body;
+    if (f->arena == &f->own && req->body.len > 0) {
+        f->call.body.ptr = kvs_arena_strdup(f->arena, req->body);
+    }
     f->call.content_type = kvs_arena_xstrdup(f->arena, req->content_type);
     f->call.timeout_ms = timeout_ms;
     f->call.flags = KVS_CALL_FORWARDED;

@@ -9,6 +9,7 @@
 #include "kvs/consensus.h"
 #include "kvs/index.h"
 #include "kvs/persistence.h"
+#include "kvs/procedure.h"
 #include "kvs/service.h"
 #include "kvs/transport.h"
 
@@ -183,6 +184,9 @@ static const struct ops_rule OPS_RULES[KVS_KIND_COUNT] = {
                              AT(kvs_consensus_ops, member_remove), AT(kvs_consensus_ops, transfer),
                              AT(kvs_consensus_ops, status)}},
     [KVS_KIND_SERVICE] = {sizeof(struct kvs_service_ops), {{0}}},
+    [KVS_KIND_PROCEDURE] = {sizeof(struct kvs_procedure_ops),
+                            {AT(kvs_procedure_ops, content_type), AT(kvs_procedure_ops, example),
+                             AT(kvs_procedure_ops, run)}},
 };
 
 static void descriptor_ops(void)

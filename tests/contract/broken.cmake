@@ -12,6 +12,7 @@ broken_plugin(index broken "put does not return the entry it replaced")
 broken_plugin(persistence broken "everything acknowledged is recovered")
 broken_plugin(consensus broken "a callback runs inside the call")
 broken_plugin(service broken "'{key}' is not declared as path parameter 0")
+broken_plugin(procedure broken "run returns 1, which is no code")
 broken_plugin(transport broken "connecting to its endpoint 'http://127.0.0.1:")
 
 broken_plugin(service leaky "48 bytes of 'leaky' are still held")

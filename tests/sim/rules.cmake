@@ -57,10 +57,12 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(c4 1 storage engine/changes.c "i < h->count;" "i < h->count && r->room > 0;" --changes)
   # A follower receives changes of items before their copy.
   broken_rule(c5 1 storage engine/changes.c "return c == NULL ||" "return c == NULL || r != NULL ||" --changes)
+  # A procedure that has only read answers with versions that are not committed.
+  broken_rule(p1 1 storage engine/transaction.c "newest != NULL && item_pending(t->p, newest) ?" "newest == NULL && t->p == NULL ?" --procedures)
   # C6, epochs of cursors, matters only after an unclean election: test_partition_changes checks it.
   # Changes that are only in the journal are reported as gone.
   broken_rule(c8 1 storage api/changes_read.c "return read_begin(sh, part, d->at.offset);"
     "fail(sh, FEED_TOO_OLD); return part == NULL ? read_begin(sh, part, 0) : 0;" --changes)
   # A client that waits for an item is not notified of its change.
-  broken_rule(c10 1 storage api/wait.c "partition_watch(p, kvs_arg(req, GET_KEY), &w->watch) != 0" "0 != 0" --changes)
+  broken_rule(c10 1 storage api/wait.c "partition_watch(p, k->key, &k->watch) != 0" "0 != 0" --changes)
 endif()

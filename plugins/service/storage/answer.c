@@ -61,6 +61,12 @@ void answer_headers(struct storage *s, struct kvs_request *req, uint32_t partiti
     kvs_response_header(req, "KVS-Served-By", s->host->node_id);
 }
 
+void answer_inert(struct kvs_request *req)
+{
+    kvs_response_header(req, "X-Content-Type-Options", "nosniff");
+    kvs_response_header(req, "Content-Security-Policy", "sandbox");
+}
+
 int answer_without_map(struct storage *s, struct kvs_request *req)
 {
     if (loop_here(s)->map != NULL) {

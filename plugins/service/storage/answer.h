@@ -15,6 +15,8 @@ void answer_malformed(struct storage *s, struct kvs_request *req, const char *de
  * says that the server is out of memory, otherwise that the request is malformed. */
 void answer_unreadable(struct storage *s, struct kvs_request *req, int rc, const char *detail);
 void answer_headers(struct storage *s, struct kvs_request *req, uint32_t partition);
+/* Keeps browsers from interpreting stored bytes as a page or script of this server. */
+void answer_inert(struct kvs_request *req);
 #define VERSION_TEXT_SIZE 40u /* two quotes, 10 and 20 digits, a dash, NUL */
 /* Writes the ETag of a version, such as "1-42" with its quotes. Returns where it starts within
  * `text`. */

@@ -13,6 +13,7 @@
 
 #include "api/api.h"
 #include "kvs/transport.h"
+#include "transaction.h"
 
 #define UPKEEP_MS 100u
 /* For this long after the disk was full, heartbeats and metrics still report it. */
@@ -67,14 +68,15 @@ static void on_drained(void *arg)
 
 /* ---- upkeep ---------------------------------------------------------------------------------- */
 
-/* Runs one slice of the long work of a partition: removes and evicts items, builds indexes, ends
- * abandoned backups. */
+/* Runs one slice of the long work of a partition: removes and evicts items, lets procedures clean
+ * up, builds indexes, ends abandoned backups. */
 static void part_work(struct part *part, uint64_t now_ms)
 {
     struct loop *l = &part->svc->loops[part->loop];
 
     part->busy = partition_expire(part->partition, now_ms, WORK_MAX) == WORK_MAX;
     part->busy |= partition_evict(part->partition, WORK_MAX) >= WORK_MAX;
+    part->busy |= partition_upkeep(part->partition) != 0;
     part->busy |= partition_forget(part->partition, l->forget_ms, WORK_MAX) == WORK_MAX;
     part->busy |= partition_build_step(part->partition, WORK_MAX) != 0;
     part->busy |= backup_work(part, now_ms) != 0;

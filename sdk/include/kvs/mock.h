@@ -168,6 +168,15 @@ int64_t kvs_mock_metric(struct kvs_mock *m, const char *name);
  * was never set. */
 const char *kvs_mock_not_ready(struct kvs_mock *m, const char *condition);
 
+/* A partition in memory, for tests of procedures (kvs/procedure.h). Each call of the procedure gets
+ * its transaction from kvs_mock_txn_begin, with KVS_TXN_* flags. If `refusal` is not 0, all writes
+ * fail with that code. Nothing waits, and items do not expire during a call. */
+struct kvs_txn;
+struct kvs_mock_partition;
+struct kvs_mock_partition *kvs_mock_partition_new(struct kvs_mock *m);
+void kvs_mock_partition_free(struct kvs_mock_partition *p);
+struct kvs_txn *kvs_mock_txn_begin(struct kvs_mock_partition *p, uint32_t flags, int refusal);
+
 #ifdef __cplusplus
 }
 #endif

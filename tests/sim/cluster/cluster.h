@@ -14,6 +14,7 @@
  *   pass.c        reading whole tables, page by page
  *   wait.c        clients that wait until an item changes
  *   follow.c      clients that follow the changes of a table
+ *   bank.c        clients of a procedure that moves amounts between items
  *   invariants.c  what must be true for the replicas after every step
  *   main.c        seeds, digests, and which troubles are needed for a failure
  *
@@ -42,11 +43,12 @@ struct world;
 /* Options of the command line. */
 struct conf {
     uint32_t metadata_count, storage_count;
-    uint64_t seconds;   /* duration of troubles and load */
-    uint64_t without;   /* a bit for each trouble in the list that is left out */
-    uint32_t operators; /* use all actions of operator.c, not only the harmless ones */
-    uint32_t changes;   /* clients also wait for changes */
-    uint32_t verbose;   /* 1: print events; 2: also every call */
+    uint64_t seconds;    /* duration of troubles and load */
+    uint64_t without;    /* a bit for each trouble in the list that is left out */
+    uint32_t operators;  /* use all actions of operator.c, not only the harmless ones */
+    uint32_t changes;    /* clients also wait for changes */
+    uint32_t procedures; /* clients also run a procedure */
+    uint32_t verbose;    /* 1: print events; 2: also every call */
     const char *storage_plugin, *metadata_plugin;
 };
 
@@ -101,6 +103,7 @@ struct world {
     /* Only with conf.changes, so that the other seeds behave as before: */
     struct waits *waits;
     struct followers *followers;
+    struct banks *banks; /* only with conf.procedures */
 };
 
 uint64_t world_random(struct world *w, uint64_t below);
@@ -280,6 +283,13 @@ void followers_note(struct world *w, const char *table, const char *key, const c
 void followers_end(struct world *w);
 /* Without writes: the copy of each follower must equal the table. */
 void followers_judge(struct world *w);
+
+/* ---- bank.c ---------------------------------------------------------------------------------- */
+
+void banks_begin(struct world *w);
+void banks_end(struct world *w);
+/* Without troubles: every client gets one more response. */
+void banks_judge(struct world *w);
 
 /* ---- invariants.c ---------------------------------------------------------------------------- */
 

@@ -21,6 +21,7 @@ static const char USAGE[] =
     "usage: cluster_sim [--seeds A[-B]] [--metadata N] [--storage N] [--seconds N] [-v [-v]]\n"
     "  --operators    people also change min ISR and sessions, cancel moves, remove servers\n"
     "  --changes      clients also wait for changes, and follow them\n"
+    "  --procedures   clients also move amounts between items, with a procedure\n"
     "  --twice        run each seed two times: the digests must be equal\n"
     "  --must-fail    succeed if a seed fails: for plugins that break a rule\n"
     "  --service-storage FILE, --service-metadata FILE    plugins to try instead\n"
@@ -60,6 +61,9 @@ static uint64_t run(uint64_t seed)
         signals_begin(w);
         followers_begin(w);
     }
+    if (conf.procedures) {
+        banks_begin(w);
+    }
     trouble_begin(w);
     world_run(w, conf.seconds * 1000);
     load_end(w);
@@ -67,12 +71,18 @@ static uint64_t run(uint64_t seed)
         signals_end(w);
         followers_end(w);
     }
+    if (conf.procedures) {
+        banks_end(w);
+    }
     wait_healed(w, HEAL_MS);
     load_calm(w);
     wait_healed(w, HEAL_MS);
     if (conf.changes) {
         signals_calm(w);
         followers_judge(w);
+    }
+    if (conf.procedures) {
+        banks_judge(w);
     }
     load_judge(w);
     for (uint32_t i = 0; i < w->node_count; i++) { /* random numbers drawn by each host */
@@ -221,6 +231,7 @@ enum {
     SECONDS,
     OPERATORS,
     CHANGES,
+    PROCEDURES,
     TWICE,
     MUST_FAIL,
     STORAGE_SO,
@@ -236,6 +247,7 @@ static const struct option OPTIONS[] = {
     {"seconds", required_argument, NULL, SECONDS},
     {"operators", no_argument, NULL, OPERATORS},
     {"changes", no_argument, NULL, CHANGES},
+    {"procedures", no_argument, NULL, PROCEDURES},
     {"twice", no_argument, NULL, TWICE},
     {"must-fail", no_argument, NULL, MUST_FAIL},
     {"service-storage", required_argument, NULL, STORAGE_SO},
@@ -269,6 +281,9 @@ int main(int argc, char **argv)
             break;
         case CHANGES:
             conf.changes = 1;
+            break;
+        case PROCEDURES:
+            conf.procedures = 1;
             break;
         case TWICE:
             twice = 1;

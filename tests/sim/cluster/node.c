@@ -75,6 +75,7 @@ static void add_storage(struct node *n)
     plugin_add(n, KVS_BTREE_SO, NONE);
     plugin_add(n, KVS_HASH_SO, NONE);
     plugin_add(n, KVS_WAL_SO, WAL);
+    plugin_add(n, KVS_TRANSFER_SO, NONE);
     plugin_add(n, n->world->conf->storage_plugin, storage);
 }
 

@@ -37,24 +37,30 @@ uint64_t former_hash(const struct kvs_request *req);
 
 /* ---- wait.c ---------------------------------------------------------------------------------- */
 
-/* A read of an item that may have to wait for a change. All members except `route` must start as
- * zero. */
+/* A key for whose change a request waits. */
+struct wait_key {
+    struct wait_key *next;
+    struct kvs_slice key; /* needed only during wait_begin */
+    struct wait *wait;    /* these two are set by wait_begin */
+    struct partition_watch watch;
+};
+
+/* A read that may have to wait for a change. All members except `route` must start as zero. */
 struct wait {
     struct route route; /* must be first */
-    struct partition_watch watch;
+    struct wait_key *keys;
     LIST_ENTRY(wait) others; /* in loop.waits */
     struct kvs_timer *timer;
     uint32_t has_waited;
 };
 
-/* Lets a read wait for a change, instead of responding with 304 or, if it has no If-None-Match,
- * with 404. Must be called after reading, in the same round of the loop. Returns nonzero if the
- * request waits (route.run is called again later) or was refused. item is NULL if it does not
- * exist. */
-int wait_begin(struct wait *w, struct partition *p, const struct item_view *item);
-/* Sets the text of the parameter `wait` to the time that is left, in case the request is
+/* Lets a read wait until one of w->keys changes, but for at most limit_ms unless that is 0. Must be
+ * called after reading, in the same round of the loop. Returns nonzero if the request waits
+ * (route.run is called again later) or was refused, and 0 if its time is over. */
+int wait_begin(struct wait *w, struct partition *p, uint64_t limit_ms);
+/* Sets the text of this parameter to the time that the request may still wait, in case it is
  * forwarded. */
-void wait_pass_on(const struct storage *s, struct kvs_request *req);
+void wait_pass_on(const struct storage *s, struct kvs_request *req, uint32_t arg);
 /* Called periodically. Ends the reads of this loop whose clients have left. */
 void waits_drop_canceled(struct loop *l);
 /* Called at shutdown. Answers all waiting requests and accepts no more. */
@@ -107,8 +113,9 @@ kvs_handler_fn items_put, items_get, items_delete, items_list, items_query, item
     storage_status, items_changes, changes_share;
 
 kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_restore;
+kvs_handler_fn procedures_run, procedures_read, procedures_prepare;
 
-#define STORAGE_METHOD_COUNT 17u
+#define STORAGE_METHOD_COUNT 20u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 
@@ -208,6 +215,14 @@ enum {
     CHANGES_MAP_VERSION,
     CHANGES_ACCEPT,
     CHANGES_LAST_EVENT_ID
+};
+enum {
+    CALL_TABLE,
+    CALL_PROCEDURE,
+    CALL_PARTITION_KEY,
+    CALL_MAP_VERSION,
+    CALL_ACKS,
+    CALL_WAIT = CALL_ACKS
 };
 enum { STATUS_TABLE, STATUS_DIGEST };
 enum { BACKUP_TABLE, BACKUP_PARTITION, BACKUP_MAP_VERSION, BACKUP_CURSOR };

@@ -378,9 +378,7 @@ static void answer_value(struct kvs_request *req, const struct item_view *item)
     if (value == NULL) {
         return;
     }
-    /* Browsers must not interpret a stored value as a page or script of this server. */
-    kvs_response_header(req, "X-Content-Type-Options", "nosniff");
-    kvs_response_header(req, "Content-Security-Policy", "sandbox");
+    answer_inert(req);
     kvs_respond(req, 200, type, kvs_slice(value, item->value.len));
 }
 
@@ -428,6 +426,19 @@ static void pass_on(struct route *r, const struct table *t, const struct partiti
     }
 }
 
+/* Whether nothing has changed since the version that the client knows. */
+static int is_same(const struct kvs_request *req, const struct item_view *item)
+{
+    struct kvs_slice known = kvs_arg(req, GET_IF_NONE_MATCH), must = kvs_arg(req, GET_IF_MATCH);
+    char tag[VERSION_TEXT_SIZE];
+
+    if (item == NULL || known.ptr == NULL) {
+        return item == NULL && known.ptr == NULL;
+    }
+    return kvs_tags_name(known, version_text(tag, item->version), 1) &&
+           (must.ptr == NULL || kvs_tags_name(must, version_text(tag, item->version), 0));
+}
+
 static void get_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct kvs_request *req = r->req;
@@ -447,7 +458,8 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
         answer_undecided(r->svc, req);
         return;
     }
-    if (wait_begin((struct wait *)r, p, found ? &item : NULL)) {
+    if (req->args[GET_WAIT].u > 0 && is_same(req, found ? &item : NULL) &&
+        wait_begin((struct wait *)r, p, 0)) {
         return;
     }
     answer_headers(r->svc, req, r->partition);
@@ -491,9 +503,13 @@ void items_get(void *self, struct kvs_request *req)
                 "committed changes");
             return;
         }
-        wait_pass_on(s, req);
+        wait_pass_on(s, req, GET_WAIT);
     }
     w = kvs_arena_xcalloc(&req->arena, sizeof *w);
+    if (req->args[GET_WAIT].u > 0) {
+        w->keys = kvs_arena_xcalloc(&req->arena, sizeof *w->keys);
+        w->keys->key = kvs_arg(req, GET_KEY);
+    }
     w->route = (struct route){
         .svc = s, .req = req, .run = get_run, .any_replica = req->args[GET_READ].u == READ_ANY};
     route_key(&w->route, t, kvs_arg(req, GET_KEY), kvs_arg(req, GET_PARTITION_KEY));

@@ -3,6 +3,7 @@
  * The methods of the service. REST routes, validation and the OpenAPI document are derived from
  * these tables. The enums in api.h must list the parameters in the same order. */
 #include "api/api.h"
+#include "kvs/procedure.h"
 
 #define TABLE                                                                                      \
     KVS_PATH("table", STR, .min = 1, .max = KVS_TABLE_NAME_SIZE_MAX, .help = "name of the table")
@@ -176,6 +177,22 @@ static const struct kvs_param CHANGES_PARAMS[] = {
             "position to continue from; overrides `after`. Browsers send this when they reconnect"),
 };
 
+#define PROCEDURE                                                                                  \
+    KVS_PATH("procedure", STR, .min = 1, .max = 64, .help = "name of the procedure's plugin")
+#define CALL_PARAMS                                                                                \
+    TABLE, PROCEDURE,                                                                              \
+        PARTITION_KEY("the procedure sees the items with this partition key; without one, the "    \
+                      "table must have a single partition"),                                       \
+        MAP_VERSION
+
+static const struct kvs_param RUN_PARAMS[] = {CALL_PARAMS, ACKS_PARAM};
+static const struct kvs_param READ_PARAMS[] = {
+    CALL_PARAMS,
+    KVS_QUERY("wait", DURATION, .flags = KVS_PARAM_WAIT, .max = 300000,
+              .help = "how long the procedure may wait for a change"),
+};
+static const struct kvs_param PREPARE_PARAMS[] = {TABLE, PROCEDURE};
+
 static const struct kvs_param STATUS_PARAMS[] = {
     KVS_QUERY("table", UINT, .flags = KVS_PARAM_REQUIRED, .help = "id of the table"),
     KVS_QUERY("digest", BOOL, .fallback = "false",
@@ -252,6 +269,13 @@ static const struct kvs_answer CHANGES_ANSWERS[] = {
     KVS_ANSWER(410, "application/problem+json", "Problem", "KVS-Map-Version",
                "the changes after the cursor are no longer kept: start again with after=start"),
 };
+static const struct kvs_answer CALL_ANSWERS[] = {
+    KVS_ANSWER(200, "*", NULL, "X-Content-Type-Options Content-Security-Policy " ITEM_HEADERS,
+               "the output of the procedure"),
+};
+static const struct kvs_answer PREPARE_ANSWERS[] = {
+    KVS_ANSWER(204, NULL, NULL, NULL, "the table exists"),
+};
 static const struct kvs_answer FETCH_ANSWERS[] = {
     KVS_ANSWER(200, "application/octet-stream", NULL, NULL, "batches"),
 };
@@ -313,6 +337,23 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                        "`after` to get only later changes. Then repeat the request with the "
                        "cursor, on any server. The changes of a key are returned in order and at "
                        "least once. The copy is complete at the change of kind `copied`."),
+    KVS_METHOD("procedures.run", POST, "/v1/tables/{table}/procedures/{procedure}/run", WRITER,
+               procedures_run, .flags = KVS_METHOD_BODY_OPTIONAL | KVS_METHOD_WRITE,
+               KVS_PARAMS(RUN_PARAMS), KVS_ANSWERS(CALL_ANSWERS), .body_types = "*",
+               .body_size_max = KVS_PROCEDURE_INPUT_MAX,
+               .summary = "Run a procedure atomically in a partition",
+               .help = "The body is its input. All of its writes take effect or none does."),
+    KVS_METHOD("procedures.read", POST, "/v1/tables/{table}/procedures/{procedure}/read", VIEWER,
+               procedures_read, .flags = KVS_METHOD_BODY_OPTIONAL, KVS_PARAMS(READ_PARAMS),
+               KVS_ANSWERS(CALL_ANSWERS), .body_types = "*",
+               .body_size_max = KVS_PROCEDURE_INPUT_MAX,
+               .summary = "Run a procedure that may only read"),
+    KVS_METHOD("procedures.prepare", PUT, "/v1/tables/{table}/procedures/{procedure}", OPERATOR,
+               procedures_prepare, .flags = KVS_METHOD_WRITE, KVS_PARAMS(PREPARE_PARAMS),
+               KVS_ANSWERS(PREPARE_ANSWERS),
+               .summary = "Create a table for a procedure, unless it exists",
+               .help = "The new table has one partition, and takes values of the largest size. "
+                       "Unlike tables.create, every storage server has this method."),
     KVS_METHOD("backup.begin", POST, "/v1/tables/{table}/backup", VIEWER, backup_begin,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(BACKUP_PARAMS), KVS_ANSWERS(BACKUP_ANSWERS),
                .summary = "Back up a table, or start a backup of a partition",

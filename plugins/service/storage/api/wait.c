@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Reads of an item that wait for a change; see api.h.
+ * Reads that wait for a change; see api.h.
  *
  *   read -> unchanged -> watch the key, in the same round of the loop -> woken -> read again
  *
@@ -22,29 +22,16 @@
 
 static int64_t left_ms(const struct storage *s, const struct kvs_request *req)
 {
-    return (int64_t)(req->args[GET_WAIT].u + req->start_ns / 1000000u) -
+    return (int64_t)(kvs_wait_ms(req) + req->start_ns / 1000000u) -
            (int64_t)(kvs_mono_ns(s->host) / 1000000u);
 }
 
-void wait_pass_on(const struct storage *s, struct kvs_request *req)
+void wait_pass_on(const struct storage *s, struct kvs_request *req, uint32_t arg)
 {
     int64_t left = left_ms(s, req);
 
-    req->args[GET_WAIT].text = kvs_slice_str(
+    req->args[arg].text = kvs_slice_str(
         kvs_arena_xprintf(&req->arena, "%" PRId64 "ms", left > 0 ? left : INT64_C(0)));
-}
-
-/* Whether nothing has changed since the version that the client knows. */
-static int is_same(const struct kvs_request *req, const struct item_view *item)
-{
-    struct kvs_slice known = kvs_arg(req, GET_IF_NONE_MATCH), must = kvs_arg(req, GET_IF_MATCH);
-    char tag[VERSION_TEXT_SIZE];
-
-    if (item == NULL || known.ptr == NULL) {
-        return item == NULL && known.ptr == NULL;
-    }
-    return kvs_tags_name(known, version_text(tag, item->version), 1) &&
-           (must.ptr == NULL || kvs_tags_name(must, version_text(tag, item->version), 0));
 }
 
 /* ---- waiting --------------------------------------------------------------------------------- */
@@ -93,7 +80,9 @@ void wait_leave(struct storage *s, const struct kvs_request *req)
 static void unwatch(struct wait *w)
 {
     LIST_REMOVE(w, others);
-    partition_unwatch(&w->watch);
+    for (struct wait_key *k = w->keys; k != NULL; k = k->next) {
+        partition_unwatch(&k->watch);
+    }
     kvs_timer_end(w->route.svc->host, &w->timer);
     wait_leave(w->route.svc, w->route.req);
 }
@@ -106,7 +95,7 @@ static void look_again(struct wait *w)
 
 static void on_woken(struct partition_watch *watch)
 {
-    look_again(KVS_CONTAINER_OF(watch, struct wait, watch));
+    look_again(KVS_CONTAINER_OF(watch, struct wait_key, watch)->wait);
 }
 
 static void on_time(void *arg)
@@ -145,25 +134,28 @@ static void watch(struct wait *w, struct partition *p, uint64_t ms)
     struct kvs_request *req = w->route.req;
 
     LIST_INSERT_HEAD(&w->route.svc->loops[host->loop_current(host->ctx)].waits, w, others);
-    w->watch.woken = on_woken;
     w->timer = host->timer_start(host->ctx, ms < LOOK_MS ? ms : LOOK_MS, 0, on_time, w);
-    if (partition_watch(p, kvs_arg(req, GET_KEY), &w->watch) != 0) {
-        unwatch(w);
-        kvs_no_memory(req);
-        complete(w);
-        return;
+    for (struct wait_key *k = w->keys; k != NULL; k = k->next) {
+        k->wait = w;
+        k->watch.woken = on_woken;
+        if (partition_watch(p, k->key, &k->watch) != 0) {
+            unwatch(w);
+            kvs_no_memory(req);
+            complete(w);
+            return;
+        }
     }
     w->has_waited = 1;
     req->routing.restarts = 0; /* the request may be routed again as often as a new one */
 }
 
-int wait_begin(struct wait *w, struct partition *p, const struct item_view *item)
+int wait_begin(struct wait *w, struct partition *p, uint64_t limit_ms)
 {
     struct storage *s = w->route.svc;
     struct kvs_request *req = w->route.req;
-    int64_t left = req->args[GET_WAIT].u == 0 ? 0 : left_ms(s, req);
+    int64_t left = kvs_wait_ms(req) == 0 ? 0 : left_ms(s, req);
 
-    if (left <= 0 || !is_same(req, item)) {
+    if (left <= 0) {
         return 0;
     }
     if (atomic_load_explicit(&s->draining, memory_order_relaxed)) {
@@ -178,7 +170,7 @@ int wait_begin(struct wait *w, struct partition *p, const struct item_view *item
         if (w->has_waited) {
             wait_stay(s, req);
         }
-        watch(w, p, (uint64_t)left);
+        watch(w, p, limit_ms != 0 && limit_ms < (uint64_t)left ? limit_ms : (uint64_t)left);
     }
     return 1;
 }

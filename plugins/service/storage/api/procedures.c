@@ -1,0 +1,284 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The methods for procedures; see api.h and kvs/procedure.h. */
+#include "api/api.h"
+#include "transaction.h"
+
+static const struct kvs_mem_tag output_memory = {"storage.procedures"};
+
+/* The state of a request, in its arena. */
+struct call {
+    struct wait wait; /* must be first */
+    struct procedure_call engine;
+    struct wait_key *spare_keys; /* of former runs */
+    struct kvs_buf key_bytes;    /* of wait.keys, newest last */
+    uint64_t limit_ms;
+};
+
+/* Finds the plugin that the request names. Otherwise responds and returns 0. */
+static int find_procedure(struct storage *s, struct kvs_request *req, struct procedure *ret)
+{
+    struct kvs_slice wanted = kvs_arg(req, CALL_PROCEDURE);
+    const char *name;
+    const void *ops;
+
+    for (uint32_t i = 0;
+         s->host->each(s->host->ctx, KVS_KIND_PROCEDURE, i, &name, &ops, &ret->self) == 0; i++) {
+        if (kvs_slice_eq_str(wanted, name)) {
+            ret->ops = ops;
+            return 1;
+        }
+    }
+    kvs_refuse(req, 400, "unknown_plugin",
+               "server '%s' has no such procedure: add plugins.procedure.%.*s to the settings of "
+               "every storage server",
+               s->host->node_id, (int)wanted.len, wanted.ptr);
+    kvs_complete(s->host, req);
+    return 0;
+}
+
+/* ---- responses ------------------------------------------------------------------------------- */
+
+static void answer_refusal(struct kvs_request *req, const struct kvs_error *refusal)
+{
+    const char *detail = refusal->msg[0] != '\0' ? refusal->msg : kvs_code_text(refusal->code);
+
+    if (refusal->code == KVS_ETOOMANY) { /* sending it again would not help */
+        kvs_problem_code(req, KVS_ETOOBIG, detail);
+    } else {
+        kvs_problem_code(req, refusal->code, detail);
+    }
+}
+
+static void answer_failed(struct call *c, int rc, int from_callback)
+{
+    struct route *r = &c->wait.route;
+    int is_begun = from_callback && c->engine.basis == BASIS_WRITTEN;
+    const char *detail;
+
+    kvs_buf_fini(&c->engine.output);
+    if (write_problem(rc, is_begun, &detail).outcome == KVS_OUTCOME_UNKNOWN) {
+        kvs_effect_possible(r->req);
+    }
+    answer_headers(r->svc, r->req, r->partition);
+    if (rc == KVS_ENOTSUP) {
+        answer_malformed(r->svc, r->req, "this procedure needs a table with an ordered index");
+    } else {
+        answer_write_failed(r->svc, r->req, rc, is_begun);
+    }
+}
+
+static void on_settled(struct write_batch *wb, int rc)
+{
+    struct call *c = KVS_CONTAINER_OF(wb, struct call, engine.wb);
+    struct route *r = &c->wait.route;
+
+    if (rc != 0) {
+        answer_failed(c, rc, 1);
+        return;
+    }
+    answer_headers(r->svc, r->req, r->partition);
+    if (c->engine.refusal.code != 0) {
+        kvs_buf_fini(&c->engine.output);
+        answer_refusal(r->req, &c->engine.refusal);
+    } else {
+        if (c->engine.basis == BASIS_WRITTEN) {
+            kvs_effect_possible(r->req);
+        }
+        answer_inert(r->req);
+        kvs_respond_buf(r->req, 200, c->engine.procedure.ops->content_type, &c->engine.output);
+    }
+    kvs_complete(r->svc->host, r->req);
+}
+
+/* ---- waiting --------------------------------------------------------------------------------- */
+
+static void on_wait(struct procedure_call *engine, struct kvs_slice key, uint64_t limit_ms)
+{
+    struct call *c = KVS_CONTAINER_OF(engine, struct call, engine);
+    struct wait_key *k = c->spare_keys;
+
+    if (k != NULL) {
+        c->spare_keys = k->next;
+    } else if ((k = kvs_arena_alloc(engine->wb.arena, sizeof *k)) == NULL) {
+        return;
+    }
+    *k = (struct wait_key){.next = c->wait.keys, .key.len = key.len};
+    c->wait.keys = k;
+    kvs_buf_append(&c->key_bytes, key.ptr, key.len);
+    engine->output.failed |= c->key_bytes.failed;
+    if (limit_ms != 0 && (c->limit_ms == 0 || limit_ms < c->limit_ms)) {
+        c->limit_ms = limit_ms;
+    }
+}
+
+/* Forgets what the last run has waited for. */
+static void keys_clear(struct call *c)
+{
+    while (c->wait.keys != NULL) {
+        struct wait_key *k = c->wait.keys;
+
+        c->wait.keys = k->next;
+        k->next = c->spare_keys;
+        c->spare_keys = k;
+    }
+    c->limit_ms = 0;
+}
+
+/* Returns nonzero if the request waits or was refused; then it may already have been freed. */
+static int wait_if_asked(struct call *c, struct partition *p)
+{
+    struct kvs_buf keys = c->key_bytes, output = c->engine.output;
+    size_t end = keys.len;
+    int is_waiting;
+
+    for (struct wait_key *k = c->wait.keys; k != NULL; k = k->next) {
+        end -= k->key.len;
+        k->key.ptr = keys.ptr + end;
+    }
+    is_waiting =
+        c->wait.keys != NULL && c->engine.refusal.code == 0 && wait_begin(&c->wait, p, c->limit_ms);
+    kvs_buf_fini(&keys);
+    if (is_waiting) {
+        kvs_buf_fini(&output);
+    }
+    return is_waiting;
+}
+
+/* ---- calls ----------------------------------------------------------------------------------- */
+
+static void call_run(struct route *r, const struct table *t, struct partition *p)
+{
+    struct call *c = (struct call *)r;
+    struct storage *s = r->svc;
+    int rc;
+
+    if (c->wait.has_waited && kvs_canceled(r->req)) {
+        kvs_no_client(r->req);
+        kvs_complete(s->host, r->req);
+        return;
+    }
+    /* A leader that is cut off would let the call wait for changes that happen elsewhere. */
+    if (kvs_wait_ms(r->req) > 0 && !part_in_touch(t->parts[r->partition])) {
+        answer_unread(s, r->req, partition_too_few(p), UNCONFIRMED);
+        return;
+    }
+    if (!find_procedure(s, r->req, &c->engine.procedure)) {
+        return;
+    }
+    keys_clear(c);
+    kvs_buf_init(&c->key_bytes, s->host, &output_memory);
+    kvs_buf_init(&c->engine.output, s->host, &output_memory);
+    c->engine.wb.over_memory = atomic_load_explicit(&s->over_memory, memory_order_relaxed);
+    rc = partition_run(p, &c->engine);
+    if (rc != 0) {
+        kvs_buf_fini(&c->key_bytes);
+    } else if (wait_if_asked(c, p)) {
+        return;
+    } else {
+        rc = partition_answer(p, &c->engine);
+    }
+    if (rc != 0) {
+        answer_failed(c, rc, 0);
+    }
+}
+
+static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_read_only)
+{
+    const struct table *t = route_table(s, req, CALL_MAP_VERSION);
+    struct kvs_slice partition_key;
+    struct call *c;
+
+    if (t == NULL) {
+        return;
+    }
+    partition_key = kvs_arg(req, CALL_PARTITION_KEY);
+    if (partition_key.ptr == NULL && t->partition_count > 1) {
+        kvs_refuse(req, 400, "malformed",
+                   "table '%s' has %u partitions, but a procedure runs in one: give a "
+                   "partition_key, or use a table with one partition",
+                   t->name, t->partition_count);
+        kvs_complete(s->host, req);
+        return;
+    }
+    if (kvs_wait_ms(req) > 0) {
+        wait_pass_on(s, req, CALL_WAIT);
+    }
+    c = kvs_arena_xcalloc(&req->arena, sizeof *c);
+    c->wait.route = (struct route){.svc = s, .req = req, .run = call_run};
+    c->engine.wb.acks =
+        !is_read_only && kvs_arg_given(req, CALL_ACKS) ? (uint32_t)req->args[CALL_ACKS].u : t->acks;
+    c->engine.wb.arena = &req->arena;
+    c->engine.wb.cb = on_settled;
+    c->engine.partition_key = partition_key;
+    c->engine.input = req->body;
+    c->engine.is_read_only = is_read_only;
+    c->engine.wait = on_wait;
+    if (partition_key.ptr == NULL) {
+        route_partition(&c->wait.route, t, 0);
+    } else {
+        route_key(&c->wait.route, t, partition_key, partition_key);
+    }
+}
+
+void procedures_run(void *self, struct kvs_request *req)
+{
+    call_begin(self, req, 0);
+}
+
+void procedures_read(void *self, struct kvs_request *req)
+{
+    call_begin(self, req, 1);
+}
+
+/* ---- tables ---------------------------------------------------------------------------------- */
+
+struct preparation {
+    struct errand errand; /* must be first */
+    struct kvs_request *req;
+};
+
+static void on_created(struct errand *e)
+{
+    struct kvs_request *req = ((struct preparation *)e)->req;
+
+    if (e->call.status == 201 || errand_refused_as(e, "already_exists")) {
+        req->response.status = 204;
+    } else {
+        if (!errand_had_no_effect(e)) {
+            kvs_effect_possible(req);
+        }
+        errand_refuse(e, req);
+    }
+    kvs_complete(e->svc->host, req);
+}
+
+void procedures_prepare(void *self, struct kvs_request *req)
+{
+    struct storage *s = self;
+    struct procedure procedure;
+    struct preparation *prep;
+    struct kvs_buf spec;
+
+    if (!find_procedure(s, req, &procedure)) {
+        return;
+    }
+    kvs_buf_init(&spec, s->host, &output_memory);
+    kvs_buf_printf(&spec, "{\"partitions\":1,\"max_value_bytes\":%u,\"name\":", KVS_VALUE_SIZE_MAX);
+    kvs_json_str(&spec, kvs_arg(req, CALL_TABLE));
+    kvs_buf_append_str(&spec, "}");
+    prep = kvs_arena_xcalloc(&req->arena, sizeof *prep);
+    prep->req = req;
+    prep->errand = (struct errand){.call = {.method = "tables.create",
+                                            .body = kvs_arena_keep(&req->arena, &spec),
+                                            .content_type = "application/json"},
+                                   .svc = s,
+                                   .to_metadata = 1,
+                                   .wanted_by = req,
+                                   .done = on_created};
+    if (kvs_arena_failed(&req->arena)) {
+        kvs_complete(s->host, req);
+        return;
+    }
+    errand_run(&prep->errand);
+}

@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A partition for tests of procedures; see kvs/mock.h.
+ *
+ * It is a list of all versions, newest first, so undoing is cutting it. That is slow, but obviously
+ * right. Its memory does not come from the host, so that only the procedure's allocations fail. */
+#include <stdlib.h>
+
+#include "kvs/mock.h"
+#include "kvs/procedure.h"
+
+struct version {
+    struct version *older;
+    struct kvs_txn_item item; /* value.ptr is NULL if it is deleted */
+    uint64_t number;
+    char bytes[];
+};
+
+struct kvs_mock_partition {
+    struct kvs_txn txn; /* must be first */
+    const struct kvs_host *host;
+    struct version *newest, *unit; /* unit: the newest version when the unit began */
+    uint64_t version_count;
+    int refusal;
+};
+
+struct walk {
+    struct kvs_slice prefix;
+    uint32_t how;
+};
+
+static struct kvs_mock_partition *partition_of(struct kvs_txn *txn)
+{
+    return (struct kvs_mock_partition *)txn;
+}
+
+static const struct version *find(struct kvs_txn *txn, struct kvs_slice key)
+{
+    const struct version *v = partition_of(txn)->newest;
+
+    while (v != NULL && !kvs_slice_eq(v->item.key, key)) {
+        v = v->older;
+    }
+    return v;
+}
+
+static int exists(struct kvs_txn *txn, const struct version *v)
+{
+    return v != NULL && v->item.value.ptr != NULL &&
+           (v->item.expires_at_ms == 0 || v->item.expires_at_ms > txn->now_ms);
+}
+
+static int txn_get(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_item *ret)
+{
+    const struct version *v = find(txn, key);
+
+    if (!exists(txn, v)) {
+        return 0;
+    }
+    *ret = v->item;
+    return 1;
+}
+
+static int txn_seek(struct kvs_txn *txn, struct kvs_txn_cursor *c, struct kvs_slice prefix,
+                    struct kvs_slice key, uint32_t how)
+{
+    int sign = (how & KVS_WALK_BACKWARD) != 0 ? -1 : 1, least = (how & KVS_WALK_AFTER) != 0;
+    const struct version *best = NULL;
+
+    memcpy(c->opaque, &(struct walk){prefix, how}, sizeof(struct walk));
+    for (const struct version *v = partition_of(txn)->newest; v != NULL; v = v->older) {
+        struct kvs_slice k = v->item.key;
+
+        if (k.len >= prefix.len && kvs_slice_eq(kvs_slice(k.ptr, prefix.len), prefix) &&
+            (key.ptr == NULL || sign * kvs_slice_cmp(k, key) >= least) &&
+            (best == NULL || sign * kvs_slice_cmp(k, best->item.key) < 0) && exists(txn, v) &&
+            find(txn, k) == v) {
+            best = v;
+        }
+    }
+    c->item = best == NULL ? (struct kvs_txn_item){0} : best->item;
+    return best != NULL;
+}
+
+static int txn_next(struct kvs_txn *txn, struct kvs_txn_cursor *c)
+{
+    struct walk w;
+
+    memcpy(&w, c->opaque, sizeof w);
+    return c->item.key.ptr != NULL &&
+           txn_seek(txn, c, w.prefix, c->item.key, w.how | KVS_WALK_AFTER);
+}
+
+static struct kvs_slice copy(char **at, struct kvs_slice bytes)
+{
+    if (bytes.len > 0) {
+        memcpy(*at, bytes.ptr, bytes.len);
+    }
+    *at += bytes.len;
+    return kvs_slice(*at - bytes.len, bytes.len);
+}
+
+static int add(struct kvs_txn *txn, struct kvs_txn_item item, int is_delete)
+{
+    struct kvs_mock_partition *p = partition_of(txn);
+    struct version *v;
+    char *at;
+
+    if ((txn->flags & KVS_TXN_READ_ONLY) != 0 || p->refusal != 0) {
+        return p->refusal != 0 ? p->refusal : KVS_EACCES;
+    }
+    if (item.key.len == 0 || item.key.len > KVS_KEY_SIZE_MAX) {
+        return KVS_EINVAL;
+    }
+    if (item.value.len > KVS_VALUE_SIZE_DEFAULT) {
+        return KVS_ETOOBIG;
+    }
+    v = malloc(sizeof *v + item.key.len + item.value.len + item.content_type.len);
+    if (v == NULL) {
+        abort();
+    }
+    at = v->bytes;
+    v->item.key = copy(&at, item.key);
+    v->item.value = is_delete ? kvs_slice(NULL, 0) : copy(&at, item.value);
+    v->item.content_type = copy(&at, item.content_type);
+    v->item.expires_at_ms = item.expires_at_ms;
+    v->number = ++p->version_count;
+    v->older = p->newest;
+    p->newest = v;
+    return 0;
+}
+
+static int txn_put(struct kvs_txn *txn, const struct kvs_txn_item *item, uint32_t flags)
+{
+    (void)flags;
+    return add(txn, *item, 0);
+}
+
+static int txn_del(struct kvs_txn *txn, struct kvs_slice key)
+{
+    return add(txn, (struct kvs_txn_item){.key = key}, 1);
+}
+
+static int txn_touch(struct kvs_txn *txn, struct kvs_slice key, uint64_t expires_at_ms)
+{
+    struct kvs_txn_item item;
+
+    if (!txn_get(txn, key, &item)) {
+        return 0;
+    }
+    item.expires_at_ms = expires_at_ms;
+    return add(txn, item, 0);
+}
+
+static int txn_begin(struct kvs_txn *txn)
+{
+    partition_of(txn)->unit = partition_of(txn)->newest;
+    return 1;
+}
+
+static void txn_undo(struct kvs_txn *txn)
+{
+    struct kvs_mock_partition *p = partition_of(txn);
+
+    while (p->newest != p->unit) {
+        struct version *v = p->newest;
+
+        p->newest = v->older;
+        free(v);
+    }
+}
+
+static uint64_t txn_stamp(struct kvs_txn *txn, struct kvs_slice key)
+{
+    const struct version *v = find(txn, key);
+
+    return v == NULL ? 0 : 2 * v->number + (uint64_t)exists(txn, v);
+}
+
+static void txn_wake(struct kvs_txn *txn, struct kvs_slice key)
+{
+    (void)txn;
+    (void)key;
+}
+
+static void txn_wait(struct kvs_txn *txn, struct kvs_slice key, uint64_t limit_ms)
+{
+    (void)txn;
+    (void)key;
+    (void)limit_ms;
+}
+
+static void txn_count(struct kvs_txn *txn, struct kvs_txn_counts *ret)
+{
+    *ret = (struct kvs_txn_counts){0};
+    for (const struct version *v = partition_of(txn)->newest; v != NULL; v = v->older) {
+        if (exists(txn, v) && find(txn, v->item.key) == v) {
+            ret->items += !kvs_slice_eq_str(v->item.content_type, KVS_PART_TYPE);
+            ret->expiring += v->item.expires_at_ms != 0;
+            ret->memory_bytes += v->item.key.len + v->item.value.len;
+        }
+    }
+}
+
+struct kvs_mock_partition *kvs_mock_partition_new(struct kvs_mock *m)
+{
+    struct kvs_mock_partition *p = calloc(1, sizeof *p);
+
+    if (p == NULL) {
+        abort();
+    }
+    p->host = kvs_mock_host(m);
+    p->txn = (struct kvs_txn){.size = sizeof p->txn,
+                              .get = txn_get,
+                              .peek = txn_get,
+                              .seek = txn_seek,
+                              .next = txn_next,
+                              .put = txn_put,
+                              .del = txn_del,
+                              .touch = txn_touch,
+                              .begin = txn_begin,
+                              .undo = txn_undo,
+                              .stamp = txn_stamp,
+                              .wait = txn_wait,
+                              .wake = txn_wake,
+                              .count = txn_count};
+    return p;
+}
+
+void kvs_mock_partition_free(struct kvs_mock_partition *p)
+{
+    p->unit = NULL;
+    txn_undo(&p->txn);
+    free(p);
+}
+
+struct kvs_txn *kvs_mock_txn_begin(struct kvs_mock_partition *p, uint32_t flags, int refusal)
+{
+    p->txn.flags = flags | KVS_TXN_ORDERED;
+    p->txn.now_ms = kvs_now_ms(p->host);
+    p->refusal = refusal;
+    p->unit = p->newest;
+    return &p->txn;
+}
