@@ -136,9 +136,10 @@ static int refuse_unknown(struct kvs_request *req, int wrong, const char *detail
 
 struct who {
     uint32_t role;
-    const char *name;   /* name of the token, or NULL */
-    const char *tables; /* patterns of table names, separated by commas; NULL: all tables */
-    int is_known;       /* has a valid token, or is a server of the cluster */
+    struct kvs__token *token; /* or NULL */
+    const char *tables;       /* patterns of table names, separated by commas; NULL: all tables */
+    int is_known;             /* has a valid token, or is a server of the cluster */
+    int is_lowered;           /* it has named a role, as the dashboard does for its users */
 };
 
 /* Returns the credentials after a scheme such as "Bearer"; ptr is NULL if the request has none with
@@ -205,12 +206,12 @@ static const unsigned char *token_hash(struct kvs_slice token, const char *peer)
 /* Finds a token by its hash, so that timing reveals nothing about valid tokens. A token in this
  * server's file hides a token of the cluster with the same name. This way an administrator can
  * block a name here even while the cluster is unreachable. */
-const struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token,
-                                           const char *peer)
+struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token,
+                                     const char *peer)
 {
     const unsigned char *hash = token_hash(token, peer);
     const struct kvs__tokens *shared = kvs__tokens_shared();
-    const struct kvs__token *found;
+    struct kvs__token *found;
 
     found = kvs__tokens_find(&a->tokens, hash);
     if (found != NULL || shared == NULL) {
@@ -342,7 +343,7 @@ static int has_expired(const struct kvs__token *t)
 
 static int identify(const struct kvs__access *a, struct kvs_request *req, struct who *ret)
 {
-    const struct kvs__token *t;
+    struct kvs__token *t;
     struct kvs_slice token;
     char text[BASIC_SIZE];
 
@@ -390,8 +391,8 @@ static int identify(const struct kvs__access *a, struct kvs_request *req, struct
         return refuse_unknown(req, 0, "this token has expired: create a new one");
     }
     *ret = (struct who){
-        t->role, t->name,
-        tables_kept(req, t->tables == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(t->tables)), 1};
+        t->role, t,
+        tables_kept(req, t->tables == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(t->tables)), 1, 0};
     return 0;
 }
 
@@ -413,6 +414,7 @@ static int lower(struct kvs_request *req, struct who *who)
                       "KVS-Role must be viewer, writer, operator or admin");
     }
     who->role = access < who->role ? access : who->role;
+    who->is_lowered = 1;
     return 0;
 }
 
@@ -459,16 +461,17 @@ static int check_table(struct kvs_request *req, const struct who *who)
                         "this token is limited to certain tables and cannot change anything else");
 }
 
-/* Sets the name for the audit log: the token, followed by the user if a server acts for one, as in
+/* Sets the name for logs and slow requests: the token, followed by the user if a server acts for one, as in
  * "dashboard/alice". Without authentication such names could be forged, so they are not logged. */
 static void name_caller(struct kvs_request *req, const struct who *who)
 {
     struct kvs_slice user = req->header(req, "KVS-User", 0);
+    const char *name = who->token == NULL ? "" : who->token->name;
     int known = who->is_known && kvs_credential_name_ok(user);
 
-    req->caller = kvs_arena_xprintf(&req->arena, "%s%s%.*s", who->name == NULL ? "" : who->name,
-                                    who->name != NULL && known ? "/" : "",
-                                    known ? (int)user.len : 0, user.ptr == NULL ? "" : user.ptr);
+    req->caller =
+        kvs_arena_xprintf(&req->arena, "%s%s%.*s", name, who->token != NULL && known ? "/" : "",
+                          known ? (int)user.len : 0, user.ptr == NULL ? "" : user.ptr);
 }
 
 static int check_role(struct kvs_request *req, const struct who *who, uint32_t needs)
@@ -501,11 +504,16 @@ int kvs__access_check(struct kvs_request *req, int rc)
     req->rights = req->access == KVS_ACCESS_PEER ? 0 : rights(a);
     req->access = who.role;
     req->tables = who.tables;
-    if (kvs__audit_wants(req) && who.role != KVS_ACCESS_NONE) {
+    if ((who.is_lowered || kvs__audit_wants(req)) && who.role != KVS_ACCESS_NONE) {
         name_caller(req, &who);
         if (refused) {
             kvs__audit(req);
         }
+    } else if (who.token != NULL) {
+        req->caller = kvs_arena_xstrdup(&req->arena, kvs_slice_str(who.token->name));
+    }
+    if (who.token != NULL && who.token->rate != 0 && !refused && rc == 0) {
+        kvs__rate_check(req, who.token);
     }
     return refused ? 1 : rc;
 }

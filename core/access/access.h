@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Access control: access.c decides, conf.c reads the configuration, tokens.c has the tokens of the
- * cluster, verbs.c writes the files (`kvsd token`, `kvsd user`), audit.c logs who changed what. */
+ * cluster, rate.c their limits, verbs.c writes the files (`kvsd token`, `kvsd user`), audit.c logs
+ * who changed what. */
 #ifndef KVS_CORE_ACCESS_H
 #define KVS_CORE_ACCESS_H
 
@@ -17,6 +18,8 @@ struct kvs__token {
     uint32_t role;
     uint32_t expires_s; /* Unix time; UINT32_MAX: never */
     unsigned char hash[KVS__TOKEN_HASH_SIZE];
+    uint32_t rate, reserved;         /* requests per second; 0: unlimited */
+    uint64_t used_until_ns, told_ns; /* atomic, and the only members that change; see rate.c */
 };
 
 struct kvs__tokens {
@@ -64,6 +67,7 @@ struct kvs__access_plugin {
 
 #define KVS__TABLES_ARG       "kvs-tables" /* argument of a forwarded request: req->tables */
 #define KVS__REQUEST_ADMITTED 4u /* in req->flags: from a server of the cluster or this process */
+#define KVS__REQUEST_LIMITED  0x10000u /* in req->flags: over the rate of its token */
 
 /* conf.c. Reads the files, and checks that access to every address that transports listen on
  * is protected. Problems are reported in c. The result is valid as long as c. */
@@ -103,15 +107,15 @@ int kvs__access_cluster_key(void *unused, const char *purpose, uint32_t index, u
 uint32_t kvs__access_needs(const struct kvs_method *method);
 
 /* Declared here only for tests. */
-const struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token,
-                                           const char *peer);
+struct kvs__token *kvs__access_token(const struct kvs__access *a, struct kvs_slice token,
+                                     const char *peer);
 
 /* tokens.c. Parses the NUL-terminated text of a tokens file into to->list. The tokens point
  * into the text, which is modified. */
 int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_error *err);
 size_t kvs__tokens_room(struct kvs_slice text); /* size of the list for this text in bytes */
-const struct kvs__token *kvs__tokens_find(const struct kvs__tokens *t,
-                                          const unsigned char hash[KVS__TOKEN_HASH_SIZE]);
+struct kvs__token *kvs__tokens_find(const struct kvs__tokens *t,
+                                    const unsigned char hash[KVS__TOKEN_HASH_SIZE]);
 /* A number that grows whenever tokens change or expire. */
 uint32_t kvs__tokens_state(const struct kvs__tokens *t);
 /* The tokens that the cluster shares, or NULL if none have been received. Valid until the event
@@ -122,6 +126,14 @@ int kvs__tokens_awaited(void);
 /* See host->tokens_set. */
 int kvs__tokens_share(uint64_t version, struct kvs_slice text);
 void kvs__tokens_fini(void); /* after all event loops have ended */
+
+/* rate.c. Counts a request of a token that has a rate. Returns 0, or how many ms it is early; then
+ * it is not counted. */
+uint64_t kvs__rate_take(struct kvs__token *t, uint64_t now_ns);
+/* Counts the request, or gives it a refusal and KVS__REQUEST_LIMITED. Such a request is dispatched
+ * like any other, but to kvs__rate_hold instead of its handler. */
+void kvs__rate_check(struct kvs_request *req, struct kvs__token *t);
+void kvs__rate_hold(struct kvs_request *req, void (*then)(void *req));
 
 /* audit.c. Whether this is a change that requires the role operator or admin. Such a change is
  * logged when its request completes. */

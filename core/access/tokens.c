@@ -54,12 +54,12 @@ int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_
         struct kvs__token *t = &to->list[to->count++];
         size_t n = 0;
 
+        *t = (struct kvs__token){.role = one.role, .rate = one.rate};
         if (sodium_hex2bin(t->hash, sizeof t->hash, one.hash.ptr, one.hash.len, NULL, &n, NULL) !=
                 0 ||
             n != sizeof t->hash) {
             return kvs_err(err, KVS_EINVAL, "line %u: the hash is malformed", line);
         }
-        t->role = one.role;
         t->expires_s = one.expires_s == 0 ? UINT32_MAX : one.expires_s;
         t->name = string_of(text, one.name);
         t->tables = kvs_slice_eq_str(one.tables, "*") ? NULL : string_of(text, one.tables);
@@ -68,10 +68,10 @@ int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_
     return rc;
 }
 
-const struct kvs__token *kvs__tokens_find(const struct kvs__tokens *t,
-                                          const unsigned char hash[KVS__TOKEN_HASH_SIZE])
+struct kvs__token *kvs__tokens_find(const struct kvs__tokens *t,
+                                    const unsigned char hash[KVS__TOKEN_HASH_SIZE])
 {
-    const struct kvs__token *found = NULL;
+    struct kvs__token *found = NULL;
 
     /* Compare with every token, so that the time does not depend on the hash. */
     for (uint32_t i = 0; i < t->count; i++) {

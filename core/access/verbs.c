@@ -32,6 +32,7 @@ struct command {
     const char *kind; /* "token", "user" */
     const char *verb, *name, *role, *tables, *file;
     uint64_t valid_ms;         /* 0: forever */
+    uint64_t rate;             /* 0: unlimited */
     char path[4096], made[32]; /* made: the generated name, if the user gave none */
     int dir_fd;                /* locked while the command runs */
 };
@@ -129,7 +130,8 @@ static int add(struct command *c, struct kvs_buf *text, const char *hash)
     uint64_t now_s = (uint64_t)time(NULL);
     struct kvs_credential one = {.name = kvs_slice_str(c->name),
                                  .hash = kvs_slice_str(hash),
-                                 .tables = kvs_slice_str(c->tables)};
+                                 .tables = kvs_slice_str(c->tables),
+                                 .rate = (uint32_t)c->rate};
     int rc = 0;
 
     if (find(c, text, &rc).ptr != NULL) {
@@ -278,13 +280,17 @@ static int list(const struct command *c, const struct kvs_buf *text)
     while ((rc = kvs_credential_next(&left, &line, &one, &err)) > 0) {
         char expires[32];
 
-        (void)printf("%-24.*s %-8s  %.*s  %.*s%s%s\n", (int)one.name.len, one.name.ptr,
+        (void)printf("%-24.*s %-8s  %.*s  %.*s%s%s", (int)one.name.len, one.name.ptr,
                      kvs_role_name(one.role), (int)one.created.len, one.created.ptr,
                      (int)one.tables.len, one.tables.ptr,
                      one.expires_s == 0            ? ""
                      : one.expires_s <= time(NULL) ? "  expired "
                                                    : "  expires ",
                      one.expires_s == 0 ? "" : kvs_time_text(one.expires_s, expires));
+        if (one.rate != 0) {
+            (void)printf("  at most %u/s", one.rate);
+        }
+        (void)puts("");
     }
     return rc < 0 ? complain(c, err.msg, 0) : 0;
 }
@@ -396,6 +402,7 @@ static const struct argp_option TOKEN_OPTIONS[] = {
      0},
     {"name", 'n', "NAME", 0, "name of the token in logs and lists", 0},
     {"expires", 'e', "TIME", 0, "lifetime, as in 12h or 90d; default: unlimited", 0},
+    {"rate", 'R', "N", 0, "requests per second on each server; default: unlimited", 0},
     {"file", 'f', "FILE", 0,
      "the file in node.access.tokens_file; default: " KVS_CONFIG_DIR "/tokens", 0},
     {0},
@@ -454,6 +461,12 @@ static error_t parse(int key, char *arg, struct argp_state *state)
         if (kvs_duration_parse(kvs_slice_str(arg), &c->valid_ms) != 0 || c->valid_ms < 1000 ||
             c->valid_ms > EXPIRES_MS_MAX) {
             argp_error(state, "--expires: 1s to 3650d, as in 12h or 90d");
+        }
+        break;
+    case 'R':
+        if (kvs_u64_parse(kvs_slice_str(arg), &c->rate) != 0 || c->rate == 0 ||
+            c->rate > KVS_CREDENTIAL_RATE_MAX) {
+            argp_error(state, "--rate: 1 to %u requests per second", KVS_CREDENTIAL_RATE_MAX);
         }
         break;
     case ARGP_KEY_ARG:

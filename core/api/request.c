@@ -48,6 +48,11 @@ int kvs__request_route(struct kvs_request *req)
     return kvs_arena_failed(&req->arena) ? kvs_response_judge(req) : rc;
 }
 
+static void complete_held(void *req)
+{
+    kvs__request_complete(req);
+}
+
 void kvs__request_dispatch(struct kvs_request *req)
 {
     const struct kvs__route *r = req->host_data;
@@ -60,6 +65,8 @@ void kvs__request_dispatch(struct kvs_request *req)
     if (r->method->access == KVS_ACCESS_PEER && req->access != KVS_ACCESS_PEER) {
         kvs_refuse(req, 403, "forbidden", "this method is only for servers of the cluster");
         kvs__request_complete(req);
+    } else if (KVS_UNLIKELY((req->flags & KVS__REQUEST_LIMITED) != 0)) {
+        kvs__rate_hold(req, complete_held);
     } else if (check_way(req) != 0 || kvs_body_check(req) != 0 || kvs_arena_failed(&req->arena)) {
         kvs__request_complete(req);
     } else {
@@ -130,6 +137,29 @@ static void compare_version(struct kvs_request *req)
     }
 }
 
+static int has_failed(const struct kvs_request *req)
+{
+    return req->response.status >= 500 || req->response.status == 429;
+}
+
+static void add_unless_zero(uint64_t *sum, uint64_t n)
+{
+    if (n != 0) {
+        (void)__atomic_fetch_add(sum, n, __ATOMIC_RELAXED);
+    }
+}
+
+/* Called for each piece of a response. */
+static void count_usage(const struct kvs_request *req)
+{
+    add_unless_zero(&req->usage->sent_bytes, req->response.body.len);
+    if (req->next == NULL) {
+        add_unless_zero(&req->usage->requests, 1);
+        add_unless_zero(&req->usage->errors, (uint64_t)has_failed(req));
+        add_unless_zero(&req->usage->received_bytes, req->body.len);
+    }
+}
+
 static void count(struct kvs_request *req)
 {
     const struct kvs__route *r = req->host_data;
@@ -139,16 +169,19 @@ static void count(struct kvs_request *req)
     KVS__ASSERT(k >= 1 && k <= 5);
     req->flags |= KVS__REQUEST_COMPLETED;
     (void)atomic_fetch_sub_explicit(&in_flight, 1, memory_order_relaxed);
+    kvs__audit(req);
+    if (req->forwarded && r->method->access != KVS_ACCESS_PEER) {
+        return; /* the server that the client has called counts it */
+    }
     kvs__metric_add(r->count[k], 1);
     /* Failures are neither throughput nor latency. Long polls are left out, because their duration
      * says nothing about this server. */
-    if (k == 5 || req->response.status == 429) {
+    if (has_failed(req)) {
         kvs__metric_observe(r->failed_seconds, duration_ns);
     } else if ((req->flags & KVS_REQUEST_WAITS) == 0) {
         kvs__metric_observe(r->seconds, duration_ns);
     }
     kvs__sample_take(req, duration_ns);
-    kvs__audit(req);
 }
 
 void kvs__request_complete(struct kvs_request *req)
@@ -159,6 +192,9 @@ void kvs__request_complete(struct kvs_request *req)
     KVS__ASSERT((req->flags & KVS__REQUEST_DISPATCHED) != 0);
     (void)kvs_response_judge(req);
     compare_version(req);
+    if (KVS_HAS(req, usage) && req->usage != NULL) {
+        count_usage(req);
+    }
     if (req->next == NULL) {
         count(req);
     }

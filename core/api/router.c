@@ -88,9 +88,10 @@ static int place(struct kvs__route *r, struct kvs_error *err)
 
 static void metrics_make(struct kvs__route *r)
 {
-    static const struct kvs_metric REQUESTS =
-        KVS_METRIC("kvs_requests_total", COUNTER, "", "Completed requests, by method and status.",
-                   "If the share of 5xx rises, requests are failing: see the log.");
+    static const struct kvs_metric REQUESTS = KVS_METRIC(
+        "kvs_requests_total", COUNTER, "",
+        "Completed requests, by method and status; not those that another server forwarded.",
+        "If the share of 5xx rises, requests are failing: see the log.");
     static const struct kvs_metric SECONDS =
         KVS_METRIC("kvs_request_seconds", HISTOGRAM, "seconds",
                    "Time from routing a request to its response, by method; without failures.",

@@ -11,13 +11,14 @@
 #include "base/mem.h"
 #include "sched/sched.h"
 
-#define SLOW_COUNT 64u
-#define SLOW_NS    1000000u /* faster requests are never listed as slow */
-#define PERIOD_MS  900000u
-#define RING_COUNT 2048u
-#define ONE_IN     64u
-#define KEY_SIZE   64u
-#define SHOWN_MAX  20u
+#define SLOW_COUNT  64u
+#define SLOW_NS     1000000u /* faster requests are never listed as slow */
+#define PERIOD_MS   900000u
+#define RING_COUNT  2048u
+#define ONE_IN      64u
+#define KEY_SIZE    64u
+#define SHOWN_MAX   20u
+#define CALLER_SIZE 80u
 
 struct sampled {
     uint64_t at_ms, duration_ns;
@@ -25,6 +26,7 @@ struct sampled {
     uint32_t status, key_len;
     char table[KVS_TABLE_NAME_SIZE_MAX + 1]; /* "" if the method has no table */
     char key[KEY_SIZE];
+    char caller[CALLER_SIZE]; /* "" if it has no name */
 };
 
 struct slowest {
@@ -51,6 +53,9 @@ static void fill(struct sampled *s, const struct kvs_request *req, uint64_t dura
                           .duration_ns = duration_ns,
                           .method = req->method->name,
                           .status = req->response.status};
+    if (req->caller != NULL) {
+        memcpy(s->caller, req->caller, strnlen(req->caller, sizeof s->caller - 1));
+    }
     for (uint32_t i = 0; i < req->method->param_count; i++) {
         const struct kvs_param *p = &req->method->params[i];
         struct kvs_slice text = req->args[i].text;
@@ -180,6 +185,9 @@ static void put_slow(struct kvs_buf *b, const struct sampled *all, uint32_t coun
     for (uint32_t i = 0; i < count; i++) {
         if (is_for(&all[i], tables)) {
             put_name(b, &all[i]);
+            if (all[i].caller[0] != '\0') {
+                kvs_json_text(b, "caller", all[i].caller);
+            }
             kvs_buf_printf(b, ",\"at\":%" PRIu64 ",\"method\":\"%s\",\"status\":%u,\"ms\":%.3f}",
                            all[i].at_ms, all[i].method, all[i].status,
                            (double)all[i].duration_ns / 1e6);
@@ -284,7 +292,8 @@ static const struct kvs_method METHODS[] = {
 static const struct kvs_schema SCHEMAS[] = {
     {"Requests",
      "{slow: [{table?: string, key?: string, key_base64?: string, at?: integer, method?: string, "
-     "status?: integer, ms?: number}], samples: integer, one_in: integer, since: integer, hot: "
+     "status?: integer, ms?: number, caller?: string (The name of the token, or of a user of the "
+     "dashboard.)}], samples: integer, one_in: integer, since: integer, hot: "
      "[{table?: string, key?: string, key_base64?: string, samples?: integer}]}"},
     {NULL, NULL},
 };

@@ -10,7 +10,7 @@
  * A key with one percent of all requests appears there about twenty times. Batches and lists have a
  * table but no key.
  *
- * Limits: 0.4 MB of memory, nothing on disk. Keys are truncated to 64 bytes. */
+ * Limits: 0.6 MB of memory, nothing on disk. Keys are truncated to 64 bytes. */
 #ifndef KVS_CORE_SAMPLE_H
 #define KVS_CORE_SAMPLE_H
 

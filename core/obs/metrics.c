@@ -34,6 +34,7 @@ struct kvs_metric_ref {
     char labels[];
 };
 
+/* Series with the same name are neighbours. */
 static struct kvs_metric_ref *series; /* guarded by: series_lock */
 static pthread_mutex_t series_lock = PTHREAD_MUTEX_INITIALIZER;
 static atomic_uint next_slot;
@@ -56,6 +57,17 @@ static uint64_t bucket_limit(const struct kvs_metric *def, uint32_t i)
     return 64ULL << i;
 }
 
+/* The link to the first series with this name, or to the first of all if there is none. */
+static struct kvs_metric_ref **place_of(const char *name)
+{
+    struct kvs_metric_ref **at = &series;
+
+    while (*at != NULL && strcmp((*at)->def->name, name) != 0) {
+        at = &(*at)->next;
+    }
+    return *at == NULL ? &series : at;
+}
+
 struct kvs_metric_ref *kvs__metric(const struct kvs_metric *def, const char *labels)
 {
     struct kvs_metric_ref *ref;
@@ -67,11 +79,13 @@ struct kvs_metric_ref *kvs__metric(const struct kvs_metric *def, const char *lab
         ref = ref->next;
     }
     if (ref == NULL && (ref = aligned_alloc(64, size)) != NULL) {
+        struct kvs_metric_ref **at = place_of(def->name);
+
         memset(ref, 0, size);
         ref->def = def;
         memcpy(ref->labels, labels, strlen(labels) + 1);
-        ref->next = series;
-        series = ref;
+        ref->next = *at;
+        *at = ref;
     }
     (void)pthread_mutex_unlock(&series_lock);
     return ref;
@@ -232,22 +246,14 @@ static void render_series(struct kvs_buf *b, const struct kvs_metric_ref *ref)
 static void render_all(struct kvs_buf *b)
 {
     static const char *const TYPES[] = {"untyped", "counter", "gauge", "histogram"};
+    const char *name = "";
 
     for (const struct kvs_metric_ref *ref = series; ref != NULL; ref = ref->next) {
-        const struct kvs_metric_ref *before = series;
-
-        while (before != ref && strcmp(before->def->name, ref->def->name) != 0) {
-            before = before->next;
+        if (strcmp(ref->def->name, name) != 0) {
+            name = ref->def->name;
+            render_head(b, name, TYPES[ref->def->type & 3], ref->def->unit, ref->def->help);
         }
-        if (before != ref) {
-            continue; /* written together with the first series of its name */
-        }
-        render_head(b, ref->def->name, TYPES[ref->def->type & 3], ref->def->unit, ref->def->help);
-        for (const struct kvs_metric_ref *same = ref; same != NULL; same = same->next) {
-            if (strcmp(same->def->name, ref->def->name) == 0) {
-                render_series(b, same);
-            }
-        }
+        render_series(b, ref);
     }
 }
 

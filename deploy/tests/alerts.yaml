@@ -13,6 +13,7 @@ tests:
       - {series: 'kvs_metadata_partitions_under_replicated{job="kvs-metadata", instance="m"}', values: 0x10 5x5 0x45}
       - {series: 'kvs_metadata_unclean_elections{job="kvs-metadata", instance="m"}', values: 3x60}
       - {series: 'kvs_backup_late{job="kvs-metadata", instance="m"}', values: 0x10 1x3 0x47}
+      - {series: 'kvs_tls_expiry_seconds{job="kvs-storage", instance="a", transport="rest", setting="certificate"}', values: 1296000x60}
       - {series: 'kvs_requests_total{job="kvs-storage", instance="a", status="2xx"}', values: 0+6000x60}
       - {series: 'kvs_requests_total{job="kvs-storage", instance="a", status="5xx"}', values: 0+6x60}
       # Probes of a server that is starting: KvsServerNotReady covers that.
@@ -44,6 +45,8 @@ tests:
       - {series: 'kvs_metadata_partitions_under_replicated{job="kvs-metadata", instance="m"}', values: 5x60}
       - {series: 'kvs_metadata_unclean_elections{job="kvs-metadata", instance="m"}', values: 0x50 1x10}
       - {series: 'kvs_backup_late{job="kvs-metadata", instance="m"}', values: 1x60}
+      - {series: 'kvs_tls_expiry_seconds{job="kvs-storage", instance="a", transport="rest", setting="certificate"}', values: 1123200x60}
+      - {series: 'kvs_tls_expiry_seconds{job="kvs-storage", instance="a", transport="grpc", setting="certificate"}', values: 1123200x60}
       - {series: 'kvs_requests_total{job="kvs-storage", instance="a", status="2xx"}', values: 0+600x60}
       - {series: 'kvs_requests_total{job="kvs-storage", instance="a", status="5xx"}', values: 0+60x60}
       - {series: 'kvs_storage_memory_bytes{job="kvs-storage", instance="a"}', values: 900x60}
@@ -63,6 +66,7 @@ tests:
         eval_time: 55m
         exp_samples:
           - {labels: '{alertname="KvsArchiveLate"}', value: 1}
+          - {labels: '{alertname="KvsCertificateExpires"}', value: 1}
           - {labels: '{alertname="KvsConfigOld"}', value: 1}
           - {labels: '{alertname="KvsConnectionsRefused"}', value: 1}
           - {labels: '{alertname="KvsDiskFull"}', value: 1}

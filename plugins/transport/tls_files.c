@@ -4,7 +4,9 @@
 #include "tls_files.h"
 
 #include <errno.h>
+#include <gnutls/x509.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <unistd.h>
 
 static const struct kvs_mem_tag TAG = {"transport.tls"};
@@ -109,6 +111,52 @@ int tls_files_check(const struct tls_files *files, struct kvs_error *err)
     return rc;
 }
 
+/* When the first or the last certificate of a file expires, in Unix seconds; 0 if that is unknown. */
+static int64_t expiry_of(const char *path, int wants_last)
+{
+    gnutls_datum_t text = {0};
+    gnutls_x509_crt_t *list = NULL;
+    unsigned count = 0;
+    int64_t found = 0;
+
+    if (gnutls_load_file(path, &text) < 0) {
+        return 0;
+    }
+    if (gnutls_x509_crt_list_import2(&list, &count, &text, GNUTLS_X509_FMT_PEM, 0) >= 0) {
+        for (unsigned i = 0; i < count; i++) {
+            int64_t at = gnutls_x509_crt_get_expiration_time(list[i]);
+
+            if (at > 0 && (found == 0 || (at > found) == wants_last)) {
+                found = at;
+            }
+            gnutls_x509_crt_deinit(list[i]);
+        }
+        gnutls_free(list);
+    }
+    gnutls_memset(text.data, 0, text.size); /* the key may be in the same file */
+    gnutls_free(text.data);
+    return found;
+}
+
+/* A chain needs all its certificates. Of authorities one is enough: while they are replaced, the
+ * file has the old one beside the new. */
+static void show_expiry(const struct tls_store *store, const char *option, const char *path)
+{
+    static const struct kvs_metric EXPIRY =
+        KVS_METRIC("kvs_tls_expiry_seconds", GAUGE, "seconds",
+                   "Unix time at which the certificates in use expire, by setting.",
+                   "After that, connections fail. Renew them, and reload the server.");
+    const struct kvs_host *host = store->host;
+    int64_t at = path[0] == '\0' ? 0 : expiry_of(path, strcmp(option, "certificate") != 0);
+    char labels[64];
+
+    if (at != 0) {
+        (void)snprintf(labels, sizeof labels, "transport=\"%s\",setting=\"%s\"", store->transport,
+                       option);
+        host->metric_set(host->ctx, host->metric(host->ctx, &EXPIRY, labels), at);
+    }
+}
+
 int tls_store_load(struct tls_store *store, struct kvs_error *err)
 {
     struct tls_credentials loaded = {0}, *kept;
@@ -123,6 +171,9 @@ int tls_store_load(struct tls_store *store, struct kvs_error *err)
     kept->older = atomic_load_explicit(&store->current, memory_order_relaxed);
     /* Release: pairs with the acquire in tls_store_current. */
     atomic_store_explicit(&store->current, kept, memory_order_release);
+    show_expiry(store, "certificate", store->files->certificate);
+    show_expiry(store, "client_ca", store->files->client_ca);
+    show_expiry(store, "peer_ca", store->files->peer_ca);
     return 0;
 }
 

@@ -24,6 +24,7 @@ struct tls_credentials {
 /* Old credentials are kept until the end, because sessions may use them; renewals are rare. */
 struct tls_store {
     const struct kvs_host *host;
+    const char *transport; /* for metrics */
     const struct tls_files *files;
     _Atomic(struct tls_credentials *) current;
 };
@@ -31,7 +32,8 @@ struct tls_store {
 /* Checks that the options are set together, and that the files can be loaded. */
 int tls_files_check(const struct tls_files *files, struct kvs_error *err);
 
-/* Loads the files. After an error, the previous credentials stay in use. On the main thread. */
+/* Loads the files, and shows in a metric when they expire. After an error, the previous credentials
+ * stay in use. On the main thread. */
 int tls_store_load(struct tls_store *store, struct kvs_error *err);
 const struct tls_credentials *tls_store_current(struct tls_store *store); /* on any thread */
 void tls_store_fini(struct tls_store *store);

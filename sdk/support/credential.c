@@ -109,20 +109,38 @@ static uint32_t time_parse(struct kvs_slice text)
     return (uint32_t)(((days * 24 + hour) * 60 + minute) * 60 + second);
 }
 
-/* Reads the optional words at the end of a line. Unknown words are ignored. */
-static int read_expiry(struct kvs_slice line, struct kvs_credential *ret)
+/* Whether the word begins with this name, such as "rate=". If so, removes the name. */
+static int is_option(struct kvs_slice *w, const char *name)
 {
-    static const char EXPIRES[] = "expires=";
-    const size_t n = sizeof EXPIRES - 1;
+    size_t n = strlen(name);
+
+    if (w->len < n || memcmp(w->ptr, name, n) != 0) {
+        return 0;
+    }
+    *w = kvs_slice(w->ptr + n, w->len - n);
+    return 1;
+}
+
+/* Reads the optional words at the end of a line. Unknown words are ignored. Returns NULL, or an
+ * example of the word that is wrong. */
+static const char *read_options(struct kvs_slice line, struct kvs_credential *ret)
+{
+    uint64_t rate = 0;
 
     ret->expires_s = 0;
     for (struct kvs_slice w = word(&line); w.len > 0; w = word(&line)) {
-        if (w.len >= n && memcmp(w.ptr, EXPIRES, n) == 0) {
-            ret->expires_s = time_parse(kvs_slice(w.ptr + n, w.len - n));
-            return ret->expires_s == 0 ? KVS_EINVAL : 0;
+        if (ret->expires_s == 0 && is_option(&w, "expires=")) {
+            ret->expires_s = time_parse(w);
+            if (ret->expires_s == 0) {
+                return "expires=2026-12-31T23:59:59Z";
+            }
+        } else if (is_option(&w, "rate=") &&
+                   (kvs_u64_parse(w, &rate) != 0 || rate == 0 || rate > KVS_CREDENTIAL_RATE_MAX)) {
+            return "rate=1 to rate=1000000";
         }
     }
-    return 0;
+    ret->rate = (uint32_t)rate;
+    return NULL;
 }
 
 int kvs_credential_next(struct kvs_slice *text, uint32_t *line_n, struct kvs_credential *ret,
@@ -132,6 +150,7 @@ int kvs_credential_next(struct kvs_slice *text, uint32_t *line_n, struct kvs_cre
         const char *end = memchr(text->ptr, '\n', text->len);
         size_t n = end == NULL ? text->len : (size_t)(end - text->ptr);
         struct kvs_slice line = {text->ptr, n};
+        const char *expected;
 
         text->ptr += n + (end != NULL);
         text->len -= n + (end != NULL);
@@ -150,11 +169,10 @@ int kvs_credential_next(struct kvs_slice *text, uint32_t *line_n, struct kvs_cre
         if (ret->tables.len == 0) {
             return kvs_err(err, KVS_EINVAL, "line %u: the line is incomplete", *line_n);
         }
-        if (read_expiry(line, ret) != 0) {
-            return kvs_err(err, KVS_EINVAL, "line %u: expected expires=2026-12-31T23:59:59Z",
-                           *line_n);
-        }
-        return 1;
+        expected = read_options(line, ret);
+        return expected == NULL
+                   ? 1
+                   : kvs_err(err, KVS_EINVAL, "line %u: expected %s", *line_n, expected);
     }
     return 0;
 }
@@ -181,15 +199,19 @@ struct kvs_slice kvs_credential_find(struct kvs_slice text, const char *name,
 void kvs_credential_add(struct kvs_buf *text, const struct kvs_credential *c, uint64_t now_s)
 {
     char time[32];
+    struct kvs_slice day = now_s == 0 ? c->created : kvs_slice(kvs_time_text(now_s, time), 10);
 
     if (text->len > 0 && text->ptr[text->len - 1] != '\n') {
         kvs_buf_append_str(text, "\n");
     }
-    kvs_buf_printf(text, "%.*s %s %.*s %.10s %.*s", (int)c->name.len, c->name.ptr,
-                   kvs_role_name(c->role), (int)c->hash.len, c->hash.ptr,
-                   kvs_time_text(now_s, time), (int)c->tables.len, c->tables.ptr);
+    kvs_buf_printf(text, "%.*s %s %.*s %.*s %.*s", (int)c->name.len, c->name.ptr,
+                   kvs_role_name(c->role), (int)c->hash.len, c->hash.ptr, (int)day.len, day.ptr,
+                   (int)c->tables.len, c->tables.ptr);
     if (c->expires_s != 0) {
         kvs_buf_printf(text, " expires=%s", kvs_time_text(c->expires_s, time));
+    }
+    if (c->rate != 0) {
+        kvs_buf_printf(text, " rate=%u", c->rate);
     }
     kvs_buf_append_str(text, "\n");
 }

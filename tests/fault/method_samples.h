@@ -100,7 +100,7 @@ static const struct sample SAMPLES[] = {
     {"jobs.get", 200, {"id", "$job"}, NULL},
     {"jobs.cancel", 409, {"id", "$job"}, NULL},
     {"quorum.get", 200, {NULL}, NULL},
-    {"quorum.endpoints", 200, {NULL}, "{'id':'mock-1','endpoints':['http://mock-1:1'],'level':3}"},
+    {"quorum.endpoints", 200, {NULL}, "{'id':'mock-1','endpoints':['http://mock-1:1'],'level':4}"},
     {"quorum.join", 201, {NULL}, "{'id':'m2','address':'m2:1'}"},
     {"quorum.add", 201, {NULL}, "{'id':'m2','address':'m2:1','role':'standby'}"},
     {"quorum.remove", 200, {"id", "m2"}, NULL},
@@ -108,6 +108,7 @@ static const struct sample SAMPLES[] = {
     {"quorum.snapshot", 200, {NULL}, NULL},
     {"tokens.list", 200, {NULL}, NULL},
     {"tokens.create", 201, {NULL}, "{'name':'new','role':'writer'}"},
+    {"tokens.change", 200, {"name", "old"}, "{'rate':100}"},
     {"tokens.delete", 204, {"name", "old"}, NULL},
 
     {"config.status", 200, {NULL}, NULL},

@@ -3,12 +3,13 @@
  * The state of a table's partitions. Components that need the same table share one poll and an
  * index by partition number. */
 import { usePoll, type Answer } from './poll.ts';
-import type { PartitionStatus } from './types.ts';
+import type { PartitionStatus, Usage } from './types.ts';
 
 const EVERY_MS = 5000; // not often, because the server asks every replica
 
 export interface Partitions {
   partitions: PartitionStatus[];
+  usage?: Usage[]; // older servers have none
 }
 
 const found = new WeakMap<Partitions, Map<number, PartitionStatus>>();

@@ -3,11 +3,11 @@
  * The size of tables and their number of requests. Each component asks for the table it shows. All
  * tables are requested, four at a time, only while the list is sorted by one of these figures. */
 import { bytes, count } from '../lib/format.ts';
-import { rate, totals, type Totals } from '../lib/cluster/totals.ts';
+import { rate, totals, usageRates, type Rates, type Totals } from '../lib/cluster/totals.ts';
 import { callJson } from './http.ts';
 import { usePartitions, type Partitions } from './partitions.ts';
 import { usePoll, type Answer } from './poll.ts';
-import type { Table } from './types.ts';
+import type { Table, Usage } from './types.ts';
 
 const EVERY_MS = 10_000;
 const AT_ONCE = 4;
@@ -17,6 +17,8 @@ export interface Figures {
   at: number;
   reads: number | null; // per second; null: not known yet
   writes: number | null;
+  usage: Usage[];
+  rates: Rates | null;
 }
 
 /* The previous figures of each table, from which rates are calculated. Single tables and all tables
@@ -26,7 +28,7 @@ const ofAll = new Map<string, Figures>();
 
 export function figuresOf(
   table: string,
-  { partitions }: Partitions,
+  { partitions, usage = [] }: Partitions,
   at: number,
   last = ofOne,
 ): Figures {
@@ -42,6 +44,8 @@ export function figuresOf(
     at,
     reads: before ? rate(before.sums.reads, sums.reads, passed) : null,
     writes: before ? rate(before.sums.records, sums.records, passed) : null,
+    usage,
+    rates: usageRates(before?.usage ?? [], usage, passed),
   };
 
   last.set(table, figures);

@@ -24,6 +24,7 @@ export interface Token {
   tables: string; // globs separated by commas; *: all
   created: string;
   expires_at: number | null;
+  rate?: number | null; // requests per second on each server
   token?: string; // only in the response that creates it
 }
 
@@ -142,6 +143,26 @@ export interface ReplicaStatus {
 export interface PartitionStatus extends PartitionState {
   id: number;
   replica_status: ReplicaStatus[];
+}
+
+/* What clients have done with a table on one server, since it started. */
+export interface Usage {
+  node: string;
+  requests: number;
+  errors: number;
+  received_bytes: number;
+  sent_bytes: number;
+  hits: number;
+  misses: number;
+  evictions: number;
+}
+
+export interface Archive {
+  server: string;
+  to: string;
+  late: boolean;
+  error?: string; // of the last attempt
+  tables: { name: string; from?: number; until?: number; backup_at?: number }[];
 }
 
 export interface Quorum {

@@ -13,7 +13,7 @@ import { may } from '../lib/access.ts';
 import { downMembers } from '../lib/cluster/map.ts';
 import { now, stale } from '../lib/connection.ts';
 import { clock, short, span } from '../lib/format.ts';
-import { troubledServers } from '../lib/cluster/health.ts';
+import { subjectsOf, troubledServers } from '../lib/cluster/health.ts';
 import { route } from '../lib/route.ts';
 import { theme, toggleTheme } from '../lib/theme.ts';
 import { useAction } from '../lib/action.ts';
@@ -29,6 +29,7 @@ const GROUPS: [string, string][][] = [
     ['tables', 'Tables'],
     ['partitions', 'Partitions'],
     ['jobs', 'Jobs'],
+    ['archive', 'Archive'],
   ],
   [
     ['items', 'Items'],
@@ -95,6 +96,9 @@ function troubles(
     const behind = troubledServers(c).n > 0 ? 0 : p.under_replicated;
 
     return refuse > 0 ? { n: refuse, severity: 'bad' } : { n: behind, severity: 'warn' };
+  }
+  if (page === 'archive') {
+    return { n: subjectsOf(c, 'archive_late').length, severity: 'warn' };
   }
   return page === 'jobs' ? { ...none, n: c.jobs_running ?? 0 } : none;
 }

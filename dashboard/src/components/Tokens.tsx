@@ -5,10 +5,11 @@ import { useSignal } from '@preact/signals';
 import { callJson } from '../api/http.ts';
 import { refresh, usePoll } from '../api/poll.ts';
 import type { Token, Tokens as List } from '../api/types.ts';
-import { moment } from '../lib/format.ts';
+import { count, moment } from '../lib/format.ts';
 import { Command } from './Command.tsx';
 import { DeletableRow } from './DeletableRow.tsx';
 import { Form } from './Form.tsx';
+import { Icon } from './Icon.tsx';
 import { RoleChoice } from './RoleChoice.tsx';
 import { Loaded } from './State.tsx';
 
@@ -20,13 +21,48 @@ interface NewProps {
   onClose: () => void;
 }
 
+const RateField = ({ rate }: { rate?: number | null }) => (
+  <label>
+    <span>Requests per second on each server</span>
+    <input
+      name="rate"
+      type="number"
+      min={1}
+      max={1_000_000}
+      placeholder="unlimited"
+      defaultValue={rate ? String(rate) : ''}
+    />
+  </label>
+);
+
+function Limit({ token, onClose }: { token: Token; onClose: () => void }) {
+  return (
+    <Form
+      kind="table-form"
+      act={`Set the limit of ${token.name}`}
+      onAct={async (fields) => {
+        const rate = Number(fields.get('rate')) || null;
+
+        await callJson('PATCH', `${PATH}/${token.name}`, { json: { rate } });
+        refresh(PATH);
+        onClose();
+      }}
+      onClose={onClose}
+    >
+      <RateField rate={token.rate} />
+    </Form>
+  );
+}
+
 function NewToken({ onMade, onClose }: NewProps) {
   return (
     <Form
       kind="table-form"
       act="Create token"
       onAct={async (fields) => {
-        const given = [...fields].filter(([, value]) => value !== '');
+        const given = [...fields]
+          .filter(([, value]) => value !== '')
+          .map(([name, value]) => [name, name === 'rate' ? Number(value) : value]);
 
         onMade(await callJson<Token>('POST', PATH, { json: Object.fromEntries(given) }));
         refresh(PATH);
@@ -51,11 +87,12 @@ function NewToken({ onMade, onClose }: NewProps) {
         <span>Expires after</span>
         <input name="expires" autocomplete="off" placeholder="90d" />
       </label>
+      <RateField />
     </Form>
   );
 }
 
-function Rows({ tokens }: { tokens: Token[] }) {
+function Rows({ tokens, onLimit }: { tokens: Token[]; onLimit: (name: string) => void }) {
   return (
     <table>
       <thead>
@@ -65,17 +102,18 @@ function Rows({ tokens }: { tokens: Token[] }) {
           <th>Tables</th>
           <th>Created</th>
           <th>Expires</th>
+          <th>Rate limit</th>
           <th />
         </tr>
       </thead>
       <tbody>
-        {tokens.map(({ name, role, tables, created, expires_at: end }) => (
+        {tokens.map(({ name, role, tables, created, expires_at: end, rate }) => (
           <DeletableRow
             key={name}
             kind="token"
             name={name}
             list={PATH}
-            columns={6}
+            columns={7}
             warning="Programs that use it lose access immediately."
           >
             <td data-l="Role">{role}</td>
@@ -83,6 +121,16 @@ function Rows({ tokens }: { tokens: Token[] }) {
             <td data-l="Created">{created}</td>
             <td data-l="Expires">
               {end === null ? 'never' : end <= Date.now() ? `expired ${moment(end)}` : moment(end)}
+            </td>
+            <td data-l="Rate limit">
+              <button
+                class="btn bare"
+                title={`Change the limit of ${name}`}
+                onClick={() => onLimit(name)}
+              >
+                {rate ? `${count(rate)}/s` : 'none'}
+                <Icon name="edit" label={`change for ${name}`} />
+              </button>
             </td>
           </DeletableRow>
         ))}
@@ -95,6 +143,8 @@ export function Tokens() {
   const answer = usePoll<List>(PATH, 0);
   const adding = useSignal(false);
   const made = useSignal<Token | undefined>(undefined);
+  const limiting = useSignal('');
+  const limited = answer.data?.tokens.find((t) => t.name === limiting.value);
 
   if (answer.error?.status === 404) {
     return null; // servers of an older version
@@ -134,7 +184,12 @@ export function Tokens() {
                   Copy it now. It is not shown again.
                 </Command>
               )}
-              {tokens.length > 0 && <Rows tokens={tokens} />}
+              {limited && (
+                <Limit key={limited.name} token={limited} onClose={() => (limiting.value = '')} />
+              )}
+              {tokens.length > 0 && (
+                <Rows tokens={tokens} onLimit={(name) => (limiting.value = name)} />
+              )}
             </>
           ) : (
             <Command title="Requests need no token" text={REQUIRE}>

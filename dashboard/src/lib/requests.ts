@@ -8,7 +8,7 @@ export interface Sampled {
 }
 
 export interface Told {
-  slow: (Sampled & { at: number; method: string; status: number; ms: number })[];
+  slow: (Sampled & { at: number; method: string; status: number; ms: number; caller?: string })[];
   samples: number;
   one_in: number;
   since: number; // Unix milliseconds of the oldest sample

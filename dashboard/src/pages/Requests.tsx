@@ -45,6 +45,7 @@ function Slow({ servers }: { servers: Map<string, Told> }) {
     .flatMap(([server, t]) => t.slow.map((s) => ({ server, ...s })))
     .sort((a, b) => b.ms - a.ms)
     .slice(0, SLOW_SHOWN);
+  const named = list.some((s) => s.caller);
 
   if (list.length === 0) {
     return <Empty title="No request took longer than a millisecond" />;
@@ -56,6 +57,7 @@ function Slow({ servers }: { servers: Map<string, Told> }) {
           <th>Slowest requests</th>
           <th class="num">Took</th>
           <th>Method</th>
+          {named && <th>Token or user</th>}
           <th>Server</th>
           <th>At</th>
         </tr>
@@ -71,6 +73,7 @@ function Slow({ servers }: { servers: Map<string, Told> }) {
               {s.status >= 500 && <Icon name="bad" label="Failed:" />} {s.method}
               {s.status >= 400 && `, ${s.status}`}
             </td>
+            {named && <td data-l="Token or user">{s.caller}</td>}
             <td data-l="Server">{s.server}</td>
             <td data-l="At">{moment(s.at, now.value)}</td>
           </tr>

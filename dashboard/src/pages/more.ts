@@ -3,6 +3,7 @@
  * All pages except the overview, as one module. app.tsx loads it later, so that the overview
  * appears sooner. */
 import type { ComponentType } from 'preact';
+import { Archive } from './Archive.tsx';
 import { Configuration } from './Configuration.tsx';
 import { Items } from './Items.tsx';
 import { Jobs } from './Jobs.tsx';
@@ -22,6 +23,7 @@ export const PAGES: Record<string, ComponentType> = {
   tables: Tables,
   partitions: Partitions,
   jobs: Jobs,
+  archive: Archive,
   requests: Requests,
   items: Items,
   mockdata: MockDataPage,

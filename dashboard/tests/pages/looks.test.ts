@@ -18,6 +18,7 @@ const PAGES: [string, string][] = [
   ['tables?new=table', 'form'],
   ['partitions', '.part .fill >> nth=0'],
   ['jobs', 'h2'],
+  ['archive', '.command'],
   ['requests', 'td[data-l="Took"] >> nth=0'],
   ['items?table=users&key=user%3A0000001', '.tree'],
   ['mockdata', 'td:has-text("Done") >> nth=0'],

@@ -28,6 +28,7 @@ test('a token is created, shown once and deleted', async () => {
   await button(page, 'Create token').click();
   await page.getByText('“Expires after” must be a lifetime').waitFor();
   await page.getByLabel('Expires after').fill('90d');
+  await page.getByLabel('Requests per second').fill('1000');
   await button(page, 'Create token').click();
   await page.getByRole('heading', { name: 'The token shop' }).waitFor();
 
@@ -36,6 +37,10 @@ test('a token is created, shown once and deleted', async () => {
 
   expect(await statusOf(token!)).toBe(200);
   expect(await row.textContent()).toContain('writerorders-*');
+  await row.getByRole('button', { name: /1,000\/s/ }).click();
+  await page.getByLabel('Requests per second').fill('1');
+  await button(page, 'Set the limit of shop').click();
+  await until(429, () => statusOf(token!));
   await page.reload();
   await row.waitFor();
   expect(await page.locator('body').textContent()).not.toContain(token);

@@ -419,13 +419,13 @@ kvs_handler_fn quorum_get, quorum_join, quorum_endpoints, quorum_add, quorum_rem
     quorum_transfer, quorum_snapshot;
 
 /* tokens.c */
-kvs_handler_fn tokens_list, tokens_create, tokens_delete;
+kvs_handler_fn tokens_list, tokens_create, tokens_change, tokens_delete;
 /* Passes the cluster's tokens to the host. Called after each change of the view or of this server's
  * role. */
 void tokens_tell(struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 42
+#define METADATA_METHOD_COUNT 43
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

@@ -149,6 +149,7 @@ static const struct kvs_answer SNAPSHOT_ANSWER[] = {
 static const struct kvs_answer TOKENS_ANSWER[] = {ONE_ANSWER(200, "Tokens", "all tokens")};
 static const struct kvs_answer TOKEN_CREATED[] = {
     ONE_ANSWER(201, "NewToken", "the token, which is shown only once")};
+static const struct kvs_answer TOKEN_CHANGED[] = {ONE_ANSWER(200, "Token", "the changed token")};
 static const struct kvs_answer TOKEN_DELETED[] = {
     KVS_ANSWER(204, NULL, NULL, METADATA_MAP_VERSION, "the token was deleted")};
 static const struct kvs_answer OBJECT_ANSWER[] = {ONE_ANSWER(200, "Object", "done")};
@@ -303,6 +304,11 @@ const struct kvs_method METADATA_METHODS[] = {
                KVS_ANSWERS(TOKEN_CREATED), .body_types = "application/json",
                .body_schema = "TokenSpec", .body_size_max = BODY_MAX,
                .summary = "Create an API token for all servers of the cluster"),
+    KVS_METHOD("tokens.change", PATCH, "/v1/tokens/{name}", ADMIN, tokens_change,
+               .flags = KVS_METHOD_WRITE | KVS_METHOD_BODY_REQUIRED, KVS_PARAMS(TOKEN_PARAM),
+               KVS_ANSWERS(TOKEN_CHANGED), .body_types = "application/json",
+               .body_schema = "TokenPatch", .body_size_max = BODY_MAX,
+               .summary = "Change the rate limit of an API token"),
     KVS_METHOD("tokens.delete", DELETE, "/v1/tokens/{name}", ADMIN, tokens_delete,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(TOKEN_PARAM), KVS_ANSWERS(TOKEN_DELETED),
                .summary = "Delete an API token and end its requests"),

@@ -2,7 +2,8 @@
  *
  * GET /v1/tables/{t}/partitions: combines the map with the replicas' own status.
  *
- * All nodes with a replica of the table are asked at the same time (storage.status). The response
+ * All nodes with a replica of the table are asked at the same time (storage.status), and the other
+ * active ones for the requests that they have forwarded. The response
  * is sent when the last one has answered or the time is up. Everything runs on loop 0. A node that
  * does not answer is reported as `unreachable`, with the information from the map. */
 #include "metadata.h"
@@ -114,6 +115,20 @@ static void survey_sizes(struct survey *v)
     v->fn(v->self, v->req, sizes);
 }
 
+static json_t *usage_json(const struct survey *v)
+{
+    json_t *list = json_array();
+
+    for (uint32_t i = 0; i < v->count; i++) {
+        json_t *usage = json_object_get(v->nodes[i].reply, "usage");
+
+        if (json_is_object(usage)) {
+            (void)json_array_append(list, usage);
+        }
+    }
+    return list;
+}
+
 static void survey_answer(struct survey *v)
 {
     struct meta_table *t = tables_wanted(v->self, v->req);
@@ -129,7 +144,8 @@ static void survey_answer(struct survey *v)
         for (uint32_t i = 0; i < v->partition_count; i++) {
             (void)json_array_append_new(list, partition_json(v, t, i));
         }
-        metadata_reply(v->self, v->req, 200, json_pack("{s:o}", "partitions", list));
+        metadata_reply(v->self, v->req, 200,
+                       json_pack("{s:o, s:o}", "partitions", list, "usage", usage_json(v)));
     }
 }
 
@@ -197,7 +213,14 @@ static void ask_node(struct asked *a, const struct meta_node *n)
     v->left += node_call(v->self, v->req, n, &a->call) == 0;
 }
 
-/* Collects the nodes with a replica of the table. */
+static void node_add(struct survey *v, uint16_t slot)
+{
+    if (v->by_slot[slot] == NULL) {
+        v->by_slot[slot] = &v->nodes[v->count++];
+        *v->by_slot[slot] = (struct asked){.of = v, .slot = slot};
+    }
+}
+
 static void nodes_find(struct survey *v, const struct meta_state *s, const struct meta_table *t)
 {
     v->nodes = kvs_arena_xcalloc(&v->req->arena, (s->node_count + 1) * sizeof *v->nodes);
@@ -205,12 +228,12 @@ static void nodes_find(struct survey *v, const struct meta_state *s, const struc
         const struct meta_partition *p = &t->partitions[i];
 
         for (uint8_t r = 0; r < p->replica_count; r++) {
-            uint16_t slot = p->replicas[r];
-
-            if (v->by_slot[slot] == NULL) {
-                v->by_slot[slot] = &v->nodes[v->count++];
-                *v->by_slot[slot] = (struct asked){.of = v, .slot = slot};
-            }
+            node_add(v, p->replicas[r]);
+        }
+    }
+    for (uint32_t slot = 0; v->fn == NULL && slot < s->node_count; slot++) {
+        if (s->nodes[slot].state == NODE_ACTIVE) {
+            node_add(v, (uint16_t)slot);
         }
     }
     for (uint32_t i = 0; i < v->count; i++) {

@@ -28,7 +28,9 @@
 #define TOKEN                                                                                      \
     "string (globs separated by commas; *: all), name: string ..63, role: "                        \
     "'viewer'|'writer'|'operator'|'admin'"
-#define TOKEN_SHOWN "tables: " TOKEN ", created: string, expires_at: integer|null"
+#define RATE                                                                                       \
+    "rate?: integer|null (requests per second on each server, 1 to 1000000; null: unlimited)"
+#define TOKEN_SHOWN "tables: " TOKEN ", created: string, expires_at: integer|null, " RATE
 
 const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Object", "object"},
@@ -40,7 +42,10 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
               "{algorithm?: string, version?: integer, seed?: string}, job?: Job (After a change "
               "of replication_factor.), partitions: " SPEC "}"},
     {"Tables", "{next?: string, tables: [Table]}"},
-    {"Partitions", "{partitions: [Partition]}"},
+    {"Partitions", "{partitions: [Partition], usage?: [Usage]}"},
+    {"Usage", "{node: string, requests: integer (For this table, from clients that have called "
+              "this server, since it started.), errors: integer (429 and 5xx.), received_bytes: "
+              "integer, sent_bytes: integer, hits: integer, misses: integer, evictions: integer}"},
     {"Partition", "{id?: integer, leader: string|null, leader_epoch: integer, partition_epoch?: "
                   "integer, replicas: [string], isr: [string], elr?: [string], last_known_elr?: "
                   "[string], adding?: [string], removing?: [string], unclean_elections?: integer, "
@@ -104,7 +109,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "{outages: [{code: string (As in the reasons of GET /v1/cluster.), subject: string, began_at: "
      "integer, ended_at: integer, partitions?: integer (The number of partitions that refused "
      "requests because of it.), table_count?: integer, tables?: [string]}]}"},
-    {"TokenSpec", "{tables?: " TOKEN ", expires?: string|null (a lifetime, such as 90d)}"},
+    {"TokenSpec",
+     "{tables?: " TOKEN ", expires?: string|null (a lifetime, such as 90d), " RATE "}"},
+    {"TokenPatch", "{" RATE "}"},
     {"Token", "{" TOKEN_SHOWN "}"},
     {"NewToken", "{" TOKEN_SHOWN ", token: string}"},
     {"Tokens", "{required: boolean (Requests need a token.), tokens: [Token]}"},

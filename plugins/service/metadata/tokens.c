@@ -4,8 +4,8 @@
  * them within a second. Each server also accepts the tokens in its own file
  * (node.access.tokens_file).
  *
- * The state stores them as lines of such a file: name, role, hash, day, tables, expiry. Commands,
- * map and hosts use the same parser. The token itself is only in the response that creates it.
+ * The state stores them as lines of such a file: name, role, hash, day, tables, expiry, rate.
+ * Commands, map and hosts use the same parser. The token itself is only in the response that creates it.
  *
  *   POST /v1/tokens -> log -> state of every metadata server -> host->tokens_set
  *                               metadata.watch -> every storage server -> host->tokens_set
@@ -75,10 +75,11 @@ void tokens_tell(struct metadata *self)
 static json_t *token_view(const struct kvs_credential *c)
 {
     return json_pack(
-        "{s:o, s:s, s:o, s:o, s:o}", "name", json_stringn(c->name.ptr, c->name.len), "role",
+        "{s:o, s:s, s:o, s:o, s:o, s:o}", "name", json_stringn(c->name.ptr, c->name.len), "role",
         kvs_role_name(c->role), "tables", json_stringn(c->tables.ptr, c->tables.len), "created",
         json_stringn(c->created.ptr, c->created.len), "expires_at",
-        c->expires_s == 0 ? json_null() : json_integer((json_int_t)c->expires_s * 1000));
+        c->expires_s == 0 ? json_null() : json_integer((json_int_t)c->expires_s * 1000), "rate",
+        c->rate == 0 ? json_null() : json_integer(c->rate));
 }
 
 static void list_on_view(struct metadata *self, struct kvs_request *req)
@@ -107,6 +108,18 @@ static struct kvs_slice text_at(const json_t *body, const char *name, const char
 }
 
 /* Returns what is wrong, or NULL. */
+static const char *rate_read(const json_t *body, uint32_t *ret_rate)
+{
+    const json_t *v = json_object_get(body, "rate");
+    json_int_t rate = json_integer_value(v);
+
+    *ret_rate = (uint32_t)rate;
+    return v == NULL || json_is_null(v) || (rate >= 1 && rate <= KVS_CREDENTIAL_RATE_MAX)
+               ? NULL
+               : "'rate' must be 1 to 1000000 requests per second, or null for no limit";
+}
+
+/* Returns what is wrong, or NULL. */
 static const char *token_read(const json_t *body, uint64_t now_ms, struct kvs_credential *ret)
 {
     struct kvs_slice expires = text_at(body, "expires", "");
@@ -130,7 +143,7 @@ static const char *token_read(const json_t *body, uint64_t now_ms, struct kvs_cr
         }
         ret->expires_s = (uint32_t)((now_ms + valid_ms) / 1000);
     }
-    return NULL;
+    return rate_read(body, &ret->rate);
 }
 
 static void token_make(const struct kvs_host *host, char *token, size_t size, char hex[65])
@@ -185,7 +198,7 @@ static void token_propose(struct metadata *self, struct kvs_request *req, struct
 
 static void create_on_view(struct metadata *self, struct kvs_request *req)
 {
-    static const char *const MEMBERS[] = {"name", "role", "tables", "expires", NULL};
+    static const char *const MEMBERS[] = {"name", "role", "tables", "expires", "rate", NULL};
     json_t *body = metadata_body_of(self, req, MEMBERS);
     uint64_t now_ms = kvs_now_ms(self->host);
     struct kvs_credential one = {0};
@@ -207,7 +220,57 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
     json_decref(body);
 }
 
-/* ---- delete ---------------------------------------------------------------------------------- */
+/* ---- change and delete ----------------------------------------------------------------------- */
+
+/* Finds the token that the request names. If there is none, responds and returns 0. */
+static int token_wanted(struct metadata *self, struct kvs_request *req,
+                        char name[KVS_CREDENTIAL_NAME_SIZE], struct kvs_credential *ret)
+{
+    metadata_arg_text(req, ARG_NAME, name, KVS_CREDENTIAL_NAME_SIZE);
+    if (kvs_credential_find(state_tokens(&self->view->state), name, ret, NULL).ptr != NULL) {
+        return 1;
+    }
+    metadata_problem(self, req, 404, "not_found", 0,
+                     "the cluster has no token '%s'. Those in the file of a server are managed "
+                     "there, with `kvsd token`",
+                     name);
+    return 0;
+}
+
+static void changed(struct metadata *self, struct kvs_request *req)
+{
+    char name[KVS_CREDENTIAL_NAME_SIZE];
+    struct kvs_credential one;
+
+    if (token_wanted(self, req, name, &one)) {
+        metadata_reply(self, req, 200, token_view(&one));
+    }
+}
+
+static void change_on_view(struct metadata *self, struct kvs_request *req)
+{
+    static const char *const MEMBERS[] = {"rate", NULL};
+    json_t *body = metadata_body_of(self, req, MEMBERS);
+    char name[KVS_CREDENTIAL_NAME_SIZE];
+    struct kvs_credential one;
+    uint32_t rate = 0;
+    const char *wrong = rate_read(body, &rate);
+
+    if (body == NULL) {
+        return;
+    }
+    if (wrong != NULL) {
+        metadata_problem(self, req, 400, "invalid_body", 0, "%s", wrong);
+    } else if (json_object_size(body) == 0) {
+        changed(self, req);
+    } else if (token_wanted(self, req, name, &one)) {
+        metadata_propose(
+            self, req,
+            json_pack("{s:s, s:s, s:i}", "op", "token.limit", "name", name, "rate", (int)rate),
+            "the token", changed);
+    }
+    json_decref(body);
+}
 
 static void deleted(struct metadata *self, struct kvs_request *req)
 {
@@ -220,16 +283,10 @@ static void delete_on_view(struct metadata *self, struct kvs_request *req)
     char name[KVS_CREDENTIAL_NAME_SIZE];
     struct kvs_credential one;
 
-    metadata_arg_text(req, ARG_NAME, name, sizeof name);
-    if (kvs_credential_find(state_tokens(&self->view->state), name, &one, NULL).ptr == NULL) {
-        metadata_problem(self, req, 404, "not_found", 0,
-                         "the cluster has no token '%s'. Those in the file of a server are deleted "
-                         "there, with `kvsd token delete`",
-                         name);
-        return;
+    if (token_wanted(self, req, name, &one)) {
+        metadata_propose(self, req, json_pack("{s:s, s:s}", "op", "token.delete", "name", name),
+                         "the token", deleted);
     }
-    metadata_propose(self, req, json_pack("{s:s, s:s}", "op", "token.delete", "name", name),
-                     "the token", deleted);
 }
 
 /* Whether the request was sent with the token that it names. req->caller is "TOKEN" or
@@ -247,6 +304,7 @@ static int is_callers(const struct kvs_request *req)
 
 METADATA_HANDLER(tokens_list, NEED_FRESH, list_on_view);
 METADATA_HANDLER(tokens_create, NEED_LEADER, create_on_view);
+METADATA_HANDLER(tokens_change, NEED_LEADER, change_on_view);
 
 /* Refuses to delete the token with which the request was made. This is checked here, because a
  * leader that receives a forwarded request does not know that token. */

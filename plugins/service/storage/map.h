@@ -19,6 +19,7 @@
 
 struct storage;
 struct part;
+struct usage;
 
 struct map_node {
     char id[NODE_ID_SIZE];
@@ -58,6 +59,7 @@ struct table {
     uint32_t min_isr;
     struct placement *placements; /* [partition_count] */
     struct part **parts;          /* [partition_count]; NULL: this server has no replica */
+    struct usage *usage;          /* node/usage.h */
 };
 
 struct map {

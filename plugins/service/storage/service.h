@@ -142,6 +142,14 @@ struct sums {
     _Atomic uint64_t leaving, cached;
 };
 
+#define USAGE_COUNT 7u
+
+/* The counters of the tables (node/usage.h). */
+struct usages {
+    struct usage *current, *spare;              /* lists; the first is sorted by table id */
+    struct kvs_metric_ref *others[USAGE_COUNT]; /* for tables without series of their own */
+};
+
 /* Rate and latency of reads or writes, and the counters from which they were computed. */
 struct flow {
     uint64_t count, within[KVS_BUCKET_MAX];
@@ -211,6 +219,7 @@ struct storage {
     uint32_t may_leave; /* the session has ended, and all other servers know it */
     uint64_t heard_ns;  /* time of the last response to a heartbeat */
     struct flow reads, writes;
+    struct usages usages;
     uint64_t flows_ns;      /* when the counters of `reads` and `writes` were last read */
     struct kvs_call about;  /* the current call to the host; cb is NULL if there is none */
     char configuration[64]; /* version of the settings from the config server, or "" */

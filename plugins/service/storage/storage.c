@@ -150,9 +150,8 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     sum->leaving += st.leaving_bytes;
     if (t->limits.evicts) {
         sum->cached += st.memory_bytes - st.remembered_bytes - st.leaving_bytes;
-        figures_evicted(s, st.evictions > part->evictions ? st.evictions - part->evictions : 0);
-        part->evictions = st.evictions;
     }
+    figures_evicted(s, usage_of_part(t, part, &st));
     if (st.remembered_since_ms < sum->remembered_since_ms) {
         sum->remembered_since_ms = st.remembered_since_ms;
     }
@@ -428,6 +427,7 @@ static void storage_fini(void *self)
     }
     map_release(s, s->newest);
     orphans_free(s);
+    usage_fini(s);
     /* Frees the queue if the service was never started. */
     s->host->queue_free(s->host->ctx, s->queue);
     kvs_free(s->host, &storage_service, s, sizeof *s);

@@ -38,6 +38,7 @@ int tls_new(const struct kvs_host *host, const struct grpc_conf *conf, struct tl
     }
     tls = kvs_xcalloc(host, &grpc_memory, sizeof *tls);
     tls->store.host = host;
+    tls->store.transport = "grpc";
     tls->store.files = &conf->tls;
     rc = gnutls_priority_init(&tls->priority, PRIORITY, NULL) < 0
              ? kvs_err(err, KVS_ENOMEM, "out of memory")

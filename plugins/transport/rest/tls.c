@@ -47,6 +47,7 @@ int tls_new(const struct kvs_host *host, const struct rest_conf *conf, struct tl
     }
     tls = kvs_xcalloc(host, &rest_memory, sizeof *tls);
     tls->store.host = host;
+    tls->store.transport = "rest";
     tls->store.files = &conf->tls;
     tls->options[0].option = MHD_OPTION_HTTPS_CERT_CALLBACK;
     memcpy(&tls->options[0].ptr_value, &callback, sizeof callback);

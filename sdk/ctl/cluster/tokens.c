@@ -13,13 +13,14 @@ static enum outcome list_run(struct ctl *ctl)
     if (put_response(ctl, list, "name")) {
         return ctl->outcome;
     }
-    table_begin(&t, ctl, "TOKEN|ROLE|TABLES|CREATED|EXPIRES");
+    table_begin(&t, ctl, "TOKEN|ROLE|TABLES|CREATED|EXPIRES|RATE");
     json_array_foreach(list, i, o)
     {
-        uint64_t end = u_of(o, "expires_at");
+        uint64_t end = u_of(o, "expires_at"), rate = u_of(o, "rate");
 
         TABLE_ROW(&t, end != 0 && end <= now_ms() ? '!' : ' ', s_of(o, "name"), s_of(o, "role"),
-                  s_of(o, "tables"), s_of(o, "created"), end == 0 ? "never" : time_text(ctl, end));
+                  s_of(o, "tables"), s_of(o, "created"), end == 0 ? "never" : time_text(ctl, end),
+                  rate == 0 ? "unlimited" : textf(ctl, "%u/s", (unsigned)rate));
     }
     (void)printf("%s: %s%s.\n", cluster_name(ctl),
                  plural(ctl, json_array_size(list), "API token", "API tokens"),
@@ -42,6 +43,10 @@ static enum outcome create_run(struct ctl *ctl)
             (void)json_object_set_new(body, OPTIONS[i], json_string(value));
         }
     }
+    if (option_text(ctl, "rate") != NULL) {
+        (void)json_object_set_new(body, "rate",
+                                  json_integer((json_int_t)option_number(ctl, "rate", 0)));
+    }
     if (option_text(ctl, "role") == NULL) {
         json_decref(body);
         return fail(ctl, MISUSED, "--role is required: viewer, writer, operator or admin");
@@ -62,6 +67,31 @@ static enum outcome create_run(struct ctl *ctl)
     return DONE;
 }
 
+static enum outcome limit_run(struct ctl *ctl)
+{
+    const char *name = ctl->line.words[0], *word = ctl->line.words[1];
+    uint64_t rate = 0;
+
+    if (strcmp(word, "none") != 0 && (kvs_u64_parse(kvs_slice_str(word), &rate) != 0 || rate == 0 ||
+                                      rate > KVS_CREDENTIAL_RATE_MAX)) {
+        return fail(ctl, MISUSED, "the rate must be 1 to %u requests per second, or none",
+                    KVS_CREDENTIAL_RATE_MAX);
+    }
+    ctl->act = textf(ctl, "the limit of %s was changed", name);
+    if (ctl_send(ctl, "PATCH", path_of(ctl, "/v1/tokens/%s", name),
+                 json_pack("{s:o}", "rate",
+                           rate == 0 ? json_null() : json_integer((json_int_t)rate))) == NULL) {
+        return ctl->outcome;
+    }
+    if (rate == 0) {
+        tell(ctl, "%s has no limit", name);
+    } else {
+        tell(ctl, "%s may send each server %s per second", name,
+             plural(ctl, rate, "request", "requests"));
+    }
+    return DONE;
+}
+
 static enum outcome delete_run(struct ctl *ctl)
 {
     const char *name = ctl->line.words[0];
@@ -78,6 +108,7 @@ static const struct option_row CREATE_OPTIONS[] = {
     {"role", "viewer|writer|operator|admin", "role of the token", OPTION_CHOICE},
     {"tables", "GLOBS", "only these tables, as in 'orders-*,items'", OPTION_TEXT},
     {"expires", "90d", "lifetime; default: unlimited", OPTION_DURATION},
+    {"rate", "N", "requests per second on each server; default: unlimited", OPTION_NUMBER},
     {NULL, NULL, NULL, 0},
 };
 
@@ -88,6 +119,11 @@ const struct command TOKENS_COMMANDS[] = {
      "kvsctl tokens create shop --role writer --tables 'orders-*'\n"
      "kvsctl tokens create backup --role viewer --expires 90d > backup.token",
      create_run, 0, NULL},
+    {"tokens", "limit", "NAME RATE", "limit the requests of an API token per second and server",
+     NULL,
+     "kvsctl tokens limit shop 1000\n"
+     "kvsctl tokens limit shop none",
+     limit_run, 0, NULL},
     {"tokens", "delete", "NAME", "delete an API token", NULL, "kvsctl tokens delete shop",
      delete_run, 0, NULL},
     {.noun = NULL},

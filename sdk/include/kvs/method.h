@@ -229,6 +229,12 @@ struct kvs_response {
     void *body_arg;
 };
 
+/* What requests have used. Read and written atomically. Errors are 429 and 5xx; bytes are those of
+ * the bodies. */
+struct kvs_usage {
+    uint64_t requests, errors, received_bytes, sent_bytes;
+};
+
 #define KVS_REQUEST_ID_SIZE 24
 #define KVS_REQUEST_MAGIC   0x4b565251u /* "KVRQ" */
 /* The request has the header KVS-Route: direct. A server that cannot answer it must not forward it,
@@ -286,7 +292,7 @@ struct kvs_request {
      * transport. */
     uint32_t forwarded;
     uint32_t looks; /* for the service: how often it has restarted this request */
-    /* Name of the caller, for methods that require operator or admin; or NULL. */
+    /* Name of the caller: its token, "TOKEN/USER", or a user of this process; or NULL. */
     const char *caller;
     /* The only tables that the caller may access, see kvs_table_in; NULL: all. */
     const char *tables;
@@ -321,6 +327,11 @@ struct kvs_request {
     void (*on_cancel)(void *arg);
     void *cancel_arg;
     /* --- end of 1.2 --- */
+
+    /* A service may set this, if KVS_HAS it. The host then adds the request to these counters, which
+     * must outlive it. */
+    struct kvs_usage *usage;
+    /* --- end of 1.3 --- */
 };
 
 /* ---- Support library (statically linked) ----------------------------------------------------- */
@@ -483,7 +494,8 @@ enum kvs_reason {
  *   412  precondition_failed           413  too_large
  *   414  target_too_long               415  unsupported_media
  *   421  not_leader, not_here          422  idempotency_reused
- *   429  too_many, backup_running      431  header_too_large
+ *   429  too_many, backup_running, rate_limited
+ *   431  header_too_large
  *   499  canceled (the client has left, so this is seen in logs and metrics only)
  *   500  internal                      501  not_supported
  *   503  busy, no_leader, not_enough_replicas, not_committed, not_ready, index_building,

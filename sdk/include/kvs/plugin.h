@@ -36,7 +36,8 @@
  *        (tests/data/abi). New flags: KVS_METHOD_FOREIGN, KVS_OPT_COMMAS, KVS_OPT_MAP.
  *   1.2  Requests and calls can be canceled: kvs_request.canceled and on_cancel, host->call_cancel,
  *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. `address` of consensus
- *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails. */
+ *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails.
+ *   1.3  kvs_request.usage. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -50,7 +51,7 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 2
+#define KVS_ABI_MINOR 3
 
 /* Values are part of the ABI. */
 enum kvs_kind {

@@ -257,14 +257,16 @@ void kvs_configuration_of(struct kvs_slice version, char *buf, size_t size);
 
 /* An entry of a credentials file. Each line has a name, a role, a hash, the date of creation and
  * the tables ("*", or patterns separated by commas), with spaces between them.
- * expires=2026-12-31T23:59:59Z may follow. Lines starting with # are comments. `kvsd token` and
- * `kvsd user` write these files. */
+ * expires=2026-12-31T23:59:59Z and rate=1000 may follow. Lines starting with # are comments. `kvsd
+ * token` and `kvsd user` write these files. */
 #define KVS_CREDENTIAL_NAME_SIZE 64u
+#define KVS_CREDENTIAL_RATE_MAX  1000000u
 
 struct kvs_credential {
     struct kvs_slice name, hash, created, tables;
-    uint32_t role;      /* enum kvs_access, from VIEWER to ADMIN */
-    uint32_t expires_s; /* Unix time; 0: never */
+    uint32_t role;           /* enum kvs_access, from VIEWER to ADMIN */
+    uint32_t expires_s;      /* Unix time; 0: never */
+    uint32_t rate, reserved; /* requests per second on each server; 0: unlimited */
 };
 
 /* Reads the next entry and removes it from the text. Returns 1, 0 at the end, or KVS_EINVAL.
@@ -275,7 +277,7 @@ int kvs_credential_next(struct kvs_slice *text, uint32_t *line_n, struct kvs_cre
  * an earlier line is wrong; then err describes the error. */
 struct kvs_slice kvs_credential_find(struct kvs_slice text, const char *name,
                                      struct kvs_credential *ret, struct kvs_error *err);
-/* Appends an entry with the date now_s (Unix seconds); c->created is ignored. */
+/* Appends an entry with the date now_s (Unix seconds), or with c->created if now_s is 0. */
 void kvs_credential_add(struct kvs_buf *text, const struct kvs_credential *c, uint64_t now_s);
 /* Whether this is a valid name: letters, digits and, except at the beginning, ._@- */
 int kvs_credential_name_ok(struct kvs_slice name);

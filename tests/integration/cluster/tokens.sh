@@ -71,6 +71,29 @@ for name in storage-1 metadata-1; do
 done
 wait_quorum
 
+# A rate limit holds at each server, for this token only, until it is lifted. The client library waits.
+slow=$(create slow writer ', "rate": 1')
+wait_for 30 "a refusal" is 429 "$slow" storage-1 /v1/tables/other/items/slow -X PUT -d 1
+jq -e '.code == "rate_limited" and .limit == 1 and .retry_after_ms >= 100 and .outcome == "not_applied"' \
+    "$work/answer" >/dev/null || fail "the refusal is $(cat "$work/answer")"
+grep -q 'event=token_limited token=slow' "$work/storage-1/log" || fail "the log does not name the token"
+expect 200 "$shop" storage-1 /v1/plugins
+ctl() { KVS_ENDPOINTS=$(node_url storage-1) "$build_dir/bin/kvsctl" "$@"; }
+KVS_TOKEN=$admin ctl tokens limit slow 5
+KVS_TOKEN=$slow ctl items put other slow 2
+KVS_TOKEN=$admin ctl tokens limit slow none
+expect 400 "$admin" metadata-1 /v1/tokens/slow -X PATCH "${json[@]}" -d '{"rate": "1"}'
+expect 200 "$admin" metadata-1 /v1/tokens/slow -X PATCH "${json[@]}" -d '{}'
+jq -e '.rate == null and .role == "writer"' "$work/answer" >/dev/null || fail "it is $(cat "$work/answer")"
+expect 204 "$admin" metadata-1 /v1/tokens/slow -X DELETE
+
+# Slow requests name their token.
+named() {
+    { sleep 0.2 && echo 1; } | asked "$shop" storage-1 /v1/tables/orders-1/items/a -T - >/dev/null # a slow client
+    says 'any(.slow[]; .caller == "shop" and .key == "a")' metadata /v1/nodes/storage-1/requests
+}
+wait_for 30 "a slow request with its token" named
+
 # When it is deleted, waiting requests end and new ones are refused; at a server that is cut off, once it is
 # connected again.
 export KVS_TOKEN=$admin

@@ -356,6 +356,8 @@ CLUSTER = [
     Row("PATCH", "/v1/configuration", 400, "invalid_setting", {"heartbeat_interval": "soon"}, [JSON]),
     get("/v1/tokens", raw=b'{"required":false,"tokens":[]}'),
     Row("POST", "/v1/tokens", 409, "conflict", {"name": "shop", "role": "viewer"}, [JSON]),
+    Row("PATCH", "/v1/tokens/shop", 404, "not_found", {"rate": 100}, [JSON]),
+    Row("PATCH", "/v1/tokens/shop", 400, "invalid_body", {"rate": 0}, [JSON]),
     Row("DELETE", "/v1/tokens/shop", 404, "not_found"),
     get("/v1/metadata", has=["ETag"], members={"version": lambda v: v > 0,
                                                "partitions": lambda p: len(p) == 4}),

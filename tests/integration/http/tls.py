@@ -52,8 +52,9 @@ def certificate(name, signer, days="2"):
 def make_all():
     authority("ca")
     authority("other-ca")
-    for name in ("first", "second", "client"):
+    for name in ("first", "client"):
         certificate(name, "ca")
+    certificate("second", "ca", days="3")
     certificate("stranger", "other-ca")
     certificate("past", "ca", days="0")
     time.sleep(2)  # now it has expired; newer versions of openssl refuse an end before the start
@@ -133,9 +134,19 @@ def reload(server, event):
     wire.until(lambda: server.log().count(event) > before, event)
 
 
+def expiry_is(server, name):
+    """Whether the metric has the end of this certificate."""
+    text = subprocess.run(["openssl", "x509", "-noout", "-enddate", "-in", path(f"{name}.pem")],
+                          capture_output=True, text=True, check=True).stdout
+    end = ssl.cert_time_to_seconds(text.strip().removeprefix("notAfter="))
+    line = f'kvs_tls_expiry_seconds{{transport="rest",setting="certificate"}} {end}\n'
+    return line.encode() in server.ask("GET", "/metrics").body
+
+
 def renewal(server, old):
     """After SIGHUP, new connections get the new certificate. An invalid one changes nothing."""
     check(name_shown(old) == "first", "the certificate is not the first one")
+    check(expiry_is(server, "first"), "the metric lacks the end of the certificate")
     use("second")
     reload(server, "event=reloaded file=")
     check(name_shown(server.connect()) == "second", "SIGHUP did not replace the certificate")
@@ -144,6 +155,7 @@ def renewal(server, old):
     reload(server, "event=reload_refused")
     check("server.key" in server.log(), "the log does not name the invalid file")
     check(name_shown(server.connect()) == "second", "a key that does not match was accepted")
+    check(expiry_is(server, "second"), "the metric is not that of the certificate in use")
     use("first")
     reload(server, "event=reloaded file=")
     check(name_shown(server.connect()) == "first", "a second SIGHUP did not replace the certificate")

@@ -225,6 +225,50 @@ static void test_access__failures__cost_time(void **state)
     assert_int_equal(kvs_failures_add(&f, "[2001:db8:1::3]:1", t), 0);
 }
 
+/* A token may use a second's requests at once, and then gets them at its rate. */
+static void test_access__rate__is_kept(void **state)
+{
+    struct kvs__token t = {.rate = 100};
+    const uint64_t ms = 1000000, begin = 5000 * ms;
+    uint32_t admitted = 0;
+
+    (void)state;
+    for (int i = 0; i < 100; i++) {
+        assert_int_equal(kvs__rate_take(&t, begin), 0);
+    }
+    assert_int_equal(kvs__rate_take(&t, begin), 10);
+    assert_int_equal(kvs__rate_take(&t, begin + 4 * ms), 6); /* refusals cost nothing */
+    for (uint64_t i = 1; i <= 3000; i++) {
+        admitted += kvs__rate_take(&t, begin + i * ms) == 0;
+    }
+    assert_int_equal(admitted, 300);
+    for (admitted = 0; kvs__rate_take(&t, begin + 60000 * ms) == 0; admitted++) {
+    }
+    assert_int_equal(admitted, 100); /* a long pause saves up no more */
+}
+
+/* The rate is one of the optional words of a line, in any order. */
+static void test_access__rate__is_read(void **state)
+{
+    static const char *const WRONG[] = {"a viewer h d * rate=0",
+                                        "a viewer h d * rate=", "a viewer h d * rate=1000001",
+                                        "a viewer h d * rate=1k"};
+    struct kvs_slice text = kvs_slice_str("a viewer h d * expires=2030-01-01T00:00:00Z x rate=7\n"
+                                          "b viewer h d *\n");
+    struct kvs_credential one;
+    uint32_t line = 0;
+
+    (void)state;
+    assert_int_equal(kvs_credential_next(&text, &line, &one, NULL), 1);
+    assert_int_equal(one.rate, 7);
+    assert_int_equal(kvs_credential_next(&text, &line, &one, NULL), 1);
+    assert_int_equal(one.rate, 0);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(WRONG); i++) {
+        text = kvs_slice_str(WRONG[i]);
+        assert_int_equal(kvs_credential_next(&text, &line, &one, NULL), KVS_EINVAL);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -236,6 +280,8 @@ int main(void)
         cmocka_unit_test(test_access__tables__match_whole_names),
         cmocka_unit_test(test_access__loopback__is_by_address),
         cmocka_unit_test(test_access__failures__cost_time),
+        cmocka_unit_test(test_access__rate__is_kept),
+        cmocka_unit_test(test_access__rate__is_read),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -57,8 +57,12 @@ static void test_state__bad_tokens__are_refused(void **state)
         assert_int_equal(s.tokens_version, 1);
     }
     assert_int_equal(apply(&s, "token.delete", "\"name\":\"b\"", 1), KVS_ENOTFOUND);
+    assert_int_equal(apply(&s, "token.limit", "\"name\":\"b\",\"rate\":5", 1), KVS_ENOTFOUND);
+    assert_int_equal(apply(&s, "token.limit", "\"name\":\"a\",\"rate\":1000001", 1), KVS_EINVAL);
+    assert_int_equal(apply(&s, "token.limit", "\"name\":\"a\",\"rate\":5", 1), 0);
+    assert_non_null(strstr(s.tokens.ptr, HASH " 2026-01-02 * rate=5\n"));
     assert_int_equal(apply(&s, "token.delete", "\"name\":\"a\"", 1), 0);
-    assert_int_equal(s.tokens_version, 2);
+    assert_int_equal(s.tokens_version, 3);
     assert_int_equal(state_tokens(&s).len, 0);
     state_fini(&s);
     kvs_mock_free(mock);

@@ -6,7 +6,7 @@ import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { callJson } from '../../api/http.ts';
 import { refresh, usePoll } from '../../api/poll.ts';
-import { figureText, useFigures } from '../../api/tables.ts';
+import { figureText, useFigures, type Figures } from '../../api/tables.ts';
 import type { ClusterMap, Table } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
 import { partitionsOf, partitionsText } from '../../lib/cluster/map.ts';
@@ -53,6 +53,31 @@ function Harm({ table }: { table: Table }) {
   );
 }
 
+/* A rare event must not look like none. */
+const often = (n: number) => (n > 0 && n < 1 ? '< 1' : count(n));
+
+function Traffic({ table, figures: { rates } }: { table: Table; figures: Figures }) {
+  const gets = rates ? rates.hits + rates.misses : 0;
+
+  return (
+    <dl class="facts">
+      <Fact name="Requests per second">{rates ? often(rates.requests) : '…'}</Fact>
+      <Fact name="Errors per second">
+        {rates && rates.errors > 0 && <Icon name="bad" label="Failing:" />}{' '}
+        {rates ? often(rates.errors) : '…'}
+      </Fact>
+      <Fact name="Received">{rates ? `${bytes(Math.ceil(rates.received_bytes))}/s` : '…'}</Fact>
+      <Fact name="Sent">{rates ? `${bytes(Math.ceil(rates.sent_bytes))}/s` : '…'}</Fact>
+      <Fact name="Gets that hit">
+        {!rates ? '…' : gets > 0 ? `${Math.floor((rates.hits / gets) * 100)} %` : 'no gets'}
+      </Fact>
+      {table.when_full === 'evict' && (
+        <Fact name="Evictions per second">{rates ? often(rates.evictions) : '…'}</Fact>
+      )}
+    </dl>
+  );
+}
+
 function Facts({ table }: { table: Table }) {
   const f = useFigures(table.name);
 
@@ -64,6 +89,7 @@ function Facts({ table }: { table: Table }) {
         <Fact name="Reads per second">{figureText(f, 'reads')}</Fact>
         <Fact name="Writes per second">{figureText(f, 'writes')}</Fact>
       </dl>
+      {f && f.usage.length > 0 && <Traffic table={table} figures={f} />}
       <dl class="settings-list">
         <Fact name="Partitions">
           <a href={href('partitions', { find: `${table.name}/` })}>{count(table.partitions)}</a>

@@ -29,6 +29,10 @@ interface Text {
 const TEXTS: Record<string, Text> = {
   lost: { unit: 'kvs@storage' },
   member_lost: { unit: 'kvs@metadata' },
+  archive_late: {
+    one: 'is late with the archive: recent changes or backups are missing from it.',
+    many: 'are late with their archives: recent changes or backups are missing from them.',
+  },
   behind: { many: 'are catching up.' },
   draining: { many: 'are being drained.' },
   'warn memory': {
@@ -60,6 +64,9 @@ function restartText(unit: string, names: string[], map: ClusterMap | undefined)
 const kindOf = (r: Reason) => [r.code ?? '', `${r.severity} ${r.code}`].find((kind) => TEXTS[kind]);
 
 function pageOf({ code, subject }: Reason, map: ClusterMap | undefined) {
+  if (code === 'archive_late') {
+    return 'archive';
+  }
   if (code === 'no_quorum' || code === 'member_lost') {
     return 'metadata';
   }
@@ -98,7 +105,7 @@ function causeOf(reasons: Reason[], map: ClusterMap | undefined, list: Partition
     known ?? [first.text, first.advice].flatMap((t) => (t ? [sentence(t)] : [])).join(' ');
   const late = first.code === 'behind' ? list.filter((p) => names.some((id) => lacks(p, id))) : [];
   const one = names.length === 1 ? names[0] : undefined;
-  const name = { metadata: '', storage: 'server', partitions: 'find' }[page];
+  const name = { archive: '', metadata: '', storage: 'server', partitions: 'find' }[page];
   const since = reasons.flatMap((r) => r.since_at ?? []);
   const apart = Math.max(...since) - Math.min(...since) > SAME_MS; // then each shows its time
   const told = apart
@@ -116,7 +123,10 @@ function causeOf(reasons: Reason[], map: ClusterMap | undefined, list: Partition
     since: since.length > 0 && !apart ? Math.min(...since) : undefined,
     mendsInMs: first.mends_in_ms,
     address: href(page, one && name ? { [name]: one } : {}),
-    act: `Show ${one ?? (page === 'partitions' ? 'partitions' : `${page} servers`)}`,
+    act:
+      page === 'archive'
+        ? 'Show the archive'
+        : `Show ${one ?? (page === 'partitions' ? 'partitions' : `${page} servers`)}`,
   };
 }
 

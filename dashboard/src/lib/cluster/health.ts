@@ -139,6 +139,9 @@ function warning(c: Cluster, map: ClusterMap | undefined, down: number): Verdict
       return warn(`${who(c, names)} ${verb(names.length, 'is', 'are')} ${text}`, ALL_WORK);
     }
   }
+  if (subjectsOf(c, 'archive_late').length > 0) {
+    return warn('The archive is late', ALL_WORK);
+  }
   return warn('The cluster works, but there is a warning', ALL_WORK);
 }
 

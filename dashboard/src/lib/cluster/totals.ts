@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The size of a table and its request rates, from what its servers report. */
-import type { PartitionStatus } from '../../api/types.ts';
+import type { PartitionStatus, Usage } from '../../api/types.ts';
 import { building } from '../items/indexes.ts';
 
 export type Counters = Map<string, number>; // one counter for each replica or partition
@@ -59,4 +59,28 @@ export function rate(before: Counters, after: Counters, milliseconds: number): n
     }
   }
   return grown === null ? null : (grown * 1000) / milliseconds;
+}
+
+export type Rates = Omit<Usage, 'node'>;
+
+/* The usage of a table per second, over all servers; null until one of them has reported twice. */
+export function usageRates(before: Usage[], after: Usage[], milliseconds: number): Rates | null {
+  const of = (what: keyof Rates) => {
+    const counters = (list: Usage[]) => new Map(list.map((u) => [u.node, u[what]]));
+
+    return rate(counters(before), counters(after), milliseconds);
+  };
+  const requests = of('requests');
+
+  return requests === null
+    ? null
+    : {
+        requests,
+        errors: of('errors') ?? 0,
+        received_bytes: of('received_bytes') ?? 0,
+        sent_bytes: of('sent_bytes') ?? 0,
+        hits: of('hits') ?? 0,
+        misses: of('misses') ?? 0,
+        evictions: of('evictions') ?? 0,
+      };
 }

@@ -90,6 +90,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is late with the archive: recent changes or backups are missing from it"
           runbook_url: deploy/runbooks/KvsArchiveLate.md
+      - alert: KvsCertificateExpires
+        expr: min without (transport) (kvs_tls_expiry_seconds) - time() < 14 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "tls.{{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}: then connections fail"
+          runbook_url: deploy/runbooks/KvsCertificateExpires.md
       - alert: KvsHistoryShort
         # A new server also has a short history, but not for long. It does not matter if no clients follow tables.
         expr: >-

@@ -3,6 +3,7 @@
  * Parts of the state that are text: API tokens (tokens.c) and outages (outages.c).
  *
  *   {"op":"token.create","line":"shop writer <hash> 2026-01-02 orders-*\n"}
+ *   {"op":"token.limit","name","rate":n}           0: unlimited
  *   {"op":"token.delete","name"}
  *   {"op":"outages.note","began":{name: outage,..},"ended":{name: time,..}}
  *
@@ -84,6 +85,33 @@ int token_create(struct meta_work *w, const json_t *cmd)
     }
     kvs_buf_append_str(&kept, line);
     return tokens_replace(w->s, kept);
+}
+
+int token_limit(struct meta_work *w, const json_t *cmd)
+{
+    const char *name = command_text(cmd, "name", KVS_CREDENTIAL_NAME_SIZE);
+    struct kvs_slice all = state_tokens(w->s), line;
+    struct kvs_credential one;
+    struct kvs_buf text;
+    uint64_t rate = 0;
+
+    if (name == NULL || command_u64(cmd, "rate", KVS_CREDENTIAL_RATE_MAX, &rate) != 0) {
+        return KVS_EINVAL;
+    }
+    line = kvs_credential_find(all, name, &one, NULL);
+    if (line.ptr == NULL) {
+        return KVS_ENOTFOUND;
+    }
+    one.rate = (uint32_t)rate;
+    kvs_buf_init(&text, w->s->host, &TAG);
+    kvs_buf_append(&text, all.ptr, (size_t)(line.ptr - all.ptr));
+    kvs_credential_add(&text, &one, 0);
+    kvs_buf_append(&text, line.ptr + line.len, all.len - (size_t)(line.ptr - all.ptr) - line.len);
+    if (text.len > META_TOKENS_MAX) {
+        kvs_buf_fini(&text);
+        return KVS_ETOOMANY;
+    }
+    return tokens_replace(w->s, text);
 }
 
 int token_delete(struct meta_work *w, const json_t *cmd)

@@ -107,6 +107,7 @@ int member_endpoints(struct meta_work *w, const json_t *cmd);
 void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain);
 /* lines.c */
 int token_create(struct meta_work *w, const json_t *cmd);
+int token_limit(struct meta_work *w, const json_t *cmd);
 int token_delete(struct meta_work *w, const json_t *cmd);
 int outages_note(struct meta_work *w, const json_t *cmd);
 /* alter.c */

@@ -12,7 +12,7 @@
  *   {"op":"tick"}                                      proves that the log still makes progress
  *   node.register node.fence node.shutdown member.endpoints                      nodes.c
  *   node.state                                         node.fence, as release f57b77b called it
- *   token.create token.delete outages.note                                       lines.c
+ *   token.create token.limit token.delete outages.note                           lines.c
  *   isr.alter                                                                    alter.c
  *   leaders.prefer partition.recover                                             election.c
  *   node.drain node.undrain node.remove partition.reassign job.cancel            jobs.c
@@ -525,6 +525,7 @@ static const struct meta_op {
     {"outages.note", 2, outages_note, NULL},
     {"cluster.balance", 3, NULL, job_balance},
     {"leases.shorten", 3, leases_shorten, NULL},
+    {"token.limit", 4, token_limit, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)

@@ -10,6 +10,10 @@
  * changes, if no page is requested for a while, or if the partition gets another leader or is
  * rebuilt. The next page is then a 404, and the backup must start again.
  *
+ * A partition has one backup at a time. So that a viewer cannot keep the archive or an operator
+ * waiting, its backups yield: they do not begin while another kind waits, and give way to one after
+ * YIELD_MS.
+ *
  * With `digest`, any replica returns one line that summarizes its contents at a given offset.
  * `kvsctl check` compares these lines. The leader writes empty records until the log has reached
  * that offset, so that every replica reaches it. */
@@ -24,6 +28,7 @@
 #define SLICE       256u
 #define SLICES_MAX  64u    /* a page ends after this many slices, even if it has few items */
 #define IDLE_MS     30000u /* a backup without requests for this long is ended */
+#define YIELD_MS    120000u
 #define ID_LEN      18u    /* length of the cursor's first part, including the dot */
 #define AHEAD_MAX   65536u /* how far `at` may be beyond the current offset */
 #define KIND_DATA   'b'    /* first character of a cursor */
@@ -35,6 +40,7 @@ struct backup {
     uint64_t id, number; /* number: number of `page`, from 1; 0: no page was requested yet */
     struct kvs_buf page, next;
     uint64_t begun_ms;
+    uint32_t yields;
     uint32_t lost, ended; /* lost: an item was left out; ended: `page` is the last one */
     /* Used only with `digest`, which summarizes this replica. */
     uint32_t digest, told;
@@ -161,7 +167,7 @@ static void answer_begun(const struct route *r, struct part *part, uint64_t offs
     }
 }
 
-static int backup_new(struct part *part, uint64_t offset, uint32_t digest)
+static int backup_new(struct part *part, uint64_t offset, uint32_t digest, uint32_t yields)
 {
     const struct kvs_host *host = part->svc->host;
     struct backup *b = kvs_calloc(host, &backup_memory, sizeof *b);
@@ -175,6 +181,7 @@ static int backup_new(struct part *part, uint64_t offset, uint32_t digest)
     b->begun_ms = kvs_now_ms(host);
     b->begun_ns = kvs_mono_ns(host);
     b->digest = digest;
+    b->yields = yields;
     kvs_buf_init(&b->page, host, &backup_memory);
     kvs_buf_init(&b->next, host, &backup_memory);
     kvs_buf_init(&b->indexes.after, host, &backup_memory);
@@ -187,11 +194,11 @@ static int backup_new(struct part *part, uint64_t offset, uint32_t digest)
     return rc;
 }
 
-static void answer_not_begun(const struct route *r, const struct part *part, int rc)
+static void answer_not_begun(const struct route *r, const struct part *part, int rc, int is_taken)
 {
     const struct partition *p = part->partition;
 
-    if (rc == KVS_EBUSY && part->backup == NULL) {
+    if (rc == KVS_EBUSY && !is_taken) {
         kvs_problem(
             r->req,
             &(struct kvs_problem){.status = 429,
@@ -201,14 +208,14 @@ static void answer_not_begun(const struct route *r, const struct part *part, int
                                   .retry_after_ms = 20},
             "the previous backup of this partition has ended and is still being cleaned up");
     } else if (rc == KVS_EBUSY) {
-        kvs_problem(
-            r->req,
-            &(struct kvs_problem){.status = 429,
-                                  .code = "backup_running",
-                                  .limit = 1,
-                                  .retryable = 1,
-                                  .retry_after_ms = 1000},
-            "another backup of this partition is running, or was aborted less than 30 seconds ago");
+        kvs_problem(r->req,
+                    &(struct kvs_problem){.status = 429,
+                                          .code = "backup_running",
+                                          .limit = 1,
+                                          .retryable = 1,
+                                          .retry_after_ms = 1000},
+                    "another backup of this partition is running or waiting, or was aborted less "
+                    "than 30 seconds ago");
     } else if (rc == KVS_ESTATE) {
         kvs_refuse(r->req, 409, "offset_passed",
                    "this replica is at offset %" PRIu64
@@ -227,6 +234,21 @@ static void run_out(const struct part *part)
     }
 }
 
+/* Ends the backup of the partition if it may be replaced. Returns whether a new one has to wait. */
+static int must_wait(struct part *part, uint32_t yields)
+{
+    const struct backup *b = part->backup;
+    uint64_t now_ms = kvs_now_ms(part->svc->host);
+
+    if (b != NULL && (b->ended || (b->yields && !yields && now_ms > b->begun_ms + YIELD_MS))) {
+        backup_end(part);
+    }
+    if (!yields) {
+        part->backup_wanted_ms = now_ms;
+    }
+    return part->backup != NULL || (yields && now_ms - part->backup_wanted_ms < IDLE_MS);
+}
+
 /* is_confirmed: this replica has still led at some moment after the request arrived (R14). */
 static void begin_copy(struct route *r, const struct table *t, struct partition *p,
                        int is_confirmed)
@@ -236,17 +258,18 @@ static void begin_copy(struct route *r, const struct table *t, struct partition 
     uint32_t digest = r->req->args[BACKUP_DIGEST].u != 0;
     uint64_t offset =
         kvs_arg_given(r->req, BACKUP_AT) ? r->req->args[BACKUP_AT].u : partition_hw(p);
-    int rc;
+    uint32_t yields = r->req->args[BACKUP_YIELD].u != 0;
+    int is_taken = must_wait(part, yields), rc;
 
-    if (part->backup != NULL && part->backup->ended) {
-        backup_end(part);
-    }
     if (part->backup == NULL) {
         run_out(part);
     }
-    rc = part->backup != NULL                   ? KVS_EBUSY
+    rc = is_taken                               ? KVS_EBUSY
          : offset > partition_hw(p) + AHEAD_MAX ? KVS_ESTATE
-                                                : backup_new(part, offset, digest);
+                                                : backup_new(part, offset, digest, yields);
+    if (rc != KVS_EBUSY) {
+        part->backup_wanted_ms = 0;
+    }
     if (rc == 0 && !is_confirmed &&
         !(digest ? part_whole(part) : part_may_read(part, READ_COMMITTED))) {
         backup_end(part);
@@ -257,7 +280,7 @@ static void begin_copy(struct route *r, const struct table *t, struct partition 
     if (rc == 0) {
         answer_begun(r, part, offset);
     } else {
-        answer_not_begun(r, part, rc);
+        answer_not_begun(r, part, rc, is_taken);
     }
     kvs_complete(host, r->req);
 }
@@ -452,6 +475,9 @@ void backup_begin(void *self, struct kvs_request *req)
 {
     const struct storage *s = self;
 
+    if (req->access < KVS_ACCESS_OPERATOR) { /* as an argument, it reaches the leader */
+        req->args[BACKUP_YIELD] = (struct kvs_arg){.text = kvs_slice_str("true"), .u = 1};
+    }
     if (kvs_arg_given(req, BACKUP_AT) && req->access < KVS_ACCESS_OPERATOR) {
         kvs_problem(req,
                     &(struct kvs_problem){.status = 403,

@@ -185,12 +185,13 @@ static void ask(struct save *v, struct asked *a, uint32_t partition)
     a->busy = 1;
     a->args[0] = (struct kvs_call_arg){"table", v->table};
     a->args[1] = (struct kvs_call_arg){"partition", kvs_slice_str(a->number)};
-    a->args[2] = (struct kvs_call_arg){"cursor", kvs_slice_str(cursor)};
+    a->args[2] = v->method == BEGIN ? (struct kvs_call_arg){"yield", kvs_arg(v->req, BACKUP_YIELD)}
+                                    : (struct kvs_call_arg){"cursor", kvs_slice_str(cursor)};
     a->e = (struct errand){.svc = v->svc, .done = on_answer};
     a->e.wanted_by = v->method == STOP ? NULL : v->req;
     a->e.call.method = v->method;
     a->e.call.args = a->args;
-    a->e.call.arg_count = v->method == BEGIN ? 2 : 3;
+    a->e.call.arg_count = 3;
     v->open++;
     errand_run(&a->e);
 }

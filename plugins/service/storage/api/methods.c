@@ -196,6 +196,9 @@ static const struct kvs_param BACKUP_PARAMS[] = {
                       "log reaches it. Requires the role operator. Default: the items as of now"),
     KVS_QUERY("digest", BOOL, .fallback = "false",
               .help = "return a one-line summary instead of the items; any replica can do this"),
+    KVS_QUERY("yield", BOOL, .fallback = "false",
+              .help = "let waiting backups go first, and give way to one after two minutes. Always "
+                      "true for the roles viewer and writer"),
 };
 static const struct kvs_param BACKUP_PAGE_PARAMS[] = {
     TABLE,

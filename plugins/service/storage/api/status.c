@@ -37,6 +37,8 @@ static void answer(struct gather *g)
     struct status *st = KVS_CONTAINER_OF(g, struct status, gather);
     struct kvs_request *req = st->req;
     const struct kvs_host *host = st->svc->host;
+    const struct map *m = loop_here(st->svc)->map;
+    const struct table *t = m == NULL ? NULL : map_table_by_id(m, st->table_id);
     struct kvs_buf b;
     uint32_t n = 0;
 
@@ -50,7 +52,12 @@ static void answer(struct gather *g)
         b.failed |= text->failed;
         kvs_buf_fini(text);
     }
-    kvs_buf_append_str(&b, "]}");
+    kvs_buf_append_str(&b, "]");
+    if (t != NULL) {
+        kvs_buf_append_str(&b, ",\"usage\":");
+        usage_put(&b, st->svc, t);
+    }
+    kvs_buf_append_str(&b, "}");
     kvs_respond_buf(req, 200, "application/json", &b);
     kvs_complete(host, req);
 }

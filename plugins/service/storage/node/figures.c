@@ -88,11 +88,14 @@ void figures_show(struct storage *s, uint64_t memory)
     host->metric_set(host->ctx, s->metrics[METRIC_CHANGES_WAITING],
                      atomic_load_explicit(&s->waiting[0], memory_order_relaxed) +
                          (int64_t)atomic_load_explicit(&s->waiting[1], memory_order_relaxed));
+    usage_show(s);
 }
 
 void figures_evicted(struct storage *s, uint64_t count)
 {
-    s->host->metric_add(s->host->ctx, s->metrics[METRIC_EVICTIONS], (int64_t)count);
+    if (count > 0) {
+        s->host->metric_add(s->host->ctx, s->metrics[METRIC_EVICTIONS], (int64_t)count);
+    }
 }
 
 void figures_not_indexed(struct storage *s)

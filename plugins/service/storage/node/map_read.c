@@ -392,6 +392,7 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     read_placements(m, json_object_get(root, "partitions"));
     read_settings(m, json_object_get(root, "settings"));
     read_tokens(s, root);
+    usage_attach(s, m);
     if (s->newest == NULL) {
         read_secret(s, text_at(root, "cluster_secret"));
         (void)snprintf(s->cluster_id, sizeof s->cluster_id, "%s", text_at(root, "cluster_id"));

@@ -7,6 +7,7 @@
 
 #include <jansson.h>
 
+#include "node/usage.h"
 #include "replica/replica.h"
 
 /* A call from loop 0 to the metadata service. It is freed after fn has returned. */
@@ -112,8 +113,8 @@ json_t *figures(struct storage *s);
 
 void figures_begin(struct storage *s);
 void figures_show(struct storage *s, uint64_t memory);
-/* Counts an item for which an index could not store every key. */
 void figures_evicted(struct storage *s, uint64_t count);
+/* Counts an item for which an index could not store every key. */
 void figures_not_indexed(struct storage *s);
 /* Counts changes that were sent to clients. oldest_ms: when the first of them was written; 0 if
  * unknown. */

@@ -200,6 +200,8 @@ const struct table *route_table(struct storage *s, struct kvs_request *req, uint
     tell_map_version(req, map_version, l->map);
     if (t == NULL) {
         no_table(s, req);
+    } else {
+        usage_charge(req, t);
     }
     return t;
 }

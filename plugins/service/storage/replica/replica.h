@@ -94,9 +94,10 @@ struct part {
     struct backup *backup;   /* in progress, or NULL */
     uint32_t renewed;        /* number of times that `partition` was replaced */
     struct kvs_timer *rebuild_timer;
-    uint32_t rebuild_unreachable; /* failed calls to the leader */
-    uint64_t held;                /* the journal is kept from this offset on, for followers */
-    uint64_t evictions;           /* of `partition`, as far as the metric has counted them */
+    uint32_t rebuild_unreachable;     /* failed calls to the leader */
+    uint64_t held;                    /* the journal is kept from this offset on, for followers */
+    uint64_t hits, misses, evictions; /* of `partition`, as far as the metrics have them */
+    uint64_t backup_wanted_ms;        /* when a backup that does not yield was last refused; or 0 */
     struct part *next_dirty;
     /* For adding and removing replicas (leave.c). waits: it gets no role until the former replica
      * with the same stream is removed; forgetting: its stream is being deleted. */

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The archive of backups and changes: whether it keeps up, and which moments can be restored. */
+import { usePoll } from '../api/poll.ts';
+import type { Archive as Report } from '../api/types.ts';
+import { Command } from '../components/Command.tsx';
+import { Head } from '../components/Head.tsx';
+import { Icon } from '../components/Icon.tsx';
+import { Loaded } from '../components/State.tsx';
+import { now } from '../lib/connection.ts';
+import { moment, sentence, span } from '../lib/format.ts';
+import { href } from '../lib/route.ts';
+
+const SETTINGS = `plugins:
+  service:
+    backup:
+      to: s3://backups/shop
+      endpoint: https://s3.example.org
+      credentials_file: /etc/kvs/s3`;
+
+function Rows({ tables }: { tables: Report['tables'] }) {
+  return (
+    <table>
+      <thead>
+        <tr>
+          <th>Table</th>
+          <th>Restorable from</th>
+          <th>Until</th>
+          <th>Last backup</th>
+        </tr>
+      </thead>
+      <tbody>
+        {tables.map(({ name, from, until, backup_at }) => (
+          <tr key={name}>
+            <td>
+              <a href={href('tables', { table: name })}>{name}</a>
+            </td>
+            <td data-l="Restorable from">{from ? moment(from, now.value) : 'not yet'}</td>
+            <td data-l="Until">
+              {from && until && `${moment(until, now.value)}, ${span(now.value - until)} ago`}
+            </td>
+            <td data-l="Last backup">{backup_at ? moment(backup_at, now.value) : 'none'}</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  );
+}
+
+function One({ server, to, late, error, tables }: Report) {
+  return (
+    <section>
+      <h2>
+        {server} archives to <code>{to}</code>
+      </h2>
+      {(late || error) && (
+        <p class="harm">
+          <Icon name="warn" label="Warning:" />{' '}
+          {late && <b>The archive is late: recent changes or backups are missing from it. </b>}
+          {error && `The last attempt failed. ${sentence(error)}`}
+        </p>
+      )}
+      {tables.length > 0 ? <Rows tables={tables} /> : <p class="quiet">It has no tables yet.</p>}
+    </section>
+  );
+}
+
+function Restore({ archives }: { archives: Report[] }) {
+  const [to, table] =
+    archives.flatMap((a) => a.tables.filter((t) => t.from).map((t) => [a.to, t] as const))[0] ?? [];
+
+  return table ? (
+    <Command
+      title="Go back to a moment"
+      text={`kvsctl restore ${to} ${table.name}=${table.name}-before --at ${new Date(table.from!).toISOString()}`}
+    >
+      Run this where the archive can be read, with your table and time. It creates a new table.
+    </Command>
+  ) : null;
+}
+
+export function Archive() {
+  const answer = usePoll<{ archives: Report[] }>('/v1/cluster/archives');
+
+  return (
+    <>
+      <Head title="Archive" text="Backups and changes, from which any moment can be restored." />
+      <Loaded answer={answer}>
+        {({ archives }) =>
+          archives.length === 0 ? (
+            <Command title="No server reports an archive" text={SETTINGS}>
+              Replicas do not protect against a mistaken deletion. To keep an archive, add this to
+              the settings of all metadata servers, and restart them one at a time:
+            </Command>
+          ) : (
+            <>
+              {archives.map((a) => (
+                <One key={a.server} {...a} />
+              ))}
+              <Restore archives={archives} />
+            </>
+          )
+        }
+      </Loaded>
+    </>
+  );
+}

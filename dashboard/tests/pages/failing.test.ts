@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A server whose writes fail and whose archive is late: the pages say so, and name the table. */
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { startKvsd } from './harness.ts';
+import { testLooks } from './look.ts';
+import { Stage } from './stage.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'kvs-pages-'));
+const archive = join(folder, 'archive');
+const stage = new Stage(() =>
+  startKvsd('standalone-1', 'standalone.yaml', [
+    `plugins.service.backup={to: ${archive}, changes_every: 200ms, late_after: 2s}`,
+  ]),
+);
+let client: ReturnType<typeof setInterval> | undefined;
+
+afterAll(() => {
+  clearInterval(client);
+  rmSync(folder, { recursive: true, force: true });
+});
+
+const item = (table: string, key: string, method = 'GET') =>
+  fetch(`${stage.servers.url}/v1/tables/${table}/items/${key}`, {
+    method,
+    body: method === 'PUT' ? 'value' : undefined,
+  }).then(
+    (answer) => answer.text(),
+    () => '',
+  );
+
+test('the archive shows what can be restored, and is loud when it is late', async () => {
+  await stage.ask('/v1/tables', 'POST', { name: 'orders-of-all-northern-shops', partitions: 12 });
+  const { page, errors } = await stage.open('viewer', 'archive');
+
+  await page.getByRole('row', { name: /orders.* ago/ }).waitFor();
+  expect(await page.locator('.command pre').textContent()).toContain(`kvsctl restore ${archive} `);
+  renameSync(archive, `${archive}.away`);
+  writeFileSync(archive, 'not a folder');
+  await page.goto(stage.address('overview'));
+  await page.getByRole('heading', { name: 'The archive is late' }).waitFor();
+  await page.getByRole('link', { name: 'Show the archive' }).click();
+  await page.getByText('The last attempt failed.').waitFor();
+  expect(errors).toEqual([]);
+});
+
+test('a table shows its requests, errors and hits', async () => {
+  await stage.ask('/v1/tables', 'POST', { name: 'full', partitions: 1, max_items: 1 });
+  await item('full', 'a', 'PUT');
+  client = setInterval(
+    () => void Promise.all([item('full', 'b', 'PUT'), item('full', 'a'), item('full', 'b')]),
+    200,
+  );
+  const { page, errors } = await stage.open('viewer', 'tables?table=full');
+  const fact = (name: string, value: RegExp) =>
+    page.locator(`dt:text-is("${name}") + dd`).filter({ hasText: value }).waitFor();
+
+  await fact('Errors per second', /[1-9]/);
+  await fact('Gets that hit', /^[45]\d %$/);
+  await fact('Writes per second', /^0$/);
+  expect(errors).toEqual([]);
+});
+
+testLooks('while writes fail', stage, [
+  ['overview', 'text=Errors per second'],
+  ['archive', '.harm'],
+  ['tables?table=full', 'dd:text-matches("%$")'],
+]);

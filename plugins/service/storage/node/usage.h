@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What clients do with each table on this server, for /metrics and GET /v1/tables/{t}/partitions.
+ *
+ * A request counts on the server that the client has called, so that the sum over all servers has
+ * it once. Hits, misses and evictions count where the partition is.
+ *
+ * Requests and older maps may still point to the counters of a table that was dropped. So these are
+ * not freed, but kept for the next new table. */
+#ifndef STORAGE_USAGE_H
+#define STORAGE_USAGE_H
+
+#include "service.h"
+
+/* The counters of one loop, which are read and written atomically. */
+struct usage_cell {
+    struct kvs_usage calls;
+    uint64_t hits, misses, evictions;
+    uint64_t apart[9]; /* keeps loops from sharing a cache line */
+};
+
+struct usage {
+    /* Used only on loop 0. */
+    struct usage *next;
+    uint32_t table_id;
+    char name[KVS_TABLE_NAME_SIZE_MAX + 1];
+    struct kvs_metric_ref *series[USAGE_COUNT]; /* NULL: the table has none of its own */
+    uint64_t shown[USAGE_COUNT];                /* the sums as far as the metrics have them */
+
+    uint64_t inherited[USAGE_COUNT]; /* atomic; the part of the sums that is from former tables */
+    struct usage_cell cells[];       /* [loop_count] */
+};
+
+/* Gives the tables of a map that has just been read their counters. On loop 0. */
+void usage_attach(struct storage *s, struct map *m);
+/* Brings the metrics up to date. On loop 0. */
+void usage_show(struct storage *s);
+void usage_fini(struct storage *s);
+/* Takes over what a partition has counted since the last call. Returns the new evictions. */
+uint64_t usage_of_part(const struct table *t, struct part *part, const struct partition_stats *st);
+/* Writes the counters of a table as a JSON object. */
+void usage_put(struct kvs_buf *b, const struct storage *s, const struct table *t);
+
+/* Has a client's request counted for this table when it completes. */
+static inline void usage_charge(struct kvs_request *req, const struct table *t)
+{
+    if (req->access != KVS_ACCESS_PEER && KVS_HAS(req, usage) && t->usage != NULL) {
+        req->usage = &t->usage->cells[req->loop].calls;
+    }
+}
+
+#endif
