@@ -43,7 +43,7 @@ const struct kvs_opt kvs__node_opts[] = {
      "tokens, or if other machines can reach this server. To replace it, add the new one as a "
      "second line first."},
     {"access.open_metrics", KVS_OPT_BOOL, KVS_OPT_RELOAD, "false", 0, 0, AT(access.open_metrics),
-     NULL, "Serve /metrics without a token."},
+     NULL, "Serve /metrics without a token. It shows the names of tables."},
     {"access.insecure", KVS_OPT_BOOL, KVS_OPT_RELOAD, "false", 0, 0, AT(access.insecure), NULL,
      "Allow connections from other machines without TLS or tokens. Logs a warning at each start."},
     {"access.hosts", KVS_OPT_LIST, KVS_OPT_RELOAD | KVS_OPT_COMMAS, NULL, 0, 0, AT(access.hosts),

@@ -242,13 +242,25 @@ static void render_series(struct kvs_buf *b, const struct kvs_metric_ref *ref)
     }
 }
 
+static int is_hidden(const struct kvs_metric_ref *ref, const char *tables)
+{
+    static const char LABEL[] = "table=\"";
+    const size_t n = sizeof LABEL - 1;
+
+    return strncmp(ref->labels, LABEL, n) == 0 &&
+           !kvs_table_in(tables, kvs_slice(ref->labels + n, strcspn(ref->labels + n, "\"")));
+}
+
 /* Writes all series. The format requires that those with the same name follow a common header. */
-static void render_all(struct kvs_buf *b)
+static void render_all(struct kvs_buf *b, const char *tables)
 {
     static const char *const TYPES[] = {"untyped", "counter", "gauge", "histogram"};
     const char *name = "";
 
     for (const struct kvs_metric_ref *ref = series; ref != NULL; ref = ref->next) {
+        if (tables != NULL && is_hidden(ref, tables)) {
+            continue;
+        }
         if (strcmp(ref->def->name, name) != 0) {
             name = ref->def->name;
             render_head(b, name, TYPES[ref->def->type & 3], ref->def->unit, ref->def->help);
@@ -322,10 +334,10 @@ void kvs__metrics_each(void (*fn)(void *arg, const struct kvs__reading *r), void
     (void)pthread_mutex_unlock(&series_lock);
 }
 
-void kvs__metrics_render(struct kvs_buf *b)
+void kvs__metrics_render(struct kvs_buf *b, const char *tables)
 {
     (void)pthread_mutex_lock(&series_lock);
-    render_all(b);
+    render_all(b, tables);
     (void)pthread_mutex_unlock(&series_lock);
     render_head(b, "kvs_memory_bytes", "gauge", "bytes", "Allocated bytes, by account.");
     kvs__mem_each(render_memory, b);

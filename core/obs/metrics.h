@@ -34,8 +34,9 @@ struct kvs__reading {
  * and must not create or free series, because these functions take the same lock. */
 void kvs__metrics_each(void (*fn)(void *arg, const struct kvs__reading *r), void *arg);
 
-/* Writes all series, process figures and memory accounts. */
-void kvs__metrics_render(struct kvs_buf *b);
+/* Writes all series, process figures and memory accounts. Unless `tables` is NULL, series whose
+ * first label is `table` are written only for these tables; see kvs_table_in. */
+void kvs__metrics_render(struct kvs_buf *b, const char *tables);
 void kvs__metrics_fini(void);
 
 #endif

@@ -21,7 +21,7 @@ static const struct {
 } OTHER_TRUTHS[] = {
     {"backup.begin", "backup_not_found"}, /* a backup that has lost an item ends */
     {"backup.page", "backup_not_found"},
-    {"changes.share", "\n\1\4"},                       /* FOLLOW_NO_MEMORY */
+    {"changes.share", "\n\1\4"},                       /* FEED_NO_MEMORY */
     {"tables.partitions", "\"unreachable\""},          /* the storage server has refused */
     {"config.refresh", "\"synced_at\":1700000000000"}, /* the status before */
 };
@@ -100,7 +100,7 @@ static const struct sample SAMPLES[] = {
     {"jobs.get", 200, {"id", "$job"}, NULL},
     {"jobs.cancel", 409, {"id", "$job"}, NULL},
     {"quorum.get", 200, {NULL}, NULL},
-    {"quorum.endpoints", 200, {NULL}, "{'id':'mock-1','endpoints':['http://mock-1:1'],'level':4}"},
+    {"quorum.endpoints", 200, {NULL}, "{'id':'mock-1','endpoints':['http://mock-1:1'],'level':3}"},
     {"quorum.join", 201, {NULL}, "{'id':'m2','address':'m2:1'}"},
     {"quorum.add", 201, {NULL}, "{'id':'m2','address':'m2:1','role':'standby'}"},
     {"quorum.remove", 200, {"id", "m2"}, NULL},

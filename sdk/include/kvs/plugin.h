@@ -37,7 +37,7 @@
  *   1.2  Requests and calls can be canceled: kvs_request.canceled and on_cancel, host->call_cancel,
  *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. `address` of consensus
  *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails.
- *   1.3  kvs_request.usage. */
+ *        The kind `procedure`. kvs_request.usage. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -51,7 +51,7 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 3
+#define KVS_ABI_MINOR 2
 
 /* Values are part of the ABI. */
 enum kvs_kind {
@@ -62,7 +62,8 @@ enum kvs_kind {
     KVS_KIND_INDEX = 4,
     KVS_KIND_CONSENSUS = 5,
     KVS_KIND_SERVICE = 6,
-    KVS_KIND_COUNT = 7,
+    KVS_KIND_PROCEDURE = 7, /* since 1.2 */
+    KVS_KIND_COUNT = 8,
 };
 
 struct kvs_plugin {

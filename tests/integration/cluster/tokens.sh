@@ -90,7 +90,7 @@ expect 204 "$admin" metadata-1 /v1/tokens/slow -X DELETE
 # Slow requests name their token.
 named() {
     { sleep 0.2 && echo 1; } | asked "$shop" storage-1 /v1/tables/orders-1/items/a -T - >/dev/null # a slow client
-    says 'any(.slow[]; .caller == "shop" and .key == "a")' metadata /v1/nodes/storage-1/requests
+    node_get storage-1 /v1/requests | jq -e 'any(.slow[]; .caller == "shop" and .key == "a")' >/dev/null
 }
 wait_for 30 "a slow request with its token" named
 

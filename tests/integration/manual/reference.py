@@ -70,6 +70,7 @@ EXAMPLES = {
     "backup.stop": ("?partition=1&cursor=$CURSOR", ""),
     "configuration.set": ("", """--json '{"default_partitions": 16}'"""),
     "tokens.create": ("", """--json '{"name": "shop", "role": "writer"}'"""),
+    "tokens.change": ("", """--json '{"rate": 5000}'"""),
     "partitions.reassign": ("", """--json '{"replicas": ["kvs-2"]}'"""),
     "partitions.elect_unclean": ("", """--json '{"accept_data_loss": true}'"""),
     "quorum.add": ("", """--json '{"id": "kvs-2", "address": "kvs-2:9310"}'"""),

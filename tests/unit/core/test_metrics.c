@@ -41,7 +41,7 @@ static const char *rendered(void)
     struct kvs_buf b;
 
     kvs_buf_init(&b, kvs__mem_host(), &kvs__mem_core);
-    kvs__metrics_render(&b);
+    kvs__metrics_render(&b, NULL);
     (void)snprintf(text, sizeof text, "%.*s", (int)b.len, b.ptr);
     kvs_buf_fini(&b);
     if (!prom_check(&p, text)) {

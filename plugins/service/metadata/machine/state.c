@@ -525,7 +525,7 @@ static const struct meta_op {
     {"outages.note", 2, outages_note, NULL},
     {"cluster.balance", 3, NULL, job_balance},
     {"leases.shorten", 3, leases_shorten, NULL},
-    {"token.limit", 4, token_limit, NULL},
+    {"token.limit", 3, token_limit, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)

@@ -31,10 +31,6 @@ int accepts_ndjson(struct kvs_slice accept);
 
 /* ---- items.c --------------------------------------------------------------------------------- */
 
-/* Whether `type` can be returned as a Content-Type. It must be printable ASCII of at most
- * KVS_CONTENT_TYPE_SIZE_MAX bytes. */
-#define CONTENT_TYPE_RULE "content_type must be printable ASCII of at most 128 bytes"
-int content_type_ok(struct kvs_slice type);
 /* Journals of format 1 contain this hash for each idempotency key. It recognizes repeats of those
  * requests. For a single write, the caller adds the content type to the hash. */
 uint64_t former_hash(const struct kvs_request *req);
@@ -130,6 +126,16 @@ enum {
     PUT_CONTENT_TYPE,
     PUT_MAP_VERSION
 };
+/* The choices of `format` and `order`; those of `read` are READ_COMMITTED and so on. */
+enum item_format { FORMAT_RAW, FORMAT_ENVELOPE };
+enum query_order { ORDER_ASCENDING, ORDER_DESCENDING };
+
+/* Which versions a read sees, by its parameter `read`. */
+static inline uint32_t versions_read(const struct kvs_request *req, uint32_t arg)
+{
+    return req->args[arg].u == READ_UNCOMMITTED ? READ_UNCOMMITTED : READ_COMMITTED;
+}
+
 enum {
     GET_TABLE,
     GET_KEY,
