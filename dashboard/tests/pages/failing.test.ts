@@ -18,8 +18,9 @@ const stage = new Stage(() =>
 );
 let client: ReturnType<typeof setInterval> | undefined;
 
-afterAll(() => {
+afterAll(async () => {
   clearInterval(client);
+  await stage.servers.kill(); // or it would write the archive again
   rmSync(folder, { recursive: true, force: true });
 });
 
