@@ -150,30 +150,44 @@ int archive_claim(struct store *store, struct kvs_error *err)
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-/* Appends a frame with these texts. Returns 0 if out of memory. */
-static int pack(struct kvs_buf *out, const struct kvs_slice *texts, size_t count)
+/* Takes the result of a function of LZ4 that has written to the end of the buffer. */
+static int take_packed(struct kvs_buf *out, size_t n)
 {
-    const LZ4F_preferences_t how = {.frameInfo.contentChecksumFlag = LZ4F_contentChecksumEnabled};
-    size_t room = LZ4F_HEADER_SIZE_MAX + LZ4F_compressBound(0, &how), n;
-    LZ4F_cctx *lz4;
-
-    for (size_t i = 0; i < count; i++) {
-        room += LZ4F_compressBound(texts[i].len, &how);
-    }
-    if (kvs_buf_reserve(out, room) == NULL ||
-        LZ4F_isError(LZ4F_createCompressionContext(&lz4, LZ4F_VERSION))) {
-        return 0;
-    }
-    n = LZ4F_compressBegin(lz4, out->ptr, room, &how);
-    for (size_t i = 0; i <= count && !LZ4F_isError(n); i++) {
-        out->len += n;
-        n = i == count ? LZ4F_compressEnd(lz4, out->ptr + out->len, room - out->len, NULL)
-                       : LZ4F_compressUpdate(lz4, out->ptr + out->len, room - out->len,
-                                             texts[i].ptr, texts[i].len, NULL);
-    }
-    (void)LZ4F_freeCompressionContext(lz4);
     out->len += LZ4F_isError(n) ? 0 : n;
     return !LZ4F_isError(n);
+}
+
+/* Appends a frame with these texts. Returns 0 if out of memory. It works in pieces, because room
+ * for the worst case of a whole file would be fresh memory each time. */
+static int pack(struct kvs_buf *out, const struct kvs_slice *texts, size_t count)
+{
+    const LZ4F_preferences_t how = {
+        .frameInfo = {.blockSizeID = LZ4F_max256KB,
+                      .blockMode = LZ4F_blockIndependent,
+                      .contentChecksumFlag = LZ4F_contentChecksumEnabled},
+        .autoFlush = 1};
+    size_t room = LZ4F_HEADER_SIZE_MAX + LZ4F_compressBound(PIECE_BYTES, &how);
+    char *to = kvs_buf_reserve(out, room);
+    LZ4F_cctx *lz4;
+    int ok;
+
+    if (to == NULL || LZ4F_isError(LZ4F_createCompressionContext(&lz4, LZ4F_VERSION))) {
+        return 0;
+    }
+    ok = take_packed(out, LZ4F_compressBegin(lz4, to, room, &how));
+    for (const struct kvs_slice *text = texts; text < texts + count; text++) {
+        for (size_t at = 0; at < text->len && ok; at += PIECE_BYTES) {
+            size_t len = text->len - at < PIECE_BYTES ? text->len - at : PIECE_BYTES;
+
+            to = kvs_buf_reserve(out, room);
+            ok = to != NULL &&
+                 take_packed(out, LZ4F_compressUpdate(lz4, to, room, text->ptr + at, len, NULL));
+        }
+    }
+    to = kvs_buf_reserve(out, room);
+    ok = ok && to != NULL && take_packed(out, LZ4F_compressEnd(lz4, to, room, NULL));
+    (void)LZ4F_freeCompressionContext(lz4);
+    return ok;
 }
 
 int archive_put(struct store *store, const char *path, json_t *take_head, struct kvs_slice lines,

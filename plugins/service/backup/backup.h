@@ -111,6 +111,7 @@ struct archiver {
     json_t *progress; /* `series` of the cluster's file */
     uint32_t has_progress_changed;
     struct kvs_buf changes, items; /* of the files being filled */
+    uint64_t busy_until_ns;        /* until then, `changes` keeps its memory */
     json_t *to_prune;              /* names of series, or NULL */
     uint32_t has_pruned;
     uint64_t changes_due_ns, prune_due_ns, next_turn_ns;

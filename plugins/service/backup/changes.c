@@ -196,6 +196,9 @@ static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, st
                                    t->definition, "cursors", t->cursors),
                          kvs_buf_slice(&a->changes), STORE_CREATE, err);
 
+    if (a->changes.len >= PAGE_BYTES) {
+        a->busy_until_ns = ns_after(a, 2 * a->conf->changes_every_ms);
+    }
     if (rc == 0) {
         t->file_count++;
         json_decref(t->stored_definition);

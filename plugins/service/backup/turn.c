@@ -324,8 +324,11 @@ void turn_run(struct archiver *a)
     json_decref(a->silent);
     json_decref(a->series);
     a->silent = a->series = NULL;
-    kvs_buf_fini(&a->changes); /* a large value may have made them large */
-    kvs_buf_fini(&a->ask.reply);
+    /* Under load the buffers are kept, because fresh memory costs more than filling it. */
+    if (kvs_mono_ns(a->host) > a->busy_until_ns) {
+        kvs_buf_fini(&a->changes);
+        kvs_buf_fini(&a->ask.reply);
+    }
 }
 
 void turn_forget(struct archiver *a)
@@ -336,6 +339,8 @@ void turn_forget(struct archiver *a)
     json_decref(a->progress);
     json_decref(a->to_prune);
     kvs_buf_fini(&a->items);
+    kvs_buf_fini(&a->changes);
+    kvs_buf_fini(&a->ask.reply);
     a->tables = NULL;
     a->map = a->progress = a->to_prune = NULL;
     a->changes_due_ns = a->prune_due_ns = 0;

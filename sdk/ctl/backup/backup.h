@@ -27,7 +27,8 @@ struct sum {
     /* These do not depend on the order of the lines and ignore versions, so they are the same after
      * a restore. */
     uint64_t items, digest;
-    int ignores_indexes; /* set by the caller: `digest` leaves out index entries */
+    uint64_t first_expiry_ms; /* of these items; 0: none expires */
+    int ignores_indexes;      /* set by the caller: `digest` leaves out index entries */
 };
 
 /* Adds complete lines. `items` and `digest` ignore items that expire at after_ms or earlier. */

@@ -3,62 +3,72 @@
  * Reduces a backup and its changes to the last state of each item; see archived.h. Replaying the
  * changes instead would lose every item whose first deadline has passed, but was extended.
  *
- * The steps are spread over buckets by the hash of their key, and written to a temporary file in
- * chunks, each of which points to the previous one of its bucket. Then each bucket is read
- * backwards, so the first step seen of an item decides. Memory is needed for one chunk of each
- * bucket, and for the hashes of the changed keys of one bucket. */
+ * The steps are sorted by the name of their item, the newest first, so the first one seen of an item
+ * decides. They are sorted in runs that fit into memory, which are written to a temporary file and
+ * then merged; that takes a thousandth of their size. The items come out nearly in the order of an
+ * ordered index, in which a server stores them with a quarter less work than in a random one. */
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "backup/archived.h"
 #include "files/files.h"
-#include "kvs/hashing.h"
 
-#define BUCKET_COUNT 256u
-#define CHUNK_BYTES  (30u << 10)
+#define RUN_BYTES    (15u << 20)
+#define WINDOW_BYTES (15u << 10) /* read from a run at a time */
 #define OUT_BYTES    (1u << 20)
-#define SLOTS_MIN    1024u
 
-/* In a chunk, this follows the texts of a step: the line up to its deadline, and its indexes. */
+/* The head of a step. Its texts follow: the line up to its deadline, and its indexes. */
 struct record {
-    uint64_t name[2]; /* hash of key and partition key */
     uint64_t expires_at_ms;
+    uint32_t name_len; /* the line begins with key and partition key; for some kinds that is all */
     uint32_t line_len, indexes_len;
-    uint32_t kind, definition;
+    uint32_t kind, definition, reserved;
 };
 
-/* Where a chunk is. A chunk ends with the place of the previous one; len 0: there is none. */
-struct place {
-    uint64_t offset, len;
-};
-
-struct bucket {
-    struct kvs_buf chunk; /* not written yet */
-    struct place last;
-};
-
-enum fate { FATE_UNSEEN, FATE_TOUCHED, FATE_DECIDED };
-
-struct slot {
-    uint64_t name[2];
-    uint64_t expires_at_ms; /* of the last touch */
-    enum fate fate;
+/* A sorted part of the temporary file. Later runs have newer steps. */
+struct run {
+    uint64_t at, end;      /* of what is not in the window yet */
+    struct kvs_buf window; /* from `taken` on it has the next step, at least with its name */
+    size_t taken;
+    struct kvs_slice name; /* of the next step; ptr is NULL at the end */
 };
 
 struct fold {
     struct ctl *ctl;
     struct file spool;
     json_t *definitions;
-    uint64_t seed;
-    struct bucket buckets[BUCKET_COUNT];
+    struct kvs_buf steps; /* of the next run, in the order in which they came */
+    size_t step_count;
+    struct kvs_buf runs; /* of struct run */
+    struct kvs_buf out;  /* not written yet */
     /* Used by fold_finish. */
-    struct slot *slots; /* [slot_count], a power of two */
-    size_t slot_count, used;
     const json_t *indexes; /* of the restored table */
     uint64_t now_ms;
-    struct kvs_buf lines;
+    struct kvs_buf name; /* of the item whose steps are being taken */
+    int is_decided, is_touched;
+    uint64_t touched_until_ms;
 };
+
+static struct record record_at(const char *step)
+{
+    struct record r;
+
+    memcpy(&r, step, sizeof r);
+    return r;
+}
+
+static size_t size_of(const char *step)
+{
+    struct record r = record_at(step);
+
+    return sizeof r + r.line_len + r.indexes_len;
+}
+
+static struct kvs_slice name_of(const char *step)
+{
+    return kvs_slice(step + sizeof(struct record), record_at(step).name_len);
+}
 
 /* ---- temporary files ------------------------------------------------------------------------- */
 
@@ -121,22 +131,18 @@ struct fold *fold_new(struct ctl *ctl)
     f->ctl = ctl;
     f->spool.fd = fd;
     f->definitions = json_array();
-    f->seed = mono_us() ^ now_ms() << 20; /* so that no keys can be prepared to collide */
-    kvs_buf_init(&f->lines, &ctl_heap, &ctl_memory);
-    for (size_t i = 0; i < BUCKET_COUNT; i++) {
-        kvs_buf_init(&f->buckets[i].chunk, &ctl_heap, &ctl_memory);
-    }
+    kvs_buf_init(&f->steps, &ctl_heap, &ctl_memory);
+    f->runs = f->out = f->name = f->steps;
     return f;
 }
 
 void fold_free(struct fold *f)
 {
-    for (size_t i = 0; i < BUCKET_COUNT; i++) {
-        kvs_buf_fini(&f->buckets[i].chunk);
-    }
-    kvs_buf_fini(&f->lines);
+    kvs_buf_fini(&f->steps);
+    kvs_buf_fini(&f->runs);
+    kvs_buf_fini(&f->out);
+    kvs_buf_fini(&f->name);
     json_decref(f->definitions);
-    free(f->slots);
     (void)close(f->spool.fd);
     kvs_free(&ctl_heap, &ctl_memory, f, sizeof *f);
 }
@@ -150,7 +156,7 @@ void fold_define(struct fold *f, const json_t *definition)
     }
 }
 
-static void put_text(struct kvs_buf *b, const char *before, struct kvs_slice text)
+static inline void put_text(struct kvs_buf *b, const char *before, struct kvs_slice text)
 {
     kvs_buf_append_str(b, before);
     kvs_buf_append(b, text.ptr, text.len);
@@ -161,78 +167,149 @@ static struct kvs_slice without(struct kvs_slice text, const char *start)
     return kvs_slice(text.ptr + strlen(start), text.len - strlen(start));
 }
 
+static int by_name(const void *a_, const void *b_)
+{
+    const char *a = *(const char *const *)a_, *b = *(const char *const *)b_;
+    int order = kvs_slice_cmp(name_of(a), name_of(b));
+
+    return order != 0 ? order : (a < b) - (a > b);
+}
+
+/* Sorts the collected steps and writes them, except for those that a newer one replaces. */
+static enum outcome write_run(struct fold *f)
+{
+    const char **sorted = calloc(f->step_count + 1, sizeof *sorted), *at = f->steps.ptr;
+    struct run run = {.at = f->spool.end};
+    struct kvs_slice decided = {0};
+    enum outcome how = DONE;
+
+    need_memory(sorted != NULL);
+    for (size_t i = 0; i < f->step_count; i++, at += size_of(at)) {
+        sorted[i] = at;
+    }
+    qsort(sorted, f->step_count, sizeof *sorted, by_name);
+    for (size_t i = 0; i < f->step_count && how == DONE; i++) {
+        if (!kvs_slice_eq(name_of(sorted[i]), decided)) {
+            decided = record_at(sorted[i]).kind == STEP_TOUCH ? decided : name_of(sorted[i]);
+            kvs_buf_append(&f->out, sorted[i], size_of(sorted[i]));
+            how = f->out.len >= OUT_BYTES ? append(f->ctl, &f->spool, &f->out) : DONE;
+        }
+    }
+    free(sorted);
+    how = how == DONE ? append(f->ctl, &f->spool, &f->out) : how;
+    run.end = f->spool.end;
+    kvs_buf_init(&run.window, &ctl_heap, &ctl_memory);
+    kvs_buf_append(&f->runs, &run, sizeof run);
+    kvs_buf_clear(&f->steps);
+    f->step_count = 0;
+    return how;
+}
+
 enum outcome fold_add(struct fold *f, const struct step *s)
 {
     /* A change omits a partition key that equals the key. Both are `key":".."` from here on. */
     struct kvs_slice key = without(s->key, "\"");
     struct kvs_slice place =
         s->partition_key.ptr == NULL ? key : without(s->partition_key, "\"partition_");
-    struct record r = {.name = {kvs_hash64(key, kvs_hash64(place, f->seed)),
-                                kvs_hash64(place, kvs_hash64(key, ~f->seed))},
-                       .expires_at_ms = s->expires_at_ms,
+    struct record r = {.expires_at_ms = s->expires_at_ms,
                        .kind = s->kind,
                        .definition = (uint32_t)json_array_size(f->definitions) - 1};
-    struct bucket *b = &f->buckets[r.name[0] % BUCKET_COUNT];
-    size_t begin = b->chunk.len;
-    enum outcome how;
+    struct kvs_buf *b = &f->steps;
+    size_t line = b->len + sizeof r;
 
+    kvs_buf_append(b, &r, sizeof r);
+    put_text(b, "{\"", key);
+    put_text(b, ",\"partition_", place);
+    r.name_len = r.line_len = (uint32_t)(b->len - line);
     if (s->kind == STEP_ITEM || s->kind == STEP_PUT) {
-        put_text(&b->chunk, "{\"", key);
-        put_text(&b->chunk, ",\"partition_", place);
-        put_text(&b->chunk, ",", s->value);
-        put_text(&b->chunk, ",\"content_type\":",
+        put_text(b, ",", s->value);
+        put_text(b, ",\"content_type\":",
                  s->content_type.ptr != NULL ? s->content_type
                                              : kvs_slice_str("\"application/octet-stream\""));
-        put_text(&b->chunk, ",\"version\":", s->version);
-        r.line_len = (uint32_t)(b->chunk.len - begin);
+        put_text(b, ",\"version\":", s->version);
+        r.line_len = (uint32_t)(b->len - line);
         r.indexes_len = s->indexes.len > strlen("{}") ? (uint32_t)s->indexes.len : 0;
-        kvs_buf_append(&b->chunk, s->indexes.ptr, r.indexes_len);
+        kvs_buf_append(b, s->indexes.ptr, r.indexes_len);
     }
-    kvs_buf_append(&b->chunk, &r, sizeof r);
-    if (b->chunk.len < CHUNK_BYTES) {
+    memcpy(b->ptr + line - sizeof r, &r, sizeof r);
+    f->step_count++;
+    return b->len < RUN_BYTES ? DONE : write_run(f);
+}
+
+/* ---- merging the runs ------------------------------------------------------------------------ */
+
+static const char *next_of(const struct run *run)
+{
+    return run->window.ptr + run->taken;
+}
+
+/* Makes the window reach this far into the next step. */
+static enum outcome run_read(struct fold *f, struct run *run, size_t size)
+{
+    struct kvs_buf *w = &run->window;
+    size_t len;
+
+    if (w->len - run->taken >= size) {
         return DONE;
     }
-    kvs_buf_append(&b->chunk, &b->last, sizeof b->last);
-    b->last = (struct place){f->spool.end, b->chunk.len};
-    how = append(f->ctl, &f->spool, &b->chunk);
-    if (b->chunk.cap > (size_t)4 * CHUNK_BYTES) { /* it had a large item */
-        kvs_buf_fini(&b->chunk);
+    kvs_buf_drop(w, run->taken);
+    run->taken = 0;
+    if (w->len == 0 && w->cap > (size_t)2 * WINDOW_BYTES) { /* it had a large item */
+        kvs_buf_fini(w);
     }
+    len = (size > WINDOW_BYTES ? size : WINDOW_BYTES) - w->len;
+    len = len < run->end - run->at ? len : (size_t)(run->end - run->at);
+    errno = EIO; /* for a short read */
+    if (w->len + len < size ||
+        pread(f->spool.fd, kvs_buf_reserve(w, len), len, (off_t)run->at) != (ssize_t)len) {
+        return scratch_failed(f->ctl);
+    }
+    w->len += len;
+    run->at += len;
+    return DONE;
+}
+
+/* Sets run->name. */
+static enum outcome run_look(struct fold *f, struct run *run)
+{
+    enum outcome how;
+
+    run->name = kvs_slice(NULL, 0);
+    if (run->at == run->end && run->taken == run->window.len) {
+        kvs_buf_fini(&run->window);
+        return DONE;
+    }
+    how = run_read(f, run, sizeof(struct record));
+    how = how == DONE ? run_read(f, run, sizeof(struct record) + name_of(next_of(run)).len) : how;
+    run->name = how == DONE ? name_of(next_of(run)) : run->name;
     return how;
 }
 
-/* ---- the keys that have changed -------------------------------------------------------------- */
-
-/* Returns the slot with this name, or the free one where it belongs. */
-static struct slot *slot_of(const struct fold *f, const uint64_t name[2])
+/* Runs that have ended come last. */
+static int comes_first(const struct run *a, const struct run *b)
 {
-    size_t i = (size_t)name[1] & (f->slot_count - 1);
+    int order;
 
-    while (f->slots[i].fate != FATE_UNSEEN &&
-           memcmp(f->slots[i].name, name, sizeof f->slots[i].name) != 0) {
-        i = (i + 1) & (f->slot_count - 1);
+    if (a->name.ptr == NULL || b->name.ptr == NULL) {
+        return a->name.ptr != NULL;
     }
-    return &f->slots[i];
+    order = kvs_slice_cmp(a->name, b->name);
+    return order != 0 ? order < 0 : a > b;
 }
 
-/* Makes room for one more key. */
-static void slots_reserve(struct fold *f)
+/* Moves the run at this place of a binary heap down to where it belongs. */
+static void sink(struct run **heap, size_t count, size_t at)
 {
-    struct slot *old = f->slots;
-    size_t count = f->slot_count;
+    struct run *run = heap[at];
 
-    if (2 * f->used < count) {
-        return;
-    }
-    f->slot_count = count == 0 ? SLOTS_MIN : 2 * count;
-    f->slots = calloc(f->slot_count, sizeof *f->slots);
-    need_memory(f->slots != NULL);
-    for (size_t i = 0; i < count; i++) {
-        if (old[i].fate != FATE_UNSEEN) {
-            *slot_of(f, old[i].name) = old[i];
+    for (size_t child = 2 * at + 1; child < count; at = child, child = 2 * at + 1) {
+        child += child + 1 < count && comes_first(heap[child + 1], heap[child]);
+        if (!comes_first(heap[child], run)) {
+            break;
         }
+        heap[at] = heap[child];
     }
-    free(old);
+    heap[at] = run;
 }
 
 /* ---- the result ------------------------------------------------------------------------------ */
@@ -254,7 +331,7 @@ static int is_wanted(const struct fold *f, const struct record *r, struct kvs_sl
 static void put_item(struct fold *f, const struct record *r, const char *texts,
                      uint64_t expires_at_ms)
 {
-    struct kvs_buf *b = &f->lines;
+    struct kvs_buf *b = &f->out;
     struct members all;
     struct member m;
 
@@ -280,77 +357,73 @@ static void put_item(struct fold *f, const struct record *r, const char *texts,
     kvs_buf_append_str(b, "}}\n");
 }
 
-static void take_record(struct fold *f, const struct record *r, const char *texts)
+static void take_step(struct fold *f, const char *step)
 {
-    struct slot *s;
+    struct record r = record_at(step);
 
-    slots_reserve(f);
-    s = slot_of(f, r->name);
-    if (s->fate == FATE_DECIDED || (s->fate == FATE_TOUCHED && r->kind == STEP_TOUCH)) {
+    if (!kvs_slice_eq(name_of(step), kvs_buf_slice(&f->name))) {
+        kvs_buf_clear(&f->name);
+        kvs_buf_append(&f->name, step + sizeof r, r.name_len);
+        f->is_decided = f->is_touched = 0;
+    }
+    if (r.kind == STEP_TOUCH) {
+        f->touched_until_ms = f->is_touched ? f->touched_until_ms : r.expires_at_ms;
+        f->is_touched = 1;
         return;
     }
-    if (r->kind == STEP_ITEM || r->kind == STEP_PUT) {
-        put_item(f, r, texts, s->fate == FATE_TOUCHED ? s->expires_at_ms : r->expires_at_ms);
+    if (!f->is_decided && r.kind != STEP_DELETE) {
+        put_item(f, &r, step + sizeof r, f->is_touched ? f->touched_until_ms : r.expires_at_ms);
     }
-    if (r->kind != STEP_ITEM) { /* nothing comes before an item of the backup */
-        f->used += s->fate == FATE_UNSEEN;
-        *s = (struct slot){.name = {r->name[0], r->name[1]},
-                           .expires_at_ms = r->expires_at_ms,
-                           .fate = r->kind == STEP_TOUCH ? FATE_TOUCHED : FATE_DECIDED};
-    }
-}
-
-static void take_chunk(struct fold *f, struct kvs_buf *chunk)
-{
-    while (chunk->len > 0) {
-        struct record r;
-
-        memcpy(&r, chunk->ptr + chunk->len - sizeof r, sizeof r);
-        chunk->len -= sizeof r + r.line_len + r.indexes_len;
-        take_record(f, &r, chunk->ptr + chunk->len);
-    }
-}
-
-/* Reads the chunk before those that were taken. */
-static enum outcome read_chunk(struct fold *f, struct bucket *b)
-{
-    size_t len = (size_t)b->last.len;
-    char *to = kvs_buf_reserve(&b->chunk, len);
-
-    errno = EIO; /* for a short read */
-    if (pread(f->spool.fd, to, len, (off_t)b->last.offset) != (ssize_t)len) {
-        return scratch_failed(f->ctl);
-    }
-    b->chunk.len = len - sizeof b->last;
-    memcpy(&b->last, to + b->chunk.len, sizeof b->last);
-    return DONE;
+    f->is_decided = 1;
 }
 
 static enum outcome flush(struct fold *f, struct file *out, struct sum *sum)
 {
-    sum_add(sum, kvs_buf_slice(&f->lines), 0);
-    return append(f->ctl, out, &f->lines);
+    sum_add(sum, kvs_buf_slice(&f->out), 0);
+    return append(f->ctl, out, &f->out);
+}
+
+static enum outcome merge(struct fold *f, struct run **heap, size_t count, struct file *out,
+                          struct sum *sum)
+{
+    enum outcome how = DONE;
+
+    for (size_t i = count; i > 0 && how == DONE; i--) {
+        how = run_look(f, heap[i - 1]);
+        sink(heap, count, i - 1);
+    }
+    while (how == DONE && heap[0]->name.ptr != NULL && !interrupted) {
+        size_t size = size_of(next_of(heap[0]));
+
+        how = run_read(f, heap[0], size);
+        if (how == DONE) {
+            take_step(f, next_of(heap[0]));
+            heap[0]->taken += size;
+            how = run_look(f, heap[0]);
+            sink(heap, count, 0);
+        }
+        how = how == DONE && f->out.len >= OUT_BYTES ? flush(f, out, sum) : how;
+    }
+    return how == DONE ? flush(f, out, sum) : how;
 }
 
 enum outcome fold_finish(struct fold *f, const json_t *definition, struct file *out,
                          struct sum *sum)
 {
-    enum outcome how = DONE;
+    enum outcome how = write_run(f);
+    struct run *runs = (struct run *)(void *)f->runs.ptr;
+    size_t count = f->runs.len / sizeof *runs;
+    struct run **heap = kvs_arena_alloc(&f->ctl->arena, count * sizeof(struct run *));
 
+    kvs_buf_fini(&f->steps);
     f->indexes = json_object_get(definition, "indexes");
     f->now_ms = now_ms();
-    for (struct bucket *b = f->buckets; b < f->buckets + BUCKET_COUNT && how == DONE; b++) {
-        take_chunk(f, &b->chunk);
-        while (b->last.len > 0 && how == DONE && !interrupted) {
-            how = read_chunk(f, b);
-            take_chunk(f, &b->chunk);
-            how = how == DONE && f->lines.len >= OUT_BYTES ? flush(f, out, sum) : how;
-        }
-        how = how == DONE ? flush(f, out, sum) : how;
-        kvs_buf_fini(&b->chunk);
-        free(f->slots);
-        f->slots = NULL;
-        f->slot_count = f->used = 0;
+    for (size_t i = 0; i < count; i++) {
+        heap[i] = &runs[i];
+    }
+    how = how == DONE ? merge(f, heap, count, out, sum) : how;
+    for (size_t i = 0; i < count; i++) {
+        kvs_buf_fini(&runs[i].window);
     }
     return how == DONE && interrupted ? INTERRUPTED : how;
 }

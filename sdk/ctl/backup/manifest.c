@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Checksums, files and the manifest of a backup; see backup.h. */
-#define _GNU_SOURCE /* memmem */
+#define _GNU_SOURCE /* memrchr */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -22,24 +22,38 @@ static const char VERSION[] = ",\"version\":\"", EXPIRES[] = "\",\"expires_at\":
 
 static const char INDEXES[] = ",\"indexes\":";
 
+/* Like memmem, which takes longer to prepare than to search a short line. */
+static const char *find(const char *at, const char *end, const char *text, size_t len)
+{
+    for (; (at = memchr(at, text[0], (size_t)(end - at))) != NULL; at++) {
+        if ((size_t)(end - at) >= len && memcmp(at, text, len) == 0) {
+            break;
+        }
+    }
+    return at;
+}
+
 static void add_line(struct sum *sum, const char *line, size_t len, uint64_t after_ms)
 {
-    const char *version = memmem(line, len, VERSION, sizeof VERSION - 1), *end = line + len;
+    const char *end = line + len, *version = find(line, end, VERSION, sizeof VERSION - 1);
     const char *rest = version == NULL ? NULL : version + sizeof VERSION - 1;
     uint64_t expires_at;
 
     rest = rest == NULL ? NULL : memchr(rest, '"', (size_t)(end - rest));
     if (rest == NULL) { /* kvsctl did not write this line: hash all of it */
         rest = version = line;
-    } else if (after_ms != 0 && (size_t)(end - rest) > sizeof EXPIRES &&
-               memcmp(rest, EXPIRES, sizeof EXPIRES - 1) == 0) {
-        expires_at = strtoull(rest + sizeof EXPIRES - 1, NULL, 10); /* null becomes 0 */
+    } else if ((size_t)(end - rest) > sizeof EXPIRES &&
+               memcmp(rest, EXPIRES, sizeof EXPIRES - 1) == 0 && rest[sizeof EXPIRES - 1] != 'n') {
+        expires_at = strtoull(rest + sizeof EXPIRES - 1, NULL, 10);
         if (expires_at != 0 && expires_at <= after_ms) {
             return;
         }
+        if (expires_at != 0 && (sum->first_expiry_ms == 0 || expires_at < sum->first_expiry_ms)) {
+            sum->first_expiry_ms = expires_at;
+        }
     }
     if (sum->ignores_indexes) {
-        const char *indexes = memmem(rest, (size_t)(end - rest), INDEXES, sizeof INDEXES - 1);
+        const char *indexes = find(rest, end, INDEXES, sizeof INDEXES - 1);
 
         end = indexes == NULL ? end : indexes;
     }

@@ -29,6 +29,7 @@ struct target {
     const struct range *range; /* its series in an archive, or NULL */
     const char *from, *name;
     struct file file;
+    struct sum sum;      /* of the file, once it is checked or unpacked */
     const json_t *there; /* the table in the cluster; NULL until it exists */
 };
 
@@ -107,12 +108,12 @@ static enum outcome check_files(struct restore *r)
     size_t bad = 0;
 
     for (size_t i = 0; i < r->count && !interrupted; i++) {
-        const struct target *t = &r->targets[i];
+        struct target *t = &r->targets[i];
         struct sum should = manifest_sum(t->saved);
         const char *wrong;
 
         live(ctl, textf(ctl, "%s  checking the backup", t->from));
-        wrong = file_check(ctl, &t->file, &should, 0, NULL);
+        wrong = t->file.is_folded ? NULL : file_check(ctl, &t->file, &should, 0, &t->sum);
         if (wrong != NULL && !interrupted) {
             (void)fail(ctl, REFUSED, "%s cannot be restored: %s", t->from, wrong);
             bad++;
@@ -352,7 +353,7 @@ static enum outcome make_table(struct restore *r, struct target *t)
 static enum outcome verify(struct restore *r, const struct target *t, uint64_t took_ms)
 {
     struct ctl *ctl = r->ctl;
-    struct sum should = manifest_sum(t->saved), saved;
+    struct sum saved = t->sum;
     struct pull_table table = {
         .name = t->name, .definition = t->there, .sum.ignores_indexes = t->file.is_folded};
     struct pull pull = {.ctl = ctl,
@@ -360,7 +361,9 @@ static enum outcome verify(struct restore *r, const struct target *t, uint64_t t
                         .table_count = 1,
                         .subject = textf(ctl, "%s  reading back", t->name),
                         .after_ms = now_ms() + took_ms + READ_BACK_MS};
-    const char *wrong = file_check(ctl, &t->file, &should, pull.after_ms, &saved);
+    int some_expire = saved.first_expiry_ms != 0 && saved.first_expiry_ms <= pull.after_ms;
+    const char *wrong =
+        some_expire ? file_check(ctl, &t->file, &t->sum, pull.after_ms, &saved) : NULL;
     enum outcome how = wrong != NULL ? fail(ctl, REFUSED, "%s", wrong) : pull_run(&pull);
 
     if (how == DONE && (table.sum.items != saved.items || table.sum.digest != saved.digest)) {
@@ -495,7 +498,7 @@ static enum outcome from_archive(struct restore *r, struct archive *a, uint64_t 
     how = how == DONE ? check_targets(r) : how;
     catch_interrupt();
     for (struct target *t = r->targets; how == DONE && t < r->targets + r->count; t++) {
-        t->saved = range_unpack(a, t->range, at_ms, &t->file);
+        t->saved = range_unpack(a, t->range, at_ms, &t->file, &t->sum);
         if (t->saved == NULL) {
             explain(ctl, "Nothing was written.");
             how = interrupted ? INTERRUPTED : ctl->outcome;

@@ -289,7 +289,7 @@ static int choose_backup(struct unpack *u)
     return rc;
 }
 
-static const json_t *finish(struct unpack *u, struct file *ret_file)
+static const json_t *finish(struct unpack *u, struct file *ret_file, struct sum *ret_sum)
 {
     struct archive *a = u->a;
     struct file file = a->folded;
@@ -302,6 +302,7 @@ static const json_t *finish(struct unpack *u, struct file *ret_file)
     file.begin = file.end;
     file.end = a->folded.end;
     *ret_file = file;
+    *ret_sum = sum;
     partitions = json_pack("[{s:I}]", "leader_epoch", (json_int_t)u->epoch);
     saved = manifest_table(u->definition, &sum, partitions);
     json_decref(partitions);
@@ -331,7 +332,7 @@ static void report(const struct unpack *u, int rc)
 }
 
 const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at_ms,
-                           struct file *ret_file)
+                           struct file *ret_file, struct sum *ret_sum)
 {
     struct ctl *ctl = a->ctl;
     struct unpack u = {.a = a, .range = r, .at_ms = at_ms};
@@ -349,7 +350,7 @@ const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at
     kvs_buf_fini(&u.lines);
     live(ctl, "");
     if (rc == 0) {
-        saved = finish(&u, ret_file);
+        saved = finish(&u, ret_file, ret_sum);
     } else if (rc != STOPPED) {
         report(&u, rc);
     }

@@ -121,7 +121,9 @@ static void add_operation(struct writing *w, const char *op, struct kvs_slice it
 {
     struct piece *p = &w->pieces[w->at];
 
-    kvs_buf_printf(&p->body, "{\"op\":\"%s\",", op);
+    kvs_buf_append_str(&p->body, "{\"op\":\"");
+    kvs_buf_append_str(&p->body, op);
+    kvs_buf_append_str(&p->body, "\",");
     kvs_buf_append(&p->body, item.ptr + 1, item.len - 1);
     kvs_buf_append_str(&p->body, "\n");
     if (++p->lines == PIECE_LINES || p->body.len >= PIECE_BYTES) {

@@ -100,6 +100,23 @@ def tell(archive):
     new.stop()
 
 
+def more_than_memory(archive):
+    """kvsctl sorts 15 MiB at a time. The changes of an item, in several such runs, still apply in their order."""
+    server = Server(archive)
+    server.send("POST", "/v1/tables", {"name": "t", "partitions": 2, "indexes": INDEXES}, 201)
+    server.archived("t")
+    model = Model(server, "t", key_count=60)
+    for run in range(3):
+        model.change(100)
+        for i in range(12):
+            model.write({"op": "put", "key": b"large%d" % (run * 6 + i), "value": b"%d" % run * 1000000})
+    model.change(40)
+    server.archived("t")
+    server.restores(archive, "t", None, model.items)
+    server.stop()
+
+
 if __name__ == "__main__":
     tell(Folder("archive"))
+    more_than_memory(Folder("large"))
     print("the story ends well")

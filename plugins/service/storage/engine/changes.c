@@ -171,6 +171,7 @@ int partition_changes(struct partition *p, struct change_reader *r)
         if (r->at.offset == before) {
             return b->append.base_offset + b->append.count > before ? 0 : KVS_ENOTFOUND;
         }
+        p->cache_read = b;
         b = b->newer;
     }
     return 0;

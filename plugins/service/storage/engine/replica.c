@@ -136,6 +136,7 @@ void cache_remove(struct partition *p, struct batch *b)
     }
     *(b->newer != NULL ? &b->newer->older : &p->cache_newest) = b->older;
     *(b->older != NULL ? &b->older->newer : &p->cache_oldest) = b->newer;
+    p->cache_read = p->cache_read == b ? NULL : p->cache_read;
     b->newer = b->older = NULL;
     b->cached = 0;
     p->cache_bytes -= b->buf.len;
@@ -177,6 +178,9 @@ const struct batch *cache_find(const struct partition *p, uint64_t from)
 
     if (old == NULL || from < old->append.base_offset) {
         return NULL;
+    }
+    if (p->cache_read != NULL && p->cache_read->append.base_offset <= from) {
+        old = p->cache_read;
     }
     if (from - old->append.base_offset < (at->append.base_offset - old->append.base_offset) / 2) {
         while (old->append.base_offset + old->append.count <= from) {
