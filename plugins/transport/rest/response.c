@@ -366,6 +366,7 @@ void response_head(struct exchange *x, int closes, struct kvs_buf *b)
 {
     const struct kvs_response *r = &x->req.response;
 
+    maybe_as_event(x);
     maybe_gzip(x);
     put_status(b, x, r->status);
     if (r->content_type != NULL) {

@@ -78,6 +78,12 @@ jq -e '.code == "rate_limited" and .limit == 1 and .retry_after_ms >= 100 and .o
     "$work/answer" >/dev/null || fail "the refusal is $(cat "$work/answer")"
 grep -q 'event=token_limited token=slow' "$work/storage-1/log" || fail "the log does not name the token"
 expect 200 "$shop" storage-1 /v1/plugins
+as_event() { # a browser's EventSource does not reconnect after a 429
+    asked "$slow" storage-1 /v1/plugins >/dev/null
+    is 200 "$slow" storage-1 '/v1/tables/other/changes?after=now' -H 'Accept: text/event-stream' --max-time 2 &&
+        grep -q '^data: .*"rate_limited"' "$work/answer"
+}
+wait_for 30 "a refusal as an event" as_event
 ctl() { KVS_ENDPOINTS=$(node_url storage-1) "$build_dir/bin/kvsctl" "$@"; }
 KVS_TOKEN=$admin ctl tokens limit slow 5
 KVS_TOKEN=$slow ctl items put other slow 2
