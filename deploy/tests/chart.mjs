@@ -77,7 +77,8 @@ async function hasMetrics() {
     cluster.servers.map((pod) => fetch(`${pod.url('api')}/metrics`, { headers: { authorization: token('viewer') } })),
   );
   const there = (await Promise.all(texts.map((answer) => answer.text()))).join('');
-  assert.deepEqual([...names].filter((name) => !there.includes(`# TYPE ${name} `)), []);
+  const wanted = [...names].filter((name) => cluster.isSecure || !name.startsWith('kvs_tls_'));
+  assert.deepEqual(wanted.filter((name) => !there.includes(`# TYPE ${name} `)), []);
 }
 
 // Sends requests with the prefix /shop, as an ingress forwards them.
