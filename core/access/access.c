@@ -461,8 +461,9 @@ static int check_table(struct kvs_request *req, const struct who *who)
                         "this token is limited to certain tables and cannot change anything else");
 }
 
-/* Sets the name for logs and slow requests: the token, followed by the user if a server acts for one, as in
- * "dashboard/alice". Without authentication such names could be forged, so they are not logged. */
+/* Sets the name for logs and slow requests: the token, followed by the user if a server acts for
+ * one, as in "dashboard/alice". Without authentication such names could be forged, so they are not
+ * logged. */
 static void name_caller(struct kvs_request *req, const struct who *who)
 {
     struct kvs_slice user = req->header(req, "KVS-User", 0);

@@ -111,7 +111,8 @@ int tls_files_check(const struct tls_files *files, struct kvs_error *err)
     return rc;
 }
 
-/* When the first or the last certificate of a file expires, in Unix seconds; 0 if that is unknown. */
+/* When the first or the last certificate of a file expires, in Unix seconds; 0 if that is
+ * unknown. */
 static int64_t expiry_of(const char *path, int wants_last)
 {
     gnutls_datum_t text = {0};

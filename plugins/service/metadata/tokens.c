@@ -5,7 +5,8 @@
  * (node.access.tokens_file).
  *
  * The state stores them as lines of such a file: name, role, hash, day, tables, expiry, rate.
- * Commands, map and hosts use the same parser. The token itself is only in the response that creates it.
+ * Commands, map and hosts use the same parser. The token itself is only in the response that
+ * creates it.
  *
  *   POST /v1/tokens -> log -> state of every metadata server -> host->tokens_set
  *                               metadata.watch -> every storage server -> host->tokens_set

@@ -68,7 +68,9 @@ void range_texts(struct ctl *ctl, uint64_t from_ms, uint64_t until_ms, const cha
 
 /* ---- unpack.c -------------------------------------------------------------------------------- */
 
-/* Writes the items of a moment to a->folded, and sets *ret_file and *ret_sum to them. Returns their entry for a manifest, with `as_of`, `backup_at` and `changes` in addition; or NULL after printing why not. */
+/* Writes the items of a moment to a->folded, and sets *ret_file and *ret_sum to them. Returns their
+ * entry for a manifest, with `as_of`, `backup_at` and `changes` in addition; or NULL after printing
+ * why not. */
 const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at_ms,
                            struct file *ret_file, struct sum *ret_sum);
 

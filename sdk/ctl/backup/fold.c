@@ -3,10 +3,10 @@
  * Reduces a backup and its changes to the last state of each item; see archived.h. Replaying the
  * changes instead would lose every item whose first deadline has passed, but was extended.
  *
- * The steps are sorted by the name of their item, the newest first, so the first one seen of an item
- * decides. They are sorted in runs that fit into memory, which are written to a temporary file and
- * then merged; that takes a thousandth of their size. The items come out nearly in the order of an
- * ordered index, in which a server stores them with a quarter less work than in a random one. */
+ * The steps are sorted by the name of their item, the newest first, so the first one seen of an
+ * item decides. They are sorted in runs that fit into memory, which are written to a temporary file
+ * and then merged; that takes a thousandth of their size. The items come out nearly in the order of
+ * an ordered index, in which a server stores them with a quarter less work than in a random one. */
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>

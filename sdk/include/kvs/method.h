@@ -335,8 +335,8 @@ struct kvs_request {
     uint64_t canceled;
     void (*on_cancel)(void *arg);
     void *cancel_arg;
-    /* A service may set this, if KVS_HAS it. The host then adds the request to these counters, which
-     * must outlive it. */
+    /* A service may set this, if KVS_HAS it. The host then adds the request to these counters,
+     * which must outlive it. */
     struct kvs_usage *usage;
     /* --- end of 1.2 --- */
 };
