@@ -57,7 +57,7 @@ static void handle_metrics(void *self, struct kvs_request *req)
 
     (void)self;
     kvs_buf_init(&b, kvs__mem_host(), &kvs__mem_core);
-    kvs__metrics_render(&b);
+    kvs__metrics_render(&b, req->tables);
     kvs_buf_printf(&b,
                    "# HELP kvs_requests_in_flight Requests in progress, including this one.\n"
                    "# TYPE kvs_requests_in_flight gauge\n"

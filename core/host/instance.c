@@ -17,8 +17,9 @@ static struct kvs__instance *instances[KVS__INSTANCE_MAX];
 static uint32_t instance_n;
 
 static const uint32_t KIND_RANK[KVS_KIND_COUNT] = {
-    [KVS_KIND_COMPRESSION] = 1, [KVS_KIND_INDEX] = 2,   [KVS_KIND_PERSISTENCE] = 3,
-    [KVS_KIND_CONSENSUS] = 4,   [KVS_KIND_PROCEDURE] = 5, [KVS_KIND_SERVICE] = 6, [KVS_KIND_TRANSPORT] = 7,
+    [KVS_KIND_COMPRESSION] = 1, [KVS_KIND_INDEX] = 2,     [KVS_KIND_PERSISTENCE] = 3,
+    [KVS_KIND_CONSENSUS] = 4,   [KVS_KIND_PROCEDURE] = 5, [KVS_KIND_SERVICE] = 6,
+    [KVS_KIND_TRANSPORT] = 7,
 };
 
 struct kvs__instance *kvs__instance(uint32_t i)

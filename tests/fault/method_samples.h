@@ -108,6 +108,7 @@ static const struct sample SAMPLES[] = {
     {"quorum.snapshot", 200, {NULL}, NULL},
     {"tokens.list", 200, {NULL}, NULL},
     {"tokens.create", 201, {NULL}, "{'name':'new','role':'writer'}"},
+    {"tokens.change", 200, {"name", "old"}, "{'rate':100}"},
     {"tokens.delete", 204, {"name", "old"}, NULL},
 
     {"config.status", 200, {NULL}, NULL},

@@ -37,7 +37,7 @@
  *   1.2  Requests and calls can be canceled: kvs_request.canceled and on_cancel, host->call_cancel,
  *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. `address` of consensus
  *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails.
- *        The kind `procedure`. */
+ *        The kind `procedure`. kvs_request.usage. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

@@ -397,7 +397,7 @@ static void count_rounds(unsigned long *ret_all, unsigned long *ret_short)
     struct kvs_buf text;
 
     kvs_buf_init(&text, kvs__mem_host(), &kvs__mem_core);
-    kvs__metrics_render(&text);
+    kvs__metrics_render(&text, NULL);
     kvs_buf_append(&text, "", 1);
     assert_int_equal(text.failed, 0);
     brief = strstr(text.ptr, "kvs_loop_round_seconds_bucket{le=\"0.025\"} ");

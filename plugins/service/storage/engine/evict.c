@@ -12,12 +12,12 @@
  * or not they are committed. So a follower that stalls does not make the leader evict more. */
 #include "partition_private.h"
 
-#define SPARE_MAX     64u   /* items that go beyond the need; at most 1 % */
-#define VICTIMS_MAX   64u   /* chosen at a time */
-#define PATIENCE      128u  /* after this many items in vain, the hand takes any */
-#define LOOKS_MAX     4096u /* then it gives up: all are deleted, or belong to the write */
+#define SPARE_MAX     64u    /* items that go beyond the need; at most 1 % */
+#define VICTIMS_MAX   64u    /* chosen at a time */
+#define PATIENCE      128u   /* after this many items in vain, the hand takes any */
+#define LOOKS_MAX     4096u  /* then it gives up: all are deleted, or belong to the write */
 #define PARTS_MAX     16384u /* or if it has passed so many parts, which it never takes */
-#define EVICTIONS_MAX 4096u /* for one write; partition_evict does the rest */
+#define EVICTIONS_MAX 4096u  /* for one write; partition_evict does the rest */
 
 /* What a write adds to the partition. */
 struct need {

@@ -207,6 +207,7 @@ struct partition {
     uint32_t seal_armed, appends_under_way;
     uint64_t gathered; /* group of its newest batch (struct sealer); 0: that batch is committed */
     struct batch *cache_newest, *cache_oldest;
+    const struct batch *cache_read; /* where the last reader of changes stopped, or NULL */
     uint64_t cache_bytes;
     /* Recent batches are kept for clients that follow changes, for this many more calls of
      * partition_slim. */
@@ -242,7 +243,7 @@ struct partition {
     uint32_t recover_former; /* the snapshot being recovered has journal format 1 */
 
     uint64_t item_count, key_bytes, value_bytes, tombstones;
-    uint64_t part_count; /* items of TYPE_PART, which item_count includes */
+    uint64_t part_count;                /* items of TYPE_PART, which item_count includes */
     uint64_t item_bytes;                /* size of all versions, including those not purged yet */
     uint64_t live_bytes;                /* size of the newest versions, without tombstones */
     uint64_t entry_bytes, answer_bytes; /* size of index entries and of remembered responses */
