@@ -165,17 +165,14 @@ static int join_lines(struct kvs_request *req, const struct kvs_param *p, struct
     return check_arg(req, p, arg);
 }
 
-/* Reads all occurrences of parameter k with the function `from`. */
-static int take_arg(struct kvs_request *req, uint32_t k, read_fn *from)
+/* Checks the first occurrence of a parameter, which is in `arg`, and reads the others. */
+static int take_rest(struct kvs_request *req, const struct kvs_param *p, struct kvs_arg *arg,
+                     read_fn *from)
 {
-    const struct kvs_param *p = &req->method->params[k];
-    struct kvs_arg *arg = &req->args[k];
-
-    arg->text = read_value(req, from, p->name, 0);
-    if ((p->flags & KVS_PARAM_LIST) != 0 && arg->text.ptr != NULL) {
+    if ((p->flags & KVS_PARAM_LIST) != 0) {
         return join_lines(req, p, arg, from);
     }
-    for (uint32_t nth = 1; arg->text.ptr != NULL; nth++) {
+    for (uint32_t nth = 1;; nth++) {
         struct kvs_slice more;
 
         if (check_arg(req, p, arg) != 0) {
@@ -195,6 +192,19 @@ static int take_arg(struct kvs_request *req, uint32_t k, read_fn *from)
         arg->text = more;
     }
     return 0;
+}
+
+/* Reads all occurrences of parameter k with the function `from`. */
+static inline int take_arg(struct kvs_request *req, uint32_t k, read_fn *from)
+{
+    const struct kvs_param *p = &req->method->params[k];
+    struct kvs_slice first = read_value(req, from, p->name, 0);
+
+    if (first.ptr == NULL) {
+        return 0;
+    }
+    req->args[k].text = first;
+    return take_rest(req, p, &req->args[k], from);
 }
 
 static int header_args(struct kvs_request *req)
@@ -220,10 +230,13 @@ static int refuse_condition(struct kvs_request *req)
     for (size_t k = 0; k < KVS_ARRAY_COUNT(CONDITIONS) && (m->flags & KVS_METHOD_WRITE) != 0; k++) {
         uint32_t i = 0;
 
+        if (req->header(req, CONDITIONS[k], 0).ptr == NULL) {
+            continue;
+        }
         while (i < m->param_count && strcmp(m->params[i].name, CONDITIONS[k]) != 0) {
             i++;
         }
-        if (i == m->param_count && req->header(req, CONDITIONS[k], 0).ptr != NULL) {
+        if (i == m->param_count) {
             return KVS__REFUSE(req, 400, "malformed", "this method does not support header '%s'",
                                CONDITIONS[k]);
         }
@@ -231,24 +244,47 @@ static int refuse_condition(struct kvs_request *req)
     return 0;
 }
 
+static int is_required(const struct kvs_param *p)
+{
+    return (p->flags & KVS_PARAM_REQUIRED) != 0 || p->place == KVS_IN_PATH;
+}
+
+void kvs__args_prepare(struct kvs__route *r)
+{
+    for (uint32_t i = 0; i < r->method->param_count; i++) {
+        const struct kvs_param *p = &r->method->params[i];
+        struct kvs_arg arg = {.text = kvs_slice_str(p->fallback)};
+        char wrong[KVS_WRONG_SIZE];
+
+        r->never_missing |= (uint32_t)(is_required(p) || p->fallback != NULL) << i;
+        if (!is_required(p) && p->fallback != NULL && (p->flags & KVS_PARAM_WAIT) == 0 &&
+            kvs_param_parse(p, &arg, wrong) == NULL) {
+            r->defaults[i] = arg;
+        }
+    }
+}
+
 static int missing_args(struct kvs_request *req)
 {
-    const struct kvs_method *m = req->method;
+    const struct kvs__route *r = req->host_data;
 
-    for (uint32_t i = 0; i < m->param_count; i++) {
-        const struct kvs_param *p = &m->params[i];
+    for (uint32_t left = r->never_missing; left != 0; left &= left - 1) {
+        int i = __builtin_ctz(left);
+        const struct kvs_param *p = &req->method->params[i];
 
         if (req->args[i].text.ptr != NULL) {
             continue;
         }
-        if ((p->flags & KVS_PARAM_REQUIRED) != 0 || p->place == KVS_IN_PATH) {
+        if (r->defaults[i].text.ptr != NULL) {
+            req->args[i] = r->defaults[i];
+            continue;
+        }
+        if (is_required(p)) {
             return bad_arg(req, p, "is required");
         }
-        if (p->fallback != NULL) {
-            req->args[i].text = kvs_slice_str(p->fallback);
-            if (check_arg(req, p, &req->args[i]) != 0) {
-                return 1;
-            }
+        req->args[i].text = kvs_slice_str(p->fallback);
+        if (check_arg(req, p, &req->args[i]) != 0) {
+            return 1;
         }
     }
     return 0;

@@ -26,6 +26,10 @@ struct kvs__route {
     struct kvs_metric_ref *count[6]; /* requests by status / 100; [0] is unused */
     struct kvs_metric_ref *seconds, *failed_seconds;
     uint32_t none_match; /* index of the parameter If-None-Match, or param_count */
+    /* Bit i: parameter i must be given, or has a default. */
+    uint32_t never_missing;
+    /* The defaults, parsed; text.ptr is NULL if a request has to do that itself. */
+    struct kvs_arg defaults[KVS_METHOD_PARAM_MAX];
 };
 
 extern const char *const kvs__verb_names[]; /* indexed by verb; ends with NULL */
@@ -45,6 +49,8 @@ int kvs__router_route(struct kvs_request *req);
 /* Calls kvs_refuse. The value of the expression is 1. */
 #define KVS__REFUSE(...) (kvs_refuse(__VA_ARGS__), 1)
 
+/* Sets never_missing and defaults. */
+void kvs__args_prepare(struct kvs__route *r);
 /* Reads and checks the parameters of req->method into req->args. Returns 0, or 1 with a response.
  */
 int kvs__args_named(struct kvs_request *req); /* for calls by name */

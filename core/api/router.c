@@ -16,6 +16,7 @@
 #include "sched/sched.h"
 
 #define GUIDE_MAX   4u
+#define HINT_COUNT  32u
 #define METHOD_MAX  256u
 #define VERB_COUNT  8u
 #define SEGMENT_MAX 16u
@@ -135,10 +136,15 @@ static uint32_t name_position(const char *name, int *ret_found)
 
 static struct kvs__route *route_named(const char *name)
 {
-    int found;
-    uint32_t at = name_position(name, &found);
+    /* Most names are literals, so their address suggests where they were found before. */
+    static _Thread_local uint32_t hints[HINT_COUNT];
+    uint32_t *at = &hints[(uintptr_t)name % HINT_COUNT];
+    int found = *at < route_n && strcmp(by_name[*at]->method->name, name) == 0;
 
-    return found ? by_name[at] : NULL;
+    if (!found) {
+        *at = name_position(name, &found);
+    }
+    return found ? by_name[*at] : NULL;
 }
 
 /* Services that can name another server for a path that has no method here. */
@@ -182,6 +188,7 @@ int kvs__router_add(const struct kvs_service_ops *ops, void *self, struct kvs_er
             r->none_match++;
         }
         r->self = self;
+        kvs__args_prepare(r);
         metrics_make(r);
         routes_put(r);
         rc = m->verb == KVS_VERB_NONE ? 0 : place(r, err);
@@ -253,17 +260,23 @@ static int refuse_place(struct kvs_request *req, const struct step *at)
 
 void kvs__request_id(struct kvs_request *req)
 {
-    static _Thread_local uint64_t next, prefix;
-    uint64_t v;
+    static const char DIGITS[] = "0123456789abcdef";
+    static _Thread_local uint64_t number;
+    static _Thread_local char text[17];
+    int i = 15;
 
-    if (KVS_UNLIKELY(prefix == 0)) {
-        prefix = kvs__mono_ns() * 0x9e3779b97f4a7c15u | 1;
+    if (KVS_UNLIKELY(text[0] == '\0')) {
+        number = kvs__mono_ns() * 0x9e3779b97f4a7c15u;
+        (void)snprintf(text, sizeof text, "%016" PRIx64, number);
     }
-    v = prefix + ++next;
-    for (int i = 15; i >= 0; i--, v >>= 4) {
-        req->id[i] = "0123456789abcdef"[v & 15];
+    /* Only the digits that change are written. */
+    for (uint64_t v = ++number; i >= 0; i--, v >>= 4) {
+        text[i] = DIGITS[v & 15];
+        if ((v & 15) != 0) {
+            break;
+        }
     }
-    req->id[16] = '\0';
+    memcpy(req->id, text, sizeof text);
 }
 
 static void found(struct kvs_request *req, struct kvs__route *r)

@@ -19,9 +19,11 @@
 
 KVS_STATIC_ASSERT(BUCKETS <= KVS_BUCKET_MAX, "method_stats returns all buckets");
 
-static const double SECONDS_LE[BUCKETS] = {1e-6,   2.5e-6, 5e-6, 1e-5,   2.5e-5, 5e-5, 1e-4,
-                                           2.5e-4, 5e-4,   1e-3, 2.5e-3, 5e-3,   1e-2, 2.5e-2,
-                                           5e-2,   0.1,    0.5,  1,      10,     60};
+/* clang-format off */
+static const uint64_t LIMITS_NS[BUCKETS] = {
+    1000, 2500, 5000, 10000, 25000, 50000, 100000, 250000, 500000, 1000000, 2500000, 5000000,
+    10000000, 25000000, 50000000, 100000000, 500000000, 1000000000, 10000000000, 60000000000};
+/* clang-format on */
 
 struct cell {
     _Alignas(64) _Atomic int64_t word[CELL_WORDS]; /* [0] value or count, [1] sum, then buckets */
@@ -48,10 +50,10 @@ static uint32_t slot(void)
     return slot_plus_one - 1;
 }
 
-static uint64_t bucket_limit(const struct kvs_metric *def, uint32_t i)
+static inline uint64_t bucket_limit(const struct kvs_metric *def, uint32_t i)
 {
     if (strcmp(def->unit, "seconds") == 0) {
-        return (uint64_t)(SECONDS_LE[i] * 1e9 + 0.5);
+        return LIMITS_NS[i];
     }
     return 64ULL << i;
 }
@@ -198,7 +200,7 @@ static void render_histogram(struct kvs_buf *b, const struct kvs_metric_ref *ref
         running += sum_word(ref, 2 + i);
         if (in_seconds) {
             kvs_buf_printf(b, "%s_bucket{%s%sle=\"%g\"} %" PRId64 "\n", name, labels, comma,
-                           SECONDS_LE[i], running);
+                           (double)LIMITS_NS[i] / 1e9, running);
         } else {
             kvs_buf_printf(b, "%s_bucket{%s%sle=\"%" PRIu64 "\"} %" PRId64 "\n", name, labels,
                            comma, bucket_limit(ref->def, i), running);

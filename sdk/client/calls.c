@@ -587,6 +587,7 @@ void calls_deliver(struct kvs_client *c)
         call->record = NULL;
         call->done(call->arg, &rec->r);
         call_free(call);
+        mux_flush_early(c);
     }
 }
 

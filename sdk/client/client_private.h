@@ -338,6 +338,9 @@ void mux_leave(struct call *call);
 void mux_event(struct link *l);
 /* Sends the pending data of all calls. */
 void mux_flush(struct kvs_client *c);
+/* Called between callbacks. Sends the calls that they have started, if these are half of all: the
+ * server then works on one half while the program handles the other. */
+void mux_flush_early(struct kvs_client *c);
 /* Called when libcurl has finished with a handle. Returns 0 if it was not for a shared
  * connection. */
 int mux_opened(struct kvs_client *c, CURL *easy, CURLcode code);
@@ -373,6 +376,7 @@ struct wire {
     uint32_t idle_count, idle_cap;
     struct conn *closed; /* connections of plain.c that were closed in this turn */
     struct link *links;
+    uint32_t unsent_count;  /* calls that links have got since the last mux_flush */
     struct kvs_buf request; /* the last request that was written */
     char in[32768];         /* for received bytes */
 };

@@ -6,6 +6,7 @@
  * Each message begins with five bytes: 0 for "not compressed", and the length of the rest. A call
  * contains its id and the request. */
 #include "client_private.h"
+#include "kvs/binary.h"
 
 #define HEAD_SIZE        5u
 #define MESSAGE_SIZE_MAX (1u << 20) /* replies are shorter; see pipeline.c of transport-grpc */
@@ -49,34 +50,35 @@ static const struct shape {
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
-static void put_varint(struct kvs_buf *b, uint64_t v)
+/* Writes a tag, and the number or the length that follows it. */
+static void put_tagged(struct kvs_buf *b, uint32_t tag, uint64_t v)
 {
-    char bytes[10];
-    size_t n = 0;
+    const size_t most = (size_t)2 * KVS_VARINT_SIZE_MAX;
+    char *room = kvs_buf_reserve(b, most);
+    struct kvs_writer w;
 
-    for (; v >= 0x80; v >>= 7) {
-        bytes[n++] = (char)(v | 0x80);
+    if (room != NULL) {
+        w = kvs_write_begin(room, most);
+        kvs_write_varint(&w, tag);
+        kvs_write_varint(&w, v);
+        b->len += kvs_written(&w);
     }
-    bytes[n++] = (char)v;
-    kvs_buf_append(b, bytes, n);
 }
 
-static void put_number(struct kvs_buf *b, uint32_t field, uint64_t v)
+static inline void put_number(struct kvs_buf *b, uint32_t field, uint64_t v)
 {
     if (field != 0 && v != 0) {
-        put_varint(b, field << 3 | VARINT);
-        put_varint(b, v);
+        put_tagged(b, field << 3 | VARINT, v);
     }
 }
 
 /* Writes tag and length of a field with `len` bytes. */
 static void put_head(struct kvs_buf *b, uint32_t field, size_t len)
 {
-    put_varint(b, field << 3 | BYTES);
-    put_varint(b, len);
+    put_tagged(b, field << 3 | BYTES, len);
 }
 
-static void put_bytes(struct kvs_buf *b, uint32_t field, struct kvs_slice bytes)
+static inline void put_bytes(struct kvs_buf *b, uint32_t field, struct kvs_slice bytes)
 {
     if (field != 0 && bytes.ptr != NULL && bytes.len > 0) {
         put_head(b, field, bytes.len);
@@ -161,48 +163,26 @@ void message_write(const struct call *call, uint64_t id, struct kvs_buf *b)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-static int take_varint(struct kvs_slice *from, uint64_t *ret_v)
-{
-    *ret_v = 0;
-    for (uint32_t shift = 0; shift < 64 && from->len > 0; shift += 7) {
-        unsigned char c = (unsigned char)*from->ptr;
-
-        *from = kvs_slice(from->ptr + 1, from->len - 1);
-        *ret_v |= (uint64_t)(c & 0x7f) << shift;
-        if ((c & 0x80) == 0) {
-            return 1;
-        }
-    }
-    return 0;
-}
-
 struct field {
     uint64_t number, v;
     struct kvs_slice bytes;
 };
 
 /* Reads the next field. Returns 1, 0 at the end, or -1 if the message is invalid. */
-static int take_field(struct kvs_slice *from, struct field *f)
+static inline int take_field(struct kvs_slice *from, struct field *f)
 {
+    struct kvs_reader in = kvs_read_begin(*from);
     uint64_t tag;
 
     if (from->len == 0) {
         return 0;
     }
-    *f = (struct field){.number = 0};
-    if (!take_varint(from, &tag) || !take_varint(from, &f->v)) {
-        return -1;
-    }
+    tag = kvs_read_varint(&in);
     f->number = tag >> 3;
-    if (f->number == 0) {
-        return -1;
-    }
-    if ((tag & 7) == BYTES && f->v <= from->len) {
-        f->bytes = kvs_slice(from->ptr, f->v);
-        *from = kvs_slice(from->ptr + f->v, from->len - f->v);
-        return 1;
-    }
-    return (tag & 7) == VARINT ? 1 : -1;
+    f->v = kvs_read_varint(&in);
+    f->bytes = (tag & 7) == BYTES ? kvs_read_bytes(&in, f->v) : kvs_slice(NULL, 0);
+    *from = in.rest;
+    return in.failed || f->number == 0 || ((tag & 7) != BYTES && (tag & 7) != VARINT) ? -1 : 1;
 }
 
 int message_next(struct kvs_slice *from, struct kvs_slice *ret_message)

@@ -30,9 +30,12 @@
 #define OUT_SIZE        (64u << 10)
 #define WINDOW          (16 << 20)
 /* After this much time without data, the connection may have been closed. */
-#define QUIET_NS 1000000000u
-#define AGAIN_MS 10000u /* delay after a connection has failed */
-#define SLOTS    1024u  /* a power of two, so that ids can continue after an overflow */
+#define QUIET_NS  1000000000u
+#define AGAIN_MS  10000u /* delay after a connection has failed */
+#define READS_MAX 3u
+#define SOON_NS   10000000u
+#define EARLY_MIN 16u   /* fewer calls are not worth a system call of their own */
+#define SLOTS     1024u /* a power of two, so that ids can continue after an overflow */
 
 struct link {
     struct link *next;
@@ -365,9 +368,12 @@ static int link_write(struct link *l)
     }
 }
 
+/* Stops after a few reads, so that callbacks free the first results before more memory is needed.
+ * But no attempt may time out while its reply is waiting here. */
 static int link_read(struct link *l)
 {
     struct wire *w = &l->client->wire;
+    uint32_t count = 0;
     ssize_t n;
 
     do {
@@ -379,7 +385,8 @@ static int link_read(struct link *l)
             return -1;
         }
         l->heard_ns = wire_now_ns();
-    } while (n == (ssize_t)sizeof w->in);
+    } while (n == (ssize_t)sizeof w->in &&
+             (++count < READS_MAX || l->heard_ns + SOON_NS >= w->try_due_ns));
     return 0;
 }
 
@@ -398,6 +405,7 @@ void mux_event(struct link *l)
 
 void mux_flush(struct kvs_client *c)
 {
+    c->wire.unsent_count = 0;
     for (struct link *l = c->wire.links; l != NULL; l = l->next) {
         if (!l->ended && l->is_dirty) {
             l->is_dirty = 0;
@@ -405,6 +413,14 @@ void mux_flush(struct kvs_client *c)
                 link_end(l);
             }
         }
+    }
+}
+
+void mux_flush_early(struct kvs_client *c)
+{
+    if (c->wire.unsent_count >= EARLY_MIN && c->wire.unsent_count >= c->call_count / 2 &&
+        !c->closing && c->generation == process_generation()) { /* a callback may have forked */
+        mux_flush(c);
     }
 }
 
@@ -598,6 +614,7 @@ int mux_send(struct call *call)
     call->sent = 1;
     *slot(l, l->last_id) = call;
     l->call_count++;
+    l->client->wire.unsent_count++;
     l->is_dirty = 1;
     if (l->is_waiting) {
         l->is_waiting = 0;

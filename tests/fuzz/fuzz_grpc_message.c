@@ -33,13 +33,35 @@ static void check_json(struct kvs_slice text, struct kvs_arena *arena)
           "the body of a request is not JSON");
 }
 
+/* The transport unpacks some messages itself, and must read the same as protobuf-c. */
+static void compare(const ProtobufCMessage *m, uint64_t sent, struct kvs_slice bytes,
+                    struct kvs_arena *arena)
+{
+    ProtobufCMessage *other =
+        protobuf_c_message_unpack(m->descriptor, NULL, bytes.len, (const uint8_t *)bytes.ptr);
+
+    check(other != NULL, "protobuf-c refuses a request that was accepted");
+    for (unsigned i = 0; i < m->descriptor->n_fields; i++) {
+        const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
+        struct kvs_slice text = field_text(other, f, arena);
+
+        check(kvs_slice_eq(text, field_text(m, f, arena)), "protobuf-c reads another value");
+        check(text.ptr == NULL || (sent >> f->id % 64 & 1) != 0, "a field counts as missing");
+    }
+    protobuf_c_message_free_unpacked(other, NULL);
+}
+
 static void on_request(const struct rpc *rpc, struct kvs_slice bytes)
 {
     struct kvs_arena arena;
     ProtobufCMessage *m;
+    uint64_t sent;
 
     kvs_arena_init(&arena, host, NULL, 0);
-    m = message_unpack(rpc->request, bytes, &arena);
+    m = message_unpack(rpc->request, bytes, &arena, &sent);
+    if (m != NULL) {
+        compare(m, sent, bytes, &arena);
+    }
     for (unsigned i = 0; m != NULL && i < rpc->request->n_fields; i++) {
         const ProtobufCFieldDescriptor *f = &rpc->request->fields[i];
         struct kvs_slice text = field_text(m, f, &arena), name, value;

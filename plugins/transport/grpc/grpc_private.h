@@ -27,6 +27,7 @@
 #include <sys/queue.h>
 #include <sys/socket.h>
 
+#include "../lengths.h"
 #include "../names.h"
 #include "../tls_files.h"
 #include "kvs/support.h"
@@ -239,6 +240,7 @@ struct binding {
     const ProtobufCMessageDescriptor *message;
     const struct kvs_method *method;
     struct place places[KVS_METHOD_PARAM_MAX]; /* in the order of method->params */
+    uint64_t field_bits[KVS_METHOD_PARAM_MAX]; /* their bits in stream.fields_sent, or 0 */
 };
 /* Caches the place of any other name. */
 struct known_name {
@@ -374,6 +376,7 @@ struct stream {
     /* The request headers. */
     uint32_t is_post, is_grpc, is_encoded, header_bytes;
     uint32_t metadata_count;
+    struct lengths name_lengths;
     uint64_t timeout_ms;
     uint64_t since_ns;
     struct kvs_timer *deadline;
@@ -395,6 +398,7 @@ struct stream {
     struct peer_request peer;
     ProtobufCMessage *message;
     const struct binding *binding; /* of `message`; NULL until a parameter is read */
+    uint64_t fields_sent;          /* bit n % 64: `message` may have field n */
     uint32_t param_at;             /* the parameter that was read last */
     uint64_t limit, count;         /* number of items requested (0: all), and sent */
     struct kvs_buf cursor; /* where the next page starts, or the version of the map that was sent */
@@ -515,9 +519,9 @@ void reflection_serve(struct stream *st);
 /* ---- transcode.c ----------------------------------------------------------------------------- */
 
 /* Parses a message into the arena. Returns NULL if it is malformed, if a string is not UTF-8 or
- * contains NUL, or if out of memory. */
+ * contains NUL, or if out of memory. Bit n % 64 of *ret_sent: it may have field n. */
 ProtobufCMessage *message_unpack(const ProtobufCMessageDescriptor *d, struct kvs_slice bytes,
-                                 struct kvs_arena *arena);
+                                 struct kvs_arena *arena, uint64_t *ret_sent);
 const ProtobufCFieldDescriptor *field_named(const ProtobufCMessageDescriptor *d,
                                             struct kvs_slice name);
 /* The value of a field as the text of a parameter; ptr is NULL if it is not set. */

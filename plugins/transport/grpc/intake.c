@@ -235,6 +235,7 @@ static void keep_metadata(struct stream *st, struct kvs_slice name, struct kvs_s
     pair[0] = kvs_slice(kvs_arena_xstrdup(&st->arena, name), name.len);
     pair[1] = kvs_slice(kvs_arena_xstrdup(&st->arena, value), value.len);
     st->metadata_count++;
+    lengths_add(&st->name_lengths, name.len);
 }
 
 static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name_,

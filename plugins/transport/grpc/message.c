@@ -50,11 +50,12 @@ int message_take(struct message *m, const struct kvs_host *host, struct kvs_slic
     size_t at = 0;
     int rc = 0;
 
-    while (at < bytes.len && m->head_len < sizeof m->head) {
-        m->head[m->head_len++] = (uint8_t)bytes.ptr[at++];
-        if (m->head_len == sizeof m->head) {
-            rc = message_begin(m, size_max);
-        }
+    if (m->head_len < sizeof m->head && bytes.len > 0) {
+        at = sizeof m->head - m->head_len;
+        at = at < bytes.len ? at : bytes.len;
+        memcpy(m->head + m->head_len, bytes.ptr, at);
+        m->head_len += (uint8_t)at;
+        rc = m->head_len == sizeof m->head ? message_begin(m, size_max) : 0;
     }
     while (rc == 0 && at < bytes.len && !m->complete) {
         size_t n = bytes.len - at;
@@ -229,22 +230,40 @@ void field_put_tag(struct kvs_buf *b, uint32_t number, uint32_t wire)
     kvs_buf_varint(b, (uint64_t)number << 3 | wire);
 }
 
+/* Writes a tag and a varint, and makes room for `more` bytes. Returns 0 if out of memory. */
+static inline int put_head(struct kvs_buf *b, uint32_t number, uint32_t wire, uint64_t v,
+                           size_t more)
+{
+    const size_t most = (size_t)2 * KVS_VARINT_SIZE_MAX;
+    char *room = kvs_buf_reserve(b, most + more);
+    struct kvs_writer w;
+
+    if (room == NULL) {
+        return 0;
+    }
+    w = kvs_write_begin(room, most);
+    kvs_write_varint(&w, (uint64_t)number << 3 | wire);
+    kvs_write_varint(&w, v);
+    b->len += kvs_written(&w);
+    return 1;
+}
+
 void field_put_varint(struct kvs_buf *b, uint32_t number, uint64_t v)
 {
-    field_put_tag(b, number, 0);
-    kvs_buf_varint(b, v);
+    (void)put_head(b, number, 0, v, 0);
 }
 
 void field_put_bytes_head(struct kvs_buf *b, uint32_t number, size_t len)
 {
-    field_put_tag(b, number, 2);
-    kvs_buf_varint(b, len);
+    (void)put_head(b, number, 2, len, 0);
 }
 
 void field_put_bytes(struct kvs_buf *b, uint32_t number, struct kvs_slice bytes)
 {
-    field_put_bytes_head(b, number, bytes.len);
-    kvs_buf_append(b, bytes.ptr, bytes.len);
+    if (put_head(b, number, 2, bytes.len, bytes.len) && bytes.len > 0) {
+        memcpy(b->ptr + b->len, bytes.ptr, bytes.len);
+        b->len += bytes.len;
+    }
 }
 
 /* ---- kvs.v1.Peer ----------------------------------------------------------------------------- */

@@ -476,6 +476,9 @@ static struct kvs_slice stream_header(struct kvs_request *req, const char *name,
     size_t len = strlen(name);
 
     st = st->pipeline != NULL ? st->pipeline : st;
+    if (!lengths_may_have(&st->name_lengths, len, nth)) {
+        return kvs_slice(NULL, 0);
+    }
     for (uint32_t i = 0; i < st->metadata_count; i++) {
         struct kvs_slice have = st->metadata[(size_t)2 * i];
 

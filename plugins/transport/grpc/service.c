@@ -151,6 +151,8 @@ static const struct binding *binding_of(struct hub *hub, const ProtobufCMessageD
         b->method = m;
         for (uint32_t i = 0; i < m->param_count; i++) {
             b->places[i] = param_place(d, m->params[i].name);
+            b->field_bits[i] =
+                b->places[i].field == NULL ? 0 : UINT64_C(1) << b->places[i].field->id % 64;
         }
     }
     return b;
@@ -173,9 +175,10 @@ static struct place bound_place(struct stream *st, const char *name)
     return place_of(st->hub, st->message->descriptor, name, param_place);
 }
 
-struct kvs_slice field_param(struct kvs_request *req, const char *name, uint32_t nth)
+__attribute__((noinline)) static struct kvs_slice param_text(struct stream *st, const char *name,
+                                                             uint32_t nth)
 {
-    struct stream *st = req->transport_data;
+    struct kvs_request *req = &st->req;
     struct place at = bound_place(st, name);
 
     if (at.field != NULL && at.how == HOW_INDEX) {
@@ -186,11 +189,28 @@ struct kvs_slice field_param(struct kvs_request *req, const char *name, uint32_t
                : alias_text(field_text(st->message, at.field, &req->arena), at.how, &req->arena);
 }
 
+/* Most parameters are missing, which costs little if the host asks for the next one. */
+struct kvs_slice field_param(struct kvs_request *req, const char *name, uint32_t nth)
+{
+    struct stream *st = req->transport_data;
+    const struct binding *b = st->binding;
+    uint32_t i = st->param_at + (nth == 0);
+
+    if (b == NULL || i >= b->method->param_count || b->method->params[i].name != name) {
+        return param_text(st, name, nth);
+    }
+    st->param_at = i;
+    if ((st->fields_sent & b->field_bits[i]) == 0 || (nth > 0 && b->places[i].how != HOW_INDEX)) {
+        return kvs_slice(NULL, 0);
+    }
+    return param_text(st, name, nth);
+}
+
 /* ---- the request ----------------------------------------------------------------------------- */
 
 int stream_unpack(struct stream *st, struct kvs_slice bytes)
 {
-    st->message = message_unpack(st->rpc->request, bytes, &st->arena);
+    st->message = message_unpack(st->rpc->request, bytes, &st->arena, &st->fields_sent);
     if (kvs_arena_failed(&st->arena)) {
         stream_end(st, GRPC_RESOURCE_EXHAUSTED, "out of memory");
         return KVS_ENOMEM;
@@ -261,7 +281,7 @@ static int put_json(struct stream *st, struct kvs_slice json, const char *list)
 static void put_field(struct kvs_buf *b, const ProtobufCFieldDescriptor *f, const char *text)
 {
     size_t len = strlen(text);
-    uint64_t v = strcmp(text, "true") == 0;
+    uint64_t v = len == 4 && memcmp(text, "true", 4) == 0;
 
     if (f->type != PROTOBUF_C_TYPE_STRING) {
         if (v || kvs_u64_parse(kvs_slice(text, len), &v) == 0) {

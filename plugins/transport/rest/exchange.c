@@ -157,7 +157,8 @@ static struct kvs_slice exchange_header(struct kvs_request *req, const char *nam
     if (x->parked != NULL) {
         return park_header(x->parked, name, nth);
     }
-    if (x->mhd == NULL) {
+    if (x->mhd == NULL ||
+        (x->has_lengths && !lengths_may_have(&x->name_lengths, h.name_len, nth))) {
         return kvs_slice(NULL, 0);
     }
     if (nth > 0) {

@@ -92,6 +92,7 @@ static enum MHD_Result visit(void *arg, enum MHD_ValueKind kind, const char *key
     struct walk *w = arg;
 
     (void)kind;
+    lengths_add(&w->x->name_lengths, key_len);
     if (key_len == 0 || !only(IN_NAME, key, key_len)) {
         w->fault = "a header name contains an invalid character";
     } else if (!only(IN_VALUE, value, value_len)) {
@@ -118,6 +119,7 @@ const char *head_fault(struct exchange *x, const char *method, const char *url, 
     if (w.fault != NULL) {
         return w.fault;
     }
+    x->has_lengths = 1;
     if (x->chunked && x->length != LENGTH_NONE) {
         return "Content-Length and Transfer-Encoding cannot be used together";
     }

@@ -27,6 +27,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "../lengths.h"
 #include "../listen.h"
 #include "../names.h"
 #include "../tls_files.h"
@@ -192,11 +193,13 @@ struct exchange {
     struct kvs_slice *peer_args; /* [2 * peer_arg_count]: name, value */
     uint64_t peer_arg_count;
     size_t target_len, head_size; /* sizes as they were received */
-    uint64_t length;              /* Content-Length, or LENGTH_NONE */
-    uint64_t unsent;              /* bytes of this response that rest->unsent includes */
-    size_t sent;                  /* bytes sent of the current piece of the response */
-    uint32_t chunked;             /* Transfer-Encoding: chunked */
-    uint32_t expects;             /* the client waits for permission to send the body (Expect) */
+    struct lengths name_lengths;  /* of its headers, if has_lengths is set */
+    uint32_t has_lengths;
+    uint64_t length;   /* Content-Length, or LENGTH_NONE */
+    uint64_t unsent;   /* bytes of this response that rest->unsent includes */
+    size_t sent;       /* bytes sent of the current piece of the response */
+    uint32_t chunked;  /* Transfer-Encoding: chunked */
+    uint32_t expects;  /* the client waits for permission to send the body (Expect) */
     uint32_t peer;     /* a call of another server, which is routed when its body is complete */
     uint32_t rests;    /* a long poll; stored here, because its service may be changing `req` */
     uint32_t was_open; /* the client was seen to keep its side open while the request waited */

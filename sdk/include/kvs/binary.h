@@ -87,12 +87,18 @@ static inline uint64_t kvs_read_u64(struct kvs_reader *r)
 
 static inline uint64_t kvs_read_varint(struct kvs_reader *r)
 {
-    uint64_t v = 0;
-    size_t n = kvs_varint_get(r->rest, &v);
+    uint64_t v = r->rest.len == 0 ? 0x80u : (uint8_t)r->rest.ptr[0];
+    size_t n = 1;
 
-    if (KVS_UNLIKELY(n == 0)) {
-        kvs_read_fail(r);
-        return 0;
+    if (KVS_UNLIKELY(v >= 0x80u)) {
+        uint64_t longer = 0;
+
+        n = kvs_varint_get(r->rest, &longer);
+        if (n == 0) {
+            kvs_read_fail(r);
+            return 0;
+        }
+        v = longer;
     }
     r->rest = kvs_slice(r->rest.ptr + n, r->rest.len - n);
     return v;
@@ -175,9 +181,10 @@ static inline void kvs_write_u64(struct kvs_writer *w, uint64_t v)
 
 static inline void kvs_write_varint(struct kvs_writer *w, uint64_t v)
 {
-    char bytes[KVS_VARINT_SIZE_MAX];
-
-    kvs_write_bytes(w, bytes, kvs_varint_put(bytes, v));
+    for (; v >= 0x80u; v >>= 7) {
+        kvs_write_u8(w, (uint8_t)(v | 0x80u));
+    }
+    kvs_write_u8(w, (uint8_t)v);
 }
 
 /* For formats whose size is not known in advance: append to a buffer. */

@@ -29,7 +29,8 @@ struct world {
     struct mock *m;
     struct kvs_client *c;
     struct kvs_result *results[MANY];
-    int count; /* number of results */
+    int count;      /* number of results */
+    int seen_early; /* new requests that the server had during the last callback */
 };
 
 static void on_done(void *arg, struct kvs_result *take_result)
@@ -137,6 +138,35 @@ static void test_shared__many_calls__one_connection(void **state)
     assert_string_equal(w->results[1]->item.version, "1-5");
     assert_string_equal(w->results[1]->endpoint, w->m->urls[0]);
     assert_int_equal(w->m->links_opened, 1);
+}
+
+static void on_done_again(void *arg, struct kvs_result *take_result)
+{
+    struct world *w = arg;
+
+    assert_int_equal(take_result->code, 0);
+    kvs_result_free(take_result);
+    mock_turn(w->m);
+    w->seen_early = w->m->request_count - MANY;
+    assert_int_equal(kvs_item_start(w->c, "t", &GET, on_done, w), 0);
+}
+
+/* The server has new calls to work on before the program has handled all responses. */
+static void test_shared__callbacks_start_calls__half_is_sent_early(void **state)
+{
+    struct world *w = *state;
+
+    w->m->serve = always_well;
+    assert_true(warm(w));
+    forget(w);
+    for (int i = 0; i < MANY; i++) {
+        assert_int_equal(kvs_item_start(w->c, "t", &GET, on_done_again, w), 0);
+    }
+    while (w->count < MANY) {
+        (void)kvs_client_wait(w->c, 1);
+        mock_turn(w->m);
+    }
+    assert_true(w->seen_early >= MANY / 2);
 }
 
 /* Sequential calls do not open a shared connection, because it would not help. */
@@ -490,6 +520,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         CASE(test_shared__many_calls__one_connection),
+        CASE(test_shared__callbacks_start_calls__half_is_sent_early),
         CASE(test_shared__one_at_a_time__none_opened),
         CASE(test_shared__refusals__as_over_http),
         CASE(test_shared__421__goes_to_the_leader),

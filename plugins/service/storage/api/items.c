@@ -66,7 +66,8 @@ uint64_t former_hash(const struct kvs_request *req)
     return kvs_hash64(req->body, kvs_hash64(req->target, req->verb));
 }
 
-static void idempotency(struct write *w, struct kvs_slice key)
+/* map_version: the index of that parameter. */
+static void idempotency(struct write *w, struct kvs_slice key, uint32_t map_version)
 {
     struct kvs_request *req = w->route.req;
     uint64_t hash;
@@ -77,7 +78,7 @@ static void idempotency(struct write *w, struct kvs_slice key)
     /* Hash the arguments rather than the target: a forwarded request has a different target. */
     hash = kvs_hash64(req->body, req->method->verb);
     for (uint32_t i = 0; i < req->method->param_count; i++) {
-        if (strcmp(req->method->params[i].name, "KVS-Map-Version") == 0) {
+        if (i == map_version) {
             continue; /* differs between repeats of the same request */
         }
         for (const struct kvs_arg *a = &req->args[i]; a != NULL && a->text.ptr != NULL;
@@ -338,7 +339,7 @@ void items_put(void *self, struct kvs_request *req)
     w->if_match = kvs_arg(req, PUT_IF_MATCH);
     w->wb.acks = acks_of(req, PUT_ACKS, t);
     w->wb.over_memory = atomic_load_explicit(&s->over_memory, memory_order_relaxed);
-    idempotency(w, kvs_arg(req, PUT_IDEMPOTENCY_KEY));
+    idempotency(w, kvs_arg(req, PUT_IDEMPOTENCY_KEY), PUT_MAP_VERSION);
     rc = index_values(w, &req->args[PUT_INDEX]);
     if (rc != 0) {
         answer_unreadable(s, req, rc, "KVS-Index must be name=value, both percent-encoded");
@@ -361,7 +362,7 @@ void items_delete(void *self, struct kvs_request *req)
     w->op.partition_key = kvs_arg(req, DEL_PARTITION_KEY);
     w->if_match = kvs_arg(req, DEL_IF_MATCH);
     w->wb.acks = acks_of(req, DEL_ACKS, t);
-    idempotency(w, kvs_arg(req, DEL_IDEMPOTENCY_KEY));
+    idempotency(w, kvs_arg(req, DEL_IDEMPOTENCY_KEY), DEL_MAP_VERSION);
     write_go(w, t);
 }
 
