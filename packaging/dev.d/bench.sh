@@ -7,6 +7,7 @@ bench_packages() {
     command -v redis-server >/dev/null || missing+=(redis-server redis-tools)
     /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3-redis)
     command -v h2load >/dev/null || missing+=(nghttp2-client)
+    command -v valgrind >/dev/null || missing+=(valgrind)
     [ ${#missing[@]} -eq 0 ] && return
     say "installing ${missing[*]}"
     as_root env DEBIAN_FRONTEND=noninteractive apt-get update -q >/dev/null
@@ -31,19 +32,40 @@ bench_etcd() {
     export ETCD=${ETCD:-$dir/usr/bin/etcd}
 }
 
-# bench [NAME..]: runs tests/bench/run_<NAME>.sh, or all of them and writes the table into the README. `cluster`
-# includes failover and catchup.
+# bench_publish NAME TABLE: puts a table between the marks of this name in the README
+bench_publish() {
+    local begin="^<!-- begin $1" readme=tests/bench/README.md
+    sed -i -e "/$begin/,/^<!-- end/{/^|/d}" -e "/$begin/r $2" "$readme"
+    echo "written to $readme"
+}
+
+bench_speed() {
+    local table=build/bench-speed.md script
+    printf '| what | kvs | instructions | compared with | instructions | ratio | goal |\n' >"$table"
+    printf '|---|---|---|---|---|---|---|\n' >>"$table"
+    for script in speed replicas; do
+        say "bench: $script"
+        BUILD=$PWD/build DURATION=${DURATION:-1} bash "tests/bench/run_$script.sh" >>"$table"
+    done
+    cat "$table"
+    bench_publish speed "$table"
+}
+
+# bench [NAME..]: runs tests/bench/run_<NAME>.sh, or all of them and writes the tables into the README. `cluster`
+# includes failover and catchup. `speed` alone includes replicas, and writes the first table.
 verb_bench() {
-    local script scripts=() all=0 table=build/bench.md readme=tests/bench/README.md
+    local script scripts=() all=0 table=build/bench.md
     install_for_tests
     bench_packages
     bench_etcd
     build_release
-    build_javascript
-    [ $# -gt 0 ] || all=1
-    if [ $all = 1 ]; then
+    if [ $# -eq 0 ] || [ "$*" = speed ]; then
+        bench_speed
+        [ $# -eq 0 ] || return 0
+        all=1
         set -- get put cache memory snapshot pages growth metadata cluster client clients grpc config watch archive
     fi
+    build_javascript
     for script in "$@"; do
         scripts+=("$script")
         [ "$script" != cluster ] || scripts+=(failover catchup)
@@ -56,8 +78,5 @@ verb_bench() {
     done
     say "bench: the table"
     cat "$table"
-    if [ $all = 1 ]; then
-        sed -i -e '/^<!-- begin/,/^<!-- end/{/^|/d}' -e "/^<!-- begin/r $table" "$readme"
-        echo "written to $readme"
-    fi
+    [ $all = 0 ] || bench_publish all "$table"
 }

@@ -3,13 +3,15 @@
 #
 # Shared by the benchmarks of a single server: starts servers, which stop at the end of the script.
 
+work=$(mktemp -d "${KVS_BENCH_DIR:-/var/tmp}/kvs-bench.XXXXXX")
 # shellcheck source=tests/bench/measure.sh
 . "$(dirname "${BASH_SOURCE[0]}")/measure.sh"
 : "${REDIS:=redis-server}" # or valkey-server
 : "${ETCD:=etcd}"
 redis=$("$REDIS" --version | sed 's/ server v=\([^ ]*\).*/ \1/') # "Redis 7.0.15"
-work=$(mktemp -d "${KVS_BENCH_DIR:-/var/tmp}/kvs-bench.XXXXXX")
 pids=()
+wrap=() # a command that runs the servers
+auth=() # -H with a token, for servers that need one
 
 finish() {
     local pid
@@ -60,7 +62,7 @@ start_kvsd() {
     shift
     mkdir -p "$dir"
     rm -f "$dir/endpoints.json"
-    "$BUILD/bin/kvsd" -c etc/standalone.yaml --set "node.data_dir=$dir" --set node.threads=1 \
+    "${wrap[@]}" "$BUILD/bin/kvsd" -c etc/standalone.yaml --set "node.data_dir=$dir" --set node.threads=1 \
         --set plugins.transport.rest.listen=127.0.0.1:0 "$@" >"$dir.log" 2>&1 &
     kvs_pid=$!
     pids+=("$kvs_pid")
@@ -72,7 +74,7 @@ start_kvsd() {
 
 # create_table NAME [members of the body]
 create_table() {
-    curl -sf -H 'Content-Type: application/json' -d "{\"name\":\"$1\"${2:+,$2}}" \
+    curl -sf "${auth[@]}" -H 'Content-Type: application/json' -d "{\"name\":\"$1\"${2:+,$2}}" \
         "http://127.0.0.1:$kvs_port/v1/tables" >/dev/null || fail "table $1 cannot be created"
 }
 
@@ -81,7 +83,7 @@ fill() {
     local table=$1 items=$2
     shift 2
     note "filling $table with $items items"
-    "$load" -p "$kvs_port" -o fill -u "/v1/tables/$table/batch" -k "$items" -c 8 -b 200 "$@" >/dev/null
+    "$load" -p "$kvs_port" -o fill -u "/v1/tables/$table/batch" -k "$items" -c 8 -b 200 "${auth[@]}" "$@" >/dev/null
 }
 
 # start_redis DIR [redis-server options]: sets redis_pid, redis_port
@@ -90,7 +92,7 @@ start_redis() {
     shift
     mkdir -p "$dir"
     redis_port=$(free_port)
-    "$REDIS" --port "$redis_port" --bind 127.0.0.1 --dir "$dir" --daemonize no "$@" \
+    "${wrap[@]}" "$REDIS" --port "$redis_port" --bind 127.0.0.1 --dir "$dir" --daemonize no "$@" \
         >"$dir.log" 2>&1 &
     redis_pid=$!
     pids+=("$redis_pid")

@@ -73,3 +73,6 @@ etcd_begin() {
     done
     etcd_servers=$subnet.201:2379,$subnet.202:2379,$subnet.203:2379
 }
+
+# run_etcd NAME [load_etcd options]
+run_etcd() { load=$BUILD/tests/load_etcd run_load "$1" -e "$etcd_servers" "${@:2}"; }

@@ -20,23 +20,13 @@ run_load() {
     echo "$line" >>"$work/$name.runs"
 }
 
-# run_library NAME URL TABLE OPERATION CLIENTS KEYS: runs kvsctl bench, which uses the client library, and keeps the
-# result in the same form; OPERATION is get or put
-run_library() {
-    local kind=writes read=0
-    [ "$4" = put ] || kind=reads read=100
-    "$BUILD/bin/kvsctl" bench --endpoint "$2" --table "$3" --read $read --clients "$5" --keys "$6" \
-        --seconds "$DURATION" --warm-up 1 -o json |
-        jq -r --arg kind $kind '.errors as $errors | .per_second as $rate | .[$kind] |
-            "\($rate | round) \(.p50_ms * 1000 | round) \(.p99_ms * 1000 | round) 0 0 0 0 \($errors)"' >"$work/line"
-    [ "$(awk '{ print $NF }' "$work/line")" = 0 ] || fail "$1: $(cat "$work/line")"
-    cat "$work/line" >>"$work/$1.runs"
-}
+# run_library NAME [load_client options]: the same with the client library
+run_library() { load=$BUILD/tests/load_client run_load "$@"; }
 
 # run_redis NAME TEST REQUESTS [redis-benchmark options]: runs redis-benchmark once, with 64 connections by default, and
-# keeps the result in the same form
+# keeps the result in the same form; without TEST, the options end with a command
 run_redis() {
-    redis-benchmark -p "$redis_port" -c 64 -d 100 -r 100000 -n "$3" -t "$2" --csv "${@:4}" 2>/dev/null |
+    redis-benchmark -p "$redis_port" -c 64 -d 100 -r 100000 -n "$3" ${2:+-t "$2"} --csv "${@:4}" 2>/dev/null |
         tail -n 1 | tr -d '"' |
         awk -F, '{ printf "%.0f %.0f %.0f 0 %.0f 0 0 0\n", $2, $5 * 1000, $7 * 1000, $8 * 1000 }' \
             >>"$work/$1.runs"
@@ -57,3 +47,38 @@ over() {
 ratio() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.2f", a / b }'; }
 rss_kib() { awk '/^VmRSS/ { print $2 }' "/proc/$1/status"; }
 row() { printf '| %s | %s | %s | %s | %s |\n' "$@"; }
+
+# ---- instructions
+
+# Servers that this command runs can be counted. Without the setting, callgrind counts each byte of a large memset.
+# shellcheck disable=SC2034
+callgrind=(env GLIBC_TUNABLES=glibc.cpu.x86_rep_stosb_threshold=1000000000:glibc.cpu.x86_rep_movsb_threshold=1000000000
+    valgrind -q --tool=callgrind --instr-atstart=no "--callgrind-out-file=$work/callgrind.%p")
+
+# count NAME 'PID..' OPERATIONS COMMAND..: keeps how many instructions these servers need together for each operation of
+# the command, outside the kernel
+count() {
+    local name=$1 servers=$2 operations=$3 pid
+    shift 3
+    for pid in $servers; do
+        callgrind_control -i on "$pid" >/dev/null 2>&1
+        callgrind_control -z "$pid" >/dev/null 2>&1
+    done
+    "$@" >"$work/line" 2>&1 || fail "$name: $(cat "$work/line")"
+    for pid in $servers; do
+        callgrind_control -d "$pid" >/dev/null 2>&1
+    done
+    awk -v n="$operations" '/^totals:/ { sum += $2 } END { printf "%.0f", int(sum / n / 100 + 0.5) * 100 }' \
+        "$work"/callgrind.*.* >"$work/$name.instructions"
+    rm "$work"/callgrind.*.*
+}
+
+# versus WHAT NAME OTHER GOAL [FIELD]: a row with two rates, or latencies, and the instructions that were counted
+versus() {
+    local field=${5:-1} name cells=()
+    for name in "$2" "$3"; do
+        cells+=("$(of "$name" "$field")$([ "$field" = 1 ] && echo /s || echo ' us')"
+            "$(cat "$work/$name.instructions" 2>/dev/null || true)")
+    done
+    printf '| %s | %s | %s | %s | %s | %s | %s |\n' "$1" "${cells[@]}" "$(over "$2" "$3" "$field")" "$4"
+}

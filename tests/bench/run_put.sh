@@ -20,8 +20,6 @@ for _ in $(seq "$RUNS"); do
     run_load batch -p "$kvs_port" -o batch -u /v1/tables/t/batch -c 16
 done
 
-row "PUT durable, 64 connections, compared with $redis SET, appendfsync always" "$(of put 1)/s" \
-    "$(of redis 1)/s" "$(over put redis 1)" "1.0"
 row "PUT durable p99 compared with $redis" "$(of put 3) us" "$(of redis 3) us" "$(over put redis 3)" \
     "at most 1.0"
 row "PUT durable compared with etcd's HTTP gateway" "$(of put 1)/s" "$(of etcd 1)/s" \

@@ -3,18 +3,23 @@
  * The least that a write on two disks can cost: one round trip between two processes over loopback
  * TCP and two concurrent fdatasync calls, with one frame of the journal each.
  *
- *   disk_and_wire DIRECTORY SECONDS
+ *   disk_and_wire DIRECTORY SECONDS [push]
+ *
+ * With `push`, it is a whole cluster that does nothing else: a client, and a leader that pushes the
+ * frame to two followers. As in kvsd, each of the three has a thread for its journal.
  *
  * Prints in the format of load.c: per second, p50, p99, p99.9, maximum in microseconds, 0 0 0. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -117,6 +122,68 @@ static void follow(int fd, const char *directory)
     exit(0);
 }
 
+/* ---- push ------------------------------------------------------------------------------------ */
+
+struct writer {
+    int journal, asked, done;
+};
+
+static void *writer_run(void *arg)
+{
+    const struct writer *w = arg;
+    const char frame[FRAME_SIZE] = {0};
+    eventfd_t n;
+
+    while (eventfd_read(w->asked, &n) == 0) {
+        journal_write(w->journal, frame);
+        (void)eventfd_write(w->done, 1);
+    }
+    return NULL;
+}
+
+/* Answers each frame when it is on this disk and on those of the followers. */
+static void serve(int fd, const char *directory, const char *name, const int *followers, int count)
+{
+    struct writer w = {journal_open(directory, name), eventfd(0, 0), eventfd(0, 0)};
+    char frame[FRAME_SIZE];
+    pthread_t thread;
+    eventfd_t n;
+
+    if (pthread_create(&thread, NULL, writer_run, &w) != 0) {
+        die("thread");
+    }
+    while (receive(fd, frame)) {
+        for (int i = 0; i < count; i++) {
+            send_frame(followers[i], frame);
+        }
+        (void)eventfd_write(w.asked, 1);
+        (void)eventfd_read(w.done, &n);
+        for (int i = 0; i < count; i++) {
+            (void)receive(followers[i], frame);
+        }
+        send_frame(fd, frame);
+    }
+    exit(0);
+}
+
+static void lead(int fd, const char *directory)
+{
+    int followers[2], ends[2];
+
+    for (int i = 0; i < 2; i++) {
+        connect_pair(ends);
+        if (fork() == 0) {
+            (void)close(ends[0]);
+            serve(ends[1], directory, i == 0 ? "first" : "second", NULL, 0);
+        }
+        (void)close(ends[1]);
+        followers[i] = ends[0];
+    }
+    serve(fd, directory, "pusher", followers, 2);
+}
+
+/* ---- measuring ------------------------------------------------------------------------------- */
+
 static int by_size(const void *a, const void *b)
 {
     uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
@@ -128,20 +195,20 @@ int main(int argc, char **argv)
 {
     static uint32_t us[COUNT_MAX];
     char frame[FRAME_SIZE] = {0};
-    int ends[2], journal;
+    int ends[2], journal, pushes = argc == 4 && strcmp(argv[3], "push") == 0;
     uint64_t begin, until;
     uint32_t n = 0;
     pid_t follower;
 
-    if (argc != 3) {
-        (void)fprintf(stderr, "usage: disk_and_wire DIRECTORY SECONDS\n");
+    if (argc != 3 && !pushes) {
+        (void)fprintf(stderr, "usage: disk_and_wire DIRECTORY SECONDS [push]\n");
         return 2;
     }
     connect_pair(ends);
     follower = fork();
     if (follower == 0) {
         (void)close(ends[0]);
-        follow(ends[1], argv[1]);
+        (pushes ? lead : follow)(ends[1], argv[1]);
     }
     (void)close(ends[1]);
     journal = journal_open(argv[1], "leader");
@@ -149,7 +216,9 @@ int main(int argc, char **argv)
     until = begin + (uint64_t)(atof(argv[2]) * 1e9);
     for (uint64_t at = begin, now; at < until && n < COUNT_MAX; at = now) {
         send_frame(ends[0], frame);
-        journal_write(journal, frame);
+        if (!pushes) {
+            journal_write(journal, frame);
+        }
         if (!receive(ends[0], frame)) {
             die("the follower ended");
         }

@@ -43,6 +43,9 @@ static enum MHD_Result handle(void *arg, struct MHD_Connection *mhd, const char 
     ok &= MHD_add_response_header(m, "KVS-Partition", "3");
     ok &= MHD_add_response_header(m, "KVS-Served-By", "standalone-1");
     ok &= MHD_add_response_header(m, "ETag", "\"1-123456\"");
+    ok &= MHD_add_response_header(m, "X-Content-Type-Options", "nosniff");
+    ok &= MHD_add_response_header(m, "Content-Security-Policy", "sandbox");
+    ok &= MHD_add_response_header(m, "Cache-Control", "no-cache");
     ok = ok == MHD_YES ? MHD_queue_response(mhd, 200, m) : MHD_NO;
     MHD_destroy_response(m);
     return ok;
