@@ -244,7 +244,9 @@ static int is_our_name(const struct kvs__access *a, struct kvs_slice host)
     char text[256];
     size_t n;
 
-    (void)snprintf(text, sizeof text, "%.*s", (int)(host.len < 255 ? host.len : 255), host.ptr);
+    n = host.len < sizeof text ? host.len : sizeof text - 1;
+    memcpy(text, host.ptr, n);
+    text[n] = '\0';
     n = text[0] == '[' ? 0 : strcspn(text, ":");
     text[n] = '\0';
     return (a->is_open && a->hosts.count == 0) || strchr(text, '.') == NULL ||

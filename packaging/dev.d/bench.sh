@@ -41,6 +41,7 @@ bench_publish() {
 
 bench_speed() {
     local table=build/bench-speed.md script
+    build_release --target sdk/all core/all plugins/all load load_client load_etcd mhd_bare disk_and_wire
     printf '| what | kvs | instructions | compared with | instructions | ratio | goal |\n' >"$table"
     printf '|---|---|---|---|---|---|---|\n' >>"$table"
     for script in speed replicas; do
@@ -58,13 +59,13 @@ verb_bench() {
     install_for_tests
     bench_packages
     bench_etcd
-    build_release
     if [ $# -eq 0 ] || [ "$*" = speed ]; then
         bench_speed
         [ $# -eq 0 ] || return 0
         all=1
         set -- get put cache memory snapshot pages growth metadata cluster client clients grpc config watch archive
     fi
+    build_release
     build_javascript
     for script in "$@"; do
         scripts+=("$script")
