@@ -35,7 +35,7 @@ bench_etcd() {
 # bench_publish NAME TABLE: puts a table between the marks of this name in the README
 bench_publish() {
     local begin="^<!-- begin $1" readme=tests/bench/README.md
-    sed -i -e "/$begin/,/^<!-- end/{/^|/d}" -e "/$begin/r $2" "$readme"
+    sed -i -e "/$begin/,/^<!-- end/{/^<!--/!d}" -e "/$begin/r $2" "$readme"
     echo "written to $readme"
 }
 
