@@ -206,6 +206,36 @@ static void test_balance__racks__stay_apart(void **state)
     assert_int_equal(on_new, 4);
 }
 
+/* Moves that have ended stay, those that run are undone, and no further one starts. */
+static void test_balance__canceled__keeps_what_has_moved(void **state)
+{
+    struct metadata_world *w = *state;
+    uint32_t moving = 0, on_new = 0;
+
+    metadata_nodes(w, 3);
+    metadata_table(w, 3, 2, "\"partitions\":32");
+    assert_int_equal(metadata_start(w, "d", "d", 0), 0);
+    assert_int_equal(metadata_run(w, "{\"op\":\"cluster.balance\"}"), 0);
+    while (metadata_partition(w, moving)->replica_count == 3) {
+        moving++;
+    }
+    catch_up(w, moving);
+    assert_int_equal(metadata_run(w, "{\"op\":\"job.cancel\",\"id\":%d}", (int)w->s.jobs[0].id), 0);
+    assert_int_equal(w->s.jobs[0].state, JOB_CANCELED);
+    for (uint32_t i = 0; i < 32; i++) {
+        const struct meta_partition *p = metadata_partition(w, i);
+
+        assert_int_equal(p->target_count, 0);
+        assert_int_equal(p->replica_count, 3);
+        assert_int_equal(p->isr_count, 3);
+        on_new += (uint32_t)state_slot_in(p->replicas, p->replica_count, 3);
+    }
+    assert_int_equal(on_new, 1);
+    assert_int_equal(metadata_run(w, "{\"op\":\"cluster.balance\"}"), 0);
+    complete(w);
+    assert_even(w, 2);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, metadata_teardown)
 
 int main(void)
@@ -218,6 +248,7 @@ int main(void)
         CASE(test_growth__all_partitions_reassigned__factor_follows),
         CASE(test_balance__any_number_of_new_nodes__ends_even),
         CASE(test_balance__racks__stay_apart),
+        CASE(test_balance__canceled__keeps_what_has_moved),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

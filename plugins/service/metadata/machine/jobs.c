@@ -138,9 +138,10 @@ static int divert_one(struct meta_work *w, struct meta_table *t, uint32_t partit
 
     for (uint8_t i = 0; i < p->target_count && p->replica_count < META_SLOT_MAX; i++) {
         uint32_t lost = p->target[i];
-        int other = !is_lost(w->s, p, lost, is_chosen)
-                        ? -1
-                        : placement_pick(w->s, p->replicas, p->replica_count, (int)lost, load);
+        int other =
+            !is_lost(w->s, p, lost, is_chosen)
+                ? -1
+                : placement_pick(w->s, p->replicas, p->replica_count, (int)lost, NULL, load);
 
         if (other >= 0) {
             if (is_chosen) {
@@ -192,7 +193,7 @@ static int remove_step(struct meta_work *w, struct meta_job *job)
             other = p->target_count > 0 || moves >= setting_get(s, SETTING_REPLICA_MOVES_MAX) ||
                             p->replica_count == META_SLOT_MAX
                         ? -1
-                        : placement_pick(s, p->replicas, p->replica_count, (int)slot, load);
+                        : placement_pick(s, p->replicas, p->replica_count, (int)slot, NULL, load);
             if (other < 0) {
                 continue;
             }
@@ -373,7 +374,7 @@ int state_removable(const struct meta_state *s, uint32_t slot, const char **ret_
                 p->isr_count + p->elr_count == eligible) {
                 return KVS_ECONFLICT;
             }
-            if (placement_pick(s, p->replicas, p->replica_count, (int)slot, load) < 0) {
+            if (placement_pick(s, p->replicas, p->replica_count, (int)slot, NULL, load) < 0) {
                 return KVS_ENOREPLICAS;
             }
         }

@@ -30,8 +30,13 @@ uint32_t placement_rack_shared(const struct meta_state *s, const uint16_t *slots
     return n;
 }
 
+int placement_has_less(const uint32_t *table, const uint32_t *all, uint32_t a, uint32_t b)
+{
+    return table != NULL && table[a] != table[b] ? table[a] < table[b] : all[a] < all[b];
+}
+
 int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t count, int without,
-                   const uint32_t *load)
+                   const uint32_t *table, const uint32_t *all)
 {
     uint32_t best_shared = 0;
     int best = -1;
@@ -43,7 +48,8 @@ int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t co
             continue;
         }
         shared = placement_rack_shared(s, slots, count, without, i);
-        if (best < 0 || shared < best_shared || (shared == best_shared && load[i] < load[best])) {
+        if (best < 0 || shared < best_shared ||
+            (shared == best_shared && placement_has_less(table, all, i, (uint32_t)best))) {
             best = (int)i;
             best_shared = shared;
         }
@@ -60,9 +66,7 @@ static void prefer_least_leading(struct meta_partition *p, const uint32_t *own,
     uint16_t slot;
 
     for (uint8_t i = 1; i < p->replica_count; i++) {
-        uint16_t a = p->replicas[i], b = p->replicas[best];
-
-        if (own[a] < own[b] || (own[a] == own[b] && load[a] < load[b])) {
+        if (placement_has_less(own, load, p->replicas[i], p->replicas[best])) {
             best = i;
         }
     }
@@ -88,7 +92,7 @@ void place_table(struct meta_work *w, struct meta_table *t)
         struct meta_partition *p = &t->partitions[i];
 
         while (p->replica_count < t->spec.replication_factor) {
-            int slot = placement_pick(s, p->replicas, p->replica_count, -1, load);
+            int slot = placement_pick(s, p->replicas, p->replica_count, -1, NULL, load);
 
             KVS_ASSERT(s->host, slot >= 0);
             p->replicas[p->replica_count++] = (uint16_t)slot;

@@ -50,34 +50,12 @@ static int evens_out(const uint32_t *table, const uint32_t *all, uint32_t a, uin
     return table[a] > table[b] + 1 || (table[a] > table[b] && all[a] > all[b] + 1);
 }
 
-static int has_less(const uint32_t *table, const uint32_t *all, uint32_t a, uint32_t b)
-{
-    return table[a] < table[b] || (table[a] == table[b] && all[a] < all[b]);
-}
-
 /* ---- one partition --------------------------------------------------------------------------- */
 
 /* The node that should get the replica of `from` or, if that is -1, a further one; -1: none. */
 static int receiver(const struct planner *pl, const struct meta_change *c, int from)
 {
-    uint32_t best_shared = 0;
-    int best = -1;
-
-    for (uint32_t i = 0; i < pl->s->node_count; i++) {
-        uint32_t shared;
-
-        if (pl->s->nodes[i].state != NODE_ACTIVE || state_slot_in(c->target, c->count, i)) {
-            continue;
-        }
-        shared = placement_rack_shared(pl->s, c->target, c->count, from, i);
-        if (best < 0 || shared < best_shared ||
-            (shared == best_shared &&
-             has_less(pl->table.holds, pl->all.holds, i, (uint32_t)best))) {
-            best = (int)i;
-            best_shared = shared;
-        }
-    }
-    return best;
+    return placement_pick(pl->s, c->target, c->count, from, pl->table.holds, pl->all.holds);
 }
 
 /* The replica to give up: never the leader; one that is not in sync, then one that shares its rack,
@@ -133,7 +111,7 @@ static void pass_replica(const struct planner *pl, struct meta_change *c)
         if (other >= 0 && evens_out(pl->table.holds, pl->all.holds, from, (uint32_t)other) &&
             placement_rack_shared(pl->s, c->target, c->count, from, (uint32_t)other) <=
                 placement_rack_shared(pl->s, c->target, c->count, from, from) &&
-            (at < 0 || has_less(pl->table.holds, pl->all.holds, c->target[at], from))) {
+            (at < 0 || placement_has_less(pl->table.holds, pl->all.holds, c->target[at], from))) {
             at = i;
             to = other;
         }
@@ -152,7 +130,7 @@ static void pass_lead(const struct planner *pl, const struct meta_partition *p,
 
     for (uint8_t i = 1; i < c->count; i++) {
         if (pl->s->nodes[c->target[i]].state == NODE_ACTIVE &&
-            has_less(pl->table.leads, pl->all.leads, c->target[i], c->target[best])) {
+            placement_has_less(pl->table.leads, pl->all.leads, c->target[i], c->target[best])) {
             best = i;
         }
     }
