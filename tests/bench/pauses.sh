@@ -13,15 +13,6 @@ if ! net_netns_works; then
     exit
 fi
 
-eval "alone_$(declare -f node_arguments)"
-node_arguments() {
-    standalone_config=$source_dir/etc/join.yaml
-    [ "$1" != standalone-1 ] || standalone_config=$source_dir/etc/standalone.yaml
-    node_wrap[$1]="env KVS_IP=$(node_address "$1") KVS_JOIN=$(node_url standalone-1)"
-    alone_node_arguments "$1"
-    [ "$1" != standalone-1 ] || arguments+=(--set "plugins.consensus.raft.listen=$(node_address "$1"):9310")
-}
-
 killed() { node_kill "$1"; }
 vanished() { ip link set "${claim}v${node_n[$1]}" nomaster; }
 
@@ -54,8 +45,7 @@ report() { # NAME WHAT GOAL
             awk '{ n += $2 } END { print n }' "$work/$1.runs")" "" "" "$3"
 }
 
-cluster_nodes standalone-{1,2,3}
-wait_for 60 "three voters" says '[.members[] | select(.role == "voter")] | length == 3' metadata /v1/quorum
+cluster_joined 3
 table_begin t 8
 sleep 4
 for i in $(seq "$RUNS"); do

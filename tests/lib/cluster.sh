@@ -7,6 +7,7 @@
 #   source_dir=$1 build_dir=$2
 #   . "$source_dir/tests/lib/cluster.sh"
 #   cluster_start 3 3            metadata-1..3, storage-1..3; cluster_standalone: standalone-1
+#   cluster_joined 3             standalone-1..3, each with metadata and storage
 #   node_kill storage-1          also _stop _pause _continue _start _restart _wipe; -9 is _kill
 #   net_cut storage-1 metadata-1; net_heal
 #   load_start -c 12; load_wait 500; ...; load_end
@@ -23,12 +24,13 @@
 #   node_set[NAME]='--set a=b'                        arguments for one node
 #   node_wrap[NAME]='env LD_PRELOAD=.. faketime ..'   a command that runs kvsd
 #   node_build[NAME]=DIR                              a build other than $build_dir
+#   first_server=NAME                                 the other standalone nodes join it, with etc/join.yaml
 #   node_prepare() { .. }                             called with each NAME before its first start
 # for example to mount a disk on its data directory, $work/NAME/data; or node_faults NAME, after which
 #   node_fault NAME [sync=fail] [write=full] [delay=MS] [clock=SECONDS]     no arguments: ends all faults
 
 work=$(mktemp -d)
-net='' subnet='' claim='' load_pid=''
+net='' subnet='' claim='' load_pid='' first_server=''
 declare -A node_pid node_n node_set node_wrap node_build node_paused proxy_pid
 metadata_set=() storage_set=() nodes=() net_lost=()
 metadata_config=${metadata_config:-$source_dir/etc/metadata.yaml}
@@ -242,6 +244,11 @@ node_arguments() { # NAME
         *)
             arguments=(-c "$standalone_config" "${arguments[@]}"
                 --set "plugins.transport.rest.listen=$at:9200" "${storage_set[@]}")
+            if [ "$1" = "$first_server" ]; then
+                arguments+=(--set "plugins.consensus.raft.listen=$at:9310")
+            elif [ -n "$first_server" ]; then
+                arguments[1]=$source_dir/etc/join.yaml
+            fi
             ;;
     esac
     local ports
@@ -264,8 +271,9 @@ node_start() { # NAME: does not wait; see wait_ready
     local arguments wrap=()
     [ -z "${node_pid[$1]:-}" ] || fail "$1 is already running"
     node_arguments "$1"
+    [ -z "$first_server" ] || wrap=(env "KVS_IP=$(node_address "$1")" "KVS_JOIN=$(node_url "$first_server")")
     # shellcheck disable=SC2206
-    wrap=("${mortal[@]}" ${node_wrap[$1]:-})
+    wrap=("${mortal[@]}" "${wrap[@]}" ${node_wrap[$1]:-})
     [ "$net" != netns ] || wrap=(ip netns exec "$claim-${node_n[$1]}" "${wrap[@]}")
     rm -f "$work/$1/data/endpoints.json"
     "${wrap[@]}" "${node_build[$1]:-$build_dir}/bin/kvsd" "${arguments[@]}" >>"$work/$1/log" 2>&1 &
@@ -383,6 +391,14 @@ cluster_standalone() {
     cluster_nodes standalone-1
 }
 
+cluster_joined() { # COUNT: at least three
+    local names
+    first_server=standalone-1
+    mapfile -t names < <(seq -f 'standalone-%g' "$1")
+    cluster_nodes "${names[@]}"
+    wait_for 60 "three voters" says '[.members[] | select(.role == "voter")] | length == 3' metadata /v1/quorum
+}
+
 # ---- the network between nodes --------------------------------------------------------------------
 
 # Packets from A do not reach B.
@@ -493,6 +509,10 @@ says() { # JQ-FILTER KIND PATH: whether it is true of the response
 node_ready() { # NAME
     node_runs "$1" || fail "$1 exited during the start"
     node_get "$1" /readyz -o /dev/null
+}
+
+node_explains() { # NAME TEXT: whether that is why it is not ready
+    [[ $(curl -s --max-time 10 "$(node_url "$1")/readyz") = *"$2"* ]]
 }
 
 wait_ready() { # NAME [SECONDS]

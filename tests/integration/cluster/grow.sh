@@ -16,20 +16,6 @@ ctl() {
         --endpoint "$(node_url standalone-1),$(node_url standalone-2),$(node_url standalone-3)"
 }
 
-# All are named standalone-N. The first has its own copy of the settings; the others use join.yaml.
-eval "alone_$(declare -f node_arguments)"
-node_arguments() {
-    standalone_config=$source_dir/etc/join.yaml
-    [ "$1" != standalone-1 ] || standalone_config=$work/etc/standalone.yaml
-    node_wrap[$1]="env KVS_IP=$(node_address "$1") KVS_JOIN=$(node_url standalone-1)"
-    alone_node_arguments "$1"
-    arguments+=(--set node.threads=1)
-}
-
-explains() { # NAME TEXT: why it is not ready
-    [[ $(curl -s "$(node_url "$1")/readyz") = *"$2"* ]]
-}
-
 prints() { # TEXT ARGUMENTS OF kvsctl
     [[ $(ctl "${@:2}" 2>&1) = *"$1"* ]]
 }
@@ -50,7 +36,7 @@ no_job_runs() {
 
 first_server_must_listen() {
     node_start standalone-2
-    wait_for 60 "the advice to listen" explains standalone-2 'of its consensus plugin, and reload it'
+    wait_for 60 "the advice to listen" node_explains standalone-2 'of its consensus plugin, and reload it'
     mkdir "$work/etc/conf.d"
     echo "plugins: {consensus: {raft: {listen: '$(node_address standalone-1):9310'}}}" >"$work/etc/conf.d/raft.yaml"
     node_signal standalone-1 HUP
@@ -62,18 +48,18 @@ first_server_must_listen() {
 mistakes_are_named() {
     node_set[standalone-5]='--set node.id=standalone-2'
     node_start standalone-5
-    wait_for 60 "the id to be refused" explains standalone-5 'choose another node.id'
+    wait_for 60 "the id to be refused" node_explains standalone-5 'choose another node.id'
     node_kill standalone-5
     node_wipe standalone-5
     echo not-the-secret-of-this-cluster >"$work/wrong"
     node_set[standalone-5]="--set plugins.consensus.raft.join=false"
     node_start standalone-5
-    wait_for 60 "the directory to be refused" explains standalone-5 'belongs to another cluster'
+    wait_for 60 "the directory to be refused" node_explains standalone-5 'belongs to another cluster'
     node_kill standalone-5
     node_wipe standalone-5
     node_set[standalone-5]="--set node.access.cluster_secret_file=$work/wrong"
     node_start standalone-5
-    wait_for 60 "the secret to be refused" explains standalone-5 'cluster_secret_file'
+    wait_for 60 "the secret to be refused" node_explains standalone-5 'cluster_secret_file'
     node_kill standalone-5
 }
 
@@ -119,7 +105,9 @@ back_to_three() {
 
 mkdir "$work/etc"
 cp "$standalone_config" "$work/etc"
+standalone_config=$work/etc/standalone.yaml storage_set=(--set node.threads=1)
 cluster_standalone
+first_server=standalone-1
 for n in 2 3 4 5; do node_add "standalone-$n"; done
 table_create '{"name":"t","partitions":4}'
 tag=$(ask storage /v1/tables/t/items/old -X PUT -d first -o /dev/null -w '%header{etag}')
