@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# A firewall rejects the connections of all other servers to a leader, and holds back its own. It looks dead,
+# A firewall rejects the connections of all other servers to a leader, and holds back its heartbeats. It looks dead,
 # but clients still reach it. Once its successor has acknowledged a write, it must not return the old value (R14).
 # The lease is long, so a successor that did not wait for its end would be noticed on a slow machine, too.
 #
@@ -35,7 +35,8 @@ sleep 1 # some heartbeats bring it
 leader=$(partition_leader t 0)
 wait_for 60 "the first write" direct "$leader" /items/a -X PUT -d old -o /dev/null
 
-net_isolate "$leader"
+# Not net_cut, which takes longer than the lease on a busy machine.
+proxy_ctl metadata-1 9200 from "${node_pid[$leader]}" stall both
 for port in $(node_ports "$leader"); do
     proxy_ctl "$leader" "$port" refuse
     proxy_ctl "$leader" "$port" reset
@@ -46,7 +47,8 @@ wait_for 60 "a write of the successor" successor_writes
 [ "$(direct "$leader" '/items/a?read=any')" = old ] ||
     fail "the former leader does not have the old value, so nothing was tested"
 
-net_heal
+proxy_ctl metadata-1 9200 heal
+for port in $(node_ports "$leader"); do proxy_ctl "$leader" "$port" heal; done
 wait_isr t 3
 [ "$(node_get "$leader" /v1/tables/t/items/a --retry 20)" = new ] || fail "the write of the successor is lost"
 echo "rejected: as expected"
