@@ -42,7 +42,7 @@ verb_bench() {
     build_javascript
     [ $# -gt 0 ] || all=1
     if [ $all = 1 ]; then
-        set -- get put cache memory snapshot pages growth metadata cluster client clients grpc config watch archive
+        set -- get put cache memory snapshot pages growth partitions metadata cluster client clients grpc config watch archive
     fi
     for script in "$@"; do
         scripts+=("$script")

@@ -55,5 +55,9 @@ over() {
 }
 
 ratio() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.2f", a / b }'; }
+used_ns() { # PID..: processor time so far
+    local pid
+    for pid in "$@"; do cat /proc/"$pid"/task/*/schedstat; done | awk '{ n += $1 } END { printf "%.0f\n", n }'
+}
 rss_kib() { awk '/^VmRSS/ { print $2 }' "/proc/$1/status"; }
 row() { printf '| %s | %s | %s | %s | %s |\n' "$@"; }

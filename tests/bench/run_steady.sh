@@ -2,23 +2,37 @@
 # SPDX-License-Identifier: MIT
 #
 # Short leases must not make a cluster nervous: counts fenced servers and failed requests under load beside four busy
-# loops, while each server in turn is paused for 2 s. Before that, the processor time of idle servers. MINUTES: 10.
+# loops, while each server in turn is paused for 2 s. Before that, the processor time of idle servers.
+# MINUTES: of load (10); 0: only the idle servers.
 set -euo pipefail
 # shellcheck source=tests/bench/cluster_lib.sh
 . "$(dirname "$0")/cluster_lib.sh"
 
 seconds=$((${MINUTES:-10} * 60)) idle_seconds=20
-used_ns() { cat /proc/"${node_pid[$1]}"/task/*/schedstat | awk '{ n += $1 } END { printf "%.0f\n", n }'; }
 
+idle() { # WHAT
+    local name most
+    local -A before
+    table_begin t 8
+    sleep 3
+    for name in "${nodes[@]}"; do before[$name]=$(used_ns "${node_pid[$name]}"); done
+    sleep $idle_seconds
+    most=$(for name in "${nodes[@]}"; do
+        echo $(($(used_ns "${node_pid[$name]}") - before[$name]))
+    done | sort -n | tail -n 1)
+    row "processor time of the busiest server of an idle cluster, $1" \
+        "$(ratio "$most" $((idle_seconds * 10000000))) % of a core" "" "" "under 2 %"
+}
+
+(
+    work=$(mktemp -d) storage_set=()
+    trap cluster_cleanup EXIT
+    cluster_joined 3
+    idle "three servers with both services"
+)
 cluster_begin
-table_begin t 8
-sleep 3
-declare -A before
-for name in "${nodes[@]}"; do before[$name]=$(used_ns "$name"); done
-sleep $idle_seconds
-most=$(for name in "${nodes[@]}"; do echo $(($(used_ns "$name") - before[$name])); done | sort -n | tail -n 1)
-row "processor time of the busiest server of an idle cluster" "$(ratio "$most" $((idle_seconds * 10000000))) % of a core" \
-    "" "" "under 2 %"
+idle "three metadata and three storage servers"
+[ $seconds -gt 0 ] || exit 0
 
 for i in 1 2 3 4; do
     "${mortal[@]}" sh -c 'while :; do :; done' &
