@@ -195,6 +195,22 @@ static void fence_if_lost(struct metadata *self, uint32_t slot, uint64_t now)
                          &w->fencing);
 }
 
+int lease_any_late(const struct metadata *self, uint64_t now)
+{
+    const struct meta_state *s = &self->view->state;
+    uint64_t beat_ns = setting_get(s, SETTING_HEARTBEAT_INTERVAL) * NS_PER_MS;
+
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        uint64_t heard_ns = self->nodes[i].heard_ns;
+
+        if (has_session(&s->nodes[i]) &&
+            (heard_ns == 0 || now - heard_ns > beat_ns + beat_ns / 4)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 void lease_tick(struct metadata *self, uint64_t now)
 {
     forgive_pause(self, now);

@@ -172,9 +172,9 @@ struct metadata {
     struct kvs_timer *monitor;
     uint64_t leader_since_ns, leader_term;
     uint64_t quorum_ns; /* when a majority last confirmed this leader; 0: unknown */
-    uint64_t tick_ns, rebalance_ns, balancing_ns; /* when each last ran */
-    uint64_t monitor_ns;                          /* when the monitor last ran while leading */
-    uint64_t monitor_ms;                          /* its period */
+    uint64_t tick_ns, command_ns, rebalance_ns, balancing_ns; /* when each last ran */
+    uint64_t monitor_ns;    /* when the monitor last ran while leading */
+    uint64_t monitor_ms;    /* its period */
     uint64_t awake_ns;      /* when this process last continued after a pause */
     uint64_t next_early_ns; /* no node is fenced early before then */
     /* R14: leases that were granted under former settings may last until then. */
@@ -249,6 +249,8 @@ void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *ta
 /* Proposes a command of this server, without a request; *busy is 1 until it is finished. Takes
  * ownership of the command. */
 void metadata_propose_own(struct metadata *self, json_t *take_command, uint32_t *busy);
+/* The same with a barrier, which only lets a majority confirm this leader (quorum_ns). */
+void metadata_confirm(struct metadata *self, uint32_t *busy);
 /* Answers after a failed call to the consensus plugin, as metadata_propose does. */
 void metadata_failed(struct metadata *self, struct kvs_request *req, int rc);
 /* The text of parameter i; "" if it does not fit or contains NUL. */
@@ -287,6 +289,8 @@ json_t *monitor_prefer(const struct metadata *self, const char *table, uint64_t 
 int monitor_claimed(const struct metadata *self, uint32_t slot);
 /* lease.c: all on loop 0. lease_tick fences the nodes that are lost; only the leader calls it. */
 void lease_tick(struct metadata *self, uint64_t now);
+/* Whether the heartbeat of any node is overdue. */
+int lease_any_late(const struct metadata *self, uint64_t now);
 /* Called before the state `is` replaces `was`, which is NULL at first. */
 void lease_view(struct metadata *self, const struct meta_state *was, const struct meta_state *is);
 /* The lease granted by a heartbeat that is answered now (R14). */

@@ -11,8 +11,10 @@
 #include "metadata.h"
 
 #define PERIOD_MS          100u
-#define QUICK_PERIOD_MS    25u /* of a leader with short leases: it adds to each failover */
-#define UNCLEAN_LOGGED_MAX 16u /* maximum number of partitions logged after one command */
+#define QUICK_PERIOD_MS    25u  /* see needs_haste() */
+#define TIMER_SLACK_MS     5u   /* a timer may fire a little early */
+#define COMMAND_PERIOD_MS  500u /* see tick() */
+#define UNCLEAN_LOGGED_MAX 16u  /* maximum number of partitions logged after one command */
 #define TELL_PERIOD_MS     200u
 #define TELL_TIMEOUT_MS    3000u
 #define SETTLED_LEVEL      2u /* the META_LEVEL from which leaders.prefer has the field `settled` */
@@ -142,18 +144,25 @@ static void name_self(struct metadata *self, uint64_t now)
                          &self->naming);
 }
 
-/* A command without effect: committing it proves that this server still leads (R14) and tells
- * followers how old their state is. */
+/* Proves that this server still leads (R14), by committing a barrier or a command without effect.
+ * Only a command tells followers how old their state is, but it costs twice the writes: the
+ * consensus plugin needs another entry to tell them that it was committed. */
 static void tick(struct metadata *self, uint64_t now)
 {
     uint64_t period =
-        setting_get(&self->view->state, SETTING_HEARTBEAT_INTERVAL) * (uint64_t)NS_PER_MS;
+        (setting_get(&self->view->state, SETTING_HEARTBEAT_INTERVAL) - TIMER_SLACK_MS) *
+        (uint64_t)NS_PER_MS;
 
     if (self->ticking || self->draining || (self->quorum_ns != 0 && now - self->tick_ns < period) ||
         metadata_voters(self) <= 1) {
         return;
     }
     self->tick_ns = now;
+    if (self->quorum_ns != 0 && now - self->command_ns < COMMAND_PERIOD_MS * (uint64_t)NS_PER_MS) {
+        metadata_confirm(self, &self->ticking);
+        return;
+    }
+    self->command_ns = now;
     metadata_propose_own(self, json_pack("{s:s}", "op", "tick"), &self->ticking);
 }
 
@@ -315,11 +324,21 @@ static void monitor_tick(void *arg)
     }
 }
 
+/* The period adds to each failover, but waking up is most of what an idle server does. So a leader
+ * with short leases looks more often only while a heartbeat is overdue, or if tick() needs it. */
+static int needs_haste(const struct metadata *self)
+{
+    if (!self->leading || self->view == NULL || !self->view->state.short_leases) {
+        return 0;
+    }
+    return setting_get(&self->view->state, SETTING_HEARTBEAT_INTERVAL) < PERIOD_MS ||
+           lease_any_late(self, kvs_mono_ns(self->host));
+}
+
 void monitor_start(struct metadata *self)
 {
     const struct kvs_host *host = self->host;
-    int is_quick = self->leading && self->view != NULL && self->view->state.short_leases;
-    uint64_t ms = is_quick ? QUICK_PERIOD_MS : PERIOD_MS;
+    uint64_t ms = needs_haste(self) ? QUICK_PERIOD_MS : PERIOD_MS;
     struct kvs_timer *timer =
         ms == self->monitor_ms ? NULL : host->timer_start(host->ctx, ms, ms, monitor_tick, self);
 

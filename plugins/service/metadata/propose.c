@@ -149,6 +149,22 @@ static void op_done(struct kvs_proposal *p, int rc)
     }
 }
 
+/* Passes the entry to the consensus plugin; a barrier if there is none. */
+static int op_begin(struct op *op)
+{
+    struct metadata *self = op->self;
+    int rc;
+
+    op->begun_ns = kvs_mono_ns(self->host);
+    op->term = self->leader_term;
+    op->p.timeout_ms = PROPOSE_TIMEOUT_MS;
+    op->p.cb = op_done;
+    rc = op->entry != NULL ? self->consensus->propose(self->consensus_self, &op->p)
+                           : self->consensus->barrier(self->consensus_self, &op->p);
+    self->pending += rc == 0;
+    return rc;
+}
+
 static int op_submit(struct op *op, json_t *command)
 {
     struct metadata *self = op->self;
@@ -167,17 +183,12 @@ static int op_submit(struct op *op, json_t *command)
         return KVS_ENOMEM;
     }
     op->p.entry = kvs_slice_str(op->entry);
-    op->begun_ns = kvs_mono_ns(self->host);
-    op->term = self->leader_term;
-    op->p.timeout_ms = PROPOSE_TIMEOUT_MS;
-    op->p.cb = op_done;
-    rc = self->consensus->propose(self->consensus_self, &op->p);
+    rc = op_begin(op);
     if (rc != 0) {
         free(op->entry);
         op->entry = NULL;
         return rc;
     }
-    self->pending++;
     if (op->req != NULL) {
         kvs_effect_possible(op->req);
     }
@@ -241,6 +252,21 @@ void metadata_propose_own(struct metadata *self, json_t *take_command, uint32_t 
     *busy = 1;
     if (op_submit(op, take_command) != 0) {
         *busy = 0;
+        kvs_free(self->host, &TAG, op, sizeof *op);
+    }
+}
+
+void metadata_confirm(struct metadata *self, uint32_t *busy)
+{
+    struct op *op = kvs_calloc(self->host, &TAG, sizeof *op);
+
+    if (op == NULL) {
+        return;
+    }
+    op->self = self;
+    op->busy = busy;
+    *busy = op_begin(op) == 0;
+    if (!*busy) {
         kvs_free(self->host, &TAG, op, sizeof *op);
     }
 }
