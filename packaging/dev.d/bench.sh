@@ -63,7 +63,8 @@ verb_bench() {
         bench_speed
         [ $# -eq 0 ] || return 0
         all=1
-        set -- get put cache memory snapshot pages growth metadata cluster client clients grpc config watch archive flood redis
+        set -- get put cache memory snapshot pages growth partitions metadata cluster client clients grpc config \
+            watch archive flood redis
     fi
     build_release
     build_javascript
