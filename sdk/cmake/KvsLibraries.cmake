@@ -60,6 +60,11 @@ if(KVS_SERVER)
     endif()
   endif()
 
+  pkg_check_modules(LUA QUIET IMPORTED_TARGET lua5.1 lua5.1-cjson lua5.1-bitop)
+  if(NOT LUA_FOUND)
+    message(NOTICE "The Redis protocol is left out: it needs Lua 5.1 with cjson and bitop "
+      "(on Debian: liblua5.1-0-dev lua-cjson-dev lua-bitop-dev).")
+  endif()
   pkg_check_modules(GIT2 QUIET IMPORTED_TARGET libgit2)
   if(NOT GIT2_FOUND)
     message(NOTICE "The config server is left out: it needs libgit2 (on Debian: libgit2-dev).")

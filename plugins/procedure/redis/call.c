@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Executes one command, and reads its arguments; see redis.h. */
+#include <ctype.h>
+#include <errno.h>
+#include <math.h>
+#include <stdalign.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "redis.h"
+
+#define ARENA_SIZE      4096u
+#define FLOAT_TEXT_SIZE 5120u /* enough for any long double with 17 decimals */
+
+#define ROW(name, ...) cmd_##name,
+static void (*const FUNCTIONS[])(struct call *c) = {PROCEDURE_COMMANDS(ROW)};
+
+void call_execute(struct call *c)
+{
+    alignas(16) char first[ARENA_SIZE];
+
+    c->txn = c->request->txn;
+    kvs_arena_init(&c->arena, c->request->db->host, first, sizeof first);
+    FUNCTIONS[c->command->id](c);
+    kvs_arena_fini(&c->arena);
+}
+
+int call_check(struct call *c, int rc)
+{
+    if (c->request->failure == 0) {
+        c->request->failure = rc;
+    }
+    return c->request->failure == 0;
+}
+
+void *call_alloc(struct call *c, size_t size)
+{
+    void *p = kvs_arena_alloc(&c->arena, size);
+
+    (void)call_check(c, p == NULL ? KVS_ENOMEM : 0);
+    return p;
+}
+
+uint64_t call_random(struct call *c, uint64_t below)
+{
+    return kvs_random_next(&c->request->db->random) % below;
+}
+
+void buf_init(struct kvs_buf *b, const struct database *db)
+{
+    kvs_buf_init(b, db->host, &redis_memory);
+}
+
+void note_add(struct request *r, enum note_kind kind, struct kvs_buf *take_body)
+{
+    kvs_buf_u8(&r->notes, (uint8_t)kind);
+    kvs_buf_sized(&r->notes, kvs_buf_slice(take_body));
+    r->notes.failed |= take_body->failed;
+    r->out.is_over |= r->notes.len > REPLY_SIZE_MAX;
+    kvs_buf_fini(take_body);
+}
+
+void unknown_note(struct request *r, struct kvs_slice name)
+{
+    struct kvs_buf note;
+
+    buf_init(&note, r->db);
+    kvs_buf_append(&note, name.ptr, name.len < NUMBER_TEXT_SIZE ? name.len : NUMBER_TEXT_SIZE);
+    note_add(r, NOTE_UNKNOWN, &note);
+}
+
+/* ---- arguments ------------------------------------------------------------------------------- */
+
+int refuse(struct call *c, const char *message)
+{
+    reply_line(c->out, '-', kvs_slice_str(message));
+    return 0;
+}
+
+int arg_among(const struct call *c, uint32_t i, const char *const *words)
+{
+    for (int k = 0; words[k] != NULL; k++) {
+        if (arg_is(c, i, words[k])) {
+            return k;
+        }
+    }
+    return -1;
+}
+
+int arg_integer(struct call *c, uint32_t i, int64_t *ret)
+{
+    return integer_parse(c->argv[i], ret) || refuse(c, NOT_INTEGER);
+}
+
+int arg_least(struct call *c, uint32_t i, int64_t least, const char *message, int64_t *ret)
+{
+    return (integer_parse(c->argv[i], ret) && *ret >= least) || refuse(c, message);
+}
+
+/* Copies a text for strtod. Returns 0 if it cannot be a number. */
+static int float_copy(struct kvs_slice text, char copy[FLOAT_TEXT_SIZE])
+{
+    if (text.len == 0 || text.len >= FLOAT_TEXT_SIZE || isspace((unsigned char)text.ptr[0])) {
+        return 0;
+    }
+    memcpy(copy, text.ptr, text.len);
+    copy[text.len] = '\0';
+    errno = 0;
+    return 1;
+}
+
+int double_parse(struct kvs_slice text, double *ret)
+{
+    char copy[FLOAT_TEXT_SIZE], *end;
+    int64_t whole;
+
+    if (integer_parse(text, &whole)) {
+        *ret = (double)whole;
+        return 1;
+    }
+    if (!float_copy(text, copy)) {
+        return 0;
+    }
+    *ret = strtod(copy, &end);
+    return end == copy + text.len && !isnan(*ret) &&
+           (errno != ERANGE || (isfinite(*ret) && *ret != 0));
+}
+
+int arg_double(struct call *c, uint32_t i, const char *message, double *ret)
+{
+    return double_parse(c->argv[i], ret) || refuse(c, message);
+}
+
+static int long_double_parse(struct kvs_slice text, long double *ret)
+{
+    char copy[FLOAT_TEXT_SIZE], *end;
+
+    if (!float_copy(text, copy)) {
+        return 0;
+    }
+    *ret = strtold(copy, &end);
+    return end == copy + text.len && !isnan(*ret) &&
+           (errno != ERANGE || (isfinite(*ret) && *ret != 0));
+}
+
+int floats_add(struct call *c, struct kvs_slice old, struct kvs_slice amount, const char *message,
+               struct kvs_slice *ret_sum)
+{
+    long double sum = 0, more;
+    char *text;
+    size_t len;
+
+    if (!long_double_parse(amount, &more)) {
+        return refuse(c, NOT_FLOAT);
+    }
+    if (old.ptr != NULL && !long_double_parse(old, &sum)) {
+        return refuse(c, message);
+    }
+    sum += more;
+    if (!isfinite(sum)) {
+        return refuse(c, "ERR increment would produce NaN or Infinity");
+    }
+    text = kvs_arena_xcalloc(&c->arena, FLOAT_TEXT_SIZE);
+    len = (size_t)snprintf(text, FLOAT_TEXT_SIZE, "%.17Lf", sum);
+    while (text[len - 1] == '0') {
+        len--;
+    }
+    *ret_sum = kvs_slice(text, len - (text[len - 1] == '.'));
+    if (kvs_slice_eq_str(*ret_sum, "-0")) {
+        *ret_sum = kvs_slice_str("0");
+    }
+    return 1;
+}
+
+uint64_t indexes_cover(int64_t start, int64_t stop, uint64_t len, uint64_t *ret_first)
+{
+    start = start < 0 ? start + (int64_t)len : start;
+    stop = stop < 0 ? stop + (int64_t)len : stop;
+    start = start < 0 ? 0 : start;
+    stop = stop >= (int64_t)len ? (int64_t)len - 1 : stop;
+    *ret_first = (uint64_t)start;
+    return start > stop ? 0 : (uint64_t)(stop - start) + 1;
+}

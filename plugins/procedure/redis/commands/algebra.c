@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Unions, intersections and differences of sets and of sorted sets. The commands for sorted sets
+ * also take sets, whose members have the score 1. */
+#include <math.h>
+#include <stdlib.h>
+
+#include "commands.h"
+
+enum operation { UNION, INTERSECTION, DIFFERENCE };
+enum result { REPLIED, STORED, COUNTED };
+
+struct source {
+    struct collection k;
+    double weight;
+};
+
+struct algebra {
+    struct call *call;
+    enum type type;
+    enum operation operation;
+    enum result result;
+    struct source *sources;
+    uint32_t count;
+    enum { SUM, LEAST, GREATEST } aggregate;
+    uint32_t with_scores;
+    int64_t limit;        /* for COUNTED; 0: none */
+    struct kvs_buf found; /* of struct found */
+};
+
+struct found {
+    struct scored m;
+    uint64_t number; /* keeps sorting stable, because sums of doubles depend on their order */
+};
+
+/* ---- arguments ------------------------------------------------------------------------------- */
+
+/* Reads the number of keys at *i if the command has one, and moves to the first key. */
+static int count_parse(struct algebra *a, uint32_t *i)
+{
+    struct call *c = a->call;
+    int64_t count = c->argc - *i;
+
+    if (a->type == TYPE_SET && a->result == COUNTED) {
+        if (!arg_least(c, (*i)++, 1, "ERR numkeys should be greater than 0", &count)) {
+            return 0;
+        }
+        if (count > c->argc - *i) {
+            return refuse(c, "ERR Number of keys can't be greater than number of args");
+        }
+    } else if (a->type == TYPE_ZSET) {
+        if (!arg_integer(c, (*i)++, &count)) {
+            return 0;
+        }
+        if (count < 1) {
+            reply_error(c->out, "ERR at least 1 input key is needed for '%s' command",
+                        c->command->name);
+            return 0;
+        }
+    }
+    a->count = (uint32_t)count;
+    return count <= c->argc - *i || refuse(c, SYNTAX_ERROR);
+}
+
+static int sources_open(struct algebra *a, uint32_t first)
+{
+    struct call *c = a->call;
+    struct value v;
+
+    a->sources = call_alloc(c, a->count * sizeof *a->sources);
+    for (uint32_t i = 0; a->sources != NULL && i < a->count; i++) {
+        struct kvs_slice key = c->argv[first + i];
+        enum type type = value_find(c, key, &v) && v.type == TYPE_SET ? TYPE_SET : a->type;
+
+        a->sources[i].weight = 1;
+        if (!collection_open(c, key, type, &a->sources[i].k)) {
+            return 0;
+        }
+    }
+    return a->sources != NULL;
+}
+
+/* Reads the option at *i, and moves to its last argument. */
+static int option_parse(struct algebra *a, uint32_t *i)
+{
+    struct call *c = a->call;
+    int has_scores = a->type == TYPE_ZSET && a->result != COUNTED;
+    int combines = has_scores && a->operation != DIFFERENCE;
+    uint32_t left = c->argc - *i - 1;
+
+    if (combines && left >= a->count && arg_is(c, *i, "weights")) {
+        for (uint32_t k = 0; k < a->count; k++) {
+            if (!arg_double(c, ++*i, "ERR weight value is not a float", &a->sources[k].weight)) {
+                return 0;
+            }
+        }
+        return 1;
+    }
+    if (combines && left > 0 && arg_is(c, *i, "aggregate")) {
+        ++*i;
+        a->aggregate = arg_is(c, *i, "min") ? LEAST : arg_is(c, *i, "max") ? GREATEST : SUM;
+        return a->aggregate != SUM || arg_is(c, *i, "sum") || refuse(c, SYNTAX_ERROR);
+    }
+    if (a->result == COUNTED && left > 0 && arg_is(c, *i, "limit")) {
+        return arg_least(c, ++*i, 0, "ERR LIMIT can't be negative", &a->limit);
+    }
+    a->with_scores = has_scores && a->result == REPLIED && arg_is(c, *i, "withscores");
+    return a->with_scores || refuse(c, SYNTAX_ERROR);
+}
+
+static int algebra_parse(struct algebra *a)
+{
+    uint32_t i = a->result == STORED ? 2 : 1;
+
+    if (!count_parse(a, &i) || !sources_open(a, i)) {
+        return 0;
+    }
+    for (i += a->count; i < a->call->argc; i++) {
+        if (!option_parse(a, &i)) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+/* ---- members --------------------------------------------------------------------------------- */
+
+static double weighted(const struct source *s, struct kvs_slice value)
+{
+    double score = s->weight * (s->k.type == TYPE_ZSET ? score_of(value) : 1);
+
+    return isnan(score) ? 0 : score;
+}
+
+static double aggregate(const struct algebra *a, double x, double y)
+{
+    if (a->aggregate == SUM) {
+        return isnan(x + y) ? 0 : x + y;
+    }
+    return (a->aggregate == LEAST) == (x < y) ? x : y;
+}
+
+static uint64_t found_count(const struct algebra *a)
+{
+    return a->found.len / sizeof(struct found);
+}
+
+static struct found *found_all(const struct algebra *a)
+{
+    return (struct found *)(void *)a->found.ptr;
+}
+
+static void found_add(struct algebra *a, struct scored m)
+{
+    kvs_buf_append(&a->found, &(struct found){m, found_count(a)}, sizeof(struct found));
+    (void)call_check(a->call, a->found.failed ? KVS_ENOMEM : 0);
+}
+
+static int by_member(const void *x, const void *y)
+{
+    const struct found *a = x, *b = y;
+    int order = kvs_slice_cmp(a->m.member, b->m.member);
+
+    return order != 0 ? order : (a->number > b->number) - (a->number < b->number);
+}
+
+static int by_score(const void *x, const void *y)
+{
+    const struct found *a = x, *b = y;
+
+    return a->m.score == b->m.score ? by_member(x, y) : a->m.score < b->m.score ? -1 : 1;
+}
+
+static void found_sort(struct algebra *a, int (*order)(const void *, const void *))
+{
+    if (a->found.len > 0) {
+        qsort(a->found.ptr, found_count(a), sizeof(struct found), order);
+    }
+}
+
+static void find_union(struct algebra *a)
+{
+    uint64_t n = 0;
+    struct found *all;
+    struct walk w;
+
+    for (struct source *s = a->sources; s < a->sources + a->count; s++) {
+        for (int more = walk_all(&w, &s->k, NAMED, 0); more; more = walk_next(&w)) {
+            found_add(a, (struct scored){w.name, weighted(s, w.value)});
+        }
+    }
+    found_sort(a, by_member);
+    all = found_all(a);
+    for (uint64_t i = 0; i < found_count(a); i++) {
+        if (n > 0 && kvs_slice_eq(all[n - 1].m.member, all[i].m.member)) {
+            all[n - 1].m.score = aggregate(a, all[n - 1].m.score, all[i].m.score);
+        } else {
+            all[n++] = all[i];
+        }
+    }
+    a->found.len = n * sizeof *all;
+}
+
+/* Whether a member of `own` belongs to the intersection or difference. Updates its score. */
+static int belongs(const struct algebra *a, const struct source *own, struct scored *m)
+{
+    for (struct source *s = a->sources; s < a->sources + a->count; s++) {
+        struct kvs_slice value;
+
+        if (s == own) {
+            continue;
+        }
+        if (entry_get(&s->k, NAMED, m->member, &value) != (a->operation == INTERSECTION)) {
+            return 0;
+        }
+        if (a->operation == INTERSECTION) {
+            m->score = aggregate(a, m->score, weighted(s, value));
+        }
+    }
+    return 1;
+}
+
+static void find_filtered(struct algebra *a)
+{
+    struct source *own = a->sources;
+    struct walk w;
+
+    for (uint32_t i = 1; a->operation == INTERSECTION && i < a->count; i++) {
+        own = a->sources[i].k.count < own->k.count ? &a->sources[i] : own;
+    }
+    for (int more = walk_all(&w, &own->k, NAMED, 0);
+         more && (a->limit == 0 || found_count(a) < (uint64_t)a->limit); more = walk_next(&w)) {
+        struct scored m = {w.name, weighted(own, w.value)};
+
+        if (belongs(a, own, &m)) {
+            found_add(a, m);
+        }
+    }
+}
+
+/* ---- results --------------------------------------------------------------------------------- */
+
+static void store_found(const struct algebra *a)
+{
+    struct call *c = a->call;
+    struct collection k;
+
+    collection_new(c, item_key(c, c->argv[1]), a->type, &k);
+    for (uint64_t i = 0; i < found_count(a) && !call_has_failed(c); i++) {
+        if (a->type == TYPE_ZSET) {
+            zset_add(&k, found_all(a)[i].m);
+        } else {
+            entry_put(&k, NAMED, found_all(a)[i].m.member, kvs_slice("", 0));
+            k.count++;
+        }
+    }
+    collection_save(&k);
+}
+
+static void reply_found(struct algebra *a)
+{
+    struct out *o = a->call->out;
+
+    if (a->type == TYPE_ZSET) {
+        found_sort(a, by_score);
+    }
+    reply_head(o, a->type == TYPE_ZSET ? AS_ARRAY : AS_SET,
+               found_count(a) * (a->with_scores ? elements_per_pair(o) : 1));
+    for (uint64_t i = 0; i < found_count(a); i++) {
+        if (a->with_scores) {
+            reply_scored(o, found_all(a)[i].m);
+        } else {
+            reply_bulk(o, found_all(a)[i].m.member);
+        }
+    }
+}
+
+static void algebra(struct call *c, enum type type, enum operation operation, enum result result)
+{
+    struct algebra a = {.call = c, .type = type, .operation = operation, .result = result};
+
+    if (!algebra_parse(&a)) {
+        return;
+    }
+    buf_init(&a.found, c->request->db);
+    (operation == UNION ? find_union : find_filtered)(&a);
+    if (result == STORED) {
+        store_found(&a);
+    }
+    if (result == REPLIED) {
+        reply_found(&a);
+    } else {
+        reply_count(c->out, found_count(&a));
+    }
+    kvs_buf_fini(&a.found);
+}
+
+#define ALGEBRA(name, type, operation, result)                                                     \
+    void cmd_##name(struct call *c)                                                                \
+    {                                                                                              \
+        algebra(c, type, operation, result);                                                       \
+    }
+
+ALGEBRA(sunion, TYPE_SET, UNION, REPLIED)
+ALGEBRA(sunionstore, TYPE_SET, UNION, STORED)
+ALGEBRA(sinter, TYPE_SET, INTERSECTION, REPLIED)
+ALGEBRA(sinterstore, TYPE_SET, INTERSECTION, STORED)
+ALGEBRA(sintercard, TYPE_SET, INTERSECTION, COUNTED)
+ALGEBRA(sdiff, TYPE_SET, DIFFERENCE, REPLIED)
+ALGEBRA(sdiffstore, TYPE_SET, DIFFERENCE, STORED)
+ALGEBRA(zunion, TYPE_ZSET, UNION, REPLIED)
+ALGEBRA(zunionstore, TYPE_ZSET, UNION, STORED)
+ALGEBRA(zinter, TYPE_ZSET, INTERSECTION, REPLIED)
+ALGEBRA(zinterstore, TYPE_ZSET, INTERSECTION, STORED)
+ALGEBRA(zintercard, TYPE_ZSET, INTERSECTION, COUNTED)
+ALGEBRA(zdiff, TYPE_ZSET, DIFFERENCE, REPLIED)
+ALGEBRA(zdiffstore, TYPE_ZSET, DIFFERENCE, STORED)

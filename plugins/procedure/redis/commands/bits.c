@@ -1,0 +1,350 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Commands for the bits of strings. Bit 0 is the highest one of the first byte. */
+#include "commands.h"
+
+#define OFFSET_MAX   ((INT64_C(1) << 32) - 1)
+#define WRONG_OFFSET "ERR bit offset is not an integer or out of range"
+
+static uint32_t bit_at(struct kvs_slice bytes, uint64_t i)
+{
+    return i / 8 < bytes.len ? (uint32_t)(unsigned char)bytes.ptr[i / 8] >> (7 - i % 8) & 1 : 0;
+}
+
+static void bit_set(char *bytes, uint64_t i, uint32_t bit)
+{
+    uint32_t mask = 0x80u >> i % 8;
+
+    bytes[i / 8] = (char)(((unsigned char)bytes[i / 8] & ~mask) | (bit != 0 ? mask : 0));
+}
+
+/* With a width, #n means the n-th field of that width. */
+static int arg_offset(struct call *c, uint32_t i, uint32_t width, uint64_t *ret)
+{
+    struct kvs_slice text = c->argv[i];
+    size_t is_field = width > 0 && text.len > 0 && text.ptr[0] == '#';
+    int64_t n;
+
+    if (!integer_parse(kvs_slice(text.ptr + is_field, text.len - is_field), &n) || n < 0 ||
+        n > OFFSET_MAX / (is_field ? width : 1)) {
+        return refuse(c, WRONG_OFFSET);
+    }
+    *ret = (uint64_t)n * (is_field ? width : 1);
+    return 1;
+}
+
+void cmd_getbit(struct call *c)
+{
+    uint64_t offset;
+    struct value v;
+
+    if (arg_offset(c, 2, 0, &offset) && value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        reply_int(c->out, bit_at(v.item.value, offset));
+    }
+}
+
+void cmd_setbit(struct call *c)
+{
+    struct kvs_slice bytes;
+    uint64_t offset;
+    struct value v;
+    char *copy;
+
+    if (!arg_offset(c, 2, 0, &offset) ||
+        !(arg_is(c, 3, "0") || arg_is(c, 3, "1") ||
+          refuse(c, "ERR bit is not an integer or out of range")) ||
+        !value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        return;
+    }
+    bytes = v.item.value;
+    reply_int(c->out, bit_at(bytes, offset));
+    copy = string_grow(c, &bytes, offset / 8 + 1);
+    if (copy != NULL) {
+        bit_set(copy, offset, (uint32_t)arg_is(c, 3, "1"));
+        string_change(c, &v, bytes);
+    }
+}
+
+/* ---- ranges ---------------------------------------------------------------------------------- */
+
+struct bits {
+    uint64_t first, end;
+};
+
+/* Reads the optional start, end and unit at i. */
+static int range_parse(struct call *c, uint32_t i, uint64_t byte_count, struct bits *ret)
+{
+    uint64_t unit = arg_is(c, i + 2, "bit") ? 1 : 8, len = byte_count * 8 / unit;
+    int64_t start = 0, stop = -1;
+
+    if (c->argc > i + 3) {
+        return refuse(c, SYNTAX_ERROR);
+    }
+    if ((i < c->argc && !arg_integer(c, i, &start)) ||
+        (i + 1 < c->argc && !arg_integer(c, i + 1, &stop))) {
+        return 0;
+    }
+    if (i + 2 < c->argc && unit == 8 && !arg_is(c, i + 2, "byte")) {
+        return refuse(c, SYNTAX_ERROR);
+    }
+    if (stop < -(int64_t)len && (start >= 0 || start <= stop || call_is(c, CMD_bitpos))) {
+        stop = 0;
+    }
+    len = indexes_cover(start, stop, len, &ret->first);
+    ret->first = len == 0 ? 0 : ret->first * unit;
+    ret->end = ret->first + len * unit;
+    return 1;
+}
+
+void cmd_bitcount(struct call *c)
+{
+    uint64_t count = 0;
+    struct value v;
+    struct bits r;
+
+    if (!value_open(c, c->argv[1], TYPE_STRING, &v) || !range_parse(c, 2, v.item.value.len, &r)) {
+        return;
+    }
+    for (uint64_t i = r.first, word; i < r.end; i++) {
+        if (i % 8 == 0 && r.end - i >= 64) {
+            memcpy(&word, v.item.value.ptr + i / 8, sizeof word);
+            count += (uint64_t)__builtin_popcountll(word);
+            i += 63;
+        } else {
+            count += bit_at(v.item.value, i);
+        }
+    }
+    reply_count(c->out, count);
+}
+
+void cmd_bitpos(struct call *c)
+{
+    struct value v;
+    struct bits r;
+    int64_t bit;
+
+    if (!arg_integer(c, 2, &bit) ||
+        !(bit == 0 || bit == 1 || refuse(c, "ERR The bit argument must be 1 or 0.")) ||
+        !value_open(c, c->argv[1], TYPE_STRING, &v) || !range_parse(c, 3, v.item.value.len, &r)) {
+        return;
+    }
+    for (uint64_t i = r.first; i < r.end; i++) {
+        if (i % 8 == 0 && v.item.value.ptr[i / 8] == (bit != 0 ? '\0' : '\xff')) {
+            i += 7;
+        } else if (bit_at(v.item.value, i) == bit) {
+            reply_count(c->out, i);
+            return;
+        }
+    }
+    /* Without an end, the string is followed by zeros. */
+    if (bit == 0 && (v.type == TYPE_NONE || (c->argc < 5 && r.first < r.end))) {
+        reply_count(c->out, r.end);
+    } else {
+        reply_int(c->out, -1);
+    }
+}
+
+/* ---- BITOP ----------------------------------------------------------------------------------- */
+
+enum operation { OP_AND, OP_OR, OP_XOR, OP_NOT };
+
+static void combine(enum operation op, char *to, size_t len, struct kvs_slice other)
+{
+    for (size_t i = 0; i < len; i++) {
+        char byte = (char)(i < other.len ? other.ptr[i] : 0);
+
+        to[i] = (char)(op == OP_AND ? to[i] & byte : op == OP_OR ? to[i] | byte : to[i] ^ byte);
+    }
+}
+
+void cmd_bitop(struct call *c)
+{
+    static const char *const NAMES[] = {"and", "or", "xor", "not", NULL};
+    struct kvs_txn_item result = {.key = item_key(c, c->argv[2])};
+    int op = arg_among(c, 1, NAMES);
+    struct value v;
+    size_t len = 0;
+    char *bytes;
+
+    if (op < 0 || (op == OP_NOT && c->argc > 4)) {
+        (void)refuse(c, op < 0 ? SYNTAX_ERROR
+                               : "ERR BITOP NOT must be called with a single source key.");
+        return;
+    }
+    for (uint32_t i = 3; i < c->argc; i++) {
+        if (!value_open(c, c->argv[i], TYPE_STRING, &v)) {
+            return;
+        }
+        len = v.item.value.len > len ? v.item.value.len : len;
+    }
+    bytes = string_grow(c, &result.value, len);
+    if (bytes == NULL) {
+        return;
+    }
+    memset(bytes, op == OP_AND || op == OP_NOT ? 0xff : 0, len);
+    for (uint32_t i = 3; i < c->argc; i++) {
+        (void)value_find(c, c->argv[i], &v);
+        combine((enum operation)op, bytes, len, v.item.value);
+    }
+    if (len == 0) {
+        value_delete(c, result.key);
+    } else {
+        value_write(c, &result);
+    }
+    reply_count(c->out, len);
+}
+
+/* ---- BITFIELD -------------------------------------------------------------------------------- */
+
+__extension__ typedef __int128 wide;
+
+enum overflow { WRAP, SATURATE, FAIL };
+
+struct field {
+    enum { FIELD_GET, FIELD_SET, FIELD_ADD } action;
+    enum overflow overflow;
+    uint32_t width, is_signed;
+    uint64_t offset;
+    int64_t number;
+};
+
+static int arg_field_type(struct call *c, uint32_t i, struct field *f)
+{
+    struct kvs_slice text = c->argv[i];
+    int64_t width = 0;
+
+    f->is_signed = text.len > 0 && text.ptr[0] == 'i';
+    if (text.len == 0 || (!f->is_signed && text.ptr[0] != 'u') ||
+        !integer_parse(kvs_slice(text.ptr + 1, text.len - 1), &width) || width < 1 ||
+        width > 63 + (int64_t)f->is_signed) {
+        return refuse(c, "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is "
+                         "not supported but i64 is.");
+    }
+    f->width = (uint32_t)width;
+    return 1;
+}
+
+static int arg_overflow(struct call *c, uint32_t i, enum overflow *ret)
+{
+    *ret = arg_is(c, i, "wrap") ? WRAP : arg_is(c, i, "sat") ? SATURATE : FAIL;
+    return *ret != FAIL || arg_is(c, i, "fail") || refuse(c, "ERR Invalid OVERFLOW type specified");
+}
+
+/* Reads the action at *i and moves behind it. */
+static int field_parse(struct call *c, uint32_t *i, struct field *f)
+{
+    uint32_t at = *i;
+
+    f->action = arg_is(c, at, "get") ? FIELD_GET : arg_is(c, at, "set") ? FIELD_SET : FIELD_ADD;
+    *i += f->action == FIELD_GET ? 3 : 4;
+    if (*i > c->argc || (f->action == FIELD_ADD && !arg_is(c, at, "incrby"))) {
+        return refuse(c, SYNTAX_ERROR);
+    }
+    return arg_field_type(c, at + 1, f) && arg_offset(c, at + 2, f->width, &f->offset) &&
+           (f->action == FIELD_GET || arg_integer(c, at + 3, &f->number));
+}
+
+/* The number that has these lowest bits. */
+static int64_t field_wrap(const struct field *f, uint64_t bits)
+{
+    uint64_t high = f->width == 64 ? 0 : UINT64_MAX << f->width;
+
+    return (int64_t)(f->is_signed && (bits >> (f->width - 1) & 1) != 0 ? bits | high
+                                                                       : bits & ~high);
+}
+
+static int64_t field_get(const struct field *f, struct kvs_slice bytes)
+{
+    uint64_t bits = 0;
+
+    for (uint32_t i = 0; i < f->width; i++) {
+        bits = bits << 1 | bit_at(bytes, f->offset + i);
+    }
+    return field_wrap(f, bits);
+}
+
+static void field_change(struct out *o, const struct field *f, char *bytes, size_t len)
+{
+    wide max = ((wide)1 << (f->width - f->is_signed)) - 1, min = f->is_signed ? -max - 1 : 0;
+    int64_t old = field_get(f, kvs_slice(bytes, len)), stored;
+    wide wanted = f->is_signed ? (wide)f->number : (wide)(uint64_t)f->number;
+
+    wanted = f->action == FIELD_ADD ? (wide)old + f->number : wanted;
+    if (f->overflow == FAIL && (wanted < min || wanted > max)) {
+        reply_null(o);
+        return;
+    }
+    if (f->overflow == SATURATE) {
+        wanted = wanted < min ? min : wanted > max ? max : wanted;
+    }
+    stored = field_wrap(f, (uint64_t)wanted);
+    for (uint32_t i = 0; i < f->width; i++) {
+        bit_set(bytes, f->offset + i, (uint64_t)stored >> (f->width - 1 - i) & 1);
+    }
+    reply_int(o, f->action == FIELD_ADD ? stored : old);
+}
+
+/* Returns the number of fields, or -1. *ret_len is the length that their changes need. */
+static int64_t fields_parse(struct call *c, struct field *fields, uint64_t *ret_len)
+{
+    enum overflow overflow = WRAP;
+    int64_t count = 0;
+
+    for (uint32_t i = 2; i < c->argc;) {
+        struct field *f = &fields[count];
+
+        if (arg_is(c, i, "overflow") && i + 1 < c->argc) {
+            if (!arg_overflow(c, i + 1, &overflow)) {
+                return -1;
+            }
+            i += 2;
+            continue;
+        }
+        *f = (struct field){.overflow = overflow};
+        if (!field_parse(c, &i, f)) {
+            return -1;
+        }
+        if (f->action != FIELD_GET && (f->offset + f->width + 7) / 8 > *ret_len) {
+            *ret_len = (f->offset + f->width + 7) / 8;
+        }
+        count++;
+    }
+    return count;
+}
+
+void cmd_bitfield(struct call *c)
+{
+    struct field *fields = call_alloc(c, (c->argc / 3 + 1) * sizeof *fields);
+    uint64_t len = 0;
+    int64_t count = fields == NULL ? -1 : fields_parse(c, fields, &len);
+    struct kvs_slice bytes;
+    char *copy = NULL;
+    struct value v;
+
+    if (count < 0 ||
+        !(len == 0 || call_is(c, CMD_bitfield) ||
+          refuse(c, "ERR BITFIELD_RO only supports the GET subcommand")) ||
+        !value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        return;
+    }
+    bytes = v.item.value;
+    if (len > 0 && (copy = string_grow(c, &bytes, len)) == NULL) {
+        return;
+    }
+    reply_array(c->out, (uint64_t)count);
+    for (int64_t i = 0; i < count; i++) {
+        if (fields[i].action == FIELD_GET || copy == NULL) {
+            reply_int(c->out, field_get(&fields[i], bytes));
+        } else {
+            field_change(c->out, &fields[i], copy, bytes.len);
+        }
+    }
+    if (copy != NULL) {
+        string_change(c, &v, bytes);
+    }
+}
+
+void cmd_bitfield_ro(struct call *c)
+{
+    cmd_bitfield(c);
+}

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What the families of commands share. redis.h declares the commands themselves. */
+#ifndef REDIS_COMMANDS_PRIVATE_H
+#define REDIS_COMMANDS_PRIVATE_H
+
+#include "store/store.h"
+
+/* ---- keys.c ---------------------------------------------------------------------------------- */
+
+/* How a time is given. */
+#define TIME_SECONDS  1u
+#define TIME_RELATIVE 2u
+
+/* Converts to Unix milliseconds, which may be negative. Refuses a result beyond 64 bits, and unless
+ * may_be_past is set, an argument below 1. */
+int arg_deadline(struct call *c, uint32_t i, uint32_t how, int may_be_past, int64_t *ret_ms);
+
+/* ---- scan.c ---------------------------------------------------------------------------------- */
+
+void scans_free(struct database *db);
+
+/* ---- strings.c ------------------------------------------------------------------------------- */
+
+/* Gives a string another value, with the same expiry and content type. */
+void string_change(struct call *c, const struct value *v, struct kvs_slice bytes);
+/* Returns a copy that is at least `len` bytes long, filled with zeros. Returns NULL if the unit has
+ * failed. */
+char *string_grow(struct call *c, struct kvs_slice *bytes, uint64_t len);
+
+/* ---- blocking.c ------------------------------------------------------------------------------ */
+
+/* The arguments of a command that takes from the first of several keys that has members. */
+struct pop {
+    const struct kvs_slice *keys;
+    uint32_t key_count;
+    uint32_t is_from_end; /* RIGHT or MAX */
+    int64_t count;
+    uint64_t timeout_ms; /* 0: none */
+};
+
+int arg_timeout(struct call *c, uint32_t i, uint64_t *ret_ms);
+/* Read the arguments of BLPOP and the like, and of LMPOP and the like. */
+int pop_parse(struct call *c, uint32_t is_from_end, struct pop *ret);
+int multiple_pop_parse(struct call *c, const char *first, const char *last, struct pop *ret);
+/* Opens the first of the keys that exists and returns it. Otherwise ptr is NULL, and the command
+ * has been refused, answered or blocked. */
+struct kvs_slice pop_find(struct call *c, const struct pop *pop, enum type type,
+                          struct collection *ret);
+/* Blocks a command until one of these keys may have something for it; then `argv` is executed.
+ * Where commands cannot block, replies that there is nothing. */
+void block_on(struct call *c, const struct pop *pop, enum type type, const struct kvs_slice *argv);
+void blocked_wait(struct request *r); /* FRAME_WAIT */
+void offers_free(struct database *db);
+int watches_hold(struct request *r); /* FRAME_EXEC */
+
+/* ---- zsets.c --------------------------------------------------------------------------------- */
+
+struct scored {
+    struct kvs_slice member;
+    double score;
+};
+
+int zset_score(struct collection *k, struct kvs_slice member, double *ret);
+double score_of(struct kvs_slice value);                       /* of a NAMED entry */
+struct scored scored_of(struct kvs_slice name);                /* of an ORDERED entry */
+struct kvs_slice scored_name(struct call *c, struct scored m); /* the reverse, in the arena */
+uint64_t score_ordinal(double score);                          /* it sorts as the score does */
+void zset_add(struct collection *k, struct scored m);          /* it must not be a member yet */
+void zset_remove(struct collection *k, struct scored m);
+/* Replies with a member and its score: as a pair in RESP3, otherwise as two elements. */
+void reply_scored(struct out *o, struct scored m);
+
+static inline uint64_t elements_per_pair(const struct out *o)
+{
+    return o->protocol == 2 ? 2 : 1;
+}
+
+/* ---- channels.c ------------------------------------------------------------------------------ */
+
+/* Surround the commands of a FRAME_SUBSCRIBER. The first returns 0 if they must not be executed. */
+int subscriber_begin(struct request *r, int may_wait);
+void subscriber_end(struct request *r);
+void subscriber_leave(struct request *r);
+void channels_upkeep(struct database *db);
+void channels_free(struct database *db);
+
+#endif

@@ -1,0 +1,328 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Commands for keys of any type. */
+#include "commands.h"
+
+#define FLUSH_COUNT 2048u /* keys that FLUSHDB deletes at a time */
+
+void cmd_exists(struct call *c)
+{
+    uint64_t count = 0;
+    struct value v;
+
+    for (uint32_t i = 1; i < c->argc; i++) {
+        count += (uint64_t)value_find(c, c->argv[i], &v);
+    }
+    reply_count(c->out, count);
+}
+
+void cmd_touch(struct call *c)
+{
+    cmd_exists(c);
+}
+
+void cmd_type(struct call *c)
+{
+    struct value v;
+
+    (void)value_find(c, c->argv[1], &v);
+    reply_status(c->out, TYPE_NAMES[v.type]);
+}
+
+void cmd_del(struct call *c)
+{
+    uint64_t count = 0;
+    struct value v;
+
+    for (uint32_t i = 1; i < c->argc; i++) {
+        if (value_find(c, c->argv[i], &v)) {
+            value_delete(c, v.item.key);
+            count++;
+        }
+    }
+    reply_count(c->out, count);
+}
+
+void cmd_unlink(struct call *c)
+{
+    cmd_del(c);
+}
+
+void cmd_dbsize(struct call *c)
+{
+    struct kvs_txn_counts counts;
+
+    c->txn->count(c->txn, &counts);
+    reply_count(c->out, counts.items);
+}
+
+void cmd_flushdb(struct call *c)
+{
+    struct kvs_txn_cursor at;
+    uint32_t count = 0;
+
+    if (c->argc > 2 || (c->argc == 2 && !arg_is(c, 1, "sync") && !arg_is(c, 1, "async"))) {
+        (void)refuse(c, SYNTAX_ERROR);
+        return;
+    }
+    for (int more = c->txn->seek(c->txn, &at, kvs_slice("", 0), kvs_slice(NULL, 0), 0);
+         more && kvs_slice_cmp(at.item.key, kvs_slice_str(KEYS_END)) < 0 && !call_has_failed(c);
+         more = c->txn->next(c->txn, &at)) {
+        if (c->place == CALL_ALONE && count++ == FLUSH_COUNT) {
+            c->request->progress = UNIT_UNFINISHED;
+            return;
+        }
+        value_delete(c, at.item.key);
+    }
+    reply_ok(c->out);
+}
+
+/* The name of the encoding that comes closest in Redis. */
+static const char *encoding_of(const struct value *v)
+{
+    static const char *const SPREAD[] = {[TYPE_HASH] = "hashtable",
+                                         [TYPE_SET] = "hashtable",
+                                         [TYPE_LIST] = "quicklist",
+                                         [TYPE_ZSET] = "skiplist"};
+    struct collection k;
+    int64_t number;
+
+    if (v->type == TYPE_STRING) {
+        return integer_parse(v->item.value, &number) ? "int" : "raw";
+    }
+    if (v->type == TYPE_STREAM) {
+        return "stream";
+    }
+    return head_read(&v->item, &k) && k.is_spread ? SPREAD[v->type] : "listpack";
+}
+
+void cmd_object(struct call *c)
+{
+    struct value v;
+
+    if (c->argc != 3 || !(arg_is(c, 1, "encoding") || arg_is(c, 1, "refcount"))) {
+        reply_unknown_subcommand(c->out, c->argv[1]);
+    } else if (!value_find(c, c->argv[2], &v)) {
+        reply_null(c->out);
+    } else if (arg_is(c, 1, "encoding")) {
+        reply_text(c->out, encoding_of(&v));
+    } else {
+        reply_int(c->out, 1);
+    }
+}
+
+/* ---- RENAME and COPY ------------------------------------------------------------------------- */
+
+static void rename_to(struct call *c, const struct value *from, struct kvs_slice key)
+{
+    struct kvs_txn_item moved = from->item;
+    struct collection k;
+
+    moved.key = key;
+    if (from->type != TYPE_STRING && collection_of(c, from, &k)) {
+        collection_moved(&k, key);
+    }
+    value_write(c, &moved);
+    item_delete(c, from->item.key);
+}
+
+void cmd_rename(struct call *c)
+{
+    int may_replace = call_is(c, CMD_rename), is_renamed;
+    struct value from, to;
+
+    if (!value_find(c, c->argv[1], &from)) {
+        (void)refuse(c, NO_SUCH_KEY);
+        return;
+    }
+    is_renamed =
+        (!value_find(c, c->argv[2], &to) || may_replace) && !kvs_slice_eq(c->argv[1], c->argv[2]);
+    if (is_renamed) {
+        rename_to(c, &from, to.item.key);
+    }
+    if (may_replace) {
+        reply_ok(c->out);
+    } else {
+        reply_int(c->out, is_renamed);
+    }
+}
+
+void cmd_renamenx(struct call *c)
+{
+    cmd_rename(c);
+}
+
+static void copy_to(struct call *c, const struct value *from, struct kvs_slice key)
+{
+    struct kvs_txn_item item = from->item;
+    struct collection k, copy;
+    struct walk w;
+
+    if (from->type == TYPE_STRING || !collection_of(c, from, &k) || !k.is_spread) {
+        item.key = key;
+        value_write(c, &item);
+        return;
+    }
+    collection_new(c, key, k.type, &copy);
+    copy.count = k.count;
+    copy.expires_at_ms = k.expires_at_ms;
+    memcpy(copy.fields, k.fields, sizeof k.fields);
+    for (enum space space = NAMED; space <= ORDERED; space++) {
+        for (int more = walk_all(&w, &k, space, 0); more; more = walk_next(&w)) {
+            entry_put(&copy, space, w.name, w.value);
+        }
+    }
+    collection_save(&copy);
+}
+
+void cmd_copy(struct call *c)
+{
+    struct value from, to;
+    int is_copied;
+
+    for (uint32_t i = 3; i < c->argc; i++) {
+        if (!arg_is(c, i, "replace")) {
+            (void)refuse(c, arg_is(c, i, "db") ? "ERR COPY works only within a database"
+                                               : SYNTAX_ERROR);
+            return;
+        }
+    }
+    if (kvs_slice_eq(c->argv[1], c->argv[2])) {
+        (void)refuse(c, "ERR source and destination objects are the same");
+        return;
+    }
+    is_copied =
+        value_find(c, c->argv[1], &from) && (!value_find(c, c->argv[2], &to) || c->argc > 3);
+    if (is_copied) {
+        copy_to(c, &from, to.item.key);
+    }
+    reply_int(c->out, is_copied);
+}
+
+/* ---- expiry ---------------------------------------------------------------------------------- */
+
+int arg_deadline(struct call *c, uint32_t i, uint32_t how, int may_be_past, int64_t *ret_ms)
+{
+    int64_t given, from = (how & TIME_RELATIVE) != 0 ? (int64_t)c->txn->now_ms : 0;
+
+    if (!arg_integer(c, i, &given)) {
+        return 0;
+    }
+    if ((given < 1 && !may_be_past) ||
+        __builtin_mul_overflow(given, (how & TIME_SECONDS) != 0 ? 1000 : 1, ret_ms) ||
+        __builtin_add_overflow(*ret_ms, from, ret_ms)) {
+        reply_error(c->out, "ERR invalid expire time in '%s' command", c->command->name);
+        return 0;
+    }
+    return 1;
+}
+
+enum { IF_NONE = 1, IF_SOME = 2, IF_LATER = 4, IF_EARLIER = 8 };
+
+static int conditions_parse(struct call *c, uint32_t *ret)
+{
+    static const char *const WORDS[] = {"nx", "xx", "gt", "lt", NULL};
+
+    *ret = 0;
+    for (uint32_t i = 3; i < c->argc; i++) {
+        int k = arg_among(c, i, WORDS);
+
+        if (k < 0) {
+            reply_error(c->out, "ERR Unsupported option %.*s", (int)c->argv[i].len, c->argv[i].ptr);
+            return 0;
+        }
+        *ret |= 1u << k;
+    }
+    if ((*ret & IF_NONE) != 0 && *ret != IF_NONE) {
+        return refuse(c, "ERR NX and XX, GT or LT options at the same time are not compatible");
+    }
+    return (*ret & IF_LATER) == 0 || (*ret & IF_EARLIER) == 0 ||
+           refuse(c, "ERR GT and LT options at the same time are not compatible");
+}
+
+static void expire(struct call *c, uint32_t how)
+{
+    uint32_t wanted, holding;
+    int64_t at_ms, old_ms;
+    struct value v;
+
+    if (!conditions_parse(c, &wanted) || !arg_deadline(c, 2, how, 1, &at_ms)) {
+        return;
+    }
+    if (!value_find(c, c->argv[1], &v)) {
+        reply_int(c->out, 0);
+        return;
+    }
+    old_ms = (int64_t)v.item.expires_at_ms;
+    holding = old_ms == 0 ? IF_NONE | IF_EARLIER : IF_SOME;
+    holding |= old_ms != 0 && at_ms > old_ms ? IF_LATER : 0;
+    holding |= at_ms < old_ms ? IF_EARLIER : 0;
+    if ((wanted & ~holding) == 0) {
+        value_expire(c, &v, at_ms < 1 ? 1 : (uint64_t)at_ms);
+    }
+    reply_int(c->out, (wanted & ~holding) == 0);
+}
+
+void cmd_expire(struct call *c)
+{
+    expire(c, TIME_SECONDS | TIME_RELATIVE);
+}
+
+void cmd_pexpire(struct call *c)
+{
+    expire(c, TIME_RELATIVE);
+}
+
+void cmd_expireat(struct call *c)
+{
+    expire(c, TIME_SECONDS);
+}
+
+void cmd_pexpireat(struct call *c)
+{
+    expire(c, 0);
+}
+
+void cmd_persist(struct call *c)
+{
+    struct value v;
+    int expires = value_find(c, c->argv[1], &v) && v.item.expires_at_ms != 0;
+
+    if (expires) {
+        value_expire(c, &v, 0);
+    }
+    reply_int(c->out, expires);
+}
+
+static void reply_deadline(struct call *c, uint32_t how)
+{
+    struct value v;
+    uint64_t ms;
+
+    if (!value_find(c, c->argv[1], &v) || v.item.expires_at_ms == 0) {
+        reply_int(c->out, v.type == TYPE_NONE ? -2 : -1);
+        return;
+    }
+    ms = v.item.expires_at_ms - ((how & TIME_RELATIVE) != 0 ? c->txn->now_ms : 0);
+    reply_count(c->out, (how & TIME_SECONDS) != 0 ? (ms + 500) / 1000 : ms);
+}
+
+void cmd_ttl(struct call *c)
+{
+    reply_deadline(c, TIME_SECONDS | TIME_RELATIVE);
+}
+
+void cmd_pttl(struct call *c)
+{
+    reply_deadline(c, TIME_RELATIVE);
+}
+
+void cmd_expiretime(struct call *c)
+{
+    reply_deadline(c, TIME_SECONDS);
+}
+
+void cmd_pexpiretime(struct call *c)
+{
+    reply_deadline(c, 0);
+}

@@ -1,0 +1,531 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Commands for lists: an ORDERED entry for each element, named by its position.
+ *
+ * Pushes leave gaps between positions, so that LREM deletes only one entry, and LINSERT rarely
+ * moves any. The head has bounds for the positions at both ends. Until an element is inserted or
+ * removed between others, the list is regular: its ends are at the bounds and all gaps are equal,
+ * so an index tells the position. */
+#include "commands.h"
+
+#define MIDDLE (UINT64_C(1) << 55)
+#define GAP    (UINT64_C(1) << 12)
+
+enum { LOW, HIGH, IS_IRREGULAR }; /* the fields of the head; the first two also name the ends */
+
+static int list_open(struct call *c, uint32_t i, struct collection *ret)
+{
+    return collection_open(c, c->argv[i], TYPE_LIST, ret);
+}
+
+static struct kvs_slice name_of(uint64_t position, char room[ORDINAL_SIZE_MAX])
+{
+    return kvs_slice(room, ordinal_put(room, position));
+}
+
+static uint64_t position_of(const struct walk *w)
+{
+    struct kvs_slice name = w->name;
+
+    return ordinal_take(&name);
+}
+
+static void element_put(struct collection *k, uint64_t position, struct kvs_slice element)
+{
+    char room[ORDINAL_SIZE_MAX];
+
+    entry_put(k, ORDERED, name_of(position, room), element);
+}
+
+static int walk_inward(struct walk *w, struct collection *k, uint32_t end)
+{
+    char room[ORDINAL_SIZE_MAX];
+
+    return walk_from(w, k, name_of(k->fields[end], room), end == HIGH ? KVS_WALK_BACKWARD : 0);
+}
+
+static int walk_index(struct walk *w, struct collection *k, uint64_t index)
+{
+    char room[ORDINAL_SIZE_MAX];
+
+    if (k->fields[IS_IRREGULAR] || index >= k->count) {
+        return walk_at(w, k, index, 0);
+    }
+    return walk_from(w, k, name_of(k->fields[LOW] + index * GAP, room), 0);
+}
+
+/* ---- the ends -------------------------------------------------------------------------------- */
+
+static void push(struct collection *k, uint32_t end, struct kvs_slice element)
+{
+    if (k->count++ == 0) {
+        k->fields[LOW] = k->fields[HIGH] = MIDDLE;
+        k->fields[IS_IRREGULAR] = 0;
+    } else {
+        k->fields[end] = end == HIGH ? k->fields[HIGH] + GAP : k->fields[LOW] - GAP;
+    }
+    element_put(k, k->fields[end], element);
+}
+
+/* Removes the element of a walk, which is at this end. */
+static void remove_outer(struct collection *k, uint32_t end, const struct walk *w)
+{
+    uint64_t step = k->fields[IS_IRREGULAR] ? 1 : GAP;
+
+    k->fields[end] = end == HIGH ? position_of(w) - step : position_of(w) + step;
+    k->count--;
+    entry_delete(k, ORDERED, w->name);
+}
+
+/* Replies with up to `count` elements, and returns their number. */
+static uint64_t pop(struct collection *k, uint32_t end, uint64_t count)
+{
+    int takes_all = count >= k->count; /* then the cleaner deletes the entries */
+    uint64_t n = 0;
+    struct walk w;
+
+    for (int more = count > 0 && walk_inward(&w, k, end); more;
+         more = ++n < count && walk_next(&w)) {
+        reply_bulk(k->call->out, w.value);
+        if (!takes_all) {
+            remove_outer(k, end, &w);
+        }
+    }
+    if (takes_all) {
+        k->count = 0;
+        k->is_changed = 1;
+    }
+    collection_save(k);
+    return n;
+}
+
+static void pop_one(struct collection *k, uint32_t end)
+{
+    if (pop(k, end, 1) == 0) {
+        reply_null(k->call->out);
+    }
+}
+
+static void pop_array(struct collection *k, uint32_t end, uint64_t count)
+{
+    size_t at = k->call->out->buf->len;
+
+    reply_head_at(k->call->out, at, AS_ARRAY, pop(k, end, count));
+}
+
+/* Also RPUSH, LPUSHX and RPUSHX. */
+void cmd_lpush(struct call *c)
+{
+    uint32_t end = call_is(c, CMD_lpush) || call_is(c, CMD_lpushx) ? LOW : HIGH;
+    struct collection k;
+
+    if (!list_open(c, 1, &k)) {
+        return;
+    }
+    if (k.exists || call_is(c, CMD_lpush) || call_is(c, CMD_rpush)) {
+        for (uint32_t i = 2; i < c->argc; i++) {
+            push(&k, end, c->argv[i]);
+        }
+        collection_save(&k);
+    }
+    reply_count(c->out, k.count);
+}
+
+void cmd_rpush(struct call *c)
+{
+    cmd_lpush(c);
+}
+
+void cmd_lpushx(struct call *c)
+{
+    cmd_lpush(c);
+}
+
+void cmd_rpushx(struct call *c)
+{
+    cmd_lpush(c);
+}
+
+void cmd_lpop(struct call *c)
+{
+    uint32_t end = call_is(c, CMD_lpop) ? LOW : HIGH;
+    struct collection k;
+    int64_t count = 1;
+
+    if (c->argc > 3) {
+        reply_wrong_arity(c->out, c->command->name);
+        return;
+    }
+    if ((c->argc == 3 && !arg_least(c, 2, 0, NOT_POSITIVE, &count)) || !list_open(c, 1, &k)) {
+        return;
+    }
+    if (!k.exists) {
+        (c->argc == 3 ? reply_null_array : reply_null)(c->out);
+    } else if (c->argc == 3) {
+        pop_array(&k, end, (uint64_t)count);
+    } else {
+        pop_one(&k, end);
+    }
+}
+
+void cmd_rpop(struct call *c)
+{
+    cmd_lpop(c);
+}
+
+/* Also BRPOP, LMPOP and BLMPOP. */
+void cmd_blpop(struct call *c)
+{
+    int is_multiple = call_is(c, CMD_lmpop) || call_is(c, CMD_blmpop);
+    struct kvs_slice key;
+    struct collection k;
+    struct pop p;
+
+    if (is_multiple ? !multiple_pop_parse(c, "left", "right", &p)
+                    : !pop_parse(c, (uint32_t)call_is(c, CMD_brpop), &p)) {
+        return;
+    }
+    key = pop_find(c, &p, TYPE_LIST, &k);
+    if (key.ptr == NULL) {
+        return;
+    }
+    reply_array(c->out, 2);
+    reply_bulk(c->out, key);
+    if (is_multiple) {
+        pop_array(&k, p.is_from_end ? HIGH : LOW, (uint64_t)p.count);
+    } else {
+        pop_one(&k, p.is_from_end ? HIGH : LOW);
+    }
+}
+
+void cmd_brpop(struct call *c)
+{
+    cmd_blpop(c);
+}
+
+void cmd_lmpop(struct call *c)
+{
+    cmd_blpop(c);
+}
+
+void cmd_blmpop(struct call *c)
+{
+    cmd_blpop(c);
+}
+
+static int arg_end(struct call *c, uint32_t i, uint32_t *ret)
+{
+    *ret = arg_is(c, i, "left") ? LOW : HIGH;
+    return *ret == LOW || arg_is(c, i, "right") || refuse(c, SYNTAX_ERROR);
+}
+
+static void move(struct call *c, uint32_t from_end, uint32_t to_end)
+{
+    struct pop p = {.keys = &c->argv[1], .key_count = 1};
+    struct collection from, other, *to = &from;
+    int blocks = command_is(c->command, BLOCKS);
+    struct walk w;
+
+    if ((blocks && !arg_timeout(c, c->argc - 1, &p.timeout_ms)) || !list_open(c, 1, &from)) {
+        return;
+    }
+    if (!from.exists && blocks && c->place == CALL_ALONE) {
+        block_on(c, &p, TYPE_LIST, c->argv);
+        return;
+    }
+    if (!walk_inward(&w, &from, from_end)) {
+        reply_null(c->out);
+        return;
+    }
+    if (!kvs_slice_eq(c->argv[1], c->argv[2])) {
+        to = &other;
+        if (!list_open(c, 2, to)) {
+            return;
+        }
+    }
+    remove_outer(&from, from_end, &w);
+    push(to, to_end, w.value);
+    collection_save(to);
+    collection_save(&from);
+    reply_bulk(c->out, w.value);
+}
+
+void cmd_lmove(struct call *c)
+{
+    uint32_t from_end, to_end;
+
+    if (arg_end(c, 3, &from_end) && arg_end(c, 4, &to_end)) {
+        move(c, from_end, to_end);
+    }
+}
+
+void cmd_blmove(struct call *c)
+{
+    cmd_lmove(c);
+}
+
+void cmd_rpoplpush(struct call *c)
+{
+    move(c, HIGH, LOW);
+}
+
+void cmd_brpoplpush(struct call *c)
+{
+    move(c, HIGH, LOW);
+}
+
+/* ---- indexes --------------------------------------------------------------------------------- */
+
+void cmd_llen(struct call *c)
+{
+    struct collection k;
+
+    if (list_open(c, 1, &k)) {
+        reply_count(c->out, k.count);
+    }
+}
+
+static int walk_signed(struct walk *w, struct collection *k, int64_t index)
+{
+    return walk_index(w, k, (uint64_t)index + (index < 0 ? k->count : 0));
+}
+
+void cmd_lindex(struct call *c)
+{
+    struct collection k;
+    int64_t index = 0;
+    struct walk w;
+
+    if (!list_open(c, 1, &k) || (k.exists && !arg_integer(c, 2, &index))) {
+        return;
+    }
+    if (walk_signed(&w, &k, index)) {
+        reply_bulk(c->out, w.value);
+    } else {
+        reply_null(c->out);
+    }
+}
+
+void cmd_lset(struct call *c)
+{
+    struct collection k;
+    struct walk w;
+    int64_t index;
+
+    if (list_open(c, 1, &k) && (k.exists || refuse(c, NO_SUCH_KEY)) && arg_integer(c, 2, &index) &&
+        (walk_signed(&w, &k, index) || refuse(c, "ERR index out of range"))) {
+        entry_put(&k, ORDERED, w.name, c->argv[3]);
+        collection_save(&k);
+        reply_ok(c->out);
+    }
+}
+
+/* Reads the key and two indexes. */
+static int range_open(struct call *c, struct collection *k, uint64_t *ret_first,
+                      uint64_t *ret_count)
+{
+    int64_t start, stop;
+
+    if (!arg_integer(c, 2, &start) || !arg_integer(c, 3, &stop) || !list_open(c, 1, k)) {
+        return 0;
+    }
+    *ret_count = indexes_cover(start, stop, k->count, ret_first);
+    return 1;
+}
+
+void cmd_lrange(struct call *c)
+{
+    size_t at = c->out->buf->len;
+    uint64_t first, count, n = 0;
+    struct collection k;
+    struct walk w;
+
+    if (!range_open(c, &k, &first, &count)) {
+        return;
+    }
+    for (int more = count > 0 && walk_index(&w, &k, first); more;
+         more = ++n < count && walk_next(&w)) {
+        reply_bulk(c->out, w.value);
+    }
+    reply_head_at(c->out, at, AS_ARRAY, n);
+}
+
+static void remove_some(struct collection *k, uint32_t end, uint64_t count)
+{
+    struct walk w;
+
+    for (int more = count > 0 && walk_inward(&w, k, end); more;
+         more = --count > 0 && walk_next(&w)) {
+        remove_outer(k, end, &w);
+    }
+}
+
+/* Replaces a list with some of its elements. */
+static void keep_some(struct collection *k, uint64_t first, uint64_t count)
+{
+    struct collection kept;
+    struct walk w;
+
+    collection_new(k->call, k->key, TYPE_LIST, &kept);
+    kept.expires_at_ms = k->expires_at_ms;
+    for (int more = count > 0 && walk_index(&w, k, first); more;
+         more = kept.count < count && walk_next(&w)) {
+        push(&kept, HIGH, w.value);
+    }
+    collection_save(&kept);
+}
+
+void cmd_ltrim(struct call *c)
+{
+    uint64_t first, count;
+    struct collection k;
+
+    if (!range_open(c, &k, &first, &count)) {
+        return;
+    }
+    if (count < k.count - count) { /* that takes fewer writes */
+        keep_some(&k, first, count);
+    } else if (k.exists) {
+        remove_some(&k, HIGH, k.count - first - count);
+        remove_some(&k, LOW, first);
+        collection_save(&k);
+    }
+    reply_ok(c->out);
+}
+
+/* ---- elements by value ----------------------------------------------------------------------- */
+
+void cmd_lrem(struct call *c)
+{
+    uint64_t removed = 0, limit;
+    struct collection k;
+    int is_outer = 1;
+    struct walk w;
+    int64_t count;
+    uint32_t end;
+
+    if (!arg_integer(c, 2, &count) || !list_open(c, 1, &k)) {
+        return;
+    }
+    end = count < 0 ? HIGH : LOW;
+    limit = count < 0 ? 0 - (uint64_t)count : (uint64_t)count;
+    for (int more = walk_inward(&w, &k, end); more; more = walk_next(&w)) {
+        if (!kvs_slice_eq(w.value, c->argv[3])) {
+            is_outer = 0;
+            continue;
+        }
+        if (is_outer) {
+            remove_outer(&k, end, &w);
+        } else {
+            entry_delete(&k, ORDERED, w.name);
+            k.fields[IS_IRREGULAR] = 1;
+            k.count--;
+        }
+        if (++removed == limit) {
+            break;
+        }
+    }
+    collection_save(&k);
+    reply_count(c->out, removed);
+}
+
+/* Inserts next to the element of a walk, on the side of `end`. Without a gap there, the elements up
+ * to the next gap move on by one place. */
+static void insert(struct collection *k, const struct walk *pivot, uint32_t end,
+                   struct kvs_slice element)
+{
+    uint64_t at = position_of(pivot);
+    struct walk w;
+
+    for (int more =
+             walk_from(&w, k, pivot->name, KVS_WALK_AFTER | (end == LOW ? KVS_WALK_BACKWARD : 0));
+         more; more = walk_next(&w)) {
+        uint64_t next = position_of(&w);
+
+        k->fields[IS_IRREGULAR] = 1;
+        if ((end == LOW ? at - next : next - at) > 1) {
+            element_put(k, at / 2 + next / 2 + (at % 2 & next % 2), element);
+            k->count++;
+            return;
+        }
+        element_put(k, next, element);
+        element = w.value;
+        at = next;
+    }
+    push(k, end, element);
+}
+
+void cmd_linsert(struct call *c)
+{
+    uint32_t end = arg_is(c, 2, "before") ? LOW : HIGH;
+    struct collection k;
+    struct walk w;
+
+    if (!(end == LOW || arg_is(c, 2, "after") || refuse(c, SYNTAX_ERROR)) || !list_open(c, 1, &k)) {
+        return;
+    }
+    for (int more = walk_inward(&w, &k, LOW); more; more = walk_next(&w)) {
+        if (kvs_slice_eq(w.value, c->argv[3])) {
+            insert(&k, &w, end, c->argv[4]);
+            collection_save(&k);
+            reply_count(c->out, k.count);
+            return;
+        }
+    }
+    reply_int(c->out, k.exists ? -1 : 0);
+}
+
+struct search {
+    int64_t rank, count, len_max; /* count is -1 if it is not given */
+};
+
+static int search_option(struct call *c, uint32_t i, struct search *s)
+{
+    if (i + 1 < c->argc && arg_is(c, i, "rank")) {
+        return arg_integer(c, i + 1, &s->rank) &&
+               (s->rank != INT64_MIN || refuse(c, "ERR value is out of range")) &&
+               (s->rank != 0 ||
+                refuse(c, "ERR RANK can't be zero: use 1 to start from the first match, 2 from the "
+                          "second ... or use negative to start from the end of the list"));
+    }
+    if (i + 1 < c->argc && arg_is(c, i, "count")) {
+        return arg_least(c, i + 1, 0, "ERR COUNT can't be negative", &s->count);
+    }
+    if (i + 1 < c->argc && arg_is(c, i, "maxlen")) {
+        return arg_least(c, i + 1, 0, "ERR MAXLEN can't be negative", &s->len_max);
+    }
+    return refuse(c, SYNTAX_ERROR);
+}
+
+void cmd_lpos(struct call *c)
+{
+    struct search s = {.rank = 1, .count = -1};
+    size_t at = c->out->buf->len;
+    int64_t skipped, found = 0, n = 0;
+    struct collection k;
+    struct walk w;
+
+    for (uint32_t i = 3; i < c->argc; i += 2) {
+        if (!search_option(c, i, &s)) {
+            return;
+        }
+    }
+    if (!list_open(c, 1, &k)) {
+        return;
+    }
+    skipped = s.rank < 0 ? -s.rank : s.rank;
+    for (int more = walk_inward(&w, &k, s.rank < 0 ? HIGH : LOW); more;
+         more = ++n != s.len_max && walk_next(&w)) {
+        if (kvs_slice_eq(w.value, c->argv[2]) && --skipped <= 0) {
+            reply_int(c->out, s.rank < 0 ? (int64_t)k.count - 1 - n : n);
+            if (++found == s.count || s.count < 0) {
+                break;
+            }
+        }
+    }
+    if (s.count >= 0) {
+        reply_head_at(c->out, at, AS_ARRAY, (uint64_t)found);
+    } else if (found == 0) {
+        reply_null(c->out);
+    }
+}

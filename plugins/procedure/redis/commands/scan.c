@@ -1,0 +1,355 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * KEYS, RANDOMKEY, and the commands that iterate with a cursor.
+ *
+ * A cursor must be a number, and may come back on another connection. Within a collection it is the
+ * hash at which to go on. For SCAN it names a slot that has the next key. A scan keeps its slot
+ * until it ends, so only abandoned scans displace others. An unknown cursor starts again at the
+ * beginning, which is allowed, because a scan may return a key twice. */
+#include "commands.h"
+
+#define SLOTS         4096u
+#define NUMBER_BITS   53u /* so that a double can hold a cursor */
+#define COUNT_DEFAULT 10
+#define COUNT_MAX     100000
+#define RANDOM_KEYS   64u /* RANDOMKEY chooses among so many neighbours */
+
+struct position {
+    uint64_t cursor; /* 0: none */
+    char *key;
+    size_t len;
+};
+
+struct scans {
+    /* The newest position of a scan, and the one before, for a client that repeats its command. */
+    struct position slots[SLOTS][2];
+    uint32_t next;
+};
+
+struct scan {
+    uint64_t cursor;
+    struct kvs_slice pattern; /* ptr is NULL if there is none */
+    int64_t count;
+    enum type type; /* TYPE_NONE: any */
+    uint32_t has_unknown_type, without_values;
+};
+
+static int type_parse(struct kvs_slice name, struct scan *s)
+{
+    s->type = TYPE_STREAM;
+    while (s->type != TYPE_NONE && !is_word(name, TYPE_NAMES[s->type])) {
+        s->type--;
+    }
+    s->has_unknown_type = s->type == TYPE_NONE;
+    return 1;
+}
+
+static int option_parse(struct call *c, uint32_t i, struct scan *s)
+{
+    if (i + 1 < c->argc && arg_is(c, i, "match")) {
+        s->pattern = c->argv[i + 1];
+        return 1;
+    }
+    if (i + 1 < c->argc && arg_is(c, i, "count")) {
+        return arg_integer(c, i + 1, &s->count) && (s->count > 0 || refuse(c, SYNTAX_ERROR));
+    }
+    if (i + 1 < c->argc && arg_is(c, i, "type") && call_is(c, CMD_scan)) {
+        return type_parse(c->argv[i + 1], s);
+    }
+    return refuse(c, SYNTAX_ERROR);
+}
+
+/* Reads the options that follow the cursor at i. */
+static int options_parse(struct call *c, uint32_t i, struct scan *s)
+{
+    for (i++; i < c->argc; i++) {
+        if ((call_is(c, CMD_hscan) && arg_is(c, i, "novalues")) ||
+            (call_is(c, CMD_zscan) && arg_is(c, i, "noscores"))) {
+            s->without_values = 1;
+        } else if (!option_parse(c, i++, s)) {
+            return 0;
+        }
+    }
+    s->count = s->count < COUNT_MAX ? s->count : COUNT_MAX;
+    return 1;
+}
+
+static int cursor_parse(struct call *c, uint32_t i, struct scan *ret)
+{
+    *ret = (struct scan){.count = COUNT_DEFAULT};
+    return kvs_u64_parse(c->argv[i], &ret->cursor) == 0 || refuse(c, "ERR invalid cursor");
+}
+
+static int is_wanted(const struct scan *s, struct kvs_slice name)
+{
+    return s->pattern.ptr == NULL || glob_matches(s->pattern, name);
+}
+
+/* Completes a reply whose elements begin at `at`. */
+static void reply_page(struct call *c, size_t at, uint64_t count, uint64_t cursor)
+{
+    struct kvs_buf *b = c->out->buf;
+    char text[NUMBER_TEXT_SIZE], head[2 * NUMBER_TEXT_SIZE];
+    size_t end, len;
+
+    reply_head_at(c->out, at, AS_ARRAY, count);
+    end = b->len;
+    reply_array(c->out, 2);
+    reply_bulk(c->out, integer_text((int64_t)cursor, text));
+    if (!b->failed) {
+        len = b->len - end;
+        memcpy(head, b->ptr + end, len);
+        memmove(b->ptr + at + len, b->ptr + at, end - at);
+        memcpy(b->ptr + at, head, len);
+    }
+}
+
+/* ---- collections ----------------------------------------------------------------------------- */
+
+static uint64_t reply_entry(struct call *c, const struct scan *s, enum type type,
+                            const struct walk *w)
+{
+    char text[NUMBER_TEXT_SIZE];
+
+    reply_bulk(c->out, w->name);
+    if (type == TYPE_SET || s->without_values) {
+        return 1;
+    }
+    reply_bulk(c->out, type == TYPE_ZSET ? double_text(score_of(w->value), text) : w->value);
+    return 2;
+}
+
+static void scan_collection(struct call *c, enum type type)
+{
+    size_t at = c->out->buf->len;
+    uint64_t count = 0, last = 0;
+    struct collection k;
+    struct scan s;
+    struct walk w;
+    int more;
+
+    if (!cursor_parse(c, 2, &s) || !collection_open(c, c->argv[1], type, &k) ||
+        (k.exists && !options_parse(c, 2, &s))) {
+        return;
+    }
+    more = k.is_spread ? walk_hashed(&w, &k, s.cursor) : walk_all(&w, &k, NAMED, 0);
+    for (; more && (!k.is_spread || s.count > 0 || w.hash == last); more = walk_next(&w)) {
+        count += is_wanted(&s, w.name) ? reply_entry(c, &s, type, &w) : 0;
+        last = w.hash;
+        s.count--;
+    }
+    reply_page(c, at, count, more ? w.hash : 0);
+}
+
+void cmd_hscan(struct call *c)
+{
+    scan_collection(c, TYPE_HASH);
+}
+
+void cmd_sscan(struct call *c)
+{
+    scan_collection(c, TYPE_SET);
+}
+
+void cmd_zscan(struct call *c)
+{
+    scan_collection(c, TYPE_ZSET);
+}
+
+/* ---- the positions of SCAN ------------------------------------------------------------------- */
+
+static void position_clear(const struct database *db, struct position *p)
+{
+    kvs_free(db->host, &redis_memory, p->key, p->len);
+    *p = (struct position){0};
+}
+
+static void slot_clear(const struct database *db, struct position *slot)
+{
+    position_clear(db, &slot[0]);
+    position_clear(db, &slot[1]);
+}
+
+void scans_free(struct database *db)
+{
+    for (uint32_t i = 0; db->scans != NULL && i < SLOTS; i++) {
+        slot_clear(db, db->scans->slots[i]);
+    }
+    kvs_free(db->host, &redis_memory, db->scans, sizeof *db->scans);
+}
+
+/* Returns the slot of a cursor, with its position first, or NULL. */
+static struct position *slot_find(const struct database *db, uint64_t cursor)
+{
+    struct position *slot =
+        cursor == 0 || db->scans == NULL ? NULL : db->scans->slots[cursor % SLOTS];
+
+    if (slot != NULL && slot[1].cursor == cursor) {
+        struct position newest = slot[0];
+
+        slot[0] = slot[1];
+        slot[1] = newest;
+    }
+    return slot != NULL && slot[0].cursor == cursor ? slot : NULL;
+}
+
+/* The number of a free slot, or else of the next one. */
+static uint32_t slot_choose(struct database *db)
+{
+    struct scans *all = db->scans;
+
+    if (all == NULL) {
+        all = db->scans = kvs_xcalloc(db->host, &redis_memory, sizeof *all);
+    }
+    for (uint32_t n = 0; n < SLOTS && all->slots[all->next][0].cursor != 0; n++) {
+        all->next = (all->next + 1) % SLOTS;
+    }
+    all->next = (all->next + 1) % SLOTS;
+    return (all->next + SLOTS - 1) % SLOTS;
+}
+
+/* Returns the cursor for a key. `slot` is that of the scan, or NULL. */
+static uint64_t position_keep(struct call *c, struct position *slot, struct kvs_slice key)
+{
+    struct database *db = c->request->db;
+    uint64_t number = slot != NULL ? slot[0].cursor % SLOTS : slot_choose(db);
+
+    if (slot == NULL) {
+        slot = db->scans->slots[number];
+        slot_clear(db, slot);
+    }
+    position_clear(db, &slot[1]);
+    slot[1] = slot[0];
+    number += SLOTS * (1 + call_random(c, (UINT64_C(1) << NUMBER_BITS) / SLOTS - 1));
+    slot[0] = (struct position){
+        number, memcpy(kvs_xcalloc(db->host, &redis_memory, key.len), key.ptr, key.len), key.len};
+    return number;
+}
+
+/* ---- keys ------------------------------------------------------------------------------------ */
+
+/* The beginning that all keys have which match a pattern, so that only those need be read. */
+static struct kvs_slice pattern_prefix(struct kvs_slice pattern)
+{
+    size_t len = 0;
+
+    while (len < pattern.len && memchr("*?[\\", pattern.ptr[len], 4) == NULL) {
+        len++;
+    }
+    return len == 0 || pattern.ptr[0] == '\xff' ? kvs_slice("", 0) : kvs_slice(pattern.ptr, len);
+}
+
+static int is_key(const struct kvs_txn_cursor *at)
+{
+    return kvs_slice_cmp(at->item.key, kvs_slice(KEYS_END, PREFIX_SIZE)) < 0;
+}
+
+/* Replies with the wanted ones among s->count keys, starting at `from`, and returns their number.
+ * *ret_has_more is set if the cursor is at a key that follows them. */
+static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slice from,
+                           struct kvs_txn_cursor *at, int *ret_has_more)
+{
+    struct kvs_slice prefix = pattern_prefix(s->pattern);
+    uint64_t count = 0;
+    int more;
+
+    if (from.ptr != NULL && kvs_slice_cmp(from, prefix) < 0) {
+        from = kvs_slice(NULL, 0);
+    }
+    more = c->txn->seek(c->txn, at, prefix, from, 0) && is_key(at);
+    for (int64_t n = 0; more && n < s->count && !call_has_failed(c); n++) {
+        struct kvs_slice key = redis_key(at->item.key);
+
+        if (is_wanted(s, key) && !s->has_unknown_type &&
+            (s->type == TYPE_NONE || s->type == type_of(&at->item))) {
+            reply_bulk(c->out, key);
+            count++;
+        }
+        more = c->txn->next(c->txn, at) && is_key(at);
+    }
+    *ret_has_more = more;
+    return count;
+}
+
+void cmd_keys(struct call *c)
+{
+    struct scan s = {.pattern = c->argv[1], .count = INT64_MAX};
+    size_t begin = c->out->buf->len;
+    struct kvs_txn_cursor at;
+    int more;
+
+    reply_head_at(c->out, begin, AS_ARRAY, reply_keys(c, &s, kvs_slice(NULL, 0), &at, &more));
+}
+
+void cmd_scan(struct call *c)
+{
+    size_t begin = c->out->buf->len;
+    struct kvs_txn_cursor at;
+    struct position *slot;
+    struct scan s;
+    uint64_t count;
+    int more;
+
+    if (!cursor_parse(c, 1, &s) || !options_parse(c, 1, &s)) {
+        return;
+    }
+    slot = slot_find(c->request->db, s.cursor);
+    count = reply_keys(c, &s, slot == NULL ? kvs_slice(NULL, 0) : kvs_slice(slot->key, slot->len),
+                       &at, &more);
+    if (!more && slot != NULL) {
+        slot_clear(c->request->db, slot);
+    }
+    reply_page(c, begin, count, more ? position_keep(c, slot, at.item.key) : 0);
+}
+
+/* ---- RANDOMKEY ------------------------------------------------------------------------------- */
+
+static int key_near(struct call *c, struct kvs_txn_cursor *at, struct kvs_slice key, uint32_t how)
+{
+    return c->txn->seek(c->txn, at, kvs_slice("", 0), key, how) && is_key(at);
+}
+
+/* Makes up a key that lies among the others: each of its bytes is drawn between the lowest and the
+ * highest one that follows the bytes before it. */
+static struct kvs_slice key_invent(struct call *c, char key[KVS_KEY_SIZE_MAX])
+{
+    struct kvs_txn_cursor low, high;
+    size_t len = 0;
+
+    while (
+        len < KVS_KEY_SIZE_MAX &&
+        c->txn->seek(c->txn, &low, kvs_slice(key, len), kvs_slice(key, len), KVS_WALK_AFTER) &&
+        c->txn->seek(c->txn, &high, kvs_slice(key, len), kvs_slice(NULL, 0), KVS_WALK_BACKWARD)) {
+        uint32_t first = (unsigned char)low.item.key.ptr[len];
+        uint32_t last = (unsigned char)high.item.key.ptr[len];
+
+        key[len] = (char)(first + call_random(c, last - first + 1));
+        if (!key_near(c, &low, kvs_slice(key, len + 1), 0)) {
+            break;
+        }
+        key[len] = low.item.key.ptr[len];
+        len++;
+    }
+    return kvs_slice(key, len);
+}
+
+/* The index does not count keys, so some are more likely than others. */
+void cmd_randomkey(struct call *c)
+{
+    char invented[KVS_KEY_SIZE_MAX] = "";
+    struct kvs_txn_counts counts;
+    struct kvs_txn_cursor at;
+    struct kvs_slice first = kvs_slice("", 0);
+    int has_key = key_near(c, &at, key_invent(c, invented), 0) || key_near(c, &at, first, 0);
+
+    c->txn->count(c->txn, &counts);
+    counts.items = counts.items == 0 || counts.items > RANDOM_KEYS ? RANDOM_KEYS : counts.items;
+    for (uint64_t n = call_random(c, counts.items); has_key && n > 0; n--) {
+        has_key = (c->txn->next(c->txn, &at) && is_key(&at)) || key_near(c, &at, first, 0);
+    }
+    if (has_key) {
+        reply_bulk(c->out, redis_key(at.item.key));
+    } else {
+        reply_null(c->out);
+    }
+}

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Commands for one set: a NAMED entry without a value for each member. Random members of the other
+ * types are here, too. */
+#include "commands.h"
+
+#define REPEATS_MAX 1000000 /* members that a negative count may ask for */
+
+static int set_open(struct call *c, uint32_t i, struct collection *ret)
+{
+    return collection_open(c, c->argv[i], TYPE_SET, ret);
+}
+
+static int is_member(struct collection *k, struct kvs_slice member)
+{
+    struct kvs_slice value;
+
+    return entry_get(k, NAMED, member, &value);
+}
+
+static void set_add(struct collection *k, struct kvs_slice member)
+{
+    if (!is_member(k, member)) {
+        entry_put(k, NAMED, member, kvs_slice("", 0));
+        k->count++;
+    }
+}
+
+void cmd_sadd(struct call *c)
+{
+    struct collection k;
+    uint64_t before;
+
+    if (!set_open(c, 1, &k)) {
+        return;
+    }
+    before = k.count;
+    for (uint32_t i = 2; i < c->argc; i++) {
+        set_add(&k, c->argv[i]);
+    }
+    collection_save(&k);
+    reply_count(c->out, k.count - before);
+}
+
+void cmd_srem(struct call *c)
+{
+    cmd_hdel(c);
+}
+
+void cmd_smove(struct call *c)
+{
+    struct collection from, to;
+    int is_moved;
+
+    if (!set_open(c, 1, &from) || (from.exists && !set_open(c, 2, &to))) {
+        return;
+    }
+    is_moved = from.exists && is_member(&from, c->argv[3]);
+    if (is_moved && !kvs_slice_eq(from.key, to.key)) {
+        entry_delete(&from, NAMED, c->argv[3]);
+        from.count--;
+        collection_save(&from);
+        set_add(&to, c->argv[3]);
+        collection_save(&to);
+    }
+    reply_int(c->out, is_moved);
+}
+
+void cmd_scard(struct call *c)
+{
+    struct collection k;
+
+    if (set_open(c, 1, &k)) {
+        reply_count(c->out, k.count);
+    }
+}
+
+/* Also SMISMEMBER. */
+void cmd_sismember(struct call *c)
+{
+    struct collection k;
+
+    if (!set_open(c, 1, &k)) {
+        return;
+    }
+    if (call_is(c, CMD_smismember)) {
+        reply_array(c->out, c->argc - 2);
+    }
+    for (uint32_t i = 2; i < c->argc; i++) {
+        reply_int(c->out, is_member(&k, c->argv[i]));
+    }
+}
+
+void cmd_smismember(struct call *c)
+{
+    cmd_sismember(c);
+}
+
+void cmd_smembers(struct call *c)
+{
+    size_t at = c->out->buf->len;
+    struct collection k;
+    uint64_t count = 0;
+    struct walk w;
+
+    if (!set_open(c, 1, &k)) {
+        return;
+    }
+    for (int more = walk_all(&w, &k, NAMED, 0); more; more = walk_next(&w), count++) {
+        reply_bulk(c->out, w.name);
+    }
+    reply_head_at(c->out, at, AS_SET, count);
+}
+
+/* ---- random members -------------------------------------------------------------------------- */
+
+void cmd_spop(struct call *c)
+{
+    struct pair *chosen;
+    struct collection k;
+    int64_t wanted = 1;
+    uint64_t count;
+
+    if (!(c->argc <= 3 || refuse(c, SYNTAX_ERROR)) ||
+        (c->argc == 3 && !arg_least(c, 2, 0, NOT_POSITIVE, &wanted)) || !set_open(c, 1, &k)) {
+        return;
+    }
+    count = entries_choose(&k, (uint64_t)wanted, 0, &chosen);
+    if (c->argc == 3) {
+        reply_head(c->out, AS_SET, count);
+    } else if (count == 0) {
+        reply_null(c->out);
+    }
+    k.count -= count;
+    k.is_changed = count > 0;
+    for (uint64_t i = 0; i < count; i++) {
+        reply_bulk(c->out, chosen[i].name);
+        if (k.count > 0) {
+            entry_delete(&k, NAMED, chosen[i].name);
+        }
+    }
+    collection_save(&k);
+}
+
+static void reply_chosen(struct out *o, enum type type, struct pair p, int with_value)
+{
+    if (!with_value) {
+        reply_bulk(o, p.name);
+    } else if (type == TYPE_ZSET) {
+        reply_scored(o, (struct scored){p.name, score_of(p.value)});
+    } else {
+        if (o->protocol == 3) {
+            reply_array(o, 2);
+        }
+        reply_bulk(o, p.name);
+        reply_bulk(o, p.value);
+    }
+}
+
+/* `with` is the option that asks for values, or NULL. */
+static void random_members(struct call *c, enum type type, const char *with)
+{
+    int with_values = c->argc == 4 && with != NULL && arg_is(c, 3, with);
+    struct pair *chosen;
+    struct collection k;
+    int64_t wanted = 1;
+    uint64_t count;
+
+    if ((c->argc > 2 && !arg_integer(c, 2, &wanted)) ||
+        !(c->argc <= 3 || with_values || refuse(c, SYNTAX_ERROR)) ||
+        !(wanted >= -REPEATS_MAX || refuse(c, "ERR value is out of range")) ||
+        !collection_open(c, c->argv[1], type, &k)) {
+        return;
+    }
+    count = entries_choose(&k, (uint64_t)(wanted < 0 ? -wanted : wanted), wanted < 0, &chosen);
+    if (c->argc > 2) {
+        reply_array(c->out, count * (with_values ? elements_per_pair(c->out) : 1));
+    } else if (count == 0) {
+        reply_null(c->out);
+    }
+    for (uint64_t i = 0; i < count; i++) {
+        reply_chosen(c->out, type, chosen[i], with_values);
+    }
+}
+
+void cmd_srandmember(struct call *c)
+{
+    random_members(c, TYPE_SET, NULL);
+}
+
+void cmd_hrandfield(struct call *c)
+{
+    random_members(c, TYPE_HASH, "withvalues");
+}
+
+void cmd_zrandmember(struct call *c)
+{
+    random_members(c, TYPE_ZSET, "withscores");
+}

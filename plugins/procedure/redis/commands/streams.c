@@ -1,0 +1,637 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Commands for streams, without consumer groups. Each entry is ORDERED: its name is the two
+ * ordinals of its id, and its value has the fields and their values as sized strings. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "commands.h"
+
+#define TRIM_LIMIT_DEFAULT 10000 /* for ~ */
+#define ID_TEXT_SIZE       42u
+#define ID_NAME_SIZE       (2 * ORDINAL_SIZE_MAX)
+#define WRONG_ID           "ERR Invalid stream ID specified as stream command argument"
+
+/* The fields of the head. Those of ids are followed by their sequence numbers. */
+enum { LAST = 0, DELETED = 2, ADDED = 4 };
+
+struct id {
+    uint64_t ms, sequence;
+};
+
+static const struct id ID_MAX = {UINT64_MAX, UINT64_MAX};
+
+/* ---- ids ------------------------------------------------------------------------------------- */
+
+static int id_compare(struct id a, struct id b)
+{
+    if (a.ms != b.ms) {
+        return a.ms < b.ms ? -1 : 1;
+    }
+    return (a.sequence > b.sequence) - (a.sequence < b.sequence);
+}
+
+static struct id field_id(const struct collection *k, uint32_t field)
+{
+    return (struct id){k->fields[field], k->fields[field + 1]};
+}
+
+static void field_id_set(struct collection *k, uint32_t field, struct id id)
+{
+    k->fields[field] = id.ms;
+    k->fields[field + 1] = id.sequence;
+    k->is_changed = 1;
+}
+
+static struct kvs_slice name_of(struct id id, char room[ID_NAME_SIZE])
+{
+    size_t len = ordinal_put(room, id.ms);
+
+    return kvs_slice(room, len + ordinal_put(room + len, id.sequence));
+}
+
+static struct id id_of(const struct walk *w)
+{
+    struct kvs_slice name = w->name;
+    struct id id;
+
+    id.ms = ordinal_take(&name);
+    id.sequence = ordinal_take(&name);
+    return id;
+}
+
+static struct kvs_slice id_text(struct id id, char text[ID_TEXT_SIZE])
+{
+    return kvs_slice(
+        text, (size_t)snprintf(text, ID_TEXT_SIZE, "%" PRIu64 "-%" PRIu64, id.ms, id.sequence));
+}
+
+static void reply_id(struct out *o, struct id id)
+{
+    char text[ID_TEXT_SIZE];
+
+    reply_bulk(o, id_text(id, text));
+}
+
+/* Without a sequence number, the id gets this one. */
+static int id_parse(struct kvs_slice text, uint64_t sequence, struct id *ret)
+{
+    const char *dash = memchr(text.ptr, '-', text.len);
+    size_t len = dash == NULL ? text.len : (size_t)(dash - text.ptr);
+
+    ret->sequence = sequence;
+    return kvs_u64_parse(kvs_slice(text.ptr, len), &ret->ms) == 0 &&
+           (dash == NULL ||
+            kvs_u64_parse(kvs_slice(dash + 1, text.len - len - 1), &ret->sequence) == 0);
+}
+
+static int arg_id(struct call *c, uint32_t i, struct id *ret)
+{
+    return id_parse(c->argv[i], 0, ret) || refuse(c, WRONG_ID);
+}
+
+/* Moves to the next id or, if step is -1, to the previous one. Returns 0 if there is none. */
+static int id_step(struct id *id, int step)
+{
+    uint64_t edge = step > 0 ? UINT64_MAX : 0;
+
+    if (id->sequence == edge && id->ms == edge) {
+        return 0;
+    }
+    id->ms += id->sequence == edge ? (uint64_t)step : 0;
+    id->sequence += (uint64_t)step;
+    return 1;
+}
+
+static int stream_open(struct call *c, uint32_t i, struct collection *ret)
+{
+    return collection_open(c, c->argv[i], TYPE_STREAM, ret);
+}
+
+/* ---- trimming -------------------------------------------------------------------------------- */
+
+struct trim {
+    enum { TRIM_NONE, TRIM_LENGTH, TRIM_ID } by;
+    int64_t len, limit; /* limit: of the entries to delete; 0: none; -1: not given */
+    struct id least;
+    uint32_t is_approximate, must_exist;
+};
+
+static int threshold_parse(struct call *c, uint32_t *i, struct trim *t)
+{
+    if (t->by != TRIM_NONE) {
+        return refuse(c, "ERR syntax error, MAXLEN and MINID options at the same time are not "
+                         "compatible");
+    }
+    t->by = arg_is(c, (*i)++, "maxlen") ? TRIM_LENGTH : TRIM_ID;
+    if (*i + 1 < c->argc && (arg_is(c, *i, "~") || arg_is(c, *i, "="))) {
+        t->is_approximate = (uint32_t)arg_is(c, (*i)++, "~");
+    }
+    if (t->by == TRIM_ID) {
+        return arg_id(c, *i, &t->least);
+    }
+    return arg_integer(c, *i, &t->len) &&
+           (t->len >= 0 || refuse(c, "ERR The MAXLEN argument must be >= 0."));
+}
+
+/* Reads options from *i on, and moves to the first other argument. */
+static int trim_parse(struct call *c, uint32_t *i, struct trim *t)
+{
+    int is_valid = 1;
+
+    *t = (struct trim){.limit = -1};
+    for (; is_valid && *i < c->argc; ++*i) {
+        int has_next = *i + 1 < c->argc;
+
+        if (has_next && (arg_is(c, *i, "maxlen") || arg_is(c, *i, "minid"))) {
+            is_valid = threshold_parse(c, i, t);
+        } else if (has_next && arg_is(c, *i, "limit")) {
+            is_valid = arg_integer(c, ++*i, &t->limit) &&
+                       (t->limit >= 0 || refuse(c, "ERR The LIMIT argument must be >= 0."));
+        } else if (call_is(c, CMD_xadd) && arg_is(c, *i, "nomkstream")) {
+            t->must_exist = 1;
+        } else {
+            break;
+        }
+    }
+    if (is_valid && t->limit >= 0 && !t->is_approximate) {
+        return refuse(c,
+                      t->by == TRIM_NONE
+                          ? "ERR syntax error, LIMIT cannot be used without specifying a "
+                            "trimming strategy"
+                          : "ERR syntax error, LIMIT cannot be used without the special ~ option");
+    }
+    t->limit = t->limit >= 0 ? t->limit : t->is_approximate ? TRIM_LIMIT_DEFAULT : 0;
+    return is_valid;
+}
+
+static uint64_t trim(struct collection *k, const struct trim *t)
+{
+    uint64_t before = k->count;
+    struct collection empty;
+    struct walk w;
+
+    if (t->by == TRIM_LENGTH && t->len == 0 && t->limit == 0 && k->count > 0) {
+        collection_new(k->call, k->key, TYPE_STREAM, &empty); /* the cleaner deletes the entries */
+        empty.expires_at_ms = k->expires_at_ms;
+        memcpy(empty.fields, k->fields, sizeof k->fields);
+        collection_save(k);
+        *k = empty;
+        return before;
+    }
+    if (t->by == TRIM_NONE || (t->by == TRIM_LENGTH && k->count <= (uint64_t)t->len)) {
+        return 0;
+    }
+    for (int more = walk_all(&w, k, ORDERED, 0);
+         more && (t->limit == 0 || before - k->count < (uint64_t)t->limit) &&
+         (t->by == TRIM_ID ? id_compare(id_of(&w), t->least) < 0 : k->count > (uint64_t)t->len);
+         more = walk_next(&w)) {
+        entry_delete(k, ORDERED, w.name);
+        k->count--;
+    }
+    return before - k->count;
+}
+
+void cmd_xtrim(struct call *c)
+{
+    struct collection k;
+    struct trim t;
+    uint32_t i = 2;
+
+    if (trim_parse(c, &i, &t) && (i == c->argc || refuse(c, SYNTAX_ERROR)) &&
+        stream_open(c, 1, &k)) {
+        reply_count(c->out, trim(&k, &t));
+        collection_save(&k);
+    }
+}
+
+/* ---- adding and deleting --------------------------------------------------------------------- */
+
+struct wish {
+    enum { ID_ANY, ID_ANY_SEQUENCE, ID_EXACT } kind;
+    struct id id;
+};
+
+static int wish_parse(struct call *c, uint32_t i, struct wish *ret)
+{
+    struct kvs_slice text = c->argv[i];
+
+    *ret = (struct wish){ID_EXACT, {0, 0}};
+    if (arg_is(c, i, "*")) {
+        ret->kind = ID_ANY;
+        return 1;
+    }
+    if (text.len > 2 && memcmp(text.ptr + text.len - 2, "-*", 2) == 0) {
+        ret->kind = ID_ANY_SEQUENCE;
+        return kvs_u64_parse(kvs_slice(text.ptr, text.len - 2), &ret->id.ms) == 0 ||
+               refuse(c, WRONG_ID);
+    }
+    return arg_id(c, i, &ret->id);
+}
+
+/* Turns a wish into an id behind the last one. */
+static int id_choose(struct call *c, struct id last, struct wish *w)
+{
+    struct id next = last;
+
+    if (!id_step(&next, 1)) {
+        return refuse(
+            c, "ERR The stream has exhausted the last possible ID, unable to add more items");
+    }
+    if (w->kind == ID_ANY) {
+        w->id = c->txn->now_ms > last.ms ? (struct id){c->txn->now_ms, 0} : next;
+    } else if (w->kind == ID_ANY_SEQUENCE && w->id.ms == next.ms) {
+        w->id = next;
+    }
+    return id_compare(w->id, last) > 0 ||
+           refuse(c, "ERR The ID specified in XADD is equal or smaller than the target stream top "
+                     "item");
+}
+
+static void entry_add(struct collection *k, struct id id, uint32_t first_field)
+{
+    struct call *c = k->call;
+    char name[ID_NAME_SIZE];
+    struct kvs_buf fields;
+
+    buf_init(&fields, c->request->db);
+    for (uint32_t i = first_field; i < c->argc; i++) {
+        kvs_buf_sized(&fields, c->argv[i]);
+    }
+    if (call_check(c, fields.failed ? KVS_ENOMEM : 0)) {
+        entry_put(k, ORDERED, name_of(id, name), kvs_buf_slice(&fields));
+    }
+    kvs_buf_fini(&fields);
+    k->count++;
+    k->fields[ADDED]++;
+    field_id_set(k, LAST, id);
+}
+
+void cmd_xadd(struct call *c)
+{
+    struct collection k;
+    struct trim t;
+    struct wish w;
+    uint32_t i = 2;
+
+    if (!trim_parse(c, &i, &t) || (i < c->argc && !wish_parse(c, i, &w))) {
+        return;
+    }
+    if (i + 3 > c->argc || (c->argc - i) % 2 == 0) {
+        reply_wrong_arity(c->out, c->command->name);
+        return;
+    }
+    if (w.kind == ID_EXACT && w.id.ms == 0 && w.id.sequence == 0) {
+        (void)refuse(c, "ERR The ID specified in XADD must be greater than 0-0");
+        return;
+    }
+    if (!stream_open(c, 1, &k)) {
+        return;
+    }
+    if (t.must_exist && !k.exists) {
+        reply_null(c->out);
+    } else if (id_choose(c, field_id(&k, LAST), &w)) {
+        entry_add(&k, w.id, i + 1);
+        (void)trim(&k, &t);
+        collection_save(&k);
+        reply_id(c->out, w.id);
+    }
+}
+
+void cmd_xdel(struct call *c)
+{
+    char room[ID_NAME_SIZE];
+    struct kvs_slice value;
+    struct collection k;
+    uint64_t before;
+    struct id id;
+
+    if (!stream_open(c, 1, &k)) {
+        return;
+    }
+    for (uint32_t i = 2; k.exists && i < c->argc; i++) {
+        if (!arg_id(c, i, &id)) {
+            return;
+        }
+    }
+    before = k.count;
+    for (uint32_t i = 2; i < c->argc; i++) {
+        if (id_parse(c->argv[i], 0, &id) && entry_get(&k, ORDERED, name_of(id, room), &value)) {
+            entry_delete(&k, ORDERED, name_of(id, room));
+            k.count--;
+            field_id_set(&k, DELETED,
+                         id_compare(id, field_id(&k, DELETED)) > 0 ? id : field_id(&k, DELETED));
+        }
+    }
+    collection_save(&k);
+    reply_count(c->out, before - k.count);
+}
+
+static int setid_option(struct call *c, uint32_t i, struct id last, int64_t *added,
+                        struct id *deleted)
+{
+    if (i + 1 < c->argc && arg_is(c, i, "entriesadded")) {
+        return arg_integer(c, i + 1, added) &&
+               (*added >= 0 || refuse(c, "ERR entries_added must be positive"));
+    }
+    if (i + 1 < c->argc && arg_is(c, i, "maxdeletedid")) {
+        return arg_id(c, i + 1, deleted) &&
+               (id_compare(last, *deleted) >= 0 ||
+                refuse(c, "ERR The ID specified in XSETID is smaller than the provided "
+                          "max_deleted_entry_id"));
+    }
+    return refuse(c, SYNTAX_ERROR);
+}
+
+void cmd_xsetid(struct call *c)
+{
+    struct id last, deleted = {0, 0};
+    int is_valid = arg_id(c, 2, &last);
+    struct collection k;
+    int64_t added = -1;
+    struct walk w;
+
+    for (uint32_t i = 3; is_valid && i < c->argc; i += 2) {
+        is_valid = setid_option(c, i, last, &added, &deleted);
+    }
+    if (!is_valid || !stream_open(c, 1, &k) || !(k.exists || refuse(c, NO_SUCH_KEY))) {
+        return;
+    }
+    if (id_compare(last, field_id(&k, DELETED)) < 0) {
+        (void)refuse(c, "ERR The ID specified in XSETID is smaller than current "
+                        "max_deleted_entry_id");
+    } else if (walk_all(&w, &k, ORDERED, KVS_WALK_BACKWARD) && id_compare(last, id_of(&w)) < 0) {
+        (void)refuse(c,
+                     "ERR The ID specified in XSETID is smaller than the target stream top item");
+    } else if (added >= 0 && (uint64_t)added < k.count) {
+        (void)refuse(c, "ERR The entries_added specified in XSETID is smaller than the target "
+                        "stream length");
+    } else {
+        field_id_set(&k, LAST, last);
+        k.fields[ADDED] = added >= 0 ? (uint64_t)added : k.fields[ADDED];
+        if (deleted.ms != 0 || deleted.sequence != 0) {
+            field_id_set(&k, DELETED, deleted);
+        }
+        collection_save(&k);
+        reply_ok(c->out);
+    }
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+static void reply_entry(struct out *o, const struct walk *w)
+{
+    struct kvs_reader r = kvs_read_begin(w->value);
+    uint64_t count = 0;
+    size_t at;
+
+    reply_array(o, 2);
+    reply_id(o, id_of(w));
+    at = o->buf->len;
+    for (; r.rest.len > 0; count++) {
+        reply_bulk(o, kvs_read_sized(&r));
+    }
+    reply_head_at(o, at, AS_ARRAY, count);
+}
+
+/* Replies with up to `count` entries between two ids, in this direction; 0 means all. */
+static void reply_entries(struct collection *k, struct id from, struct id to, uint32_t way,
+                          uint64_t count)
+{
+    struct out *o = k->call->out;
+    size_t at = o->buf->len;
+    char room[ID_NAME_SIZE];
+    uint64_t n = 0;
+    struct walk w;
+
+    for (int more = walk_from(&w, k, name_of(from, room), way);
+         more && id_compare(id_of(&w), to) != (way == 0 ? 1 : -1);
+         more = ++n != count && walk_next(&w)) {
+        reply_entry(o, &w);
+    }
+    reply_head_at(o, at, AS_ARRAY, n);
+}
+
+void cmd_xlen(struct call *c)
+{
+    struct collection k;
+
+    if (stream_open(c, 1, &k)) {
+        reply_count(c->out, k.count);
+    }
+}
+
+/* `inward` is 1 for the start of a range, and -1 for its end. */
+static int arg_bound(struct call *c, uint32_t i, int inward, struct id *ret)
+{
+    struct kvs_slice text = c->argv[i];
+    size_t is_exclusive = text.len > 1 && text.ptr[0] == '(';
+
+    if (arg_is(c, i, "-") || arg_is(c, i, "+")) {
+        *ret = arg_is(c, i, "+") ? ID_MAX : (struct id){0, 0};
+        return 1;
+    }
+    if (!id_parse(kvs_slice(text.ptr + is_exclusive, text.len - is_exclusive),
+                  inward > 0 ? 0 : UINT64_MAX, ret)) {
+        return refuse(c, WRONG_ID);
+    }
+    return !is_exclusive || id_step(ret, inward) ||
+           refuse(c, inward > 0 ? "ERR invalid start ID for the interval"
+                                : "ERR invalid end ID for the interval");
+}
+
+void cmd_xrange(struct call *c)
+{
+    uint32_t is_reversed = (uint32_t)call_is(c, CMD_xrevrange);
+    struct id start, end;
+    struct collection k;
+    int64_t count = INT64_MAX;
+    int is_valid =
+        arg_bound(c, 2 + is_reversed, 1, &start) && arg_bound(c, 3 - is_reversed, -1, &end);
+
+    for (uint32_t i = 4; is_valid && i < c->argc; i += 2) {
+        is_valid = ((arg_is(c, i, "count") && i + 1 < c->argc) || refuse(c, SYNTAX_ERROR)) &&
+                   arg_integer(c, i + 1, &count);
+    }
+    if (!is_valid || !stream_open(c, 1, &k)) {
+        return;
+    }
+    if (count <= 0 && k.exists) {
+        reply_null_array(c->out);
+    } else if (is_reversed) {
+        reply_entries(&k, end, start, KVS_WALK_BACKWARD, (uint64_t)count);
+    } else {
+        reply_entries(&k, start, end, 0, (uint64_t)count);
+    }
+}
+
+void cmd_xrevrange(struct call *c)
+{
+    cmd_xrange(c);
+}
+
+/* Reads the options. *ret_block_ms is -1 if the command must not block. */
+static int read_parse(struct call *c, struct pop *p, int64_t *ret_block_ms)
+{
+    uint32_t i = 1;
+
+    *p = (struct pop){0};
+    *ret_block_ms = -1;
+    for (; i + 1 < c->argc && !arg_is(c, i, "streams"); i += 2) {
+        if (arg_is(c, i, "count")) {
+            if (!arg_integer(c, i + 1, &p->count)) {
+                return 0;
+            }
+        } else if (!arg_is(c, i, "block")) {
+            return refuse(c, SYNTAX_ERROR);
+        } else if (!integer_parse(c->argv[i + 1], ret_block_ms)) {
+            return refuse(c, "ERR timeout is not an integer or out of range");
+        } else if (*ret_block_ms < 0 || *ret_block_ms > INT64_MAX - (int64_t)c->txn->now_ms) {
+            return refuse(c, *ret_block_ms < 0 ? "ERR timeout is negative"
+                                               : "ERR timeout is out of range");
+        }
+    }
+    if (i + 1 >= c->argc) {
+        return refuse(c, SYNTAX_ERROR);
+    }
+    p->keys = &c->argv[i + 1];
+    p->key_count = (c->argc - i - 1) / 2;
+    p->count = p->count < 0 ? 0 : p->count;
+    p->timeout_ms = (uint64_t)*ret_block_ms;
+    return (c->argc - i - 1) % 2 == 0 ||
+           refuse(c,
+                  "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must "
+                  "be specified.");
+}
+
+/* Replaces the ids in argv by numbers, so that $ means the same when the command is tried again. */
+static int ids_resolve(struct call *c, uint32_t key_count, struct kvs_slice *argv)
+{
+    for (uint32_t i = c->argc - key_count; i < c->argc; i++) {
+        char *text = call_alloc(c, ID_TEXT_SIZE);
+        struct collection k;
+        struct walk w;
+        struct id id;
+
+        if (text == NULL || !stream_open(c, i - key_count, &k)) {
+            return 0;
+        }
+        id = field_id(&k, LAST);
+        if (arg_is(c, i, "+") && walk_all(&w, &k, ORDERED, KVS_WALK_BACKWARD)) {
+            id = id_of(&w);
+            (void)id_step(&id, -1);
+        } else if (!arg_is(c, i, "+") && !arg_is(c, i, "$") && !arg_id(c, i, &id)) {
+            return 0;
+        }
+        argv[i] = id_text(id, text);
+    }
+    return 1;
+}
+
+/* Replies with the key at i and its entries behind an id, if there are any. */
+static int reply_news(struct call *c, uint32_t i, struct kvs_slice after, uint64_t count)
+{
+    char room[ID_NAME_SIZE];
+    struct collection k;
+    struct walk w;
+    struct id id;
+
+    if (!stream_open(c, i, &k) || !id_parse(after, 0, &id) || !id_step(&id, 1) ||
+        !walk_from(&w, &k, name_of(id, room), 0)) {
+        return 0;
+    }
+    if (c->out->protocol == 2) {
+        reply_array(c->out, 2);
+    }
+    reply_bulk(c->out, c->argv[i]);
+    reply_entries(&k, id, ID_MAX, 0, count);
+    return 1;
+}
+
+void cmd_xread(struct call *c)
+{
+    struct kvs_slice *argv = call_alloc(c, c->argc * sizeof *argv);
+    size_t at = c->out->buf->len;
+    uint64_t count = 0;
+    int64_t block_ms;
+    struct pop p;
+
+    if (argv == NULL || !read_parse(c, &p, &block_ms) ||
+        !ids_resolve(c, p.key_count, memcpy(argv, c->argv, c->argc * sizeof *argv))) {
+        return;
+    }
+    for (uint32_t i = c->argc - p.key_count; i < c->argc; i++) {
+        count += (uint64_t)reply_news(c, i - p.key_count, argv[i], (uint64_t)p.count);
+    }
+    if (count > 0) {
+        reply_head_at(c->out, at, c->out->protocol == 2 ? AS_ARRAY : AS_MAP, count);
+    } else if (block_ms < 0) {
+        reply_null_array(c->out);
+    } else {
+        block_on(c, &p, TYPE_STREAM, argv);
+    }
+}
+
+/* ---- XINFO ----------------------------------------------------------------------------------- */
+
+static void reply_edge(struct collection *k, const char *name, uint32_t way)
+{
+    struct walk w;
+
+    reply_text(k->call->out, name);
+    if (walk_all(&w, k, ORDERED, way)) {
+        reply_entry(k->call->out, &w);
+    } else {
+        reply_null(k->call->out);
+    }
+}
+
+/* With FULL, `count` is the number of entries to show; otherwise it is negative. */
+static void reply_stream(struct collection *k, int64_t count)
+{
+    struct out *o = k->call->out;
+    struct walk w;
+
+    reply_head(o, AS_MAP, count < 0 ? 8 : 7);
+    reply_text(o, "length");
+    reply_count(o, k->count);
+    reply_text(o, "last-generated-id");
+    reply_id(o, field_id(k, LAST));
+    reply_text(o, "max-deleted-entry-id");
+    reply_id(o, field_id(k, DELETED));
+    reply_text(o, "entries-added");
+    reply_count(o, k->fields[ADDED]);
+    reply_text(o, "recorded-first-entry-id");
+    reply_id(o, walk_all(&w, k, ORDERED, 0) ? id_of(&w) : (struct id){0, 0});
+    if (count >= 0) {
+        reply_text(o, "entries");
+        reply_entries(k, (struct id){0, 0}, ID_MAX, 0, (uint64_t)count);
+        reply_text(o, "groups");
+        reply_array(o, 0);
+        return;
+    }
+    reply_text(o, "groups");
+    reply_int(o, 0);
+    reply_edge(k, "first-entry", 0);
+    reply_edge(k, "last-entry", KVS_WALK_BACKWARD);
+}
+
+void cmd_xinfo(struct call *c)
+{
+    int is_stream = arg_is(c, 1, "stream"), is_full = is_stream && arg_is(c, 3, "full");
+    int has_count = is_full && c->argc == 6 && arg_is(c, 4, "count");
+    int64_t count = is_full ? 10 : -1;
+    struct collection k;
+
+    if ((!is_stream && !arg_is(c, 1, "groups")) ||
+        (c->argc != 3 + (uint32_t)is_full && !has_count)) {
+        reply_unknown_subcommand(c->out, c->argv[1]);
+    } else if (!stream_open(c, 2, &k) || !(k.exists || refuse(c, NO_SUCH_KEY)) ||
+               (has_count && !arg_least(c, 5, 0, NOT_INTEGER, &count))) {
+        return;
+    } else if (is_stream) {
+        reply_stream(&k, count);
+    } else {
+        reply_array(c->out, 0);
+    }
+}

@@ -1,0 +1,507 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Commands for strings. */
+#include "commands.h"
+
+#define LCS_CELLS_MAX (4u << 20) /* the product of the lengths */
+
+void string_change(struct call *c, const struct value *v, struct kvs_slice bytes)
+{
+    struct kvs_txn_item item = v->item;
+
+    item.value = bytes;
+    item_put(c, &item);
+}
+
+char *string_grow(struct call *c, struct kvs_slice *bytes, uint64_t len)
+{
+    char *copy;
+
+    len = len > bytes->len ? len : bytes->len;
+    copy =
+        call_check(c, len > KVS_VALUE_SIZE_MAX ? KVS_ETOOBIG : 0) ? call_alloc(c, len + 1) : NULL;
+    if (copy == NULL) {
+        return NULL;
+    }
+    if (bytes->len > 0) {
+        memcpy(copy, bytes->ptr, bytes->len);
+    }
+    memset(copy + bytes->len, 0, len - bytes->len);
+    *bytes = kvs_slice(copy, len);
+    return copy;
+}
+
+static void string_set(struct call *c, struct kvs_slice key, struct kvs_slice bytes,
+                       uint64_t expires_at_ms)
+{
+    value_write(c, &(struct kvs_txn_item){
+                       .key = item_key(c, key), .value = bytes, .expires_at_ms = expires_at_ms});
+}
+
+static void reply_string(struct call *c, const struct value *v)
+{
+    if (v->type == TYPE_STRING) {
+        reply_bulk(c->out, v->item.value);
+    } else {
+        reply_null(c->out);
+    }
+}
+
+/* ---- reads ----------------------------------------------------------------------------------- */
+
+void cmd_get(struct call *c)
+{
+    struct value v;
+
+    if (value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        reply_string(c, &v);
+    }
+}
+
+void cmd_mget(struct call *c)
+{
+    struct value v;
+
+    reply_array(c->out, c->argc - 1);
+    for (uint32_t i = 1; i < c->argc; i++) {
+        (void)value_find(c, c->argv[i], &v);
+        reply_string(c, &v);
+    }
+}
+
+void cmd_strlen(struct call *c)
+{
+    struct value v;
+
+    if (value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        reply_count(c->out, v.item.value.len);
+    }
+}
+
+void cmd_getrange(struct call *c)
+{
+    int64_t start, stop;
+    uint64_t first, len;
+    struct value v;
+
+    if (!arg_integer(c, 2, &start) || !arg_integer(c, 3, &stop) ||
+        !value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        return;
+    }
+    len = v.item.value.len;
+    if (stop < -(int64_t)len && (start >= 0 || start <= stop)) {
+        stop = 0; /* unlike the ranges of lists */
+    }
+    len = indexes_cover(start, stop, len, &first);
+    reply_bulk(c->out, len == 0 ? kvs_slice("", 0) : kvs_slice(v.item.value.ptr + first, len));
+}
+
+void cmd_substr(struct call *c)
+{
+    cmd_getrange(c);
+}
+
+/* ---- SET and its relatives ------------------------------------------------------------------- */
+
+struct set_options {
+    enum { ALWAYS, IF_MISSING, IF_PRESENT } when;
+    enum { EXPIRY_UNSAID, EXPIRY_KEPT, EXPIRY_REMOVED, EXPIRY_GIVEN } expiry;
+    uint32_t returns_old;
+    uint32_t time_at, time_how; /* for EXPIRY_GIVEN: the argument, and TIME_* */
+};
+
+/* Reads the option at *i. Returns 0 if it is unknown or contradicts another one. */
+static int set_option(const struct call *c, uint32_t *i, struct set_options *o)
+{
+    static const char *const TIMES[] = {"pxat", "exat", "px", "ex"}; /* by TIME_* */
+    struct set_options old = *o;
+    int is_set = call_is(c, CMD_set);
+
+    for (uint32_t how = 0; how < KVS_ARRAY_COUNT(TIMES); how++) {
+        if (arg_is(c, *i, TIMES[how])) {
+            o->expiry = EXPIRY_GIVEN;
+            o->time_how = how;
+            o->time_at = ++*i;
+            return *i < c->argc && (old.expiry == EXPIRY_UNSAID ||
+                                    (old.expiry == EXPIRY_GIVEN && old.time_how == how));
+        }
+    }
+    if (arg_is(c, *i, is_set ? "keepttl" : "persist")) {
+        o->expiry = is_set ? EXPIRY_KEPT : EXPIRY_REMOVED;
+        return old.expiry != EXPIRY_GIVEN;
+    }
+    if (is_set && (arg_is(c, *i, "nx") || arg_is(c, *i, "xx"))) {
+        o->when = arg_is(c, *i, "nx") ? IF_MISSING : IF_PRESENT;
+        return old.when == ALWAYS || old.when == o->when;
+    }
+    o->returns_old = 1;
+    return is_set && arg_is(c, *i, "get");
+}
+
+static int set_options_parse(struct call *c, uint32_t first, struct set_options *o)
+{
+    *o = (struct set_options){ALWAYS, EXPIRY_UNSAID, 0, 0, 0};
+    for (uint32_t i = first; i < c->argc; i++) {
+        if (!set_option(c, &i, o)) {
+            return refuse(c, SYNTAX_ERROR);
+        }
+    }
+    return 1;
+}
+
+static int deadline_of(struct call *c, const struct set_options *o, int64_t *ret_ms)
+{
+    *ret_ms = 0;
+    return o->expiry != EXPIRY_GIVEN || arg_deadline(c, o->time_at, o->time_how, 0, ret_ms);
+}
+
+void cmd_set(struct call *c)
+{
+    struct set_options o;
+    struct value old = {TYPE_NONE};
+    int64_t at_ms;
+    int applies;
+
+    if (!set_options_parse(c, 3, &o) || !deadline_of(c, &o, &at_ms)) {
+        return;
+    }
+    if (o.returns_old && !value_open(c, c->argv[1], TYPE_STRING, &old)) {
+        return;
+    }
+    if (o.when != ALWAYS || o.expiry == EXPIRY_KEPT) {
+        (void)value_find(c, c->argv[1], &old);
+    }
+    applies = o.when == ALWAYS || (o.when == IF_MISSING) == (old.type == TYPE_NONE);
+    if (applies) {
+        string_set(c, c->argv[1], c->argv[2],
+                   o.expiry == EXPIRY_KEPT ? old.item.expires_at_ms : (uint64_t)at_ms);
+    }
+    if (o.returns_old) {
+        reply_string(c, &old);
+    } else if (applies) {
+        reply_ok(c->out);
+    } else {
+        reply_null(c->out);
+    }
+}
+
+void cmd_setex(struct call *c)
+{
+    int64_t at_ms;
+
+    if (arg_deadline(c, 2, TIME_RELATIVE | (call_is(c, CMD_setex) ? TIME_SECONDS : 0), 0, &at_ms)) {
+        string_set(c, c->argv[1], c->argv[3], (uint64_t)at_ms);
+        reply_ok(c->out);
+    }
+}
+
+void cmd_psetex(struct call *c)
+{
+    cmd_setex(c);
+}
+
+void cmd_getset(struct call *c)
+{
+    struct value v;
+
+    if (value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        reply_string(c, &v);
+        string_set(c, c->argv[1], c->argv[2], 0);
+    }
+}
+
+void cmd_getdel(struct call *c)
+{
+    struct value v;
+
+    if (value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        reply_string(c, &v);
+        value_delete(c, v.item.key);
+    }
+}
+
+void cmd_getex(struct call *c)
+{
+    struct set_options o;
+    struct value v;
+    int64_t at_ms = 0;
+
+    if (!set_options_parse(c, 2, &o) || !value_open(c, c->argv[1], TYPE_STRING, &v) ||
+        (v.type != TYPE_NONE && !deadline_of(c, &o, &at_ms))) {
+        return;
+    }
+    reply_string(c, &v);
+    if (v.type != TYPE_NONE && o.expiry != EXPIRY_UNSAID &&
+        (uint64_t)at_ms != v.item.expires_at_ms) {
+        value_expire(c, &v, (uint64_t)at_ms);
+    }
+}
+
+/* Also SETNX and MSETNX. */
+void cmd_mset(struct call *c)
+{
+    int may_replace = call_is(c, CMD_mset);
+    struct value v;
+
+    if (c->argc % 2 == 0) {
+        reply_wrong_arity(c->out, c->command->name);
+        return;
+    }
+    for (uint32_t i = 1; !may_replace && i < c->argc; i += 2) {
+        if (value_find(c, c->argv[i], &v)) {
+            reply_int(c->out, 0);
+            return;
+        }
+    }
+    for (uint32_t i = 1; i < c->argc; i += 2) {
+        string_set(c, c->argv[i], c->argv[i + 1], 0);
+    }
+    if (may_replace) {
+        reply_ok(c->out);
+    } else {
+        reply_int(c->out, 1);
+    }
+}
+
+void cmd_msetnx(struct call *c)
+{
+    cmd_mset(c);
+}
+
+void cmd_setnx(struct call *c)
+{
+    cmd_mset(c);
+}
+
+/* ---- changes --------------------------------------------------------------------------------- */
+
+static void overwrite(struct call *c, const struct value *v, uint64_t offset, struct kvs_slice part)
+{
+    struct kvs_slice bytes = v->item.value;
+    char *copy = string_grow(c, &bytes, offset + part.len);
+
+    if (copy != NULL) {
+        memcpy(copy + offset, part.ptr, part.len);
+        string_change(c, v, bytes);
+        reply_count(c->out, bytes.len);
+    }
+}
+
+void cmd_append(struct call *c)
+{
+    struct value v;
+
+    if (value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        overwrite(c, &v, v.item.value.len, c->argv[2]);
+    }
+}
+
+void cmd_setrange(struct call *c)
+{
+    struct value v;
+    int64_t offset;
+
+    if (!arg_integer(c, 2, &offset) || !(offset >= 0 || refuse(c, "ERR offset is out of range")) ||
+        !value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        return;
+    }
+    if (c->argv[3].len == 0) {
+        reply_count(c->out, v.item.value.len);
+    } else {
+        overwrite(c, &v, (uint64_t)offset, c->argv[3]);
+    }
+}
+
+static void increment(struct call *c, int64_t amount)
+{
+    char text[NUMBER_TEXT_SIZE];
+    int64_t sum = 0;
+    struct value v;
+
+    if (!value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        return;
+    }
+    if (v.type != TYPE_NONE && !integer_parse(v.item.value, &sum)) {
+        (void)refuse(c, NOT_INTEGER);
+    } else if (__builtin_add_overflow(sum, amount, &sum)) {
+        (void)refuse(c, "ERR increment or decrement would overflow");
+    } else {
+        string_change(c, &v, integer_text(sum, text));
+        reply_int(c->out, sum);
+    }
+}
+
+void cmd_incr(struct call *c)
+{
+    increment(c, 1);
+}
+
+void cmd_decr(struct call *c)
+{
+    increment(c, -1);
+}
+
+void cmd_incrby(struct call *c)
+{
+    int64_t amount;
+
+    if (arg_integer(c, 2, &amount)) {
+        increment(c, amount);
+    }
+}
+
+void cmd_decrby(struct call *c)
+{
+    int64_t amount;
+
+    if (arg_integer(c, 2, &amount) &&
+        (amount != INT64_MIN || refuse(c, "ERR decrement would overflow"))) {
+        increment(c, -amount);
+    }
+}
+
+void cmd_incrbyfloat(struct call *c)
+{
+    struct kvs_slice sum;
+    struct value v;
+
+    if (value_open(c, c->argv[1], TYPE_STRING, &v) &&
+        floats_add(c, v.item.value, c->argv[2], NOT_FLOAT, &sum)) {
+        string_change(c, &v, sum);
+        reply_bulk(c->out, sum);
+    }
+}
+
+/* ---- LCS ------------------------------------------------------------------------------------- */
+
+struct lcs {
+    struct kvs_slice a, b;
+    uint16_t *lengths; /* [a.len + 1][b.len + 1]: for the beginnings of a and b */
+    uint32_t wants_len, wants_indexes, wants_match_len;
+    int64_t match_len_min;
+};
+
+static uint16_t *lcs_at(const struct lcs *l, size_t i, size_t j)
+{
+    return &l->lengths[i * (l->b.len + 1) + j];
+}
+
+static int lcs_parse(struct call *c, struct lcs *l)
+{
+    struct value a, b;
+
+    *l = (struct lcs){0};
+    (void)value_find(c, c->argv[1], &a);
+    (void)value_find(c, c->argv[2], &b);
+    if (a.type > TYPE_STRING || b.type > TYPE_STRING) {
+        return refuse(c, "ERR The specified keys must contain string values");
+    }
+    l->a = a.item.value;
+    l->b = b.item.value;
+    for (uint32_t i = 3; i < c->argc; i++) {
+        if (arg_is(c, i, "len")) {
+            l->wants_len = 1;
+        } else if (arg_is(c, i, "idx")) {
+            l->wants_indexes = 1;
+        } else if (arg_is(c, i, "withmatchlen")) {
+            l->wants_match_len = 1;
+        } else if (!arg_is(c, i, "minmatchlen") || ++i == c->argc) {
+            return refuse(c, SYNTAX_ERROR);
+        } else if (!arg_integer(c, i, &l->match_len_min)) {
+            return 0;
+        }
+    }
+    if (l->wants_len && l->wants_indexes) {
+        return refuse(c, "ERR If you want both the length and indexes, please just use IDX.");
+    }
+    return (l->a.len + 1) * (l->b.len + 1) <= LCS_CELLS_MAX ||
+           refuse(c, "ERR the strings are too long for LCS: the limit is about 2,000 bytes each");
+}
+
+static void lcs_fill(const struct lcs *l)
+{
+    memset(l->lengths, 0, (l->a.len + 1) * (l->b.len + 1) * sizeof *l->lengths);
+    for (size_t i = 1; i <= l->a.len; i++) {
+        for (size_t j = 1; j <= l->b.len; j++) {
+            uint16_t up = *lcs_at(l, i - 1, j), left = *lcs_at(l, i, j - 1);
+
+            if (l->a.ptr[i - 1] == l->b.ptr[j - 1]) {
+                *lcs_at(l, i, j) = (uint16_t)(*lcs_at(l, i - 1, j - 1) + 1);
+            } else {
+                *lcs_at(l, i, j) = up > left ? up : left;
+            }
+        }
+    }
+}
+
+static void reply_match(struct out *o, const struct lcs *l, size_t i, size_t j, size_t len)
+{
+    reply_array(o, 2 + l->wants_match_len);
+    reply_array(o, 2);
+    reply_count(o, i);
+    reply_count(o, i + len - 1);
+    reply_array(o, 2);
+    reply_count(o, j);
+    reply_count(o, j + len - 1);
+    if (l->wants_match_len) {
+        reply_count(o, len);
+    }
+}
+
+/* Follows the subsequence from its end, and writes it to `text`. Replies with its runs if they are
+ * wanted, and returns their number. */
+static uint64_t lcs_follow(struct out *o, const struct lcs *l, char *text)
+{
+    size_t i = l->a.len, j = l->b.len;
+    uint64_t count = 0;
+
+    while (i > 0 && j > 0) {
+        size_t len = 0;
+
+        for (; i > 0 && j > 0 && l->a.ptr[i - 1] == l->b.ptr[j - 1]; len++) {
+            i--;
+            j--;
+            text[*lcs_at(l, i, j)] = l->a.ptr[i];
+        }
+        if (len == 0 && *lcs_at(l, i - 1, j) > *lcs_at(l, i, j - 1)) {
+            i--;
+        } else if (len == 0) {
+            j--;
+        } else if (l->wants_indexes && (int64_t)len >= l->match_len_min) {
+            reply_match(o, l, i, j, len);
+            count++;
+        }
+    }
+    return count;
+}
+
+void cmd_lcs(struct call *c)
+{
+    struct lcs l;
+    size_t len, at;
+    char *text;
+
+    if (!lcs_parse(c, &l)) {
+        return;
+    }
+    l.lengths = call_alloc(c, (l.a.len + 1) * (l.b.len + 1) * sizeof *l.lengths);
+    text = call_alloc(c, l.a.len + 1);
+    if (l.lengths == NULL || text == NULL) {
+        return;
+    }
+    lcs_fill(&l);
+    len = *lcs_at(&l, l.a.len, l.b.len);
+    if (l.wants_len) {
+        reply_count(c->out, len);
+    } else if (!l.wants_indexes) {
+        (void)lcs_follow(c->out, &l, text);
+        reply_bulk(c->out, kvs_slice(text, len));
+    } else {
+        reply_head(c->out, AS_MAP, 2);
+        reply_text(c->out, "matches");
+        at = c->out->buf->len;
+        reply_head_at(c->out, at, AS_ARRAY, lcs_follow(c->out, &l, text));
+        reply_text(c->out, "len");
+        reply_count(c->out, len);
+    }
+}

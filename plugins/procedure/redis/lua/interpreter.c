@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Runs scripts within their limits of time and memory; see lua_private.h.
+ *
+ * A script that exceeds a limit makes its unit fail. From then on, every instruction raises an
+ * error, so pcall cannot keep it alive. The interpreter is then replaced. */
+#include "lua_private.h"
+
+#define HOOK_COUNT   100  /* instructions between two looks at the clock */
+#define TICK_COUNT   256u /* and calls of interpreter_tick */
+#define LARGE_SIZE   (64u << 10)
+#define COMPILED_MAX 1000u /* then all are compiled anew */
+/* A script that was just stopped gets only a small part of the time. Otherwise a few clients that
+ * repeat it would keep the loop from everything else, heartbeats included. */
+#define PENALTY_NS   UINT64_C(2000000000)
+#define PENALTY_PART 50u
+#define CHUNK_NAME   "@user_script"
+
+/* Places in the registry. */
+enum { GLOBALS = 1000, COMPILED };
+
+struct job {
+    struct interpreter *it;
+    const struct script *script;
+    uint32_t is_valid;
+};
+
+/* ---- limits ---------------------------------------------------------------------------------- */
+
+struct interpreter *interpreter_of(lua_State *lua)
+{
+    void *it;
+
+    (void)lua_getallocf(lua, &it);
+    return it;
+}
+
+static int must_stop(struct interpreter *it)
+{
+    (void)call_check(it->call, kvs_mono_ns(it->db->host) > it->deadline_ns ? KVS_ETIMEDOUT : 0);
+    return call_has_failed(it->call);
+}
+
+static void on_hook(lua_State *lua, lua_Debug *where)
+{
+    (void)where;
+    if (must_stop(interpreter_of(lua))) {
+        (void)lua_sethook(lua, on_hook, LUA_MASKCOUNT, 1);
+        lua_pushnil(lua);
+        (void)lua_error(lua);
+    }
+}
+
+void interpreter_tick(lua_State *lua)
+{
+    struct interpreter *it = interpreter_of(lua);
+
+    if (it->scratch.len > it->db->redis->conf->script_memory_bytes || it->scratch.failed) {
+        (void)call_check(it->call, KVS_EFAILED);
+    }
+    if (++it->ticks % TICK_COUNT == 0 || call_has_failed(it->call)) {
+        on_hook(lua, NULL);
+    }
+}
+
+void interpreter_check(lua_State *lua)
+{
+    interpreter_tick(lua);
+    on_hook(lua, NULL);
+}
+
+static void *allocate(void *arg, void *old, size_t old_size, size_t size)
+{
+    struct interpreter *it = arg;
+    const struct kvs_host *host = it->db->host;
+    void *fresh = NULL;
+
+    if (size > old_size &&
+        size - old_size > it->db->redis->conf->script_memory_bytes - it->memory) {
+        (void)call_check(it->call, KVS_EFAILED);
+        return NULL;
+    }
+    if (size > old_size && size > LARGE_SIZE && must_stop(it)) {
+        return NULL;
+    }
+    if (size == 0) {
+        kvs_free(host, &redis_memory, old, old_size);
+    } else {
+        fresh = old == NULL ? kvs_alloc(host, &redis_memory, size)
+                            : host->realloc(host->ctx, &redis_memory, old, old_size, size);
+        if (fresh == NULL) {
+            (void)call_check(it->call, KVS_ENOMEM);
+            return NULL;
+        }
+    }
+    it->memory += size - old_size;
+    return fresh;
+}
+
+struct kvs_buf *scratch_begin(lua_State *lua)
+{
+    struct kvs_buf *b = &interpreter_of(lua)->scratch;
+
+    b->len = 0;
+    return b;
+}
+
+int scratch_push(lua_State *lua)
+{
+    const struct kvs_buf *b = &interpreter_of(lua)->scratch;
+
+    interpreter_tick(lua);
+    lua_pushlstring(lua, b->len == 0 ? "" : b->ptr, b->len);
+    return 1;
+}
+
+/* ---- life cycle ------------------------------------------------------------------------------ */
+
+static void compiled_clear(lua_State *lua)
+{
+    lua_newtable(lua);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, COMPILED);
+    interpreter_of(lua)->compiled_count = 0;
+}
+
+static int prepare(lua_State *lua)
+{
+    sandbox_open(lua);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, GLOBALS);
+    compiled_clear(lua);
+    return 0;
+}
+
+void interpreter_free(struct database *db)
+{
+    struct interpreter *it = db->interpreter;
+
+    if (it == NULL) {
+        return;
+    }
+    if (it->lua != NULL) {
+        (void)lua_sethook(it->lua, NULL, 0, 0);
+        lua_close(it->lua);
+    }
+    kvs_buf_fini(&it->scratch);
+    kvs_buf_fini(&it->argv);
+    kvs_free(db->host, &redis_memory, it, sizeof *it);
+    db->interpreter = NULL;
+}
+
+/* Runs a function of this file where Lua may raise errors. Returns 1 if it has come to its end. */
+static int protect(struct call *c, const struct script *s, lua_CFunction function)
+{
+    struct database *db = c->request->db;
+    struct job job = {db->interpreter, s, 0};
+    struct interpreter *it = job.it;
+    uint64_t now_ns = kvs_mono_ns(db->host), ns = db->redis->conf->script_timeout_ms * 1000000;
+    int is_penalized = now_ns - db->stopped_ns < PENALTY_NS && strcmp(db->stopped_sha, s->sha) == 0;
+    int rc = 0;
+
+    if (it == NULL) {
+        it = job.it = db->interpreter = kvs_xcalloc(db->host, &redis_memory, sizeof *it);
+        it->db = db;
+        buf_init(&it->scratch, db);
+        buf_init(&it->argv, db);
+    }
+    it->call = c;
+    it->deadline_ns = now_ns + (is_penalized ? ns / PENALTY_PART : ns);
+    if (it->lua == NULL) {
+        it->lua = lua_newstate(allocate, it);
+        rc = it->lua == NULL ? LUA_ERRMEM : lua_cpcall(it->lua, prepare, NULL);
+    }
+    if (rc == 0) {
+        rc = lua_cpcall(it->lua, function, &job);
+    }
+    if (c->request->failure == KVS_ETIMEDOUT && !is_penalized) {
+        memcpy(db->stopped_sha, s->sha, sizeof s->sha);
+        db->stopped_ns = kvs_mono_ns(db->host);
+    }
+    (void)call_check(c, rc != 0 && !call_has_failed(c) ? KVS_EFAILED : 0);
+    if (rc != 0 || c->request->failure == KVS_ETIMEDOUT || c->request->failure == KVS_EFAILED) {
+        interpreter_free(db);
+    } else if (it->scratch.cap > LARGE_SIZE || it->argv.cap > LARGE_SIZE || it->scratch.failed ||
+               it->argv.failed) {
+        kvs_buf_fini(&it->scratch);
+        kvs_buf_fini(&it->argv);
+    }
+    return job.is_valid && !call_has_failed(c);
+}
+
+/* ---- compiling ------------------------------------------------------------------------------- */
+
+static void compiled_push(lua_State *lua, const struct script *s)
+{
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, COMPILED);
+    lua_getfield(lua, -1, s->sha);
+}
+
+static int compile(lua_State *lua)
+{
+    struct job *job = lua_touserdata(lua, 1);
+    struct kvs_slice text = job->script->text;
+    int rc;
+
+    compiled_push(lua, job->script);
+    job->is_valid = !lua_isnil(lua, -1);
+    if (job->is_valid) {
+        return 0;
+    }
+    if (text.len > 0 && text.ptr[0] == LUA_SIGNATURE[0]) {
+        return refuse(job->it->call, "ERR Error compiling script (new function): bytecode is not "
+                                     "accepted");
+    }
+    if (++job->it->compiled_count > COMPILED_MAX) {
+        compiled_clear(lua);
+    }
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, COMPILED);
+    (void)lua_gc(lua, LUA_GCSTOP, 0); /* the parser of Lua 5.1 does not anchor all that it uses */
+    rc = luaL_loadbuffer(lua, text.ptr, text.len, CHUNK_NAME);
+    (void)lua_gc(lua, LUA_GCRESTART, 0);
+    if (rc != 0) {
+        reply_error(job->it->call->out, "ERR Error compiling script (new function): %s",
+                    lua_tostring(lua, -1));
+        return 0;
+    }
+    lua_setfield(lua, -2, job->script->sha);
+    job->is_valid = 1;
+    return 0;
+}
+
+int interpreter_compile(struct call *c, const struct script *s)
+{
+    return protect(c, s, compile);
+}
+
+/* ---- running --------------------------------------------------------------------------------- */
+
+static void global_list(lua_State *lua, const char *name, const struct kvs_slice *items,
+                        uint32_t count)
+{
+    lua_createtable(lua, (int)count, 0);
+    for (uint32_t i = 0; i < count; i++) {
+        lua_pushlstring(lua, items[i].ptr, items[i].len);
+        lua_rawseti(lua, -2, (int)i + 1);
+    }
+    lua_setfield(lua, -2, name);
+}
+
+/* Turns what a script has raised into the text of an error reply, with its place. */
+static int describe_error(lua_State *lua)
+{
+    lua_Debug where = {.currentline = -1};
+    const char *text;
+
+    for (int level = 1; where.currentline < 0 && lua_getstack(lua, level, &where); level++) {
+        (void)lua_getinfo(lua, "l", &where);
+    }
+    if (lua_istable(lua, 1)) {
+        lua_pushliteral(lua, "err");
+        lua_rawget(lua, 1);
+        text = lua_type(lua, -1) == LUA_TSTRING ? lua_tostring(lua, -1) : "ERR unknown error";
+    } else {
+        text = lua_pushfstring(lua, "ERR %s",
+                               lua_isstring(lua, 1) ? lua_tostring(lua, 1) : luaL_typename(lua, 1));
+    }
+    (void)lua_pushfstring(lua, "%s script: %s, on " CHUNK_NAME ":%d.", text,
+                          lua_tostring(lua, lua_upvalueindex(1)), where.currentline);
+    return 1;
+}
+
+static int run(lua_State *lua)
+{
+    struct job *job = lua_touserdata(lua, 1);
+    const struct script *s = job->script;
+    struct call *c = job->it->call;
+    int rc;
+
+    job->it->protocol = 2;
+    job->it->may_write = s->may_write;
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, GLOBALS);
+    global_list(lua, "KEYS", c->argv + 3, s->key_count);
+    global_list(lua, "ARGV", c->argv + 3 + s->key_count, c->argc - 3 - s->key_count);
+    lua_pushstring(lua, s->sha);
+    lua_pushcclosure(lua, describe_error, 1);
+    compiled_push(lua, s);
+    (void)lua_sethook(lua, on_hook, LUA_MASKCOUNT, HOOK_COUNT);
+    rc = lua_pcall(lua, 0, 1, -3);
+    (void)lua_sethook(lua, NULL, 0, 0);
+    if (call_has_failed(c)) {
+        return 0;
+    }
+    if (rc == 0) {
+        reply_lua(lua, c->out, 0);
+    } else if (rc == LUA_ERRRUN && lua_isstring(lua, -1)) {
+        reply_line(c->out, '-', lua_slice(lua, -1));
+    } else {
+        reply_error(c->out, "ERR the script has overflowed its stack");
+    }
+    return 0;
+}
+
+void interpreter_run(struct call *c, const struct script *s)
+{
+    (void)protect(c, s, run);
+}

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Scripts. Each partition has its own Lua 5.1 interpreter.
+ *
+ *   scripts.c      EVAL and SCRIPT; scripts are stored as items, so that they survive a failover
+ *   interpreter.c  runs a script within its limits
+ *   sandbox.c      what a script can see: libraries that it cannot change
+ *   calls.c        the library `redis`, and the conversions between replies and Lua values
+ *   patterns.c     string.find and its relatives;  msgpack.c, struct.c  libraries of Redis
+ *
+ * A script blocks its loop, so it must be possible to stop it anywhere. Lua's hook covers its own
+ * code. Every function in C that a script could keep busy calls interpreter_tick, or is replaced by
+ * one that does.
+ *
+ * Lua raises errors with longjmp, also when memory runs out. So functions that call it hold no
+ * memory of their own: they use that of Lua, or the buffers of the interpreter. */
+#ifndef REDIS_LUA_PRIVATE_H
+#define REDIS_LUA_PRIVATE_H
+
+#include <lauxlib.h>
+#include <lua.h>
+
+#include "store/store.h"
+
+#define SHA_LEN   40u
+#define DEPTH_MAX 200 /* of tables that are converted, and of patterns */
+
+struct interpreter {
+    struct database *db;
+    lua_State *lua;
+    uint64_t memory;
+    uint32_t compiled_count, ticks;
+    struct kvs_buf scratch, argv;
+    /* Of the script that runs: */
+    struct call *call;
+    uint64_t deadline_ns;
+    uint32_t protocol; /* of the replies that it gets */
+    uint32_t may_write;
+};
+
+struct script {
+    char sha[SHA_LEN + 1];
+    struct kvs_slice text;
+    uint32_t may_write;
+    uint32_t key_count;
+};
+
+/* ---- interpreter.c --------------------------------------------------------------------------- */
+
+/* Returns 1 if the script is valid, and otherwise replies with an error. */
+int interpreter_compile(struct call *c, const struct script *s);
+/* Runs a script with the keys and arguments of an EVAL, and replies with its result. */
+void interpreter_run(struct call *c, const struct script *s);
+void interpreter_free(struct database *db);
+struct interpreter *interpreter_of(lua_State *lua);
+/* Raise an error if the script must stop. The first is cheap enough for every step of a loop,
+ * because it rarely looks at the clock. */
+void interpreter_tick(lua_State *lua);
+void interpreter_check(lua_State *lua);
+/* Empties the scratch buffer and returns it; scratch_push pushes its contents as a string. */
+struct kvs_buf *scratch_begin(lua_State *lua);
+int scratch_push(lua_State *lua);
+
+/* ---- the other files ------------------------------------------------------------------------- */
+
+void sha_text(struct kvs_slice bytes, char text[SHA_LEN + 1]);
+/* Replaces the globals by a view that cannot be changed. Pushes the table behind it. */
+void sandbox_open(lua_State *lua);
+/* Replies with the value on top of the stack, and pops it. */
+void reply_lua(lua_State *lua, struct out *o, int depth);
+
+/* Each pushes the table of a library. */
+void redis_library(lua_State *lua);
+void msgpack_library(lua_State *lua);
+void struct_library(lua_State *lua);
+extern const luaL_Reg PATTERN_FUNCTIONS[];
+
+static inline struct kvs_slice lua_slice(lua_State *lua, int at)
+{
+    struct kvs_slice s = {NULL, 0};
+
+    s.ptr = lua_tolstring(lua, at, &s.len);
+    return s;
+}
+
+static inline struct kvs_slice lua_slice_arg(lua_State *lua, int at)
+{
+    struct kvs_slice s = {NULL, 0};
+
+    s.ptr = luaL_checklstring(lua, at, &s.len);
+    return s;
+}
+
+/* Cuts off the fraction. Numbers beyond 64 bits become the lowest integer. */
+static inline int64_t whole_of(double v)
+{
+    return v >= (double)INT64_MIN && v < (double)INT64_MAX ? (int64_t)v : INT64_MIN;
+}
+
+#endif

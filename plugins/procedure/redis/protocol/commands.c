@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The table of commands; see commands.h. */
+#include "commands.h"
+
+#include <stdio.h>
+
+#define SHOWN_MAX 128u /* bytes of arguments in a message */
+
+#define ROW(name, arity, flags, first, last, step)                                                 \
+    {#name, CMD_##name, arity, flags, first, last, step},
+const struct command COMMANDS[COMMAND_COUNT] = {PROCEDURE_COMMANDS(ROW) CONNECTION_COMMANDS(ROW)};
+
+KVS_STATIC_ASSERT(COMMAND_COUNT < UINT8_MAX, "a slot is a byte");
+
+static uint32_t slot_of(struct kvs_slice name)
+{
+    uint32_t hash = 0;
+
+    for (size_t i = 0; i < name.len && i < NUMBER_TEXT_SIZE; i++) {
+        hash = hash * 31 + ((unsigned char)name.ptr[i] | 0x20u);
+    }
+    return hash % COMMAND_SLOTS;
+}
+
+void command_index_init(struct command_index *index)
+{
+    memset(index, 0, sizeof *index);
+    for (uint32_t id = 0; id < COMMAND_COUNT; id++) {
+        uint32_t slot = slot_of(kvs_slice_str(COMMANDS[id].name));
+
+        while (index->slots[slot] != 0) {
+            slot = (slot + 1) % COMMAND_SLOTS;
+        }
+        index->slots[slot] = (uint8_t)(id + 1);
+    }
+}
+
+const struct command *command_find(const struct command_index *index, struct kvs_slice name)
+{
+    for (uint32_t slot = slot_of(name); index->slots[slot] != 0;
+         slot = (slot + 1) % COMMAND_SLOTS) {
+        const struct command *c = &COMMANDS[index->slots[slot] - 1];
+
+        if (is_word(name, c->name)) {
+            return c;
+        }
+    }
+    return NULL;
+}
+
+static int shown(struct kvs_slice text)
+{
+    return (int)(text.len < SHOWN_MAX ? text.len : SHOWN_MAX);
+}
+
+void reply_wrong_arity(struct out *o, const char *name)
+{
+    reply_error(o, "ERR wrong number of arguments for '%s' command", name);
+}
+
+void reply_unknown_command(struct out *o, const struct kvs_slice *argv, uint32_t argc)
+{
+    char args[2 * SHOWN_MAX + 8] = "";
+    size_t len = 0;
+
+    for (uint32_t i = 1; i < argc && len < SHOWN_MAX; i++) {
+        len +=
+            (size_t)snprintf(args + len, sizeof args - len, "'%.*s' ", shown(argv[i]), argv[i].ptr);
+    }
+    reply_error(o, "ERR unknown command '%.*s', with args beginning with: %s", shown(argv[0]),
+                argv[0].ptr, args);
+}
+
+void reply_unknown_subcommand(struct out *o, struct kvs_slice name)
+{
+    reply_error(o, "ERR unknown subcommand '%.*s', or wrong number of arguments", shown(name),
+                name.ptr);
+}

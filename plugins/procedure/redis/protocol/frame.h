@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What transport-resp sends to procedure-redis, and what it gets back. The two may run on servers
+ * of different versions. Integers and "sized" fields are those of kvs/binary.h.
+ *
+ *   input    u8 0, u8 FRAME_FORMAT, u8 kind, u8 protocol; sized facts; sized context; commands
+ *   output   replies; notes, each a u8 kind and a sized body; u32 size of the notes; u32 how many
+ *            bytes of the commands were executed. The others have to be sent again
+ *
+ * `facts` are the sections of INFO that only the transport knows, followed by the name of the
+ * database, such as db0. They may be empty if no command needs them.
+ *
+ * Input that does not begin with a zero byte is plain: commands as arrays or lines, which are
+ * executed as one unit. Its output is only their replies, in RESP2. */
+#ifndef REDIS_FRAME_H
+#define REDIS_FRAME_H
+
+#include "kvs/binary.h"
+
+#define FRAME_FORMAT       1u
+#define FRAME_TRAILER_SIZE 8u
+
+enum frame_kind {
+    FRAME_PIPELINE = 1, /* each command is a unit */
+    FRAME_EXEC = 2,     /* all are one unit; the context is the bodies of NOTE_WATCH, joined */
+    /* Has no commands. Waits until a blocked command is worth another try, and only then has a reply.
+     * The context comes from
+     * its NOTE_BLOCK. */
+    FRAME_WAIT = 3,
+    FRAME_PUBLISH = 4, /* like a pipeline, but for the table of the channels */
+    /* For the same table. The context is a u64 id of the connection, a u64 number of the bytes of
+     * messages that it has received, and a u8 that is 1 if it has subscriptions. The replies begin
+     * with the messages that follow. Without commands, it waits for some. */
+    FRAME_SUBSCRIBER = 5,
+    FRAME_LEAVE = 6, /* ends all subscriptions; the same context */
+};
+
+enum note_kind {
+    NOTE_WATCH = 1,
+    NOTE_PUBLISH = 2, /* a command to send in a FRAME_PUBLISH, now that the unit is committed */
+    /* The last command has no reply yet: u64 timeout in ms or 0; sized context of a FRAME_WAIT; the
+     * command to try again. */
+    NOTE_BLOCK = 3,
+    NOTE_SUBSCRIBER = 4, /* u64 bytes of messages received; u8 whether there are subscriptions */
+    NOTE_LOST = 5,       /* the subscriptions are gone, so messages may have been missed */
+    NOTE_UNKNOWN = 6,    /* the name of an unknown command that a script has tried */
+};
+
+#endif

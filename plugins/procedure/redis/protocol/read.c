@@ -1,0 +1,263 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Reads commands and their arguments; see resp.h. The input is not trusted. */
+#include <ctype.h>
+
+#include "resp.h"
+
+#define LENGTH_DIGITS_MAX 11u
+
+/* Reads the line with a length that follows the byte at *at. Negative lengths are read as -1. */
+static enum scan_result length_scan(struct kvs_slice bytes, size_t *at, int64_t *ret)
+{
+    size_t i = *at + 1, first;
+    int is_negative = i < bytes.len && bytes.ptr[i] == '-';
+    int64_t n = 0;
+
+    i += (size_t)is_negative;
+    for (first = i; i < bytes.len && bytes.ptr[i] >= '0' && bytes.ptr[i] <= '9'; i++) {
+        if (i - first == LENGTH_DIGITS_MAX) {
+            return SCAN_WRONG;
+        }
+        n = n * 10 + (bytes.ptr[i] - '0');
+    }
+    if (i < bytes.len && (i == first || bytes.ptr[i] != '\r')) {
+        return SCAN_WRONG;
+    }
+    if (i + 2 > bytes.len) {
+        return SCAN_MORE;
+    }
+    *at = i + 2;
+    *ret = is_negative ? -1 : n;
+    return bytes.ptr[i + 1] == '\n' ? SCAN_DONE : SCAN_WRONG;
+}
+
+static enum scan_result refuse(struct scanner *s, const char *why)
+{
+    s->wrong = why;
+    return SCAN_WRONG;
+}
+
+static enum scan_result argument_scan(struct scanner *s, struct kvs_slice bytes)
+{
+    size_t at = s->len;
+    enum scan_result result;
+    int64_t len = 0;
+
+    if (at == bytes.len) {
+        return SCAN_MORE;
+    }
+    if (bytes.ptr[at] != '$') {
+        return refuse(s, "expected '$', got another byte");
+    }
+    result = length_scan(bytes, &at, &len);
+    if (result == SCAN_WRONG || len < 0) {
+        return refuse(s, "invalid bulk length");
+    }
+    if (at + (size_t)len + 2 > COMMAND_SIZE_MAX) {
+        return refuse(s, "invalid bulk length: a command may have 32 MiB");
+    }
+    if (result == SCAN_MORE || at + (size_t)len + 2 > bytes.len) {
+        return SCAN_MORE;
+    }
+    if (bytes.ptr[at + (size_t)len] != '\r' || bytes.ptr[at + (size_t)len + 1] != '\n') {
+        return refuse(s, "invalid CRLF in request");
+    }
+    if (s->seen++ == 0) {
+        s->name_at = (uint32_t)at;
+        s->name_len = (uint32_t)len;
+    }
+    s->len = at + (size_t)len + 2;
+    return SCAN_DONE;
+}
+
+enum scan_result command_scan(struct scanner *s, struct kvs_slice bytes)
+{
+    enum scan_result result = SCAN_DONE;
+
+    if (s->len == 0) {
+        int64_t count = 0;
+
+        if (bytes.len > 0 && bytes.ptr[0] != '*') {
+            return refuse(s, "expected '*'");
+        }
+        result = length_scan(bytes, &s->len, &count);
+        if (result == SCAN_WRONG || count > ARGUMENTS_MAX) {
+            return refuse(s, "invalid multibulk length");
+        }
+        s->count = count < 0 ? 0 : (uint32_t)count;
+    }
+    while (result == SCAN_DONE && s->seen < s->count) {
+        result = argument_scan(s, bytes);
+    }
+    return result;
+}
+
+void command_split(const char *command, uint32_t count, struct kvs_slice *argv)
+{
+    const char *at = command;
+
+    while (*at++ != '\n') {
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        size_t len = 0;
+
+        for (at++; *at != '\r'; at++) {
+            len = len * 10 + (size_t)(*at - '0');
+        }
+        argv[i] = kvs_slice(at + 2, len);
+        at += len + 4;
+    }
+}
+
+/* ---- lines of words -------------------------------------------------------------------------- */
+
+/* Reads what follows a backslash within double quotes. */
+static char escape_take(const char **at, const char *end)
+{
+    static const char LETTERS[] = "nrtba", MEANINGS[] = "\n\r\t\b\a";
+    const char *p = (*at)++, *letter = memchr(LETTERS, *p, sizeof LETTERS - 1);
+
+    if (*p == 'x' && end - p > 2 && kvs_hex_digit(p[1]) >= 0 && kvs_hex_digit(p[2]) >= 0) {
+        *at += 2;
+        return (char)(kvs_hex_digit(p[1]) * 16 + kvs_hex_digit(p[2]));
+    }
+    return letter == NULL ? *p : MEANINGS[letter - LETTERS];
+}
+
+/* Appends the word at *at to `word`. Returns 0 if its quotes are wrong. */
+static int word_take(const char **at, const char *end, struct kvs_buf *word)
+{
+    char quote = '\0';
+
+    while (*at < end && (quote != '\0' || !isspace((unsigned char)**at))) {
+        char c = *(*at)++;
+
+        if (quote == '\0' && (c == '"' || c == '\'')) {
+            quote = c;
+            continue;
+        }
+        if (quote != '\0' && c == quote) {
+            return *at == end || isspace((unsigned char)**at);
+        }
+        if (c == '\\' && *at < end && (quote == '"' || (quote == '\'' && **at == '\''))) {
+            c = escape_take(at, end);
+        }
+        kvs_buf_append(word, &c, 1);
+    }
+    return quote == '\0';
+}
+
+int command_of_line(struct kvs_buf *b, struct kvs_slice line)
+{
+    const char *at = line.ptr, *end = line.ptr + line.len;
+    struct out o = {.buf = b, .protocol = 2};
+    size_t begin = b->len;
+    struct kvs_buf word;
+    uint32_t count = 0;
+    int is_valid = 1;
+
+    kvs_buf_init(&word, b->host, b->tag);
+    while (is_valid && at < end) {
+        if (isspace((unsigned char)*at)) {
+            at++;
+            continue;
+        }
+        word.len = 0;
+        is_valid = word_take(&at, end, &word);
+        reply_bulk(&o, kvs_buf_slice(&word));
+        count++;
+    }
+    reply_head_at(&o, begin, AS_ARRAY, count);
+    b->failed |= word.failed;
+    kvs_buf_fini(&word);
+    return is_valid ? 0 : KVS_EINVAL;
+}
+
+/* ---- arguments ------------------------------------------------------------------------------- */
+
+int is_word(struct kvs_slice arg, const char *word)
+{
+    for (size_t i = 0; i < arg.len; i++) {
+        char c = arg.ptr[i];
+
+        if (word[i] == '\0' || (c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c) != word[i]) {
+            return 0;
+        }
+    }
+    return word[arg.len] == '\0';
+}
+
+int integer_parse(struct kvs_slice text, int64_t *ret)
+{
+    size_t first = text.len > 0 && text.ptr[0] == '-';
+
+    if (text.len == first || (text.ptr[first] == '0' && text.len > 1)) {
+        return 0;
+    }
+    return kvs_i64_parse(text, ret) == 0;
+}
+
+/* ---- patterns -------------------------------------------------------------------------------- */
+
+/* Matches a byte with the set that begins at *at, behind its bracket, and moves behind the set. */
+static int set_matches(const unsigned char **at, const unsigned char *end, unsigned char c)
+{
+    const unsigned char *p = *at;
+    int is_negated = p < end && *p == '^', is_found = 0;
+
+    for (p += is_negated; p < end && *p != ']'; p++) {
+        if (*p == '\\' && end - p > 1) {
+            is_found |= *++p == c;
+        } else if (end - p > 2 && p[1] == '-') {
+            is_found |= (p[0] <= c && c <= p[2]) || (p[2] <= c && c <= p[0]);
+            p += 2;
+        } else {
+            is_found |= *p == c;
+        }
+    }
+    *at = p < end ? p + 1 : end;
+    return is_found != is_negated;
+}
+
+static int byte_matches(const unsigned char **at, const unsigned char *end, unsigned char c)
+{
+    unsigned char first = *(*at)++;
+
+    if (first == '[') {
+        return set_matches(at, end, c);
+    }
+    if (first == '\\' && *at < end) {
+        return *(*at)++ == c;
+    }
+    return first == '?' || first == c;
+}
+
+/* Only the last star is ever tried again, so no pattern takes exponential time. */
+int glob_matches(struct kvs_slice pattern, struct kvs_slice text)
+{
+    const unsigned char *p = (const unsigned char *)pattern.ptr, *end = p + pattern.len;
+    const unsigned char *after_star = NULL;
+    size_t i = 0, star_ends = 0;
+
+    while (i < text.len) {
+        if (p < end && *p == '*') {
+            after_star = ++p;
+            star_ends = i;
+            if (p == end) {
+                return 1;
+            }
+        } else if (p < end && byte_matches(&p, end, (unsigned char)text.ptr[i])) {
+            i++;
+        } else if (after_star != NULL) {
+            p = after_star;
+            i = ++star_ends;
+        } else {
+            return 0;
+        }
+    }
+    while (p < end && *p == '*') {
+        p++;
+    }
+    return p == end;
+}

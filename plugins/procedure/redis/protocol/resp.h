@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * RESP, the protocol of Redis: reads commands and writes replies, in version 2 or 3. Both
+ * transport-resp and procedure-redis use this folder. */
+#ifndef REDIS_RESP_H
+#define REDIS_RESP_H
+
+#include "kvs/support.h"
+
+#define COMMAND_SIZE_MAX (32u << 20)
+#define ARGUMENTS_MAX    (1u << 20)
+#define INLINE_SIZE_MAX  (64u << 10) /* of a command that is sent as a line of words */
+#define NUMBER_TEXT_SIZE 32u
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+/* Finds the end of a command, an array of strings, which may arrive in pieces. Zero it before each
+ * command. */
+struct scanner {
+    size_t len; /* of the part that was scanned */
+    uint32_t count, seen;
+    uint32_t name_at, name_len;
+    const char *wrong; /* after SCAN_WRONG: a static text */
+};
+
+enum scan_result { SCAN_DONE, SCAN_MORE, SCAN_WRONG };
+
+/* `bytes` begins with the command, and has at least the bytes of the previous call. The count of an
+ * empty array is 0. */
+enum scan_result command_scan(struct scanner *s, struct kvs_slice bytes);
+/* Fills argv[count] from a command that command_scan has accepted. */
+void command_split(const char *command, uint32_t count, struct kvs_slice *argv);
+/* Appends the words of a line as an array; they may be in quotes, with escapes. Returns 0, or
+ * KVS_EINVAL if a quote is not closed. */
+int command_of_line(struct kvs_buf *b, struct kvs_slice line);
+
+/* Whether an argument is this word, which is given in lower case. */
+int is_word(struct kvs_slice arg, const char *word);
+/* Accepts only the text that integer_text would write. Returns 1 if it is valid. */
+int integer_parse(struct kvs_slice text, int64_t *ret);
+struct kvs_slice integer_text(int64_t v, char text[NUMBER_TEXT_SIZE]);
+/* The shortest text that means exactly this number. */
+struct kvs_slice double_text(double v, char text[NUMBER_TEXT_SIZE]);
+/* Matches with *, ?, [a-z], [^a] and backslashes. */
+int glob_matches(struct kvs_slice pattern, struct kvs_slice text);
+
+/* ---- writing --------------------------------------------------------------------------------- */
+
+struct out {
+    struct kvs_buf *buf;
+    uint32_t protocol; /* 2 or 3 */
+    uint32_t is_over;  /* strings were left out, because buf would have exceeded len_max */
+    size_t len_max;    /* 0: no limit */
+};
+
+/* Version 2 writes all of them as arrays. The count of a map is that of its pairs. */
+enum aggregate { AS_ARRAY = '*', AS_MAP = '%', AS_SET = '~', AS_PUSH = '>' };
+
+void reply_head(struct out *o, enum aggregate kind, uint64_t count);
+/* For a count that is known only afterwards: inserts the head where o->buf ended before. */
+void reply_head_at(struct out *o, size_t at, enum aggregate kind, uint64_t count);
+/* `kind` is + or -. Line breaks in the text become spaces. */
+void reply_line(struct out *o, char kind, struct kvs_slice text);
+/* The message begins with a code, such as ERR. */
+void reply_error(struct out *o, const char *fmt, ...) KVS_PRINTF(2, 3);
+void reply_int(struct out *o, int64_t v);
+void reply_bulk(struct out *o, struct kvs_slice bytes);
+void reply_double(struct out *o, double v);
+void reply_verbatim(struct out *o, struct kvs_slice text);
+void reply_null(struct out *o);
+void reply_null_array(struct out *o);
+void reply_command(struct out *o, const struct kvs_slice *argv, uint32_t argc);
+
+static inline void reply_ok(struct out *o)
+{
+    kvs_buf_append(o->buf, "+OK\r\n", 5);
+}
+
+static inline void reply_status(struct out *o, const char *text)
+{
+    reply_line(o, '+', kvs_slice_str(text));
+}
+
+static inline void reply_count(struct out *o, uint64_t v)
+{
+    reply_int(o, (int64_t)v);
+}
+
+static inline void reply_text(struct out *o, const char *text)
+{
+    reply_bulk(o, kvs_slice_str(text));
+}
+
+static inline void reply_array(struct out *o, uint64_t count)
+{
+    reply_head(o, AS_ARRAY, count);
+}
+
+#endif

@@ -1,0 +1,375 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * procedure-redis: the plugin, and the units of a frame; see redis.h and protocol/frame.h. */
+#include <inttypes.h>
+
+#include "commands/commands.h"
+#include "lua/lua_private.h"
+
+#define ARGV_SMALL  16u
+#define OUTPUT_TURN (1u << 20) /* with so much output, the rest of a pipeline has to wait */
+
+const struct kvs_mem_tag redis_memory = {"procedure.redis"};
+
+#define AT(field) offsetof(struct redis_conf, field)
+
+static const struct kvs_opt options[] = {
+    {"scripts.enabled", KVS_OPT_BOOL, 0, "true", 0, 0, AT(has_scripts), NULL,
+     "Whether clients may run Lua scripts. Most locks, rate limiters and job queues need them."},
+    {"scripts.timeout", KVS_OPT_DURATION, 0, "250ms", 1, 60000, AT(script_timeout_ms), NULL,
+     "A script that runs longer is stopped and undone. Its event loop serves nobody else "
+     "meanwhile, so keep this well below session_timeout."},
+    {"scripts.memory_limit", KVS_OPT_BYTES, 0, "256MiB", 1 << 20, INT64_MAX,
+     AT(script_memory_bytes), NULL,
+     "Memory for the interpreter of each database. A script that needs more is stopped and "
+     "undone."},
+    KVS_OPTS_END,
+};
+
+/* ---- units ----------------------------------------------------------------------------------- */
+
+struct unit {
+    size_t output_len, notes_len;
+};
+
+static struct unit unit_begin(struct request *r)
+{
+    r->out.len_max = r->out.buf->len + REPLY_SIZE_MAX;
+    r->has_written = 0;
+    return (struct unit){r->out.buf->len, r->notes.len};
+}
+
+static void reply_failure(struct request *r)
+{
+    switch (r->failure) {
+    case KVS_EINVAL:
+        reply_error(&r->out, "ERR a key may have at most %u bytes", KVS_KEY_SIZE_MAX);
+        break;
+    case KVS_EACCES:
+        reply_error(&r->out, "NOPERM this token or request may only read");
+        break;
+    case KVS_ETOOBIG:
+        reply_error(&r->out, "ERR string exceeds maximum allowed size: see max_value_bytes of the "
+                             "table, which may be up to 16MiB");
+        break;
+    case KVS_ETOOMANY:
+        reply_error(&r->out,
+                    "ERR a command, transaction or script may write at most %u items and %u MiB, "
+                    "so nothing was written: do it in smaller steps",
+                    KVS_UNIT_WRITES_MAX, KVS_UNIT_SIZE_MAX >> 20);
+        break;
+    case KVS_ENOSPC:
+        reply_error(&r->out, "MISCONF the disk is full, so nothing was written; DEL still works");
+        break;
+    case KVS_ECORRUPT:
+        reply_error(&r->out, "ERR this key is damaged, or was written by a newer version of kvs");
+        break;
+    case KVS_ETIMEDOUT:
+        reply_error(&r->out,
+                    "ERR the script was stopped and undone, because it ran too long: the limit is "
+                    "%" PRIu64 " ms (scripts.timeout)",
+                    r->db->redis->conf->script_timeout_ms);
+        break;
+    case KVS_EFAILED:
+        reply_error(&r->out, "ERR the script was stopped and undone, because it needed more than "
+                             "scripts.memory_limit");
+        break;
+    case 0:
+        reply_error(&r->out, "ERR the reply would exceed %u MiB, so nothing was done: ask for less",
+                    REPLY_SIZE_MAX >> 20);
+        break;
+    default:
+        reply_error(&r->out, "OOM command not allowed when used memory > 'maxmemory': the table or "
+                             "the server is full, so nothing was written");
+    }
+}
+
+/* If the unit has failed, undoes it and replaces its reply. */
+static void unit_end(struct request *r, struct unit u)
+{
+    size_t size = r->out.buf->len - u.output_len + r->notes.len - u.notes_len;
+
+    if (KVS_LIKELY(r->failure == 0 && !r->out.is_over && size <= REPLY_SIZE_MAX)) {
+        return;
+    }
+    r->txn->undo(r->txn);
+    r->out.buf->len = u.output_len;
+    r->out.is_over = 0;
+    r->notes.len = u.notes_len;
+    r->progress = UNIT_DONE;
+    reply_failure(r);
+    r->failure = 0;
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+/* Whether this frame may contain the command. The transport sends no others, but plain input can
+ * have anything. */
+static int belongs(const struct request *r, const struct command *command)
+{
+    if (command_is(command, LOCAL) || command_is(command, SUBSCRIBES)) {
+        return !command_is(command, LOCAL) && r->kind == FRAME_SUBSCRIBER;
+    }
+    if (r->kind == FRAME_PUBLISH) {
+        return command_is(command, CHANNELS);
+    }
+    return r->kind != FRAME_SUBSCRIBER && (r->kind != 0 || !command_is(command, CHANNELS)) &&
+           (!command_is(command, NO_MULTI) ||
+            (r->kind == FRAME_PIPELINE && command->id == CMD_watch));
+}
+
+static void execute(struct request *r, const struct kvs_slice *argv, uint32_t argc)
+{
+    struct call c = {.request = r,
+                     .out = &r->out,
+                     .command = command_find(&r->db->redis->commands, argv[0]),
+                     .argv = argv,
+                     .argc = argc,
+                     .place = r->kind == FRAME_PIPELINE ? CALL_ALONE : CALL_IN_UNIT};
+
+    if (c.command == NULL) {
+        reply_unknown_command(c.out, argv, argc);
+    } else if (!command_takes(c.command, argc)) {
+        reply_wrong_arity(c.out, c.command->name);
+    } else if (!belongs(r, c.command)) {
+        reply_error(c.out, "ERR '%s' needs a connection of the Redis protocol", c.command->name);
+    } else {
+        call_execute(&c);
+    }
+}
+
+/* Executes the first command, and removes it. Returns 0 if it is malformed. */
+static int execute_next(struct request *r, struct kvs_slice *commands, uint64_t *replies)
+{
+    struct kvs_slice small[ARGV_SMALL], *argv = small;
+    struct scanner s = {0};
+
+    if (command_scan(&s, *commands) != SCAN_DONE) {
+        return 0;
+    }
+    if (s.count > ARGV_SMALL) {
+        argv = kvs_alloc(r->db->host, &redis_memory, s.count * sizeof *argv);
+    }
+    if (argv == NULL) {
+        r->failure = KVS_ENOMEM;
+    } else if (s.count > 0) {
+        command_split(commands->ptr, s.count, argv);
+        execute(r, argv, s.count);
+    }
+    if (argv != small) {
+        kvs_free(r->db->host, &redis_memory, argv, s.count * sizeof *argv);
+    }
+    *commands = kvs_slice(commands->ptr + s.len, commands->len - s.len);
+    *replies += s.count > 0;
+    return 1;
+}
+
+/* Executes each command as a unit, as many as there is time for, and removes them. */
+static int run_pipeline(struct request *r, struct kvs_slice *commands)
+{
+    uint64_t replies = 0;
+
+    while (commands->len > 0) {
+        struct kvs_slice before = *commands;
+        struct unit u = unit_begin(r);
+
+        if (!execute_next(r, commands, &replies)) {
+            return KVS_EINVAL;
+        }
+        unit_end(r, u);
+        if (r->progress == UNIT_UNFINISHED) {
+            *commands = before;
+        }
+        if (r->progress != UNIT_DONE || r->out.buf->len + r->notes.len > OUTPUT_TURN ||
+            !r->txn->begin(r->txn)) {
+            break;
+        }
+    }
+    return 0;
+}
+
+/* Executes all commands as one unit. */
+static int run_unit(struct request *r, struct kvs_slice *commands)
+{
+    struct unit u = unit_begin(r);
+    uint64_t replies = 0;
+
+    while (commands->len > 0 && r->failure == 0 && !r->out.is_over) {
+        if (!execute_next(r, commands, &replies)) {
+            return KVS_EINVAL;
+        }
+    }
+    if (r->kind == FRAME_EXEC) {
+        reply_head_at(&r->out, u.output_len, AS_ARRAY, replies);
+    }
+    unit_end(r, u);
+    commands->len = 0;
+    return 0;
+}
+
+/* ---- frames ---------------------------------------------------------------------------------- */
+
+static int run_commands(struct request *r, struct kvs_slice *commands)
+{
+    int rc;
+
+    switch (r->kind) {
+    case FRAME_PIPELINE:
+    case FRAME_PUBLISH:
+        return run_pipeline(r, commands);
+    case FRAME_EXEC:
+        if (watches_hold(r)) {
+            return run_unit(r, commands);
+        }
+        reply_null_array(&r->out);
+        commands->len = 0;
+        return 0;
+    case FRAME_WAIT:
+        blocked_wait(r);
+        return 0;
+    case FRAME_SUBSCRIBER:
+        if (!subscriber_begin(r, commands->len == 0)) {
+            return 0;
+        }
+        rc = run_pipeline(r, commands);
+        subscriber_end(r);
+        return rc;
+    case FRAME_LEAVE:
+        subscriber_leave(r);
+        return 0;
+    default:
+        return KVS_EINVAL;
+    }
+}
+
+static int run_frame(struct request *r, struct kvs_slice input)
+{
+    struct kvs_reader in = kvs_read_begin(kvs_slice(input.ptr + 1, input.len - 1));
+    uint32_t format = kvs_read_u8(&in);
+    struct kvs_slice commands;
+    int rc;
+
+    r->kind = kvs_read_u8(&in);
+    r->out.protocol = kvs_read_u8(&in) == 3 ? 3 : 2;
+    r->facts = kvs_read_sized(&in);
+    r->context = kvs_read_sized(&in);
+    commands = in.rest;
+    rc = in.failed || format != FRAME_FORMAT ? KVS_EINVAL : run_commands(r, &commands);
+    kvs_buf_append(r->out.buf, r->notes.ptr, r->notes.len);
+    kvs_buf_u32(r->out.buf, (uint32_t)r->notes.len);
+    kvs_buf_u32(r->out.buf, (uint32_t)(in.rest.len - commands.len));
+    return rc;
+}
+
+static int run_plain(struct request *r, struct kvs_slice input)
+{
+    struct kvs_buf arrays;
+    int rc = 0;
+
+    if (input.len > 0 && input.ptr[0] == '*') {
+        return run_unit(r, &input);
+    }
+    buf_init(&arrays, r->db);
+    while (input.len > 0 && rc == 0) {
+        rc = command_of_line(&arrays, kvs_list_next(&input, '\n'));
+    }
+    input = kvs_buf_slice(&arrays);
+    if (rc == 0) {
+        rc = arrays.failed ? KVS_ENOMEM : run_unit(r, &input);
+    }
+    kvs_buf_fini(&arrays);
+    return rc;
+}
+
+static int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input,
+                     struct kvs_buf *output, struct kvs_error *err)
+{
+    struct request r = {.db = state, .txn = txn, .out = {.buf = output, .protocol = 2}};
+    int rc;
+
+    if ((txn->flags & KVS_TXN_ORDERED) == 0) {
+        return kvs_err(err, KVS_EINVAL, "the table of a Redis database needs the index btree");
+    }
+    buf_init(&r.notes, r.db);
+    rc = input.len > 0 && input.ptr[0] == '\0' ? run_frame(&r, input) : run_plain(&r, input);
+    output->failed |= r.notes.failed;
+    kvs_buf_fini(&r.notes);
+    if (rc == KVS_EINVAL) {
+        return kvs_err(err, rc, "send Redis commands, as arrays of RESP or as lines of words");
+    }
+    return rc;
+}
+
+/* ---- the plugin ------------------------------------------------------------------------------ */
+
+static void *redis_open(void *self)
+{
+    const struct redis *redis = self;
+    struct database *db = kvs_xcalloc(redis->host, &redis_memory, sizeof *db);
+
+    db->redis = redis;
+    db->host = redis->host;
+    db->host->random(db->host->ctx, &db->random, sizeof db->random);
+    db->cleaner = cleaner_new(db);
+    return db;
+}
+
+static void redis_close(void *state)
+{
+    struct database *db = state;
+
+    cleaner_free(db);
+    scans_free(db);
+    offers_free(db);
+    channels_free(db);
+    interpreter_free(db);
+    kvs_free(db->host, &redis_memory, db, sizeof *db);
+}
+
+static int redis_upkeep(void *state, struct kvs_txn *txn)
+{
+    channels_upkeep(state);
+    return cleaner_step(state, txn);
+}
+
+static uint64_t redis_removed(void *state, const struct kvs_txn_item *item)
+{
+    return cleaner_note(state, item);
+}
+
+static int redis_init(const struct kvs_host *host, const void *conf, void **ret_self,
+                      struct kvs_error *err)
+{
+    struct redis *redis = kvs_xcalloc(host, &redis_memory, sizeof *redis);
+
+    (void)err;
+    redis->host = host;
+    redis->conf = conf;
+    command_index_init(&redis->commands);
+    *ret_self = redis;
+    return 0;
+}
+
+static void redis_fini(void *self)
+{
+    struct redis *redis = self;
+
+    kvs_free(redis->host, &redis_memory, redis, sizeof *redis);
+}
+
+static const struct kvs_procedure_ops ops = {
+    .size = sizeof ops,
+    .content_type = "application/x.resp",
+    .example = "SET a 1\nHSET h f v\nRPUSH l a b\nZADD z 1 a\nXADD x * f v\nSCAN 0 COUNT 1\n"
+               "EVAL \"return redis.call('incr', KEYS[1])\" 1 a\n",
+    .run = redis_run,
+    .open = redis_open,
+    .close = redis_close,
+    .upkeep = redis_upkeep,
+    .removed = redis_removed,
+};
+
+KVS_PLUGIN(.kind = KVS_KIND_PROCEDURE, .name = "redis", .version = "1.0.0",
+           .summary = "the commands and data types of Redis, for transport-resp", .opts = options,
+           .conf_size = sizeof(struct redis_conf), .ops = &ops, .init = redis_init,
+           .fini = redis_fini);

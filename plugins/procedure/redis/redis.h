@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * procedure-redis executes the commands of Redis in a partition. README.md has the design.
+ *
+ *   redis.c    the plugin; frames and their units
+ *   call.c     executes one command; reads its arguments
+ *   store/     how keys, strings and collections are kept in items
+ *   commands/  the commands, by family
+ *   lua/       the interpreter for scripts
+ *   protocol/  RESP, the table of commands, and frames: shared with transport-resp
+ *
+ * Errors. A command checks its arguments first, and replies with an error before it writes
+ * anything. If a write is refused or memory runs out, `failure` of the request is set, and later
+ * writes do nothing. The command need not notice: redis.c undoes its unit and replaces the
+ * reply. */
+#ifndef REDIS_H
+#define REDIS_H
+
+#include "kvs/method.h"
+#include "kvs/procedure.h"
+#include "protocol/commands.h"
+#include "protocol/frame.h"
+
+#define REPLY_SIZE_MAX (64u << 20)
+
+#define SYNTAX_ERROR "ERR syntax error"
+#define NOT_INTEGER  "ERR value is not an integer or out of range"
+#define NOT_FLOAT    "ERR value is not a valid float"
+#define NOT_POSITIVE "ERR value is out of range, must be positive"
+#define NO_SUCH_KEY  "ERR no such key"
+
+extern const struct kvs_mem_tag redis_memory;
+
+struct redis_conf {
+    uint32_t has_scripts;
+    uint64_t script_timeout_ms, script_memory_bytes;
+};
+
+/* The instance. It does not change, so all loops share it. */
+struct redis {
+    const struct kvs_host *host;
+    const struct redis_conf *conf;
+    struct command_index commands;
+};
+
+/* The state of a partition. Each part is created when it is first needed. */
+struct database {
+    const struct redis *redis;
+    const struct kvs_host *host;
+    uint64_t random; /* for kvs_random_next */
+    struct cleaner *cleaner;
+    struct scans *scans;
+    struct offers *offers;
+    struct channels *channels;
+    struct interpreter *interpreter;
+    /* The last script that was stopped, and when. */
+    char stopped_sha[48];
+    uint64_t stopped_ns;
+};
+
+/* One run of the procedure. */
+struct request {
+    struct database *db;
+    struct kvs_txn *txn;
+    uint32_t kind; /* enum frame_kind; 0: plain input */
+    struct kvs_slice facts, context;
+    struct out out;
+    struct kvs_buf notes;
+    /* Of the current unit: the code of its first failure, whether it has written, and whether it
+     * ends the request, because it is blocked or has to be executed again. */
+    int failure;
+    uint32_t has_written;
+    enum { UNIT_DONE, UNIT_BLOCKED, UNIT_UNFINISHED } progress;
+};
+
+/* One command. */
+struct call {
+    struct request *request;
+    struct kvs_txn *txn;
+    struct out *out;
+    const struct command *command;
+    const struct kvs_slice *argv; /* [argc]; the first is the name */
+    uint32_t argc;
+    enum { CALL_ALONE, CALL_IN_UNIT, CALL_IN_SCRIPT } place; /* only the first kind may block */
+    struct kvs_arena arena;                                  /* freed when the command ends */
+};
+
+#define COMMAND_FUNCTION(name, ...) void cmd_##name(struct call *c);
+PROCEDURE_COMMANDS(COMMAND_FUNCTION)
+#undef COMMAND_FUNCTION
+
+/* ---- call.c ---------------------------------------------------------------------------------- */
+
+/* Executes a command whose arity is right. All members of c must be set, except txn and arena. */
+void call_execute(struct call *c);
+/* Makes the unit fail, unless rc is 0. Returns whether it has not failed so far. */
+int call_check(struct call *c, int rc);
+/* Returns NULL if out of memory; then the unit has failed. */
+void *call_alloc(struct call *c, size_t size);
+uint64_t call_random(struct call *c, uint64_t below);
+/* Adds a note for the transport; see frame.h. */
+void note_add(struct request *r, enum note_kind kind, struct kvs_buf *take_body);
+/* Has the transport count and log a command that a script has tried. */
+void unknown_note(struct request *r, struct kvs_slice name);
+void buf_init(struct kvs_buf *b, const struct database *db);
+
+/* Replies with this error. Returns 0, like all functions that have replied with an error. */
+int refuse(struct call *c, const char *message);
+/* The index of an argument in `words`, which end with NULL, or -1. */
+int arg_among(const struct call *c, uint32_t i, const char *const *words);
+int arg_integer(struct call *c, uint32_t i, int64_t *ret);
+/* An integer of at least `least`; `message` is for any other argument. */
+int arg_least(struct call *c, uint32_t i, int64_t least, const char *message, int64_t *ret);
+int arg_double(struct call *c, uint32_t i, const char *message, double *ret);
+int double_parse(struct kvs_slice text, double *ret);
+/* Adds two decimal texts as INCRBYFLOAT does. `old` may be absent; `message` is for an invalid
+ * one. The sum is in the arena. */
+int floats_add(struct call *c, struct kvs_slice old, struct kvs_slice amount, const char *message,
+               struct kvs_slice *ret_sum);
+/* Converts inclusive indexes, which count from the end if they are negative, to the first one in a
+ * sequence of this length. Returns how many they cover. */
+uint64_t indexes_cover(int64_t start, int64_t stop, uint64_t len, uint64_t *ret_first);
+
+static inline int arg_is(const struct call *c, uint32_t i, const char *word)
+{
+    return i < c->argc && is_word(c->argv[i], word);
+}
+
+static inline int call_is(const struct call *c, enum command_id id)
+{
+    return c->command->id == id;
+}
+
+static inline int call_has_failed(const struct call *c)
+{
+    return c->request->failure != 0 || c->out->is_over;
+}
+
+#endif

@@ -1,0 +1,161 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Deletes the entries of spread collections whose heads are gone; see store.h.
+ *
+ * Each such collection has a marker, from its id to the key of its head. If no head with that id is
+ * there, its entries are garbage. The cleaner is usually told of them, and checks the marker again
+ * before each step, because the unit that told it may have been undone. It also sweeps slowly
+ * through all markers, for those of which nobody has told it: after a failover, or a delete over
+ * REST. */
+#include "store.h"
+
+#define DELETES_MAX 512u   /* in one step */
+#define SWEEP_COUNT 32u    /* markers that are checked in one step */
+#define NOTED_MAX   65536u /* the sweep finds the others */
+
+struct cleaner {
+    struct kvs_buf noted;   /* ids; the last one is being deleted */
+    struct kvs_buf deleted; /* the key of the last entry that was deleted */
+    struct kvs_buf swept;   /* the key of the last marker that was checked */
+};
+
+struct cleaner *cleaner_new(const struct database *db)
+{
+    struct cleaner *c = kvs_xcalloc(db->host, &redis_memory, sizeof *c);
+
+    buf_init(&c->noted, db);
+    buf_init(&c->deleted, db);
+    buf_init(&c->swept, db);
+    return c;
+}
+
+void cleaner_free(struct database *db)
+{
+    kvs_buf_fini(&db->cleaner->noted);
+    kvs_buf_fini(&db->cleaner->deleted);
+    kvs_buf_fini(&db->cleaner->swept);
+    kvs_free(db->host, &redis_memory, db->cleaner, sizeof *db->cleaner);
+}
+
+static void note(struct cleaner *c, const char *id)
+{
+    if (c->noted.len < (size_t)NOTED_MAX * ID_SIZE) {
+        kvs_buf_append(&c->noted, id, ID_SIZE);
+        c->noted.failed = 0;
+    }
+}
+
+uint64_t cleaner_note(struct database *db, const struct kvs_txn_item *item)
+{
+    struct collection k;
+
+    if (item->content_type.len == 0 || !head_read(item, &k) || !k.is_spread) {
+        return 0;
+    }
+    note(db->cleaner, k.id);
+    return 1 + (k.type == TYPE_ZSET ? 2 * k.count : k.count);
+}
+
+/* A head that cannot be read may have a newer format, so its entries are kept. */
+static int is_garbage(struct kvs_txn *txn, const struct kvs_txn_item *marker)
+{
+    struct kvs_txn_item head;
+    struct collection k;
+
+    if (marker->key.len != PREFIX_SIZE + ID_SIZE ||
+        !kvs_slice_eq_str(marker->content_type, KVS_PART_TYPE)) {
+        return 0;
+    }
+    if (!txn->peek(txn, marker->value, &head) || type_of(&head) == TYPE_STRING) {
+        return 1;
+    }
+    return head_read(&head, &k) &&
+           (!k.is_spread || memcmp(k.id, marker->key.ptr + PREFIX_SIZE, ID_SIZE) != 0);
+}
+
+static void remember(struct kvs_buf *b, struct kvs_slice key)
+{
+    kvs_buf_clear(b);
+    kvs_buf_append(b, key.ptr, key.len);
+}
+
+/* Starts a walk behind the key that was remembered, if it has this prefix. */
+static int resume(struct kvs_txn *txn, struct kvs_txn_cursor *at, struct kvs_slice prefix,
+                  const struct kvs_buf *last)
+{
+    int continues = last->len >= prefix.len && memcmp(last->ptr, prefix.ptr, prefix.len) == 0;
+
+    return txn->seek(txn, at, prefix, continues ? kvs_buf_slice(last) : kvs_slice(NULL, 0),
+                     KVS_WALK_AFTER);
+}
+
+/* Deletes entries with this id, and at last the marker. Returns 1 if that is done, 0 if the budget
+ * is used up, or the code of a delete that failed. */
+static int delete_some(struct cleaner *c, struct kvs_txn *txn, const char *id, uint32_t *budget)
+{
+    char marker_key[PREFIX_SIZE + ID_SIZE] = MARKER_PREFIX,
+                                  prefix[sizeof marker_key] = ENTRY_PREFIX;
+    struct kvs_slice entries = {prefix, sizeof prefix};
+    struct kvs_txn_item marker;
+    struct kvs_txn_cursor at;
+    int rc;
+
+    memcpy(marker_key + PREFIX_SIZE, id, ID_SIZE);
+    memcpy(prefix + PREFIX_SIZE, id, ID_SIZE);
+    if (!txn->peek(txn, kvs_slice(marker_key, sizeof marker_key), &marker) ||
+        !is_garbage(txn, &marker)) {
+        return 1;
+    }
+    /* At the end, look from the beginning once more: earlier deletes may have been rolled back. */
+    for (int more = resume(txn, &at, entries, &c->deleted);
+         more || txn->seek(txn, &at, entries, kvs_slice(NULL, 0), 0); more = txn->next(txn, &at)) {
+        rc = txn->del(txn, at.item.key);
+        if (rc != 0 || --*budget == 0) {
+            remember(&c->deleted, at.item.key);
+            return rc;
+        }
+    }
+    rc = txn->del(txn, marker.key);
+    return rc != 0 ? rc : 1;
+}
+
+static void sweep(struct cleaner *c, struct kvs_txn *txn)
+{
+    struct kvs_txn_cursor at;
+    int more = resume(txn, &at, kvs_slice_str(MARKER_PREFIX), &c->swept);
+
+    for (uint32_t n = 1; more; more = txn->next(txn, &at), n++) {
+        if (is_garbage(txn, &at.item)) {
+            note(c, at.item.key.ptr + PREFIX_SIZE);
+        }
+        if (n == SWEEP_COUNT) {
+            remember(&c->swept, at.item.key);
+            return;
+        }
+    }
+    kvs_buf_clear(&c->swept);
+}
+
+int cleaner_step(struct database *db, struct kvs_txn *txn)
+{
+    struct cleaner *c = db->cleaner;
+    uint32_t budget = DELETES_MAX;
+
+    if (c->noted.len == 0) {
+        sweep(c, txn);
+    }
+    if (c->noted.len == 0) {
+        return 0;
+    }
+    while (c->noted.len > 0 && budget > 1) {
+        int rc;
+
+        budget--;
+        rc = delete_some(c, txn, c->noted.ptr + c->noted.len - ID_SIZE, &budget);
+        if (rc <= 0) {
+            return rc == 0;
+        }
+        c->noted.len -= ID_SIZE;
+    }
+    return 1; /* where there was garbage, the sweep may find more */
+}

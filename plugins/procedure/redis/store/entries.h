@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The two forms of entries, for collection.c and walk.c; see store.h.
+ *
+ *   packed   varint 2 * length of the name + space; name; sized value
+ *   spread   key: ENTRY_PREFIX, id, 'n' and five bytes of hash or 'o', name; value
+ *
+ * A name may be longer than a key. Then the key has its first NAME_CUT bytes and a digest, and the
+ * item's value begins with the whole name, as a sized field. */
+#ifndef REDIS_ENTRIES_H
+#define REDIS_ENTRIES_H
+
+#include "store.h"
+
+#define NAME_CUT       512u
+#define DIGEST_SIZE    16u
+#define HASH_SIZE      (HASH_BITS / 7)
+#define SPACE_SIZE     (PREFIX_SIZE + ID_SIZE + 1) /* of the prefix that a space's keys share */
+#define ENTRY_KEY_SIZE (SPACE_SIZE + HASH_SIZE + NAME_CUT + DIGEST_SIZE + 1)
+
+struct packed_entry {
+    enum space space;
+    struct kvs_slice name, value;
+};
+
+/* Returns 0 at the end. */
+static inline int packed_read(struct kvs_reader *r, struct packed_entry *ret)
+{
+    uint64_t first;
+
+    if (r->rest.len == 0) {
+        return 0;
+    }
+    first = kvs_read_varint(r);
+    ret->space = first % 2 == 0 ? NAMED : ORDERED;
+    ret->name = kvs_read_bytes(r, first / 2);
+    ret->value = kvs_read_sized(r);
+    return !r->failed;
+}
+
+static inline void space_write(struct kvs_writer *w, const struct collection *k, enum space space)
+{
+    kvs_write_bytes(w, ENTRY_PREFIX, PREFIX_SIZE);
+    kvs_write_bytes(w, k->id, ID_SIZE);
+    kvs_write_u8(w, space == NAMED ? 'n' : 'o');
+}
+
+/* Writes the lowest 7 * count bits of a number, the highest first, in bytes of 128 and above. */
+static inline void digits_put(char *to, uint64_t v, size_t count)
+{
+    for (size_t i = count; i > 0; i--, v >>= 7) {
+        to[i - 1] = (char)(v | 0x80);
+    }
+}
+
+static inline uint64_t digits_get(struct kvs_slice digits)
+{
+    uint64_t v = 0;
+
+    for (size_t i = 0; i < digits.len; i++) {
+        v = v << 7 | ((unsigned char)digits.ptr[i] & 0x7fu);
+    }
+    return v;
+}
+
+#endif

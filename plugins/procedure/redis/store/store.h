@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * How the data of Redis is kept in items. This is a released format, which the manual describes
+ * (sdk/manual/redis.md).
+ *
+ * A string is an ordinary item. A collection has a head under its key, whose content type names its
+ * type. Every change rewrites the head, so its version and its expiry are those of the collection.
+ * A small collection is packed into its head. A larger one is spread over an item for each entry,
+ * under a random id. Deleting or replacing it touches only the head; cleaner.c deletes the rest.
+ *
+ * Each type is written once, over entries: pairs of a name and a value, in two spaces.
+ *
+ *   NAMED    found by name. Packed, they keep the order in which they were added. Spread, they are
+ *            ordered by a hash of the name, which serves as a cursor and for random choices
+ *   ORDERED  sorted by name
+ *
+ * All slices that these functions return stay valid until the command ends. */
+#ifndef REDIS_STORE_H
+#define REDIS_STORE_H
+
+#include "redis.h"
+
+/* Keys of items that begin with the byte FF. The second byte says what they are. */
+#define ESCAPED_PREFIX "\377\001" /* then a key of Redis that is empty or begins with FF */
+#define KEYS_END       "\377\002" /* all keys of Redis are below this */
+#define MARKER_PREFIX  "\377c"    /* then an id; the value is the key of the collection's head */
+#define ENTRY_PREFIX   "\377m"    /* then an id, a space, and a name */
+#define SCRIPT_PREFIX  "\377s"    /* then a SHA-1 in hexadecimal */
+#define PREFIX_SIZE    2u
+#define ID_SIZE        8u
+
+#define WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
+
+enum type { TYPE_NONE, TYPE_STRING, TYPE_HASH, TYPE_SET, TYPE_LIST, TYPE_ZSET, TYPE_STREAM };
+
+/* ---- values.c: keys of any type -------------------------------------------------------------- */
+
+struct value {
+    enum type type;
+    struct kvs_txn_item item; /* for TYPE_NONE, only the key is set */
+};
+
+extern const char *const TYPE_NAMES[]; /* by enum type, as TYPE replies; ends with NULL */
+
+/* Convert between a key of Redis and that of its item. */
+struct kvs_slice item_key(struct call *c, struct kvs_slice key);
+struct kvs_slice redis_key(struct kvs_slice item_key);
+enum type type_of(const struct kvs_txn_item *item);
+struct kvs_slice content_type_of(enum type type);
+
+/* Returns whether the key exists. */
+int value_find(struct call *c, struct kvs_slice key, struct value *ret);
+/* Like value_find, but returns 1 also for a missing key, and refuses other types. */
+int value_open(struct call *c, struct kvs_slice key, enum type type, struct value *ret);
+/* Write or delete the item of a key, whatever type it has had. With a deadline that has passed,
+ * value_write deletes it, too. */
+void value_write(struct call *c, const struct kvs_txn_item *item);
+void value_delete(struct call *c, struct kvs_slice item_key);
+void value_expire(struct call *c, const struct value *v, uint64_t expires_at_ms);
+/* The writes of the transaction. They do nothing once the unit has failed. */
+void item_put(struct call *c, const struct kvs_txn_item *item);
+void item_delete(struct call *c, struct kvs_slice key);
+void part_put(struct call *c, struct kvs_slice key, struct kvs_slice value);
+
+/* ---- collection.c ---------------------------------------------------------------------------- */
+
+#define PACKED_SIZE_MAX  1024u
+#define PACKED_COUNT_MAX 128u
+#define FIELDS_MAX       5u
+#define ORDINAL_SIZE_MAX 11u
+
+enum space { NAMED, ORDERED };
+
+struct collection {
+    struct call *call;
+    struct kvs_slice key; /* of its head */
+    enum type type;
+    uint32_t exists;             /* it has a head */
+    uint64_t expires_at_ms;      /* 0: never */
+    uint64_t count;              /* of its members; the code of each type keeps it up to date */
+    uint64_t fields[FIELDS_MAX]; /* lists and streams keep more in their heads */
+    struct kvs_slice packed;     /* its entries, unless it is spread */
+    uint32_t is_spread, is_changed;
+    char id[ID_SIZE];
+};
+
+/* Opens a collection, which is empty if the key is missing. Refuses other types. */
+int collection_open(struct call *c, struct kvs_slice key, enum type type, struct collection *ret);
+/* The same for a value that was found. Returns 0 if the unit has failed. */
+int collection_of(struct call *c, const struct value *v, struct collection *ret);
+/* An empty collection, which replaces the key when it is saved. */
+void collection_new(struct call *c, struct kvs_slice item_key, enum type type,
+                    struct collection *ret);
+/* Writes the head if anything has changed. Deletes a collection without members, unless it is a
+ * stream. */
+void collection_save(struct collection *k);
+/* Records that the head of this collection is now under another key. */
+void collection_moved(struct collection *k, struct kvs_slice item_key);
+/* Reads a head. Returns 0 if it is damaged, or not the head of a collection. */
+int head_read(const struct kvs_txn_item *item, struct collection *ret);
+
+int entry_get(struct collection *k, enum space space, struct kvs_slice name,
+              struct kvs_slice *ret_value);
+void entry_put(struct collection *k, enum space space, struct kvs_slice name,
+               struct kvs_slice value);
+void entry_delete(struct collection *k, enum space space, struct kvs_slice name);
+
+/* Numbers in names: they sort as their bytes do, and contain no zero bytes, which would take more
+ * room in the index. ordinal_take removes one from the beginning of a name. */
+size_t ordinal_put(char *to, uint64_t v);
+uint64_t ordinal_take(struct kvs_slice *name);
+
+/* ---- walk.c ---------------------------------------------------------------------------------- */
+
+#define HASH_BITS 35u
+
+/* Visits the entries of one space. The current entry may be changed or deleted meanwhile. */
+struct walk {
+    struct kvs_slice name, value; /* of the current entry */
+    uint64_t hash;                /* of its name, if it is NAMED and spread */
+    struct call *call;
+    enum space space;
+    uint32_t is_backward, is_spread;
+    struct kvs_slice packed;
+    uint32_t left;                      /* packed entries that follow */
+    uint16_t offsets[PACKED_COUNT_MAX]; /* theirs, the next one last */
+    char prefix[PREFIX_SIZE + ID_SIZE + 1];
+    struct kvs_txn_cursor cursor;
+};
+
+/* All of these return 1 if the walk is at an entry, and 0 at the end. `how` has KVS_WALK_* flags.
+ * walk_from and walk_at are for ORDERED entries: they start at a name, or at the entry that has
+ * `index` others before it. walk_hashed starts at the first NAMED entry with at least this hash. */
+int walk_all(struct walk *w, struct collection *k, enum space space, uint32_t how);
+int walk_from(struct walk *w, struct collection *k, struct kvs_slice name, uint32_t how);
+int walk_at(struct walk *w, struct collection *k, uint64_t index, uint32_t how);
+int walk_hashed(struct walk *w, struct collection *k, uint64_t hash);
+int walk_next(struct walk *w);
+
+struct pair {
+    struct kvs_slice name, value;
+};
+
+/* Chooses `count` NAMED entries at random. Without may_repeat, these are at most all. Returns their
+ * number, and an array in the arena. */
+uint64_t entries_choose(struct collection *k, uint64_t count, int may_repeat, struct pair **ret);
+
+/* ---- cleaner.c ------------------------------------------------------------------------------- */
+
+struct cleaner *cleaner_new(const struct database *db);
+void cleaner_free(struct database *db);
+/* Tells of an item that is about to disappear. If it is the head of a spread collection, returns
+ * the number of items that the cleaner will delete. */
+uint64_t cleaner_note(struct database *db, const struct kvs_txn_item *item);
+/* Deletes some entries of collections that no longer exist. Returns 1 if there are more. */
+int cleaner_step(struct database *db, struct kvs_txn *txn);
+
+#endif

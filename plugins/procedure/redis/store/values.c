@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Keys of any type, and the writes of items; see store.h. */
+#include "store.h"
+
+#define HEAD_TYPE "application/x.redis-"
+
+const char *const TYPE_NAMES[] = {"none", "string", "hash", "set", "list", "zset", "stream", NULL};
+
+#define TEXT(text)                                                                                 \
+    {                                                                                              \
+        text, sizeof(text) - 1                                                                     \
+    }
+static const struct kvs_slice CONTENT_TYPES[] = {
+    [TYPE_HASH] = TEXT(HEAD_TYPE "hash"),     [TYPE_SET] = TEXT(HEAD_TYPE "set"),
+    [TYPE_LIST] = TEXT(HEAD_TYPE "list"),     [TYPE_ZSET] = TEXT(HEAD_TYPE "zset"),
+    [TYPE_STREAM] = TEXT(HEAD_TYPE "stream"),
+};
+
+struct kvs_slice item_key(struct call *c, struct kvs_slice key)
+{
+    char *escaped;
+
+    if (KVS_LIKELY(key.len > 0 && key.ptr[0] != '\xff') || key.len > KVS_KEY_SIZE_MAX) {
+        return key;
+    }
+    escaped = kvs_arena_xcalloc(&c->arena, PREFIX_SIZE + key.len);
+    memcpy(escaped, ESCAPED_PREFIX, PREFIX_SIZE);
+    if (key.len > 0) {
+        memcpy(escaped + PREFIX_SIZE, key.ptr, key.len);
+    }
+    return kvs_slice(escaped, PREFIX_SIZE + key.len);
+}
+
+struct kvs_slice redis_key(struct kvs_slice key)
+{
+    return key.len >= PREFIX_SIZE && key.ptr[0] == '\xff'
+               ? kvs_slice(key.ptr + PREFIX_SIZE, key.len - PREFIX_SIZE)
+               : key;
+}
+
+enum type type_of(const struct kvs_txn_item *item)
+{
+    for (enum type t = TYPE_HASH; item->content_type.len > 0 && t <= TYPE_STREAM; t++) {
+        if (kvs_slice_eq(item->content_type, CONTENT_TYPES[t])) {
+            return t;
+        }
+    }
+    return TYPE_STRING;
+}
+
+struct kvs_slice content_type_of(enum type type)
+{
+    return CONTENT_TYPES[type];
+}
+
+/* ---- reads ----------------------------------------------------------------------------------- */
+
+int value_find(struct call *c, struct kvs_slice key, struct value *ret)
+{
+    /* A command that adds data would otherwise count as a miss of the cache. */
+    int (*read)(struct kvs_txn *, struct kvs_slice, struct kvs_txn_item *) =
+        command_is(c->command, ADDS) ? c->txn->peek : c->txn->get;
+
+    key = item_key(c, key);
+    if (!read(c->txn, key, &ret->item)) {
+        *ret = (struct value){.item.key = key};
+        return 0;
+    }
+    ret->type = type_of(&ret->item);
+    return 1;
+}
+
+int value_open(struct call *c, struct kvs_slice key, enum type type, struct value *ret)
+{
+    return !value_find(c, key, ret) || ret->type == type || refuse(c, WRONG_TYPE);
+}
+
+/* ---- writes ---------------------------------------------------------------------------------- */
+
+static void note_write(struct call *c, int rc)
+{
+    c->request->has_written |= (uint32_t)call_check(c, rc);
+}
+
+void item_put(struct call *c, const struct kvs_txn_item *item)
+{
+    /* As in Redis, a script that has begun to write may go on. Otherwise workers could not finish
+     * their jobs while the memory is full. */
+    int may_exceed =
+        !command_is(c->command, ADDS) || (c->place == CALL_IN_SCRIPT && c->request->has_written);
+
+    if (c->request->failure == 0) {
+        note_write(c, c->txn->put(c->txn, item, may_exceed ? KVS_PUT_FREES : 0));
+    }
+}
+
+void item_delete(struct call *c, struct kvs_slice key)
+{
+    if (c->request->failure == 0) {
+        note_write(c, c->txn->del(c->txn, key));
+    }
+}
+
+void part_put(struct call *c, struct kvs_slice key, struct kvs_slice value)
+{
+    item_put(c, &(struct kvs_txn_item){key, value, kvs_slice_str(KVS_PART_TYPE), 0});
+}
+
+/* Tells the cleaner of what is under this key. Returns whether there is anything. */
+static int give_up(struct call *c, struct kvs_slice key)
+{
+    struct kvs_txn_item old;
+
+    if (!c->txn->peek(c->txn, key, &old)) {
+        return 0;
+    }
+    (void)cleaner_note(c->request->db, &old);
+    return 1;
+}
+
+static int has_passed(const struct call *c, uint64_t expires_at_ms)
+{
+    return expires_at_ms != 0 && expires_at_ms <= c->txn->now_ms;
+}
+
+void value_delete(struct call *c, struct kvs_slice key)
+{
+    if (give_up(c, key)) {
+        item_delete(c, key);
+    }
+}
+
+void value_write(struct call *c, const struct kvs_txn_item *item)
+{
+    if (has_passed(c, item->expires_at_ms)) {
+        value_delete(c, item->key);
+        return;
+    }
+    (void)give_up(c, item->key);
+    item_put(c, item);
+}
+
+void value_expire(struct call *c, const struct value *v, uint64_t expires_at_ms)
+{
+    if (has_passed(c, expires_at_ms)) {
+        value_delete(c, v->item.key);
+    } else if (c->request->failure == 0) {
+        note_write(c, c->txn->touch(c->txn, v->item.key, expires_at_ms));
+    }
+}

@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: MIT
+if(NOT TARGET redis-protocol)
+  return()
+endif()
+
+kvs_plugin(KIND transport NAME resp
+  SOURCES resp.c conn.c socket.c session.c job.c call.c subscriber.c local.c about.c ../listen.c ../tls_files.c
+  LIBS redis-protocol PkgConfig::GNUTLS)

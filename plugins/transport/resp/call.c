@@ -1,0 +1,365 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Requests to the storage service; see struct call in resp_private.h.
+ *
+ * Redis clients do not repeat a command after an error reply. So a frame that has certainly had no
+ * effect is sent again from here, until its table has a leader. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "resp_private.h"
+
+#define PAUSE_MS       20u
+#define FRAME_KEPT_MAX (512u << 10)
+#define ERROR_SIZE     600u
+#define NOT_AUTHORIZED "NOAUTH Authentication required."
+
+static void request_send(struct call *call, const char *method);
+
+static const struct kvs_host *host_of(const struct call *call)
+{
+    return call->conn->hub->host;
+}
+
+struct call *call_new(struct conn *c)
+{
+    struct call *call = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *call);
+
+    call->conn = c;
+    kvs_buf_init(&call->frame, c->hub->host, &resp_memory);
+    conn_hold(c);
+    return call;
+}
+
+static void call_free(struct call *call)
+{
+    struct conn *c = call->conn;
+
+    kvs_timer_end(c->hub->host, &call->timer);
+    kvs_buf_fini(&call->frame);
+    kvs_free(c->hub->host, &resp_memory, call, sizeof *call);
+    conn_release(c);
+}
+
+void call_abandon(struct call *call)
+{
+    if (call == NULL) {
+        return;
+    }
+    if (call->state == CALL_IDLE || call->state == CALL_PAUSED) {
+        call_free(call);
+        return;
+    }
+    call->is_abandoned = 1;
+    kvs_cancel(&call->req);
+}
+
+/* ---- frames ---------------------------------------------------------------------------------- */
+
+void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct kvs_slice context)
+{
+    const struct conn *c = call->conn;
+    const char head[] = {0, FRAME_FORMAT, (char)kind, (char)c->out.protocol};
+    struct kvs_buf facts;
+
+    if (call->frame.cap > FRAME_KEPT_MAX) {
+        kvs_buf_fini(&call->frame);
+    }
+    kvs_buf_clear(&call->frame);
+    kvs_buf_append(&call->frame, head, sizeof head);
+    if (with_facts) {
+        kvs_buf_init(&facts, c->hub->host, &resp_memory);
+        about_server(c, &facts);
+        kvs_buf_sized(&call->frame, kvs_buf_slice(&facts));
+        kvs_buf_fini(&facts);
+    } else {
+        kvs_buf_u8(&call->frame, 0);
+    }
+    kvs_buf_sized(&call->frame, context);
+    call->database = kind >= FRAME_PUBLISH ? CHANNELS_DB : c->database;
+    call->may_write = call->is_delayed = 0;
+    call->may_create = 1;
+    call->wait_ms = 0;
+}
+
+int output_read(struct kvs_slice bytes, struct output *ret)
+{
+    size_t len = bytes.len - FRAME_TRAILER_SIZE, notes_len;
+
+    if (bytes.len < FRAME_TRAILER_SIZE || (notes_len = kvs_get_u32(bytes.ptr + len)) > len) {
+        return 0;
+    }
+    ret->replies = kvs_slice(bytes.ptr, len - notes_len);
+    ret->notes = kvs_read_begin(kvs_slice(bytes.ptr + ret->replies.len, notes_len));
+    ret->taken = kvs_get_u32(bytes.ptr + len + 4);
+    return 1;
+}
+
+int note_next(struct kvs_reader *notes, enum note_kind *ret_kind, struct kvs_slice *ret_body)
+{
+    *ret_kind = (enum note_kind)kvs_read_u8(notes);
+    *ret_body = kvs_read_sized(notes);
+    return !notes->failed;
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+static struct kvs_slice header_of(struct kvs_request *req, const char *name, uint32_t nth)
+{
+    const struct conn *c = ((struct call *)req)->conn;
+
+    return nth == 0 && c->authorization.len > 0 && strcmp(name, "Authorization") == 0
+               ? kvs_buf_slice(&c->authorization)
+               : kvs_slice(NULL, 0);
+}
+
+static struct kvs_slice param_of(struct kvs_request *req, const char *name, uint32_t nth)
+{
+    const struct call *call = (struct call *)req;
+
+    if (nth == 0 && strcmp(name, "table") == 0) {
+        return kvs_slice_str(call->table);
+    }
+    if (nth == 0 && strcmp(name, "procedure") == 0) {
+        return kvs_slice_str("redis");
+    }
+    return nth == 0 && call->wait_ms > 0 && strcmp(name, "wait") == 0
+               ? kvs_slice_str(call->wait_text)
+               : kvs_slice(NULL, 0);
+}
+
+static void table_name(struct call *call)
+{
+    const char *prefix = call->conn->hub->resp->conf->table_prefix;
+    char text[NUMBER_TEXT_SIZE];
+    struct kvs_slice rest = call->database == CHANNELS_DB ? kvs_slice_str("channels")
+                                                          : integer_text(call->database, text);
+    struct kvs_writer w = kvs_write_begin(call->table, sizeof call->table);
+
+    kvs_write_bytes(&w, prefix, strlen(prefix));
+    kvs_write_bytes(&w, rest.ptr, rest.len);
+    kvs_write_u8(&w, 0);
+}
+
+static void on_response(struct kvs_request *req);
+
+/* Returns 0 if the request may be dispatched. Otherwise it has its response. */
+static int request_route(struct call *call, const char *method)
+{
+    const struct kvs_host *host = host_of(call);
+    struct kvs_request *req = &call->req;
+
+    *req = (struct kvs_request){.magic = KVS_REQUEST_MAGIC,
+                                .size = sizeof *req,
+                                .loop = call->conn->hub->loop,
+                                .method_name = method,
+                                .header = header_of,
+                                .param = param_of,
+                                .done = on_response,
+                                .transport = "resp",
+                                .peer = call->conn->peer};
+    kvs_arena_init(&req->arena, host, NULL, 0);
+    return host->route(host->ctx, req);
+}
+
+/* What has to be freed of a request. It is taken out, because the call may be used again first. */
+struct remains {
+    struct kvs_arena arena;
+    void (*body_free)(void *arg);
+    void *body_arg;
+};
+
+static struct remains remains_of(const struct kvs_request *req)
+{
+    return (struct remains){req->arena, req->response.body_free, req->response.body_arg};
+}
+
+static void remains_free(struct remains *r)
+{
+    if (r->body_free != NULL) {
+        r->body_free(r->body_arg);
+    }
+    kvs_arena_fini(&r->arena);
+}
+
+const char *token_refusal(struct conn *c)
+{
+    struct call call = {.conn = c, .database = c->database};
+    struct remains remains;
+
+    table_name(&call);
+    (void)request_route(&call, "procedures.read");
+    remains = remains_of(&call.req);
+    remains_free(&remains);
+    if (call.req.response.status == 503) {
+        return "LOADING this server does not know the tokens of its cluster yet";
+    }
+    if (call.req.method == NULL) {
+        return "ERR this server has no storage service: connect to a storage server";
+    }
+    return call.req.response.status == 401 ? NOT_AUTHORIZED : NULL;
+}
+
+/* ---- responses ------------------------------------------------------------------------------- */
+
+static void frame_send(struct call *call)
+{
+    request_send(call, call->may_write ? "procedures.run" : "procedures.read");
+}
+
+static void on_pause_over(void *arg)
+{
+    struct call *call = arg;
+
+    call->timer = NULL;
+    frame_send(call);
+}
+
+static void pause_for(struct call *call, uint64_t ms)
+{
+    call->state = CALL_PAUSED;
+    call->timer = host_of(call)->timer_start(host_of(call)->ctx, ms, 0, on_pause_over, call);
+}
+
+static int has_time(struct call *call)
+{
+    const struct resp *r = call->conn->hub->resp;
+    uint64_t now_ns = kvs_mono_ns(r->host);
+    uint64_t limit_ms = call->wait_ms > 0 ? call->wait_ms : r->conf->retry_timeout_ms;
+
+    call->first_ns = call->first_ns == 0 ? now_ns : call->first_ns;
+    return now_ns - call->first_ns < limit_ms * 1000000 && call->conn->state != CONN_DEAD &&
+           !atomic_load_explicit(&r->is_draining, memory_order_relaxed);
+}
+
+static void error_text(const struct call *call, int was_creating, const struct kvs_problem_seen *p,
+                       char text[ERROR_SIZE])
+{
+    static const char *const CODES[][2] = {{"forbidden", "NOPERM"},
+                                           {"not_ready", "LOADING"},
+                                           {"no_memory", "OOM"},
+                                           {"memory_limit", "OOM"},
+                                           {"no_space", "MISCONF"},
+                                           {"storage_failed", "MISCONF"},
+                                           {"not_enough_replicas", "NOREPLICAS"}};
+    const char *code = "ERR";
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(CODES); i++) {
+        code = strcmp(p->code, CODES[i][0]) == 0 ? CODES[i][1] : code;
+    }
+    if (call->status == 401) {
+        (void)snprintf(text, ERROR_SIZE, NOT_AUTHORIZED "%s%.400s",
+                       call->conn->authorization.len > 0 ? " " : "",
+                       call->conn->authorization.len > 0 ? p->detail : "");
+    } else if (was_creating && call->status == 403) {
+        (void)snprintf(
+            text, ERROR_SIZE,
+            "ERR table '%s' does not exist, and this token may not create it. Run: kvsctl "
+            "tables create %s --partitions 1 --max-value-bytes 16MiB",
+            call->table, call->table);
+    } else if (!was_creating && call->may_write && p->outcome != KVS_OUTCOME_NOT_APPLIED) {
+        (void)snprintf(text, ERROR_SIZE, "ERR outcome unknown: %.400s", p->detail);
+    } else {
+        (void)snprintf(text, ERROR_SIZE, "%s table '%s': %.400s", code, call->table, p->detail);
+    }
+}
+
+/* Goes on after a response that is not the output of the frame. */
+static void on_problem(struct call *call, int was_creating, struct kvs_slice body)
+{
+    int is_passing = call->status == 429 || call->status == 503 || call->status == 504;
+    struct kvs_problem_seen p;
+    char text[ERROR_SIZE];
+
+    kvs_problem_read(body, &p);
+    if (call->conn->hub->is_stopped) {
+        call->done(call, kvs_slice(NULL, 0), "ERR this server is stopping");
+    } else if (call->status < 400 || (call->status == 403 && call->may_write && !was_creating)) {
+        /* The table exists now. Or the token may only read, which some of the commands do. */
+        call->may_write = call->may_write && was_creating;
+        pause_for(call, 0);
+    } else if (strcmp(p.code, "table_not_found") == 0 && call->may_create && has_time(call)) {
+        request_send(call, "procedures.prepare");
+    } else if (is_passing && p.retryable && strcmp(p.code, "storage_failed") != 0 &&
+               (was_creating || !call->may_write || p.outcome == KVS_OUTCOME_NOT_APPLIED) &&
+               has_time(call)) {
+        pause_for(call, PAUSE_MS);
+    } else {
+        error_text(call, was_creating, &p, text);
+        call->done(call, kvs_slice(NULL, 0), text);
+    }
+}
+
+static void on_response(struct kvs_request *req)
+{
+    struct call *call = (struct call *)req;
+    struct remains remains = remains_of(req);
+    struct conn *c = call->conn;
+    int was_creating = call->state == CALL_CREATING;
+
+    conn_hold(c);
+    call->state = CALL_IDLE;
+    call->status = req->response.status;
+    if (call->is_abandoned) {
+        call_free(call);
+    } else if (call->status == 200 && !was_creating) {
+        call->done(call, req->response.body, NULL);
+    } else {
+        on_problem(call, was_creating, req->response.body);
+    }
+    remains_free(&remains);
+    conn_release(c);
+}
+
+static void request_send(struct call *call, const char *method)
+{
+    const struct kvs_host *host = host_of(call);
+    struct kvs_request *req = &call->req;
+
+    call->state = strcmp(method, "procedures.prepare") == 0 ? CALL_CREATING : CALL_SENT;
+    if (request_route(call, method) != 0) {
+        on_response(req);
+        return;
+    }
+    if (call->state == CALL_SENT) {
+        req->body = kvs_buf_slice(&call->frame);
+        req->content_type = kvs_slice_str("application/octet-stream");
+    }
+    if (call->frame.failed) {
+        kvs_arena_fail(&req->arena); /* so the host refuses it */
+    }
+    host->dispatch(host->ctx, req);
+}
+
+void call_send(struct call *call)
+{
+    KVS_ASSERT(host_of(call), call->state == CALL_IDLE);
+    table_name(call);
+    if (call->wait_ms > 0) {
+        (void)snprintf(call->wait_text, sizeof call->wait_text, "%" PRIu64 "ms", call->wait_ms);
+    }
+    call->first_ns = 0;
+    if (call->is_delayed) {
+        pause_for(call, 1);
+    } else {
+        frame_send(call);
+    }
+}
+
+static void on_last_done(struct call *call, struct kvs_slice output, const char *error)
+{
+    (void)output;
+    (void)error;
+    call_free(call);
+}
+
+void call_send_last(struct call *call)
+{
+    call->done = on_last_done;
+    call->may_create = 0;
+    if (call->conn->hub->is_stopped) {
+        call_free(call);
+    } else {
+        call_send(call);
+    }
+}

@@ -1,0 +1,390 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A connection: its states and buffers; see resp_private.h.
+ *
+ * Some clients send a whole pipeline before they read any reply. So a connection goes on executing
+ * while its output grows, up to OUTPUT_MAX, or less if all connections together have too much. */
+#include <errno.h>
+#include <stdio.h>
+
+#include "resp_private.h"
+
+#define OUTPUT_MAX     (256u << 20)
+#define READ_AHEAD_MAX (1u << 20)   /* input that is read while earlier commands are not done */
+#define KEPT_SIZE_MAX  (256u << 10) /* a larger buffer is freed as soon as it is empty */
+#define STALL_MS       60000u /* for a handshake, and for a client that reads nothing although it must */
+#define TURN_NS        2000000u
+
+static const struct resp_conf *conf_of(const struct conn *c)
+{
+    return c->hub->resp->conf;
+}
+
+void conn_state_set(struct conn *c, enum conn_state to)
+{
+    static const uint32_t ALLOWED[] = {
+        [CONN_HANDSHAKE] = 1u << CONN_READY | 1u << CONN_DEAD,
+        [CONN_READY] = 1u << CONN_BUSY | 1u << CONN_CLOSING | 1u << CONN_DEAD,
+        [CONN_BUSY] = 1u << CONN_READY | 1u << CONN_CLOSING | 1u << CONN_DEAD,
+        [CONN_CLOSING] = 1u << CONN_DEAD,
+        [CONN_DEAD] = 0,
+    };
+
+    KVS_ASSERT(c->hub->host, (ALLOWED[c->state] & 1u << to) != 0);
+    c->state = to;
+}
+
+/* ---- buffers --------------------------------------------------------------------------------- */
+
+#define BUFFERS(c)                                                                                 \
+    {                                                                                              \
+        &(c)->in, &(c)->output, &(c)->queued, &(c)->watches, &(c)->publishes, &(c)->blocked,       \
+            &(c)->authorization, &(c)->name                                                        \
+    }
+
+/* Updates the connection's share of all buffers. Returns 0 if one has run out of memory. */
+static int buffers_count(struct conn *c)
+{
+    struct kvs_buf *const all[] = BUFFERS(c);
+    size_t size = c->call == NULL ? 0 : c->call->frame.cap;
+    uint32_t failed = 0;
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(all); i++) {
+        size += all[i]->cap;
+        failed |= all[i]->failed;
+    }
+    if (size != c->counted) {
+        (void)atomic_fetch_add_explicit(&c->hub->resp->buffer_bytes, size - c->counted,
+                                        memory_order_relaxed);
+        c->counted = size;
+    }
+    return !failed;
+}
+
+static int buffers_are_full(const struct conn *c)
+{
+    return atomic_load_explicit(&c->hub->resp->buffer_bytes, memory_order_relaxed) >
+           conf_of(c)->buffers_size_max;
+}
+
+int conn_is_congested(const struct conn *c)
+{
+    size_t waiting = c->output.len - c->sent;
+
+    return waiting > READ_SIZE && (waiting > OUTPUT_MAX || buffers_are_full(c));
+}
+
+/* Removes the bytes before *used, unless that means moving more than it frees. */
+static void buffer_compact(struct kvs_buf *b, size_t *used)
+{
+    if (*used < b->len - *used) {
+        return;
+    }
+    kvs_buf_drop(b, *used);
+    *used = 0;
+    if (b->len == 0 && b->cap > KEPT_SIZE_MAX) {
+        kvs_buf_fini(b);
+    }
+}
+
+/* ---- life cycle ------------------------------------------------------------------------------ */
+
+void conn_hold(struct conn *c)
+{
+    c->holds++;
+}
+
+void conn_release(struct conn *c)
+{
+    struct kvs_buf *const all[] = BUFFERS(c);
+
+    if (--c->holds > 0) {
+        return;
+    }
+    KVS_ASSERT(c->hub->host, c->state == CONN_DEAD);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(all); i++) {
+        kvs_buf_fini(all[i]);
+    }
+    (void)buffers_count(c);
+    kvs_free(c->hub->host, &resp_memory, c, sizeof *c);
+}
+
+void conn_close(struct conn *c)
+{
+    struct resp *r = c->hub->resp;
+
+    if (c->state == CONN_DEAD) {
+        return;
+    }
+    if (c->watch != NULL) {
+        r->host->watch_stop(r->host->ctx, c->watch);
+    }
+    socket_close(c);
+    conn_state_set(c, CONN_DEAD);
+    LIST_REMOVE(c, others);
+    job_end(c);
+    subscriber_leave(c);
+    (void)atomic_fetch_sub_explicit(&r->conn_count, 1, memory_order_relaxed);
+    r->host->metric_add(r->host->ctx, r->connections, -1);
+    c->holds--; /* that of the socket */
+}
+
+void conn_refuse(struct conn *c, const char *error)
+{
+    if (c->state != CONN_READY && c->state != CONN_BUSY) {
+        return;
+    }
+    if (error != NULL) {
+        reply_line(&c->out, '-', kvs_slice_str(error));
+    }
+    conn_state_set(c, CONN_CLOSING);
+    job_end(c);
+    subscriber_leave(c);
+}
+
+/* ---- events ---------------------------------------------------------------------------------- */
+
+static void events_set(struct conn *c, uint32_t events)
+{
+    if (events != c->events) {
+        c->events = events;
+        c->hub->host->watch_modify(c->hub->host->ctx, c->watch, events);
+    }
+}
+
+static void send_output(struct conn *c)
+{
+    while (c->sent < c->output.len) {
+        ssize_t n = socket_send(c, c->output.ptr + c->sent, c->output.len - c->sent);
+
+        if (n <= 0) {
+            if (n == 0 || (errno != EAGAIN && errno != EINTR)) {
+                conn_close(c);
+            }
+            break;
+        }
+        c->sent += (size_t)n;
+        c->stalled_ms = 0;
+    }
+    buffer_compact(&c->output, &c->sent);
+}
+
+static void receive(struct conn *c)
+{
+    ssize_t n = socket_recv(c, c->hub->scratch, READ_SIZE);
+
+    if (n < 0 && errno != EAGAIN && errno != EINTR) {
+        conn_close(c);
+    } else if (n == 0) {
+        c->has_ended = 1;
+    } else if (n > 0 && c->state != CONN_CLOSING) {
+        kvs_buf_append(&c->in, c->hub->scratch, (size_t)n);
+    }
+}
+
+int conn_is_present(struct conn *c)
+{
+    if (!c->has_ended && c->in.len - c->in_at < READ_AHEAD_MAX) {
+        receive(c);
+    }
+    if (c->has_ended) {
+        conn_refuse(c, NULL);
+    }
+    return c->state == CONN_BUSY;
+}
+
+static void on_turn(struct kvs_task *task)
+{
+    struct conn *c = KVS_CONTAINER_OF(task, struct conn, task);
+
+    c->is_posted = 0;
+    conn_pump(c);
+    conn_release(c);
+}
+
+/* Executes commands. After a while it lets other connections have their turn. Returns whether a
+ * complete command may be left. */
+static int execute(struct conn *c)
+{
+    const struct kvs_host *host = c->hub->host;
+    uint64_t until_ns = 0;
+
+    for (uint32_t n = 0; c->state == CONN_READY && !c->is_posted && !conn_is_congested(c); n++) {
+        if (!session_step(c)) {
+            return 0;
+        }
+        if (c->in_at == c->in.len || c->state != CONN_READY) {
+            continue;
+        }
+        if (n == 0) {
+            until_ns = kvs_mono_ns(host) + TURN_NS;
+        } else if (kvs_mono_ns(host) > until_ns || !buffers_count(c)) {
+            c->is_posted = 1;
+            c->task.run = on_turn;
+            conn_hold(c);
+            kvs_post(host, c->hub->loop, &c->task);
+        }
+    }
+    return 1;
+}
+
+/* A client that has sent everything still gets its replies. But it may have gone, so nothing must
+ * be taken for it. A server that stops lets only the job in progress finish. */
+static int is_finished(const struct conn *c, int has_commands)
+{
+    int is_draining = (int)atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed);
+
+    if (c->state == CONN_BUSY) {
+        return c->job == JOB_WAIT && (c->has_ended || is_draining);
+    }
+    return is_draining || (c->has_ended && !has_commands);
+}
+
+static void pump(struct conn *c)
+{
+    int has_commands =
+        atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed) || execute(c);
+    /* The replies to MULTI and its commands go with that to EXEC. */
+    int holds_back = c->state == CONN_BUSY && c->job == JOB_EXEC;
+
+    c->must_pump = 0; /* `execute` has seen the jobs that have ended so far */
+    if (is_finished(c, has_commands)) {
+        conn_refuse(c, NULL);
+    }
+    if (c->state == CONN_READY && !has_commands && c->in.len + c->queued.len > READ_SIZE &&
+        buffers_are_full(c)) {
+        conn_refuse(c, "OOM the buffers of this server are full: see buffers_size_max");
+    }
+    subscriber_poll(c);
+    buffer_compact(&c->in, &c->in_at);
+    if (!buffers_count(c)) {
+        conn_close(c); /* replies may be missing, so the later ones would be misunderstood */
+        return;
+    }
+    if (c->state != CONN_DEAD && !holds_back) {
+        int was_congested = conn_is_congested(c);
+
+        send_output(c);
+        c->must_pump |= was_congested && !conn_is_congested(c);
+    }
+    if (c->state == CONN_CLOSING && c->output.len == 0) {
+        conn_close(c);
+    }
+    if (c->state != CONN_DEAD) {
+        int reads = !c->has_ended && (!has_commands || c->in.len - c->in_at < READ_AHEAD_MAX);
+        int sends = c->output.len > 0 && !holds_back;
+
+        events_set(c, (reads ? KVS_WATCH_READ : 0) | (sends ? KVS_WATCH_WRITE : 0));
+    }
+}
+
+/* Jobs and polls may end within `pump`, and call this function. Then `pump` runs once more. */
+void conn_pump(struct conn *c)
+{
+    if (c->is_pumping) {
+        c->must_pump = 1;
+        return;
+    }
+    conn_hold(c);
+    c->is_pumping = 1;
+    do {
+        c->must_pump = 0;
+        if (c->state != CONN_DEAD && c->state != CONN_HANDSHAKE) {
+            pump(c);
+        }
+    } while (c->must_pump);
+    c->is_pumping = 0;
+    conn_release(c);
+}
+
+static void handshake(struct conn *c)
+{
+    uint32_t events = KVS_WATCH_READ;
+    int rc = socket_handshake(c, &events);
+
+    if (rc == 0) {
+        conn_state_set(c, CONN_READY);
+    }
+    if (rc == 0 || rc == KVS_EBUSY) {
+        events_set(c, events);
+    } else {
+        conn_close(c);
+    }
+}
+
+static void on_event(void *arg, uint32_t events)
+{
+    struct conn *c = arg;
+
+    conn_hold(c);
+    if (c->state == CONN_HANDSHAKE) {
+        handshake(c);
+    } else if ((events & KVS_WATCH_READ) != 0 && (c->events & KVS_WATCH_READ) != 0) {
+        receive(c);
+    }
+    conn_pump(c);
+    conn_release(c);
+}
+
+void conn_new(struct hub *hub, int fd, const char *peer)
+{
+    const struct kvs_host *host = hub->host;
+    struct conn *c = kvs_xcalloc(host, &resp_memory, sizeof *c);
+    struct kvs_buf *const all[] = BUFFERS(c);
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(all); i++) {
+        kvs_buf_init(all[i], host, &resp_memory);
+    }
+    c->hub = hub;
+    c->fd = fd;
+    c->holds = 2; /* the socket, and this function */
+    c->events = KVS_WATCH_READ;
+    c->out = (struct out){.buf = &c->output, .protocol = 2};
+    c->id = 1 + atomic_fetch_add_explicit(&hub->resp->last_id, 1, memory_order_relaxed);
+    c->opened_ms = kvs_now_ms(host);
+    (void)snprintf(c->peer, sizeof c->peer, "%s", peer);
+    LIST_INSERT_HEAD(&hub->conns, c, others);
+    (void)atomic_fetch_add_explicit(&hub->resp->conn_count, 1, memory_order_relaxed);
+    host->metric_add(host->ctx, hub->resp->connections, 1);
+    if (socket_open(c) != 0 ||
+        host->watch_start(host->ctx, fd, c->events, on_event, c, &c->watch, NULL) != 0) {
+        conn_close(c);
+    } else {
+        handshake(c);
+    }
+    conn_release(c);
+}
+
+/* Frees the buffers of a connection that has nothing to do. */
+static void slim(struct conn *c)
+{
+    if (c->in.len == 0 && c->output.len == 0 && c->state == CONN_READY) {
+        kvs_buf_fini(&c->in);
+        kvs_buf_fini(&c->output);
+        call_abandon(c->call);
+        c->call = NULL;
+    }
+}
+
+void conns_sweep(struct hub *hub)
+{
+    uint64_t now_ms = kvs_now_ms(hub->host);
+
+    for (struct conn *c = LIST_FIRST(&hub->conns), *next; c != NULL; c = next) {
+        int must_move =
+            c->state == CONN_HANDSHAKE || c->state == CONN_CLOSING || conn_is_congested(c);
+
+        next = LIST_NEXT(c, others);
+        conn_hold(c);
+        c->stalled_ms = !must_move ? 0 : c->stalled_ms == 0 ? now_ms : c->stalled_ms;
+        if (must_move && now_ms > c->stalled_ms + STALL_MS) {
+            KVS_LOG(hub->host, KVS_LOG_INFO, "client_stalled", "peer=%s unread_bytes=%zu", c->peer,
+                    c->output.len - c->sent);
+            conn_close(c);
+        } else {
+            slim(c);
+            conn_pump(c); /* the other connections may have freed buffers */
+        }
+        conn_release(c);
+    }
+}

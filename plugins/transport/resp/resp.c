@@ -1,0 +1,367 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * transport-resp: the plugin and its listeners; see resp_private.h. */
+#define _GNU_SOURCE /* accept4 */
+#include <errno.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "../listen.h"
+#include "resp_private.h"
+
+#define ACCEPTS_PER_EVENT 64u
+#define SWEEP_MS          1000u
+#define PRIORITY          "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
+#define TOO_MANY          "-ERR max number of clients reached\r\n"
+
+const struct kvs_mem_tag resp_memory = {"transport.resp"};
+
+#define AT(field) offsetof(struct resp_conf, field)
+
+static const struct kvs_opt options[] = {
+    {"listen", KVS_OPT_LIST, 0, NULL, 0, 0, AT(listen), NULL,
+     "Addresses, host:port. The host * means all IPv4 and IPv6 addresses; port 0 selects a free "
+     "one. Default 127.0.0.1:6379."},
+    {"advertise", KVS_OPT_LIST, 0, NULL, 0, 0, AT(advertise), NULL,
+     "URL at which clients reach this server, such as redis://kvs.example.org:6379. Only clients "
+     "in "
+     "cluster mode need it. Default: the address at which their connection arrived."},
+    {"table_prefix", KVS_OPT_STR, 0, "redis-", 1, 48, AT(table_prefix), NULL,
+     "Database 3 is the table with this prefix and 3; the channels use the prefix and `channels`."},
+    {"databases", KVS_OPT_INT, 0, "16", 1, 1024, AT(database_count), NULL,
+     "Number of databases. The table of each is created when it is first used."},
+    {"connections_max", KVS_OPT_INT, 0, "10000", 1, 1000000, AT(connections_max), NULL,
+     "Maximum number of open connections; further ones are refused."},
+    {"buffers_size_max", KVS_OPT_BYTES, 0, "1GiB", 1 << 20, INT64_MAX, AT(buffers_size_max), NULL,
+     "Memory for the commands and replies of all connections. Above it, large commands are "
+     "refused, "
+     "and clients that do not read their replies have to wait."},
+    {"retry_timeout", KVS_OPT_DURATION, 0, "10s", 0, 600000, AT(retry_timeout_ms), NULL,
+     "How long commands wait while their database has no leader, before they get an error."},
+    {"drain_timeout", KVS_OPT_DURATION, 0, "2s", 0, 3600000, AT(drain_timeout_ms), NULL,
+     "How long a shutdown waits for replies that are being sent."},
+    {"tls.certificate", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.certificate), NULL,
+     "PEM file with the certificate and its chain. With tls.key, the server uses TLS. Reloaded on "
+     "SIGHUP."},
+    {"tls.key", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.key), NULL,
+     "PEM file with the private key of tls.certificate. Reloaded on SIGHUP."},
+    {"tls.client_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.client_ca), NULL,
+     "CA certificate file. Clients must present a certificate signed by it. Without "
+     "node.access.tokens_file, each of these clients is an administrator."},
+    KVS_OPTS_END,
+};
+
+/* ---- one loop -------------------------------------------------------------------------------- */
+
+static void listener_pause(struct listener *l)
+{
+    if (l->watch != NULL) {
+        l->hub->host->watch_stop(l->hub->host->ctx, l->watch);
+        l->watch = NULL;
+    }
+}
+
+static void on_accept(void *arg, uint32_t events)
+{
+    struct listener *l = arg;
+    struct resp *r = l->hub->resp;
+
+    (void)events;
+    for (uint32_t i = 0; i < ACCEPTS_PER_EVENT; i++) {
+        struct sockaddr_storage at;
+        socklen_t len = sizeof at;
+        char peer[ADDRESS_SIZE];
+        int fd = accept4(l->fd, (struct sockaddr *)&at, &len, SOCK_NONBLOCK | SOCK_CLOEXEC);
+
+        if (fd < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM)) {
+            KVS_LOG(r->host, KVS_LOG_WARN, "accept_failed", "error='%s' next='retrying'",
+                    strerror(errno));
+            listener_pause(l); /* until the next sweep, or it would keep waking the loop */
+        }
+        if (fd < 0) {
+            return;
+        }
+        if (atomic_load_explicit(&r->conn_count, memory_order_relaxed) >=
+            (uint64_t)r->conf->connections_max) {
+            (void)send(fd, TOO_MANY, r->tls.files == NULL ? sizeof TOO_MANY - 1 : 0, MSG_NOSIGNAL);
+            (void)close(fd);
+            continue;
+        }
+        address_text((const struct sockaddr *)&at, len, peer, sizeof peer);
+        conn_new(l->hub, fd, peer);
+    }
+}
+
+static void listener_watch(struct listener *l)
+{
+    const struct kvs_host *host = l->hub->host;
+
+    l->rc = host->watch_start(host->ctx, l->fd, KVS_WATCH_READ, on_accept, l, &l->watch, &l->err);
+}
+
+static void on_sweep(void *arg)
+{
+    struct hub *hub = arg;
+
+    for (uint32_t i = 0; i < hub->listener_count; i++) {
+        if (hub->listeners[i].watch == NULL) {
+            listener_watch(&hub->listeners[i]);
+        }
+    }
+    conns_sweep(hub);
+}
+
+static void listen_on_loop(void *arg)
+{
+    struct listener *l = arg;
+    struct hub *hub = l->hub;
+
+    hub->listener_count++;
+    listener_watch(l);
+    if (hub->sweep == NULL) {
+        hub->sweep = hub->host->timer_start(hub->host->ctx, SWEEP_MS, SWEEP_MS, on_sweep, hub);
+    }
+}
+
+static void drain_on_loop(void *arg)
+{
+    struct hub *hub = arg;
+
+    while (hub->listener_count > 0) {
+        struct listener *l = &hub->listeners[--hub->listener_count];
+
+        listener_pause(l);
+        (void)close(l->fd);
+    }
+    for (struct conn *c = LIST_FIRST(&hub->conns), *next; c != NULL; c = next) {
+        next = LIST_NEXT(c, others);
+        conn_pump(c); /* it closes when its job is done */
+    }
+}
+
+static void stop_on_loop(void *arg)
+{
+    struct hub *hub = arg;
+
+    hub->is_stopped = 1;
+    kvs_timer_end(hub->host, &hub->sweep);
+    for (struct conn *c = LIST_FIRST(&hub->conns), *next; c != NULL; c = next) {
+        next = LIST_NEXT(c, others);
+        conn_hold(c);
+        conn_close(c);
+        conn_release(c);
+    }
+    drain_on_loop(hub);
+}
+
+/* ---- the plugin ------------------------------------------------------------------------------ */
+
+static struct tls_files files_of(const struct resp_conf *conf)
+{
+    struct tls_files files = conf->tls;
+
+    files.peer_ca = ""; /* it calls no other servers */
+    return files;
+}
+
+static int resp_check(const void *conf_, struct kvs_error *err)
+{
+    const struct resp_conf *conf = conf_;
+    const char *prefix = conf->table_prefix;
+    struct tls_files files = files_of(conf);
+
+    for (uint64_t i = 0; i < conf->listen.count; i++) {
+        if (listen_check(conf->listen.items[i], err) != 0) {
+            return KVS_EINVAL;
+        }
+    }
+    if (prefix[0] < 'a' || prefix[0] > 'z' ||
+        prefix[strspn(prefix, "abcdefghijklmnopqrstuvwxyz0123456789_-")] != '\0') {
+        return kvs_err(err, KVS_EINVAL,
+                       "table_prefix: '%s' cannot begin the name of a table: use "
+                       "a lower-case letter, then also digits, - and _",
+                       prefix);
+    }
+    return advertise_check(&conf->advertise, "redis", err) != 0 ? KVS_EINVAL
+                                                                : tls_files_check(&files, err);
+}
+
+static void resp_fini(void *self)
+{
+    struct resp *r = self;
+
+    for (uint32_t i = 0; i < r->hub_count; i++) {
+        kvs_free(r->host, &resp_memory, r->hubs[i], sizeof(struct hub));
+    }
+    if (r->tls.files != NULL) {
+        tls_store_fini(&r->tls);
+    }
+    if (r->priority != NULL) {
+        gnutls_priority_deinit(r->priority);
+    }
+    kvs_free(r->host, &resp_memory, r, sizeof *r);
+}
+
+static void metrics_begin(struct resp *r)
+{
+    static const struct kvs_metric CONNECTIONS = KVS_METRIC(
+        "kvs_redis_connections", GAUGE, "", "Open connections of the Redis protocol.",
+        "If this reaches plugins.transport.resp.connections_max, further clients are refused.");
+    static const struct kvs_metric EXECUTED = KVS_METRIC(
+        "kvs_redis_commands_total", COUNTER, "", "Redis commands that were answered.",
+        "A pipeline counts once in kvs_requests_total, but with all of its commands here.");
+    static const struct kvs_metric UNKNOWN = KVS_METRIC(
+        "kvs_redis_unknown_commands_total", COUNTER, "", "Redis commands that kvs does not have.",
+        "If it grows, a program may be failing silently. The log names them (unknown_command).");
+
+    r->connections = r->host->metric(r->host->ctx, &CONNECTIONS, "");
+    r->executed = r->host->metric(r->host->ctx, &EXECUTED, "");
+    r->unknown = r->host->metric(r->host->ctx, &UNKNOWN, "");
+}
+
+static int resp_init(const struct kvs_host *host, const void *conf, void **ret_self,
+                     struct kvs_error *err)
+{
+    struct resp *r = kvs_xcalloc(host, &resp_memory, sizeof *r);
+    int rc = 0;
+
+    r->host = host;
+    r->conf = conf;
+    r->files = files_of(conf);
+    r->started_ms = kvs_now_ms(host);
+    command_index_init(&r->commands);
+    metrics_begin(r);
+    for (; r->hub_count < host->loop_count && r->hub_count < HUB_MAX; r->hub_count++) {
+        struct hub *hub = r->hubs[r->hub_count] = kvs_xcalloc(host, &resp_memory, sizeof *hub);
+
+        hub->resp = r;
+        hub->host = host;
+        hub->loop = r->hub_count;
+    }
+    if (r->files.certificate[0] != '\0') {
+        r->tls.host = host;
+        r->tls.transport = "resp";
+        r->tls.files = &r->files;
+        rc = gnutls_priority_init(&r->priority, PRIORITY, NULL) < 0
+                 ? kvs_err(err, KVS_ENOMEM, "out of memory")
+                 : tls_store_load(&r->tls, err);
+    }
+    if (rc != 0) {
+        resp_fini(r);
+        return rc;
+    }
+    *ret_self = r;
+    return 0;
+}
+
+static int start_address(struct resp *r, const char *address, struct kvs_error *err)
+{
+    uint32_t n = atomic_load_explicit(&r->endpoint_count, memory_order_relaxed);
+    char endpoint[ADDRESS_SIZE] = "";
+    uint16_t port = 0;
+
+    if (n == LISTENER_MAX) {
+        return kvs_err(err, KVS_ETOOMANY, "listen: more than %u addresses", LISTENER_MAX);
+    }
+    for (uint32_t i = 0; i < r->hub_count; i++) {
+        struct listener *l = &r->hubs[i]->listeners[n];
+        int rc =
+            listen_open(address, &r->conf->listen, &port, &l->fd, endpoint, sizeof endpoint, err);
+
+        if (rc != 0) {
+            return rc;
+        }
+        l->hub = r->hubs[i];
+        r->host->run_on(r->host->ctx, i, listen_on_loop, l);
+        if (l->rc != 0) {
+            return kvs_err(err, l->rc, "%s", l->err.msg);
+        }
+    }
+    (void)snprintf(r->endpoints[n], sizeof r->endpoints[n], "%s://%s",
+                   r->tls.files != NULL ? "rediss" : "redis", endpoint);
+    atomic_store_explicit(&r->endpoint_count, n + 1, memory_order_release);
+    return 0;
+}
+
+static uint32_t open_count(void *self)
+{
+    struct resp *r = self;
+
+    return (uint32_t)atomic_load_explicit(&r->conn_count, memory_order_relaxed);
+}
+
+static void resp_stop(void *self)
+{
+    struct resp *r = self;
+
+    if (atomic_exchange_explicit(&r->is_draining, 1, memory_order_relaxed)) {
+        drain_wait(r->conf->drain_timeout_ms, open_count, r);
+    }
+    for (uint32_t i = 0; i < r->hub_count; i++) {
+        if (!r->hubs[i]->is_stopped) {
+            r->host->run_on(r->host->ctx, i, stop_on_loop, r->hubs[i]);
+        }
+    }
+}
+
+static int resp_start(void *self, struct kvs_error *err)
+{
+    struct resp *r = self;
+    int rc = r->conf->listen.count == 0 ? start_address(r, "127.0.0.1:6379", err) : 0;
+
+    for (uint64_t i = 0; i < r->conf->listen.count && rc == 0; i++) {
+        rc = start_address(r, r->conf->listen.items[i], err);
+    }
+    if (rc != 0) {
+        resp_stop(r);
+    }
+    return rc;
+}
+
+static int resp_reload(void *self, const void *conf, struct kvs_error *err)
+{
+    struct resp *r = self;
+
+    (void)conf; /* reads the certificate files again; changed options need a restart */
+    return r->tls.files == NULL ? 0 : tls_store_load(&r->tls, err);
+}
+
+/* The i-th address on which the server listens, or "". */
+static const char *url_at(struct resp *r, uint32_t i)
+{
+    return i < atomic_load_explicit(&r->endpoint_count, memory_order_acquire) ? r->endpoints[i]
+                                                                              : "";
+}
+
+static size_t resp_endpoint(void *self, uint32_t i, char *buf, size_t buf_size)
+{
+    return endpoint_get(url_at(self, i), buf, buf_size);
+}
+
+static size_t resp_advertised(void *self, uint32_t i, char *buf, size_t buf_size)
+{
+    struct resp *r = self;
+
+    return advertise_get(&r->conf->advertise, i, url_at(r, i), buf, buf_size);
+}
+
+static void resp_drain(void *self)
+{
+    struct resp *r = self;
+
+    atomic_store_explicit(&r->is_draining, 1, memory_order_relaxed);
+    for (uint32_t i = 0; i < r->hub_count; i++) {
+        r->host->run_on(r->host->ctx, i, drain_on_loop, r->hubs[i]);
+    }
+}
+
+static const struct kvs_transport_ops ops = {.size = sizeof ops,
+                                             .endpoint = resp_endpoint,
+                                             .advertised = resp_advertised,
+                                             .drain = resp_drain};
+
+KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .name = "resp", .version = "1.0.0",
+           .summary = "the protocol of Redis; storage servers also need procedure-redis",
+           .opts = options, .conf_size = sizeof(struct resp_conf), .ops = &ops, .check = resp_check,
+           .init = resp_init, .start = resp_start, .stop = resp_stop, .fini = resp_fini,
+           .reload = resp_reload);

@@ -1,0 +1,259 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * transport-resp: the protocol of Redis. It keeps the state of connections, and sends their
+ * commands to procedure-redis in frames (protocol/frame.h). README.md has the design.
+ *
+ *   resp.c        the plugin: options, listeners
+ *   conn.c        a connection: its states and buffers;  socket.c  its bytes, with or without TLS
+ *   session.c     takes commands from the input: MULTI, and what goes into a frame
+ *   job.c         what a connection waits for: a frame, a blocked command, FLUSHALL
+ *   call.c        one request to the storage service, with its retries
+ *   subscriber.c  the poll of a connection that has subscriptions
+ *   local.c       commands about the connection;  about.c  and about the server
+ *
+ * Every loop has its own listeners and connections, in a hub. Nothing here is shared between loops
+ * but the counters in struct resp. */
+#ifndef RESP_PRIVATE_H
+#define RESP_PRIVATE_H
+
+#include <stdatomic.h>
+#include <sys/queue.h>
+#include <sys/types.h>
+
+#include "../tls_files.h"
+#include "kvs/transport.h"
+#include "protocol/commands.h"
+#include "protocol/frame.h"
+
+#define HUB_MAX        64u
+#define LISTENER_MAX   8u
+#define ADDRESS_SIZE   96u
+#define READ_SIZE      (64u << 10)
+#define POLL_MS        8000u /* the longest wait of one request */
+#define UNKNOWN_LOGGED 64u
+#define NEEDS_FACTS    (1u << 31) /* in addition to the flags of commands: one of them is INFO */
+
+extern const struct kvs_mem_tag resp_memory;
+
+struct resp_conf {
+    struct kvs_str_list listen, advertise;
+    const char *table_prefix;
+    int64_t database_count, connections_max;
+    uint64_t buffers_size_max, retry_timeout_ms, drain_timeout_ms;
+    struct tls_files tls;
+};
+
+struct listener {
+    struct hub *hub;
+    struct kvs_watch *watch; /* NULL while there are no free descriptors */
+    int fd, rc;
+    struct kvs_error err;
+};
+
+struct hub {
+    struct resp *resp;
+    const struct kvs_host *host;
+    uint32_t loop, listener_count, is_stopped;
+    struct listener listeners[LISTENER_MAX];
+    struct kvs_timer *sweep;
+    LIST_HEAD(, conn) conns;
+    char scratch[READ_SIZE];
+    uint32_t unknown_logged[UNKNOWN_LOGGED]; /* checksums of names that were logged */
+};
+
+struct resp {
+    const struct kvs_host *host;
+    const struct resp_conf *conf;
+    struct command_index commands;
+    struct tls_files files;
+    struct tls_store tls; /* its `files` are NULL without TLS */
+    gnutls_priority_t priority;
+    struct hub *hubs[HUB_MAX];
+    uint32_t hub_count;
+    char endpoints[LISTENER_MAX][ADDRESS_SIZE + 16];
+    uint64_t started_ms;
+    struct kvs_metric_ref *connections, *executed, *unknown;
+    _Atomic uint32_t endpoint_count, is_draining;
+    _Atomic uint64_t conn_count, blocked_count, last_id, buffer_bytes;
+};
+
+/* ---- call.c ---------------------------------------------------------------------------------- */
+
+#define CHANNELS_DB UINT32_MAX /* stands for the table of the channels */
+
+/* A frame on its way to the leader of a table and back. If it has certainly had no effect, it is
+ * sent again for retry_timeout. A missing table is created.
+ *
+ *   IDLE -> SENT -> IDLE, and `done` is called
+ *            ^ |
+ *            | v
+ *           PAUSED, or CREATING the table */
+struct call {
+    struct kvs_request req; /* must be first */
+    struct conn *conn;
+    enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_PAUSED } state;
+    /* Set by the caller, with frame_begin: */
+    struct kvs_buf frame;
+    uint32_t database, may_write, may_create;
+    uint64_t wait_ms;
+    uint32_t is_delayed; /* it is sent after a short pause, so that a series cannot hold the loop */
+    /* `error` is NULL if `output` is valid; otherwise it is the text of an error reply. */
+    void (*done)(struct call *call, struct kvs_slice output, const char *error);
+    uint32_t status;       /* of the last response; valid in `done` */
+    uint32_t is_abandoned; /* `done` will not be called, and the call frees itself */
+    uint64_t first_ns;     /* when it first failed; 0: it has not */
+    struct kvs_timer *timer;
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1], wait_text[24];
+};
+
+/* The parts of a frame's output. */
+struct output {
+    struct kvs_slice replies;
+    struct kvs_reader notes;
+    size_t taken;
+};
+
+struct call *call_new(struct conn *c);
+/* Frees a call, now or when its request has ended. Accepts NULL. */
+void call_abandon(struct call *call);
+/* Starts call->frame for the connection's database, without the right to write. */
+void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct kvs_slice context);
+/* Sends the frame. `done` may be called within this function. */
+void call_send(struct call *call);
+/* Sends a frame whose result nobody needs, once. The call frees itself. */
+void call_send_last(struct call *call);
+/* Returns 0 if the output is malformed. */
+int output_read(struct kvs_slice bytes, struct output *ret);
+int note_next(struct kvs_reader *notes, enum note_kind *ret_kind, struct kvs_slice *ret_body);
+/* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. */
+const char *token_refusal(struct conn *c);
+
+/* ---- conn.c, socket.c ------------------------------------------------------------------------ */
+
+/*   HANDSHAKE -> READY <-> BUSY       BUSY: a job is in progress, and later commands wait
+ *                  |        |         CLOSING: the output is sent; the input is ignored
+ *                  v        v         DEAD: the socket is closed. Any state can lead here
+ *                   CLOSING -> DEAD */
+enum conn_state { CONN_HANDSHAKE, CONN_READY, CONN_BUSY, CONN_CLOSING, CONN_DEAD };
+
+/* What a BUSY connection does (job.c). */
+enum job { JOB_PIPELINE, JOB_EXEC, JOB_PUBLISH, JOB_WAIT, JOB_RETRY, JOB_FLUSHALL };
+
+struct conn {
+    struct hub *hub;
+    LIST_ENTRY(conn) others;
+    enum conn_state state;
+    int fd;
+    gnutls_session_t tls; /* or NULL */
+    uint32_t has_unsent;  /* GnuTLS has kept bytes of the last send */
+    struct kvs_watch *watch;
+    uint32_t events; /* that the watch waits for */
+    uint32_t holds;  /* reasons why it must not be freed: calls, tasks, functions that use it */
+    uint32_t is_pumping, must_pump, is_posted; /* see conn_pump and `task` */
+    uint32_t has_ended;                        /* the client has sent everything */
+    struct kvs_task task;
+    uint64_t id, opened_ms;
+    uint64_t stalled_ms; /* since when the server waits for the client; 0: it does not */
+    char peer[ADDRESS_SIZE];
+
+    struct kvs_buf in, output;
+    size_t in_at, sent;     /* the bytes before these are used up */
+    size_t counted;         /* its share of resp.buffer_bytes */
+    struct scanner scanner; /* of the command at in_at */
+    struct out out;
+
+    struct kvs_buf authorization, name; /* the header for requests; CLIENT SETNAME */
+    uint32_t is_admitted;
+    uint32_t database;
+    enum { NOT_QUEUING, QUEUING, QUEUING_FAILED } multi;
+    struct kvs_buf queued; /* the commands since MULTI */
+    uint32_t queued_flags; /* those of all of them */
+    struct kvs_buf watches;
+    uint32_t watched_database; /* CHANNELS_DB: several */
+
+    enum job job;
+    struct call *call;
+    size_t job_len;            /* bytes of commands in the frame */
+    uint32_t job_count;        /* their number */
+    struct kvs_buf publishes;  /* commands that follow a unit that was committed */
+    struct kvs_buf blocked;    /* the body of a NOTE_BLOCK, while a command is blocked */
+    uint64_t blocked_until_ms; /* on the monotonic clock */
+
+    uint64_t subscriber_id, received; /* see FRAME_SUBSCRIBER */
+    uint32_t is_subscribed;
+    struct call *poll; /* NULL: there is none in progress */
+};
+
+void conn_new(struct hub *hub, int fd, const char *peer);
+void conn_state_set(struct conn *c, enum conn_state to);
+/* Executes what can be executed, sends the output, and waits for the next event. The connection may
+ * be freed afterwards, unless it is held. */
+void conn_pump(struct conn *c);
+/* The caller must hold the connection. */
+void conn_close(struct conn *c);
+/* Closes the connection when its output is sent, after this error unless it is NULL. */
+void conn_refuse(struct conn *c, const char *error);
+void conn_hold(struct conn *c);
+void conn_release(struct conn *c);
+/* Whether so much output waits that no more should be produced. */
+int conn_is_congested(const struct conn *c);
+/* Whether the client is still there, as far as its socket can tell right now. Otherwise closes the
+ * connection. */
+int conn_is_present(struct conn *c);
+void conns_sweep(struct hub *hub);
+
+int socket_open(struct conn *c);
+/* Returns 0 when it is complete, KVS_EBUSY with the events to wait for, or another code. */
+int socket_handshake(struct conn *c, uint32_t *ret_events);
+/* Like recv and send. */
+ssize_t socket_recv(struct conn *c, void *buf, size_t size);
+ssize_t socket_send(struct conn *c, const void *buf, size_t len);
+void socket_close(struct conn *c);
+
+/* ---- session.c, job.c, subscriber.c ---------------------------------------------------------- */
+
+/* Answers the next command, or starts a job for the next ones. Returns 0 if none is complete. */
+int session_step(struct conn *c);
+void session_reset_multi(struct conn *c);
+void unknown_count(struct conn *c, struct kvs_slice name);
+
+/* Each makes the connection BUSY, perhaps only within the function. job_pipeline takes commands
+ * from c->in_at on; `flags` are those of all of them. */
+void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags);
+void job_exec(struct conn *c);
+void job_flushall(struct conn *c);
+void job_end(struct conn *c); /* the connection is closing */
+
+/* Starts a frame of this kind with the connection's context. Abandons its poll. */
+void subscriber_frame(struct conn *c, struct call *call, enum frame_kind kind);
+void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body);
+/* Starts a poll if the connection needs one. */
+void subscriber_poll(struct conn *c);
+void subscriber_leave(struct conn *c);
+
+/* ---- local.c, about.c ------------------------------------------------------------------------ */
+
+struct local {
+    struct conn *conn;
+    struct out *out;
+    const struct command *command;
+    const struct kvs_slice *argv;
+    uint32_t argc;
+};
+
+/* Whether the transport answers this command outside of MULTI. */
+int is_local(const struct command *command);
+void local_execute(const struct local *l);
+/* Refuses and counts a subcommand. */
+void local_unknown(const struct local *l);
+void about_command(const struct local *l);
+void about_cluster(const struct local *l);
+/* The facts for INFO; see frame.h. */
+void about_server(const struct conn *c, struct kvs_buf *b);
+
+static inline int local_is(const struct local *l, uint32_t i, const char *word)
+{
+    return i < l->argc && is_word(l->argv[i], word);
+}
+
+#endif

@@ -1,0 +1,289 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Takes commands from the input of a connection; see resp_private.h.
+ *
+ * Commands that follow each other and go to the same table form one frame. The others are answered
+ * here, one at a time: those about the connection, those that MULTI queues, and wrong ones. */
+#include "kvs/batch.h"
+#include "resp_private.h"
+
+#define FRAME_COUNT_MAX   1024u
+#define FRAME_SIZE_MAX    (256u << 10) /* unless one command is larger */
+#define STRANGER_SIZE_MAX (16u << 10)  /* of a command before the token is known */
+#define ARGV_SMALL        16u
+#define NAME_SHOWN        32u
+
+static struct kvs_slice input_at(const struct conn *c, size_t at)
+{
+    return kvs_slice(c->in.ptr + at, c->in.len - at);
+}
+
+static void protocol_error(struct conn *c, const char *why)
+{
+    reply_error(&c->out, "ERR Protocol error: %s", why);
+    conn_refuse(c, NULL);
+}
+
+static int admit(struct conn *c)
+{
+    c->is_admitted = c->is_admitted || token_refusal(c) == NULL;
+    return (int)c->is_admitted;
+}
+
+void unknown_count(struct conn *c, struct kvs_slice name)
+{
+    const struct kvs_host *host = c->hub->host;
+    char shown[NAME_SHOWN + 1] = "";
+    uint32_t sum;
+
+    for (size_t i = 0; i < name.len && i < NAME_SHOWN; i++) {
+        shown[i] =
+            (char)(name.ptr[i] > ' ' && name.ptr[i] < 127 && name.ptr[i] != '\'' ? name.ptr[i]
+                                                                                 : '?');
+    }
+    sum = kvs_crc32c(0, shown, strlen(shown));
+    host->metric_add(host->ctx, c->hub->resp->unknown, 1);
+    if (c->hub->unknown_logged[sum % UNKNOWN_LOGGED] != sum) {
+        c->hub->unknown_logged[sum % UNKNOWN_LOGGED] = sum;
+        KVS_LOG(host, KVS_LOG_WARN, "unknown_command",
+                "name='%s' peer=%s effect='the client gets an error, which it may hide'", shown,
+                c->peer);
+    }
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+/* Replaces a line of words at the beginning of the input by an array. Returns 0 if it has not. */
+static int line_convert(struct conn *c)
+{
+    struct kvs_slice input = input_at(c, c->in_at);
+    const char *end =
+        memchr(input.ptr, '\n', input.len < INLINE_SIZE_MAX ? input.len : INLINE_SIZE_MAX);
+    size_t len = end == NULL ? 0 : (size_t)(end + 1 - input.ptr), gap;
+    struct kvs_buf array;
+
+    if (end == NULL) {
+        if (input.len >= INLINE_SIZE_MAX) {
+            protocol_error(c, "too big inline request");
+        }
+        return 0;
+    }
+    kvs_buf_init(&array, c->hub->host, &resp_memory);
+    if (command_of_line(&array, kvs_slice(input.ptr, len)) != 0) {
+        protocol_error(c, "unbalanced quotes in request");
+    }
+    gap = array.len > c->in_at + len ? array.len - c->in_at - len : 0;
+    c->in.failed |= array.failed;
+    if (kvs_buf_reserve(&c->in, gap) != NULL) {
+        memmove(c->in.ptr + c->in_at + len + gap, c->in.ptr + c->in_at + len, input.len - len);
+        c->in.len += gap;
+        c->in_at = c->in_at + len + gap - array.len;
+        memcpy(c->in.ptr + c->in_at, array.ptr, array.len);
+    }
+    kvs_buf_fini(&array);
+    return c->state == CONN_READY && !c->in.failed;
+}
+
+/* Scans the first command. Returns whether it is complete. */
+static int first_scan(struct conn *c)
+{
+    enum scan_result result;
+
+    if (c->in_at == c->in.len || (c->in.ptr[c->in_at] != '*' && !line_convert(c))) {
+        return 0;
+    }
+    result = command_scan(&c->scanner, input_at(c, c->in_at));
+    if (result == SCAN_WRONG) {
+        protocol_error(c, c->scanner.wrong);
+    } else if (result == SCAN_MORE && c->in.len - c->in_at > STRANGER_SIZE_MAX && !admit(c)) {
+        protocol_error(c, "unauthenticated bulk length");
+    }
+    return result == SCAN_DONE;
+}
+
+static const struct command *command_at(const struct conn *c, size_t at, const struct scanner *s)
+{
+    return command_find(&c->hub->resp->commands,
+                        kvs_slice(c->in.ptr + at + s->name_at, s->name_len));
+}
+
+/* ---- commands for the procedure -------------------------------------------------------------- */
+
+static uint32_t flags_of(const struct command *command)
+{
+    return command->flags | (command->id == CMD_info ? NEEDS_FACTS : 0);
+}
+
+/* Commands with the same result may share a frame. */
+static uint32_t frame_class(const struct command *command)
+{
+    return command_is(command, SUBSCRIBES) ? SUBSCRIBES : command->flags & CHANNELS;
+}
+
+/* In RESP2, a reply could not be told from a message. */
+static int only_subscribes(const struct conn *c)
+{
+    return c->is_subscribed && c->out.protocol == 2;
+}
+
+static int is_for_frame(const struct conn *c, const struct command *command, uint32_t argc)
+{
+    return command != NULL && command_takes(command, argc) && !is_local(command) &&
+           c->multi == NOT_QUEUING && (!only_subscribes(c) || command_is(command, SUBSCRIBES));
+}
+
+/* Sends the first command, and the following ones that fit with it. */
+static void frame_send(struct conn *c, const struct command *first)
+{
+    uint32_t count = 1, flags = flags_of(first);
+    size_t len = c->scanner.len;
+
+    c->scanner = (struct scanner){0};
+    while (count < FRAME_COUNT_MAX && c->in_at + len < c->in.len) {
+        const struct command *next;
+        struct scanner s = {0};
+
+        if (command_scan(&s, input_at(c, c->in_at + len)) != SCAN_DONE || s.count == 0 ||
+            len + s.len > FRAME_SIZE_MAX) {
+            break;
+        }
+        next = command_at(c, c->in_at + len, &s);
+        if (!is_for_frame(c, next, s.count) || frame_class(next) != frame_class(first)) {
+            break;
+        }
+        flags |= flags_of(next);
+        len += s.len;
+        count++;
+    }
+    job_pipeline(c, len, count, flags);
+}
+
+/* ---- commands that are answered here --------------------------------------------------------- */
+
+void session_reset_multi(struct conn *c)
+{
+    c->multi = NOT_QUEUING;
+    c->queued_flags = 0;
+    kvs_buf_fini(&c->queued);
+    kvs_buf_fini(&c->watches);
+}
+
+static int ends_multi(const struct command *command)
+{
+    return command->id == CMD_exec || command->id == CMD_discard || command->id == CMD_multi ||
+           command->id == CMD_quit || command->id == CMD_reset;
+}
+
+/* Returns 0 if the command was refused, so that EXEC must fail. */
+static int enqueue(const struct local *l, struct kvs_slice bytes)
+{
+    struct conn *c = l->conn;
+
+    if (l->command->id == CMD_watch) {
+        reply_error(l->out, "ERR WATCH inside MULTI is not allowed");
+        return 1;
+    }
+    if (command_is(l->command, NO_MULTI)) {
+        reply_error(l->out, "ERR Command '%s' not allowed inside a transaction", l->command->name);
+        return 0;
+    }
+    if (c->queued.len + c->watches.len + bytes.len > COMMAND_SIZE_MAX) {
+        reply_error(l->out, "ERR a transaction may have %u MiB", COMMAND_SIZE_MAX >> 20);
+        return 0;
+    }
+    if (c->multi == QUEUING) {
+        kvs_buf_append(&c->queued, bytes.ptr, bytes.len);
+        c->queued_flags |= flags_of(l->command);
+    }
+    reply_status(l->out, "QUEUED");
+    return 1;
+}
+
+/* A web page can make a browser send HTTP to this port, with commands in its body. */
+static int is_http(const struct local *l)
+{
+    return local_is(l, 0, "post") || local_is(l, 0, "host:");
+}
+
+/* Returns 0 if the command is wrong. */
+static int answer(const struct local *l, struct kvs_slice bytes)
+{
+    struct conn *c = l->conn;
+
+    if (l->command == NULL && is_http(l)) {
+        KVS_LOG(c->hub->host, KVS_LOG_WARN, "http_refused",
+                "peer=%s reason='HTTP was sent to the port of the Redis protocol'", c->peer);
+        c->output.len = c->sent;
+        conn_refuse(c, NULL);
+    } else if (l->command != NULL && !command_takes(l->command, l->argc)) {
+        reply_wrong_arity(l->out, l->command->name);
+    } else if ((l->command == NULL || !command_is(l->command, ANYONE)) && !admit(c)) {
+        reply_line(l->out, '-', kvs_slice_str(token_refusal(c)));
+    } else if (l->command == NULL) {
+        unknown_count(c, l->argv[0]);
+        reply_unknown_command(l->out, l->argv, l->argc);
+    } else if (only_subscribes(c) && l->command->id != CMD_ping && l->command->id != CMD_quit &&
+               l->command->id != CMD_reset) {
+        reply_error(
+            l->out,
+            "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
+            "RESET are allowed in this context",
+            l->command->name);
+    } else if (c->multi != NOT_QUEUING && !ends_multi(l->command)) {
+        return enqueue(l, bytes);
+    } else {
+        local_execute(l);
+        return 1;
+    }
+    return 0;
+}
+
+static void answer_first(struct conn *c, const struct command *command)
+{
+    const struct kvs_host *host = c->hub->host;
+    struct kvs_slice small[ARGV_SMALL], bytes = {c->in.ptr + c->in_at, c->scanner.len};
+    uint32_t count = c->scanner.count;
+    /* Of other commands, only the first arguments are needed, for a message. */
+    uint32_t needed =
+        count <= ARGV_SMALL || (command != NULL && is_local(command)) ? count : ARGV_SMALL;
+    struct kvs_slice *argv =
+        needed > ARGV_SMALL ? kvs_alloc(host, &resp_memory, needed * sizeof *argv) : small;
+
+    c->in_at += bytes.len;
+    c->scanner = (struct scanner){0};
+    if (argv == NULL) {
+        conn_refuse(c, "OOM the server is out of memory");
+        return;
+    }
+    command_split(bytes.ptr, needed, argv);
+    host->metric_add(host->ctx, c->hub->resp->executed, 1);
+    if (!answer(&(struct local){c, &c->out, command, argv, command == NULL ? needed : count},
+                bytes) &&
+        c->multi == QUEUING) {
+        c->multi = QUEUING_FAILED;
+    }
+    if (argv != small) {
+        kvs_free(host, &resp_memory, argv, needed * sizeof *argv);
+    }
+}
+
+int session_step(struct conn *c)
+{
+    const struct command *command;
+
+    if (!first_scan(c)) {
+        return 0;
+    }
+    if (c->scanner.count == 0) {
+        c->in_at += c->scanner.len;
+        c->scanner = (struct scanner){0};
+        return 1;
+    }
+    command = command_at(c, c->in_at, &c->scanner);
+    if (is_for_frame(c, command, c->scanner.count)) {
+        frame_send(c, command);
+    } else {
+        answer_first(c, command);
+    }
+    return 1;
+}

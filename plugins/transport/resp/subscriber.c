@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The subscriptions of a connection; see resp_private.h, and channels.c of procedure-redis.
+ *
+ * A subscribed connection polls for its messages, beside its job. Before it changes subscriptions,
+ * it abandons the poll: the response to that change begins with the messages so far, so each
+ * message comes after the confirmation of its subscription and before that of its end. */
+#include "resp_private.h"
+
+#define CONTEXT_SIZE 17u
+
+static void poll_abandon(struct conn *c)
+{
+    struct call *poll = c->poll;
+
+    c->poll = NULL;
+    call_abandon(poll);
+}
+
+void subscriber_frame(struct conn *c, struct call *call, enum frame_kind kind)
+{
+    char context[CONTEXT_SIZE];
+    struct kvs_writer w = kvs_write_begin(context, sizeof context);
+
+    poll_abandon(c);
+    if (!c->is_subscribed) {
+        c->hub->host->random(c->hub->host->ctx, &c->subscriber_id, sizeof c->subscriber_id);
+    }
+    kvs_write_u64(&w, c->subscriber_id);
+    kvs_write_u64(&w, c->received);
+    kvs_write_u8(&w, (uint8_t)c->is_subscribed);
+    frame_begin(call, kind, 0, kvs_slice(context, sizeof context));
+}
+
+static void lose(struct conn *c, const char *why)
+{
+    KVS_LOG(c->hub->host, KVS_LOG_INFO, "subscriber_lost", "peer=%s reason='%s'", c->peer, why);
+    conn_refuse(c, NULL);
+}
+
+void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body)
+{
+    struct kvs_reader r = kvs_read_begin(body);
+
+    if (kind == NOTE_SUBSCRIBER) {
+        c->received = kvs_read_u64(&r);
+        c->is_subscribed = kvs_read_u8(&r);
+    } else if (kind == NOTE_LOST) {
+        c->is_subscribed = 0;
+        lose(c, "it was too slow, or the channels have another leader");
+    }
+}
+
+static void on_polled(struct call *call, struct kvs_slice bytes, const char *error)
+{
+    struct conn *c = call->conn;
+    struct kvs_slice body;
+    enum note_kind kind;
+    struct output o;
+
+    c->poll = NULL;
+    if (error != NULL || !output_read(bytes, &o)) {
+        lose(c, error != NULL ? error : "a malformed response");
+    } else {
+        kvs_buf_append(&c->output, o.replies.ptr, o.replies.len);
+        while (note_next(&o.notes, &kind, &body)) {
+            subscriber_note(c, kind, body);
+        }
+    }
+    call_abandon(call);
+    conn_pump(c);
+}
+
+void subscriber_poll(struct conn *c)
+{
+    int is_changing = c->state == CONN_BUSY && c->job == JOB_PIPELINE &&
+                      c->call->database == CHANNELS_DB && !c->call->may_write;
+    struct call *call;
+
+    if (!c->is_subscribed || c->poll != NULL || is_changing || conn_is_congested(c)) {
+        return;
+    }
+    call = call_new(c);
+    subscriber_frame(c, call, FRAME_SUBSCRIBER);
+    call->wait_ms = POLL_MS;
+    call->done = on_polled;
+    c->poll = call;
+    call_send(call);
+}
+
+void subscriber_leave(struct conn *c)
+{
+    struct call *call = c->is_subscribed ? call_new(c) : NULL;
+
+    poll_abandon(c);
+    if (call != NULL) {
+        subscriber_frame(c, call, FRAME_LEAVE);
+        c->is_subscribed = 0;
+        call_send_last(call);
+    }
+}

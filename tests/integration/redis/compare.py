@@ -1,0 +1,240 @@
+# SPDX-License-Identifier: MIT
+"""Sends the same random commands to kvs and to redis-server, and compares the replies.
+
+    compare.py SOURCE_DIR BUILD_DIR [FIRST_SEED [SEEDS]]
+
+Of errors, only the code is compared, because the texts differ between versions of Redis. Replies whose order is not
+defined are sorted, and scores are compared as numbers."""
+import atexit
+import random
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+
+from world import Client, Error, Server, check, until
+
+COMMANDS_PER_SEED = 4000
+FAR = 4000000000
+
+# Words in lower case stand for arguments; [..] is optional, (..)+ is repeated, and a|b is a choice.
+FAMILIES = {
+    "string": """
+        SET key value [NX|XX] [GET] [KEEPTTL]; SET key number; SET key value EXAT far|1; SETNX key value; GET key
+        GETSET key value; GETDEL key; GETEX key [PERSIST]; GETEX key EXAT far; MGET (key)+; MSET (key value)+
+        MSETNX (key value)+; APPEND key value; STRLEN key; GETRANGE key index index; SETRANGE key small value
+        INCR key; DECR key; INCRBY key number; DECRBY key number; INCRBYFLOAT key score; LCS key key [LEN]
+        LCS key key IDX [MINMATCHLEN small] [WITHMATCHLEN]; SETBIT key small 0|1; GETBIT key small; BITCOUNT key
+        BITOP AND|OR|XOR key (key)+; BITOP NOT key key; BITFIELD_RO key (GET field offset)+
+        BITFIELD key ([OVERFLOW WRAP|SAT|FAIL] SET|INCRBY field offset amount)+ [GET field offset]
+        BITCOUNT bits index index [BYTE|BIT]; BITPOS bits 0|1 [index]; BITPOS bits 0|1 index index [BYTE|BIT]""",
+    "hash": """
+        HSET key (member value)+; HSET key (member number)+; HMSET key (member value)+; HSETNX key member value
+        HGET key member; HMGET key (member)+; HDEL key (member)+; HEXISTS key member; HLEN key; HSTRLEN key member
+        HGETALL key; HKEYS key; HVALS key; HINCRBY key member number; HINCRBYFLOAT key member finite
+        HRANDFIELD key 1000""",
+    "set": """
+        SADD key (member)+; SADD key (member)+; SREM key (member)+; SCARD key; SISMEMBER key member; SMEMBERS key
+        SMISMEMBER key (member)+; SMOVE key key member; SUNION|SINTER|SDIFF (key)+; SRANDMEMBER key 1000
+        SUNIONSTORE|SINTERSTORE|SDIFFSTORE key (key)+; SINTERCARD 2 key key [LIMIT small]; SPOP key 0|1000""",
+    "list": """
+        LPUSH|RPUSH key (member)+; LPUSH|RPUSH key (member)+; LPUSHX|RPUSHX key (member)+; LPOP|RPOP key [small]
+        LLEN key; LINDEX key index; LRANGE key index index; LRANGE key 0 -1; LSET key index member; LREM key index member
+        LTRIM key small index; LINSERT key BEFORE|AFTER member member; LINSERT key BEFORE|AFTER a member
+        LPOS key member [RANK index] [COUNT small] [MAXLEN small]; RPOPLPUSH key key
+        LMOVE key key LEFT|RIGHT LEFT|RIGHT; LMPOP 2 key key LEFT|RIGHT [COUNT small]""",
+    "zset": """
+        ZADD key (score member)+; ZADD key [NX|XX] [GT|LT] [CH] (score member)+; ZADD key [NX|XX] [GT] INCR score member
+        ZINCRBY key score member; ZREM key (member)+; ZCARD key; ZSCORE key member; ZMSCORE key (member)+
+        ZRANK|ZREVRANK key member; ZCOUNT key bound bound; ZRANGE key index index [REV] [WITHSCORES]
+        ZRANGE key bound bound BYSCORE [REV] [LIMIT index index] [WITHSCORES]; ZREVRANGE key index index [WITHSCORES]
+        ZRANGEBYSCORE|ZREVRANGEBYSCORE key bound bound [WITHSCORES] [LIMIT small index]; ZRANGE key 0 -1 WITHSCORES
+        ZRANGESTORE key key index index [REV]; ZREMRANGEBYRANK key index index; ZREMRANGEBYSCORE key bound bound
+        ZPOPMIN|ZPOPMAX key [small]; ZMPOP 2 key key MIN|MAX [COUNT small]; ZDIFF 2 key key [WITHSCORES]
+        ZUNION|ZINTER 2 key key [WEIGHTS weight weight] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]; ZDIFFSTORE key 2 key key
+        ZUNIONSTORE|ZINTERSTORE key 2 key key [WEIGHTS weight weight]; ZINTERCARD 2 key key [LIMIT small]
+        ZADD words (0 member)+; ZRANGEBYLEX|ZREVRANGEBYLEX words word word [LIMIT small index]
+        ZLEXCOUNT words word word; ZREMRANGEBYLEX words word word; ZRANGE words word word BYLEX [REV]""",
+    "stream": """
+        XADD key next (member value)+; XADD key [NOMKSTREAM] [MAXLEN large] next member value; XADD key id member value
+        XLEN key; XRANGE|XREVRANGE key edge edge [COUNT small]; XDEL key (id)+; XTRIM key MAXLEN large
+        XTRIM key MINID id; XREAD [COUNT small] STREAMS key key id id; XRANGE key - +""",
+}
+ANY = """DEL|UNLINK|EXISTS|TOUCH key [key]; TYPE key; RENAME|RENAMENX key key; COPY key key [REPLACE]; PERSIST key
+    EXPIREAT key far|far|far|1 [NX|XX|GT|LT]; EXPIRETIME|PEXPIRETIME key; KEYS pattern; DBSIZE"""
+UNORDERED = {"HKEYS", "HVALS", "HRANDFIELD", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SRANDMEMBER", "SPOP", "KEYS"}
+SCRIPT = "return {redis.pcall(unpack(ARGV))}"
+
+# Each is evaluated with a random text s, pattern p and number n.
+EXPRESSIONS = """string.find(s, p, n); string.find(s, p, n, true); string.match(s, p); string.gsub(s, p, '<%0%1>', n)
+    string.gsub(s, p, string.upper); s:gsub(p, {a = 1}); all(string.gmatch(s, p)); string.rep(p, n); unpack({1, 2, 3}, n)
+    cmsgpack.pack(s, n, -n * 1000, n / 4, n / 3, 2 ^ (n * 7), {s, {x = true}}); cjson.encode({s, n})
+    cmsgpack.unpack(cmsgpack.pack(s, -(2 ^ (n * 7)), {n, {p}})); cmsgpack.unpack_one(cmsgpack.pack(n, s))
+    struct.pack('>bI3<hdc0s', n, n, n, n, s, p); struct.unpack('!4bi4Bc0f', struct.pack('!4bi4Bc0f', n, -n, #s, s, n))
+    bit.tohex(n, n); redis.sha1hex(s)"""
+PRELUDE = """local s, p, n = ARGV[1], ARGV[2], tonumber(ARGV[3])
+local function all(next) local t = {} for a, b in next do t[#t + 1] = {a, b} end return t end
+local function shown(ok, ...) return ok and {...} or 'error' end
+return shown(pcall(function() return %s end))"""
+PATTERN_ITEMS = "a b . %a %d %s %W [ab] [^a] [a-c%d] * + - ? ( ) () ^ $ %1 %b() %f[%a] %. [ %".split()
+
+
+def parts(text):
+    return [part.strip() for line in text.splitlines() for part in line.split(";") if part.strip()]
+
+
+class Generator:
+    def __init__(self, seed):
+        self.random = r = random.Random(seed)
+        self.family = list(FAMILIES)[seed % len(FAMILIES)]
+        self.clock = 0
+        count = r.choice((8, 40, 300))
+        members = ["a", "", "0", "-1", b"\0", b"x\0\xff", b"\xff"] + [f"m{i}" for i in range(count)]
+        members += [f"{i}" + "x" * size for i, size in enumerate(r.sample((60, 200, 499, 511, 512, 513, 2000), 3))]
+        self.repeats = 3 if count == 8 else 30
+        scores = ["0", "1", "-1", "2.5", "-0.25", "1e3", "7", "3", "inf", "-inf", "x"]
+        self.arguments = {
+            "key": lambda: r.choice(("k1", "k1", "k2", "k3", "", b"\xff\x00")),
+            "member": lambda: r.choice(members),
+            "value": lambda: r.choice(("", "v", "hello", "hold on", "12", "007", "1.5", b"\0\xff", "y" * 300)),
+            "number": lambda: r.choice((0, 1, -1, 5, 100, 2 ** 63 - 1, -2 ** 63, "1.5", "+1", "")),
+            "amount": lambda: r.choice((0, 1, 5, 100, 255, 70000)),
+            "small": lambda: r.randrange(12),
+            "large": lambda: r.choice((0, 5, 100, 1000, 1000)),
+            "index": lambda: r.choice((r.randrange(-9, 10), r.randrange(-90, 90), -1)),
+            "score": lambda: r.choice(scores),
+            "finite": lambda: r.choice(scores[:8]),
+            "weight": lambda: r.choice((1, 2, -1, 0.5)),
+            "bound": lambda: r.choice(("", "(")) + r.choice(scores),
+            "word": lambda: r.choice(("-", "+", "x", *(b + m for b in "[(" for m in ("a", "m1", "m25", "", "1x")))),
+            "far": lambda: FAR + r.randrange(3),
+            "field": lambda: r.choice(("u1", "u8", "i8", "u13", "i17", "u63", "i64", "u64")),
+            "offset": lambda: r.choice((0, 3, 70, "#1", "#2")),
+            "pattern": lambda: r.choice(("*", "k*", "k[12]", "k[^1]", "?2", "k\\1", "*3", "[a-l]*")),
+            "next": self.next_id,
+            "id": self.some_id,
+            "edge": lambda: r.choice(("-", "+", self.some_id(), "(" + self.some_id())),
+        }
+
+    def next_id(self):
+        self.clock += self.random.randrange(2)
+        return f"{self.clock}-*"
+
+    def some_id(self):
+        return str(max(0, self.clock - self.random.randrange(60))) + self.random.choice(("", "-0", "-1"))
+
+    def expand(self, words):
+        """Takes words up to the bracket that closes their group."""
+        out = []
+        while words and words[0] not in ("]", ")+"):
+            word = words.pop(0)
+            if word not in "[(":
+                word = self.random.choice(word.split("|"))
+                out.append(self.arguments[word]() if word in self.arguments else word)
+                continue
+            again = list(words)
+            once = self.expand(words)
+            words.pop(0)
+            out += once if word == "(" or self.random.random() < 0.5 else []
+            for _ in range(self.random.randrange(self.repeats) if word == "(" else 0):
+                out += self.expand(list(again))
+        return out
+
+    def command(self):
+        chance = self.random.random()
+        family = ANY if chance < 0.07 else FAMILIES[self.random.choice(list(FAMILIES)) if chance < 0.1 else self.family]
+        template = self.random.choice(parts(family))
+        for bracket in ("[", "]", "(", ")+"):
+            template = template.replace(bracket, f" {bracket} ")
+        return self.expand(template.split())
+
+    def expression(self):
+        r = self.random
+        text = "".join(r.choices("aab1 ().", k=r.randrange(12)))
+        pattern = "".join(r.choices(PATTERN_ITEMS, k=r.randrange(5)))
+        return ["EVAL", PRELUDE % r.choice(parts(EXPRESSIONS)), 0, text, pattern, r.randrange(-2, 9)]
+
+    def step(self):
+        """Some commands, and the name of the one that each reply belongs to."""
+        chance, command = self.random.random(), self.command()
+        if chance < 0.05:
+            return [self.expression()]
+        if chance < 0.12 and command[0] not in UNORDERED | {"HGETALL"}:
+            return [["MULTI"], command, ["EXEC"]] if chance < 0.08 else [["EVAL", SCRIPT, 0, *command]]
+        return [command]
+
+
+def plain(reply):
+    if isinstance(reply, Error):
+        return Error(reply.split()[0])
+    if isinstance(reply, tuple):
+        return reply[0], sorted(map(plain, reply[1]), key=repr)
+    if isinstance(reply, list):
+        return [plain(item) for item in reply]
+    if isinstance(reply, bytes) and (b"." in reply or b"e+" in reply or reply == b"-0"):
+        try:
+            return b"%.17g" % (float(reply) + 0)
+        except ValueError:
+            pass
+    return reply
+
+
+def comparable(name, reply):
+    reply = plain(reply)
+    if name == "HGETALL" and isinstance(reply, list):
+        return sorted(zip(reply[::2], reply[1::2]))
+    if name in UNORDERED and isinstance(reply, (list, tuple)):
+        return sorted(reply if isinstance(reply, list) else reply[1])
+    return reply
+
+
+def reference():
+    work = tempfile.mkdtemp(prefix="kvs-redis-")
+    atexit.register(shutil.rmtree, work, ignore_errors=True)
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        address = probe.getsockname()
+    process = subprocess.Popen(["redis-server", "--bind", address[0], "--port", str(address[1]), "--save", "", "--dir", work],
+                               stdout=subprocess.DEVNULL)
+    atexit.register(process.kill)
+
+    def listens():
+        with socket.socket() as s:
+            return s.connect_ex(address) == 0
+
+    until(listens, "redis-server listens")
+    return Client(address)
+
+
+def compare(seed, ours, theirs):
+    generator = Generator(seed)
+    commands = [["FLUSHALL"], ["SET", "bits", b"\xff\xf0\x00\x01\x80abcdefghijk\xff"]]
+    while len(commands) < COMMANDS_PER_SEED:
+        commands += generator.step()
+    for client in (ours, theirs):
+        client("HELLO", 2 + seed // len(FAMILIES) % 2)
+    for first in range(0, len(commands), 200):
+        batch = commands[first:first + 200]
+        for i, (got, expected) in enumerate(zip(ours.pipeline(batch), theirs.pipeline(batch))):
+            check(comparable(batch[i][0], got) == comparable(batch[i][0], expected),
+                  f"seed {seed}, command {first + i}: {str(batch[i - (batch[i] == ['EXEC'])])[-700:]}\n"
+                  f"  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
+
+
+def main():
+    if shutil.which("redis-server") is None:
+        print("skipped: there is no redis-server")
+        sys.exit(77)
+    first, count = [int(n) for n in sys.argv[3:]] + [0, 24][len(sys.argv) - 3:]
+    server, theirs = Server(), reference()
+    ours = server.client()
+    for seed in range(first, first + count):
+        compare(seed, ours, theirs)
+    ours.gives("OK", "FLUSHALL")
+    ours.gives("OK", "SCRIPT", "FLUSH")
+    server.holds(0)
+    server.stop()
+    print(f"{count * COMMANDS_PER_SEED} commands had equal replies")
+
+
+main()
