@@ -146,6 +146,8 @@ verb_run() {
     rm -f "$data/endpoints.json"
     dashboard_user "$data"
     say "starting build/bin/kvsd -c etc/standalone.yaml, data in $data"
+    [ ! -e build/lib/kvs/plugins/transport-resp.so ] ||
+        set -- --set plugins.transport.resp.listen=127.0.0.1:0 --set 'plugins.procedure.redis={}' "$@"
     build/bin/kvsd -c etc/standalone.yaml --set "node.data_dir=$data" "$@" &
     run_pid=$! # not local: traps outlive this function
     # After Ctrl-C the server needs a moment for its shutdown.
@@ -167,6 +169,7 @@ verb_run() {
   the API       $url/openapi.json
   metrics       $url/metrics
 TEXT
+    jq -r '.endpoints.resp[0] // empty | "  as Redis      redis-cli -u \(.) incr visits"' "$data/endpoints.json"
     dashboard_tell "$(jq -r '.services.dashboard // ""' "$data/endpoints.json")" "$data"
     wait "$run_pid"
 }

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-set(plugins index-btree compression-lz4 persistence-wal service-metadata service-storage service-config)
+set(plugins index-btree compression-lz4 persistence-wal procedure-transfer
+  service-metadata service-storage service-config)
 foreach(plugin ${plugins})
   if(NOT TARGET ${plugin})
     return()

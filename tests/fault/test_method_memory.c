@@ -253,6 +253,7 @@ static void server_start(void)
     standalone_add(&server, "index-btree", NULL);
     standalone_add(&server, "compression-lz4", NULL);
     standalone_add(&server, "persistence-wal", (const char *[]){"segment_size", "1MiB", NULL});
+    standalone_add(&server, "procedure-transfer", NULL);
     standalone_add(&server, "service-metadata", NULL);
     standalone_add(&server, "service-storage", NULL);
     standalone_add(&server, "service-config",
@@ -324,6 +325,7 @@ static int setup(void **state)
          "{'op':'put','key':'c','value':'3','ttl':'1h'}]");
     MUST("tables.create", 201, {NULL}, "{'name':'u','partitions':1}");
     MUST("items.put", 201, {"table", "u", "key", "k"}, "v");
+    MUST("items.put", 201, {"table", "u", "key", "n"}, "10");
     MUST("tokens.create", 201, {NULL}, "{'name':'old','role':'admin'}");
     assert_int_equal(
         kvs_u64_parse(

@@ -66,8 +66,15 @@ void unknown_note(struct request *r, struct kvs_slice name)
     struct kvs_buf note;
 
     buf_init(&note, r->db);
-    kvs_buf_append(&note, name.ptr, name.len < NUMBER_TEXT_SIZE ? name.len : NUMBER_TEXT_SIZE);
+    kvs_buf_append(&note, name.ptr, name.len < SUBCOMMAND_SIZE ? name.len : SUBCOMMAND_SIZE);
     note_add(r, NOTE_UNKNOWN, &note);
+}
+
+void refuse_subcommand(struct call *c)
+{
+    char name[SUBCOMMAND_SIZE];
+
+    unknown_note(c->request, reply_unknown_subcommand(c->out, c->command, c->argv[1], name));
 }
 
 /* ---- arguments ------------------------------------------------------------------------------- */

@@ -100,8 +100,9 @@ void *call_alloc(struct call *c, size_t size);
 uint64_t call_random(struct call *c, uint64_t below);
 /* Adds a note for the transport; see frame.h. */
 void note_add(struct request *r, enum note_kind kind, struct kvs_buf *take_body);
-/* Has the transport count and log a command that a script has tried. */
+/* Has the transport count and log a command that kvs does not have. */
 void unknown_note(struct request *r, struct kvs_slice name);
+void refuse_subcommand(struct call *c);
 void buf_init(struct kvs_buf *b, const struct database *db);
 
 /* Replies with this error. Returns 0, like all functions that have replied with an error. */

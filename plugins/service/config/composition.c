@@ -16,7 +16,7 @@
 static int is_composition(const struct tree *tree)
 {
     static const char *const KINDS[] = {"transport", "compression", "persistence", "index",
-                                        "consensus", "service",     NULL};
+                                        "consensus", "service",     "procedure",   NULL};
     char name[64];
 
     for (const char *const *k = KINDS; *k != NULL; k++) {

@@ -12,7 +12,7 @@
 #define OUTPUT_MAX     (256u << 20)
 #define READ_AHEAD_MAX (1u << 20)   /* input that is read while earlier commands are not done */
 #define KEPT_SIZE_MAX  (256u << 10) /* a larger buffer is freed as soon as it is empty */
-#define STALL_MS       60000u /* for a handshake, and for a client that reads nothing although it must */
+#define STALL_MS       60000u       /* for a handshake, and for a client that must read */
 #define TURN_NS        2000000u
 
 static const struct resp_conf *conf_of(const struct conn *c)
@@ -244,8 +244,9 @@ static void pump(struct conn *c)
 {
     int has_commands =
         atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed) || execute(c);
-    /* The replies to MULTI and its commands go with that to EXEC. */
-    int holds_back = c->state == CONN_BUSY && c->job == JOB_EXEC;
+    /* The replies to MULTI and its commands go with that to EXEC. The reply of a unit waits for its
+     * messages, which therefore precede whatever its client causes next. */
+    int holds_back = c->state == CONN_BUSY && (c->job == JOB_EXEC || c->job == JOB_PUBLISH);
 
     c->must_pump = 0; /* `execute` has seen the jobs that have ended so far */
     if (is_finished(c, has_commands)) {

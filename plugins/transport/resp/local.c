@@ -2,7 +2,6 @@
  *
  * Commands about the connection, which the transport answers itself; see resp_private.h. */
 #include <inttypes.h>
-#include <stdio.h>
 
 #include "resp_private.h"
 
@@ -203,10 +202,6 @@ static void reset(const struct local *l)
 
 static void multi(const struct local *l)
 {
-    if (l->conn->multi != NOT_QUEUING) {
-        reply_error(l->out, "ERR MULTI calls can not be nested");
-        return;
-    }
     l->conn->multi = QUEUING;
     reply_ok(l->out);
 }
@@ -238,13 +233,9 @@ static void exec_or_discard(const struct local *l)
 
 void local_unknown(const struct local *l)
 {
-    char name[2 * NUMBER_TEXT_SIZE];
+    char name[SUBCOMMAND_SIZE];
 
-    (void)snprintf(name, sizeof name, "%s|%.*s", l->command->name,
-                   (int)(l->argv[1].len < NUMBER_TEXT_SIZE ? l->argv[1].len : NUMBER_TEXT_SIZE),
-                   l->argv[1].ptr);
-    unknown_count(l->conn, kvs_slice_str(name));
-    reply_unknown_subcommand(l->out, l->argv[1]);
+    unknown_count(l->conn, reply_unknown_subcommand(l->out, l->command, l->argv[1], name));
 }
 
 static void auth(const struct local *l)

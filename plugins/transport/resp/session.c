@@ -170,8 +170,8 @@ void session_reset_multi(struct conn *c)
 
 static int ends_multi(const struct command *command)
 {
-    return command->id == CMD_exec || command->id == CMD_discard || command->id == CMD_multi ||
-           command->id == CMD_quit || command->id == CMD_reset;
+    return command->id == CMD_exec || command->id == CMD_discard || command->id == CMD_quit ||
+           command->id == CMD_reset;
 }
 
 /* Returns 0 if the command was refused, so that EXEC must fail. */
@@ -179,10 +179,6 @@ static int enqueue(const struct local *l, struct kvs_slice bytes)
 {
     struct conn *c = l->conn;
 
-    if (l->command->id == CMD_watch) {
-        reply_error(l->out, "ERR WATCH inside MULTI is not allowed");
-        return 1;
-    }
     if (command_is(l->command, NO_MULTI)) {
         reply_error(l->out, "ERR Command '%s' not allowed inside a transaction", l->command->name);
         return 0;

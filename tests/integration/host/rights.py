@@ -24,7 +24,7 @@ NEEDS = {
         GET /v1/outages, GET /v1/configuration, GET /v1/nodes/{id}/snapshot, GET /v1/jobs, GET /v1/jobs/{id}, GET /v1/quorum,
         GET /v1/tables/{table}/items/{key}, GET /v1/tables/{table}/items,
         GET /v1/tables/{table}/indexes/{index}/items, GET /v1/tables/{table}/backup, GET /v1/tables/{table}/changes,
-        POST /v1/tables/{table}/backup, DELETE /v1/tables/{table}/backup,
+        POST /v1/tables/{table}/backup, DELETE /v1/tables/{table}/backup, POST /v1/tables/{table}/procedures/{procedure}/read,
         GET /v1/config, GET /v1/config/applications, GET /v1/config/{application}/{profile},
         GET /v1/config/{application}/{profile}/{label}, GET /v1/config/{application}/{profile}/{label}/files/{path},
         GET /v1/config/{application}/{profile}/{label}/history/{path},
@@ -32,12 +32,13 @@ NEEDS = {
         GET /{file}, GET /{name}/{profiles}, GET /{name}/{profiles}/{label}, GET /{name}/{profiles}/{label}/{path},
         GET /encrypt/status, POST /encrypt, POST /encrypt/{name}/{profiles}""",
     "writer": """
-        PUT /v1/tables/{table}/items/{key}, DELETE /v1/tables/{table}/items/{key}, POST /v1/tables/{table}/batch""",
+        PUT /v1/tables/{table}/items/{key}, DELETE /v1/tables/{table}/items/{key}, POST /v1/tables/{table}/batch,
+        POST /v1/tables/{table}/procedures/{procedure}/run""",
     "operator": """
         GET /v1/requests, POST /v1/tables, PATCH /v1/tables/{table}, DELETE /v1/tables/{table},
         POST /v1/nodes/{id}/drain, POST /v1/nodes/{id}/undrain, POST /v1/nodes/{id}/snapshot,
         POST /v1/tables/{table}/partitions/{partition}/reassign, POST /v1/tables/{table}/elect-preferred,
-        POST /v1/jobs/{id}/cancel, POST /v1/restore,
+        POST /v1/jobs/{id}/cancel, POST /v1/restore, PUT /v1/tables/{table}/procedures/{procedure},
         POST /v1/cluster/balance, POST /v1/config/refresh, POST /v1/config/validate, POST /monitor""",
     "admin": """
         DELETE /v1/nodes/{id}, PATCH /v1/configuration, POST /v1/quorum/members, DELETE /v1/quorum/members/{id},
@@ -52,7 +53,7 @@ OF_A_TABLE = ("POST /v1/tables", "POST /v1/restore")
 SECRET = "the-servers-of-this-test-know-each-other"
 SAMPLES = {"table": "mine-1", "key": "k", "index": "i", "partition": "0", "id": "1", "application": "mine-1",
            "name": "mine-1", "profile": "p", "profiles": "p", "label": "main", "path": "hello.txt", "file": "mine-1-p.yml",
-           "cursor": "c", "from": "1", "to": "2"}
+           "cursor": "c", "procedure": "p", "from": "1", "to": "2"}
 
 
 class Caller:

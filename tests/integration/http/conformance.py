@@ -394,6 +394,23 @@ FULL = [
     get("/v1/tables/full/items/c", 404, "table_not_found"),
 ]
 
+BANK = "/v1/tables/bank/procedures/transfer"
+PROCEDURES = [
+    Row("POST", BANK + "/run", 404, "table_not_found", "a b 1"),
+    Row("PUT", "/v1/tables/bank/procedures/none", 400, "unknown_plugin"),
+    Row("PUT", BANK, 204), Row("PUT", BANK, 204),
+    Row("PUT", "/v1/tables/bank/items/a", 201, body="100"),
+    Row("POST", BANK + "/run", 200, body="a b 30", has=ITEM, raw=b"70 30\n"),
+    Row("POST", BANK + "/run?acks=none", 409, "conflict", "a b 71"),
+    Row("POST", BANK + "/run", 400, "malformed", "a"),
+    Row("POST", BANK + "/read", 403, "forbidden", "a b 1"),
+    Row("POST", BANK + "/run", 400, "malformed", "a " + "b" * 1025 + " 1"),  # the second write fails
+    Row("POST", BANK + "/read?wait=1m", 200, body="a b", raw=b"70 30\n"),
+    Row("POST", BANK + "/read?partition_key=other", 200, body="a b", raw=b"0 0\n"),
+    Row("POST", T + "/procedures/transfer/read", 400, "malformed", "a b"),  # it has several partitions
+    Row("POST", "/v1/tables/bank/procedures/none/run", 400, "unknown_plugin", "a b"),
+    Row("DELETE", "/v1/tables/bank", 204),
+]
 
 # Needs more than one node, or a job, and is tested by the scripts in cluster/.
 ELSEWHERE = ("nodes.", "quorum.", "jobs.", "partitions.", "tables.elect")
@@ -415,11 +432,11 @@ def map_stands_still(connection, document):
 
 
 def main():
-    server = wire.Server(sys.argv)
+    server = wire.Server(sys.argv, "plugins.procedure.transfer={}")
     c = server.connect()
     document = openapi.Document(expect(c.ask("GET", "/openapi.json"), 200).json())
     count = 0
-    for row in TABLES + ITEMS + LISTS + BATCHES + CHANGES + BACKUPS + CLUSTER + FULL:
+    for row in TABLES + ITEMS + LISTS + BATCHES + CHANGES + BACKUPS + PROCEDURES + CLUSTER + FULL:
         row.run(c, document)
         count += 1
     map_stands_still(c, document)

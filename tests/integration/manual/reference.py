@@ -53,7 +53,7 @@ SECTIONS = {
     "Servers, partitions and jobs": ["nodes", "partitions", "jobs", "quorum"],
     "One server": ["host"],
 }
-PATH_VALUES = {"table": "notes", "key": "fox", "index": "color", "partition": "0", "name": "shop", "id": "kvs-2"}
+PATH_VALUES = {"procedure": "transfer", "table": "notes", "key": "fox", "index": "color", "partition": "0", "name": "shop", "id": "kvs-2"}
 
 # What an example needs beyond its path: a query, and options of curl.
 EXAMPLES = {
@@ -62,6 +62,8 @@ EXAMPLES = {
     "items.query": ("?eq=red", ""),
     "items.batch": ("", """--json '[{"op": "put", "key": "owl", "value": "grey"}, {"op": "get", "key": "owl"}]'"""),
     "items.changes": ("?after=start", ""),
+    "procedures.run": ("?partition_key=bank", "-d 'alice bob 0'"),
+    "procedures.read": ("?partition_key=bank", "-d 'alice bob'"),
     "tables.create": ("", """--json '{"name": "baskets", "ttl": "24h"}'"""),
     "tables.alter": ("", """--json '{"ttl": "7d"}'"""),
     "tables.restore": ("?table=notes-2", "--data-binary @notes.backup"),
@@ -154,7 +156,8 @@ def render(api: Json) -> str:
 @contextlib.contextmanager
 def server(source: Path, build: Path, folder: str) -> Iterator[str]:
     with subprocess.Popen([build / "bin/kvsd", "-c", source / "etc/standalone.yaml", "--set", f"node.data_dir={folder}/data",
-                           "--set", "plugins.transport.rest.listen=127.0.0.1:0", "--set", "node.log.level=error"]) as kvsd:
+                           "--set", "plugins.transport.rest.listen=127.0.0.1:0", "--set", "node.log.level=error",
+                           "--set", "plugins.procedure.transfer={}"]) as kvsd:
         try:
             while True:
                 assert kvsd.poll() is None, "kvsd exited during the start"

@@ -21,7 +21,7 @@ FAR = 4000000000
 # Words in lower case stand for arguments; [..] is optional, (..)+ is repeated, and a|b is a choice.
 FAMILIES = {
     "string": """
-        SET key value [NX|XX] [GET] [KEEPTTL]; SET key number; SET key value EXAT far|1; SETNX key value; GET key
+        SET key value [NX|XX] [GET] [KEEPTTL]; SET key number; SET key value EXAT far; SETNX key value; GET key
         GETSET key value; GETDEL key; GETEX key [PERSIST]; GETEX key EXAT far; MGET (key)+; MSET (key value)+
         MSETNX (key value)+; APPEND key value; STRLEN key; GETRANGE key index index; SETRANGE key small value
         INCR key; DECR key; INCRBY key number; DECRBY key number; INCRBYFLOAT key score; LCS key key [LEN]

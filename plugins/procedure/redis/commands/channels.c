@@ -489,6 +489,6 @@ void cmd_pubsub(struct call *c)
             reply_count(c->out, t == NULL ? 0 : t->count);
         }
     } else {
-        reply_unknown_subcommand(c->out, c->argv[1]);
+        refuse_subcommand(c);
     }
 }

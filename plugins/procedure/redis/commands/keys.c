@@ -3,7 +3,9 @@
  * Commands for keys of any type. */
 #include "commands.h"
 
-#define FLUSH_COUNT 2048u /* keys that FLUSHDB deletes at a time */
+#define FLUSH_COUNT   2048u /* keys that FLUSHDB deletes at a time */
+#define ITEM_OVERHEAD 40u   /* bytes for an item besides its key and value */
+#define SAMPLES       64u
 
 void cmd_exists(struct call *c)
 {
@@ -101,13 +103,47 @@ void cmd_object(struct call *c)
     struct value v;
 
     if (c->argc != 3 || !(arg_is(c, 1, "encoding") || arg_is(c, 1, "refcount"))) {
-        reply_unknown_subcommand(c->out, c->argv[1]);
+        refuse_subcommand(c);
     } else if (!value_find(c, c->argv[2], &v)) {
         reply_null(c->out);
     } else if (arg_is(c, 1, "encoding")) {
         reply_text(c->out, encoding_of(&v));
     } else {
         reply_int(c->out, 1);
+    }
+}
+
+/* An estimate, from the first entries of a spread collection. */
+static uint64_t memory_of(struct call *c, const struct value *v)
+{
+    uint64_t sampled = 0, count = 0;
+    struct collection k;
+    struct walk w;
+
+    if (v->type == TYPE_STRING || !collection_of(c, v, &k) || !k.is_spread) {
+        return ITEM_OVERHEAD + v->item.key.len + v->item.value.len;
+    }
+    for (enum space space = NAMED; space <= ORDERED; space++) {
+        uint64_t n = 0;
+
+        for (int more = walk_all(&w, &k, space, 0); more; more = ++n < SAMPLES && walk_next(&w)) {
+            sampled += ITEM_OVERHEAD + w.cursor.item.key.len + w.cursor.item.value.len;
+        }
+        count = n > count ? n : count;
+    }
+    return 2 * (ITEM_OVERHEAD + v->item.key.len) + (count == 0 ? 0 : sampled * k.count / count);
+}
+
+void cmd_memory(struct call *c)
+{
+    struct value v;
+
+    if (!arg_is(c, 1, "usage") || (c->argc != 3 && !(c->argc == 5 && arg_is(c, 3, "samples")))) {
+        refuse_subcommand(c);
+    } else if (value_find(c, c->argv[2], &v)) {
+        reply_count(c->out, memory_of(c, &v));
+    } else {
+        reply_null(c->out);
     }
 }
 

@@ -152,8 +152,14 @@ static int seek_member(struct range *r, uint32_t way)
         return r->from.infinity == (r->is_reversed ? 1 : -1);
     }
     r->from.at.score = scored_of(r->walk.name).score;
-    return walk_from(&r->walk, &r->k, scored_name(r->k.call, r->from.at),
-                     way | (r->from.is_exclusive ? KVS_WALK_AFTER : 0));
+    for (int more = walk_from(&r->walk, &r->k, scored_name(r->k.call, r->from.at), way); more;
+         more = walk_next(&r->walk)) {
+        r->m = scored_of(r->walk.name);
+        if (compare(r, &r->from) >= (int)r->from.is_exclusive) {
+            return 1;
+        }
+    }
+    return 0;
 }
 
 static int range_first(struct range *r)

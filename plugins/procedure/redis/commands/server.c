@@ -82,13 +82,22 @@ static void config_get(struct call *c)
     reply_head_at(c->out, at, AS_MAP, count);
 }
 
-/* Settings that only choose how Redis encodes collections. They cannot change a reply. */
-static int is_about_encodings(struct kvs_slice name)
+/* Whether a setting only tunes how Redis works inside, or already has this value. */
+static int changes_nothing(struct kvs_slice name, struct kvs_slice value)
 {
-    static const char *const PATTERNS[] = {"*-max-listpack-*", "*-max-ziplist-*",
-                                           "set-max-intset-entries", "stream-node-max-*",
-                                           "list-compress-depth"};
+    static const char *const PATTERNS[] = {"*-max-listpack-*",
+                                           "*-max-ziplist-*",
+                                           "set-max-intset-entries",
+                                           "stream-node-max-*",
+                                           "list-compress-depth",
+                                           "lazyfree-*",
+                                           "hz"};
 
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(SETTINGS); i++) {
+        if (is_word(name, SETTINGS[i][0])) {
+            return SETTINGS[i][1] != NULL && is_word(value, SETTINGS[i][1]);
+        }
+    }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(PATTERNS); i++) {
         if (glob_matches(kvs_slice_str(PATTERNS[i]), name)) {
             return 1;
@@ -100,9 +109,9 @@ static int is_about_encodings(struct kvs_slice name)
 static void config_set(struct call *c)
 {
     for (uint32_t i = 2; i < c->argc; i += 2) {
-        if (!is_about_encodings(c->argv[i])) {
+        if (!changes_nothing(c->argv[i], c->argv[i + 1])) {
             reply_error(c->out,
-                        "ERR CONFIG SET failed: kvs has no setting '%.*s'. Limits and eviction are "
+                        "ERR CONFIG SET failed: kvs cannot set '%.*s'. Limits and eviction are "
                         "settings of the table: see kvsctl tables change --help",
                         (int)c->argv[i].len, c->argv[i].ptr);
             return;
@@ -118,7 +127,7 @@ void cmd_config(struct call *c)
     } else if (arg_is(c, 1, "set") && c->argc > 2 && c->argc % 2 == 0) {
         config_set(c);
     } else {
-        reply_unknown_subcommand(c->out, c->argv[1]);
+        refuse_subcommand(c);
     }
 }
 

@@ -625,7 +625,7 @@ void cmd_xinfo(struct call *c)
 
     if ((!is_stream && !arg_is(c, 1, "groups")) ||
         (c->argc != 3 + (uint32_t)is_full && !has_count)) {
-        reply_unknown_subcommand(c->out, c->argv[1]);
+        refuse_subcommand(c);
     } else if (!stream_open(c, 2, &k) || !(k.exists || refuse(c, NO_SUCH_KEY)) ||
                (has_count && !arg_least(c, 5, 0, NOT_INTEGER, &count))) {
         return;

@@ -226,8 +226,8 @@ void cmd_getex(struct call *c)
     struct value v;
     int64_t at_ms = 0;
 
-    if (!set_options_parse(c, 2, &o) || !value_open(c, c->argv[1], TYPE_STRING, &v) ||
-        (v.type != TYPE_NONE && !deadline_of(c, &o, &at_ms))) {
+    if (!set_options_parse(c, 2, &o) || !deadline_of(c, &o, &at_ms) ||
+        !value_open(c, c->argv[1], TYPE_STRING, &v)) {
         return;
     }
     reply_string(c, &v);

@@ -93,7 +93,8 @@ static int item_fits(const struct matcher *m, ptrdiff_t p, ptrdiff_t end, ptrdif
                                 : m->pattern[p] == '.' || m->pattern[p] == m->text[t];
 }
 
-/* ---- items that never have to be tried again: each returns the new place in the text ---------- */
+/* ---- items that never have to be tried again: each returns the new place in the text
+ * ---------- */
 
 static ptrdiff_t balanced(const struct matcher *m, ptrdiff_t p, ptrdiff_t t)
 {
@@ -145,7 +146,8 @@ static ptrdiff_t escape_match(const struct matcher *m, ptrdiff_t *p, ptrdiff_t t
                : NO_MATCH;
 }
 
-/* ---- the rest of a pattern: each returns the end of the whole match --------------------------- */
+/* ---- the rest of a pattern: each returns the end of the whole match
+ * --------------------------- */
 
 static ptrdiff_t match(struct matcher *m, ptrdiff_t p, ptrdiff_t t);
 
@@ -362,7 +364,8 @@ static int string_gmatch(lua_State *lua)
     return 1;
 }
 
-/* ---- string.gsub: the replacement is its third argument --------------------------------------- */
+/* ---- string.gsub: the replacement is its third argument
+ * --------------------------------------- */
 
 static void add_template(const struct matcher *m, luaL_Buffer *b, ptrdiff_t begin, ptrdiff_t end)
 {

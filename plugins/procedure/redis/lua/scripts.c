@@ -6,7 +6,8 @@
  * known. So EVAL stores them, too. Some programs make up a new script for each call, so only the
  * newest EVALS_MAX of those are kept.
  *
- *   item   key: SCRIPT_PREFIX, SHA-1; value: u64 time of its first EVAL, or 0 after SCRIPT LOAD; text */
+ *   item   key: SCRIPT_PREFIX, SHA-1
+ *          value: u64 time of its first EVAL, or 0 after SCRIPT LOAD; text */
 #include <gnutls/crypto.h>
 
 #include "lua_private.h"
@@ -260,6 +261,6 @@ void cmd_script(struct call *c)
     } else if (arg_is(c, 1, "kill") && c->argc == 2) {
         (void)refuse(c, "NOTBUSY No scripts in execution right now.");
     } else {
-        reply_unknown_subcommand(c->out, c->argv[1]);
+        refuse_subcommand(c);
     }
 }

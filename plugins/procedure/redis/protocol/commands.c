@@ -72,8 +72,10 @@ void reply_unknown_command(struct out *o, const struct kvs_slice *argv, uint32_t
                 argv[0].ptr, args);
 }
 
-void reply_unknown_subcommand(struct out *o, struct kvs_slice name)
+struct kvs_slice reply_unknown_subcommand(struct out *o, const struct command *c,
+                                          struct kvs_slice word, char name[SUBCOMMAND_SIZE])
 {
-    reply_error(o, "ERR unknown subcommand '%.*s', or wrong number of arguments", shown(name),
-                name.ptr);
+    (void)snprintf(name, SUBCOMMAND_SIZE, "%s|%.*s", c->name, shown(word), word.ptr);
+    reply_error(o, "ERR unknown subcommand or wrong number of arguments for '%s' command", name);
+    return kvs_slice_str(name);
 }

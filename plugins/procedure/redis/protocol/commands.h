@@ -35,7 +35,7 @@
     X(rename, 3, FREES, 1, 2, 1)       X(renamenx, 3, FREES, 1, 2, 1) \
     X(scan, -2, READS, 0, 0, 0)        X(touch, -2, READS, 1, -1, 1) \
     X(ttl, 2, READS, 1, 1, 1)          X(type, 2, READS, 1, 1, 1) \
-    X(unlink, -2, FREES, 1, -1, 1)
+    X(unlink, -2, FREES, 1, -1, 1)     X(memory, -2, READS, 2, 2, 1)
 
 #define STRING_COMMANDS(X) \
     X(append, 3, ADDS, 1, 1, 1)        X(decr, 2, ADDS, 1, 1, 1) \
@@ -183,6 +183,9 @@ static inline int command_takes(const struct command *c, uint32_t argc)
 
 void reply_wrong_arity(struct out *o, const char *name);
 void reply_unknown_command(struct out *o, const struct kvs_slice *argv, uint32_t argc);
-void reply_unknown_subcommand(struct out *o, struct kvs_slice name);
+/* Returns a name for the log, such as "client|kill". */
+#define SUBCOMMAND_SIZE 48u
+struct kvs_slice reply_unknown_subcommand(struct out *o, const struct command *c,
+                                          struct kvs_slice word, char name[SUBCOMMAND_SIZE]);
 
 #endif

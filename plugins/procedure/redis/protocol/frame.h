@@ -23,9 +23,8 @@
 enum frame_kind {
     FRAME_PIPELINE = 1, /* each command is a unit */
     FRAME_EXEC = 2,     /* all are one unit; the context is the bodies of NOTE_WATCH, joined */
-    /* Has no commands. Waits until a blocked command is worth another try, and only then has a reply.
-     * The context comes from
-     * its NOTE_BLOCK. */
+    /* Has no commands. Waits until a blocked command is worth another try, and only then has a
+     * reply. The context comes from its NOTE_BLOCK. */
     FRAME_WAIT = 3,
     FRAME_PUBLISH = 4, /* like a pipeline, but for the table of the channels */
     /* For the same table. The context is a u64 id of the connection, a u64 number of the bytes of
@@ -43,7 +42,7 @@ enum note_kind {
     NOTE_BLOCK = 3,
     NOTE_SUBSCRIBER = 4, /* u64 bytes of messages received; u8 whether there are subscriptions */
     NOTE_LOST = 5,       /* the subscriptions are gone, so messages may have been missed */
-    NOTE_UNKNOWN = 6,    /* the name of an unknown command that a script has tried */
+    NOTE_UNKNOWN = 6,    /* the name of an unknown subcommand, or command of a script */
 };
 
 #endif

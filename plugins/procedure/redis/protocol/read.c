@@ -48,7 +48,7 @@ static enum scan_result argument_scan(struct scanner *s, struct kvs_slice bytes)
         return SCAN_MORE;
     }
     if (bytes.ptr[at] != '$') {
-        return refuse(s, "expected '$', got another byte");
+        return refuse(s, "expected '$'");
     }
     result = length_scan(bytes, &at, &len);
     if (result == SCAN_WRONG || len < 0) {

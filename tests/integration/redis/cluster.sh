@@ -1,0 +1,52 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: MIT
+#
+# The Redis protocol in a cluster. Commands that wait also work through a server that does not lead. Then leaders are
+# killed while a job queue runs: no acknowledged job is missing, and no INCR counts twice.
+#
+#   cluster.sh SOURCE_DIR BUILD_DIR [COMMAND ..]      COMMAND runs with $REDIS_PORT of a server that does not lead
+set -euo pipefail
+# shellcheck disable=SC2034 # for cluster.sh
+source_dir=$1 build_dir=$2 KVS_NET=plain
+# shellcheck source=tests/lib/cluster.sh
+. "$source_dir/tests/lib/cluster.sh"
+load=(python3 -B "$source_dir/tests/integration/redis/queue_load.py" "$source_dir" "$build_dir")
+declare -A port
+
+node_prepare() {
+    [[ $1 = storage-* ]] || return 0
+    port[$1]=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+    # shellcheck disable=SC2034 # for cluster.sh
+    node_set[$1]="--set plugins.transport.resp.listen=127.0.0.1:${port[$1]} --set plugins.procedure.redis={}"
+}
+has_jobs() { [ "$(cat "$work/acknowledged" 2>/dev/null || echo 0)" -ge "$1" ]; }
+more_jobs() { wait_for 60 "more jobs" has_jobs $(($(cat "$work/acknowledged" 2>/dev/null || echo 0) + 300)); }
+
+cluster_start 1 3
+redis-cli -h 127.0.0.1 -p "${port[storage-1]}" <<<$'SET a 1\nPUBLISH a 1' >"$work/said"
+[ "$(paste -s "$work/said")" = $'OK\t0' ] || fail "the tables were not created: $(cat "$work/said")"
+wait_isr redis-0 3
+wait_isr redis-channels 3
+leader=$(partition_leader redis-0 0)
+other=$(names_of storage | grep -vx -e "$leader" -e "$(partition_leader redis-channels 0)" | head -n 1)
+if [ $# -gt 2 ]; then
+    REDIS_PORT=${port[$other]} "${@:3}"
+    exit
+fi
+"${load[@]}" waiting "127.0.0.1:${port[$other]}" || fail "through $other, which does not lead"
+
+"${load[@]}" run "$work" "${port[@]/#/127.0.0.1:}" >"$work/result" &
+loader=$!
+for _ in $(seq "${KILLS:-2}"); do
+    more_jobs
+    leader=$(partition_leader redis-0 0)
+    node_kill "$leader"
+    more_jobs
+    node_start "$leader"
+    wait_isr redis-0 3
+done
+touch "$work/stop"
+wait $loader || fail "the load has failed"
+cat "$work/result"
+jq -e '.missing + .repeated + .counts_lost + .counted_twice == 0' "$work/result" >/dev/null ||
+    fail "writes were lost or repeated"

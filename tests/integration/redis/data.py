@@ -1,0 +1,148 @@
+# SPDX-License-Identifier: MIT
+"""The data of the Redis protocol as items: over REST, after a restart or a restore, when it expires or is evicted."""
+import base64
+
+from world import Server, check, wire
+
+TABLE = "/v1/tables/redis-0"
+server = Server()
+r = server.client()
+
+
+def fill(client, key, count):
+    for first in range(0, count, 1000):
+        client("SADD", key, *range(first, min(first + 1000, count)))
+
+
+def scan(client, *command, size=7):
+    cursor, found = b"0", []
+    while True:
+        cursor, page = client(*command, cursor, "COUNT", size)
+        check(int(cursor) < 2 ** 53, "a double cannot hold the cursor")
+        found += page
+        if cursor == b"0":
+            return found
+
+
+def strings_are_items():
+    r.gives("OK", "SET", "fox", "red", "EX", 1000)
+    answer = wire.expect(server.ask("GET", TABLE + "/items/fox"), 200, headers=["KVS-Expires-At"])
+    check(answer.body == b"red", "the value over REST")
+    wire.expect(server.ask("PUT", TABLE + "/items/n", "41", [("Content-Type", "text/plain")]), 201)
+    r.gives(42, "INCR", "n")
+    check(server.ask("GET", TABLE + "/items/n").header("Content-Type") == "text/plain", "INCR keeps the content type")
+    wire.expect(server.ask("PUT", TABLE + "/items/other?partition_key=p", "1"), 201)
+    r.gives([b"fox", b"n"], "KEYS", "*")
+    wire.expect(server.ask("DELETE", TABLE + "/items/other?partition_key=p"), 204)
+    answer = server.ask("POST", TABLE + "/procedures/redis/run", "RPUSH l a 'b c'\nLRANGE l 0 -1\n")
+    check(answer.body == b":2\r\n*2\r\n$1\r\na\r\n$3\r\nb c\r\n", "commands over REST", answer)
+    check(server.ask("POST", TABLE + "/procedures/redis/read", "DEL l").body.startswith(b"-NOPERM"), "read only reads")
+    wire.expect(server.ask("POST", TABLE + "/procedures/redis/run", "GET 'a"), 400, "malformed")
+
+
+def the_format_is_that_of_the_manual():
+    """These bytes are a released format."""
+    r("FLUSHDB")
+    r.pipeline([["HSET", "h", "f", "v"], ["SADD", "s", "m"], ["RPUSH", "l", "e"], ["ZADD", "z", 1, "m"],
+                ["XADD", "x", "5-1", "f", "v"], ["SET", b"\xffk", "v"], ["HSET", "big", "f", "v" * 1024]])
+    got = {}
+    for item in server.send("GET", TABLE + "/items")["items"]:
+        key, value = (base64.b64decode(item[n + "_base64"]) if n not in item else item[n].encode() for n in ("key", "value"))
+        got[key] = (item["content_type"].replace("application/", "").replace("x.redis-", "").replace("x.kvs-", ""), value)
+    name = got[b"big"][1][3:]
+    middle = b"\x80" * 7 + b"\x40"
+    expected = {
+        b"h": ("hash", b"\1\0\1\2f\1v"), b"s": ("set", b"\1\0\1\2m\0"),
+        b"l": ("list", b"\1\0\1" + 2 * middle + b"\0\x13\x09\xc0" + b"\x80" * 7 + b"\1e"),
+        b"z": ("zset", b"\1\0\1\2m\x08\0\0\0\0\0\0\xf0\x3f\x19\x0b\x81\xbf\xf8" + b"\x80" * 7 + b"m\0"),
+        b"x": ("stream", b"\1\0\1\5\1\0\0\1\x09\2\x85\2\x81\4\1f\1v"),
+        b"\xff\1\xffk": ("octet-stream", b"v"), b"big": ("hash", b"\1\1\1" + name), b"\xffc" + name: ("part", b"big"),
+        b"\xffm" + name + b"n\x89\xff\xce\xf5\x9af": ("part", b"v" * 1024)}
+    check(got == expected, f"the items are {got}")
+
+
+def a_damaged_head_is_an_error():
+    for value in (b"", b"\2\0\1", b"\1\1\1short", b"\1\0\xff\xff\xff\xff\xff\xff\x7f"):
+        server.ask("PUT", TABLE + "/items/bad", value, [("Content-Type", "application/x.redis-list")])
+        r.refuses("damaged", "LRANGE", "bad", 0, -1)
+    server.ask("PUT", TABLE + "/items/bad", b"\1\0\5\0\0\0\xff", [("Content-Type", "application/x.redis-list")])
+    r.gives([], "LRANGE", "bad", 0, -1)
+    r.gives(1, "DEL", "bad")
+
+
+def parts_follow_their_heads():
+    ways = ([["DEL", "s"]], [["PEXPIRE", "s", 1]], [["SET", "s", 1], ["DEL", "s"]], [["RENAME", "s", "t"], ["DEL", "t"]],
+            [["FLUSHALL"]], [["SPOP", "s", 5000]], [["SINTERSTORE", "s", "none"]], "REST")
+    for way in ways:
+        r("FLUSHDB")
+        fill(r, "s", 3000)
+        r.gives(1, "DBSIZE")
+        server.ask("DELETE", TABLE + "/items/s") if way == "REST" else r.pipeline(way)
+        server.holds(0)
+    fill(r, "s", 3000)
+    r.refuses("stopped and undone", "EVAL", "redis.call('del', 's') while true do end", 0)
+    r.gives("OK", "RENAME", "s", "kept")
+    fill(r, "s", 300)
+    r.pipeline([["DEL", "s"], ["SCRIPT", "FLUSH"]])
+    server.holds(3002)
+    check(sorted(map(int, scan(r, "SSCAN", "kept"))) == list(range(3000)), "SSCAN finds each member once")
+    check(len(set(r("SRANDMEMBER", "kept", 20))) == 20 and len(set(r("SRANDMEMBER", "kept", -500))) > 300, "random members")
+
+
+def lists_make_room():
+    r("RPUSH", "l", "first", "last", *range(300))
+    r.pipeline([["LINSERT", "l", "BEFORE", "last", i] for i in range(40)])
+    r.pipeline([["LINSERT", "l", "AFTER", "first", -i] for i in range(40)])
+    r.gives([b"first", *(b"%d" % -i for i in range(39, -1, -1)), *(b"%d" % i for i in range(40)), b"last"], "LRANGE", "l", 0, 81)
+
+
+def all_survives_a_kill_and_a_restore():
+    global r
+    sha = r("SCRIPT", "LOAD", "return 7")
+    r.pipeline([["SET", f"key{i}", i] for i in range(100)])
+    check(len(set(scan(r, "SCAN"))) == 102, "SCAN finds every key")
+    cursor = r("SCAN", 0)[0]
+    check(r("SCAN", cursor)[1] == server.client()("SCAN", cursor)[1], "a cursor works twice, and on another connection")
+    server.kill()
+    server.start()
+    backup = server.ask("POST", TABLE + "/backup", "").body
+    wire.expect(server.ask("POST", "/v1/restore?table=redis-1", backup), 201)
+    r = server.client()
+    for database in (0, 1):
+        r.gives("OK", "SELECT", database)
+        fill(r, "new", 300)
+        r.gives(3000, "SINTERCARD", 1, "kept")
+        r.gives(7, "EVALSHA", sha, 0)
+    r.gives("OK", "FLUSHALL")
+    r.gives(0, "DBSIZE")
+
+
+def a_cache_evicts_collections_as_a_whole():
+    server.send("POST", "/v1/tables", {"name": "redis-2", "partitions": 1, "max_items": 5000, "when_full": "evict"}, 201)
+    r.gives("OK", "SELECT", 2)
+    check(r.info("maxmemory_policy") == "allkeys-lru", "INFO tells that it evicts")
+    for i in range(100):
+        fill(r, f"s{i}", 300)
+    keys = r("KEYS", "*")
+    check(8 <= len(keys) <= 20, f"{len(keys)} sets are left, where 16 fit")
+    check(all(len(r("SMEMBERS", key)) in (0, 300) for key in keys), "a set has lost members")
+
+
+def a_full_table_still_pops():
+    server.send("POST", "/v1/tables", {"name": "redis-3", "partitions": 1, "max_items": 2}, 201)
+    r.gives("OK", "SELECT", 3)
+    r.pipeline([["RPUSH", "l", "a", "b"], ["SET", "k", 1]])
+    r.refuses("OOM", "MSET", "k", 2, "more", 1)
+    r.gives(b"1", "GET", "k")
+    r.gives(b"b", "RPOPLPUSH", "l", "working")
+    for number, more, says in ((4, {"partitions": 2}, "one partition"), (5, {"partitions": 1, "index": "hash"}, "btree")):
+        server.send("POST", "/v1/tables", {"name": f"redis-{number}", **more}, 201)
+        r.gives("OK", "SELECT", number)
+        r.refuses(says, "GET", "k")
+
+
+for test in (strings_are_items, the_format_is_that_of_the_manual, a_damaged_head_is_an_error, parts_follow_their_heads,
+             lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,
+             a_full_table_still_pops):
+    test()
+server.stop()

@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: MIT
+"""Bad input of the Redis protocol: malformed, too large, endless. Each gets an error, and nothing is lost."""
+import socket
+
+from world import Error, Server, check, encode, until
+
+server = Server("plugins.procedure.redis={scripts: {timeout: 500ms, memory_limit: 32MiB}}",
+                "plugins.transport.resp.buffers_size_max=80MiB")
+r = server.client()
+r.gives("OK", "SET", "kept", 1)
+
+
+def malformed_input_ends_the_connection():
+    for text in (b"*1\r\n$-5\r\n", b"*1\r\n:1\r\n", b"*1\r\n*1\r\n", b"*x\r\n", b"*2000000\r\n", b"*1\r\n$999999999999999\r\n",
+                 b"*1\r\n$40000000\r\n", b"*1\r\n$1\r\nab\r\n", b'get "a\r\n', b"a" * 65536):
+        c = server.client()
+        c.sock.sendall(b"PING\r\n" + text)
+        replies = [c.read(), c.read()]
+        check(replies[0] == "PONG" and "Protocol error" in replies[1] and c.is_closed(), f"{text[:30]}: {replies}")
+
+
+def commands_may_arrive_in_pieces():
+    c = server.client()
+    for byte in b"*0\r\n\r\n" + encode(["SET", "a", "b\r\n"]) + b"get  'a'\n":
+        c.sock.sendall(bytes([byte]))
+    c.sock.shutdown(socket.SHUT_WR)
+    check([c.read(), c.read()] == ["OK", b"b\r\n"] and c.is_closed(), "a client that has sent everything gets its replies")
+
+
+def a_web_page_gets_nothing_done():
+    for start in (b"POST / HTTP/1.1\r\nHost: localhost\r\n", b"PUT / HTTP/1.1\r\nHost: localhost\r\n"):
+        c = server.client()
+        c.sock.sendall(start + b"\r\nDEL kept\r\n")
+        check(c.is_closed(), "HTTP gets a reply")
+
+
+def unknown_commands_are_counted():
+    before = server.metric("kvs_redis_unknown_commands_total")
+    r.refuses("unknown command 'PFADD'", "PFADD", "a", "b")
+    r.refuses("client|KILL", "CLIENT", "KILL", "x")
+    r.refuses("object|freq", "OBJECT", "freq", "a")
+    r.refuses("Unknown", "EVAL", "return redis.call('geoadd')", 0)
+    check(server.metric("kvs_redis_unknown_commands_total") == before + 4 and "name=PFADD" in server.log(), "they are counted")
+
+
+def units_that_are_too_large_are_undone():
+    r.refuses("1024 bytes", "MSET", "kept", 2, "k" * 1025, 1)
+    r.gives(None, "GET", "k" * 1025)
+    r.refuses("maximum allowed size", "SETRANGE", "kept", 16 << 20, "x")
+    r.refuses("smaller steps", "SADD", "s", *range(70000))
+    r.gives("OK", "SET", "large", b"x" * (16 << 20))
+    replies = r.pipeline([["MULTI"], ["INCR", "kept"], ["MGET", *["large"] * 5], ["EXEC"]])
+    check("would exceed" in replies[-1], f"a huge reply: {str(replies)[:200]}")
+    r.refuses("out of range", "SRANDMEMBER", "s", -2 ** 62)
+    r.gives([b"1", None], "MGET", "kept", "s")
+
+
+def a_long_pipeline_needs_no_reader():
+    r.gives("OK", "SET", "medium", "x" * 1000)
+    check(r.pipeline([["GET", "medium"]] * 30000)[-1] == b"x" * 1000, "30 MB of replies")
+
+
+def buffers_are_limited():
+    deaf = server.client()
+    deaf.sock.sendall(encode(["GET", "large"]) * 100)
+    until(lambda: server.metric('kvs_memory_bytes{tag="transport.resp"') > 80 << 20, "the buffers are full")
+    greedy = server.client()
+    try:
+        greedy.send("SET", "more", b"x" * (1 << 20))
+        check(greedy.read().startswith("OOM"), "a large command is refused")
+    except ConnectionError:
+        pass  # it was closed while it was still sending
+    r.gives(b"1", "GET", "kept")
+    check(server.metric('kvs_memory_bytes{tag="transport.resp"') < 200 << 20, "replies pile up")
+    check(all(len(deaf.read()) == 16 << 20 for _ in range(12)), "the client gets its replies when it reads them")
+    deaf.close()
+
+
+ENDLESS = """while true do end
+    while true do pcall(function() while true do end end) end
+    local function f() return xpcall(f, f) end while true do f() end
+    string.find(('a'):rep(60), ('.-'):rep(30) .. 'b')
+    string.find(('a'):rep(1e6), ('a'):rep(5e5) .. 'b', 1, true)
+    local t = {} for i = 1, 60 do t = {t, t} end return t
+    local t = {} for i = 1, 15 do t = {t, t, t, t, t, t, t, t} end cmsgpack.pack(t)
+    local t = {} while true do t[#t + 1] = {} end
+    local s = 'x' while true do s = s .. s end
+    string.rep('x', 2 ^ 40)
+    while true do redis.call('incr', 'kept') end""".splitlines()
+REFUSED = """return io | return os | return debug | return package | return require | return loadstring | return load
+    | return dofile | return loadfile | return getfenv | return setfenv | return newproxy | return coroutine
+    | return string.dump(function() end) | x = 1 | redis.call = 1 | rawset(redis, 'call', 1) | rawset(_G, 'x', 1)
+    | setmetatable(_G, nil) | getmetatable('').__index = 1 | table.insert(math, 1) | table.insert({}, -2 ^ 31, 1)
+    | unpack({}, -2 ^ 31, 2 ^ 31 - 1) | string.find(('a'):rep(1e5), ('a?'):rep(1e5)) | cmsgpack.unpack(('\\145'):rep(1e5))
+    | local t = {} for i = 1, 60 do t = {t, t} end cjson.encode(t) | local function f() return 1 + f() end f()
+    | redis.call('eval', 'return 1', 0) | redis.call('select', 1) | error() | error({}) | return (""".split("|")
+
+
+def scripts_stay_in_their_box():
+    for script in ENDLESS:
+        reply = r("EVAL", "redis.call('del', 'kept') " + script, 0)
+        check(isinstance(reply, Error) and ("undone" in reply or "nothing was" in reply), f"{script}: {str(reply)[:200]}")
+        r.gives(b"1", "GET", "kept")
+    for script in [*REFUSED, b"\x1bLuaQ\0\1\4\x08\4\x08\0"]:
+        r.refuses("ERR", "EVAL", script, 0)
+    r.gives(b"0000FFFF", "EVAL", "return bit.tohex(65535, -2 ^ 31)", 0)
+    r.gives(b"1", "EVAL", "return redis.call('get', 'kept')", 0)
+    r.refuses("read-only", "EVAL", "#!lua flags=no-writes\nreturn redis.call('del', 'kept')", 0)
+    r.pipeline([["EVAL", f"return {i}", 0] for i in range(1200)])
+    check(server.send("GET", "/v1/tables/redis-0/items?prefix=%FFs&limit=1000")["items"][499:][1:] == [], "scripts pile up")
+
+
+for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces, a_web_page_gets_nothing_done,
+             unknown_commands_are_counted, units_that_are_too_large_are_undone, a_long_pipeline_needs_no_reader,
+             buffers_are_limited, scripts_stay_in_their_box):
+    test()
+    r.gives(b"1", "GET", "kept")
+server.stop()

@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: MIT
+"""A job queue and a counter under faults. cluster.sh and the benchmark use it.
+
+    queue_load.py SOURCE_DIR BUILD_DIR waiting HOST:PORT      the checks of waiting.py
+    queue_load.py SOURCE_DIR BUILD_DIR run FOLDER ADDRESS..   works until FOLDER/stop exists, then prints what it found
+
+Each ADDRESS is HOST:PORT of a server, or sentinel:HOST:PORT of a Sentinel that knows the primary `queue`. A client
+whose connection breaks goes on with the next address. FOLDER/acknowledged has the number of jobs so far."""
+import collections
+import itertools
+import json
+import os
+import sys
+import threading
+import time
+
+import waiting
+from world import Client, Error
+
+
+def address_of(text):
+    host, port = text.split(":")[-2:]
+    if text.startswith("sentinel:"):
+        host, port = Client((host, int(port)))("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "queue")
+    return host, int(port)
+
+
+class Caller:
+    def __init__(self, addresses, first):
+        self.addresses, self.client = itertools.islice(itertools.cycle(addresses), first, None), None
+
+    def __call__(self, *words):
+        """Sends a command once. Returns an Error also if the connection breaks."""
+        try:
+            self.client = self.client or Client(address_of(next(self.addresses)))
+            reply = self.client(*words)
+        except OSError:
+            reply, self.client = Error("ERR outcome unknown"), None
+        if isinstance(reply, Error):
+            self.client = None if reply.startswith("READONLY") else self.client
+            time.sleep(0.02)
+        return reply
+
+
+class Load:
+    def __init__(self, folder, addresses):
+        self.folder, self.addresses = folder, addresses
+        self.jobs, self.counts, self.unknown, self.pauses = [], [], [], [0.0]
+
+    def runs(self):
+        return not os.path.exists(self.folder + "/stop")
+
+    def produce(self, n):
+        call = Caller(self.addresses, n)
+        last = time.monotonic()
+        for job in itertools.takewhile(lambda _: self.runs(), (f"{n}-{i}".encode() for i in itertools.count())):
+            if not isinstance(call("LPUSH", "queue", job), Error):
+                self.jobs.append(job)
+                self.pauses.append(time.monotonic() - last)
+                last = time.monotonic()
+            count = call("INCR", "counter")
+            if not isinstance(count, Error):
+                self.counts.append(count)
+            elif "outcome unknown" in count:
+                self.unknown.append(job)
+
+    def consume(self, n):
+        call = Caller(self.addresses, n)
+        while self.runs():
+            call("BLMOVE", "queue", "done", "RIGHT", "LEFT", 0.2)
+
+    def run(self):
+        threads = [threading.Thread(target=f, args=(n,)) for f in (self.produce, self.consume) for n in range(3)]
+        for thread in threads:
+            thread.start()
+        while self.runs():
+            with open(self.folder + "/count", "w", encoding="ascii") as f:
+                print(len(self.jobs), file=f)
+            os.rename(self.folder + "/count", self.folder + "/acknowledged")
+            time.sleep(0.05)
+        for thread in threads:
+            thread.join()
+
+    def result(self):
+        call, state = Caller(self.addresses, 0), Error()
+        while isinstance(state, Error):
+            state = call("EVAL", "local r = redis.call return {r('lrange', 'queue', 0, -1), r('lrange', 'done', 0, -1), "
+                         "r('get', 'counter')}", 0)
+        found = collections.Counter(state[0] + state[1])
+        return {"acknowledged": len(self.jobs), "missing": sum(job not in found for job in self.jobs),
+                "repeated": sum(count - 1 for count in found.values()),
+                "counts_lost": len(self.counts) - len(set(self.counts)) + max(0, max(self.counts) - int(state[2])),
+                "counted_twice": max(0, int(state[2]) - len(self.counts) - len(self.unknown)),
+                "longest_pause_ms": round(1000 * max(self.pauses))}
+
+
+if sys.argv[3] == "waiting":
+    waiting.check_all(lambda: Client(address_of(sys.argv[4])))
+else:
+    load = Load(sys.argv[4], sys.argv[5:])
+    load.run()
+    print(json.dumps(load.result()))

@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: MIT
+"""Connections of the Redis protocol on one server: commands that wait, tokens, TLS, and a shutdown."""
+import signal
+import subprocess
+import sys
+import tempfile
+
+import waiting
+from world import Server, check, until, wire
+
+
+def a_shutdown_ends_waiting_clients(server):
+    r, waiter, subscriber = server.client(), server.client(), server.client()
+    subscriber("SUBSCRIBE", "news")
+    waiter.send("BLPOP", "none", 0)
+    waiting.blocked(r, 1)
+    server.stop()
+    check(waiter.is_closed() and subscriber.is_closed() and r.is_closed(), "the connections are closed")
+
+
+def tokens_and_tls(work):
+    def kvsd(*words):
+        return subprocess.run([sys.argv[2] + "/bin/kvsd", *words, "--file", work + "/tokens"], check=True, text=True,
+                              capture_output=True).stdout.strip()
+
+    subprocess.run(["bash", "-c", '. "$0/tests/lib/pki.sh" && pki_authority "$1" ca && pki_certificate "$1" server ca',
+                    sys.argv[1], work], check=True)
+    tokens = {role: kvsd("token", "new", "--name", role, "--role", role, "--tables", "redis-0,redis-channels")
+              for role in ("viewer", "writer", "operator")}
+    server = Server(f"node.access.tokens_file={work}/tokens",
+                    f"plugins.transport.resp.tls={{certificate: {work}/server.pem, key: {work}/server.key}}")
+    context = wire.tls_context(work + "/ca.pem")
+    stranger, viewer, writer, operator = (server.client(context) for _ in range(4))
+
+    for command in (["GET", "a"], ["PING"], ["MULTI"], ["HELLO", 3], ["NONE"], ["SUBSCRIBE", "a"], ["FLUSHALL"], ["INFO"]):
+        stranger.refuses("NOAUTH", *command)
+    stranger.refuses("WRONGPASS", "AUTH", "kvs_wrong")
+    stranger.sock.sendall(b"*2\r\n$3\r\nGET\r\n$1000000\r\n" + b"x" * 17000)
+    check("unauthenticated" in stranger.read() and stranger.is_closed(), "a stranger may send a large command")
+
+    writer.gives("OK", "AUTH", tokens["writer"])
+    writer.refuses("kvsctl tables create redis-0 --partitions 1", "GET", "a")
+    operator.gives("OK", "AUTH", "default", tokens["operator"])
+    operator.gives("OK", "SET", "a", "x" * 3000000)
+    operator.gives(0, "PUBLISH", "news", 1)
+    writer.refuses("WRONGPASS", "AUTH", "kvs_wrong")
+    writer.gives(b"x" * 3000000, "GETSET", "a", 1)
+    writer.gives("OK", "SELECT", 1)
+    writer.refuses("NOPERM", "GET", "a")
+
+    viewer("HELLO", 2, "AUTH", "default", tokens["viewer"])
+    replies = viewer.pipeline([["GET", "a"], ["DEL", "a"], ["EVAL", "return redis.call('get', 'a')", 0], ["BLPOP", "l", 0],
+                               ["EVAL", "return redis.pcall('del', 'a')", 0], ["PUBLISH", "news", 1]])
+    check([r[:6] for r in replies] == [b"1", "NOPERM", b"1", "NOPERM", "NOPERM", "NOPERM"], f"a viewer: {replies}")
+    subscriber = server.client(context)
+    subscriber.pipeline([["AUTH", tokens["viewer"]], ["SUBSCRIBE", "news"]])
+    kvsd("token", "delete", "viewer")
+    server.signal(signal.SIGHUP)
+    until(lambda: viewer("GET", "a") != b"1", "a deleted token is refused")
+    operator("PUBLISH", "news", 1)
+    check(subscriber.is_closed(), "a deleted token still gets messages")
+    operator.gives("RESET", "RESET")
+    operator.refuses("NOAUTH", "GET", "a")
+    server.stop()
+
+
+def main():
+    server = Server()
+    waiting.check_all(server.client)
+    a_shutdown_ends_waiting_clients(server)
+    with tempfile.TemporaryDirectory() as work:
+        tokens_and_tls(work)
+
+
+main()
