@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Shared by the files changes*.c, which return the changes of a table, a feed: either one page, or a stream
- * of pages in a single response. With after=start, a request first copies all items, one partition
- * after the other.
+ * Shared by the files changes*.c, which return the changes of a table, a feed: either one page, or
+ * a stream of pages in a single response. With after=start, a request first copies all items, one
+ * partition after the other.
  *
  *   changes_query.c   reads the request and the cursor
  *   changes.c         collects changes, and waits for them
