@@ -54,7 +54,7 @@ int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_
         struct kvs__token *t = &to->list[to->count++];
         size_t n = 0;
 
-        *t = (struct kvs__token){.role = one.role, .rate = one.rate};
+        *t = (struct kvs__token){.role = one.role, .rate = kvs_credential_rate(&one, left.ptr)};
         if (sodium_hex2bin(t->hash, sizeof t->hash, one.hash.ptr, one.hash.len, NULL, &n, NULL) !=
                 0 ||
             n != sizeof t->hash) {

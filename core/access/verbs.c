@@ -130,8 +130,7 @@ static int add(struct command *c, struct kvs_buf *text, const char *hash)
     uint64_t now_s = (uint64_t)time(NULL);
     struct kvs_credential one = {.name = kvs_slice_str(c->name),
                                  .hash = kvs_slice_str(hash),
-                                 .tables = kvs_slice_str(c->tables),
-                                 .rate = (uint32_t)c->rate};
+                                 .tables = kvs_slice_str(c->tables)};
     int rc = 0;
 
     if (find(c, text, &rc).ptr != NULL) {
@@ -148,6 +147,7 @@ static int add(struct command *c, struct kvs_buf *text, const char *hash)
     (void)kvs_role_parse(kvs_slice_str(c->role), &one.role);
     one.expires_s = c->valid_ms == 0 ? 0 : (uint32_t)(now_s + c->valid_ms / 1000);
     kvs_credential_add(text, &one, now_s);
+    kvs_credential_limit(text, (uint32_t)c->rate);
     return text->failed ? complain(c, "out of memory", 0) : write_whole(c, kvs_buf_slice(text));
 }
 
@@ -278,6 +278,7 @@ static int list(const struct command *c, const struct kvs_buf *text)
     int rc;
 
     while ((rc = kvs_credential_next(&left, &line, &one, &err)) > 0) {
+        uint32_t rate = kvs_credential_rate(&one, left.ptr);
         char expires[32];
 
         (void)printf("%-24.*s %-8s  %.*s  %.*s%s%s", (int)one.name.len, one.name.ptr,
@@ -287,8 +288,8 @@ static int list(const struct command *c, const struct kvs_buf *text)
                      : one.expires_s <= time(NULL) ? "  expired "
                                                    : "  expires ",
                      one.expires_s == 0 ? "" : kvs_time_text(one.expires_s, expires));
-        if (one.rate != 0) {
-            (void)printf("  at most %u/s", one.rate);
+        if (rate != 0) {
+            (void)printf("  at most %u/s", rate);
         }
         (void)puts("");
     }

@@ -123,7 +123,8 @@ static int is_option(struct kvs_slice *w, const char *name)
 
 /* Reads the optional words at the end of a line. Unknown words are ignored. Returns NULL, or an
  * example of the word that is wrong. */
-static const char *read_options(struct kvs_slice line, struct kvs_credential *ret)
+static const char *read_options(struct kvs_slice line, struct kvs_credential *ret,
+                                uint32_t *ret_rate)
 {
     uint64_t rate = 0;
 
@@ -139,7 +140,7 @@ static const char *read_options(struct kvs_slice line, struct kvs_credential *re
             return "rate=1 to rate=1000000";
         }
     }
-    ret->rate = (uint32_t)rate;
+    *ret_rate = (uint32_t)rate;
     return NULL;
 }
 
@@ -151,6 +152,7 @@ int kvs_credential_next(struct kvs_slice *text, uint32_t *line_n, struct kvs_cre
         size_t n = end == NULL ? text->len : (size_t)(end - text->ptr);
         struct kvs_slice line = {text->ptr, n};
         const char *expected;
+        uint32_t rate;
 
         text->ptr += n + (end != NULL);
         text->len -= n + (end != NULL);
@@ -169,7 +171,7 @@ int kvs_credential_next(struct kvs_slice *text, uint32_t *line_n, struct kvs_cre
         if (ret->tables.len == 0) {
             return kvs_err(err, KVS_EINVAL, "line %u: the line is incomplete", *line_n);
         }
-        expected = read_options(line, ret);
+        expected = read_options(line, ret, &rate);
         return expected == NULL
                    ? 1
                    : kvs_err(err, KVS_EINVAL, "line %u: expected %s", *line_n, expected);
@@ -210,8 +212,23 @@ void kvs_credential_add(struct kvs_buf *text, const struct kvs_credential *c, ui
     if (c->expires_s != 0) {
         kvs_buf_printf(text, " expires=%s", kvs_time_text(c->expires_s, time));
     }
-    if (c->rate != 0) {
-        kvs_buf_printf(text, " rate=%u", c->rate);
-    }
     kvs_buf_append_str(text, "\n");
+}
+
+uint32_t kvs_credential_rate(const struct kvs_credential *c, const char *end)
+{
+    const char *rest = c->tables.ptr + c->tables.len;
+    struct kvs_credential again;
+    uint32_t rate = 0;
+
+    end -= end[-1] == '\n';
+    return read_options(kvs_slice(rest, (size_t)(end - rest)), &again, &rate) == NULL ? rate : 0;
+}
+
+void kvs_credential_limit(struct kvs_buf *text, uint32_t rate)
+{
+    if (rate != 0 && !text->failed) {
+        text->len--; /* the line feed */
+        kvs_buf_printf(text, " rate=%u\n", rate);
+    }
 }

@@ -73,14 +73,17 @@ void tokens_tell(struct metadata *self)
 
 /* ---- list ------------------------------------------------------------------------------------ */
 
-static json_t *token_view(const struct kvs_credential *c)
+/* end: of its line. */
+static json_t *token_view(const struct kvs_credential *c, const char *end)
 {
+    uint32_t rate = kvs_credential_rate(c, end);
+
     return json_pack(
         "{s:o, s:s, s:o, s:o, s:o, s:o}", "name", json_stringn(c->name.ptr, c->name.len), "role",
         kvs_role_name(c->role), "tables", json_stringn(c->tables.ptr, c->tables.len), "created",
         json_stringn(c->created.ptr, c->created.len), "expires_at",
         c->expires_s == 0 ? json_null() : json_integer((json_int_t)c->expires_s * 1000), "rate",
-        c->rate == 0 ? json_null() : json_integer(c->rate));
+        rate == 0 ? json_null() : json_integer(rate));
 }
 
 static void list_on_view(struct metadata *self, struct kvs_request *req)
@@ -91,7 +94,7 @@ static void list_on_view(struct metadata *self, struct kvs_request *req)
     uint32_t line_n = 0;
 
     while (kvs_credential_next(&left, &line_n, &one, NULL) > 0) {
-        (void)json_array_append_new(list, token_view(&one));
+        (void)json_array_append_new(list, token_view(&one, left.ptr));
     }
     metadata_reply(
         self, req, 200,
@@ -144,7 +147,7 @@ static const char *token_read(const json_t *body, uint64_t now_ms, struct kvs_cr
         }
         ret->expires_s = (uint32_t)((now_ms + valid_ms) / 1000);
     }
-    return rate_read(body, &ret->rate);
+    return NULL;
 }
 
 static void token_make(const struct kvs_host *host, char *token, size_t size, char hex[65])
@@ -164,20 +167,22 @@ static void created(struct metadata *self, struct kvs_request *req)
 {
     const struct made *m = req->state;
     struct kvs_credential one;
+    struct kvs_slice line =
+        kvs_credential_find(state_tokens(&self->view->state), m->name, &one, NULL);
     json_t *body;
 
-    if (kvs_credential_find(state_tokens(&self->view->state), m->name, &one, NULL).ptr == NULL) {
+    if (line.ptr == NULL) {
         metadata_problem(self, req, 409, "conflict", 0, "the token was deleted in the meantime");
         return;
     }
-    body = token_view(&one);
+    body = token_view(&one, line.ptr + line.len);
     (void)json_object_set_new(body, "token", json_string(m->token));
     kvs_response_header(req, "Cache-Control", "no-store");
     metadata_reply(self, req, 201, body);
 }
 
 static void token_propose(struct metadata *self, struct kvs_request *req, struct kvs_credential one,
-                          uint64_t now_ms)
+                          uint32_t rate, uint64_t now_ms)
 {
     struct made *m = kvs_arena_xcalloc(&req->arena, sizeof *m);
     struct kvs_buf line;
@@ -189,6 +194,7 @@ static void token_propose(struct metadata *self, struct kvs_request *req, struct
     one.hash = kvs_slice_str(hex);
     kvs_buf_init(&line, self->host, &TAG);
     kvs_credential_add(&line, &one, now_ms / 1000);
+    kvs_credential_limit(&line, rate);
     req->state = m;
     metadata_propose(
         self, req,
@@ -204,10 +210,12 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
     uint64_t now_ms = kvs_now_ms(self->host);
     struct kvs_credential one = {0};
     const char *wrong = body == NULL ? NULL : token_read(body, now_ms, &one);
+    uint32_t rate = 0;
 
     if (body == NULL) {
         return;
     }
+    wrong = wrong != NULL ? wrong : rate_read(body, &rate);
     if (wrong != NULL) {
         metadata_problem(self, req, 400, "invalid_body", 0, "%s", wrong);
     } else if (tokens_pass(self) == KVS_ESTATE) {
@@ -216,35 +224,39 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
                          "nothing: first set node.access.tokens_file on all servers, for example "
                          "with `kvsd token require`");
     } else {
-        token_propose(self, req, one, now_ms);
+        token_propose(self, req, one, rate, now_ms);
     }
     json_decref(body);
 }
 
 /* ---- change and delete ----------------------------------------------------------------------- */
 
-/* Finds the token that the request names. If there is none, responds and returns 0. */
-static int token_wanted(struct metadata *self, struct kvs_request *req,
-                        char name[KVS_CREDENTIAL_NAME_SIZE], struct kvs_credential *ret)
+/* Returns the line of the token that the request names. If there is none, responds; ptr is NULL. */
+static struct kvs_slice token_wanted(struct metadata *self, struct kvs_request *req,
+                                     char name[KVS_CREDENTIAL_NAME_SIZE],
+                                     struct kvs_credential *ret)
 {
+    struct kvs_slice line;
+
     metadata_arg_text(req, ARG_NAME, name, KVS_CREDENTIAL_NAME_SIZE);
-    if (kvs_credential_find(state_tokens(&self->view->state), name, ret, NULL).ptr != NULL) {
-        return 1;
+    line = kvs_credential_find(state_tokens(&self->view->state), name, ret, NULL);
+    if (line.ptr == NULL) {
+        metadata_problem(self, req, 404, "not_found", 0,
+                         "the cluster has no token '%s'. Those in the file of a server are managed "
+                         "there, with `kvsd token`",
+                         name);
     }
-    metadata_problem(self, req, 404, "not_found", 0,
-                     "the cluster has no token '%s'. Those in the file of a server are managed "
-                     "there, with `kvsd token`",
-                     name);
-    return 0;
+    return line;
 }
 
 static void changed(struct metadata *self, struct kvs_request *req)
 {
     char name[KVS_CREDENTIAL_NAME_SIZE];
     struct kvs_credential one;
+    struct kvs_slice line = token_wanted(self, req, name, &one);
 
-    if (token_wanted(self, req, name, &one)) {
-        metadata_reply(self, req, 200, token_view(&one));
+    if (line.ptr != NULL) {
+        metadata_reply(self, req, 200, token_view(&one, line.ptr + line.len));
     }
 }
 
@@ -264,7 +276,7 @@ static void change_on_view(struct metadata *self, struct kvs_request *req)
         metadata_problem(self, req, 400, "invalid_body", 0, "%s", wrong);
     } else if (json_object_size(body) == 0) {
         changed(self, req);
-    } else if (token_wanted(self, req, name, &one)) {
+    } else if (token_wanted(self, req, name, &one).ptr != NULL) {
         metadata_propose(
             self, req,
             json_pack("{s:s, s:s, s:i}", "op", "token.limit", "name", name, "rate", (int)rate),
@@ -284,7 +296,7 @@ static void delete_on_view(struct metadata *self, struct kvs_request *req)
     char name[KVS_CREDENTIAL_NAME_SIZE];
     struct kvs_credential one;
 
-    if (token_wanted(self, req, name, &one)) {
+    if (token_wanted(self, req, name, &one).ptr != NULL) {
         metadata_propose(self, req, json_pack("{s:s, s:s}", "op", "token.delete", "name", name),
                          "the token", deleted);
     }

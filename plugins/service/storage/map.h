@@ -59,7 +59,7 @@ struct table {
     uint32_t min_isr;
     struct placement *placements; /* [partition_count] */
     struct part **parts;          /* [partition_count]; NULL: this server has no replica */
-    struct usage *usage;          /* node/usage.h */
+    struct usage *usage;          /* node/usage.h; NULL only in the maps that tests make */
 };
 
 struct map {

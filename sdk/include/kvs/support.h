@@ -264,9 +264,8 @@ void kvs_configuration_of(struct kvs_slice version, char *buf, size_t size);
 
 struct kvs_credential {
     struct kvs_slice name, hash, created, tables;
-    uint32_t role;           /* enum kvs_access, from VIEWER to ADMIN */
-    uint32_t expires_s;      /* Unix time; 0: never */
-    uint32_t rate, reserved; /* requests per second on each server; 0: unlimited */
+    uint32_t role;      /* enum kvs_access, from VIEWER to ADMIN */
+    uint32_t expires_s; /* Unix time; 0: never */
 };
 
 /* Reads the next entry and removes it from the text. Returns 1, 0 at the end, or KVS_EINVAL.
@@ -279,6 +278,11 @@ struct kvs_slice kvs_credential_find(struct kvs_slice text, const char *name,
                                      struct kvs_credential *ret, struct kvs_error *err);
 /* Appends an entry with the date now_s (Unix seconds), or with c->created if now_s is 0. */
 void kvs_credential_add(struct kvs_buf *text, const struct kvs_credential *c, uint64_t now_s);
+/* The requests per second that an entry may send to each server; 0: unlimited. `end` is where its
+ * line ends, which is where kvs_credential_next continues. */
+uint32_t kvs_credential_rate(const struct kvs_credential *c, const char *end);
+/* Gives the entry that was just added a rate, unless that is 0. */
+void kvs_credential_limit(struct kvs_buf *text, uint32_t rate);
 /* Whether this is a valid name: letters, digits and, except at the beginning, ._@- */
 int kvs_credential_name_ok(struct kvs_slice name);
 /* Whether these are patterns separated by commas, without spaces. */

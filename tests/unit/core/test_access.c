@@ -260,9 +260,9 @@ static void test_access__rate__is_read(void **state)
 
     (void)state;
     assert_int_equal(kvs_credential_next(&text, &line, &one, NULL), 1);
-    assert_int_equal(one.rate, 7);
+    assert_int_equal(kvs_credential_rate(&one, text.ptr), 7);
     assert_int_equal(kvs_credential_next(&text, &line, &one, NULL), 1);
-    assert_int_equal(one.rate, 0);
+    assert_int_equal(kvs_credential_rate(&one, text.ptr), 0);
     for (size_t i = 0; i < KVS_ARRAY_COUNT(WRONG); i++) {
         text = kvs_slice_str(WRONG[i]);
         assert_int_equal(kvs_credential_next(&text, &line, &one, NULL), KVS_EINVAL);

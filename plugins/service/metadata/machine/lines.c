@@ -102,10 +102,10 @@ int token_limit(struct meta_work *w, const json_t *cmd)
     if (line.ptr == NULL) {
         return KVS_ENOTFOUND;
     }
-    one.rate = (uint32_t)rate;
     kvs_buf_init(&text, w->s->host, &TAG);
     kvs_buf_append(&text, all.ptr, (size_t)(line.ptr - all.ptr));
     kvs_credential_add(&text, &one, 0);
+    kvs_credential_limit(&text, (uint32_t)rate);
     kvs_buf_append(&text, line.ptr + line.len, all.len - (size_t)(line.ptr - all.ptr) - line.len);
     if (text.len > META_TOKENS_MAX) {
         kvs_buf_fini(&text);

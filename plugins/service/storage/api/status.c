@@ -53,7 +53,7 @@ static void answer(struct gather *g)
         kvs_buf_fini(text);
     }
     kvs_buf_append_str(&b, "]");
-    if (t != NULL) {
+    if (t != NULL && t->usage != NULL) {
         kvs_buf_append_str(&b, ",\"usage\":");
         usage_put(&b, st->svc, t);
     }
