@@ -66,7 +66,8 @@ uint64_t former_hash(const struct kvs_request *req)
     return kvs_hash64(req->body, kvs_hash64(req->target, req->verb));
 }
 
-static void idempotency(struct write *w, struct kvs_slice key)
+/* map_version: the index of that parameter. */
+static void idempotency(struct write *w, struct kvs_slice key, uint32_t map_version)
 {
     struct kvs_request *req = w->route.req;
     uint64_t hash;
@@ -77,7 +78,7 @@ static void idempotency(struct write *w, struct kvs_slice key)
     /* Hash the arguments rather than the target: a forwarded request has a different target. */
     hash = kvs_hash64(req->body, req->method->verb);
     for (uint32_t i = 0; i < req->method->param_count; i++) {
-        if (strcmp(req->method->params[i].name, "KVS-Map-Version") == 0) {
+        if (i == map_version) {
             continue; /* differs between repeats of the same request */
         }
         for (const struct kvs_arg *a = &req->args[i]; a != NULL && a->text.ptr != NULL;
@@ -328,7 +329,7 @@ void items_put(void *self, struct kvs_request *req)
     w->if_match = kvs_arg(req, PUT_IF_MATCH);
     w->wb.acks = acks_of(req, PUT_ACKS, t);
     w->wb.over_memory = atomic_load_explicit(&s->over_memory, memory_order_relaxed);
-    idempotency(w, kvs_arg(req, PUT_IDEMPOTENCY_KEY));
+    idempotency(w, kvs_arg(req, PUT_IDEMPOTENCY_KEY), PUT_MAP_VERSION);
     rc = index_values(w, &req->args[PUT_INDEX]);
     if (rc != 0) {
         answer_unreadable(s, req, rc, "KVS-Index must be name=value, both percent-encoded");
@@ -351,7 +352,7 @@ void items_delete(void *self, struct kvs_request *req)
     w->op.partition_key = kvs_arg(req, DEL_PARTITION_KEY);
     w->if_match = kvs_arg(req, DEL_IF_MATCH);
     w->wb.acks = acks_of(req, DEL_ACKS, t);
-    idempotency(w, kvs_arg(req, DEL_IDEMPOTENCY_KEY));
+    idempotency(w, kvs_arg(req, DEL_IDEMPOTENCY_KEY), DEL_MAP_VERSION);
     write_go(w, t);
 }
 
@@ -378,9 +379,7 @@ static void answer_value(struct kvs_request *req, const struct item_view *item)
     if (value == NULL) {
         return;
     }
-    /* Browsers must not interpret a stored value as a page or script of this server. */
-    kvs_response_header(req, "X-Content-Type-Options", "nosniff");
-    kvs_response_header(req, "Content-Security-Policy", "sandbox");
+    answer_inert(req);
     kvs_respond(req, 200, type, kvs_slice(value, item->value.len));
 }
 
@@ -428,6 +427,19 @@ static void pass_on(struct route *r, const struct table *t, const struct partiti
     }
 }
 
+/* Whether nothing has changed since the version that the client knows. */
+static int is_same(const struct kvs_request *req, const struct item_view *item)
+{
+    struct kvs_slice known = kvs_arg(req, GET_IF_NONE_MATCH), must = kvs_arg(req, GET_IF_MATCH);
+    char tag[VERSION_TEXT_SIZE];
+
+    if (item == NULL || known.ptr == NULL) {
+        return item == NULL && known.ptr == NULL;
+    }
+    return kvs_tags_name(known, version_text(tag, item->version), 1) &&
+           (must.ptr == NULL || kvs_tags_name(must, version_text(tag, item->version), 0));
+}
+
 static void get_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct kvs_request *req = r->req;
@@ -447,7 +459,8 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
         answer_undecided(r->svc, req);
         return;
     }
-    if (wait_begin((struct wait *)r, p, found ? &item : NULL)) {
+    if (req->args[GET_WAIT].u > 0 && is_same(req, found ? &item : NULL) &&
+        wait_begin((struct wait *)r, p, 0)) {
         return;
     }
     answer_headers(r->svc, req, r->partition);
@@ -491,9 +504,13 @@ void items_get(void *self, struct kvs_request *req)
                 "committed changes");
             return;
         }
-        wait_pass_on(s, req);
+        wait_pass_on(s, req, GET_WAIT);
     }
     w = kvs_arena_xcalloc(&req->arena, sizeof *w);
+    if (req->args[GET_WAIT].u > 0) {
+        w->keys = kvs_arena_xcalloc(&req->arena, sizeof *w->keys);
+        w->keys->key = kvs_arg(req, GET_KEY);
+    }
     w->route = (struct route){
         .svc = s, .req = req, .run = get_run, .any_replica = req->args[GET_READ].u == READ_ANY};
     route_key(&w->route, t, kvs_arg(req, GET_KEY), kvs_arg(req, GET_PARTITION_KEY));
