@@ -132,17 +132,15 @@ static void usage_retire(struct storage *s, struct usage **at)
 void usage_attach(struct storage *s, struct map *m)
 {
     struct usage **at = &s->usages.current;
-    uint32_t i = 0;
 
     if (s->newest != NULL && m->version < s->newest->version) {
         return; /* it will not be used */
     }
-    while (i < m->table_count || *at != NULL) {
-        struct table *t = i < m->table_count ? m->by_id[i] : NULL;
+    for (uint32_t i = 0; i < m->table_count; i++) {
+        struct table *t = m->by_id[i];
 
-        if (t == NULL || (*at != NULL && (*at)->table_id < t->id)) {
+        while (*at != NULL && (*at)->table_id < t->id) {
             usage_retire(s, at);
-            continue;
         }
         if (*at == NULL || (*at)->table_id != t->id) {
             struct usage *u = usage_new(s, t);
@@ -152,7 +150,9 @@ void usage_attach(struct storage *s, struct map *m)
         }
         t->usage = *at;
         at = &(*at)->next;
-        i++;
+    }
+    while (*at != NULL) {
+        usage_retire(s, at);
     }
 }
 
