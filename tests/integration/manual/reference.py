@@ -47,7 +47,7 @@ With tokens, send `Authorization: Bearer TOKEN`. Every path that supports GET al
 """
 
 SECTIONS = {
-    "Items": ["items"],
+    "Items": ["items"], "Procedures": ["procedures"],
     "Tables and backups": ["tables", "backup"],
     "The cluster": ["cluster", "metadata", "events", "outages", "configuration", "tokens"],
     "Servers, partitions and jobs": ["nodes", "partitions", "jobs", "quorum"],
