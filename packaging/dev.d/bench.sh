@@ -39,32 +39,34 @@ bench_publish() {
     echo "written to $readme"
 }
 
-bench_speed() {
-    local table=build/bench-speed.md script
+# bench_versus NAME SCRIPT..: runs scripts that also count instructions, and writes their table
+bench_versus() {
+    local table=build/bench-$1.md script
     build_release --target sdk/all core/all plugins/all load load_client load_etcd mhd_bare disk_and_wire
     printf '| what | kvs | instructions | compared with | instructions | ratio | goal |\n' >"$table"
     printf '|---|---|---|---|---|---|---|\n' >>"$table"
-    for script in speed replicas; do
+    for script in "${@:2}"; do
         say "bench: $script"
         BUILD=$PWD/build DURATION=${DURATION:-1} bash "tests/bench/run_$script.sh" >>"$table"
     done
     cat "$table"
-    bench_publish speed "$table"
+    bench_publish "$1" "$table"
 }
 
 # bench [NAME..]: runs tests/bench/run_<NAME>.sh, or all of them and writes the tables into the README. `cluster`
-# includes failover and catchup. `speed` alone includes replicas, and writes the first table.
+# includes failover and catchup. `speed` (with replicas) and `redis` run alone, and write tables of their own.
 verb_bench() {
     local script scripts=() all=0 table=build/bench.md
     install_for_tests
     bench_packages
     bench_etcd
-    if [ $# -eq 0 ] || [ "$*" = speed ]; then
-        bench_speed
-        [ $# -eq 0 ] || return 0
+    [[ ! $* =~ ^(|speed)$ ]] || bench_versus speed speed replicas
+    [[ ! $* =~ ^(|redis)$ ]] || bench_versus redis redis
+    [[ ! $* =~ ^(speed|redis)$ ]] || return 0
+    if [ $# -eq 0 ]; then
         all=1
         set -- get put cache memory snapshot pages growth partitions metadata cluster client clients grpc config \
-            watch archive flood redis
+            watch archive flood
     fi
     build_release
     build_javascript
