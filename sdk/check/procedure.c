@@ -44,7 +44,7 @@ static void close_world(void)
 /* The input gets memory of its exact size, so that a sanitizer notices reads beyond it. */
 static int run(struct kvs_slice input, uint32_t flags, int refusal)
 {
-    char *copy = memcpy(check_alloc(input.len), input.ptr, input.len);
+    char *copy = memcpy(check_alloc(input.len), input.len == 0 ? "" : input.ptr, input.len);
     struct kvs_error err = {0};
     struct kvs_buf output;
     int rc;

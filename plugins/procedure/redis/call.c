@@ -52,13 +52,18 @@ void buf_init(struct kvs_buf *b, const struct database *db)
     kvs_buf_init(b, db->host, &redis_memory);
 }
 
+void buf_nest(struct kvs_buf *b, struct kvs_buf *take_inner)
+{
+    kvs_buf_sized(b, take_inner->ptr == NULL ? kvs_slice("", 0) : kvs_buf_slice(take_inner));
+    b->failed |= take_inner->failed;
+    kvs_buf_fini(take_inner);
+}
+
 void note_add(struct request *r, enum note_kind kind, struct kvs_buf *take_body)
 {
     kvs_buf_u8(&r->notes, (uint8_t)kind);
-    kvs_buf_sized(&r->notes, kvs_buf_slice(take_body));
-    r->notes.failed |= take_body->failed;
+    buf_nest(&r->notes, take_body);
     r->out.is_over |= r->notes.len > REPLY_SIZE_MAX;
-    kvs_buf_fini(take_body);
 }
 
 void unknown_note(struct request *r, struct kvs_slice name)

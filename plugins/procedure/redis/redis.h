@@ -104,6 +104,8 @@ void note_add(struct request *r, enum note_kind kind, struct kvs_buf *take_body)
 void unknown_note(struct request *r, struct kvs_slice name);
 void refuse_subcommand(struct call *c);
 void buf_init(struct kvs_buf *b, const struct database *db);
+/* Appends a buffer as a sized field, and frees it. If it has failed, so has b. */
+void buf_nest(struct kvs_buf *b, struct kvs_buf *take_inner);
 
 /* Replies with this error. Returns 0, like all functions that have replied with an error. */
 int refuse(struct call *c, const char *message);

@@ -100,7 +100,7 @@ void cmd_bitcount(struct call *c)
 {
     uint64_t count = 0;
     struct value v;
-    struct bits r;
+    struct bits r = {0, 0};
 
     if (!value_open(c, c->argv[1], TYPE_STRING, &v) || !range_parse(c, 2, v.item.value.len, &r)) {
         return;
@@ -120,7 +120,7 @@ void cmd_bitcount(struct call *c)
 void cmd_bitpos(struct call *c)
 {
     struct value v;
-    struct bits r;
+    struct bits r = {0, 0};
     int64_t bit;
 
     if (!arg_integer(c, 2, &bit) ||
@@ -249,8 +249,8 @@ static int64_t field_wrap(const struct field *f, uint64_t bits)
 {
     uint64_t high = f->width == 64 ? 0 : UINT64_MAX << f->width;
 
-    return (int64_t)(f->is_signed && (bits >> (f->width - 1) & 1) != 0 ? bits | high
-                                                                       : bits & ~high);
+    return (int64_t)(f->is_signed && (bits & (~high ^ ~high >> 1)) != 0 ? bits | high
+                                                                        : bits & ~high);
 }
 
 static int64_t field_get(const struct field *f, struct kvs_slice bytes)

@@ -164,10 +164,8 @@ void block_on(struct call *c, const struct pop *pop, enum type type, const struc
     kvs_buf_u8(&context, (uint8_t)type);
     stamps_put(c, &context, pop->keys, pop->key_count);
     kvs_buf_u64(&note, pop->timeout_ms);
-    kvs_buf_sized(&note, kvs_buf_slice(&context));
+    buf_nest(&note, &context);
     reply_command(&(struct out){.buf = &note, .protocol = 2}, argv, c->argc);
-    note.failed |= context.failed;
-    kvs_buf_fini(&context);
     note_add(c->request, NOTE_BLOCK, &note);
     c->request->progress = UNIT_BLOCKED;
 }

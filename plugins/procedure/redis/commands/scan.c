@@ -233,7 +233,7 @@ static struct kvs_slice pattern_prefix(struct kvs_slice pattern)
 {
     size_t len = 0;
 
-    while (len < pattern.len && memchr("*?[\\", pattern.ptr[len], 4) == NULL) {
+    while (len < pattern.len && strchr("*?[\\", pattern.ptr[len]) == NULL) {
         len++;
     }
     return len == 0 || pattern.ptr[0] == '\xff' ? kvs_slice("", 0) : kvs_slice(pattern.ptr, len);

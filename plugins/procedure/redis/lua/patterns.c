@@ -211,7 +211,7 @@ static ptrdiff_t match_items(struct matcher *m, ptrdiff_t p, ptrdiff_t t)
             continue;
         }
         end = item_end(m, p);
-        if (end < m->pattern_len && memchr("*+?-", m->pattern[end], 4) != NULL) {
+        if (m->pattern[end] != '\0' && strchr("*+?-", m->pattern[end]) != NULL) {
             return repetition(m, p, end, t);
         }
         t = item_fits(m, p, end, t) ? t + 1 : NO_MATCH;

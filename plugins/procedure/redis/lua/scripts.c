@@ -31,9 +31,7 @@ void sha_text(struct kvs_slice bytes, char text[SHA_LEN + 1])
 
 static struct kvs_slice key_of(const struct script *s, char room[KEY_SIZE])
 {
-    memcpy(room, SCRIPT_PREFIX, PREFIX_SIZE);
-    memcpy(room + PREFIX_SIZE, s->sha, SHA_LEN);
-    return kvs_slice(room, KEY_SIZE);
+    return key_join(room, SCRIPT_PREFIX, kvs_slice(s->sha, SHA_LEN));
 }
 
 static uint64_t time_of(const struct kvs_txn_item *item)

@@ -93,16 +93,13 @@ static int resume(struct kvs_txn *txn, struct kvs_txn_cursor *at, struct kvs_sli
  * is used up, or the code of a delete that failed. */
 static int delete_some(struct cleaner *c, struct kvs_txn *txn, const char *id, uint32_t *budget)
 {
-    char marker_key[PREFIX_SIZE + ID_SIZE] = MARKER_PREFIX,
-                                  prefix[sizeof marker_key] = ENTRY_PREFIX;
-    struct kvs_slice entries = {prefix, sizeof prefix};
+    char rooms[2][PREFIX_SIZE + ID_SIZE];
+    struct kvs_slice entries = key_join(rooms[0], ENTRY_PREFIX, kvs_slice(id, ID_SIZE));
     struct kvs_txn_item marker;
     struct kvs_txn_cursor at;
     int rc;
 
-    memcpy(marker_key + PREFIX_SIZE, id, ID_SIZE);
-    memcpy(prefix + PREFIX_SIZE, id, ID_SIZE);
-    if (!txn->peek(txn, kvs_slice(marker_key, sizeof marker_key), &marker) ||
+    if (!txn->peek(txn, key_join(rooms[1], MARKER_PREFIX, kvs_slice(id, ID_SIZE)), &marker) ||
         !is_garbage(txn, &marker)) {
         return 1;
     }

@@ -126,9 +126,7 @@ void collection_save(struct collection *k)
 
 static struct kvs_slice marker_key(const struct collection *k, char room[PREFIX_SIZE + ID_SIZE])
 {
-    memcpy(room, MARKER_PREFIX, PREFIX_SIZE);
-    memcpy(room + PREFIX_SIZE, k->id, ID_SIZE);
-    return kvs_slice(room, PREFIX_SIZE + ID_SIZE);
+    return key_join(room, MARKER_PREFIX, kvs_slice(k->id, ID_SIZE));
 }
 
 void collection_moved(struct collection *k, struct kvs_slice key)

@@ -29,6 +29,16 @@
 #define PREFIX_SIZE    2u
 #define ID_SIZE        8u
 
+/* Writes one of these prefixes and what follows it. */
+static inline struct kvs_slice key_join(char *room, const char *prefix, struct kvs_slice rest)
+{
+    struct kvs_writer w = kvs_write_begin(room, PREFIX_SIZE + rest.len);
+
+    kvs_write_bytes(&w, prefix, PREFIX_SIZE);
+    kvs_write_bytes(&w, rest.ptr, rest.len);
+    return kvs_slice(room, kvs_written(&w));
+}
+
 #define WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
 
 enum type { TYPE_NONE, TYPE_STRING, TYPE_HASH, TYPE_SET, TYPE_LIST, TYPE_ZSET, TYPE_STREAM };

@@ -19,17 +19,10 @@ static const struct kvs_slice CONTENT_TYPES[] = {
 
 struct kvs_slice item_key(struct call *c, struct kvs_slice key)
 {
-    char *escaped;
-
     if (KVS_LIKELY(key.len > 0 && key.ptr[0] != '\xff') || key.len > KVS_KEY_SIZE_MAX) {
         return key;
     }
-    escaped = kvs_arena_xcalloc(&c->arena, PREFIX_SIZE + key.len);
-    memcpy(escaped, ESCAPED_PREFIX, PREFIX_SIZE);
-    if (key.len > 0) {
-        memcpy(escaped + PREFIX_SIZE, key.ptr, key.len);
-    }
-    return kvs_slice(escaped, PREFIX_SIZE + key.len);
+    return key_join(kvs_arena_xcalloc(&c->arena, PREFIX_SIZE + key.len), ESCAPED_PREFIX, key);
 }
 
 struct kvs_slice redis_key(struct kvs_slice key)

@@ -351,7 +351,7 @@ static int write_code(uint32_t result)
 static int write_op(struct transaction *t, struct write_op *op, uint32_t flags)
 {
     struct partition *p = t->p;
-    size_t size = op->key.len + op->value.len + KVS_KEY_SIZE_MAX + 2 * RECORD_SIZE_EXTRA;
+    size_t size = op->key.len + op->value.len + KVS_KEY_SIZE_MAX + (size_t)2 * RECORD_SIZE_EXTRA;
     struct item *it;
     uint32_t result;
 
