@@ -27,7 +27,7 @@ static const struct kvs_mem_tag save_memory = {"storage.backups"};
 static const char BEGIN[] = "backup.begin", PAGE[] = "backup.page", STOP[] = "backup.stop";
 
 struct asked {
-    struct errand e; /* must be first */
+    struct retried_call e; /* must be first */
     struct save *save;
     uint32_t partition, busy;
     char number[12];
@@ -149,7 +149,7 @@ static int take_begun(const struct kvs_call *call, char *cursor)
     return cursor[0] == '\0' ? KVS_ENOMEM : 0;
 }
 
-static void on_answer(struct errand *e)
+static void on_answer(struct retried_call *e)
 {
     struct asked *a = (struct asked *)e;
     struct save *v = a->save;
@@ -161,7 +161,7 @@ static void on_answer(struct errand *e)
         cursor[0] = '\0';
     } else if (e->call.status == 0 || e->call.status >= 400) {
         if (!v->failed) {
-            errand_refuse(e, v->req);
+            retried_refuse(e, v->req);
         }
         v->failed = 1;
         v->left = 0;
@@ -187,13 +187,13 @@ static void ask(struct save *v, struct asked *a, uint32_t partition)
     a->args[1] = (struct kvs_call_arg){"partition", kvs_slice_str(a->number)};
     a->args[2] = v->method == BEGIN ? (struct kvs_call_arg){"yield", kvs_arg(v->req, BACKUP_YIELD)}
                                     : (struct kvs_call_arg){"cursor", kvs_slice_str(cursor)};
-    a->e = (struct errand){.svc = v->svc, .done = on_answer};
+    a->e = (struct retried_call){.svc = v->svc, .done = on_answer};
     a->e.wanted_by = v->method == STOP ? NULL : v->req;
     a->e.call.method = v->method;
     a->e.call.args = a->args;
     a->e.call.arg_count = 3;
     v->open++;
-    errand_run(&a->e);
+    retried_run(&a->e);
 }
 
 static int waits_for_first(const struct save *v)
@@ -225,12 +225,12 @@ static void ask_more(struct save *v)
 
 /* ---- start ----------------------------------------------------------------------------------- */
 
-static void on_table(struct errand *e)
+static void on_table(struct retried_call *e)
 {
     struct save *v = ((struct asked *)e)->save;
 
     if (e->call.status != 200) {
-        errand_refuse(e, v->req);
+        retried_refuse(e, v->req);
         complete(v);
         return;
     }
@@ -276,9 +276,9 @@ void backup_table(struct storage *s, struct kvs_request *req, const struct table
     a = &v->asked[0];
     a->save = v;
     a->args[0] = (struct kvs_call_arg){"table", v->table};
-    a->e = (struct errand){.svc = s, .to_metadata = 1, .done = on_table};
+    a->e = (struct retried_call){.svc = s, .to_metadata = 1, .done = on_table};
     a->e.call.method = "tables.get";
     a->e.call.args = a->args;
     a->e.call.arg_count = 1;
-    errand_run(&a->e);
+    retried_run(&a->e);
 }

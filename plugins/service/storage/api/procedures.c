@@ -234,21 +234,21 @@ void procedures_read(void *self, struct kvs_request *req)
 /* ---- tables ---------------------------------------------------------------------------------- */
 
 struct preparation {
-    struct errand errand; /* must be first */
+    struct retried_call creation; /* must be first */
     struct kvs_request *req;
 };
 
-static void on_created(struct errand *e)
+static void on_created(struct retried_call *e)
 {
     struct kvs_request *req = ((struct preparation *)e)->req;
 
-    if (e->call.status == 201 || errand_refused_as(e, "already_exists")) {
+    if (e->call.status == 201 || retried_refused_as(e, "already_exists")) {
         req->response.status = 204;
     } else {
-        if (!errand_had_no_effect(e)) {
+        if (!retried_had_no_effect(e)) {
             kvs_effect_possible(req);
         }
-        errand_refuse(e, req);
+        retried_refuse(e, req);
     }
     kvs_complete(e->svc->host, req);
 }
@@ -269,16 +269,16 @@ void procedures_prepare(void *self, struct kvs_request *req)
     kvs_buf_append_str(&spec, "}");
     prep = kvs_arena_xcalloc(&req->arena, sizeof *prep);
     prep->req = req;
-    prep->errand = (struct errand){.call = {.method = "tables.create",
-                                            .body = kvs_arena_keep(&req->arena, &spec),
-                                            .content_type = "application/json"},
-                                   .svc = s,
-                                   .to_metadata = 1,
-                                   .wanted_by = req,
-                                   .done = on_created};
+    prep->creation = (struct retried_call){.call = {.method = "tables.create",
+                                                    .body = kvs_arena_keep(&req->arena, &spec),
+                                                    .content_type = "application/json"},
+                                           .svc = s,
+                                           .to_metadata = 1,
+                                           .wanted_by = req,
+                                           .done = on_created};
     if (kvs_arena_failed(&req->arena)) {
         kvs_complete(s->host, req);
         return;
     }
-    errand_run(&prep->errand);
+    retried_run(&prep->creation);
 }

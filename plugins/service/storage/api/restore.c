@@ -22,7 +22,7 @@ static const struct kvs_mem_tag load_memory = {"storage.restore"};
 static const char END[] = "{\"end\":";
 
 struct load {
-    struct errand e; /* must be first */
+    struct retried_call e; /* must be first */
     struct kvs_call_arg args[2];
     struct kvs_request *req;
     struct kvs_buf in, batch; /* in: received, but not parsed yet */
@@ -44,7 +44,7 @@ static void complete(struct load *l)
 }
 
 static void send(struct load *l, const char *method, struct kvs_slice body, const char *type,
-                 void (*done)(struct errand *e))
+                 void (*done)(struct retried_call *e))
 {
     l->args[0] = (struct kvs_call_arg){"table", kvs_slice_str(l->name)};
     l->args[1] = (struct kvs_call_arg){TABLE_ID_ARG, kvs_slice_str(l->id)};
@@ -54,14 +54,14 @@ static void send(struct load *l, const char *method, struct kvs_slice body, cons
     l->e.call.arg_count = l->made ? 2 : 0;
     l->e.call.body = body;
     l->e.call.content_type = type;
-    errand_run(&l->e);
+    retried_run(&l->e);
 }
 
 /* ---- the end --------------------------------------------------------------------------------- */
 
 /* Completes the request. If the incomplete table could not be dropped, the log and the response say
  * so. */
-static void on_dropped(struct errand *e)
+static void on_dropped(struct retried_call *e)
 {
     struct load *l = (struct load *)e;
 
@@ -109,14 +109,14 @@ static void finish(struct load *l)
     complete(l);
 }
 
-static void on_limited(struct errand *e)
+static void on_limited(struct retried_call *e)
 {
     struct load *l = (struct load *)e;
 
     if (e->call.status == 200) {
         finish(l);
     } else {
-        errand_refuse(e, l->req);
+        retried_refuse(e, l->req);
         give_up(l);
     }
 }
@@ -176,7 +176,7 @@ static void take_id(struct load *l, struct kvs_slice made)
     json_decref(o);
 }
 
-static void on_made(struct errand *e);
+static void on_made(struct retried_call *e);
 
 static void ask_for_table(struct load *l)
 {
@@ -188,12 +188,12 @@ static void ask_for_table(struct load *l)
 }
 
 /* Whether the table was refused because a metadata server is too old for `first_epoch`. */
-static int is_too_old(const struct errand *e)
+static int is_too_old(const struct retried_call *e)
 {
-    return errand_refused_as(e, "unknown_member") || errand_refused_as(e, "upgrade_unfinished");
+    return retried_refused_as(e, "unknown_member") || retried_refused_as(e, "upgrade_unfinished");
 }
 
-static void on_made(struct errand *e)
+static void on_made(struct retried_call *e)
 {
     struct load *l = (struct load *)e;
 
@@ -206,10 +206,10 @@ static void on_made(struct errand *e)
         return;
     }
     if (e->call.status != 201) {
-        if (errand_had_no_effect(e)) {
+        if (retried_had_no_effect(e)) {
             kvs_effect_none(l->req);
         }
-        errand_refuse(e, l->req);
+        retried_refuse(e, l->req);
         complete(l);
         return;
     }
@@ -291,18 +291,18 @@ static void refuse_item(struct load *l, const json_t *result)
     give_up(l);
 }
 
-static void on_written(struct errand *e)
+static void on_written(struct retried_call *e)
 {
     struct load *l = (struct load *)e;
     json_t *o = e->call.status == 200 ? refusal(e->call.reply) : NULL;
     json_int_t status = json_integer_value(json_object_get(o, "status"));
 
     if (e->call.status != 200) {
-        errand_refuse(e, l->req);
+        retried_refuse(e, l->req);
         give_up(l);
     } else if (o == NULL) {
         run(l);
-    } else if ((status != 429 && status != 503 && status != 504) || !errand_again(e)) {
+    } else if ((status != 429 && status != 503 && status != 504) || !retried_again(e)) {
         refuse_item(l, o);
     }
     json_decref(o);

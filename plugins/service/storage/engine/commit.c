@@ -427,7 +427,7 @@ void partition_close(struct partition *p, void (*done)(void *arg), void *arg)
  * another leader may have committed newer versions. */
 static void answer_waiter(struct partition *p, struct write_batch *wb)
 {
-    if (!wb->looks || !p->conf.replicated) {
+    if (!wb->is_read || !p->conf.replicated) {
         wb->cb(wb, 0);
     } else if (p->conf.leader_epoch != wb->epoch || confirm_batch(p, wb) != 0) {
         wb->cb(wb, wb->replayed ? KVS_ENOTLEADER : KVS_EUNREACHABLE);

@@ -15,7 +15,7 @@
 #define SPARE_MAX     64u    /* items that go beyond the need; at most 1 % */
 #define VICTIMS_MAX   64u    /* chosen at a time */
 #define PATIENCE      128u   /* after this many items in vain, the hand takes any */
-#define LOOKS_MAX     4096u  /* then it gives up: all are deleted, or belong to the write */
+#define PASSED_MAX    4096u  /* then it gives up: all are deleted, or belong to the write */
 #define PARTS_MAX     16384u /* or if it has passed so many parts, which it never takes */
 #define EVICTIONS_MAX 4096u  /* for one write; partition_evict does the rest */
 
@@ -57,7 +57,7 @@ struct choice {
     const struct partition *p;
     struct item *victims[VICTIMS_MAX];
     uint32_t count, wanted;
-    uint32_t looks; /* since the last victim */
+    uint32_t passed; /* items since the last victim */
     uint32_t parts;
 };
 
@@ -73,13 +73,13 @@ static void look_at(void *choice, void *entry)
         c->parts++;
         return;
     }
-    c->looks++;
+    c->passed++;
     if ((it->flags & ITEM_TOMBSTONE) != 0 || it->is_spared) {
         return;
     }
-    if (c->looks > PATIENCE || (it->uses == 0 && !item_pending(c->p, it))) {
+    if (c->passed > PATIENCE || (it->uses == 0 && !item_pending(c->p, it))) {
         c->victims[c->count++] = it;
-        c->looks = 0;
+        c->passed = 0;
     } else if (it->uses > 0) {
         it->uses--;
     }
@@ -87,7 +87,7 @@ static void look_at(void *choice, void *entry)
 
 static int goes_on(const struct choice *c)
 {
-    return c->count < c->wanted && c->looks < LOOKS_MAX && c->parts < PARTS_MAX;
+    return c->count < c->wanted && c->passed < PASSED_MAX && c->parts < PARTS_MAX;
 }
 
 static void turn_ordered(struct partition *p, struct choice *c)

@@ -278,9 +278,9 @@ struct write_batch {
     uint32_t reads;
     struct write_batch *next;       /* used by the partition */
     uint64_t last_offset, since_ns; /* used by the partition */
-    /* Used by the partition. looks: nothing was added to the log; epoch: the leader epoch in which
-     * the write was executed. */
-    uint32_t looks, epoch;
+    /* Used by the partition. is_read: nothing was added to the log; epoch: the leader epoch in
+     * which the write was executed. */
+    uint32_t is_read, epoch;
     void (*cb)(struct write_batch *wb, int rc);
 };
 

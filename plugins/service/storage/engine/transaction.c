@@ -563,7 +563,7 @@ int partition_answer(struct partition *p, struct procedure_call *call)
     struct write_batch *wb = &call->wb;
     int has_written = call->basis == BASIS_WRITTEN, rc = 0;
 
-    wb->looks = !has_written;
+    wb->is_read = !has_written;
     if (call->basis == BASIS_NOTHING) {
         wb->cb(wb, 0);
     } else if (call->basis == BASIS_COMMITTED) {

@@ -254,7 +254,7 @@ static int run_ops(struct partition *p, struct batch *b, struct write_batch *wb)
         undo(p, b, wb, leo, len, count);
         return KVS_ENOMEM;
     }
-    wb->looks = p->leo == leo;
+    wb->is_read = p->leo == leo;
     return 0;
 }
 
@@ -345,7 +345,7 @@ static int replay_answer(struct partition *p, struct write_batch *wb)
             wb->cb(wb, 0); /* a committed result is valid, whichever replica leads now */
             return 1;
         }
-        wb->looks = 1;
+        wb->is_read = 1;
         rc = wait_or_answer(p, wb);
         return rc != 0 ? rc : 1;
     }

@@ -156,30 +156,30 @@ void gather_away(struct storage *s, struct away *a);
 /* The address to use for this attempt, allocated in the request's arena. */
 const char *away_peer(struct kvs_request *req, const struct map_node *node);
 
-/* ---- errand.c -------------------------------------------------------------------------------- */
+/* ---- retry.c --------------------------------------------------------------------------------- */
 
 /* A call to this process or to the metadata service, whose result is needed to answer a request.
  * The call is repeated for a while if no server responds. */
-struct errand {
+struct retried_call {
     struct kvs_call call; /* must be first; the caller sets method, arguments, body */
     struct storage *svc;
     uint32_t to_metadata, server;
     uint32_t in_doubt; /* an attempt has ended with an unknown outcome */
     uint64_t until_ns;
     const struct kvs_request *wanted_by; /* the call is not repeated if this is canceled; or NULL */
-    /* Called once, after errand_run has returned. call.status is 0 if there was no response. */
-    void (*done)(struct errand *e);
+    /* Called once, after retried_run has returned. call.status is 0 if there was no response. */
+    void (*done)(struct retried_call *e);
 };
 
-void errand_run(struct errand *e);
+void retried_run(struct retried_call *e);
 /* May be called in `done`: repeats the call after a short wait. Returns 0 if it has been repeated
  * for too long. */
-int errand_again(struct errand *e);
+int retried_again(struct retried_call *e);
 /* Whether a call that changes something has certainly not done so. */
-int errand_had_no_effect(const struct errand *e);
+int retried_had_no_effect(const struct retried_call *e);
 /* Whether the call was refused with this code word. */
-int errand_refused_as(const struct errand *e, const char *code);
+int retried_refused_as(const struct retried_call *e, const char *code);
 /* Copies the error of the call into the response. */
-void errand_refuse(const struct errand *e, struct kvs_request *req);
+void retried_refuse(const struct retried_call *e, struct kvs_request *req);
 
 #endif

@@ -11,7 +11,7 @@
 
 static void ask(void *arg);
 
-static int over(const struct errand *e)
+static int over(const struct retried_call *e)
 {
     const struct kvs_host *host = e->svc->host;
 
@@ -19,7 +19,7 @@ static int over(const struct errand *e)
            (e->wanted_by != NULL && kvs_canceled(e->wanted_by));
 }
 
-int errand_again(struct errand *e)
+int retried_again(struct retried_call *e)
 {
     const struct kvs_host *host = e->svc->host;
 
@@ -31,13 +31,14 @@ int errand_again(struct errand *e)
 }
 
 /* The problem in the last response; empty if that was a success. */
-static const struct kvs_problem_seen *problem_of(const struct errand *e, struct kvs_problem_seen *p)
+static const struct kvs_problem_seen *problem_of(const struct retried_call *e,
+                                                 struct kvs_problem_seen *p)
 {
     kvs_problem_read(e->call.status < 400 ? kvs_slice(NULL, 0) : e->call.reply, p);
     return p;
 }
 
-static uint32_t outcome_of(const struct errand *e)
+static uint32_t outcome_of(const struct retried_call *e)
 {
     struct kvs_problem_seen p;
 
@@ -46,12 +47,12 @@ static uint32_t outcome_of(const struct errand *e)
 
 static void on_answer(struct kvs_call *call, int rc)
 {
-    struct errand *e = (struct errand *)call;
+    struct retried_call *e = (struct retried_call *)call;
     uint32_t nobody = rc == KVS_EUNREACHABLE || (rc == 0 && call->status == 503);
 
     e->in_doubt |= rc != 0 ? rc != KVS_EUNREACHABLE : outcome_of(e) == KVS_OUTCOME_UNKNOWN;
     e->server += nobody; /* ask the next server: it may know the leader */
-    if ((nobody || (rc == 0 && call->status == 429)) && errand_again(e)) {
+    if ((nobody || (rc == 0 && call->status == 429)) && retried_again(e)) {
         return;
     }
     if (rc != 0) {
@@ -63,7 +64,7 @@ static void on_answer(struct kvs_call *call, int rc)
 
 static void ask(void *arg)
 {
-    struct errand *e = arg;
+    struct retried_call *e = arg;
     const struct kvs_host *host = e->svc->host;
     const struct kvs_str_list *servers = &e->svc->conf->metadata;
     struct kvs_error err;
@@ -77,7 +78,7 @@ static void ask(void *arg)
     }
 }
 
-void errand_run(struct errand *e)
+void retried_run(struct retried_call *e)
 {
     const struct kvs_host *host = e->svc->host;
 
@@ -86,19 +87,19 @@ void errand_run(struct errand *e)
     (void)host->timer_start(host->ctx, 0, 0, ask, e);
 }
 
-int errand_had_no_effect(const struct errand *e)
+int retried_had_no_effect(const struct retried_call *e)
 {
     return !e->in_doubt && (e->call.status == 0 || outcome_of(e) == KVS_OUTCOME_NOT_APPLIED);
 }
 
-int errand_refused_as(const struct errand *e, const char *code)
+int retried_refused_as(const struct retried_call *e, const char *code)
 {
     struct kvs_problem_seen p;
 
     return strcmp(problem_of(e, &p)->code, code) == 0;
 }
 
-void errand_refuse(const struct errand *e, struct kvs_request *req)
+void retried_refuse(const struct retried_call *e, struct kvs_request *req)
 {
     struct kvs_problem_seen p;
 
