@@ -180,6 +180,8 @@ static void client(const struct local *l)
                (local_is(l, 1, "no-evict") && l->argc == 3) ||
                (local_is(l, 1, "reply") && local_is(l, 2, "on"))) {
         reply_ok(l->out);
+    } else if (local_is(l, 1, "maint_notifications")) { /* clients try it, and need no answer */
+        reply_error(l->out, "ERR unknown subcommand 'maint_notifications'");
     } else {
         local_unknown(l);
     }
