@@ -5,8 +5,10 @@
     abi.py INCLUDE_DIR             prints them, for a new file in tests/data/abi
     abi.py INCLUDE_DIR RELEASED..  compares them with released versions
 
-Plugins and programs that were built for a release must continue to work. So members never move, and only structures
-that begin with their own size may grow, and results, which only the library creates.
+Plugins and programs that were built for a release must continue to work. So members never move, and
+only structures that begin with their own size may grow, and results, which only the library
+creates. KVS_KIND_COUNT is the end of a list, not a value that is exchanged: it grows with each new
+kind of plugin.
 """
 import os
 import re
@@ -14,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 
-MAY_GROW = re.compile(r"kvs_(host|fs|plugin|request|client_conf|result|\w+_ops) size")
+MAY_GROW = re.compile(r"kvs_(host|fs|plugin|request|client_conf|result|\w+_ops) size|KVS_KIND_COUNT")
 
 
 def headers(folder):
@@ -79,7 +81,9 @@ def broken(line, now):
         begin, left = map(int, now[name].split())
         if begin >= was and begin + left == was + size:
             return None
-    if now[name] == value or (MAY_GROW.fullmatch(name) and int(now[name]) > int(value)):
+    if now[name] == value:
+        return None
+    if MAY_GROW.fullmatch(name) and int(now[name].lstrip("= ")) > int(value.lstrip("= ")):
         return None
     return f"was {value}, is {now[name]}"
 
