@@ -201,7 +201,8 @@ struct kvs_slice kvs_credential_find(struct kvs_slice text, const char *name,
 void kvs_credential_add(struct kvs_buf *text, const struct kvs_credential *c, uint64_t now_s)
 {
     char time[32];
-    struct kvs_slice day = now_s == 0 ? c->created : kvs_slice(kvs_time_text(now_s, time), 10);
+    struct kvs_slice day =
+        now_s == 0 && c->created.len > 0 ? c->created : kvs_slice(kvs_time_text(now_s, time), 10);
 
     if (text->len > 0 && text->ptr[text->len - 1] != '\n') {
         kvs_buf_append_str(text, "\n");

@@ -276,7 +276,7 @@ int kvs_credential_next(struct kvs_slice *text, uint32_t *line_n, struct kvs_cre
  * an earlier line is wrong; then err describes the error. */
 struct kvs_slice kvs_credential_find(struct kvs_slice text, const char *name,
                                      struct kvs_credential *ret, struct kvs_error *err);
-/* Appends an entry with the date now_s (Unix seconds), or with c->created if now_s is 0. */
+/* Appends an entry with the date now_s (Unix seconds). If that is 0, c->created is kept, if any. */
 void kvs_credential_add(struct kvs_buf *text, const struct kvs_credential *c, uint64_t now_s);
 /* The requests per second that an entry may send to each server; 0: unlimited. `end` is where its
  * line ends, which is where kvs_credential_next continues. */
