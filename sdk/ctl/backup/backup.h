@@ -31,6 +31,8 @@ struct sum {
     int ignores_indexes;      /* set by the caller: `digest` leaves out index entries */
 };
 
+/* Like memmem, which takes longer to prepare than to search a short line. */
+const char *line_find(const char *at, const char *end, const char *text, size_t len);
 /* Adds complete lines. `items` and `digest` ignore items that expire at after_ms or earlier. */
 void sum_add(struct sum *sum, struct kvs_slice lines, uint64_t after_ms);
 

@@ -22,8 +22,7 @@ static const char VERSION[] = ",\"version\":\"", EXPIRES[] = "\",\"expires_at\":
 
 static const char INDEXES[] = ",\"indexes\":";
 
-/* Like memmem, which takes longer to prepare than to search a short line. */
-static const char *find(const char *at, const char *end, const char *text, size_t len)
+const char *line_find(const char *at, const char *end, const char *text, size_t len)
 {
     for (; (at = memchr(at, text[0], (size_t)(end - at))) != NULL; at++) {
         if ((size_t)(end - at) >= len && memcmp(at, text, len) == 0) {
@@ -35,7 +34,7 @@ static const char *find(const char *at, const char *end, const char *text, size_
 
 static void add_line(struct sum *sum, const char *line, size_t len, uint64_t after_ms)
 {
-    const char *end = line + len, *version = find(line, end, VERSION, sizeof VERSION - 1);
+    const char *end = line + len, *version = line_find(line, end, VERSION, sizeof VERSION - 1);
     const char *rest = version == NULL ? NULL : version + sizeof VERSION - 1;
     uint64_t expires_at;
 
@@ -53,7 +52,7 @@ static void add_line(struct sum *sum, const char *line, size_t len, uint64_t aft
         }
     }
     if (sum->ignores_indexes) {
-        const char *indexes = find(rest, end, INDEXES, sizeof INDEXES - 1);
+        const char *indexes = line_find(rest, end, INDEXES, sizeof INDEXES - 1);
 
         end = indexes == NULL ? end : indexes;
     }

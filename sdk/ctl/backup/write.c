@@ -116,6 +116,45 @@ static void turn(struct writing *w)
     settle_piece(w, &w->pieces[w->at]);
 }
 
+/* Whether the text before `end` ends with this one. */
+static int ends_with(const char *begin, const char *end, const char *text)
+{
+    size_t len = strlen(text);
+
+    return (size_t)(end - begin) >= len && memcmp(end - len, text, len) == 0;
+}
+
+/* Appends the members of an item and the closing brace. Leaves out the version and what is the
+ * default, because reading members is most of the server's work. The texts searched for cannot
+ * occur inside a string, where quotes are escaped. */
+static void put_members(struct kvs_buf *b, struct kvs_slice item)
+{
+    static const char KEY[] = "\"key", PLACE[] = ",\"partition_key", VERSION[] = ",\"version\":\"";
+    static const char TYPE[] = ",\"content_type\":\"application/octet-stream\"";
+    static const char NO_INDEXES[] = ",\"indexes\":{}}";
+    const char *at = item.ptr + 1, *end = item.ptr + item.len;
+    const char *place = line_find(at, end, PLACE, strlen(PLACE));
+    const char *version = line_find(place == NULL ? end : place, end, VERSION, strlen(VERSION));
+    const char *rest = version == NULL ? NULL : line_find(version + 1, end, ",", 1);
+    size_t key_len;
+
+    if (rest == NULL || memcmp(at, KEY, strlen(KEY)) != 0) {
+        kvs_buf_append(b, at, (size_t)(end - at));
+        return;
+    }
+    key_len = (size_t)(place - at) - strlen(KEY) + 1; /* with the comma */
+    if ((size_t)(version - place) > strlen(PLACE) + key_len &&
+        memcmp(at + strlen(KEY), place + strlen(PLACE), key_len) == 0) {
+        kvs_buf_append(b, at, (size_t)(place - at));
+        at = place + strlen(PLACE) + key_len - 1;
+    }
+    version -= ends_with(at, version, TYPE) ? strlen(TYPE) : 0;
+    kvs_buf_append(b, at, (size_t)(version - at));
+    end -= ends_with(rest, end, NO_INDEXES) ? strlen(NO_INDEXES) : 1;
+    kvs_buf_append(b, rest, (size_t)(end - rest));
+    kvs_buf_append_str(b, "}");
+}
+
 /* Adds an operation on an item ("{..}") to the piece being filled. */
 static void add_operation(struct writing *w, const char *op, struct kvs_slice item)
 {
@@ -124,7 +163,7 @@ static void add_operation(struct writing *w, const char *op, struct kvs_slice it
     kvs_buf_append_str(&p->body, "{\"op\":\"");
     kvs_buf_append_str(&p->body, op);
     kvs_buf_append_str(&p->body, "\",");
-    kvs_buf_append(&p->body, item.ptr + 1, item.len - 1);
+    put_members(&p->body, item);
     kvs_buf_append_str(&p->body, "\n");
     if (++p->lines == PIECE_LINES || p->body.len >= PIECE_BYTES) {
         turn(w);
