@@ -6,7 +6,8 @@
  * known. So EVAL stores them, too. Some programs make up a new script for each call, so only the
  * newest EVALS_MAX of those are kept.
  *
- *   item   key: SCRIPT_PREFIX, SHA-1; value: u64 time of its first EVAL, or 0 after SCRIPT LOAD; text */
+ *   item   key: SCRIPT_PREFIX, SHA-1
+ *          value: u64 time of its first EVAL, or 0 after SCRIPT LOAD; text */
 #include <gnutls/crypto.h>
 
 #include "lua_private.h"
@@ -30,9 +31,7 @@ void sha_text(struct kvs_slice bytes, char text[SHA_LEN + 1])
 
 static struct kvs_slice key_of(const struct script *s, char room[KEY_SIZE])
 {
-    memcpy(room, SCRIPT_PREFIX, PREFIX_SIZE);
-    memcpy(room + PREFIX_SIZE, s->sha, SHA_LEN);
-    return kvs_slice(room, KEY_SIZE);
+    return key_join(room, SCRIPT_PREFIX, kvs_slice(s->sha, SHA_LEN));
 }
 
 static uint64_t time_of(const struct kvs_txn_item *item)
@@ -260,6 +259,6 @@ void cmd_script(struct call *c)
     } else if (arg_is(c, 1, "kill") && c->argc == 2) {
         (void)refuse(c, "NOTBUSY No scripts in execution right now.");
     } else {
-        reply_unknown_subcommand(c->out, c->argv[1]);
+        refuse_subcommand(c);
     }
 }

@@ -351,7 +351,7 @@ static int write_code(uint32_t result)
 static int write_op(struct transaction *t, struct write_op *op, uint32_t flags)
 {
     struct partition *p = t->p;
-    size_t size = op->key.len + op->value.len + KVS_KEY_SIZE_MAX + 2 * RECORD_SIZE_EXTRA;
+    size_t size = op->key.len + op->value.len + KVS_KEY_SIZE_MAX + (size_t)2 * RECORD_SIZE_EXTRA;
     struct item *it;
     uint32_t result;
 
@@ -563,7 +563,7 @@ int partition_answer(struct partition *p, struct procedure_call *call)
     struct write_batch *wb = &call->wb;
     int has_written = call->basis == BASIS_WRITTEN, rc = 0;
 
-    wb->looks = !has_written;
+    wb->is_read = !has_written;
     if (call->basis == BASIS_NOTHING) {
         wb->cb(wb, 0);
     } else if (call->basis == BASIS_COMMITTED) {
