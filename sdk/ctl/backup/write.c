@@ -125,8 +125,10 @@ static int ends_with(const char *begin, const char *end, const char *text)
 }
 
 /* Appends the members of an item and the closing brace. Leaves out the version and what is the
- * default, because reading members is most of the server's work. The texts searched for cannot
- * occur inside a string, where quotes are escaped. */
+ * default, because reading members is most of the server's work. An item with index entries stays
+ * as it is: its version tells the server to ignore the entries that it computes itself.
+ *
+ * The texts searched for cannot occur inside a string, where quotes are escaped. */
 static void put_members(struct kvs_buf *b, struct kvs_slice item)
 {
     static const char KEY[] = "\"key", PLACE[] = ",\"partition_key", VERSION[] = ",\"version\":\"";
@@ -134,11 +136,11 @@ static void put_members(struct kvs_buf *b, struct kvs_slice item)
     static const char NO_INDEXES[] = ",\"indexes\":{}}";
     const char *at = item.ptr + 1, *end = item.ptr + item.len;
     const char *place = line_find(at, end, PLACE, strlen(PLACE));
-    const char *version = line_find(place == NULL ? end : place, end, VERSION, strlen(VERSION));
+    const char *version = place == NULL ? NULL : line_find(place, end, VERSION, strlen(VERSION));
     const char *rest = version == NULL ? NULL : line_find(version + 1, end, ",", 1);
     size_t key_len;
 
-    if (rest == NULL || memcmp(at, KEY, strlen(KEY)) != 0) {
+    if (rest == NULL || !ends_with(rest, end, NO_INDEXES) || memcmp(at, KEY, strlen(KEY)) != 0) {
         kvs_buf_append(b, at, (size_t)(end - at));
         return;
     }
@@ -150,8 +152,7 @@ static void put_members(struct kvs_buf *b, struct kvs_slice item)
     }
     version -= ends_with(at, version, TYPE) ? strlen(TYPE) : 0;
     kvs_buf_append(b, at, (size_t)(version - at));
-    end -= ends_with(rest, end, NO_INDEXES) ? strlen(NO_INDEXES) : 1;
-    kvs_buf_append(b, rest, (size_t)(end - rest));
+    kvs_buf_append(b, rest, (size_t)(end - rest) - strlen(NO_INDEXES));
     kvs_buf_append_str(b, "}");
 }
 
