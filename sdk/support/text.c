@@ -300,7 +300,8 @@ int kvs_word_index(struct kvs_slice word, const char *const *words)
 
 int kvs_path_has_items(struct kvs_slice path)
 {
-    static const char *const THEIRS[] = {"items", "batch", "indexes", "backup", "changes"};
+    static const char *const THEIRS[] = {"items",  "batch",   "indexes",
+                                         "backup", "changes", "procedures"};
     static const char TABLES[] = "/v1/tables/";
     size_t at = sizeof TABLES - 1;
 
