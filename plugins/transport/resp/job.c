@@ -186,9 +186,11 @@ static void go_on(struct conn *c)
         (void)job_begin(c, JOB_PUBLISH, FRAME_PUBLISH, 0, kvs_slice(NULL, 0));
         job_send(c, kvs_buf_slice(&c->publishes), FREES);
     } else if (c->blocked.len > 0 && at_ms < c->blocked_until_ms) {
+        uint32_t is_again = c->job == JOB_WAIT; /* the last wait may have ended at once */
         struct call *call =
             job_begin(c, JOB_WAIT, FRAME_WAIT, 0, blocked_read(kvs_buf_slice(&c->blocked)).context);
 
+        call->is_delayed = is_again;
         call->wait_ms =
             c->blocked_until_ms - at_ms < POLL_MS ? c->blocked_until_ms - at_ms : POLL_MS;
         call_send(call);

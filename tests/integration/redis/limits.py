@@ -55,6 +55,13 @@ def units_that_are_too_large_are_undone():
     r.gives([b"1", None], "MGET", "kept", "s")
 
 
+def a_key_that_cannot_exist_is_waited_for():
+    before = server.metric("kvs_requests_total")
+    for _ in range(8):  # connections on both loops
+        server.client().gives(None, "BLPOP", "k" * 1025, 0.1)
+    check(server.metric("kvs_requests_total") - before < 100, "the server polls")
+
+
 def a_long_pipeline_needs_no_reader():
     r.gives("OK", "SET", "medium", "x" * 1000)
     check(r.pipeline([["GET", "medium"]] * 30000)[-1] == b"x" * 1000, "30 MB of replies")
@@ -112,6 +119,7 @@ def scripts_stay_in_their_box():
 
 for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces, a_web_page_gets_nothing_done,
              unknown_commands_are_counted, units_that_are_too_large_are_undone, a_long_pipeline_needs_no_reader,
+             a_key_that_cannot_exist_is_waited_for,
              buffers_are_limited, scripts_stay_in_their_box):
     test()
     r.gives(b"1", "GET", "kept")

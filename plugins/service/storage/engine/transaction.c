@@ -435,6 +435,8 @@ static void txn_wait(struct kvs_txn *txn, struct kvs_slice key, uint64_t limit_m
 {
     struct procedure_call *call = transaction_of(txn)->call;
 
+    /* No item can have a longer key, but the call must wait all the same. */
+    key.len = key.len < KVS_KEY_SIZE_MAX ? key.len : KVS_KEY_SIZE_MAX;
     if (call->is_read_only && is_key(key)) {
         call->wait(call, key, limit_ms);
     }
