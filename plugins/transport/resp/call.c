@@ -54,6 +54,23 @@ void call_abandon(struct call *call)
     kvs_cancel(&call->req);
 }
 
+/* A client that gives up on a failover cannot take a job, and may send its INCR again. But one that
+ * has only sent everything should get its first table, and the messages of its units follow. */
+static int is_unwanted(const struct call *call)
+{
+    const struct conn *c = call->conn;
+
+    return (c->has_ended || c->state == CONN_DEAD) && call->may_write && !call->has_created &&
+           call->database != CHANNELS_DB;
+}
+
+void call_doubt(struct call *call)
+{
+    if (call->state == CALL_SENT && is_unwanted(call)) {
+        kvs_cancel(&call->req); /* if it has reached the leader, it still gets its output */
+    }
+}
+
 /* ---- frames ---------------------------------------------------------------------------------- */
 
 void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct kvs_slice context)
@@ -279,10 +296,11 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
         call->may_write = call->may_write && was_creating;
         pause_for(call, 0);
     } else if (strcmp(p.code, "table_not_found") == 0 && call->may_create && has_time(call)) {
+        call->has_created = 1;
         request_send(call, "procedures.prepare");
     } else if (is_passing && p.retryable && strcmp(p.code, "storage_failed") != 0 &&
                (was_creating || !call->may_write || p.outcome == KVS_OUTCOME_NOT_APPLIED) &&
-               has_time(call)) {
+               has_time(call) && !is_unwanted(call)) {
         pause_for(call, PAUSE_MS);
     } else {
         error_text(call, was_creating, &p, text);
@@ -338,7 +356,7 @@ void call_send(struct call *call)
     if (call->wait_ms > 0) {
         (void)snprintf(call->wait_text, sizeof call->wait_text, "%" PRIu64 "ms", call->wait_ms);
     }
-    call->first_ns = 0;
+    call->first_ns = call->has_created = 0;
     if (call->is_delayed) {
         pause_for(call, 1);
     } else {

@@ -252,6 +252,9 @@ static void pump(struct conn *c)
     if (is_finished(c, has_commands)) {
         conn_refuse(c, NULL);
     }
+    if (c->state == CONN_BUSY && c->has_ended) {
+        call_doubt(c->call);
+    }
     if (c->state == CONN_READY && !has_commands && c->in.len + c->queued.len > READ_SIZE &&
         buffers_are_full(c)) {
         conn_refuse(c, "OOM the buffers of this server are full: see buffers_size_max");

@@ -172,6 +172,7 @@ void job_end(struct conn *c)
     unblock(c);
     if (call != NULL && call->state == CALL_SENT && call->may_write) {
         call->done = on_orphan_done;
+        call_doubt(call);
     } else {
         call_abandon(call);
     }

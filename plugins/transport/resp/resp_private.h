@@ -101,6 +101,7 @@ struct call {
     void (*done)(struct call *call, struct kvs_slice output, const char *error);
     uint32_t status;       /* of the last response; valid in `done` */
     uint32_t is_abandoned; /* `done` will not be called, and the call frees itself */
+    uint32_t has_created;  /* it has had to create its table */
     uint64_t first_ns;     /* when it first failed; 0: it has not */
     struct kvs_timer *timer;
     char table[KVS_TABLE_NAME_SIZE_MAX + 1], wait_text[24];
@@ -116,6 +117,8 @@ struct output {
 struct call *call_new(struct conn *c);
 /* Frees a call, now or when its request has ended. Accepts NULL. */
 void call_abandon(struct call *call);
+/* To be called when the client may have left: its write then no longer waits for a leader. */
+void call_doubt(struct call *call);
 /* Starts call->frame for the connection's database, without the right to write. */
 void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct kvs_slice context);
 /* Sends the frame. `done` may be called within this function. */

@@ -35,6 +35,21 @@ if [ $# -gt 2 ]; then
 fi
 "${load[@]}" waiting "127.0.0.1:${port[$other]}" || fail "through $other, which does not lead"
 
+# Clients that give up during a failover take nothing. The next leader is elected only when they have left.
+say() { redis-cli -h 127.0.0.1 -p "${port[$other]}" "$@"; }
+say_ok() { [ "$(say SET a 1)" = OK ]; }
+is_alone() { say INFO clients | grep -q '^connected_clients:1\b'; }
+say LPUSH left a b >/dev/null
+node_pause metadata-1
+node_kill "$leader"
+"${load[@]}" leave "127.0.0.1:${port[$other]}"
+node_continue metadata-1
+wait_for 60 "a new leader" say_ok
+wait_for 60 "the end of their connections" is_alone
+[ "$(say LLEN left)" = 2 ] || fail "a job was taken for a client that had left"
+node_start "$leader"
+wait_isr redis-0 3
+
 "${load[@]}" run "$work" "${port[@]/#/127.0.0.1:}" >"$work/result" &
 loader=$!
 for _ in $(seq "${KILLS:-2}"); do

@@ -2,6 +2,7 @@
 """A job queue and a counter under faults. cluster.sh and the benchmark use it.
 
     queue_load.py SOURCE_DIR BUILD_DIR waiting HOST:PORT      the checks of waiting.py
+    queue_load.py SOURCE_DIR BUILD_DIR leave HOST:PORT        asks for a job, and leaves without the reply
     queue_load.py SOURCE_DIR BUILD_DIR run FOLDER ADDRESS..   works until FOLDER/stop exists, then prints what it found
 
 Each ADDRESS is HOST:PORT of a server, or sentinel:HOST:PORT of a Sentinel that knows the primary `queue`. A client
@@ -10,6 +11,8 @@ import collections
 import itertools
 import json
 import os
+import socket
+import struct
 import sys
 import threading
 import time
@@ -96,6 +99,13 @@ class Load:
 
 if sys.argv[3] == "waiting":
     waiting.check_all(lambda: Client(address_of(sys.argv[4])))
+elif sys.argv[3] == "leave":
+    for linger in (0, 1):  # with FIN, and with RST
+        gone = Client(address_of(sys.argv[4]))
+        gone.send("BRPOP", "left", 0)
+        time.sleep(0.1)
+        gone.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", linger, 0))
+        gone.close()
 else:
     load = Load(sys.argv[4], sys.argv[5:])
     load.run()

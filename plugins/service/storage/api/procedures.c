@@ -192,6 +192,11 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
     if (t == NULL) {
         return;
     }
+    if (req->routing.restarts > 0 && kvs_canceled(req)) { /* while it waited for a leader */
+        kvs_no_client(req);
+        kvs_complete(s->host, req);
+        return;
+    }
     partition_key = kvs_arg(req, CALL_PARTITION_KEY);
     if (partition_key.ptr == NULL && t->partition_count > 1) {
         kvs_refuse(req, 400, "malformed",
