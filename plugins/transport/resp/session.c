@@ -24,10 +24,13 @@ static void protocol_error(struct conn *c, const char *why)
     conn_refuse(c, NULL);
 }
 
-static int admit(struct conn *c)
+/* Returns NULL, or the error reply. */
+static const char *admit(struct conn *c)
 {
-    c->is_admitted = c->is_admitted || token_refusal(c) == NULL;
-    return (int)c->is_admitted;
+    const char *refusal = c->is_admitted ? NULL : token_refusal(c);
+
+    c->is_admitted = refusal == NULL;
+    return refusal;
 }
 
 void unknown_count(struct conn *c, struct kvs_slice name)
@@ -95,7 +98,8 @@ static int first_scan(struct conn *c)
     result = command_scan(&c->scanner, input_at(c, c->in_at));
     if (result == SCAN_WRONG) {
         protocol_error(c, c->scanner.wrong);
-    } else if (result == SCAN_MORE && c->in.len - c->in_at > STRANGER_SIZE_MAX && !admit(c)) {
+    } else if (result == SCAN_MORE && c->in.len - c->in_at > STRANGER_SIZE_MAX &&
+               admit(c) != NULL) {
         protocol_error(c, "unauthenticated bulk length");
     }
     return result == SCAN_DONE;
@@ -205,6 +209,7 @@ static int is_http(const struct local *l)
 static int answer(const struct local *l, struct kvs_slice bytes)
 {
     struct conn *c = l->conn;
+    const char *refusal = l->command != NULL && command_is(l->command, ANYONE) ? NULL : admit(c);
 
     if (l->command == NULL && is_http(l)) {
         KVS_LOG(c->hub->host, KVS_LOG_WARN, "http_refused",
@@ -213,8 +218,8 @@ static int answer(const struct local *l, struct kvs_slice bytes)
         conn_refuse(c, NULL);
     } else if (l->command != NULL && !command_takes(l->command, l->argc)) {
         reply_wrong_arity(l->out, l->command->name);
-    } else if ((l->command == NULL || !command_is(l->command, ANYONE)) && !admit(c)) {
-        reply_line(l->out, '-', kvs_slice_str(token_refusal(c)));
+    } else if (refusal != NULL) {
+        reply_line(l->out, '-', kvs_slice_str(refusal));
     } else if (l->command == NULL) {
         unknown_count(c, l->argv[0]);
         reply_unknown_command(l->out, l->argv, l->argc);
