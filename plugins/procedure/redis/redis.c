@@ -36,6 +36,7 @@ static struct unit unit_begin(struct request *r)
 {
     r->out.len_max = r->out.buf->len + REPLY_SIZE_MAX;
     r->has_written = 0;
+    r->scripts_ns = 0;
     return (struct unit){r->out.buf->len, r->notes.len};
 }
 
@@ -67,8 +68,8 @@ static void reply_failure(struct request *r)
     case KVS_ETIMEDOUT:
         reply_error(&r->out,
                     "ERR the script was stopped and undone, because it ran too long: the limit is "
-                    "%" PRIu64 " ms (scripts.timeout)",
-                    r->db->redis->conf->script_timeout_ms);
+                    "%" PRIu64 " ms (scripts.timeout), and %u times that for a transaction",
+                    r->db->redis->conf->script_timeout_ms, UNIT_TIMEOUTS);
         break;
     case KVS_EFAILED:
         reply_error(&r->out, "ERR the script was stopped and undone, because it needed more than "

@@ -22,6 +22,7 @@
 #include "protocol/frame.h"
 
 #define REPLY_SIZE_MAX (64u << 20)
+#define UNIT_TIMEOUTS  4u /* all scripts of a unit together get so many times scripts.timeout */
 
 #define SYNTAX_ERROR "ERR syntax error"
 #define NOT_INTEGER  "ERR value is not an integer or out of range"
@@ -70,6 +71,7 @@ struct request {
      * ends the request, because it is blocked or has to be executed again. */
     int failure;
     uint32_t has_written;
+    uint64_t scripts_ns; /* that its scripts have taken */
     enum { UNIT_DONE, UNIT_BLOCKED, UNIT_UNFINISHED } progress;
 };
 

@@ -108,6 +108,8 @@ def scripts_stay_in_their_box():
         reply = r("EVAL", "redis.call('del', 'kept') " + script, 0)
         check(isinstance(reply, Error) and ("undone" in reply or "nothing was" in reply), f"{script}: {str(reply)[:200]}")
         r.gives(b"1", "GET", "kept")
+    replies = r.pipeline([["MULTI"], ["DEL", "kept"], *[["EVAL", "for i = 1, 2e6 do end", 0]] * 5000, ["EXEC"]])
+    check("undone" in replies[-1], "a transaction of short scripts holds the loop")
     for script in [*REFUSED, b"\x1bLuaQ\0\1\4\x08\4\x08\0"]:
         r.refuses("ERR", "EVAL", script, 0)
     r.gives(b"0000FFFF", "EVAL", "return bit.tohex(65535, -2 ^ 31)", 0)

@@ -158,6 +158,9 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
     int is_penalized = now_ns - db->stopped_ns < PENALTY_NS && strcmp(db->stopped_sha, s->sha) == 0;
     int rc = 0;
 
+    if (!call_check(c, c->request->scripts_ns > UNIT_TIMEOUTS * ns ? KVS_ETIMEDOUT : 0)) {
+        return 0;
+    }
     if (it == NULL) {
         it = job.it = db->interpreter = kvs_xcalloc(db->host, &redis_memory, sizeof *it);
         it->db = db;
@@ -173,6 +176,7 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
     if (rc == 0) {
         rc = lua_cpcall(it->lua, function, &job);
     }
+    c->request->scripts_ns += kvs_mono_ns(db->host) - now_ns;
     if (c->request->failure == KVS_ETIMEDOUT && !is_penalized) {
         memcpy(db->stopped_sha, s->sha, sizeof s->sha);
         db->stopped_ns = kvs_mono_ns(db->host);
