@@ -48,6 +48,7 @@ def units_that_are_too_large_are_undone():
     r.gives(None, "GET", "k" * 1025)
     r.refuses("maximum allowed size", "SETRANGE", "kept", 16 << 20, "x")
     r.refuses("smaller steps", "SADD", "s", *range(70000))
+    r.refuses("smaller steps", "ZADD", "s", 0, "x" * 400, *[0, "a", 1, "a"] * 20000)  # each change needs memory
     r.gives("OK", "SET", "large", b"x" * (16 << 20))
     replies = r.pipeline([["MULTI"], ["INCR", "kept"], ["MGET", *["large"] * 5], ["EXEC"]])
     check("would exceed" in replies[-1], f"a huge reply: {str(replies)[:200]}")

@@ -16,6 +16,7 @@
 #define HEAD_FORMAT   1u
 #define HEAD_SIZE_MAX (2 + (1 + FIELDS_MAX) * KVS_VARINT_SIZE_MAX + PACKED_SIZE_MAX)
 #define COUNT_MAX     (UINT64_C(1) << 40)
+#define COPIES_MAX    8192u /* a command that changes a collection more often spreads it */
 
 static const uint32_t FIELD_COUNTS[] = {[TYPE_LIST] = 3, [TYPE_STREAM] = FIELDS_MAX};
 
@@ -239,6 +240,7 @@ static struct kvs_writer packed_splice(struct collection *k, struct place p, siz
     }
     memcpy(copy, old.ptr, p.begin);
     memcpy(copy + p.begin + len, old.ptr + p.end, old.len - p.end);
+    k->copies++;
     k->packed = kvs_slice(copy, old.len - (p.end - p.begin) + len);
     return kvs_write_begin(copy + p.begin, len);
 }
@@ -251,7 +253,8 @@ static int packed_put(struct collection *k, enum space space, struct kvs_slice n
     size_t len = (name.len < 64 ? 1 : 2) + name.len + (value.len < 128 ? 1 : 2) + value.len;
     struct kvs_writer w;
 
-    if (p.others >= PACKED_COUNT_MAX || k->packed.len - (p.end - p.begin) + len > PACKED_SIZE_MAX) {
+    if (p.others >= PACKED_COUNT_MAX || k->packed.len - (p.end - p.begin) + len > PACKED_SIZE_MAX ||
+        k->copies > COPIES_MAX) {
         return 0;
     }
     w = packed_splice(k, p, len);

@@ -91,6 +91,7 @@ struct collection {
     uint64_t fields[FIELDS_MAX]; /* lists and streams keep more in their heads */
     struct kvs_slice packed;     /* its entries, unless it is spread */
     uint32_t is_spread, is_changed;
+    uint32_t copies; /* of `packed`, which stay in the arena */
     char id[ID_SIZE];
 };
 
