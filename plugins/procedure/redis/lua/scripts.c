@@ -13,6 +13,7 @@
 #include "lua_private.h"
 
 #define EVALS_MAX 500u
+#define FREE_SIZE (64u << 10) /* up to this size, EVAL stores a script even if memory is full */
 #define TIME_SIZE 8u
 #define KEY_SIZE  (PREFIX_SIZE + SHA_LEN)
 
@@ -90,6 +91,7 @@ static void forget_oldest_eval(struct call *c)
 
 static void script_store(struct call *c, const struct script *s, uint64_t time_ms)
 {
+    uint32_t flags = time_ms != 0 && s->text.len <= FREE_SIZE ? KVS_PUT_FREES : 0;
     uint32_t has_written = c->request->has_written;
     struct kvs_txn_item item;
     char room[KEY_SIZE], *value;
@@ -104,7 +106,9 @@ static void script_store(struct call *c, const struct script *s, uint64_t time_m
     if (value != NULL) {
         kvs_put_u64(value, time_ms);
         memcpy(value + TIME_SIZE, s->text.ptr, s->text.len);
-        part_put(c, key_of(s, room), kvs_slice(value, TIME_SIZE + s->text.len));
+        item = (struct kvs_txn_item){key_of(s, room), kvs_slice(value, TIME_SIZE + s->text.len),
+                                     kvs_slice_str(KVS_PART_TYPE), 0};
+        (void)call_check(c, c->txn->put(c->txn, &item, flags));
     }
     c->request->has_written = has_written; /* the script itself has not begun to write */
 }
