@@ -65,7 +65,9 @@ def tokens_and_tls(work):
 
 
 def main():
-    server = Server()
+    server = Server("plugins.transport.rest.listen=[127.0.0.1:0, 127.0.0.2:0]", "plugins.transport.grpc.listen=[127.0.0.1:0, 127.0.0.2:0]")
+    endpoints = server.send("GET", "/v1/nodes")["nodes"][0]["endpoints"]
+    check([url[:4] for url in endpoints] == ["http", "http", "grpc", "redi"], f"of five addresses, it registers {endpoints}")
     waiting.check_all(server.client)
     a_shutdown_ends_waiting_clients(server)
     with tempfile.TemporaryDirectory() as work:

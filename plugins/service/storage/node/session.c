@@ -520,9 +520,12 @@ static void on_registered(struct storage *s, struct ask *a, int rc)
     map_registered(s);
 }
 
+#define ENDPOINTS_MAX 4u /* the metadata service refuses a server with more */
+
 /* The addresses of this server, or NULL until its transports have started. */
 static json_t *endpoints(struct storage *s)
 {
+    size_t further[ENDPOINTS_MAX + 1], further_count = 0; /* places in the list */
     json_t *list = json_array();
     const void *ops;
     void *self;
@@ -536,7 +539,16 @@ static json_t *endpoints(struct storage *s)
             json_decref(list);
             return NULL;
         }
+        /* The first address of each transport takes the place of a further one. */
         for (uint32_t k = 0; kvs_transport_url(t, self, k, text, sizeof text) > 0; k++) {
+            if (k == 0 && json_array_size(list) == ENDPOINTS_MAX && further_count > 0) {
+                (void)json_array_remove(list, further[--further_count]);
+            }
+            if (json_array_size(list) == ENDPOINTS_MAX) {
+                break;
+            }
+            further[further_count] = json_array_size(list);
+            further_count += k > 0;
             (void)json_array_append_new(list, json_string(text));
         }
     }
