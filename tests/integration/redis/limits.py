@@ -48,11 +48,19 @@ def units_that_are_too_large_are_undone():
     r.gives(None, "GET", "k" * 1025)
     r.refuses("maximum allowed size", "SETRANGE", "kept", 16 << 20, "x")
     r.refuses("smaller steps", "SADD", "s", *range(70000))
+    r.refuses("smaller steps", "ZADD", "s", 0, "x" * 400, *[0, "a", 1, "a"] * 20000)  # each change needs memory
     r.gives("OK", "SET", "large", b"x" * (16 << 20))
     replies = r.pipeline([["MULTI"], ["INCR", "kept"], ["MGET", *["large"] * 5], ["EXEC"]])
     check("would exceed" in replies[-1], f"a huge reply: {str(replies)[:200]}")
     r.refuses("out of range", "SRANDMEMBER", "s", -2 ** 62)
     r.gives([b"1", None], "MGET", "kept", "s")
+
+
+def a_key_that_cannot_exist_is_waited_for():
+    before = server.metric("kvs_requests_total")
+    for _ in range(8):  # connections on both loops
+        server.client().gives(None, "BLPOP", "k" * 1025, 0.1)
+    check(server.metric("kvs_requests_total") - before < 100, "the server polls")
 
 
 def a_long_pipeline_needs_no_reader():
@@ -101,6 +109,8 @@ def scripts_stay_in_their_box():
         reply = r("EVAL", "redis.call('del', 'kept') " + script, 0)
         check(isinstance(reply, Error) and ("undone" in reply or "nothing was" in reply), f"{script}: {str(reply)[:200]}")
         r.gives(b"1", "GET", "kept")
+    replies = r.pipeline([["MULTI"], ["DEL", "kept"], *[["EVAL", "for i = 1, 2e6 do end", 0]] * 5000, ["EXEC"]])
+    check("undone" in replies[-1], "a transaction of short scripts holds the loop")
     for script in [*REFUSED, b"\x1bLuaQ\0\1\4\x08\4\x08\0"]:
         r.refuses("ERR", "EVAL", script, 0)
     r.gives(b"0000FFFF", "EVAL", "return bit.tohex(65535, -2 ^ 31)", 0)
@@ -112,6 +122,7 @@ def scripts_stay_in_their_box():
 
 for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces, a_web_page_gets_nothing_done,
              unknown_commands_are_counted, units_that_are_too_large_are_undone, a_long_pipeline_needs_no_reader,
+             a_key_that_cannot_exist_is_waited_for,
              buffers_are_limited, scripts_stay_in_their_box):
     test()
     r.gives(b"1", "GET", "kept")
