@@ -160,7 +160,7 @@ static const struct problem_answer {
     {400, BY_ALL, OF_SERVICES,
      "The request, a parameter or the body is malformed; see the detail."},
     {401, BY_ALL, "WWW-Authenticate", "The client is not authenticated."},
-    {403, BY_WORK, NULL, "The caller lacks permission."},
+    {403, BY_WORK, OF_SERVICES, "The caller lacks permission."},
     {404, BY_PLACE | BY_BODY, OF_SERVICES, "What the path or the body refers to does not exist."},
     {409, BY_WRITE, OF_SERVICES, "The request conflicts with the current state."},
     {412, BY_WRITE, "ETag " OF_SERVICES, "A precondition failed."},
