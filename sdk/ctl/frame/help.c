@@ -28,7 +28,7 @@ static const char TOP[] =
     "      partitions      list show move elect                where the data is\n"
     "      jobs            list show cancel                    data being moved\n"
     "      settings        list change                         cluster-wide settings\n"
-    "      tokens          list create delete                  API tokens\n"
+    "      tokens          list create limit delete            API tokens\n"
     "      config          show status diff history            settings for programs,\n"
     "                      validate compare refresh encrypt    served from git\n"
     "More  lock                                                run a command alone\n"
