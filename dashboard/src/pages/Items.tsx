@@ -5,6 +5,7 @@
 import { useSignal, type Signal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { useChanges } from '../api/changes.ts';
+import { isPart, kindOf, withoutParts } from '../api/collections.ts';
 import {
   itemBytes,
   itemName,
@@ -58,6 +59,7 @@ function Row({ item, by, chosen, stop }: RowProps) {
   const left = item.expires_at ? item.expires_at - now.value : null;
   const address = hrefRaw('items', { ...route.value.raw, key: name.key, pkey: name.partitionKey });
   const key = readable(unpercent(name.key));
+  const kind = kindOf(item);
   const value =
     text ??
     [...itemBytes(item).subarray(0, 40)].map((b) => b.toString(16).padStart(2, '0')).join(' ');
@@ -73,7 +75,11 @@ function Row({ item, by, chosen, stop }: RowProps) {
     >
       {by && <span class="mono">{item.indexes?.[by]?.join(', ')}</span>}
       <span class="mono">{key}</span>
-      <span class="mono faint">{text === null ? value : preview(value)}</span>
+      {kind ? (
+        <span class="faint">{kind.name}</span>
+      ) : (
+        <span class="mono faint">{text === null ? value : preview(value)}</span>
+      )}
       <span class={`num ${left !== null && left < 60_000 ? 'warn' : ''}`}>
         {left === null ? 'never' : left <= 0 ? 'expired' : `in ${span(left)}`}
       </span>
@@ -87,8 +93,9 @@ interface ListProps {
   before: string[]; // cursors of the previous pages
 }
 
-function List({ page, chosen, before }: ListProps) {
+function List({ page: whole, chosen, before }: ListProps) {
   const raw = route.value.raw;
+  const page = raw['parts'] ? whole : withoutParts(whole);
   const by = raw['by'] ?? '';
   const turn = (cursor: string | undefined) =>
     go(hrefRaw('items', { ...raw, cursor, key: '', pkey: '' }));
@@ -136,6 +143,14 @@ function List({ page, chosen, before }: ListProps) {
           Next
         </button>
       </div>
+      {whole.items.some(isPart) && (
+        <p class="quiet">
+          Items that are parts of collections or scripts are {raw['parts'] ? 'shown' : 'hidden'}.{' '}
+          <a href={hrefRaw('items', { ...raw, parts: raw['parts'] ? '' : '1' })}>
+            {raw['parts'] ? 'Hide them' : 'Show them'}
+          </a>
+        </p>
+      )}
     </div>
   );
 }

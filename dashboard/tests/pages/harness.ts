@@ -128,7 +128,11 @@ function freeAddress(host: string): Promise<string> {
   });
 }
 
-export async function startCluster(metadataCount: number, storageCount: number): Promise<Cluster> {
+export async function startCluster(
+  metadataCount: number,
+  storageCount: number,
+  storageSettings: string[] = [],
+): Promise<Cluster> {
   const net = `127.${random()}.${random()}`; // its own: the ports stay free until members listen
   const ids = (kind: string, n: number) => Array.from({ length: n }, (_, i) => `${kind}-${i + 1}`);
   const raft = await Promise.all(
@@ -154,6 +158,7 @@ export async function startCluster(metadataCount: number, storageCount: number):
         'node.threads=1',
         `plugins.service.storage.metadata=[${hosts}]`,
         'plugins.service.storage.memory_limit=16MiB',
+        ...storageSettings,
       ]),
     ),
   );

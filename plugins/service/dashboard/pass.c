@@ -129,7 +129,8 @@ static void on_reply(struct ask *a, int rc)
 /* Paths such as "/v1/tables/TABLE/items..", and "/v1/restore". */
 static int is_items(struct kvs_slice path)
 {
-    static const char *const LAST[] = {"items", "indexes", "batch", "backup", "changes"};
+    static const char *const LAST[] = {"items",  "indexes", "batch",
+                                       "backup", "changes", "procedures"};
     const char *end = path.ptr + path.len, *at = path.ptr + 11;
 
     if (path.len < 11 || memcmp(path.ptr, "/v1/tables/", 11) != 0) {

@@ -3,6 +3,7 @@
  * One item: its version and expiry, its partition, its value, and how to get it from a terminal. */
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
+import { curlOfCollection, isPart, kindOf } from '../../api/collections.ts';
 import {
   curlOf,
   deleteItem,
@@ -27,6 +28,7 @@ import { Confirm } from '../Confirm.tsx';
 import { Copy } from '../Copy.tsx';
 import { Icon } from '../Icon.tsx';
 import { ItemForm } from './ItemForm.tsx';
+import { Members } from './Members.tsx';
 import { Failed, Loading } from '../State.tsx';
 import { Tree } from './Tree.tsx';
 
@@ -56,7 +58,8 @@ function Expiry({ at, ttlMs }: { at: number; ttlMs: number }) {
 
 function Facts({ table, found }: { table: Table; found: Found }) {
   const { item, partition } = found;
-  const size = itemBytes(item).length;
+  const type = item.content_type === 'application/json' ? 'JSON' : (item.content_type ?? 'bytes');
+  const kind = kindOf(item);
 
   return (
     <dl class="facts">
@@ -84,10 +87,7 @@ function Facts({ table, found }: { table: Table; found: Found }) {
       )}
       <div>
         <dt>Value</dt>
-        <dd>
-          {item.content_type === 'application/json' ? 'JSON' : (item.content_type ?? 'bytes')},{' '}
-          {bytes(size)}
-        </dd>
+        <dd>{kind ? `Redis ${kind.name}` : `${type}, ${bytes(itemBytes(item).length)}`}</dd>
       </div>
     </dl>
   );
@@ -163,8 +163,13 @@ export function ItemDetail({ table, name, onChange }: Props) {
     return answer.error ? <Failed error={answer.error} /> : <Loading />;
   }
   const endpoint =
-    nodes.data?.nodes.find((n) => n.state === 'active')?.endpoints[0] ?? location.origin;
-  const curl = curlOf(endpoint, table.name, name);
+    nodes.data?.nodes
+      .find((n) => n.state === 'active')
+      ?.endpoints.find((e) => e.startsWith('http')) ?? location.origin;
+  const kind = kindOf(found.item);
+  const curl = kind
+    ? curlOfCollection(endpoint, table.name, name, kind)
+    : curlOf(endpoint, table.name, name);
 
   return (
     <>
@@ -189,21 +194,23 @@ export function ItemDetail({ table, name, onChange }: Props) {
       {mode.value === '' && (
         <>
           <div class="acts">
-            {may('writer') && (
+            {may('writer') && !kind && !isPart(found.item) && (
               <button class="btn" onClick={() => (mode.value = 'edit')}>
                 <Icon name="edit" />
                 Edit
               </button>
             )}
             <Copy text={curl} label="Copy as curl" />
-            <button
-              class="btn"
-              onClick={() =>
-                save(new Blob([itemBytes(found.item).slice()]), label.replace(/[^\w.-]+/g, '_'))
-              }
-            >
-              Download
-            </button>
+            {!kind && (
+              <button
+                class="btn"
+                onClick={() =>
+                  save(new Blob([itemBytes(found.item).slice()]), label.replace(/[^\w.-]+/g, '_'))
+                }
+              >
+                Download
+              </button>
+            )}
             {may('writer') && (
               <button class="btn danger" onClick={() => (mode.value = 'delete')}>
                 <Icon name="bin" />
@@ -211,7 +218,11 @@ export function ItemDetail({ table, name, onChange }: Props) {
               </button>
             )}
           </div>
-          <Value table={table} found={found} />
+          {kind ? (
+            <Members table={table.name} name={name} kind={kind} />
+          ) : (
+            <Value table={table} found={found} />
+          )}
           <pre>{curl}</pre>
         </>
       )}
