@@ -122,7 +122,7 @@ StandardError=inherit
 UNIT
     as_root systemd-nspawn --quiet --register=no --keep-unit --private-network --console=pipe --directory "$root" \
         --boot systemd.wants=test.service >"$root.log" 2>&1 || status=$?
-    cat "$root/kvs/said"
+    [ ! -e "$root/kvs/said" ] || cat "$root/kvs/said" # missing if the system did not boot
     [ $status = 0 ] || die "the packages do not work in a clean root: see $root.log"
     as_root rm -rf "$root" "$root.log"
 }
