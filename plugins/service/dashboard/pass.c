@@ -126,28 +126,6 @@ static void on_reply(struct ask *a, int rc)
 
 /* ---- choice of the server -------------------------------------------------------------------- */
 
-/* Paths such as "/v1/tables/TABLE/items..", and "/v1/restore". */
-static int is_items(struct kvs_slice path)
-{
-    static const char *const LAST[] = {"items",  "indexes", "batch",
-                                       "backup", "changes", "procedures"};
-    const char *end = path.ptr + path.len, *at = path.ptr + 11;
-
-    if (path.len < 11 || memcmp(path.ptr, "/v1/tables/", 11) != 0) {
-        return kvs_slice_eq_str(path, "/v1/restore");
-    }
-    at = memchr(at, '/', (size_t)(end - at));
-    for (size_t i = 0; at != NULL && i < KVS_ARRAY_COUNT(LAST); i++) {
-        size_t n = strlen(LAST[i]);
-
-        if ((size_t)(end - at) > n && memcmp(at + 1, LAST[i], n) == 0 &&
-            (at + 1 + n == end || at[1 + n] == '/')) {
-            return 1;
-        }
-    }
-    return 0;
-}
-
 /* "/v1/nodes/ID/plugins" is /v1/plugins of that server. The same applies to its version, history
  * and requests. */
 static struct kvs_slice server_of(struct kvs_slice path, const char **ret_target)
@@ -178,7 +156,7 @@ static void target_take(struct ask *a, struct kvs_request *req)
     const char *own = NULL;
     struct kvs_slice path = path_of(req), server = server_of(path, &own), target = req->target;
 
-    a->of = is_items(path) ? ASK_ITEMS : ASK_CLUSTER;
+    a->of = kvs_path_has_items(path) ? ASK_ITEMS : ASK_CLUSTER;
     if (server.ptr != NULL) {
         a->of = ASK_SERVER;
         a->server = kvs_arena_strdup(&req->arena, server);
