@@ -366,7 +366,7 @@ CLUSTER = [
     get("/v1/metadata?after=x", 400, "malformed"),
     get("/v1/metadata?wait=1h", 400, "malformed"),
     get("/v1/plugins", members={"plugins": lambda p: {x["kind"] for x in p} == {
-        "transport", "compression", "persistence", "index", "consensus", "service"}}),
+        "transport", "compression", "persistence", "index", "consensus", "procedure", "service"}}),
     get("/v1/history?from=0&to=1000&figures=kvs_rest_connections", members={}),
     get("/v1/requests", members={"one_in": lambda n: n > 0}),
     get("/healthz", members={"status": "ok"}),
