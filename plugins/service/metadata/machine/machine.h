@@ -92,8 +92,8 @@ void placement_load(const struct meta_state *s, uint32_t load[META_NODE_MAX]);
 /* How many of `slots`, except `without`, are in the rack of the node `slot`. */
 uint32_t placement_rack_shared(const struct meta_state *s, const uint16_t *slots, uint8_t count,
                                int without, uint32_t slot);
-/* Whether node a has fewer than node b of one table or, if they are equal in that or `table` is NULL,
- * of all tables. Both arrays hold a count for each node. */
+/* Whether node a has fewer than node b of one table or, if they are equal in that or `table` is
+ * NULL, of all tables. Both arrays hold a count for each node. */
 int placement_has_less(const uint32_t *table, const uint32_t *all, uint32_t a, uint32_t b);
 /* Chooses a node for another replica in addition to `slots`; -1: none. The replica on the node
  * `without` is about to be removed, so its rack does not count as used. `table` and `all` count
