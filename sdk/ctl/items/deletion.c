@@ -47,6 +47,18 @@ struct deletion {
     size_t op_count;
 };
 
+static struct kvs_slice partition_key_of(const struct kvs_item *item)
+{
+    return item->partition_key.len > 0 ? item->partition_key : item->key;
+}
+
+/* A list with a partition key has all items of that partition, also those with other keys. */
+static int is_meant(const struct deletion *d, const struct kvs_item *item)
+{
+    return d->query.partition_key.len == 0 ||
+           kvs_slice_eq(partition_key_of(item), d->query.partition_key);
+}
+
 static enum outcome each_item(struct deletion *d,
                               enum outcome (*take)(struct deletion *d, const struct kvs_item *item))
 {
@@ -57,7 +69,7 @@ static enum outcome each_item(struct deletion *d,
 
     need_memory(kvs_iter_begin(d->ctl->client, d->ctl->line.words[0], &d->query, &it) == 0);
     while (how == DONE && (rc = kvs_iter_next(it, &item)) == 0 && item != NULL) {
-        how = take(d, item);
+        how = is_meant(d, item) ? take(d, item) : DONE;
     }
     if (rc != 0) {
         need_memory(kvs_iter_result(it) != NULL);
@@ -116,7 +128,7 @@ static enum outcome delete_item(struct deletion *d, const struct kvs_item *item)
 
     *op = d->like;
     op->key = keep(d, item->key);
-    if (item->partition_key.len > 0 && !kvs_slice_eq(item->partition_key, item->key)) {
+    if (!kvs_slice_eq(partition_key_of(item), item->key)) {
         op->partition_key = keep(d, item->partition_key);
     }
     if (d->op_count < BATCH_COUNT) {

@@ -41,6 +41,7 @@ deletes 2 'KEY is missing' t
 deletes 3 missing missing --prefix a/ --confirm missing
 deletes 1 hash loose --prefix a/ --confirm loose
 deletes 0 '{"deleted":0}' t --prefix z
+deletes 2 "deletes 1 item of t" t --prefix a/ --partition-key p # not the whole partition
 deletes 0 '{"deleted":1}' t --prefix a/ --partition-key p --confirm t
 deletes 0 '{"deleted":2502}' t --prefix a/ --confirm t
 [[ $(typed no t --prefix b/) == *"2 items of t"*"not deleted"* ]] || fail "a wrong answer must delete nothing"
