@@ -26,7 +26,7 @@ struct map_node {
     char rest[128]; /* address for clients; "" if it has none */
     char peer[128]; /* address for calls from this server; see node_way */
     uint64_t node_epoch;
-    uint32_t active, reserved;
+    uint32_t active, draining; /* a draining server is also active */
 };
 
 /* The replicas of a partition. Servers are given as indexes into the map's nodes. */

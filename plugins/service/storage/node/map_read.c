@@ -181,6 +181,7 @@ static int read_nodes(struct storage *s, struct map *m, const json_t *list)
         (void)snprintf(node->id, sizeof node->id, "%s", text_at(o, "id"));
         node->node_epoch = number_at(o, "node_epoch");
         node->active = strcmp(text_at(o, "state"), "fenced") != 0;
+        node->draining = strcmp(text_at(o, "state"), "draining") == 0;
         read_endpoints(s, node, json_object_get(o, "endpoints"));
     }
     m->me = map_node_index(m, s->host->node_id);

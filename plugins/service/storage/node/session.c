@@ -205,6 +205,36 @@ static int is_replaceable(const struct map *m)
     return 0;
 }
 
+/* Whether only draining servers could take over from this one, which leads. */
+static int has_only_draining_successors(const struct map *m, const struct placement *pl)
+{
+    for (uint32_t i = 0; i < pl->isr_count; i++) {
+        if (pl->isr[i] != m->me && !m->nodes[pl->isr[i]].draining) {
+            return 0;
+        }
+    }
+    return pl->leader == m->me && pl->isr_count > 1;
+}
+
+/* R13, R14: a partition is not handed over to a draining server, but that one is elected as soon as
+ * this one is fenced. So a server that asks for that must no longer read with its lease. */
+static int must_forgo_lease(const struct storage *s)
+{
+    const struct map *m = s->newest;
+
+    if (!s->leaving && !atomic_load_explicit(&s->resigning, memory_order_relaxed)) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < m->table_count; i++) {
+        for (uint32_t k = 0; k < m->tables[i]->partition_count; k++) {
+            if (has_only_draining_successors(m, &m->tables[i]->placements[k])) {
+                return 1;
+            }
+        }
+    }
+    return 0;
+}
+
 /* Checks the journal. If it failed, this server can no longer lead, and its lease ends immediately.
  * If the disk only hangs, this server hands over its partitions until the disk responds again. */
 static int look_at_journal(struct storage *s)
@@ -252,7 +282,8 @@ static void heartbeat_answered(struct storage *s, struct reply r)
     uint64_t until_ns = s->heartbeat_sent_ns + (uint64_t)r.lease_ms * UINT64_C(1000000);
 
     s->heard_ns = kvs_mono_ns(s->host);
-    if (until_ns > atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed)) {
+    if (until_ns > atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed) &&
+        !must_forgo_lease(s)) {
         atomic_store_explicit(&s->lease_until_ns, until_ns, memory_order_relaxed);
     }
     if ((uint64_t)r.version > s->newest->version) {
@@ -293,6 +324,10 @@ static void heartbeat(void *arg)
     }
     s->heartbeat_busy = 1;
     s->heartbeat_sent_ns = kvs_mono_ns(s->host);
+    if (must_forgo_lease(s) &&
+        s->heartbeat_sent_ns < atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed)) {
+        atomic_store_explicit(&s->lease_until_ns, s->heartbeat_sent_ns, memory_order_relaxed);
+    }
     (void)snprintf(incarnation, sizeof incarnation, "%016" PRIx64, s->incarnation);
     if (ask_any(s, "nodes.heartbeat",
                 json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o, s:b}", "id", s->host->node_id,
