@@ -31,7 +31,8 @@ def fill(target, headers=()):
     for c in connections:
         c.send(wire.request("GET", target, None, headers))
     until_waiting(PLACES)
-    wire.expect(server.ask("GET", "/v1/tables/t/items/flag?wait=10ms"), 429)
+    # On a busy machine, a wait can be over before it needs a place.
+    wire.until(lambda: server.ask("GET", "/v1/tables/t/items/flag?wait=1s").status == 429, "no place is left")
     return connections
 
 
