@@ -93,6 +93,7 @@ struct world {
     struct {
         uint32_t cut[NODE_MAX + 1][NODE_MAX + 1]; /* [from][to]: troubles that cut this link */
         uint32_t loss;                            /* messages lost per 1,000 */
+        uint32_t is_truthful;                     /* a server that is up accepts knocks */
         uint64_t sent, lost;
         struct exchange *calls; /* sent by nodes, newest first */
     } wire;

@@ -74,6 +74,7 @@ static uint64_t run(uint64_t seed)
     if (conf.procedures) {
         banks_end(w);
     }
+    w->wire.is_truthful = 1;
     wait_healed(w, HEAL_MS);
     load_calm(w);
     wait_healed(w, HEAL_MS);

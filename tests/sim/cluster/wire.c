@@ -227,15 +227,16 @@ static void call_send(struct node *n, uint32_t to, struct kvs_call *call)
 }
 
 /* R14 must hold whatever the evidence says. So every storage server answers at its address, and yet
- * every knock is refused at once. */
-static void mislead(struct node *n, struct kvs_call *call)
+ * every knock is refused at once. That is a fault, too: it ends with the others. */
+static void mislead(struct node *n, const struct node *to, struct kvs_call *call)
 {
     struct peer_call *p = world_alloc(sizeof *p);
+    int refuses = (call->flags & KVS_CALL_KNOCK) != 0 && !(n->world->wire.is_truthful && to->up);
 
     p->call = call;
     p->loop = n->host->loop_current(n->host->ctx);
     p->x = (struct exchange){.world = n->world, .from = n->index, .status = 200};
-    on_exchange(&p->x, (call->flags & KVS_CALL_KNOCK) != 0 ? KVS_ENOTFOUND : 0);
+    on_exchange(&p->x, refuses ? KVS_ENOTFOUND : 0);
 }
 
 static int wire_call(void *self, struct kvs_call *call, struct kvs_error *err)
@@ -251,7 +252,7 @@ static int wire_call(void *self, struct kvs_call *call, struct kvs_error *err)
         return kvs_err(err, KVS_ENOTFOUND, "no peer '%s'", call->peer);
     }
     if (!w->nodes[to].is_metadata && strcmp(call->method, "host.version") == 0) {
-        mislead(n, call);
+        mislead(n, &w->nodes[to], call);
     } else {
         call_send(n, to, call);
     }

@@ -157,14 +157,18 @@ static void render_one(struct batch_request *b, struct kvs_buf *out, const struc
 }
 
 /* Some batches get a single error instead of results: atomic ones that failed, those whose
- * idempotency key was used for another request, and those that another server forwarded here by
- * mistake. For such a batch, sets the error and returns 1. */
+ * idempotency key was used for another request, and forwarded ones that the other server has to send
+ * again. For such a batch, sets the error and returns 1. */
 static int answer_whole(struct batch_request *b)
 {
     int rc = b->group_count == 0 ? 0 : b->groups[0].rc, comes_again;
     struct kvs_problem problem;
     const char *detail;
 
+    if (b->req->forwarded && b->group_count == 1 && b->groups[0].undecided) {
+        kvs_postpone(b->req, status_no_leader(b->req), "not_committed", 100, UNDECIDED);
+        return 1;
+    }
     for (uint32_t i = 1; i < b->group_count; i++) {
         rc = b->groups[i].rc == rc ? rc : 0;
     }
