@@ -12,6 +12,7 @@
 #define STRANGER_SIZE_MAX (16u << 10)  /* of a command before the token is known */
 #define ARGV_SMALL        16u
 #define NAME_SHOWN        32u
+#define NO_WORDS          "*0\r\n"
 
 static struct kvs_slice input_at(const struct conn *c, size_t at)
 {
@@ -56,35 +57,66 @@ void unknown_count(struct conn *c, struct kvs_slice name)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-/* Replaces a line of words at the beginning of the input by an array. Returns 0 if it has not. */
-static int line_convert(struct conn *c)
+/* Appends the line of words at the beginning of `input` as an array, unless it has none. Returns its
+ * length; or 0 if it is incomplete, or wrong, which *ret_wrong then explains. */
+static size_t line_take(struct kvs_buf *arrays, struct kvs_slice input, const char **ret_wrong)
 {
-    struct kvs_slice input = input_at(c, c->in_at);
     const char *end =
         memchr(input.ptr, '\n', input.len < INLINE_SIZE_MAX ? input.len : INLINE_SIZE_MAX);
-    size_t len = end == NULL ? 0 : (size_t)(end + 1 - input.ptr), gap;
-    struct kvs_buf array;
+    size_t begin = arrays->len, len = end == NULL ? 0 : (size_t)(end + 1 - input.ptr);
 
     if (end == NULL) {
-        if (input.len >= INLINE_SIZE_MAX) {
-            protocol_error(c, "too big inline request");
-        }
+        *ret_wrong = input.len >= INLINE_SIZE_MAX ? "too big inline request" : NULL;
+    } else if (command_of_line(arrays, kvs_slice(input.ptr, len)) != 0) {
+        *ret_wrong = "unbalanced quotes in request";
+        arrays->len = begin;
         return 0;
+    } else if (arrays->len - begin == strlen(NO_WORDS)) {
+        arrays->len = begin;
     }
-    kvs_buf_init(&array, c->hub->host, &resp_memory);
-    if (command_of_line(&array, kvs_slice(input.ptr, len)) != 0) {
-        protocol_error(c, "unbalanced quotes in request");
-    }
-    gap = array.len > c->in_at + len ? array.len - c->in_at - len : 0;
-    c->in.failed |= array.failed;
-    if (kvs_buf_reserve(&c->in, gap) != NULL) {
-        memmove(c->in.ptr + c->in_at + len + gap, c->in.ptr + c->in_at + len, input.len - len);
+    return len;
+}
+
+/* Replaces the next `len` bytes of the input. */
+static void input_replace(struct conn *c, size_t len, const struct kvs_buf *with)
+{
+    size_t end = c->in_at + len, gap = with->len > end ? with->len - end : 0;
+
+    c->in.failed |= with->failed;
+    if (gap > 0 && kvs_buf_reserve(&c->in, gap) != NULL) {
+        memmove(c->in.ptr + end + gap, c->in.ptr + end, c->in.len - end);
         c->in.len += gap;
-        c->in_at = c->in_at + len + gap - array.len;
-        memcpy(c->in.ptr + c->in_at, array.ptr, array.len);
     }
-    kvs_buf_fini(&array);
-    return c->state == CONN_READY && !c->in.failed;
+    if (c->in.failed) {
+        return;
+    }
+    c->in_at = end + gap - with->len;
+    if (with->len > 0) {
+        memcpy(c->in.ptr + c->in_at, with->ptr, with->len);
+    }
+}
+
+/* Replaces lines of words at the beginning of the input by arrays: as many as fill a frame, so that
+ * they share a commit. Returns 0 if it has replaced none. */
+static int lines_convert(struct conn *c)
+{
+    const char *wrong = NULL;
+    struct kvs_buf arrays;
+    size_t at = c->in_at, len = 1;
+
+    kvs_buf_init(&arrays, c->hub->host, &resp_memory);
+    while (len > 0 && at < c->in.len && c->in.ptr[at] != '*' && arrays.len < FRAME_SIZE_MAX) {
+        len = line_take(&arrays, input_at(c, at), &wrong);
+        at += len;
+    }
+    len = at - c->in_at;
+    if (len > 0) {
+        input_replace(c, len, &arrays);
+    } else if (wrong != NULL) {
+        protocol_error(c, wrong);
+    }
+    kvs_buf_fini(&arrays);
+    return len > 0 && !c->in.failed;
 }
 
 /* Scans the first command. Returns whether it is complete. */
@@ -92,7 +124,7 @@ static int first_scan(struct conn *c)
 {
     enum scan_result result;
 
-    if (c->in_at == c->in.len || (c->in.ptr[c->in_at] != '*' && !line_convert(c))) {
+    if (c->in_at == c->in.len) {
         return 0;
     }
     result = command_scan(&c->scanner, input_at(c, c->in_at));
@@ -272,6 +304,9 @@ int session_step(struct conn *c)
 {
     const struct command *command;
 
+    if (c->in_at < c->in.len && c->in.ptr[c->in_at] != '*') {
+        return lines_convert(c);
+    }
     if (!first_scan(c)) {
         return 0;
     }

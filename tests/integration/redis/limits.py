@@ -27,6 +27,15 @@ def commands_may_arrive_in_pieces():
     check([c.read(), c.read()] == ["OK", b"b\r\n"] and c.is_closed(), "a client that has sent everything gets its replies")
 
 
+def lines_of_words_share_commits():
+    c, before = server.client(), server.metric("kvs_requests_total")
+    c.sock.sendall(b"incr n\r\n\r\n" * 3000 + encode(["INCR", "n"]) + b"del n\nget 'n\nset n 1\n")
+    check([c.read() for _ in range(3002)] == [*range(1, 3002), 1], "each line is executed once, in order")
+    check("unbalanced" in c.read() and c.is_closed(), "a wrong line ends the connection")
+    check(server.metric("kvs_requests_total") - before < 100, "each line is a request of its own")
+    r.gives(None, "GET", "n")
+
+
 def a_web_page_gets_nothing_done():
     for start in (b"POST / HTTP/1.1\r\nHost: localhost\r\n", b"PUT / HTTP/1.1\r\nHost: localhost\r\n"):
         c = server.client()
@@ -122,7 +131,7 @@ def scripts_stay_in_their_box():
 
 for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces, a_web_page_gets_nothing_done,
              unknown_commands_are_counted, units_that_are_too_large_are_undone, a_long_pipeline_needs_no_reader,
-             a_key_that_cannot_exist_is_waited_for,
+             a_key_that_cannot_exist_is_waited_for, lines_of_words_share_commits,
              buffers_are_limited, scripts_stay_in_their_box):
     test()
     r.gives(b"1", "GET", "kept")
