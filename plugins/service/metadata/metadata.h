@@ -406,6 +406,8 @@ void node_shares(const struct meta_state *s, struct node_share ret_shares[META_N
 struct meta_node *nodes_wanted(struct metadata *self, struct kvs_request *req, uint32_t *ret_slot);
 /* peers.c */
 kvs_handler_fn nodes_register, nodes_heartbeat, partitions_alter;
+/* Whether all live nodes that report their map version use at least this one. On the leader. */
+int nodes_use_map(const struct metadata *self, uint64_t version);
 /* admin.c */
 kvs_handler_fn nodes_drain, nodes_undrain, nodes_remove, nodes_snapshot, partitions_reassign,
     partitions_elect_unclean, tables_elect_preferred, jobs_list, jobs_get, jobs_cancel;

@@ -184,10 +184,7 @@ static void shutdown_went_on(struct metadata *self, struct kvs_request *req)
     json_decref(body);
 }
 
-/* R13, R14: whether all live nodes that report their map version use a map in which this node
- * leads nothing. That includes the node itself: otherwise it may still serve reads with its last
- * lease. */
-static int moves_seen(const struct metadata *self, uint32_t slot)
+int nodes_use_map(const struct metadata *self, uint64_t version)
 {
     const struct meta_state *s = &self->view->state;
 
@@ -195,7 +192,7 @@ static int moves_seen(const struct metadata *self, uint32_t slot)
         const struct node_watch *w = &self->nodes[i];
 
         if ((s->nodes[i].state == NODE_ACTIVE || s->nodes[i].state == NODE_DRAINING) &&
-            w->map_version != 0 && w->map_version < self->nodes[slot].moved_version) {
+            w->map_version != 0 && w->map_version < version) {
             return 0;
         }
     }
@@ -220,7 +217,8 @@ static int shutdown_step(struct metadata *self, struct kvs_request *req, const s
         if (w->moved_version == 0 || w->moved_version < w->unled_version) {
             w->moved_version = self->view->state.version;
         }
-        op = moves_seen(self, slot) ? "node.fence" : NULL;
+        /* R14: the node itself, too, or it may still serve reads with its last lease. */
+        op = nodes_use_map(self, w->moved_version) ? "node.fence" : NULL;
     }
     if (op == NULL) {
         return 0;

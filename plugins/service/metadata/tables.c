@@ -9,6 +9,8 @@
 
 #define NODES_COME_MS 5000u /* how long after an election more storage servers are expected */
 #define NODES_LOOK_MS 500u
+#define DROP_WAIT_MS  2000u /* for storage servers to learn of it; below the timeouts of clients */
+#define DROP_LOOK_MS  4u
 
 enum { ARG_TABLE, ARG_ID };
 
@@ -317,10 +319,33 @@ static void alter_on_view(struct metadata *self, struct kvs_request *req)
     alter(self, req, NULL);
 }
 
-static void dropped(struct metadata *self, struct kvs_request *req)
+struct drop {
+    uint64_t version, until_ns;
+};
+
+/* Responds once the storage servers know that the table is gone. Otherwise they would put the first
+ * writes for a new table of this name into the old one. */
+static void drop_await(struct metadata *self, struct kvs_request *req)
 {
+    const struct drop *d = req->state;
+
+    if (self->leading && !self->draining && !nodes_use_map(self, d->version) &&
+        kvs_mono_ns(self->host) < d->until_ns) {
+        metadata_wait(self, req, UINT64_MAX, DROP_LOOK_MS, drop_await, drop_await);
+        return;
+    }
     req->response.status = 204;
     metadata_complete(self, req);
+}
+
+static void dropped(struct metadata *self, struct kvs_request *req)
+{
+    struct drop *d = kvs_arena_xcalloc(&req->arena, sizeof *d);
+
+    d->version = self->view->state.version;
+    d->until_ns = kvs_mono_ns(self->host) + DROP_WAIT_MS * (uint64_t)NS_PER_MS;
+    req->state = d;
+    drop_await(self, req);
 }
 
 static void drop_on_view(struct metadata *self, struct kvs_request *req)

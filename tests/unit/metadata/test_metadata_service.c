@@ -198,6 +198,33 @@ static void test_service__r14_old_map__gives_no_lease(void **state)
     world_free(w);
 }
 
+/* The deletion of a table waits for a node that reports an older map, but not forever. */
+static void test_service__drop__waits_until_nodes_know(void **state)
+{
+    struct world *w = world_new(1);
+    const struct kvs_host *host = kvs_mock_host(w->mocks[0]);
+    json_int_t epochs[3];
+    uint64_t begin_ns;
+    char old[32];
+
+    (void)state;
+    cluster_of(w, epochs, 3, TABLE(""));
+    for (uint32_t i = 0; i < 3; i++) {
+        assert_int_equal(heartbeat(w, (const char[]){(char)('a' + i), 0}, epochs[i], NEWEST), 200);
+    }
+    (void)snprintf(old, sizeof old, ",\"version\":%" JSON_INTEGER_FORMAT, number(w, "version"));
+    begin_ns = kvs_mono_ns(host);
+    assert_int_equal(ask(w, 0, "tables.drop", NULL, PARAMS("table", "t")), 204);
+    assert_in_range((kvs_mono_ns(host) - begin_ns) / 1000000, 0, 100);
+
+    assert_int_equal(ask(w, 0, "tables.create", TABLE(""), NULL), 201);
+    assert_int_equal(heartbeat(w, "b", epochs[1], old), 200);
+    begin_ns = kvs_mono_ns(host);
+    assert_int_equal(ask(w, 0, "tables.drop", NULL, PARAMS("table", "t")), 204);
+    assert_in_range((kvs_mono_ns(host) - begin_ns) / 1000000, 2000, 2100);
+    world_free(w);
+}
+
 /* A node whose journal failed is fenced immediately. */
 static void test_service__failed_node__is_fenced(void **state)
 {
@@ -562,6 +589,7 @@ int main(void)
         cmocka_unit_test(test_service__r14_fencing_under_way__gives_no_lease),
         cmocka_unit_test(test_service__r14_shorter_session__begins_after_the_leases),
         cmocka_unit_test(test_service__r14_old_map__gives_no_lease),
+        cmocka_unit_test(test_service__drop__waits_until_nodes_know),
         cmocka_unit_test(test_service__failed_node__is_fenced),
         cmocka_unit_test(test_service__r13_shutdown__waits_until_others_have_seen),
         cmocka_unit_test(test_service__r5_alter__tells_of_each_change),

@@ -32,6 +32,8 @@ void session_begin_soon(struct storage *s, uint64_t ms);
 void session_settings(struct storage *s);
 /* Stops heartbeats and retries. On loop 0. */
 void session_end(struct storage *s);
+/* Sends the next heartbeat in a moment, when the loops should have the newest map. On loop 0. */
+void session_heartbeat_soon(struct storage *s);
 /* Sends a heartbeat now. On loop 0. */
 void session_heartbeat(struct storage *s);
 /* R8: reads clean_epoch and tried from the disk and records that this process will try to register.

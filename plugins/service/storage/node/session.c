@@ -26,6 +26,7 @@
 /* Timeouts in milliseconds. */
 #define HEARTBEAT_MAX 1000u
 #define CALL_MS       5000u
+#define SOON_MS       2u
 /* Size of the note on disk that R8 needs, without `tried`: the node epoch (u64), and whether
  * confirmed writes survive a power failure (u8). */
 #define NOTE_SIZE 9u
@@ -353,6 +354,14 @@ void session_settings(struct storage *s)
     if (s->heartbeat != NULL && s->heartbeat_ms != s->newest->settings.heartbeat_ms) {
         s->host->timer_stop(s->host->ctx, s->heartbeat);
         heartbeats_start(s);
+    }
+}
+
+void session_heartbeat_soon(struct storage *s)
+{
+    if (s->heartbeat != NULL) {
+        s->host->timer_stop(s->host->ctx, s->heartbeat);
+        s->heartbeat = s->host->timer_start(s->host->ctx, SOON_MS, s->heartbeat_ms, heartbeat, s);
     }
 }
 

@@ -136,6 +136,16 @@ static void ready_if_joined(const struct storage *s)
     }
 }
 
+static int lacks_table_of(const struct map *m, const struct map *former)
+{
+    for (uint32_t i = 0; former != NULL && i < former->table_count; i++) {
+        if (map_table_by_id(m, former->tables[i]->id) == NULL) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* Posts a new map to all loops. Its partitions exist and contain their data. */
 static void map_publish(struct storage *s, struct map *m)
 {
@@ -145,6 +155,9 @@ static void map_publish(struct storage *s, struct map *m)
     atomic_store_explicit(&m->refs, host->loop_count + 1, memory_order_relaxed);
     for (uint32_t i = 0; i < host->loop_count; i++) {
         adoption_post(s, i, m);
+    }
+    if (lacks_table_of(m, s->newest)) {
+        session_heartbeat_soon(s); /* whoever has deleted it waits for this server to know */
     }
     map_release(s, s->newest);
     s->newest = m;
