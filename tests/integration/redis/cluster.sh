@@ -15,7 +15,7 @@ declare -A port
 
 node_prepare() {
     [[ $1 = storage-* ]] || return 0
-    port[$1]=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
+    read -r "port[$1]" < <("${mortal[@]}" python3 "$source_dir/tests/lib/ports.py" 127.0.0.1 1)
     # shellcheck disable=SC2034 # for cluster.sh
     node_set[$1]="--set plugins.transport.resp.listen=127.0.0.1:${port[$1]} --set plugins.procedure.redis={}"
 }

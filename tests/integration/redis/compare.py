@@ -13,7 +13,8 @@ import subprocess
 import sys
 import tempfile
 
-from world import Client, Error, Server, check, until
+from world import PATIENT, Client, Error, Server, check, until
+import ports  # world.py has added its folder
 
 COMMANDS_PER_SEED = 4000
 FAR = 4000000000
@@ -192,8 +193,7 @@ def comparable(name, reply):
 def reference():
     work = tempfile.mkdtemp(prefix="kvs-redis-")
     atexit.register(shutil.rmtree, work, ignore_errors=True)
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        address = probe.getsockname()
+    address = "127.0.0.1", ports.reserve()
     process = subprocess.Popen(["redis-server", "--bind", address[0], "--port", str(address[1]), "--save", "", "--dir", work],
                                stdout=subprocess.DEVNULL)
     atexit.register(process.kill)
@@ -226,7 +226,7 @@ def main():
         print("skipped: there is no redis-server")
         sys.exit(77)
     first, count = [int(n) for n in sys.argv[3:]] + [0, 24][len(sys.argv) - 3:]
-    server, theirs = Server(), reference()
+    server, theirs = Server(PATIENT), reference()
     ours = server.client()
     for seed in range(first, first + count):
         compare(seed, ours, theirs)

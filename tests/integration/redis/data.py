@@ -2,7 +2,7 @@
 """The data of the Redis protocol as items: over REST, after a restart or a restore, when it expires or is evicted."""
 import base64
 
-from world import Server, check, wire
+from world import PATIENT, Server, check, wire
 
 TABLE = "/v1/tables/redis-0"
 server = Server()
@@ -104,7 +104,7 @@ def all_survives_a_kill_and_a_restore():
     cursor = r("SCAN", 0)[0]
     check(r("SCAN", cursor)[1] == server.client()("SCAN", cursor)[1], "a cursor works twice, and on another connection")
     server.kill()
-    server.start()
+    server.start(PATIENT)
     backup = server.ask("POST", TABLE + "/backup", "").body
     wire.expect(server.ask("POST", "/v1/restore?table=redis-1", backup), 201)
     r = server.client()

@@ -10,6 +10,7 @@ import wire
 from wire import check, until
 
 SETTINGS = ("plugins.transport.resp.listen=127.0.0.1:0", "plugins.procedure.redis={}")
+PATIENT = "plugins.procedure.redis={scripts: {timeout: 1m}}"  # a busy machine must not stop a script
 
 
 class Error(str):
