@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT
 // Tests of what only the JavaScript client has. KVS_URL is the address of a real server.
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import { after, test } from 'node:test';
@@ -168,13 +168,13 @@ test('concurrent updates all count', async () => {
 
 test('an update does not restore a deleted item', async () => {
   await table.put('session', 'ann');
-  let deleted;
+  const item = `${url}/v1/tables/javascript/items/session`;
   const update = table.update('session', (found) => {
-    deleted ??= table.delete('session');
+    // This function cannot await, and the deletion must come before the write.
+    if (found) execFileSync('curl', ['-sSf', '-X', 'DELETE', item]);
     return found && 'bob';
   });
   assert.equal(await update, null);
-  assert.equal(await deleted, true);
   assert.equal(await table.get('session'), null);
 });
 
