@@ -2,11 +2,14 @@
 """Shared by record.py, opens.py and answers.py: runs a kvsd of any build, and sends requests to it."""
 import http.client
 import json
+import os
 import signal
-import socket
 import subprocess
 import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from ports import reserve as free_port
 
 WAIT_S = 60
 ITEMS = 60  # in each table of a recorded data directory
@@ -15,12 +18,6 @@ ITEMS = 60  # in each table of a recorded data directory
 def fail(text):
     print(text, file=sys.stderr)
     sys.exit(1)
-
-
-def free_port():
-    with socket.socket() as s:
-        s.bind(("127.0.0.1", 0))
-        return s.getsockname()[1]
 
 
 class Server:

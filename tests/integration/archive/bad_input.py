@@ -10,7 +10,8 @@ import shutil
 import subprocess
 import sys
 
-from world import INDEXES, WORK, Folder, Model, Server, check, free_ports, until
+from world import INDEXES, WORK, Folder, Model, Server, check, until
+import ports  # world.py has added its folder
 
 archive = Folder("archive")
 server = Server(archive)
@@ -100,7 +101,7 @@ with damaged("kvs-archive", lambda _: b"kvs-archive-2\n"):
     refused("a newer kvs may have written it")
 
 # ---- S3
-NOBODY = "http://127.0.0.1:%d" % free_ports(1)[0]
+NOBODY = "http://127.0.0.1:%d" % ports.reserve()
 KEYS = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret"}
 refused("the S3 endpoint is not set", where="s3://b/p", status=2)
 refused("must be a folder, or s3://", where="gs://b/p", status=2)

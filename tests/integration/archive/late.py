@@ -6,7 +6,8 @@ import http.server
 import os
 import threading
 
-from world import INDEXES, Folder, Model, Server, check, free_ports, until
+from world import INDEXES, Folder, Model, Server, check, until
+import ports  # world.py has added its folder
 
 
 def metric(server, name):
@@ -112,7 +113,7 @@ def with_bad_storage():
                           "secret_access_key": "not-for-the-log"}
         return Server(place, late_after="100ms")
 
-    for port, says in ((free_ports(1)[0], "cannot reach"), (storage.server_port, "ignores If-None-Match")):
+    for port, says in ((ports.reserve(), "cannot reach"), (storage.server_port, "ignores If-None-Match")):
         server = server_of("bucket", port)
         is_loud(server, says)
         check("not-for-the-log" not in server.log() + server.ask("GET", "/v1/plugins").body.decode(), "the secret shows")

@@ -15,18 +15,14 @@ cleanup() {
 }
 trap cleanup EXIT
 
-free_port() {
-    python3 -c 'import socket; s = socket.socket(socket.AF_INET6); s.bind(("::1", 0)); print(s.getsockname()[1])'
-}
-
 server() { # KIND PORT ARGUMENTS
     "$build_dir/bin/kvsd" -c "$source_dir/etc/$1.yaml" --set "node.id=$1" --set "node.data_dir=$work/$1" \
         --set "plugins.transport.rest.listen='[::1]:$2'" "${@:3}" 2>"$work/log-$1" &
     pids+=("$!")
 }
 
-free_port >/dev/null 2>&1 || { echo "skipped: there is no IPv6 here"; exit 77; }
-metadata=$(free_port) raft=$(free_port) storage=$(free_port)
+read -r metadata raft storage < <(setpriv --pdeathsig KILL python3 "$source_dir/tests/lib/ports.py" ::1 3) ||
+    { echo "skipped: there is no IPv6 here"; exit 77; }
 server metadata "$metadata" --set "plugins.consensus.raft.listen='[::1]:$raft'" \
     --set "plugins.consensus.raft.members=[\"metadata@[::1]:$raft\"]"
 server storage "$storage" --set "plugins.service.storage.metadata=[\"[::1]:$metadata\"]"

@@ -18,6 +18,7 @@ import threading
 import time
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
+import ports
 import wire
 from wire import check, until
 
@@ -118,13 +119,7 @@ def write():
 
 
 def reserve():
-    """Reserves an address, so that no other program gets it while the server there is down and others still connect
-    to it."""
-    held = socket.socket()
-    held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # as in kvsd, so that it can listen there
-    held.bind(("127.0.0.1", 0))
-    reserved.append(held)
-    return "127.0.0.1:%d" % held.getsockname()[1]
+    return f"127.0.0.1:{ports.reserve()}"
 
 
 def partitions():
@@ -163,7 +158,6 @@ with tempfile.NamedTemporaryFile("w", suffix=".yaml") as settings:  # a single v
     settings.write(METADATA)
     settings.flush()
     metadata = wire.Server(sys.argv, config=settings.name)
-reserved = []
 storage = [wire.Server(sys.argv, f"node.id=storage-{n}", "node.threads=2",
                        f"plugins.transport.rest.listen={reserve()}", f"plugins.transport.grpc.listen={reserve()}",
                        f"plugins.service.storage.metadata=[\"{metadata.address[0]}:{metadata.address[1]}\"]",

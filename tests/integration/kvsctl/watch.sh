@@ -42,7 +42,8 @@ end_watch() { # STATUS
     [ "$rc" = "$1" ] || fail "it exits with $rc, not $1: $(cat said)"
 }
 
-server_start --set plugins.transport.rest.listen=127.0.0.1:0
+read -r port < <(setpriv --pdeathsig KILL python3 "$source_dir/tests/lib/ports.py" 127.0.0.1 1)
+server_start --set "plugins.transport.rest.listen=127.0.0.1:$port"
 export KVS_ENDPOINTS=$url
 kvsctl tables create orders --partitions 1 >/dev/null
 
@@ -74,7 +75,6 @@ await_handled() {
 await_handled ab
 
 # The server is unavailable for a while.
-port=${url##*:}
 server_stop
 server_start --set "plugins.transport.rest.listen=127.0.0.1:$port"
 kvsctl items put orders c 3 >/dev/null
