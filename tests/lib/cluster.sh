@@ -314,8 +314,13 @@ node_kill() { # NAME
     node_ended "$1" || true
 }
 
+node_is_paused() { # NAME: its threads go on until one of them has been scheduled and taken the signal
+    ! grep -qs '^State:.[^TZX]' "/proc/${node_pid[$1]}"/task/*/status
+}
+
 node_pause() { # NAME
     node_signal "$1" STOP
+    wait_for 60 "$1 to pause" node_is_paused "$1"
     node_paused[$1]=1
 }
 

@@ -34,8 +34,10 @@ KVS_ENDPOINTS=$(node_url "$(partition_leader t 0)") kvsctl archive status >"$wor
     fail "a storage server does not lead to the status"
 node_kill "$(partition_leader t 0)"
 load_wait 300
-node_kill "$(quorum_leader)"
 wait_quorum
+killed=$(quorum_leader)
+node_kill "$killed"
+wait_for 60 "another metadata leader" says ".leader != null and .leader != \"$killed\"" metadata /v1/quorum
 load_wait 300
 load_stop
 

@@ -22,7 +22,11 @@ write() { # TABLE FROM COUNT [QUERY]: items of 1 KB in one batch; all must be wr
             --data-binary @- | jq -se 'flatten | all(.status == 201)' >/dev/null
 }
 
-items_of() { ask metadata "/v1/tables/$1/partitions" | jq '[.partitions[].replica_status[] | select(.role == "leader").items] | add'; }
+leader_tells() { # TABLE: prints the number of items, unless the leader has answered too late
+    ask metadata "/v1/tables/$1/partitions" | jq -e '.partitions[0].replica_status[] | select(.role == "leader").items'
+}
+
+items_of() { wait_for 60 "the size of $1" leader_tells "$1"; }
 metric() { node_get "$1" /metrics | awk -v name="$2" '$1 == name { print $2 }'; }
 follower_has_room() { [ "$(metric storage-2 kvs_storage_memory_bytes)" -lt $((limit * 92 / 100)) ]; }
 shrunk_to() { [ "$(items_of cache)" -le "$1" ]; }

@@ -19,9 +19,9 @@ server() { # the next running server
     asked=$(node_url "$name")
 }
 
-follow() { # reads pages from different servers until $1 changes have arrived
+follow() { # reads pages from different servers until $1 keys have arrived; a change may come twice
     local status
-    while [ "$(jq -s 'map(.changes | length) | add // 0' "$work/pages")" -lt "$1" ]; do
+    while [ "$(jq -s '[.[].changes[].key] | unique | length' "$work/pages")" -lt "$1" ]; do
         server
         status=$(curl -s --max-time 60 -o "$work/page" -w '%{http_code}' \
             "$asked/v1/tables/t/changes?after=$cursor&wait=5s") || status=000 # the server that was killed
@@ -49,8 +49,8 @@ turn=0 cursor=now
 cluster_start 1 4
 table_create '{"name": "t", "partitions": 8, "replication_factor": 2, "min_in_sync_replicas": 1}'
 wait_isr t 2
-server
-cursor=$(curl -s "$asked/v1/tables/t/changes" | jq -r .next)
+wait_for 60 "a cursor" node_get storage-1 /v1/tables/t/changes -o "$work/page"
+cursor=$(jq -r .next "$work/page")
 put 1 100
 follow 100
 follow 150 &

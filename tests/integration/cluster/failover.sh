@@ -41,6 +41,8 @@ works "a put" 201 /items/a -X PUT -d 1
 node_pause "$leader"
 sleep 2
 node_continue "$leader"
+# This also lets it answer the metadata server, which fences early only those that it has reached (reach.c).
+works "a put after the pause" 204 /items/a -X PUT -d 1
 ! grep node_lost "$work/metadata-1/log" || fail "a paused server was fenced"
 
 node_kill "$leader"

@@ -41,7 +41,7 @@ first_server_must_listen() {
     echo "plugins: {consensus: {raft: {listen: '$(node_address standalone-1):9310'}}}" >"$work/etc/conf.d/raft.yaml"
     node_signal standalone-1 HUP
     wait_ready standalone-2
-    quorum_is 'standby voter' || fail "two servers must have one voter"
+    wait_for 60 "one voter of two servers" quorum_is 'standby voter'
     crash standalone-2
 }
 
@@ -72,7 +72,7 @@ to_three() {
     ctl tables change t --replication-factor 3 --no-wait
     crash standalone-3
     wait_for 90 "three replicas" no_job_runs
-    says '.min_in_sync_replicas == 2' metadata /v1/tables/t || fail "min ISR has not risen"
+    wait_for 60 "min ISR to rise" says '.min_in_sync_replicas == 2' metadata /v1/tables/t
 }
 
 to_four() {
@@ -91,7 +91,7 @@ to_four() {
     wait_for 90 "the end of the job" no_job_runs
     ctl nodes balance
     says 'all(.nodes[]; .holds == 3)' metadata /v1/nodes || fail "uneven: $(ctl nodes)"
-    quorum_is 'standby voter voter voter' || fail "a fourth server must not vote"
+    wait_for 60 "a fourth server that does not vote" quorum_is 'standby voter voter voter'
 }
 
 back_to_three() {

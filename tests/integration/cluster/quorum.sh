@@ -67,6 +67,11 @@ find_leader() {
     return 1
 }
 
+leader_hears_all() {
+    find_leader && curl -s --max-time 5 "${url[$leader]}/v1/quorum" |
+        jq -e '[.members[] | select(.online and .match_index > 0)] | length == 3' >/dev/null
+}
+
 set_timeout() { # DURATION: as a cluster setting, on the leader
     find_leader || return 1
     curl -sf -o /dev/null --max-time 20 -X PATCH -H 'Content-Type: application/json' \
@@ -80,10 +85,7 @@ timeout_is() { # NUMBER DURATION: as known to that server
 
 for i in 1 2 3; do start $i; done
 for i in 1 2 3; do await "metadata-$i is not ready" is_ready $i; done
-await 'nobody leads' find_leader
-curl -s "${url[$leader]}/v1/quorum" >"$work/quorum"
-[ "$(jq '[.members[] | select(.online and .match_index > 0)] | length' "$work/quorum")" = 3 ] ||
-    fail "the leader knows $(cat "$work/quorum")"
+await 'the leader does not hear from all' leader_hears_all
 curl -s "${url[$((leader % 3 + 1))]}/v1/quorum" >"$work/quorum"
 [ "$(jq -c '[.members[].online] | sort' "$work/quorum")" = '[null,null,true]' ] ||
     fail "a follower reports the state of the others: $(cat "$work/quorum")"

@@ -37,6 +37,8 @@ wait_for 60 "the first write" direct "$leader" /items/a -X PUT -d old -o /dev/nu
 
 # Not net_cut, which takes longer than the lease on a busy machine.
 proxy_ctl metadata-1 9200 from "${node_pid[$leader]}" stall both
+# A heartbeat that arrived after a refused call would show that the server lives, and it would not be fenced early.
+wait_for 60 "its last heartbeat" says '.heard_ms_ago > 300' metadata "/v1/nodes/$leader"
 for port in $(node_ports "$leader"); do
     proxy_ctl "$leader" "$port" refuse
     proxy_ctl "$leader" "$port" reset

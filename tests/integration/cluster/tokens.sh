@@ -106,8 +106,8 @@ export KVS_TOKEN=$admin
 KVS_ENDPOINTS=$(node_url metadata-1) # the exit status of kvsctl
 export KVS_ENDPOINTS
 other=$("$build_dir/bin/kvsctl" tokens create other-admin --role admin --expires 2h)
-[ "$("$build_dir/bin/kvsctl" tokens -o name | paste -sd' ')" = 'shop other-admin' ] || fail "kvsctl lists others"
 everywhere 200 "$other"
+[ "$("$build_dir/bin/kvsctl" tokens -o name | paste -sd' ')" = 'shop other-admin' ] || fail "kvsctl lists others"
 expect 409 "$other" metadata-1 /v1/tokens/other-admin -X DELETE # the token itself
 asked "$shop" metadata-1 "/v1/metadata?after=1000000&wait=30s" >"$work/waits" &
 waits=$!

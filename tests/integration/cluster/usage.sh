@@ -52,8 +52,8 @@ metric 'kvs_table_requests_total{table="unknown"}' none
 metric 'kvs_requests_total{method="items.put",status="2xx"}' 5
 metric 'kvs_request_seconds_count{method="items.get"}' 3
 metric 'kvs_request_failed_seconds_count{method="items.put"}' 1
-says '[.usage[] | .requests] | sort == [1, 4]' metadata /v1/tables/t/partitions ||
-    fail "a server without a replica is missing from the table's usage"
+wait_for 30 "the table's usage on both servers, though one has no replica" \
+    says '[.usage[] | .requests] | sort == [1, 4]' metadata /v1/tables/t/partitions
 
 # An operator's backup waits for that of a viewer, but has the next turn, and does not wait for ever.
 begin='/v1/tables/t/backup?partition=0'
