@@ -25,8 +25,7 @@ config_server_start() {
         --set plugins.service.config.interval=200ms --set plugins.service.config.timeout=100s
     config_server=$server config_url=$url server=''
     config=$source_dir/etc/standalone.yaml data=$work/client
-    client=(--set "config_server.url=$config_url" --set config_server.application=shop
-        --set config_server.timeout=1s)
+    client=(--set "config_server.url=$config_url" --set config_server.application=shop)
 }
 
 logged() { # WORDS: within 30 s
@@ -95,6 +94,7 @@ server_down() {
     kill -TERM "$config_server"
     wait "$config_server" || fail "the config server exited with $?"
     config_server=''
+    client+=(--set config_server.timeout=1s)
     server_start "${client[@]}"
     logged 'event=config_server_silent .*using=config-server.json'
     server_stop
@@ -141,12 +141,12 @@ fake_stop() {
 # Two config servers behind one name may have different commits: a client must not switch between them without
 # pauses.
 two_minds() {
-    local port count
+    local port count began=$SECONDS
     fake_start '200, "{\"version\":\"%d\",\"config\":{}}" % n'
     logged config_server_changed
     sleep 3
     count=$(grep -c config_server_changed "$work/log")
-    [ "$count" -lt 8 ] || fail "$count changes in 3 s"
+    [ "$count" -lt $((SECONDS - began + 5)) ] || fail "$count changes in $((SECONDS - began)) s"
     fake_stop
 }
 

@@ -171,7 +171,7 @@ forgotten() {
     poll="$url/v1/metadata?after=$(jq .version "$work/body")"
     local ask=(curl -s -b "$work/eve" -H 'KVS-Dashboard: 1' -o "$work/waited" -w '%{http_code}')
     [ "$("${ask[@]}" "$poll&wait=1ms")" = 304 ] || fail "no long poll: $(cat "$work/waited")"
-    "${ask[@]}" "$poll&wait=2s" >"$work/waited.status" &
+    "${ask[@]}" "$poll&wait=2m" >"$work/waited.status" &
     waits=$!
     "$kvsd" user delete eve --file "$work/users"
     kill -HUP "$1"
@@ -181,6 +181,9 @@ forgotten() {
         sleep 0.05
     done
     [ "$status" = 401 ] || fail "a deleted user still has a session"
+    log_in alice
+    me POST /v1/tables -H 'Content-Type: application/json' -d '{"name":"news","partitions":1}' # ends the wait
+    expect 201
     wait $waits
     [ "$(cat "$work/waited.status")" = 401 ] || fail "a deleted user got $(cat "$work/waited.status")"
 }

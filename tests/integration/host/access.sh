@@ -303,21 +303,21 @@ open_answers() {
         as "$leaves" PUT "/v1/tables/large/items/$i" --data-binary "@$work/value"
         expect 201
     done
-    expires=$(token expires viewer --expires 3s)
+    expires=$(token expires viewer --expires 6s)
     "$kvsd" token list --file "$tokens" | grep -q '^expires .* expires 20' || fail "token list shows no expiry"
     kill -HUP "$server"
     await_status 200 "$expires"
     as "$keeps" GET /v1/metadata
     version=$(jq .version "$work/body")
     for i in keeps leaves expires; do
-        curl -s -o "$work/$i" -w '%{http_code}' --max-time 30 -H "Authorization: Bearer ${!i}" \
-            "$url/v1/metadata?after=$version&wait=20s" >"$work/$i.status" &
+        curl -s -o "$work/$i" -w '%{http_code}' --max-time 130 -H "Authorization: Bearer ${!i}" \
+            "$url/v1/metadata?after=$version&wait=2m" >"$work/$i.status" &
         waits="${waits:-} $!"
     done
     curl -s -o "$work/backup" --max-time 30 --limit-rate 4M -H "Authorization: Bearer $leaves" \
         -X POST "$url/v1/tables/large/backup" &
     local reads=$!
-    sleep 1
+    for _ in $(seq 600); do [ -s "$work/backup" ] || sleep 0.05; done
     "$kvsd" token delete leaves --file "$tokens"
     kill -HUP "$server"
     ! wait "$reads" || fail "the backup went on without its token: $(wc -c <"$work/backup") bytes"

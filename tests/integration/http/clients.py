@@ -117,7 +117,7 @@ def long_polls(server):
     for i, c in enumerate(waiting):
         c.send(poll(60000, "HEAD" if i % 4 == 3 else "GET", headers=[("X-Long", "x" * 99 * i)]))
     time.sleep(0.3)
-    check(metric(server, "kvs_rest_connections") == 41, "a long poll is not counted as a connection")
+    until(lambda: metric(server, "kvs_rest_connections") == 41, "each long poll is counted as a connection")
     for c in waiting[:10]:
         c.vanish()
     expect(server.ask("POST", "/v1/tables", '{"name":"more","partitions":1}', JSON), 201)

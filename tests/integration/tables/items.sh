@@ -174,10 +174,12 @@ idempotency() {
 }
 
 time_to_live() {
-    put t "e?ttl=1s" v
+    put t "e?ttl=1h" v
     expect 201 KVS-Expires-At
     request GET /v1/tables/t/items/e
     expect 200 KVS-Expires-At
+    put t "e?ttl=1s" v
+    expect 204 KVS-Expires-At
     put t "n?ttl=none" v
     expect 201
     [ -z "$(header KVS-Expires-At)" ] || fail "an item with ttl=none expires"

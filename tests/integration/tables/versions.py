@@ -8,11 +8,13 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import wire  # noqa: E402
 
 ITEM = "/v1/tables/t/items/k"
+YEAR_2026 = 1767225600
 
 
 def served(server, method, target, body=None, headers=()):
@@ -33,6 +35,12 @@ def put(server, count):
 
 def cursor(server):
     return wire.expect(served(server, "GET", "/v1/tables/t/changes"), 200).json()["next"]
+
+
+def clock_passes(tag):
+    """Epochs are quarter seconds since 2026, but quick restarts take them ahead of the clock."""
+    epoch = int(tag.strip('"').split("-")[0])
+    wire.until(lambda: (time.time() - YEAR_2026) * 4 >= epoch + 1, f"the clock passes the epoch {epoch}")
 
 
 def is_another_history(server, tags, old_cursor):
@@ -58,7 +66,7 @@ def directory_put_back(how):
     shutil.copytree(data, copy)
     server.start()
     tags, lost = put(server, 5), cursor(server)
-    wire.expect(server.ask("GET", "/v1/tables/t/items/none?wait=300ms"), 404)  # epochs tell times apart by 250 ms
+    clock_passes(tags[-1])
     server.stop()
     shutil.rmtree(data)
     os.rename(copy, data)
