@@ -114,6 +114,35 @@ static int json_base64_object(struct kvs_json_reader *r, const ProtobufCFieldDes
     return more;
 }
 
+/* Writes {"subject": "a", "text": "is lost"} as the string "a is lost". The reasons of a cluster
+ * are such objects in JSON, and strings in its message. */
+static int json_sentence(struct kvs_json_reader *r, uint32_t number, struct kvs_buf *b)
+{
+    struct kvs_slice name, subject = {NULL, 0}, text = {NULL, 0};
+    struct kvs_json_value v;
+    size_t begin = b->len;
+    uint32_t count = 0;
+    int more;
+
+    while ((more = kvs_json_member(r, &count, &name)) > 0) {
+        if (kvs_json_read(r, &v) != 0 || kvs_json_skip(r, &v) != 0) {
+            return -1;
+        }
+        if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "subject")) {
+            subject = v.text;
+        } else if (v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "text")) {
+            text = v.text;
+        }
+    }
+    if (subject.len > 0 && text.len > 0) {
+        kvs_buf_append(b, subject.ptr, subject.len);
+        kvs_buf_append_str(b, " ");
+        kvs_buf_append(b, text.ptr, text.len);
+        wrap(b, begin, number);
+    }
+    return more;
+}
+
 /* Writes the contents of a message from its JSON form, which may not be an object; see
  * transcode.c. */
 static int json_inside(struct kvs_json_reader *r, const ProtobufCMessageDescriptor *d,
@@ -223,6 +252,9 @@ static int json_value(struct kvs_json_reader *r, const ProtobufCFieldDescriptor 
     }
     if (v->type == KVS_JSON_OBJECT && message_is_map(f)) {
         return json_map(r, f, b);
+    }
+    if (v->type == KVS_JSON_OBJECT && f->type == PROTOBUF_C_TYPE_STRING) {
+        return json_sentence(r, f->id, b);
     }
     if (f->type != PROTOBUF_C_TYPE_MESSAGE) {
         json_scalar(f, v, base64, b);

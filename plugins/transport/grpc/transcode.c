@@ -8,6 +8,7 @@
  *   bytes             "name", or "name_base64" if it is not UTF-8
  *   enum              the value's name without the enum's prefix, in lower case; 0 means not set
  *   map               object
+ *   string            in replies also {"subject": .., "text": ..}, joined by a blank
  *   { repeated values }              array          IndexValues
  *   { oneof, nothing else }          its value      IndexValue; {"base64": ..} is its bytes
  *

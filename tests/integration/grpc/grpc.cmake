@@ -2,7 +2,7 @@
 # gRPC clients of other vendors with real servers.
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest
     AND TARGET transport-grpc)
-  kvs_scripts(python.sh node.sh status.sh stop.sh LABELS short)
+  kvs_scripts(python.sh node.sh reasons.sh status.sh stop.sh LABELS short)
   kvs_scripts(buf.sh readme.sh LABELS long)
   kvs_scripts(leader.sh ALONE LABELS long)
 endif()
