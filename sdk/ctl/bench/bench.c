@@ -341,7 +341,7 @@ static enum outcome bench_run(struct ctl *ctl)
         if (for_people(ctl)) {
             report_text(ctl, b.m);
         } else {
-            report_json(b.m, settings_of(&b), option_set(ctl, "histogram"));
+            report_json(b.m, settings_of(&b));
         }
         how = b.m->errors > 0 ? TROUBLE : DONE;
     }
@@ -364,7 +364,7 @@ static const struct option_row OPTIONS[] = {
     {"value-bytes", "100", "size of each value", OPTION_BYTES},
     {"batch", "100", "operations per request; default: 1", OPTION_NUMBER},
     {"warm-up", "1", "seconds before the measurement begins", OPTION_NUMBER},
-    {"histogram", NULL, "with -o json: include the latency histograms", OPTION_FLAG},
+    {"histogram", NULL, "has no effect: -o json always includes the histograms", OPTION_FLAG},
     {"table", "TABLE", "use this table, with keys that start with " PREFIX, OPTION_TEXT},
     {NULL, NULL, NULL, 0},
 };

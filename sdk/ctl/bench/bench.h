@@ -21,6 +21,6 @@ struct measured {
 
 void report_live(struct ctl *ctl, const struct measured *m, double at, double of);
 void report_text(struct ctl *ctl, const struct measured *m);
-void report_json(const struct measured *m, json_t *take_settings, int with_histogram);
+void report_json(const struct measured *m, json_t *take_settings);
 
 #endif

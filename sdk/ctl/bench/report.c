@@ -136,25 +136,23 @@ static json_t *buckets_json(const struct histogram *h)
     return buckets;
 }
 
-static json_t *times_json(const struct histogram *h, double seconds, int with_histogram)
+static json_t *times_json(const struct histogram *h, double seconds)
 {
-    return json_pack("{s:I, s:f, s:f, s:f, s:f, s:f, s:f, s:f, s:o*}", "count",
-                     (json_int_t)h->count, "per_second", (double)h->in_time / seconds, "p50_ms",
-                     ms_at(h, 0.5), "p90_ms", ms_at(h, 0.9), "p99_ms", ms_at(h, 0.99), "p999_ms",
-                     ms_at(h, 0.999), "p9999_ms", ms_at(h, 0.9999), "max_ms",
-                     (double)h->max_us / 1000.0, "histogram",
-                     with_histogram ? buckets_json(h) : NULL);
+    return json_pack("{s:I, s:f, s:f, s:f, s:f, s:f, s:f, s:f, s:o}", "count", (json_int_t)h->count,
+                     "per_second", (double)h->in_time / seconds, "p50_ms", ms_at(h, 0.5), "p90_ms",
+                     ms_at(h, 0.9), "p99_ms", ms_at(h, 0.99), "p999_ms", ms_at(h, 0.999),
+                     "p9999_ms", ms_at(h, 0.9999), "max_ms", (double)h->max_us / 1000.0,
+                     "histogram", buckets_json(h));
 }
 
-void report_json(const struct measured *m, json_t *take_settings, int with_histogram)
+void report_json(const struct measured *m, json_t *take_settings)
 {
     uint64_t total = m->reads.in_time + m->writes.in_time;
-    json_t *o =
-        json_pack("{s:o, s:f, s:I, s:f, s:I, s:I, s:o, s:o}", "settings", take_settings, "seconds",
-                  m->seconds, "operations", (json_int_t)total, "per_second",
-                  (double)total / m->seconds, "errors", (json_int_t)m->errors, "never_sent",
-                  (json_int_t)m->late, "reads", times_json(&m->reads, m->seconds, with_histogram),
-                  "writes", times_json(&m->writes, m->seconds, with_histogram));
+    json_t *o = json_pack("{s:o, s:f, s:I, s:f, s:I, s:I, s:o, s:o}", "settings", take_settings,
+                          "seconds", m->seconds, "operations", (json_int_t)total, "per_second",
+                          (double)total / m->seconds, "errors", (json_int_t)m->errors, "never_sent",
+                          (json_int_t)m->late, "reads", times_json(&m->reads, m->seconds), "writes",
+                          times_json(&m->writes, m->seconds));
 
     (void)json_dumpf(o, stdout, JSON_COMPACT | JSON_REAL_PRECISION(6));
     (void)fputc('\n', stdout);

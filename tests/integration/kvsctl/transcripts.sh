@@ -73,7 +73,7 @@ for how in '--workload a' '--workload d' '--workload e' '--workload f' '--batch 
     jq -e '.errors == 0 and .operations > 0 and .reads.count > 0 and .writes.count > 0' out >/dev/null ||
         fail "bench $how: $(cut -c1-600 out)"
 done
-jq -e '.reads | has("histogram") | not' out >/dev/null || fail "bench prints a histogram without being asked"
+jq -e '(.reads.histogram | map(.[1]) | add) == .reads.count' out >/dev/null || fail "bench: no histogram: $(cut -c1-600 out)"
 kvsctl bench --seconds 1 --warm-up 0 --keys 200 -o json --histogram >out
 jq -e '(.reads.histogram | map(.[1]) | add) == .reads.count' out >/dev/null || fail "bench --histogram: $(cut -c1-600 out)"
 ! kvsctl tables -o name | grep bench || fail "bench leaves its table"
