@@ -96,7 +96,11 @@ static int first_scan(struct conn *c)
         return 0;
     }
     result = command_scan(&c->scanner, input_at(c, c->in_at));
-    if (result == SCAN_WRONG) {
+    if (result == SCAN_WRONG && strcmp(c->scanner.wrong, NOT_BULK) == 0) {
+        reply_error(&c->out, "ERR Protocol error: " NOT_BULK ", got '%c'",
+                    c->in.ptr[c->in_at + c->scanner.len]);
+        conn_refuse(c, NULL);
+    } else if (result == SCAN_WRONG) {
         protocol_error(c, c->scanner.wrong);
     } else if (result == SCAN_MORE && c->in.len - c->in_at > STRANGER_SIZE_MAX &&
                admit(c) != NULL) {

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Commands for hashes: a NAMED entry for each field. */
+#include <math.h>
+
 #include "commands.h"
 
 static int hash_open(struct call *c, struct collection *ret)
@@ -166,6 +168,31 @@ void cmd_hdel(struct call *c)
     reply_count(c->out, before - k.count);
 }
 
+void cmd_hgetdel(struct call *c)
+{
+    struct kvs_slice old;
+    struct collection k;
+    int64_t count;
+
+    if (!(arg_is(c, 2, "fields") || refuse(c, SYNTAX_ERROR)) || !arg_integer(c, 3, &count) ||
+        !(count == c->argc - 4 || refuse(c, "ERR numfields should be greater than 0 and match the "
+                                            "provided number of fields")) ||
+        !hash_open(c, &k)) {
+        return;
+    }
+    reply_array(c->out, c->argc - 4);
+    for (uint32_t i = 4; i < c->argc; i++) {
+        if (entry_get(&k, NAMED, c->argv[i], &old)) {
+            reply_bulk(c->out, old);
+            entry_delete(&k, NAMED, c->argv[i]);
+            k.count--;
+        } else {
+            reply_null(c->out);
+        }
+    }
+    collection_save(&k);
+}
+
 static void field_change(struct collection *k, struct kvs_slice old, struct kvs_slice value)
 {
     k->count += old.ptr == NULL;
@@ -197,7 +224,12 @@ void cmd_hincrbyfloat(struct call *c)
 {
     struct kvs_slice old, sum;
     struct collection k;
+    double amount;
 
+    if (double_parse(c->argv[3], &amount) && isinf(amount)) {
+        (void)refuse(c, "ERR value is NaN or Infinity");
+        return;
+    }
     if (!hash_open(c, &k)) {
         return;
     }

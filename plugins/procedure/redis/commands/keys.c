@@ -214,12 +214,18 @@ static void copy_to(struct call *c, const struct value *from, struct kvs_slice k
 void cmd_copy(struct call *c)
 {
     struct value from, to;
+    int64_t database;
     int is_copied;
 
     for (uint32_t i = 3; i < c->argc; i++) {
+        if (arg_is(c, i, "db") && i + 1 < c->argc) {
+            if (arg_integer(c, i + 1, &database)) {
+                (void)refuse(c, "ERR COPY works only within a database");
+            }
+            return;
+        }
         if (!arg_is(c, i, "replace")) {
-            (void)refuse(c, arg_is(c, i, "db") ? "ERR COPY works only within a database"
-                                               : SYNTAX_ERROR);
+            (void)refuse(c, SYNTAX_ERROR);
             return;
         }
     }

@@ -104,10 +104,11 @@ void cmd_substr(struct call *c)
 /* ---- SET and its relatives ------------------------------------------------------------------- */
 
 struct set_options {
-    enum { ALWAYS, IF_MISSING, IF_PRESENT } when;
+    enum { ALWAYS, IF_MISSING, IF_PRESENT, IF_EQUAL } when;
     enum { EXPIRY_UNSAID, EXPIRY_KEPT, EXPIRY_REMOVED, EXPIRY_GIVEN } expiry;
     uint32_t returns_old;
     uint32_t time_at, time_how; /* for EXPIRY_GIVEN: the argument, and TIME_* */
+    uint32_t equal_at;          /* for IF_EQUAL: the argument */
 };
 
 /* Reads the option at *i. Returns 0 if it is unknown or contradicts another one. */
@@ -115,7 +116,7 @@ static int set_option(const struct call *c, uint32_t *i, struct set_options *o)
 {
     static const char *const TIMES[] = {"pxat", "exat", "px", "ex"}; /* by TIME_* */
     struct set_options old = *o;
-    int is_set = call_is(c, CMD_set);
+    int is_set = !call_is(c, CMD_getex);
 
     for (uint32_t how = 0; how < KVS_ARRAY_COUNT(TIMES); how++) {
         if (arg_is(c, *i, TIMES[how])) {
@@ -134,13 +135,18 @@ static int set_option(const struct call *c, uint32_t *i, struct set_options *o)
         o->when = arg_is(c, *i, "nx") ? IF_MISSING : IF_PRESENT;
         return old.when == ALWAYS || old.when == o->when;
     }
+    if (call_is(c, CMD_set) && arg_is(c, *i, "ifeq")) {
+        o->when = IF_EQUAL;
+        o->equal_at = ++*i;
+        return *i < c->argc && old.when == ALWAYS;
+    }
     o->returns_old = 1;
-    return is_set && arg_is(c, *i, "get");
+    return call_is(c, CMD_set) && arg_is(c, *i, "get");
 }
 
 static int set_options_parse(struct call *c, uint32_t first, struct set_options *o)
 {
-    *o = (struct set_options){ALWAYS, EXPIRY_UNSAID, 0, 0, 0};
+    *o = (struct set_options){.when = ALWAYS, .expiry = EXPIRY_UNSAID};
     for (uint32_t i = first; i < c->argc; i++) {
         if (!set_option(c, &i, o)) {
             return refuse(c, SYNTAX_ERROR);
@@ -155,6 +161,15 @@ static int deadline_of(struct call *c, const struct set_options *o, int64_t *ret
     return o->expiry != EXPIRY_GIVEN || arg_deadline(c, o->time_at, o->time_how, 0, ret_ms);
 }
 
+static int condition_holds(const struct call *c, const struct set_options *o,
+                           const struct value *old)
+{
+    if (o->when == IF_EQUAL) {
+        return old->type != TYPE_NONE && kvs_slice_eq(old->item.value, c->argv[o->equal_at]);
+    }
+    return o->when == ALWAYS || (o->when == IF_MISSING) == (old->type == TYPE_NONE);
+}
+
 void cmd_set(struct call *c)
 {
     struct set_options o;
@@ -165,13 +180,13 @@ void cmd_set(struct call *c)
     if (!set_options_parse(c, 3, &o) || !deadline_of(c, &o, &at_ms)) {
         return;
     }
-    if (o.returns_old && !value_open(c, c->argv[1], TYPE_STRING, &old)) {
+    if ((o.returns_old || o.when == IF_EQUAL) && !value_open(c, c->argv[1], TYPE_STRING, &old)) {
         return;
     }
     if (o.when != ALWAYS || o.expiry == EXPIRY_KEPT) {
         (void)value_find(c, c->argv[1], &old);
     }
-    applies = o.when == ALWAYS || (o.when == IF_MISSING) == (old.type == TYPE_NONE);
+    applies = condition_holds(c, &o, &old);
     if (applies) {
         string_set(c, c->argv[1], c->argv[2],
                    o.expiry == EXPIRY_KEPT ? old.item.expires_at_ms : (uint64_t)at_ms);
@@ -218,6 +233,21 @@ void cmd_getdel(struct call *c)
         reply_string(c, &v);
         value_delete(c, v.item.key);
     }
+}
+
+void cmd_delifeq(struct call *c)
+{
+    struct value v;
+    int is_equal;
+
+    if (!value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        return;
+    }
+    is_equal = v.type != TYPE_NONE && kvs_slice_eq(v.item.value, c->argv[2]);
+    if (is_equal) {
+        value_delete(c, v.item.key);
+    }
+    reply_int(c->out, is_equal);
 }
 
 void cmd_getex(struct call *c)
@@ -271,6 +301,40 @@ void cmd_msetnx(struct call *c)
 void cmd_setnx(struct call *c)
 {
     cmd_mset(c);
+}
+
+void cmd_msetex(struct call *c)
+{
+    struct set_options o;
+    int64_t count, at_ms;
+    struct value old;
+    uint32_t end;
+
+    if (!integer_parse(c->argv[1], &count) || count < 1 || count > INT32_MAX) {
+        (void)refuse(c, "ERR invalid numkeys value or out of range");
+        return;
+    }
+    if (count > (c->argc - 2) / 2) {
+        (void)refuse(c, SYNTAX_ERROR);
+        return;
+    }
+    end = 2 + 2 * (uint32_t)count;
+    if (!set_options_parse(c, end, &o) || !deadline_of(c, &o, &at_ms)) {
+        return;
+    }
+    for (uint32_t i = 2; o.when != ALWAYS && i < end; i += 2) {
+        (void)value_find(c, c->argv[i], &old);
+        if (!condition_holds(c, &o, &old)) {
+            reply_int(c->out, 0);
+            return;
+        }
+    }
+    for (uint32_t i = 2; i < end; i += 2) {
+        int keeps = o.expiry == EXPIRY_KEPT && value_find(c, c->argv[i], &old);
+
+        string_set(c, c->argv[i], c->argv[i + 1], keeps ? old.item.expires_at_ms : (uint64_t)at_ms);
+    }
+    reply_int(c->out, 1);
 }
 
 /* ---- changes --------------------------------------------------------------------------------- */

@@ -206,7 +206,7 @@ static const char *arguments_take(lua_State *lua, struct call *c)
             lua_replace(lua, i);
         }
         if (lua_type(lua, i) != LUA_TSTRING) {
-            return "ERR Lua redis lib command arguments must be strings or integers";
+            return "ERR Command arguments must be strings or integers";
         }
         arg = lua_slice(lua, i);
         kvs_buf_append(&it->argv, &arg, sizeof arg);
@@ -215,7 +215,7 @@ static const char *arguments_take(lua_State *lua, struct call *c)
         return "ERR out of memory";
     }
     c->argv = (const struct kvs_slice *)(void *)it->argv.ptr;
-    return c->argc == 0 ? "ERR Please specify at least one argument for this redis lib call" : NULL;
+    return c->argc == 0 ? "ERR Please specify at least one argument for this call" : NULL;
 }
 
 /* Finds c->command. Returns why the script may not execute it, or NULL. */
@@ -224,14 +224,14 @@ static const char *command_take(const struct interpreter *it, struct call *c)
     c->command = command_find(&it->db->redis->commands, c->argv[0]);
     if (c->command == NULL) {
         unknown_note(c->request, c->argv[0]);
-        return "ERR Unknown Redis command called from script";
+        return "ERR Unknown command called from script";
     }
     if (!command_takes(c->command, c->argc)) {
-        return "ERR Wrong number of args calling Redis command from script";
+        return "ERR Wrong number of args calling command from script";
     }
     if (command_is(c->command, NO_SCRIPT) ||
         (command_is(c->command, CHANNELS) && c->request->kind == 0)) {
-        return "ERR This Redis command is not allowed from script";
+        return "ERR This command is not allowed from script";
     }
     return command_is(c->command, FREES) && !it->may_write
                ? "ERR Write commands are not allowed from read-only scripts."
@@ -271,6 +271,13 @@ static int redis_pcall(lua_State *lua)
 
 /* ---- the rest of the library ----------------------------------------------------------------- */
 
+/* Raises an error as a command does. */
+static int raise_error(lua_State *lua, const char *message)
+{
+    push_wrapped(lua, "err", kvs_slice_str(message));
+    return lua_error(lua);
+}
+
 static int redis_status_reply(lua_State *lua)
 {
     push_wrapped(lua, "ok", lua_slice_arg(lua, 1));
@@ -305,7 +312,7 @@ static int redis_setresp(lua_State *lua)
     int64_t protocol = whole_of(luaL_checknumber(lua, 1));
 
     if (protocol != 2 && protocol != 3) {
-        return luaL_error(lua, "RESP version must be 2 or 3.");
+        return raise_error(lua, "ERR RESP version must be 2 or 3.");
     }
     interpreter_of(lua)->protocol = (uint32_t)protocol;
     return 0;
@@ -314,17 +321,30 @@ static int redis_setresp(lua_State *lua)
 /* Messages may contain data of users, which only the level debug may show. */
 static int redis_log(lua_State *lua)
 {
-    const char *message = luaL_checkstring(lua, 2);
+    int64_t level = lua_isnumber(lua, 1) ? whole_of(lua_tonumber(lua, 1)) : -1;
+    const char *message = lua_isstring(lua, 2) ? lua_tostring(lua, 2) : "";
 
+    if (lua_gettop(lua) < 2) {
+        return raise_error(lua, "ERR server.log() requires two arguments or more.");
+    }
+    if (level < 0 || level > 3) {
+        return raise_error(lua, "ERR Invalid log level.");
+    }
     KVS_LOG(interpreter_of(lua)->db->host, KVS_LOG_DEBUG, "script", "message='%.500s'", message);
     return 0;
 }
 
-/* For functions that choose how Redis replicates a script. kvs always replicates its effects. */
-static int redis_true(lua_State *lua)
+/* These two choose how Redis replicates a script. kvs always replicates its effects. */
+static int redis_replicate_commands(lua_State *lua)
 {
     lua_pushboolean(lua, 1);
     return 1;
+}
+
+static int redis_set_repl(lua_State *lua)
+{
+    return lua_gettop(lua) == 1 ? 0
+                                : raise_error(lua, "ERR server.set_repl() requires one argument.");
 }
 
 void redis_library(lua_State *lua)
@@ -336,8 +356,8 @@ void redis_library(lua_State *lua)
                                          {"sha1hex", redis_sha1hex},
                                          {"setresp", redis_setresp},
                                          {"log", redis_log},
-                                         {"replicate_commands", redis_true},
-                                         {"set_repl", redis_true},
+                                         {"replicate_commands", redis_replicate_commands},
+                                         {"set_repl", redis_set_repl},
                                          {NULL, NULL}};
     static const struct {
         const char *name;

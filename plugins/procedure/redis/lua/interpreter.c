@@ -182,7 +182,8 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
         db->stopped_ns = kvs_mono_ns(db->host);
     }
     (void)call_check(c, rc != 0 && !call_has_failed(c) ? KVS_EFAILED : 0);
-    if (rc != 0 || c->request->failure == KVS_ETIMEDOUT || c->request->failure == KVS_EFAILED) {
+    if (rc != 0 || it->is_spoiled || c->request->failure == KVS_ETIMEDOUT ||
+        c->request->failure == KVS_EFAILED) {
         interpreter_free(db);
     } else if (it->scratch.cap > LARGE_SIZE || it->argv.cap > LARGE_SIZE || it->scratch.failed ||
                it->argv.failed) {

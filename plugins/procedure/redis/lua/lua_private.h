@@ -36,6 +36,7 @@ struct interpreter {
     uint64_t deadline_ns;
     uint32_t protocol; /* of the replies that it gets */
     uint32_t may_write;
+    uint32_t is_spoiled; /* it has changed a setting, so the interpreter is replaced afterwards */
 };
 
 struct script {

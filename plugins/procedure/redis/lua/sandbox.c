@@ -14,7 +14,6 @@
 #include <lua-bitop.h>
 #include <lua-cjson.h>
 
-#define VIEW           "view" /* the field __metatable of views */
 #define READ_ONLY      "Attempt to modify a readonly table"
 #define JSON_SIZE_MAX  (32u << 20)
 #define JSON_DEPTH_MAX 1000
@@ -32,6 +31,20 @@ static int refuse_unknown(lua_State *lua)
                       lua_isstring(lua, 2) ? lua_tostring(lua, 2) : "?");
 }
 
+/* Has getmetatable return an empty table that cannot be changed, in place of the one on top of the
+ * stack. */
+static void metatable_hide(lua_State *lua)
+{
+    lua_newtable(lua);
+    lua_createtable(lua, 0, 2);
+    lua_pushcfunction(lua, refuse_change);
+    lua_setfield(lua, -2, "__newindex");
+    lua_pushboolean(lua, 0);
+    lua_setfield(lua, -2, "__metatable");
+    (void)lua_setmetatable(lua, -2);
+    lua_setfield(lua, -2, "__metatable");
+}
+
 /* Replaces the table on top of the stack by a view of it. */
 static void view_make(lua_State *lua)
 {
@@ -41,8 +54,7 @@ static void view_make(lua_State *lua)
     lua_setfield(lua, -2, "__index");
     lua_pushcfunction(lua, refuse_change);
     lua_setfield(lua, -2, "__newindex");
-    lua_pushliteral(lua, VIEW);
-    lua_setfield(lua, -2, "__metatable");
+    metatable_hide(lua);
     (void)lua_setmetatable(lua, -2);
     lua_replace(lua, -2);
 }
@@ -110,7 +122,7 @@ static int guard_unpack(lua_State *lua)
     if (first > last) {
         return 0;
     }
-    if (!(first > INT_MIN && last < INT_MAX && last - first < LUAI_MAXCSTACK)) {
+    if (!(first >= INT_MIN && last < INT_MAX && last - first < LUAI_MAXCSTACK)) {
         return luaL_error(lua, "too many results to unpack");
     }
     return call_original(lua);
@@ -196,13 +208,31 @@ static int guard_encode(lua_State *lua)
     return 1;
 }
 
+/* A setting of cjson must not reach the next script. None may exceed the depth that is safe. */
+static int guard_setting(lua_State *lua)
+{
+    luaL_argcheck(lua, lua_tonumber(lua, 1) <= JSON_DEPTH_MAX, 1, "too large");
+    interpreter_of(lua)->is_spoiled |= lua_gettop(lua) > 0;
+    lua_pushvalue(lua, lua_upvalueindex(1));
+    lua_insert(lua, 1);
+    lua_call(lua, lua_gettop(lua) - 1, 1);
+    return 1;
+}
+
+/* Without its kept buffer, cjson would lose memory when a script is stopped. */
+static int guard_keep_buffer(lua_State *lua)
+{
+    lua_pushboolean(lua, 1);
+    return 1;
+}
+
 /* ---- libraries ------------------------------------------------------------------------------- */
 
 struct library {
     const char *name;
     lua_CFunction open;
     const char *members; /* the ones that are kept, separated by spaces; NULL: all */
-    luaL_Reg guards[6];
+    luaL_Reg guards[8];
 };
 
 static const struct library BASE = {
@@ -227,7 +257,17 @@ static const struct library LIBRARIES[] = {
      {{"insert", guard_insert}, {"sort", guard_sort}}},
     {"math", luaopen_math, NULL, {{NULL, NULL}}},
     {"bit", luaopen_bit, NULL, {{"tohex", guard_tohex}}},
-    {"cjson", luaopen_cjson, "decode encode null", {{"encode", guard_encode}}},
+    {"cjson",
+     luaopen_cjson,
+     "decode decode_invalid_numbers decode_max_depth encode encode_invalid_numbers "
+     "encode_keep_buffer encode_max_depth encode_number_precision null",
+     {{"decode_invalid_numbers", guard_setting},
+      {"decode_max_depth", guard_setting},
+      {"encode", guard_encode},
+      {"encode_invalid_numbers", guard_setting},
+      {"encode_keep_buffer", guard_keep_buffer},
+      {"encode_max_depth", guard_setting},
+      {"encode_number_precision", guard_setting}}},
 };
 
 /* Replaces the table on top of the stack by a new one with these of its members. */
@@ -268,8 +308,7 @@ static void string_methods_set(lua_State *lua)
     lua_createtable(lua, 0, 2);
     lua_pushvalue(lua, -3);
     lua_setfield(lua, -2, "__index");
-    lua_pushliteral(lua, VIEW);
-    lua_setfield(lua, -2, "__metatable");
+    metatable_hide(lua);
     (void)lua_setmetatable(lua, -2);
     lua_pop(lua, 1);
 }

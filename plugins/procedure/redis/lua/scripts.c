@@ -258,6 +258,10 @@ void cmd_script(struct call *c)
         for (uint32_t i = 2; i < c->argc; i++) {
             reply_int(c->out, script_by_sha(c, c->argv[i], &s));
         }
+    } else if (arg_is(c, 1, "show") && c->argc == 3) {
+        if (script_by_sha(c, c->argv[2], &s) || refuse(c, "NOSCRIPT No matching script.")) {
+            reply_bulk(c->out, s.text);
+        }
     } else if (arg_is(c, 1, "flush") && c->argc <= 3) {
         scripts_flush(c);
     } else if (arg_is(c, 1, "kill") && c->argc == 2) {

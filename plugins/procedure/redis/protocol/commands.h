@@ -52,7 +52,8 @@
     X(bitcount, -2, READS, 1, 1, 1)    X(bitfield, -2, ADDS, 1, 1, 1) \
     X(bitfield_ro, -2, READS, 1, 1, 1) X(bitop, -4, ADDS, 2, -1, 1) \
     X(bitpos, -3, READS, 1, 1, 1)      X(getbit, 3, READS, 1, 1, 1) \
-    X(setbit, 4, ADDS, 1, 1, 1)
+    X(setbit, 4, ADDS, 1, 1, 1)        X(delifeq, 3, FREES, 1, 1, 1) \
+    X(msetex, -4, ADDS, 0, 0, 0)
 
 #define HASH_COMMANDS(X) \
     X(hdel, -3, FREES, 1, 1, 1)        X(hexists, 3, READS, 1, 1, 1) \
@@ -62,7 +63,8 @@
     X(hmget, -3, READS, 1, 1, 1)       X(hmset, -4, ADDS, 1, 1, 1) \
     X(hrandfield, -2, READS, 1, 1, 1)  X(hscan, -3, READS, 1, 1, 1) \
     X(hset, -4, ADDS, 1, 1, 1)         X(hsetnx, 4, ADDS, 1, 1, 1) \
-    X(hstrlen, 3, READS, 1, 1, 1)      X(hvals, 2, READS, 1, 1, 1)
+    X(hstrlen, 3, READS, 1, 1, 1)      X(hvals, 2, READS, 1, 1, 1) \
+    X(hgetdel, -5, FREES, 1, 1, 1)
 
 #define SET_COMMANDS(X) \
     X(sadd, -3, ADDS, 1, 1, 1)         X(scard, 2, READS, 1, 1, 1) \

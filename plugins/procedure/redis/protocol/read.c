@@ -7,8 +7,26 @@
 
 #define LENGTH_DIGITS_MAX 11u
 
+static enum scan_result refuse(struct scanner *s, const char *why)
+{
+    s->wrong = why;
+    return SCAN_WRONG;
+}
+
+/* As in Redis, a line is judged only when it has ended or is too long. */
+static enum scan_result length_refuse(struct scanner *s, struct kvs_slice bytes, size_t at)
+{
+    size_t len = bytes.len - at;
+
+    if (len < INLINE_SIZE_MAX && memchr(bytes.ptr + at, '\r', len) == NULL) {
+        return SCAN_MORE;
+    }
+    return refuse(s, at == 0 ? "invalid multibulk length" : "invalid bulk length");
+}
+
 /* Reads the line with a length that follows the byte at *at. Negative lengths are read as -1. */
-static enum scan_result length_scan(struct kvs_slice bytes, size_t *at, int64_t *ret)
+static enum scan_result length_scan(struct scanner *s, struct kvs_slice bytes, size_t *at,
+                                    int64_t *ret)
 {
     size_t i = *at + 1, first;
     int is_negative = i < bytes.len && bytes.ptr[i] == '-';
@@ -17,25 +35,19 @@ static enum scan_result length_scan(struct kvs_slice bytes, size_t *at, int64_t 
     i += (size_t)is_negative;
     for (first = i; i < bytes.len && bytes.ptr[i] >= '0' && bytes.ptr[i] <= '9'; i++) {
         if (i - first == LENGTH_DIGITS_MAX) {
-            return SCAN_WRONG;
+            return length_refuse(s, bytes, *at);
         }
         n = n * 10 + (bytes.ptr[i] - '0');
     }
     if (i < bytes.len && (i == first || bytes.ptr[i] != '\r')) {
-        return SCAN_WRONG;
+        return length_refuse(s, bytes, *at);
     }
     if (i + 2 > bytes.len) {
         return SCAN_MORE;
     }
     *at = i + 2;
     *ret = is_negative ? -1 : n;
-    return bytes.ptr[i + 1] == '\n' ? SCAN_DONE : SCAN_WRONG;
-}
-
-static enum scan_result refuse(struct scanner *s, const char *why)
-{
-    s->wrong = why;
-    return SCAN_WRONG;
+    return bytes.ptr[i + 1] == '\n' ? SCAN_DONE : refuse(s, "invalid CRLF in request");
 }
 
 static enum scan_result argument_scan(struct scanner *s, struct kvs_slice bytes)
@@ -48,16 +60,19 @@ static enum scan_result argument_scan(struct scanner *s, struct kvs_slice bytes)
         return SCAN_MORE;
     }
     if (bytes.ptr[at] != '$') {
-        return refuse(s, "expected '$'");
+        return refuse(s, NOT_BULK);
     }
-    result = length_scan(bytes, &at, &len);
-    if (result == SCAN_WRONG || len < 0) {
+    result = length_scan(s, bytes, &at, &len);
+    if (result != SCAN_DONE) {
+        return result;
+    }
+    if (len < 0) {
         return refuse(s, "invalid bulk length");
     }
     if (at + (size_t)len + 2 > COMMAND_SIZE_MAX) {
         return refuse(s, "invalid bulk length: a command may have 32 MiB");
     }
-    if (result == SCAN_MORE || at + (size_t)len + 2 > bytes.len) {
+    if (at + (size_t)len + 2 > bytes.len) {
         return SCAN_MORE;
     }
     if (bytes.ptr[at + (size_t)len] != '\r' || bytes.ptr[at + (size_t)len + 1] != '\n') {
@@ -81,8 +96,8 @@ enum scan_result command_scan(struct scanner *s, struct kvs_slice bytes)
         if (bytes.len > 0 && bytes.ptr[0] != '*') {
             return refuse(s, "expected '*'");
         }
-        result = length_scan(bytes, &s->len, &count);
-        if (result == SCAN_WRONG || count > ARGUMENTS_MAX) {
+        result = length_scan(s, bytes, &s->len, &count);
+        if (count > ARGUMENTS_MAX) {
             return refuse(s, "invalid multibulk length");
         }
         s->count = count < 0 ? 0 : (uint32_t)count;
@@ -125,7 +140,7 @@ static char escape_take(const char **at, const char *end)
     return letter == NULL ? *p : MEANINGS[letter - LETTERS];
 }
 
-/* Appends the word at *at to `word`. Returns 0 if its quotes are wrong. */
+/* Appends the word at *at to `word`. Returns 0 if a quote is not closed. */
 static int word_take(const char **at, const char *end, struct kvs_buf *word)
 {
     char quote = '\0';
@@ -138,7 +153,8 @@ static int word_take(const char **at, const char *end, struct kvs_buf *word)
             continue;
         }
         if (quote != '\0' && c == quote) {
-            return *at == end || isspace((unsigned char)**at);
+            quote = '\0';
+            continue;
         }
         if (c == '\\' && *at < end && (quote == '"' || (quote == '\'' && **at == '\''))) {
             c = escape_take(at, end);

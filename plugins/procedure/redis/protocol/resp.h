@@ -23,6 +23,8 @@ struct scanner {
     const char *wrong; /* after SCAN_WRONG: a static text */
 };
 
+#define NOT_BULK "expected '$'" /* one of these texts: the byte at `len` is something else */
+
 enum scan_result { SCAN_DONE, SCAN_MORE, SCAN_WRONG };
 
 /* `bytes` begins with the command, and has at least the bytes of the previous call. The count of an
