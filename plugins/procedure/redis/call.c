@@ -34,6 +34,29 @@ int call_check(struct call *c, int rc)
     return c->request->failure == 0;
 }
 
+int call_has_time(struct call *c)
+{
+    struct request *r = c->request;
+    uint64_t now_ns = kvs_mono_ns(r->db->host),
+             ns = r->db->redis->conf->command_timeout_ms * 1000000;
+    uint64_t *penalty_ends_ns = &r->db->penalty_ends_ns[c->command->id];
+    int is_penalized = now_ns < *penalty_ends_ns;
+
+    r->steps = 0;
+    if (c->place == CALL_IN_SCRIPT) {
+        return call_check(c, now_ns > r->script_deadline_ns ? KVS_ETIMEDOUT : 0);
+    }
+    now_ns -= r->scripts_ns; /* they have their own limit */
+    r->began_ns = r->began_ns == 0 ? now_ns : r->began_ns;
+    if (now_ns - r->began_ns <= (is_penalized ? ns / PENALTY_PART : ns)) {
+        return r->failure == 0;
+    }
+    if (!is_penalized) {
+        *penalty_ends_ns = now_ns + r->scripts_ns + PENALTY_NS;
+    }
+    return call_check(c, KVS_EBUSY);
+}
+
 void *call_alloc(struct call *c, size_t size)
 {
     void *p = kvs_arena_alloc(&c->arena, size);

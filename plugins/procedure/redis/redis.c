@@ -6,14 +6,20 @@
 #include "commands/commands.h"
 #include "lua/lua_private.h"
 
-#define ARGV_SMALL  16u
-#define OUTPUT_TURN (1u << 20) /* with so much output, the rest of a pipeline has to wait */
+#define ARGV_SMALL   16u
+#define OUTPUT_TURN  (1u << 20) /* with so much output, the rest of a pipeline has to wait */
+#define QUEUED_STEPS 64u        /* what a command of a transaction counts as, for the time limit */
+
+KVS_STATIC_ASSERT(OUTPUT_TURN + PUBLISHED_SIZE_MAX < KVS_PROCEDURE_INPUT_MAX, "they fit a frame");
 
 const struct kvs_mem_tag redis_memory = {"procedure.redis"};
 
 #define AT(field) offsetof(struct redis_conf, field)
 
 static const struct kvs_opt options[] = {
+    {"commands.timeout", KVS_OPT_DURATION, 0, "1s", 1, 60000, AT(command_timeout_ms), NULL,
+     "A command or transaction that runs longer is stopped and undone. Its event loop serves "
+     "nobody else meanwhile, so keep this well below session_timeout."},
     {"scripts.enabled", KVS_OPT_BOOL, 0, "true", 0, 0, AT(has_scripts), NULL,
      "Whether clients may run Lua scripts. Most locks, rate limiters and job queues need them."},
     {"scripts.timeout", KVS_OPT_DURATION, 0, "250ms", 1, 60000, AT(script_timeout_ms), NULL,
@@ -36,7 +42,7 @@ static struct unit unit_begin(struct request *r)
 {
     r->out.len_max = r->out.buf->len + REPLY_SIZE_MAX;
     r->has_written = 0;
-    r->scripts_ns = 0;
+    r->scripts_ns = r->steps = r->began_ns = r->published_size = 0;
     return (struct unit){r->out.buf->len, r->notes.len};
 }
 
@@ -70,6 +76,18 @@ static void reply_failure(struct request *r)
                     "ERR the script was stopped and undone, because it ran too long: the limit is "
                     "%" PRIu64 " ms (scripts.timeout), and %u times that for a transaction",
                     r->db->redis->conf->script_timeout_ms, UNIT_TIMEOUTS);
+        break;
+    case KVS_EBUSY:
+        reply_error(&r->out,
+                    "ERR the command or transaction was stopped and undone, because it ran too "
+                    "long: the limit is %" PRIu64 " ms (commands.timeout). Do it in smaller steps, "
+                    "as with SCAN",
+                    r->db->redis->conf->command_timeout_ms);
+        break;
+    case KVS_ENOTSUP:
+        reply_error(&r->out,
+                    "ERR a transaction or script may publish at most %u MiB, so nothing was done",
+                    PUBLISHED_SIZE_MAX >> 20);
         break;
     case KVS_EFAILED:
         reply_error(&r->out, "ERR the script was stopped and undone, because it needed more than "
@@ -134,7 +152,7 @@ static void execute(struct request *r, const struct kvs_slice *argv, uint32_t ar
         reply_wrong_arity(c.out, c.command->name);
     } else if (!belongs(r, c.command)) {
         reply_error(c.out, "ERR '%s' needs a connection of the Redis protocol", c.command->name);
-    } else {
+    } else if (c.place == CALL_ALONE || call_spend(&c, QUEUED_STEPS)) {
         call_execute(&c);
     }
 }

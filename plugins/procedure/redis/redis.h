@@ -24,6 +24,15 @@
 #define REPLY_SIZE_MAX (64u << 20)
 #define UNIT_TIMEOUTS  4u /* all scripts of a unit together get so many times scripts.timeout */
 
+/* What a unit may publish. It is passed on in one frame, with that of the units before it. */
+#define PUBLISHED_SIZE_MAX (30u << 20)
+/* A script or command that was just stopped gets only a small part of the time. Otherwise a few
+ * clients that repeat it would keep the loop from everything else, heartbeats included. */
+#define PENALTY_NS     UINT64_C(2000000000)
+#define PENALTY_PART   50u
+#define STEPS_PER_LOOK 1024u /* at the clock; a step is about as much as reading one item */
+#define STEP_SIZE      512u  /* or so many bytes */
+
 #define SYNTAX_ERROR "ERR syntax error"
 #define NOT_INTEGER  "ERR value is not an integer or out of range"
 #define NOT_FLOAT    "ERR value is not a valid float"
@@ -34,7 +43,7 @@ extern const struct kvs_mem_tag redis_memory;
 
 struct redis_conf {
     uint32_t has_scripts;
-    uint64_t script_timeout_ms, script_memory_bytes;
+    uint64_t script_timeout_ms, script_memory_bytes, command_timeout_ms;
 };
 
 /* The instance. It does not change, so all loops share it. */
@@ -57,6 +66,7 @@ struct database {
     /* The last script that was stopped, and when. */
     char stopped_sha[48];
     uint64_t stopped_ns;
+    uint64_t penalty_ends_ns[COMMAND_COUNT]; /* of commands that were stopped */
 };
 
 /* One run of the procedure. */
@@ -71,7 +81,10 @@ struct request {
      * ends the request, because it is blocked or has to be executed again. */
     int failure;
     uint32_t has_written;
-    uint64_t scripts_ns; /* that its scripts have taken */
+    uint64_t scripts_ns;         /* that its scripts have taken */
+    uint64_t script_deadline_ns; /* of the one that runs */
+    uint64_t steps, began_ns;    /* see call_spend; began_ns is 0 before the first look */
+    size_t published_size;
     enum { UNIT_DONE, UNIT_BLOCKED, UNIT_UNFINISHED } progress;
 };
 
@@ -97,6 +110,8 @@ PROCEDURE_COMMANDS(COMMAND_FUNCTION)
 void call_execute(struct call *c);
 /* Makes the unit fail, unless rc is 0. Returns whether it has not failed so far. */
 int call_check(struct call *c, int rc);
+/* Makes the unit fail if its time is over. Returns whether it has not failed. See call_spend. */
+int call_has_time(struct call *c);
 /* Returns NULL if out of memory; then the unit has failed. */
 void *call_alloc(struct call *c, size_t size);
 uint64_t call_random(struct call *c, uint64_t below);
@@ -139,6 +154,14 @@ static inline int call_is(const struct call *c, enum command_id id)
 static inline int call_has_failed(const struct call *c)
 {
     return c->request->failure != 0 || c->out->is_over;
+}
+
+/* For every loop whose length the size of the command does not limit. Returns whether it may go on.
+ * Short units never look at the clock. */
+static inline int call_spend(struct call *c, uint64_t steps)
+{
+    c->request->steps += steps;
+    return (c->request->steps < STEPS_PER_LOOK || call_has_time(c)) && !call_has_failed(c);
 }
 
 #endif

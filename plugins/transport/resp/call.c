@@ -364,16 +364,29 @@ void call_send(struct call *call)
     }
 }
 
-static void on_last_done(struct call *call, struct kvs_slice output, const char *error)
+void call_last_done(struct call *call, struct kvs_slice output, const char *error)
 {
-    (void)output;
-    (void)error;
-    call_free(call);
+    struct kvs_reader frame = kvs_read_begin(kvs_buf_slice(&call->frame));
+    struct output o;
+    char *commands;
+
+    (void)kvs_read_u32(&frame);
+    (void)kvs_read_sized(&frame);
+    (void)kvs_read_sized(&frame);
+    if (error != NULL || !output_read(output, &o) || o.taken == 0 || o.taken >= frame.rest.len) {
+        call_free(call);
+        return;
+    }
+    commands = call->frame.ptr + call->frame.len - frame.rest.len;
+    memmove(commands, commands + o.taken, frame.rest.len - o.taken);
+    call->frame.len -= o.taken;
+    call->is_delayed = 1;
+    call_send_last(call);
 }
 
 void call_send_last(struct call *call)
 {
-    call->done = on_last_done;
+    call->done = call_last_done;
     call->may_create = 0;
     if (call->conn->hub->is_stopped) {
         call_free(call);

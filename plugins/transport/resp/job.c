@@ -133,7 +133,10 @@ static void unblock(struct conn *c)
 
 static void retry(struct conn *c, uint32_t is_delayed)
 {
-    job_begin(c, JOB_RETRY, FRAME_PIPELINE, 0, kvs_slice(NULL, 0))->is_delayed = is_delayed;
+    struct call *call = job_begin(c, JOB_RETRY, FRAME_PIPELINE, 0, kvs_slice(NULL, 0));
+
+    call->is_delayed = is_delayed;
+    call->may_create = 0; /* the table was there, so somebody has deleted it */
     job_send(c, blocked_read(kvs_buf_slice(&c->blocked)).command, FREES);
 }
 
@@ -171,7 +174,7 @@ void job_end(struct conn *c)
     c->call = NULL;
     unblock(c);
     if (call != NULL && call->state == CALL_SENT && call->may_write) {
-        call->done = on_orphan_done;
+        call->done = c->job == JOB_PUBLISH ? call_last_done : on_orphan_done;
         call_doubt(call);
     } else {
         call_abandon(call);
@@ -192,6 +195,7 @@ static void go_on(struct conn *c)
             job_begin(c, JOB_WAIT, FRAME_WAIT, 0, blocked_read(kvs_buf_slice(&c->blocked)).context);
 
         call->is_delayed = is_again;
+        call->may_create = 0;
         call->wait_ms =
             c->blocked_until_ms - at_ms < POLL_MS ? c->blocked_until_ms - at_ms : POLL_MS;
         call_send(call);

@@ -123,8 +123,10 @@ void call_doubt(struct call *call);
 void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct kvs_slice context);
 /* Sends the frame. `done` may be called within this function. */
 void call_send(struct call *call);
-/* Sends a frame whose result nobody needs, once. The call frees itself. */
+/* Sends a frame whose result nobody needs. The call frees itself. */
 void call_send_last(struct call *call);
+/* The `done` of such a call. It sends the commands for which the procedure has had no time. */
+void call_last_done(struct call *call, struct kvs_slice output, const char *error);
 /* Returns 0 if the output is malformed. */
 int output_read(struct kvs_slice bytes, struct output *ret);
 int note_next(struct kvs_reader *notes, enum note_kind *ret_kind, struct kvs_slice *ret_body);

@@ -83,6 +83,7 @@ void subscriber_poll(struct conn *c)
     call = call_new(c);
     subscriber_frame(c, call, FRAME_SUBSCRIBER);
     call->wait_ms = POLL_MS;
+    call->may_create = 0;
     call->done = on_polled;
     c->poll = call;
     call_send(call);

@@ -89,6 +89,39 @@ def parts_follow_their_heads():
     check(len(set(r("SRANDMEMBER", "kept", 20))) == 20 and len(set(r("SRANDMEMBER", "kept", -500))) > 300, "random members")
 
 
+def newer_commands_work():
+    """Redis 7.0 does not have them, so compare.py cannot try them."""
+    r.gives(None, "SET", "a", 1, "IFEQ", "")
+    r.gives(1, "MSETEX", 2, "a", 1, "b", 2, "NX", "EXAT", 4000000000)
+    r.gives(0, "MSETEX", 2, "a", 3, "none", 4, "XX")
+    r.gives(1, "MSETEX", 2, "a", 5, "c", 6, "KEEPTTL")
+    check([r("EXPIRETIME", key) for key in "abc"] == [4000000000, 4000000000, -1], "the times of MSETEX")
+    r.refuses("syntax", "MSETEX", 2, "a", 1, "b")
+    r.gives(None, "SET", "a", 7, "IFEQ", 1)
+    r.gives(b"5", "SET", "a", 8, "IFEQ", 5, "GET")
+    check([r("DELIFEQ", "a", value) for value in (5, 8, 8)] == [0, 1, 0], "DELIFEQ deletes only that value")
+    r("HSET", "h", "f", "v", "g", "w")
+    r.refuses("numfields", "HGETDEL", "h", "FIELDS", 2, "f")
+    r.gives([b"v", None, None, b"w"], "HGETDEL", "h", "FIELDS", 4, "f", "f", "none", "g")
+    r.gives(b"return 1", "SCRIPT", "SHOW", r("SCRIPT", "LOAD", "return 1"))
+    r.gives(2, "DEL", "a", "b", "c", "h")
+    r("SCRIPT", "FLUSH")
+
+
+def abandoned_scans_displace_no_running_one():
+    keys = [b"scan%02d" % i for i in range(12)]
+    r.pipeline([["SET", key, 1] for key in keys])
+    cursor, found = b"0", []
+    for step in range(6):
+        cursor, page = r("SCAN", cursor, "MATCH", "scan*", "COUNT", 2)
+        found += page
+        abandoned = r.pipeline([["SCAN", 0, "COUNT", 1]] * (5000 if step > 0 else 1000))
+        r.pipeline([["SCAN", other, "COUNT", 1] for other, _ in abandoned[-1000:]])
+    check((cursor, found) == (b"0", keys), f"the scan has found {found}")
+    check(r("SCAN", 12345, "MATCH", "scan*", "COUNT", 2)[1] == keys[:2], "an unknown cursor starts again")
+    r("DEL", *keys)
+
+
 def lists_make_room():
     r("RPUSH", "l", "first", "last", *range(300))
     r.pipeline([["LINSERT", "l", "BEFORE", "last", i] for i in range(40)])
@@ -145,7 +178,7 @@ def a_full_table_still_pops():
 
 
 for test in (strings_are_items, the_format_is_that_of_the_manual, a_damaged_head_is_an_error, parts_follow_their_heads,
-             lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,
-             a_full_table_still_pops):
+             newer_commands_work, abandoned_scans_displace_no_running_one, lists_make_room,
+             all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole, a_full_table_still_pops):
     test()
 server.stop()

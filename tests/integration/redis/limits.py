@@ -4,7 +4,7 @@ import socket
 
 from world import Error, Server, check, encode, until
 
-server = Server("plugins.procedure.redis={scripts: {timeout: 500ms, memory_limit: 32MiB}}",
+server = Server("plugins.procedure.redis={scripts: {timeout: 500ms, memory_limit: 32MiB}, commands: {timeout: 60s}}",
                 "plugins.transport.resp.buffers_size_max=80MiB")
 r = server.client()
 r.gives("OK", "SET", "kept", 1)
@@ -56,6 +56,17 @@ def units_that_are_too_large_are_undone():
     r.gives([b"1", None], "MGET", "kept", "s")
 
 
+def a_unit_publishes_all_or_nothing():
+    subscriber = server.client()
+    subscriber("SUBSCRIBE", "news")
+    r.gives("OK", "MULTI")
+    r.pipeline([["DEL", "kept"], *[["PUBLISH", "news", b"x" * (31 << 18)]] * 4])
+    r.refuses("may publish at most", "EXEC")
+    r.pipeline([["MULTI"], *[["PUBLISH", "news", b"y" * (29 << 18)]] * 4, ["EXEC"]])
+    check(all(subscriber.read()[2] == b"y" * (29 << 18) for _ in range(4)), "only the second transaction has published")
+    subscriber.close()
+
+
 def a_key_that_cannot_exist_is_waited_for():
     before = server.metric("kvs_requests_total")
     for _ in range(8):  # connections on both loops
@@ -101,7 +112,9 @@ REFUSED = """return io | return os | return debug | return package | return requ
     | setmetatable(_G, nil) | getmetatable('').__index = 1 | table.insert(math, 1) | table.insert({}, -2 ^ 31, 1)
     | unpack({}, -2 ^ 31, 2 ^ 31 - 1) | string.find(('a'):rep(1e5), ('a?'):rep(1e5)) | cmsgpack.unpack(('\\145'):rep(1e5))
     | local t = {} for i = 1, 60 do t = {t, t} end cjson.encode(t) | local function f() return 1 + f() end f()
-    | redis.call('eval', 'return 1', 0) | redis.call('select', 1) | error() | error({}) | return (""".split("|")
+    | redis.call('eval', 'return 1', 0) | redis.call('select', 1) | error() | error({}) | return (
+    | getmetatable(_G).__index = {} | rawset(getmetatable(''), 'x', 1) | setmetatable(getmetatable(_G), nil)
+    | cjson.decode_max_depth(1e6) | cjson.decode_max_depth('1e6') | redis.log(10, 'x') | redis.setresp(4)""".split("|")
 
 
 def scripts_stay_in_their_box():
@@ -115,6 +128,8 @@ def scripts_stay_in_their_box():
         r.refuses("ERR", "EVAL", script, 0)
     r.gives(b"0000FFFF", "EVAL", "return bit.tohex(65535, -2 ^ 31)", 0)
     r.gives(b"1", "EVAL", "return redis.call('get', 'kept')", 0)
+    r.gives(b"[0.3]", "EVAL", "cjson.encode_number_precision(1) return cjson.encode({1 / 3})", 0)
+    r.gives(b"[0.125]", "EVAL", "return cjson.encode({1 / 8})", 0)
     r.refuses("read-only", "EVAL", "#!lua flags=no-writes\nreturn redis.call('del', 'kept')", 0)
     r.pipeline([["EVAL", f"return {i}", 0] for i in range(1200)])
     check(server.send("GET", "/v1/tables/redis-0/items?prefix=%FFs&limit=1000")["items"][499:][1:] == [], "scripts pile up")
@@ -122,8 +137,27 @@ def scripts_stay_in_their_box():
 
 for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces, a_web_page_gets_nothing_done,
              unknown_commands_are_counted, units_that_are_too_large_are_undone, a_long_pipeline_needs_no_reader,
-             a_key_that_cannot_exist_is_waited_for,
+             a_unit_publishes_all_or_nothing, a_key_that_cannot_exist_is_waited_for,
              buffers_are_limited, scripts_stay_in_their_box):
     test()
     r.gives(b"1", "GET", "kept")
 server.stop()
+
+
+def no_command_holds_the_loop():
+    """Without the limit, each of these would take minutes."""
+    hasty = Server("plugins.procedure.redis={scripts: {timeout: 100ms}, commands: {timeout: 100ms}}")
+    c = hasty.client()
+    c.pipeline([["SADD", "s", *range(20000)], ["SETRANGE", "bits", 1 << 20, "x"], ["SET", "a", "a" * 2000], ["SET", "kept", 1]])
+    for command in (["SUNION", *["s"] * 100000], ["ZINTERSTORE", "kept", 100000, *["s"] * 100000],
+                    ["BITOP", "XOR", "kept", *["bits"] * 200000]):
+        c.refuses("commands.timeout", *command)
+    for repeated in (["LCS", "a", "a", "LEN"], ["SINTERCARD", 1, "s"]):
+        replies = c.pipeline([["MULTI"], ["DEL", "kept"], *[repeated] * 50000, ["EXEC"]])
+        check("commands.timeout" in replies[-1], f"a transaction of {repeated}: {str(replies[-1])[:200]}")
+    c.refuses("scripts.timeout", "EVAL", "redis.call('del', 'kept') redis.call('sunion', unpack(ARGV))", 0, *["s"] * 7000)
+    c.gives(b"1", "GET", "kept")
+    hasty.stop()
+
+
+no_command_holds_the_loop()

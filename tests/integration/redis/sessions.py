@@ -6,7 +6,21 @@ import sys
 import tempfile
 
 import waiting
-from world import Server, check, until, wire
+from world import Error, Server, check, until, wire
+
+
+def waiting_clients_do_not_bring_a_table_back(server):
+    r, waiter, subscriber = server.client(), server.client(), server.client()
+    subscriber("SUBSCRIBE", "news")
+    waiter.gives("OK", "SELECT", 7)
+    waiter.send("BLPOP", "none", 0)
+    waiting.blocked(r, 1)
+    for table in ("redis-7", "redis-channels"):
+        check(server.ask("DELETE", "/v1/tables/" + table).status < 300, "the table is deleted")
+    reply = waiter.read()
+    check(isinstance(reply, Error) and subscriber.is_closed(), f"the waiting client gets {reply}")
+    for table in ("redis-7", "redis-channels"):
+        server.send("GET", "/v1/tables/" + table, status=404)
 
 
 def a_shutdown_ends_waiting_clients(server):
@@ -27,6 +41,7 @@ def tokens_and_tls(work):
                     sys.argv[1], work], check=True)
     tokens = {role: kvsd("token", "new", "--name", role, "--role", role, "--tables", "redis-0,redis-channels")
               for role in ("viewer", "writer", "operator")}
+    tokens["slow"] = kvsd("token", "new", "--name", "slow", "--role", "writer", "--rate", "2")
     server = Server(f"node.access.tokens_file={work}/tokens",
                     f"plugins.transport.resp.tls={{certificate: {work}/server.pem, key: {work}/server.key}}")
     context = wire.tls_context(work + "/ca.pem")
@@ -47,6 +62,13 @@ def tokens_and_tls(work):
     writer.gives(b"x" * 3000000, "GETSET", "a", 1)
     writer.gives("OK", "SELECT", 1)
     writer.refuses("NOPERM", "GET", "a")
+
+    slow, count = server.client(context), 0
+    slow.gives("OK", "AUTH", tokens["slow"])
+    while "token_limited" not in server.log():  # a command beyond the rate waits, and counts once
+        count += 1
+        slow.gives(count, "INCR", "limited")
+    slow.gives(count + 1, "INCR", "limited")
 
     viewer("HELLO", 2, "AUTH", "default", tokens["viewer"])
     replies = viewer.pipeline([["GET", "a"], ["DEL", "a"], ["EVAL", "return redis.call('get', 'a')", 0], ["BLPOP", "l", 0],
@@ -69,6 +91,7 @@ def main():
     endpoints = server.send("GET", "/v1/nodes")["nodes"][0]["endpoints"]
     check([url[:4] for url in endpoints] == ["http", "http", "grpc", "redi"], f"of five addresses, it registers {endpoints}")
     waiting.check_all(server.client)
+    waiting_clients_do_not_bring_a_table_back(server)
     a_shutdown_ends_waiting_clients(server)
     with tempfile.TemporaryDirectory() as work:
         tokens_and_tls(work)

@@ -9,7 +9,7 @@ sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import wire
 from wire import check, until
 
-SETTINGS = ("plugins.transport.resp.listen=127.0.0.1:0", "plugins.procedure.redis={}")
+SETTINGS = ("plugins.transport.resp.listen=127.0.0.1:0", "plugins.procedure.redis={commands: {timeout: 60s}}")
 
 
 class Error(str):

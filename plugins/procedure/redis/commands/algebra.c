@@ -3,7 +3,6 @@
  * Unions, intersections and differences of sets and of sorted sets. The commands for sorted sets
  * also take sets, whose members have the score 1. */
 #include <math.h>
-#include <stdlib.h>
 
 #include "commands.h"
 
@@ -25,12 +24,7 @@ struct algebra {
     enum { SUM, LEAST, GREATEST } aggregate;
     uint32_t with_scores;
     int64_t limit;        /* for COUNTED; 0: none */
-    struct kvs_buf found; /* of struct found */
-};
-
-struct found {
-    struct scored m;
-    uint64_t number; /* keeps sorting stable, because sums of doubles depend on their order */
+    struct kvs_buf found; /* of struct scored */
 };
 
 /* ---- arguments ------------------------------------------------------------------------------- */
@@ -142,58 +136,74 @@ static double aggregate(const struct algebra *a, double x, double y)
 
 static uint64_t found_count(const struct algebra *a)
 {
-    return a->found.len / sizeof(struct found);
+    return a->found.len / sizeof(struct scored);
 }
 
-static struct found *found_all(const struct algebra *a)
+static struct scored *found_all(const struct algebra *a)
 {
-    return (struct found *)(void *)a->found.ptr;
+    return (struct scored *)(void *)a->found.ptr;
 }
 
 static void found_add(struct algebra *a, struct scored m)
 {
-    kvs_buf_append(&a->found, &(struct found){m, found_count(a)}, sizeof(struct found));
+    kvs_buf_append(&a->found, &m, sizeof m);
     (void)call_check(a->call, a->found.failed ? KVS_ENOMEM : 0);
 }
 
-static int by_member(const void *x, const void *y)
+static int by_member(const struct scored *a, const struct scored *b)
 {
-    const struct found *a = x, *b = y;
-    int order = kvs_slice_cmp(a->m.member, b->m.member);
-
-    return order != 0 ? order : (a->number > b->number) - (a->number < b->number);
+    return kvs_slice_cmp(a->member, b->member);
 }
 
-static int by_score(const void *x, const void *y)
+static int by_score(const struct scored *a, const struct scored *b)
 {
-    const struct found *a = x, *b = y;
-
-    return a->m.score == b->m.score ? by_member(x, y) : a->m.score < b->m.score ? -1 : 1;
+    return a->score == b->score ? by_member(a, b) : a->score < b->score ? -1 : 1;
 }
 
-static void found_sort(struct algebra *a, int (*order)(const void *, const void *))
+/* A merge sort. Unlike qsort it can be stopped, and it is stable: sums of doubles depend on their
+ * order. */
+static void found_sort(struct algebra *a,
+                       int (*order)(const struct scored *, const struct scored *))
 {
-    if (a->found.len > 0) {
-        qsort(a->found.ptr, found_count(a), sizeof(struct found), order);
+    struct scored *all = found_all(a), *left;
+    uint64_t count = found_count(a);
+
+    left = count < 2 || call_has_failed(a->call) ? NULL : call_alloc(a->call, a->found.len);
+    for (uint64_t run = 1; left != NULL && run < count; run *= 2) {
+        for (uint64_t first = 0; first + run < count; first += 2 * run) {
+            uint64_t end = first + 2 * run < count ? first + 2 * run : count;
+            uint64_t i = 0, j = first + run, to = first;
+
+            memcpy(left, all + first, run * sizeof *all);
+            while (i < run) {
+                if (!call_spend(a->call, 1 + left[i].member.len / STEP_SIZE)) {
+                    return;
+                }
+                all[to++] = j < end && order(&all[j], &left[i]) < 0 ? all[j++] : left[i++];
+            }
+        }
     }
 }
 
 static void find_union(struct algebra *a)
 {
     uint64_t n = 0;
-    struct found *all;
+    struct scored *all;
     struct walk w;
 
     for (struct source *s = a->sources; s < a->sources + a->count; s++) {
+        if (!call_spend(a->call, s->k.is_spread ? 1 : s->k.count)) {
+            return;
+        }
         for (int more = walk_all(&w, &s->k, NAMED, 0); more; more = walk_next(&w)) {
             found_add(a, (struct scored){w.name, weighted(s, w.value)});
         }
     }
     found_sort(a, by_member);
     all = found_all(a);
-    for (uint64_t i = 0; i < found_count(a); i++) {
-        if (n > 0 && kvs_slice_eq(all[n - 1].m.member, all[i].m.member)) {
-            all[n - 1].m.score = aggregate(a, all[n - 1].m.score, all[i].m.score);
+    for (uint64_t i = 0; i < found_count(a) && call_spend(a->call, 1); i++) {
+        if (n > 0 && kvs_slice_eq(all[n - 1].member, all[i].member)) {
+            all[n - 1].score = aggregate(a, all[n - 1].score, all[i].score);
         } else {
             all[n++] = all[i];
         }
@@ -210,7 +220,8 @@ static int belongs(const struct algebra *a, const struct source *own, struct sco
         if (s == own) {
             continue;
         }
-        if (entry_get(&s->k, NAMED, m->member, &value) != (a->operation == INTERSECTION)) {
+        if (!call_spend(a->call, 1 + m->member.len / STEP_SIZE) ||
+            entry_get(&s->k, NAMED, m->member, &value) != (a->operation == INTERSECTION)) {
             return 0;
         }
         if (a->operation == INTERSECTION) {
@@ -248,9 +259,9 @@ static void store_found(const struct algebra *a)
     collection_new(c, item_key(c, c->argv[1]), a->type, &k);
     for (uint64_t i = 0; i < found_count(a) && !call_has_failed(c); i++) {
         if (a->type == TYPE_ZSET) {
-            zset_add(&k, found_all(a)[i].m);
+            zset_add(&k, found_all(a)[i]);
         } else {
-            entry_put(&k, NAMED, found_all(a)[i].m.member, kvs_slice("", 0));
+            entry_put(&k, NAMED, found_all(a)[i].member, kvs_slice("", 0));
             k.count++;
         }
     }
@@ -266,11 +277,11 @@ static void reply_found(struct algebra *a)
     }
     reply_head(o, a->type == TYPE_ZSET ? AS_ARRAY : AS_SET,
                found_count(a) * (a->with_scores ? elements_per_pair(o) : 1));
-    for (uint64_t i = 0; i < found_count(a); i++) {
+    for (uint64_t i = 0; i < found_count(a) && !call_has_failed(a->call); i++) {
         if (a->with_scores) {
-            reply_scored(o, found_all(a)[i].m);
+            reply_scored(o, found_all(a)[i]);
         } else {
-            reply_bulk(o, found_all(a)[i].m.member);
+            reply_bulk(o, found_all(a)[i].member);
         }
     }
 }

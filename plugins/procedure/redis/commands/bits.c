@@ -182,7 +182,7 @@ void cmd_bitop(struct call *c)
         return;
     }
     memset(bytes, op == OP_AND || op == OP_NOT ? 0xff : 0, len);
-    for (uint32_t i = 3; i < c->argc; i++) {
+    for (uint32_t i = 3; i < c->argc && call_spend(c, 1 + len / STEP_SIZE); i++) {
         (void)value_find(c, c->argv[i], &v);
         combine((enum operation)op, bytes, len, v.item.value);
     }

@@ -434,6 +434,8 @@ void cmd_publish(struct call *c)
     if (c->request->kind != FRAME_PUBLISH) {
         buf_init(&note, c->request->db);
         reply_command(&(struct out){.buf = &note, .protocol = 2}, c->argv, c->argc);
+        c->request->published_size += note.len;
+        (void)call_check(c, c->request->published_size > PUBLISHED_SIZE_MAX ? KVS_ENOTSUP : 0);
         note_add(c->request, NOTE_PUBLISH, &note);
         reply_int(c->out, 0);
         return;

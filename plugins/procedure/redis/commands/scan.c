@@ -4,14 +4,15 @@
  *
  * A cursor must be a number, and may come back on another connection. Within a collection it is the
  * hash at which to go on. For SCAN it names a slot that has the next key. A scan keeps its slot
- * until it ends, so only abandoned scans displace others. An unknown cursor starts again at the
- * beginning, which is allowed, because a scan may return a key twice. */
+ * until it ends, or until it has rested longest when no slot is free. An unknown cursor starts again
+ * at the beginning, which is allowed, because a scan may return a key twice. */
 #include "commands.h"
 
 #define SLOTS         4096u
 #define NUMBER_BITS   53u /* so that a double can hold a cursor */
 #define COUNT_DEFAULT 10
 #define COUNT_MAX     100000
+#define PATTERN_STEP  16u /* bytes of a pattern that cost about as much as reading a key */
 #define RANDOM_KEYS   64u /* RANDOMKEY chooses among so many neighbours */
 
 struct position {
@@ -23,7 +24,7 @@ struct position {
 struct scans {
     /* The newest position of a scan, and the one before, for a client that repeats its command. */
     struct position slots[SLOTS][2];
-    uint32_t next;
+    uint64_t used[SLOTS], uses; /* the number of each slot's last use, and of all */
 };
 
 struct scan {
@@ -193,19 +194,27 @@ static struct position *slot_find(const struct database *db, uint64_t cursor)
     return slot != NULL && slot[0].cursor == cursor ? slot : NULL;
 }
 
-/* The number of a free slot, or else of the next one. */
+/* The number of a free slot, or else of the one that has rested longest. Many programs read only a
+ * first page. Those scans have half of the slots, and cannot displace the ones that have gone on. */
 static uint32_t slot_choose(struct database *db)
 {
+    uint32_t counts[2] = {0, 0}, oldest[2] = {0, 0}; /* by whether the scan has gone on */
     struct scans *all = db->scans;
 
     if (all == NULL) {
         all = db->scans = kvs_xcalloc(db->host, &redis_memory, sizeof *all);
     }
-    for (uint32_t n = 0; n < SLOTS && all->slots[all->next][0].cursor != 0; n++) {
-        all->next = (all->next + 1) % SLOTS;
+    for (uint32_t i = 0; i < SLOTS; i++) {
+        int has_gone_on = all->slots[i][1].cursor != 0;
+
+        if (all->slots[i][0].cursor == 0) {
+            return i;
+        }
+        if (counts[has_gone_on]++ == 0 || all->used[i] < all->used[oldest[has_gone_on]]) {
+            oldest[has_gone_on] = i;
+        }
     }
-    all->next = (all->next + 1) % SLOTS;
-    return (all->next + SLOTS - 1) % SLOTS;
+    return oldest[counts[1] > SLOTS / 2];
 }
 
 /* Returns the cursor for a key. `slot` is that of the scan, or NULL. */
@@ -218,6 +227,7 @@ static uint64_t position_keep(struct call *c, struct position *slot, struct kvs_
         slot = db->scans->slots[number];
         slot_clear(db, slot);
     }
+    db->scans->used[number] = ++db->scans->uses;
     position_clear(db, &slot[1]);
     slot[1] = slot[0];
     number += SLOTS * (1 + call_random(c, (UINT64_C(1) << NUMBER_BITS) / SLOTS - 1));
@@ -257,7 +267,8 @@ static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slic
         from = kvs_slice(NULL, 0);
     }
     more = c->txn->seek(c->txn, at, prefix, from, 0) && is_key(at);
-    for (int64_t n = 0; more && n < s->count && !call_has_failed(c); n++) {
+    for (int64_t n = 0; more && n < s->count && call_spend(c, 1 + s->pattern.len / PATTERN_STEP);
+         n++) {
         struct kvs_slice key = redis_key(at->item.key);
 
         if (is_wanted(s, key) && !s->has_unknown_type &&

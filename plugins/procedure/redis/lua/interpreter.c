@@ -10,10 +10,6 @@
 #define TICK_COUNT   256u /* and calls of interpreter_tick */
 #define LARGE_SIZE   (64u << 10)
 #define COMPILED_MAX 1000u /* then all are compiled anew */
-/* A script that was just stopped gets only a small part of the time. Otherwise a few clients that
- * repeat it would keep the loop from everything else, heartbeats included. */
-#define PENALTY_NS   UINT64_C(2000000000)
-#define PENALTY_PART 50u
 #define CHUNK_NAME   "@user_script"
 
 /* Places in the registry. */
@@ -37,7 +33,9 @@ struct interpreter *interpreter_of(lua_State *lua)
 
 static int must_stop(struct interpreter *it)
 {
-    (void)call_check(it->call, kvs_mono_ns(it->db->host) > it->deadline_ns ? KVS_ETIMEDOUT : 0);
+    uint64_t deadline_ns = it->call->request->script_deadline_ns;
+
+    (void)call_check(it->call, kvs_mono_ns(it->db->host) > deadline_ns ? KVS_ETIMEDOUT : 0);
     return call_has_failed(it->call);
 }
 
@@ -168,7 +166,7 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
         buf_init(&it->argv, db);
     }
     it->call = c;
-    it->deadline_ns = now_ns + (is_penalized ? ns / PENALTY_PART : ns);
+    c->request->script_deadline_ns = now_ns + (is_penalized ? ns / PENALTY_PART : ns);
     if (it->lua == NULL) {
         it->lua = lua_newstate(allocate, it);
         rc = it->lua == NULL ? LUA_ERRMEM : lua_cpcall(it->lua, prepare, NULL);

@@ -33,7 +33,6 @@ struct interpreter {
     struct kvs_buf scratch, argv;
     /* Of the script that runs: */
     struct call *call;
-    uint64_t deadline_ns;
     uint32_t protocol; /* of the replies that it gets */
     uint32_t may_write;
     uint32_t is_spoiled; /* it has changed a setting, so the interpreter is replaced afterwards */

@@ -69,7 +69,7 @@ static int spread_read(struct walk *w)
 
         w->name.ptr = copy == NULL ? NULL : memcpy(copy, w->name.ptr, w->name.len);
     }
-    return !call_has_failed(w->call);
+    return call_spend(w->call, 1 + w->name.len / STEP_SIZE);
 }
 
 /* Starts at the prefix followed by `rest`, or at an end if rest.ptr is NULL. */
