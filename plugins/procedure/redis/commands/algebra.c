@@ -2,9 +2,13 @@
  *
  * Unions, intersections and differences of sets and of sorted sets. The commands for sorted sets
  * also take sets, whose members have the score 1. */
+#define XXH_INLINE_ALL
 #include <math.h>
+#include <xxhash.h>
 
 #include "commands.h"
+
+#define SLOTS_MIN 64u
 
 enum operation { UNION, INTERSECTION, DIFFERENCE };
 enum result { REPLIED, STORED, COUNTED };
@@ -25,6 +29,8 @@ struct algebra {
     uint32_t with_scores;
     int64_t limit;        /* for COUNTED; 0: none */
     struct kvs_buf found; /* of struct scored */
+    /* For a union, a hash table of the members found so far: their indexes + 1. */
+    uint64_t *slots, slot_count, seed;
 };
 
 /* ---- arguments ------------------------------------------------------------------------------- */
@@ -150,20 +156,15 @@ static void found_add(struct algebra *a, struct scored m)
     (void)call_check(a->call, a->found.failed ? KVS_ENOMEM : 0);
 }
 
-static int by_member(const struct scored *a, const struct scored *b)
-{
-    return kvs_slice_cmp(a->member, b->member);
-}
-
 static int by_score(const struct scored *a, const struct scored *b)
 {
-    return a->score == b->score ? by_member(a, b) : a->score < b->score ? -1 : 1;
+    return a->score == b->score  ? kvs_slice_cmp(a->member, b->member)
+           : a->score < b->score ? -1
+                                 : 1;
 }
 
-/* A merge sort. Unlike qsort it can be stopped, and it is stable: sums of doubles depend on their
- * order. */
-static void found_sort(struct algebra *a,
-                       int (*order)(const struct scored *, const struct scored *))
+/* A merge sort, because qsort cannot be stopped. */
+static void found_sort(struct algebra *a)
 {
     struct scored *all = found_all(a), *left;
     uint64_t count = found_count(a);
@@ -179,36 +180,65 @@ static void found_sort(struct algebra *a,
                 if (!call_spend(a->call, 1 + left[i].member.len / STEP_SIZE)) {
                     return;
                 }
-                all[to++] = j < end && order(&all[j], &left[i]) < 0 ? all[j++] : left[i++];
+                all[to++] = j < end && by_score(&all[j], &left[i]) < 0 ? all[j++] : left[i++];
             }
         }
     }
 }
 
+/* The slot that has this member, or the free one where it belongs. */
+static uint64_t *slot_of(const struct algebra *a, struct kvs_slice member)
+{
+    uint64_t i = XXH3_64bits_withSeed(member.ptr, member.len, a->seed) & (a->slot_count - 1);
+
+    while (a->slots[i] != 0 && !kvs_slice_eq(found_all(a)[a->slots[i] - 1].member, member)) {
+        i = (i + 1) & (a->slot_count - 1);
+    }
+    return &a->slots[i];
+}
+
+/* Makes room for one more member. Returns 0 if the unit has failed. */
+static int slots_grow(struct algebra *a)
+{
+    if (2 * found_count(a) < a->slot_count) {
+        return 1;
+    }
+    a->slot_count = a->slot_count == 0 ? SLOTS_MIN : 2 * a->slot_count;
+    a->slots = call_alloc(a->call, a->slot_count * sizeof *a->slots);
+    if (a->slots == NULL) {
+        return 0;
+    }
+    memset(a->slots, 0, a->slot_count * sizeof *a->slots);
+    for (uint64_t i = 0; i < found_count(a) && call_spend(a->call, 1); i++) {
+        *slot_of(a, found_all(a)[i].member) = i + 1;
+    }
+    return !call_has_failed(a->call);
+}
+
 static void find_union(struct algebra *a)
 {
-    uint64_t n = 0;
-    struct scored *all;
     struct walk w;
 
+    a->seed = call_random(a->call, UINT64_MAX);
     for (struct source *s = a->sources; s < a->sources + a->count; s++) {
-        if (!call_spend(a->call, s->k.is_spread ? 1 : s->k.count)) {
-            return;
-        }
         for (int more = walk_all(&w, &s->k, NAMED, 0); more; more = walk_next(&w)) {
-            found_add(a, (struct scored){w.name, weighted(s, w.value)});
+            struct scored m = {w.name, weighted(s, w.value)};
+            uint64_t *slot;
+
+            if (!call_spend(a->call, 1) || !slots_grow(a)) {
+                return;
+            }
+            slot = slot_of(a, m.member);
+            if (*slot == 0) {
+                found_add(a, m);
+                *slot = found_count(a);
+            } else {
+                struct scored *old = &found_all(a)[*slot - 1];
+
+                old->score = aggregate(a, old->score, m.score);
+            }
         }
     }
-    found_sort(a, by_member);
-    all = found_all(a);
-    for (uint64_t i = 0; i < found_count(a) && call_spend(a->call, 1); i++) {
-        if (n > 0 && kvs_slice_eq(all[n - 1].member, all[i].member)) {
-            all[n - 1].score = aggregate(a, all[n - 1].score, all[i].score);
-        } else {
-            all[n++] = all[i];
-        }
-    }
-    a->found.len = n * sizeof *all;
 }
 
 /* Whether a member of `own` belongs to the intersection or difference. Updates its score. */
@@ -273,7 +303,7 @@ static void reply_found(struct algebra *a)
     struct out *o = a->call->out;
 
     if (a->type == TYPE_ZSET) {
-        found_sort(a, by_score);
+        found_sort(a);
     }
     reply_head(o, a->type == TYPE_ZSET ? AS_ARRAY : AS_SET,
                found_count(a) * (a->with_scores ? elements_per_pair(o) : 1));
