@@ -56,17 +56,6 @@ def units_that_are_too_large_are_undone():
     r.gives([b"1", None], "MGET", "kept", "s")
 
 
-def a_unit_publishes_all_or_nothing():
-    subscriber = server.client()
-    subscriber("SUBSCRIBE", "news")
-    r.gives("OK", "MULTI")
-    r.pipeline([["DEL", "kept"], *[["PUBLISH", "news", b"x" * (31 << 18)]] * 4])
-    r.refuses("may publish at most", "EXEC")
-    r.pipeline([["MULTI"], *[["PUBLISH", "news", b"y" * (29 << 18)]] * 4, ["EXEC"]])
-    check(all(subscriber.read()[2] == b"y" * (29 << 18) for _ in range(4)), "only the second transaction has published")
-    subscriber.close()
-
-
 def a_key_that_cannot_exist_is_waited_for():
     before = server.metric("kvs_requests_total")
     for _ in range(8):  # connections on both loops
@@ -137,7 +126,7 @@ def scripts_stay_in_their_box():
 
 for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces, a_web_page_gets_nothing_done,
              unknown_commands_are_counted, units_that_are_too_large_are_undone, a_long_pipeline_needs_no_reader,
-             a_unit_publishes_all_or_nothing, a_key_that_cannot_exist_is_waited_for,
+             a_key_that_cannot_exist_is_waited_for,
              buffers_are_limited, scripts_stay_in_their_box):
     test()
     r.gives(b"1", "GET", "kept")
@@ -145,7 +134,7 @@ server.stop()
 
 
 def no_command_holds_the_loop():
-    """Without the limit, each of these would take minutes."""
+    """Without the limit, each of these would take many seconds."""
     hasty = Server("plugins.procedure.redis={scripts: {timeout: 100ms}, commands: {timeout: 100ms}}")
     c = hasty.client()
     c.pipeline([["SADD", "s", *range(20000)], ["SETRANGE", "bits", 1 << 20, "x"], ["SET", "a", "a" * 2000], ["SET", "kept", 1]])
@@ -153,7 +142,7 @@ def no_command_holds_the_loop():
                     ["BITOP", "XOR", "kept", *["bits"] * 200000]):
         c.refuses("commands.timeout", *command)
     for repeated in (["LCS", "a", "a", "LEN"], ["SINTERCARD", 1, "s"]):
-        replies = c.pipeline([["MULTI"], ["DEL", "kept"], *[repeated] * 50000, ["EXEC"]])
+        replies = c.pipeline([["MULTI"], ["DEL", "kept"], *[repeated] * 5000, ["EXEC"]])
         check("commands.timeout" in replies[-1], f"a transaction of {repeated}: {str(replies[-1])[:200]}")
     c.refuses("scripts.timeout", "EVAL", "redis.call('del', 'kept') redis.call('sunion', unpack(ARGV))", 0, *["s"] * 7000)
     c.gives(b"1", "GET", "kept")

@@ -1,12 +1,31 @@
 # SPDX-License-Identifier: MIT
 """Connections of the Redis protocol on one server: commands that wait, tokens, TLS, and a shutdown."""
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
 
 import waiting
 from world import Error, Server, check, until, wire
+
+
+def a_unit_publishes_all_or_nothing(server):
+    r, subscriber = server.client(), server.client()
+    subscriber("SUBSCRIBE", "bulk")
+    r.pipeline([["MULTI"], ["SET", "undone", 1], *[["PUBLISH", "bulk", b"x" * (31 << 18)]] * 4])
+    r.refuses("may publish at most", "EXEC")
+    r.gives(0, "EXISTS", "undone")
+    r.pipeline([["MULTI"], *[["PUBLISH", "bulk", b"y" * (29 << 18)]] * 4, ["EXEC"]])
+    check(all(subscriber.read()[2] == b"y" * (29 << 18) for _ in range(4)), "only the second transaction has published")
+    gone = server.client()
+    gone.pipeline([["MULTI"], *[["PUBLISH", "bulk", i] for i in range(30000)]])
+    gone.send("EXEC")
+    check(subscriber.read()[2] == b"0", "the first message")
+    gone.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
+    gone.close()
+    check(all(subscriber.read()[2] == b"%d" % i for i in range(1, 30000)), "the others follow, though their client has gone")
+    subscriber.close()
 
 
 def waiting_clients_do_not_bring_a_table_back(server):
@@ -91,6 +110,7 @@ def main():
     endpoints = server.send("GET", "/v1/nodes")["nodes"][0]["endpoints"]
     check([url[:4] for url in endpoints] == ["http", "http", "grpc", "redi"], f"of five addresses, it registers {endpoints}")
     waiting.check_all(server.client)
+    a_unit_publishes_all_or_nothing(server)
     waiting_clients_do_not_bring_a_table_back(server)
     a_shutdown_ends_waiting_clients(server)
     with tempfile.TemporaryDirectory() as work:

@@ -18,6 +18,10 @@ struct source {
     double weight;
 };
 
+struct slot {
+    uint32_t hash, number; /* of a member that was found, from 1; 0: the slot is free */
+};
+
 struct algebra {
     struct call *call;
     enum type type;
@@ -29,8 +33,9 @@ struct algebra {
     uint32_t with_scores;
     int64_t limit;        /* for COUNTED; 0: none */
     struct kvs_buf found; /* of struct scored */
-    /* For a union, a hash table of the members found so far: their indexes + 1. */
-    uint64_t *slots, slot_count, seed;
+    /* For a union, a hash table of the members found so far. */
+    struct slot *slots;
+    uint64_t slot_count;
 };
 
 /* ---- arguments ------------------------------------------------------------------------------- */
@@ -186,54 +191,62 @@ static void found_sort(struct algebra *a)
     }
 }
 
-/* The slot that has this member, or the free one where it belongs. */
-static uint64_t *slot_of(const struct algebra *a, struct kvs_slice member)
+/* The slot that has this member, or the free one where it belongs. Without a member, a free one. */
+static struct slot *slot_of(const struct algebra *a, uint32_t hash, const struct kvs_slice *member)
 {
-    uint64_t i = XXH3_64bits_withSeed(member.ptr, member.len, a->seed) & (a->slot_count - 1);
+    for (uint64_t i = hash;; i++) {
+        struct slot *s = &a->slots[i & (a->slot_count - 1)];
 
-    while (a->slots[i] != 0 && !kvs_slice_eq(found_all(a)[a->slots[i] - 1].member, member)) {
-        i = (i + 1) & (a->slot_count - 1);
+        if (s->number == 0 || (s->hash == hash && member != NULL &&
+                               kvs_slice_eq(found_all(a)[s->number - 1].member, *member))) {
+            return s;
+        }
     }
-    return &a->slots[i];
 }
 
 /* Makes room for one more member. Returns 0 if the unit has failed. */
 static int slots_grow(struct algebra *a)
 {
-    if (2 * found_count(a) < a->slot_count) {
+    const struct slot *old = a->slots;
+    uint64_t old_count = a->slot_count;
+
+    if (2 * found_count(a) < old_count) {
         return 1;
     }
-    a->slot_count = a->slot_count == 0 ? SLOTS_MIN : 2 * a->slot_count;
+    a->slot_count = old_count == 0 ? SLOTS_MIN : 2 * old_count;
     a->slots = call_alloc(a->call, a->slot_count * sizeof *a->slots);
     if (a->slots == NULL) {
         return 0;
     }
     memset(a->slots, 0, a->slot_count * sizeof *a->slots);
-    for (uint64_t i = 0; i < found_count(a) && call_spend(a->call, 1); i++) {
-        *slot_of(a, found_all(a)[i].member) = i + 1;
+    for (uint64_t i = 0; i < old_count; i++) {
+        if (old[i].number != 0) {
+            *slot_of(a, old[i].hash, NULL) = old[i];
+        }
     }
-    return !call_has_failed(a->call);
+    return 1;
 }
 
 static void find_union(struct algebra *a)
 {
+    uint64_t seed = call_random(a->call, UINT64_MAX);
     struct walk w;
 
-    a->seed = call_random(a->call, UINT64_MAX);
     for (struct source *s = a->sources; s < a->sources + a->count; s++) {
         for (int more = walk_all(&w, &s->k, NAMED, 0); more; more = walk_next(&w)) {
             struct scored m = {w.name, weighted(s, w.value)};
-            uint64_t *slot;
+            uint32_t hash = (uint32_t)XXH3_64bits_withSeed(w.name.ptr, w.name.len, seed);
+            struct slot *slot;
 
             if (!call_spend(a->call, 1) || !slots_grow(a)) {
                 return;
             }
-            slot = slot_of(a, m.member);
-            if (*slot == 0) {
+            slot = slot_of(a, hash, &m.member);
+            if (slot->number == 0) {
                 found_add(a, m);
-                *slot = found_count(a);
+                *slot = (struct slot){hash, (uint32_t)found_count(a)};
             } else {
-                struct scored *old = &found_all(a)[*slot - 1];
+                struct scored *old = &found_all(a)[slot->number - 1];
 
                 old->score = aggregate(a, old->score, m.score);
             }
