@@ -9,8 +9,9 @@ sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import wire
 from wire import check, until
 
-SETTINGS = ("plugins.transport.resp.listen=127.0.0.1:0", "plugins.procedure.redis={}")
-PATIENT = "plugins.procedure.redis={scripts: {timeout: 1m}}"  # a busy machine must not stop a script
+# A busy machine must not stop a command; with PATIENT, nor a script.
+SETTINGS = ("plugins.transport.resp.listen=127.0.0.1:0", "plugins.procedure.redis={commands: {timeout: 1m}}")
+PATIENT = "plugins.procedure.redis={commands: {timeout: 1m}, scripts: {timeout: 1m}}"
 
 
 class Error(str):

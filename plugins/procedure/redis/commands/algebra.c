@@ -2,10 +2,13 @@
  *
  * Unions, intersections and differences of sets and of sorted sets. The commands for sorted sets
  * also take sets, whose members have the score 1. */
+#define XXH_INLINE_ALL
 #include <math.h>
-#include <stdlib.h>
+#include <xxhash.h>
 
 #include "commands.h"
+
+#define SLOTS_MIN 64u
 
 enum operation { UNION, INTERSECTION, DIFFERENCE };
 enum result { REPLIED, STORED, COUNTED };
@@ -13,6 +16,10 @@ enum result { REPLIED, STORED, COUNTED };
 struct source {
     struct collection k;
     double weight;
+};
+
+struct slot {
+    uint32_t hash, number; /* of a member that was found, from 1; 0: the slot is free */
 };
 
 struct algebra {
@@ -25,12 +32,10 @@ struct algebra {
     enum { SUM, LEAST, GREATEST } aggregate;
     uint32_t with_scores;
     int64_t limit;        /* for COUNTED; 0: none */
-    struct kvs_buf found; /* of struct found */
-};
-
-struct found {
-    struct scored m;
-    uint64_t number; /* keeps sorting stable, because sums of doubles depend on their order */
+    struct kvs_buf found; /* of struct scored */
+    /* For a union, a hash table of the members found so far. */
+    struct slot *slots;
+    uint64_t slot_count;
 };
 
 /* ---- arguments ------------------------------------------------------------------------------- */
@@ -142,63 +147,111 @@ static double aggregate(const struct algebra *a, double x, double y)
 
 static uint64_t found_count(const struct algebra *a)
 {
-    return a->found.len / sizeof(struct found);
+    return a->found.len / sizeof(struct scored);
 }
 
-static struct found *found_all(const struct algebra *a)
+static struct scored *found_all(const struct algebra *a)
 {
-    return (struct found *)(void *)a->found.ptr;
+    return (struct scored *)(void *)a->found.ptr;
 }
 
 static void found_add(struct algebra *a, struct scored m)
 {
-    kvs_buf_append(&a->found, &(struct found){m, found_count(a)}, sizeof(struct found));
+    kvs_buf_append(&a->found, &m, sizeof m);
     (void)call_check(a->call, a->found.failed ? KVS_ENOMEM : 0);
 }
 
-static int by_member(const void *x, const void *y)
+static int by_score(const struct scored *a, const struct scored *b)
 {
-    const struct found *a = x, *b = y;
-    int order = kvs_slice_cmp(a->m.member, b->m.member);
-
-    return order != 0 ? order : (a->number > b->number) - (a->number < b->number);
+    return a->score == b->score  ? kvs_slice_cmp(a->member, b->member)
+           : a->score < b->score ? -1
+                                 : 1;
 }
 
-static int by_score(const void *x, const void *y)
+/* A merge sort, because qsort cannot be stopped. */
+static void found_sort(struct algebra *a)
 {
-    const struct found *a = x, *b = y;
+    struct scored *all = found_all(a), *left;
+    uint64_t count = found_count(a);
 
-    return a->m.score == b->m.score ? by_member(x, y) : a->m.score < b->m.score ? -1 : 1;
-}
+    left = count < 2 || call_has_failed(a->call) ? NULL : call_alloc(a->call, a->found.len);
+    for (uint64_t run = 1; left != NULL && run < count; run *= 2) {
+        for (uint64_t first = 0; first + run < count; first += 2 * run) {
+            uint64_t end = first + 2 * run < count ? first + 2 * run : count;
+            uint64_t i = 0, j = first + run, to = first;
 
-static void found_sort(struct algebra *a, int (*order)(const void *, const void *))
-{
-    if (a->found.len > 0) {
-        qsort(a->found.ptr, found_count(a), sizeof(struct found), order);
+            memcpy(left, all + first, run * sizeof *all);
+            while (i < run) {
+                if (!call_spend(a->call, 1 + left[i].member.len / STEP_SIZE)) {
+                    return;
+                }
+                all[to++] = j < end && by_score(&all[j], &left[i]) < 0 ? all[j++] : left[i++];
+            }
+        }
     }
+}
+
+/* The slot that has this member, or the free one where it belongs. Without a member, a free one. */
+static struct slot *slot_of(const struct algebra *a, uint32_t hash, const struct kvs_slice *member)
+{
+    for (uint64_t i = hash;; i++) {
+        struct slot *s = &a->slots[i & (a->slot_count - 1)];
+
+        if (s->number == 0 || (s->hash == hash && member != NULL &&
+                               kvs_slice_eq(found_all(a)[s->number - 1].member, *member))) {
+            return s;
+        }
+    }
+}
+
+/* Makes room for one more member. Returns 0 if the unit has failed. */
+static int slots_grow(struct algebra *a)
+{
+    const struct slot *old = a->slots;
+    uint64_t old_count = a->slot_count;
+
+    if (2 * found_count(a) < old_count) {
+        return 1;
+    }
+    a->slot_count = old_count == 0 ? SLOTS_MIN : 2 * old_count;
+    a->slots = call_alloc(a->call, a->slot_count * sizeof *a->slots);
+    if (a->slots == NULL) {
+        return 0;
+    }
+    memset(a->slots, 0, a->slot_count * sizeof *a->slots);
+    for (uint64_t i = 0; i < old_count; i++) {
+        if (old[i].number != 0) {
+            *slot_of(a, old[i].hash, NULL) = old[i];
+        }
+    }
+    return 1;
 }
 
 static void find_union(struct algebra *a)
 {
-    uint64_t n = 0;
-    struct found *all;
+    uint64_t seed = call_random(a->call, UINT64_MAX);
     struct walk w;
 
     for (struct source *s = a->sources; s < a->sources + a->count; s++) {
         for (int more = walk_all(&w, &s->k, NAMED, 0); more; more = walk_next(&w)) {
-            found_add(a, (struct scored){w.name, weighted(s, w.value)});
+            struct scored m = {w.name, weighted(s, w.value)};
+            uint32_t hash = (uint32_t)XXH3_64bits_withSeed(w.name.ptr, w.name.len, seed);
+            struct slot *slot;
+
+            if (!call_spend(a->call, 1) || !slots_grow(a)) {
+                return;
+            }
+            slot = slot_of(a, hash, &m.member);
+            if (slot->number == 0) {
+                found_add(a, m);
+                *slot = (struct slot){hash, (uint32_t)found_count(a)};
+            } else {
+                struct scored *old = &found_all(a)[slot->number - 1];
+
+                old->score = aggregate(a, old->score, m.score);
+            }
         }
     }
-    found_sort(a, by_member);
-    all = found_all(a);
-    for (uint64_t i = 0; i < found_count(a); i++) {
-        if (n > 0 && kvs_slice_eq(all[n - 1].m.member, all[i].m.member)) {
-            all[n - 1].m.score = aggregate(a, all[n - 1].m.score, all[i].m.score);
-        } else {
-            all[n++] = all[i];
-        }
-    }
-    a->found.len = n * sizeof *all;
 }
 
 /* Whether a member of `own` belongs to the intersection or difference. Updates its score. */
@@ -210,7 +263,8 @@ static int belongs(const struct algebra *a, const struct source *own, struct sco
         if (s == own) {
             continue;
         }
-        if (entry_get(&s->k, NAMED, m->member, &value) != (a->operation == INTERSECTION)) {
+        if (!call_spend(a->call, 1 + m->member.len / STEP_SIZE) ||
+            entry_get(&s->k, NAMED, m->member, &value) != (a->operation == INTERSECTION)) {
             return 0;
         }
         if (a->operation == INTERSECTION) {
@@ -248,9 +302,9 @@ static void store_found(const struct algebra *a)
     collection_new(c, item_key(c, c->argv[1]), a->type, &k);
     for (uint64_t i = 0; i < found_count(a) && !call_has_failed(c); i++) {
         if (a->type == TYPE_ZSET) {
-            zset_add(&k, found_all(a)[i].m);
+            zset_add(&k, found_all(a)[i]);
         } else {
-            entry_put(&k, NAMED, found_all(a)[i].m.member, kvs_slice("", 0));
+            entry_put(&k, NAMED, found_all(a)[i].member, kvs_slice("", 0));
             k.count++;
         }
     }
@@ -262,15 +316,15 @@ static void reply_found(struct algebra *a)
     struct out *o = a->call->out;
 
     if (a->type == TYPE_ZSET) {
-        found_sort(a, by_score);
+        found_sort(a);
     }
     reply_head(o, a->type == TYPE_ZSET ? AS_ARRAY : AS_SET,
                found_count(a) * (a->with_scores ? elements_per_pair(o) : 1));
-    for (uint64_t i = 0; i < found_count(a); i++) {
+    for (uint64_t i = 0; i < found_count(a) && !call_has_failed(a->call); i++) {
         if (a->with_scores) {
-            reply_scored(o, found_all(a)[i].m);
+            reply_scored(o, found_all(a)[i]);
         } else {
-            reply_bulk(o, found_all(a)[i].m.member);
+            reply_bulk(o, found_all(a)[i].member);
         }
     }
 }
