@@ -4,8 +4,8 @@
  *
  * A cursor must be a number, and may come back on another connection. Within a collection it is the
  * hash at which to go on. For SCAN it names a slot that has the next key. A scan keeps its slot
- * until it ends, or until it has rested longest when no slot is free. An unknown cursor starts again
- * at the beginning, which is allowed, because a scan may return a key twice. */
+ * until it ends, or until it has rested longest when no slot is free. An unknown cursor starts
+ * again at the beginning, which is allowed, because a scan may return a key twice. */
 #include "commands.h"
 
 #define SLOTS         4096u
@@ -195,7 +195,7 @@ static struct position *slot_find(const struct database *db, uint64_t cursor)
 }
 
 /* The number of a free slot, or else of the one that has rested longest. Many programs read only a
- * first page. Those scans have half of the slots, and cannot displace the ones that have gone on. */
+ * first page. Those scans have half of the slots, and displace none that has gone on. */
 static uint32_t slot_choose(struct database *db)
 {
     uint32_t counts[2] = {0, 0}, oldest[2] = {0, 0}; /* by whether the scan has gone on */

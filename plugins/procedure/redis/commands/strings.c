@@ -173,7 +173,7 @@ static int condition_holds(const struct call *c, const struct set_options *o,
 void cmd_set(struct call *c)
 {
     struct set_options o;
-    struct value old = {TYPE_NONE};
+    struct value old = {.type = TYPE_NONE};
     int64_t at_ms;
     int applies;
 
