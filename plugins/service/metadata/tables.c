@@ -9,8 +9,8 @@
 
 #define NODES_COME_MS 5000u /* how long after an election more storage servers are expected */
 #define NODES_LOOK_MS 500u
-#define DROP_WAIT_MS  2000u /* for storage servers to learn of it; below the timeouts of clients */
-#define DROP_LOOK_MS  4u
+#define AWAIT_MS      2000u /* for storage servers to learn of a change; clients wait longer */
+#define AWAIT_LOOK_MS 4u
 
 enum { ARG_TABLE, ARG_ID };
 
@@ -223,7 +223,36 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
                      subject(req, kvs_slice_str(name)), created);
 }
 
-static void altered(struct metadata *self, struct kvs_request *req)
+struct awaited {
+    uint64_t version, until_ns;
+    metadata_fn *then;
+};
+
+static void await_look(struct metadata *self, struct kvs_request *req)
+{
+    const struct awaited *a = req->state;
+
+    if (!self->leading || self->draining || nodes_use_map(self, a->version) ||
+        kvs_mono_ns(self->host) >= a->until_ns) {
+        a->then(self, req);
+    } else {
+        metadata_wait(self, req, UINT64_MAX, AWAIT_LOOK_MS, await_look, await_look);
+    }
+}
+
+/* Goes on once the storage servers use the present map. Otherwise the next write of the client could
+ * get the former settings, or end up in a deleted table that had the same name. */
+static void await_nodes(struct metadata *self, struct kvs_request *req, metadata_fn *then)
+{
+    struct awaited *a = kvs_arena_xcalloc(&req->arena, sizeof *a);
+
+    *a = (struct awaited){self->view->state.version,
+                          kvs_mono_ns(self->host) + AWAIT_MS * (uint64_t)NS_PER_MS, then};
+    req->state = a;
+    await_look(self, req);
+}
+
+static void reply_table(struct metadata *self, struct kvs_request *req)
 {
     struct meta_table *t = tables_wanted(self, req);
 
@@ -232,7 +261,12 @@ static void altered(struct metadata *self, struct kvs_request *req)
     }
 }
 
-/* Like altered, with the job that changes the replication factor. It may have ended already. */
+static void altered(struct metadata *self, struct kvs_request *req)
+{
+    await_nodes(self, req, reply_table);
+}
+
+/* Like reply_table, with the job that changes the replication factor. It may have ended already. */
 static void replicated(struct metadata *self, struct kvs_request *req)
 {
     const struct meta_state *s = &self->view->state;
@@ -319,33 +353,15 @@ static void alter_on_view(struct metadata *self, struct kvs_request *req)
     alter(self, req, NULL);
 }
 
-struct drop {
-    uint64_t version, until_ns;
-};
-
-/* Responds once the storage servers know that the table is gone. Otherwise they would put the first
- * writes for a new table of this name into the old one. */
-static void drop_await(struct metadata *self, struct kvs_request *req)
+static void reply_dropped(struct metadata *self, struct kvs_request *req)
 {
-    const struct drop *d = req->state;
-
-    if (self->leading && !self->draining && !nodes_use_map(self, d->version) &&
-        kvs_mono_ns(self->host) < d->until_ns) {
-        metadata_wait(self, req, UINT64_MAX, DROP_LOOK_MS, drop_await, drop_await);
-        return;
-    }
     req->response.status = 204;
     metadata_complete(self, req);
 }
 
 static void dropped(struct metadata *self, struct kvs_request *req)
 {
-    struct drop *d = kvs_arena_xcalloc(&req->arena, sizeof *d);
-
-    d->version = self->view->state.version;
-    d->until_ns = kvs_mono_ns(self->host) + DROP_WAIT_MS * (uint64_t)NS_PER_MS;
-    req->state = d;
-    drop_await(self, req);
+    await_nodes(self, req, reply_dropped);
 }
 
 static void drop_on_view(struct metadata *self, struct kvs_request *req)
@@ -377,11 +393,6 @@ static void list_on_view(struct metadata *self, struct kvs_request *req)
     metadata_reply_list(self, req, 0, "tables", "name", list);
 }
 
-static void get_on_view(struct metadata *self, struct kvs_request *req)
-{
-    altered(self, req);
-}
-
 /* ---- entries --------------------------------------------------------------------------------- */
 
 /* Whether the caller may create a table with that name. Checked here, because a forwarded request
@@ -409,6 +420,6 @@ void tables_create(void *self, struct kvs_request *req)
 }
 
 METADATA_HANDLER(tables_list, NEED_FRESH, list_on_view);
-METADATA_HANDLER(tables_get, NEED_FRESH, get_on_view);
+METADATA_HANDLER(tables_get, NEED_FRESH, reply_table);
 METADATA_HANDLER(tables_alter, NEED_LEADER, alter_on_view);
 METADATA_HANDLER(tables_drop, NEED_LEADER, drop_on_view);

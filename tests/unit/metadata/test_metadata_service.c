@@ -198,8 +198,9 @@ static void test_service__r14_old_map__gives_no_lease(void **state)
     world_free(w);
 }
 
-/* The deletion of a table waits for a node that reports an older map, but not forever. */
-static void test_service__drop__waits_until_nodes_know(void **state)
+/* The deletion of a table, or the change in *state, waits for a node that reports an older map, but
+ * not forever. */
+static void test_service__table_change__waits_until_nodes_know(void **state)
 {
     struct world *w = world_new(1);
     const struct kvs_host *host = kvs_mock_host(w->mocks[0]);
@@ -207,7 +208,6 @@ static void test_service__drop__waits_until_nodes_know(void **state)
     uint64_t begin_ns;
     char old[32];
 
-    (void)state;
     cluster_of(w, epochs, 3, TABLE(""));
     for (uint32_t i = 0; i < 3; i++) {
         assert_int_equal(heartbeat(w, (const char[]){(char)('a' + i), 0}, epochs[i], NEWEST), 200);
@@ -220,7 +220,9 @@ static void test_service__drop__waits_until_nodes_know(void **state)
     assert_int_equal(ask(w, 0, "tables.create", TABLE(""), NULL), 201);
     assert_int_equal(heartbeat(w, "b", epochs[1], old), 200);
     begin_ns = kvs_mono_ns(host);
-    assert_int_equal(ask(w, 0, "tables.drop", NULL, PARAMS("table", "t")), 204);
+    assert_int_equal(*state == NULL ? ask(w, 0, "tables.drop", NULL, PARAMS("table", "t"))
+                                    : ask(w, 0, "tables.alter", *state, PARAMS("table", "t")),
+                     *state == NULL ? 204 : 200);
     assert_in_range((kvs_mono_ns(host) - begin_ns) / 1000000, 2000, 2100);
     world_free(w);
 }
@@ -580,6 +582,7 @@ static void test_service__delta__holds_what_changed(void **state)
 
 int main(void)
 {
+    static char ttl[] = "{\"ttl\":\"5m\"}";
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_service__r9_sessions__only_the_present_epoch_counts),
         cmocka_unit_test(test_service__silent_node__is_fenced_after_a_session),
@@ -589,7 +592,8 @@ int main(void)
         cmocka_unit_test(test_service__r14_fencing_under_way__gives_no_lease),
         cmocka_unit_test(test_service__r14_shorter_session__begins_after_the_leases),
         cmocka_unit_test(test_service__r14_old_map__gives_no_lease),
-        cmocka_unit_test(test_service__drop__waits_until_nodes_know),
+        cmocka_unit_test(test_service__table_change__waits_until_nodes_know),
+        cmocka_unit_test_prestate(test_service__table_change__waits_until_nodes_know, ttl),
         cmocka_unit_test(test_service__failed_node__is_fenced),
         cmocka_unit_test(test_service__r13_shutdown__waits_until_others_have_seen),
         cmocka_unit_test(test_service__r5_alter__tells_of_each_change),

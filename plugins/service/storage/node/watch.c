@@ -136,10 +136,23 @@ static void ready_if_joined(const struct storage *s)
     }
 }
 
-static int lacks_table_of(const struct map *m, const struct map *former)
+static int settings_differ(const struct table *a, const struct table *b)
+{
+    return a->acks != b->acks || a->ttl_ms != b->ttl_ms || a->min_isr != b->min_isr ||
+           a->secondary_count != b->secondary_count ||
+           a->limits.max_value_bytes != b->limits.max_value_bytes ||
+           a->limits.max_items != b->limits.max_items ||
+           a->limits.max_bytes != b->limits.max_bytes || a->limits.evicts != b->limits.evicts;
+}
+
+/* Whether a table was deleted or changed. The response to that waits until this server reports the
+ * map. */
+static int is_awaited(const struct map *m, const struct map *former)
 {
     for (uint32_t i = 0; former != NULL && i < former->table_count; i++) {
-        if (map_table_by_id(m, former->tables[i]->id) == NULL) {
+        const struct table *t = map_table_by_id(m, former->tables[i]->id);
+
+        if (t == NULL || settings_differ(t, former->tables[i])) {
             return 1;
         }
     }
@@ -156,8 +169,8 @@ static void map_publish(struct storage *s, struct map *m)
     for (uint32_t i = 0; i < host->loop_count; i++) {
         adoption_post(s, i, m);
     }
-    if (lacks_table_of(m, s->newest)) {
-        session_heartbeat_soon(s); /* whoever has deleted it waits for this server to know */
+    if (is_awaited(m, s->newest)) {
+        session_heartbeat_soon(s);
     }
     map_release(s, s->newest);
     s->newest = m;
