@@ -11,6 +11,9 @@ load=$BUILD/tests/load
 
 note() { echo "   $*" >&2; }
 
+set -E
+trap 'echo "bench: status $? at ${BASH_SOURCE[0]}:$LINENO: $BASH_COMMAND" >&2' ERR
+
 # run_load NAME [load options]: runs load once, and keeps its result under this name
 run_load() {
     local name=$1 line
