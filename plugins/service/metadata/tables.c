@@ -240,7 +240,7 @@ static void await_look(struct metadata *self, struct kvs_request *req)
     }
 }
 
-/* Goes on once the storage servers use the present map. Otherwise the next write of the client could
+/* Goes on once the storage servers use the present map. Otherwise the next write of a client could
  * get the former settings, or end up in a deleted table that had the same name. */
 static void await_nodes(struct metadata *self, struct kvs_request *req, metadata_fn *then)
 {

@@ -57,8 +57,8 @@ void unknown_count(struct conn *c, struct kvs_slice name)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-/* Appends the line of words at the beginning of `input` as an array, unless it has none. Returns its
- * length; or 0 if it is incomplete, or wrong, which *ret_wrong then explains. */
+/* Appends the line of words at the beginning of `input` as an array, unless it has none. Returns
+ * its length; or 0 if it is incomplete, or wrong, which *ret_wrong then explains. */
 static size_t line_take(struct kvs_buf *arrays, struct kvs_slice input, const char **ret_wrong)
 {
     const char *end =

@@ -157,8 +157,8 @@ static void render_one(struct batch_request *b, struct kvs_buf *out, const struc
 }
 
 /* Some batches get a single error instead of results: atomic ones that failed, those whose
- * idempotency key was used for another request, and forwarded ones that the other server has to send
- * again. For such a batch, sets the error and returns 1. */
+ * idempotency key was used for another request, and forwarded ones that the other server has to
+ * send again. For such a batch, sets the error and returns 1. */
 static int answer_whole(struct batch_request *b)
 {
     int rc = b->group_count == 0 ? 0 : b->groups[0].rc, comes_again;
