@@ -82,13 +82,13 @@ static void input_replace(struct conn *c, size_t len, const struct kvs_buf *with
 {
     size_t end = c->in_at + len, gap = with->len > end ? with->len - end : 0;
 
-    c->in.failed |= with->failed;
-    if (gap > 0 && kvs_buf_reserve(&c->in, gap) != NULL) {
+    if (with->failed || kvs_buf_reserve(&c->in, gap) == NULL) {
+        c->in.failed = 1;
+        return;
+    }
+    if (gap > 0) {
         memmove(c->in.ptr + end + gap, c->in.ptr + end, c->in.len - end);
         c->in.len += gap;
-    }
-    if (c->in.failed) {
-        return;
     }
     c->in_at = end + gap - with->len;
     if (with->len > 0) {
