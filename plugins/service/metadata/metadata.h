@@ -406,8 +406,10 @@ void node_shares(const struct meta_state *s, struct node_share ret_shares[META_N
 struct meta_node *nodes_wanted(struct metadata *self, struct kvs_request *req, uint32_t *ret_slot);
 /* peers.c */
 kvs_handler_fn nodes_register, nodes_heartbeat, partitions_alter;
-/* Whether all live nodes that report their map version use at least this one. On the leader. */
-int nodes_use_map(const struct metadata *self, uint64_t version);
+/* Whether all live nodes use at least this map version. On the leader. The last argument is the
+ * answer for those that have not told it theirs. */
+enum unheard { UNHEARD_DO_NOT, UNHEARD_DO };
+int nodes_use_map(const struct metadata *self, uint64_t version, enum unheard unheard);
 /* admin.c */
 kvs_handler_fn nodes_drain, nodes_undrain, nodes_remove, nodes_snapshot, partitions_reassign,
     partitions_elect_unclean, tables_elect_preferred, jobs_list, jobs_get, jobs_cancel;

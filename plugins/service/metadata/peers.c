@@ -184,7 +184,7 @@ static void shutdown_went_on(struct metadata *self, struct kvs_request *req)
     json_decref(body);
 }
 
-int nodes_use_map(const struct metadata *self, uint64_t version)
+int nodes_use_map(const struct metadata *self, uint64_t version, enum unheard unheard)
 {
     const struct meta_state *s = &self->view->state;
 
@@ -192,7 +192,7 @@ int nodes_use_map(const struct metadata *self, uint64_t version)
         const struct node_watch *w = &self->nodes[i];
 
         if ((s->nodes[i].state == NODE_ACTIVE || s->nodes[i].state == NODE_DRAINING) &&
-            w->map_version != 0 && w->map_version < version) {
+            (w->map_version != 0 || unheard == UNHEARD_DO_NOT) && w->map_version < version) {
             return 0;
         }
     }
@@ -218,7 +218,7 @@ static int shutdown_step(struct metadata *self, struct kvs_request *req, const s
             w->moved_version = self->view->state.version;
         }
         /* R14: the node itself, too, or it may still serve reads with its last lease. */
-        op = nodes_use_map(self, w->moved_version) ? "node.fence" : NULL;
+        op = nodes_use_map(self, w->moved_version, UNHEARD_DO) ? "node.fence" : NULL;
     }
     if (op == NULL) {
         return 0;

@@ -232,7 +232,7 @@ static void await_look(struct metadata *self, struct kvs_request *req)
 {
     const struct awaited *a = req->state;
 
-    if (!self->leading || self->draining || nodes_use_map(self, a->version) ||
+    if (!self->leading || self->draining || nodes_use_map(self, a->version, UNHEARD_DO_NOT) ||
         kvs_mono_ns(self->host) >= a->until_ns) {
         a->then(self, req);
     } else {
@@ -267,7 +267,7 @@ static void altered(struct metadata *self, struct kvs_request *req)
 }
 
 /* Like reply_table, with the job that changes the replication factor. It may have ended already. */
-static void replicated(struct metadata *self, struct kvs_request *req)
+static void reply_table_and_job(struct metadata *self, struct kvs_request *req)
 {
     const struct meta_state *s = &self->view->state;
     const struct meta_table *t = tables_wanted(self, req);
@@ -281,6 +281,11 @@ static void replicated(struct metadata *self, struct kvs_request *req)
     if (t != NULL) {
         metadata_reply(self, req, 200, o);
     }
+}
+
+static void replicated(struct metadata *self, struct kvs_request *req)
+{
+    await_nodes(self, req, reply_table_and_job);
 }
 
 /* Moves the replication factor, and min ISR with it, from the body to *spec. Unless the body says

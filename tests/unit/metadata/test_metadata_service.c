@@ -227,6 +227,21 @@ static void test_service__table_change__waits_until_nodes_know(void **state)
     world_free(w);
 }
 
+static void test_service__table_change__waits_for_a_node_without_heartbeats(void **state)
+{
+    struct world *w = world_new(1);
+    const struct kvs_host *host = kvs_mock_host(w->mocks[0]);
+    json_int_t epochs[3];
+    uint64_t begin_ns;
+
+    (void)state;
+    cluster_of(w, epochs, 3, TABLE(""));
+    begin_ns = kvs_mono_ns(host);
+    assert_int_equal(ask(w, 0, "tables.drop", NULL, PARAMS("table", "t")), 204);
+    assert_in_range((kvs_mono_ns(host) - begin_ns) / 1000000, 2000, 2100);
+    world_free(w);
+}
+
 /* A node whose journal failed is fenced immediately. */
 static void test_service__failed_node__is_fenced(void **state)
 {
@@ -544,6 +559,9 @@ static void test_service__delta__holds_what_changed(void **state)
 
     (void)state;
     cluster_of(w, epochs, 3, TABLE(""));
+    for (uint32_t i = 0; i < 3; i++) {
+        assert_int_equal(heartbeat(w, (const char[]){(char)('a' + i), 0}, epochs[i], NEWEST), 200);
+    }
     assert_int_equal(ask(w, 0, "tables.create", "{\"name\":\"u\",\"partitions\":5}", NULL), 201);
     assert_int_equal(ask(w, 0, "metadata.get", NULL, PARAMS("delta", "true")), 200);
     assert_int_equal(listed(w, "tables"), 2);
@@ -582,7 +600,7 @@ static void test_service__delta__holds_what_changed(void **state)
 
 int main(void)
 {
-    static char ttl[] = "{\"ttl\":\"5m\"}";
+    static char ttl[] = "{\"ttl\":\"5m\"}", factor[] = "{\"ttl\":\"5m\",\"replication_factor\":3}";
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_service__r9_sessions__only_the_present_epoch_counts),
         cmocka_unit_test(test_service__silent_node__is_fenced_after_a_session),
@@ -594,6 +612,8 @@ int main(void)
         cmocka_unit_test(test_service__r14_old_map__gives_no_lease),
         cmocka_unit_test(test_service__table_change__waits_until_nodes_know),
         cmocka_unit_test_prestate(test_service__table_change__waits_until_nodes_know, ttl),
+        cmocka_unit_test_prestate(test_service__table_change__waits_until_nodes_know, factor),
+        cmocka_unit_test(test_service__table_change__waits_for_a_node_without_heartbeats),
         cmocka_unit_test(test_service__failed_node__is_fenced),
         cmocka_unit_test(test_service__r13_shutdown__waits_until_others_have_seen),
         cmocka_unit_test(test_service__r5_alter__tells_of_each_change),
