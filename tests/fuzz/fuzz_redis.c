@@ -35,7 +35,7 @@ static uint64_t fast_clock_ns(void *ctx)
 
 static void run(struct kvs_mock *mock, struct kvs_slice input)
 {
-    static const struct redis_conf CONF = {1, 100, 1 << 20, 100};
+    static const struct redis_conf CONF = {1, 100, 1 << 20, 100, 100};
     const struct kvs_plugin *plugin = kvs_plugin_entry();
     const struct kvs_procedure_ops *ops = plugin->ops;
     struct kvs_mock_partition *partition = kvs_mock_partition_new(mock);

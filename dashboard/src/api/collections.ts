@@ -87,8 +87,12 @@ const KINDS: Record<string, Kind> = {
   },
 };
 
-export const kindOf = ({ content_type: type }: Item) =>
-  type?.startsWith('application/x.redis-') ? KINDS[type] : undefined;
+/* A very long key is stored under a digest, by which no command finds it. */
+export const kindOf = (item: Item) =>
+  item.content_type?.startsWith('application/x.redis-') &&
+  !itemName(item).key.startsWith('%FF%01%01')
+    ? KINDS[item.content_type]
+    : undefined;
 
 export const isPart = (item: Item) => item.content_type === 'application/x.kvs-part';
 

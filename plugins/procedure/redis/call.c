@@ -98,6 +98,18 @@ void unknown_note(struct request *r, struct kvs_slice name)
     note_add(r, NOTE_UNKNOWN, &note);
 }
 
+void gap_leave(struct call *c, int with_command)
+{
+    struct kvs_buf note;
+
+    buf_init(&note, c->request->db);
+    kvs_buf_u32(&note, (uint32_t)c->out->buf->len);
+    if (with_command) {
+        reply_command(&(struct out){.buf = &note, .protocol = 2}, c->argv, c->argc);
+    }
+    note_add(c->request, NOTE_GAP, &note);
+}
+
 void refuse_subcommand(struct call *c)
 {
     char name[SUBCOMMAND_SIZE];

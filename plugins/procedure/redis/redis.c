@@ -5,6 +5,7 @@
 
 #include "commands/commands.h"
 #include "lua/lua_private.h"
+#include "store/waiters.h"
 
 #define ARGV_SMALL   16u
 #define OUTPUT_TURN  (1u << 20) /* with so much output, the rest of a pipeline has to wait */
@@ -20,6 +21,9 @@ static const struct kvs_opt options[] = {
     {"commands.timeout", KVS_OPT_DURATION, 0, "1s", 1, 60000, AT(command_timeout_ms), NULL,
      "A command or transaction that runs longer is stopped and undone. Its event loop serves "
      "nobody else meanwhile, so keep this well below session_timeout."},
+    {"pops.turn_timeout", KVS_OPT_DURATION, 0, "100ms", 1, 60000, AT(turn_timeout_ms), NULL,
+     "How long the next blocked client has to take what was pushed, before others may. The reply "
+     "of the push waits for it so long, too."},
     {"scripts.enabled", KVS_OPT_BOOL, 0, "true", 0, 0, AT(has_scripts), NULL,
      "Whether clients may run Lua scripts. Most locks, rate limiters and job queues need them."},
     {"scripts.timeout", KVS_OPT_DURATION, 0, "250ms", 1, 60000, AT(script_timeout_ms), NULL,
@@ -49,9 +53,6 @@ static struct unit unit_begin(struct request *r)
 static void reply_failure(struct request *r)
 {
     switch (r->failure) {
-    case KVS_EINVAL:
-        reply_error(&r->out, "ERR a key may have at most %u bytes", KVS_KEY_SIZE_MAX);
-        break;
     case KVS_EACCES:
         reply_error(&r->out, "NOPERM this token or request may only read");
         break;
@@ -132,9 +133,9 @@ static int belongs(const struct request *r, const struct command *command)
     if (r->kind == FRAME_PUBLISH) {
         return command_is(command, CHANNELS);
     }
-    return r->kind != FRAME_SUBSCRIBER && (r->kind != 0 || !command_is(command, CHANNELS)) &&
-           (!command_is(command, NO_MULTI) ||
-            (r->kind == FRAME_PIPELINE && command->id == CMD_watch));
+    return r->kind != FRAME_SUBSCRIBER && !command_is(command, AFTER_UNIT) &&
+           (r->kind == FRAME_EXEC || !command_is(command, CHANNELS)) &&
+           (r->kind == FRAME_PIPELINE || !command_is(command, NO_MULTI));
 }
 
 static void execute(struct request *r, const struct kvs_slice *argv, uint32_t argc)
@@ -150,6 +151,8 @@ static void execute(struct request *r, const struct kvs_slice *argv, uint32_t ar
         reply_unknown_command(c.out, argv, argc);
     } else if (!command_takes(c.command, argc)) {
         reply_wrong_arity(c.out, c.command->name);
+    } else if (r->kind == FRAME_EXEC && command_is(c.command, AFTER_UNIT)) {
+        gap_leave(&c, 1);
     } else if (!belongs(r, c.command)) {
         reply_error(c.out, "ERR '%s' needs a connection of the Redis protocol", c.command->name);
     } else if (c.place == CALL_ALONE || call_spend(&c, QUEUED_STEPS)) {
@@ -233,7 +236,12 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
     int rc;
 
     switch (r->kind) {
+    case FRAME_UNBLOCK:
+        blocked_resume(r); /* and it does not block again */
+        return 0;
     case FRAME_PIPELINE:
+        blocked_resume(r);
+        return run_pipeline(r, commands);
     case FRAME_PUBLISH:
         return run_pipeline(r, commands);
     case FRAME_EXEC:
@@ -274,6 +282,7 @@ static int run_frame(struct request *r, struct kvs_slice input)
     r->context = kvs_read_sized(&in);
     commands = in.rest;
     rc = in.failed || format != FRAME_FORMAT ? KVS_EINVAL : run_commands(r, &commands);
+    blocked_serve(r);
     kvs_buf_append(r->out.buf, r->notes.ptr, r->notes.len);
     kvs_buf_u32(r->out.buf, (uint32_t)r->notes.len);
     kvs_buf_u32(r->out.buf, (uint32_t)(in.rest.len - commands.len));
@@ -310,7 +319,12 @@ static int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input,
         return kvs_err(err, KVS_EINVAL, "the table of a Redis database needs the index btree");
     }
     buf_init(&r.notes, r.db);
-    rc = input.len > 0 && input.ptr[0] == '\0' ? run_frame(&r, input) : run_plain(&r, input);
+    if (input.len > 0 && input.ptr[0] == '\0') {
+        rc = run_frame(&r, input);
+    } else {
+        rc = run_plain(&r, input);
+        blocked_serve(&r);
+    }
     output->failed |= r.notes.failed;
     kvs_buf_fini(&r.notes);
     if (rc == KVS_EINVAL) {
@@ -330,6 +344,7 @@ static void *redis_open(void *self)
     db->host = redis->host;
     db->host->random(db->host->ctx, &db->random, sizeof db->random);
     db->cleaner = cleaner_new(db);
+    db->stream_block = STREAM_BLOCK;
     return db;
 }
 
@@ -339,7 +354,7 @@ static void redis_close(void *state)
 
     cleaner_free(db);
     scans_free(db);
-    offers_free(db);
+    waiters_free(db);
     channels_free(db);
     interpreter_free(db);
     kvs_free(db->host, &redis_memory, db, sizeof *db);
@@ -348,12 +363,15 @@ static void redis_close(void *state)
 static int redis_upkeep(void *state, struct kvs_txn *txn)
 {
     channels_upkeep(state);
+    waiters_upkeep(state, txn);
     return cleaner_step(state, txn);
 }
 
 static uint64_t redis_removed(void *state, const struct kvs_txn_item *item)
 {
-    return cleaner_note(state, item);
+    struct kvs_txn_item plain = item_unwrap(*item);
+
+    return cleaner_note(state, &plain);
 }
 
 static int redis_init(const struct kvs_host *host, const void *conf, void **ret_self,

@@ -4,7 +4,7 @@
  *
  *   redis.c    the plugin; frames and their units
  *   call.c     executes one command; reads its arguments
- *   store/     how keys, strings and collections are kept in items
+ *   store/     how keys, strings and collections are kept in items, and who waits for them
  *   commands/  the commands, by family
  *   lua/       the interpreter for scripts
  *   protocol/  RESP, the table of commands, and frames: shared with transport-resp
@@ -33,6 +33,9 @@
 #define STEPS_PER_LOOK 1024u /* at the clock; a step is about as much as reading one item */
 #define STEP_SIZE      512u  /* or so many bytes */
 
+#define SILENCE_NS   UINT64_C(60000000000) /* then a waiter or subscriber is forgotten */
+#define STREAM_BLOCK 100u                  /* entries that ~ trims at a time, by default */
+
 #define SYNTAX_ERROR "ERR syntax error"
 #define NOT_INTEGER  "ERR value is not an integer or out of range"
 #define NOT_FLOAT    "ERR value is not a valid float"
@@ -43,7 +46,7 @@ extern const struct kvs_mem_tag redis_memory;
 
 struct redis_conf {
     uint32_t has_scripts;
-    uint64_t script_timeout_ms, script_memory_bytes, command_timeout_ms;
+    uint64_t script_timeout_ms, script_memory_bytes, command_timeout_ms, turn_timeout_ms;
 };
 
 /* The instance. It does not change, so all loops share it. */
@@ -57,10 +60,11 @@ struct redis {
 struct database {
     const struct redis *redis;
     const struct kvs_host *host;
-    uint64_t random; /* for kvs_random_next */
+    uint64_t random;       /* for kvs_random_next */
+    uint64_t stream_block; /* CONFIG SET stream-node-max-entries */
     struct cleaner *cleaner;
     struct scans *scans;
-    struct offers *offers;
+    struct waiters *waiters;
     struct channels *channels;
     struct interpreter *interpreter;
     /* The last script that was stopped, and when. */
@@ -77,6 +81,7 @@ struct request {
     struct kvs_slice facts, context;
     struct out out;
     struct kvs_buf notes;
+    struct waiter *waiter; /* of its blocked pop, if that has one; see store/waiters.h */
     /* Of the current unit: the code of its first failure, whether it has written, and whether it
      * ends the request, because it is blocked or has to be executed again. */
     int failure;
@@ -119,6 +124,9 @@ uint64_t call_random(struct call *c, uint64_t below);
 void note_add(struct request *r, enum note_kind kind, struct kvs_buf *take_body);
 /* Has the transport count and log a command that kvs does not have. */
 void unknown_note(struct request *r, struct kvs_slice name);
+/* For a command of EXEC whose reply the transport fills in. Without the command, it is that of the
+ * last NOTE_PUBLISH. */
+void gap_leave(struct call *c, int with_command);
 void refuse_subcommand(struct call *c);
 void buf_init(struct kvs_buf *b, const struct database *db);
 /* Appends a buffer as a sized field, and frees it. If it has failed, so has b. */

@@ -93,7 +93,7 @@ void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct
         kvs_buf_u8(&call->frame, 0);
     }
     kvs_buf_sized(&call->frame, context);
-    call->database = kind >= FRAME_PUBLISH ? CHANNELS_DB : c->database;
+    call->database = kind >= FRAME_PUBLISH && kind <= FRAME_LEAVE ? CHANNELS_DB : c->database;
     call->may_write = call->is_delayed = 0;
     call->may_create = 1;
     call->wait_ms = 0;
@@ -199,13 +199,16 @@ static void remains_free(struct remains *r)
     kvs_arena_fini(&r->arena);
 }
 
-const char *token_refusal(struct conn *c)
+const char *token_refusal(struct conn *c, struct identity *ret)
 {
     struct call call = {.conn = c, .database = c->database};
     struct remains remains;
 
     table_name(&call);
     (void)request_route(&call, "procedures.read");
+    if (ret != NULL) {
+        *ret = (struct identity){call.req.caller != NULL, call.req.access == KVS_ACCESS_ADMIN};
+    }
     remains = remains_of(&call.req);
     remains_free(&remains);
     if (call.req.response.status == 503) {

@@ -38,8 +38,8 @@ void conn_state_set(struct conn *c, enum conn_state to)
 
 #define BUFFERS(c)                                                                                 \
     {                                                                                              \
-        &(c)->in, &(c)->output, &(c)->queued, &(c)->watches, &(c)->publishes, &(c)->blocked,       \
-            &(c)->authorization, &(c)->name                                                        \
+        &(c)->in, &(c)->output, &(c)->queued, &(c)->watches, &(c)->publishes, &(c)->pieces,        \
+            &(c)->counts, &(c)->yield, &(c)->blocked, &(c)->authorization, &(c)->name              \
     }
 
 /* Updates the connection's share of all buffers. Returns 0 if one has run out of memory. */
@@ -179,6 +179,7 @@ static void receive(struct conn *c)
         c->has_ended = 1;
     } else if (n > 0 && c->state != CONN_CLOSING) {
         kvs_buf_append(&c->in, c->hub->scratch, (size_t)n);
+        c->heard_ms = c->hub->swept_ms;
     }
 }
 
@@ -202,6 +203,12 @@ static void on_turn(struct kvs_task *task)
     conn_release(c);
 }
 
+/* A server that stops lets only the command in progress finish. */
+static int must_stop(const struct conn *c)
+{
+    return atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed) && !has_gaps(c);
+}
+
 /* Executes commands. After a while it lets other connections have their turn. Returns whether a
  * complete command may be left. */
 static int execute(struct conn *c)
@@ -210,10 +217,13 @@ static int execute(struct conn *c)
     uint64_t until_ns = 0;
 
     for (uint32_t n = 0; c->state == CONN_READY && !c->is_posted && !conn_is_congested(c); n++) {
+        if (must_stop(c)) {
+            return 1;
+        }
         if (!session_step(c)) {
             return 0;
         }
-        if (c->in_at == c->in.len || c->state != CONN_READY) {
+        if ((c->in_at == c->in.len && !has_gaps(c)) || c->state != CONN_READY) {
             continue;
         }
         if (n == 0) {
@@ -229,30 +239,29 @@ static int execute(struct conn *c)
 }
 
 /* A client that has sent everything still gets its replies. But it may have gone, so nothing must
- * be taken for it. A server that stops lets only the job in progress finish. */
+ * be taken for it. */
 static int is_finished(const struct conn *c, int has_commands)
 {
-    int is_draining = (int)atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed);
-
     if (c->state == CONN_BUSY) {
-        return c->job == JOB_WAIT && (c->has_ended || is_draining);
+        return c->job == JOB_WAIT && (c->has_ended || must_stop(c));
     }
-    return is_draining || (c->has_ended && !has_commands);
+    return must_stop(c) || (c->has_ended && !has_commands);
 }
 
 static void pump(struct conn *c)
 {
-    int has_commands =
-        atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed) || execute(c);
+    int has_commands = execute(c);
     /* The replies to MULTI and its commands go with that to EXEC. The reply of a unit waits for its
-     * messages, which therefore precede whatever its client causes next. */
-    int holds_back = c->state == CONN_BUSY && (c->job == JOB_EXEC || c->job == JOB_PUBLISH);
+     * messages and for the clients that it has woken, which therefore precede whatever its client
+     * causes next. */
+    int holds_back = c->state == CONN_BUSY &&
+                     (c->job == JOB_EXEC || c->job == JOB_PUBLISH || c->job == JOB_YIELD);
 
     c->must_pump = 0; /* `execute` has seen the jobs that have ended so far */
     if (is_finished(c, has_commands)) {
         conn_refuse(c, NULL);
     }
-    if (c->state == CONN_BUSY && c->has_ended) {
+    if (c->state == CONN_BUSY && c->has_ended && c->call != NULL) {
         call_doubt(c->call);
     }
     if (c->state == CONN_READY && !has_commands && c->in.len + c->queued.len > READ_SIZE &&
@@ -346,6 +355,7 @@ void conn_new(struct hub *hub, int fd, const char *peer)
     c->out = (struct out){.buf = &c->output, .protocol = 2};
     c->id = 1 + atomic_fetch_add_explicit(&hub->resp->last_id, 1, memory_order_relaxed);
     c->opened_ms = kvs_now_ms(host);
+    c->heard_ms = hub->swept_ms;
     (void)snprintf(c->peer, sizeof c->peer, "%s", peer);
     LIST_INSERT_HEAD(&hub->conns, c, others);
     (void)atomic_fetch_add_explicit(&hub->resp->conn_count, 1, memory_order_relaxed);

@@ -3,12 +3,13 @@
  * What a connection waits for; see resp_private.h. It has one job at a time, which keeps its
  * commands in order, also when they are forwarded.
  *
- *   PIPELINE or EXEC --> PUBLISH --> READY      what a unit has published follows its commit
- *         |                 |
- *         +--> WAIT <-------+                   the last command is blocked
- *              ^  |
- *              |  v
- *              RETRY --> READY                  or its time is over
+ *   PIPELINE or EXEC --> PUBLISH --> YIELD --> READY    each step only if it is needed
+ *                           |
+ *                           v              PUBLISH  what a unit has published follows its commit
+ *                          WAIT            YIELD    blocked clients take what it has pushed
+ *                          ^  |            WAIT     the last command is blocked
+ *                          |  v
+ *                          RETRY --> READY, also when its time is over
  *
  * If a frame fails, each of its commands gets the error. The connection stays open: some clients
  * would otherwise send the commands again, and an INCR could count twice. */
@@ -131,13 +132,42 @@ static void unblock(struct conn *c)
     }
 }
 
+/* Tells the leader that a blocked command will not be tried again, so that nobody waits for it. */
+static void note_cancel(struct conn *c, struct kvs_slice note)
+{
+    struct call *call = call_new(c);
+
+    frame_begin(call, FRAME_UNBLOCK, 0, blocked_read(note).context);
+    call_send_last(call);
+}
+
+static void give_up(struct conn *c)
+{
+    if (c->blocked.len > 0) {
+        note_cancel(c, kvs_buf_slice(&c->blocked));
+        unblock(c);
+    }
+}
+
+static void wait_send(struct conn *c, enum job job, struct kvs_slice context, uint64_t ms)
+{
+    uint32_t is_again = c->job == job; /* the last wait may have ended at once */
+    struct call *call = job_begin(c, job, FRAME_WAIT, 0, context);
+
+    call->is_delayed = is_again;
+    call->may_create = 0;
+    call->wait_ms = ms < POLL_MS ? ms : POLL_MS;
+    call_send(call);
+}
+
 static void retry(struct conn *c, uint32_t is_delayed)
 {
-    struct call *call = job_begin(c, JOB_RETRY, FRAME_PIPELINE, 0, kvs_slice(NULL, 0));
+    struct blocked b = blocked_read(kvs_buf_slice(&c->blocked));
+    struct call *call = job_begin(c, JOB_RETRY, FRAME_PIPELINE, 0, b.context);
 
     call->is_delayed = is_delayed;
     call->may_create = 0; /* the table was there, so somebody has deleted it */
-    job_send(c, blocked_read(kvs_buf_slice(&c->blocked)).command, FREES);
+    job_send(c, b.command, FREES);
 }
 
 /* ---- ends ------------------------------------------------------------------------------------ */
@@ -159,6 +189,8 @@ static void on_orphan_done(struct call *call, struct kvs_slice bytes, const char
         }
         if (kind == NOTE_PUBLISH) {
             kvs_buf_append(&last->frame, body.ptr, body.len);
+        } else if (kind == NOTE_BLOCK) {
+            note_cancel(call->conn, body);
         }
     }
     if (last != NULL) {
@@ -172,7 +204,7 @@ void job_end(struct conn *c)
     struct call *call = c->call;
 
     c->call = NULL;
-    unblock(c);
+    give_up(c);
     if (call != NULL && call->state == CALL_SENT && call->may_write) {
         call->done = c->job == JOB_PUBLISH ? call_last_done : on_orphan_done;
         call_doubt(call);
@@ -189,20 +221,17 @@ static void go_on(struct conn *c)
     if (c->publishes.len > 0) {
         (void)job_begin(c, JOB_PUBLISH, FRAME_PUBLISH, 0, kvs_slice(NULL, 0));
         job_send(c, kvs_buf_slice(&c->publishes), FREES);
-    } else if (c->blocked.len > 0 && at_ms < c->blocked_until_ms) {
-        uint32_t is_again = c->job == JOB_WAIT; /* the last wait may have ended at once */
-        struct call *call =
-            job_begin(c, JOB_WAIT, FRAME_WAIT, 0, blocked_read(kvs_buf_slice(&c->blocked)).context);
+    } else if (c->yield.len > 0) {
+        struct blocked b = blocked_read(kvs_buf_slice(&c->yield));
 
-        call->is_delayed = is_again;
-        call->may_create = 0;
-        call->wait_ms =
-            c->blocked_until_ms - at_ms < POLL_MS ? c->blocked_until_ms - at_ms : POLL_MS;
-        call_send(call);
+        wait_send(c, JOB_YIELD, b.context, b.timeout_ms);
+    } else if (c->blocked.len > 0 && at_ms < c->blocked_until_ms) {
+        wait_send(c, JOB_WAIT, blocked_read(kvs_buf_slice(&c->blocked)).context,
+                  c->blocked_until_ms - at_ms);
     } else {
         if (c->blocked.len > 0) {
             reply_null_array(&c->out);
-            unblock(c);
+            give_up(c);
         }
         conn_state_set(c, CONN_READY);
     }
@@ -227,6 +256,8 @@ static int notes_take(struct conn *c, struct kvs_reader notes)
         } else if (kind == NOTE_BLOCK) {
             block(c, body);
             is_blocked = 1;
+        } else if (kind == NOTE_YIELD) {
+            kvs_buf_append(&c->yield, body.ptr, body.len);
         } else if (kind == NOTE_UNKNOWN) {
             unknown_count(c, body);
         } else {
@@ -255,16 +286,25 @@ static uint32_t commands_in(const struct conn *c, size_t len)
 static void take_output(struct conn *c, const struct output *o)
 {
     const struct kvs_host *host = c->hub->host;
+    uint64_t received = c->received, messages_len;
 
     if (c->job == JOB_PIPELINE) {
         host->metric_add(host->ctx, c->hub->resp->executed, commands_in(c, o->taken));
         c->in_at += o->taken;
     }
     c->is_admitted = 1;
-    kvs_buf_append(&c->output, o->replies.ptr, o->replies.len);
     if (!notes_take(c, o->notes)) {
         unblock(c);
     }
+    if (c->job == JOB_EXEC) {
+        gaps_begin(c, o);
+        return;
+    }
+    /* The replies of a FRAME_SUBSCRIBER begin with messages. */
+    messages_len =
+        c->received - received < o->replies.len ? c->received - received : o->replies.len;
+    gaps_append(c, kvs_slice(o->replies.ptr, messages_len));
+    kvs_buf_append(&c->output, o->replies.ptr + messages_len, o->replies.len - messages_len);
 }
 
 static void take_error(struct conn *c, const char *error)
@@ -273,14 +313,19 @@ static void take_error(struct conn *c, const char *error)
         reply_line(&c->out, '-', kvs_slice_str(error));
     }
     c->in_at += c->job == JOB_PIPELINE ? c->job_len : 0;
-    unblock(c);
+    give_up(c);
 }
 
-/* The unit has had its reply, so a failure can only be logged. */
+/* The unit is committed, so a failure can only be logged, and replace the counts of an EXEC. */
 static void published(struct conn *c, const struct output *o, const char *error)
 {
     if (error != NULL) {
         KVS_LOG(c->hub->host, KVS_LOG_WARN, "publish_failed", "peer=%s error='%s'", c->peer, error);
+    }
+    if (has_gaps(c) && error != NULL) {
+        reply_line(&(struct out){.buf = &c->counts}, '-', kvs_slice_str(error));
+    } else if (has_gaps(c)) {
+        kvs_buf_append(&c->counts, o->replies.ptr, o->replies.len);
     }
     kvs_buf_drop(&c->publishes, error != NULL ? c->publishes.len : o->taken);
     if (c->publishes.len == 0) {
@@ -326,8 +371,7 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
     struct output o = {0};
     int goes_on = 0;
 
-    if (error == NULL &&
-        (!output_read(bytes, &o) || (c->job != JOB_WAIT && o.taken > c->job_len))) {
+    if (error == NULL && (!output_read(bytes, &o) || o.taken > c->job_len)) {
         o = (struct output){0};
         error = "ERR outcome unknown: the leader has sent a malformed response";
     }
@@ -335,6 +379,8 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
         goes_on = flushed(c, &o, error);
     } else if (c->job == JOB_WAIT) {
         goes_on = waited(c, &o, error);
+    } else if (c->job == JOB_YIELD) {
+        kvs_buf_fini(&c->yield); /* whatever has happened */
     } else if (c->job == JOB_PUBLISH) {
         published(c, &o, error);
     } else if (error != NULL) {

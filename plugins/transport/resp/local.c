@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
  * Commands about the connection, which the transport answers itself; see resp_private.h. */
-#include <inttypes.h>
-
 #include "resp_private.h"
 
 #define TOKEN_SIZE_MAX 1024u
 #define NAME_SIZE_MAX  1024u
+#define DEFAULT_USER   "default"
 
 int is_local(const struct command *command)
 {
@@ -18,7 +17,7 @@ static void ping(const struct local *l)
 {
     if (l->argc > 2) {
         reply_wrong_arity(l->out, l->command->name);
-    } else if (l->conn->is_subscribed && l->out->protocol == 2) {
+    } else if (is_subscribed(l->conn) && l->out->protocol == 2) {
         reply_array(l->out, 2);
         reply_text(l->out, "pong");
         reply_bulk(l->out, l->argc == 2 ? l->argv[1] : kvs_slice("", 0));
@@ -45,18 +44,23 @@ static void select_database(const struct local *l)
 
 /* ---- who the client is ----------------------------------------------------------------------- */
 
-/* Keeps the former token if this one is refused. Returns 0 after an error reply. */
-static int authenticate(const struct local *l, struct kvs_slice token)
+/* Keeps the former token if this one is refused. Returns 0 after an error reply. A server without
+ * tokens has only the user `default`, as in Redis; with a token, the user does not matter. */
+static int authenticate(const struct local *l, struct kvs_slice user, struct kvs_slice token)
 {
     struct conn *c = l->conn;
     struct kvs_buf former = c->authorization;
+    struct identity who;
     const char *refusal;
 
     kvs_buf_init(&c->authorization, c->hub->host, &resp_memory);
     kvs_buf_append_str(&c->authorization, "Bearer ");
     kvs_buf_append(&c->authorization, token.ptr,
                    token.len < TOKEN_SIZE_MAX ? token.len : TOKEN_SIZE_MAX);
-    refusal = token_refusal(c);
+    refusal = token_refusal(c, &who);
+    if (refusal == NULL && !who.has_token && !kvs_slice_eq_str(user, DEFAULT_USER)) {
+        refusal = "WRONGPASS invalid username-password pair or user is disabled.";
+    }
     if (refusal == NULL) {
         kvs_buf_fini(&former);
         c->is_admitted = 1;
@@ -88,12 +92,13 @@ static int name_set(const struct local *l, struct kvs_slice name)
 /* Applies the options of HELLO. Returns 0 after an error reply. */
 static int hello_options(const struct local *l)
 {
-    struct kvs_slice token = {NULL, 0}, name = {NULL, 0};
+    struct kvs_slice user = {NULL, 0}, token = {NULL, 0}, name = {NULL, 0};
     const char *refusal;
 
     for (uint32_t i = 2; i < l->argc; i++) {
         if (local_is(l, i, "auth") && i + 2 < l->argc) {
-            token = l->argv[i += 2];
+            user = l->argv[++i];
+            token = l->argv[++i];
         } else if (local_is(l, i, "setname") && i + 1 < l->argc) {
             name = l->argv[++i];
         } else {
@@ -102,10 +107,10 @@ static int hello_options(const struct local *l)
             return 0;
         }
     }
-    if (token.ptr != NULL && !authenticate(l, token)) {
+    if (token.ptr != NULL && !authenticate(l, user, token)) {
         return 0;
     }
-    refusal = l->conn->is_admitted ? NULL : token_refusal(l->conn);
+    refusal = l->conn->is_admitted ? NULL : token_refusal(l->conn, NULL);
     if (refusal != NULL) {
         reply_error(l->out, "%s", refusal);
         return 0;
@@ -147,21 +152,6 @@ static void hello(const struct local *l)
     reply_array(o, 0);
 }
 
-static void client_info(const struct local *l)
-{
-    const struct conn *c = l->conn;
-    struct kvs_buf b;
-
-    kvs_buf_init(&b, c->hub->host, &resp_memory);
-    kvs_buf_printf(&b,
-                   "id=%" PRIu64 " addr=%s fd=%d name=%.*s age=%" PRIu64 " idle=0 flags=N db=%u "
-                   "cmd=client resp=%u\n",
-                   c->id, c->peer, c->fd, (int)c->name.len, c->name.len == 0 ? "" : c->name.ptr,
-                   (kvs_now_ms(c->hub->host) - c->opened_ms) / 1000, c->database, l->out->protocol);
-    reply_verbatim(l->out, kvs_buf_slice(&b));
-    kvs_buf_fini(&b);
-}
-
 static void client(const struct local *l)
 {
     const struct conn *c = l->conn;
@@ -174,8 +164,10 @@ static void client(const struct local *l)
         c->name.len == 0 ? reply_null(l->out) : reply_bulk(l->out, kvs_buf_slice(&c->name));
     } else if (local_is(l, 1, "id") && l->argc == 2) {
         reply_count(l->out, c->id);
-    } else if (local_is(l, 1, "info") || local_is(l, 1, "list")) {
+    } else if (local_is(l, 1, "info") && l->argc == 2) {
         client_info(l);
+    } else if (local_is(l, 1, "list")) {
+        client_list(l);
     } else if ((local_is(l, 1, "setinfo") && l->argc == 4) ||
                (local_is(l, 1, "no-evict") && l->argc == 3) ||
                (local_is(l, 1, "reply") && local_is(l, 2, "on"))) {
@@ -244,7 +236,8 @@ static void auth(const struct local *l)
 {
     if (l->argc > 3) {
         reply_error(l->out, "ERR syntax error");
-    } else if (authenticate(l, l->argv[l->argc - 1])) {
+    } else if (authenticate(l, l->argc == 3 ? l->argv[1] : kvs_slice_str(DEFAULT_USER),
+                            l->argv[l->argc - 1])) {
         reply_ok(l->out);
     }
 }

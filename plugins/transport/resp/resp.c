@@ -108,6 +108,7 @@ static void on_sweep(void *arg)
             listener_watch(&hub->listeners[i]);
         }
     }
+    hub->swept_ms += SWEEP_MS;
     conns_sweep(hub);
 }
 
@@ -290,6 +291,13 @@ static uint32_t open_count(void *self)
     return (uint32_t)atomic_load_explicit(&r->conn_count, memory_order_relaxed);
 }
 
+static uint32_t listing_count(void *self)
+{
+    struct resp *r = self;
+
+    return atomic_load_explicit(&r->listing_count, memory_order_acquire);
+}
+
 static void resp_stop(void *self)
 {
     struct resp *r = self;
@@ -302,6 +310,7 @@ static void resp_stop(void *self)
             r->host->run_on(r->host->ctx, i, stop_on_loop, r->hubs[i]);
         }
     }
+    drain_wait(UINT64_MAX, listing_count, r); /* they are still on their way through the hubs */
 }
 
 static int resp_start(void *self, struct kvs_error *err)

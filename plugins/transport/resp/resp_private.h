@@ -7,9 +7,11 @@
  *   conn.c        a connection: its states and buffers;  socket.c  its bytes, with or without TLS
  *   session.c     takes commands from the input: MULTI, and what goes into a frame
  *   job.c         what a connection waits for: a frame, a blocked command, FLUSHALL
+ *   gaps.c        completes the reply of an EXEC that has commands about the connection
  *   call.c        one request to the storage service, with its retries
  *   subscriber.c  the poll of a connection that has subscriptions
  *   local.c       commands about the connection;  about.c  and about the server
+ *   clients.c     CLIENT LIST, which visits all loops
  *
  * Every loop has its own listeners and connections, in a hub. Nothing here is shared between loops
  * but the counters in struct resp. */
@@ -56,6 +58,7 @@ struct hub {
     uint32_t loop, listener_count, is_stopped;
     struct listener listeners[LISTENER_MAX];
     struct kvs_timer *sweep;
+    uint64_t swept_ms; /* a coarse clock: it advances with each sweep */
     LIST_HEAD(, conn) conns;
     char scratch[READ_SIZE];
     uint32_t unknown_logged[UNKNOWN_LOGGED]; /* checksums of names that were logged */
@@ -73,7 +76,7 @@ struct resp {
     char endpoints[LISTENER_MAX][ADDRESS_SIZE + 16];
     uint64_t started_ms;
     struct kvs_metric_ref *connections, *executed, *unknown;
-    _Atomic uint32_t endpoint_count, is_draining;
+    _Atomic uint32_t endpoint_count, is_draining, listing_count;
     _Atomic uint64_t conn_count, blocked_count, last_id, buffer_bytes;
 };
 
@@ -130,8 +133,15 @@ void call_last_done(struct call *call, struct kvs_slice output, const char *erro
 /* Returns 0 if the output is malformed. */
 int output_read(struct kvs_slice bytes, struct output *ret);
 int note_next(struct kvs_reader *notes, enum note_kind *ret_kind, struct kvs_slice *ret_body);
-/* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. */
-const char *token_refusal(struct conn *c);
+
+struct identity {
+    uint32_t has_token; /* 0: the server has admitted it without looking at one */
+    uint32_t is_admin;
+};
+
+/* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. `ret`
+ * may be NULL. */
+const char *token_refusal(struct conn *c, struct identity *ret);
 
 /* ---- conn.c, socket.c ------------------------------------------------------------------------ */
 
@@ -142,7 +152,16 @@ const char *token_refusal(struct conn *c);
 enum conn_state { CONN_HANDSHAKE, CONN_READY, CONN_BUSY, CONN_CLOSING, CONN_DEAD };
 
 /* What a BUSY connection does (job.c). */
-enum job { JOB_PIPELINE, JOB_EXEC, JOB_PUBLISH, JOB_WAIT, JOB_RETRY, JOB_FLUSHALL };
+enum job {
+    JOB_PIPELINE,
+    JOB_EXEC,
+    JOB_PUBLISH,
+    JOB_YIELD,
+    JOB_WAIT,
+    JOB_RETRY,
+    JOB_FLUSHALL,
+    JOB_LIST
+};
 
 struct conn {
     struct hub *hub;
@@ -158,7 +177,9 @@ struct conn {
     uint32_t has_ended;                        /* the client has sent everything */
     struct kvs_task task;
     uint64_t id, opened_ms;
-    uint64_t stalled_ms; /* since when the server waits for the client; 0: it does not */
+    uint64_t heard_ms;          /* by hub.swept_ms */
+    const struct command *last; /* or NULL */
+    uint64_t stalled_ms;        /* since when the server waits for the client; 0: it does not */
     char peer[ADDRESS_SIZE];
 
     struct kvs_buf in, output;
@@ -173,21 +194,36 @@ struct conn {
     enum { NOT_QUEUING, QUEUING, QUEUING_FAILED } multi;
     struct kvs_buf queued; /* the commands since MULTI */
     uint32_t queued_flags; /* those of all of them */
+    uint32_t queued_count;
     struct kvs_buf watches;
     uint32_t watched_database; /* CHANNELS_DB: several */
 
     enum job job;
     struct call *call;
-    size_t job_len;            /* bytes of commands in the frame */
-    uint32_t job_count;        /* their number */
-    struct kvs_buf publishes;  /* commands that follow a unit that was committed */
+    size_t job_len;                /* bytes of commands in the frame */
+    uint32_t job_count;            /* their number */
+    struct kvs_buf publishes;      /* commands that follow a unit that was committed */
+    struct kvs_buf pieces, counts; /* see gaps.c */
+    size_t pieces_at, counts_at;
+    struct kvs_buf yield;      /* the body of a NOTE_YIELD */
     struct kvs_buf blocked;    /* the body of a NOTE_BLOCK, while a command is blocked */
     uint64_t blocked_until_ms; /* on the monotonic clock */
 
     uint64_t subscriber_id, received; /* see FRAME_SUBSCRIBER */
-    uint32_t is_subscribed;
-    struct call *poll; /* NULL: there is none in progress */
+    uint32_t subscriptions[3];        /* to channels, patterns and shard channels */
+    struct call *poll;                /* NULL: there is none in progress */
 };
+
+static inline int is_subscribed(const struct conn *c)
+{
+    return (c->subscriptions[0] | c->subscriptions[1] | c->subscriptions[2]) != 0;
+}
+
+/* Whether the reply of an EXEC is incomplete. */
+static inline int has_gaps(const struct conn *c)
+{
+    return c->pieces.len > 0;
+}
 
 void conn_new(struct hub *hub, int fd, const char *peer);
 void conn_state_set(struct conn *c, enum conn_state to);
@@ -215,7 +251,7 @@ ssize_t socket_recv(struct conn *c, void *buf, size_t size);
 ssize_t socket_send(struct conn *c, const void *buf, size_t len);
 void socket_close(struct conn *c);
 
-/* ---- session.c, job.c, subscriber.c ---------------------------------------------------------- */
+/* ---- session.c, job.c, gaps.c, subscriber.c -------------------------------------------------- */
 
 /* Answers the next command, or starts a job for the next ones. Returns 0 if none is complete. */
 int session_step(struct conn *c);
@@ -229,6 +265,13 @@ void job_exec(struct conn *c);
 void job_flushall(struct conn *c);
 void job_end(struct conn *c); /* the connection is closing */
 
+/* Takes the replies of an EXEC. If none is missing, they go to the output. */
+void gaps_begin(struct conn *c, const struct output *o);
+/* Moves the next piece to the output. Returns a command to execute now, unless its len is 0. */
+struct kvs_slice gaps_next(struct conn *c);
+/* Adds messages to the output, behind the reply that has gaps. */
+void gaps_append(struct conn *c, struct kvs_slice bytes);
+
 /* Starts a frame of this kind with the connection's context. Abandons its poll. */
 void subscriber_frame(struct conn *c, struct call *call, enum frame_kind kind);
 void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body);
@@ -236,7 +279,7 @@ void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body)
 void subscriber_poll(struct conn *c);
 void subscriber_leave(struct conn *c);
 
-/* ---- local.c, about.c ------------------------------------------------------------------------ */
+/* ---- local.c, about.c, clients.c ------------------------------------------------------------- */
 
 struct local {
     struct conn *conn;
@@ -251,6 +294,8 @@ int is_local(const struct command *command);
 void local_execute(const struct local *l);
 /* Refuses and counts a subcommand. */
 void local_unknown(const struct local *l);
+void client_info(const struct local *l);
+void client_list(const struct local *l); /* makes the connection BUSY */
 void about_command(const struct local *l);
 void about_cluster(const struct local *l);
 /* The facts for INFO; see frame.h. */

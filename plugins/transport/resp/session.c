@@ -28,7 +28,7 @@ static void protocol_error(struct conn *c, const char *why)
 /* Returns NULL, or the error reply. */
 static const char *admit(struct conn *c)
 {
-    const char *refusal = c->is_admitted ? NULL : token_refusal(c);
+    const char *refusal = c->is_admitted ? NULL : token_refusal(c, NULL);
 
     c->is_admitted = refusal == NULL;
     return refusal;
@@ -78,11 +78,11 @@ static size_t line_take(struct kvs_buf *arrays, struct kvs_slice input, const ch
 }
 
 /* Replaces the next `len` bytes of the input. */
-static void input_replace(struct conn *c, size_t len, const struct kvs_buf *with)
+static void input_replace(struct conn *c, size_t len, struct kvs_slice with)
 {
-    size_t end = c->in_at + len, gap = with->len > end ? with->len - end : 0;
+    size_t end = c->in_at + len, gap = with.len > end ? with.len - end : 0;
 
-    if (with->failed || kvs_buf_reserve(&c->in, gap) == NULL) {
+    if (kvs_buf_reserve(&c->in, gap) == NULL) {
         c->in.failed = 1;
         return;
     }
@@ -90,9 +90,9 @@ static void input_replace(struct conn *c, size_t len, const struct kvs_buf *with
         memmove(c->in.ptr + end + gap, c->in.ptr + end, c->in.len - end);
         c->in.len += gap;
     }
-    c->in_at = end + gap - with->len;
-    if (with->len > 0) {
-        memcpy(c->in.ptr + c->in_at, with->ptr, with->len);
+    c->in_at = end + gap - with.len;
+    if (with.len > 0) {
+        memcpy(c->in.ptr + c->in_at, with.ptr, with.len);
     }
 }
 
@@ -111,7 +111,8 @@ static int lines_convert(struct conn *c)
     }
     len = at - c->in_at;
     if (len > 0) {
-        input_replace(c, len, &arrays);
+        c->in.failed |= arrays.failed;
+        input_replace(c, len, kvs_buf_slice(&arrays));
     } else if (wrong != NULL) {
         protocol_error(c, wrong);
     }
@@ -128,8 +129,8 @@ static int first_scan(struct conn *c)
         return 0;
     }
     result = command_scan(&c->scanner, input_at(c, c->in_at));
-    if (result == SCAN_WRONG && strcmp(c->scanner.wrong, NOT_BULK) == 0) {
-        reply_error(&c->out, "ERR Protocol error: " NOT_BULK ", got '%c'",
+    if (result == SCAN_NOT_BULK) {
+        reply_error(&c->out, "ERR Protocol error: expected '$', got '%c'",
                     c->in.ptr[c->in_at + c->scanner.len]);
         conn_refuse(c, NULL);
     } else if (result == SCAN_WRONG) {
@@ -163,7 +164,7 @@ static uint32_t frame_class(const struct command *command)
 /* In RESP2, a reply could not be told from a message. */
 static int only_subscribes(const struct conn *c)
 {
-    return c->is_subscribed && c->out.protocol == 2;
+    return is_subscribed(c) && c->out.protocol == 2;
 }
 
 static int is_for_frame(const struct conn *c, const struct command *command, uint32_t argc)
@@ -179,7 +180,7 @@ static void frame_send(struct conn *c, const struct command *first)
     size_t len = c->scanner.len;
 
     c->scanner = (struct scanner){0};
-    while (count < FRAME_COUNT_MAX && c->in_at + len < c->in.len) {
+    while (count < FRAME_COUNT_MAX && c->in_at + len < c->in.len && !has_gaps(c)) {
         const struct command *next;
         struct scanner s = {0};
 
@@ -191,6 +192,7 @@ static void frame_send(struct conn *c, const struct command *first)
         if (!is_for_frame(c, next, s.count) || frame_class(next) != frame_class(first)) {
             break;
         }
+        c->last = next;
         flags |= flags_of(next);
         len += s.len;
         count++;
@@ -203,7 +205,7 @@ static void frame_send(struct conn *c, const struct command *first)
 void session_reset_multi(struct conn *c)
 {
     c->multi = NOT_QUEUING;
-    c->queued_flags = 0;
+    c->queued_flags = c->queued_count = 0;
     kvs_buf_fini(&c->queued);
     kvs_buf_fini(&c->watches);
 }
@@ -230,6 +232,7 @@ static int enqueue(const struct local *l, struct kvs_slice bytes)
     if (c->multi == QUEUING) {
         kvs_buf_append(&c->queued, bytes.ptr, bytes.len);
         c->queued_flags |= flags_of(l->command);
+        c->queued_count++;
     }
     reply_status(l->out, "QUEUED");
     return 1;
@@ -308,6 +311,17 @@ int session_step(struct conn *c)
 {
     const struct command *command;
 
+    if (has_gaps(c)) {
+        struct kvs_slice missing = gaps_next(c);
+
+        if (missing.len == 0) {
+            return 1;
+        }
+        input_replace(c, 0, missing);
+    }
+    if (c->in.failed) {
+        return 0;
+    }
     if (c->in_at < c->in.len && c->in.ptr[c->in_at] != '*') {
         return lines_convert(c);
     }
@@ -319,7 +333,7 @@ int session_step(struct conn *c)
         c->scanner = (struct scanner){0};
         return 1;
     }
-    command = command_at(c, c->in_at, &c->scanner);
+    command = c->last = command_at(c, c->in_at, &c->scanner);
     if (is_for_frame(c, command, c->scanner.count)) {
         frame_send(c, command);
     } else {

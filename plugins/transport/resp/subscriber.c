@@ -23,12 +23,12 @@ void subscriber_frame(struct conn *c, struct call *call, enum frame_kind kind)
     struct kvs_writer w = kvs_write_begin(context, sizeof context);
 
     poll_abandon(c);
-    if (!c->is_subscribed) {
+    if (!is_subscribed(c)) {
         c->hub->host->random(c->hub->host->ctx, &c->subscriber_id, sizeof c->subscriber_id);
     }
     kvs_write_u64(&w, c->subscriber_id);
     kvs_write_u64(&w, c->received);
-    kvs_write_u8(&w, (uint8_t)c->is_subscribed);
+    kvs_write_u8(&w, (uint8_t)is_subscribed(c));
     frame_begin(call, kind, 0, kvs_slice(context, sizeof context));
 }
 
@@ -44,9 +44,11 @@ void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body)
 
     if (kind == NOTE_SUBSCRIBER) {
         c->received = kvs_read_u64(&r);
-        c->is_subscribed = kvs_read_u8(&r);
+        for (size_t i = 0; i < KVS_ARRAY_COUNT(c->subscriptions); i++) {
+            c->subscriptions[i] = kvs_read_u32(&r);
+        }
     } else if (kind == NOTE_LOST) {
-        c->is_subscribed = 0;
+        memset(c->subscriptions, 0, sizeof c->subscriptions);
         lose(c, "it was too slow, or the channels have another leader");
     }
 }
@@ -62,7 +64,7 @@ static void on_polled(struct call *call, struct kvs_slice bytes, const char *err
     if (error != NULL || !output_read(bytes, &o)) {
         lose(c, error != NULL ? error : "a malformed response");
     } else {
-        kvs_buf_append(&c->output, o.replies.ptr, o.replies.len);
+        gaps_append(c, o.replies);
         while (note_next(&o.notes, &kind, &body)) {
             subscriber_note(c, kind, body);
         }
@@ -77,7 +79,7 @@ void subscriber_poll(struct conn *c)
                       c->call->database == CHANNELS_DB && !c->call->may_write;
     struct call *call;
 
-    if (!c->is_subscribed || c->poll != NULL || is_changing || conn_is_congested(c)) {
+    if (!is_subscribed(c) || c->poll != NULL || is_changing || conn_is_congested(c)) {
         return;
     }
     call = call_new(c);
@@ -91,12 +93,12 @@ void subscriber_poll(struct conn *c)
 
 void subscriber_leave(struct conn *c)
 {
-    struct call *call = c->is_subscribed ? call_new(c) : NULL;
+    struct call *call = is_subscribed(c) ? call_new(c) : NULL;
 
     poll_abandon(c);
     if (call != NULL) {
         subscriber_frame(c, call, FRAME_LEAVE);
-        c->is_subscribed = 0;
+        memset(c->subscriptions, 0, sizeof c->subscriptions);
         call_send_last(call);
     }
 }

@@ -12,12 +12,14 @@ source_dir=$1 build_dir=$2 KVS_NET=plain
 . "$source_dir/tests/lib/cluster.sh"
 load=(python3 -B "$source_dir/tests/integration/redis/queue_load.py" "$source_dir" "$build_dir")
 declare -A port
+settings='.pops.turn_timeout=30s' # a busy machine must not end a turn
+[ $# -eq 2 ] || settings='={}'
 
 node_prepare() {
     [[ $1 = storage-* ]] || return 0
     read -r "port[$1]" < <("${mortal[@]}" python3 "$source_dir/tests/lib/ports.py" 127.0.0.1 1)
     # shellcheck disable=SC2034 # for cluster.sh
-    node_set[$1]="--set plugins.transport.resp.listen=127.0.0.1:${port[$1]} --set plugins.procedure.redis={}"
+    node_set[$1]="--set plugins.transport.resp.listen=127.0.0.1:${port[$1]} --set plugins.procedure.redis$settings"
 }
 has_jobs() { [ "$(cat "$work/acknowledged" 2>/dev/null || echo 0)" -ge "$1" ]; }
 more_jobs() { wait_for 60 "more jobs" has_jobs $(($(cat "$work/acknowledged" 2>/dev/null || echo 0) + 300)); }

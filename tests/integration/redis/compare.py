@@ -95,8 +95,9 @@ class Generator:
         members += [f"{i}" + "x" * size for i, size in enumerate(r.sample((60, 200, 499, 511, 512, 513, 2000), 3))]
         self.repeats = 3 if count == 8 else 30
         scores = ["0", "1", "-1", "2.5", "-0.25", "1e3", "7", "3", "inf", "-inf", "x"]
+        odd_keys = r.sample(("", b"\xff\x00", b"\xff" * 1023, "k" * 1025, "k" * 3000 + "3"), 2)
         self.arguments = {
-            "key": lambda: r.choice(("k1", "k1", "k2", "k3", "", b"\xff\x00")),
+            "key": lambda: r.choice(("k1", "k1", "k2", "k3", *odd_keys)),
             "member": lambda: r.choice(members),
             "value": lambda: r.choice(("", "v", "hello", "hold on", "12", "007", "1.5", b"\0\xff", "y" * 300)),
             "number": lambda: r.choice((0, 1, -1, 5, 100, 2 ** 63 - 1, -2 ** 63, "1.5", "+1", "")),

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The data of the Redis protocol as items: over REST, after a restart or a restore, when it expires or is evicted."""
 import base64
+import hashlib
 
 from world import PATIENT, Server, check, wire
 
@@ -44,7 +45,8 @@ def the_format_is_that_of_the_manual():
     """These bytes are a released format."""
     r("FLUSHDB")
     r.pipeline([["HSET", "h", "f", "v"], ["SADD", "s", "m"], ["RPUSH", "l", "e"], ["ZADD", "z", 1, "m"],
-                ["XADD", "x", "5-1", "f", "v"], ["SET", b"\xffk", "v"], ["HSET", "big", "f", "v" * 1024]])
+                ["XADD", "x", "5-1", "f", "v"], ["SET", b"\xffk", "v"], ["HSET", "big", "f", "v" * 1024],
+                ["SET", "k" * 1025, "v"]])
     got = {}
     for item in server.send("GET", TABLE + "/items")["items"]:
         key, value = (base64.b64decode(item[n + "_base64"]) if n not in item else item[n].encode() for n in ("key", "value"))
@@ -57,7 +59,8 @@ def the_format_is_that_of_the_manual():
         b"z": ("zset", b"\1\0\1\2m\x08\0\0\0\0\0\0\xf0\x3f\x19\x0b\x81\xbf\xf8" + b"\x80" * 7 + b"m\0"),
         b"x": ("stream", b"\1\0\1\5\1\0\0\1\x09\2\x85\2\x81\4\1f\1v"),
         b"\xff\1\xffk": ("octet-stream", b"v"), b"big": ("hash", b"\1\1\1" + name), b"\xffc" + name: ("part", b"big"),
-        b"\xffm" + name + b"n\x89\xff\xce\xf5\x9af": ("part", b"v" * 1024)}
+        b"\xffm" + name + b"n\x89\xff\xce\xf5\x9af": ("part", b"v" * 1024),
+        b"\xff\1\1" + hashlib.sha256(b"k" * 1025).digest(): ("octet-stream", b"\x81\x08" + b"k" * 1025 + b"v")}
     check(got == expected, f"the items are {got}")
 
 
@@ -87,6 +90,38 @@ def parts_follow_their_heads():
     server.holds(3002)
     check(sorted(map(int, scan(r, "SSCAN", "kept"))) == list(range(3000)), "SSCAN finds each member once")
     check(len(set(r("SRANDMEMBER", "kept", 20))) == 20 and len(set(r("SRANDMEMBER", "kept", -500))) > 300, "random members")
+
+
+def long_keys_are_like_others():
+    r("FLUSHDB")
+    keys = [b"page:%d:" % i + b"x" * 1000 * (i % 3) + b"x" * 30 for i in range(40)]
+    r.pipeline([["SET", key, 1] for key in [*keys, b"other" * 300]])
+    for pattern, expected in (("page:*", keys), ("*x", keys), (keys[2], keys[2:3]), ("z*", [])):
+        found, cursor = [], None
+        while cursor != b"0":
+            cursor, page = r("SCAN", cursor or 0, "MATCH", pattern, "COUNT", 3)
+            found += page
+        check(sorted(found) == sorted(r("KEYS", pattern)) == sorted(expected), f"the keys that match {pattern[:20]}")
+    for way in (["DEL", keys[1]], ["PEXPIRE", keys[1], 1], ["FLUSHDB"]):
+        r("FLUSHDB")
+        fill(r, keys[2], 300)
+        r.gives("OK", "RENAME", keys[2], keys[1])
+        r.gives(keys[1], "RANDOMKEY")
+        r.gives(300, "SCARD", keys[1])
+        r(*way)
+        server.holds(0)
+
+
+def streams_are_trimmed_in_blocks():
+    r.pipeline([["XADD", "log", "MAXLEN", "~", 150, f"{i}-1", "f", "v"] for i in range(1, 430)])
+    r.gives(229, "XLEN", "log")
+    r.gives(0, "XTRIM", "log", "MINID", "~", 300)
+    r.gives(0, "XTRIM", "log", "MINID", "~", 420, "LIMIT", 99)
+    r.gives(200, "XTRIM", "log", "MINID", "~", 420)
+    r.gives(29, "XTRIM", "log", "MAXLEN", "~", 0)
+    r.pipeline([["XADD", "log", "MAXLEN", "~", 3, "*", "f", "v" * 5000]] * 20)
+    r.gives(3, "XLEN", "log")
+    r.gives(1, "DEL", "log")
 
 
 def newer_commands_work():
@@ -177,8 +212,9 @@ def a_full_table_still_pops():
         r.refuses(says, "GET", "k")
 
 
-for test in (strings_are_items, the_format_is_that_of_the_manual, a_damaged_head_is_an_error, parts_follow_their_heads,
-             newer_commands_work, abandoned_scans_displace_no_running_one, lists_make_room,
-             all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole, a_full_table_still_pops):
+for test in (strings_are_items, the_format_is_that_of_the_manual, a_damaged_head_is_an_error, streams_are_trimmed_in_blocks,
+             long_keys_are_like_others, parts_follow_their_heads, newer_commands_work, abandoned_scans_displace_no_running_one,
+             lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,
+             a_full_table_still_pops):
     test()
 server.stop()

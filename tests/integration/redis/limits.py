@@ -53,8 +53,8 @@ def unknown_commands_are_counted():
 
 
 def units_that_are_too_large_are_undone():
-    r.refuses("1024 bytes", "MSET", "kept", 2, "k" * 1025, 1)
-    r.gives(None, "GET", "k" * 1025)
+    r.refuses("maximum allowed size", "MSET", "kept", 2, "k" * (16 << 20), 1)
+    r.gives(None, "GET", "k" * (16 << 20))
     r.refuses("maximum allowed size", "SETRANGE", "kept", 16 << 20, "x")
     r.refuses("smaller steps", "SADD", "s", *range(70000))
     r.refuses("smaller steps", "ZADD", "s", 0, "x" * 400, *[0, "a", 1, "a"] * 20000)  # each change needs memory
@@ -65,7 +65,7 @@ def units_that_are_too_large_are_undone():
     r.gives([b"1", None], "MGET", "kept", "s")
 
 
-def a_key_that_cannot_exist_is_waited_for():
+def a_long_key_is_waited_for():
     before = server.metric("kvs_requests_total")
     for _ in range(8):  # connections on both loops
         server.client().gives(None, "BLPOP", "k" * 1025, 0.1)
@@ -103,10 +103,14 @@ ENDLESS = """while true do end
     local t = {} while true do t[#t + 1] = {} end
     local s = 'x' while true do s = s .. s end
     string.rep('x', 2 ^ 40)
+    while true do coroutine.resume(coroutine.create(function() while true do end end)) end
+    local function f() pcall(coroutine.wrap(f)) pcall(coroutine.wrap(f)) end f()
+    loadstring(('x = ' .. ('a and '):rep(5e4) .. '1 '):rep(20)) while true do loadstring('return 1') end
     while true do redis.call('incr', 'kept') end""".splitlines()
-REFUSED = """return io | return os | return debug | return package | return require | return loadstring | return load
-    | return dofile | return loadfile | return getfenv | return setfenv | return newproxy | return coroutine
-    | return string.dump(function() end) | x = 1 | redis.call = 1 | rawset(redis, 'call', 1) | rawset(_G, 'x', 1)
+REFUSED = """return io | return os | return debug | return package | return require | return load
+    | return dofile | return loadfile | return getfenv | return setfenv | return newproxy | coroutine.yield() | coroutine.wrap = 1
+    | loadstring(string.dump(function() end))() | loadstring('x = 1')() | coroutine.wrap(function() return io end)()
+    | x = 1 | redis.call = 1 | rawset(redis, 'call', 1) | rawset(_G, 'x', 1)
     | setmetatable(_G, nil) | getmetatable('').__index = 1 | table.insert(math, 1) | table.insert({}, -2 ^ 31, 1)
     | unpack({}, -2 ^ 31, 2 ^ 31 - 1) | string.find(('a'):rep(1e5), ('a?'):rep(1e5)) | cmsgpack.unpack(('\\145'):rep(1e5))
     | local t = {} for i = 1, 60 do t = {t, t} end cjson.encode(t) | local function f() return 1 + f() end f()
@@ -124,6 +128,7 @@ def scripts_stay_in_their_box():
     check("undone" in replies[-1], "a transaction of short scripts holds the loop")
     for script in [*REFUSED, b"\x1bLuaQ\0\1\4\x08\4\x08\0"]:
         r.refuses("ERR", "EVAL", script, 0)
+    r.gives(b"1", "EVAL", "return coroutine.wrap(loadstring('coroutine.yield(redis.call(...))'))('get', 'kept')", 0)
     r.gives(b"0000FFFF", "EVAL", "return bit.tohex(65535, -2 ^ 31)", 0)
     r.gives(b"1", "EVAL", "return redis.call('get', 'kept')", 0)
     r.gives(b"[0.3]", "EVAL", "cjson.encode_number_precision(1) return cjson.encode({1 / 3})", 0)
@@ -135,7 +140,7 @@ def scripts_stay_in_their_box():
 
 for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces, a_web_page_gets_nothing_done,
              unknown_commands_are_counted, units_that_are_too_large_are_undone, a_long_pipeline_needs_no_reader,
-             a_key_that_cannot_exist_is_waited_for, lines_of_words_share_commits,
+             a_long_key_is_waited_for, lines_of_words_share_commits,
              buffers_are_limited, scripts_stay_in_their_box):
     test()
     r.gives(b"1", "GET", "kept")
@@ -146,9 +151,10 @@ def no_command_holds_the_loop():
     """Without the limit, each of these would take many seconds."""
     hasty = Server("plugins.procedure.redis={scripts: {timeout: 100ms}, commands: {timeout: 100ms}}")
     c = hasty.client()
-    c.pipeline([["SADD", "s", *range(20000)], ["SETRANGE", "bits", 1 << 20, "x"], ["SET", "a", "a" * 2000], ["SET", "kept", 1]])
-    for command in (["SUNION", *["s"] * 100000], ["ZINTERSTORE", "kept", 100000, *["s"] * 100000],
-                    ["BITOP", "XOR", "kept", *["bits"] * 200000]):
+    c.pipeline([["SADD", "s", *range(20000)], ["SETRANGE", "bits", 1 << 20, "x"], ["SET", "a", "a" * 2000], ["SET", "kept", 1],
+                ["SET", "a" * (1 << 20), 1]])
+    for command in (["KEYS", "*" + "a" * 100000 + "b"], ["SUNION", *["s"] * 100000],
+                    ["ZINTERSTORE", "kept", 100000, *["s"] * 100000], ["BITOP", "XOR", "kept", *["bits"] * 200000]):
         c.refuses("commands.timeout", *command)
     for repeated in (["LCS", "a", "a", "LEN"], ["SINTERCARD", 1, "s"]):
         replies = c.pipeline([["MULTI"], ["DEL", "kept"], *[repeated] * 5000, ["EXEC"]])

@@ -7,7 +7,7 @@ import sys
 import tempfile
 
 import waiting
-from world import Error, Server, check, until, wire
+from world import Error, Server, check, encode, until, wire
 
 
 def a_unit_publishes_all_or_nothing(server):
@@ -26,6 +26,46 @@ def a_unit_publishes_all_or_nothing(server):
     gone.close()
     check(all(subscriber.read()[2] == b"%d" % i for i in range(1, 30000)), "the others follow, though their client has gone")
     subscriber.close()
+
+
+def clients(r, *words):
+    return [dict(field.split("=", 1) for field in line.split()) for line in r("CLIENT", "LIST", *words).decode().splitlines()]
+
+
+def the_list_has_the_clients_of_all_loops(server):
+    r, others = server.client(), [server.client() for _ in range(12)]
+    ids = [other("CLIENT", "ID") for other in others]
+    others[0].pipeline([["CLIENT", "SETNAME", "queuing"], ["SELECT", 2], ["MULTI"], ["GET", "a"]])
+    others[1]("PSUBSCRIBE", "a*")
+    others[2].send("BLPOP", "none", 0)
+    waiting.blocked(r, 1)
+    check(set(ids) < {int(c["id"]) for c in clients(r)}, "a client is missing")
+    got = sorted((int(c["id"]), *(c[name] for name in "name flags db psub multi cmd".split())) for c in clients(r, "ID", *ids[:3]))
+    check(got == [(ids[0], "queuing", "x", "2", "0", "1", "get"), (ids[1], "", "P", "0", "1", "-1", "psubscribe"),
+                  (ids[2], "", "b", "0", "0", "-1", "blpop")], f"the clients are {got}")
+    check({c["flags"] for c in clients(r, "TYPE", "pubsub")} == {"P"} and clients(r, "TYPE", "replica") == [], "by type")
+    r.refuses("Unknown client type", "CLIENT", "LIST", "TYPE", "other")
+    r.refuses("WRONGPASS", "AUTH", "somebody", "secret")
+    for other in others:
+        other.send("CLIENT", "LIST")
+        other.close()
+    waiting.blocked(r, 0)
+
+
+def waiters_of_a_lost_server_hold_nobody_up():
+    """They are played by frames over HTTP, which never come back."""
+    server = Server("plugins.procedure.redis={pops: {turn_timeout: 100ms}}")
+    r = server.client()
+    r("DEL", "jobs")
+    for _ in range(500):
+        wire.expect(server.ask("POST", "/v1/tables/redis-0/procedures/redis/run", b"\0\1\1\2\0\0" + encode(["BLPOP", "jobs", 0])), 200)
+    waiter, = waiting.block(r, server.client, ["BLPOP", "jobs", 0])
+    r.gives(1, "RPUSH", "jobs", "a")
+    check(waiter.read() == [b"jobs", b"a"], "the client that is there gets the job")
+    waiter, = waiting.block(r, server.client, ["BLPOP", "jobs", 0])
+    wire.expect(server.ask("POST", "/v1/tables/redis-0/procedures/redis/run", "RPUSH jobs b"), 200)
+    check(waiter.read() == [b"jobs", b"b"], "a push over HTTP wakes it, too")
+    server.stop()
 
 
 def waiting_clients_do_not_bring_a_table_back(server):
@@ -60,6 +100,7 @@ def tokens_and_tls(work):
                     sys.argv[1], work], check=True)
     tokens = {role: kvsd("token", "new", "--name", role, "--role", role, "--tables", "redis-0,redis-channels")
               for role in ("viewer", "writer", "operator")}
+    tokens["admin"] = kvsd("token", "new", "--name", "admin", "--role", "admin")
     tokens["slow"] = kvsd("token", "new", "--name", "slow", "--role", "writer", "--rate", "2")
     server = Server(f"node.access.tokens_file={work}/tokens",
                     f"plugins.transport.resp.tls={{certificate: {work}/server.pem, key: {work}/server.key}}")
@@ -82,6 +123,12 @@ def tokens_and_tls(work):
     writer.gives("OK", "SELECT", 1)
     writer.refuses("NOPERM", "GET", "a")
 
+    admin = server.client(context)
+    admin.gives("OK", "AUTH", "somebody", tokens["admin"])
+    check([len(clients(c)) for c in (writer, admin)] == [1, 4], "only an administrator sees the clients with other tokens")
+    replies = operator.pipeline([["MULTI"], ["AUTH", "kvs_wrong"], ["GET", "a"], ["EXEC"]])
+    check(replies[-1][0].startswith("WRONGPASS") and replies[-1][1] == b"1", f"AUTH in a transaction: {replies}")
+
     slow, count = server.client(context), 0
     slow.gives("OK", "AUTH", tokens["slow"])
     while "token_limited" not in server.log():  # a command beyond the rate waits, and counts once
@@ -91,8 +138,9 @@ def tokens_and_tls(work):
 
     viewer("HELLO", 2, "AUTH", "default", tokens["viewer"])
     replies = viewer.pipeline([["GET", "a"], ["DEL", "a"], ["EVAL", "return redis.call('get', 'a')", 0], ["BLPOP", "l", 0],
-                               ["EVAL", "return redis.pcall('del', 'a')", 0], ["PUBLISH", "news", 1]])
-    check([r[:6] for r in replies] == [b"1", "NOPERM", b"1", "NOPERM", "NOPERM", "NOPERM"], f"a viewer: {replies}")
+                               ["EVAL", "return redis.pcall('del', 'a')", 0], ["PUBLISH", "news", 1],
+                               ["CONFIG", "SET", "stream-node-max-entries", 1]])
+    check([r[:6] for r in replies] == [b"1", "NOPERM", b"1", *["NOPERM"] * 4], f"a viewer: {replies}")
     subscriber = server.client(context)
     subscriber.pipeline([["AUTH", tokens["viewer"]], ["SUBSCRIBE", "news"]])
     kvsd("token", "delete", "viewer")
@@ -111,8 +159,10 @@ def main():
     check([url[:4] for url in endpoints] == ["http", "http", "grpc", "redi"], f"of five addresses, it registers {endpoints}")
     waiting.check_all(server.client)
     a_unit_publishes_all_or_nothing(server)
+    the_list_has_the_clients_of_all_loops(server)
     waiting_clients_do_not_bring_a_table_back(server)
     a_shutdown_ends_waiting_clients(server)
+    waiters_of_a_lost_server_hold_nobody_up()
     with tempfile.TemporaryDirectory() as work:
         tokens_and_tls(work)
 

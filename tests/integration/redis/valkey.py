@@ -37,7 +37,8 @@ def prepare(work):
 def run(work, unit):
     """Returns the numbers of tests that have passed, are listed, and have failed."""
     # On a busy machine, large scripts and transactions of the suite would exceed the default times.
-    server, names = Server("plugins.procedure.redis={scripts: {timeout: 30s}, commands: {timeout: 30s}}"), listed(unit)
+    server, names = Server("plugins.procedure.redis={scripts: {timeout: 30s}, commands: {timeout: 30s}, "
+                           "pops: {turn_timeout: 30s}}"), listed(unit)
     client = server.client()
     host, port = client.sock.getpeername()
     client.close()

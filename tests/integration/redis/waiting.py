@@ -25,8 +25,34 @@ def pops_wait(connect):
         check(replies == [expected, b"next"], f"{wait}: {replies}")
 
 
+def block(r, connect, *commands):
+    """Returns clients that are blocked in this order."""
+    clients = [connect() for _ in commands]
+    for i, (client, command) in enumerate(zip(clients, commands)):
+        client.send(*command)
+        blocked(r, i + 1)
+    return clients
+
+
+def a_push_has_served_the_oldest(connect):
+    r = connect()
+    waiters = block(r, connect, ["BLMPOP", 0, 2, "p", "q", "LEFT"], ["BLMPOP", 0, 2, "p", "q", "RIGHT", "COUNT", 9],
+                    ["BLPOP", "p", "p", "q", 0], ["BLMOVE", "r", "s", "LEFT", "LEFT", 0], ["BLMOVE", "q", "r", "LEFT", "LEFT", 0])
+    r.pipeline([["MULTI"], ["RPUSH", "p", 1, 2, 3], ["RPUSH", "q", 4], ["EXEC"]])
+    r.gives(0, "EXISTS", "p", "q")
+    r("RPUSH", "q", 5)
+    r.gives([b"5"], "LRANGE", "s", 0, -1)
+    replies = [waiter.read() for waiter in waiters]
+    check(replies == [[b"p", [b"1"]], [b"p", [b"3", b"2"]], [b"q", b"4"], b"5", b"5"], f"the waiters got {replies}")
+    for key in ("ranked", "k" * 2000):
+        first, = block(r, connect, ["BZPOPMAX", key, 0])
+        check(r.pipeline([["ZADD", key, 1, "a"], ["BZPOPMAX", key, 0.05]]) == [1, None], "a later client has jumped the queue")
+        check(first.read() == [key.encode(), b"a", b"1"], "the first client gets the member")
+
+
 def a_client_that_has_gone_takes_nothing(connect):
     r, gone, waiter = connect(), connect(), connect()
+    r.gives(None, "BRPOP", "jobs", 0.01)
     gone.send("BRPOP", "jobs", 0)
     blocked(r, 1)
     waiter.send("BRPOP", "jobs", 0)
@@ -80,8 +106,25 @@ def messages_arrive_in_order(connect):
     until(lambda: r("PUBSUB", "NUMPAT") == 0, "a client that has gone has no subscriptions")
 
 
+def a_transaction_may_use_its_connection(connect):
+    r, other = connect(), connect()
+    other("SUBSCRIBE", "own")
+    r("HELLO", 3)
+    script = "return redis.call('publish', 'own', 'script')"
+    replies = r.pipeline([["MULTI"], ["PUBLISH", "own", 1], ["SET", "a", 1], ["EVAL", script, 0], ["CLIENT", "SETNAME", "me"],
+                          ["PUBLISH", "none", 2], ["SUBSCRIBE", "own"], ["PUBSUB", "NUMSUB", "own"], ["INCR", "a"], ["EXEC"],
+                          ["CLIENT", "GETNAME"]])
+    check(replies[-2:] == [[1, "OK", 0, "OK", 0, [b"subscribe", b"own", 1], [b"own", 2], 2], b"me"], f"the replies: {replies}")
+    check([other.read()[2], other.read()[2]] == [b"1", b"script"], "the messages")
+    replies = r.pipeline([["MULTI"], ["PUBLISH", "own", 3], ["GET", "a"], ["UNSUBSCRIBE"], ["EXEC"]])
+    check(replies[-1] == [2, b"2", [b"unsubscribe", b"own", 0]] and r.read() == [b"message", b"own", b"3"],
+          f"a message to itself follows the reply: {replies}")
+    check(r.pipeline([["MULTI"], ["SELECT", 1], ["EXEC"]])[-1].startswith("EXECABORT"), "SELECT cannot wait for the commit")
+    other.close()
+
+
 def check_all(connect):
     connect().gives("OK", "FLUSHDB")
-    for test in (pops_wait, a_client_that_has_gone_takes_nothing, each_job_is_taken_once, watch_sees_every_change,
-                 messages_arrive_in_order):
+    for test in (pops_wait, a_push_has_served_the_oldest, a_client_that_has_gone_takes_nothing, each_job_is_taken_once,
+                 watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection):
         test(connect)

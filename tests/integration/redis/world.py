@@ -9,8 +9,8 @@ sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import wire
 from wire import check, until
 
-# A busy machine must not stop a command; with PATIENT, nor a script.
-SETTINGS = ("plugins.transport.resp.listen=127.0.0.1:0", "plugins.procedure.redis={commands: {timeout: 1m}}")
+# A busy machine must not stop a command or end a turn; with PATIENT, nor stop a script.
+SETTINGS = ("plugins.transport.resp.listen=127.0.0.1:0", "plugins.procedure.redis={commands: {timeout: 1m}, pops: {turn_timeout: 1m}}")
 PATIENT = "plugins.procedure.redis={commands: {timeout: 1m}, scripts: {timeout: 1m}}"
 
 

@@ -2,31 +2,17 @@
  *
  * Commands that wait for keys, and WATCH.
  *
- * Waiting takes nothing, or a job could be taken for a client that has gone. A command that finds
- * nothing ends with a NOTE_BLOCK. The transport then sends a FRAME_WAIT, which only reads, and when
- * that returns, the command again if its client is still there.
+ * A command that finds nothing ends with a NOTE_BLOCK. The transport then sends a FRAME_WAIT, which
+ * only reads, and when that returns, the command again if its client is still there. The context of
+ * both begins with a u8 of enum wait:
  *
- * A change of a key runs all its waiters, the oldest first. Only as many of them return as the key
- * has members. If those do not come back for them, the others follow after OFFER_MS. */
-#define XXH_INLINE_ALL
-#include <xxhash.h>
-
+ *   WAIT_TURN    u64 id of a waiter: pops take turns; see store/waiters.h
+ *   WAIT_STREAM  keys and their stamps: readers take nothing, so a change wakes all of them
+ *   WAIT_OTHERS  u64 cause: a client that has pushed waits for the turns of others */
 #include "commands.h"
+#include "store/waiters.h"
 
-#define OFFERS   256u
-#define OFFER_MS 100u
-
-/* How many waiters were told of one version of a key. Keys share the slots by their hashes. */
-struct offers {
-    struct {
-        uint64_t stamp, count, at_ms;
-    } slots[OFFERS];
-};
-
-void offers_free(struct database *db)
-{
-    kvs_free(db->host, &redis_memory, db->offers, sizeof *db->offers);
-}
+enum wait { WAIT_TURN = 1, WAIT_STREAM, WAIT_OTHERS };
 
 /* ---- arguments ------------------------------------------------------------------------------- */
 
@@ -78,6 +64,11 @@ int multiple_pop_parse(struct call *c, const char *first, const char *last, stru
            (!blocks || arg_timeout(c, 1, &ret->timeout_ms));
 }
 
+static int may_block(const struct call *c)
+{
+    return c->place == CALL_ALONE && command_is(c->command, BLOCKS);
+}
+
 struct kvs_slice pop_find(struct call *c, const struct pop *pop, enum type type,
                           struct collection *ret)
 {
@@ -85,7 +76,7 @@ struct kvs_slice pop_find(struct call *c, const struct pop *pop, enum type type,
         if (!collection_open(c, pop->keys[i], type, ret)) {
             return kvs_slice(NULL, 0);
         }
-        if (ret->exists) {
+        if (may_block(c) ? waiter_may_take(c, ret, (uint64_t)pop->count) : (int)ret->exists) {
             return pop->keys[i];
         }
     }
@@ -99,8 +90,10 @@ struct kvs_slice pop_find(struct call *c, const struct pop *pop, enum type type,
 static void stamps_put(struct call *c, struct kvs_buf *b, const struct kvs_slice *keys,
                        uint32_t count)
 {
+    char room[LONG_KEY_SIZE];
+
     for (uint32_t i = 0; i < count; i++) {
-        struct kvs_slice key = item_key(c, keys[i]);
+        struct kvs_slice key = stored_key(c, item_key(c, keys[i]), room);
 
         kvs_buf_sized(b, key);
         kvs_buf_u64(b, c->txn->stamp(c->txn, key));
@@ -150,7 +143,7 @@ void block_on(struct call *c, const struct pop *pop, enum type type, const struc
 {
     struct kvs_buf context, note;
 
-    if (c->place != CALL_ALONE || !command_is(c->command, BLOCKS)) {
+    if (!may_block(c)) {
         reply_null_array(c->out);
         return;
     }
@@ -161,8 +154,13 @@ void block_on(struct call *c, const struct pop *pop, enum type type, const struc
     }
     buf_init(&context, c->request->db);
     buf_init(&note, c->request->db);
-    kvs_buf_u8(&context, (uint8_t)type);
-    stamps_put(c, &context, pop->keys, pop->key_count);
+    kvs_buf_u8(&context, type == TYPE_STREAM ? WAIT_STREAM : WAIT_TURN);
+    if (type == TYPE_STREAM) {
+        stamps_put(c, &context, pop->keys, pop->key_count);
+    } else {
+        kvs_buf_u64(&context,
+                    waiter_enter(c, pop->keys, pop->key_count, type, (uint64_t)pop->count));
+    }
     kvs_buf_u64(&note, pop->timeout_ms);
     buf_nest(&note, &context);
     reply_command(&(struct out){.buf = &note, .protocol = 2}, argv, c->argc);
@@ -170,46 +168,61 @@ void block_on(struct call *c, const struct pop *pop, enum type type, const struc
     c->request->progress = UNIT_BLOCKED;
 }
 
-/* Whether one more waiter may be told of this version of a collection. */
-static int offer(struct request *r, const struct collection *k)
+/* Returns whether one of the streams has changed, and otherwise waits for that. */
+static int streams_poll(struct kvs_txn *txn, struct kvs_reader stamps)
 {
-    uint64_t hash = XXH3_64bits(k->key.ptr, k->key.len), stamp = r->txn->stamp(r->txn, k->key);
-    struct offers *all = r->db->offers;
-    size_t i = hash % OFFERS;
+    struct kvs_reader again = stamps;
+    struct kvs_txn_item item;
+    struct kvs_slice key;
+    uint64_t stamp;
 
-    if (all == NULL) {
-        all = r->db->offers = kvs_xcalloc(r->db->host, &redis_memory, sizeof *all);
+    while (stamp_read(&stamps, &key, &stamp)) {
+        if (txn->peek(txn, key, &item) && type_of(&item) == TYPE_STREAM &&
+            txn->stamp(txn, key) != stamp) {
+            return 1;
+        }
     }
-    if (all->slots[i].stamp != stamp || r->txn->now_ms - all->slots[i].at_ms >= OFFER_MS) {
-        all->slots[i].stamp = stamp;
-        all->slots[i].count = 0;
-        all->slots[i].at_ms = r->txn->now_ms;
+    while (stamp_read(&again, &key, &stamp)) {
+        txn->wait(txn, key, 0);
     }
-    return all->slots[i].count++ < k->count;
+    return 0;
 }
 
 void blocked_wait(struct request *r)
 {
-    struct kvs_reader context = kvs_read_begin(r->context), again;
-    enum type type = (enum type)kvs_read_u8(&context);
-    uint64_t stamp, limit_ms = 0;
-    struct kvs_txn_item item;
-    struct kvs_slice key;
-    struct collection k;
+    struct kvs_reader context = kvs_read_begin(r->context);
+    enum wait wait = (enum wait)kvs_read_u8(&context);
 
-    again = context;
-    while (stamp_read(&context, &key, &stamp)) {
-        if (!r->txn->peek(r->txn, key, &item) || type_of(&item) != type) {
-            continue;
-        }
-        if (type == TYPE_STREAM ? r->txn->stamp(r->txn, key) != stamp
-                                : !head_read(&item, &k) || offer(r, &k)) {
-            reply_int(&r->out, 1);
-            return;
-        }
-        limit_ms = type == TYPE_STREAM ? limit_ms : OFFER_MS;
+    if (wait == WAIT_OTHERS) {
+        turns_await(r, kvs_read_u64(&context));
+    } else if (wait == WAIT_STREAM ? streams_poll(r->txn, context)
+                                   : waiter_poll(r, kvs_read_u64(&context))) {
+        reply_int(&r->out, 1);
     }
-    while (stamp_read(&again, &key, &stamp)) {
-        r->txn->wait(r->txn, key, limit_ms);
+}
+
+void blocked_resume(struct request *r)
+{
+    struct kvs_reader context = kvs_read_begin(r->context);
+
+    if (kvs_read_u8(&context) == WAIT_TURN) {
+        waiter_resume(r, kvs_read_u64(&context));
     }
+}
+
+void blocked_serve(struct request *r)
+{
+    uint64_t cause = turns_give(r);
+    struct kvs_buf context, note;
+
+    if (cause == 0) {
+        return;
+    }
+    buf_init(&context, r->db);
+    buf_init(&note, r->db);
+    kvs_buf_u8(&context, WAIT_OTHERS);
+    kvs_buf_u64(&context, cause);
+    kvs_buf_u64(&note, r->db->redis->conf->turn_timeout_ms);
+    buf_nest(&note, &context);
+    note_add(r, NOTE_YIELD, &note);
 }

@@ -16,7 +16,6 @@
 #define BUCKETS        16384u
 #define QUEUE_SIZE_MAX (32u << 20)
 #define MEMORY_MAX     (512u << 20) /* for all queues and subscriptions */
-#define SILENCE_NS     UINT64_C(60000000000)
 
 enum kind { CHANNEL, PATTERN, SHARD, KIND_COUNT };
 
@@ -275,7 +274,9 @@ void subscriber_end(struct request *r)
     }
     buf_init(&note, r->db);
     kvs_buf_u64(&note, s->received + s->queue.len);
-    kvs_buf_u8(&note, !TAILQ_EMPTY(&s->subscriptions));
+    for (enum kind kind = CHANNEL; kind < KIND_COUNT; kind++) {
+        kvs_buf_u32(&note, (uint32_t)s->counts[kind]);
+    }
     note_add(r, NOTE_SUBSCRIBER, &note);
     if (TAILQ_EMPTY(&s->subscriptions)) {
         subscriber_free(r->db, s);
@@ -437,14 +438,18 @@ void cmd_publish(struct call *c)
         c->request->published_size += note.len;
         (void)call_check(c, c->request->published_size > PUBLISHED_SIZE_MAX ? KVS_ENOTSUP : 0);
         note_add(c->request, NOTE_PUBLISH, &note);
-        reply_int(c->out, 0);
+        if (c->place == CALL_IN_SCRIPT) {
+            reply_int(c->out, 0);
+        } else {
+            gap_leave(c, 0);
+        }
         return;
     }
     all = channels_of(c->request->db);
     count = deliver(c, topic_find(all, kind_of(c), c->argv[1]));
     for (const struct topic *t = LIST_FIRST(&all->kinds[PATTERN]);
          t != NULL && kind_of(c) == CHANNEL; t = LIST_NEXT(t, in_kind)) {
-        count += glob_matches(name_of(t), c->argv[1]) ? deliver(c, t) : 0;
+        count += glob_matches(c, name_of(t), c->argv[1]) ? deliver(c, t) : 0;
     }
     reply_count(c->out, count);
 }
@@ -463,7 +468,7 @@ static uint64_t topics_list(struct call *c, enum kind kind, int with_names)
 
     for (const struct topic *t = LIST_FIRST(&channels_of(c->request->db)->kinds[kind]); t != NULL;
          t = LIST_NEXT(t, in_kind)) {
-        if (c->argc == 2 || glob_matches(c->argv[2], name_of(t))) {
+        if (c->argc == 2 || glob_matches(c, c->argv[2], name_of(t))) {
             count++;
             if (with_names) {
                 reply_bulk(c->out, name_of(t));

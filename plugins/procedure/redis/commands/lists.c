@@ -221,16 +221,16 @@ static int arg_end(struct call *c, uint32_t i, uint32_t *ret)
 
 static void move(struct call *c, uint32_t from_end, uint32_t to_end)
 {
-    struct pop p = {.keys = &c->argv[1], .key_count = 1};
+    struct pop p = {.keys = &c->argv[1], .key_count = 1, .count = 1};
     struct collection from, other, *to = &from;
     int blocks = command_is(c->command, BLOCKS);
     struct walk w;
 
-    if ((blocks && !arg_timeout(c, c->argc - 1, &p.timeout_ms)) || !list_open(c, 1, &from)) {
+    if (blocks && !arg_timeout(c, c->argc - 1, &p.timeout_ms)) {
         return;
     }
-    if (!from.exists && blocks && c->place == CALL_ALONE) {
-        block_on(c, &p, TYPE_LIST, c->argv);
+    if (blocks && c->place == CALL_ALONE ? pop_find(c, &p, TYPE_LIST, &from).ptr == NULL
+                                         : !list_open(c, 1, &from)) {
         return;
     }
     if (!walk_inward(&w, &from, from_end)) {

@@ -81,9 +81,9 @@ static int cursor_parse(struct call *c, uint32_t i, struct scan *ret)
     return kvs_u64_parse(c->argv[i], &ret->cursor) == 0 || refuse(c, "ERR invalid cursor");
 }
 
-static int is_wanted(const struct scan *s, struct kvs_slice name)
+static int is_wanted(struct call *c, const struct scan *s, struct kvs_slice name)
 {
-    return s->pattern.ptr == NULL || glob_matches(s->pattern, name);
+    return s->pattern.ptr == NULL || glob_matches(c, s->pattern, name);
 }
 
 /* Completes a reply whose elements begin at `at`. */
@@ -135,7 +135,7 @@ static void scan_collection(struct call *c, enum type type)
     }
     more = k.is_spread ? walk_hashed(&w, &k, s.cursor) : walk_all(&w, &k, NAMED, 0);
     for (; more && (!k.is_spread || s.count > 0 || w.hash == last); more = walk_next(&w)) {
-        count += is_wanted(&s, w.name) ? reply_entry(c, &s, type, &w) : 0;
+        count += is_wanted(c, &s, w.name) ? reply_entry(c, &s, type, &w) : 0;
         last = w.hash;
         s.count--;
     }
@@ -254,6 +254,34 @@ static int is_key(const struct kvs_txn_cursor *at)
     return kvs_slice_cmp(at->item.key, kvs_slice(KEYS_END, PREFIX_SIZE)) < 0;
 }
 
+/* Long keys are stored under digests, so a walk with a prefix visits all of them at its end. */
+static int digests_seek(struct kvs_txn *txn, struct kvs_txn_cursor *at, struct kvs_slice from)
+{
+    return txn->seek(txn, at, kvs_slice_str(LONG_PREFIX), from, 0);
+}
+
+static int keys_seek(struct kvs_txn *txn, struct kvs_txn_cursor *at, struct kvs_slice prefix,
+                     struct kvs_slice from)
+{
+    if (prefix.len > 0 && is_digest(from)) {
+        return digests_seek(txn, at, from);
+    }
+    if (from.ptr != NULL && kvs_slice_cmp(from, prefix) < 0) {
+        from = kvs_slice(NULL, 0);
+    }
+    return txn->seek(txn, at, prefix, from, 0)
+               ? is_key(at)
+               : prefix.len > 0 && digests_seek(txn, at, kvs_slice(NULL, 0));
+}
+
+static int keys_next(struct kvs_txn *txn, struct kvs_txn_cursor *at, struct kvs_slice prefix)
+{
+    int digests_follow = prefix.len > 0 && at->item.key.ptr[0] != LONG_PREFIX[0];
+
+    return txn->next(txn, at) ? is_key(at)
+                              : digests_follow && digests_seek(txn, at, kvs_slice(NULL, 0));
+}
+
 /* Replies with the wanted ones among s->count keys, starting at `from`, and returns their number.
  * *ret_has_more is set if the cursor is at a key that follows them. */
 static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slice from,
@@ -261,22 +289,18 @@ static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slic
 {
     struct kvs_slice prefix = pattern_prefix(s->pattern);
     uint64_t count = 0;
-    int more;
+    int more = keys_seek(c->txn, at, prefix, from);
 
-    if (from.ptr != NULL && kvs_slice_cmp(from, prefix) < 0) {
-        from = kvs_slice(NULL, 0);
-    }
-    more = c->txn->seek(c->txn, at, prefix, from, 0) && is_key(at);
     for (int64_t n = 0; more && n < s->count && call_spend(c, 1 + s->pattern.len / PATTERN_STEP);
          n++) {
-        struct kvs_slice key = redis_key(at->item.key);
+        struct kvs_slice key = redis_key(item_unwrap(at->item).key);
 
-        if (is_wanted(s, key) && !s->has_unknown_type &&
+        if (is_wanted(c, s, key) && !s->has_unknown_type &&
             (s->type == TYPE_NONE || s->type == type_of(&at->item))) {
             reply_bulk(c->out, key);
             count++;
         }
-        more = c->txn->next(c->txn, at) && is_key(at);
+        more = keys_next(c->txn, at, prefix);
     }
     *ret_has_more = more;
     return count;
@@ -359,7 +383,7 @@ void cmd_randomkey(struct call *c)
         has_key = (c->txn->next(c->txn, &at) && is_key(&at)) || key_near(c, &at, first, 0);
     }
     if (has_key) {
-        reply_bulk(c->out, redis_key(at.item.key));
+        reply_bulk(c->out, redis_key(item_unwrap(at.item).key));
     } else {
         reply_null(c->out);
     }

@@ -6,6 +6,8 @@
 
 #include "commands.h"
 
+#define STREAM_BLOCK_NAME "stream-node-max-entries"
+
 void cmd_ping(struct call *c)
 {
     if (c->argc > 2) {
@@ -58,8 +60,21 @@ static const char *const SETTINGS[][2] = {
     {"notify-keyspace-events", ""},
     {"save", ""},
     {"proto-max-bulk-len", "16777216"},
+    {STREAM_BLOCK_NAME, NULL},
     {"timeout", "0"},
 };
+
+static void reply_setting(struct call *c, const char *name, const char *value)
+{
+    char text[NUMBER_TEXT_SIZE];
+
+    reply_text(c->out, name);
+    if (strcmp(name, STREAM_BLOCK_NAME) == 0) {
+        reply_bulk(c->out, integer_text((int64_t)c->request->db->stream_block, text));
+    } else {
+        reply_text(c->out, value == NULL ? eviction_policy(c) : value);
+    }
+}
 
 static void config_get(struct call *c)
 {
@@ -70,12 +85,11 @@ static void config_get(struct call *c)
         uint32_t i = 2;
 
         while (i < c->argc && !arg_is(c, i, SETTINGS[k][0]) &&
-               !glob_matches(c->argv[i], kvs_slice_str(SETTINGS[k][0]))) {
+               !glob_matches(c, c->argv[i], kvs_slice_str(SETTINGS[k][0]))) {
             i++;
         }
         if (i < c->argc) {
-            reply_text(c->out, SETTINGS[k][0]);
-            reply_text(c->out, SETTINGS[k][1] == NULL ? eviction_policy(c) : SETTINGS[k][1]);
+            reply_setting(c, SETTINGS[k][0], SETTINGS[k][1]);
             count++;
         }
     }
@@ -83,23 +97,26 @@ static void config_get(struct call *c)
 }
 
 /* Whether a setting only tunes how Redis works inside, or already has this value. */
-static int changes_nothing(struct kvs_slice name, struct kvs_slice value)
+static int changes_nothing(struct call *c, struct kvs_slice name, struct kvs_slice value)
 {
     static const char *const PATTERNS[] = {"*-max-listpack-*",
                                            "*-max-ziplist-*",
                                            "set-max-intset-entries",
-                                           "stream-node-max-*",
+                                           "stream-node-max-bytes",
                                            "list-compress-depth",
                                            "lazyfree-*",
                                            "hz"};
 
+    if (is_word(name, "requirepass")) {
+        return value.len == 0; /* there are only tokens */
+    }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(SETTINGS); i++) {
         if (is_word(name, SETTINGS[i][0])) {
             return SETTINGS[i][1] != NULL && is_word(value, SETTINGS[i][1]);
         }
     }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(PATTERNS); i++) {
-        if (glob_matches(kvs_slice_str(PATTERNS[i]), name)) {
+        if (glob_matches(c, kvs_slice_str(PATTERNS[i]), name)) {
             return 1;
         }
     }
@@ -108,8 +125,15 @@ static int changes_nothing(struct kvs_slice name, struct kvs_slice value)
 
 static void config_set(struct call *c)
 {
+    int64_t block = (int64_t)c->request->db->stream_block;
+
     for (uint32_t i = 2; i < c->argc; i += 2) {
-        if (!changes_nothing(c->argv[i], c->argv[i + 1])) {
+        if (arg_is(c, i, STREAM_BLOCK_NAME)) {
+            if (!call_check(c, (c->txn->flags & KVS_TXN_READ_ONLY) != 0 ? KVS_EACCES : 0) ||
+                !arg_least(c, i + 1, 0, NOT_POSITIVE, &block)) {
+                return;
+            }
+        } else if (!changes_nothing(c, c->argv[i], c->argv[i + 1])) {
             reply_error(c->out,
                         "ERR CONFIG SET failed: kvs cannot set '%.*s'. Limits and eviction are "
                         "settings of the table: see kvsctl tables change --help",
@@ -117,6 +141,7 @@ static void config_set(struct call *c)
             return;
         }
     }
+    c->request->db->stream_block = (uint64_t)block;
     reply_ok(c->out);
 }
 

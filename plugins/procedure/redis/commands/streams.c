@@ -7,10 +7,12 @@
 
 #include "commands.h"
 
-#define TRIM_LIMIT_DEFAULT 10000 /* for ~ */
-#define ID_TEXT_SIZE       42u
-#define ID_NAME_SIZE       (2 * ORDINAL_SIZE_MAX)
-#define WRONG_ID           "ERR Invalid stream ID specified as stream command argument"
+#define BLOCK_SIZE   4096u  /* bytes that ~ trims at a time, unless those are too many entries */
+#define LIMIT_BLOCKS 100u   /* the default LIMIT */
+#define LIMIT_MAX    10000u /* and at most */
+#define ID_TEXT_SIZE 42u
+#define ID_NAME_SIZE (2 * ORDINAL_SIZE_MAX)
+#define WRONG_ID     "ERR Invalid stream ID specified as stream command argument"
 
 /* The fields of the head. Those of ids are followed by their sequence numbers. */
 enum { LAST = 0, DELETED = 2, ADDED = 4 };
@@ -134,6 +136,11 @@ static int threshold_parse(struct call *c, uint32_t *i, struct trim *t)
            (t->len >= 0 || refuse(c, "ERR The MAXLEN argument must be >= 0."));
 }
 
+static uint64_t limit_default(uint64_t block)
+{
+    return block == 0 || block > LIMIT_MAX / LIMIT_BLOCKS ? LIMIT_MAX : block * LIMIT_BLOCKS;
+}
+
 /* Reads options from *i on, and moves to the first other argument. */
 static int trim_parse(struct call *c, uint32_t *i, struct trim *t)
 {
@@ -161,35 +168,64 @@ static int trim_parse(struct call *c, uint32_t *i, struct trim *t)
                             "trimming strategy"
                           : "ERR syntax error, LIMIT cannot be used without the special ~ option");
     }
-    t->limit = t->limit >= 0 ? t->limit : t->is_approximate ? TRIM_LIMIT_DEFAULT : 0;
+    if (t->limit < 0) {
+        t->limit = t->is_approximate ? (int64_t)limit_default(c->request->db->stream_block) : 0;
+    }
     return is_valid;
+}
+
+/* How many entries are beyond the threshold, up to the limit. */
+static uint64_t excess_of(struct collection *k, const struct trim *t)
+{
+    uint64_t count = 0, limit = t->limit == 0 ? UINT64_MAX : (uint64_t)t->limit;
+    struct walk w;
+
+    if (t->by == TRIM_LENGTH && k->count > (uint64_t)t->len) {
+        count = k->count - (uint64_t)t->len;
+    }
+    for (int more = t->by == TRIM_ID && walk_all(&w, k, ORDERED, 0);
+         more && count < limit && id_compare(id_of(&w), t->least) < 0; more = walk_next(&w)) {
+        count++;
+    }
+    return count < limit ? count : limit;
+}
+
+/* Redis trims with ~ only whole blocks of entries. Rounds down to where such a block would end. */
+static uint64_t whole_blocks(struct collection *k, uint64_t count)
+{
+    uint64_t block = k->call->request->db->stream_block, fitting, rest;
+    struct walk first;
+
+    if (count == 0 || count == k->count || !walk_all(&first, k, ORDERED, 0)) {
+        return count;
+    }
+    fitting = 1 + BLOCK_SIZE / (1 + first.value.len);
+    rest =
+        (k->fields[ADDED] - k->count + count) % (block == 0 || block > fitting ? fitting : block);
+    return count > rest ? count - rest : 0;
 }
 
 static uint64_t trim(struct collection *k, const struct trim *t)
 {
-    uint64_t before = k->count;
+    uint64_t count = t->is_approximate ? whole_blocks(k, excess_of(k, t)) : excess_of(k, t);
+    uint64_t kept = k->count - count;
     struct collection empty;
     struct walk w;
 
-    if (t->by == TRIM_LENGTH && t->len == 0 && t->limit == 0 && k->count > 0) {
+    if (count > 0 && kept == 0) {
         collection_new(k->call, k->key, TYPE_STREAM, &empty); /* the cleaner deletes the entries */
         empty.expires_at_ms = k->expires_at_ms;
         memcpy(empty.fields, k->fields, sizeof k->fields);
         collection_save(k);
         *k = empty;
-        return before;
+        return count;
     }
-    if (t->by == TRIM_NONE || (t->by == TRIM_LENGTH && k->count <= (uint64_t)t->len)) {
-        return 0;
-    }
-    for (int more = walk_all(&w, k, ORDERED, 0);
-         more && (t->limit == 0 || before - k->count < (uint64_t)t->limit) &&
-         (t->by == TRIM_ID ? id_compare(id_of(&w), t->least) < 0 : k->count > (uint64_t)t->len);
+    for (int more = count > 0 && walk_all(&w, k, ORDERED, 0); more && k->count > kept;
          more = walk_next(&w)) {
         entry_delete(k, ORDERED, w.name);
         k->count--;
     }
-    return before - k->count;
+    return count;
 }
 
 void cmd_xtrim(struct call *c)

@@ -10,6 +10,7 @@
 #define TICK_COUNT   256u /* and calls of interpreter_tick */
 #define LARGE_SIZE   (64u << 10)
 #define COMPILED_MAX 1000u /* then all are compiled anew */
+#define SOURCE_PIECE 1024u /* bytes that are compiled between two looks at the clock */
 #define CHUNK_NAME   "@user_script"
 
 /* Places in the registry. */
@@ -199,29 +200,46 @@ static void compiled_push(lua_State *lua, const struct script *s)
     lua_getfield(lua, -1, s->sha);
 }
 
+/* Compiling can take long, too. So the text ends early if the time is over. */
+static const char *source_read(lua_State *lua, void *arg, size_t *ret_len)
+{
+    struct kvs_reader *text = arg;
+
+    *ret_len = text->rest.len < SOURCE_PIECE ? text->rest.len : SOURCE_PIECE;
+    return *ret_len == 0 || must_stop(interpreter_of(lua)) ? NULL
+                                                           : kvs_read_bytes(text, *ret_len).ptr;
+}
+
+int source_load(lua_State *lua, struct kvs_slice text, const char *name)
+{
+    struct kvs_reader reader = kvs_read_begin(text);
+    int rc;
+
+    if (text.len > 0 && text.ptr[0] == LUA_SIGNATURE[0]) {
+        lua_pushliteral(lua, "bytecode is not accepted");
+        return LUA_ERRSYNTAX;
+    }
+    (void)lua_gc(lua, LUA_GCSTOP, 0); /* the parser of Lua 5.1 does not anchor all that it uses */
+    rc = lua_load(lua, source_read, &reader, name);
+    (void)lua_gc(lua, LUA_GCRESTART, 0);
+    interpreter_check(lua);
+    return rc;
+}
+
 static int compile(lua_State *lua)
 {
     struct job *job = lua_touserdata(lua, 1);
-    struct kvs_slice text = job->script->text;
-    int rc;
 
     compiled_push(lua, job->script);
     job->is_valid = !lua_isnil(lua, -1);
     if (job->is_valid) {
         return 0;
     }
-    if (text.len > 0 && text.ptr[0] == LUA_SIGNATURE[0]) {
-        return refuse(job->it->call, "ERR Error compiling script (new function): bytecode is not "
-                                     "accepted");
-    }
     if (++job->it->compiled_count > COMPILED_MAX) {
         compiled_clear(lua);
     }
     lua_rawgeti(lua, LUA_REGISTRYINDEX, COMPILED);
-    (void)lua_gc(lua, LUA_GCSTOP, 0); /* the parser of Lua 5.1 does not anchor all that it uses */
-    rc = luaL_loadbuffer(lua, text.ptr, text.len, CHUNK_NAME);
-    (void)lua_gc(lua, LUA_GCRESTART, 0);
-    if (rc != 0) {
+    if (source_load(lua, job->script->text, CHUNK_NAME) != 0) {
         reply_error(job->it->call->out, "ERR Error compiling script (new function): %s",
                     lua_tostring(lua, -1));
         return 0;

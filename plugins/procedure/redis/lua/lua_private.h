@@ -51,6 +51,8 @@ struct script {
 int interpreter_compile(struct call *c, const struct script *s);
 /* Runs a script with the keys and arguments of an EVAL, and replies with its result. */
 void interpreter_run(struct call *c, const struct script *s);
+/* Like luaL_loadbuffer, but refuses bytecode, and raises an error if the script must stop. */
+int source_load(lua_State *lua, struct kvs_slice text, const char *name);
 void interpreter_free(struct database *db);
 struct interpreter *interpreter_of(lua_State *lua);
 /* Raise an error if the script must stop. The first is cheap enough for every step of a loop,

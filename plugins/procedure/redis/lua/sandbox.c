@@ -4,7 +4,7 @@
  *
  * Scripts share an interpreter, so the globals and the libraries are views: empty tables that read
  * from the real ones and refuse assignments. Only the functions listed here are in them. None of
- * those reaches files, loads code, or changes an environment. Some are replaced, because the
+ * those reaches files, loads bytecode, or changes an environment. Some are replaced, because the
  * originals can be kept busy for hours or overflow with extreme arguments. */
 #include <limits.h>
 #include <lualib.h>
@@ -176,6 +176,26 @@ static int guard_collect(lua_State *lua)
     return strcmp(what, "count") == 0 || strcmp(what, "collect") == 0 ? call_original(lua) : 0;
 }
 
+/* A coroutine inherits the hook, but counts from 0: many short ones would never call it. */
+static int guard_coroutine(lua_State *lua)
+{
+    interpreter_tick(lua);
+    return call_original(lua);
+}
+
+static int guard_loadstring(lua_State *lua)
+{
+    struct kvs_slice text = lua_slice_arg(lua, 1);
+    const char *name = luaL_optstring(lua, 2, text.ptr);
+
+    if (source_load(lua, text, name) == 0) {
+        return 1;
+    }
+    lua_pushnil(lua);
+    lua_insert(lua, -2);
+    return 2;
+}
+
 /* Adds roughly the size of a value as JSON. cjson takes its memory elsewhere, and a small table can
  * have a huge text if it contains another one many times. */
 static void json_measure(lua_State *lua, int depth, size_t *size)
@@ -241,15 +261,24 @@ static const struct library BASE = {
     "_VERSION assert collectgarbage error getmetatable ipairs next pairs pcall rawequal rawget "
     "rawset select setmetatable tonumber tostring type unpack xpcall",
     {{"collectgarbage", guard_collect},
+     {"loadstring", guard_loadstring},
      {"pcall", guard_pcall},
      {"rawset", guard_change},
      {"setmetatable", guard_change},
      {"unpack", guard_unpack}}};
 
+/* luaopen_base has opened it. */
+static int coroutine_open(lua_State *lua)
+{
+    lua_getglobal(lua, "coroutine");
+    return 1;
+}
+
 static const struct library LIBRARIES[] = {
+    {"coroutine", coroutine_open, NULL, {{"create", guard_coroutine}, {"wrap", guard_coroutine}}},
     {"string",
      luaopen_string,
-     "byte char format len lower rep reverse sub upper",
+     "byte char dump format len lower rep reverse sub upper",
      {{"rep", guard_rep}}},
     {"table",
      luaopen_table,

@@ -17,10 +17,11 @@
 #define BLOCKS     4u
 #define NO_SCRIPT  8u
 #define NO_MULTI   (NO_SCRIPT | 16u)
-#define CHANNELS   32u               /* outside of a unit, it goes to the table of the channels */
-#define SUBSCRIBES (NO_MULTI | 64u)  /* it needs a FRAME_SUBSCRIBER */
-#define LOCAL      (NO_MULTI | 128u) /* the transport answers it */
-#define ANYONE     (LOCAL | 256u)    /* even without a token */
+#define CHANNELS   32u                 /* outside of a unit, it goes to the table of the channels */
+#define AFTER_UNIT (NO_SCRIPT | 512u)  /* in MULTI, it is executed after the commit */
+#define SUBSCRIBES (AFTER_UNIT | 64u)  /* it needs a FRAME_SUBSCRIBER */
+#define LOCAL      (AFTER_UNIT | 128u) /* the transport answers it */
+#define ANYONE     (LOCAL | 256u)      /* even without a token */
 
 /* clang-format off */
 #define KEY_COMMANDS(X) \
@@ -120,7 +121,7 @@
 
 #define CHANNEL_COMMANDS(X) \
     X(psubscribe, -2, SUBSCRIBES, 0, 0, 0)     X(publish, 3, FREES | CHANNELS, 0, 0, 0) \
-    X(pubsub, -2, CHANNELS | NO_MULTI, 0, 0, 0) X(punsubscribe, -1, SUBSCRIBES, 0, 0, 0) \
+    X(pubsub, -2, CHANNELS | AFTER_UNIT, 0, 0, 0) X(punsubscribe, -1, SUBSCRIBES, 0, 0, 0) \
     X(spublish, 3, FREES | CHANNELS, 1, 1, 1)  X(ssubscribe, -2, SUBSCRIBES, 1, -1, 1) \
     X(subscribe, -2, SUBSCRIBES, 0, 0, 0)      X(sunsubscribe, -1, SUBSCRIBES, 1, -1, 1) \
     X(unsubscribe, -1, SUBSCRIBES, 0, 0, 0)
@@ -128,7 +129,7 @@
 #define SERVER_COMMANDS(X) \
     X(eval, -3, FREES | NO_SCRIPT, 0, 0, 0)    X(eval_ro, -3, NO_SCRIPT, 0, 0, 0) \
     X(evalsha, -3, FREES | NO_SCRIPT, 0, 0, 0) X(evalsha_ro, -3, NO_SCRIPT, 0, 0, 0) \
-    X(script, -2, FREES | NO_SCRIPT, 0, 0, 0)  X(config, -2, NO_SCRIPT, 0, 0, 0) \
+    X(script, -2, FREES | NO_SCRIPT, 0, 0, 0)  X(config, -2, FREES | NO_SCRIPT, 0, 0, 0) \
     X(echo, 2, READS, 0, 0, 0)                 X(info, -1, READS, 0, 0, 0) \
     X(ping, -1, READS, 0, 0, 0)                X(time, 1, READS, 0, 0, 0) \
     X(unwatch, 1, NO_SCRIPT, 0, 0, 0)          X(wait, 3, READS, 0, 0, 0) \
@@ -140,14 +141,14 @@
     SORTED_SET_COMMANDS(X) STREAM_COMMANDS(X) CHANNEL_COMMANDS(X) SERVER_COMMANDS(X)
 
 #define CONNECTION_COMMANDS(X) \
-    X(auth, -2, ANYONE, 0, 0, 0)       X(client, -2, LOCAL, 0, 0, 0) \
-    X(cluster, -2, LOCAL, 0, 0, 0)     X(command, -1, LOCAL, 0, 0, 0) \
-    X(discard, 1, LOCAL, 0, 0, 0)      X(exec, 1, LOCAL, 0, 0, 0) \
-    X(flushall, -1, LOCAL, 0, 0, 0)    X(function, -2, LOCAL, 0, 0, 0) \
-    X(hello, -1, ANYONE, 0, 0, 0)      X(multi, 1, LOCAL, 0, 0, 0) \
-    X(quit, -1, ANYONE, 0, 0, 0)       X(readonly, 1, LOCAL, 0, 0, 0) \
-    X(readwrite, 1, LOCAL, 0, 0, 0)    X(reset, 1, ANYONE, 0, 0, 0) \
-    X(role, 1, LOCAL, 0, 0, 0)         X(select, 2, LOCAL, 0, 0, 0)
+    X(auth, -2, ANYONE, 0, 0, 0)               X(client, -2, LOCAL, 0, 0, 0) \
+    X(cluster, -2, LOCAL, 0, 0, 0)             X(command, -1, LOCAL, 0, 0, 0) \
+    X(discard, 1, LOCAL, 0, 0, 0)              X(exec, 1, LOCAL, 0, 0, 0) \
+    X(flushall, -1, LOCAL | NO_MULTI, 0, 0, 0) X(function, -2, LOCAL, 0, 0, 0) \
+    X(hello, -1, ANYONE | NO_MULTI, 0, 0, 0)   X(multi, 1, LOCAL | NO_MULTI, 0, 0, 0) \
+    X(quit, -1, ANYONE, 0, 0, 0)               X(readonly, 1, LOCAL, 0, 0, 0) \
+    X(readwrite, 1, LOCAL, 0, 0, 0)            X(reset, 1, ANYONE, 0, 0, 0) \
+    X(role, 1, LOCAL, 0, 0, 0)                 X(select, 2, LOCAL | NO_MULTI, 0, 0, 0)
 /* clang-format on */
 
 #define COMMAND_ID(name, ...) CMD_##name,

@@ -21,17 +21,19 @@
 #define FRAME_TRAILER_SIZE 8u
 
 enum frame_kind {
-    FRAME_PIPELINE = 1, /* each command is a unit */
-    FRAME_EXEC = 2,     /* all are one unit; the context is the bodies of NOTE_WATCH, joined */
-    /* Has no commands. Waits until a blocked command is worth another try, and only then has a
-     * reply. The context comes from its NOTE_BLOCK. */
+    /* Each command is a unit. One that is tried again has the context of its NOTE_BLOCK. */
+    FRAME_PIPELINE = 1,
+    FRAME_EXEC = 2, /* all are one unit; the context is the bodies of NOTE_WATCH, joined */
+    /* Has no commands. With the context of a NOTE_BLOCK, it waits until that command is worth
+     * another try, and only then has a reply. With that of a NOTE_YIELD, it only waits. */
     FRAME_WAIT = 3,
     FRAME_PUBLISH = 4, /* like a pipeline, but for the table of the channels */
     /* For the same table. The context is a u64 id of the connection, a u64 number of the bytes of
      * messages that it has received, and a u8 that is 1 if it has subscriptions. The replies begin
      * with the messages that follow. Without commands, it waits for some. */
     FRAME_SUBSCRIBER = 5,
-    FRAME_LEAVE = 6, /* ends all subscriptions; the same context */
+    FRAME_LEAVE = 6,   /* ends all subscriptions; the same context */
+    FRAME_UNBLOCK = 7, /* the command with this context of a NOTE_BLOCK is given up */
 };
 
 enum note_kind {
@@ -40,9 +42,15 @@ enum note_kind {
     /* The last command has no reply yet: u64 timeout in ms or 0; sized context of a FRAME_WAIT; the
      * command to try again. */
     NOTE_BLOCK = 3,
-    NOTE_SUBSCRIBER = 4, /* u64 bytes of messages received; u8 whether there are subscriptions */
+    NOTE_SUBSCRIBER = 4, /* u64 bytes of messages received; u32 counts of the three kinds */
     NOTE_LOST = 5,       /* the subscriptions are gone, so messages may have been missed */
     NOTE_UNKNOWN = 6,    /* the name of an unknown subcommand, or command of a script */
+    /* The replies should wait until blocked clients have been served: u64 timeout in ms; sized
+     * context of a FRAME_WAIT. */
+    NOTE_YIELD = 7,
+    /* A reply is missing in the array of an EXEC: u32 offset behind the head of that; the command
+     * that the transport has to execute for it, or nothing for that of the last NOTE_PUBLISH. */
+    NOTE_GAP = 8,
 };
 
 #endif

@@ -60,7 +60,7 @@ static enum scan_result argument_scan(struct scanner *s, struct kvs_slice bytes)
         return SCAN_MORE;
     }
     if (bytes.ptr[at] != '$') {
-        return refuse(s, NOT_BULK);
+        return SCAN_NOT_BULK;
     }
     result = length_scan(s, bytes, &at, &len);
     if (result != SCAN_DONE) {
@@ -212,68 +212,4 @@ int integer_parse(struct kvs_slice text, int64_t *ret)
         return 0;
     }
     return kvs_i64_parse(text, ret) == 0;
-}
-
-/* ---- patterns -------------------------------------------------------------------------------- */
-
-/* Matches a byte with the set that begins at *at, behind its bracket, and moves behind the set. */
-static int set_matches(const unsigned char **at, const unsigned char *end, unsigned char c)
-{
-    const unsigned char *p = *at;
-    int is_negated = p < end && *p == '^', is_found = 0;
-
-    for (p += is_negated; p < end && *p != ']'; p++) {
-        if (*p == '\\' && end - p > 1) {
-            is_found |= *++p == c;
-        } else if (end - p > 2 && p[1] == '-') {
-            is_found |= (p[0] <= c && c <= p[2]) || (p[2] <= c && c <= p[0]);
-            p += 2;
-        } else {
-            is_found |= *p == c;
-        }
-    }
-    *at = p < end ? p + 1 : end;
-    return is_found != is_negated;
-}
-
-static int byte_matches(const unsigned char **at, const unsigned char *end, unsigned char c)
-{
-    unsigned char first = *(*at)++;
-
-    if (first == '[') {
-        return set_matches(at, end, c);
-    }
-    if (first == '\\' && *at < end) {
-        return *(*at)++ == c;
-    }
-    return first == '?' || first == c;
-}
-
-/* Only the last star is ever tried again, so no pattern takes exponential time. */
-int glob_matches(struct kvs_slice pattern, struct kvs_slice text)
-{
-    const unsigned char *p = (const unsigned char *)pattern.ptr, *end = p + pattern.len;
-    const unsigned char *after_star = NULL;
-    size_t i = 0, star_ends = 0;
-
-    while (i < text.len) {
-        if (p < end && *p == '*') {
-            after_star = ++p;
-            star_ends = i;
-            if (p == end) {
-                return 1;
-            }
-        } else if (p < end && byte_matches(&p, end, (unsigned char)text.ptr[i])) {
-            i++;
-        } else if (after_star != NULL) {
-            p = after_star;
-            i = ++star_ends;
-        } else {
-            return 0;
-        }
-    }
-    while (p < end && *p == '*') {
-        p++;
-    }
-    return p == end;
 }

@@ -23,9 +23,8 @@ struct scanner {
     const char *wrong; /* after SCAN_WRONG: a static text */
 };
 
-#define NOT_BULK "expected '$'" /* one of these texts: the byte at `len` is something else */
-
-enum scan_result { SCAN_DONE, SCAN_MORE, SCAN_WRONG };
+/* SCAN_NOT_BULK: the byte at `len` should begin a string, but is something else. */
+enum scan_result { SCAN_DONE, SCAN_MORE, SCAN_WRONG, SCAN_NOT_BULK };
 
 /* `bytes` begins with the command, and has at least the bytes of the previous call. The count of an
  * empty array is 0. */
@@ -43,8 +42,6 @@ int integer_parse(struct kvs_slice text, int64_t *ret);
 struct kvs_slice integer_text(int64_t v, char text[NUMBER_TEXT_SIZE]);
 /* The shortest text that means exactly this number. */
 struct kvs_slice double_text(double v, char text[NUMBER_TEXT_SIZE]);
-/* Matches with *, ?, [a-z], [^a] and backslashes. */
-int glob_matches(struct kvs_slice pattern, struct kvs_slice text);
 
 /* ---- writing --------------------------------------------------------------------------------- */
 

@@ -66,7 +66,7 @@ static int is_garbage(struct kvs_txn *txn, const struct kvs_txn_item *marker)
         !kvs_slice_eq_str(marker->content_type, KVS_PART_TYPE)) {
         return 0;
     }
-    if (!txn->peek(txn, marker->value, &head) || type_of(&head) == TYPE_STRING) {
+    if (!item_peek(txn, marker->value, &head) || type_of(&head) == TYPE_STRING) {
         return 1;
     }
     return head_read(&head, &k) &&

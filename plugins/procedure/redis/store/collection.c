@@ -132,11 +132,11 @@ static struct kvs_slice marker_key(const struct collection *k, char room[PREFIX_
 
 void collection_moved(struct collection *k, struct kvs_slice key)
 {
-    char room[PREFIX_SIZE + ID_SIZE];
+    char room[PREFIX_SIZE + ID_SIZE], digest[LONG_KEY_SIZE];
 
     k->key = key;
     if (k->is_spread) {
-        part_put(k->call, marker_key(k, room), key);
+        part_put(k->call, marker_key(k, room), stored_key(k->call, key, digest));
     }
 }
 

@@ -8,6 +8,9 @@
  * A small collection is packed into its head. A larger one is spread over an item for each entry,
  * under a random id. Deleting or replacing it touches only the head; cleaner.c deletes the rest.
  *
+ * A key of Redis may be longer than that of an item. Then the item is stored under a digest, and
+ * its value begins with the sized key. Commands see it as if it had the long key.
+ *
  * Each type is written once, over entries: pairs of a name and a value, in two spaces.
  *
  *   NAMED    found by name. Packed, they keep the order in which they were added. Spread, they are
@@ -21,13 +24,15 @@
 #include "redis.h"
 
 /* Keys of items that begin with the byte FF. The second byte says what they are. */
-#define ESCAPED_PREFIX "\377\001" /* then a key of Redis that is empty or begins with FF */
-#define KEYS_END       "\377\002" /* all keys of Redis are below this */
-#define MARKER_PREFIX  "\377c"    /* then an id; the value is the key of the collection's head */
-#define ENTRY_PREFIX   "\377m"    /* then an id, a space, and a name */
-#define SCRIPT_PREFIX  "\377s"    /* then a SHA-1 in hexadecimal */
+#define ESCAPED_PREFIX "\377\001"     /* then a key of Redis that is empty or begins with FF */
+#define LONG_PREFIX    "\377\001\001" /* then the SHA-256 of a key that is too long for an item */
+#define KEYS_END       "\377\002"     /* all keys of Redis are below this */
+#define MARKER_PREFIX  "\377c" /* then an id; the value is the key of the collection's head */
+#define ENTRY_PREFIX   "\377m" /* then an id, a space, and a name */
+#define SCRIPT_PREFIX  "\377s" /* then a SHA-1 in hexadecimal */
 #define PREFIX_SIZE    2u
 #define ID_SIZE        8u
+#define LONG_KEY_SIZE  35u
 
 /* Writes one of these prefixes and what follows it. */
 static inline struct kvs_slice key_join(char *room, const char *prefix, struct kvs_slice rest)
@@ -55,6 +60,12 @@ extern const char *const TYPE_NAMES[]; /* by enum type, as TYPE replies; ends wi
 /* Convert between a key of Redis and that of its item. */
 struct kvs_slice item_key(struct call *c, struct kvs_slice key);
 struct kvs_slice redis_key(struct kvs_slice item_key);
+/* The key under which an item is stored. Only a long one needs the room. */
+struct kvs_slice stored_key(struct call *c, struct kvs_slice item_key, char room[LONG_KEY_SIZE]);
+int is_digest(struct kvs_slice stored_key);
+/* Return a stored item as commands see it. */
+struct kvs_txn_item item_unwrap(struct kvs_txn_item stored);
+int item_peek(struct kvs_txn *txn, struct kvs_slice stored_key, struct kvs_txn_item *ret);
 enum type type_of(const struct kvs_txn_item *item);
 struct kvs_slice content_type_of(enum type type);
 

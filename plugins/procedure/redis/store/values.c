@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
  * Keys of any type, and the writes of items; see store.h. */
-#include "store.h"
+#include <gnutls/crypto.h>
 
-#define HEAD_TYPE "application/x.redis-"
+#include "waiters.h"
+
+#define HEAD_TYPE   "application/x.redis-"
+#define SHA256_SIZE 32u
 
 const char *const TYPE_NAMES[] = {"none", "string", "hash", "set", "list", "zset", "stream", NULL};
 
@@ -19,10 +22,13 @@ static const struct kvs_slice CONTENT_TYPES[] = {
 
 struct kvs_slice item_key(struct call *c, struct kvs_slice key)
 {
-    if (KVS_LIKELY(key.len > 0 && key.ptr[0] != '\xff') || key.len > KVS_KEY_SIZE_MAX) {
+    char *room;
+
+    if (KVS_LIKELY(key.len > 0 && key.ptr[0] != '\xff')) {
         return key;
     }
-    return key_join(kvs_arena_xcalloc(&c->arena, PREFIX_SIZE + key.len), ESCAPED_PREFIX, key);
+    room = call_alloc(c, PREFIX_SIZE + key.len);
+    return room == NULL ? kvs_slice_str(ESCAPED_PREFIX) : key_join(room, ESCAPED_PREFIX, key);
 }
 
 struct kvs_slice redis_key(struct kvs_slice key)
@@ -30,6 +36,38 @@ struct kvs_slice redis_key(struct kvs_slice key)
     return key.len >= PREFIX_SIZE && key.ptr[0] == '\xff'
                ? kvs_slice(key.ptr + PREFIX_SIZE, key.len - PREFIX_SIZE)
                : key;
+}
+
+struct kvs_slice stored_key(struct call *c, struct kvs_slice key, char room[LONG_KEY_SIZE])
+{
+    struct kvs_writer w;
+    int rc;
+
+    if (KVS_LIKELY(key.len <= KVS_KEY_SIZE_MAX)) {
+        return key;
+    }
+    w = kvs_write_begin(room, LONG_KEY_SIZE);
+    kvs_write_bytes(&w, LONG_PREFIX, strlen(LONG_PREFIX));
+    rc = gnutls_hash_fast(GNUTLS_DIG_SHA256, key.ptr, key.len, kvs_write_room(&w, SHA256_SIZE));
+    (void)call_check(c, rc == 0 ? 0 : KVS_ENOMEM);
+    return kvs_slice(room, LONG_KEY_SIZE);
+}
+
+int is_digest(struct kvs_slice key)
+{
+    return key.len == LONG_KEY_SIZE && memcmp(key.ptr, LONG_PREFIX, strlen(LONG_PREFIX)) == 0;
+}
+
+struct kvs_txn_item item_unwrap(struct kvs_txn_item item)
+{
+    struct kvs_reader r = kvs_read_begin(item.value);
+    struct kvs_slice key = is_digest(item.key) ? kvs_read_sized(&r) : kvs_slice(NULL, 0);
+
+    if (key.len > KVS_KEY_SIZE_MAX) {
+        item.key = key;
+        item.value = r.rest;
+    }
+    return item;
 }
 
 enum type type_of(const struct kvs_txn_item *item)
@@ -49,16 +87,30 @@ struct kvs_slice content_type_of(enum type type)
 
 /* ---- reads ----------------------------------------------------------------------------------- */
 
+int item_peek(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_item *ret)
+{
+    if (!txn->peek(txn, key, ret)) {
+        return 0;
+    }
+    *ret = item_unwrap(*ret);
+    return 1;
+}
+
 int value_find(struct call *c, struct kvs_slice key, struct value *ret)
 {
     /* A command that adds data would otherwise count as a miss of the cache. */
     int (*read)(struct kvs_txn *, struct kvs_slice, struct kvs_txn_item *) =
         command_is(c->command, ADDS) ? c->txn->peek : c->txn->get;
+    char room[LONG_KEY_SIZE];
 
     key = item_key(c, key);
-    if (!read(c->txn, key, &ret->item)) {
+    if (!read(c->txn, stored_key(c, key, room), &ret->item)) {
         *ret = (struct value){.item.key = key};
         return 0;
+    }
+    if (key.len > KVS_KEY_SIZE_MAX) {
+        ret->item = item_unwrap(ret->item);
+        ret->item.key = key;
     }
     ret->type = type_of(&ret->item);
     return 1;
@@ -76,7 +128,7 @@ static void note_write(struct call *c, int rc)
     c->request->has_written |= (uint32_t)call_check(c, rc);
 }
 
-void item_put(struct call *c, const struct kvs_txn_item *item)
+static void stored_put(struct call *c, const struct kvs_txn_item *item)
 {
     /* As in Redis, a script that has begun to write may go on. Otherwise workers could not finish
      * their jobs while the memory is full. */
@@ -85,13 +137,34 @@ void item_put(struct call *c, const struct kvs_txn_item *item)
 
     if (c->request->failure == 0) {
         note_write(c, c->txn->put(c->txn, item, may_exceed ? KVS_PUT_FREES : 0));
+        waiters_note(c->request->db, item->key, type_of(item));
     }
+}
+
+void item_put(struct call *c, const struct kvs_txn_item *item)
+{
+    char room[LONG_KEY_SIZE];
+    struct kvs_buf both;
+
+    if (KVS_LIKELY(item->key.len <= KVS_KEY_SIZE_MAX)) {
+        stored_put(c, item);
+        return;
+    }
+    buf_init(&both, c->request->db);
+    kvs_buf_sized(&both, item->key);
+    kvs_buf_append(&both, item->value.ptr, item->value.len);
+    (void)call_check(c, both.failed ? KVS_ENOMEM : 0);
+    stored_put(c, &(struct kvs_txn_item){stored_key(c, item->key, room), kvs_buf_slice(&both),
+                                         item->content_type, item->expires_at_ms});
+    kvs_buf_fini(&both);
 }
 
 void item_delete(struct call *c, struct kvs_slice key)
 {
+    char room[LONG_KEY_SIZE];
+
     if (c->request->failure == 0) {
-        note_write(c, c->txn->del(c->txn, key));
+        note_write(c, c->txn->del(c->txn, stored_key(c, key, room)));
     }
 }
 
@@ -103,9 +176,10 @@ void part_put(struct call *c, struct kvs_slice key, struct kvs_slice value)
 /* Tells the cleaner of what is under this key. Returns whether there is anything. */
 static int give_up(struct call *c, struct kvs_slice key)
 {
+    char room[LONG_KEY_SIZE];
     struct kvs_txn_item old;
 
-    if (!c->txn->peek(c->txn, key, &old)) {
+    if (!item_peek(c->txn, stored_key(c, key, room), &old)) {
         return 0;
     }
     (void)cleaner_note(c->request->db, &old);
@@ -136,9 +210,11 @@ void value_write(struct call *c, const struct kvs_txn_item *item)
 
 void value_expire(struct call *c, const struct value *v, uint64_t expires_at_ms)
 {
+    char room[LONG_KEY_SIZE];
+
     if (has_passed(c, expires_at_ms)) {
         value_delete(c, v->item.key);
     } else if (c->request->failure == 0) {
-        note_write(c, c->txn->touch(c->txn, v->item.key, expires_at_ms));
+        note_write(c, c->txn->touch(c->txn, stored_key(c, v->item.key, room), expires_at_ms));
     }
 }

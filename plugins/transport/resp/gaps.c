@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Completes the reply of an EXEC; see resp_private.h and NOTE_GAP.
+ *
+ * A transaction may have commands about the connection or the channels, which its database cannot
+ * answer. When it is committed, its messages are published. Then its reply is sent piece by piece,
+ * and each of the other commands is executed where its reply belongs. Messages for this connection
+ * must not get in between, so they become further pieces.
+ *
+ *   piece   sized bytes for the client; u32 how many counts of PUBLISH follow, of which only the
+ *           last is sent, since the others are of scripts; sized command, or nothing */
+#include "resp_private.h"
+
+static void piece_add(struct conn *c, struct kvs_slice bytes, uint32_t counts,
+                      struct kvs_slice command)
+{
+    kvs_buf_sized(&c->pieces, bytes);
+    kvs_buf_u32(&c->pieces, counts);
+    kvs_buf_sized(&c->pieces, command);
+}
+
+void gaps_append(struct conn *c, struct kvs_slice bytes)
+{
+    if (!has_gaps(c)) {
+        kvs_buf_append(&c->output, bytes.ptr, bytes.len);
+    } else if (bytes.len > 0) {
+        piece_add(c, bytes, 0, kvs_slice("", 0));
+    }
+}
+
+static size_t line_len(struct kvs_slice bytes)
+{
+    const char *end = bytes.len == 0 ? NULL : memchr(bytes.ptr, '\n', bytes.len);
+
+    return end == NULL ? bytes.len : (size_t)(end + 1 - bytes.ptr);
+}
+
+void gaps_begin(struct conn *c, const struct output *o)
+{
+    size_t head_len = line_len(o->replies), at = 0;
+    struct kvs_reader notes = o->notes;
+    struct kvs_slice body;
+    enum note_kind kind;
+    uint32_t counts = 0;
+
+    while (note_next(&notes, &kind, &body)) {
+        struct kvs_reader gap = kvs_read_begin(body);
+        size_t end = head_len + kvs_read_u32(&gap);
+
+        counts += kind == NOTE_PUBLISH;
+        if (kind == NOTE_GAP && end >= at && end <= o->replies.len) {
+            piece_add(c, kvs_slice(o->replies.ptr + at, end - at), gap.rest.len == 0 ? counts : 0,
+                      gap.rest);
+            counts = gap.rest.len == 0 ? 0 : counts;
+            at = end;
+        }
+    }
+    if (has_gaps(
+            c)) { /* even if it is empty, so that there are gaps until the last has its reply */
+        piece_add(c, kvs_slice(o->replies.ptr + at, o->replies.len - at), 0, kvs_slice("", 0));
+    } else {
+        kvs_buf_append(&c->output, o->replies.ptr, o->replies.len);
+    }
+}
+
+/* The last line is never passed: an error stands for all that follow. */
+static struct kvs_slice count_take(struct conn *c)
+{
+    struct kvs_slice rest = kvs_slice(c->counts.ptr + c->counts_at, c->counts.len - c->counts_at);
+    size_t len = line_len(rest);
+
+    c->counts_at += len < rest.len ? len : 0;
+    return kvs_slice(rest.ptr, len);
+}
+
+struct kvs_slice gaps_next(struct conn *c)
+{
+    struct kvs_reader r =
+        kvs_read_begin(kvs_slice(c->pieces.ptr + c->pieces_at, c->pieces.len - c->pieces_at));
+    struct kvs_slice bytes = kvs_read_sized(&r), count = kvs_slice(NULL, 0), command;
+
+    for (uint32_t n = kvs_read_u32(&r); n > 0; n--) {
+        count = count_take(c);
+    }
+    command = kvs_read_sized(&r);
+    kvs_buf_append(&c->output, bytes.ptr, bytes.len);
+    kvs_buf_append(&c->output, count.ptr, count.len);
+    c->pieces_at = c->pieces.len - r.rest.len;
+    if (r.rest.len > 0) {
+        return command;
+    }
+    c->output.failed |= c->pieces.failed | c->counts.failed;
+    kvs_buf_fini(&c->pieces);
+    kvs_buf_fini(&c->counts);
+    c->pieces_at = c->counts_at = 0;
+    return kvs_slice(NULL, 0);
+}
