@@ -108,7 +108,8 @@ struct kvs_txn {
     void (*undo)(struct kvs_txn *txn);
 
     /* A number that is different after any change of the item, also if it is created and deleted
-     * again. For a missing item, it may change without a reason. */
+     * again. It may change without a reason with the leader, and for a missing item if thousands of
+     * other missing ones were asked for meanwhile. */
     uint64_t (*stamp)(struct kvs_txn *txn, struct kvs_slice key);
     /* If the request of a call that only reads may still wait, its output is discarded, and it is
      * run again when one of these keys changes, after limit_ms (0: a few seconds), or when its time

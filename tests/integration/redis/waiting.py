@@ -83,6 +83,9 @@ def watch_sees_every_change(connect):
         other.pipeline(changes)
         reply = r.pipeline([["MULTI"], ["PING"], ["EXEC"]])[-1]
         check(reply == (None if changes else ["PONG"]), f"EXEC after {changes}: {reply}")
+    r.gives("OK", "WATCH", "missing")
+    other.pipeline([["MSET", *range(40000)], ["DEL", *range(0, 40000, 2)]])
+    check(r.pipeline([["MULTI"], ["PING"], ["EXEC"]])[-1] == ["PONG"], "deletes of other keys have aborted EXEC")
     check(r.pipeline([["MULTI"], ["SET", "a", 1], ["GET"], ["EXEC"]])[-1].startswith("EXECABORT"), "a wrong command")
     r.gives(0, "EXISTS", "a")
 

@@ -151,12 +151,21 @@ struct procedure_state {
     void *state;
 };
 
-/* Counts deletes by the hash of the name, for the stamps of missing items. */
-#define DELETE_COUNTS 4096u
+/* The stamp of a missing item counts the deletes of all names that share its bucket. The names that
+ * were last asked for keep their counts, so that only their own deletes change their stamps. */
+#define DELETE_BUCKETS 2048u
+#define DELETE_KEPT    8u
+
+struct delete_bucket {
+    uint64_t count;
+    struct {
+        uint64_t hash, count;
+    } kept[DELETE_KEPT]; /* the newest first */
+};
 
 struct deletes {
     uint64_t base; /* random, so that the stamps of another leader are different */
-    uint32_t counts[DELETE_COUNTS];
+    struct delete_bucket buckets[DELETE_BUCKETS];
 };
 
 struct partition {
@@ -340,8 +349,7 @@ int disk_is_behind(const struct partition *p);
 
 /* ---- transaction.c --------------------------------------------------------------------------- */
 
-/* The counter for this name in p->deletes. */
-uint32_t *delete_count(struct partition *p, struct kvs_slice name);
+void deletes_note(struct deletes *all, struct kvs_slice name);
 /* Tells the procedures of an item that has expired or is evicted. */
 void procedures_tell_removed(struct partition *p, const struct item *it);
 void procedures_free(struct partition *p);

@@ -132,6 +132,40 @@ static int txn_get(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_ite
     return tell_found(t, it, key, ret);
 }
 
+/* Returns the name's place in `kept`, or the last one. */
+static uint32_t kept_place(const struct delete_bucket *b, uint64_t hash)
+{
+    uint32_t i = 0;
+
+    while (i < DELETE_KEPT - 1 && b->kept[i].hash != hash) {
+        i++;
+    }
+    return i;
+}
+
+void deletes_note(struct deletes *all, struct kvs_slice name)
+{
+    uint64_t hash = XXH3_64bits(name.ptr, name.len);
+    struct delete_bucket *b = &all->buckets[hash % DELETE_BUCKETS];
+    uint32_t i = kept_place(b, hash);
+
+    b->count++;
+    b->kept[i].count = b->kept[i].hash == hash ? b->count : b->kept[i].count;
+}
+
+static uint64_t deletes_count(struct deletes *all, struct kvs_slice name)
+{
+    uint64_t hash = XXH3_64bits(name.ptr, name.len);
+    struct delete_bucket *b = &all->buckets[hash % DELETE_BUCKETS];
+    uint32_t i = kept_place(b, hash);
+    uint64_t count = b->kept[i].hash == hash ? b->kept[i].count : b->count;
+
+    memmove(&b->kept[1], &b->kept[0], i * sizeof b->kept[0]);
+    b->kept[0].hash = hash;
+    b->kept[0].count = count;
+    return count;
+}
+
 static uint64_t txn_stamp(struct kvs_txn *txn, struct kvs_slice key)
 {
     struct transaction *t = transaction_of(txn);
@@ -151,12 +185,8 @@ static uint64_t txn_stamp(struct kvs_txn *txn, struct kvs_slice key)
     if (!is_key(key)) {
         return 0;
     }
-    return p->deletes->base + *delete_count(p, name_make(key, t->call->partition_key, room));
-}
-
-uint32_t *delete_count(struct partition *p, struct kvs_slice name)
-{
-    return &p->deletes->counts[XXH3_64bits(name.ptr, name.len) % DELETE_COUNTS];
+    return p->deletes->base +
+           deletes_count(p->deletes, name_make(key, t->call->partition_key, room));
 }
 
 static void txn_count(struct kvs_txn *txn, struct kvs_txn_counts *ret)

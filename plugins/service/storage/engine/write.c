@@ -67,7 +67,7 @@ int version_apply(struct partition *p, struct item *fresh)
     }
     counters_add(p, fresh, 1);
     if (KVS_UNLIKELY(p->deletes != NULL) && (fresh->flags & ITEM_TOMBSTONE) != 0) {
-        ++*delete_count(p, item_name(fresh));
+        deletes_note(p->deletes, item_name(fresh));
     }
     if (KVS_UNLIKELY(p->former != NULL)) {
         former_look(p, fresh);
