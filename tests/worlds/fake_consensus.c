@@ -32,7 +32,9 @@ static void finish(struct kvs_proposal *p)
             struct fake_member *o = &c->members[i];
 
             o->fsm.apply(o->fsm.arg, p->index, p->entry, o == m ? &p->result : &ignored);
-            o->fsm.applied(o->fsm.arg, p->index);
+            if (!o->lags) {
+                o->fsm.applied(o->fsm.arg, p->index);
+            }
         }
     }
     p->cb(p, 0);

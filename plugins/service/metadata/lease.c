@@ -42,8 +42,7 @@ uint64_t metadata_session_timeout(const struct metadata *self)
 static uint64_t horizon_ms(const struct metadata *self, const struct meta_state *s)
 {
     uint64_t session = session_in(self, s) - session_in(self, s) / 10;
-    uint64_t needed =
-        setting_get(s, SETTING_LEASE) + 2 * setting_get(s, SETTING_HEARTBEAT_INTERVAL);
+    uint64_t needed = settings_horizon_ms(s);
 
     return needed < session ? needed : session;
 }
@@ -243,14 +242,20 @@ static void note_unled(struct metadata *self, const struct meta_state *was,
 }
 
 /* Leases end within the horizon of the settings under which they were granted. A member that has
- * just started does not know whether those were others, and assumes a whole session. */
+ * just started assumes a whole session. A view may be many commands after the last one, so the state
+ * also tells of the settings in between. */
 static void note_settings(struct metadata *self, const struct meta_state *was,
                           const struct meta_state *is)
 {
     uint64_t ms =
         was == NULL ? session_in(self, is) - session_in(self, is) / 10 : horizon_ms(self, was);
-    uint64_t until = kvs_mono_ns(self->host) + with_drift_ns(ms);
+    uint64_t until;
 
+    if ((was == NULL || was->former_leases_until_ms != is->former_leases_until_ms) &&
+        kvs_now_ms(self->host) < is->former_leases_until_ms && is->former_leases_ms > ms) {
+        ms = is->former_leases_ms;
+    }
+    until = kvs_mono_ns(self->host) + with_drift_ns(ms);
     if (horizon_ms(self, is) < ms && until > self->former_leases_ns) {
         self->former_leases_ns = until;
     }

@@ -124,6 +124,7 @@ static json_t *settings_json(const struct metadata *self)
 
         (void)json_object_set_new(o, SETTINGS[i].name, json_integer((json_int_t)v));
     }
+    former_leases_save(&self->view->state, o);
     return o;
 }
 

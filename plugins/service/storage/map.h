@@ -45,6 +45,8 @@ struct cluster_settings {
     uint64_t lag_ms;       /* replica_lag_time_max (R3) */
     /* session_timeout: how long a follower may be silent before it leaves the ISR (R3). */
     uint64_t session_ms;
+    /* R14: leases of recent settings may last so long, unless this Unix time has passed. */
+    uint64_t former_leases_ms, former_leases_until_ms;
     uint64_t move_bytes_per_second; /* replica_move_bytes_per_second (R12); 0: unlimited */
 };
 

@@ -166,6 +166,23 @@ static void test_fencing__lease_set_by_hand__failover_waits_for_it(void **state)
     assert_true(is_fenced(w, "a"));
 }
 
+static void test_fencing__new_leader_missed_a_long_lease__waits_for_it(void **state)
+{
+    struct world *w = *state;
+
+    w->c.members[1].lags = 1;
+    assert_int_equal(ask(w, 0, "configuration.set", "{\"lease\":\"2s\"}", NULL), 200);
+    beat(w, ALL, 500);
+    assert_int_equal(ask(w, 0, "configuration.set", "{\"lease\":null}", NULL), 200);
+    w->c.members[1].lags = 0;
+    refusing = "http://a:1";
+    fake_lead(&w->c, 1);
+    beat(w, C | D, 2000);
+    assert_false(is_fenced(w, "a"));
+    beat(w, C | D, 1000);
+    assert_true(is_fenced(w, "a"));
+}
+
 /* Otherwise the lease would end between two heartbeats. It must stay below the lag time (R14). */
 static void test_fencing__heartbeats_set_by_hand__default_lease_follows(void **state)
 {
@@ -217,6 +234,7 @@ int main(void)
         CASE(test_fencing__two_seem_gone__only_one_is_fenced_early),
         CASE(test_fencing__new_leader__waits_for_the_horizon),
         CASE(test_fencing__lease_set_by_hand__failover_waits_for_it),
+        CASE(test_fencing__new_leader_missed_a_long_lease__waits_for_it),
         CASE(test_fencing__heartbeats_set_by_hand__default_lease_follows),
         cmocka_unit_test(test_fencing__older_servers__leases_stay_long),
     };

@@ -441,6 +441,14 @@ static int load_buf(struct kvs_buf *buf, const json_t *text)
     return buf->failed ? KVS_ENOMEM : 0;
 }
 
+static int former_leases_load(struct meta_state *s, const json_t *root)
+{
+    int rc = load_u64(root, "former_leases", INT64_MAX, &s->former_leases_ms);
+
+    return rc != 0 ? rc
+                   : load_u64(root, "former_leases_until", INT64_MAX, &s->former_leases_until_ms);
+}
+
 static int load_rest(struct meta_state *s, const json_t *root)
 {
     int rc = load_lists(s, json_object_get(root, "nodes"), json_object_get(root, "tables"));
@@ -452,6 +460,9 @@ static int load_rest(struct meta_state *s, const json_t *root)
     }
     if (rc == 0 && json_object_get(root, "unclean_elections") != NULL) {
         rc = load_u64(root, "unclean_elections", INT64_MAX, &s->unclean_elections);
+    }
+    if (rc == 0 && json_object_get(root, "former_leases") != NULL) {
+        rc = former_leases_load(s, root);
     }
     s->short_leases = json_is_true(json_object_get(root, "short_leases"));
     rc = rc != 0 ? rc : load_members(s, json_object_get(root, "members"));

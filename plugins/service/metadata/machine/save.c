@@ -11,6 +11,7 @@
  *               "partitions":["<numbers>",..]}],
  *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target]]],
  *    "short_leases":true,                             only if it is set
+ *    "former_leases":N,"former_leases_until":N,       both only if they are set
  *    "tokens":"<lines>","tokens_version":N,           both only if there has been a token
  *    "outages":"<lines>","lasting":"<object>"}        each only if there are any
  *
@@ -187,6 +188,16 @@ void tokens_save(const struct meta_state *s, json_t *root)
     (void)json_object_set_new(root, "tokens_version", json_integer((json_int_t)s->tokens_version));
 }
 
+void former_leases_save(const struct meta_state *s, json_t *o)
+{
+    if (s->former_leases_until_ms > 0) {
+        (void)json_object_set_new(o, "former_leases",
+                                  json_integer((json_int_t)s->former_leases_ms));
+        (void)json_object_set_new(o, "former_leases_until",
+                                  json_integer((json_int_t)s->former_leases_until_ms));
+    }
+}
+
 static void text_save(json_t *root, const char *name, const struct kvs_buf *text)
 {
     if (text->len > 0) {
@@ -216,6 +227,7 @@ char *state_save(const struct meta_state *s)
     if (s->short_leases) {
         (void)json_object_set_new(root, "short_leases", json_true());
     }
+    former_leases_save(s, root);
     text_save(root, "outages", &s->outages);
     text_save(root, "lasting", &s->lasting);
     text = json_dumps(root, JSON_COMPACT | JSON_SORT_KEYS);

@@ -8,6 +8,7 @@
 
 #define SHORT_HEARTBEAT_MS   100u
 #define HEARTBEATS_PER_LEASE 4u
+#define CLOCKS_APART_MS      60000u /* how much the clocks of servers may differ */
 
 const struct setting_def SETTINGS[SETTING_COUNT] = {
     [SETTING_SESSION_TIMEOUT] =
@@ -63,6 +64,35 @@ uint64_t setting_get(const struct meta_state *s, enum meta_setting which)
     uint64_t v = s->settings[which];
 
     return v == UINT64_MAX ? setting_default(s, which) : v;
+}
+
+uint64_t settings_horizon_ms(const struct meta_state *s)
+{
+    return setting_get(s, SETTING_LEASE) + 2 * setting_get(s, SETTING_HEARTBEAT_INTERVAL);
+}
+
+static uint64_t longer(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms > b_ms ? a_ms : b_ms;
+}
+
+/* The new horizon counts, too, because leases.shorten may lower it next. */
+void settings_replace(struct meta_state *s, const uint64_t wanted[META_SETTING_MAX],
+                      uint64_t now_ms)
+{
+    uint64_t before_ms = settings_horizon_ms(s), session_ms = s->settings[SETTING_SESSION_TIMEOUT];
+    uint64_t ms;
+
+    memcpy(s->settings, wanted, sizeof s->settings);
+    if (now_ms == 0 || (settings_horizon_ms(s) == before_ms &&
+                        s->settings[SETTING_SESSION_TIMEOUT] == session_ms)) {
+        return;
+    }
+    ms = longer(longer(before_ms, settings_horizon_ms(s)),
+                now_ms < s->former_leases_until_ms ? s->former_leases_ms : 0);
+    s->former_leases_ms = ms < UINT32_MAX ? ms : UINT32_MAX;
+    ms = longer(now_ms + s->former_leases_ms + CLOCKS_APART_MS, s->former_leases_until_ms + 1);
+    s->former_leases_until_ms = ms < INT64_MAX ? ms : INT64_MAX;
 }
 
 int setting_find(const char *name)

@@ -479,7 +479,7 @@ static int settings_set(struct meta_work *w, const json_t *cmd)
             return KVS_EINVAL;
         }
     }
-    memcpy(s->settings, wanted, sizeof wanted);
+    settings_replace(s, wanted, w->level >= META_LEVEL_EDGES ? w->now : 0);
     return 0;
 }
 

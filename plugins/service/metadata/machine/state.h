@@ -217,10 +217,13 @@ struct meta_state {
      * tables begin above it, so an item version, <leader epoch>-<offset>, never occurs again in a
      * table of the same name. */
     uint32_t dropped_epoch;
-    uint32_t short_leases;      /* R14: all servers can do with short leases; see setting_default */
-    uint64_t unclean_elections; /* of all tables, including dropped ones (R7) */
-    struct meta_node *nodes;    /* by slot */
-    struct meta_table **tables; /* sorted by name */
+    uint32_t short_leases; /* R14: all servers can do with short leases; see setting_default */
+    /* R14: the longest horizon of recent settings, for servers that have not seen each of them; and
+     * the Unix time after which it certainly no longer matters. Both 0: they were never changed. */
+    uint64_t former_leases_ms, former_leases_until_ms;
+    uint64_t unclean_elections;          /* of all tables, including dropped ones (R7) */
+    struct meta_node *nodes;             /* by slot */
+    struct meta_table **tables;          /* sorted by name */
     uint64_t settings[META_SETTING_MAX]; /* by setting index; UINT64_MAX: default */
     struct meta_member members[META_MEMBER_MAX];
     struct meta_job *jobs;   /* [META_JOB_MAX] by id; NULL until the first job */
@@ -234,6 +237,7 @@ struct meta_state {
 void state_init(struct meta_state *s, const struct kvs_host *host);
 void state_fini(struct meta_state *s);
 
+void former_leases_save(const struct meta_state *s, json_t *o);
 json_t *endpoints_json(const struct meta_endpoint *list, uint32_t count);
 /* Reads the secret as hexadecimal digits; NULL is invalid. */
 int state_secret(const char *hex, uint8_t ret_secret[META_SECRET_SIZE]);
@@ -402,6 +406,11 @@ struct setting_def {
 
 extern const struct setting_def SETTINGS[SETTING_COUNT];
 
+/* R14: how long a lease may last after the settings that have allowed it were last confirmed. */
+uint64_t settings_horizon_ms(const struct meta_state *s);
+/* Replaces all settings. `now_ms` is 0 by the rules of former releases. */
+void settings_replace(struct meta_state *s, const uint64_t wanted[META_SETTING_MAX],
+                      uint64_t now_ms);
 /* The value of a setting that is not set. With s->short_leases, heartbeats are frequent, and a
  * lease lasts for a few of them. */
 uint64_t setting_default(const struct meta_state *s, enum meta_setting which);

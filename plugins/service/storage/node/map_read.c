@@ -56,6 +56,8 @@ static void read_settings(struct map *m, const json_t *o)
     m->settings.lease_ms = setting_at(o, "lease", LEASE_MS);
     m->settings.lag_ms = setting_at(o, "replica_lag_time_max", LAG_MS);
     m->settings.session_ms = setting_at(o, "session_timeout", SESSION_MS);
+    m->settings.former_leases_ms = number_at(o, "former_leases");
+    m->settings.former_leases_until_ms = number_at(o, "former_leases_until");
     m->settings.move_bytes_per_second =
         setting_at(o, "replica_move_bytes_per_second", MOVE_BYTES_PER_SECOND);
 }

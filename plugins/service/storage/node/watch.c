@@ -69,16 +69,26 @@ static void hang_up_fenced(const struct loop *l, const struct map *former)
     }
 }
 
+static uint64_t horizon_ms(const struct cluster_settings *c)
+{
+    return c->lease_ms + 2 * c->heartbeat_ms;
+}
+
 /* R14: a silent replica stays in the ISR for longer than a lease, but a former leader may still
- * have a lease of the former settings. */
+ * have a lease of former settings: those of the last map, or of one that this server has missed. */
 static void note_settings(struct loop *l, const struct map *former)
 {
-    const struct cluster_settings *was = &former->settings;
-    uint64_t until = kvs_mono_ns(l->svc->host) + (was->lease_ms + 2 * was->heartbeat_ms) * 1000000u;
+    const struct cluster_settings *is = &l->map->settings,
+                                  *was = former == NULL ? NULL : &former->settings;
+    uint64_t ms = was != NULL && is->lease_ms < was->lease_ms ? horizon_ms(was) : 0, until;
 
-    if (l->map->settings.lease_ms < was->lease_ms && until > l->former_leases_ns) {
-        l->former_leases_ns = until;
+    if ((was == NULL || was->former_leases_until_ms != is->former_leases_until_ms) &&
+        is->former_leases_ms > horizon_ms(is) && is->former_leases_ms > ms &&
+        kvs_now_ms(l->svc->host) < is->former_leases_until_ms) {
+        ms = is->former_leases_ms;
     }
+    until = kvs_mono_ns(l->svc->host) + ms * 1000000u;
+    l->former_leases_ns = until > l->former_leases_ns && ms > 0 ? until : l->former_leases_ns;
 }
 
 static void adopt(struct kvs_task *task)
@@ -91,8 +101,10 @@ static void adopt(struct kvs_task *task)
     l->map = a->map == NULL ? l->map : a->map;
     l->node_epoch = a->node_epoch;
     l->has_joined |= (uint32_t)map_has_session(l->map, l->node_epoch);
-    if (former != NULL) {
+    if (a->map != NULL) {
         note_settings(l, former);
+    }
+    if (former != NULL) {
         leave_missing(l, former);
     } else if (a->map != NULL) {
         leave_orphans(l);
