@@ -237,7 +237,7 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
 
     switch (r->kind) {
     case FRAME_UNBLOCK:
-        blocked_resume(r); /* and it does not block again */
+        blocked_resume(r); /* this request does not block, so blocked_serve removes the waiter */
         return 0;
     case FRAME_PIPELINE:
         blocked_resume(r);
@@ -248,7 +248,6 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         if (watches_hold(r)) {
             return run_unit(r, commands);
         }
-        reply_null_array(&r->out);
         commands->len = 0;
         return 0;
     case FRAME_WAIT:
@@ -343,6 +342,7 @@ static void *redis_open(void *self)
     db->redis = redis;
     db->host = redis->host;
     db->host->random(db->host->ctx, &db->random, sizeof db->random);
+    db->id = kvs_random_next(&db->random);
     db->cleaner = cleaner_new(db);
     db->stream_block = STREAM_BLOCK;
     return db;

@@ -61,6 +61,7 @@ struct database {
     const struct redis *redis;
     const struct kvs_host *host;
     uint64_t random;       /* for kvs_random_next */
+    uint64_t id;           /* random: another leader has another one */
     uint64_t stream_block; /* CONFIG SET stream-node-max-entries */
     struct cleaner *cleaner;
     struct scans *scans;

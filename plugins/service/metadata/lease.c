@@ -242,8 +242,8 @@ static void note_unled(struct metadata *self, const struct meta_state *was,
 }
 
 /* Leases end within the horizon of the settings under which they were granted. A member that has
- * just started assumes a whole session. A view may be many commands after the last one, so the state
- * also tells of the settings in between. */
+ * just started assumes a whole session. A view may be many commands after the last one, so the
+ * state also tells of the settings in between. */
 static void note_settings(struct metadata *self, const struct meta_state *was,
                           const struct meta_state *is)
 {

@@ -4,7 +4,7 @@
  * resp_private.h.
  *
  * For clients in cluster mode, kvs is a cluster of one node with all slots: the server that they
- * have asked. */
+ * have asked. But some clients choose that mode, with its limits, if CLUSTER NODES works. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -105,11 +105,14 @@ static void cluster_shards(struct out *o, const struct address *a)
 
 void about_cluster(const struct local *l)
 {
+    uint32_t allowed = l->conn->hub->resp->conf->cluster_commands;
     char line[sizeof(struct address) + 128];
     struct address a;
 
     address_of(l->conn, &a);
-    if (local_is(l, 1, "slots")) {
+    if (allowed == CLUSTER_NONE || (allowed == CLUSTER_SLOTS && local_is(l, 1, "nodes"))) {
+        reply_error(l->out, "ERR This instance has cluster support disabled");
+    } else if (local_is(l, 1, "slots")) {
         cluster_slots(l->out, &a);
     } else if (local_is(l, 1, "shards")) {
         cluster_shards(l->out, &a);

@@ -93,7 +93,10 @@ void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct
         kvs_buf_u8(&call->frame, 0);
     }
     kvs_buf_sized(&call->frame, context);
-    call->database = kind >= FRAME_PUBLISH && kind <= FRAME_LEAVE ? CHANNELS_DB : c->database;
+    call->kind = kind;
+    call->database = kind == FRAME_PUBLISH || kind == FRAME_SUBSCRIBER || kind == FRAME_LEAVE
+                         ? CHANNELS_DB
+                         : c->database;
     call->may_write = call->is_delayed = 0;
     call->may_create = 1;
     call->wait_ms = 0;

@@ -38,8 +38,9 @@ void conn_state_set(struct conn *c, enum conn_state to)
 
 #define BUFFERS(c)                                                                                 \
     {                                                                                              \
-        &(c)->in, &(c)->output, &(c)->queued, &(c)->watches, &(c)->publishes, &(c)->pieces,        \
-            &(c)->counts, &(c)->yield, &(c)->blocked, &(c)->authorization, &(c)->name              \
+        &(c)->in, &(c)->output, &(c)->muted, &(c)->queued, &(c)->watches, &(c)->publishes,         \
+            &(c)->pieces, &(c)->counts, &(c)->yield, &(c)->blocked, &(c)->authorization,           \
+            &(c)->name                                                                             \
     }
 
 /* Updates the connection's share of all buffers. Returns 0 if one has run out of memory. */
@@ -188,7 +189,7 @@ int conn_is_present(struct conn *c)
     if (!c->has_ended && c->in.len - c->in_at < READ_AHEAD_MAX) {
         receive(c);
     }
-    if (c->has_ended) {
+    if (c->has_ended || (c->state == CONN_BUSY && c->in.len > c->in_at && socket_has_ended(c))) {
         conn_refuse(c, NULL);
     }
     return c->state == CONN_BUSY;

@@ -3,13 +3,17 @@
  * Completes the reply of an EXEC; see resp_private.h and NOTE_GAP.
  *
  * A transaction may have commands about the connection or the channels, which its database cannot
- * answer. When it is committed, its messages are published. Then its reply is sent piece by piece,
- * and each of the other commands is executed where its reply belongs. Messages for this connection
- * must not get in between, so they become further pieces.
+ * answer. When it is committed, its messages are published. Then its reply is sent piece by piece.
+ * A gap gets the reply of its PUBLISH, or its command is put before the input and so executed next.
+ * Messages for this connection must not get in between, so they become further pieces.
  *
- *   piece   sized bytes for the client; u32 how many counts of PUBLISH follow, of which only the
- *           last is sent, since the others are of scripts; sized command, or nothing */
+ *   piece   sized bytes for the client; u32 count; sized command, or nothing
+ *
+ * The count is MESSAGES, or that of the replies of PUBLISH that follow the bytes. Only the last of
+ * them is sent; the others are of scripts. */
 #include "resp_private.h"
+
+#define MESSAGES UINT32_MAX /* the bytes of this piece are no replies */
 
 static void piece_add(struct conn *c, struct kvs_slice bytes, uint32_t counts,
                       struct kvs_slice command)
@@ -24,7 +28,7 @@ void gaps_append(struct conn *c, struct kvs_slice bytes)
     if (!has_gaps(c)) {
         kvs_buf_append(&c->output, bytes.ptr, bytes.len);
     } else if (bytes.len > 0) {
-        piece_add(c, bytes, 0, kvs_slice("", 0));
+        piece_add(c, bytes, MESSAGES, kvs_slice("", 0));
     }
 }
 
@@ -59,7 +63,7 @@ void gaps_begin(struct conn *c, const struct output *o)
             c)) { /* even if it is empty, so that there are gaps until the last has its reply */
         piece_add(c, kvs_slice(o->replies.ptr + at, o->replies.len - at), 0, kvs_slice("", 0));
     } else {
-        kvs_buf_append(&c->output, o->replies.ptr, o->replies.len);
+        kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
     }
 }
 
@@ -78,13 +82,18 @@ struct kvs_slice gaps_next(struct conn *c)
     struct kvs_reader r =
         kvs_read_begin(kvs_slice(c->pieces.ptr + c->pieces_at, c->pieces.len - c->pieces_at));
     struct kvs_slice bytes = kvs_read_sized(&r), count = kvs_slice(NULL, 0), command;
+    uint32_t counts = kvs_read_u32(&r);
 
-    for (uint32_t n = kvs_read_u32(&r); n > 0; n--) {
+    for (uint32_t n = 0; counts != MESSAGES && n < counts; n++) {
         count = count_take(c);
     }
     command = kvs_read_sized(&r);
-    kvs_buf_append(&c->output, bytes.ptr, bytes.len);
-    kvs_buf_append(&c->output, count.ptr, count.len);
+    if (counts != MESSAGES) {
+        kvs_buf_append(c->out.buf, bytes.ptr, bytes.len);
+        kvs_buf_append(c->out.buf, count.ptr, count.len);
+    } else if (is_subscribed(c) || c->out.protocol == 3) { /* or they would be taken for replies */
+        kvs_buf_append(&c->output, bytes.ptr, bytes.len);
+    }
     c->pieces_at = c->pieces.len - r.rest.len;
     if (r.rest.len > 0) {
         return command;

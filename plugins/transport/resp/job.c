@@ -90,6 +90,7 @@ void job_flushall(struct conn *c)
 
 /* ---- blocked commands ------------------------------------------------------------------------ */
 
+/* The body of a NOTE_BLOCK, or of a NOTE_YIELD, which has no command. */
 struct blocked {
     uint64_t timeout_ms;
     struct kvs_slice context, command;
@@ -286,6 +287,7 @@ static uint32_t commands_in(const struct conn *c, size_t len)
 static void take_output(struct conn *c, const struct output *o)
 {
     const struct kvs_host *host = c->hub->host;
+    int is_subscribing = c->call->kind == FRAME_SUBSCRIBER;
     uint64_t received = c->received, messages_len;
 
     if (c->job == JOB_PIPELINE) {
@@ -300,11 +302,12 @@ static void take_output(struct conn *c, const struct output *o)
         gaps_begin(c, o);
         return;
     }
-    /* The replies of a FRAME_SUBSCRIBER begin with messages. */
+    /* The replies of a FRAME_SUBSCRIBER begin with messages, and are never muted. */
     messages_len =
         c->received - received < o->replies.len ? c->received - received : o->replies.len;
     gaps_append(c, kvs_slice(o->replies.ptr, messages_len));
-    kvs_buf_append(&c->output, o->replies.ptr + messages_len, o->replies.len - messages_len);
+    kvs_buf_append(is_subscribing && !has_gaps(c) ? &c->output : c->out.buf,
+                   o->replies.ptr + messages_len, o->replies.len - messages_len);
 }
 
 static void take_error(struct conn *c, const char *error)
@@ -342,7 +345,7 @@ static int flushed(struct conn *c, const struct output *o, const char *error)
     if (error != NULL && !is_missing) {
         take_error(c, error);
     } else if (o->replies.len > 0 && o->replies.ptr[0] == '-') {
-        kvs_buf_append(&c->output, o->replies.ptr, o->replies.len);
+        kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
     } else if (next == c->hub->resp->conf->database_count) {
         reply_ok(&c->out);
     } else {

@@ -152,6 +152,19 @@ static void hello(const struct local *l)
     reply_array(o, 0);
 }
 
+static void client_reply(const struct local *l)
+{
+    if (local_is(l, 2, "on")) {
+        session_reply_set(l->conn, REPLY_ON);
+        reply_ok(l->out);
+    } else if (local_is(l, 2, "off") || local_is(l, 2, "skip")) {
+        session_reply_set(
+            l->conn, local_is(l, 2, "off") || l->conn->reply == REPLY_OFF ? REPLY_OFF : REPLY_SKIP);
+    } else {
+        reply_error(l->out, "ERR syntax error");
+    }
+}
+
 static void client(const struct local *l)
 {
     const struct conn *c = l->conn;
@@ -169,9 +182,10 @@ static void client(const struct local *l)
     } else if (local_is(l, 1, "list")) {
         client_list(l);
     } else if ((local_is(l, 1, "setinfo") && l->argc == 4) ||
-               (local_is(l, 1, "no-evict") && l->argc == 3) ||
-               (local_is(l, 1, "reply") && local_is(l, 2, "on"))) {
+               (local_is(l, 1, "no-evict") && l->argc == 3)) {
         reply_ok(l->out);
+    } else if (local_is(l, 1, "reply") && l->argc == 3) {
+        client_reply(l);
     } else if (local_is(l, 1, "maint_notifications")) { /* clients try it, and need no answer */
         reply_error(l->out, "ERR unknown subcommand 'maint_notifications'");
     } else {
@@ -185,6 +199,7 @@ static void reset(const struct local *l)
 
     subscriber_leave(c);
     session_reset_multi(c);
+    session_reply_set(c, REPLY_ON);
     kvs_buf_fini(&c->name);
     kvs_buf_fini(&c->authorization);
     c->is_admitted = c->database = 0;

@@ -18,6 +18,8 @@ const struct kvs_mem_tag resp_memory = {"transport.resp"};
 
 #define AT(field) offsetof(struct resp_conf, field)
 
+static const char *const CLUSTER_COMMANDS[] = {"none", "slots", "all", NULL};
+
 static const struct kvs_opt options[] = {
     {"listen", KVS_OPT_LIST, 0, NULL, 0, 0, AT(listen), NULL,
      "Addresses, host:port. The host * means all IPv4 and IPv6 addresses; port 0 selects a free "
@@ -30,6 +32,10 @@ static const struct kvs_opt options[] = {
      "Database 3 is the table with this prefix and 3; the channels use the prefix and `channels`."},
     {"databases", KVS_OPT_INT, 0, "16", 1, 1024, AT(database_count), NULL,
      "Number of databases. The table of each is created when it is first used."},
+    {"cluster_commands", KVS_OPT_ENUM, 0, "slots", 0, 0, AT(cluster_commands), CLUSTER_COMMANDS,
+     "What clients in cluster mode are told. slots: all but CLUSTER NODES, after which "
+     "StackExchange.Redis would insist on that mode. all: also that, for Lettuce and Redisson in "
+     "cluster mode. none: nothing, for clients that try CLUSTER SLOTS first."},
     {"connections_max", KVS_OPT_INT, 0, "10000", 1, 1000000, AT(connections_max), NULL,
      "Maximum number of open connections; further ones are refused."},
     {"buffers_size_max", KVS_OPT_BYTES, 0, "1GiB", 1 << 20, INT64_MAX, AT(buffers_size_max), NULL,

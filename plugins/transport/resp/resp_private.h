@@ -37,9 +37,12 @@
 
 extern const struct kvs_mem_tag resp_memory;
 
+enum cluster_commands { CLUSTER_NONE, CLUSTER_SLOTS, CLUSTER_ALL };
+
 struct resp_conf {
     struct kvs_str_list listen, advertise;
     const char *table_prefix;
+    uint32_t cluster_commands; /* enum cluster_commands */
     int64_t database_count, connections_max;
     uint64_t buffers_size_max, retry_timeout_ms, drain_timeout_ms;
     struct tls_files tls;
@@ -97,6 +100,7 @@ struct call {
     enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_PAUSED } state;
     /* Set by the caller, with frame_begin: */
     struct kvs_buf frame;
+    enum frame_kind kind;
     uint32_t database, may_write, may_create;
     uint64_t wait_ms;
     uint32_t is_delayed; /* it is sent after a short pause, so that a series cannot hold the loop */
@@ -163,6 +167,9 @@ enum job {
     JOB_LIST
 };
 
+/* CLIENT REPLY. SKIP becomes SKIPPING with the next command, and ON with the one after it. */
+enum reply_mode { REPLY_ON, REPLY_OFF, REPLY_SKIP, REPLY_SKIPPING };
+
 struct conn {
     struct hub *hub;
     LIST_ENTRY(conn) others;
@@ -186,7 +193,9 @@ struct conn {
     size_t in_at, sent;     /* the bytes before these are used up */
     size_t counted;         /* its share of resp.buffer_bytes */
     struct scanner scanner; /* of the command at in_at */
-    struct out out;
+    struct out out;         /* for replies: to `output`, or to `muted` */
+    struct kvs_buf muted;
+    enum reply_mode reply;
 
     struct kvs_buf authorization, name; /* the header for requests; CLIENT SETNAME */
     uint32_t is_admitted;
@@ -249,12 +258,15 @@ int socket_handshake(struct conn *c, uint32_t *ret_events);
 /* Like recv and send. */
 ssize_t socket_recv(struct conn *c, void *buf, size_t size);
 ssize_t socket_send(struct conn *c, const void *buf, size_t len);
+/* Whether the client has closed its side, though input may be unread. */
+int socket_has_ended(const struct conn *c);
 void socket_close(struct conn *c);
 
 /* ---- session.c, job.c, gaps.c, subscriber.c -------------------------------------------------- */
 
 /* Answers the next command, or starts a job for the next ones. Returns 0 if none is complete. */
 int session_step(struct conn *c);
+void session_reply_set(struct conn *c, enum reply_mode reply);
 void session_reset_multi(struct conn *c);
 void unknown_count(struct conn *c, struct kvs_slice name);
 

@@ -164,7 +164,7 @@ static uint32_t frame_class(const struct command *command)
 /* In RESP2, a reply could not be told from a message. */
 static int only_subscribes(const struct conn *c)
 {
-    return is_subscribed(c) && c->out.protocol == 2;
+    return is_subscribed(c) && c->out.protocol == 2 && !has_gaps(c);
 }
 
 static int is_for_frame(const struct conn *c, const struct command *command, uint32_t argc)
@@ -180,7 +180,8 @@ static void frame_send(struct conn *c, const struct command *first)
     size_t len = c->scanner.len;
 
     c->scanner = (struct scanner){0};
-    while (count < FRAME_COUNT_MAX && c->in_at + len < c->in.len && !has_gaps(c)) {
+    while (count < FRAME_COUNT_MAX && c->in_at + len < c->in.len && !has_gaps(c) &&
+           c->reply != REPLY_SKIPPING) {
         const struct command *next;
         struct scanner s = {0};
 
@@ -216,13 +217,25 @@ static int ends_multi(const struct command *command)
            command->id == CMD_reset;
 }
 
+static int fits_multi(const struct local *l)
+{
+    int64_t database;
+
+    if (l->command->id == CMD_select) { /* which must change nothing */
+        return integer_parse(l->argv[1], &database) && database == l->conn->database;
+    }
+    return !command_is(l->command, NO_MULTI) &&
+           !(l->command->id == CMD_client && local_is(l, 1, "reply"));
+}
+
 /* Returns 0 if the command was refused, so that EXEC must fail. */
 static int enqueue(const struct local *l, struct kvs_slice bytes)
 {
     struct conn *c = l->conn;
 
-    if (command_is(l->command, NO_MULTI)) {
-        reply_error(l->out, "ERR Command '%s' not allowed inside a transaction", l->command->name);
+    if (!fits_multi(l)) {
+        reply_error(l->out, "ERR Command '%s' not allowed inside a transaction",
+                    l->command->id == CMD_client ? "client|reply" : l->command->name);
         return 0;
     }
     if (c->queued.len + c->watches.len + bytes.len > COMMAND_SIZE_MAX) {
@@ -307,6 +320,13 @@ static void answer_first(struct conn *c, const struct command *command)
     }
 }
 
+void session_reply_set(struct conn *c, enum reply_mode reply)
+{
+    c->reply = reply;
+    c->out.buf = reply == REPLY_ON ? &c->output : &c->muted;
+    kvs_buf_fini(&c->muted);
+}
+
 int session_step(struct conn *c)
 {
     const struct command *command;
@@ -317,7 +337,7 @@ int session_step(struct conn *c)
         if (missing.len == 0) {
             return 1;
         }
-        input_replace(c, 0, missing);
+        input_replace(c, 0, missing); /* as if the client had sent it now */
     }
     if (c->in.failed) {
         return 0;
@@ -332,6 +352,12 @@ int session_step(struct conn *c)
         c->in_at += c->scanner.len;
         c->scanner = (struct scanner){0};
         return 1;
+    }
+    if (c->reply != REPLY_ON && !has_gaps(c)) {
+        static const enum reply_mode NEXT[] = {
+            [REPLY_OFF] = REPLY_OFF, [REPLY_SKIP] = REPLY_SKIPPING, [REPLY_SKIPPING] = REPLY_ON};
+
+        session_reply_set(c, NEXT[c->reply]);
     }
     command = c->last = command_at(c, c->in_at, &c->scanner);
     if (is_for_frame(c, command, c->scanner.count)) {

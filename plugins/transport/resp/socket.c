@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
  * The bytes of a connection, with or without TLS; see resp_private.h. */
-#define _GNU_SOURCE /* TCP_KEEPIDLE */
+#define _GNU_SOURCE /* TCP_KEEPIDLE, POLLRDHUP */
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -94,6 +95,13 @@ ssize_t socket_send(struct conn *c, const void *buf, size_t len)
     n = c->has_unsent ? gnutls_record_send(c->tls, NULL, 0) : gnutls_record_send(c->tls, buf, len);
     c->has_unsent = n == GNUTLS_E_AGAIN || n == GNUTLS_E_INTERRUPTED;
     return outcome(n);
+}
+
+int socket_has_ended(const struct conn *c)
+{
+    struct pollfd p = {.fd = c->fd, .events = POLLRDHUP};
+
+    return poll(&p, 1, 0) > 0;
 }
 
 void socket_close(struct conn *c)

@@ -75,8 +75,8 @@ static void on_polled(struct call *call, struct kvs_slice bytes, const char *err
 
 void subscriber_poll(struct conn *c)
 {
-    int is_changing = c->state == CONN_BUSY && c->job == JOB_PIPELINE &&
-                      c->call->database == CHANNELS_DB && !c->call->may_write;
+    int is_changing =
+        c->state == CONN_BUSY && c->job == JOB_PIPELINE && c->call->kind == FRAME_SUBSCRIBER;
     struct call *call;
 
     if (!is_subscribed(c) || c->poll != NULL || is_changing || conn_is_congested(c)) {

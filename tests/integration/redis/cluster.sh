@@ -42,11 +42,18 @@ say() { redis-cli -h 127.0.0.1 -p "${port[$other]}" "$@"; }
 say_ok() { [ "$(say SET a 1)" = OK ]; }
 is_alone() { say INFO clients | grep -q '^connected_clients:1\b'; }
 say LPUSH left a b >/dev/null
+exec {watcher}<>"/dev/tcp/127.0.0.1/${port[$other]}"
+printf 'WATCH missing\n' >&"$watcher"
+read -r -u "$watcher" reply
 node_pause metadata-1
 node_kill "$leader"
 "${load[@]}" leave "127.0.0.1:${port[$other]}"
 node_continue metadata-1
 wait_for 60 "a new leader" say_ok
+printf 'MULTI\nEXEC\n' >&"$watcher"
+read -r -u "$watcher" reply && read -r -u "$watcher" reply
+[[ $reply = -EXECABORT*failover* ]] || fail "EXEC cannot know whether its key has changed, but says $reply"
+exec {watcher}>&-
 wait_for 60 "the end of their connections" is_alone
 [ "$(say LLEN left)" = 2 ] || fail "a job was taken for a client that had left"
 node_start "$leader"

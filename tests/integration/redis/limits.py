@@ -105,6 +105,7 @@ ENDLESS = """while true do end
     string.rep('x', 2 ^ 40)
     while true do coroutine.resume(coroutine.create(function() while true do end end)) end
     local function f() pcall(coroutine.wrap(f)) pcall(coroutine.wrap(f)) end f()
+    xpcall(function() while true do end end, function() while true do end end)
     loadstring(('x = ' .. ('a and '):rep(5e4) .. '1 '):rep(20)) while true do loadstring('return 1') end
     while true do redis.call('incr', 'kept') end""".splitlines()
 REFUSED = """return io | return os | return debug | return package | return require | return load
@@ -129,6 +130,7 @@ def scripts_stay_in_their_box():
     for script in [*REFUSED, b"\x1bLuaQ\0\1\4\x08\4\x08\0"]:
         r.refuses("ERR", "EVAL", script, 0)
     r.gives(b"1", "EVAL", "return coroutine.wrap(loadstring('coroutine.yield(redis.call(...))'))('get', 'kept')", 0)
+    r.gives(b"x!", "EVAL", "return select(2, xpcall(function() error('x', 0) end, function(e) return e .. '!' end))", 0)
     r.gives(b"0000FFFF", "EVAL", "return bit.tohex(65535, -2 ^ 31)", 0)
     r.gives(b"1", "EVAL", "return redis.call('get', 'kept')", 0)
     r.gives(b"[0.3]", "EVAL", "cjson.encode_number_precision(1) return cjson.encode({1 / 3})", 0)
@@ -147,6 +149,11 @@ for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces,
 server.stop()
 
 
+SHORT_COROUTINES = """local all, a, b = {}, ('a'):rep(2e6), ('a'):rep(2e6) .. 'b'
+    local function work(i) for _ = 1, 12 do local _ = a < b end if i < 1e4 then all[2 * i](2 * i) all[2 * i + 1](2 * i + 1) end end
+    for i = 1, 2e4 do all[i] = coroutine.wrap(work) end all[1](1)"""
+
+
 def no_command_holds_the_loop():
     """Without the limit, each of these would take many seconds."""
     hasty = Server("plugins.procedure.redis={scripts: {timeout: 100ms}, commands: {timeout: 100ms}}")
@@ -154,12 +161,21 @@ def no_command_holds_the_loop():
     c.pipeline([["SADD", "s", *range(20000)], ["SETRANGE", "bits", 1 << 20, "x"], ["SET", "a", "a" * 2000], ["SET", "kept", 1],
                 ["SET", "a" * (1 << 20), 1]])
     for command in (["KEYS", "*" + "a" * 100000 + "b"], ["SUNION", *["s"] * 100000],
+                    ["SSCAN", "s", 0, "MATCH", "[" + "a" * (2 << 20) + "]", "COUNT", 20000],
                     ["ZINTERSTORE", "kept", 100000, *["s"] * 100000], ["BITOP", "XOR", "kept", *["bits"] * 200000]):
         c.refuses("commands.timeout", *command)
     for repeated in (["LCS", "a", "a", "LEN"], ["SINTERCARD", 1, "s"]):
         replies = c.pipeline([["MULTI"], ["DEL", "kept"], *[repeated] * 5000, ["EXEC"]])
         check("commands.timeout" in replies[-1], f"a transaction of {repeated}: {str(replies[-1])[:200]}")
     c.refuses("scripts.timeout", "EVAL", "redis.call('del', 'kept') redis.call('sunion', unpack(ARGV))", 0, *["s"] * 7000)
+    c.refuses("scripts.timeout", "EVAL", SHORT_COROUTINES, 0)
+    subscriber, channel = hasty.client(), "a" * 200000
+    subscriber.pipeline([["SUBSCRIBE", channel, "last"]])
+    subscriber.read()
+    subscriber("PSUBSCRIBE", "*" + "a" * 100000 + "b")
+    c.refuses("commands.timeout", "PUBLISH", channel, 1)
+    c.gives([b"last", 1], "PUBSUB", "NUMSUB", "last")
+    subscriber.gives([b"unsubscribe", b"last", 2], "UNSUBSCRIBE", "last")  # and no message before that
     c.gives(b"1", "GET", "kept")
     hasty.stop()
 

@@ -52,13 +52,33 @@ def the_list_has_the_clients_of_all_loops(server):
     waiting.blocked(r, 0)
 
 
+def a_client_that_left_much_input_takes_nothing(server):
+    r = server.client()
+    gone, = waiting.block(r, server.client, ["BLPOP", "left", 0])
+    gone.sock.sendall(encode(["SET", "more", "x" * (1 << 20)]))
+    until(lambda: any(int(c["qbuf"]) >= 1 << 20 for c in clients(r)), "the server has stopped reading")
+    gone.close()
+    r.gives(1, "RPUSH", "left", "job")
+    waiting.blocked(r, 0)
+    r.gives(1, "LLEN", "left")
+
+
+def clients_do_not_take_it_for_a_cluster(server):
+    r = server.client()
+    r.refuses("cluster support disabled", "CLUSTER", "NODES")
+    check(r("CLUSTER", "SLOTS")[0][:2] == [0, 16383], "clients in cluster mode find the slots")
+    check(b"redis_version:7" in r("EVAL", "return redis.call('info', 'server')", 0), "a script finds the version")
+    r.gives("OK", "CONFIG", "SET", "maxmemory-policy", "noeviction")
+
+
 def waiters_of_a_lost_server_hold_nobody_up():
     """They are played by frames over HTTP, which never come back."""
-    server = Server("plugins.procedure.redis={pops: {turn_timeout: 100ms}}")
+    server = Server("plugins.procedure.redis={pops: {turn_timeout: 100ms}}", "plugins.transport.resp.cluster_commands=all")
     r = server.client()
+    check(r("CLUSTER", "NODES").endswith(b" 0-16383\n"), "this server also tells its nodes")
     r("DEL", "jobs")
     for _ in range(500):
-        wire.expect(server.ask("POST", "/v1/tables/redis-0/procedures/redis/run", b"\0\1\1\2\0\0" + encode(["BLPOP", "jobs", 0])), 200)
+        wire.expect(server.ask("POST", "/v1/tables/redis-0/procedures/redis/run", b"\0\2\1\2\0\0" + encode(["BLPOP", "jobs", 0])), 200)
     waiter, = waiting.block(r, server.client, ["BLPOP", "jobs", 0])
     r.gives(1, "RPUSH", "jobs", "a")
     check(waiter.read() == [b"jobs", b"a"], "the client that is there gets the job")
@@ -160,6 +180,8 @@ def main():
     waiting.check_all(server.client)
     a_unit_publishes_all_or_nothing(server)
     the_list_has_the_clients_of_all_loops(server)
+    a_client_that_left_much_input_takes_nothing(server)
+    clients_do_not_take_it_for_a_cluster(server)
     waiting_clients_do_not_bring_a_table_back(server)
     a_shutdown_ends_waiting_clients(server)
     waiters_of_a_lost_server_hold_nobody_up()

@@ -44,6 +44,9 @@ def a_push_has_served_the_oldest(connect):
     r.gives([b"5"], "LRANGE", "s", 0, -1)
     replies = [waiter.read() for waiter in waiters]
     check(replies == [[b"p", [b"1"]], [b"p", [b"3", b"2"]], [b"q", b"4"], b"5", b"5"], f"the waiters got {replies}")
+    first, = block(r, connect, ["BLPOP", "high", 0])
+    replies = r.pipeline([["RPUSH", "low", 1], ["RPUSH", "high", 1, 1, 1], ["BLMPOP", 0, 2, "high", "low", "LEFT", "COUNT", 9]])
+    check([replies[-1], first.read()] == [[b"high", [b"1"] * 2], [b"high", b"1"]], f"a later client gets the rest: {replies}")
     for key in ("ranked", "k" * 2000):
         first, = block(r, connect, ["BZPOPMAX", key, 0])
         check(r.pipeline([["ZADD", key, 1, "a"], ["BZPOPMAX", key, 0.05]]) == [1, None], "a later client has jumped the queue")
@@ -122,12 +125,24 @@ def a_transaction_may_use_its_connection(connect):
     replies = r.pipeline([["MULTI"], ["PUBLISH", "own", 3], ["GET", "a"], ["UNSUBSCRIBE"], ["EXEC"]])
     check(replies[-1] == [2, b"2", [b"unsubscribe", b"own", 0]] and r.read() == [b"message", b"own", b"3"],
           f"a message to itself follows the reply: {replies}")
+    check(r.pipeline([["MULTI"], ["SELECT", 0], ["EXEC"]])[-1] == ["OK"], "SELECT of the current database")
     check(r.pipeline([["MULTI"], ["SELECT", 1], ["EXEC"]])[-1].startswith("EXECABORT"), "SELECT cannot wait for the commit")
     other.close()
+
+
+def replies_may_be_turned_off(connect):
+    r = connect()
+    for command in (["DEL", "n"], ["CLIENT", "REPLY", "SKIP"], ["INCR", "n"], ["INCR", "n"], ["CLIENT", "REPLY", "OFF"], ["NONE"],
+                    ["MULTI"], ["INCR", "n"], ["PUBLISH", "a", 1], ["CLIENT", "ID"], ["EXEC"], ["BLPOP", "none", 0.01],
+                    ["CLIENT", "REPLY", "ON"], ["GET", "n"]):
+        r.send(*command)
+    replies = [r.read() for _ in range(4)]
+    check(replies == [0, 2, "OK", b"3"], f"the replies are {replies}")
 
 
 def check_all(connect):
     connect().gives("OK", "FLUSHDB")
     for test in (pops_wait, a_push_has_served_the_oldest, a_client_that_has_gone_takes_nothing, each_job_is_taken_once,
-                 watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection):
+                 watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection,
+                 replies_may_be_turned_off):
         test(connect)

@@ -69,14 +69,17 @@ static int may_block(const struct call *c)
     return c->place == CALL_ALONE && command_is(c->command, BLOCKS);
 }
 
-struct kvs_slice pop_find(struct call *c, const struct pop *pop, enum type type,
-                          struct collection *ret)
+struct kvs_slice pop_find(struct call *c, struct pop *pop, enum type type, struct collection *ret)
 {
+    uint64_t share;
+
     for (uint32_t i = 0; i < pop->key_count; i++) {
         if (!collection_open(c, pop->keys[i], type, ret)) {
             return kvs_slice(NULL, 0);
         }
-        if (may_block(c) ? waiter_may_take(c, ret, (uint64_t)pop->count) : (int)ret->exists) {
+        share = may_block(c) ? waiter_share(c, ret) : ret->count;
+        if (share > 0) {
+            pop->count = (uint64_t)pop->count < share ? pop->count : (int64_t)share;
             return pop->keys[i];
         }
     }
@@ -86,7 +89,7 @@ struct kvs_slice pop_find(struct call *c, const struct pop *pop, enum type type,
 
 /* ---- stamps ---------------------------------------------------------------------------------- */
 
-/* Appends the key of each item, sized, and its stamp. */
+/* Appends the key of each item, sized, its stamp, and the id of the state that has given it. */
 static void stamps_put(struct call *c, struct kvs_buf *b, const struct kvs_slice *keys,
                        uint32_t count)
 {
@@ -97,13 +100,20 @@ static void stamps_put(struct call *c, struct kvs_buf *b, const struct kvs_slice
 
         kvs_buf_sized(b, key);
         kvs_buf_u64(b, c->txn->stamp(c->txn, key));
+        kvs_buf_u64(b, c->request->db->id);
     }
 }
 
-static int stamp_read(struct kvs_reader *r, struct kvs_slice *ret_key, uint64_t *ret_stamp)
+struct stamped {
+    struct kvs_slice key;
+    uint64_t stamp, giver;
+};
+
+static int stamp_read(struct kvs_reader *r, struct stamped *ret)
 {
-    *ret_key = kvs_read_sized(r);
-    *ret_stamp = kvs_read_u64(r);
+    ret->key = kvs_read_sized(r);
+    ret->stamp = kvs_read_u64(r);
+    ret->giver = kvs_read_u64(r);
     return !r->failed;
 }
 
@@ -123,16 +133,25 @@ void cmd_unwatch(struct call *c)
     reply_ok(c->out);
 }
 
+/* A new leader cannot tell whether a key that is missing has changed. That must be an error: some
+ * programs take the usual reply to mean that somebody else has done their work. */
 int watches_hold(struct request *r)
 {
     struct kvs_reader watches = kvs_read_begin(r->context);
-    struct kvs_slice key;
-    uint64_t stamp;
+    struct kvs_txn_item item;
+    struct stamped s;
 
-    while (stamp_read(&watches, &key, &stamp)) {
-        if (r->txn->stamp(r->txn, key) != stamp) {
-            return 0;
+    while (stamp_read(&watches, &s)) {
+        if (r->txn->stamp(r->txn, s.key) == s.stamp) {
+            continue;
         }
+        if (s.giver == r->db->id || r->txn->peek(r->txn, s.key, &item)) {
+            reply_null_array(&r->out);
+        } else {
+            reply_error(&r->out, "EXECABORT Transaction discarded because the database has had a "
+                                 "failover since WATCH: try again.");
+        }
+        return 0;
     }
     return 1;
 }
@@ -173,17 +192,16 @@ static int streams_poll(struct kvs_txn *txn, struct kvs_reader stamps)
 {
     struct kvs_reader again = stamps;
     struct kvs_txn_item item;
-    struct kvs_slice key;
-    uint64_t stamp;
+    struct stamped s;
 
-    while (stamp_read(&stamps, &key, &stamp)) {
-        if (txn->peek(txn, key, &item) && type_of(&item) == TYPE_STREAM &&
-            txn->stamp(txn, key) != stamp) {
+    while (stamp_read(&stamps, &s)) {
+        if (txn->peek(txn, s.key, &item) && type_of(&item) == TYPE_STREAM &&
+            txn->stamp(txn, s.key) != s.stamp) {
             return 1;
         }
     }
-    while (stamp_read(&again, &key, &stamp)) {
-        txn->wait(txn, key, 0);
+    while (stamp_read(&again, &s)) {
+        txn->wait(txn, s.key, 0);
     }
     return 0;
 }

@@ -24,6 +24,7 @@ struct topic {
     TAILQ_HEAD(, subscription) subscriptions;
     uint64_t count;
     enum kind kind;
+    uint32_t matches; /* of a pattern: the channel of the current PUBLISH */
     size_t len;
     char name[];
 };
@@ -425,6 +426,7 @@ static uint64_t deliver(struct call *c, const struct topic *t)
 
 void cmd_publish(struct call *c)
 {
+    struct topic *patterns;
     struct channels *all;
     struct kvs_buf note;
     uint64_t count;
@@ -446,10 +448,16 @@ void cmd_publish(struct call *c)
         return;
     }
     all = channels_of(c->request->db);
+    patterns = kind_of(c) == CHANNEL ? LIST_FIRST(&all->kinds[PATTERN]) : NULL;
+    for (struct topic *t = patterns; t != NULL; t = LIST_NEXT(t, in_kind)) {
+        t->matches = (uint32_t)glob_matches(c, name_of(t), c->argv[1]);
+    }
+    if (call_has_failed(c)) {
+        return; /* the time is over, and a message could not be taken back */
+    }
     count = deliver(c, topic_find(all, kind_of(c), c->argv[1]));
-    for (const struct topic *t = LIST_FIRST(&all->kinds[PATTERN]);
-         t != NULL && kind_of(c) == CHANNEL; t = LIST_NEXT(t, in_kind)) {
-        count += glob_matches(c, name_of(t), c->argv[1]) ? deliver(c, t) : 0;
+    for (const struct topic *t = patterns; t != NULL; t = LIST_NEXT(t, in_kind)) {
+        count += t->matches ? deliver(c, t) : 0;
     }
     reply_count(c->out, count);
 }

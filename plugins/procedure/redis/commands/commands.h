@@ -48,10 +48,9 @@ int arg_timeout(struct call *c, uint32_t i, uint64_t *ret_ms);
 /* Read the arguments of BLPOP and the like, and of LMPOP and the like. */
 int pop_parse(struct call *c, uint32_t is_from_end, struct pop *ret);
 int multiple_pop_parse(struct call *c, const char *first, const char *last, struct pop *ret);
-/* Opens the first of the keys that has members for it and returns it. Otherwise ptr is NULL, and
- * the command has been refused, answered or blocked. */
-struct kvs_slice pop_find(struct call *c, const struct pop *pop, enum type type,
-                          struct collection *ret);
+/* Opens the first of the keys that has members for it and returns it, and lowers pop->count to
+ * their number. Otherwise ptr is NULL, and the command has been refused, answered or blocked. */
+struct kvs_slice pop_find(struct call *c, struct pop *pop, enum type type, struct collection *ret);
 /* Blocks a command until one of these keys may have something for it; then `argv` is executed.
  * Where commands cannot block, replies that there is nothing. */
 void block_on(struct call *c, const struct pop *pop, enum type type, const struct kvs_slice *argv);
@@ -59,7 +58,7 @@ void blocked_wait(struct request *r); /* FRAME_WAIT */
 /* Before and after the commands of a request. */
 void blocked_resume(struct request *r);
 void blocked_serve(struct request *r);
-int watches_hold(struct request *r); /* FRAME_EXEC */
+int watches_hold(struct request *r); /* FRAME_EXEC; otherwise it replies */
 
 /* ---- zsets.c --------------------------------------------------------------------------------- */
 

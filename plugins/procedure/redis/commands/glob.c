@@ -46,6 +46,9 @@ int glob_matches(struct call *c, struct kvs_slice pattern, struct kvs_slice text
     const unsigned char *after_star = NULL;
     size_t i = 0, star_ends = 0, wasted = 0, stars = 0;
 
+    if (!call_spend(c, 1 + (pattern.len + text.len) / STEP_SIZE)) {
+        return 0;
+    }
     while (i < text.len) {
         if (p < end && *p == '*') {
             stars += p != after_star;

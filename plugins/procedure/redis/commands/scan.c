@@ -12,7 +12,6 @@
 #define NUMBER_BITS   53u /* so that a double can hold a cursor */
 #define COUNT_DEFAULT 10
 #define COUNT_MAX     100000
-#define PATTERN_STEP  16u /* bytes of a pattern that cost about as much as reading a key */
 #define RANDOM_KEYS   64u /* RANDOMKEY chooses among so many neighbours */
 
 struct position {
@@ -291,8 +290,7 @@ static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slic
     uint64_t count = 0;
     int more = keys_seek(c->txn, at, prefix, from);
 
-    for (int64_t n = 0; more && n < s->count && call_spend(c, 1 + s->pattern.len / PATTERN_STEP);
-         n++) {
+    for (int64_t n = 0; more && n < s->count && call_spend(c, 1); n++) {
         struct kvs_slice key = redis_key(item_unwrap(at->item).key);
 
         if (is_wanted(c, s, key) && !s->has_unknown_type &&

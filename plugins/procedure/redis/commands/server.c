@@ -112,7 +112,7 @@ static int changes_nothing(struct call *c, struct kvs_slice name, struct kvs_sli
     }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(SETTINGS); i++) {
         if (is_word(name, SETTINGS[i][0])) {
-            return SETTINGS[i][1] != NULL && is_word(value, SETTINGS[i][1]);
+            return is_word(value, SETTINGS[i][1] == NULL ? eviction_policy(c) : SETTINGS[i][1]);
         }
     }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(PATTERNS); i++) {
@@ -134,10 +134,12 @@ static void config_set(struct call *c)
                 return;
             }
         } else if (!changes_nothing(c, c->argv[i], c->argv[i + 1])) {
-            reply_error(c->out,
-                        "ERR CONFIG SET failed: kvs cannot set '%.*s'. Limits and eviction are "
-                        "settings of the table: see kvsctl tables change --help",
-                        (int)c->argv[i].len, c->argv[i].ptr);
+            reply_error(c->out, "ERR CONFIG SET failed: kvs cannot set '%.*s'. %s",
+                        (int)c->argv[i].len, c->argv[i].ptr,
+                        arg_is(c, i, "notify-keyspace-events")
+                            ? "It has no keyspace notifications"
+                            : "Limits and eviction are settings of the table: see kvsctl tables "
+                              "change --help");
             return;
         }
     }
@@ -171,6 +173,9 @@ static void info_write(struct call *c, struct kvs_buf *b)
             database = kvs_slice(database.ptr - 1, database.len + 1);
         }
         kvs_buf_append(b, facts.ptr, facts.len - database.len);
+    } else { /* in a script, or over HTTP */
+        kvs_buf_append_str(b, "# Server\r\nredis_version:" REDIS_VERSION
+                              "\r\nredis_mode:standalone\r\n");
     }
     kvs_buf_printf(b,
                    "# Memory\r\nused_memory:%" PRIu64 "\r\nused_memory_human:%.2fM\r\n"

@@ -190,18 +190,21 @@ static uint64_t excess_of(struct collection *k, const struct trim *t)
     return count < limit ? count : limit;
 }
 
-/* Redis trims with ~ only whole blocks of entries. Rounds down to where such a block would end. */
+/* Redis trims with ~ only whole blocks of entries. Rounds down to where such a block would end,
+ * judging their size by the oldest and the newest entry. */
 static uint64_t whole_blocks(struct collection *k, uint64_t count)
 {
     uint64_t block = k->call->request->db->stream_block, fitting, rest;
-    struct walk first;
+    uint64_t cut = k->fields[ADDED] - k->count + count; /* among all that were ever added */
+    struct walk first, last;
 
-    if (count == 0 || count == k->count || !walk_all(&first, k, ORDERED, 0)) {
+    if (count == 0 || count == k->count || !walk_all(&first, k, ORDERED, 0) ||
+        !walk_all(&last, k, ORDERED, KVS_WALK_BACKWARD)) {
         return count;
     }
-    fitting = 1 + BLOCK_SIZE / (1 + first.value.len);
-    rest =
-        (k->fields[ADDED] - k->count + count) % (block == 0 || block > fitting ? fitting : block);
+    fitting = 1 + BLOCK_SIZE /
+                      (1 + (first.value.len > last.value.len ? first.value.len : last.value.len));
+    rest = cut % (block == 0 || block > fitting ? fitting : block);
     return count > rest ? count - rest : 0;
 }
 

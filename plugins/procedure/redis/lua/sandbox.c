@@ -176,10 +176,40 @@ static int guard_collect(lua_State *lua)
     return strcmp(what, "count") == 0 || strcmp(what, "collect") == 0 ? call_original(lua) : 0;
 }
 
-/* A coroutine inherits the hook, but counts from 0: many short ones would never call it. */
-static int guard_coroutine(lua_State *lua)
+/* Each coroutine counts its own instructions, so many short ones would never call the hook. */
+static int guard_resume(lua_State *lua)
 {
-    interpreter_tick(lua);
+    interpreter_check(lua);
+    lua_pushvalue(lua, lua_upvalueindex(1));
+    lua_insert(lua, 1);
+    lua_call(lua, lua_gettop(lua) - 1, LUA_MULTRET);
+    interpreter_check(lua);
+    return lua_gettop(lua);
+}
+
+static int guard_wrap(lua_State *lua)
+{
+    (void)call_original(lua);
+    lua_pushcclosure(lua, guard_resume, 1);
+    return 1;
+}
+
+/* The error that stops a script is raised by the hook, and its handler would run without one. */
+static int guard_handler(lua_State *lua)
+{
+    if (!call_has_failed(interpreter_of(lua)->call)) {
+        lua_pushvalue(lua, lua_upvalueindex(1));
+        lua_insert(lua, 1);
+        lua_call(lua, 1, 1);
+    }
+    return 1;
+}
+
+static int guard_xpcall(lua_State *lua)
+{
+    luaL_checkany(lua, 2);
+    lua_settop(lua, 2);
+    lua_pushcclosure(lua, guard_handler, 1);
     return call_original(lua);
 }
 
@@ -252,7 +282,7 @@ struct library {
     const char *name;
     lua_CFunction open;
     const char *members; /* the ones that are kept, separated by spaces; NULL: all */
-    luaL_Reg guards[8];
+    luaL_Reg guards[8];  /* the last one is empty */
 };
 
 static const struct library BASE = {
@@ -265,7 +295,8 @@ static const struct library BASE = {
      {"pcall", guard_pcall},
      {"rawset", guard_change},
      {"setmetatable", guard_change},
-     {"unpack", guard_unpack}}};
+     {"unpack", guard_unpack},
+     {"xpcall", guard_xpcall}}};
 
 /* luaopen_base has opened it. */
 static int coroutine_open(lua_State *lua)
@@ -275,7 +306,7 @@ static int coroutine_open(lua_State *lua)
 }
 
 static const struct library LIBRARIES[] = {
-    {"coroutine", coroutine_open, NULL, {{"create", guard_coroutine}, {"wrap", guard_coroutine}}},
+    {"coroutine", coroutine_open, NULL, {{"resume", guard_resume}, {"wrap", guard_wrap}}},
     {"string",
      luaopen_string,
      "byte char dump format len lower rep reverse sub upper",

@@ -17,7 +17,7 @@
 
 #include "kvs/binary.h"
 
-#define FRAME_FORMAT       1u
+#define FRAME_FORMAT       2u
 #define FRAME_TRAILER_SIZE 8u
 
 enum frame_kind {

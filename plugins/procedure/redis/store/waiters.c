@@ -17,6 +17,7 @@ struct queue {
     TAILQ_HEAD(places, place) places; /* the oldest first; never empty */
     uint64_t wanted;                  /* by all of them */
     uint32_t is_changed;
+    uint32_t was_missed; /* the last turn in it */
     enum type type;
     size_t len;
     char key[];
@@ -130,7 +131,7 @@ static void queue_leave(struct database *db, struct place *p)
     }
 }
 
-/* The rule of the queue. `before` is what those further ahead want. */
+/* Whether a waiter may have its turn beside those further ahead, which want `before`. */
 static int is_enough(uint64_t members, uint64_t before, uint64_t wanted)
 {
     return before == 0 ? members > 0 : members >= before + wanted;
@@ -195,11 +196,6 @@ static struct waiters *waiters_of(struct database *db)
     return db->waiters;
 }
 
-static uint64_t wanted_of(uint64_t count)
-{
-    return count < WANTED_MAX ? count : WANTED_MAX;
-}
-
 uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key_count,
                       enum type type, uint64_t count)
 {
@@ -217,7 +213,7 @@ uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key
         return (uint64_t)call_check(c, KVS_ENOMEM);
     }
     w->id = id_new(db);
-    w->wanted = wanted_of(count);
+    w->wanted = count < WANTED_MAX ? count : WANTED_MAX;
     w->size = size;
     all->memory += size;
     LIST_INSERT_HEAD(&all->ids[w->id % BUCKETS], w, in_bucket);
@@ -226,32 +222,38 @@ uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key
         queue_join(db, w, stored_key(c, item_key(c, keys[i]), room), type);
         (void)call_check(c, all->memory > MEMORY_MAX ? KVS_ENOMEM : 0);
     }
-    return call_has_failed(c) ? 0 : w->id;
+    if (call_has_failed(c)) {
+        c->request->waiter = NULL;
+        waiter_free(db, w);
+        return 0;
+    }
+    return w->id;
 }
 
-int waiter_may_take(struct call *c, const struct collection *k, uint64_t count)
+uint64_t waiter_share(struct call *c, const struct collection *k)
 {
     const struct waiters *all = c->request->db->waiters;
     const struct waiter *w = c->request->waiter;
     char room[LONG_KEY_SIZE];
     const struct queue *q =
         all == NULL ? NULL : queue_find(all, stored_key(c, k->key, room), k->type);
-    uint64_t before = 0;
+    uint64_t before = q != NULL && w == NULL ? q->wanted : 0;
 
-    if (q == NULL || w == NULL) {
-        return is_enough(k->count, q == NULL ? 0 : q->wanted, wanted_of(count));
-    }
-    for (const struct place *p = TAILQ_FIRST(&q->places);
+    for (const struct place *p = q == NULL || w == NULL ? NULL : TAILQ_FIRST(&q->places);
          p != NULL && p->waiter != w && before < k->count && call_spend(c, 1);
          p = TAILQ_NEXT(p, in_queue)) {
         before += p->waiter->wanted;
     }
-    return is_enough(k->count, before, w->wanted);
+    return k->count > before ? k->count - before : 0;
 }
 
 void waiter_resume(struct request *r, uint64_t id)
 {
-    r->waiter = waiter_find(r->db->waiters, id);
+    struct waiter *w = r->waiter = waiter_find(r->db->waiters, id);
+
+    for (uint32_t i = 0; w != NULL && i < w->place_count; i++) {
+        w->places[i].queue->was_missed = 0;
+    }
 }
 
 /* ---- turns ----------------------------------------------------------------------------------- */
@@ -306,7 +308,7 @@ uint64_t turns_give(struct request *r)
 
     if (w != NULL && r->progress == UNIT_BLOCKED) {
         waiter_set(r->db, r->txn, w, 0);
-    } else if (w != NULL) {
+    } else if (w != NULL) { /* it has its reply, or was given up */
         waiter_forget(r->db, r->txn, w);
     }
     if (r->db->waiters == NULL || TAILQ_EMPTY(&r->db->waiters->changed)) {
@@ -350,17 +352,19 @@ void turns_await(struct request *r, uint64_t cause)
 
 /* ---- those that do not come back ------------------------------------------------------------- */
 
-/* Forgets a waiter, and all that share a queue with it. */
-static void queues_dissolve(struct database *db, struct kvs_txn *txn, struct waiter *w)
+static void turn_miss(struct database *db, struct kvs_txn *txn, struct waiter *w)
 {
     for (uint32_t i = 0; i < w->place_count; i++) {
-        for (struct place *p = TAILQ_FIRST(&w->places[i].queue->places), *next; p != NULL;
+        struct queue *q = w->places[i].queue;
+
+        for (struct place *p = TAILQ_FIRST(&q->places), *next; q->was_missed && p != NULL;
              p = next) {
             next = TAILQ_NEXT(p, in_queue);
             if (p->waiter != w) {
                 waiter_forget(db, txn, p->waiter);
             }
         }
+        q->was_missed = 1;
     }
     waiter_forget(db, txn, w);
 }
@@ -374,7 +378,7 @@ void waiters_upkeep(struct database *db, struct kvs_txn *txn)
         return;
     }
     while ((w = TAILQ_FIRST(&db->waiters->turns)) != NULL && now_ns - w->since_ns > turn_ns) {
-        queues_dissolve(db, txn, w);
+        turn_miss(db, txn, w);
     }
     while ((w = TAILQ_FIRST(&db->waiters->waiting)) != NULL && now_ns - w->since_ns > SILENCE_NS) {
         waiter_forget(db, txn, w);

@@ -11,8 +11,9 @@
  * those before it in the queue. And the reply of the push waits until the turns that it has caused
  * are over, including those that follow from them.
  *
- * A waiter that misses its turn has probably lost its server, like others behind it. All of that
- * queue are then forgotten: those that are alive try again, and so form a new one. */
+ * A waiter that misses its turn is forgotten; if it is alive, it tries again and joins at the end.
+ * After two misses in a row a server has probably failed, with many more. So the whole queue is
+ * forgotten. */
 #ifndef REDIS_WAITERS_H
 #define REDIS_WAITERS_H
 
@@ -22,9 +23,9 @@
  * up to `count` members. Returns its id, or 0 if the unit has failed. */
 uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key_count,
                       enum type type, uint64_t count);
-/* Whether a blocking pop may take up to `count` members of a collection now. */
-int waiter_may_take(struct call *c, const struct collection *k, uint64_t count);
-/* Makes this request the next try of a waiter. It leaves its queues unless it blocks again. */
+/* How many members of a collection a blocking pop may take now. */
+uint64_t waiter_share(struct call *c, const struct collection *k);
+/* Makes a waiter that of this request. Unless the request ends blocked, turns_give removes it. */
 void waiter_resume(struct request *r, uint64_t id);
 /* For the poll of a waiter: returns whether it should try again, and otherwise waits. */
 int waiter_poll(struct request *r, uint64_t id);
