@@ -104,7 +104,7 @@ static const struct sample SAMPLES[] = {
     {"jobs.get", 200, {"id", "$job"}, NULL},
     {"jobs.cancel", 409, {"id", "$job"}, NULL},
     {"quorum.get", 200, {NULL}, NULL},
-    {"quorum.endpoints", 200, {NULL}, "{'id':'mock-1','endpoints':['http://mock-1:1'],'level':3}"},
+    {"quorum.endpoints", 200, {NULL}, "{'id':'mock-1','endpoints':['http://mock-1:1'],'level':4}"},
     {"quorum.join", 201, {NULL}, "{'id':'m2','address':'m2:1'}"},
     {"quorum.add", 201, {NULL}, "{'id':'m2','address':'m2:1','role':'standby'}"},
     {"quorum.remove", 200, {"id", "m2"}, NULL},

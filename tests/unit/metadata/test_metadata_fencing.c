@@ -43,7 +43,7 @@ static void report_levels(struct world *w)
         char body[100];
 
         (void)snprintf(body, sizeof body,
-                       "{\"id\":\"m%u\",\"endpoints\":[\"http://m%u:1\"],\"level\":3}", i + 1,
+                       "{\"id\":\"m%u\",\"endpoints\":[\"http://m%u:1\"],\"level\":4}", i + 1,
                        i + 1);
         assert_in_range(ask(w, 0, "quorum.endpoints", body, NULL), 200, 204);
     }

@@ -50,17 +50,19 @@
 
 /* The level of the commands that this release supports. It rises when there are new commands, or
  * commands with new fields; OPS in state.c has the level of each command. Release ba76ec6 had level
- * 1, and 92cb9301 level 2. A command is refused until every member has reported a level that
- * includes it, because one that does not know the command would ignore it.
+ * 1, 0.2.0 level 2, and 0.3.0 level 3. A command is refused until every member has reported a level
+ * that includes it, because one that does not know the command would ignore it.
  *
  * From level 3 on, each command also carries the level of the voters, as "rules". It selects the
  * rules by which the command is applied, so that the log of an earlier release keeps its effect. */
-#define META_LEVEL 3u
+#define META_LEVEL 4u
 /* From this level on, leader epochs follow the clock (R17), every move that drops a replica ends
  * with move.finish (R14), and moves find another server if theirs is lost (R12). The
  * replication factor can change, nodes can be balanced, tables can evict, and leases can be
  * short. */
 #define META_LEVEL_EDGES 3u
+/* The level of 0.4.0. */
+#define META_LEVEL_TOUGH 4u
 
 /* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since
  * 2026. In 2058, or with a clock that is far ahead, it stops, and leaves room for counting
