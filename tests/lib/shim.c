@@ -9,17 +9,20 @@
  * any time:
  *   0       - or f: fsync and fdatasync fail with EIO
  *   1       - or e: pwrite, pwritev and fallocate fail with ENOSPC
- *   2..7    delay of each fsync and fdatasync in milliseconds, six digits
+ *   2..7    delay of each fsync, fdatasync and io_submit in milliseconds, six digits
  *   8..19   seconds added to CLOCK_REALTIME, a sign and eleven digits
  *   20      - or n: no name can be resolved; this byte may be missing
  * The name at-127.0.0.1 resolves to 127.0.0.1. Without KVS_SHIM nothing changes. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/aio_abi.h>
 #include <netdb.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
@@ -68,14 +71,29 @@ static long number(size_t from, size_t until)
     return command[from] == '-' ? -n : n;
 }
 
+static long delay_ms(void)
+{
+    return command == NULL ? 0 : number(2, 8);
+}
+
+/* Looks at the delay again and again, so that a disk is fast as soon as the fault ends. */
+static void wait_for_disk(void)
+{
+    static const struct timespec STEP = {.tv_nsec = 1000000};
+    struct timespec began, now;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &began);
+    now = began;
+    while ((now.tv_sec - began.tv_sec) * 1000 + (now.tv_nsec - began.tv_nsec) / 1000000 <
+           delay_ms()) {
+        (void)nanosleep(&STEP, NULL);
+        (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    }
+}
+
 static int sync_fails(void)
 {
-    long ms = command == NULL ? 0 : number(2, 8);
-    struct timespec t = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
-
-    if (ms > 0) {
-        (void)nanosleep(&t, NULL);
-    }
+    wait_for_disk();
     errno = EIO;
     return command != NULL && command[0] == 'f';
 }
@@ -100,6 +118,36 @@ EXPORT int fdatasync(int fd)
 
     original("fdatasync", &next, sizeof next);
     return sync_fails() ? -1 : next(fd);
+}
+
+/* The Raft library writes its log with io_submit, which has no wrapper in the C library. Told that
+ * a write would block, it repeats it on a thread of its own. The kernel reads only the arguments
+ * that a call has, so all six are passed on. */
+EXPORT __attribute__((no_sanitize("address"))) long syscall(long which, ...)
+{
+    static _Atomic(void *) found; /* looked up once: locks of some libraries come here, too */
+    long (*next)(long, ...), a[6];
+    void *at = found;
+    va_list args;
+
+    va_start(args, which);
+    for (size_t i = 0; i < 6; i++) {
+        a[i] = va_arg(args, long);
+    }
+    va_end(args);
+    if (which == SYS_io_submit && delay_ms() > 0) {
+        if (((*(struct iocb **)a[2])->aio_rw_flags & RWF_NOWAIT) != 0) {
+            errno = EAGAIN;
+            return -1;
+        }
+        wait_for_disk();
+    }
+    if (at == NULL) {
+        original("syscall", &at, sizeof at);
+        found = at;
+    }
+    memcpy(&next, &at, sizeof next);
+    return next(which, a[0], a[1], a[2], a[3], a[4], a[5]);
 }
 
 EXPORT ssize_t pwrite(int fd, const void *bytes, size_t len, off_t offset)
