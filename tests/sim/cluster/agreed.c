@@ -358,6 +358,16 @@ void agreed_depose(struct world *w)
     w->agreed->elect_at = w->now; /* at the next beat */
 }
 
+struct node *agreed_leader(const struct world *w)
+{
+    return w->agreed->leader->node;
+}
+
+uint64_t agreed_term(const struct world *w)
+{
+    return w->agreed->term;
+}
+
 /* ---- as a plugin of kind consensus ----------------------------------------------------------- */
 
 static int bind_fsm(void *self, const struct kvs_fsm *fsm, struct kvs_error *err)
@@ -373,7 +383,7 @@ static int submit(struct member *m, struct kvs_proposal *p, struct kvs_slice ent
 {
     struct world *w = m->log->world;
     struct proposal *o, **end = &m->proposals;
-    uint64_t ready = w->now + MS / 2 + world_random(w, 5 * MS);
+    uint64_t ready = w->now + MS / 2 + world_random(w, 5 * MS) + m->node->log_ms * MS;
 
     if (!m->started) {
         return KVS_ESTATE;
@@ -435,6 +445,7 @@ static void status(void *self, struct kvs_consensus_status *ret)
     for (uint32_t i = 0; i < ret->member_count; i++) {
         (void)snprintf(ret->members[i].id, sizeof ret->members[i].id, "%s", w->nodes[i].id);
         ret->members[i].role = KVS_ROLE_VOTER;
+        ret->members[i].online = (uint32_t)hear_each_other(w, m->node->index, i);
     }
 }
 

@@ -9,6 +9,7 @@
  *   agreed.c      replaces consensus: a log that all metadata servers agree on
  *   trouble.c     what fails, and when: a list drawn before the run begins
  *   operator.c    actions of operators: tables, indexes, moves; entries of the same list
+ *   lasting.c     faults that stay, in place of that list; the cluster must make progress
  *   client.c      clients, and the history of the responses they received
  *   batch.c       clients that send many operations at once
  *   pass.c        reading whole tables, page by page
@@ -48,6 +49,7 @@ struct conf {
     uint32_t operators;  /* use all actions of operator.c, not only the harmless ones */
     uint32_t changes;    /* clients also wait for changes */
     uint32_t procedures; /* clients also run a procedure */
+    uint32_t lasting;    /* faults stay (lasting.c) */
     uint32_t verbose;    /* 1: print events; 2: also every call */
     const char *storage_plugin, *metadata_plugin;
 };
@@ -75,6 +77,7 @@ struct node {
     uint32_t up, stopping, paused;
     uint32_t fuse;         /* steps until the power fails; 0: it does not */
     uint32_t disk_ms;      /* maximum duration of its disk operations */
+    uint32_t log_ms;       /* how long it takes to write an entry of the consensus log; or 0 */
     uint64_t clock_rate;   /* units that its clock advances in a million of the world's */
     uint64_t answer_until; /* stopping: earlier requests may be answered until then */
     struct instance instances[PLUGIN_MAX];
@@ -93,7 +96,7 @@ struct world {
     struct {
         uint32_t cut[NODE_MAX + 1][NODE_MAX + 1]; /* [from][to]: troubles that cut this link */
         uint32_t loss;                            /* messages lost per 1,000 */
-        uint32_t is_truthful;                     /* a server that is up accepts knocks */
+        uint32_t is_truthful;                     /* knocks tell whether a server is there */
         uint64_t sent, lost;
         struct exchange *calls; /* sent by nodes, newest first */
     } wire;
@@ -104,7 +107,8 @@ struct world {
     /* Only with conf.changes, so that the other seeds behave as before: */
     struct waits *waits;
     struct followers *followers;
-    struct banks *banks; /* only with conf.procedures */
+    struct banks *banks;     /* only with conf.procedures */
+    struct lasting *lasting; /* only with conf.lasting */
 };
 
 uint64_t world_random(struct world *w, uint64_t below);
@@ -123,6 +127,7 @@ void world_fail(const struct world *w, const char *fmt, ...) KVS_PRINTF(2, 3) KV
 /* Prints an event, with -v. */
 void world_tell(const struct world *w, const char *fmt, ...) KVS_PRINTF(2, 3);
 void world_begin(struct world *w, const struct conf *conf, uint64_t seed);
+const struct node *world_node(const struct world *w, const char *id);
 /* The number of replicas of a partition. */
 uint32_t world_factor(const struct world *w);
 
@@ -137,6 +142,8 @@ void node_wipe(struct node *n);
 /* Begins a clean stop, as in kvsd. It is complete when n->up is 0. */
 void node_stop(struct node *n);
 int node_ready(const struct node *n);
+/* Sets the maximum duration of its disk operations. */
+void node_disk_speed(struct node *n, uint32_t ms);
 /* Sets its time of day, like a time server. */
 void node_set_clock(struct node *n);
 /* Converts the time of the world to the node's clock, and back. */
@@ -188,6 +195,9 @@ void agreed_attach(struct node *n); /* gives the node a consensus plugin */
 void agreed_start(struct node *n);
 /* The leader steps down and another member is elected. */
 void agreed_depose(struct world *w);
+/* The member that was elected last, and its term. */
+struct node *agreed_leader(const struct world *w);
+uint64_t agreed_term(const struct world *w);
 
 /* ---- trouble.c ------------------------------------------------------------------------------- */
 
@@ -239,6 +249,13 @@ void trouble_begin(struct world *w);
  * refuses it. */
 void operator_begin(struct trouble *t);
 void operator_end(struct trouble *t);
+
+/* ---- lasting.c ------------------------------------------------------------------------------- */
+
+/* Begins faults, judges the cluster while they last, and ends them. */
+void lasting_run(struct world *w);
+/* Without faults: the status must become healthy. */
+void lasting_judge(struct world *w);
 
 /* ---- client.c -------------------------------------------------------------------------------- */
 
@@ -295,6 +312,8 @@ void banks_judge(struct world *w);
 /* ---- invariants.c ---------------------------------------------------------------------------- */
 
 void watch_begin(struct world *w);
+/* The metadata with every entry that was agreed on. */
+const struct meta_state *watch_truth(const struct world *w);
 /* To be called after each step of a storage server. */
 void watch_step(struct node *n);
 /* To be called when the node loses its memory. */

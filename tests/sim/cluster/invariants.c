@@ -54,6 +54,11 @@ void watch_begin(struct world *w)
 
 /* ---- the true metadata ----------------------------------------------------------------------- */
 
+const struct meta_state *watch_truth(const struct world *w)
+{
+    return &w->watch->truth;
+}
+
 static void put_slots(FILE *out, const char *name, const uint16_t *slots, uint8_t count)
 {
     (void)fprintf(out, "; %s", name);
@@ -152,16 +157,6 @@ static const struct meta_partition *truth_of(const struct watch *watch, uint64_t
     return t == NULL ? NULL : &t->partitions[(uint32_t)stream];
 }
 
-static const struct node *node_by_id(const struct world *w, const char *id)
-{
-    uint32_t i = 0;
-
-    while (strcmp(w->nodes[i].id, id) != 0) {
-        i++;
-    }
-    return &w->nodes[i];
-}
-
 /* ---- after a step ---------------------------------------------------------------------------- */
 
 /* Invariant 5 and R17: at most one process leads in an epoch, so no version is given twice. */
@@ -209,7 +204,7 @@ static void check_committed(const struct node *n, const struct log *log, const s
 
     for (uint32_t i = 0; p != NULL && i < p->isr_count; i++) {
         const struct meta_node *member = &truth->nodes[p->isr[i]];
-        const struct node *other = node_by_id(w, member->id);
+        const struct node *other = world_node(w, member->id);
         const struct part *replica = replica_on(other, log->stream);
 
         /* A process that has not registered yet may have lost its disk. */
@@ -402,7 +397,7 @@ void watch_gone(struct world *w, const char *table, const uint64_t *next, uint32
         const struct meta_partition *p = &t->partitions[i];
 
         for (uint32_t k = 0; k < p->replica_count; k++) {
-            probe(search, node_by_id(w, truth->nodes[p->replicas[k]].id), kvs_stream(t->id, i),
+            probe(search, world_node(w, truth->nodes[p->replicas[k]].id), kvs_stream(t->id, i),
                   next[i]);
         }
     }
@@ -425,7 +420,7 @@ static const char *replicas_unhealed(const struct world *w, uint64_t stream,
 {
     const struct meta_node *nodes = w->watch->truth.nodes;
     const struct part *leader =
-        p->leader < 0 ? NULL : replica_on(node_by_id(w, nodes[p->leader].id), stream);
+        p->leader < 0 ? NULL : replica_on(world_node(w, nodes[p->leader].id), stream);
     uint64_t leo = leader == NULL ? 0 : partition_leo(leader->partition);
 
     if (leader == NULL || partition_role(leader->partition) != PARTITION_LEADER) {
@@ -435,7 +430,7 @@ static const char *replicas_unhealed(const struct world *w, uint64_t stream,
         return "has replicas that are not in sync";
     }
     for (uint32_t i = 0; i < p->replica_count; i++) {
-        const struct part *replica = replica_on(node_by_id(w, nodes[p->replicas[i]].id), stream);
+        const struct part *replica = replica_on(world_node(w, nodes[p->replicas[i]].id), stream);
 
         if (replica == NULL || partition_leo(replica->partition) != leo ||
             partition_hw(replica->partition) != leo) {

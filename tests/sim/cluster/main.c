@@ -22,6 +22,7 @@ static const char USAGE[] =
     "  --operators    people also change min ISR and sessions, cancel moves, remove servers\n"
     "  --changes      clients also wait for changes, and follow them\n"
     "  --procedures   clients also move amounts between items, with a procedure\n"
+    "  --lasting      faults stay, and the cluster must serve and report them meanwhile\n"
     "  --twice        run each seed two times: the digests must be equal\n"
     "  --must-fail    succeed if a seed fails: for plugins that break a rule\n"
     "  --service-storage FILE, --service-metadata FILE    plugins to try instead\n"
@@ -64,8 +65,12 @@ static uint64_t run(uint64_t seed)
     if (conf.procedures) {
         banks_begin(w);
     }
-    trouble_begin(w);
-    world_run(w, conf.seconds * 1000);
+    if (conf.lasting) {
+        lasting_run(w);
+    } else {
+        trouble_begin(w);
+        world_run(w, conf.seconds * 1000);
+    }
     load_end(w);
     if (conf.changes) {
         signals_end(w);
@@ -76,6 +81,9 @@ static uint64_t run(uint64_t seed)
     }
     w->wire.is_truthful = 1;
     wait_healed(w, HEAL_MS);
+    if (conf.lasting) {
+        lasting_judge(w);
+    }
     load_calm(w);
     wait_healed(w, HEAL_MS);
     if (conf.changes) {
@@ -233,6 +241,7 @@ enum {
     OPERATORS,
     CHANGES,
     PROCEDURES,
+    LASTING,
     TWICE,
     MUST_FAIL,
     STORAGE_SO,
@@ -249,6 +258,7 @@ static const struct option OPTIONS[] = {
     {"operators", no_argument, NULL, OPERATORS},
     {"changes", no_argument, NULL, CHANGES},
     {"procedures", no_argument, NULL, PROCEDURES},
+    {"lasting", no_argument, NULL, LASTING},
     {"twice", no_argument, NULL, TWICE},
     {"must-fail", no_argument, NULL, MUST_FAIL},
     {"service-storage", required_argument, NULL, STORAGE_SO},
@@ -286,6 +296,9 @@ int main(int argc, char **argv)
         case PROCEDURES:
             conf.procedures = 1;
             break;
+        case LASTING:
+            conf.lasting = 1;
+            break;
         case TWICE:
             twice = 1;
             break;
@@ -312,7 +325,8 @@ int main(int argc, char **argv)
         }
     }
     if (optind < argc || conf.metadata_count == 0 || conf.storage_count == 0 ||
-        conf.metadata_count + conf.storage_count > NODE_MAX) {
+        conf.metadata_count + conf.storage_count > NODE_MAX ||
+        (conf.lasting && (conf.storage_count < 3 || shrinks))) {
         return usage();
     }
     return shrinks ? shrink(first) : many(first, last, must_fail);

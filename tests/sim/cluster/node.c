@@ -140,6 +140,12 @@ int node_ready(const struct node *n)
            (n->is_metadata || kvs_mock_not_ready(n->mock, "data") == NULL);
 }
 
+void node_disk_speed(struct node *n, uint32_t ms)
+{
+    n->disk_ms = ms;
+    kvs_mock_work_time(n->mock, ms * MS);
+}
+
 /* ---- orderly stop ---------------------------------------------------------------------------- */
 
 static void turn_all(struct node *n)

@@ -157,12 +157,6 @@ static void links_cut(struct world *w, const struct trouble *t, uint32_t by)
     }
 }
 
-static void disk_speed(struct node *n, uint32_t ms)
-{
-    n->disk_ms = ms;
-    kvs_mock_work_time(n->mock, ms * MS);
-}
-
 /* Limits the disk to `kib` more; 0: removes the limit. */
 static void disk_fill(struct node *n, uint64_t kib)
 {
@@ -186,7 +180,7 @@ static void end(void *arg)
         w->nodes[t->node].paused = 0;
         break;
     case TROUBLE_SLOW:
-        disk_speed(&w->nodes[t->node], DISK_MS);
+        node_disk_speed(&w->nodes[t->node], DISK_MS);
         break;
     case TROUBLE_LOSS:
         w->wire.loss = 0;
@@ -226,7 +220,7 @@ static void begin(void *arg)
         n->paused = n->up;
         break;
     case TROUBLE_SLOW:
-        disk_speed(n, t->amount);
+        node_disk_speed(n, t->amount);
         break;
     case TROUBLE_LOSS:
         w->wire.loss = t->amount;

@@ -231,12 +231,18 @@ static void call_send(struct node *n, uint32_t to, struct kvs_call *call)
 static void mislead(struct node *n, const struct node *to, struct kvs_call *call)
 {
     struct peer_call *p = world_alloc(sizeof *p);
-    int refuses = (call->flags & KVS_CALL_KNOCK) != 0 && !(n->world->wire.is_truthful && to->up);
+    const struct world *w = n->world;
+    int is_there =
+        to->up && w->wire.cut[n->index][to->index] + w->wire.cut[to->index][n->index] == 0;
+    int rc = (call->flags & KVS_CALL_KNOCK) != 0
+                 ? (w->wire.is_truthful && is_there ? 0 : KVS_ENOTFOUND)
+             : w->wire.is_truthful && !is_there ? KVS_EUNREACHABLE
+                                                : 0;
 
     p->call = call;
     p->loop = n->host->loop_current(n->host->ctx);
     p->x = (struct exchange){.world = n->world, .from = n->index, .status = 200};
-    on_exchange(&p->x, refuses ? KVS_ENOTFOUND : 0);
+    on_exchange(&p->x, rc);
 }
 
 static int wire_call(void *self, struct kvs_call *call, struct kvs_error *err)

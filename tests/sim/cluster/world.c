@@ -176,6 +176,16 @@ void world_run(struct world *w, uint64_t ms)
     } while (next <= until);
 }
 
+const struct node *world_node(const struct world *w, const char *id)
+{
+    uint32_t i = 0;
+
+    while (strcmp(w->nodes[i].id, id) != 0) {
+        i++;
+    }
+    return &w->nodes[i];
+}
+
 uint32_t world_factor(const struct world *w)
 {
     return w->conf->storage_count < 3 ? w->conf->storage_count : 3;
