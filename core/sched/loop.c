@@ -56,11 +56,12 @@ static uint32_t loop_n;
 static _Thread_local struct loop *here;
 static struct kvs_metric_ref *round_seconds;
 
+/* Leases depend on this clock, and CLOCK_MONOTONIC stands still while the machine is suspended. */
 uint64_t kvs__mono_ns(void)
 {
     struct timespec t;
 
-    (void)clock_gettime(CLOCK_MONOTONIC, &t);
+    (void)clock_gettime(CLOCK_BOOTTIME, &t);
     return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
 }
 
