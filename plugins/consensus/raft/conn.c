@@ -313,6 +313,7 @@ static void on_welcome(struct raft_conn *c, const uint8_t *body, size_t len)
         return;
     }
     c->state = CONN_UP;
+    c->link->abilities = c->frame.abilities;
     raft_link_up(c->link, &h);
 }
 
@@ -420,6 +421,7 @@ static int adopt_cluster(struct raft_conn *c)
 static void on_message(struct raft_conn *c, uint8_t *take_body, size_t len)
 {
     struct raft_plugin *self = c->self;
+    struct raft_append_entries sent = {0};
     struct raft_message m;
     int rc;
 
@@ -438,7 +440,23 @@ static void on_message(struct raft_conn *c, uint8_t *take_body, size_t len)
     c->heard_ns = kvs_mono_ns(self->host);
     m.server_id = c->peer_id;
     m.server_address = c->peer.address;
+    sent = m.type == RAFT_IO_APPEND_ENTRIES ? m.append_entries : sent; /* the library changes m */
     self->net.recv(&self->io, &m);
+    if (sent.term != 0 && sent.term == self->raft.current_term &&
+        sent.leader_commit <= self->raft.last_applied) {
+        raft_current(self);
+    }
+}
+
+static void on_round_frame(struct raft_conn *c, const uint8_t *body, size_t len)
+{
+    struct raft_round round;
+
+    if (raft_round_decode(body, len, &round) != 0) {
+        raft_conn_fail(c, "it sent a damaged message");
+        return;
+    }
+    raft_confirm_take(c->self, c->peer_id, c->frame.type, &round);
 }
 
 /* Handles a frame that is complete and has a valid checksum. */
@@ -459,6 +477,8 @@ static void conn_frame(struct raft_conn *c)
         on_hello(c, body, len);
     } else if (type == FRAME_WELCOME && c->link != NULL && c->state == CONN_GREETING) {
         on_welcome(c, body, len);
+    } else if ((type == FRAME_ASK || type == FRAME_ANSWER) && c->inbound && c->state == CONN_UP) {
+        on_round_frame(c, body, len);
     } else if (type == FRAME_REFUSED && c->state != CONN_REFUSED) {
         on_refused(c, body, len);
     } else if (c->state != CONN_REFUSED) {

@@ -29,7 +29,6 @@
 #define PEERS_PATH    "consensus/peers"
 #define PEERS_HEAD    "kvs-consensus-peers 1\n"
 #define TEXT_MAX      8192u
-#define PATH_SIZE     640u
 
 static int io_error(struct kvs_error *err, const char *what, const char *path)
 {
@@ -41,7 +40,8 @@ static int io_error(struct kvs_error *err, const char *what, const char *path)
     return kvs_err(err, code, "cannot %s '%s': %s", what, path, strerror(errno));
 }
 
-static const char *path_of(const struct raft_plugin *self, const char *name, char path[PATH_SIZE])
+static const char *path_of(const struct raft_plugin *self, const char *name,
+                           char path[RAFT_PATH_SIZE])
 {
     (void)snprintf(path, PATH_SIZE, "%s/%s", self->host->data_dir, name);
     return path;
@@ -50,7 +50,7 @@ static const char *path_of(const struct raft_plugin *self, const char *name, cha
 static int text_read(struct raft_plugin *self, const char *name, char text[TEXT_MAX],
                      struct kvs_error *err)
 {
-    char path[PATH_SIZE];
+    char path[RAFT_PATH_SIZE];
     int fd = open(path_of(self, name, path), O_RDONLY | O_CLOEXEC);
     ssize_t n;
 
@@ -68,7 +68,7 @@ static int text_read(struct raft_plugin *self, const char *name, char text[TEXT_
 
 static int sync_dir(struct raft_plugin *self, const char *name, struct kvs_error *err)
 {
-    char path[PATH_SIZE];
+    char path[RAFT_PATH_SIZE];
     int fd = open(path_of(self, name, path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int ok = fd >= 0 && fsync(fd) == 0;
     int rc = ok ? 0 : io_error(err, "sync", path);
@@ -83,7 +83,7 @@ static int sync_dir(struct raft_plugin *self, const char *name, struct kvs_error
 static int text_write(struct raft_plugin *self, const char *name, const char *text,
                       struct kvs_error *err)
 {
-    char path[PATH_SIZE], final[PATH_SIZE], draft[64];
+    char path[RAFT_PATH_SIZE], final[RAFT_PATH_SIZE], draft[64];
     ssize_t len = (ssize_t)strlen(text);
     int fd, ok, rc;
 
@@ -102,6 +102,11 @@ static int text_write(struct raft_plugin *self, const char *name, const char *te
 }
 
 /* ---- identity -------------------------------------------------------------------------------- */
+
+const char *raft_identity_path(const struct raft_plugin *self, char path[RAFT_PATH_SIZE])
+{
+    return path_of(self, IDENTITY_PATH, path);
+}
 
 static int identity_parse(struct raft_plugin *self, const char *text, struct kvs_error *err)
 {
@@ -222,7 +227,7 @@ int raft_data_meet(struct raft_plugin *self, const char *id, uint64_t instance,
 static int make_dir(struct raft_plugin *self, const char *name, const char *parent,
                     struct kvs_error *err)
 {
-    char path[PATH_SIZE];
+    char path[RAFT_PATH_SIZE];
 
     if (mkdir(path_of(self, name, path), 0750) == 0) {
         return sync_dir(self, parent, err);

@@ -387,6 +387,17 @@ static struct raft_link *link_ready(struct raft_plugin *self, const struct raft_
                : l;
 }
 
+void raft_link_round(struct raft_link *l, uint32_t type, const struct raft_round *round)
+{
+    struct raft_out *out = l->queued > LINK_QUEUED_MAX ? NULL : raft_calloc(1, sizeof *out);
+
+    if (out == NULL || raft_round_encode(type, round, &out->bytes, &out->len) != 0) {
+        raft_free(out);
+        return;
+    }
+    link_push(l, out);
+}
+
 int raft_link_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *m,
                    raft_io_send_cb cb)
 {

@@ -95,6 +95,8 @@ struct raft_link {
     uint32_t wanted, removed, resolving; /* resolving: a look-up is running */
     uint32_t attempts, refused;          /* refused: enum raft_refusal in the last response */
     uint64_t retry_ns, used_ns, instance;
+    uint32_t abilities;  /* of the peer while the link is up; see message.h */
+    uint64_t answered;   /* the last round of confirm.c that the peer has answered */
     uint64_t resolve_ns; /* when the look-up started */
     /* reached: the last address that worked; its family is 0 if there is none */
     struct sockaddr_storage tried, reached;
@@ -176,6 +178,8 @@ void raft_link_up(struct raft_link *l, const struct raft_hello *peer);
 /* Called when the connection has failed. It is tried again after a delay. */
 void raft_link_down(struct raft_link *l, uint32_t refused, const char *fmt, ...) KVS_PRINTF(3, 4);
 void raft_link_sent(struct raft_link *l, const struct raft_out *out);
+/* Sends FRAME_ASK or FRAME_ANSWER over a link that is up. It may be lost like any message. */
+void raft_link_round(struct raft_link *l, uint32_t type, const struct raft_round *round);
 void raft_link_remove(struct raft_link *l);
 int raft_link_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *m,
                    raft_io_send_cb cb);

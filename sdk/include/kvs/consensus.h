@@ -19,8 +19,7 @@
  * be applied later. The service must therefore put an id into each entry, so that a retry does no
  * harm.
  *
- * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), chapters 3, 4, 6; with a
- * barrier instead of ReadIndex. */
+ * Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), chapters 3, 4, 6. */
 #ifndef KVS_CONSENSUS_H
 #define KVS_CONSENSUS_H
 
@@ -106,7 +105,7 @@ struct kvs_consensus_ops {
      * KVS_EBUSY. */
     int (*propose)(void *self, struct kvs_proposal *p);
     /* Calls p->cb when this member has applied everything that was committed before the call. Only
-     * on the leader. */
+     * on the leader. Services call it ten times a second, so it should not need the disk. */
     int (*barrier)(void *self, struct kvs_proposal *p);
     /* Takes a snapshot, and compacts the log of this member only. A member that does not lead does
      * this when it next applies an entry. */
@@ -134,6 +133,11 @@ struct kvs_consensus_ops {
     /* Writes the address that member_add needs for this member; "" if it has none. Thread-safe. May
      * be NULL; such a member cannot ask to join. */
     void (*address)(void *self, char *buf, size_t buf_size);
+    /* --- end of 1.2 --- */
+    /* How long ago this member last knew that it had applied everything that was committed: from a
+     * leader, or by a barrier of its own. That may have been before a restart. UINT64_MAX: unknown.
+     * Thread-safe. May be NULL; a service then has to propose entries to find out. */
+    uint64_t (*age_ms)(void *self);
 };
 
 #endif
