@@ -241,7 +241,7 @@ void replica_map(struct replica_world *w, uint32_t node)
     l = &n->s->loops[REPLICA_LOOP];
     n->map.version++;
     n->map.settings.lag_ms = REPLICA_LAG_MS;
-    n->map.settings.session_ms = REPLICA_LAG_MS / 3;
+    n->map.settings.timing.session_ms = REPLICA_LAG_MS / 3;
     pl->leader = (int16_t)w->leader;
     pl->leader_epoch = w->leader_epoch;
     pl->partition_epoch = w->partition_epoch;

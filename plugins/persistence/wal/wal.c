@@ -118,6 +118,7 @@ void loop_flush(struct loop_state *l)
     w->writing = 1;
     (void)pthread_mutex_unlock(&w->lock);
     if (submit) {
+        (void)writer_busy(w); /* other work of the journal's thread may hold the appends up */
         w->host->queue_submit(w->host->ctx, w->journal, &w->work);
     }
 }
@@ -404,6 +405,13 @@ static void wal_fini(void *self)
     wal_free(w);
 }
 
+static uint64_t wal_commit_ns(void *self)
+{
+    const struct wal *w = self;
+
+    return atomic_load_explicit(&w->commit_ns, memory_order_relaxed);
+}
+
 static void wal_status(void *self, struct kvs_persistence_status *ret)
 {
     struct wal *w = self;
@@ -439,6 +447,7 @@ static const struct kvs_persistence_ops ops = {
     .blob_put = wal_blob_put,
     .blob_get = wal_blob_get,
     .status = wal_status,
+    .commit_ns = wal_commit_ns,
     .read = wal_read,
     .hold = wal_hold,
     .truncate = wal_truncate,

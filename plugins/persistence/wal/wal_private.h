@@ -387,6 +387,7 @@ struct wal {
     _Atomic uint32_t is_short; /* the disk is full: remove old segments */
     uint64_t old_bytes;        /* size of old segments; used only by the journal thread */
     _Atomic uint64_t appended_bytes, synced_batches, sync_count;
+    _Atomic uint64_t commit_ns; /* see kvs_persistence_ops */
     struct kvs_metric_ref *sync_seconds, *write_bytes, *read_bytes, *group_size, *segment_gauge;
     struct kvs_metric_ref *kept_bytes, *kept_since;
 };
@@ -406,6 +407,8 @@ void writer_run(struct kvs_work *work);
 void writer_sync_run(struct kvs_work *work);
 /* Makes everything that was written durable. A failure is permanent. */
 int writer_sync(struct wal *w, struct kvs_error *err);
+/* Notes that appends wait for the disk, unless some do already. Returns since when. */
+uint64_t writer_busy(struct wal *w);
 /* Writes all appends that the loops have passed on. */
 void writer_flush(struct wal *w);
 /* Erases a frame whose write failed, if there is one. */

@@ -405,6 +405,13 @@ static void group_return(struct wal *w, struct group *g, int rc, struct append_l
     }
 }
 
+uint64_t writer_busy(struct wal *w)
+{
+    uint64_t since_ns = 0, now_ns = kvs_mono_ns(w->host);
+
+    return atomic_compare_exchange_strong(&w->busy_ns, &since_ns, now_ns) ? now_ns : since_ns;
+}
+
 void writer_flush(struct wal *w)
 {
     struct append_list list = {NULL, &list.head};
@@ -415,11 +422,13 @@ void writer_flush(struct wal *w)
     (void)pthread_mutex_unlock(&w->lock);
     while (list.head != NULL) {
         struct group g;
+        uint64_t began_ns;
         int rc;
 
         group_cut(&list, &g);
-        atomic_store_explicit(&w->busy_ns, kvs_mono_ns(w->host), memory_order_relaxed);
+        began_ns = writer_busy(w);
         rc = atomic_load(&w->failed) != 0 ? KVS_EFAILED : group_commit(w, &g);
+        atomic_store_explicit(&w->commit_ns, kvs_mono_ns(w->host) - began_ns, memory_order_relaxed);
         atomic_store_explicit(&w->busy_ns, 0, memory_order_relaxed);
         group_return(w, &g, rc, &list);
     }
@@ -435,6 +444,7 @@ void writer_run(struct kvs_work *work)
         (void)pthread_mutex_lock(&w->lock);
         more = w->inbox.head != NULL;
         w->writing = (uint32_t)more;
+        atomic_store_explicit(&w->busy_ns, 0, memory_order_relaxed); /* also if nothing was left */
         (void)pthread_mutex_unlock(&w->lock);
     } while (more);
 }

@@ -101,6 +101,11 @@ int map_node_index(const struct map *m, const char *id)
     return -1;
 }
 
+uint64_t node_mark(const char *id)
+{
+    return kvs_hash64(kvs_slice_str(id), 0) | 1;
+}
+
 const char *node_way(const struct map_node *n, uint32_t tries)
 {
     return tries % 2 == 0 || n->rest[0] == '\0' ? n->peer : n->rest;

@@ -9,6 +9,7 @@
 #ifndef STORAGE_MAP_H
 #define STORAGE_MAP_H
 
+#include "../timing.h"
 #include "kvs/service.h"
 #include "partition.h"
 
@@ -27,6 +28,7 @@ struct map_node {
     char peer[128]; /* address for calls from this server; see node_way */
     uint64_t node_epoch;
     uint32_t active, draining; /* a draining server is also active */
+    uint32_t is_slow;          /* R18: it is sidelined for its disk */
 };
 
 /* The replicas of a partition. Servers are given as indexes into the map's nodes. */
@@ -36,15 +38,13 @@ struct placement {
     int16_t replicas[STORAGE_REPLICA_MAX], isr[STORAGE_REPLICA_MAX];
     uint8_t replica_count, isr_count;
     uint8_t adding; /* this server is being added as a replica (R12) */
+    uint8_t moving; /* replicas are being added or removed */
 };
 
 /* Cluster settings for storage servers. Changes apply without a restart. */
 struct cluster_settings {
-    uint64_t heartbeat_ms; /* heartbeat_interval */
-    uint64_t lease_ms;     /* lease (R14) */
-    uint64_t lag_ms;       /* replica_lag_time_max (R3) */
-    /* session_timeout: how long a follower may be silent before it leaves the ISR (R3). */
-    uint64_t session_ms;
+    struct timing timing;
+    uint64_t lag_ms; /* replica_lag_time_max (R3) */
     /* R14: leases of recent settings may last so long, unless this Unix time has passed. */
     uint64_t former_leases_ms, former_leases_until_ms;
     uint64_t move_bytes_per_second; /* replica_move_bytes_per_second (R12); 0: unlimited */
@@ -67,6 +67,7 @@ struct table {
 struct map {
     uint64_t version;
     uint32_t table_count, node_count;
+    uint32_t slow_count; /* of the nodes */
     /* All lower ids have been assigned: if one is missing from the map, its table was dropped. */
     uint32_t next_table_id;
     int me;                /* index of this server in nodes; -1: it is not registered */
@@ -81,6 +82,8 @@ void map_release(struct storage *s, struct map *m);
 struct table *map_table_by_name(const struct map *m, struct kvs_slice name);
 struct table *map_table_by_id(const struct map *m, uint32_t id);
 int map_node_index(const struct map *m, const char *id); /* -1: unknown */
+/* A number for the id of a server, to share it between threads; never 0. */
+uint64_t node_mark(const char *id);
 void table_free(struct storage *s, struct table *t);
 void map_free(struct storage *s, struct map *m);
 /* R9: whether the map contains the registration of this server with this node epoch. */

@@ -19,7 +19,7 @@
  *   stream       the log of one partition; the server's journal contains all its streams
  *   upkeep       what each loop does for its partitions ten times per second (storage.c)
  *   incarnation  the random id of a server process, new at each start
- *   R1 to R17    the rules in replication.md, which also explains ISR and node epoch
+ *   R1 to R18    the rules in replication.md, which also explains ISR and node epoch
  *
  * Threads. Partition i of a table belongs to loop (table id + i) % loops. Every loop has its own
  * pointer to the current map. A loop may only access the parts of its own partitions: other loops
@@ -39,6 +39,7 @@
 #define STORAGE_LOOP_MAX   64u
 #define CLUSTER_SECRET_LEN 32u
 #define STORAGE_RETRY_MS   50u
+#define UPKEEP_MS          100u
 /* Maximum memory for the values that the gets of all batches return at one time. The limit is
  * needed because a short request can ask for many large values. */
 #define GETS_SIZE_MAX (128 << 20)
@@ -54,6 +55,7 @@ enum storage_metric {
     METRIC_NOT_INDEXED,
     METRIC_LAG,
     METRIC_FULL,
+    METRIC_SYNC,
     METRIC_CHANGES_WAITING,
     METRIC_CHANGES_SENT,
     METRIC_CHANGES_GONE,
@@ -68,6 +70,7 @@ struct storage_conf {
     uint64_t idempotency_window_ms;
     int64_t idempotency_keys_max;
     int64_t waiting_max;
+    uint32_t rejoin;
 };
 
 /* Streams of the journal that no longer have a replica on this server. leave.c deletes them. */
@@ -132,6 +135,8 @@ struct loop {
 #define SHRINK_NONE (-1)
 #define SHRINK_MAX  5 /* percent in one upkeep */
 
+#define CUT_FROM_MAX 8u
+
 struct sums {
     _Atomic uint64_t items, bytes;
     _Atomic uint64_t behind; /* records that leaders have and this server has not received yet */
@@ -141,6 +146,21 @@ struct sums {
     /* Bytes of items that will be freed once their logs are committed, and bytes of the other items
      * in tables that evict. */
     _Atomic uint64_t leaving, cached;
+    _Atomic uint64_t alone; /* partitions that it leads, and whose followers are all silent */
+    /* R18: the node_mark of leaders that do not answer its fetches, followed by zeros. */
+    _Atomic uint64_t cut_from[CUT_FROM_MAX];
+};
+
+#define DISK_SAMPLES 20u
+
+/* The speed of the disk (node/disk.c). */
+struct disk {
+    uint64_t sync_us; /* 0: unknown */
+    uint64_t samples_us[DISK_SAMPLES], count;
+    uint64_t appended_bytes; /* of the journal, at the last sample */
+    struct kvs_work probe;
+    uint64_t probe_ns;          /* when the probe in progress began; 0: there is none */
+    _Atomic uint64_t probed_ns; /* when it ended, until loop 0 has seen that */
 };
 
 #define USAGE_COUNT 7u
@@ -219,6 +239,9 @@ struct storage {
     uint32_t whole;     /* request a complete map next time instead of the changes */
     uint32_t may_leave; /* the session has ended, and all other servers know it */
     uint64_t heard_ns;  /* time of the last response to a heartbeat */
+    uint64_t leased_ns; /* when it last got a lease, or turned to another metadata server for one */
+    const char *out_of_contact; /* why it cannot serve (contact.c), or NULL */
+    struct disk disk_time;
     struct flow reads, writes;
     struct usages usages;
     uint64_t flows_ns;      /* when the counters of `reads` and `writes` were last read */
@@ -227,8 +250,10 @@ struct storage {
     uint32_t register_tries;
     uint32_t secret_is_wrong; /* the metadata service has refused the last call for that reason */
     uint64_t forgetting_told_ns; /* when the log last said that responses are forgotten early */
-    struct alter *alters;        /* changes of an ISR that are waiting to be sent */
+    /* Changes of an ISR that are waiting to be sent, and the last of them. */
+    struct alter *alters, *alters_last;
     uint32_t alter_busy;
+    uint32_t alter_refusal; /* the status with which the last call was refused; or 0 */
     /* waits: requests that wait for the map being fetched; waits_late: requests that wait for the
      * map after that one. */
     struct map_wait *waits, *waits_late;

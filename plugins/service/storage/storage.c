@@ -15,7 +15,6 @@
 #include "kvs/transport.h"
 #include "transaction.h"
 
-#define UPKEEP_MS 100u
 /* For this long after the disk was full, heartbeats and metrics still report it. */
 #define FULL_TOLD_NS UINT64_C(60000000000)
 #define WORK_MAX     200u /* maximum number of items to delete or index at a time */
@@ -47,6 +46,9 @@ static const struct kvs_opt options[] = {
      "Maximum number of requests that wait for a change at the same time; further ones get status "
      "429. Each waiting request occupies a connection, so keep this below connections_max of "
      "the transports."},
+    {"rejoin", KVS_OPT_BOOL, 0, "false", 0, 0, AT(rejoin), NULL,
+     "A server that was removed from the cluster joins it as a new one at its next start, even "
+     "with its former data directory."},
     KVS_OPTS_END,
 };
 
@@ -108,7 +110,7 @@ static void on_work(struct kvs_task *task)
 
 /* Totals over the partitions of a loop. */
 struct totals {
-    uint64_t memory, items, bytes, behind, full;
+    uint64_t memory, items, bytes, behind, full, alone;
     uint64_t remembered, remembered_since_ms, leaving, cached;
 };
 
@@ -138,6 +140,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
         return;
     }
     lead_upkeep(part, now_ns);
+    sum->alone += part->lead != NULL && part->lead->is_alone;
     rebuild_look(part);
     if (part->rebuild != NULL) {
         return;
@@ -181,6 +184,7 @@ static void upkeep(void *arg)
         }
     }
     leave_upkeep(l, kvs_mono_ns(s->host));
+    follow_upkeep(l);
     waits_drop_canceled(l);
     atomic_store_explicit(&s->memory[l->index], sum.memory, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].items, sum.items, memory_order_relaxed);
@@ -192,7 +196,12 @@ static void upkeep(void *arg)
                           memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].leaving, sum.leaving, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].cached, sum.cached, memory_order_relaxed);
+    atomic_store_explicit(&s->sums[l->index].alone, sum.alone, memory_order_relaxed);
     total = memory_judge(l, now_ms);
+    if (l->index == 0 && s->newest != NULL) {
+        disk_look(s, kvs_mono_ns(s->host));
+        contact_look(s, kvs_mono_ns(s->host));
+    }
     if (l->index == 0) {
         figures_show(s, total);
         forget_full(s);

@@ -222,6 +222,9 @@ struct kvs_persistence_ops {
      * snapshots then cannot be committed (KVS_ECONFLICT). */
     int (*reset)(void *self, uint64_t stream, struct kvs_snapshot_step *step);
     /* --- end of 1.0 --- */
+    /* How long the disk took for the last appends, which it wrote and synced together; 0: there
+     * were none. Thread-safe. May be NULL. */
+    uint64_t (*commit_ns)(void *self);
 };
 
 #endif

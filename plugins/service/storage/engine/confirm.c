@@ -6,7 +6,8 @@
  * successor comes from the followers that confirm this record, so there was none at that time. The
  * reads of one round share the record, and that of any write will do.
  *
- * If nothing is committed in time, further reads are refused at once, until the log moves again. So
+ * A read waits as long as a write would, or until the leader has no witness or a lease again. If
+ * nothing is committed in that time, further reads are refused at once, until the log moves again. So
  * a leader that is cut off does not fill its log, and clients soon look for another one. */
 #include "partition_private.h"
 
@@ -96,7 +97,9 @@ void confirmations_expire(struct partition *p, uint64_t now_ns)
 
         if (partition_may_read(p, READ_COMMITTED)) {
             end_oldest(p, 0);
-        } else if (c->since_ns + CONFIRM_WAIT_MS * UINT64_C(1000000) < now_ns) {
+        } else if (!p->is_witnessed) {
+            end_oldest(p, KVS_EUNREACHABLE);
+        } else if (c->since_ns + WRITE_WAIT_MS * UINT64_C(1000000) < now_ns) {
             p->stalled_end = c->offset + 1;
             end_oldest(p, KVS_EUNREACHABLE);
         } else {

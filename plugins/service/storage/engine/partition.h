@@ -364,7 +364,7 @@ void partition_give_up(struct partition *p);
 void partition_slim(struct partition *p);
 /* R2: refuses writes with acks=all from now on, or accepts them again. */
 void partition_refuse_all(struct partition *p, uint32_t refuse);
-/* R14: whether another replica is in sync, so that a commit shows that this one still leads. */
+/* R14: whether enough other replicas are in sync that a commit shows that this one still leads. */
 void partition_witnessed(struct partition *p, uint32_t is_witnessed);
 
 /* Appends batches to b, starting with the one that contains `from`: at least one, and about
@@ -412,8 +412,7 @@ int partition_may_read(const struct partition *p, uint32_t read);
 int partition_may_confirm(const struct partition *p);
 /* Called after reading. Calls `done` later: with 0 once it is certain that no other leader had
  * committed anything at this moment, or with KVS_EUNREACHABLE if that is still unknown after
- * CONFIRM_WAIT_MS. Returns KVS_ENOMEM, and then does not call it. */
-#define CONFIRM_WAIT_MS 500u
+ * WRITE_WAIT_MS. Returns KVS_ENOMEM, and then does not call it. */
 int partition_confirm(struct partition *p, void (*done)(void *arg, int rc), void *arg);
 /* R11: whether this replica leads, and has committed everything that former leaders did. */
 int partition_knows_committed(const struct partition *p);

@@ -4,6 +4,9 @@
  * requests and returns the results to the leaders; see node.h. Runs on loop 0. */
 #include "node/node.h"
 
+/* With the longest ids and lists, so many changes still fit into an entry of the consensus log. */
+#define CHANGES_MAX 500u
+
 static void alters_send(struct storage *s);
 
 static uint32_t number_at(const json_t *o, const char *name)
@@ -31,6 +34,22 @@ static void result_take(struct alter *a, const json_t *o)
     a->ret_min_isr = number_at(o, "min_in_sync_replicas");
 }
 
+/* Logs that the whole call was refused, once until that changes. 409: the session has ended. */
+static void tell_refused(struct storage *s, const struct kvs_call *call)
+{
+    uint32_t status =
+        call->status >= 400 && call->status < 500 && call->status != 409 ? call->status : 0;
+    struct kvs_problem_seen problem;
+
+    if (status != 0 && status != s->alter_refusal) {
+        kvs_problem_read(call->reply, &problem);
+        KVS_LOG(s->host, KVS_LOG_ERROR, "isr_change_refused",
+                "status=%u why='%s' effect='replicas stay out of sync' retrying=true", status,
+                problem.detail);
+    }
+    s->alter_refusal = status;
+}
+
 static void on_altered(struct storage *s, struct ask *ask, int rc)
 {
     struct alter *a = ask->arg, *next;
@@ -39,10 +58,10 @@ static void on_altered(struct storage *s, struct ask *ask, int rc)
     size_t i = 0;
 
     s->alter_busy = 0;
+    tell_refused(s, &ask->call);
     for (; a != NULL; a = next) {
         next = a->next;
-        /* The results are in the order of the changes. A partition may have several in one call, if
-         * its leader tried again in the meantime. */
+        /* The results are in the order of the changes. A partition may have several. */
         result_take(a, json_array_get(results, i++));
         a->task.run = lead_altered;
         kvs_post(s->host, a->loop, &a->task);
@@ -73,15 +92,19 @@ static json_t *alters_json(struct storage *s, const struct alter *a)
                      (json_int_t)s->node_epoch, "changes", changes);
 }
 
-/* Sends all waiting changes in one call, unless a call is still in progress. */
+/* Sends the oldest waiting changes in one call, unless a call is still in progress. */
 static void alters_send(struct storage *s)
 {
-    struct alter *a = s->alters;
+    struct alter *a = s->alters, *last = a;
 
     if (a == NULL || s->alter_busy) {
         return;
     }
-    s->alters = NULL;
+    for (uint32_t n = 1; n < CHANGES_MAX && last->next != NULL; n++) {
+        last = last->next;
+    }
+    s->alters = last->next;
+    last->next = NULL;
     s->alter_busy = 1;
     if (s->stopped ||
         session_ask_with(s, "partitions.alter", alters_json(s, a), a, on_altered) != 0) {
@@ -94,8 +117,10 @@ static void alters_send(struct storage *s)
 void alter_take(struct kvs_task *task)
 {
     struct alter *a = KVS_CONTAINER_OF(task, struct alter, task);
+    struct storage *s = a->svc;
 
-    a->next = a->svc->alters;
-    a->svc->alters = a;
-    alters_send(a->svc);
+    a->next = NULL;
+    *(s->alters == NULL ? &s->alters : &s->alters_last->next) = a;
+    s->alters_last = a;
+    alters_send(s);
 }

@@ -43,6 +43,10 @@ static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
     [METRIC_FULL] = KVS_METRIC("kvs_storage_full_partitions", GAUGE, "",
                                "Partitions whose last writes failed because the disk was full.",
                                "Free up disk space, or delete items."),
+    [METRIC_SYNC] = KVS_METRIC(
+        "kvs_storage_sync_microseconds", GAUGE, "",
+        "How long the disk takes to make writes durable: the median of the last ones.",
+        "Every write waits for this. A server that is much slower than the others is sidelined."),
     [METRIC_CHANGES_WAITING] = KVS_METRIC(
         "kvs_changes_waiting", GAUGE, "", "Requests that are waiting for a change.",
         "If there are changes.waiting_max of them, further ones are refused with status 429."),
@@ -85,6 +89,7 @@ void figures_show(struct storage *s, uint64_t memory)
     host->metric_set(host->ctx, s->metrics[METRIC_EVICTABLE], (int64_t)memory_evictable(s));
     host->metric_set(host->ctx, s->metrics[METRIC_LAG], (int64_t)behind);
     host->metric_set(host->ctx, s->metrics[METRIC_FULL], (int64_t)full);
+    host->metric_set(host->ctx, s->metrics[METRIC_SYNC], (int64_t)s->disk_time.sync_us);
     host->metric_set(host->ctx, s->metrics[METRIC_CHANGES_WAITING],
                      atomic_load_explicit(&s->waiting[0], memory_order_relaxed) +
                          (int64_t)atomic_load_explicit(&s->waiting[1], memory_order_relaxed));
@@ -211,7 +216,8 @@ json_t *figures(struct storage *s)
         ask_version(s);
     }
     return json_pack(
-        "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}",
+        "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
+        "s:I, s:o*}",
         "version", host->version, "configuration", s->configuration, "clock_ms",
         (json_int_t)kvs_now_ms(host), "items", (json_int_t)items, "bytes", (json_int_t)bytes,
         "memory_bytes", (json_int_t)memory, "memory_limit_bytes", (json_int_t)s->conf->memory_limit,
@@ -219,5 +225,6 @@ json_t *figures(struct storage *s)
         "behind", (json_int_t)behind, "reads_per_second", (json_int_t)s->reads.per_second,
         "writes_per_second", (json_int_t)s->writes.per_second, "read_p50_us",
         (json_int_t)s->reads.p50_us, "read_p99_us", (json_int_t)s->reads.p99_us, "write_p50_us",
-        (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us);
+        (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us, "sync_us",
+        (json_int_t)s->disk_time.sync_us, "cut_from", contact_cut_from(s));
 }

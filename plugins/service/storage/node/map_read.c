@@ -3,7 +3,8 @@
  * Converts the cluster map from JSON to a struct map; see node.h.
  *
  * If "delta" is set, the JSON has only the tables that changed after version "since", and the ids
- * of all tables. The unchanged tables are copied from the newest map of this server. */
+ * of all tables. If "sparse" is set, too, it has only their partitions that changed. The rest is
+ * copied from the newest map of this server. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,10 +53,10 @@ static uint64_t setting_at(const json_t *settings, const char *name, uint64_t fa
 
 static void read_settings(struct map *m, const json_t *o)
 {
-    m->settings.heartbeat_ms = setting_at(o, "heartbeat_interval", HEARTBEAT_MS);
-    m->settings.lease_ms = setting_at(o, "lease", LEASE_MS);
+    m->settings.timing.heartbeat_ms = setting_at(o, "heartbeat_interval", HEARTBEAT_MS);
+    m->settings.timing.lease_ms = setting_at(o, "lease", LEASE_MS);
     m->settings.lag_ms = setting_at(o, "replica_lag_time_max", LAG_MS);
-    m->settings.session_ms = setting_at(o, "session_timeout", SESSION_MS);
+    m->settings.timing.session_ms = setting_at(o, "session_timeout", SESSION_MS);
     m->settings.former_leases_ms = number_at(o, "former_leases");
     m->settings.former_leases_until_ms = number_at(o, "former_leases_until");
     m->settings.move_bytes_per_second =
@@ -184,6 +185,8 @@ static int read_nodes(struct storage *s, struct map *m, const json_t *list)
         node->node_epoch = number_at(o, "node_epoch");
         node->active = strcmp(text_at(o, "state"), "fenced") != 0;
         node->draining = strcmp(text_at(o, "state"), "draining") == 0;
+        node->is_slow = json_is_true(json_object_get(json_object_get(o, "sidelined"), "slow_disk"));
+        m->slow_count += node->is_slow;
         read_endpoints(s, node, json_object_get(o, "endpoints"));
     }
     m->me = map_node_index(m, s->host->node_id);
@@ -222,12 +225,14 @@ static void read_placements(struct map *m, const json_t *list)
             continue;
         }
         p = &t->placements[number];
+        *p = (struct placement){0};
         p->leader = (int16_t)map_node_index(m, text_at(o, "leader"));
         p->leader_epoch = (uint32_t)number_at(o, "leader_epoch");
         p->partition_epoch = (uint32_t)number_at(o, "partition_epoch");
         p->replica_count = read_ids(m, json_object_get(o, "replicas"), p->replicas);
         p->isr_count = read_ids(m, json_object_get(o, "isr"), p->isr);
         adding_count = read_ids(m, json_object_get(o, "adding"), adding);
+        p->moving = adding_count + json_array_size(json_object_get(o, "removing")) > 0;
         for (uint32_t k = 0; k < adding_count; k++) {
             p->adding |= adding[k] == m->me;
         }
@@ -269,6 +274,18 @@ static void places_translate(int16_t *places, uint8_t *count, const int16_t *tra
     *count = n;
 }
 
+static void placements_copy(struct table *t, const struct table *old, const int16_t *translation)
+{
+    memcpy(t->placements, old->placements, t->partition_count * sizeof *t->placements);
+    for (size_t i = 0; i < t->partition_count; i++) {
+        struct placement *p = &t->placements[i];
+
+        p->leader = p->leader < 0 ? p->leader : translation[p->leader];
+        places_translate(p->replicas, &p->replica_count, translation);
+        places_translate(p->isr, &p->isr_count, translation);
+    }
+}
+
 static struct table *table_copy(struct storage *s, const struct table *old,
                                 const int16_t *translation)
 {
@@ -288,18 +305,12 @@ static struct table *table_copy(struct storage *s, const struct table *old,
         return NULL;
     }
     memcpy(t->secondaries, old->secondaries, t->secondary_count * sizeof *t->secondaries);
-    memcpy(t->placements, old->placements, n * sizeof *t->placements);
-    for (size_t i = 0; i < n; i++) {
-        struct placement *p = &t->placements[i];
-
-        p->leader = p->leader < 0 ? p->leader : translation[p->leader];
-        places_translate(p->replicas, &p->replica_count, translation);
-        places_translate(p->isr, &p->isr_count, translation);
-    }
+    placements_copy(t, old, translation);
     return t;
 }
 
-/* Appends the unchanged tables, copied from the newest map. */
+/* Appends the unchanged tables, copied from the newest map. The `at` tables that have changed get
+ * their former placements, which read_placements overwrites as far as they have changed, too. */
 static int copy_tables(struct storage *s, struct map *m, const json_t *ids, uint32_t at)
 {
     const struct map *base = s->newest;
@@ -319,6 +330,9 @@ static int copy_tables(struct storage *s, struct map *m, const json_t *ids, uint
             k++;
         }
         if (k < brought) {
+            if (old != NULL && old->partition_count == m->tables[k]->partition_count) {
+                placements_copy(m->tables[k], old, translation);
+            }
             continue;
         }
         m->tables[at] =
@@ -367,6 +381,19 @@ static int sort_tables(struct map *m)
     return 0;
 }
 
+/* Whether each partition has a place. A server would delete its replica of one that has none. */
+static int is_placed(const struct map *m)
+{
+    for (uint32_t i = 0; i < m->table_count; i++) {
+        for (uint32_t k = 0; k < m->tables[i]->partition_count; k++) {
+            if (m->tables[i]->placements[k].replica_count == 0) {
+                return 0;
+            }
+        }
+    }
+    return 1;
+}
+
 /* Whether this is the map of another cluster. Such a map must not be used: local tables that are
  * missing from it would be deleted. */
 static int foreign(const struct storage *s, const json_t *root)
@@ -379,6 +406,7 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     json_t *root = json_loadb(text.ptr, text.len, 0, NULL);
     struct map *m =
         root == NULL || foreign(s, root) ? NULL : kvs_calloc(s->host, &storage_service, sizeof *m);
+    int is_read;
 
     if (m == NULL) {
         json_decref(root);
@@ -386,13 +414,16 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     }
     m->version = number_at(root, "version");
     m->next_table_id = (uint32_t)number_at(root, "next_table_id");
-    if (read_nodes(s, m, json_object_get(root, "nodes")) != 0 || read_tables(s, m, root) != 0 ||
-        sort_tables(m) != 0) {
+    is_read = read_nodes(s, m, json_object_get(root, "nodes")) == 0 &&
+              read_tables(s, m, root) == 0 && sort_tables(m) == 0;
+    if (is_read) {
+        read_placements(m, json_object_get(root, "partitions"));
+    }
+    if (!is_read || (json_is_true(json_object_get(root, "sparse")) && !is_placed(m))) {
         map_free(s, m);
         json_decref(root);
         return NULL;
     }
-    read_placements(m, json_object_get(root, "partitions"));
     read_settings(m, json_object_get(root, "settings"));
     read_tokens(s, root);
     usage_attach(s, m);

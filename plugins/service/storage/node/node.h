@@ -14,7 +14,7 @@
 struct ask {
     struct kvs_call call; /* must be first */
     struct storage *svc;
-    struct kvs_call_arg args[3];
+    struct kvs_call_arg args[4];
     char after[24], wait[16];
     char *body;
     void *arg; /* the argument of session_ask_with */
@@ -107,6 +107,15 @@ void recover_begin(struct storage *s, struct map *m,
 uint64_t memory_judge(struct loop *l, uint64_t now_ms);
 /* The memory that tables which evict would give up before puts are refused. */
 uint64_t memory_evictable(const struct storage *s);
+
+/* ---- disk.c, contact.c ----------------------------------------------------------------------- */
+
+/* Called by the upkeep of loop 0, once there is a map. disk_look updates s->disk_time.sync_us, and
+ * contact_look the readiness. */
+void disk_look(struct storage *s, uint64_t now_ns);
+void contact_look(struct storage *s, uint64_t now_ns);
+/* R18: the ids of the servers that do not answer the fetches of this one; NULL: there are none. */
+json_t *contact_cut_from(const struct storage *s);
 
 /* ---- figures.c ------------------------------------------------------------------------------- */
 

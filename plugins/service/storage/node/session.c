@@ -24,16 +24,14 @@
  * because transports start after services. */
 #define ENDPOINT_TRIES 200u
 /* Timeouts in milliseconds. */
-#define HEARTBEAT_MAX 1000u
-#define CALL_MS       5000u
-#define SOON_MS       2u
+#define CALL_MS 5000u
+#define SOON_MS 2u
 /* Size of the note on disk that R8 needs, without `tried`: the node epoch (u64), and whether
  * confirmed writes survive a power failure (u8). */
 #define NOTE_SIZE 9u
 /* A watch may take this much longer than one and a half times the requested wait. */
-#define WATCH_MS         500u
-#define DISK_PATIENCE_MS 3000u
-#define TRIES_LOGGED     (10000u / STORAGE_RETRY_MS)
+#define WATCH_MS     500u
+#define TRIES_LOGGED (10000u / STORAGE_RETRY_MS)
 
 static void on_registered(struct storage *s, struct ask *a, int rc);
 static void heartbeat(void *arg);
@@ -117,12 +115,15 @@ static int ask_any(struct storage *s, const char *method, json_t *take_body, uin
         a->args[0] = (struct kvs_call_arg){"after", kvs_slice_str(a->after)};
         a->args[1] = (struct kvs_call_arg){"wait", kvs_slice_str(a->wait)};
         a->args[2] = (struct kvs_call_arg){"delta", kvs_slice_str(s->whole ? "false" : "true")};
+        a->args[3] = (struct kvs_call_arg){"sparse", kvs_slice_str("true")};
         a->call.args = a->args;
-        a->call.arg_count = 3;
+        a->call.arg_count = KVS_ARRAY_COUNT(a->args);
     }
     rc = s->host->call(s->host->ctx, &a->call, &err);
     if (rc != 0) {
-        s->host->ready_set(s->host->ctx, "metadata", 0, err.msg);
+        if (s->newest == NULL) { /* later on, contact.c decides */
+            s->host->ready_set(s->host->ctx, "metadata", 0, err.msg);
+        }
         ask_free(a);
     }
     return rc;
@@ -243,7 +244,7 @@ static int look_at_journal(struct storage *s)
     struct kvs_persistence_status st = {0};
 
     s->persistence->status(s->persistence_self, &st);
-    if (st.waited_ms > DISK_PATIENCE_MS && is_replaceable(s->newest) &&
+    if (st.waited_ms > s->newest->settings.timing.session_ms && is_replaceable(s->newest) &&
         !atomic_exchange(&s->resigning, 1)) {
         KVS_LOG(s->host, KVS_LOG_WARN, "disk_hangs",
                 "since_ms=%" PRIu32 " effect='other servers take over its partitions'",
@@ -276,6 +277,18 @@ static void session_lost(struct storage *s, const char *why)
     session_begin_soon(s, STORAGE_RETRY_MS);
 }
 
+/* A metadata server that answers but grants no lease may have been replaced without knowing it. */
+static void look_for_lease(struct storage *s, int is_granted)
+{
+    if (is_granted) {
+        s->leased_ns = s->heard_ns;
+    } else if (s->heard_ns - s->leased_ns >
+               timing_heartbeat_wait_ms(s->newest->settings.timing) * 1000000u) {
+        s->leased_ns = s->heard_ns;
+        s->metadata_at++;
+    }
+}
+
 static void heartbeat_answered(struct storage *s, struct reply r)
 {
     /* R14: the lease counts from the moment the heartbeat was sent, so it ends here before it ends
@@ -283,6 +296,7 @@ static void heartbeat_answered(struct storage *s, struct reply r)
     uint64_t until_ns = s->heartbeat_sent_ns + (uint64_t)r.lease_ms * UINT64_C(1000000);
 
     s->heard_ns = kvs_mono_ns(s->host);
+    look_for_lease(s, r.lease_ms > 0);
     if (until_ns > atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed) &&
         !must_forgo_lease(s)) {
         atomic_store_explicit(&s->lease_until_ns, until_ns, memory_order_relaxed);
@@ -336,14 +350,15 @@ static void heartbeat(void *arg)
                           "want_shutdown", s->leaving || resigns, "for_disk",
                           resigns && !s->leaving, "failed", look_at_journal(s), "version",
                           (json_int_t)map_in_use(s), "stats", figures(s), "confirms_reads", 1),
-                0, UINT32_MAX, HEARTBEAT_MAX, NULL, on_heartbeat) != 0) {
+                0, UINT32_MAX, (uint32_t)timing_heartbeat_wait_ms(s->newest->settings.timing), NULL,
+                on_heartbeat) != 0) {
         s->heartbeat_busy = 0;
     }
 }
 
 static void heartbeats_start(struct storage *s)
 {
-    s->heartbeat_ms = s->newest->settings.heartbeat_ms;
+    s->heartbeat_ms = s->newest->settings.timing.heartbeat_ms;
     s->heartbeat =
         s->host->timer_start(s->host->ctx, s->heartbeat_ms, s->heartbeat_ms, heartbeat, s);
     heartbeat(s);
@@ -351,7 +366,7 @@ static void heartbeats_start(struct storage *s)
 
 void session_settings(struct storage *s)
 {
-    if (s->heartbeat != NULL && s->heartbeat_ms != s->newest->settings.heartbeat_ms) {
+    if (s->heartbeat != NULL && s->heartbeat_ms != s->newest->settings.timing.heartbeat_ms) {
         s->host->timer_stop(s->host->ctx, s->heartbeat);
         heartbeats_start(s);
     }
@@ -518,7 +533,8 @@ static void refused(struct storage *s, const struct ask *a)
     if (s->removed) {
         (void)snprintf(
             why, sizeof why,
-            "this server was removed from the cluster. Restart it to join again as a new server");
+            "this server was removed from the cluster. To join again as a new server, restart it "
+            "with an empty data directory, or with plugins.service.storage.rejoin: true");
     } else if (strcmp(problem.code, "node_active") == 0) {
         (void)snprintf(
             why, sizeof why,
@@ -552,6 +568,7 @@ static void on_registered(struct storage *s, struct ask *a, int rc)
     }
     s->node_epoch = (uint64_t)reply_read(a->call.reply).node_epoch;
     s->registered = 1;
+    s->heard_ns = s->leased_ns = kvs_mono_ns(s->host);
     s->register_refused = 0;
     atomic_store_explicit(&s->resigning, 0, memory_order_relaxed);
     KVS_LOG(s->host, KVS_LOG_INFO, "registered", "node_epoch=%" PRIu64, s->node_epoch);
@@ -620,10 +637,11 @@ static void enrol(struct storage *s)
         (void)json_array_append_new(tried, hex(s->tried[i]));
     }
     if (session_ask(s, "nodes.register",
-                    json_pack("{s:s, s:s, s:o, s:o, s:I, s:o, s:s, s:s}", "id", s->host->node_id,
-                              "rack", s->host->rack, "incarnation", hex(s->incarnation),
-                              "endpoints", list, "clean_epoch", (json_int_t)s->clean_epoch, "tried",
-                              tried, "disk", s->disk, "cluster_id", s->cluster_id),
+                    json_pack("{s:s, s:s, s:o, s:o, s:I, s:o, s:s, s:s, s:b}", "id",
+                              s->host->node_id, "rack", s->host->rack, "incarnation",
+                              hex(s->incarnation), "endpoints", list, "clean_epoch",
+                              (json_int_t)s->clean_epoch, "tried", tried, "disk", s->disk,
+                              "cluster_id", s->cluster_id, "rejoin", (int)s->conf->rejoin),
                     on_registered) != 0) {
         s->registering = 0;
         session_begin_soon(s, STORAGE_RETRY_MS);

@@ -69,21 +69,19 @@ static void hang_up_fenced(const struct loop *l, const struct map *former)
     }
 }
 
-static uint64_t horizon_ms(const struct cluster_settings *c)
-{
-    return c->lease_ms + 2 * c->heartbeat_ms;
-}
-
 /* R14: a silent replica stays in the ISR for longer than a lease, but a former leader may still
  * have a lease of former settings: those of the last map, or of one that this server has missed. */
 static void note_settings(struct loop *l, const struct map *former)
 {
     const struct cluster_settings *is = &l->map->settings,
                                   *was = former == NULL ? NULL : &former->settings;
-    uint64_t ms = was != NULL && is->lease_ms < was->lease_ms ? horizon_ms(was) : 0, until;
+    uint64_t ms = was != NULL && is->timing.lease_ms < was->timing.lease_ms
+                      ? timing_horizon_ms(was->timing)
+                      : 0,
+             until;
 
     if ((was == NULL || was->former_leases_until_ms != is->former_leases_until_ms) &&
-        is->former_leases_ms > horizon_ms(is) && is->former_leases_ms > ms &&
+        is->former_leases_ms > timing_horizon_ms(is->timing) && is->former_leases_ms > ms &&
         kvs_now_ms(l->svc->host) < is->former_leases_until_ms) {
         ms = is->former_leases_ms;
     }
@@ -279,7 +277,6 @@ static void on_watched(struct storage *s, struct ask *a, int rc)
     if (s->stopped) {
         return;
     }
-    s->host->ready_set(s->host->ctx, "metadata", rc == 0, "the metadata service does not respond");
     if (rc == 0 && a->call.status == 200) {
         rc = take_map(s, a->call.reply);
     }

@@ -5,7 +5,10 @@
  * Each event loop has one fetcher for each server that leads some of its partitions. The fetcher
  * requests new records of all these partitions in one call, applies them and writes them to the
  * journal. When they are durable, it sends the next request, which also acknowledges them. So a
- * write waits for one round trip and one fdatasync. */
+ * write waits for one round trip and one fdatasync.
+ *
+ * R18: a leader that does not answer is reported to the metadata service, which gives its partitions
+ * to others. Its fetcher then stays, and sends empty requests until the leader answers again. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -14,11 +17,7 @@
 
 /* Maximum size of a response. It is small, because writes wait until the follower has applied all
  * of it. */
-#define FETCH_BYTES   (512u << 10)
-#define FETCH_WAIT_MS 500u
-/* The first timeout of a request. It is short, because writes wait until a lost response is
- * noticed. */
-#define CALL_MS_MIN 3000u
+#define FETCH_BYTES (512u << 10)
 /* The timeout may grow up to this, since a batch may be large and the connection slow. */
 #define CALL_MS_MAX 60000u
 /* The first retry comes soon, because a new leader may receive its map slightly later than this
@@ -38,9 +37,13 @@ struct fetcher {
     uint64_t durable_seen; /* sum of the durable offsets of its partitions at the last request */
     uint64_t asked_ns;     /* time of the last request */
     uint32_t loop, busy, wanted, fruitless;
-    uint32_t refused;     /* status of a refusal that was logged; 0: the last request succeeded */
-    uint32_t backoff_ms;  /* current delay between attempts; 0 after a success */
-    uint32_t call_ms;     /* timeout of the next request */
+    uint32_t refused;    /* status of a refusal that was logged; 0: the last request succeeded */
+    uint32_t backoff_ms; /* current delay between attempts; 0 after a success */
+    uint32_t call_ms;    /* timeout of the next request; 0: the first one (timing.h) */
+    /* For how long the leader has not answered. It is counted in upkeeps, so that a pause of this
+     * process is not taken for one of the leader. has_failed: the last request has. */
+    uint64_t unanswered_ms;
+    uint32_t has_failed;
     uint32_t unreachable; /* failed calls since the last map; selects the address */
     /* Milliseconds until the rate limit allows requests for new replicas again (R12). 0: the last
      * request included them. */
@@ -49,6 +52,20 @@ struct fetcher {
 };
 
 static void fetch_begin(struct fetcher *f);
+
+static struct timing timing_of(const struct fetcher *f)
+{
+    return f->svc->loops[f->loop].map->settings.timing;
+}
+
+/* R18: whether the leader has a session, but does not answer. */
+static int is_cut(const struct fetcher *f)
+{
+    const struct map *m = f->svc->loops[f->loop].map;
+    int leader = f->unanswered_ms < timing_cut_ms(timing_of(f)) ? -1 : map_node_index(m, f->id);
+
+    return leader >= 0 && m->nodes[leader].active;
+}
 
 /* ---- partitions ------------------------------------------------------------------------------ */
 
@@ -143,7 +160,7 @@ static int note_fresh(struct fetcher *f, struct part *part)
     return 0;
 }
 
-/* Fills the first bytes of the request, for which fetch_begin has left room. */
+/* Fills the first bytes of the request, for which body_begin has left room. */
 static void put_head(struct fetcher *f, size_t size, uint32_t wait_ms)
 {
     const struct storage *s = f->svc;
@@ -162,6 +179,7 @@ static void put_head(struct fetcher *f, size_t size, uint32_t wait_ms)
     kvs_write_bytes(&w, s->host->node_id, id_len);
 }
 
+/* Returns whether the request is on its way. */
 static int call(struct fetcher *f)
 {
     struct storage *s = f->svc;
@@ -171,8 +189,11 @@ static int call(struct fetcher *f)
     f->call.method = "replica.fetch";
     f->call.body = kvs_buf_slice(&f->body);
     f->call.content_type = "application/octet-stream";
-    f->call.timeout_ms = f->call_ms;
-    return s->host->call(s->host->ctx, &f->call, &err);
+    f->call.timeout_ms = f->call_ms != 0 ? f->call_ms : timing_fetch_timeout_ms(timing_of(f));
+    f->busy = s->host->call(s->host->ctx, &f->call, &err) == 0;
+    f->has_failed |= !f->busy;
+    f->unreachable += !f->busy;
+    return f->busy != 0;
 }
 
 static void endpoint_choose(struct fetcher *f)
@@ -182,6 +203,30 @@ static void endpoint_choose(struct fetcher *f)
 
     (void)snprintf(f->endpoint, sizeof f->endpoint, "%s",
                    leader < 0 ? "" : node_way(&m->nodes[leader], f->unreachable));
+}
+
+/* Empties the request, except for room for its head, whose size it returns. */
+static size_t body_begin(struct fetcher *f)
+{
+    size_t head = FETCH_HEAD_SIZE + strlen(f->svc->cluster_id) + strlen(f->svc->host->node_id);
+
+    endpoint_choose(f);
+    kvs_buf_clear(&f->body);
+    f->body.len = kvs_buf_reserve(&f->body, head) == NULL ? 0 : head;
+    f->asked_ns = kvs_mono_ns(f->svc->host);
+    return head;
+}
+
+/* Sends a request for no partition. */
+static void knock(struct fetcher *f)
+{
+    size_t head = body_begin(f);
+
+    if (!f->body.failed && f->endpoint[0] != '\0') {
+        put_head(f, head, 0);
+        f->call_ms = 0;
+        (void)call(f); /* follow_upkeep tries again */
+    }
 }
 
 /* Sends the next request, unless one is in progress or the last response is not durable yet. */
@@ -195,11 +240,7 @@ static void fetch_begin(struct fetcher *f)
         each_part(f, is_busy)) {
         return;
     }
-    endpoint_choose(f);
-    head = FETCH_HEAD_SIZE + strlen(f->svc->cluster_id) + strlen(f->svc->host->node_id);
-    kvs_buf_clear(&f->body);
-    f->body.len = kvs_buf_reserve(&f->body, head) == NULL ? 0 : head;
-    f->asked_ns = kvs_mono_ns(f->svc->host);
+    head = body_begin(f);
     f->durable_seen = f->waiting = 0;
     (void)each_part(f, put_position);
     if (!f->body.failed && f->body.len == head && f->waiting > 0) {
@@ -215,12 +256,9 @@ static void fetch_begin(struct fetcher *f)
         back_off_more(f); /* the last response could not be stored, so wait before trying again */
         return;
     }
-    wait_ms = f->waiting > 0 && f->waiting < FETCH_WAIT_MS ? f->waiting : FETCH_WAIT_MS;
-    put_head(f, head, wait_ms);
-    f->busy = 1;
-    if (call(f) != 0) {
-        f->busy = 0;
-        f->unreachable++;
+    wait_ms = (uint32_t)timing_fetch_wait_ms(timing_of(f));
+    put_head(f, head, f->waiting > 0 && f->waiting < wait_ms ? f->waiting : wait_ms);
+    if (!call(f)) {
         back_off_more(f);
     }
 }
@@ -350,14 +388,18 @@ static void on_fetched(struct kvs_call *call, int rc)
     struct fetcher *f = (struct fetcher *)call;
 
     f->busy = 0;
-    if (f->svc->loops[f->loop].ending || !f->wanted) {
+    f->has_failed = rc != 0 || call->status != 200;
+    f->unanswered_ms = f->has_failed ? f->unanswered_ms : 0;
+    f->unreachable += rc == KVS_EUNREACHABLE;
+    if (f->svc->loops[f->loop].ending || (!f->wanted && !is_cut(f))) {
         fetcher_free(f);
         return;
     }
-    f->call_ms = rc != KVS_ETIMEDOUT            ? CALL_MS_MIN
-                 : f->call_ms * 2 < CALL_MS_MAX ? f->call_ms * 2
-                                                : CALL_MS_MAX;
-    f->unreachable += rc == KVS_EUNREACHABLE;
+    if (!f->wanted) {
+        return;
+    }
+    f->call_ms =
+        rc != KVS_ETIMEDOUT ? 0 : (uint32_t)timing_at_most(call->timeout_ms * 2, CALL_MS_MAX);
     if (rc == 0 && call->status != 200) {
         tell_refused(f);
         rc = KVS_EPEER;
@@ -387,7 +429,6 @@ static struct fetcher *fetcher_of(struct loop *l, const char *id)
         f->svc = l->svc;
         f->loop = l->index;
         f->call.cb = on_fetched;
-        f->call_ms = CALL_MS_MIN;
         (void)snprintf(f->id, sizeof f->id, "%s", id);
         kvs_buf_init(&f->body, l->svc->host, &follow_memory);
         kvs_buf_init(&f->parts, l->svc->host, &follow_memory);
@@ -430,6 +471,7 @@ static void ask_anew(struct loop *l, struct fetcher *f)
         f->wanted = 0;
         fresh = fetcher_of(l, id);
         fresh->wanted = 1;
+        fresh->unanswered_ms = f->unanswered_ms;
         kvs_buf_append(&fresh->parts, f->parts.ptr, f->parts.len);
     }
 }
@@ -456,7 +498,7 @@ void follow_all(struct loop *l)
     }
     for (f = l->fetchers; f != NULL; f = next) {
         next = f->next;
-        if (!f->wanted && !f->busy) {
+        if (!f->wanted && !f->busy && !is_cut(f)) {
             fetcher_free(f);
             continue;
         }
@@ -469,6 +511,30 @@ void follow_progress(struct loop *l)
 {
     for (struct fetcher *f = l->fetchers; f != NULL; f = f->next) {
         fetch_begin(f);
+    }
+}
+
+void follow_upkeep(struct loop *l)
+{
+    _Atomic uint64_t *shown = l->svc->sums[l->index].cut_from;
+    uint64_t now_ns = kvs_mono_ns(l->svc->host);
+    uint32_t count = 0;
+
+    for (struct fetcher *f = l->fetchers; f != NULL; f = f->next) {
+        f->unanswered_ms += f->busy || f->has_failed ? UPKEEP_MS : 0;
+        if (!is_cut(f)) {
+            continue;
+        }
+        if (count < CUT_FROM_MAX) {
+            atomic_store_explicit(&shown[count++], node_mark(f->id), memory_order_relaxed);
+        }
+        if (!f->wanted && !f->busy && !l->ending &&
+            now_ns - f->asked_ns > timing_fetch_wait_ms(timing_of(f)) * 1000000u) {
+            knock(f);
+        }
+    }
+    while (count < CUT_FROM_MAX) {
+        atomic_store_explicit(&shown[count++], 0, memory_order_relaxed);
     }
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * What a leader knows about its replicas: their positions, which of them are in sync, and what is
- * committed. See replica.h; the rules are R1 to R5 and R14 in replication.md.
+ * committed. See replica.h; the rules are R1 to R5, R14 and R18 in replication.md.
  *
  * A change of the ISR is in progress until the leader learns of a higher partition epoch. Until
  * then, both the members being added and those being removed count for the high watermark. The
@@ -49,6 +49,23 @@ static uint32_t holders(const struct part *part, uint64_t end)
     return n;
 }
 
+static uint32_t in_sync_count(const struct leader *lead)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < lead->count; i++) {
+        n += lead->replicas[i].in_isr;
+    }
+    return n;
+}
+
+/* R14: whether a commit proves that no later leader has committed anything. The replicas outside the
+ * ISR must be too few for that, since an unclean election may have chosen one of them. */
+static int is_witnessed(const struct leader *lead, uint32_t in_sync)
+{
+    return in_sync > 1 && lead->count - in_sync < lead->min_isr && !lead->is_alone;
+}
+
 void lead_advance(struct part *part)
 {
     const struct leader *lead = part->lead;
@@ -64,7 +81,7 @@ void lead_advance(struct part *part)
         }
     }
     partition_refuse_all(part->partition, in_sync < lead->min_isr); /* R2 */
-    partition_witnessed(part->partition, in_sync > 1);
+    partition_witnessed(part->partition, (uint32_t)is_witnessed(lead, in_sync));
     if (in_sync >= lead->min_isr && hw > partition_hw(part->partition)) {
         KVS_ASSERT(part->svc->host, holders(part, hw) >= lead->min_isr); /* R1 */
         partition_hw_set(part->partition, hw);
@@ -111,7 +128,7 @@ static void alter_end(struct leader *lead)
     for (uint32_t i = 0; i < lead->count; i++) {
         lead->replicas[i].adding = lead->replicas[i].removing = 0;
     }
-    lead->altering = lead->giving_up = 0;
+    lead->altering = lead->giving_up = lead->is_asking = 0;
 }
 
 /* Takes the replicas from the map and keeps what is known of those that remain. */
@@ -154,9 +171,24 @@ static void replicas_read(struct loop *l, struct part *part, const struct table 
     alter_end(lead);
 }
 
+/* R18. A move ends only when its replicas are in sync, so it takes slow ones, too. */
+static void note_slow(const struct map *m, struct part *part, const struct table *t)
+{
+    for (uint32_t i = 0; i < part->lead->count; i++) {
+        struct replica *r = &part->lead->replicas[i];
+        int node = m->slow_count == 0 || t->placements[part->number].moving || is_me(part, r)
+                       ? -1
+                       : map_node_index(m, r->id);
+
+        r->is_slow = node >= 0 && m->nodes[node].is_slow;
+    }
+}
+
 void lead_begin(struct loop *l, struct part *part, const struct table *t)
 {
     replicas_read(l, part, t, 0);
+    note_slow(l->map, part, t);
+    part->lead->is_alone = 0;
     lead_advance(part);
 }
 
@@ -176,6 +208,7 @@ void lead_update(struct loop *l, struct part *part, const struct table *t)
          * replicas now. */
         replicas_place(l, part, t, 1);
     }
+    note_slow(l->map, part, t);
     lead_advance(part);
 }
 
@@ -219,7 +252,7 @@ static void alter_begin(struct part *part)
             a->count++;
         }
     }
-    lead->altering = 1;
+    lead->altering = lead->is_asking = 1;
     lead->altered_ns = kvs_mono_ns(s->host);
     a->task.run = s->alter;
     kvs_post(s->host, 0, &a->task);
@@ -271,10 +304,11 @@ void lead_altered(struct kvs_task *task)
     struct part *part = part_find(&a->svc->loops[a->loop], a->table, a->partition);
 
     if (part != NULL && part->lead != NULL && part->leader_epoch == a->leader_epoch &&
-        part->lead->partition_epoch == a->partition_epoch && a->outcome != ALTER_UNKNOWN) {
+        part->lead->partition_epoch == a->partition_epoch) {
+        part->lead->is_asking = 0;
         if (a->outcome == ALTER_DONE) {
             alter_accepted(part->lead, a);
-        } else {
+        } else if (a->outcome == ALTER_REFUSED) {
             alter_refused(part, a);
         }
         lead_advance(part);
@@ -316,6 +350,7 @@ static int may_enter(const struct part *part, const struct replica *r, uint64_t 
     const struct partition *p = part->partition;
 
     return r->match >= partition_hw(p) && r->match >= partition_epoch_start(p) &&
+           (!r->is_slow || in_sync_count(part->lead) < part->lead->min_isr) &&
            (r->node_epoch != r->refused_epoch || now_ns - r->refused_ns > REFUSED_NS) &&
            r->node_epoch == map_node_epoch(&part->svc->loops[part->loop], r->id);
 }
@@ -393,45 +428,98 @@ void lead_hold(struct part *part, const char *id, uint64_t node_epoch, uint64_t 
 int lead_gives_history(struct part *part, const char *id)
 {
     struct replica *r = replica_find(part->lead, id);
-    uint32_t in_sync = 0;
     int gives;
 
     if (r == NULL) {
         return 0;
     }
-    for (uint32_t i = 0; i < part->lead->count; i++) {
-        in_sync += part->lead->replicas[i].in_isr;
-    }
-    gives = !r->had_history && in_sync >= part->lead->min_isr;
+    gives = !r->had_history && in_sync_count(part->lead) >= part->lead->min_isr;
     r->had_history |= (uint32_t)gives;
     return gives;
 }
 
-/* R3: whether this replica is too slow, or receives nothing. If it receives nothing, it leaves the
- * ISR after the session timeout, like a server that has stopped. If it is a former leader that has
- * not noticed its replacement, its lease has ended by then (R14). */
-static int is_late(const struct part *part, struct replica *r, uint64_t now_ns)
+/* ---- replicas that leave the ISR ------------------------------------------------------------- */
+
+/* Whether the replica has received nothing for this long. */
+static int is_silent(const struct replica *r, uint64_t ms, uint64_t now_ns)
 {
-    const struct cluster_settings *c = &part->svc->loops[part->loop].map->settings;
     uint64_t moved_ns = r->moved_ns > r->caught_up_ns ? r->moved_ns : r->caught_up_ns;
 
-    r->upkeeps++;
+    return now_ns > moved_ns && now_ns - moved_ns > ms * 1000000u && r->upkeeps > READ_UPKEEPS;
+}
+
+static void note_alone(struct part *part, const struct cluster_settings *c, uint64_t now_ns)
+{
+    struct leader *lead = part->lead;
+    uint32_t followers = 0, silent = 0, was_alone = lead->is_alone;
+
+    for (uint32_t i = 0; i < lead->count; i++) {
+        struct replica *r = &lead->replicas[i];
+
+        if (r->in_isr && !is_me(part, r)) {
+            r->upkeeps++;
+            followers++;
+            silent += (uint32_t)is_silent(r, c->timing.session_ms, now_ns);
+        }
+    }
+    lead->is_alone = followers > 0 && silent == followers;
+    if (lead->is_alone != was_alone) {
+        lead_advance(part);
+    }
+}
+
+/* R3: whether this replica is too slow, or receives nothing. If it receives nothing, it leaves the
+ * ISR after the session timeout, like a server that has stopped. If it is a former leader that has
+ * not noticed its replacement, its lease has ended by then (R14).
+ *
+ * R18: a leader that hears no one may be the one that is cut off. If the others could do without
+ * it, it keeps them in the ISR for longer, so that one of them can be elected. */
+static int is_late(const struct leader *lead, const struct replica *r,
+                   const struct cluster_settings *c, uint64_t now_ns)
+{
+    uint64_t ms =
+        lead->is_alone && lead->count > 2 ? timing_alone_ms(c->timing) : c->timing.session_ms;
+
     return (now_ns > r->caught_up_ns && now_ns - r->caught_up_ns > c->lag_ms * 1000000u) ||
-           (now_ns > moved_ns && now_ns - moved_ns > c->session_ms * 1000000u &&
-            r->upkeeps > READ_UPKEEPS);
+           is_silent(r, ms, now_ns);
+}
+
+/* Marks the replicas that have to leave the ISR, and returns their number. A slow one leaves once it
+ * has fetched in this epoch: then it knows that it does not lead (R14). */
+static uint32_t mark_leaving(struct part *part, const struct cluster_settings *c, uint64_t now_ns)
+{
+    struct leader *lead = part->lead;
+    uint32_t in_sync = in_sync_count(lead), leaving = 0;
+
+    for (uint32_t i = 0; i < lead->count; i++) {
+        struct replica *r = &lead->replicas[i];
+
+        r->removing = r->in_isr && !is_me(part, r) && is_late(lead, r, c, now_ns);
+        leaving += r->removing;
+    }
+    for (uint32_t i = 0; i < lead->count && in_sync - leaving > lead->min_isr; i++) {
+        struct replica *r = &lead->replicas[i];
+
+        if (r->in_isr && !r->removing && r->is_slow && r->node_epoch != 0) {
+            r->removing = 1;
+            leaving++;
+        }
+    }
+    return leaving;
 }
 
 void lead_upkeep(struct part *part, uint64_t now_ns)
 {
+    const struct loop *l = &part->svc->loops[part->loop];
     struct leader *lead = part->lead;
-    uint32_t late = 0;
 
     hold_update(part, now_ns);
     if (lead == NULL) {
         return;
     }
+    note_alone(part, &l->map->settings, now_ns);
     if (lead->altering) {
-        if (now_ns - lead->altered_ns > ALTER_RETRY_NS) {
+        if (!lead->is_asking && now_ns - lead->altered_ns > ALTER_RETRY_NS) {
             alter_begin(part); /* the result is unknown, so repeat the request */
         }
         return;
@@ -439,18 +527,7 @@ void lead_upkeep(struct part *part, uint64_t now_ns)
     if (partition_failed(part->partition)) {
         return; /* its journal has failed: the followers stay in the ISR, so one can take over */
     }
-    if (now_ns < part->svc->loops[part->loop].former_leases_ns) {
-        return;
-    }
-    for (uint32_t i = 0; i < lead->count; i++) {
-        struct replica *r = &lead->replicas[i];
-
-        if (r->in_isr && !is_me(part, r) && is_late(part, r, now_ns)) {
-            r->removing = 1;
-            late++;
-        }
-    }
-    if (late > 0) {
+    if (now_ns >= l->former_leases_ns && mark_leaving(part, &l->map->settings, now_ns) > 0) {
         alter_begin(part);
     }
 }

@@ -23,6 +23,7 @@ struct replica {
     uint64_t refused_epoch;
     uint64_t refused_ns; /* when it was refused; it is proposed again after a while */
     uint32_t in_isr, adding, removing;
+    uint32_t is_slow; /* R18: it belongs in the ISR only if min ISR needs it */
     uint32_t upkeeps; /* calls of lead_upkeep since its last fetch; few if this loop was paused */
     /* This leader has already asked it to follow from the oldest batch of the journal
      * (lead_gives_history). */
@@ -37,6 +38,8 @@ struct leader {
     uint32_t placed_epoch; /* partition epoch of the map from which `replicas` were read */
     uint32_t altering;     /* a change of the ISR is in progress */
     uint32_t giving_up;    /* the change was refused and is being withdrawn (R5) */
+    uint32_t is_asking;    /* it waits for the response to that change */
+    uint32_t is_alone;     /* the ISR has followers, and all of them are silent */
     uint64_t altered_ns;
     int shrink; /* the most that followers have asked for since the last upkeep; see loop.shrink */
     uint64_t shrink_ns; /* when one last asked; 0: never */
@@ -184,7 +187,7 @@ void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64
 void lead_asked_to_shrink(struct part *part, uint64_t offset, int percent);
 /* By how much the partition has to shrink: for this server (`own`), or for a follower. */
 int lead_shrink(struct part *part, int own, uint64_t now_ns);
-/* R3: proposes to remove replicas that have fallen behind from the ISR. */
+/* R3, R18: proposes to remove replicas from the ISR that have fallen behind, or are slow. */
 void lead_upkeep(struct part *part, uint64_t now_ns);
 /* Keeps the journal for a replica that is being rebuilt and will follow from `offset`. UINT64_MAX
  * leaves the known offset unchanged. */
@@ -225,6 +228,8 @@ void follow_all(struct loop *l);
 /* Called when partitions that follow a leader have made progress. Sends the next requests to the
  * leaders. */
 void follow_progress(struct loop *l);
+/* R18: notes which leaders do not answer, and goes on asking those that no longer lead. */
+void follow_upkeep(struct loop *l);
 void follow_end(struct loop *l);
 
 /* ---- rebuild.c ------------------------------------------------------------------------------- */
