@@ -32,23 +32,39 @@ forwarded_wait_ends_with_its_client() {
     wait_for 60 "the end of the wait at the leader" waiting_is "$leader" 0
 }
 
+configure() { ask metadata /v1/configuration -X PATCH --json "$1" --max-time 100 >/dev/null || fail "cannot set $1"; }
+is_past() { [ "$(date +%s%3N)" -gt "$1" ]; }
+lists() { [ "$(status_of "$leader" /v1/tables/t/items)" = 200 ]; }
+
+# Renews an item that expires at $deadline, while the follower is paused. Fails if it has expired first.
+renew() { # SECONDS
+    local tag
+    tag=$(node_get "$leader" "/v1/tables/t/items/renewed?ttl=$1s" -X PUT -d old -o /dev/null -w '%header{etag}') ||
+        return 1
+    deadline=$(($(date +%s%3N) + $1 * 1000))
+    node_pause "$follower"
+    node_get "$leader" '/v1/tables/t/items/renewed?ttl=1h&acks=leader' -X PUT -d new -H "If-Match: $tag" -o /dev/null &&
+        return
+    node_continue "$follower"
+    return 1
+}
+
 # The old value expires while the new one waits for a replica. The item exists all the time.
 list_has_renewed_item() {
-    local writer lister tag
-    tag=$(node_get "$leader" '/v1/tables/t/items/renewed?ttl=2s' -X PUT -d old -o /dev/null -w '%header{etag}')
-    node_pause "$follower"
-    node_get "$leader" '/v1/tables/t/items/renewed?ttl=1h' -X PUT -d new -H "If-Match: $tag" -o /dev/null &
-    writer=$!
-    sleep 2.2
-    status_of "$leader" /v1/tables/t/items >"$work/status" &
-    lister=$!
-    sleep 0.3
+    local seconds=1 deadline
+    wait_isr t 3
+    configure '{"session_timeout":"10m","replica_lag_time_max":"10m"}' # the paused replica stays in sync
+    wait_isr t 3
+    until renew $seconds; do
+        [ $((seconds *= 2)) -le 32 ] || fail "the item cannot be renewed"
+    done
+    wait_for 60 "the deadline of the old value" is_past "$deadline"
+    wait_for 60 "a list" lists
+    jq -e '.next != null and [.items[].key] == ["first"]' "$work/body" >/dev/null ||
+        fail "the page does not end before the undecided item: $(<"$work/body")"
     node_continue "$follower"
-    wait "$lister"
-    wait "$writer" || return 0 # on a busy machine, the item may have expired first
-    [ "$(<"$work/status")" != 200 ] ||
-        jq -e '.next != null or any(.items[]; .key == "renewed")' "$work/body" >/dev/null ||
-        fail "the list lacks an item that never expired: $(<"$work/body")"
+    wait_for 60 "the renewed item in the list" says 'any(.items[]; .key == "renewed")' storage /v1/tables/t/items
+    configure '{"session_timeout":"8s","replica_lag_time_max":null}'
 }
 
 restarted_replica_does_not_serve_its_snapshot() {
@@ -73,6 +89,5 @@ leader=$(partition_leader t 0)
 follower=$(names_of storage | grep -vm1 "$leader")
 put first yes
 forwarded_wait_ends_with_its_client
-ask metadata /v1/configuration -X PATCH --json '{"session_timeout":"8s"}' >/dev/null
 list_has_renewed_item
 restarted_replica_does_not_serve_its_snapshot

@@ -17,6 +17,10 @@ direct() { # NAME PATH [CURL ARGUMENTS]
     node_get "$1" "/v1/tables/t$2" -H 'KVS-Route: direct' "${@:3}"
 }
 
+is_heard_since() { # MILLISECONDS since 1970
+    says ".heard_ms_ago != null and .heard_ms_ago < $(($(date +%s%3N) - $1))" metadata "/v1/nodes/$leader"
+}
+
 successor_writes() {
     local name
     for name in $(names_of storage | grep -vx "$leader"); do
@@ -31,8 +35,10 @@ wait_isr t 3
 wait_for 60 "early fencing" says '.configuration[] | select(.name == "heartbeat_interval") | .value == "100ms"' \
     metadata /v1/configuration
 ask metadata /v1/configuration -X PATCH --json '{"lease": "5s"}' -o /dev/null || fail "the lease cannot be set"
-sleep 1 # some heartbeats bring it
 leader=$(partition_leader t 0)
+for _ in 1 2; do # the response to the first brings the lease, and only then is the second sent
+    wait_for 60 "a heartbeat" is_heard_since "$(date +%s%3N)"
+done
 wait_for 60 "the first write" direct "$leader" /items/a -X PUT -d old -o /dev/null
 
 # Not net_cut, which takes longer than the lease on a busy machine.

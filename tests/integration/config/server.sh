@@ -85,11 +85,21 @@ labels_and_versions() {
     expect 304 ETag
 }
 
+wait_for_polls() { # COUNT [CURL ARGUMENTS]: until that many requests wait in the server
+    for _ in $(seq 1200); do
+        request GET /metrics "${@:2}"
+        ! grep -qx "kvs_requests_in_flight $(($1 + 1))" "$work/body" || return 0
+        sleep 0.05
+    done
+    fail "there are not $1 requests that wait"
+}
+
 long_polls() { # for the served label, and for another branch
     curl -s "$url/v1/config/orders/prod?after=$head&wait=60s" >"$work/served" &
     local served=$!
     curl -s "$url/v1/config/orders/prod/team%2Fblue?after=$first&wait=60s" >"$work/other" &
     local other=$!
+    wait_for_polls 2
     sed -i s/blue/green/ "$repo/application.yaml"
     commit three
     in_repo branch --force team/blue
@@ -243,6 +253,7 @@ versions() {
     local waits=$!
     curl -s "$url/v1/config/shop/dev?after=$sound&wait=60s" >"$work/woken" &
     local woken=$!
+    wait_for_polls 2
     printf 'size: [' >"$repo/orders.yaml"
     printf 'size: 2\n' >"$repo/shop.yaml"
     commit 'orders are broken'
@@ -267,6 +278,7 @@ versions() {
     named shop "$shop"
     curl -s "$url/v1/config/orders/dev?after=$sound&wait=60s" >"$work/waits" &
     waits=$!
+    wait_for_polls 1
     cp "$repo/application.yaml" "$work/application.yaml"
     echo 'more: 1' >>"$repo/application.yaml" # no commit contains both this and valid orders
     commit 'everybody gets more'
@@ -575,7 +587,6 @@ tokens() { # a token for one application cannot read the configuration of others
         request GET "/v1/config/orders/dev/$first/$path" -H "Authorization: Bearer $token"
         expect 200
     done
-    rm -f "$work/waits"
     for path in files/shop.yaml files/shop.yaml%2F history/shop.yaml; do
         request GET "/v1/config/orders/dev/$first/$path" -H "Authorization: Bearer $token"
         expect_code 403 forbidden
@@ -587,8 +598,7 @@ tokens() { # a token for one application cannot read the configuration of others
     curl -s -o "$work/waits" -H "Authorization: Bearer $token" \
         "$url/v1/config/orders/dev?after=$(git -C "$data/config/mirror.git" rev-parse main)&wait=60s" &
     local waits=$!
-    sleep 0.5
-    [ ! -e "$work/waits" ] || fail "it does not wait: $(cat "$work/waits")"
+    wait_for_polls 1 -H "Authorization: Bearer $token"
     "$build_dir/bin/kvsd" token delete a --file "$work/tokens"
     kill -HUP "$server"
     wait "$waits" # it ends long before its timeout

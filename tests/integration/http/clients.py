@@ -6,6 +6,7 @@
 HOLD_SYNC is the library built from tests/lib/hold_sync.c. Without it the test of a hanging disk is skipped."""
 import os
 import re
+import select
 import signal
 import sys
 import tempfile
@@ -45,6 +46,16 @@ def metric(server, name):
 def alone(server):
     """Waits until all other connections are closed."""
     until(lambda: metric(server, "kvs_rest_connections") == 1, "other connections are closed")
+
+
+def counter_of_requests(server):
+    """Returns a function that counts the requests in progress, without those that the server itself always has."""
+    own = min(metric(server, "kvs_requests_in_flight") for _ in range(20))
+    return lambda: metric(server, "kvs_requests_in_flight") - own
+
+
+def has_input(c):
+    return bool(select.select([c.sock], [], [], 0)[0])
 
 
 def slow(server):
@@ -99,11 +110,15 @@ def long_polls(server):
         expect(c.answer(), 304, closing=False)
         c.send(b"" if i % 2 else ping)
         expect(c.answer(), 200, closing=False)
-    c.send(poll(700))
-    time.sleep(0.3)
-    c.send(ping + poll(1) + ping)
-    for status in (304, 200, 304, 200):
-        expect(c.answer(), status, closing=False)
+    in_progress, ms, was_waiting = counter_of_requests(server), 300, False
+    while not was_waiting:  # on a busy machine, the poll may end before the next requests are sent
+        check(ms < 60000, "no long poll was seen to wait")
+        c.send(poll(ms))
+        until(lambda: in_progress() >= 1 or has_input(c), "the long poll waits")
+        c.send(ping + poll(1) + ping)
+        ms, was_waiting = ms * 2, not has_input(c)
+        for status in (304, 200, 304, 200):
+            expect(c.answer(), status, closing=False)
     c.send(poll(20, headers=[("Connection", "close")]))
     expect(c.answer(), 304, closing=True)
     check(c.ends(), "the connection stays open after Connection: close")
@@ -116,7 +131,7 @@ def long_polls(server):
     waiting = [server.connect() for _ in range(40)]
     for i, c in enumerate(waiting):
         c.send(poll(60000, "HEAD" if i % 4 == 3 else "GET", headers=[("X-Long", "x" * 99 * i)]))
-    time.sleep(0.3)
+    until(lambda: in_progress() >= len(waiting), "the long polls wait")
     until(lambda: metric(server, "kvs_rest_connections") == 41, "each long poll is counted as a connection")
     for c in waiting[:10]:
         c.vanish()
@@ -143,13 +158,14 @@ def large_answer():
     server = wire.Server(sys.argv, f"plugins.service.config.repository={files}", REST + "request_timeout=2s",
                          "plugins.service.config.backend=directory", config=sys.argv[1] + "/etc/config.yaml")
     version = expect(server.ask("GET", "/v1/config/a/b"), 200).json()["version"]
+    in_progress = counter_of_requests(server)
     clients = [server.connect(recv_buffer=4096) for _ in range(3)]
     for c in clients:
         c.send(request("GET", f"/v1/config/a/b?after={version}&wait=60s") + b"")
-    time.sleep(0.3)
+    until(lambda: in_progress() >= len(clients), "the long polls wait")
     put(4000000)
     expect(server.ask("POST", "/v1/config/refresh"), 200)
-    time.sleep(0.5)
+    until(lambda: has_input(clients[0]), "the response begins")
     check(len(expect(clients[0].answer(), 200).json()["config"]["a"]) == 4000000, "a part of the value is missing")
     expect(clients[0].ask("GET", "/healthz"), 200)
     until(lambda: metric(server, "kvs_rest_connections") == 2, "the client that does not read is cut off")

@@ -40,9 +40,14 @@ def the_list_has_the_clients_of_all_loops(server):
     others[2].send("BLPOP", "none", 0)
     waiting.blocked(r, 1)
     check(set(ids) < {int(c["id"]) for c in clients(r)}, "a client is missing")
-    got = sorted((int(c["id"]), *(c[name] for name in "name flags db psub multi cmd".split())) for c in clients(r, "ID", *ids[:3]))
-    check(got == [(ids[0], "queuing", "x", "2", "0", "1", "get"), (ids[1], "", "P", "0", "1", "-1", "psubscribe"),
-                  (ids[2], "", "b", "0", "0", "-1", "blpop")], f"the clients are {got}")
+
+    def shown():
+        return sorted((int(c["id"]), *(c[name] for name in "name flags db psub multi cmd".split()))
+                      for c in clients(r, "ID", *ids[:3]))
+
+    expected = [(ids[0], "queuing", "x", "2", "0", "1", "get"), (ids[1], "", "P", "0", "1", "-1", "psubscribe"),
+                (ids[2], "", "b", "0", "0", "-1", "blpop")]
+    until(lambda: shown() == expected, f"the clients are {expected}; at first they were {shown()}")
     check({c["flags"] for c in clients(r, "TYPE", "pubsub")} == {"P"} and clients(r, "TYPE", "replica") == [], "by type")
     r.refuses("Unknown client type", "CLIENT", "LIST", "TYPE", "other")
     r.refuses("WRONGPASS", "AUTH", "somebody", "secret")

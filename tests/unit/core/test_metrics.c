@@ -157,11 +157,16 @@ static void test_metrics__many_threads__lose_nothing(void **state)
 
 static void test_metrics__memory_out__counts_nothing_and_goes_on(void **state)
 {
+    struct kvs_metric_ref *other = kvs__metric(&GAUGE, "which=\"other\"");
+
     (void)state;
+    kvs__metric_set(other, 7);
     kvs__metric_add(NULL, 1);
     kvs__metric_set(NULL, 1);
     kvs__metric_observe(NULL, 1);
     kvs__metric_free(NULL);
+    assert_true(has("t_level{which=\"other\"} 7\n"));
+    kvs__metric_free(other);
 }
 
 static void test_metrics__accounts_and_process__are_shown(void **state)
