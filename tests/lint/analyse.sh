@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: MIT
 #
 # Runs clang-tidy on the product with .clang-tidy. A file that passed is skipped until anything it depends on
-# changes: its stamp is the hash of the preprocessor output. All checkouts of a user share the stamps.
+# changes: its stamp is the hash of the preprocessor output, without the path of the checkout and the numbers of lines.
+# All checkouts of a user share the stamps.
 #
 #   analyse.sh BUILD_DIR      needs its compile_commands.json; JOBS in the environment
 set -euo pipefail
@@ -24,14 +25,12 @@ one() { # FILE COMMAND
         esac
     done
     key=$({
-        cat .clang-tidy
-        clang-tidy --version
-        clang -E -P "${flags[@]}" "$1" # without comments, of which only NOLINT matters
-        git grep -h NOLINT -- "$1" '*.h' || true
-    } | sha256sum | cut -d ' ' -f 1)
+        echo "$rules"
+        clang -E -P -w -D__LINE__=0 "${flags[@]}" "$1" # without comments, of which only NOLINT matters
+        grep -A 1 NOLINT "$1" || true
+    } | sed "s|$PWD/||g" | sha256sum | cut -d ' ' -f 1)
     [ ! -e "$stamps/$key" ] || return 0
-    # The number of suppressed warnings goes to standard error, the relevant ones to standard output. A file that is
-    # in two targets may be checked twice.
+    # The number of suppressed warnings goes to standard error, the relevant ones to standard output.
     notes=$build_dir/lint.$$
     clang-tidy -p "$build_dir" --quiet "${depth[@]/#/--extra-arg=}" "$1" 2>"$notes" || {
         grep -E 'error:' "$notes" >&2 || true
@@ -44,6 +43,13 @@ if [ "${2:-}" = --one ]; then
     one "$3" "$4"
     exit
 fi
+rules=$({
+    cat .clang-tidy
+    clang-tidy --version
+    echo "${depth[*]}"
+    git grep -h -A 1 NOLINT -- '*.h' || true
+} | sha256sum)
+export rules
 jq -j --arg top "$PWD/" '.[] | select(.file | startswith($top + "core/", $top + "plugins/", $top + "sdk/")) |
     .file, "\u0000", .command, "\u0000"' "$build_dir/compile_commands.json" |
     xargs -0 -r -n 2 -P "${JOBS:-$(nproc)}" bash tests/lint/analyse.sh "$build_dir" --one
