@@ -10,15 +10,26 @@ set(tsan_labels "contract|threads")
 set(tsan_also "^$")
 set(tsan_not "^check_(index|compression)_")
 
+# These check more in a build without a sanitizer, so CI runs them in both.
+set(more_without_asan "^(cluster_usage|host_signals|http_(clients|messages)|test_method_memory)$")
+
+function(suits sanitizer test result)
+  get_test_property(${test} LABELS labels)
+  set(${result} OFF PARENT_SCOPE)
+  if((labels MATCHES "${${sanitizer}_labels}" OR test MATCHES "${${sanitizer}_also}")
+      AND NOT "long" IN_LIST labels AND NOT test MATCHES "${${sanitizer}_not}")
+    set(${result} ON PARENT_SCOPE)
+  endif()
+endfunction()
+
 # Gives the label `sanitized` to the tests of an area that suit the sanitizer. Programs that only other tests need are
 # built on request.
 function(choose_for_sanitizer tests targets)
   set(unused ${targets})
   set(others)
   foreach(test ${tests})
-    get_test_property(${test} LABELS labels)
-    if((labels MATCHES "${${KVS_SANITIZE}_labels}" OR test MATCHES "${${KVS_SANITIZE}_also}")
-        AND NOT "long" IN_LIST labels AND NOT test MATCHES "${${KVS_SANITIZE}_not}")
+    suits(${KVS_SANITIZE} ${test} chosen)
+    if(chosen)
       set_property(TEST ${test} APPEND PROPERTY LABELS sanitized)
       set(unused)
     elseif(test IN_LIST targets AND test MATCHES "^test_")
@@ -26,6 +37,30 @@ function(choose_for_sanitizer tests targets)
     endif()
   endforeach()
   set_property(TARGET ${unused} ${others} PROPERTY EXCLUDE_FROM_ALL ON)
+endfunction()
+
+# Gives the label `asan` to the tests of an area that check no less under AddressSanitizer.
+function(mark_repeated tests)
+  foreach(test ${tests})
+    suits(asan ${test} repeated)
+    if(repeated AND NOT test MATCHES "${more_without_asan}")
+      set_property(TEST ${test} APPEND PROPERTY LABELS asan)
+    endif()
+  endforeach()
+endfunction()
+
+# Tests that cannot all run at once begin first, or they would run alone at the end: whole clusters, of which there is
+# one at a time, and tests that only compute, which take a processor each. ctest orders the others by their last times.
+function(schedule tests)
+  foreach(test ${tests})
+    get_test_property(${test} LABELS labels)
+    get_test_property(${test} RESOURCE_LOCK lock)
+    if(lock)
+      set_tests_properties(${test} PROPERTIES COST 20000)
+    elseif(labels MATCHES "unit|contract|fault|fuzz|sim")
+      set_tests_properties(${test} PROPERTIES COST 10000 RESOURCE_GROUPS processors:1)
+    endif()
+  endforeach()
 endfunction()
 
 # Each folder has a *.cmake file for each area, so that changes to different areas do not conflict.
@@ -37,24 +72,20 @@ foreach(area ${lib} ${areas})
   get_directory_property(earlier_tests TESTS)
   get_directory_property(earlier_targets BUILDSYSTEM_TARGETS)
   include(${area})
+  get_directory_property(area_tests TESTS)
+  get_directory_property(area_targets BUILDSYSTEM_TARGETS)
+  list(REMOVE_ITEM area_tests ${earlier_tests})
+  list(REMOVE_ITEM area_targets ${earlier_targets})
+  if(area IN_LIST lib)
+    set(area_targets)
+  endif()
+  schedule("${area_tests}")
   if(KVS_SANITIZE)
-    get_directory_property(area_tests TESTS)
-    get_directory_property(area_targets BUILDSYSTEM_TARGETS)
-    list(REMOVE_ITEM area_tests ${earlier_tests})
-    list(REMOVE_ITEM area_targets ${earlier_targets})
-    if(area IN_LIST lib)
-      set(area_targets)
-    endif()
     choose_for_sanitizer("${area_tests}" "${area_targets}")
+  else()
+    mark_repeated("${area_tests}")
   endif()
-endforeach()
-
-# Tests that take long begin first. Otherwise they would run alone at the end.
-foreach(test cluster_sim test_raft journal_kill kvsctl_backup_cluster tables_settings tables_passes cluster_power_cut
-    cluster_leader_kill journal_damage http_clients clients_live tables_lists test_wal_io test_store cluster_sim_short
-    grpc_python grpc_node test_metadata_lives test_rebuild test_rebuild_random test_wal_crash test_replica
-    test_method_memory)
-  if(TEST ${test})
-    set_tests_properties(${test} PROPERTIES COST 1)
-  endif()
+  # For `packaging/dev test FOLDER`. It comes last, because the functions above look for words in the labels.
+  file(RELATIVE_PATH area_folder ${PROJECT_SOURCE_DIR} ${KVS_AREA_DIR})
+  set_property(TEST ${area_tests} APPEND PROPERTY LABELS ${area_folder}/)
 endforeach()

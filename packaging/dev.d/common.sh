@@ -159,37 +159,11 @@ build_javascript() (
         left_out "the client for JavaScript is left out: npm ci failed in sdk/javascript/, run it there to see why"
         return 0
     fi
-    npm run --silent build || die "sdk/javascript does not build"
-)
-
-# say_ends LIST LINES: prints the last lines of each test in that list of ctest again, without indented ones (logs of
-# servers).
-say_ends() {
-    awk -v lines="$2" 'FNR == NR { sub(/^[0-9]+:/, ""); listed[$0]; next }
-        /^[0-9]+\/[0-9]+ Testing: / { name = $3; n = 0; inside = 0; next }
-        /^<end of output>/ {
-            for (i = n > lines ? n - lines : 0; i < n && name in listed; i++) print name ": " line[i]
-        }
-        inside && !/^( |-+$|$)/ { line[n++] = $0 }
-        /^Output:/ { inside = 1 }' "$1" "${1%/*}/LastTest.log" >&2
-}
-
-# ctest_in DIR [ctest options]. Runs two more tests at a time than there are processors, because most wait for disks
-# and clocks. A test that skips itself is named; in CI it is a failure.
-ctest_in() {
-    local dir=$1 status=0
-    local failed=$dir/Testing/Temporary/LastTestsFailed.log skipped=$dir/Testing/Temporary/LastTestsDisabled.log
-    shift
-    rm -f "$failed" "$skipped"
-    ctest --test-dir "$dir" --output-on-failure --no-tests=error -j $((jobs_n + 2)) "$@" || status=1
-    if [ -s "$skipped" ]; then
-        say "skipped tests: $(wc -l <"$skipped")${CI:+; in CI, every test must run}"
-        say_ends "$skipped" 1
-        [ -z "${CI:-}" ] || status=1
+    if [ ! -e dist/cjs/package.json ] ||
+        [ -n "$(find src ./*.json -newer dist/cjs/package.json -print -quit)" ]; then
+        npm run --silent build || die "sdk/javascript does not build"
     fi
-    [ ! -s "$failed" ] || say_ends "$failed" 8
-    return $status
-}
+)
 
 # Prints the time since this script began, such as "3 min 20 s".
 elapsed() { echo "$((SECONDS / 60)) min $((SECONDS % 60)) s"; }

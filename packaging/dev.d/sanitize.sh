@@ -6,14 +6,13 @@ sanitize_build() {
     build_in "build-$1"
 }
 
-verb_sanitize() {
-    case ${1:-} in
-        asan | tsan) ;;
-        *) die "sanitize what? packaging/dev sanitize asan|tsan" ;;
-    esac
+verb_sanitize() { # asan|tsan [--build]
+    [[ $* =~ ^[at]san( --build)?$ ]] || die "sanitize what? packaging/dev sanitize asan|tsan [--build]"
     install_for_tests
-    say "sanitize: $1"
+    stage "$1: build"
     sanitize_build "$1"
+    [ $# = 1 ] || return 0
+    stage "$1: tests"
     export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1:detect_stack_use_after_return=1
     export UBSAN_OPTIONS=print_stacktrace=1
     export TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1:suppressions=$PWD/tests/lint/tsan.supp

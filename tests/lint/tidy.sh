@@ -97,6 +97,11 @@ done < <(
         grep -oE '"[a-z_]+"' | tr -d '"' | sort -u
 )
 
+# The folders that guards.txt names exist.
+while read -r folder; do
+    [ -d "$folder" ] || complain "tests/guards.txt: there is no folder $folder"
+done < <(awk '!/^#/ && NF { print $1; for (i = 2; i <= NF; i++) print "tests/" $i }' tests/guards.txt | sort -u)
+
 # The version is the same everywhere.
 version=$(sed -n 's/^project(kvs VERSION \([0-9.]*\).*/\1/p' CMakeLists.txt)
 for line in "version: $version" "appVersion: $version"; do

@@ -1,0 +1,49 @@
+# SPDX-License-Identifier: MIT
+# shellcheck shell=bash disable=SC2154
+#
+# Runs ctest, and reports what failed, what was skipped and what took longest.
+
+# say_ends LIST LINES: prints the last lines of each test in that list of ctest again, without indented ones (logs of
+# servers).
+say_ends() {
+    awk -v lines="$2" 'FNR == NR { sub(/^[0-9]+:/, ""); listed[$0]; next }
+        /^[0-9]+\/[0-9]+ Testing: / { name = $3; n = 0; inside = 0; next }
+        /^<end of output>/ {
+            for (i = n > lines ? n - lines : 0; i < n && name in listed; i++) print name ": " line[i]
+        }
+        inside && !/^( |-+$|$)/ { line[n++] = $0 }
+        /^Output:/ { inside = 1 }' "$1" "${1%/*}/LastTest.log" >&2
+}
+
+cache_dir=${XDG_CACHE_HOME:-$HOME/.cache}/kvs # shared by all checkouts of a user
+
+say_slowest() { # LastTest.log
+    say "the slowest tests"
+    awk '/^[0-9]+\/[0-9]+ Testing: / { name = $3 } /^Test time = / { printf "%7.0f s  %s\n", $4, name }' "$1" |
+        sort -rn | sed -n 1,10p
+}
+
+# ctest_in DIR [ctest options]. Most tests wait for disks and clocks, so three run for each processor; of those that
+# only compute, one. Long tests begin first, by the times of earlier runs in any checkout. A test that skips itself is
+# named; in CI it is a failure.
+ctest_in() {
+    local dir=$1 status=0 notes=$1/Testing/Temporary times=$cache_dir/times-$1
+    local failed=$notes/LastTestsFailed.log skipped=$notes/LastTestsDisabled.log
+    shift
+    mkdir -p "$notes" "$cache_dir"
+    rm -f "$failed" "$skipped"
+    [ ! -e "$times" ] || cp "$times" "$notes/CTestCostData.txt"
+    jq -n --argjson n "$jobs_n" '{version: {major: 1, minor: 0}, local: [{processors: [{id: "all", slots: $n}]}]}' \
+        >"$notes/processors.json"
+    ctest --test-dir "$dir" --output-on-failure --no-tests=error --no-label-summary -j $((3 * jobs_n)) \
+        --resource-spec-file "$PWD/$notes/processors.json" "$@" || status=1
+    [ ! -e "$notes/CTestCostData.txt" ] || cp "$notes/CTestCostData.txt" "$times"
+    [ ! -e "$notes/LastTest.log" ] || say_slowest "$notes/LastTest.log"
+    if [ -s "$skipped" ]; then
+        say "skipped tests: $(wc -l <"$skipped")${CI:+; in CI, every test must run}"
+        say_ends "$skipped" 1
+        [ -z "${CI:-}" ] || status=1
+    fi
+    [ ! -s "$failed" ] || say_ends "$failed" 8
+    return $status
+}
