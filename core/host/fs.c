@@ -4,8 +4,9 @@
  * format and identity of that directory.
  *
  *   <data_dir>/lock     locked with flock while kvsd runs
- *   <data_dir>/format   "kvs 2": version of the layout; newer versions are refused. The next line
- *                       names the oldest release that can read it
+ *   <data_dir>/format   "kvs 4": the KVS_FEATURE_LEVEL of the newest kvsd that has opened it, which
+ *                       is raised before anything else is written. Higher numbers are refused. The
+ *                       next line names the oldest release that can read it
  *   <data_dir>/node_id  the server that owns the data; it must match node.id */
 #define _GNU_SOURCE /* fallocate */
 #include <dirent.h>
@@ -24,8 +25,9 @@
 
 #include "host/host_private.h"
 
-#define FORMAT      2       /* the first two releases wrote 1 and refuse higher numbers */
-#define FORMAT_READ "0.2.0" /* the oldest release that can read this format */
+/* The first two releases wrote 1; 0.2.0 and 0.3.0 wrote 2. All refuse higher numbers. */
+#define FORMAT      ((int)KVS_FEATURE_LEVEL)
+#define FORMAT_READ "0.4.0" /* the oldest release that can read this format */
 #define IOV_AT_ONCE 512u
 
 struct kvs_file {

@@ -211,6 +211,7 @@ struct kvs_mock_partition *kvs_mock_partition_new(struct kvs_mock *m)
     }
     p->host = kvs_mock_host(m);
     p->txn = (struct kvs_txn){.size = sizeof p->txn,
+                              .feature_level = KVS_FEATURE_LEVEL,
                               .get = txn_get,
                               .peek = txn_get,
                               .seek = txn_seek,

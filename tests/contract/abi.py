@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 
-MAY_GROW = re.compile(r"kvs_(host|fs|plugin|request|client_conf|result|\w+_ops) size|KVS_KIND_COUNT")
+MAY_GROW = re.compile(r"kvs_(host|fs|plugin|request|txn|client_conf|result|\w+_ops) size|KVS_KIND_COUNT")
 
 
 def headers(folder):

@@ -73,7 +73,7 @@ static const struct sample SAMPLES[] = {
     {"metadata.get", 200, {NULL}, NULL},
     {"metadata.watch", 200, {"after", "1", "delta", "true"}, NULL},
     {"nodes.register", 200, {NULL},
-     "{'id':'c','rack':'c','incarnation':'c','endpoints':['http://c:1'],'clean_epoch':0}"},
+     "{'id':'c','rack':'c','incarnation':'c','endpoints':['http://c:1'],'level':4}"},
     {"nodes.heartbeat", 200, {NULL}, "$heartbeat"},
     {"partitions.alter", 200, {NULL}, "$alter"},
     {"tables.create", 201, {NULL}, "{'name':'new','partitions':1,'replication_factor':1}"},

@@ -329,9 +329,11 @@ static int setup(void **state)
     MUST("tokens.create", 201, {NULL}, "{'name':'old','role':'admin'}");
     assert_int_equal(
         kvs_u64_parse(
-            member(MUST("nodes.register", 200, {NULL},
-                        "{'id':'b','rack':'b','incarnation':'b','endpoints':['http://b:1']}"),
-                   "node_epoch"),
+            member(
+                MUST(
+                    "nodes.register", 200, {NULL},
+                    "{'id':'b','rack':'b','incarnation':'b','endpoints':['http://b:1'],'level':4}"),
+                "node_epoch"),
             &epoch),
         0);
     add_bytes(variable("$job"), member(MUST("nodes.drain", 202, {"id", "b"}, NULL), "id"));

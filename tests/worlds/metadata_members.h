@@ -209,6 +209,8 @@ static inline const char *header(const struct world *w, const char *name)
     return NULL;
 }
 
+static uint32_t node_level = KVS_FEATURE_LEVEL; /* what the storage servers report */
+
 /* Registers the node at member 0. Returns its epoch; 0: it was refused. */
 static json_int_t register_node(struct world *w, const char *id, int incarnation)
 {
@@ -216,8 +218,8 @@ static json_int_t register_node(struct world *w, const char *id, int incarnation
 
     (void)snprintf(body, sizeof body,
                    "{\"id\":\"%s\",\"rack\":\"%s\",\"incarnation\":\"%016x\",\"endpoints\":"
-                   "[\"http://%s:1\"],\"clean_epoch\":0}",
-                   id, id, (unsigned)incarnation, id);
+                   "[\"http://%s:1\"],\"clean_epoch\":0,\"level\":%u}",
+                   id, id, (unsigned)incarnation, id, node_level);
     return ask(w, (uint32_t)(w->c.leader < 0 ? 0 : w->c.leader), "nodes.register", body, NULL) ==
                    200
                ? number(w, "node_epoch")
@@ -229,8 +231,9 @@ static inline uint32_t heartbeat(struct world *w, const char *id, json_int_t epo
 {
     char body[300];
 
-    (void)snprintf(body, sizeof body, "{\"id\":\"%s\",\"node_epoch\":%" JSON_INTEGER_FORMAT "%s}",
-                   id, epoch, more);
+    (void)snprintf(body, sizeof body,
+                   "{\"id\":\"%s\",\"node_epoch\":%" JSON_INTEGER_FORMAT ",\"level\":%u%s}", id,
+                   epoch, node_level, more);
     return ask(w, (uint32_t)(w->c.leader < 0 ? 0 : w->c.leader), "nodes.heartbeat", body, NULL);
 }
 

@@ -68,6 +68,7 @@ export interface Node {
   node_epoch: number;
   registered_at: number;
   endpoints: string[];
+  version?: string; // of kvs
   configuration?: string; // version of the served configuration that is in effect
   heard_ms_ago?: number | null;
   heartbeat_at?: number;
@@ -179,6 +180,7 @@ export interface Quorum {
     role: string;
     online: boolean | null;
     match_index: number | null;
+    version?: string;
   }[];
 }
 

@@ -48,6 +48,9 @@ function Row({ member: m, quorum: q }: { member: Member; quorum: Quorum }) {
       <td class={`num ${behind && behind > 1000 ? 'warn' : ''}`} data-l="Entries behind">
         {leads || behind === null ? '' : count(behind)}
       </td>
+      <td class="num" data-l="Version">
+        {m.version}
+      </td>
     </tr>
   );
 }
@@ -88,6 +91,7 @@ export function Metadata() {
                 <th class="num">Term</th>
                 <th class="num">Last entry</th>
                 <th class="num">Entries behind</th>
+                <th class="num">Version</th>
               </tr>
             </thead>
             <tbody>

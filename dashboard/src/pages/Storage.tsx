@@ -26,6 +26,7 @@ interface Columns {
   memory: boolean;
   requests: boolean;
   lag: boolean;
+  version: boolean;
   most: number; // partitions on one server
   limits: Set<number>; // memory limits; 0: no limit
   busiest: number; // requests a second at the top of the sparklines
@@ -39,6 +40,7 @@ function columnsOf(nodes: Node[], loads: Map<string, Load>, past: Past | undefin
     memory: told((n) => n.memory_bytes),
     requests: told((n) => n.reads_per_second),
     lag: told((n) => n.lag),
+    version: nodes.some((n) => n.version),
     most: Math.max(1, ...[...loads.values()].map(held)),
     limits: new Set(nodes.map((n) => n.memory_limit_bytes ?? 0)),
     busiest: Math.max(1, ...lines.map((v) => v ?? 0)),
@@ -159,6 +161,11 @@ function Row({
           {up && n.lag !== undefined && count(n.lag)}
         </td>
       )}
+      {columns.version && (
+        <td class="num" data-l="Version">
+          {n.version}
+        </td>
+      )}
       <td class="num wide" data-l="Heartbeat">
         {heartbeat(n)}
       </td>
@@ -179,7 +186,9 @@ function Servers({
 }) {
   const columns = columnsOf(nodes, loads, past);
   const width =
-    4 + [columns.memory, columns.lag].filter(Boolean).length + (columns.requests ? 2 : 0);
+    4 +
+    [columns.memory, columns.lag, columns.version].filter(Boolean).length +
+    (columns.requests ? 2 : 0);
 
   return (
     <table class="pick">
@@ -191,6 +200,7 @@ function Servers({
           {columns.memory && <th>{memoryTitle(columns.limits)}</th>}
           {columns.requests && <th colSpan={2}>Requests per second</th>}
           {columns.lag && <th class="num">Records behind</th>}
+          {columns.version && <th class="num">Version</th>}
           <th class="num wide">Heartbeat</th>
         </tr>
       </thead>

@@ -224,6 +224,7 @@ static void conn_hello(struct raft_conn *c, uint32_t type, const char *to)
     size_t len = 0;
     int rc;
 
+    h.level = atomic_load_explicit(&self->own_level, memory_order_relaxed);
     (void)snprintf(h.from, sizeof h.from, "%s", self->id);
     (void)snprintf(h.address, sizeof h.address, "%s", self->address);
     (void)snprintf(h.to, sizeof h.to, "%s", to);
@@ -279,6 +280,7 @@ static void on_hello(struct raft_conn *c, const uint8_t *body, size_t len)
         return;
     }
     c->peer_id = raft_id_of(c->peer.from);
+    c->peer.level = c->frame.level;
     code = raft_net_check(c->self, &c->peer, 1, text);
     if (code != 0) {
         raft_conn_refuse(c, code, text);
@@ -297,6 +299,7 @@ static void on_welcome(struct raft_conn *c, const uint8_t *body, size_t len)
         raft_conn_fail(c, "it sent a damaged welcome");
         return;
     }
+    h.level = c->frame.level;
     if (strcmp(h.from, c->link->peer) != 0) {
         code = REFUSED_ID;
         (void)snprintf(text, sizeof text, "expected '%s', found '%s'", c->link->peer, h.from);

@@ -51,6 +51,51 @@ static uint32_t check_instance(struct raft_plugin *self, const struct raft_hello
     return 0;
 }
 
+void raft_levels_op(void *self_, uint32_t own, uint32_t least)
+{
+    struct raft_plugin *self = self_;
+
+    atomic_store_explicit(&self->own_level, own, memory_order_relaxed);
+    atomic_store_explicit(&self->least_level, least, memory_order_relaxed);
+}
+
+/* Whether the peer would misread the log. A new member must not be older than the leader that adds
+ * it: earlier releases do not tell their level, and that of the cluster may rise meanwhile. */
+static int is_too_old(const struct raft_plugin *self, const char *id, uint32_t level,
+                      char text[RAFT_REFUSAL_SIZE])
+{
+    const char *joins = raft_member_joins(self);
+    int is_new = joins != NULL && strncmp(joins, id, strlen(id)) == 0 && joins[strlen(id)] == '@';
+    uint32_t least =
+        atomic_load_explicit(is_new ? &self->own_level : &self->least_level, memory_order_relaxed);
+
+    if (level >= least) {
+        return 0;
+    }
+    (void)snprintf(text, RAFT_REFUSAL_SIZE,
+                   "'%s' is too old for this cluster, which needs feature level %" PRIu32
+                   ": upgrade it to kvs %.20s",
+                   id, least, self->host->version);
+    return 1;
+}
+
+void raft_net_refuse_old(struct raft_plugin *self)
+{
+    char text[RAFT_REFUSAL_SIZE];
+
+    for (struct raft_link *l = self->net.links; l != NULL; l = l->next) {
+        if (l->state == LINK_UP && is_too_old(self, l->peer, l->level, text)) {
+            raft_link_down(l, REFUSED_LEVEL, "%s", text);
+        }
+    }
+    for (struct raft_conn *c = LIST_FIRST(&self->net.conns); c != NULL; c = LIST_NEXT(c, others)) {
+        if (c->inbound && !c->closing && c->state == CONN_UP &&
+            is_too_old(self, c->peer.from, c->peer.level, text)) {
+            raft_conn_refuse(c, REFUSED_LEVEL, text);
+        }
+    }
+}
+
 uint32_t raft_net_check(struct raft_plugin *self, const struct raft_hello *h, int inbound,
                         char text[RAFT_REFUSAL_SIZE])
 {
@@ -70,6 +115,9 @@ uint32_t raft_net_check(struct raft_plugin *self, const struct raft_hello *h, in
                        "'%s' belongs to cluster %016" PRIx64 ", '%s' to cluster %016" PRIx64,
                        h->from, h->cluster, self->id, own);
         return REFUSED_CLUSTER;
+    }
+    if (is_too_old(self, h->from, h->level, text)) {
+        return REFUSED_LEVEL;
     }
     return check_instance(self, h, inbound, text);
 }

@@ -86,6 +86,7 @@ void raft_link_up(struct raft_link *l, const struct raft_hello *peer)
     l->attempts = 0;
     l->refused = 0;
     l->instance = peer->instance;
+    l->level = peer->level;
     l->why[0] = l->told[0] = '\0';
     KVS_LOG(l->self->host, KVS_LOG_INFO, "peer_connected", "peer='%s'", l->address);
     while (l->pending != NULL) {

@@ -182,6 +182,7 @@ void raft_net_tick(struct raft_plugin *self)
     if (self->net.closed) {
         return;
     }
+    raft_net_refuse_old(self);
     want_all(self, now_ns);
     for (struct raft_link *l = self->net.links; l != NULL; l = next) {
         next = l->next;

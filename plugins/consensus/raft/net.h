@@ -94,6 +94,7 @@ struct raft_link {
     enum raft_link_state state;
     uint32_t wanted, removed, resolving; /* resolving: a look-up is running */
     uint32_t attempts, refused;          /* refused: enum raft_refusal in the last response */
+    uint32_t level;                      /* of the peer, while the link is up */
     uint64_t retry_ns, used_ns, instance;
     uint64_t resolve_ns; /* when the look-up started */
     /* reached: the last address that worked; its family is 0 if there is none */
@@ -159,6 +160,10 @@ void raft_out_free(struct raft_out *out);
 /* Logs a complaint about a peer, unless it was logged a short while ago. */
 void raft_net_complain(struct raft_plugin *self, const char *event, const char *peer,
                        const char *text);
+/* Implements kvs_consensus_ops.levels. */
+void raft_levels_op(void *self, uint32_t own, uint32_t least);
+/* Ends the connections of peers that have fallen below the least level since their handshake. */
+void raft_net_refuse_old(struct raft_plugin *self);
 /* Checks whether a peer that sent this hello may communicate with this member. Returns 0, or an
  * enum raft_refusal with the reason as text. */
 uint32_t raft_net_check(struct raft_plugin *self, const struct raft_hello *h, int inbound,

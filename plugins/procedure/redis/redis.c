@@ -72,6 +72,9 @@ static void reply_failure(struct request *r)
     case KVS_ECORRUPT:
         reply_error(&r->out, "ERR this key is damaged, or was written by a newer version of kvs");
         break;
+    case KVS_EFORMAT:
+        reply_error(&r->out, WRONG_TYPE ": its type needs a newer version of kvs");
+        break;
     case KVS_ETIMEDOUT:
         reply_error(&r->out,
                     "ERR the script was stopped and undone, because it ran too long: the limit is "
@@ -279,8 +282,11 @@ static int run_frame(struct request *r, struct kvs_slice input)
     r->out.protocol = kvs_read_u8(&in) == 3 ? 3 : 2;
     r->facts = kvs_read_sized(&in);
     r->context = kvs_read_sized(&in);
+    if (format > FRAME_FORMAT) {
+        (void)kvs_read_sized(&in); /* the additions */
+    }
     commands = in.rest;
-    rc = in.failed || format != FRAME_FORMAT ? KVS_EINVAL : run_commands(r, &commands);
+    rc = in.failed || format < FRAME_FORMAT ? KVS_EINVAL : run_commands(r, &commands);
     blocked_serve(r);
     kvs_buf_append(r->out.buf, r->notes.ptr, r->notes.len);
     kvs_buf_u32(r->out.buf, (uint32_t)r->notes.len);

@@ -238,6 +238,9 @@ static void cluster_on_view(struct metadata *self, struct kvs_request *req)
     (void)json_object_set_new(body, "configurations", configurations(self));
     (void)json_object_set_new(body, "feature_level",
                               json_integer((json_int_t)members_level(self, &behind)));
+    if (self->leading) {
+        (void)json_object_set_new(body, "feature_level_held_by", levels_behind(self, META_LEVEL));
+    }
     metadata_reply(self, req, 200, body);
 }
 

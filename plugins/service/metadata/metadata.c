@@ -184,6 +184,7 @@ static void view_arrives(struct kvs_task *task)
     self->view = v;
     atomic_store_explicit(&self->version, v->state.version, memory_order_relaxed);
     monitor_role(self);
+    levels_view(self);
     ready_update(self);
     tokens_tell(self);
     for (w = self->waiters; w != NULL; w = next) {
@@ -381,6 +382,7 @@ static int metadata_init(const struct kvs_host *host, const void *conf, void **r
     if (rc != 0) {
         goto fail;
     }
+    levels_view(self);
     host->ready_set(host->ctx, "metadata", 0, "the metadata quorum has no leader yet");
     (void)kvs_tokens_set(host, 0, kvs_slice(NULL, 0)); /* the tokens arrive with the first view */
     *ret_self = self;

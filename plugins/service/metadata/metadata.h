@@ -123,7 +123,13 @@ struct node_watch {
 /* What the leader knows about a metadata server; members.c. */
 struct member_watch {
     struct kvs_call call; /* cb NULL: no call in progress */
-    char id[META_NODE_ID_SIZE], url[sizeof(struct meta_endpoint)], configuration[64];
+    char id[META_NODE_ID_SIZE], url[sizeof(struct meta_endpoint)], configuration[64], version[32];
+};
+
+/* The feature level that a process of a storage server has reported; levels.c. */
+struct node_level {
+    uint64_t incarnation;
+    uint32_t level; /* 0: none has */
 };
 
 /* The attempts of this server to join a cluster; join.c. */
@@ -160,7 +166,9 @@ struct metadata {
     struct kvs_metric_ref *traffic_metrics[2];
     struct reach *reach[META_NODE_MAX]; /* by slot; or NULL */
     struct member_watch members[META_MEMBER_MAX];
-    json_t *archives; /* used by archives.c */
+    struct node_level node_levels[META_NODE_MAX]; /* by slot */
+    uint32_t raising;                             /* level.raise is in progress */
+    json_t *archives;                             /* used by archives.c */
     /* Used by outages.c: JSON objects with a member for each problem. known: when the problems of
      * the previous check began; seen: when those of the current check began; outages: what the
      * current check wants to record. */
@@ -334,15 +342,32 @@ void reach_fini(struct metadata *self);
 void guide_view(struct metadata *self, const struct meta_state *s);
 size_t guide_elsewhere(void *self, struct kvs_slice path, char *buf, size_t buf_size);
 
-/* The highest META_LEVEL that every member supports which applies the log. If this server supports
- * a higher one, *ret_behind names a member that does not. */
+/* levels.c: the feature level of the cluster. */
 uint32_t members_level(const struct metadata *self, const char **ret_behind);
-/* The same, of the voters alone. */
+/* The highest level that all voters support. */
 uint32_t members_voters_level(const struct metadata *self);
+/* The ids of the servers that keep the cluster below this level; only the leader knows them all. */
+json_t *levels_behind(const struct metadata *self, uint32_t level);
+/* Returns whether the cluster has this level. If not, it responds, and names those servers. */
+int levels_require(struct metadata *self, struct kvs_request *req, uint32_t level);
+/* `body` is a registration or a heartbeat of a storage server. levels_admit responds and returns 0
+ * if the server is too old. levels_heard is for the process that the view has in this slot. */
+uint32_t levels_told(const json_t *body);
+int levels_admit(struct metadata *self, struct kvs_request *req, const char *id,
+                 const json_t *body);
+void levels_heard(struct metadata *self, uint32_t slot, const json_t *body);
+/* Responds that this server is too old. */
+void levels_refuse(struct metadata *self, struct kvs_request *req, const char *id);
+/* On the leader, proposes the level of this release once all servers support it. */
+void levels_raise(struct metadata *self);
+/* Called before the first view, and with each new one. */
+void levels_view(struct metadata *self);
 /* members.c: members_ask requests the configuration versions of all metadata servers.
  * members_configuration returns the version of the i-th server, or "" if it is unknown. */
 void members_ask(struct metadata *self);
 const char *members_configuration(const struct metadata *self, uint32_t i);
+/* The release of a metadata server, or NULL if it is unknown. */
+const char *members_version(const struct metadata *self, const char *id);
 /* health.c: a list of reasons (new reference). globs: see kvs_request.tables. */
 json_t *health_reasons(struct metadata *self, const char *globs);
 /* events.c */

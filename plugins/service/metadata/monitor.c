@@ -315,6 +315,7 @@ static void monitor_tick(void *arg)
     }
     tick(self, now);
     lease_tick(self, now);
+    levels_raise(self);
     finish_moves(self, now);
     rebalance(self, now);
     if (look_if_due(self, now)) {

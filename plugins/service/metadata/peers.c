@@ -42,6 +42,7 @@ static void registered(struct metadata *self, struct kvs_request *req)
     const struct meta_state *s = &self->view->state;
     uint32_t slot;
     const struct meta_node *n = state_node(s, (const char *)req->state, &slot);
+    json_t *body;
 
     if (n == NULL || n->state == NODE_FENCED) {
         metadata_problem(self, req, 409, "conflict", 1,
@@ -50,6 +51,11 @@ static void registered(struct metadata *self, struct kvs_request *req)
     }
     self->nodes[slot] =
         (struct node_watch){.heard_ns = kvs_mono_ns(self->host), .node_epoch = n->node_epoch};
+    body = json_loadb(req->body.ptr, req->body.len, 0, NULL);
+    if (same_incarnation(n, body)) {
+        levels_heard(self, slot, body);
+    }
+    json_decref(body);
     metadata_reply(self, req, 200,
                    json_pack("{s:s, s:I, s:I, s:s}", "id", n->id, "node_epoch",
                              (json_int_t)n->node_epoch, "version", (json_int_t)s->version,
@@ -109,6 +115,10 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
         json_decref(body);
         return;
     }
+    if (!levels_admit(self, req, id_of(body), body)) {
+        json_decref(body);
+        return;
+    }
     if (wait_ms > 0) {
         json_decref(body);
         metadata_wait(self, req, UINT64_MAX, wait_ms, register_on_leader, register_on_leader);
@@ -122,6 +132,7 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
                   json_object_get(body, "incarnation"), "endpoints",
                   json_object_get(body, "endpoints"), "clean_epoch",
                   json_object_get(body, "clean_epoch"), "takeover", same_process(self, req, body));
+    (void)json_object_set_new(command, "level", json_integer(levels_told(body)));
     for (size_t i = 0; i < KVS_ARRAY_COUNT(OPTIONAL); i++) {
         if (json_object_get(body, OPTIONAL[i]) != NULL) {
             (void)json_object_set(command, OPTIONAL[i], json_object_get(body, OPTIONAL[i]));
@@ -271,6 +282,7 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
     self->nodes[slot].heard_ns = kvs_mono_ns(self->host);
     self->nodes[slot].map_version = (uint64_t)json_integer_value(json_object_get(body, "version"));
     self->nodes[slot].confirms_reads = (uint32_t)flag_of(body, "confirms_reads");
+    levels_heard(self, slot, body);
     traffic_take(self, slot, json_object_get(body, "stats"));
     if (!leaving || !shutdown_step(self, req, n, slot, flag_of(body, "for_disk"))) {
         heartbeat_reply(self, req, n, 0);

@@ -93,6 +93,9 @@ static void propose_rejected(struct metadata *self, struct kvs_request *req, int
         metadata_problem(self, req, 409, "conflict", 0,
                          "the request conflicts with the current state of %s", what);
         break;
+    case KVS_EFORMAT: /* the level has risen during a registration */
+        levels_refuse(self, req, what);
+        break;
     case KVS_EBUSY: /* R9 */
         metadata_problem(self, req, 409, "node_active", 1,
                          "another process with this node.id is active; its session must end first");
@@ -195,23 +198,17 @@ static int op_submit(struct op *op, json_t *command)
     return 0;
 }
 
-/* Whether every voter knows this command. Otherwise a later leader might ignore it. */
+/* Whether every server knows this command. Otherwise a later leader might ignore it. */
 static int all_know(struct metadata *self, struct kvs_request *req, const json_t *command)
 {
-    const char *op = json_string_value(json_object_get(command, "op")), *behind = "";
+    const char *op = json_string_value(json_object_get(command, "op"));
     uint32_t level = json_object_get(command, "first_epoch") != NULL ||
                              json_object_get(command, "replicate") != NULL ||
                              json_object_get(json_object_get(command, "body"), "when_full") != NULL
                          ? META_LEVEL_EDGES
                          : state_op_level(op == NULL ? "" : op);
 
-    if (level <= 1 || members_level(self, &behind) >= level) {
-        return 1;
-    }
-    metadata_problem(self, req, 409, "upgrade_unfinished", 0,
-                     "%s runs an older version of kvs that does not support this. Upgrade it first",
-                     behind);
-    return 0;
+    return levels_require(self, req, level);
 }
 
 void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *take_command,

@@ -13,15 +13,17 @@
 enum { ARG_ID = 0 };
 
 /* Only the leader knows the state of the other members. Other servers report it as null. */
-static json_t *member_json(const struct kvs_consensus_status *st, const struct kvs_member *m)
+static json_t *member_json(const struct metadata *self, const struct kvs_consensus_status *st,
+                           const struct kvs_member *m)
 {
     static const char *const ROLES[] = {"spare", "standby", "voter"};
     int known = st->state == KVS_CONSENSUS_LEADER || strcmp(m->id, st->id) == 0;
 
-    return json_pack("{s:s, s:s, s:s, s:o, s:o}", "id", m->id, "address", m->address, "role",
+    return json_pack("{s:s, s:s, s:s, s:o, s:o, s:s*}", "id", m->id, "address", m->address, "role",
                      ROLES[m->role <= KVS_ROLE_VOTER ? m->role : 0], "online",
                      known ? json_boolean(m->online) : json_null(), "match_index",
-                     known ? json_integer((json_int_t)m->match_index) : json_null());
+                     known ? json_integer((json_int_t)m->match_index) : json_null(), "version",
+                     members_version(self, m->id));
 }
 
 /* snapshot_index: that of a snapshot that was just taken and may be missing from the status;
@@ -36,7 +38,7 @@ static void reply_quorum(struct metadata *self, struct kvs_request *req, uint32_
     self->consensus->status(self->consensus_self, &st);
     snapshot_index = st.snapshot_index > snapshot_index ? st.snapshot_index : snapshot_index;
     for (uint32_t i = 0; i < st.member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
-        (void)json_array_append_new(members, member_json(&st, &st.members[i]));
+        (void)json_array_append_new(members, member_json(self, &st, &st.members[i]));
     }
     metadata_reply(self, req, status,
                    json_pack("{s:o, s:I, s:s, s:s, s:I, s:I, s:I, s:I, s:o}", "leader",
@@ -131,6 +133,9 @@ static void refused(struct quorum_op *op, int rc)
                              ? "the new member refuses: it has the data directory of another "
                                "cluster, or another id. Start it with an empty directory"
                              : "after this change, too few of the members would be up");
+        break;
+    case KVS_EFORMAT:
+        levels_refuse(self, op->req, op->id);
         break;
     case KVS_EUNREACHABLE:
         metadata_problem(

@@ -85,7 +85,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "{node: string, done: boolean, waiting: integer (partitions), failed: integer}"},
     {"Nodes", "{next?: string, nodes: [Node]}"},
     {"Map", "{version: integer, cluster_id?: string, next_table_id?: integer (Lower ids that are "
-            "not listed belong to deleted tables.), members?: [object], settings?: object, delta?: "
+            "not listed belong to deleted tables.), feature_level?: integer, members?: [object], "
+            "settings?: object, delta?: "
             "boolean, since?: integer, table_ids?: [integer], nodes: [Node], tables: [Table], "
             "partitions: [object]}"},
     {"Cluster",
@@ -94,8 +95,10 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "string}], suggestions?: [{code: string, text: string, advice?: string, command?: string}] "
      "(Next steps; they do not affect the status.), cluster_id?: string, map_version?: integer, "
      "version?: string, jobs_running?: "
-     "integer, feature_level?: integer (The level that all metadata servers support; it rises when "
-     "the last one is upgraded.), configurations?: {*: [string]} (Versions of the config server's "
+     "integer, feature_level?: integer (The level that all servers support; it rises when "
+     "the last one is upgraded, and never falls.), feature_level_held_by?: [string] (The servers "
+     "that are not upgraded yet, or down.), configurations?: {*: [string]} (Versions of the config "
+     "server's "
      "configuration in effect, each with the servers that use it.), nodes?: {*: integer}, tables?: "
      "{*: integer}, partitions?: {*: integer}}"},
     {"Events",
@@ -121,6 +124,6 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "{leader: string|null, term: integer, id?: string, state?: string, last_index?: integer, "
      "commit_index?: integer, applied_index?: integer, snapshot_index?: integer, members: [{id?: "
      "string, address?: string, role?: 'voter'|'standby'|'spare', online?: boolean|null (Null: "
-     "only the leader knows.), match_index?: integer|null}]}"},
+     "only the leader knows.), match_index?: integer|null, version?: string}]}"},
     {NULL, NULL},
 };

@@ -58,6 +58,8 @@ struct table {
     struct table_limits limits;
     char compression[16], index[33];
     struct secondary_def *secondaries; /* [secondary_count] */
+    /* Why this server neither serves the table nor deletes its data; NULL: it serves it. */
+    const char *refusal;
     uint32_t min_isr;
     struct placement *placements; /* [partition_count] */
     struct part **parts;          /* [partition_count]; NULL: this server has no replica */

@@ -59,11 +59,12 @@ static enum outcome list_run(struct ctl *ctl)
     if (map == NULL) {
         return ctl->outcome;
     }
-    table_begin(&t, ctl, "SERVER|RACK|STATE|>LEADS|>HOLDS|>MEMORY|>OPS/S|>BEHIND");
+    table_begin(&t, ctl, "SERVER|RACK|STATE|>LEADS|>HOLDS|>MEMORY|>OPS/S|>BEHIND|VERSION");
     json_array_foreach(nodes, i, n)
     {
         char mark = node_cells(ctl, map, n, cells);
 
+        cells[8] = has(n, "version") ? s_of(n, "version") : NULL;
         look += mark != ' ';
         table_row(&t, mark, cells);
     }

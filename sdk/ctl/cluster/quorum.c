@@ -116,7 +116,7 @@ static enum outcome list_run(struct ctl *ctl)
     if (put_response(ctl, json_object_get(quorum, "members"), "id")) {
         return ctl->outcome;
     }
-    table_begin(&t, ctl, "SERVER|ROLE|>TERM|>LAST ENTRY|>BEHIND");
+    table_begin(&t, ctl, "SERVER|ROLE|>TERM|>LAST ENTRY|>BEHIND|VERSION");
     json_array_foreach(json_object_get(quorum, "members"), i, m)
     {
         const char *role = role_of(quorum, m);
@@ -125,7 +125,8 @@ static enum outcome list_run(struct ctl *ctl)
 
         TABLE_ROW(&t, here ? ' ' : '!', s_of(m, "id"), here ? role : "not responding",
                   number_text(ctl, u_of(quorum, "term")), number_text(ctl, at),
-                  leads ? "" : number_text(ctl, last > at ? last - at : 0));
+                  leads ? "" : number_text(ctl, last > at ? last - at : 0),
+                  has(m, "version") ? s_of(m, "version") : NULL);
     }
     quorum_count(quorum, &voters, &online);
     put_sentence(ctl, quorum, voters, online);

@@ -134,6 +134,12 @@ struct kvs_consensus_ops {
     /* Writes the address that member_add needs for this member; "" if it has none. Thread-safe. May
      * be NULL; such a member cannot ask to join. */
     void (*address)(void *self, char *buf, size_t buf_size);
+    /* --- end of 1.2 --- */
+    /* Sets the level of the commands that this member's state machine knows, and the level that all
+     * members must have. Those below `least` are refused. member_add also refuses those below
+     * `own`, with KVS_EFORMAT. Called before start, and whenever `least` rises. Thread-safe. May be
+     * NULL. */
+    void (*levels)(void *self, uint32_t own, uint32_t least);
 };
 
 #endif

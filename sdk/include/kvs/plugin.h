@@ -37,7 +37,8 @@
  *   1.2  Requests and calls can be canceled: kvs_request.canceled and on_cancel, host->call_cancel,
  *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. `address` of consensus
  *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails.
- *        The kind `procedure`. kvs_request.usage. */
+ *        The kind `procedure`. kvs_request.usage.
+ *   1.3  `levels` of consensus plugins, kvs_txn.feature_level. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -51,7 +52,12 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 2
+#define KVS_ABI_MINOR 3
+
+/* The feature level of this release. It rises with each release that stores or replicates something
+ * that an earlier one would misread: ba76ec6 has 1, 0.2.0 has 2, and 0.3.0 has 3. A cluster has the
+ * level that all its servers support. That never falls, and servers below it are refused. */
+#define KVS_FEATURE_LEVEL 4u
 
 /* Values are part of the ABI. */
 enum kvs_kind {

@@ -69,7 +69,7 @@ struct kvs_txn_counts {
 /* For put: it belongs to a step that frees memory, so the limits on memory do not refuse it. */
 #define KVS_PUT_FREES 1u
 
-/* The access of one call to its partition. */
+/* The access of one call to its partition. The host creates it, and later versions append to it. */
 struct kvs_txn {
     uint32_t size;
     uint32_t flags;  /* KVS_TXN_* */
@@ -118,6 +118,9 @@ struct kvs_txn {
     void (*wake)(struct kvs_txn *txn, struct kvs_slice key);
     void (*count)(struct kvs_txn *txn, struct kvs_txn_counts *ret);
     /* --- end of 1.2 --- */
+    /* No server below this KVS_FEATURE_LEVEL can lead the partition, now or later. A procedure must
+     * not write what the release of this level would misread. */
+    uint32_t feature_level, reserved;
 };
 
 struct kvs_procedure_ops {

@@ -78,8 +78,8 @@ static void register_node(struct bench *b, uint64_t i)
     (void)snprintf(body, sizeof body,
                    "{\"id\":\"storage-%" PRIu64 "\",\"rack\":\"r%" PRIu64
                    "\",\"incarnation\":\"%" PRIx64 "\",\"endpoints\":[\"http://10.0.0.%" PRIu64
-                   ":9201\",\"grpc://10.0.0.%" PRIu64 ":9301\"]}",
-                   i, i % 5, i + 1, i, i);
+                   ":9201\",\"grpc://10.0.0.%" PRIu64 ":9301\"],\"level\":%u}",
+                   i, i % 5, i + 1, i, i, KVS_FEATURE_LEVEL);
     ask(b, "nodes.register", body, NULL, 200);
 }
 

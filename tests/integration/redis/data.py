@@ -92,6 +92,34 @@ def parts_follow_their_heads():
     check(len(set(r("SRANDMEMBER", "kept", 20))) == 20 and len(set(r("SRANDMEMBER", "kept", -500))) > 300, "random members")
 
 
+def an_unknown_type_keeps_its_parts():
+    r("FLUSHALL")
+    server.holds(0)
+    fill(r, "s", 300)
+    head = server.ask("GET", TABLE + "/items/s").body
+    server.ask("PUT", TABLE + "/items/s", head, [("Content-Type", "application/x.redis-of-tomorrow")])
+    for words in (["GET", "s"], ["APPEND", "s", 1], ["SCARD", "s"], ["LPUSH", "s", 1], ["RENAME", "s", "t"], ["COPY", "s", "t"]):
+        r.refuses("WRONGTYPE", *words)
+    r.gives("unknown", "TYPE", "s")
+    r.gives([None], "MGET", "s")
+    for _ in range(3):  # only the sweep finds what is deleted over REST, and it passes the unknown head each time
+        fill(r, "other", 300)
+        server.ask("DELETE", TABLE + "/items/other")
+        server.holds(302)
+    r.gives(1, "DEL", "s")
+    server.holds(0)
+
+
+def a_later_format_of_frames_is_read():
+    def run(format_, kind, additions):
+        frame = bytes([0, format_, kind, 2, 0, 0]) + additions + b"*2\r\n$4\r\nincr\r\n$6\r\nframes\r\n"
+        return server.ask("POST", TABLE + "/procedures/redis/run", frame, [("Content-Type", "application/octet-stream")])
+    check(run(2, 1, b"").body.startswith(b":1\r\n"), "format 2")
+    check(run(3, 1, b"\3new").body.startswith(b":2\r\n"), "format 3")
+    check([run(1, 1, b"").status, run(3, 99, b"\0").status, run(3, 1, b"\x7f").status] == [400] * 3, "what cannot be read")
+    r.gives(b"2", "GETDEL", "frames")
+
+
 def long_keys_are_like_others():
     r("FLUSHDB")
     keys = [b"page:%d:" % i + b"x" * 1000 * (i % 3) + b"x" * 30 for i in range(40)]
@@ -213,7 +241,8 @@ def a_full_table_still_pops():
 
 
 for test in (strings_are_items, the_format_is_that_of_the_manual, a_damaged_head_is_an_error, streams_are_trimmed_in_blocks,
-             long_keys_are_like_others, parts_follow_their_heads, newer_commands_work, abandoned_scans_displace_no_running_one,
+             long_keys_are_like_others, an_unknown_type_keeps_its_parts, a_later_format_of_frames_is_read,
+             parts_follow_their_heads, newer_commands_work, abandoned_scans_displace_no_running_one,
              lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,
              a_full_table_still_pops):
     test()

@@ -147,8 +147,8 @@ static struct world *world_new(void)
         w->nodes[i] = (struct node){.id = IDS[i], .manner = REFUSES, .world = w};
         (void)snprintf(body, sizeof body,
                        "{\"id\":\"%s\",\"rack\":\"\",\"incarnation\":\"%016x\",\"endpoints\":"
-                       "[\"grpc://%s:2\",\"http://%s:1\"],\"clean_epoch\":0}",
-                       IDS[i], (unsigned)i + 1, IDS[i], IDS[i]);
+                       "[\"grpc://%s:2\",\"http://%s:1\"],\"clean_epoch\":0,\"level\":%u}",
+                       IDS[i], (unsigned)i + 1, IDS[i], IDS[i], KVS_FEATURE_LEVEL);
         assert_int_equal(ask(w, "nodes.register", body, NULL), 200);
     }
     assert_int_equal(ask(w, "tables.create",

@@ -244,6 +244,27 @@ static void test_state__level_of_members__is_kept(void **state)
     assert_int_equal(state_op_level("table.creat"), 0);
 }
 
+/* The level rises only if no server has registered since the leader has looked, and then keeps older
+ * ones out. Snapshots have it. */
+static void test_state__level_raise__and_a_registration__exclude_each_other(void **state)
+{
+#define OLD(id)                                                                                    \
+    "{\"op\":\"node.register\",\"takeover\":0,\"id\":\"" id                                        \
+    "\",\"rack\":\"\",\"incarnation\":\"1\",\"level\":3}"
+    struct fixture *f = *state;
+    char *text;
+
+    assert_int_equal(apply(f, OLD("early")), 0);
+    assert_int_equal(apply(f, "{\"op\":\"level.raise\",\"level\":4,\"node_epoch\":0}"), KVS_ESTATE);
+    assert_int_equal(apply(f, "{\"op\":\"level.raise\",\"level\":4,\"node_epoch\":1}"), 0);
+    assert_int_equal(apply(f, "{\"op\":\"level.raise\",\"level\":3,\"node_epoch\":1}"), 0);
+    text = state_save(&f->s);
+    assert_int_equal(state_load(&f->s, kvs_slice_str(text), NULL), 0);
+    free(text);
+    assert_int_equal(f->s.level, 4);
+    assert_int_equal(apply(f, OLD("late")), KVS_EFORMAT);
+}
+
 /* In the log of f57b77b a new process takes its node's place without a fence. It leads under a new
  * epoch. */
 static void test_state__log_of_the_first_release__leads_under_new_epochs(void **state)
@@ -461,6 +482,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_state__bad_tables__are_refused, setup, teardown),
         cmocka_unit_test(test_spec__unknown_member__names_the_nearest),
         cmocka_unit_test_setup_teardown(test_state__level_of_members__is_kept, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_state__level_raise__and_a_registration__exclude_each_other, setup, teardown),
         cmocka_unit_test_setup_teardown(test_spec__later_rules__bind_requests_and_not_the_log,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(

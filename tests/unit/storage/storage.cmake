@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 if(TARGET service-storage AND TARGET persistence-wal AND TARGET index-btree AND TARGET compression-lz4)
-  foreach(test storage_service storage_batches storage_leave storage_answers)
+  foreach(test storage_service storage_batches storage_leave storage_answers storage_newer)
     kvs_test(NAME test_${test} LABEL unit SOURCES ${KVS_AREA_DIR}/test_${test}.c
       LINK storage-engine kvs-mock jansson ${CMAKE_DL_LIBS} TIMEOUT 120)
     target_include_directories(test_${test} PRIVATE

@@ -92,8 +92,8 @@ static const char *encoding_of(const struct value *v)
     if (v->type == TYPE_STRING) {
         return integer_parse(v->item.value, &number) ? "int" : "raw";
     }
-    if (v->type == TYPE_STREAM) {
-        return "stream";
+    if (v->type == TYPE_STREAM || v->type == TYPE_UNKNOWN) {
+        return TYPE_NAMES[v->type];
     }
     return head_read(&v->item, &k) && k.is_spread ? SPREAD[v->type] : "listpack";
 }

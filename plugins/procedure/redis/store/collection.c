@@ -47,7 +47,7 @@ int head_read(const struct kvs_txn_item *item, struct collection *ret)
 
     *ret = (struct collection){
         .key = item->key, .type = type_of(item), .exists = 1, .expires_at_ms = item->expires_at_ms};
-    if (ret->type == TYPE_STRING || kvs_read_u8(&r) != HEAD_FORMAT) {
+    if (ret->type == TYPE_STRING || ret->type == TYPE_UNKNOWN || kvs_read_u8(&r) != HEAD_FORMAT) {
         return 0;
     }
     ret->is_spread = kvs_read_u8(&r);
@@ -77,7 +77,7 @@ int collection_of(struct call *c, const struct value *v, struct collection *ret)
     int is_valid = head_read(&v->item, ret);
 
     ret->call = c;
-    return call_check(c, is_valid ? 0 : KVS_ECORRUPT);
+    return call_check(c, is_valid ? 0 : v->type == TYPE_UNKNOWN ? KVS_EFORMAT : KVS_ECORRUPT);
 }
 
 int collection_open(struct call *c, struct kvs_slice key, enum type type, struct collection *ret)

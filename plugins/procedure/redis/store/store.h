@@ -46,7 +46,19 @@ static inline struct kvs_slice key_join(char *room, const char *prefix, struct k
 
 #define WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
 
-enum type { TYPE_NONE, TYPE_STRING, TYPE_HASH, TYPE_SET, TYPE_LIST, TYPE_ZSET, TYPE_STREAM };
+/* TYPE_UNKNOWN is a head that a newer version has written. It can be deleted or replaced, and keeps
+ * its parts until then. 0.3.0 takes such a head for a string and deletes its parts, so write a new
+ * type or encoding only if kvs_txn.feature_level is that of the release that brings it. */
+enum type {
+    TYPE_NONE,
+    TYPE_STRING,
+    TYPE_HASH,
+    TYPE_SET,
+    TYPE_LIST,
+    TYPE_ZSET,
+    TYPE_STREAM,
+    TYPE_UNKNOWN
+};
 
 /* ---- values.c: keys of any type -------------------------------------------------------------- */
 

@@ -8,7 +8,8 @@
 #define HEAD_TYPE   "application/x.redis-"
 #define SHA256_SIZE 32u
 
-const char *const TYPE_NAMES[] = {"none", "string", "hash", "set", "list", "zset", "stream", NULL};
+const char *const TYPE_NAMES[] = {"none", "string", "hash",    "set", "list",
+                                  "zset", "stream", "unknown", NULL};
 
 #define TEXT(text)                                                                                 \
     {                                                                                              \
@@ -72,12 +73,16 @@ struct kvs_txn_item item_unwrap(struct kvs_txn_item item)
 
 enum type type_of(const struct kvs_txn_item *item)
 {
-    for (enum type t = TYPE_HASH; item->content_type.len > 0 && t <= TYPE_STREAM; t++) {
+    if (item->content_type.len < strlen(HEAD_TYPE) ||
+        memcmp(item->content_type.ptr, HEAD_TYPE, strlen(HEAD_TYPE)) != 0) {
+        return TYPE_STRING;
+    }
+    for (enum type t = TYPE_HASH; t <= TYPE_STREAM; t++) {
         if (kvs_slice_eq(item->content_type, CONTENT_TYPES[t])) {
             return t;
         }
     }
-    return TYPE_STRING;
+    return TYPE_UNKNOWN;
 }
 
 struct kvs_slice content_type_of(enum type type)

@@ -452,7 +452,7 @@ static int former_leases_load(struct meta_state *s, const json_t *root)
 static int load_rest(struct meta_state *s, const json_t *root)
 {
     int rc = load_lists(s, json_object_get(root, "nodes"), json_object_get(root, "tables"));
-    uint64_t dropped_epoch;
+    uint64_t dropped_epoch, level;
 
     if (rc == 0 && json_object_get(root, "dropped_epoch") != NULL) {
         rc = load_u64(root, "dropped_epoch", UINT32_MAX, &dropped_epoch);
@@ -463,6 +463,10 @@ static int load_rest(struct meta_state *s, const json_t *root)
     }
     if (rc == 0 && json_object_get(root, "former_leases") != NULL) {
         rc = former_leases_load(s, root);
+    }
+    if (rc == 0 && json_object_get(root, "level") != NULL) {
+        rc = load_u64(root, "level", UINT32_MAX, &level);
+        s->level = rc == 0 ? (uint32_t)level : 0;
     }
     s->short_leases = json_is_true(json_object_get(root, "short_leases"));
     rc = rc != 0 ? rc : load_members(s, json_object_get(root, "members"));

@@ -107,6 +107,7 @@ int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t co
 int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch);
 int node_fence(struct meta_work *w, const json_t *cmd);
 int node_shutdown(struct meta_work *w, const json_t *cmd);
+int level_raise(struct meta_work *w, const json_t *cmd);
 int member_endpoints(struct meta_work *w, const json_t *cmd);
 void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain);
 /* lines.c */

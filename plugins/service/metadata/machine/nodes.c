@@ -73,7 +73,7 @@ static void node_settle(struct meta_work *w, uint32_t slot, int leave, int distr
 
 struct registration {
     struct meta_node fresh;
-    uint64_t clean_epoch, takeover;
+    uint64_t clean_epoch, takeover, level;
     /* The command comes from a leader of release f57b77b, which checks that the old process has
      * ended. */
     uint32_t plain;
@@ -86,13 +86,18 @@ static int registration_read(struct meta_work *w, const json_t *cmd, struct regi
     struct meta_node *n = &r->fresh;
 
     memset(r, 0, sizeof *r);
+    r->level = UINT32_MAX; /* leaders before 0.4.0 do not pass it on */
     if (id == NULL || id[0] == '\0' || rack == NULL ||
         command_hex(cmd, "incarnation", &n->incarnation) != 0 ||
         (json_object_get(cmd, "disk") != NULL && command_hex(cmd, "disk", &n->disk) != 0) ||
         command_u64(cmd, "clean_epoch", INT64_MAX, &r->clean_epoch) != 0 ||
         command_u64(cmd, "takeover", 1, &r->takeover) != 0 ||
+        command_u64(cmd, "level", UINT32_MAX, &r->level) != 0 ||
         endpoints_read(json_object_get(cmd, "endpoints"), n->endpoints, &n->endpoint_count) != 0) {
         return KVS_EINVAL;
+    }
+    if (r->level < w->s->level) {
+        return KVS_EFORMAT;
     }
     r->plain = json_object_get(cmd, "takeover") == NULL;
     memcpy(n->id, id, strlen(id) + 1);
@@ -165,7 +170,7 @@ static int shows_all(const json_t *cmd, const struct meta_node *n, uint64_t clea
 }
 
 /* {"op":"node.register","id","rack","incarnation":hex,"endpoints":[..],"clean_epoch":n?,
- *  "tried":[hex..]?,"disk":hex?,"takeover":0|1?}
+ *  "tried":[hex..]?,"disk":hex?,"takeover":0|1?,"level":n?}
  *
  * R9: another process may take the place of the node only after the former one was fenced, unless
  * the former one is known to have ended (takeover). The same process may register again, and after
@@ -337,5 +342,30 @@ int member_endpoints(struct meta_work *w, const json_t *cmd)
     memmove(&s->members[at + 1], &s->members[at], (s->member_count - at) * sizeof fresh);
     s->members[at] = fresh;
     s->member_count++;
+    return 0;
+}
+
+/* ---- the feature level ----------------------------------------------------------------------- */
+
+/* {"op":"level.raise","level":n,"node_epoch":n}: the leader has seen that all servers support this
+ * level. node_epoch is that of the last registration it knew; a later one may be of an old server. */
+int level_raise(struct meta_work *w, const json_t *cmd)
+{
+    struct meta_state *s = w->s;
+    uint64_t level = 0, node_epoch = 0;
+
+    if (command_u64(cmd, "level", META_LEVEL, &level) != 0 ||
+        command_u64(cmd, "node_epoch", INT64_MAX, &node_epoch) != 0) {
+        return KVS_EINVAL;
+    }
+    if (level <= s->level) {
+        return COMMAND_NO_EFFECT;
+    }
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        if (s->nodes[i].node_epoch > node_epoch) {
+            return KVS_ESTATE;
+        }
+    }
+    s->level = (uint32_t)level;
     return 0;
 }

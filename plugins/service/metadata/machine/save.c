@@ -10,6 +10,7 @@
  *    "tables":[{"id","name","seed":hex,"created_at","changed","next_index_id","spec":{..},
  *               "partitions":["<numbers>",..]}],
  *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target]]],
+ *    "level":N,                                       only from level 3 on
  *    "short_leases":true,                             only if it is set
  *    "former_leases":N,"former_leases_until":N,       both only if they are set
  *    "tokens":"<lines>","tokens_version":N,           both only if there has been a token
@@ -223,6 +224,9 @@ char *state_save(const struct meta_state *s)
     }
     if (s->tokens_version > 0) {
         tokens_save(s, root);
+    }
+    if (s->level > 0) {
+        (void)json_object_set_new(root, "level", json_integer(s->level));
     }
     if (s->short_leases) {
         (void)json_object_set_new(root, "short_leases", json_true());

@@ -10,7 +10,7 @@
  *   {"op":"table.drop","name"}
  *   {"op":"setting.set","values":{name: number|null}}
  *   {"op":"tick"}                                      proves that the log still makes progress
- *   node.register node.fence node.shutdown member.endpoints                      nodes.c
+ *   node.register node.fence node.shutdown member.endpoints level.raise          nodes.c
  *   node.state                                         node.fence, as release f57b77b called it
  *   token.create token.limit token.delete outages.note                           lines.c
  *   isr.alter                                                                    alter.c
@@ -526,6 +526,7 @@ static const struct meta_op {
     {"cluster.balance", 3, NULL, job_balance},
     {"leases.shorten", 3, leases_shorten, NULL},
     {"token.limit", 3, token_limit, NULL},
+    {"level.raise", 4, level_raise, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)
@@ -577,6 +578,7 @@ int state_apply(struct meta_state *s, uint64_t index, struct kvs_slice entry, ui
     rc = command(&w, cmd, ret_value);
     s->clock_ms = w.now == 0 ? s->clock_ms : w.now;
     if (rc == 0) {
+        s->level = w.level > s->level ? (uint32_t)w.level : s->level;
         jobs_step(&w);
         s->version++;
     }

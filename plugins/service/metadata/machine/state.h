@@ -27,7 +27,7 @@
 
 #include "kvs/base.h"
 #include "kvs/error.h"
-#include "kvs/host.h"
+#include "kvs/plugin.h"
 #include "kvs/support.h"
 
 #define META_NODE_MAX     1024u
@@ -48,20 +48,20 @@
 /* Format of the snapshot. Format 1 (before replication) can still be read. */
 #define META_FORMAT 2
 
-/* The level of the commands that this release supports. It rises when there are new commands, or
- * commands with new fields; OPS in state.c has the level of each command. Release ba76ec6 had level
- * 1, 0.2.0 level 2, and 0.3.0 level 3. A command is refused until every member has reported a level
- * that includes it, because one that does not know the command would ignore it.
+/* The level of the commands that this release supports; see KVS_FEATURE_LEVEL. OPS in state.c has
+ * the level of each command. A command is refused until the cluster has reached that (levels.c),
+ * because a member that does not know it would ignore it.
  *
- * From level 3 on, each command also carries the level of the voters, as "rules". It selects the
+ * From level 3 on, each command also carries the level of the cluster, as "rules". It selects the
  * rules by which the command is applied, so that the log of an earlier release keeps its effect. */
-#define META_LEVEL 4u
+#define META_LEVEL KVS_FEATURE_LEVEL
 /* From this level on, leader epochs follow the clock (R17), every move that drops a replica ends
  * with move.finish (R14), and moves find another server if theirs is lost (R12). The
  * replication factor can change, nodes can be balanced, tables can evict, and leases can be
  * short. */
 #define META_LEVEL_EDGES 3u
-/* The level of 0.4.0. */
+/* From this level on, the level counts storage servers, rises only by level.raise, and servers below
+ * it are refused. */
 #define META_LEVEL_TOUGH 4u
 
 /* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since
@@ -215,6 +215,7 @@ struct meta_state {
     uint32_t node_cap, table_cap;
     uint32_t member_count, job_count;
     uint32_t jobs_running;
+    uint32_t level; /* the feature level, which never falls; 0 while it is below 3 */
     /* The highest leader epoch of any table that was dropped, or may have been lost (R17). New
      * tables begin above it, so an item version, <leader epoch>-<offset>, never occurs again in a
      * table of the same name. */

@@ -58,9 +58,10 @@ struct secondary_def {
 
 struct table_limits {
     uint64_t max_value_bytes;
-    uint64_t max_items; /* limit of one partition; 0: none */
-    uint64_t max_bytes; /* limit for keys and values of one partition; 0: none */
-    uint32_t evicts;    /* items are removed to stay within these limits; see evict.c */
+    uint64_t max_items;     /* limit of one partition; 0: none */
+    uint64_t max_bytes;     /* limit for keys and values of one partition; 0: none */
+    uint32_t evicts;        /* items are removed to stay within these limits; see evict.c */
+    uint32_t feature_level; /* see kvs_txn */
 };
 
 /* A link in a ring of watches (struct partition_watch), or the head of the ring. */

@@ -513,6 +513,7 @@ static void transaction_begin(struct transaction *t, struct partition *p,
                               .wait = txn_wait,
                               .wake = txn_wake,
                               .count = txn_count};
+    t->txn.feature_level = p->conf.limits.feature_level;
     t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
     t->txn.flags |= p->conf.index->seek != NULL ? KVS_TXN_ORDERED : 0;
     t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;

@@ -112,6 +112,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
     (void)snprintf(t->index, sizeof t->index, "%s", text_at(o, "index"));
     (void)snprintf(t->compression, sizeof t->compression, "%s", text_at(o, "compression"));
     t->ordered = (uint32_t)index_ordered(s, t->index);
+    t->refusal = newer_table(s, t, o);
     /* Limits apply to the whole table. Each partition gets an equal share, rounded up. */
     if (t->partition_count > 0) {
         t->limits.max_items = (t->limits.max_items + t->partition_count - 1) / t->partition_count;
@@ -377,8 +378,9 @@ static int foreign(const struct storage *s, const json_t *root)
 struct map *map_read(struct storage *s, struct kvs_slice text)
 {
     json_t *root = json_loadb(text.ptr, text.len, 0, NULL);
-    struct map *m =
-        root == NULL || foreign(s, root) ? NULL : kvs_calloc(s->host, &storage_service, sizeof *m);
+    struct map *m = root == NULL || foreign(s, root) || newer_cluster(s, root)
+                        ? NULL
+                        : kvs_calloc(s->host, &storage_service, sizeof *m);
 
     if (m == NULL) {
         json_decref(root);
@@ -394,6 +396,7 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     }
     read_placements(m, json_object_get(root, "partitions"));
     read_settings(m, json_object_get(root, "settings"));
+    newer_encodings(m, root);
     read_tokens(s, root);
     usage_attach(s, m);
     if (s->newest == NULL) {

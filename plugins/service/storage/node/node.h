@@ -93,6 +93,15 @@ void map_wake(struct storage *s);
  * something that this server does not support, or if out of memory. On loop 0. */
 struct map *map_read(struct storage *s, struct kvs_slice text);
 
+/* ---- newer.c --------------------------------------------------------------------------------- */
+
+/* Whether this server is too old for the cluster of this map. If so, it reports that. */
+int newer_cluster(struct storage *s, const json_t *root);
+/* Why this server cannot serve the table, which was read from `o`; NULL: it can. */
+const char *newer_table(const struct storage *s, const struct table *t, const json_t *o);
+/* Lets the tables use the encodings of the cluster's feature level. */
+void newer_encodings(struct map *m, const json_t *root);
+
 /* ---- recover.c ------------------------------------------------------------------------------- */
 
 /* Recovers the data of all partitions of the map on a separate thread, then calls `done` on loop

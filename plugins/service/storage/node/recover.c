@@ -40,6 +40,10 @@ static int orphan(struct recovery *v, uint64_t stream, struct kvs_error *err)
     const struct table *t = map_table_by_id(v->map, (uint32_t)(stream >> 32));
     uint32_t number = (uint32_t)stream;
 
+    if (t != NULL && t->refusal != NULL) {
+        return kvs_err(err, KVS_ENOTSUP, "table '%s' has data on this server, but %s", t->name,
+                       t->refusal);
+    }
     if (t != NULL && number < t->partition_count &&
         placement_has(&t->placements[number], v->map->me)) {
         return kvs_err(

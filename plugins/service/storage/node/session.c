@@ -331,11 +331,12 @@ static void heartbeat(void *arg)
     }
     (void)snprintf(incarnation, sizeof incarnation, "%016" PRIx64, s->incarnation);
     if (ask_any(s, "nodes.heartbeat",
-                json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o, s:b}", "id", s->host->node_id,
-                          "node_epoch", (json_int_t)s->node_epoch, "incarnation", incarnation,
-                          "want_shutdown", s->leaving || resigns, "for_disk",
+                json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o, s:b, s:i}", "id",
+                          s->host->node_id, "node_epoch", (json_int_t)s->node_epoch, "incarnation",
+                          incarnation, "want_shutdown", s->leaving || resigns, "for_disk",
                           resigns && !s->leaving, "failed", look_at_journal(s), "version",
-                          (json_int_t)map_in_use(s), "stats", figures(s), "confirms_reads", 1),
+                          (json_int_t)map_in_use(s), "stats", figures(s), "confirms_reads", 1,
+                          "level", (int)KVS_FEATURE_LEVEL),
                 0, UINT32_MAX, HEARTBEAT_MAX, NULL, on_heartbeat) != 0) {
         s->heartbeat_busy = 0;
     }
@@ -620,10 +621,11 @@ static void enrol(struct storage *s)
         (void)json_array_append_new(tried, hex(s->tried[i]));
     }
     if (session_ask(s, "nodes.register",
-                    json_pack("{s:s, s:s, s:o, s:o, s:I, s:o, s:s, s:s}", "id", s->host->node_id,
-                              "rack", s->host->rack, "incarnation", hex(s->incarnation),
-                              "endpoints", list, "clean_epoch", (json_int_t)s->clean_epoch, "tried",
-                              tried, "disk", s->disk, "cluster_id", s->cluster_id),
+                    json_pack("{s:s, s:s, s:o, s:o, s:I, s:o, s:s, s:s, s:i}", "id",
+                              s->host->node_id, "rack", s->host->rack, "incarnation",
+                              hex(s->incarnation), "endpoints", list, "clean_epoch",
+                              (json_int_t)s->clean_epoch, "tried", tried, "disk", s->disk,
+                              "cluster_id", s->cluster_id, "level", (int)KVS_FEATURE_LEVEL),
                     on_registered) != 0) {
         s->registering = 0;
         session_begin_soon(s, STORAGE_RETRY_MS);

@@ -215,7 +215,7 @@ static int fill_parts(struct storage *s, struct map *m)
         struct kvs_error err = {0};
         int rc;
 
-        if (known != NULL && known->partition_count == t->partition_count) {
+        if (known != NULL && known->partition_count == t->partition_count && t->refusal == NULL) {
             memcpy(t->parts, known->parts, t->partition_count * sizeof(struct part *));
         }
         for (uint32_t k = 0; k < t->partition_count; k++) {

@@ -205,6 +205,11 @@ const struct table *route_table(struct storage *s, struct kvs_request *req, uint
     tell_map_version(req, map_version, l->map);
     if (t == NULL) {
         no_table(s, req);
+    } else if (t->refusal != NULL) {
+        kvs_refuse(req, 501, "not_supported", "table '%s' is not served here: %s", t->name,
+                   t->refusal);
+        kvs_complete(s->host, req);
+        return NULL;
     } else {
         usage_charge(req, t);
     }

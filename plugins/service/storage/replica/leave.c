@@ -126,15 +126,20 @@ static void forget(struct part *part)
     struct storage *s = part->svc;
     const struct loop *l = &s->loops[part->loop];
     uint32_t table_id = (uint32_t)(part->stream >> 32);
+    const struct table *t = map_table_by_id(l->map, table_id);
     int rc;
 
     part->drop = (struct kvs_snapshot_step){.cb = on_forgotten};
-    if (map_table_by_id(l->map, table_id) == NULL && table_id >= l->map->next_table_id) {
+    if (t != NULL && t->refusal != NULL) {
+        forget_failed(part, t->refusal);
+        return;
+    }
+    if (t == NULL && table_id >= l->map->next_table_id) {
         forget_failed(
             part, "the metadata service has no record of this table, not even as a deleted one");
         return;
     }
-    if (map_table_by_id(l->map, table_id) == NULL) {
+    if (t == NULL) {
         rc = s->persistence->stream_drop(s->persistence_self, part->stream, &part->drop);
     } else if (KVS_HAS(s->persistence, reset) && s->persistence->reset != NULL) {
         rc = s->persistence->reset(s->persistence_self, part->stream, &part->drop);
@@ -205,7 +210,8 @@ void leave_missing(struct loop *l, const struct map *former)
         for (uint32_t k = 0; k < t->partition_count; k++) {
             struct part *part = loop_of(l->svc, t->id, k) == l->index ? t->parts[k] : NULL;
 
-            if (part != NULL && (now == NULL || now->parts[k] != part)) {
+            if (part != NULL &&
+                (now == NULL || k >= now->partition_count || now->parts[k] != part)) {
                 /* A leader without followers keeps its role, so that its last writes are
                  * completed. */
                 if (part->lead != NULL || partition_role(part->partition) != PARTITION_LEADER) {

@@ -153,7 +153,7 @@ int part_renew(struct storage *s, struct part *part, struct partition **ret_p)
 int table_parts_new(struct storage *s, const struct map *m, struct table *t, struct kvs_error *err)
 {
     struct partition_conf conf = {0};
-    int rc = 0;
+    int rc = t->refusal == NULL ? 0 : kvs_err(err, KVS_ENOTSUP, "%s", t->refusal);
 
     for (uint32_t i = 0; i < t->partition_count && rc == 0; i++) {
         if (t->parts[i] == NULL && placement_has(&t->placements[i], m->me)) {

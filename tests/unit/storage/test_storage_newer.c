@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The storage service on the fake host: maps of a newer version cost it no data. */
+#include "storage_node.h"
+
+#define TWO_TABLES BOTH_HERE "," ALONE(2, 0, 1) "," ALONE(2, 1, 1)
+
+/* Sets a map with two tables, in which the first occurrence of a text is replaced. */
+static void map_with(struct world *w, const char *was, const char *is)
+{
+    char text[sizeof w->map];
+    const char *at;
+    int len;
+
+    map_text(w, text, sizeof text, 2, "", TWO_TABLES);
+    at = strstr(text, was);
+    assert_non_null(at);
+    len = snprintf(w->map, sizeof w->map, "%.*s%s%s", (int)(at - text), text, is, at + strlen(was));
+    assert_true((size_t)len < sizeof w->map);
+    if (w->started) {
+        (void)kvs_mock_run(w->mock, 3000);
+    }
+}
+
+static struct world *world_with_data(void)
+{
+    struct world *w = world_new();
+
+    map_set(w, 2, "", TWO_TABLES);
+    node_start(w);
+    fill(w, "t1", 201);
+    fill(w, "t2", 201);
+    return w;
+}
+
+static void assert_whole_after_a_restart(struct world *w)
+{
+    node_stop(w);
+    map_set(w, 2, "", TWO_TABLES);
+    node_start(w);
+    assert_int_equal(answered(w, "t1", 200), 20);
+    assert_int_equal(answered(w, "t2", 200), 20);
+    world_free(w);
+}
+
+/* The table is refused and keeps its data. The other table is served. */
+static void test_table__other_hash_or_partitions__is_refused(void **state)
+{
+    static const char *const CHANGES[][2] = {
+        {"\"seed\"", "\"algorithm\":\"slots-crc16\",\"seed\""},
+        {"\"seed\"", "\"algorithm\":\"jump-xxh3-64\",\"version\":2,\"seed\""},
+        {"\"partitions\":2", "\"partitions\":4"},
+        {"\"partitions\":2", "\"partitions\":1"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(CHANGES); i++) {
+        struct world *w = world_with_data();
+
+        for (int again = 0; again < 2; again++) {
+            map_with(w, CHANGES[i][0], CHANGES[i][1]);
+            assert_int_equal(answered(w, "t1", 501), 20);
+            assert_int_equal(answered(w, "t2", 200), 20);
+        }
+        assert_whole_after_a_restart(w);
+    }
+}
+
+/* At its start, a server does not join with what it cannot read, and says why. */
+static void test_start__unknown_hash_or_higher_level__keeps_its_data(void **state)
+{
+    static const char *const CHANGES[][3] = {
+        {"\"seed\"", "\"algorithm\":\"slots-crc16\",\"seed\"", "its hash is unknown"},
+        {"\"tables\":[", "\"feature_level\":99,\"tables\":[],\"others\":[", "feature level 99"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(CHANGES); i++) {
+        struct world *w = world_with_data();
+
+        node_stop(w);
+        map_with(w, CHANGES[i][0], CHANGES[i][1]);
+        node_start(w);
+        assert_non_null(strstr(kvs_mock_not_ready(w->mock, "data"), CHANGES[i][2]));
+        assert_whole_after_a_restart(w);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_table__other_hash_or_partitions__is_refused),
+        cmocka_unit_test(test_start__unknown_hash_or_higher_level__keeps_its_data),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
