@@ -172,6 +172,15 @@ static int is_for_probes(const char *listen)
     return service != NULL && strcmp(service, "/health") == 0;
 }
 
+/* Whether this is an address for a single service, such as the dashboard, which has its own login.
+ * One followed by /0.1 serves the whole API. */
+static int is_for_one_service(const char *listen)
+{
+    const char *service = strchr(listen, '/');
+
+    return service != NULL && strcmp(service, "/0.1") != 0;
+}
+
 /* Whether the transport listens on all addresses. If so, the server cannot tell others which
  * address to use. */
 static int is_everywhere(const char *listen)
@@ -201,8 +210,7 @@ static int check_listeners(struct kvs__conf *c, struct kvs__access *a,
     (void)snprintf(path, sizeof path, "%s.listen", i->conf_path);
     for (uint64_t k = 0; k < listen.count; k++) {
         if (!kvs__access_is_loopback(listen.items[k]) && !is_for_probes(listen.items[k])) {
-            /* An address for a single service, such as the dashboard, which has its own login. */
-            int login = strchr(listen.items[k], '/') != NULL;
+            int login = is_for_one_service(listen.items[k]);
 
             reached |= !login;
             a->is_open |= a->insecure && !login;
@@ -274,7 +282,7 @@ static int is_local(const struct kvs__access_plugin *plugins, uint32_t count)
         const struct kvs_str_list listen = texts(&plugins[n], "listen");
 
         for (uint64_t k = 0; k < listen.count; k++) {
-            if (!kvs__access_is_loopback(listen.items[k]) && strchr(listen.items[k], '/') == NULL) {
+            if (!kvs__access_is_loopback(listen.items[k]) && !is_for_one_service(listen.items[k])) {
                 return 0;
             }
         }

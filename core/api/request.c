@@ -21,21 +21,15 @@ uint64_t kvs__requests_in_flight(void)
     return n < 0 ? 0 : (uint64_t)n;
 }
 
-/* Checks the header KVS-Route, with which a client forbids forwarding to another server. */
-static int check_way(struct kvs_request *req)
+/* Reads the header KVS-Route, with which a client forbids forwarding to another server. Any value
+ * but "direct" is ignored. */
+static void read_way(struct kvs_request *req)
 {
     struct kvs_slice how = req->header(req, "KVS-Route", 0);
 
-    if (how.ptr == NULL) {
-        return 0;
-    }
     if (how.len == 6 && strncasecmp(how.ptr, "direct", 6) == 0) {
         req->flags |= KVS_REQUEST_DIRECT;
-        return 0;
     }
-    return KVS__REFUSE(req, 400, "malformed",
-                       "header 'KVS-Route' must be 'direct' or absent; without it requests are "
-                       "forwarded to the right server");
 }
 
 int kvs__request_route(struct kvs_request *req)
@@ -67,9 +61,10 @@ void kvs__request_dispatch(struct kvs_request *req)
         kvs__request_complete(req);
     } else if (KVS_UNLIKELY((req->flags & KVS__REQUEST_LIMITED) != 0)) {
         kvs__rate_hold(req, complete_held);
-    } else if (check_way(req) != 0 || kvs_body_check(req) != 0 || kvs_arena_failed(&req->arena)) {
+    } else if (kvs_body_check(req) != 0 || kvs_arena_failed(&req->arena)) {
         kvs__request_complete(req);
     } else {
+        read_way(req);
         r->method->handler(r->self, req);
     }
 }

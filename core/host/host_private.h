@@ -30,7 +30,7 @@
 struct kvs__node_conf {
     const char *id, *rack, *data_dir, *threads;
     uint64_t shutdown_timeout_ms;
-    struct kvs_str_list plugin_dir;
+    struct kvs_str_list plugin_dir, plugin_releases;
     uint32_t log_level, log_format;
     struct kvs_str_list log_levels;
     struct kvs__access_conf access;
@@ -88,6 +88,9 @@ enum kvs__instance_state {
     KVS__FAILED,
 };
 
+/* The host table that a plugin expects; see former.c. */
+enum kvs__layout { KVS__LAYOUT_TODAY, KVS__LAYOUT_FIRST, KVS__LAYOUT_UNKNOWN };
+
 #define KVS__INSTANCE_MAX 64u
 
 struct kvs__instance {
@@ -103,7 +106,8 @@ struct kvs__instance {
     /* enum kvs__instance_state. Other threads read it while instances start. */
     _Atomic uint32_t state;
     struct kvs_host host;
-    struct kvs_host former_host; /* for plugins built for the first release */
+    enum kvs__layout layout;
+    struct kvs_host former_host; /* unless that is KVS__LAYOUT_TODAY */
 };
 
 /* All instances in start order, [kvs__instance_count()]. */
@@ -138,9 +142,11 @@ const struct kvs__access *kvs__instances_access(struct kvs__conf *c,
 
 void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
                      const char *data_dir);
-/* Whether this plugin was built for the first release. Only transports, journals and indexes can be
- * recognized. */
-int kvs__plugin_is_former(const struct kvs_plugin *p);
+/* What a plugin's descriptor, and the bytes of its file, tell about the table that it expects. */
+enum kvs__layout kvs__layout_of_ops(const struct kvs_plugin *p);
+enum kvs__layout kvs__layout_of_file(struct kvs_slice file);
+/* Sets the layout of all instances. releases: node.plugin_releases. Problems are reported in c. */
+void kvs__layouts_find(struct kvs__conf *c, const struct kvs_str_list *releases);
 /* Converts a host table to the layout of the first release. */
 void kvs__table_former(struct kvs_host *host);
 /* The host table for the instance's plugin. */

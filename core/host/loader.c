@@ -145,7 +145,7 @@ static int descriptor_check(const struct kvs_plugin *p, const char *path, struct
         p->init == NULL || p->fini == NULL) {
         return kvs_err(err, KVS_EABI, "'%s' has an incomplete descriptor", path);
     }
-    if (p->kind == KVS_KIND_TRANSPORT && kvs__plugin_is_former(p)) {
+    if (p->kind == KVS_KIND_TRANSPORT && kvs__layout_of_ops(p) == KVS__LAYOUT_FIRST) {
         return kvs_err(err, KVS_EABI,
                        "'%s' was built for the first release of kvs, whose request structure is "
                        "smaller. Rebuild it with the SDK of this version",

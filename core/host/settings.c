@@ -28,6 +28,9 @@ const struct kvs_opt kvs__node_opts[] = {
      "How long a graceful shutdown may take before the process is terminated."},
     {"plugin_dir", KVS_OPT_LIST, 0, NULL, 0, 0, AT(plugin_dir), NULL,
      "Directories to search for plugins before the default one."},
+    {"plugin_releases", KVS_OPT_LIST, 0, NULL, 0, 0, AT(plugin_releases), NULL,
+     "For which of the two releases of kvs 0.1.0 a plugin was built, if the server cannot tell: "
+     "[service.hello=f57b77b, consensus.own=ba76ec6]."},
     {"log.level", KVS_OPT_ENUM, KVS_OPT_RELOAD, "info", 0, 0, AT(log_level), LEVELS,
      "Lowest level of messages that are logged."},
     {"log.format", KVS_OPT_ENUM, 0, "auto", 0, 0, AT(log_format), FORMATS,
@@ -192,6 +195,7 @@ int kvs__settings_load(const struct kvs__run_args *args, int is_check, struct kv
         kvs__settings_read(c, node, ret_threads);
         (void)kvs__loader_dirs(&node->plugin_dir);
         kvs__instances_load(c);
+        kvs__layouts_find(c, &node->plugin_releases);
         *ret_access = args->is_part ? NULL : kvs__instances_access(c, &node->access);
         if (*ret_access != NULL && is_check) {
             kvs__access_need_secret(c, *ret_access);

@@ -49,13 +49,17 @@ class Server:
         except OSError:
             return False
 
-    def until_led(self, table):
-        """Waits until all partitions respond."""
+    @staticmethod
+    def until(condition, what):
         end = time.monotonic() + WAIT_S
-        while self.ask("GET", f"/v1/tables/{table}/items")[0] != 200:
+        while not condition():
             if time.monotonic() > end:
-                fail(f"table '{table}' has partitions without a leader")
+                fail("timeout: " + what)
             time.sleep(0.05)
+
+    def until_led(self, table):
+        self.until(lambda: self.ask("GET", f"/v1/tables/{table}/items")[0] == 200,
+                   f"all partitions of '{table}' have a leader")
 
     def snapshot(self):
         method = "POST"

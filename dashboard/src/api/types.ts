@@ -41,6 +41,7 @@ export interface Reason {
   since_at?: number;
   mends_in_ms?: number;
   advice?: string;
+  part_of?: string; // the table whose reason covers this partition, too
 }
 
 export interface Cluster {

@@ -25,7 +25,7 @@ struct look {
     json_t *reasons;
     const char *globs; /* only these tables may be named; NULL: all */
     uint64_t now_ms, silent_ms;
-    uint32_t shown, hidden;
+    uint32_t shown, hidden, parts;
     int refused; /* requests to some partition fail */
 };
 
@@ -114,6 +114,25 @@ static uint32_t look_refusals(struct look *l, enum refusal why)
     return partitions;
 }
 
+/* Repeats the last reason, which is that of a table, for each of its partitions that it means. */
+static void add_parts(struct look *l, const struct meta_table *t, enum refusal why)
+{
+    json_t *whole = json_array_get(l->reasons, json_array_size(l->reasons) - 1);
+
+    for (uint32_t i = 0; i < t->spec.partitions && l->parts < SHOWN_MAX; i++) {
+        if (refusal_of(t, &t->partitions[i]) == why) {
+            json_t *part = json_copy(whole);
+
+            (void)json_object_update_new(
+                part, json_pack("{s:o, s:s, s:s}", "subject", json_sprintf("%s/%u", t->name, i),
+                                "text", why == NO_LEADER ? "has no leader" : "refuses writes",
+                                "part_of", t->name));
+            (void)json_array_append_new(l->reasons, part);
+            l->parts++;
+        }
+    }
+}
+
 /* Adds the reason why partitions of a table refuse requests. The subject is the partition, or the
  * table if several partitions are affected. */
 static void add_refusal(struct look *l, const struct meta_table *t, enum refusal why,
@@ -142,6 +161,9 @@ static void add_refusal(struct look *l, const struct meta_table *t, enum refusal
         (void)snprintf(text, sizeof text, "refuses writes%s: it needs %u replicas in sync", whose,
                        t->spec.min_isr);
         add(l, "bad", subject, code, text, NULL);
+    }
+    if (count > 1) {
+        add_parts(l, t, why);
     }
 }
 

@@ -92,7 +92,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Cluster",
      "{status: 'healthy'|'degraded'|'unavailable', name?: string, reasons: [{severity: "
      "'warn'|'bad', subject: string, code: string, text: string, since_at: integer, advice?: "
-     "string}], suggestions?: [{code: string, text: string, advice?: string, command?: string}] "
+     "string, part_of?: string (The table whose reason covers this partition, too.)}], "
+     "suggestions?: [{code: string, text: string, advice?: string, command?: string}] "
      "(Next steps; they do not affect the status.), cluster_id?: string, map_version?: integer, "
      "version?: string, jobs_running?: "
      "integer, feature_level?: integer (The level that all servers support; it rises when "

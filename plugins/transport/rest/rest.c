@@ -19,7 +19,7 @@ static const struct kvs_opt options[] = {
      "Addresses, host:port. The host * means all IPv4 and IPv6 addresses; port 0 selects a free "
      "one. Default 127.0.0.1:9200. An address followed by /dashboard serves only the web pages of "
      "that service; one followed by /health serves only /healthz and /readyz, without TLS or "
-     "tokens."},
+     "tokens; one followed by /0.1 responds in the forms of the first release."},
     {"advertise", KVS_OPT_LIST, 0, NULL, 0, 0, AT(advertise), NULL,
      "URLs at which other servers and clients reach this server. Default: the addresses in "
      "`listen` "
@@ -158,13 +158,13 @@ static int start_address(struct rest *rest, const char *listen, struct kvs_error
     char endpoint[80] = "", address[300], service[32];
     struct front *front = NULL;
     uint16_t port = 0;
-    int secure;
+    int secure, is_former = former_is_asked(listen);
 
     if (split(listen, address, service, err) != 0) {
         return KVS_EINVAL;
     }
     secure = rest->tls != NULL && strcmp(service, "health") != 0;
-    if (service[0] != '\0') {
+    if (service[0] != '\0' && !is_former) {
         front = front_new(rest, service);
         if (front == NULL) {
             return kvs_err(err, KVS_ETOOMANY,
@@ -185,6 +185,7 @@ static int start_address(struct rest *rest, const char *listen, struct kvs_error
         s->loop = loop;
         s->front = front == NULL ? NULL : front->method;
         s->secure = (uint32_t)secure;
+        s->is_former = (uint32_t)is_former;
         rest->servers[rest->server_count++] = s;
         s->listen_fd = -1;
         s->stand_in = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -245,8 +246,13 @@ static int rest_start(void *self, struct kvs_error *err)
     if (rc == 0 && rest->conf->listen.count == 0) {
         rc = start_address(rest, "127.0.0.1:9200", err);
     }
-    for (uint64_t i = 0; i < rest->conf->listen.count && rc == 0; i++) {
-        rc = start_address(rest, rest->conf->listen.items[i], err);
+    /* Those with the forms of the first release come last, so that the cluster names others. */
+    for (int is_former = 0; is_former < 2; is_former++) {
+        for (uint64_t i = 0; i < rest->conf->listen.count && rc == 0; i++) {
+            const char *listen = rest->conf->listen.items[i];
+
+            rc = former_is_asked(listen) == is_former ? start_address(rest, listen, err) : 0;
+        }
     }
     if (rc != 0) {
         rest_stop(rest);

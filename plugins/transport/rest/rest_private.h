@@ -9,6 +9,7 @@
  *   body.c      the body of a request, and refusals
  *   head.c      checks the headers of a request strictly
  *   response.c  the response: headers, body, gzip
+ *   former.c    rewrites responses for programs of the first release
  *   leave.c     notices clients that have left while their request waits
  *   park.c      long polls wait outside libmicrohttpd, which uses a lot of memory per connection
  *   library.c   what depends on the version of libmicrohttpd
@@ -100,8 +101,9 @@ struct server {
     uint64_t now_ns;   /* when this run of the daemon began */
     uint32_t settling; /* number of runs until resumed connections are watched again */
     uint32_t spare_count, loop, address;
-    const char *front; /* method for all requests, such as "dashboard.front"; or NULL */
-    uint32_t secure;   /* with TLS */
+    const char *front;  /* method for all requests, such as "dashboard.front"; or NULL */
+    uint32_t secure;    /* with TLS */
+    uint32_t is_former; /* see former.c */
     /* While draining: requests that are arriving and responses that are being sent. */
     uint32_t busy;
     int listen_fd; /* -1 if the daemon was stopped or accepts no more connections */
@@ -261,6 +263,13 @@ void body_reserve(struct exchange *x, size_t n);
  * request was refused before. */
 void body_take(struct exchange *x, const char *data, size_t n);
 void body_drop(struct exchange *x);
+
+/* ---- former.c -------------------------------------------------------------------------------- */
+
+/* Whether this item of `listen` asks for the forms of the first release. */
+int former_is_asked(const char *listen);
+/* Gives the response those forms, if its address asks for them. */
+void former_filter(struct exchange *x);
 
 /* ---- server.c -------------------------------------------------------------------------------- */
 

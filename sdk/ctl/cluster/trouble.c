@@ -152,7 +152,8 @@ static void from_reasons(struct troubles *t, const json_t *reasons, char mark)
     {
         char m = strcmp(s_of(r, "severity"), "bad") == 0 ? 'X' : '!';
 
-        if (m == mark && strcmp(s_of(r, "severity"), "info") != 0 && t->count < TROUBLES_MAX) {
+        if (m == mark && strcmp(s_of(r, "severity"), "info") != 0 && !has(r, "part_of") &&
+            t->count < TROUBLES_MAX) {
             t->list[t->count++] = (struct trouble){.mark = m,
                                                    .subject = s_of(r, "subject"),
                                                    .text = s_of(r, "text"),

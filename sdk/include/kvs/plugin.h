@@ -28,9 +28,8 @@
  *
  * Changes
  *   1.0  Released twice. In the first release (f57b77b) struct kvs_host had fewer functions, in
- *        another order. The host recognizes plugins of that release by the size of their ops. Index
- *        and persistence plugins still work; transports are refused. Plugins of other kinds cannot
- *        be recognized and must be rebuilt.
+ *        another order. The host recognizes plugins of that release, or node.plugin_releases names
+ *        them, and they get the table that they expect. Transports are refused.
  *   1.1  Same layout as the second release (ba76ec6); the new number shows that a plugin is not
  *        from the first one. The layout of every public structure is compared with the releases
  *        (tests/data/abi). New flags: KVS_METHOD_FOREIGN, KVS_OPT_COMMAS, KVS_OPT_MAP.

@@ -50,14 +50,25 @@ static void test_plugin__size_of_its_ops__tells_the_first_release(void **state)
     struct kvs_plugin p = {.abi_major = 1, .kind = KVS_KIND_INDEX, .ops = &ops};
 
     (void)state;
-    assert_true(kvs__plugin_is_former(&p));
+    assert_int_equal(kvs__layout_of_ops(&p), KVS__LAYOUT_FIRST);
     ops.size = sizeof(struct kvs_index_ops);
-    assert_false(kvs__plugin_is_former(&p)); /* ba76ec6 */
+    assert_int_equal(kvs__layout_of_ops(&p), KVS__LAYOUT_TODAY); /* ba76ec6 */
     ops.size = 96;
     p.abi_minor = 1;
-    assert_false(kvs__plugin_is_former(&p));
+    assert_int_equal(kvs__layout_of_ops(&p), KVS__LAYOUT_TODAY);
     p = (struct kvs_plugin){.abi_major = 1, .kind = KVS_KIND_COMPRESSION, .ops = &ops};
-    assert_false(kvs__plugin_is_former(&p));
+    assert_int_equal(kvs__layout_of_ops(&p), KVS__LAYOUT_UNKNOWN);
+}
+
+static void test_plugin__texts_in_its_file__tell_the_release(void **state)
+{
+    static const char FIRST[] = "\0failed earlier and stopped for good\0";
+    static const char SECOND[] = "\0Misdirected Request\0HTTP Version Not Supported";
+
+    (void)state;
+    assert_int_equal(kvs__layout_of_file(kvs_slice(FIRST, sizeof FIRST)), KVS__LAYOUT_FIRST);
+    assert_int_equal(kvs__layout_of_file(kvs_slice(SECOND, sizeof SECOND)), KVS__LAYOUT_TODAY);
+    assert_int_equal(kvs__layout_of_file(kvs_slice_str("hello")), KVS__LAYOUT_UNKNOWN);
 }
 
 int main(void)
@@ -65,6 +76,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_table__of_the_first_release__has_its_order),
         cmocka_unit_test(test_plugin__size_of_its_ops__tells_the_first_release),
+        cmocka_unit_test(test_plugin__texts_in_its_file__tell_the_release),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -116,8 +116,8 @@ static const char *reason(struct world *w, size_t i, const char *member)
     return json_string_value(json_object_get(o, member));
 }
 
-/* The servers that were lost are listed first, then their effect on the table, once instead of for
- * each partition. */
+/* The servers that were lost are listed first, then their effect on the table, then on each
+ * partition. */
 static void test_health__most_nodes_lost__names_them_before_tables(void **state)
 {
     struct world *w = world_new(1);
@@ -137,7 +137,12 @@ static void test_health__most_nodes_lost__names_them_before_tables(void **state)
     assert_string_equal(reason(w, 1, "subject"), "b");
     assert_string_equal(reason(w, 2, "subject"), "t");
     assert_string_equal(reason(w, 2, "code"), "too_few_in_sync");
-    assert_null(reason(w, 3, "subject"));
+    assert_null(reason(w, 2, "part_of"));
+    assert_string_equal(reason(w, 3, "subject"), "t/0");
+    assert_string_equal(reason(w, 7, "subject"), "t/4");
+    assert_string_equal(reason(w, 7, "code"), "too_few_in_sync");
+    assert_string_equal(reason(w, 7, "part_of"), "t");
+    assert_null(reason(w, 8, "subject"));
     assert_string_equal(json_string_value(json_object_get(w->body, "status")), "unavailable");
     world_free(w);
 }

@@ -5,7 +5,7 @@
 import type { Cluster, ClusterMap, Reason, Severity } from '../../api/types.ts';
 import { firstOf, listed, many, moment, sentence } from '../format.ts';
 import { href } from '../route.ts';
-import { NAMES_MAX, subjectsOf, verb } from './health.ts';
+import { NAMES_MAX, mainReasons, subjectsOf, verb } from './health.ts';
 import { partitionsOf, type Partition } from './map.ts';
 
 export interface Cause {
@@ -197,7 +197,7 @@ const EFFECT = /^(draining|behind)$/; // not shown if the server's disk is full,
 function reasonsOf(c: Cluster, members: string[]): Reason[] {
   const before = subjectsOf(c, 'member_lost');
 
-  return c.reasons.flatMap((r) =>
+  return mainReasons(c).flatMap((r) =>
     typeof r === 'string'
       ? [{ severity: 'warn', text: r }]
       : r.code === 'no_quorum' && members.length > 0

@@ -19,7 +19,10 @@ export const verb = (n: number, one: string, more: string) => (n === 1 ? one : m
 const bad = (title: string, text: string): Verdict => ({ severity: 'bad', title, text });
 const warn = (title: string, text: string): Verdict => ({ severity: 'warn', title, text });
 
-const reasonsOf = (c: Cluster) => c.reasons.filter((r): r is Reason => typeof r !== 'string');
+/* Without the reasons of partitions that repeat the one of their table. */
+export const mainReasons = (c: Cluster) =>
+  c.reasons.filter((r) => typeof r === 'string' || !r.part_of);
+const reasonsOf = (c: Cluster) => mainReasons(c).filter((r): r is Reason => typeof r !== 'string');
 const withCode = (c: Cluster, codes: string[]) =>
   reasonsOf(c).filter((r) => codes.includes(r.code ?? ''));
 export const subjectsOf = (c: Cluster, ...codes: string[]) => [

@@ -5,6 +5,7 @@
 import type { Cluster, ClusterMap, Outage, Severity } from '../../api/types.ts';
 import { firstOf, many, span } from '../format.ts';
 import type { Gap } from '../charts/history.ts';
+import { mainReasons } from './health.ts';
 
 export interface Cause {
   names: string;
@@ -170,7 +171,7 @@ const REFUSALS = ['no_leader', 'too_few_in_sync'];
 
 /* Problems that persist, as outages that end now, for the charts. */
 export const lasting = (c: Cluster | undefined, now: number): Outage[] =>
-  (c?.reasons ?? []).flatMap((r) => {
+  (c ? mainReasons(c) : []).flatMap((r) => {
     const { code = '', subject = '', since_at } = typeof r === 'string' ? {} : r;
     const refused = REFUSALS.includes(code);
 
