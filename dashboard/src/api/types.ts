@@ -41,6 +41,7 @@ export interface Reason {
   since_at?: number;
   mends_in_ms?: number;
   advice?: string;
+  part_of?: string; // the table whose reason covers this partition, too
 }
 
 export interface Cluster {
@@ -68,6 +69,7 @@ export interface Node {
   node_epoch: number;
   registered_at: number;
   endpoints: string[];
+  version?: string; // of kvs
   configuration?: string; // version of the served configuration that is in effect
   heard_ms_ago?: number | null;
   heartbeat_at?: number;
@@ -179,6 +181,7 @@ export interface Quorum {
     role: string;
     online: boolean | null;
     match_index: number | null;
+    version?: string;
   }[];
 }
 

@@ -134,6 +134,11 @@ struct kvs_consensus_ops {
      * be NULL; such a member cannot ask to join. */
     void (*address)(void *self, char *buf, size_t buf_size);
     /* --- end of 1.2 --- */
+    /* Sets the level of the commands that this member's state machine knows, and the level that all
+     * members must have. Those below `least` are refused. member_add also refuses those below
+     * `own`, with KVS_EFORMAT. Called before start, and whenever `least` rises. Thread-safe. May be
+     * NULL. */
+    void (*levels)(void *self, uint32_t own, uint32_t least);
     /* How long ago this member last knew that it had applied everything that was committed: from a
      * leader, or by a barrier of its own. That may have been before a restart. UINT64_MAX: unknown.
      * Thread-safe. May be NULL; a service then has to propose entries to find out. */
