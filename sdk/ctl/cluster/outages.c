@@ -3,7 +3,7 @@
  * kvsctl outages: lists past problems. `kvsctl cluster status` shows current ones. */
 #include "cluster/cluster.h"
 
-/* What happened to a server, by code; see plugins/service/metadata/outages.c. */
+/* What happened to a server, by code; see plugins/service/metadata/status/outages.c. */
 static const struct {
     const char *code, *text;
 } SERVER_TEXTS[] = {
