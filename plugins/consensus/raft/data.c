@@ -43,7 +43,7 @@ static int io_error(struct kvs_error *err, const char *what, const char *path)
 static const char *path_of(const struct raft_plugin *self, const char *name,
                            char path[RAFT_PATH_SIZE])
 {
-    (void)snprintf(path, PATH_SIZE, "%s/%s", self->host->data_dir, name);
+    (void)snprintf(path, RAFT_PATH_SIZE, "%s/%s", self->host->data_dir, name);
     return path;
 }
 

@@ -13,11 +13,16 @@ static const char *const NODE_STATES[] = {"active", "fenced", "draining", "remov
 
 json_t *node_view(const struct meta_node *n)
 {
+    json_t *sidelined = (n->drain & DRAIN_SIDELINED) == 0
+                            ? NULL
+                            : json_pack("{s:b, s:b}", "slow_disk", (n->drain & DRAIN_SLOW) != 0,
+                                        "cut_off", (n->drain & DRAIN_CUT) != 0);
+
     return json_pack(
-        "{s:s, s:s, s:s, s:I, s:o, s:I, s:o}", "id", n->id, "state", NODE_STATES[n->state], "rack",
-        n->rack, "node_epoch", (json_int_t)n->node_epoch, "incarnation",
+        "{s:s, s:s, s:s, s:I, s:o, s:I, s:o, s:o*}", "id", n->id, "state", NODE_STATES[n->state],
+        "rack", n->rack, "node_epoch", (json_int_t)n->node_epoch, "incarnation",
         json_sprintf("%016" PRIx64, n->incarnation), "registered_at", (json_int_t)n->registered_at,
-        "endpoints", endpoints_json(n->endpoints, n->endpoint_count));
+        "endpoints", endpoints_json(n->endpoints, n->endpoint_count), "sidelined", sidelined);
 }
 
 json_t *node_ids(const struct meta_state *s, const uint16_t *slots, uint8_t count)
@@ -145,7 +150,7 @@ struct counters cluster_count(const struct meta_state *s)
 
     for (uint32_t i = 0; i < s->node_count; i++) {
         c.nodes += s->nodes[i].state != NODE_REMOVED;
-        c.active += s->nodes[i].state == NODE_ACTIVE;
+        c.active += state_is_live(&s->nodes[i]) && (s->nodes[i].drain & ~DRAIN_SIDELINED) == 0;
     }
     for (uint32_t t = 0; t < s->table_count; t++) {
         const struct meta_table *table = s->tables[t];

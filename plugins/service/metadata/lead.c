@@ -135,14 +135,21 @@ int metadata_ask_leader(struct metadata *self, struct kvs_request *req)
     return 1;
 }
 
+uint64_t metadata_age_ms(const struct metadata *self)
+{
+    const struct kvs_consensus_ops *c = self->consensus;
+
+    return KVS_HAS(c, age_ms) && c->age_ms != NULL ? c->age_ms(self->consensus_self) : UINT64_MAX;
+}
+
 static void tell_age(struct metadata *self, struct kvs_request *req)
 {
     uint64_t applied = atomic_load_explicit(&self->applied_ns, memory_order_relaxed);
-    uint64_t now = kvs_mono_ns(self->host);
-    const char *age =
-        kvs_arena_xprintf(&req->arena, "%" PRIu64, now > applied ? (now - applied) / 1000000u : 0);
+    uint64_t now = kvs_mono_ns(self->host), ms = now > applied ? (now - applied) / NS_PER_MS : 0;
 
-    kvs_response_header(req, "KVS-Map-Age-Ms", age);
+    kvs_response_header(
+        req, "KVS-Map-Age-Ms",
+        kvs_arena_xprintf(&req->arena, "%" PRIu64, timing_at_most(ms, metadata_age_ms(self))));
 }
 
 void metadata_tell_age(struct metadata *self, struct kvs_request *req)
@@ -203,6 +210,10 @@ static void hop_arrives(struct kvs_task *task)
     struct metadata *self = hop->self;
     const char *behind;
 
+    if (hop->need == NEED_NOTHING) {
+        hop->fn(self, req);
+        return;
+    }
     if (hop->need == NEED_TABLES) {
         hop->need = req->tables == NULL || self->view == NULL ||
                             members_level(self, &behind) >= LEVEL_OF_TABLES

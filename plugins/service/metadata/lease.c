@@ -37,6 +37,15 @@ uint64_t metadata_session_timeout(const struct metadata *self)
     return session_in(self, &self->view->state);
 }
 
+struct timing metadata_timing(const struct metadata *self)
+{
+    const struct meta_state *s = &self->view->state;
+
+    return (struct timing){.heartbeat_ms = setting_get(s, SETTING_HEARTBEAT_INTERVAL),
+                           .lease_ms = setting_get(s, SETTING_LEASE),
+                           .session_ms = session_in(self, s)};
+}
+
 /* No lease lasts longer than this after a majority has last confirmed the leader that grants
  * it. It is shorter than a session, because clocks do not run at the same speed. */
 static uint64_t horizon_ms(const struct metadata *self, const struct meta_state *s)
@@ -75,17 +84,12 @@ static int lease_ended(const struct metadata *self, const struct node_watch *w, 
     return now >= w->lease_end_ns + drift_ns && now >= self->former_leases_ns;
 }
 
-/* Whether the leases of former leaders have ended. A leader that can grant leases has committed a
- * command, so its view has the settings that they used. */
+/* Whether the leases of former leaders have ended. A leader that can grant leases has passed a
+ * barrier, so its view has the settings that they used. */
 static int former_leases_ended(const struct metadata *self, uint64_t now)
 {
     return lease_length_ms(self) > 0 &&
            now - self->leader_since_ns > with_drift_ns(horizon_ms(self, &self->view->state));
-}
-
-static int has_session(const struct meta_node *n)
-{
-    return n->state != NODE_FENCED && n->state != NODE_REMOVED;
 }
 
 /* Shortens the leases once all servers are ready for it. An only storage server has no successor,
@@ -100,10 +104,10 @@ static void shorten_leases(struct metadata *self)
         return;
     }
     for (uint32_t i = 0; i < s->node_count; i++) {
-        if (has_session(&s->nodes[i]) && !self->nodes[i].confirms_reads) {
+        if (state_is_live(&s->nodes[i]) && !self->nodes[i].confirms_reads) {
             return;
         }
-        count += (uint32_t)has_session(&s->nodes[i]);
+        count += (uint32_t)state_is_live(&s->nodes[i]);
     }
     if (count > 1 && members_level(self, &behind) >= state_op_level("leases.shorten")) {
         metadata_propose_own(self, json_pack("{s:s}", "op", "leases.shorten"), &self->shortening);
@@ -202,7 +206,7 @@ int lease_any_late(const struct metadata *self, uint64_t now)
     for (uint32_t i = 0; i < s->node_count; i++) {
         uint64_t heard_ns = self->nodes[i].heard_ns;
 
-        if (has_session(&s->nodes[i]) &&
+        if (state_is_live(&s->nodes[i]) &&
             (heard_ns == 0 || now - heard_ns > beat_ns + beat_ns / 4)) {
             return 1;
         }
@@ -214,7 +218,7 @@ void lease_tick(struct metadata *self, uint64_t now)
 {
     forgive_pause(self, now);
     for (uint32_t i = 0; i < self->view->state.node_count; i++) {
-        if (has_session(&self->view->state.nodes[i])) {
+        if (state_is_live(&self->view->state.nodes[i])) {
             fence_if_lost(self, i, now);
         }
     }

@@ -7,7 +7,8 @@
  * The text of a table is cached until the table changes. A version of the map is assembled once,
  * and shared by all requests that wait for it. With delta=true the response contains only tables
  * that changed after the client's version, with all their partitions, and the ids of all existing
- * tables. A caller who may see only some tables gets a map with only those. */
+ * tables. Storage servers ask for a sparse delta, which has only the partitions that changed; older
+ * metadata servers ignore that wish. A caller who may see only some tables gets a map with only those. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -15,7 +16,9 @@
 
 #include "metadata.h"
 
-enum { ARG_AFTER = 0, ARG_WAIT = 1, ARG_DELTA = 2, ARG_IF_NONE_MATCH = 3 };
+enum { ARG_AFTER = 0, ARG_WAIT = 1, ARG_DELTA = 2, ARG_IF_NONE_MATCH = 3, ARG_SPARSE = 4 };
+
+enum form { FORM_WHOLE, FORM_DELTA, FORM_SPARSE };
 
 static const struct kvs_mem_tag TAG = {"metadata.map"};
 
@@ -82,6 +85,14 @@ json_t *partition_view(const struct metadata *self, struct kvs_request *req,
     return o;
 }
 
+static void put_numbered(struct kvs_buf *b, const struct meta_state *s, const struct meta_table *t,
+                         uint32_t i)
+{
+    kvs_buf_printf(b, "{\"table\":%u,\"partition\":%u,", t->id, i);
+    put_partition(b, s, &t->partitions[i]);
+    kvs_buf_append_str(b, "}");
+}
+
 /* Writes the text of the table and its partitions to t->text, unless it is there already. */
 static int table_text(const struct metadata *self, struct meta_table *t)
 {
@@ -98,9 +109,8 @@ static int table_text(const struct metadata *self, struct meta_table *t)
     kvs_buf_append_str(&b, table == NULL ? "" : table);
     t->text_table_len = b.len;
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
-        kvs_buf_printf(&b, "%s{\"table\":%u,\"partition\":%u,", i == 0 ? "" : ",", t->id, i);
-        put_partition(&b, s, &t->partitions[i]);
-        kvs_buf_append_str(&b, "}");
+        kvs_buf_append(&b, ",", i > 0);
+        put_numbered(&b, s, t, i);
     }
     t->text_partitions_len = b.len - t->text_table_len;
     t->text = table == NULL || b.failed ? NULL : malloc(b.len);
@@ -199,6 +209,60 @@ static int put_tables(const struct metadata *self, struct kvs_buf *b, uint64_t s
     return 0;
 }
 
+void map_view(const struct meta_state *was, const struct meta_state *is)
+{
+    for (uint32_t k = 0; k < is->table_count; k++) {
+        struct meta_table *t = is->tables[k];
+        const struct meta_table *b;
+
+        if (t->versions != NULL) {
+            continue; /* the last view has this very table */
+        }
+        b = was == NULL ? NULL : state_table_then(was, t);
+        t->versions = malloc(t->spec.partitions * sizeof *t->versions);
+        for (uint32_t i = 0; t->versions != NULL && i < t->spec.partitions; i++) {
+            int is_same = b != NULL && b->versions != NULL &&
+                          memcmp(&b->partitions[i], &t->partitions[i], sizeof *t->partitions) == 0;
+
+            t->versions[i] = is_same ? b->versions[i] : t->changed;
+        }
+    }
+}
+
+/* Like put_tables, with only the partitions that changed after `since`. */
+static int put_sparse(const struct meta_state *s, struct kvs_buf *b, uint64_t since)
+{
+    json_t *tables = json_array();
+    const char *comma = "";
+    char *text;
+
+    kvs_buf_append_str(b, ",\"sparse\":true,\"partitions\":[");
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        const struct meta_table *t = s->tables[k];
+
+        if (t->changed > since && json_array_append_new(tables, table_view(t)) != 0) {
+            json_decref(tables);
+            return KVS_ENOMEM;
+        }
+        for (uint32_t i = 0; t->changed > since && i < t->spec.partitions; i++) {
+            if (t->versions == NULL || t->versions[i] > since) {
+                kvs_buf_append_str(b, comma);
+                comma = ",";
+                put_numbered(b, s, t, i);
+            }
+        }
+    }
+    text = json_dumps(tables, JSON_COMPACT);
+    json_decref(tables);
+    if (text == NULL) {
+        return KVS_ENOMEM;
+    }
+    kvs_buf_append_str(b, "],\"tables\":");
+    kvs_buf_append_str(b, text);
+    free(text);
+    return 0;
+}
+
 static void put_table_ids(struct kvs_buf *b, const struct meta_state *s, const char *globs)
 {
     const char *comma = "";
@@ -215,7 +279,7 @@ static void put_table_ids(struct kvs_buf *b, const struct meta_state *s, const c
 
 /* since: see map_text. globs: the tables to include; NULL: all. */
 static struct map_text *map_render(const struct metadata *self, int with_secret, uint64_t since,
-                                   const char *globs)
+                                   enum form form, const char *globs)
 {
     struct map_text *m = kvs_calloc(self->host, &TAG, sizeof *m);
     json_t *head = m == NULL ? NULL : head_json(self, with_secret, since);
@@ -236,7 +300,8 @@ static struct map_text *map_render(const struct metadata *self, int with_secret,
             put_table_ids(&m->text, &self->view->state, globs);
             kvs_buf_printf(&m->text, ",\"delta\":true,\"since\":%" PRIu64, since);
         }
-        rc = put_tables(self, &m->text, since, globs);
+        rc = form == FORM_SPARSE ? put_sparse(&self->view->state, &m->text, since)
+                                 : put_tables(self, &m->text, since, globs);
         kvs_buf_append_str(&m->text, "}");
     }
     free(text);
@@ -262,18 +327,28 @@ void map_text_unref(void *arg)
 
 static int known_version(const struct kvs_request *req, uint64_t *ret_v);
 
+static enum form form_for(const struct kvs_request *req, int with_secret, uint64_t since)
+{
+    if (since == 0) {
+        return FORM_WHOLE;
+    }
+    return with_secret && req->tables == NULL && req->args[ARG_SPARSE].u != 0 ? FORM_SPARSE
+                                                                              : FORM_DELTA;
+}
+
 /* A reference to the map for this caller, or NULL. */
 static struct map_text *map_for(struct metadata *self, const struct kvs_request *req,
                                 int with_secret, uint64_t since)
 {
-    struct map_text **cache = &self->view->maps[with_secret + (since > 0 ? 2 : 0)];
+    enum form form = form_for(req, with_secret, since);
+    struct map_text **cache = &self->view->maps[with_secret][form];
 
     if (req->tables != NULL) {
-        return map_render(self, with_secret, since, req->tables);
+        return map_render(self, with_secret, since, form, req->tables);
     }
     if (*cache == NULL || (*cache)->since != since) {
         map_text_unref(*cache);
-        *cache = map_render(self, with_secret, since, NULL);
+        *cache = map_render(self, with_secret, since, form, NULL);
     }
     if (*cache != NULL) {
         (void)atomic_fetch_add_explicit(&(*cache)->refs, 1, memory_order_relaxed);

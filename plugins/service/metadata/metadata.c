@@ -69,8 +69,9 @@ static void view_free(struct view *v)
         const struct kvs_host *host = v->self->host;
 
         state_fini(&v->state);
-        for (size_t i = 0; i < KVS_ARRAY_COUNT(v->maps); i++) {
-            map_text_unref(v->maps[i]);
+        for (size_t i = 0; i < KVS_ARRAY_COUNT(v->maps[0]); i++) {
+            map_text_unref(v->maps[0][i]);
+            map_text_unref(v->maps[1][i]);
         }
         kvs_free(host, &TAG, v, sizeof *v);
     }
@@ -134,10 +135,13 @@ static void role_arrives(struct kvs_task *task)
     /* Start over in a new term, too, because another server may have led in between and received
      * the heartbeats. */
     if (role == KVS_CONSENSUS_LEADER && (!self->leading || self->leader_term != term)) {
+        uint64_t age_ms = metadata_age_ms(self), now_ms = kvs_now_ms(self->host);
+
+        self->last_led_ms = age_ms < now_ms ? now_ms - age_ms : 0;
         self->leading = 1;
         self->leader_term = term;
         self->leader_since_ns = kvs_mono_ns(self->host);
-        self->quorum_ns = 0;
+        self->quorum_ns = self->command_ns = 0;
         self->refusing_seen = -1; /* current refusals might not be recorded yet */
         memset(self->nodes, 0, sizeof self->nodes);
     } else if (role != KVS_CONSENSUS_LEADER) {

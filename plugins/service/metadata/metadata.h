@@ -13,7 +13,7 @@
  *
  * Terms. A node is a storage server, a member is a metadata server. The map is the part of the
  * state that clients and storage servers need: the servers, the tables, and the leader and replicas
- * of each partition. R1 to R17 are the rules of replication; see storage/replication.md.
+ * of each partition. R1 to R18 are the rules of replication; see storage/replication.md.
  *
  * Who answers. The leader handles changes, and requests for what only it knows, such as heartbeats;
  * followers forward both. Every server answers reads: the leader after a barrier (linearizable), a
@@ -21,8 +21,8 @@
  *
  * Files: machine/ (the replicated state, which does not use the other files); metadata.c (life
  * cycle, consensus, waiting, proposals), lead.c (who answers), monitor.c (periodic work of the
- * leader), lease.c (leases and fencing), traffic.c, members.c, reach.c, health.c, events.c,
- * outages.c (information for people), map.c (the map), guide.c (refers clients to storage servers),
+ * leader), lease.c (leases and fencing), sideline.c (slow and cut-off nodes), claim.c (members
+ * without data), members.c, reach.c, status/ (information for people), map.c (the map), guide.c (refers clients to storage servers),
  * page.c (lists in pages), tables.c, replicas.c, cluster.c, tokens.c, admin.c, quorum.c (requests
  * of clients and operators), peers.c (requests of storage servers), methods.c and schemas.c (the
  * declarations of methods). */
@@ -32,6 +32,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "../timing.h"
 #include "kvs/consensus.h"
 #include "kvs/service.h"
 #include "kvs/support.h"
@@ -90,7 +91,7 @@ struct view {
     struct kvs_task task; /* sends the view to loop 0 */
     struct metadata *self;
     struct meta_state state;
-    struct map_text *maps[4]; /* for clients and peers, whole and as delta; built on first use */
+    struct map_text *maps[2][3]; /* for clients and peers, in each form; built on first use */
 };
 
 /* A request that waits for a view with version >= min_version. */
@@ -118,6 +119,17 @@ struct node_watch {
     uint64_t moved_version; /* R13: the first map in which it leads nothing; 0: it still leads */
     /* When another process first and last tried to register with its id; 0: never. */
     uint64_t claimed_ns, claimed_last_ns;
+    /* R18: since when the evidence contradicts the state, and since when its disk is too slow by
+     * any measure; 0: that is not so. has_bad_disk: it has been so for a session. */
+    uint64_t slow_differs_ns, cut_differs_ns, bad_disk_ns;
+    uint32_t has_bad_disk;
+};
+
+/* A call that tells a lost member of its cluster; claim.c. */
+struct claim {
+    struct kvs_call call;
+    char *body; /* NULL: no call in progress */
+    char url[sizeof(struct meta_endpoint)];
 };
 
 /* What the leader knows about a metadata server; members.c. */
@@ -166,6 +178,8 @@ struct metadata {
     struct kvs_metric_ref *traffic_metrics[2];
     struct reach *reach[META_NODE_MAX]; /* by slot; or NULL */
     struct member_watch members[META_MEMBER_MAX];
+    struct claim claims[META_MEMBER_MAX];
+    uint32_t is_claimed; /* another cluster counts this server as its member */
     struct node_level node_levels[META_NODE_MAX]; /* by slot */
     uint32_t raising;                             /* level.raise is in progress */
     json_t *archives;                             /* used by archives.c */
@@ -179,7 +193,8 @@ struct metadata {
     uint64_t event_next, health_ns;      /* health_ns: when the health was last checked */
     struct kvs_timer *monitor;
     uint64_t leader_since_ns, leader_term;
-    uint64_t quorum_ns; /* when a majority last confirmed this leader; 0: unknown */
+    uint64_t last_led_ms; /* Unix time at which it last knew a former leader; 0: unknown */
+    uint64_t quorum_ns;   /* when a majority last confirmed this leader; 0: unknown */
     uint64_t tick_ns, command_ns, rebalance_ns, balancing_ns; /* when each last ran */
     uint64_t monitor_ns;    /* when the monitor last ran while leading */
     uint64_t monitor_ms;    /* its period */
@@ -192,6 +207,7 @@ struct metadata {
     uint32_t leading, draining;
     /* Proposals of this server in progress: */
     uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording, shortening;
+    uint32_t confirming, sidelining;
     uint32_t pending;        /* proposals and barriers in progress */
     struct kvs_call telling; /* the call in which a follower reports its address to the leader */
     char *telling_body;      /* NULL: no such call in progress */
@@ -207,7 +223,8 @@ struct metadata {
 };
 
 enum metadata_need {
-    NEED_VIEW,  /* any view is sufficient */
+    NEED_NOTHING, /* not even a view */
+    NEED_VIEW,    /* any view is sufficient */
     NEED_FRESH, /* read: the leader answers after a barrier, others report the age of their view */
     /* Information that only the leader receives. Without a leader, this server answers with what it
      * knows. */
@@ -282,6 +299,10 @@ json_t *metadata_body_of(struct metadata *self, struct kvs_request *req,
                          const char *const *members);
 
 uint64_t metadata_session_timeout(const struct metadata *self);
+struct timing metadata_timing(const struct metadata *self);
+/* How long ago this member last knew that its state was current, as far as the consensus plugin
+ * tells; otherwise UINT64_MAX. */
+uint64_t metadata_age_ms(const struct metadata *self);
 
 /* monitor.c: all on loop 0 */
 void monitor_role(struct metadata *self);
@@ -306,6 +327,16 @@ uint64_t lease_length_ms(const struct metadata *self);
 /* When the storage server stopped sending heartbeats, in Unix ms. The current time if this server
  * does not lead, because only the leader receives heartbeats. */
 uint64_t lease_silent_since_ms(const struct metadata *self, uint32_t slot);
+/* sideline.c: only the leader calls sideline_tick. */
+void sideline_tick(struct metadata *self, uint64_t now);
+/* Whether the node's heartbeats arrive here, so that their figures are current. */
+int sideline_is_heard(const struct metadata *self, uint32_t slot);
+/* Whether both nodes are heard, and the first one gets no answer from the other. */
+int sideline_misses(const struct metadata *self, uint32_t slot, uint32_t other);
+/* claim.c: every member calls claim_lost once a second. */
+void claim_lost(struct metadata *self);
+int claim_allows_founding(const struct metadata *self);
+kvs_handler_fn quorum_claim;
 /* traffic.c: traffic_take stores the figures from a node's heartbeat, and traffic_show adds them to
  * the node's JSON. */
 void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats);
@@ -322,7 +353,11 @@ uint32_t traffic_memory_percent(const struct metadata *self, uint32_t slot);
 int traffic_clock(const struct metadata *self, uint32_t slot, int64_t *ret_off_ms);
 /* The number of partitions whose last writes failed because that node's disk was full. */
 uint64_t traffic_full(const struct metadata *self, uint32_t slot);
-uint64_t traffic_lag(const struct metadata *self, uint32_t slot); /* records to catch up with */
+uint64_t traffic_lag(const struct metadata *self, uint32_t slot);     /* records to catch up with */
+uint64_t traffic_sync_us(const struct metadata *self, uint32_t slot); /* 0: unknown */
+/* How many nodes do not answer this one, and whether `other` is among them. */
+uint32_t traffic_cut_count(const struct metadata *self, uint32_t slot);
+int traffic_is_cut_from(const struct metadata *self, uint32_t slot, uint32_t other);
 void traffic_measure(struct metadata *self); /* sets the metrics that are sums over all nodes */
 void traffic_fini(struct metadata *self);
 
@@ -393,6 +428,8 @@ void outages_fini(struct metadata *self);
 /* map.c */
 void map_get(void *self, struct kvs_request *req);
 void map_watch(void *self, struct kvs_request *req);
+/* Notes which partitions have changed. Called before `is` replaces `was`, which is NULL at first. */
+void map_view(const struct meta_state *was, const struct meta_state *is);
 void map_text_unref(void *map_text); /* any thread */
 json_t *partition_view(const struct metadata *self, struct kvs_request *req,
                        const struct meta_partition *p);
@@ -458,7 +495,7 @@ kvs_handler_fn tokens_list, tokens_create, tokens_change, tokens_delete;
 void tokens_tell(struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 43
+#define METADATA_METHOD_COUNT 44
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

@@ -81,18 +81,24 @@ static const struct kvs_param JOB_PARAM[] = {
     MAP_VERSION,
 };
 
-static const struct kvs_param MAP_PARAMS[] = {
-    KVS_QUERY("after", UINT, .min = 0, .max = INT64_MAX,
-              .help = "respond only once there is a higher version"),
-    KVS_QUERY(
-        "wait", DURATION, .min = 0, .max = 300000,
-        .help =
-            "with `after`: how long to wait for a different version before responding with 304"),
-    KVS_QUERY("delta", BOOL,
-              .help =
-                  "with `after`: only tables that changed since then, and the ids of all tables"),
-    KVS_HEADER("If-None-Match", STR, .flags = KVS_PARAM_LIST,
-               .help = "the ETag of the version that the client has; same as `after`"),
+#define MAP_WANTED                                                                                 \
+    KVS_QUERY("after", UINT, .min = 0, .max = INT64_MAX,                                           \
+              .help = "respond only once there is a higher version"),                              \
+        KVS_QUERY("wait", DURATION, .min = 0, .max = 300000,                                       \
+                  .help = "with `after`: how long to wait for a different version before "         \
+                          "responding with 304"),                                                  \
+        KVS_QUERY(                                                                                 \
+            "delta", BOOL,                                                                         \
+            .help =                                                                                \
+                "with `after`: only tables that changed since then, and the ids of all tables"),   \
+        KVS_HEADER("If-None-Match", STR, .flags = KVS_PARAM_LIST,                                  \
+                   .help = "the ETag of the version that the client has; same as `after`")
+
+static const struct kvs_param MAP_PARAMS[] = {MAP_WANTED, MAP_VERSION};
+
+static const struct kvs_param WATCH_PARAMS[] = {
+    MAP_WANTED,
+    KVS_QUERY("sparse", BOOL, .help = "with `delta`: only the partitions that changed"),
     MAP_VERSION,
 };
 
@@ -161,7 +167,7 @@ const struct kvs_method METADATA_METHODS[] = {
         .summary =
             "Get the cluster map: servers, tables, partitions, leaders; supports long polling"),
     KVS_METHOD("metadata.watch", NONE, NULL, PEER, map_watch, .flags = KVS_METHOD_LONG_POLL,
-               KVS_PARAMS(MAP_PARAMS), KVS_ANSWERS(MAP_ANSWERS),
+               KVS_PARAMS(WATCH_PARAMS), KVS_ANSWERS(MAP_ANSWERS),
                .summary = "Get the map with the cluster's secret, for storage servers"),
     KVS_METHOD("nodes.register", NONE, NULL, PEER, nodes_register,
                .flags = KVS_METHOD_BODY_REQUIRED, KVS_ANSWERS(OBJECT_ANSWER),
@@ -280,6 +286,10 @@ const struct kvs_method METADATA_METHODS[] = {
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_LONG_POLL, KVS_ANSWERS(QUORUM_ANSWER),
                .body_types = "application/json", .body_size_max = BODY_MAX,
                .summary = "Admit the caller to the quorum, or let it vote"),
+    KVS_METHOD("quorum.claim", NONE, NULL, PEER, quorum_claim, .flags = KVS_METHOD_BODY_REQUIRED,
+               KVS_ANSWERS(OBJECT_ANSWER), .body_types = "application/json",
+               .body_size_max = BODY_MAX,
+               .summary = "Tell a lost member that it belongs to a cluster"),
     KVS_METHOD("quorum.add", POST, "/v1/quorum/members", ADMIN, quorum_add,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE | KVS_METHOD_LONG_POLL,
                KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(MEMBER_ANSWER), .body_types = "application/json",

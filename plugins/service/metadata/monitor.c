@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Periodic work of the metadata leader: it proves that it still leads, watches the nodes (lease.c),
- * finishes moves, and returns leaderships to preferred replicas. Every member
- * reports its address, looks for problems and sets metrics. */
+ * Periodic work of the metadata leader: it proves that it still leads, watches the nodes (lease.c,
+ * sideline.c), finishes moves, and returns leaderships to preferred replicas. Every member reports
+ * its address, looks for problems and sets metrics. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -44,7 +44,8 @@ static void init_cluster(struct metadata *self)
     char hex[2 * sizeof random + 1];
 
     if (!self->leading || self->initializing || self->draining ||
-        (self->view != NULL && self->view->state.cluster_id[0] != '\0')) {
+        (self->view != NULL && self->view->state.cluster_id[0] != '\0') ||
+        !claim_allows_founding(self)) {
         return;
     }
     self->host->random(self->host->ctx, random, sizeof random);
@@ -144,26 +145,33 @@ static void name_self(struct metadata *self, uint64_t now)
                          &self->naming);
 }
 
-/* Proves that this server still leads (R14), by committing a barrier or a command without effect.
- * Only a command tells followers how old their state is, but it costs twice the writes: the
- * consensus plugin needs another entry to tell them that it was committed. */
+/* Whether followers need commands to know how old their state is: those of 0.3 and before do, and
+ * those whose consensus plugin does not tell them. */
+static int needs_commands(const struct metadata *self)
+{
+    return self->view->state.level < META_LEVEL_TOUGH || metadata_age_ms(self) == UINT64_MAX;
+}
+
+/* Proves that this server still leads (R14), by a barrier. A new leader also commits one command
+ * without effect, which ends the time without a leader (outages.c). After that, an idle cluster
+ * writes nothing. */
 static void tick(struct metadata *self, uint64_t now)
 {
-    uint64_t period =
-        (setting_get(&self->view->state, SETTING_HEARTBEAT_INTERVAL) - TIMER_SLACK_MS) *
-        (uint64_t)NS_PER_MS;
+    uint64_t period = (metadata_timing(self).heartbeat_ms - TIMER_SLACK_MS) * NS_PER_MS;
 
-    if (self->ticking || self->draining || (self->quorum_ns != 0 && now - self->tick_ns < period) ||
-        metadata_voters(self) <= 1) {
+    if (self->draining || metadata_voters(self) <= 1) {
         return;
     }
-    self->tick_ns = now;
-    if (self->quorum_ns != 0 && now - self->command_ns < COMMAND_PERIOD_MS * (uint64_t)NS_PER_MS) {
-        metadata_confirm(self, &self->ticking);
-        return;
+    if (!self->confirming && (self->quorum_ns == 0 || now - self->tick_ns >= period)) {
+        self->tick_ns = now;
+        metadata_confirm(self, &self->confirming);
     }
-    self->command_ns = now;
-    metadata_propose_own(self, json_pack("{s:s}", "op", "tick"), &self->ticking);
+    if (!self->ticking && (self->command_ns == 0 ||
+                           (needs_commands(self) &&
+                            now - self->command_ns >= COMMAND_PERIOD_MS * (uint64_t)NS_PER_MS))) {
+        self->command_ns = now;
+        metadata_propose_own(self, json_pack("{s:s}", "op", "tick"), &self->ticking);
+    }
 }
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
@@ -310,17 +318,20 @@ static void monitor_tick(void *arg)
         traffic_measure(self);
         if (look_if_due(self, now) && !self->draining) {
             reach_ask(self); /* a new leader must know which addresses have worked */
+            claim_lost(self);
         }
         return;
     }
     tick(self, now);
     lease_tick(self, now);
+    sideline_tick(self, now);
     levels_raise(self);
     finish_moves(self, now);
     rebalance(self, now);
     if (look_if_due(self, now)) {
         traffic_measure(self);
         members_ask(self);
+        claim_lost(self);
         reach_ask(self);
     }
 }
@@ -392,6 +403,7 @@ void monitor_view(struct metadata *self, const struct view *v)
         }
     }
     lease_view(self, was, &v->state);
+    map_view(was, &v->state);
     if (was == NULL) {
         return;
     }

@@ -107,6 +107,7 @@ struct quorum_op {
     struct metadata *self;
     struct kvs_request *req;
     uint32_t change, role;
+    uint32_t is_leaving; /* the leader hands over, so that its successor removes it */
     char id[META_NODE_ID_SIZE], address[128];
 };
 
@@ -170,6 +171,13 @@ static void refused(struct quorum_op *op, int rc)
     }
 }
 
+static void remove_on_leader(struct metadata *self, struct kvs_request *req);
+
+static void remove_again(struct metadata *self, struct kvs_request *req)
+{
+    metadata_serve(self, req, NEED_LEADER, remove_on_leader);
+}
+
 static void change_done(struct kvs_proposal *p, int rc)
 {
     struct quorum_op *op = KVS_CONTAINER_OF(p, struct quorum_op, p);
@@ -186,6 +194,11 @@ static void change_done(struct kvs_proposal *p, int rc)
     if (op->change != CHANGE_SNAPSHOT) {
         KVS_LOG(self->host, KVS_LOG_INFO, "quorum_changed", "change=%s id=%s", CHANGES[op->change],
                 op->id);
+    }
+    if (op->is_leaving) { /* by then, this server knows its successor */
+        metadata_wait(self, op->req, UINT64_MAX, timing_horizon_ms(metadata_timing(self)),
+                      remove_again, remove_again);
+        return;
     }
     if (op->change == CHANGE_REMOVE && self->view != NULL && !self->forgetting &&
         state_member(&self->view->state, op->id) != NULL) {
@@ -353,6 +366,11 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
     struct quorum_op *op = op_new(self, req, CHANGE_REMOVE);
 
     metadata_arg_text(req, ARG_ID, op->id, sizeof op->id);
+    if (strcmp(op->id, self->host->node_id) == 0) {
+        op->change = CHANGE_TRANSFER;
+        op->is_leaving = 1;
+        op->id[0] = '\0';
+    }
     change_begin(op);
 }
 

@@ -11,11 +11,9 @@
 
 #include "metadata.h"
 
-#define ASK_PERIOD_MS    5000u
-#define ASK_TIMEOUT_MS   3000u
-#define KNOCK_PERIOD_MS  100u
-#define KNOCK_TIMEOUT_MS 600u
-#define FAILURES_MAX     2u /* consecutive failures */
+#define ASK_PERIOD_MS  5000u
+#define ASK_TIMEOUT_MS 3000u
+#define FAILURES_MAX   2u /* consecutive failures */
 
 struct reach {
     struct kvs_call call; /* cb NULL: no call in progress */
@@ -110,17 +108,18 @@ uint64_t reach_gone_ns(struct metadata *self, uint32_t slot, uint64_t now)
     const struct meta_node *n = &self->view->state.nodes[slot];
     const char *url = endpoint_http(n->endpoints, n->endpoint_count);
     struct reach *r = self->reach[slot];
+    struct timing t = metadata_timing(self);
 
     if (r == NULL || url == NULL || strcmp(url, r->url) != 0 || !r->has_worked ||
         (r->failing_ns != 0 && r->failing_ns < self->nodes[slot].heard_ns)) {
         return 0;
     }
-    if (r->knock.cb == NULL && now - r->knocked_ns >= KNOCK_PERIOD_MS * (uint64_t)NS_PER_MS) {
+    if (r->knock.cb == NULL && now - r->knocked_ns >= t.heartbeat_ms * NS_PER_MS) {
         r->knocked_ns = now;
         r->knock = (struct kvs_call){.peer = r->url,
                                      .method = "host.version",
                                      .flags = KVS_CALL_KNOCK,
-                                     .timeout_ms = KNOCK_TIMEOUT_MS,
+                                     .timeout_ms = timing_horizon_ms(t),
                                      .cb = on_knocked};
         if (self->host->call(self->host->ctx, &r->knock, NULL) != 0) {
             r->knock.cb = NULL;

@@ -24,7 +24,7 @@
 #define FLOWS                                                                                      \
     "memory_bytes?: integer, lag?: integer, reads_per_second?: integer, writes_per_second?: "      \
     "integer, read_p50_ms?: number, read_p99_ms?: number, write_p50_ms?: number, write_p99_ms?: "  \
-    "number"
+    "number, sync_ms?: number (How long its disk takes to make a write durable.)"
 #define TOKEN                                                                                      \
     "string (globs separated by commas; *: all), name: string ..63, role: "                        \
     "'viewer'|'writer'|'operator'|'admin'"
@@ -79,6 +79,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "[string], node_epoch?: integer, incarnation?: string, registered_at?: integer, "
      "heard_ms_ago?: integer|null, leads?: integer, holds?: integer, version?: string, "
      "configuration?: string, items?: integer, bytes?: integer, memory_limit_bytes?: integer, "
+     "sidelined?: {slow_disk: boolean, cut_off: boolean} (Why the cluster drains it.), "
      "evictable_bytes?: integer, full_partitions?: integer, " FLOWS
      ", history?: [{at?: integer, " FLOWS "}]}"},
     {"NodeSnapshot",

@@ -133,8 +133,19 @@ static int nodes_may_come(const struct metadata *self, const json_t *body,
     if (json_object_get(body, "replication_factor") == NULL && voters > needed) {
         needed = voters < 3 ? voters : 3;
     }
-    return needed > state_active_nodes(&self->view->state) && self->leading &&
+    return needed > state_table_room(&self->view->state, self->view->state.level) &&
+           self->leading &&
            kvs_mono_ns(self->host) - self->leader_since_ns < NODES_COME_MS * UINT64_C(1000000);
+}
+
+/* Whether a table with the default of replicas may still get those of servers that are starting. A
+ * standalone server does not expect any. */
+static int is_provisional(const struct metadata *self, const json_t *body)
+{
+    return json_object_get(body, "replication_factor") == NULL &&
+           json_object_get(body, "min_in_sync_replicas") == NULL &&
+           (metadata_voters(self) > 1 ||
+            state_node(&self->view->state, self->host->node_id, NULL) == NULL);
 }
 
 /* Removes members that are null: null selects the default of the cluster, as if the member were
@@ -196,7 +207,7 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
         json_decref(body);
         return;
     }
-    spec_defaults(&spec, state_active_nodes(s));
+    spec_defaults(&spec, state_table_room(s, s->level));
     rc = spec_parse(body, SPEC_CREATE, &spec, name, &next_index_id, &member, &err);
     rc = rc != 0 ? rc : spec_check(&spec, NULL, &err);
     if (rc != 0) {
@@ -217,7 +228,8 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
     self->host->random(self->host->ctx, &seed, sizeof seed);
     req->state = kvs_arena_xstrdup(&req->arena, kvs_slice_str(name));
     metadata_propose(self, req,
-                     with_first_epoch(json_pack("{s:s, s:o, s:o}", "op", "table.create", "body",
+                     with_first_epoch(json_pack("{s:s, s:i, s:o, s:o}", "op", "table.create",
+                                                "provisional", is_provisional(self, body), "body",
                                                 body, "seed", json_sprintf("%016" PRIx64, seed)),
                                       epoch),
                      subject(req, kvs_slice_str(name)), created);
@@ -330,8 +342,10 @@ static void alter(struct metadata *self, struct kvs_request *req, const uint64_t
     spec = t->spec;
     next_id = t->next_index_id;
     job = replicates ? state_growth_running(&self->view->state, t->id) : NULL;
-    spec.min_isr =
-        job != NULL ? job->min_isr : spec.min_isr; /* a repeated request changes nothing */
+    /* A repeated request has the result of the first one, even if that was canceled. */
+    spec.min_isr = job != NULL                            ? job->min_isr
+                   : replicates && t->min_isr_wanted != 0 ? t->min_isr_wanted
+                                                          : spec.min_isr;
     rc = replicates ? take_factor(body, &spec, &member, &err) : 0;
     rc = rc != 0 ? rc : spec_parse(body, SPEC_ALTER, &spec, NULL, &next_id, &member, &err);
     rc = rc != 0 ? rc : spec_check(&spec, &t->spec, &err);

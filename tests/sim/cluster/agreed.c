@@ -5,7 +5,9 @@
  * The actual leader and each member's belief about it are separate. A leader that is separated from
  * the majority is replaced after an election timeout and learns of it late, as with Raft. Its
  * proposals wait; the seed decides which of those in progress at the next election survive. Members
- * keep nothing on their disks: after a restart they start with the last snapshot.
+ * keep nothing on their disks: after a restart they start with the last snapshot. As in the plugin,
+ * an entry waits for the leader's disk and a barrier does not, and a leader hands over when its disk
+ * has held a majority up for an election timeout.
  *
  * The consensus plugin itself is simulated in tests/sim/raft_sim.c. */
 #include "cluster.h"
@@ -24,7 +26,8 @@ struct proposal {
     struct kvs_proposal *p;
     struct kvs_slice entry;
     uint64_t ready, late; /* when a majority has it; when the plugin stops waiting */
-    uint64_t index;       /* index in the log; 0: not agreed yet */
+    uint64_t index;       /* of the log when it was agreed on */
+    uint32_t is_agreed;
 };
 
 struct member {
@@ -39,6 +42,8 @@ struct member {
     int leader, told_leader;  /* node, -1: none */
     uint32_t started, busy;
     uint64_t alone_since;       /* since when it leads without a majority; 0: it has one */
+    uint64_t behind_ms;         /* for how long its disk has held entries up */
+    uint64_t current_at;        /* when it last knew all that was agreed; 0: never */
     struct proposal *proposals; /* oldest first */
 };
 
@@ -82,7 +87,7 @@ static void proposals_answer(struct member *m)
     struct proposal **at = &m->proposals, *o;
 
     while ((o = *at) != NULL) {
-        int done = o->index != 0 && o->index <= m->applied, over = done || !believes_to_lead(m);
+        int done = o->is_agreed && o->index <= m->applied, over = done || !believes_to_lead(m);
 
         if (o->p != NULL && (over || m->log->world->now >= o->late)) {
             answer(m->node, o->p, done ? 0 : KVS_ETIMEDOUT);
@@ -197,6 +202,7 @@ static void agree(struct agreed *log, struct proposal *o)
         append(log, o->entry);
     }
     o->index = log->count;
+    o->is_agreed = 1;
 }
 
 static int hear_each_other(const struct world *w, uint32_t a, uint32_t b)
@@ -215,6 +221,17 @@ static int has_majority(const struct world *w, uint32_t node)
     return n > w->conf->metadata_count / 2 && hear_each_other(w, node, node);
 }
 
+/* Whether its disk is slow, and a majority of others can do without it. */
+static int is_outrun(const struct world *w, uint32_t node)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < w->conf->metadata_count; i++) {
+        n += i != node && hear_each_other(w, node, i) && w->nodes[i].log_ms == 0;
+    }
+    return w->nodes[node].log_ms > 0 && n > w->conf->metadata_count / 2;
+}
+
 static int alive(const struct member *m)
 {
     return m != NULL && m->node->up && m->node->member == m;
@@ -229,9 +246,10 @@ static void commit(void *arg)
     if (!alive(m) || !has_majority(log->world, m->node->index)) {
         return;
     }
-    for (struct proposal *o = m->proposals; o != NULL && o->ready <= log->world->now; o = o->next) {
-        if (o->index == 0) {
+    for (struct proposal *o = m->proposals; o != NULL; o = o->next) {
+        if (!o->is_agreed && o->ready <= log->world->now) {
             agree(log, o);
+            m->current_at = log->world->now;
         }
     }
     m->known = log->count;
@@ -255,6 +273,7 @@ static void news_arrive(void *arg)
         return;
     }
     m->term = w->term;
+    m->current_at = m->log->world->now;
     m->leader = w->leader;
     m->known = w->known > m->known ? w->known : m->known;
     member_wake(m);
@@ -280,12 +299,12 @@ static void elect(struct agreed *log)
         uint32_t k = (first + i) % w->conf->metadata_count;
         struct member *m = w->nodes[k].member;
 
-        if (m == NULL || !m->started || !has_majority(w, k)) {
+        if (m == NULL || !m->started || !has_majority(w, k) || is_outrun(w, k)) {
             continue;
         }
         for (struct proposal *o = former == NULL ? NULL : former->proposals;
              o != NULL && world_random(w, 2) == 0; o = o->next) {
-            if (o->index == 0) { /* the new leader has it */
+            if (!o->is_agreed && o->entry.len > 0) { /* the new leader has it */
                 agree(log, o);
             }
         }
@@ -318,6 +337,20 @@ static void look_alone(struct agreed *log, struct member *m)
     }
 }
 
+static void look_behind(struct agreed *log, struct member *m)
+{
+    for (const struct proposal *o = m->proposals; o != NULL; o = o->next) {
+        if (!o->is_agreed && o->entry.len > 0 && is_outrun(log->world, m->node->index)) {
+            m->behind_ms += BEAT_MS;
+            break;
+        }
+    }
+    if (m->behind_ms >= ELECTION_MS) {
+        m->behind_ms = 0;
+        agreed_depose(log->world);
+    }
+}
+
 static void beat(void *arg)
 {
     struct agreed *log = arg;
@@ -329,6 +362,7 @@ static void beat(void *arg)
 
     if (leads) {
         log->elect_at = 0;
+        look_behind(log, log->leader);
     } else if (log->elect_at == 0) {
         log->elect_at = w->now + patience * MS;
     } else if (w->now >= log->elect_at) {
@@ -383,7 +417,8 @@ static int submit(struct member *m, struct kvs_proposal *p, struct kvs_slice ent
 {
     struct world *w = m->log->world;
     struct proposal *o, **end = &m->proposals;
-    uint64_t ready = w->now + MS / 2 + world_random(w, 5 * MS) + m->node->log_ms * MS;
+    uint64_t ready =
+        w->now + MS / 2 + world_random(w, 5 * MS) + (entry.len > 0 ? m->node->log_ms * MS : 0);
 
     if (!m->started) {
         return KVS_ESTATE;
@@ -394,7 +429,7 @@ static int submit(struct member *m, struct kvs_proposal *p, struct kvs_slice ent
         return 0;
     }
     while (*end != NULL) {
-        ready = (*end)->ready > ready ? (*end)->ready : ready;
+        ready = entry.len > 0 && (*end)->ready > ready ? (*end)->ready : ready;
         end = &(*end)->next;
     }
     o = world_alloc(sizeof *o);
@@ -449,6 +484,13 @@ static void status(void *self, struct kvs_consensus_status *ret)
     }
 }
 
+static uint64_t age_ms(void *self)
+{
+    const struct member *m = self;
+
+    return m->current_at == 0 ? UINT64_MAX : (m->log->world->now - m->current_at) / MS;
+}
+
 void agreed_attach(struct node *n)
 {
     static const struct kvs_consensus_ops OPS = {.size = sizeof OPS,
@@ -456,7 +498,8 @@ void agreed_attach(struct node *n)
                                                  .propose = propose,
                                                  .barrier = barrier,
                                                  .snapshot = refuse,
-                                                 .status = status};
+                                                 .status = status,
+                                                 .age_ms = age_ms};
     struct world *w = n->world;
     struct member *m = world_alloc(sizeof *m);
 

@@ -64,7 +64,7 @@ static void add_storage(struct node *n)
     /* Small, so that files are rolled, recycled and deleted within seconds. */
     static const char *const WAL[] = {"segment_size", "64KiB", "snapshot_interval", "5s", NULL};
     char quorum[NODE_MAX * sizeof n->address] = "";
-    const char *const storage[] = {"metadata", quorum, NULL};
+    const char *const storage[] = {"metadata", quorum, "rejoin", "true", NULL};
     size_t len = 0;
 
     for (uint32_t i = 0; i < n->world->conf->metadata_count; i++) {
@@ -137,7 +137,8 @@ void node_wipe(struct node *n)
 int node_ready(const struct node *n)
 {
     return n->up && !n->stopping && !n->paused && kvs_mock_not_ready(n->mock, "metadata") == NULL &&
-           (n->is_metadata || kvs_mock_not_ready(n->mock, "data") == NULL);
+           (n->is_metadata || (kvs_mock_not_ready(n->mock, "data") == NULL &&
+                               kvs_mock_not_ready(n->mock, "contact") == NULL));
 }
 
 void node_disk_speed(struct node *n, uint32_t ms)

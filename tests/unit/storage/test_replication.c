@@ -388,7 +388,7 @@ static void test_replication__r14_no_lease_and_no_follower__reads_are_refused(vo
 
     (void)state;
     confirm(&result);
-    silence(CONFIRM_WAIT_MS + 100);
+    silence(WRITE_WAIT_MS + 100);
     replica_upkeep(&w, 0);
     assert_int_equal(result, KVS_EUNREACHABLE);
     assert_false(partition_may_confirm(replica_partition(&w, 0)));

@@ -314,6 +314,24 @@ static void slots_order(const struct meta_partition *p, uint16_t *list, uint8_t 
     *count = n;
 }
 
+/* R18: a leader that is cut off may have dropped its followers from the ISR. One of the ELR returns
+ * to it then, and takes over. The former leader stays in the ISR, so that nothing is committed while
+ * it may have a lease (R14). */
+static void recall_heir(struct meta_work *w, struct meta_partition *p)
+{
+    int32_t heir;
+
+    if (p->leader < 0 || (w->s->nodes[p->leader].drain & DRAIN_CUT) == 0 ||
+        choose(w, p, p->isr, p->isr_count, NODE_ACTIVE) >= 0) {
+        return;
+    }
+    heir = choose(w, p, p->elr, p->elr_count, NODE_ACTIVE);
+    if (heir >= 0) {
+        slots_remove(p->elr, &p->elr_count, (uint32_t)heir);
+        slots_add(p->isr, &p->isr_count, (uint32_t)heir);
+    }
+}
+
 static int leads_well(const struct meta_work *w, const struct meta_partition *p)
 {
     const struct meta_node *nodes = w->s->nodes;
@@ -357,8 +375,9 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
 {
     int new_epoch = move_settle(w, p, t->spec.min_isr);
 
-    slots_order(p, p->isr, &p->isr_count);
     slots_order(p, p->elr, &p->elr_count);
+    recall_heir(w, p);
+    slots_order(p, p->isr, &p->isr_count);
     slots_order(p, p->last_known, &p->last_known_count);
     elr_settle(p, t->spec.min_isr);
     if (!leads_well(w, p)) {
@@ -473,7 +492,7 @@ int partition_recover(struct meta_work *w, const json_t *cmd)
     }
     if (id != NULL) {
         const struct meta_node *n = state_node(w->s, id, &slot);
-        int live = n != NULL && (n->state == NODE_ACTIVE || n->state == NODE_DRAINING);
+        int live = n != NULL && state_is_live(n);
 
         chosen = live && state_slot_in(p->replicas, p->replica_count, slot) ? (int32_t)slot : -1;
     } else {

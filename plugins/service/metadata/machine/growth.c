@@ -9,6 +9,9 @@
  * Both end by electing the preferred leaders. */
 #include "machine.h"
 
+/* For how long after its creation a provisional table expects more nodes. */
+#define PROVISIONAL_MS 600000u
+
 struct starter {
     struct meta_work *w;
     uint32_t room, begun;
@@ -76,6 +79,7 @@ int replicate_step(struct meta_work *w, struct meta_job *job)
     }
     t = state_own(w->s, t);
     t->spec.min_isr = job->min_isr;
+    t->min_isr_wanted = 0;
     t->changed = w->s->version + 1;
     table_settle(w, t);
     (void)table_prefer(w, t, UINT32_MAX, 1);
@@ -135,6 +139,45 @@ int replicate_begin(struct meta_work *w, const struct meta_table *t, const json_
     spec->replication_factor = (uint32_t)factor;
     spec->min_isr = min_isr < spec->min_isr ? (uint32_t)min_isr : spec->min_isr;
     return 0;
+}
+
+void provisional_begin(struct meta_work *w, struct meta_table *t)
+{
+    struct meta_spec usual;
+
+    spec_defaults(&usual, META_NODE_MAX);
+    if (w->level >= META_LEVEL_TOUGH && t->spec.replication_factor < usual.replication_factor &&
+        w->now < INT64_MAX - PROVISIONAL_MS) {
+        t->provisional_until = w->now + PROVISIONAL_MS;
+    }
+}
+
+/* If there is no room for another job, the status reports the missing replicas. */
+void provisional_grow(struct meta_work *w)
+{
+    struct meta_spec usual;
+
+    spec_defaults(&usual, state_table_room(w->s, w->level));
+    for (uint32_t k = 0; k < w->s->table_count; k++) {
+        struct meta_table *t = w->s->tables[k];
+        struct meta_job *job;
+
+        if (w->now >= t->provisional_until ||
+            t->spec.replication_factor >= usual.replication_factor) {
+            continue;
+        }
+        t = state_own(w->s, t);
+        t->spec.replication_factor = usual.replication_factor;
+        t->min_isr_wanted = usual.min_isr;
+        t->changed = w->s->version + 1;
+        job = state_growth_running(w->s, t->id);
+        job = job != NULL ? job : job_new(w, JOB_REPLICATE);
+        if (job != NULL) {
+            job->table = t->id;
+            job->min_isr = usual.min_isr;
+            job->total = t->spec.partitions;
+        }
+    }
 }
 
 /* {"op":"cluster.balance"}: returns the job. */

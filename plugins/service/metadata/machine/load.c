@@ -73,7 +73,8 @@ static int load_node(const json_t *o, struct meta_node *n)
         load_u64(o, "registered_at", INT64_MAX, &n->registered_at) != 0 ||
         load_u64(o, "state", NODE_REMOVED, &state) != 0 ||
         (json_object_get(o, "drain") != NULL &&
-         load_u64(o, "drain", DRAIN_OPERATOR | DRAIN_SHUTDOWN | DRAIN_DISK, &drain) != 0) ||
+         load_u64(o, "drain", DRAIN_OPERATOR | DRAIN_SHUTDOWN | DRAIN_DISK | DRAIN_SIDELINED,
+                  &drain) != 0) ||
         (json_object_get(o, "disk") != NULL && load_hex(o, "disk", &n->disk) != 0)) {
         return KVS_ECORRUPT;
     }
@@ -322,17 +323,22 @@ static int load_table(struct meta_state *s, const json_t *o, struct meta_table *
     const json_t *parts = json_object_get(o, "partitions");
     json_t *spec = json_object_get(o, "spec");
     uint32_t ignored = 1;
-    uint64_t id, next_index_id;
+    uint64_t id, next_index_id, min_isr_wanted = 0;
     const char *member;
 
     if (load_u64(o, "id", UINT32_MAX, &id) != 0 ||
         load_u64(o, "next_index_id", UINT32_MAX, &next_index_id) != 0 ||
         load_text(o, "name", t->name, sizeof t->name) != 0 || load_hex(o, "seed", &t->seed) != 0 ||
         load_u64(o, "created_at", INT64_MAX, &t->created_at) != 0 ||
-        load_u64(o, "changed", INT64_MAX, &t->changed) != 0 || !json_is_object(spec)) {
+        load_u64(o, "changed", INT64_MAX, &t->changed) != 0 || !json_is_object(spec) ||
+        (json_object_get(o, "provisional_until") != NULL &&
+         load_u64(o, "provisional_until", INT64_MAX, &t->provisional_until) != 0) ||
+        (json_object_get(o, "min_isr_wanted") != NULL &&
+         load_u64(o, "min_isr_wanted", META_REPLICA_MAX, &min_isr_wanted) != 0)) {
         return KVS_ECORRUPT;
     }
     t->id = (uint32_t)id;
+    t->min_isr_wanted = (uint32_t)min_isr_wanted;
     t->next_index_id = (uint32_t)next_index_id;
     spec_defaults(&t->spec, 1);
     (void)json_object_set_new(spec, "name", json_string(t->name));

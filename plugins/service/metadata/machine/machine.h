@@ -107,6 +107,7 @@ int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t co
 int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch);
 int node_fence(struct meta_work *w, const json_t *cmd);
 int node_shutdown(struct meta_work *w, const json_t *cmd);
+int node_sideline(struct meta_work *w, const json_t *cmd);
 int level_raise(struct meta_work *w, const json_t *cmd);
 int member_endpoints(struct meta_work *w, const json_t *cmd);
 void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain);
@@ -134,6 +135,10 @@ int job_balance(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
  * the caller gives to the table. */
 int replicate_begin(struct meta_work *w, const struct meta_table *t, const json_t *wish,
                     struct meta_spec *spec);
+/* Marks a new table whose default of replicas was lowered by a lack of nodes. */
+void provisional_begin(struct meta_work *w, struct meta_table *t);
+/* Called when a new node has registered: such tables get the replicas that they would have got. */
+void provisional_grow(struct meta_work *w);
 /* The steps return whether they have changed anything. */
 int replicate_step(struct meta_work *w, struct meta_job *job);
 int balance_step(struct meta_work *w, struct meta_job *job);

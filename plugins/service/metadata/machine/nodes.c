@@ -73,7 +73,7 @@ static void node_settle(struct meta_work *w, uint32_t slot, int leave, int distr
 
 struct registration {
     struct meta_node fresh;
-    uint64_t clean_epoch, takeover, level;
+    uint64_t clean_epoch, takeover, level, stays_out;
     /* The command comes from a leader of release f57b77b, which checks that the old process has
      * ended. */
     uint32_t plain;
@@ -93,6 +93,7 @@ static int registration_read(struct meta_work *w, const json_t *cmd, struct regi
         command_u64(cmd, "clean_epoch", INT64_MAX, &r->clean_epoch) != 0 ||
         command_u64(cmd, "takeover", 1, &r->takeover) != 0 ||
         command_u64(cmd, "level", UINT32_MAX, &r->level) != 0 ||
+        (w->level >= META_LEVEL_TOUGH && command_u64(cmd, "stays_out", 1, &r->stays_out) != 0) ||
         endpoints_read(json_object_get(cmd, "endpoints"), n->endpoints, &n->endpoint_count) != 0) {
         return KVS_EINVAL;
     }
@@ -107,14 +108,16 @@ static int registration_read(struct meta_work *w, const json_t *cmd, struct regi
     return 0;
 }
 
-/* Whether this is the process of a node that was removed. It must not return on its own. */
-static int removed_lives(const struct meta_state *s, const struct meta_node *fresh)
+/* Whether this is a node that was removed, and must not return on its own: its process or, with
+ * stays_out, any process with its disk. */
+static int was_removed(const struct meta_state *s, const struct registration *r)
 {
     for (uint32_t i = 0; i < s->node_count; i++) {
         const struct meta_node *n = &s->nodes[i];
 
-        if (n->state == NODE_REMOVED && n->incarnation == fresh->incarnation &&
-            strcmp(n->id, fresh->id) == 0) {
+        if (n->state == NODE_REMOVED && strcmp(n->id, r->fresh.id) == 0 &&
+            (n->incarnation == r->fresh.incarnation ||
+             (r->stays_out && n->disk != 0 && n->disk == r->fresh.disk))) {
             return 1;
         }
     }
@@ -170,7 +173,7 @@ static int shows_all(const json_t *cmd, const struct meta_node *n, uint64_t clea
 }
 
 /* {"op":"node.register","id","rack","incarnation":hex,"endpoints":[..],"clean_epoch":n?,
- *  "tried":[hex..]?,"disk":hex?,"takeover":0|1?,"level":n?}
+ *  "tried":[hex..]?,"disk":hex?,"takeover":0|1?,"level":n?,"stays_out":0|1?}
  *
  * R9: another process may take the place of the node only after the former one was fenced, unless
  * the former one is known to have ended (takeover). The same process may register again, and after
@@ -188,10 +191,11 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     }
     n = state_node(s, r.fresh.id, &slot);
     if (n == NULL) {
-        rc = removed_lives(s, &r.fresh) ? KVS_ESTATE : slot_for_new(s, &slot);
+        rc = was_removed(s, &r) ? KVS_ESTATE : slot_for_new(s, &slot);
         if (rc == 0) {
             s->nodes[slot] = r.fresh;
             *ret_epoch = w->index;
+            provisional_grow(w);
         }
         return rc;
     }
@@ -212,7 +216,7 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     if (r.fresh.node_epoch <= n->node_epoch) {
         r.fresh.node_epoch = n->node_epoch + 1;
     }
-    r.fresh.drain = n->drain & DRAIN_OPERATOR;
+    r.fresh.drain = n->drain & (restart ? DRAIN_OPERATOR : DRAIN_OPERATOR | DRAIN_SIDELINED);
     r.fresh.state = r.fresh.drain != 0 ? NODE_DRAINING : NODE_ACTIVE;
     *n = r.fresh;
     if (restart && w->level >= META_LEVEL_EDGES) { /* R17: tables may be missing from this state */
@@ -295,6 +299,27 @@ int node_shutdown(struct meta_work *w, const json_t *cmd)
     node_drain_set(w, slot,
                    n->drain | DRAIN_SHUTDOWN |
                        (disk && w->level >= META_LEVEL_EDGES ? DRAIN_DISK : 0));
+    return 0;
+}
+
+/* R18: {"op":"node.sideline","id","node_epoch","slow":0|1,"cut":0|1}: sets or clears these causes
+ * for draining the node. */
+int node_sideline(struct meta_work *w, const json_t *cmd)
+{
+    struct meta_node *n;
+    uint64_t slow = 0, cut = 0;
+    uint32_t slot, drain;
+    int rc = node_of(w->s, cmd, &n, &slot);
+
+    if (rc != 0 || command_u64(cmd, "slow", 1, &slow) != 0 ||
+        command_u64(cmd, "cut", 1, &cut) != 0) {
+        return rc != 0 ? rc : KVS_EINVAL;
+    }
+    drain = (n->drain & ~DRAIN_SIDELINED) | (slow ? DRAIN_SLOW : 0) | (cut ? DRAIN_CUT : 0);
+    if (drain == n->drain) {
+        return COMMAND_NO_EFFECT;
+    }
+    node_drain_set(w, slot, drain);
     return 0;
 }
 

@@ -2,7 +2,7 @@
  *
  * Chooses the nodes for a partition; see machine.h. Deterministic: the rack with the fewest
  * replicas of the partition, then the node with the fewest replicas, then the lowest slot. Only
- * active nodes are chosen. */
+ * active nodes are chosen, unless there are too few of them for a new table. */
 #include "machine.h"
 
 void placement_load(const struct meta_state *s, uint32_t load[META_NODE_MAX])
@@ -35,8 +35,31 @@ int placement_has_less(const uint32_t *table, const uint32_t *all, uint32_t a, u
     return table != NULL && table[a] != table[b] ? table[a] < table[b] : all[a] < all[b];
 }
 
-int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t count, int without,
-                   const uint32_t *table, const uint32_t *all)
+static int is_active(const struct meta_state *s, const struct meta_node *n)
+{
+    (void)s;
+    return n->state == NODE_ACTIVE;
+}
+
+static int stays(const struct meta_state *s, const struct meta_node *n)
+{
+    return n->state == NODE_ACTIVE ||
+           (n->state != NODE_REMOVED && state_job_running(s, JOB_REMOVE, n->id) == NULL);
+}
+
+uint32_t state_table_room(const struct meta_state *s, uint64_t level)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        n += (uint32_t)(level >= META_LEVEL_TOUGH ? stays : is_active)(s, &s->nodes[i]);
+    }
+    return n;
+}
+
+static int pick_among(int (*may)(const struct meta_state *s, const struct meta_node *n),
+                      const struct meta_state *s, const uint16_t *slots, uint8_t count, int without,
+                      const uint32_t *table, const uint32_t *all)
 {
     uint32_t best_shared = 0;
     int best = -1;
@@ -44,7 +67,7 @@ int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t co
     for (uint32_t i = 0; i < s->node_count; i++) {
         uint32_t shared;
 
-        if (s->nodes[i].state != NODE_ACTIVE || state_slot_in(slots, count, i)) {
+        if (!may(s, &s->nodes[i]) || state_slot_in(slots, count, i)) {
             continue;
         }
         shared = placement_rack_shared(s, slots, count, without, i);
@@ -55,6 +78,12 @@ int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t co
         }
     }
     return best;
+}
+
+int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t count, int without,
+                   const uint32_t *table, const uint32_t *all)
+{
+    return pick_among(is_active, s, slots, count, without, table, all);
 }
 
 /* Makes one replica the first, and thereby the preferred leader: the one whose node leads the
@@ -75,8 +104,23 @@ static void prefer_least_leading(struct meta_partition *p, const uint32_t *own,
     p->replicas[0] = slot;
 }
 
-/* Places all partitions of a new table; the first replica leads. The caller has checked that there
- * are enough nodes. */
+static void add_replicas(int (*may)(const struct meta_state *s, const struct meta_node *n),
+                         const struct meta_state *s, struct meta_partition *p, uint32_t factor,
+                         uint32_t *load)
+{
+    while (p->replica_count < factor) {
+        int slot = pick_among(may, s, p->replicas, p->replica_count, -1, NULL, load);
+
+        if (slot < 0) {
+            return;
+        }
+        p->replicas[p->replica_count++] = (uint16_t)slot;
+        load[slot]++;
+    }
+}
+
+/* Places all partitions of a new table; the first replica leads. Replicas on nodes that are not
+ * active join the ISR later. The caller has checked that there is room, and an active node. */
 void place_table(struct meta_work *w, struct meta_table *t)
 {
     uint32_t load[META_NODE_MAX], leads[META_NODE_MAX] = {0}, own[META_NODE_MAX] = {0};
@@ -91,18 +135,14 @@ void place_table(struct meta_work *w, struct meta_table *t)
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         struct meta_partition *p = &t->partitions[i];
 
-        while (p->replica_count < t->spec.replication_factor) {
-            int slot = placement_pick(s, p->replicas, p->replica_count, -1, NULL, load);
-
-            KVS_ASSERT(s->host, slot >= 0);
-            p->replicas[p->replica_count++] = (uint16_t)slot;
-            load[slot]++;
-        }
+        add_replicas(is_active, s, p, t->spec.replication_factor, load);
         prefer_least_leading(p, own, leads);
         own[p->replicas[0]]++;
         leads[p->replicas[0]]++;
         memcpy(p->isr, p->replicas, sizeof p->isr);
         p->isr_count = p->replica_count;
+        add_replicas(stays, s, p, t->spec.replication_factor, load);
+        KVS_ASSERT(s->host, p->isr_count > 0 && p->replica_count == t->spec.replication_factor);
         p->leader = p->replicas[0];
         p->leader_epoch = s->dropped_epoch + 1;
         p->partition_epoch = 1;

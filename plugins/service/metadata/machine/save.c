@@ -8,7 +8,8 @@
  *    "nodes":[{"id","rack","incarnation":hex,"node_epoch","registered_at","state","drain",
  *              "disk":hex,"endpoints":[..]}],
  *    "tables":[{"id","name","seed":hex,"created_at","changed","next_index_id","spec":{..},
- *               "partitions":["<numbers>",..]}],
+ *               "partitions":["<numbers>",..],
+ *               "provisional_until":N,"min_isr_wanted":N}],     each only if it is set
  *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target]]],
  *    "level":N,                                       only from level 3 on
  *    "short_leases":true,                             only if it is set
@@ -117,6 +118,11 @@ static json_t *partition_json(const struct meta_partition *p)
     return json_stringn_nocheck(text, (size_t)(at - 1 - text));
 }
 
+static json_t *unless_zero(uint64_t v)
+{
+    return v == 0 ? NULL : json_integer((json_int_t)v);
+}
+
 static json_t *table_json(const struct meta_table *t)
 {
     json_t *parts = json_array();
@@ -124,11 +130,12 @@ static json_t *table_json(const struct meta_table *t)
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         (void)json_array_append_new(parts, partition_json(&t->partitions[i]));
     }
-    return json_pack("{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o}", "id", (json_int_t)t->id, "name",
-                     t->name, "seed", hex64(t->seed), "created_at", (json_int_t)t->created_at,
-                     "changed", (json_int_t)t->changed, "next_index_id",
-                     (json_int_t)t->next_index_id, "spec", spec_json(&t->spec), "partitions",
-                     parts);
+    return json_pack("{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*}", "id",
+                     (json_int_t)t->id, "name", t->name, "seed", hex64(t->seed), "created_at",
+                     (json_int_t)t->created_at, "changed", (json_int_t)t->changed, "next_index_id",
+                     (json_int_t)t->next_index_id, "spec", spec_json(&t->spec), "partitions", parts,
+                     "provisional_until", unless_zero(t->provisional_until), "min_isr_wanted",
+                     unless_zero(t->min_isr_wanted));
 }
 
 static json_t *settings_json(const struct meta_state *s)

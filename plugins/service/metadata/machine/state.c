@@ -5,12 +5,13 @@
  * Commands are JSON objects. Each contains "now", the Unix ms of the proposer, and may contain
  * "rules"; see META_LEVEL.
  *   {"op":"cluster.init","cluster_id":"..","secret":"<64 hex>"}                  once
- *   {"op":"table.create","body":{..},"seed":"<hex>","first_epoch":n?}            returns its id
+ *   {"op":"table.create","body":{..},"seed":"<hex>","first_epoch":n?,"provisional":0|1?}   returns its id
  *   {"op":"table.alter","name","body":{..},"first_epoch":n?}
  *   {"op":"table.drop","name"}
  *   {"op":"setting.set","values":{name: number|null}}
  *   {"op":"tick"}                                      proves that the log still makes progress
- *   node.register node.fence node.shutdown member.endpoints level.raise          nodes.c
+ *   node.register node.fence node.shutdown node.sideline                         nodes.c
+ *   member.endpoints level.raise                                                 nodes.c
  *   node.state                                         node.fence, as release f57b77b called it
  *   token.create token.limit token.delete outages.note                           lines.c
  *   isr.alter                                                                    alter.c
@@ -40,6 +41,7 @@ void state_init(struct meta_state *s, const struct kvs_host *host)
 static void table_free(const struct kvs_host *host, struct meta_table *t)
 {
     free(t->text);
+    free(t->versions);
     kvs_free(host, &TAG, t->partitions, t->spec.partitions * sizeof *t->partitions);
     kvs_free(host, &TAG, t, sizeof *t);
 }
@@ -172,7 +174,9 @@ struct meta_table *state_own(struct meta_state *s, struct meta_table *t)
     /* Pairs with the release in table_unref. */
     if (atomic_load_explicit(&t->refs, memory_order_acquire) == 1) {
         free(t->text);
+        free(t->versions);
         t->text = NULL;
+        t->versions = NULL;
         return t;
     }
     at = table_position(s, t->name, &found);
@@ -330,13 +334,13 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     struct meta_state *s = w->s;
     struct meta_spec spec;
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
-    uint32_t active = state_active_nodes(s), next_index_id = 1, at;
+    uint32_t room = state_table_room(s, w->level), next_index_id = 1, at;
     const char *member;
     struct meta_table *t;
     uint64_t seed, first_epoch;
     int found, rc;
 
-    spec_defaults(&spec, active);
+    spec_defaults(&spec, room);
     spec.partitions = (uint32_t)setting_get(s, SETTING_DEFAULT_PARTITIONS);
     rc = spec_parse(json_object_get(cmd, "body"), SPEC_CREATE, &spec, name, &next_index_id, &member,
                     NULL);
@@ -351,7 +355,7 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     if (s->table_count >= setting_get(s, SETTING_TABLE_COUNT_MAX)) {
         return KVS_ETOOMANY;
     }
-    if (spec.replication_factor > active) {
+    if (spec.replication_factor > room || state_active_nodes(s) == 0) {
         return KVS_ENOREPLICAS;
     }
     t = state_must_alloc(s, sizeof *t);
@@ -365,6 +369,9 @@ static int table_create(struct meta_work *w, const json_t *cmd, uint64_t *ret_id
     t->spec = spec;
     t->partitions = state_must_alloc(s, spec.partitions * sizeof *t->partitions);
     place_table(w, t);
+    if (json_integer_value(json_object_get(cmd, "provisional")) != 0) {
+        provisional_begin(w, t);
+    }
     if (first_epoch > 0) {
         table_epochs_raise(w, t, (uint32_t)first_epoch - 1);
     }
@@ -388,6 +395,19 @@ static int replicas_reach(const struct meta_table *t, uint32_t min_isr)
         }
     }
     return 1;
+}
+
+/* Remembers what table.alter asks of the replicas, in case its job is canceled. */
+static void note_wishes(const struct meta_work *w, struct meta_table *t, const json_t *cmd)
+{
+    const struct meta_job *job = state_growth_running(w->s, t->id);
+
+    if (w->level >= META_LEVEL_TOUGH &&
+        (json_object_get(cmd, "replicate") != NULL ||
+         json_object_get(json_object_get(cmd, "body"), "min_in_sync_replicas") != NULL)) {
+        t->provisional_until = 0;
+        t->min_isr_wanted = job == NULL ? 0 : job->min_isr;
+    }
 }
 
 static int table_alter(struct meta_work *w, const json_t *cmd)
@@ -421,6 +441,7 @@ static int table_alter(struct meta_work *w, const json_t *cmd)
     }
     if (rc == 0) {
         t = state_own(s, t);
+        note_wishes(w, t, cmd);
         t->spec = spec;
         t->next_index_id = next_id;
         t->changed = s->version + 1;
@@ -527,6 +548,7 @@ static const struct meta_op {
     {"leases.shorten", 3, leases_shorten, NULL},
     {"token.limit", 3, token_limit, NULL},
     {"level.raise", 4, level_raise, NULL},
+    {"node.sideline", 4, node_sideline, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)

@@ -13,7 +13,7 @@
  *
  * Terms. A node is a storage server, a member is a metadata server. ISR: the in-sync replicas of a
  * partition. ELR: the eligible leader replicas, which left the ISR but still have all committed
- * records (R6). R1 to R17 are the rules of replication; see storage/replication.md.
+ * records (R6). R1 to R18 are the rules of replication; see storage/replication.md.
  *
  * Tables and indexes have ids that are never reused. A partition refers to its replicas by node
  * slot, the index in `nodes`; a slot is not reused while a partition may refer to it.
@@ -77,6 +77,10 @@ enum meta_node_state { NODE_ACTIVE = 0, NODE_FENCED = 1, NODE_DRAINING = 2, NODE
 #define DRAIN_OPERATOR 1u
 #define DRAIN_SHUTDOWN 2u /* R13: its process is about to exit */
 #define DRAIN_DISK     4u /* with DRAIN_SHUTDOWN: it stays, but its disk is full or hangs */
+/* R18: it is sidelined, for a slow disk or because its followers cannot reach it. */
+#define DRAIN_SLOW      8u
+#define DRAIN_CUT       16u
+#define DRAIN_SIDELINED (DRAIN_SLOW | DRAIN_CUT)
 
 struct meta_endpoint {
     char url[128];
@@ -95,6 +99,12 @@ struct meta_node {
     uint32_t reserved;
     struct meta_endpoint endpoints[META_ENDPOINT_MAX];
 };
+
+/* Whether the node has a session. */
+static inline int state_is_live(const struct meta_node *n)
+{
+    return n->state == NODE_ACTIVE || n->state == NODE_DRAINING;
+}
 
 struct meta_index {
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
@@ -195,12 +205,17 @@ struct meta_table {
     uint64_t seed;
     uint64_t created_at; /* Unix ms */
     uint64_t changed; /* state version of the last change to the table or one of its partitions */
+    /* Until this Unix time, it gets more replicas when new nodes register (growth.c); or 0. */
+    uint64_t provisional_until;
+    uint32_t min_isr_wanted; /* by a change of the factor that has not been completed; or 0 */
     struct meta_spec spec;
     struct meta_partition *partitions; /* [spec.partitions] */
     /* The members from here on are not part of the state. The live state and its copies share
      * tables; state_own makes a private copy of a table before a change. `text` is the table's part
-     * of the map, cached by loop 0 (map.c) and allocated with malloc. */
+     * of the map, and `versions` has the one in which each partition last changed. Loop 0 makes both
+     * (map.c), with malloc. */
     atomic_uint refs;
+    uint64_t *versions;
     char *text;
     size_t text_table_len, text_partitions_len;
 };
@@ -281,6 +296,9 @@ struct meta_table *state_table_by_id(const struct meta_state *s, uint64_t id);
 const struct meta_table *state_table_then(const struct meta_state *s, const struct meta_table *t);
 struct meta_node *state_node(const struct meta_state *s, const char *id, uint32_t *ret_slot);
 uint32_t state_active_nodes(const struct meta_state *s);
+/* The number of nodes that can have replicas of a new table, by the rules of this level: from
+ * META_LEVEL_TOUGH on also those that are down or drained, unless they are being removed. */
+uint32_t state_table_room(const struct meta_state *s, uint64_t level);
 const struct meta_member *state_member(const struct meta_state *s, const char *id);
 /* The level that a command needs; 0: unknown command. */
 uint32_t state_op_level(const char *op);

@@ -167,7 +167,7 @@ static void add_refusal(struct look *l, const struct meta_table *t, enum refusal
     }
 }
 
-/* Reports partitions with fewer replicas than the table wants. */
+/* Reports a table with fewer replicas, or a lower min ISR, than was asked for. */
 static void look_factor(struct look *l, const struct meta_table *t)
 {
     int is_growing = state_growth_running(&l->self->view->state, t->id) != NULL;
@@ -177,11 +177,18 @@ static void look_factor(struct look *l, const struct meta_table *t)
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         count += t->partitions[i].replica_count < t->spec.replication_factor;
     }
+    (void)snprintf(advice, sizeof advice, "kvsctl tables change %s --replication-factor %u",
+                   t->name, t->spec.replication_factor);
+    if (count == 0 && !is_growing && t->min_isr_wanted > t->spec.min_isr &&
+        table_is_in(t, l->globs)) {
+        (void)snprintf(text, sizeof text,
+                       "accepts writes with %u of its replicas, not %u: its change was canceled",
+                       t->spec.min_isr, t->min_isr_wanted);
+        add(l, "warn", t->name, "too_few_required", text, advice);
+    }
     if (count > 0 && table_is_in(t, l->globs)) {
         (void)snprintf(text, sizeof text, "has fewer than %u replicas of %u of %u partitions",
                        t->spec.replication_factor, count, t->spec.partitions);
-        (void)snprintf(advice, sizeof advice, "kvsctl tables change %s --replication-factor %u",
-                       t->name, t->spec.replication_factor);
         add(l, "warn", t->name, "too_few_replicas", text,
             is_growing ? "wait for the job that is adding them" : advice);
     }
@@ -264,6 +271,52 @@ static void look_space(struct look *l, uint32_t slot, uint32_t leads)
     }
 }
 
+/* R18. Returns whether there is a reason. */
+static int look_disk(struct look *l, uint32_t slot)
+{
+    const struct meta_node *n = &l->self->view->state.nodes[slot];
+    int is_sidelined = (n->drain & DRAIN_SLOW) != 0;
+    uint64_t ms = traffic_sync_us(l->self, slot) / 1000;
+    char text[128], duration[32];
+
+    if (!is_sidelined && !(l->self->leading && l->self->nodes[slot].has_bad_disk)) {
+        return 0;
+    }
+    (void)snprintf(text, sizeof text, "has a slow disk, %s; a sync now takes %s",
+                   is_sidelined ? "so the others do without it" : "for which writes wait",
+                   kvs_duration_text(ms < 10000 ? ms : ms / 1000 * 1000, duration));
+    remember(l, l->now_ms, n->id, "slow_disk", 0);
+    add(l, "warn", n->id, "slow_disk", text,
+        "look for a failing disk, a throttled volume, or another program that uses it");
+    return 1;
+}
+
+/* R18. Of a server that is sidelined for it, the others are not blamed. Returns whether there is a
+ * reason. */
+static int look_links(struct look *l, uint32_t slot)
+{
+    const struct meta_state *s = &l->self->view->state;
+    char text[96 + META_NODE_ID_SIZE] = "cannot be reached by other servers, so they do without it";
+    uint32_t count = 0, first = 0;
+
+    for (uint32_t i = 0; traffic_cut_count(l->self, slot) > 0 && i < s->node_count; i++) {
+        if (sideline_misses(l->self, slot, i) && (s->nodes[i].drain & DRAIN_CUT) == 0) {
+            first = count++ == 0 ? i : first;
+        }
+    }
+    if ((s->nodes[slot].drain & DRAIN_CUT) == 0) {
+        if (count == 0) {
+            return 0;
+        }
+        (void)snprintf(text, sizeof text, "gets no answer from %s%s, so its replicas fall behind",
+                       s->nodes[first].id, count > 1 ? " and others" : "");
+    }
+    remember(l, l->now_ms, s->nodes[slot].id, "cut_off", 0);
+    add(l, "warn", s->nodes[slot].id, "cut_off", text,
+        "check the firewalls and proxies between the storage servers");
+    return 1;
+}
+
 static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t behind)
 {
     const struct meta_state *s = &l->self->view->state;
@@ -278,7 +331,7 @@ static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t be
         remember(l, lease_silent_since_ms(l->self, slot), n->id, "lost", 0);
         add(l, l->refused ? "bad" : "warn", n->id, "lost",
             "is down, or cannot reach the metadata servers", "check its log and start it");
-    } else if (behind > 0) {
+    } else if (look_disk(l, slot) + look_links(l, slot) == 0 && behind > 0) {
         uint64_t lag = traffic_lag(l->self, slot);
 
         (void)snprintf(text, sizeof text, "is catching up: %" PRIu64 " record%s behind", lag,
@@ -300,7 +353,7 @@ static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t be
         add(l, "bad", n->id, "same_id", "is the node.id of two servers, so one of them cannot join",
             "change the node.id of one of them");
     }
-    if (n->state == NODE_DRAINING) {
+    if (n->state == NODE_DRAINING && (n->drain & ~DRAIN_SIDELINED) != 0) {
         add(l, "warn", n->id, "draining", "is being drained", NULL);
     }
     look_space(l, slot, leads);
@@ -356,6 +409,11 @@ static void look_members(struct look *l)
     int leaderless;
 
     leaderless = st.leader_id[0] == '\0';
+    if (l->self->is_claimed) {
+        add(l, "bad", st.id, "member_without_data",
+            "is a second cluster: another one counts it as a member that has lost its data",
+            "stop it, remove it from that quorum, and let it join with an empty data directory");
+    }
     if (leaderless) {
         add(l, "bad", "cluster", "no_quorum",
             "has no metadata leader: most metadata servers are down, or cannot reach each other",

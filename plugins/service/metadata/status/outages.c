@@ -16,8 +16,8 @@
  * metadata servers and survives a restart of all of them.
  *
  * Without a leader, nothing can be recorded. So the next leader records the gap (no_quorum): from
- * the last command of the former leader to its own first command. A single metadata server does not
- * record such gaps.
+ * when it last heard of the former leader to its own first command. If it was restarted in between,
+ * it may take the gap to be half a minute longer. A single metadata server does not record gaps.
  *
  * Problems that made requests fail are recorded, however short they were. Others must last for a
  * while: a server that hands over its partitions and restarts is not an outage. */
@@ -78,15 +78,17 @@ uint64_t outages_recorded(const struct metadata *self, const char *subject, cons
     return atomic_load_explicit(&self->applied_ns, memory_order_relaxed) == 0 ? 0 : (uint64_t)since;
 }
 
-/* Whether a new leader cannot know yet if this problem has ended: only heartbeats report full disks
- * and memory, and some nodes might not have sent one yet. */
+/* Whether a new leader cannot know yet if this problem has ended: only heartbeats report disks,
+ * memory and links, and some nodes might not have sent one yet. */
 static int is_unknown(const struct metadata *self, const json_t *outage)
 {
     const char *code = json_string_value(json_object_get(outage, "code"));
 
     return kvs_mono_ns(self->host) - self->leader_since_ns <
                metadata_session_timeout(self) * 1000000ull &&
-           code != NULL && (strcmp(code, "disk_full") == 0 || strcmp(code, "memory") == 0);
+           code != NULL &&
+           (strcmp(code, "disk_full") == 0 || strcmp(code, "memory") == 0 ||
+            strcmp(code, "slow_disk") == 0 || strcmp(code, "cut_off") == 0);
 }
 
 /* Compares the problems found with those in the log. Leaves those that are new or got worse in
@@ -121,7 +123,7 @@ static void note_idle(struct metadata *self, uint64_t now_ms, json_t *began, jso
 {
     uint64_t idle_ms = atomic_exchange_explicit(&self->idle_ms, 0, memory_order_relaxed);
     /* An ordinary election is no outage: storage servers answer as before (R14). */
-    uint64_t from_ms = idle_ms + ELECTION_MS;
+    uint64_t from_ms = timing_at_least(idle_ms, self->last_led_ms) + ELECTION_MS;
 
     if (idle_ms != 0 && from_ms < now_ms && metadata_voters(self) > 1) {
         struct name n = name_of("no_quorum", "cluster");

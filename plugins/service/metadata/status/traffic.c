@@ -6,13 +6,15 @@
  *   "stats": {"version","configuration","clock_ms",
  *             "items","bytes","memory_bytes","memory_limit_bytes","full_partitions","behind",
  *             "reads_per_second","writes_per_second",
- *             "read_p50_us","read_p99_us","write_p50_us","write_p99_us"} */
+ *             "read_p50_us","read_p99_us","write_p50_us","write_p99_us","sync_us",
+ *             "cut_from":[ids of the servers that do not answer its fetches]} */
 #include <stdio.h>
 
 #include "metadata.h"
 
 #define POINT_MS    5000u
 #define POINT_COUNT 60u
+#define CUT_MAX     16u /* further servers that a node cannot reach are ignored */
 
 static const struct kvs_mem_tag TAG = {"metadata.traffic"};
 
@@ -34,6 +36,7 @@ static const struct {
     {"read_p99_us", "read_p99_ms", 1e-3},
     {"write_p50_us", "write_p50_ms", 1e-3},
     {"write_p99_us", "write_p99_ms", 1e-3},
+    {"sync_us", "sync_ms", 1e-3},
 };
 
 #define FIGURE_COUNT     KVS_ARRAY_COUNT(FIGURES)
@@ -43,6 +46,7 @@ static const struct {
 #define FIGURE_POINT     5u /* memory_bytes */
 #define FIGURE_LAG       6u
 #define FIGURE_READS     7u /* followed by the writes */
+#define FIGURE_SYNC      13u
 
 /* Each server keeps the history of its metrics on its own disk. The metadata servers also keep
  * these sums, so that charts of the cluster still include a server that was lost. */
@@ -68,6 +72,8 @@ struct traffic {
     int64_t clock_off_ms;
     struct point points[POINT_COUNT]; /* a ring */
     uint32_t next, count;
+    uint16_t cut_from[CUT_MAX]; /* slots */
+    uint8_t cut_count;
 };
 
 static void take_text(const json_t *stats, const char *name, char *to, size_t size)
@@ -75,6 +81,19 @@ static void take_text(const json_t *stats, const char *name, char *to, size_t si
     const char *text = json_string_value(json_object_get(stats, name));
 
     (void)snprintf(to, size, "%s", text == NULL ? "" : text);
+}
+
+static void take_cut_from(const struct meta_state *s, const json_t *ids, struct traffic *t)
+{
+    t->cut_count = 0;
+    for (size_t i = 0; i < json_array_size(ids) && t->cut_count < CUT_MAX; i++) {
+        const char *id = json_string_value(json_array_get(ids, i));
+        uint32_t slot;
+
+        if (id != NULL && state_node(s, id, &slot) != NULL) {
+            t->cut_from[t->cut_count++] = (uint16_t)slot;
+        }
+    }
 }
 
 void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
@@ -99,6 +118,7 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
 
         t->value[i] = v < 0 ? 0 : (uint64_t)v;
     }
+    take_cut_from(&self->view->state, json_object_get(stats, "cut_from"), t);
     t->clock_told = (uint64_t)json_integer_value(json_object_get(stats, "clock_ms"));
     t->clock_off_ms = (int64_t)(t->clock_told - now);
     last = &t->points[(t->next + POINT_COUNT - 1) % POINT_COUNT];
@@ -197,6 +217,26 @@ uint64_t traffic_lag(const struct metadata *self, uint32_t slot)
     const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
 
     return t == NULL ? 0 : t->value[FIGURE_LAG];
+}
+
+uint64_t traffic_sync_us(const struct metadata *self, uint32_t slot)
+{
+    const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
+
+    return t == NULL ? 0 : t->value[FIGURE_SYNC];
+}
+
+uint32_t traffic_cut_count(const struct metadata *self, uint32_t slot)
+{
+    const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
+
+    return t == NULL ? 0 : t->cut_count;
+}
+
+int traffic_is_cut_from(const struct metadata *self, uint32_t slot, uint32_t other)
+{
+    return traffic_cut_count(self, slot) > 0 &&
+           state_slot_in(self->traffic[slot]->cut_from, self->traffic[slot]->cut_count, other);
 }
 
 void traffic_measure(struct metadata *self)
