@@ -20,6 +20,7 @@
 
 #include "access/access.h"
 #include "base/mem.h"
+#include "kvs/files.h"
 
 #define PASSWORD_LEN_MIN 8u
 #define PASSWORD_SIZE    1024u
@@ -93,24 +94,8 @@ static int write_whole(const struct command *c, struct kvs_slice text)
         return complain(c, path, errno);
     }
     keep_owner(c, fd);
-    while (text.len > 0) {
-        ssize_t n = write(fd, text.ptr, text.len);
-
-        if (n < 0) {
-            break;
-        }
-        text.ptr += n;
-        text.len -= (size_t)n;
-    }
-    rc = text.len > 0 || fsync(fd) != 0 ? errno : 0;
-    rc = close(fd) != 0 && rc == 0 ? errno : rc;
-    rc = rc == 0 && rename(path, c->path) != 0 ? errno : rc;
-    rc = rc == 0 && fsync(c->dir_fd) != 0 ? errno : rc;
-    if (rc != 0) {
-        (void)unlink(path);
-        return complain(c, path, rc);
-    }
-    return 0;
+    rc = kvs_file_publish(fd, path, c->path, text, KVS_PUBLISH_REPLACE);
+    return rc != 0 ? complain(c, path, rc) : 0;
 }
 
 /* Finds the line with this name; ptr is NULL if there is none. *ret_rc is 1 if the file is
@@ -351,8 +336,9 @@ static int require_tokens(const struct command *c, const struct kvs_buf *text)
         return 1;
     }
     (void)snprintf(path, sizeof path, "%s/conf.d", folder);
-    if (mkdir(path, 0755) != 0 && errno != EEXIST) {
-        return complain(c, path, errno);
+    rc = mkdir(path, 0755) == 0 ? kvs_name_sync(path) : errno;
+    if (rc != 0 && rc != EEXIST) {
+        return complain(c, path, rc);
     }
     (void)snprintf(to.path, sizeof to.path, "%.4000s/require-tokens.yaml", path);
     kvs_buf_init(&setting, kvs__mem_host(), &kvs__mem_core);

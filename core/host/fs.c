@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "host/host_private.h"
+#include "kvs/files.h"
 
 #define FORMAT      2       /* the first two releases wrote 1 and refuse higher numbers */
 #define FORMAT_READ "0.2.0" /* the oldest release that can read this format */
@@ -293,25 +294,10 @@ const struct kvs_fs kvs__fs = {
 
 /* ---- the data directory ---------------------------------------------------------------------- */
 
-/* Syncs the parent directory, since a new directory survives a power failure only then. A parent
- * that cannot be opened is ignored. */
-static void sync_parent(const char *path)
-{
-    char parent[PATH_MAX + 4];
-    int fd;
-
-    (void)snprintf(parent, sizeof parent, "%s/..", path);
-    fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd >= 0) {
-        (void)fsync(fd);
-        (void)close(fd);
-    }
-}
-
 static int make_dir(const char *path, mode_t mode, struct kvs_error *err)
 {
     if (mkdir(path, mode) == 0) {
-        sync_parent(path);
+        (void)kvs_name_sync(path); /* the parent may be one that cannot be opened */
         return 0;
     }
     return errno == EEXIST ? 0
@@ -358,24 +344,12 @@ static int small_read(const char *name, char *buf, size_t size, struct kvs_error
 
 int kvs__datadir_put(const char *name, struct kvs_slice text, struct kvs_error *err)
 {
-    struct kvs_file *file = NULL;
     char tmp[128];
     int rc;
 
     (void)snprintf(tmp, sizeof tmp, "%s.tmp", name);
-    rc = fs_open(NULL, tmp, KVS_FS_WRITE | KVS_FS_CREATE, &file, err);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = fs_truncate(NULL, file, 0, err);
-    rc = rc != 0 ? rc : fs_write(NULL, file, 0, &text, 1, err);
-    rc = rc != 0 ? rc : fs_sync(NULL, file, err);
-    fs_close(NULL, file);
-    if (rc != 0) {
-        return kvs_err_wrap(err, "cannot write '%s/%s'", root_path, tmp);
-    }
-    rc = fs_rename(NULL, tmp, name, err);
-    return rc != 0 ? rc : fs_sync_dir(NULL, "", err);
+    rc = kvs_fs_replace(&kvs__fs, name, tmp, &text, 1, NULL, err);
+    return rc == 0 ? 0 : kvs_err_wrap(err, "data directory '%s'", root_path);
 }
 
 void kvs__datadir_remove(const char *name)

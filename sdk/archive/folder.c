@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "archive/store_private.h"
+#include "kvs/files.h"
 
 #define PATH_SIZE  2048u /* store_check limits the folder's path, and STORE_NAME_SIZE a name */
 #define READ_BYTES (1u << 20)
@@ -45,28 +46,10 @@ static int folder_get(struct store *s, const char *name, struct kvs_buf *out, st
     return rc;
 }
 
-/* ---- writing: these functions return 0 or an errno ------------------------------------------- */
-
-/* Makes the name of a file or folder durable. */
-static int sync_parent(const char *path)
-{
-    const char *slash = strrchr(path, '/');
-    char parent[PATH_SIZE];
-    int fd, e;
-
-    (void)snprintf(parent, sizeof parent, "%.*s.", slash == NULL ? 0 : (int)(slash + 1 - path),
-                   path);
-    fd = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        return errno;
-    }
-    e = fsync(fd) == 0 ? 0 : errno;
-    (void)close(fd);
-    return e;
-}
+/* ---- writing --------------------------------------------------------------------------------- */
 
 /* Creates the folders of a path, from the store's own on. Those above it must exist: if they do
- * not, a disk is probably not mounted. */
+ * not, a disk is probably not mounted. Returns 0 or an errno. */
 static int make_parents(const struct store *s, char *path)
 {
     int e = 0;
@@ -75,41 +58,13 @@ static int make_parents(const struct store *s, char *path)
          slash = strchr(slash + 1, '/')) {
         *slash = '\0';
         if (mkdir(path, 0750) == 0) {
-            e = sync_parent(path);
+            e = kvs_name_sync(path);
         } else if (errno != EEXIST) {
             e = errno;
         }
         *slash = '/';
     }
     return e;
-}
-
-static int write_file(const char *path, struct kvs_slice bytes)
-{
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640), e = 0;
-
-    if (fd < 0) {
-        return errno;
-    }
-    while (e == 0 && bytes.len > 0) {
-        ssize_t n = write(fd, bytes.ptr, bytes.len);
-
-        if (n >= 0) {
-            bytes = kvs_slice(bytes.ptr + n, bytes.len - (size_t)n);
-        } else if (errno != EINTR) {
-            e = errno;
-        }
-    }
-    if (e == 0 && fsync(fd) != 0) {
-        e = errno;
-    }
-    return close(fd) != 0 && e == 0 ? errno : e;
-}
-
-static int publish(const char *from, const char *to, enum store_mode mode)
-{
-    return (mode == STORE_CREATE ? link(from, to) : rename(from, to)) == 0 ? sync_parent(to)
-                                                                           : errno;
 }
 
 static int folder_put(struct store *s, const char *name, struct kvs_slice bytes,
@@ -123,10 +78,12 @@ static int folder_put(struct store *s, const char *name, struct kvs_slice bytes,
     (void)snprintf(incoming, sizeof incoming, "%s/" STORE_INCOMING "/%016" PRIx64, s->where,
                    chance);
     e = make_parents(s, incoming);
-    e = e != 0 ? e : write_file(incoming, bytes);
     e = e != 0 ? e : make_parents(s, path_of(s, name, path));
-    e = e != 0 ? e : publish(incoming, path, mode);
-    (void)unlink(incoming);
+    if (e == 0) {
+        e = kvs_file_publish(open(incoming, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640),
+                             incoming, path, bytes,
+                             mode == STORE_CREATE ? KVS_PUBLISH_CREATE : KVS_PUBLISH_REPLACE);
+    }
     return e == 0 ? 0 : kvs_err_os(err, e, "cannot write '%s'", name);
 }
 

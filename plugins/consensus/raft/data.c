@@ -19,6 +19,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "kvs/files.h"
 #include "raft_private.h"
 
 #define DIR_PATH      "consensus"
@@ -66,39 +67,18 @@ static int text_read(struct raft_plugin *self, const char *name, char text[TEXT_
     return 0;
 }
 
-static int sync_dir(struct raft_plugin *self, const char *name, struct kvs_error *err)
-{
-    char path[PATH_SIZE];
-    int fd = open(path_of(self, name, path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int ok = fd >= 0 && fsync(fd) == 0;
-    int rc = ok ? 0 : io_error(err, "sync", path);
-
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return rc;
-}
-
 /* Replaces a file atomically, so that a power failure leaves either the old or the new one. */
 static int text_write(struct raft_plugin *self, const char *name, const char *text,
                       struct kvs_error *err)
 {
     char path[PATH_SIZE], final[PATH_SIZE], draft[64];
-    ssize_t len = (ssize_t)strlen(text);
-    int fd, ok, rc;
+    int fd;
 
     (void)snprintf(draft, sizeof draft, "%s.new", name);
+    (void)path_of(self, name, final);
     fd = open(path_of(self, draft, path), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
-    if (fd < 0) {
-        return io_error(err, "create", path);
-    }
-    ok = write(fd, text, (size_t)len) == len && fsync(fd) == 0;
-    rc = ok ? 0 : io_error(err, "write", path);
-    (void)close(fd);
-    if (rc == 0 && rename(path, path_of(self, name, final)) != 0) {
-        rc = io_error(err, "rename", path);
-    }
-    return rc != 0 ? rc : sync_dir(self, DIR_PATH, err);
+    errno = kvs_file_publish(fd, path, final, kvs_slice_str(text), KVS_PUBLISH_REPLACE);
+    return errno == 0 ? 0 : io_error(err, "write", path);
 }
 
 /* ---- identity -------------------------------------------------------------------------------- */
@@ -219,13 +199,13 @@ int raft_data_meet(struct raft_plugin *self, const char *id, uint64_t instance,
 
 /* Creates a directory and syncs its parent. Otherwise a power failure could remove the directory
  * again. */
-static int make_dir(struct raft_plugin *self, const char *name, const char *parent,
-                    struct kvs_error *err)
+static int make_dir(struct raft_plugin *self, const char *name, struct kvs_error *err)
 {
     char path[PATH_SIZE];
 
     if (mkdir(path_of(self, name, path), 0750) == 0) {
-        return sync_dir(self, parent, err);
+        errno = kvs_name_sync(path);
+        return errno == 0 ? 0 : io_error(err, "sync", path);
     }
     return errno == EEXIST ? 0 : io_error(err, "make directory", path);
 }
@@ -233,13 +213,13 @@ static int make_dir(struct raft_plugin *self, const char *name, const char *pare
 int raft_data_open(struct raft_plugin *self, struct kvs_error *err)
 {
     char text[TEXT_MAX];
-    int rc = make_dir(self, DIR_PATH, ".", err);
+    int rc = make_dir(self, DIR_PATH, err);
     int n = snprintf(self->dir, sizeof self->dir, "%s/" LOG_PATH, self->host->data_dir);
 
     if (n < 0 || (size_t)n >= sizeof self->dir) {
         return kvs_err(err, KVS_ETOOBIG, "the path of the data directory is too long");
     }
-    rc = rc != 0 ? rc : make_dir(self, LOG_PATH, DIR_PATH, err);
+    rc = rc != 0 ? rc : make_dir(self, LOG_PATH, err);
     rc = rc != 0 ? rc : peers_load(self, err);
     if (rc != 0) {
         return rc;

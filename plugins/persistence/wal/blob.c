@@ -13,6 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "kvs/files.h"
 #include "wal_private.h"
 
 #define BLOB_MAGIC    0x4c42564bu /* "KVBL" */
@@ -37,41 +38,19 @@ int file_put(struct wal *w, const char *dir, const char *name, struct kvs_slice 
 int file_replace(struct wal *w, const char *dir, const char *name, struct kvs_slice bytes,
                  int *ret_named, struct kvs_error *err)
 {
-    const struct kvs_fs *fs = w->host->fs;
     struct kvs_slice slices[2];
-    struct kvs_file *file = NULL;
     uint8_t h[BLOB_HEADER];
     struct kvs_writer to = header_begin(h, sizeof h, BLOB_MAGIC);
     char path[PATH_SIZE], beside[PATH_SIZE];
-    int rc;
 
     path_of(path, dir, name, "");
     path_of(beside, dir, name, "~");
-    *ret_named = 0;
     kvs_write_u32(&to, BLOB_FORMAT);
     kvs_write_u32(&to, (uint32_t)bytes.len);
     header_end(h, sizeof h, bytes);
     slices[0] = kvs_slice(h, sizeof h);
     slices[1] = bytes;
-    rc = fs->open(fs->ctx, beside, KVS_FS_WRITE | KVS_FS_CREATE, &file, err);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = fs->truncate(fs->ctx, file, 0, err);
-    rc = rc != 0 ? rc : fs->write(fs->ctx, file, 0, slices, 2, err);
-    rc = rc != 0 ? rc : fs->sync(fs->ctx, file, err);
-    fs->close(fs->ctx, file);
-    rc = rc != 0 ? rc : fs->rename(fs->ctx, beside, path, err);
-    *ret_named = rc == 0;
-    rc = rc != 0 ? rc : fs->sync_dir(fs->ctx, dir, err);
-    if (rc != 0) {
-        struct kvs_error ignored;
-
-        (void)kvs_err_wrap(err, "cannot write '%s'", path);
-        /* Free the space of the temporary file. If that fails, it is overwritten later. */
-        (void)fs->remove(fs->ctx, beside, &ignored);
-    }
-    return rc;
+    return kvs_fs_replace(w->host->fs, path, beside, slices, 2, ret_named, err);
 }
 
 static int content_check(const char *path, const uint8_t *p, size_t len, struct kvs_error *err)

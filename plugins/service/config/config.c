@@ -6,6 +6,7 @@
 
 #include "config.h"
 #include "kvs/batch.h" /* kvs_crc32c */
+#include "kvs/files.h"
 #include "kvs/plugin.h"
 #include "kvs/service.h"
 
@@ -122,7 +123,7 @@ static int init(const struct kvs_host *host, const void *conf, void **ret_self,
     config_name_refs(self, 0);
     (void)snprintf(self->mirror, sizeof self->mirror, "%s/" FOLDER "/mirror.git", host->data_dir);
     rc = self->loops == NULL ? kvs_err(err, KVS_ENOMEM, "out of memory")
-                             : host->fs->mkdir(host->fs->ctx, FOLDER, err);
+                             : kvs_fs_make_folder(host->fs, FOLDER, err);
     rc = rc != 0 ? rc
                  : keys_load(host,
                              &(struct keys_files){self->conf->cipher_key_file,

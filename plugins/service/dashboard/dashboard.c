@@ -7,6 +7,7 @@
 #include <sodium.h>
 
 #include "dashboard.h"
+#include "kvs/files.h"
 #include "kvs/service.h"
 #include "runs.h"
 
@@ -99,24 +100,10 @@ int file_read(const struct kvs_host *host, const char *path, uint64_t size_max,
 int file_write(const struct kvs_host *host, const char *path, struct kvs_slice text,
                struct kvs_error *err)
 {
-    const struct kvs_fs *fs = host->fs;
-    const char *slash = strrchr(path, '/');
-    char part[FILE_NAME_SIZE + 8], folder[FILE_NAME_SIZE];
-    struct kvs_file *file;
-    int rc;
+    char part[FILE_NAME_SIZE + 8];
 
     (void)snprintf(part, sizeof part, "%.*s.part", (int)FILE_NAME_SIZE, path);
-    (void)snprintf(folder, sizeof folder, "%.*s", slash == NULL ? 0 : (int)(slash - path), path);
-    (void)fs->remove(fs->ctx, part, NULL);
-    rc = fs->open(fs->ctx, part, KVS_FS_WRITE | KVS_FS_CREATE, &file, err);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = fs->write(fs->ctx, file, 0, &text, 1, err);
-    rc = rc != 0 ? rc : fs->sync(fs->ctx, file, err);
-    fs->close(fs->ctx, file);
-    rc = rc != 0 ? rc : fs->rename(fs->ctx, part, path, err);
-    return rc != 0 ? rc : fs->sync_dir(fs->ctx, folder, err);
+    return kvs_fs_replace(host->fs, path, part, &text, 1, NULL, err);
 }
 
 int text_read(const struct kvs_host *host, const char *path, uint64_t size_max,

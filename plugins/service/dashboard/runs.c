@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "kvs/files.h"
 #include "runs.h"
 
 #define FOLDER    "dashboard"
@@ -224,7 +225,7 @@ int runs_start(struct dashboard *d, struct kvs_error *err)
         return kvs_err(err, KVS_ENOMEM, "out of memory");
     }
     (void)pthread_mutex_init(&d->runs->lock, NULL);
-    rc = fs->mkdir(fs->ctx, FOLDER, err);
+    rc = kvs_fs_make_folder(fs, FOLDER, err);
     rc = rc != 0 ? rc : fs->list(fs->ctx, FOLDER, on_name, d, err);
     return rc != 0 ? rc
                    : d->host->queue_new(d->host->ctx, "dashboard-runs", 0, &d->runs->queue, err);

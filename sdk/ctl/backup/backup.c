@@ -11,6 +11,7 @@
 
 #include "backup/backup.h"
 #include "cluster/cluster.h"
+#include "kvs/files.h"
 
 struct backup {
     struct ctl *ctl;
@@ -43,6 +44,7 @@ static enum outcome make_folder(struct backup *b)
 
     b->made = mkdir(b->folder, 0700) == 0;
     if (b->made || (errno == EEXIST && is_empty(b->folder))) {
+        (void)kvs_name_sync(b->folder); /* its parent may be one that cannot be opened */
         return DONE;
     }
     if (errno != EEXIST) {

@@ -9,6 +9,7 @@
 
 #include "backup/backup.h"
 #include "kvs/batch.h"
+#include "kvs/files.h"
 #include "kvs/hashing.h"
 
 #define READ_BYTES (1u << 20)
@@ -216,24 +217,16 @@ enum outcome manifest_write(struct ctl *ctl, const char *folder, const struct pu
 {
     const char *path = textf(ctl, "%s/" MANIFEST_NAME, folder), *fresh = textf(ctl, "%s.new", path);
     json_t *o = make(ctl, pull);
-    FILE *f = fopen(fresh, "wxe");
-    int ok = f != NULL && json_dumpf(o, f, JSON_INDENT(2)) == 0 && putc('\n', f) != EOF &&
-             fflush(f) == 0 && fsync(fileno(f)) == 0;
-    int dir;
+    char *text = json_dumps(o, JSON_INDENT(2));
+    struct kvs_slice bytes = kvs_slice_str(text == NULL ? NULL : textf(ctl, "%s\n", text));
+    int e = text == NULL
+                ? ENOMEM
+                : kvs_file_publish(open(fresh, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666),
+                                   fresh, path, bytes, KVS_PUBLISH_REPLACE);
 
+    free(text);
     json_decref(o);
-    ok = (f == NULL || fclose(f) == 0) && ok && rename(fresh, path) == 0;
-    dir = ok ? open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-    if (dir < 0 || fsync(dir) != 0) {
-        ok = 0;
-    }
-    if (!ok) {
-        (void)fail(ctl, REFUSED, "%s cannot be written: %s", path, strerror(errno));
-    }
-    if (dir >= 0) {
-        (void)close(dir);
-    }
-    return ok ? DONE : REFUSED;
+    return e == 0 ? DONE : fail(ctl, REFUSED, "%s cannot be written: %s", path, strerror(e));
 }
 
 const json_t *manifest_read(struct ctl *ctl, const char *folder)

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "files/files.h"
+#include "kvs/files.h"
 
 #define TURN_MS    200u /* an interruption is noticed within this time */
 #define CURSOR_MAX 16384u
@@ -54,7 +55,7 @@ static enum outcome state_write(struct watch *w)
 {
     const char *cursor = kvs_iter_cursor(w->it);
     char draft[4096];
-    int fd, ok;
+    int e;
 
     if (w->state == NULL || cursor == NULL || kvs_slice_eq_str(kvs_buf_slice(&w->cursor), cursor)) {
         return DONE;
@@ -62,11 +63,13 @@ static enum outcome state_write(struct watch *w)
     kvs_buf_clear(&w->cursor);
     kvs_buf_append_str(&w->cursor, cursor);
     (void)snprintf(draft, sizeof draft, "%s.new", w->state);
-    fd = open(draft, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-    ok = fd >= 0 && write(fd, w->cursor.ptr, w->cursor.len) == (ssize_t)w->cursor.len &&
-         write(fd, "\n", 1) == 1 && fsync(fd) == 0;
-    ok = (fd < 0 || close(fd) == 0) && ok && rename(draft, w->state) == 0;
-    return ok ? DONE : fail(w->ctl, REFUSED, "%s cannot be written: %s", w->state, strerror(errno));
+    kvs_buf_append_str(&w->cursor, "\n");
+    e = w->cursor.failed
+            ? ENOMEM
+            : kvs_file_publish(open(draft, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644), draft,
+                               w->state, kvs_buf_slice(&w->cursor), KVS_PUBLISH_REPLACE);
+    w->cursor.len -= e == 0; /* without the line break */
+    return e == 0 ? DONE : fail(w->ctl, REFUSED, "%s cannot be written: %s", w->state, strerror(e));
 }
 
 /* ---- changes --------------------------------------------------------------------------------- */
