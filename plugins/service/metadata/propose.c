@@ -200,11 +200,12 @@ static int all_know(struct metadata *self, struct kvs_request *req, const json_t
 {
     const char *op = json_string_value(json_object_get(command, "op")), *behind = "";
     uint32_t level = json_object_get(command, "first_epoch") != NULL ||
-                             json_object_get(command, "replicate") != NULL ||
-                             json_object_get(json_object_get(command, "body"), "when_full") != NULL
+                             json_object_get(command, "replicate") != NULL
                          ? META_LEVEL_EDGES
                          : state_op_level(op == NULL ? "" : op);
+    uint32_t of_settings = spec_level(json_object_get(command, "body"));
 
+    level = of_settings > level ? of_settings : level;
     if (level <= 1 || members_level(self, &behind) >= level) {
         return 1;
     }

@@ -1,23 +1,20 @@
 /* SPDX-License-Identifier: MIT
  *
  * The schemas of the request and response bodies of the metadata service. */
+#include "machine/table_settings.h"
 #include "metadata.h"
 
 #define INDEXES                                                                                    \
     "[{name: string, type?: 'string'|'number', id?: integer, path?: string (JSON Pointer; "        \
     "without it the index is filled by KVS-Index)}]"
-#define ALTERABLE                                                                                  \
-    "min_in_sync_replicas?: integer 1.., acks?: 'none'|'leader'|'all', ttl?: string|null (a "      \
-    "duration, or none), max_value_bytes?: integer|string, max_items?: integer|string, "           \
-    "max_bytes?: integer|string, when_full?: 'refuse'|'evict' (evict: remove items that are "      \
-    "rarely read to make room. Default: refuse), unclean_recovery?: "                              \
-    "'manual'|'balanced'|'proactive', "                                                            \
-    "indexes?: " INDEXES
+#define MEMBER(name, schema, ...) #name "?: " schema ", "
+#define NO_MEMBER(...)
+#define ALTERABLE TABLE_SETTINGS(NO_MEMBER, MEMBER) "indexes?: " INDEXES
 /* The name of the first member is missing in SPEC and TOKEN. It is added where they are used,
  * because that member is optional in requests ("partitions?: "), but not in responses. */
 #define SPEC                                                                                       \
-    "integer 1..4096, name: string /^[a-z][a-z0-9_-]{0,63}$/, replication_factor?: integer 1..9, " \
-    "index?: string, compression?: string, " ALTERABLE
+    "integer 1..4096, name: string /^[a-z][a-z0-9_-]{0,63}$/, " TABLE_SETTINGS(MEMBER, NO_MEMBER)  \
+        ALTERABLE
 #define FIRST_EPOCH                                                                                \
     "first_epoch?: integer 1..4000000000 (for restores: new versions have at least this epoch, "   \
     "and follow all that any cluster has issued so far)"

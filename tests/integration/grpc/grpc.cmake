@@ -3,6 +3,9 @@
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest
     AND TARGET transport-grpc)
   kvs_scripts(python.sh node.sh reasons.sh status.sh stop.sh LABELS short)
+  if(TARGET service-backup)
+    kvs_scripts(table_settings.sh LABELS short)
+  endif()
   kvs_scripts(buf.sh readme.sh LABELS long)
   kvs_scripts(leader.sh ALONE LABELS long)
 endif()

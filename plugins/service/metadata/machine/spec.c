@@ -9,36 +9,69 @@
 
 #include "kvs/support.h"
 #include "state.h"
+#include "table_settings.h"
 
 #define NAME_FORM "at most 64 characters (a to z, 0 to 9, _ and -), starting with a letter"
 
-/* In the order in which they are read: the replication factor sets a matching default for min
- * ISR. */
-static const char *const MEMBERS[] = {
-    "name",
-    "partitions",
-    "replication_factor",
-    "min_in_sync_replicas",
-    "acks",
-    "ttl",
-    "index",
-    "indexes",
-    "add_indexes",
-    "drop_indexes",
-    "compression",
-    "max_value_bytes",
-    "max_items",
-    "max_bytes",
-    "when_full",
-    "unclean_recovery",
-    NULL,
+enum setting_kind { KIND_COUNT, KIND_WORD, KIND_TTL, KIND_PLUGIN };
+
+struct table_setting {
+    const char *name;
+    enum setting_kind kind;
+    uint32_t is_alterable;
+    size_t offset, size;      /* in struct meta_spec */
+    uint64_t min, max;        /* of a COUNT */
+    const char *const *words; /* a WORD is kept as its index in this list, which ends with NULL */
+    uint64_t fallback;        /* the default of a COUNT, a WORD or a TTL */
+    const char *plugin;       /* that of a PLUGIN */
+    /* The feature level that has introduced it, or 0. JSON has such a setting only if it differs
+     * from its default, because older releases refuse what they do not know. */
+    uint32_t level;
 };
 
+#define WORDS(...) .words = ((const char *const[]){__VA_ARGS__, NULL})
+#define ROW(is_alterable_, name_, kind_, member, ...)                                              \
+    {.name = #name_,                                                                               \
+     .kind = KIND_##kind_,                                                                         \
+     .is_alterable = (is_alterable_),                                                              \
+     .offset = offsetof(struct meta_spec, member),                                                 \
+     .size = sizeof((struct meta_spec *)NULL)->member,                                             \
+     __VA_ARGS__},
+#define FIXED_ROW(name, schema, ...)     ROW(0, name, __VA_ARGS__)
+#define ALTERABLE_ROW(name, schema, ...) ROW(1, name, __VA_ARGS__)
+#define NAME_OF(name, ...)               #name,
+
+/* In the order in which they are read and written. The replication factor comes before min ISR,
+ * whose default it sets. */
+static const struct table_setting ROWS[] = {
+    ROW(0, partitions, COUNT, partitions, .min = 1, .max = KVS_PARTITION_COUNT_MAX, .fallback = 8)
+        TABLE_SETTINGS(FIXED_ROW, ALTERABLE_ROW)};
+#define ROWS_END (ROWS + KVS_ARRAY_COUNT(ROWS))
+
+#define INDEX_LISTS "indexes", "add_indexes", "drop_indexes"
+static const char *const MEMBERS[] = {"name", "partitions",
+                                      TABLE_SETTINGS(NAME_OF, NAME_OF) INDEX_LISTS, NULL};
 static const char *const INDEX_MEMBERS[] = {"name", "type", "path", "id", NULL};
-static const char *const ACKS[] = {"none", "leader", "all", NULL};
-static const char *const RECOVERIES[] = {"manual", "balanced", "proactive", NULL};
-static const char *const WHEN_FULL[] = {"refuse", "evict", NULL};
 static const char *const INDEX_TYPES[] = {"string", "number", NULL};
+
+/* The value of a setting that is not a PLUGIN. */
+static uint64_t number_get(const struct meta_spec *spec, const struct table_setting *s)
+{
+    const void *at = (const char *)spec + s->offset;
+
+    return s->size == sizeof(uint32_t) ? *(const uint32_t *)at : *(const uint64_t *)at;
+}
+
+static void number_set(struct meta_spec *spec, const struct table_setting *s, uint64_t n)
+{
+    void *at = (char *)spec + s->offset;
+
+    if (s->size == sizeof(uint32_t)) {
+        *(uint32_t *)at = (uint32_t)n;
+    } else {
+        *(uint64_t *)at = n;
+    }
+}
 
 static int copy_text(char *dst, size_t size, const char *text)
 {
@@ -64,18 +97,20 @@ static int spec_name_valid(const char *name)
 static void set_replication_factor(struct meta_spec *spec, uint32_t factor)
 {
     spec->replication_factor = factor;
-    spec->min_isr = factor > 1 ? 2 : 1; /* unless the body sets it: see MEMBERS */
+    spec->min_isr = factor > 1 ? 2 : 1; /* unless the body sets it: see ROWS */
 }
 
 void spec_defaults(struct meta_spec *spec, uint32_t active_nodes)
 {
     memset(spec, 0, sizeof *spec);
-    spec->partitions = 8;
+    for (const struct table_setting *s = ROWS; s < ROWS_END; s++) {
+        if (s->kind == KIND_PLUGIN) {
+            (void)copy_text((char *)spec + s->offset, s->size, s->plugin);
+        } else {
+            number_set(spec, s, s->fallback);
+        }
+    }
     set_replication_factor(spec, active_nodes < 3 ? (active_nodes == 0 ? 1 : active_nodes) : 3);
-    spec->acks = 2;
-    memcpy(spec->index, "btree", sizeof "btree");
-    memcpy(spec->compression, "lz4", sizeof "lz4");
-    spec->max_value_bytes = KVS_VALUE_SIZE_DEFAULT;
 }
 
 /* Reads a number, or text with an optional unit of bytes: gRPC sends all large numbers as text. */
@@ -120,30 +155,30 @@ static int parse_word(const json_t *v, const char *name, const char *const *word
                : kvs_err(err, KVS_EINVAL, "'%s' must be one of %s, not '%.32s'", name, all, text);
 }
 
-static int parse_plugin_name(const json_t *v, const char *member, char dst[32],
+static int parse_plugin_name(const json_t *v, const char *member, char *dst, size_t size,
                              struct kvs_error *err)
 {
     const char *text = json_string_value(v);
 
     if (text == NULL || text[0] == '\0' ||
         strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789-") != strlen(text) ||
-        copy_text(dst, 32, text) != 0) {
+        copy_text(dst, size, text) != 0) {
         return kvs_err(err, KVS_EINVAL, "'%s' must be the name of a plugin", member);
     }
     return 0;
 }
 
-static int parse_ttl(const json_t *v, uint64_t *ret_ms, struct kvs_error *err)
+static int parse_ttl(const json_t *v, const char *name, uint64_t *ret_ms, struct kvs_error *err)
 {
     const char *text = json_string_value(v);
 
-    if (json_is_null(v) || (text != NULL && strcmp(text, "none") == 0)) {
+    if (text != NULL && strcmp(text, "none") == 0) {
         *ret_ms = 0;
         return 0;
     }
     if (text == NULL || kvs_duration_parse(kvs_slice(text, json_string_length(v)), ret_ms) != 0 ||
         *ret_ms == 0) {
-        return kvs_err(err, KVS_EINVAL, "'ttl' must be a duration such as '30s', or 'none'");
+        return kvs_err(err, KVS_EINVAL, "'%s' must be a duration such as '30s', or 'none'", name);
     }
     return 0;
 }
@@ -289,10 +324,9 @@ static int drop_indexes(struct meta_spec *spec, const json_t *list, struct kvs_e
     return 0;
 }
 
-static int parse_indexes(const json_t *body, const char *key, struct meta_spec *spec,
+static int parse_indexes(const json_t *list, const char *key, struct meta_spec *spec,
                          uint32_t *next_id, struct kvs_error *err)
 {
-    const json_t *list = json_object_get(body, key);
     size_t i;
     json_t *v;
 
@@ -316,105 +350,62 @@ static int parse_indexes(const json_t *body, const char *key, struct meta_spec *
     return 0;
 }
 
-static int parse_number_member(const char *key, const json_t *v, struct meta_spec *spec,
-                               struct kvs_error *err)
+static int parse_value(const struct table_setting *s, const json_t *v, struct meta_spec *spec,
+                       struct kvs_error *err)
 {
     uint64_t n = 0;
-    int rc;
+    uint32_t i = 0;
+    int rc = 0;
 
-    if (strcmp(key, "partitions") == 0) {
-        rc = parse_count(v, key, 1, KVS_PARTITION_COUNT_MAX, &n, err);
-        spec->partitions = rc == 0 ? (uint32_t)n : spec->partitions;
-    } else if (strcmp(key, "replication_factor") == 0) {
-        rc = parse_count(v, key, 1, META_REPLICA_MAX, &n, err);
-        if (rc == 0) {
-            set_replication_factor(spec, (uint32_t)n);
-        }
-    } else if (strcmp(key, "min_in_sync_replicas") == 0) {
-        rc = parse_count(v, key, 1, META_REPLICA_MAX, &n, err);
-        spec->min_isr = rc == 0 ? (uint32_t)n : spec->min_isr;
-    } else if (strcmp(key, "max_value_bytes") == 0) {
-        rc = parse_count(v, key, 1, KVS_VALUE_SIZE_MAX, &spec->max_value_bytes, err);
-    } else if (strcmp(key, "max_items") == 0) {
-        rc = parse_count(v, key, 0, INT64_MAX, &spec->max_items, err);
-    } else {
-        rc = parse_count(v, key, 0, INT64_MAX, &spec->max_bytes, err);
+    switch (s->kind) {
+    case KIND_PLUGIN:
+        return parse_plugin_name(v, s->name, (char *)spec + s->offset, s->size, err);
+    case KIND_COUNT:
+        rc = parse_count(v, s->name, s->min, s->max, &n, err);
+        break;
+    case KIND_WORD:
+        rc = parse_word(v, s->name, s->words, &i, err);
+        n = i;
+        break;
+    case KIND_TTL:
+        rc = parse_ttl(v, s->name, &n, err);
+        break;
+    }
+    if (rc == 0) {
+        number_set(spec, s, n);
     }
     return rc;
 }
 
-static int parse_member(const char *key, const json_t *v, const json_t *body,
-                        struct meta_spec *spec, uint32_t *next_id, struct kvs_error *err)
-{
-    if (strcmp(key, "acks") == 0) {
-        return parse_word(v, key, ACKS, &spec->acks, err);
-    }
-    if (strcmp(key, "unclean_recovery") == 0) {
-        return parse_word(v, key, RECOVERIES, &spec->unclean_recovery, err);
-    }
-    if (strcmp(key, "when_full") == 0) {
-        spec->evicts = 0;
-        return json_is_null(v) ? 0 : parse_word(v, key, WHEN_FULL, &spec->evicts, err);
-    }
-    if (strcmp(key, "ttl") == 0) {
-        return parse_ttl(v, &spec->ttl_ms, err);
-    }
-    if (strcmp(key, "index") == 0) {
-        return parse_plugin_name(v, key, spec->index, err);
-    }
-    if (strcmp(key, "compression") == 0) {
-        return parse_plugin_name(v, key, spec->compression, err);
-    }
-    if (strstr(key, "indexes") != NULL) {
-        return parse_indexes(body, key, spec, next_id, err);
-    }
-    return parse_number_member(key, v, spec, err);
-}
-
-static int alterable(const char *key)
-{
-    static const char *const FIXED[] = {"name",  "partitions",  "replication_factor",
-                                        "index", "compression", NULL};
-
-    for (size_t i = 0; FIXED[i] != NULL; i++) {
-        if (strcmp(FIXED[i], key) == 0) {
-            return 0;
-        }
-    }
-    return 1;
-}
-
-/* The default value of a member, for a new table with as many replicas as `spec`. A new reference,
- * or NULL. */
-static json_t *default_of(const struct meta_spec *spec, const char *key)
+/* null (RFC 7396) selects the default, for a new table with as many replicas as `spec`. */
+static int parse_setting(const struct table_setting *s, const json_t *v, struct meta_spec *spec,
+                         struct kvs_error *err)
 {
     struct meta_spec fresh;
-    json_t *all, *v;
+    int rc = 0;
 
-    spec_defaults(&fresh, 0);
-    set_replication_factor(&fresh, spec->replication_factor);
-    all = spec_json(&fresh);
-    v = json_incref(json_object_get(all, key));
-    json_decref(all);
-    return v;
+    if (json_is_null(v)) {
+        spec_defaults(&fresh, 0);
+        set_replication_factor(&fresh, spec->replication_factor);
+        memcpy((char *)spec + s->offset, (const char *)&fresh + s->offset, s->size);
+    } else {
+        rc = parse_value(s, v, spec, err);
+    }
+    if (rc == 0 && s->offset == offsetof(struct meta_spec, replication_factor)) {
+        set_replication_factor(spec, spec->replication_factor);
+    }
+    return rc;
 }
 
-/* Reads the value of a member. null (RFC 7396) selects the default, which lists of indexes do not
- * have. */
-static int parse_value(const char *key, const json_t *v, const json_t *body, struct meta_spec *spec,
-                       uint32_t *next_id, struct kvs_error *err)
+static int refuse_change(const char *member, struct kvs_error *err)
 {
-    json_t *fallback =
-        json_is_null(v) && strstr(key, "indexes") == NULL ? default_of(spec, key) : NULL;
-    int rc = parse_member(key, fallback != NULL ? fallback : v, body, spec, next_id, err);
-
-    json_decref(fallback);
-    return rc;
+    return kvs_err(err, KVS_EINVAL, "'%s' of a table cannot be changed", member);
 }
 
 int spec_parse(const json_t *body, uint32_t mode, struct meta_spec *spec, char *name,
                uint32_t *next_index_id, const char **ret_member, struct kvs_error *err)
 {
+    static const char *const LISTS[] = {INDEX_LISTS};
     const char *given;
     int rc;
 
@@ -433,26 +424,38 @@ int spec_parse(const json_t *body, uint32_t mode, struct meta_spec *spec, char *
             return kvs_err(err, KVS_EINVAL, "a table needs a 'name' of " NAME_FORM);
         }
         (void)copy_text(name, KVS_TABLE_NAME_SIZE_MAX + 1, given);
+    } else if (json_object_get(body, "name") != NULL) {
+        *ret_member = "name";
+        return refuse_change("name", err);
     }
-    /* In the order of MEMBERS, not of the client, so that the same body always gives the same
+    /* In a fixed order, not that of the client, so that the same body always gives the same
      * state. */
-    for (size_t i = 0; MEMBERS[i] != NULL; i++) {
-        const json_t *v = json_object_get(body, MEMBERS[i]);
+    for (const struct table_setting *s = ROWS; s < ROWS_END && rc == 0; s++) {
+        const json_t *v = json_object_get(body, s->name);
 
-        if (v == NULL || (mode == SPEC_CREATE && i == 0)) {
-            continue;
-        }
-        *ret_member = MEMBERS[i];
-        if (mode == SPEC_ALTER && !alterable(MEMBERS[i])) {
-            return kvs_err(err, KVS_EINVAL, "'%s' of a table cannot be changed", MEMBERS[i]);
-        }
-        rc = parse_value(MEMBERS[i], v, body, spec, next_index_id, err);
-        if (rc != 0) {
-            return rc;
+        if (v != NULL) {
+            rc = mode == SPEC_ALTER && !s->is_alterable ? refuse_change(s->name, err)
+                                                        : parse_setting(s, v, spec, err);
+            *ret_member = rc == 0 ? "" : s->name;
         }
     }
-    *ret_member = "";
-    return 0;
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(LISTS) && rc == 0; i++) {
+        const json_t *list = json_object_get(body, LISTS[i]);
+
+        rc = list == NULL ? 0 : parse_indexes(list, LISTS[i], spec, next_index_id, err);
+        *ret_member = rc == 0 ? "" : LISTS[i];
+    }
+    return rc;
+}
+
+uint32_t spec_level(const json_t *body)
+{
+    uint32_t level = 0;
+
+    for (const struct table_setting *s = ROWS; s < ROWS_END; s++) {
+        level = s->level > level && json_object_get(body, s->name) != NULL ? s->level : level;
+    }
+    return level;
 }
 
 /* Whether each ~ of a JSON Pointer belongs to ~0, which means ~, or to ~1, which means / (RFC
@@ -511,20 +514,44 @@ static json_t *indexes_json(const struct meta_spec *spec)
     return list;
 }
 
-/* `when_full` is left out unless it is set, because 0.2.0 refuses snapshots that have it. */
-json_t *spec_json(const struct meta_spec *spec)
+static json_t *setting_json(const struct meta_spec *spec, const struct table_setting *s)
 {
+    uint64_t n = s->kind == KIND_PLUGIN ? 0 : number_get(spec, s);
     char ttl[32];
 
-    return json_pack(
-        "{s:I, s:I, s:I, s:s, s:s, s:s, s:s, s:I, s:I, s:I, s:s*, s:s, s:o}", "partitions",
-        (json_int_t)spec->partitions, "replication_factor", (json_int_t)spec->replication_factor,
-        "min_in_sync_replicas", (json_int_t)spec->min_isr, "acks", ACKS[spec->acks], "ttl",
-        spec->ttl_ms == 0 ? "none" : kvs_duration_text(spec->ttl_ms, ttl), "index", spec->index,
-        "compression", spec->compression, "max_value_bytes", (json_int_t)spec->max_value_bytes,
-        "max_items", (json_int_t)spec->max_items, "max_bytes", (json_int_t)spec->max_bytes,
-        "when_full", spec->evicts ? WHEN_FULL[1] : NULL, "unclean_recovery",
-        RECOVERIES[spec->unclean_recovery], "indexes", indexes_json(spec));
+    switch (s->kind) {
+    case KIND_PLUGIN:
+        return json_string((const char *)spec + s->offset);
+    case KIND_WORD:
+        return json_string(s->words[n]);
+    case KIND_TTL:
+        return json_string(n == 0 ? "none" : kvs_duration_text(n, ttl));
+    default:
+        return json_integer((json_int_t)n);
+    }
+}
+
+static int is_default(const struct meta_spec *spec, const struct table_setting *s)
+{
+    return s->kind == KIND_PLUGIN ? strcmp((const char *)spec + s->offset, s->plugin) == 0
+                                  : number_get(spec, s) == s->fallback;
+}
+
+json_t *spec_json(const struct meta_spec *spec)
+{
+    json_t *o = json_object();
+    int rc = 0;
+
+    for (const struct table_setting *s = ROWS; s < ROWS_END; s++) {
+        if (s->level == 0 || !is_default(spec, s)) {
+            rc |= json_object_set_new(o, s->name, setting_json(spec, s));
+        }
+    }
+    if (rc != 0 || json_object_set_new(o, "indexes", indexes_json(spec)) != 0) {
+        json_decref(o);
+        return NULL;
+    }
+    return o;
 }
 
 void spec_plain(json_t *body, const struct meta_spec *spec)

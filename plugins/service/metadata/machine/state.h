@@ -109,7 +109,7 @@ enum meta_recovery {
     RECOVERY_PROACTIVE = 2, /* any live replica becomes leader immediately */
 };
 
-/* The settings that clients can choose for a table. */
+/* The settings that clients can choose for a table; see table_settings.h. */
 struct meta_spec {
     uint32_t partitions, replication_factor, min_isr;
     uint32_t acks;   /* 0 none, 1 leader, 2 all */
@@ -363,6 +363,8 @@ enum alter_status alter_check(const struct meta_state *s, uint32_t sender,
  * ("" if none). `name` (65 bytes) is set for SPEC_CREATE. */
 int spec_parse(const json_t *body, uint32_t mode, struct meta_spec *spec, char *name,
                uint32_t *next_index_id, const char **ret_member, struct kvs_error *err);
+/* The feature level that the settings in a body need; 0 if all releases know them. */
+uint32_t spec_level(const json_t *body);
 void spec_defaults(struct meta_spec *spec, uint32_t active_nodes);
 /* Checks the rules for new requests; `before` is what the table has now, or NULL for a new table.
  * Not used for log commands and snapshots, which may have values that earlier releases accepted. */

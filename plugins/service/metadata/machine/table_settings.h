@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The settings of a table, one row each. Parsing, defaults, JSON, the feature level (spec.c) and
+ * the schemas of the API (schemas.c) are made from these rows.
+ *
+ *   FIXED or ALTERABLE(name, schema, kind, member of struct meta_spec, more of struct setting)
+ *
+ * Logs and snapshots have the JSON of the rows, so a new setting goes to the end, with the `level`
+ * that introduces it. Other programs have to pass it on: tables.proto, the options of kvsctl, and
+ * the lists of both restores. The test grpc_table_settings fails until they do.
+ *
+ * `partitions` and the indexes have no rows here, because their schemas vary. */
+#ifndef KVS_METADATA_TABLE_SETTINGS_H
+#define KVS_METADATA_TABLE_SETTINGS_H
+
+/* clang-format off */
+#define TABLE_SETTINGS(FIXED, ALTERABLE)                                                           \
+    FIXED(replication_factor, "integer 1..9",                                                      \
+          COUNT, replication_factor, .min = 1, .max = META_REPLICA_MAX)                            \
+    ALTERABLE(min_in_sync_replicas, "integer 1..",                                                 \
+              COUNT, min_isr, .min = 1, .max = META_REPLICA_MAX)                                   \
+    ALTERABLE(acks, "'none'|'leader'|'all'",                                                       \
+              WORD, acks, WORDS("none", "leader", "all"), .fallback = 2)                           \
+    ALTERABLE(ttl, "string|null (a duration, or none)",                                            \
+              TTL, ttl_ms, .fallback = 0)                                                          \
+    FIXED(index, "string",                                                                         \
+          PLUGIN, index, .plugin = "btree")                                                        \
+    FIXED(compression, "string",                                                                   \
+          PLUGIN, compression, .plugin = "lz4")                                                    \
+    ALTERABLE(max_value_bytes, "integer|string",                                                   \
+              COUNT, max_value_bytes, .min = 1, .max = KVS_VALUE_SIZE_MAX,                         \
+              .fallback = KVS_VALUE_SIZE_DEFAULT)                                                  \
+    ALTERABLE(max_items, "integer|string",                                                         \
+              COUNT, max_items, .max = INT64_MAX)                                                  \
+    ALTERABLE(max_bytes, "integer|string",                                                         \
+              COUNT, max_bytes, .max = INT64_MAX)                                                  \
+    ALTERABLE(when_full, "'refuse'|'evict' (evict: remove items that are rarely read to make "     \
+                         "room. Default: refuse)",                                                 \
+              WORD, evicts, WORDS("refuse", "evict"), .level = META_LEVEL_EDGES)                   \
+    ALTERABLE(unclean_recovery, "'manual'|'balanced'|'proactive'",                                 \
+              WORD, unclean_recovery, WORDS("manual", "balanced", "proactive"))
+/* clang-format on */
+
+#endif
