@@ -13,16 +13,20 @@
 #define ARENA_SIZE      4096u
 #define FLOAT_TEXT_SIZE 5120u /* enough for any long double with 17 decimals */
 
-#define ROW(name, ...) cmd_##name,
-static void (*const FUNCTIONS[])(struct call *c) = {PROCEDURE_COMMANDS(ROW)};
+#define ROW(name, arity, flags, first, last, step, function, variant) {function, variant},
+static const struct {
+    void (*function)(struct call *c);
+    uint32_t variant;
+} ROWS[] = {PROCEDURE_COMMANDS(ROW)};
 
 void call_execute(struct call *c)
 {
     alignas(16) char first[ARENA_SIZE];
 
     c->txn = c->request->txn;
+    c->variant = ROWS[c->command->id].variant;
     kvs_arena_init(&c->arena, c->request->db->host, first, sizeof first);
-    FUNCTIONS[c->command->id](c);
+    ROWS[c->command->id].function(c);
     kvs_arena_fini(&c->arena);
 }
 

@@ -102,11 +102,13 @@ struct call {
     const struct command *command;
     const struct kvs_slice *argv; /* [argc]; the first is the name */
     uint32_t argc;
+    uint32_t variant;                                        /* of its row: enum variant */
     enum { CALL_ALONE, CALL_IN_UNIT, CALL_IN_SCRIPT } place; /* only the first kind may block */
     struct kvs_arena arena;                                  /* freed when the command ends */
 };
 
-#define COMMAND_FUNCTION(name, ...) void cmd_##name(struct call *c);
+#define COMMAND_FUNCTION(name, arity, flags, first, last, step, function, variant)                 \
+    void function(struct call *c);
 PROCEDURE_COMMANDS(COMMAND_FUNCTION)
 #undef COMMAND_FUNCTION
 
@@ -158,6 +160,11 @@ static inline int arg_is(const struct call *c, uint32_t i, const char *word)
 static inline int call_is(const struct call *c, enum command_id id)
 {
     return c->command->id == id;
+}
+
+static inline uint32_t call_has(const struct call *c, uint32_t variant)
+{
+    return (c->variant & variant) != 0;
 }
 
 static inline int call_has_failed(const struct call *c)

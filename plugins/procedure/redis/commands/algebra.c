@@ -329,9 +329,15 @@ static void reply_found(struct algebra *a)
     }
 }
 
-static void algebra(struct call *c, enum type type, enum operation operation, enum result result)
+void cmd_algebra(struct call *c)
 {
-    struct algebra a = {.call = c, .type = type, .operation = operation, .result = result};
+    enum operation operation = call_has(c, INTERSECTS)  ? INTERSECTION
+                               : call_has(c, SUBTRACTS) ? DIFFERENCE
+                                                        : UNION;
+    enum result result = call_has(c, STORES)        ? STORED
+                         : call_has(c, ONLY_COUNTS) ? COUNTED
+                                                    : REPLIED;
+    struct algebra a = {.call = c, .type = call_type(c), .operation = operation, .result = result};
 
     if (!algebra_parse(&a)) {
         return;
@@ -348,24 +354,3 @@ static void algebra(struct call *c, enum type type, enum operation operation, en
     }
     kvs_buf_fini(&a.found);
 }
-
-#define ALGEBRA(name, type, operation, result)                                                     \
-    void cmd_##name(struct call *c)                                                                \
-    {                                                                                              \
-        algebra(c, type, operation, result);                                                       \
-    }
-
-ALGEBRA(sunion, TYPE_SET, UNION, REPLIED)
-ALGEBRA(sunionstore, TYPE_SET, UNION, STORED)
-ALGEBRA(sinter, TYPE_SET, INTERSECTION, REPLIED)
-ALGEBRA(sinterstore, TYPE_SET, INTERSECTION, STORED)
-ALGEBRA(sintercard, TYPE_SET, INTERSECTION, COUNTED)
-ALGEBRA(sdiff, TYPE_SET, DIFFERENCE, REPLIED)
-ALGEBRA(sdiffstore, TYPE_SET, DIFFERENCE, STORED)
-ALGEBRA(zunion, TYPE_ZSET, UNION, REPLIED)
-ALGEBRA(zunionstore, TYPE_ZSET, UNION, STORED)
-ALGEBRA(zinter, TYPE_ZSET, INTERSECTION, REPLIED)
-ALGEBRA(zinterstore, TYPE_ZSET, INTERSECTION, STORED)
-ALGEBRA(zintercard, TYPE_ZSET, INTERSECTION, COUNTED)
-ALGEBRA(zdiff, TYPE_ZSET, DIFFERENCE, REPLIED)
-ALGEBRA(zdiffstore, TYPE_ZSET, DIFFERENCE, STORED)

@@ -322,7 +322,7 @@ void cmd_bitfield(struct call *c)
     struct value v;
 
     if (count < 0 ||
-        !(len == 0 || call_is(c, CMD_bitfield) ||
+        !(len == 0 || command_is(c->command, FREES) ||
           refuse(c, "ERR BITFIELD_RO only supports the GET subcommand")) ||
         !value_open(c, c->argv[1], TYPE_STRING, &v)) {
         return;
@@ -342,9 +342,4 @@ void cmd_bitfield(struct call *c)
     if (copy != NULL) {
         string_change(c, &v, bytes);
     }
-}
-
-void cmd_bitfield_ro(struct call *c)
-{
-    cmd_bitfield(c);
 }

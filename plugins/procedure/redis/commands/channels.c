@@ -298,12 +298,7 @@ void subscriber_leave(struct request *r)
 
 static enum kind kind_of(const struct call *c)
 {
-    if (call_is(c, CMD_psubscribe) || call_is(c, CMD_punsubscribe)) {
-        return PATTERN;
-    }
-    return call_is(c, CMD_ssubscribe) || call_is(c, CMD_sunsubscribe) || call_is(c, CMD_spublish)
-               ? SHARD
-               : CHANNEL;
+    return call_has(c, OF_PATTERNS) ? PATTERN : call_has(c, OF_SHARDS) ? SHARD : CHANNEL;
 }
 
 /* `less` subscriptions are about to end. name.ptr may be NULL. */
@@ -330,16 +325,6 @@ void cmd_subscribe(struct call *c)
         db->channels->current->is_lost |= !subscribe(db, kind_of(c), c->argv[i]);
         reply_change(c, c->argv[i], 0);
     }
-}
-
-void cmd_psubscribe(struct call *c)
-{
-    cmd_subscribe(c);
-}
-
-void cmd_ssubscribe(struct call *c)
-{
-    cmd_subscribe(c);
 }
 
 static void unsubscribe_all(struct call *c)
@@ -374,16 +359,6 @@ void cmd_unsubscribe(struct call *c)
         }
         reply_change(c, c->argv[i], 0);
     }
-}
-
-void cmd_punsubscribe(struct call *c)
-{
-    cmd_unsubscribe(c);
-}
-
-void cmd_sunsubscribe(struct call *c)
-{
-    cmd_unsubscribe(c);
 }
 
 /* ---- publishing ------------------------------------------------------------------------------ */
@@ -460,11 +435,6 @@ void cmd_publish(struct call *c)
         count += t->matches ? deliver(c, t) : 0;
     }
     reply_count(c->out, count);
-}
-
-void cmd_spublish(struct call *c)
-{
-    cmd_publish(c);
 }
 
 /* ---- PUBSUB ---------------------------------------------------------------------------------- */

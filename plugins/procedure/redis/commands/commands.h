@@ -6,6 +6,12 @@
 
 #include "store/store.h"
 
+/* The type that the row of a command names. */
+static inline enum type call_type(const struct call *c)
+{
+    return call_has(c, OF_HASH) ? TYPE_HASH : call_has(c, OF_SET) ? TYPE_SET : TYPE_ZSET;
+}
+
 /* ---- glob.c ---------------------------------------------------------------------------------- */
 
 /* Matches with *, ?, [a-z], [^a] and backslashes. Returns 0 if the unit runs out of time. */
@@ -13,12 +19,8 @@ int glob_matches(struct call *c, struct kvs_slice pattern, struct kvs_slice text
 
 /* ---- keys.c ---------------------------------------------------------------------------------- */
 
-/* How a time is given. */
-#define TIME_SECONDS  1u
-#define TIME_RELATIVE 2u
-
-/* Converts to Unix milliseconds, which may be negative. Refuses a result beyond 64 bits, and unless
- * may_be_past is set, an argument below 1. */
+/* Converts to Unix milliseconds, which may be negative; `how` has TIME_SECONDS and TIME_RELATIVE.
+ * Refuses a result beyond 64 bits, and unless may_be_past is set, an argument below 1. */
 int arg_deadline(struct call *c, uint32_t i, uint32_t how, int may_be_past, int64_t *ret_ms);
 
 /* ---- scan.c ---------------------------------------------------------------------------------- */

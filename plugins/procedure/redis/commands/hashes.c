@@ -72,7 +72,6 @@ void cmd_hlen(struct call *c)
     }
 }
 
-/* Also HKEYS and HVALS. */
 void cmd_hgetall(struct call *c)
 {
     size_t at = c->out->buf->len;
@@ -84,29 +83,18 @@ void cmd_hgetall(struct call *c)
         return;
     }
     for (int more = walk_all(&w, &k, NAMED, 0); more; more = walk_next(&w), count++) {
-        if (!call_is(c, CMD_hvals)) {
+        if (!call_has(c, NO_NAMES)) {
             reply_bulk(c->out, w.name);
         }
-        if (!call_is(c, CMD_hkeys)) {
+        if (!call_has(c, NO_VALUES)) {
             reply_bulk(c->out, w.value);
         }
     }
-    reply_head_at(c->out, at, call_is(c, CMD_hgetall) ? AS_MAP : AS_ARRAY, count);
-}
-
-void cmd_hkeys(struct call *c)
-{
-    cmd_hgetall(c);
-}
-
-void cmd_hvals(struct call *c)
-{
-    cmd_hgetall(c);
+    reply_head_at(c->out, at, c->variant == 0 ? AS_MAP : AS_ARRAY, count);
 }
 
 /* ---- writes ---------------------------------------------------------------------------------- */
 
-/* Also HMSET and HSETNX. */
 void cmd_hset(struct call *c)
 {
     struct kvs_slice old;
@@ -124,37 +112,26 @@ void cmd_hset(struct call *c)
     for (uint32_t i = 2; i < c->argc; i += 2) {
         int is_new = !entry_get(&k, NAMED, c->argv[i], &old);
 
-        if (is_new || !call_is(c, CMD_hsetnx)) {
+        if (is_new || !call_has(c, ONLY_NEW)) {
             entry_put(&k, NAMED, c->argv[i], c->argv[i + 1]);
         }
         k.count += (uint64_t)is_new;
     }
     collection_save(&k);
-    if (call_is(c, CMD_hmset)) {
+    if (call_has(c, SAYS_OK)) {
         reply_ok(c->out);
     } else {
         reply_count(c->out, k.count - before);
     }
 }
 
-void cmd_hmset(struct call *c)
-{
-    cmd_hset(c);
-}
-
-void cmd_hsetnx(struct call *c)
-{
-    cmd_hset(c);
-}
-
-/* Also SREM. */
-void cmd_hdel(struct call *c)
+void cmd_remove_members(struct call *c)
 {
     struct kvs_slice old;
     struct collection k;
     uint64_t before;
 
-    if (!collection_open(c, c->argv[1], call_is(c, CMD_hdel) ? TYPE_HASH : TYPE_SET, &k)) {
+    if (!collection_open(c, c->argv[1], call_type(c), &k)) {
         return;
     }
     before = k.count;

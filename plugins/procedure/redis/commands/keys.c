@@ -18,11 +18,6 @@ void cmd_exists(struct call *c)
     reply_count(c->out, count);
 }
 
-void cmd_touch(struct call *c)
-{
-    cmd_exists(c);
-}
-
 void cmd_type(struct call *c)
 {
     struct value v;
@@ -43,11 +38,6 @@ void cmd_del(struct call *c)
         }
     }
     reply_count(c->out, count);
-}
-
-void cmd_unlink(struct call *c)
-{
-    cmd_del(c);
 }
 
 void cmd_dbsize(struct call *c)
@@ -164,7 +154,7 @@ static void rename_to(struct call *c, const struct value *from, struct kvs_slice
 
 void cmd_rename(struct call *c)
 {
-    int may_replace = call_is(c, CMD_rename), is_renamed;
+    int may_replace = !call_has(c, ONLY_NEW), is_renamed;
     struct value from, to;
 
     if (!value_find(c, c->argv[1], &from)) {
@@ -181,11 +171,6 @@ void cmd_rename(struct call *c)
     } else {
         reply_int(c->out, is_renamed);
     }
-}
-
-void cmd_renamenx(struct call *c)
-{
-    cmd_rename(c);
 }
 
 static void copy_to(struct call *c, const struct value *from, struct kvs_slice key)
@@ -282,13 +267,13 @@ static int conditions_parse(struct call *c, uint32_t *ret)
            refuse(c, "ERR GT and LT options at the same time are not compatible");
 }
 
-static void expire(struct call *c, uint32_t how)
+void cmd_expire(struct call *c)
 {
     uint32_t wanted, holding;
     int64_t at_ms, old_ms;
     struct value v;
 
-    if (!conditions_parse(c, &wanted) || !arg_deadline(c, 2, how, 1, &at_ms)) {
+    if (!conditions_parse(c, &wanted) || !arg_deadline(c, 2, c->variant, 1, &at_ms)) {
         return;
     }
     if (!value_find(c, c->argv[1], &v)) {
@@ -305,26 +290,6 @@ static void expire(struct call *c, uint32_t how)
     reply_int(c->out, (wanted & ~holding) == 0);
 }
 
-void cmd_expire(struct call *c)
-{
-    expire(c, TIME_SECONDS | TIME_RELATIVE);
-}
-
-void cmd_pexpire(struct call *c)
-{
-    expire(c, TIME_RELATIVE);
-}
-
-void cmd_expireat(struct call *c)
-{
-    expire(c, TIME_SECONDS);
-}
-
-void cmd_pexpireat(struct call *c)
-{
-    expire(c, 0);
-}
-
 void cmd_persist(struct call *c)
 {
     struct value v;
@@ -336,8 +301,9 @@ void cmd_persist(struct call *c)
     reply_int(c->out, expires);
 }
 
-static void reply_deadline(struct call *c, uint32_t how)
+void cmd_ttl(struct call *c)
 {
+    uint32_t how = c->variant;
     struct value v;
     uint64_t ms;
 
@@ -347,24 +313,4 @@ static void reply_deadline(struct call *c, uint32_t how)
     }
     ms = v.item.expires_at_ms - ((how & TIME_RELATIVE) != 0 ? c->txn->now_ms : 0);
     reply_count(c->out, (how & TIME_SECONDS) != 0 ? (ms + 500) / 1000 : ms);
-}
-
-void cmd_ttl(struct call *c)
-{
-    reply_deadline(c, TIME_SECONDS | TIME_RELATIVE);
-}
-
-void cmd_pttl(struct call *c)
-{
-    reply_deadline(c, TIME_RELATIVE);
-}
-
-void cmd_expiretime(struct call *c)
-{
-    reply_deadline(c, TIME_SECONDS);
-}
-
-void cmd_pexpiretime(struct call *c)
-{
-    reply_deadline(c, 0);
 }

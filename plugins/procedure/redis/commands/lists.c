@@ -113,16 +113,15 @@ static void pop_array(struct collection *k, uint32_t end, uint64_t count)
     reply_head_at(k->call->out, at, AS_ARRAY, pop(k, end, count));
 }
 
-/* Also RPUSH, LPUSHX and RPUSHX. */
-void cmd_lpush(struct call *c)
+void cmd_push(struct call *c)
 {
-    uint32_t end = call_is(c, CMD_lpush) || call_is(c, CMD_lpushx) ? LOW : HIGH;
+    uint32_t end = call_has(c, FROM_END) ? HIGH : LOW;
     struct collection k;
 
     if (!list_open(c, 1, &k)) {
         return;
     }
-    if (k.exists || call_is(c, CMD_lpush) || call_is(c, CMD_rpush)) {
+    if (k.exists || !call_has(c, ONLY_EXISTING)) {
         for (uint32_t i = 2; i < c->argc; i++) {
             push(&k, end, c->argv[i]);
         }
@@ -131,24 +130,9 @@ void cmd_lpush(struct call *c)
     reply_count(c->out, k.count);
 }
 
-void cmd_rpush(struct call *c)
+void cmd_pop(struct call *c)
 {
-    cmd_lpush(c);
-}
-
-void cmd_lpushx(struct call *c)
-{
-    cmd_lpush(c);
-}
-
-void cmd_rpushx(struct call *c)
-{
-    cmd_lpush(c);
-}
-
-void cmd_lpop(struct call *c)
-{
-    uint32_t end = call_is(c, CMD_lpop) ? LOW : HIGH;
+    uint32_t end = call_has(c, FROM_END) ? HIGH : LOW;
     struct collection k;
     int64_t count = 1;
 
@@ -168,21 +152,15 @@ void cmd_lpop(struct call *c)
     }
 }
 
-void cmd_rpop(struct call *c)
+void cmd_pop_any(struct call *c)
 {
-    cmd_lpop(c);
-}
-
-/* Also BRPOP, LMPOP and BLMPOP. */
-void cmd_blpop(struct call *c)
-{
-    int is_multiple = call_is(c, CMD_lmpop) || call_is(c, CMD_blmpop);
+    uint32_t is_multiple = call_has(c, SEVERAL);
     struct kvs_slice key;
     struct collection k;
     struct pop p;
 
     if (is_multiple ? !multiple_pop_parse(c, "left", "right", &p)
-                    : !pop_parse(c, (uint32_t)call_is(c, CMD_brpop), &p)) {
+                    : !pop_parse(c, call_has(c, FROM_END), &p)) {
         return;
     }
     key = pop_find(c, &p, TYPE_LIST, &k);
@@ -196,21 +174,6 @@ void cmd_blpop(struct call *c)
     } else {
         pop_one(&k, p.is_from_end ? HIGH : LOW);
     }
-}
-
-void cmd_brpop(struct call *c)
-{
-    cmd_blpop(c);
-}
-
-void cmd_lmpop(struct call *c)
-{
-    cmd_blpop(c);
-}
-
-void cmd_blmpop(struct call *c)
-{
-    cmd_blpop(c);
 }
 
 static int arg_end(struct call *c, uint32_t i, uint32_t *ret)
@@ -259,17 +222,7 @@ void cmd_lmove(struct call *c)
     }
 }
 
-void cmd_blmove(struct call *c)
-{
-    cmd_lmove(c);
-}
-
 void cmd_rpoplpush(struct call *c)
-{
-    move(c, HIGH, LOW);
-}
-
-void cmd_brpoplpush(struct call *c)
 {
     move(c, HIGH, LOW);
 }

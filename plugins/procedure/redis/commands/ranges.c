@@ -47,7 +47,7 @@ static int bound_parse(struct call *c, uint32_t i, enum by by, struct bound *b)
 /* Reads the option at *i, and moves to its last argument. */
 static int option_parse(struct call *c, uint32_t *i, struct range *r, uint32_t *has_limit)
 {
-    int is_general = call_is(c, CMD_zrange) || call_is(c, CMD_zrangestore);
+    int is_general = !call_has(c, OVER_RANKS | OVER_SCORES | OVER_NAMES);
 
     if (arg_is(c, *i, "withscores") && !call_is(c, CMD_zrangestore)) {
         r->with_scores = 1;
@@ -68,14 +68,16 @@ static int option_parse(struct call *c, uint32_t *i, struct range *r, uint32_t *
 }
 
 /* Reads the key at `at`, the bounds and the options. */
-static int range_open(struct call *c, uint32_t at, enum by by, uint32_t is_reversed,
-                      struct range *r)
+static int range_open(struct call *c, uint32_t at, struct range *r)
 {
     uint32_t has_limit = 0;
 
     memset(r, 0, offsetof(struct range, k));
-    r->by = by;
-    r->is_reversed = is_reversed;
+    r->by = call_has(c, OVER_RANKS)    ? BY_RANK
+            : call_has(c, OVER_SCORES) ? BY_SCORE
+            : call_has(c, OVER_NAMES)  ? BY_MEMBER
+                                       : BY_UNSAID;
+    r->is_reversed = call_has(c, FROM_END);
     r->limit = -1;
     for (uint32_t i = at + 3; i < c->argc; i++) {
         if (!option_parse(c, &i, r, &has_limit)) {
@@ -193,13 +195,13 @@ static int range_is_all(struct range *r)
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-static void reply_range(struct call *c, enum by by, uint32_t is_reversed)
+void cmd_zrange(struct call *c)
 {
     size_t at = c->out->buf->len;
     uint64_t count = 0;
     struct range r;
 
-    if (!range_open(c, 1, by, is_reversed, &r)) {
+    if (!range_open(c, 1, &r)) {
         return;
     }
     for (int more = range_first(&r); more; more = range_next(&r), count++) {
@@ -217,7 +219,7 @@ void cmd_zrangestore(struct call *c)
     struct collection to;
     struct range r;
 
-    if (!range_open(c, 2, BY_UNSAID, 0, &r)) {
+    if (!range_open(c, 2, &r)) {
         return;
     }
     collection_new(c, item_key(c, c->argv[1]), TYPE_ZSET, &to);
@@ -228,12 +230,13 @@ void cmd_zrangestore(struct call *c)
     reply_count(c->out, to.count);
 }
 
-static void count_or_remove(struct call *c, enum by by, uint32_t removes)
+void cmd_zcount(struct call *c)
 {
+    uint32_t removes = call_has(c, REMOVES);
     uint64_t count = 0;
     struct range r;
 
-    if (!range_open(c, 1, by, 0, &r)) {
+    if (!range_open(c, 1, &r)) {
         return;
     }
     if (range_is_all(&r)) {
@@ -251,21 +254,3 @@ static void count_or_remove(struct call *c, enum by by, uint32_t removes)
     collection_save(&r.k);
     reply_count(c->out, count);
 }
-
-#define RANGE(name, function, by, flag)                                                            \
-    void cmd_##name(struct call *c)                                                                \
-    {                                                                                              \
-        function(c, by, flag);                                                                     \
-    }
-
-RANGE(zrange, reply_range, BY_UNSAID, 0)
-RANGE(zrevrange, reply_range, BY_RANK, 1)
-RANGE(zrangebyscore, reply_range, BY_SCORE, 0)
-RANGE(zrevrangebyscore, reply_range, BY_SCORE, 1)
-RANGE(zrangebylex, reply_range, BY_MEMBER, 0)
-RANGE(zrevrangebylex, reply_range, BY_MEMBER, 1)
-RANGE(zcount, count_or_remove, BY_SCORE, 0)
-RANGE(zlexcount, count_or_remove, BY_MEMBER, 0)
-RANGE(zremrangebyrank, count_or_remove, BY_RANK, 1)
-RANGE(zremrangebyscore, count_or_remove, BY_SCORE, 1)
-RANGE(zremrangebylex, count_or_remove, BY_MEMBER, 1)

@@ -63,8 +63,8 @@ static int option_parse(struct call *c, uint32_t i, struct scan *s)
 static int options_parse(struct call *c, uint32_t i, struct scan *s)
 {
     for (i++; i < c->argc; i++) {
-        if ((call_is(c, CMD_hscan) && arg_is(c, i, "novalues")) ||
-            (call_is(c, CMD_zscan) && arg_is(c, i, "noscores"))) {
+        if ((call_has(c, OF_HASH) && arg_is(c, i, "novalues")) ||
+            (call_has(c, OF_ZSET) && arg_is(c, i, "noscores"))) {
             s->without_values = 1;
         } else if (!option_parse(c, i++, s)) {
             return 0;
@@ -119,8 +119,9 @@ static uint64_t reply_entry(struct call *c, const struct scan *s, enum type type
     return 2;
 }
 
-static void scan_collection(struct call *c, enum type type)
+void cmd_scan_members(struct call *c)
 {
+    enum type type = call_type(c);
     size_t at = c->out->buf->len;
     uint64_t count = 0, last = 0;
     struct collection k;
@@ -139,21 +140,6 @@ static void scan_collection(struct call *c, enum type type)
         s.count--;
     }
     reply_page(c, at, count, more ? w.hash : 0);
-}
-
-void cmd_hscan(struct call *c)
-{
-    scan_collection(c, TYPE_HASH);
-}
-
-void cmd_sscan(struct call *c)
-{
-    scan_collection(c, TYPE_SET);
-}
-
-void cmd_zscan(struct call *c)
-{
-    scan_collection(c, TYPE_ZSET);
 }
 
 /* ---- the positions of SCAN ------------------------------------------------------------------- */

@@ -42,11 +42,6 @@ void cmd_sadd(struct call *c)
     reply_count(c->out, k.count - before);
 }
 
-void cmd_srem(struct call *c)
-{
-    cmd_hdel(c);
-}
-
 void cmd_smove(struct call *c)
 {
     struct collection from, to;
@@ -75,7 +70,6 @@ void cmd_scard(struct call *c)
     }
 }
 
-/* Also SMISMEMBER. */
 void cmd_sismember(struct call *c)
 {
     struct collection k;
@@ -83,17 +77,12 @@ void cmd_sismember(struct call *c)
     if (!set_open(c, 1, &k)) {
         return;
     }
-    if (call_is(c, CMD_smismember)) {
+    if (call_has(c, SEVERAL)) {
         reply_array(c->out, c->argc - 2);
     }
     for (uint32_t i = 2; i < c->argc; i++) {
         reply_int(c->out, is_member(&k, c->argv[i]));
     }
-}
-
-void cmd_smismember(struct call *c)
-{
-    cmd_sismember(c);
 }
 
 void cmd_smembers(struct call *c)
@@ -158,8 +147,10 @@ static void reply_chosen(struct out *o, enum type type, struct pair p, int with_
 }
 
 /* `with` is the option that asks for values, or NULL. */
-static void random_members(struct call *c, enum type type, const char *with)
+void cmd_random_members(struct call *c)
 {
+    enum type type = call_type(c);
+    const char *with = type == TYPE_HASH ? "withvalues" : type == TYPE_ZSET ? "withscores" : NULL;
     int with_values = c->argc == 4 && with != NULL && arg_is(c, 3, with);
     struct pair *chosen;
     struct collection k;
@@ -181,19 +172,4 @@ static void random_members(struct call *c, enum type type, const char *with)
     for (uint64_t i = 0; i < count; i++) {
         reply_chosen(c->out, type, chosen[i], with_values);
     }
-}
-
-void cmd_srandmember(struct call *c)
-{
-    random_members(c, TYPE_SET, NULL);
-}
-
-void cmd_hrandfield(struct call *c)
-{
-    random_members(c, TYPE_HASH, "withvalues");
-}
-
-void cmd_zrandmember(struct call *c)
-{
-    random_members(c, TYPE_ZSET, "withscores");
 }

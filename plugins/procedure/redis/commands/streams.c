@@ -481,7 +481,7 @@ static int arg_bound(struct call *c, uint32_t i, int inward, struct id *ret)
 
 void cmd_xrange(struct call *c)
 {
-    uint32_t is_reversed = (uint32_t)call_is(c, CMD_xrevrange);
+    uint32_t is_reversed = call_has(c, FROM_END);
     struct id start, end;
     struct collection k;
     int64_t count = INT64_MAX;
@@ -502,11 +502,6 @@ void cmd_xrange(struct call *c)
     } else {
         reply_entries(&k, start, end, 0, (uint64_t)count);
     }
-}
-
-void cmd_xrevrange(struct call *c)
-{
-    cmd_xrange(c);
 }
 
 /* Reads the options. *ret_block_ms is -1 if the command must not block. */

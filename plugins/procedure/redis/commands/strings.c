@@ -96,11 +96,6 @@ void cmd_getrange(struct call *c)
     reply_bulk(c->out, len == 0 ? kvs_slice("", 0) : kvs_slice(v.item.value.ptr + first, len));
 }
 
-void cmd_substr(struct call *c)
-{
-    cmd_getrange(c);
-}
-
 /* ---- SET and its relatives ------------------------------------------------------------------- */
 
 struct set_options {
@@ -204,15 +199,10 @@ void cmd_setex(struct call *c)
 {
     int64_t at_ms;
 
-    if (arg_deadline(c, 2, TIME_RELATIVE | (call_is(c, CMD_setex) ? TIME_SECONDS : 0), 0, &at_ms)) {
+    if (arg_deadline(c, 2, TIME_RELATIVE | c->variant, 0, &at_ms)) {
         string_set(c, c->argv[1], c->argv[3], (uint64_t)at_ms);
         reply_ok(c->out);
     }
-}
-
-void cmd_psetex(struct call *c)
-{
-    cmd_setex(c);
 }
 
 void cmd_getset(struct call *c)
@@ -267,10 +257,9 @@ void cmd_getex(struct call *c)
     }
 }
 
-/* Also SETNX and MSETNX. */
 void cmd_mset(struct call *c)
 {
-    int may_replace = call_is(c, CMD_mset);
+    int may_replace = !call_has(c, ONLY_NEW);
     struct value v;
 
     if (c->argc % 2 == 0) {
@@ -291,16 +280,6 @@ void cmd_mset(struct call *c)
     } else {
         reply_int(c->out, 1);
     }
-}
-
-void cmd_msetnx(struct call *c)
-{
-    cmd_mset(c);
-}
-
-void cmd_setnx(struct call *c)
-{
-    cmd_mset(c);
 }
 
 void cmd_msetex(struct call *c)
@@ -397,12 +376,7 @@ static void increment(struct call *c, int64_t amount)
 
 void cmd_incr(struct call *c)
 {
-    increment(c, 1);
-}
-
-void cmd_decr(struct call *c)
-{
-    increment(c, -1);
+    increment(c, call_has(c, SUBTRACTS) ? -1 : 1);
 }
 
 void cmd_incrby(struct call *c)

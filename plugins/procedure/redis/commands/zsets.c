@@ -113,11 +113,11 @@ enum { IF_NEW = 1, IF_OLD = 2, IF_GREATER = 4, IF_LESS = 8, COUNTS_CHANGED = 16,
 static uint32_t add_parse(struct call *c, uint32_t *ret_flags)
 {
     static const char *const WORDS[] = {"nx", "xx", "gt", "lt", "ch", "incr", NULL};
-    uint32_t i = 2, flags = call_is(c, CMD_zincrby) ? INCREMENTS : 0;
+    uint32_t i = 2, flags = call_has(c, ONE_INCREMENT) ? INCREMENTS : 0;
     const char *wrong = NULL;
     double score;
 
-    for (int k; call_is(c, CMD_zadd) && (k = arg_among(c, i, WORDS)) >= 0; i++) {
+    for (int k; !call_has(c, ONE_INCREMENT) && (k = arg_among(c, i, WORDS)) >= 0; i++) {
         flags |= 1u << k;
     }
     if (i == c->argc || (c->argc - i) % 2 != 0) {
@@ -198,11 +198,6 @@ void cmd_zadd(struct call *c)
     }
 }
 
-void cmd_zincrby(struct call *c)
-{
-    cmd_zadd(c);
-}
-
 /* ---- members --------------------------------------------------------------------------------- */
 
 void cmd_zrem(struct call *c)
@@ -242,7 +237,7 @@ void cmd_zscore(struct call *c)
     if (!zset_open(c, &k)) {
         return;
     }
-    if (call_is(c, CMD_zmscore)) {
+    if (call_has(c, SEVERAL)) {
         reply_array(c->out, c->argc - 2);
     }
     for (uint32_t i = 2; i < c->argc; i++) {
@@ -252,11 +247,6 @@ void cmd_zscore(struct call *c)
             reply_null(c->out);
         }
     }
-}
-
-void cmd_zmscore(struct call *c)
-{
-    cmd_zscore(c);
 }
 
 /* The number of members before this one. Walks from both ends, until one walk has found it. */
@@ -297,15 +287,10 @@ void cmd_zrank(struct call *c)
     if (c->argc == 4) {
         reply_array(c->out, 2);
     }
-    reply_count(c->out, call_is(c, CMD_zrank) ? rank : k.count - 1 - rank);
+    reply_count(c->out, !call_has(c, FROM_END) ? rank : k.count - 1 - rank);
     if (c->argc == 4) {
         reply_double(c->out, m.score);
     }
-}
-
-void cmd_zrevrank(struct call *c)
-{
-    cmd_zrank(c);
 }
 
 /* ---- pops ------------------------------------------------------------------------------------ */
@@ -339,7 +324,7 @@ static uint64_t pop(struct collection *k, uint32_t is_from_end, uint64_t count, 
     return n;
 }
 
-void cmd_zpopmin(struct call *c)
+void cmd_zpop(struct call *c)
 {
     int as_pairs = c->argc == 3 && c->out->protocol == 3;
     size_t at = c->out->buf->len;
@@ -351,19 +336,13 @@ void cmd_zpopmin(struct call *c)
         (c->argc == 3 && !arg_least(c, 2, 0, NOT_POSITIVE, &count)) || !zset_open(c, &k)) {
         return;
     }
-    n = pop(&k, (uint32_t)call_is(c, CMD_zpopmax), (uint64_t)count, as_pairs);
+    n = pop(&k, call_has(c, FROM_END), (uint64_t)count, as_pairs);
     reply_head_at(c->out, at, AS_ARRAY, as_pairs ? n : 2 * n);
 }
 
-void cmd_zpopmax(struct call *c)
+void cmd_zpop_any(struct call *c)
 {
-    cmd_zpopmin(c);
-}
-
-/* Also BZPOPMAX, ZMPOP and BZMPOP. */
-void cmd_bzpopmin(struct call *c)
-{
-    int is_multiple = call_is(c, CMD_zmpop) || call_is(c, CMD_bzmpop);
+    uint32_t is_multiple = call_has(c, SEVERAL);
     size_t at = c->out->buf->len, members_at;
     struct kvs_slice key;
     struct collection k;
@@ -371,7 +350,7 @@ void cmd_bzpopmin(struct call *c)
     uint64_t n;
 
     if (is_multiple ? !multiple_pop_parse(c, "min", "max", &p)
-                    : !pop_parse(c, (uint32_t)call_is(c, CMD_bzpopmax), &p)) {
+                    : !pop_parse(c, call_has(c, FROM_END), &p)) {
         return;
     }
     key = pop_find(c, &p, TYPE_ZSET, &k);
@@ -380,24 +359,9 @@ void cmd_bzpopmin(struct call *c)
     }
     reply_bulk(c->out, key);
     members_at = c->out->buf->len;
-    n = pop(&k, p.is_from_end, (uint64_t)p.count, is_multiple);
+    n = pop(&k, p.is_from_end, (uint64_t)p.count, is_multiple != 0);
     if (is_multiple) {
         reply_head_at(c->out, members_at, AS_ARRAY, n);
     }
     reply_head_at(c->out, at, AS_ARRAY, is_multiple ? 2 : 1 + 2 * n);
-}
-
-void cmd_bzpopmax(struct call *c)
-{
-    cmd_bzpopmin(c);
-}
-
-void cmd_zmpop(struct call *c)
-{
-    cmd_bzpopmin(c);
-}
-
-void cmd_bzmpop(struct call *c)
-{
-    cmd_bzpopmin(c);
 }

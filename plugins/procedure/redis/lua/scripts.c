@@ -201,7 +201,7 @@ void cmd_eval(struct call *c)
                                       : "ERR Number of keys can't be greater than number of args");
         return;
     }
-    if (call_is(c, CMD_eval) || call_is(c, CMD_eval_ro)) {
+    if (!call_has(c, BY_SHA)) {
         if (!script_load(c, c->argv[1], c->txn->now_ms, &s)) {
             return;
         }
@@ -213,21 +213,6 @@ void cmd_eval(struct call *c)
     s.key_count = (uint32_t)key_count;
     s.may_write &= (uint32_t)command_is(c->command, FREES);
     interpreter_run(c, &s);
-}
-
-void cmd_eval_ro(struct call *c)
-{
-    cmd_eval(c);
-}
-
-void cmd_evalsha(struct call *c)
-{
-    cmd_eval(c);
-}
-
-void cmd_evalsha_ro(struct call *c)
-{
-    cmd_eval(c);
 }
 
 static void scripts_flush(struct call *c)

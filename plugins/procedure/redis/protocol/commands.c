@@ -7,9 +7,11 @@
 
 #define SHOWN_MAX 128u /* bytes of arguments in a message */
 
-#define ROW(name, arity, flags, first, last, step)                                                 \
-    {#name, CMD_##name, arity, flags, first, last, step},
-const struct command COMMANDS[COMMAND_COUNT] = {PROCEDURE_COMMANDS(ROW) CONNECTION_COMMANDS(ROW)};
+#define ROW(name, ...) {#name, CMD_##name, __VA_ARGS__},
+#define ROW_WITH_FUNCTION(name, arity, flags, first, last, step, ...)                              \
+    ROW(name, arity, flags, first, last, step)
+const struct command COMMANDS[COMMAND_COUNT] = {PROCEDURE_COMMANDS(ROW_WITH_FUNCTION)
+                                                    CONNECTION_COMMANDS(ROW)};
 
 KVS_STATIC_ASSERT(COMMAND_COUNT < UINT8_MAX, "a slot is a byte");
 

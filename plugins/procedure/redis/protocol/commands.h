@@ -2,7 +2,8 @@
  *
  * The commands. A row has the name, the arity (the number of words; negative: at least so many),
  * flags, and the position of the first key, of the last one (negative: from the end), and the step
- * between them. Commands whose keys depend on other arguments have 0 there. */
+ * between them. Commands whose keys depend on other arguments have 0 there. The commands of
+ * the procedure also name their function, and a variant if they share it with others. */
 #ifndef REDIS_COMMANDS_H
 #define REDIS_COMMANDS_H
 
@@ -23,117 +24,229 @@
 #define LOCAL      (AFTER_UNIT | 128u) /* the transport answers it */
 #define ANYONE     (LOCAL | 256u)      /* even without a token */
 
+/* How a command differs from the others that have its function. */
+enum variant {
+    TIME_SECONDS = 1 << 0, /* how a time is given; otherwise in milliseconds since 1970 */
+    TIME_RELATIVE = 1 << 1,
+    OF_HASH = 1 << 2, /* the type of its keys */
+    OF_SET = 1 << 3,
+    OF_ZSET = 1 << 4,
+    OF_PATTERNS = 1 << 5, /* the kind of its channels */
+    OF_SHARDS = 1 << 6,
+    OVER_RANKS = 1 << 7, /* what the bounds of a range are */
+    OVER_SCORES = 1 << 8,
+    OVER_NAMES = 1 << 9,
+    FROM_END = 1 << 10, /* right, highest or newest first */
+    SEVERAL = 1 << 11,  /* it takes several keys or members, and replies with an array */
+    ONLY_NEW = 1 << 12,
+    ONLY_EXISTING = 1 << 13,
+    INTERSECTS = 1 << 14,
+    SUBTRACTS = 1 << 15,
+    REMOVES = 1 << 16,
+    STORES = 1 << 17,
+    ONLY_COUNTS = 1 << 18,
+    NO_NAMES = 1 << 19, /* what its reply leaves out */
+    NO_VALUES = 1 << 20,
+    SAYS_OK = 1 << 21,       /* instead of a number */
+    ONE_INCREMENT = 1 << 22, /* as with the option INCR, but it takes no options */
+    BY_SHA = 1 << 23,
+};
+
 /* clang-format off */
 #define KEY_COMMANDS(X) \
-    X(copy, -3, ADDS, 1, 2, 1)         X(dbsize, 1, READS, 0, 0, 0) \
-    X(del, -2, FREES, 1, -1, 1)        X(exists, -2, READS, 1, -1, 1) \
-    X(expire, -3, FREES, 1, 1, 1)      X(expireat, -3, FREES, 1, 1, 1) \
-    X(expiretime, 2, READS, 1, 1, 1)   X(flushdb, -1, FREES, 0, 0, 0) \
-    X(keys, 2, READS, 0, 0, 0)         X(object, -2, READS, 2, 2, 1) \
-    X(persist, 2, FREES, 1, 1, 1)      X(pexpire, -3, FREES, 1, 1, 1) \
-    X(pexpireat, -3, FREES, 1, 1, 1)   X(pexpiretime, 2, READS, 1, 1, 1) \
-    X(pttl, 2, READS, 1, 1, 1)         X(randomkey, 1, READS, 0, 0, 0) \
-    X(rename, 3, FREES, 1, 2, 1)       X(renamenx, 3, FREES, 1, 2, 1) \
-    X(scan, -2, READS, 0, 0, 0)        X(touch, -2, READS, 1, -1, 1) \
-    X(ttl, 2, READS, 1, 1, 1)          X(type, 2, READS, 1, 1, 1) \
-    X(unlink, -2, FREES, 1, -1, 1)     X(memory, -2, READS, 2, 2, 1)
+    X(copy, -3, ADDS, 1, 2, 1, cmd_copy, 0) \
+    X(dbsize, 1, READS, 0, 0, 0, cmd_dbsize, 0) \
+    X(del, -2, FREES, 1, -1, 1, cmd_del, 0) \
+    X(exists, -2, READS, 1, -1, 1, cmd_exists, 0) \
+    X(expire, -3, FREES, 1, 1, 1, cmd_expire, TIME_SECONDS | TIME_RELATIVE) \
+    X(expireat, -3, FREES, 1, 1, 1, cmd_expire, TIME_SECONDS) \
+    X(expiretime, 2, READS, 1, 1, 1, cmd_ttl, TIME_SECONDS) \
+    X(flushdb, -1, FREES, 0, 0, 0, cmd_flushdb, 0) \
+    X(keys, 2, READS, 0, 0, 0, cmd_keys, 0) \
+    X(object, -2, READS, 2, 2, 1, cmd_object, 0) \
+    X(persist, 2, FREES, 1, 1, 1, cmd_persist, 0) \
+    X(pexpire, -3, FREES, 1, 1, 1, cmd_expire, TIME_RELATIVE) \
+    X(pexpireat, -3, FREES, 1, 1, 1, cmd_expire, 0) \
+    X(pexpiretime, 2, READS, 1, 1, 1, cmd_ttl, 0) \
+    X(pttl, 2, READS, 1, 1, 1, cmd_ttl, TIME_RELATIVE) \
+    X(randomkey, 1, READS, 0, 0, 0, cmd_randomkey, 0) \
+    X(rename, 3, FREES, 1, 2, 1, cmd_rename, 0) \
+    X(renamenx, 3, FREES, 1, 2, 1, cmd_rename, ONLY_NEW) \
+    X(scan, -2, READS, 0, 0, 0, cmd_scan, 0) \
+    X(touch, -2, READS, 1, -1, 1, cmd_exists, 0) \
+    X(ttl, 2, READS, 1, 1, 1, cmd_ttl, TIME_SECONDS | TIME_RELATIVE) \
+    X(type, 2, READS, 1, 1, 1, cmd_type, 0) \
+    X(unlink, -2, FREES, 1, -1, 1, cmd_del, 0) \
+    X(memory, -2, READS, 2, 2, 1, cmd_memory, 0)
 
 #define STRING_COMMANDS(X) \
-    X(append, 3, ADDS, 1, 1, 1)        X(decr, 2, ADDS, 1, 1, 1) \
-    X(decrby, 3, ADDS, 1, 1, 1)        X(get, 2, READS, 1, 1, 1) \
-    X(getdel, 2, FREES, 1, 1, 1)       X(getex, -2, FREES, 1, 1, 1) \
-    X(getrange, 4, READS, 1, 1, 1)     X(getset, 3, ADDS, 1, 1, 1) \
-    X(incr, 2, ADDS, 1, 1, 1)          X(incrby, 3, ADDS, 1, 1, 1) \
-    X(incrbyfloat, 3, ADDS, 1, 1, 1)   X(lcs, -3, READS, 1, 2, 1) \
-    X(mget, -2, READS, 1, -1, 1)       X(mset, -3, ADDS, 1, -1, 2) \
-    X(msetnx, -3, ADDS, 1, -1, 2)      X(psetex, 4, ADDS, 1, 1, 1) \
-    X(set, -3, ADDS, 1, 1, 1)          X(setex, 4, ADDS, 1, 1, 1) \
-    X(setnx, 3, ADDS, 1, 1, 1)         X(setrange, 4, ADDS, 1, 1, 1) \
-    X(strlen, 2, READS, 1, 1, 1)       X(substr, 4, READS, 1, 1, 1) \
-    X(bitcount, -2, READS, 1, 1, 1)    X(bitfield, -2, ADDS, 1, 1, 1) \
-    X(bitfield_ro, -2, READS, 1, 1, 1) X(bitop, -4, ADDS, 2, -1, 1) \
-    X(bitpos, -3, READS, 1, 1, 1)      X(getbit, 3, READS, 1, 1, 1) \
-    X(setbit, 4, ADDS, 1, 1, 1)        X(delifeq, 3, FREES, 1, 1, 1) \
-    X(msetex, -4, ADDS, 0, 0, 0)
+    X(append, 3, ADDS, 1, 1, 1, cmd_append, 0) \
+    X(decr, 2, ADDS, 1, 1, 1, cmd_incr, SUBTRACTS) \
+    X(decrby, 3, ADDS, 1, 1, 1, cmd_decrby, 0) \
+    X(get, 2, READS, 1, 1, 1, cmd_get, 0) \
+    X(getdel, 2, FREES, 1, 1, 1, cmd_getdel, 0) \
+    X(getex, -2, FREES, 1, 1, 1, cmd_getex, 0) \
+    X(getrange, 4, READS, 1, 1, 1, cmd_getrange, 0) \
+    X(getset, 3, ADDS, 1, 1, 1, cmd_getset, 0) \
+    X(incr, 2, ADDS, 1, 1, 1, cmd_incr, 0) \
+    X(incrby, 3, ADDS, 1, 1, 1, cmd_incrby, 0) \
+    X(incrbyfloat, 3, ADDS, 1, 1, 1, cmd_incrbyfloat, 0) \
+    X(lcs, -3, READS, 1, 2, 1, cmd_lcs, 0) \
+    X(mget, -2, READS, 1, -1, 1, cmd_mget, 0) \
+    X(mset, -3, ADDS, 1, -1, 2, cmd_mset, 0) \
+    X(msetnx, -3, ADDS, 1, -1, 2, cmd_mset, ONLY_NEW) \
+    X(psetex, 4, ADDS, 1, 1, 1, cmd_setex, 0) \
+    X(set, -3, ADDS, 1, 1, 1, cmd_set, 0) \
+    X(setex, 4, ADDS, 1, 1, 1, cmd_setex, TIME_SECONDS) \
+    X(setnx, 3, ADDS, 1, 1, 1, cmd_mset, ONLY_NEW) \
+    X(setrange, 4, ADDS, 1, 1, 1, cmd_setrange, 0) \
+    X(strlen, 2, READS, 1, 1, 1, cmd_strlen, 0) \
+    X(substr, 4, READS, 1, 1, 1, cmd_getrange, 0) \
+    X(bitcount, -2, READS, 1, 1, 1, cmd_bitcount, 0) \
+    X(bitfield, -2, ADDS, 1, 1, 1, cmd_bitfield, 0) \
+    X(bitfield_ro, -2, READS, 1, 1, 1, cmd_bitfield, 0) \
+    X(bitop, -4, ADDS, 2, -1, 1, cmd_bitop, 0) \
+    X(bitpos, -3, READS, 1, 1, 1, cmd_bitpos, 0) \
+    X(getbit, 3, READS, 1, 1, 1, cmd_getbit, 0) \
+    X(setbit, 4, ADDS, 1, 1, 1, cmd_setbit, 0) \
+    X(delifeq, 3, FREES, 1, 1, 1, cmd_delifeq, 0) \
+    X(msetex, -4, ADDS, 0, 0, 0, cmd_msetex, 0)
 
 #define HASH_COMMANDS(X) \
-    X(hdel, -3, FREES, 1, 1, 1)        X(hexists, 3, READS, 1, 1, 1) \
-    X(hget, 3, READS, 1, 1, 1)         X(hgetall, 2, READS, 1, 1, 1) \
-    X(hincrby, 4, ADDS, 1, 1, 1)       X(hincrbyfloat, 4, ADDS, 1, 1, 1) \
-    X(hkeys, 2, READS, 1, 1, 1)        X(hlen, 2, READS, 1, 1, 1) \
-    X(hmget, -3, READS, 1, 1, 1)       X(hmset, -4, ADDS, 1, 1, 1) \
-    X(hrandfield, -2, READS, 1, 1, 1)  X(hscan, -3, READS, 1, 1, 1) \
-    X(hset, -4, ADDS, 1, 1, 1)         X(hsetnx, 4, ADDS, 1, 1, 1) \
-    X(hstrlen, 3, READS, 1, 1, 1)      X(hvals, 2, READS, 1, 1, 1) \
-    X(hgetdel, -5, FREES, 1, 1, 1)
+    X(hdel, -3, FREES, 1, 1, 1, cmd_remove_members, OF_HASH) \
+    X(hexists, 3, READS, 1, 1, 1, cmd_hexists, 0) \
+    X(hget, 3, READS, 1, 1, 1, cmd_hget, 0) \
+    X(hgetall, 2, READS, 1, 1, 1, cmd_hgetall, 0) \
+    X(hincrby, 4, ADDS, 1, 1, 1, cmd_hincrby, 0) \
+    X(hincrbyfloat, 4, ADDS, 1, 1, 1, cmd_hincrbyfloat, 0) \
+    X(hkeys, 2, READS, 1, 1, 1, cmd_hgetall, NO_VALUES) \
+    X(hlen, 2, READS, 1, 1, 1, cmd_hlen, 0) \
+    X(hmget, -3, READS, 1, 1, 1, cmd_hmget, 0) \
+    X(hmset, -4, ADDS, 1, 1, 1, cmd_hset, SAYS_OK) \
+    X(hrandfield, -2, READS, 1, 1, 1, cmd_random_members, OF_HASH) \
+    X(hscan, -3, READS, 1, 1, 1, cmd_scan_members, OF_HASH) \
+    X(hset, -4, ADDS, 1, 1, 1, cmd_hset, 0) \
+    X(hsetnx, 4, ADDS, 1, 1, 1, cmd_hset, ONLY_NEW) \
+    X(hstrlen, 3, READS, 1, 1, 1, cmd_hstrlen, 0) \
+    X(hvals, 2, READS, 1, 1, 1, cmd_hgetall, NO_NAMES) \
+    X(hgetdel, -5, FREES, 1, 1, 1, cmd_hgetdel, 0)
 
 #define SET_COMMANDS(X) \
-    X(sadd, -3, ADDS, 1, 1, 1)         X(scard, 2, READS, 1, 1, 1) \
-    X(sdiff, -2, READS, 1, -1, 1)      X(sdiffstore, -3, ADDS, 1, -1, 1) \
-    X(sinter, -2, READS, 1, -1, 1)     X(sintercard, -3, READS, 0, 0, 0) \
-    X(sinterstore, -3, ADDS, 1, -1, 1) X(sismember, 3, READS, 1, 1, 1) \
-    X(smembers, 2, READS, 1, 1, 1)     X(smismember, -3, READS, 1, 1, 1) \
-    X(smove, 4, FREES, 1, 2, 1)        X(spop, -2, FREES, 1, 1, 1) \
-    X(srandmember, -2, READS, 1, 1, 1) X(srem, -3, FREES, 1, 1, 1) \
-    X(sscan, -3, READS, 1, 1, 1)       X(sunion, -2, READS, 1, -1, 1) \
-    X(sunionstore, -3, ADDS, 1, -1, 1)
+    X(sadd, -3, ADDS, 1, 1, 1, cmd_sadd, 0) \
+    X(scard, 2, READS, 1, 1, 1, cmd_scard, 0) \
+    X(sdiff, -2, READS, 1, -1, 1, cmd_algebra, OF_SET | SUBTRACTS) \
+    X(sdiffstore, -3, ADDS, 1, -1, 1, cmd_algebra, OF_SET | SUBTRACTS | STORES) \
+    X(sinter, -2, READS, 1, -1, 1, cmd_algebra, OF_SET | INTERSECTS) \
+    X(sintercard, -3, READS, 0, 0, 0, cmd_algebra, OF_SET | INTERSECTS | ONLY_COUNTS) \
+    X(sinterstore, -3, ADDS, 1, -1, 1, cmd_algebra, OF_SET | INTERSECTS | STORES) \
+    X(sismember, 3, READS, 1, 1, 1, cmd_sismember, 0) \
+    X(smembers, 2, READS, 1, 1, 1, cmd_smembers, 0) \
+    X(smismember, -3, READS, 1, 1, 1, cmd_sismember, SEVERAL) \
+    X(smove, 4, FREES, 1, 2, 1, cmd_smove, 0) \
+    X(spop, -2, FREES, 1, 1, 1, cmd_spop, 0) \
+    X(srandmember, -2, READS, 1, 1, 1, cmd_random_members, OF_SET) \
+    X(srem, -3, FREES, 1, 1, 1, cmd_remove_members, OF_SET) \
+    X(sscan, -3, READS, 1, 1, 1, cmd_scan_members, OF_SET) \
+    X(sunion, -2, READS, 1, -1, 1, cmd_algebra, OF_SET) \
+    X(sunionstore, -3, ADDS, 1, -1, 1, cmd_algebra, OF_SET | STORES)
 
 #define LIST_COMMANDS(X) \
-    X(blmove, 6, FREES | BLOCKS, 1, 2, 1)  X(blmpop, -5, FREES | BLOCKS, 0, 0, 0) \
-    X(blpop, -3, FREES | BLOCKS, 1, -2, 1) X(brpop, -3, FREES | BLOCKS, 1, -2, 1) \
-    X(brpoplpush, 4, FREES | BLOCKS, 1, 2, 1) \
-    X(lindex, 3, READS, 1, 1, 1)       X(linsert, 5, ADDS, 1, 1, 1) \
-    X(llen, 2, READS, 1, 1, 1)         X(lmove, 5, FREES, 1, 2, 1) \
-    X(lmpop, -4, FREES, 0, 0, 0)       X(lpop, -2, FREES, 1, 1, 1) \
-    X(lpos, -3, READS, 1, 1, 1)        X(lpush, -3, ADDS, 1, 1, 1) \
-    X(lpushx, -3, ADDS, 1, 1, 1)       X(lrange, 4, READS, 1, 1, 1) \
-    X(lrem, 4, FREES, 1, 1, 1)         X(lset, 4, ADDS, 1, 1, 1) \
-    X(ltrim, 4, FREES, 1, 1, 1)        X(rpop, -2, FREES, 1, 1, 1) \
-    X(rpoplpush, 3, FREES, 1, 2, 1)    X(rpush, -3, ADDS, 1, 1, 1) \
-    X(rpushx, -3, ADDS, 1, 1, 1)
+    X(blmove, 6, FREES | BLOCKS, 1, 2, 1, cmd_lmove, 0) \
+    X(blmpop, -5, FREES | BLOCKS, 0, 0, 0, cmd_pop_any, SEVERAL) \
+    X(blpop, -3, FREES | BLOCKS, 1, -2, 1, cmd_pop_any, 0) \
+    X(brpop, -3, FREES | BLOCKS, 1, -2, 1, cmd_pop_any, FROM_END) \
+    X(brpoplpush, 4, FREES | BLOCKS, 1, 2, 1, cmd_rpoplpush, 0) \
+    X(lindex, 3, READS, 1, 1, 1, cmd_lindex, 0) \
+    X(linsert, 5, ADDS, 1, 1, 1, cmd_linsert, 0) \
+    X(llen, 2, READS, 1, 1, 1, cmd_llen, 0) \
+    X(lmove, 5, FREES, 1, 2, 1, cmd_lmove, 0) \
+    X(lmpop, -4, FREES, 0, 0, 0, cmd_pop_any, SEVERAL) \
+    X(lpop, -2, FREES, 1, 1, 1, cmd_pop, 0) \
+    X(lpos, -3, READS, 1, 1, 1, cmd_lpos, 0) \
+    X(lpush, -3, ADDS, 1, 1, 1, cmd_push, 0) \
+    X(lpushx, -3, ADDS, 1, 1, 1, cmd_push, ONLY_EXISTING) \
+    X(lrange, 4, READS, 1, 1, 1, cmd_lrange, 0) \
+    X(lrem, 4, FREES, 1, 1, 1, cmd_lrem, 0) \
+    X(lset, 4, ADDS, 1, 1, 1, cmd_lset, 0) \
+    X(ltrim, 4, FREES, 1, 1, 1, cmd_ltrim, 0) \
+    X(rpop, -2, FREES, 1, 1, 1, cmd_pop, FROM_END) \
+    X(rpoplpush, 3, FREES, 1, 2, 1, cmd_rpoplpush, 0) \
+    X(rpush, -3, ADDS, 1, 1, 1, cmd_push, FROM_END) \
+    X(rpushx, -3, ADDS, 1, 1, 1, cmd_push, FROM_END | ONLY_EXISTING)
 
 #define SORTED_SET_COMMANDS(X) \
-    X(bzmpop, -5, FREES | BLOCKS, 0, 0, 0)    X(bzpopmax, -3, FREES | BLOCKS, 1, -2, 1) \
-    X(bzpopmin, -3, FREES | BLOCKS, 1, -2, 1) X(zadd, -4, ADDS, 1, 1, 1) \
-    X(zcard, 2, READS, 1, 1, 1)             X(zcount, 4, READS, 1, 1, 1) \
-    X(zdiff, -3, READS, 0, 0, 0)            X(zdiffstore, -4, ADDS, 1, 1, 1) \
-    X(zincrby, 4, ADDS, 1, 1, 1)            X(zinter, -3, READS, 0, 0, 0) \
-    X(zintercard, -3, READS, 0, 0, 0)       X(zinterstore, -4, ADDS, 1, 1, 1) \
-    X(zlexcount, 4, READS, 1, 1, 1)         X(zmpop, -4, FREES, 0, 0, 0) \
-    X(zmscore, -3, READS, 1, 1, 1)          X(zpopmax, -2, FREES, 1, 1, 1) \
-    X(zpopmin, -2, FREES, 1, 1, 1)          X(zrandmember, -2, READS, 1, 1, 1) \
-    X(zrange, -4, READS, 1, 1, 1)           X(zrangebylex, -4, READS, 1, 1, 1) \
-    X(zrangebyscore, -4, READS, 1, 1, 1)    X(zrangestore, -5, ADDS, 1, 2, 1) \
-    X(zrank, -3, READS, 1, 1, 1)            X(zrem, -3, FREES, 1, 1, 1) \
-    X(zremrangebylex, 4, FREES, 1, 1, 1)    X(zremrangebyrank, 4, FREES, 1, 1, 1) \
-    X(zremrangebyscore, 4, FREES, 1, 1, 1)  X(zrevrange, -4, READS, 1, 1, 1) \
-    X(zrevrangebylex, -4, READS, 1, 1, 1)   X(zrevrangebyscore, -4, READS, 1, 1, 1) \
-    X(zrevrank, -3, READS, 1, 1, 1)         X(zscan, -3, READS, 1, 1, 1) \
-    X(zscore, 3, READS, 1, 1, 1)            X(zunion, -3, READS, 0, 0, 0) \
-    X(zunionstore, -4, ADDS, 1, 1, 1)
+    X(bzmpop, -5, FREES | BLOCKS, 0, 0, 0, cmd_zpop_any, SEVERAL) \
+    X(bzpopmax, -3, FREES | BLOCKS, 1, -2, 1, cmd_zpop_any, FROM_END) \
+    X(bzpopmin, -3, FREES | BLOCKS, 1, -2, 1, cmd_zpop_any, 0) \
+    X(zadd, -4, ADDS, 1, 1, 1, cmd_zadd, 0) \
+    X(zcard, 2, READS, 1, 1, 1, cmd_zcard, 0) \
+    X(zcount, 4, READS, 1, 1, 1, cmd_zcount, OVER_SCORES) \
+    X(zdiff, -3, READS, 0, 0, 0, cmd_algebra, OF_ZSET | SUBTRACTS) \
+    X(zdiffstore, -4, ADDS, 1, 1, 1, cmd_algebra, OF_ZSET | SUBTRACTS | STORES) \
+    X(zincrby, 4, ADDS, 1, 1, 1, cmd_zadd, ONE_INCREMENT) \
+    X(zinter, -3, READS, 0, 0, 0, cmd_algebra, OF_ZSET | INTERSECTS) \
+    X(zintercard, -3, READS, 0, 0, 0, cmd_algebra, OF_ZSET | INTERSECTS | ONLY_COUNTS) \
+    X(zinterstore, -4, ADDS, 1, 1, 1, cmd_algebra, OF_ZSET | INTERSECTS | STORES) \
+    X(zlexcount, 4, READS, 1, 1, 1, cmd_zcount, OVER_NAMES) \
+    X(zmpop, -4, FREES, 0, 0, 0, cmd_zpop_any, SEVERAL) \
+    X(zmscore, -3, READS, 1, 1, 1, cmd_zscore, SEVERAL) \
+    X(zpopmax, -2, FREES, 1, 1, 1, cmd_zpop, FROM_END) \
+    X(zpopmin, -2, FREES, 1, 1, 1, cmd_zpop, 0) \
+    X(zrandmember, -2, READS, 1, 1, 1, cmd_random_members, OF_ZSET) \
+    X(zrange, -4, READS, 1, 1, 1, cmd_zrange, 0) \
+    X(zrangebylex, -4, READS, 1, 1, 1, cmd_zrange, OVER_NAMES) \
+    X(zrangebyscore, -4, READS, 1, 1, 1, cmd_zrange, OVER_SCORES) \
+    X(zrangestore, -5, ADDS, 1, 2, 1, cmd_zrangestore, 0) \
+    X(zrank, -3, READS, 1, 1, 1, cmd_zrank, 0) \
+    X(zrem, -3, FREES, 1, 1, 1, cmd_zrem, 0) \
+    X(zremrangebylex, 4, FREES, 1, 1, 1, cmd_zcount, OVER_NAMES | REMOVES) \
+    X(zremrangebyrank, 4, FREES, 1, 1, 1, cmd_zcount, OVER_RANKS | REMOVES) \
+    X(zremrangebyscore, 4, FREES, 1, 1, 1, cmd_zcount, OVER_SCORES | REMOVES) \
+    X(zrevrange, -4, READS, 1, 1, 1, cmd_zrange, OVER_RANKS | FROM_END) \
+    X(zrevrangebylex, -4, READS, 1, 1, 1, cmd_zrange, OVER_NAMES | FROM_END) \
+    X(zrevrangebyscore, -4, READS, 1, 1, 1, cmd_zrange, OVER_SCORES | FROM_END) \
+    X(zrevrank, -3, READS, 1, 1, 1, cmd_zrank, FROM_END) \
+    X(zscan, -3, READS, 1, 1, 1, cmd_scan_members, OF_ZSET) \
+    X(zscore, 3, READS, 1, 1, 1, cmd_zscore, 0) \
+    X(zunion, -3, READS, 0, 0, 0, cmd_algebra, OF_ZSET) \
+    X(zunionstore, -4, ADDS, 1, 1, 1, cmd_algebra, OF_ZSET | STORES)
 
 #define STREAM_COMMANDS(X) \
-    X(xadd, -5, ADDS, 1, 1, 1)             X(xdel, -3, FREES, 1, 1, 1) \
-    X(xinfo, -2, READS, 2, 2, 1)           X(xlen, 2, READS, 1, 1, 1) \
-    X(xrange, -4, READS, 1, 1, 1)          X(xread, -4, READS | BLOCKS, 0, 0, 0) \
-    X(xrevrange, -4, READS, 1, 1, 1)       X(xsetid, -3, ADDS, 1, 1, 1) \
-    X(xtrim, -4, FREES, 1, 1, 1)
+    X(xadd, -5, ADDS, 1, 1, 1, cmd_xadd, 0) \
+    X(xdel, -3, FREES, 1, 1, 1, cmd_xdel, 0) \
+    X(xinfo, -2, READS, 2, 2, 1, cmd_xinfo, 0) \
+    X(xlen, 2, READS, 1, 1, 1, cmd_xlen, 0) \
+    X(xrange, -4, READS, 1, 1, 1, cmd_xrange, 0) \
+    X(xread, -4, READS | BLOCKS, 0, 0, 0, cmd_xread, 0) \
+    X(xrevrange, -4, READS, 1, 1, 1, cmd_xrange, FROM_END) \
+    X(xsetid, -3, ADDS, 1, 1, 1, cmd_xsetid, 0) \
+    X(xtrim, -4, FREES, 1, 1, 1, cmd_xtrim, 0)
 
 #define CHANNEL_COMMANDS(X) \
-    X(psubscribe, -2, SUBSCRIBES, 0, 0, 0)     X(publish, 3, FREES | CHANNELS, 0, 0, 0) \
-    X(pubsub, -2, CHANNELS | AFTER_UNIT, 0, 0, 0) X(punsubscribe, -1, SUBSCRIBES, 0, 0, 0) \
-    X(spublish, 3, FREES | CHANNELS, 1, 1, 1)  X(ssubscribe, -2, SUBSCRIBES, 1, -1, 1) \
-    X(subscribe, -2, SUBSCRIBES, 0, 0, 0)      X(sunsubscribe, -1, SUBSCRIBES, 1, -1, 1) \
-    X(unsubscribe, -1, SUBSCRIBES, 0, 0, 0)
+    X(psubscribe, -2, SUBSCRIBES, 0, 0, 0, cmd_subscribe, OF_PATTERNS) \
+    X(publish, 3, FREES | CHANNELS, 0, 0, 0, cmd_publish, 0) \
+    X(pubsub, -2, CHANNELS | AFTER_UNIT, 0, 0, 0, cmd_pubsub, 0) \
+    X(punsubscribe, -1, SUBSCRIBES, 0, 0, 0, cmd_unsubscribe, OF_PATTERNS) \
+    X(spublish, 3, FREES | CHANNELS, 1, 1, 1, cmd_publish, OF_SHARDS) \
+    X(ssubscribe, -2, SUBSCRIBES, 1, -1, 1, cmd_subscribe, OF_SHARDS) \
+    X(subscribe, -2, SUBSCRIBES, 0, 0, 0, cmd_subscribe, 0) \
+    X(sunsubscribe, -1, SUBSCRIBES, 1, -1, 1, cmd_unsubscribe, OF_SHARDS) \
+    X(unsubscribe, -1, SUBSCRIBES, 0, 0, 0, cmd_unsubscribe, 0)
 
 #define SERVER_COMMANDS(X) \
-    X(eval, -3, FREES | NO_SCRIPT, 0, 0, 0)    X(eval_ro, -3, NO_SCRIPT, 0, 0, 0) \
-    X(evalsha, -3, FREES | NO_SCRIPT, 0, 0, 0) X(evalsha_ro, -3, NO_SCRIPT, 0, 0, 0) \
-    X(script, -2, FREES | NO_SCRIPT, 0, 0, 0)  X(config, -2, FREES | NO_SCRIPT, 0, 0, 0) \
-    X(echo, 2, READS, 0, 0, 0)                 X(info, -1, READS, 0, 0, 0) \
-    X(ping, -1, READS, 0, 0, 0)                X(time, 1, READS, 0, 0, 0) \
-    X(unwatch, 1, NO_SCRIPT, 0, 0, 0)          X(wait, 3, READS, 0, 0, 0) \
-    X(watch, -2, NO_MULTI, 1, -1, 1)
+    X(eval, -3, FREES | NO_SCRIPT, 0, 0, 0, cmd_eval, 0) \
+    X(eval_ro, -3, NO_SCRIPT, 0, 0, 0, cmd_eval, 0) \
+    X(evalsha, -3, FREES | NO_SCRIPT, 0, 0, 0, cmd_eval, BY_SHA) \
+    X(evalsha_ro, -3, NO_SCRIPT, 0, 0, 0, cmd_eval, BY_SHA) \
+    X(script, -2, FREES | NO_SCRIPT, 0, 0, 0, cmd_script, 0) \
+    X(config, -2, FREES | NO_SCRIPT, 0, 0, 0, cmd_config, 0) \
+    X(echo, 2, READS, 0, 0, 0, cmd_echo, 0) \
+    X(info, -1, READS, 0, 0, 0, cmd_info, 0) \
+    X(ping, -1, READS, 0, 0, 0, cmd_ping, 0) \
+    X(time, 1, READS, 0, 0, 0, cmd_time, 0) \
+    X(unwatch, 1, NO_SCRIPT, 0, 0, 0, cmd_unwatch, 0) \
+    X(wait, 3, READS, 0, 0, 0, cmd_wait, 0) \
+    X(watch, -2, NO_MULTI, 1, -1, 1, cmd_watch, 0)
 
 /* Those that procedure-redis executes. */
 #define PROCEDURE_COMMANDS(X) \
