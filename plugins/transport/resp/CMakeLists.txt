@@ -4,6 +4,6 @@ if(NOT TARGET redis-protocol)
 endif()
 
 kvs_plugin(KIND transport NAME resp
-  SOURCES resp.c conn.c socket.c session.c job.c gaps.c call.c subscriber.c local.c about.c clients.c
-    ../listen.c ../tls_files.c
+  SOURCES resp.c conn.c socket.c session.c call.c job.c multi.c gaps.c blocked.c subscriber.c
+    local.c about.c clients.c ../listen.c ../tls_files.c
   LIBS redis-protocol PkgConfig::GNUTLS)

@@ -41,6 +41,13 @@ static void call_free(struct call *call)
     conn_release(c);
 }
 
+static void cancel(struct call *call)
+{
+    if (!call->is_answered) {
+        kvs_cancel(&call->req);
+    }
+}
+
 void call_abandon(struct call *call)
 {
     if (call == NULL) {
@@ -51,7 +58,7 @@ void call_abandon(struct call *call)
         return;
     }
     call->is_abandoned = 1;
-    kvs_cancel(&call->req);
+    cancel(call);
 }
 
 /* A client that gives up on a failover cannot take a job, and may send its INCR again. But one that
@@ -67,7 +74,7 @@ static int is_unwanted(const struct call *call)
 void call_doubt(struct call *call)
 {
     if (call->state == CALL_SENT && is_unwanted(call)) {
-        kvs_cancel(&call->req); /* if it has reached the leader, it still gets its output */
+        cancel(call); /* if it has reached the leader, it still gets its output */
     }
 }
 
@@ -317,22 +324,39 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
 static void on_response(struct kvs_request *req)
 {
     struct call *call = (struct call *)req;
-    struct remains remains = remains_of(req);
-    struct conn *c = call->conn;
+
+    call->is_answered = 1;
+    STAILQ_INSERT_TAIL(&call->conn->answered, call, answered);
+    conn_wake(call->conn);
+}
+
+static void collect(struct call *call)
+{
+    const struct kvs_response *response = &call->req.response;
+    struct remains remains = remains_of(&call->req);
     int was_creating = call->state == CALL_CREATING;
 
-    conn_hold(c);
+    call->is_answered = 0;
     call->state = CALL_IDLE;
-    call->status = req->response.status;
+    call->status = response->status;
     if (call->is_abandoned) {
         call_free(call);
     } else if (call->status == 200 && !was_creating) {
-        call->done(call, req->response.body, NULL);
+        call->done(call, response->body, NULL);
     } else {
-        on_problem(call, was_creating, req->response.body);
+        on_problem(call, was_creating, response->body);
     }
     remains_free(&remains);
-    conn_release(c);
+}
+
+void calls_collect(struct conn *c)
+{
+    while (!STAILQ_EMPTY(&c->answered)) {
+        struct call *call = STAILQ_FIRST(&c->answered);
+
+        STAILQ_REMOVE_HEAD(&c->answered, answered);
+        collect(call);
+    }
 }
 
 static void request_send(struct call *call, const char *method)

@@ -29,7 +29,7 @@ static const char *const TYPES[] = {"normal", "pubsub", "master", "primary", "re
 static void line_write(const struct conn *c, struct kvs_buf *b)
 {
     uint64_t now_ms = kvs_now_ms(c->hub->host);
-    int is_blocked = c->blocked.len > 0, is_queuing = c->multi != NOT_QUEUING;
+    int is_blocked = c->blocked.is_on != 0, is_queuing = c->multi.state != MULTI_NONE;
 
     kvs_buf_printf(b,
                    "id=%" PRIu64 " addr=%s fd=%d name=%.*s age=%" PRIu64 " idle=%" PRIu64
@@ -38,12 +38,12 @@ static void line_write(const struct conn *c, struct kvs_buf *b)
                    (now_ms - c->opened_ms) / 1000, (c->hub->swept_ms - c->heard_ms) / 1000,
                    is_subscribed(c) ? "P" : "", is_queuing ? "x" : "", is_blocked ? "b" : "",
                    is_subscribed(c) || is_queuing || is_blocked ? "" : "N", c->database,
-                   c->subscriptions[0], c->subscriptions[1], c->subscriptions[2],
-                   is_queuing ? c->queued_count : INT64_C(-1));
+                   c->subscriber.counts[0], c->subscriber.counts[1], c->subscriber.counts[2],
+                   is_queuing ? c->multi.count : INT64_C(-1));
     kvs_buf_printf(b,
                    " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=%zu obl=0 oll=0 omem=%zu "
                    "tot-mem=%zu cmd=%s resp=%u\n",
-                   c->in.len - c->in_at, c->in.cap - c->in.len, c->queued.len,
+                   c->in.len - c->in_at, c->in.cap - c->in.len, c->multi.queued.len,
                    c->output.len - c->sent, sizeof *c + c->counted,
                    c->last == NULL ? "NULL" : c->last->name, c->out.protocol);
 }
@@ -162,7 +162,7 @@ void client_list(const struct local *l)
     kvs_buf_append(&all->authorization, c->authorization.ptr, c->authorization.len);
     conn_hold(c);
     conn_state_set(c, CONN_BUSY);
-    c->job = JOB_LIST;
+    c->job.kind = JOB_LIST;
     (void)atomic_fetch_add_explicit(&r->listing_count, 1, memory_order_relaxed);
     kvs_post(r->host, all->loop, &all->task);
 }

@@ -36,30 +36,26 @@ void conn_state_set(struct conn *c, enum conn_state to)
 
 /* ---- buffers --------------------------------------------------------------------------------- */
 
-#define BUFFERS(c)                                                                                 \
-    {                                                                                              \
-        &(c)->in, &(c)->output, &(c)->muted, &(c)->queued, &(c)->watches, &(c)->publishes,         \
-            &(c)->pieces, &(c)->counts, &(c)->yield, &(c)->blocked, &(c)->authorization,           \
-            &(c)->name                                                                             \
-    }
-
 /* Updates the connection's share of all buffers. Returns 0 if one has run out of memory. */
 static int buffers_count(struct conn *c)
 {
-    struct kvs_buf *const all[] = BUFFERS(c);
-    size_t size = c->call == NULL ? 0 : c->call->frame.cap;
-    uint32_t failed = 0;
+    struct weight w = {0};
 
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(all); i++) {
-        size += all[i]->cap;
-        failed |= all[i]->failed;
-    }
-    if (size != c->counted) {
-        (void)atomic_fetch_add_explicit(&c->hub->resp->buffer_bytes, size - c->counted,
+    weigh(&w, &c->in);
+    weigh(&w, &c->output);
+    weigh(&w, &c->muted);
+    weigh(&w, &c->authorization);
+    weigh(&w, &c->name);
+    job_weigh(&c->job, &w);
+    multi_weigh(&c->multi, &w);
+    gaps_weigh(&c->gaps, &w);
+    blocked_weigh(&c->blocked, &w);
+    if (w.size != c->counted) {
+        (void)atomic_fetch_add_explicit(&c->hub->resp->buffer_bytes, w.size - c->counted,
                                         memory_order_relaxed);
-        c->counted = size;
+        c->counted = w.size;
     }
-    return !failed;
+    return !w.failed;
 }
 
 static int buffers_are_full(const struct conn *c)
@@ -97,17 +93,27 @@ void conn_hold(struct conn *c)
 
 void conn_release(struct conn *c)
 {
-    struct kvs_buf *const all[] = BUFFERS(c);
-
     if (--c->holds > 0) {
         return;
     }
     KVS_ASSERT(c->hub->host, c->state == CONN_DEAD);
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(all); i++) {
-        kvs_buf_fini(all[i]);
-    }
+    kvs_buf_fini(&c->in);
+    kvs_buf_fini(&c->output);
+    kvs_buf_fini(&c->muted);
+    kvs_buf_fini(&c->authorization);
+    kvs_buf_fini(&c->name);
     (void)buffers_count(c);
     kvs_free(c->hub->host, &resp_memory, c, sizeof *c);
+}
+
+/* No more commands are executed. */
+static void parts_end(struct conn *c)
+{
+    blocked_end(c, BLOCKED_GONE);
+    job_end(c);
+    subscriber_end(c);
+    multi_end(&c->multi);
+    gaps_end(&c->gaps);
 }
 
 void conn_close(struct conn *c)
@@ -123,8 +129,7 @@ void conn_close(struct conn *c)
     socket_close(c);
     conn_state_set(c, CONN_DEAD);
     LIST_REMOVE(c, others);
-    job_end(c);
-    subscriber_leave(c);
+    parts_end(c);
     (void)atomic_fetch_sub_explicit(&r->conn_count, 1, memory_order_relaxed);
     r->host->metric_add(r->host->ctx, r->connections, -1);
     c->holds--; /* that of the socket */
@@ -138,9 +143,10 @@ void conn_refuse(struct conn *c, const char *error)
     if (error != NULL) {
         reply_line(&c->out, '-', kvs_slice_str(error));
     }
+    /* If a part has run out of memory, replies may be missing, and the output must not be sent. */
+    c->output.failed |= !buffers_count(c);
     conn_state_set(c, CONN_CLOSING);
-    job_end(c);
-    subscriber_leave(c);
+    parts_end(c);
 }
 
 /* ---- events ---------------------------------------------------------------------------------- */
@@ -195,19 +201,52 @@ int conn_is_present(struct conn *c)
     return c->state == CONN_BUSY;
 }
 
+static void on_wake(struct kvs_task *task)
+{
+    struct conn *c = KVS_CONTAINER_OF(task, struct conn, wake);
+
+    c->is_woken = 0;
+    if (!STAILQ_EMPTY(&c->answered)) {
+        conn_pump(c);
+    }
+    conn_release(c);
+}
+
+void conn_wake(struct conn *c)
+{
+    if (!c->is_woken) {
+        c->is_woken = 1;
+        c->wake.run = on_wake;
+        conn_hold(c);
+        c->hub->host->defer(c->hub->host->ctx, &c->wake);
+    }
+}
+
 static void on_turn(struct kvs_task *task)
 {
-    struct conn *c = KVS_CONTAINER_OF(task, struct conn, task);
+    struct conn *c = KVS_CONTAINER_OF(task, struct conn, turn);
 
-    c->is_posted = 0;
+    c->awaits_turn = 0;
     conn_pump(c);
     conn_release(c);
+}
+
+/* Goes on in the next round, after the other connections. */
+static void await_turn(struct conn *c)
+{
+    if (!c->awaits_turn) {
+        c->awaits_turn = 1;
+        c->turn.run = on_turn;
+        conn_hold(c);
+        kvs_post(c->hub->host, c->hub->loop, &c->turn);
+    }
 }
 
 /* A server that stops lets only the command in progress finish. */
 static int must_stop(const struct conn *c)
 {
-    return atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed) && !has_gaps(c);
+    return atomic_load_explicit(&c->hub->resp->is_draining, memory_order_relaxed) &&
+           !c->gaps.is_open;
 }
 
 /* Executes commands. After a while it lets other connections have their turn. Returns whether a
@@ -217,23 +256,21 @@ static int execute(struct conn *c)
     const struct kvs_host *host = c->hub->host;
     uint64_t until_ns = 0;
 
-    for (uint32_t n = 0; c->state == CONN_READY && !c->is_posted && !conn_is_congested(c); n++) {
+    for (uint32_t n = 0; c->state == CONN_READY && !c->awaits_turn && !conn_is_congested(c); n++) {
         if (must_stop(c)) {
             return 1;
         }
         if (!session_step(c)) {
             return 0;
         }
-        if ((c->in_at == c->in.len && !has_gaps(c)) || c->state != CONN_READY) {
+        calls_collect(c); /* a read on this loop is answered at once */
+        if ((c->in_at == c->in.len && !c->gaps.is_open) || c->state != CONN_READY) {
             continue;
         }
         if (n == 0) {
             until_ns = kvs_mono_ns(host) + TURN_NS;
         } else if (kvs_mono_ns(host) > until_ns || !buffers_count(c)) {
-            c->is_posted = 1;
-            c->task.run = on_turn;
-            conn_hold(c);
-            kvs_post(host, c->hub->loop, &c->task);
+            await_turn(c);
         }
     }
     return 1;
@@ -244,7 +281,7 @@ static int execute(struct conn *c)
 static int is_finished(const struct conn *c, int has_commands)
 {
     if (c->state == CONN_BUSY) {
-        return c->job == JOB_WAIT && (c->has_ended || must_stop(c));
+        return c->job.kind == JOB_WAIT && (c->has_ended || must_stop(c));
     }
     return must_stop(c) || (c->has_ended && !has_commands);
 }
@@ -255,17 +292,17 @@ static void pump(struct conn *c)
     /* The replies to MULTI and its commands go with that to EXEC. The reply of a unit waits for its
      * messages and for the clients that it has woken, which therefore precede whatever its client
      * causes next. */
-    int holds_back = c->state == CONN_BUSY &&
-                     (c->job == JOB_EXEC || c->job == JOB_PUBLISH || c->job == JOB_YIELD);
+    int holds_back =
+        c->state == CONN_BUSY &&
+        (c->job.kind == JOB_EXEC || c->job.kind == JOB_PUBLISH || c->job.kind == JOB_YIELD);
 
-    c->must_pump = 0; /* `execute` has seen the jobs that have ended so far */
     if (is_finished(c, has_commands)) {
         conn_refuse(c, NULL);
     }
-    if (c->state == CONN_BUSY && c->has_ended && c->call != NULL) {
-        call_doubt(c->call);
+    if (c->state == CONN_BUSY && c->has_ended && c->job.call != NULL) {
+        call_doubt(c->job.call);
     }
-    if (c->state == CONN_READY && !has_commands && c->in.len + c->queued.len > READ_SIZE &&
+    if (c->state == CONN_READY && !has_commands && c->in.len + c->multi.queued.len > READ_SIZE &&
         buffers_are_full(c)) {
         conn_refuse(c, "OOM the buffers of this server are full: see buffers_size_max");
     }
@@ -279,7 +316,9 @@ static void pump(struct conn *c)
         int was_congested = conn_is_congested(c);
 
         send_output(c);
-        c->must_pump |= was_congested && !conn_is_congested(c);
+        if (was_congested && !conn_is_congested(c)) {
+            await_turn(c);
+        }
     }
     if (c->state == CONN_CLOSING && c->output.len == 0) {
         conn_close(c);
@@ -292,22 +331,13 @@ static void pump(struct conn *c)
     }
 }
 
-/* Jobs and polls may end within `pump`, and call this function. Then `pump` runs once more. */
 void conn_pump(struct conn *c)
 {
-    if (c->is_pumping) {
-        c->must_pump = 1;
-        return;
-    }
     conn_hold(c);
-    c->is_pumping = 1;
-    do {
-        c->must_pump = 0;
-        if (c->state != CONN_DEAD && c->state != CONN_HANDSHAKE) {
-            pump(c);
-        }
-    } while (c->must_pump);
-    c->is_pumping = 0;
+    calls_collect(c);
+    if (c->state != CONN_DEAD && c->state != CONN_HANDSHAKE) {
+        pump(c);
+    }
     conn_release(c);
 }
 
@@ -344,12 +374,18 @@ void conn_new(struct hub *hub, int fd, const char *peer)
 {
     const struct kvs_host *host = hub->host;
     struct conn *c = kvs_xcalloc(host, &resp_memory, sizeof *c);
-    struct kvs_buf *const all[] = BUFFERS(c);
 
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(all); i++) {
-        kvs_buf_init(all[i], host, &resp_memory);
-    }
     c->hub = hub;
+    conn_buf_init(c, &c->in);
+    conn_buf_init(c, &c->output);
+    conn_buf_init(c, &c->muted);
+    conn_buf_init(c, &c->authorization);
+    conn_buf_init(c, &c->name);
+    job_init(c);
+    multi_init(c);
+    gaps_init(c);
+    blocked_init(c);
+    STAILQ_INIT(&c->answered);
     c->fd = fd;
     c->holds = 2; /* the socket, and this function */
     c->events = KVS_WATCH_READ;
@@ -376,8 +412,7 @@ static void slim(struct conn *c)
     if (c->in.len == 0 && c->output.len == 0 && c->state == CONN_READY) {
         kvs_buf_fini(&c->in);
         kvs_buf_fini(&c->output);
-        call_abandon(c->call);
-        c->call = NULL;
+        job_end(c);
     }
 }
 

@@ -15,20 +15,41 @@
 
 #define MESSAGES UINT32_MAX /* the bytes of this piece are no replies */
 
-static void piece_add(struct conn *c, struct kvs_slice bytes, uint32_t counts,
+void gaps_init(struct conn *c)
+{
+    conn_buf_init(c, &c->gaps.pieces);
+    conn_buf_init(c, &c->gaps.counts);
+}
+
+void gaps_weigh(const struct gaps *g, struct weight *w)
+{
+    weigh(w, &g->pieces);
+    weigh(w, &g->counts);
+}
+
+void gaps_end(struct gaps *g)
+{
+    kvs_buf_fini(&g->pieces);
+    kvs_buf_fini(&g->counts);
+    g->pieces_at = g->counts_at = 0;
+    g->is_open = 0;
+}
+
+static void piece_add(struct gaps *g, struct kvs_slice bytes, uint32_t counts,
                       struct kvs_slice command)
 {
-    kvs_buf_sized(&c->pieces, bytes);
-    kvs_buf_u32(&c->pieces, counts);
-    kvs_buf_sized(&c->pieces, command);
+    g->is_open = 1;
+    kvs_buf_sized(&g->pieces, bytes);
+    kvs_buf_u32(&g->pieces, counts);
+    kvs_buf_sized(&g->pieces, command);
 }
 
 void gaps_append(struct conn *c, struct kvs_slice bytes)
 {
-    if (!has_gaps(c)) {
+    if (!c->gaps.is_open) {
         kvs_buf_append(&c->output, bytes.ptr, bytes.len);
     } else if (bytes.len > 0) {
-        piece_add(c, bytes, MESSAGES, kvs_slice("", 0));
+        piece_add(&c->gaps, bytes, MESSAGES, kvs_slice("", 0));
     }
 }
 
@@ -53,39 +74,50 @@ void gaps_begin(struct conn *c, const struct output *o)
 
         counts += kind == NOTE_PUBLISH;
         if (kind == NOTE_GAP && end >= at && end <= o->replies.len) {
-            piece_add(c, kvs_slice(o->replies.ptr + at, end - at), gap.rest.len == 0 ? counts : 0,
-                      gap.rest);
+            piece_add(&c->gaps, kvs_slice(o->replies.ptr + at, end - at),
+                      gap.rest.len == 0 ? counts : 0, gap.rest);
             counts = gap.rest.len == 0 ? 0 : counts;
             at = end;
         }
     }
-    if (has_gaps(
-            c)) { /* even if it is empty, so that there are gaps until the last has its reply */
-        piece_add(c, kvs_slice(o->replies.ptr + at, o->replies.len - at), 0, kvs_slice("", 0));
+    if (c->gaps.is_open) {
+        /* Even if it is empty, so that there are gaps until the last has its reply. */
+        piece_add(&c->gaps, kvs_slice(o->replies.ptr + at, o->replies.len - at), 0,
+                  kvs_slice("", 0));
     } else {
         kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
     }
 }
 
-/* The last line is never passed: an error stands for all that follow. */
-static struct kvs_slice count_take(struct conn *c)
+void gaps_published(struct gaps *g, struct kvs_slice replies, const char *error)
 {
-    struct kvs_slice rest = kvs_slice(c->counts.ptr + c->counts_at, c->counts.len - c->counts_at);
+    if (g->is_open && error != NULL) {
+        reply_line(&(struct out){.buf = &g->counts}, '-', kvs_slice_str(error));
+    } else if (g->is_open) {
+        kvs_buf_append(&g->counts, replies.ptr, replies.len);
+    }
+}
+
+/* The last line is never passed: an error stands for all that follow. */
+static struct kvs_slice count_take(struct gaps *g)
+{
+    struct kvs_slice rest = kvs_slice(g->counts.ptr + g->counts_at, g->counts.len - g->counts_at);
     size_t len = line_len(rest);
 
-    c->counts_at += len < rest.len ? len : 0;
+    g->counts_at += len < rest.len ? len : 0;
     return kvs_slice(rest.ptr, len);
 }
 
 struct kvs_slice gaps_next(struct conn *c)
 {
+    struct gaps *g = &c->gaps;
     struct kvs_reader r =
-        kvs_read_begin(kvs_slice(c->pieces.ptr + c->pieces_at, c->pieces.len - c->pieces_at));
+        kvs_read_begin(kvs_slice(g->pieces.ptr + g->pieces_at, g->pieces.len - g->pieces_at));
     struct kvs_slice bytes = kvs_read_sized(&r), count = kvs_slice(NULL, 0), command;
     uint32_t counts = kvs_read_u32(&r);
 
     for (uint32_t n = 0; counts != MESSAGES && n < counts; n++) {
-        count = count_take(c);
+        count = count_take(g);
     }
     command = kvs_read_sized(&r);
     if (counts != MESSAGES) {
@@ -94,13 +126,11 @@ struct kvs_slice gaps_next(struct conn *c)
     } else if (is_subscribed(c) || c->out.protocol == 3) { /* or they would be taken for replies */
         kvs_buf_append(&c->output, bytes.ptr, bytes.len);
     }
-    c->pieces_at = c->pieces.len - r.rest.len;
+    g->pieces_at = g->pieces.len - r.rest.len;
     if (r.rest.len > 0) {
         return command;
     }
-    c->output.failed |= c->pieces.failed | c->counts.failed;
-    kvs_buf_fini(&c->pieces);
-    kvs_buf_fini(&c->counts);
-    c->pieces_at = c->counts_at = 0;
+    c->output.failed |= g->pieces.failed | g->counts.failed;
+    gaps_end(g);
     return kvs_slice(NULL, 0);
 }

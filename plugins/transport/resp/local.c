@@ -197,45 +197,14 @@ static void reset(const struct local *l)
 {
     struct conn *c = l->conn;
 
-    subscriber_leave(c);
-    session_reset_multi(c);
+    subscriber_end(c);
+    multi_end(&c->multi);
     session_reply_set(c, REPLY_ON);
     kvs_buf_fini(&c->name);
     kvs_buf_fini(&c->authorization);
     c->is_admitted = c->database = 0;
     c->out.protocol = 2;
     reply_status(l->out, "RESET");
-}
-
-/* ---- transactions ---------------------------------------------------------------------------- */
-
-static void multi(const struct local *l)
-{
-    l->conn->multi = QUEUING;
-    reply_ok(l->out);
-}
-
-static void exec_or_discard(const struct local *l)
-{
-    int is_exec = l->command->id == CMD_exec;
-    struct conn *c = l->conn;
-
-    if (c->multi == NOT_QUEUING) {
-        reply_error(l->out, "ERR %s without MULTI", is_exec ? "EXEC" : "DISCARD");
-        return;
-    }
-    if (!is_exec) {
-        reply_ok(l->out);
-    } else if (c->multi == QUEUING_FAILED) {
-        reply_error(l->out, "EXECABORT Transaction discarded because of previous errors.");
-    } else if (c->watches.len > 0 && c->watched_database != c->database) {
-        reply_error(l->out, "EXECABORT Transaction discarded because it watches keys of another "
-                            "database.");
-    } else {
-        job_exec(c);
-        return;
-    }
-    session_reset_multi(c);
 }
 
 /* ---- the rest -------------------------------------------------------------------------------- */
@@ -296,12 +265,6 @@ static void agree(const struct local *l)
     reply_ok(l->out);
 }
 
-static void unwatch(const struct local *l)
-{
-    kvs_buf_fini(&l->conn->watches);
-    reply_ok(l->out);
-}
-
 static void quit(const struct local *l)
 {
     reply_ok(l->out);
@@ -315,13 +278,13 @@ void local_execute(const struct local *l)
         [CMD_client] = client,
         [CMD_cluster] = about_cluster,
         [CMD_command] = about_command,
-        [CMD_discard] = exec_or_discard,
+        [CMD_discard] = multi_discard,
         [CMD_echo] = echo,
-        [CMD_exec] = exec_or_discard,
+        [CMD_exec] = multi_exec,
         [CMD_flushall] = flushall,
         [CMD_function] = function,
         [CMD_hello] = hello,
-        [CMD_multi] = multi,
+        [CMD_multi] = multi_begin,
         [CMD_ping] = ping,
         [CMD_quit] = quit,
         [CMD_readonly] = agree,
@@ -329,7 +292,7 @@ void local_execute(const struct local *l)
         [CMD_reset] = reset,
         [CMD_role] = role,
         [CMD_select] = select_database,
-        [CMD_unwatch] = unwatch,
+        [CMD_unwatch] = multi_unwatch,
     };
 
     FUNCTIONS[l->command->id](l);

@@ -5,10 +5,12 @@
  *
  *   resp.c        the plugin: options, listeners
  *   conn.c        a connection: its states and buffers;  socket.c  its bytes, with or without TLS
- *   session.c     takes commands from the input: MULTI, and what goes into a frame
- *   job.c         what a connection waits for: a frame, a blocked command, FLUSHALL
- *   gaps.c        completes the reply of an EXEC that has commands about the connection
+ *   session.c     takes commands from the input, and decides what goes into a frame
  *   call.c        one request to the storage service, with its retries
+ *   job.c         what a connection waits for: a frame, what follows it, FLUSHALL
+ *   multi.c       MULTI and WATCH, up to EXEC
+ *   gaps.c        completes the reply of an EXEC that has commands about the connection
+ *   blocked.c     a command that waits for data
  *   subscriber.c  the poll of a connection that has subscriptions
  *   local.c       commands about the connection;  about.c  and about the server
  *   clients.c     CLIENT LIST, which visits all loops
@@ -93,11 +95,16 @@ struct resp {
  *   IDLE -> SENT -> IDLE, and `done` is called
  *            ^ |
  *            | v
- *           PAUSED, or CREATING the table */
+ *           PAUSED, or CREATING the table
+ *
+ * A response only puts the call into conn.answered. It goes on in calls_collect, so `done` never
+ * runs within the function that has sent or canceled it. */
 struct call {
     struct kvs_request req; /* must be first */
     struct conn *conn;
     enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_PAUSED } state;
+    uint32_t is_answered;
+    STAILQ_ENTRY(call) answered;
     /* Set by the caller, with frame_begin: */
     struct kvs_buf frame;
     enum frame_kind kind;
@@ -128,8 +135,9 @@ void call_abandon(struct call *call);
 void call_doubt(struct call *call);
 /* Starts call->frame for the connection's database, without the right to write. */
 void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct kvs_slice context);
-/* Sends the frame. `done` may be called within this function. */
 void call_send(struct call *call);
+/* Lets the calls of this connection go on that have their responses. Only conn.c calls it. */
+void calls_collect(struct conn *c);
 /* Sends a frame whose result nobody needs. The call frees itself. */
 void call_send_last(struct call *call);
 /* The `done` of such a call. It sends the commands for which the procedure has had no time. */
@@ -147,16 +155,23 @@ struct identity {
  * may be NULL. */
 const char *token_refusal(struct conn *c, struct identity *ret);
 
-/* ---- conn.c, socket.c ------------------------------------------------------------------------ */
+/* ---- the parts of a connection ---------------------------------------------------------------
+ *
+ * Each has its own file. Its `init` is called once, `weigh` adds up its buffers, and `end` is the
+ * only way out of it: that frees them, and leaves it as new. */
 
-/*   HANDSHAKE -> READY <-> BUSY       BUSY: a job is in progress, and later commands wait
- *                  |        |         CLOSING: the output is sent; the input is ignored
- *                  v        v         DEAD: the socket is closed. Any state can lead here
- *                   CLOSING -> DEAD */
-enum conn_state { CONN_HANDSHAKE, CONN_READY, CONN_BUSY, CONN_CLOSING, CONN_DEAD };
+struct weight {
+    size_t size;
+    uint32_t failed; /* one of the buffers has run out of memory */
+};
 
-/* What a BUSY connection does (job.c). */
-enum job {
+static inline void weigh(struct weight *w, const struct kvs_buf *b)
+{
+    w->size += b->cap;
+    w->failed |= b->failed;
+}
+
+enum job_kind {
     JOB_PIPELINE,
     JOB_EXEC,
     JOB_PUBLISH,
@@ -166,6 +181,50 @@ enum job {
     JOB_FLUSHALL,
     JOB_LIST
 };
+
+/* What a BUSY connection does. */
+struct job {
+    enum job_kind kind;
+    struct call *call;        /* kept for the next job; or NULL */
+    size_t len;               /* bytes of commands in the frame */
+    uint32_t count;           /* their number */
+    struct kvs_buf publishes; /* commands that are still to follow the units of the frame */
+    struct kvs_buf yield;     /* the body of a NOTE_YIELD that is still to be followed */
+};
+
+struct multi {
+    enum { MULTI_NONE, MULTI_QUEUING, MULTI_FAILED } state;
+    struct kvs_buf queued; /* the commands since MULTI */
+    uint32_t flags, count; /* of all of them */
+    struct kvs_buf watches;
+    uint32_t watched_database; /* CHANNELS_DB: several */
+};
+
+struct gaps {
+    uint32_t is_open; /* the reply of an EXEC is incomplete */
+    struct kvs_buf pieces, counts;
+    size_t pieces_at, counts_at; /* the bytes before these are used up */
+};
+
+struct blocked {
+    uint32_t is_on;
+    struct kvs_buf note; /* the body of its last NOTE_BLOCK */
+    uint64_t until_ms;   /* on the monotonic clock */
+};
+
+struct subscriber {
+    uint64_t id, received; /* see FRAME_SUBSCRIBER */
+    uint32_t counts[3];    /* of its channels, patterns and shard channels */
+    struct call *poll;     /* NULL: there is none in progress */
+};
+
+/* ---- conn.c, socket.c ------------------------------------------------------------------------ */
+
+/*   HANDSHAKE -> READY <-> BUSY       BUSY: a job is in progress, and later commands wait
+ *                  |        |         CLOSING: the output is sent; the input is ignored
+ *                  v        v         DEAD: the socket is closed. Any state can lead here
+ *                   CLOSING -> DEAD */
+enum conn_state { CONN_HANDSHAKE, CONN_READY, CONN_BUSY, CONN_CLOSING, CONN_DEAD };
 
 /* CLIENT REPLY. SKIP becomes SKIPPING with the next command, and ON with the one after it. */
 enum reply_mode { REPLY_ON, REPLY_OFF, REPLY_SKIP, REPLY_SKIPPING };
@@ -178,11 +237,14 @@ struct conn {
     gnutls_session_t tls; /* or NULL */
     uint32_t has_unsent;  /* GnuTLS has kept bytes of the last send */
     struct kvs_watch *watch;
-    uint32_t events; /* that the watch waits for */
-    uint32_t holds;  /* reasons why it must not be freed: calls, tasks, functions that use it */
-    uint32_t is_pumping, must_pump, is_posted; /* see conn_pump and `task` */
-    uint32_t has_ended;                        /* the client has sent everything */
-    struct kvs_task task;
+    uint32_t events;    /* that the watch waits for */
+    uint32_t holds;     /* reasons why it must not be freed: calls, tasks, functions that use it */
+    uint32_t has_ended; /* the client has sent everything */
+    /* `wake` collects the answered calls at the end of the round. `turn` goes on with the input in
+     * the next round. */
+    struct kvs_task wake, turn;
+    uint32_t is_woken, awaits_turn;
+    STAILQ_HEAD(, call) answered;
     uint64_t id, opened_ms;
     uint64_t heard_ms;          /* by hub.swept_ms */
     const struct command *last; /* or NULL */
@@ -200,45 +262,32 @@ struct conn {
     struct kvs_buf authorization, name; /* the header for requests; CLIENT SETNAME */
     uint32_t is_admitted;
     uint32_t database;
-    enum { NOT_QUEUING, QUEUING, QUEUING_FAILED } multi;
-    struct kvs_buf queued; /* the commands since MULTI */
-    uint32_t queued_flags; /* those of all of them */
-    uint32_t queued_count;
-    struct kvs_buf watches;
-    uint32_t watched_database; /* CHANNELS_DB: several */
 
-    enum job job;
-    struct call *call;
-    size_t job_len;                /* bytes of commands in the frame */
-    uint32_t job_count;            /* their number */
-    struct kvs_buf publishes;      /* commands that follow a unit that was committed */
-    struct kvs_buf pieces, counts; /* see gaps.c */
-    size_t pieces_at, counts_at;
-    struct kvs_buf yield;      /* the body of a NOTE_YIELD */
-    struct kvs_buf blocked;    /* the body of a NOTE_BLOCK, while a command is blocked */
-    uint64_t blocked_until_ms; /* on the monotonic clock */
-
-    uint64_t subscriber_id, received; /* see FRAME_SUBSCRIBER */
-    uint32_t subscriptions[3];        /* to channels, patterns and shard channels */
-    struct call *poll;                /* NULL: there is none in progress */
+    struct job job;
+    struct multi multi;
+    struct gaps gaps;
+    struct blocked blocked;
+    struct subscriber subscriber;
 };
 
 static inline int is_subscribed(const struct conn *c)
 {
-    return (c->subscriptions[0] | c->subscriptions[1] | c->subscriptions[2]) != 0;
+    return (c->subscriber.counts[0] | c->subscriber.counts[1] | c->subscriber.counts[2]) != 0;
 }
 
-/* Whether the reply of an EXEC is incomplete. */
-static inline int has_gaps(const struct conn *c)
+static inline void conn_buf_init(const struct conn *c, struct kvs_buf *b)
 {
-    return c->pieces.len > 0;
+    kvs_buf_init(b, c->hub->host, &resp_memory);
 }
 
 void conn_new(struct hub *hub, int fd, const char *peer);
 void conn_state_set(struct conn *c, enum conn_state to);
 /* Executes what can be executed, sends the output, and waits for the next event. The connection may
- * be freed afterwards, unless it is held. */
+ * be freed afterwards, unless it is held. Only for callbacks of the host: nothing that it calls may
+ * call it again. */
 void conn_pump(struct conn *c);
+/* Has the answered calls collected at the end of this round, unless that happens earlier. */
+void conn_wake(struct conn *c);
 /* The caller must hold the connection. */
 void conn_close(struct conn *c);
 /* Closes the connection when its output is sent, after this error unless it is NULL. */
@@ -262,34 +311,100 @@ ssize_t socket_send(struct conn *c, const void *buf, size_t len);
 int socket_has_ended(const struct conn *c);
 void socket_close(struct conn *c);
 
-/* ---- session.c, job.c, gaps.c, subscriber.c -------------------------------------------------- */
+/* ---- session.c ------------------------------------------------------------------------------- */
 
 /* Answers the next command, or starts a job for the next ones. Returns 0 if none is complete. */
 int session_step(struct conn *c);
+/* The first command of a frame has not finished, and stays in the input. */
+void session_repeat(struct conn *c);
 void session_reply_set(struct conn *c, enum reply_mode reply);
-void session_reset_multi(struct conn *c);
 void unknown_count(struct conn *c, struct kvs_slice name);
 
-/* Each makes the connection BUSY, perhaps only within the function. job_pipeline takes commands
- * from c->in_at on; `flags` are those of all of them. */
+static inline uint32_t flags_of(const struct command *command)
+{
+    return command->flags | (command->id == CMD_info ? NEEDS_FACTS : 0);
+}
+
+/* ---- job.c ----------------------------------------------------------------------------------- */
+
+void job_init(struct conn *c);
+void job_weigh(const struct job *j, struct weight *w);
+void job_end(struct conn *c); /* the connection closes, or has nothing to do */
+/* Each makes the connection BUSY. job_pipeline takes commands from c->in_at on; `flags` are those
+ * of all of them. job_exec takes those of c->multi. */
 void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags);
 void job_exec(struct conn *c);
 void job_flushall(struct conn *c);
-void job_end(struct conn *c); /* the connection is closing */
+/* The steps of a blocked command, whose context comes from the leader. */
+void job_wait(struct conn *c, enum job_kind kind, struct kvs_slice context, uint64_t ms);
+void job_retry(struct conn *c, struct kvs_slice context, struct kvs_slice command, int is_delayed);
 
+/* ---- multi.c --------------------------------------------------------------------------------- */
+
+struct local;
+
+void multi_init(struct conn *c);
+void multi_weigh(const struct multi *m, struct weight *w);
+void multi_end(struct multi *m);
+/* Whether the command has to be queued. */
+int multi_takes(const struct multi *m, const struct command *command);
+/* Returns 0 if the command was refused. */
+int multi_queue(const struct local *l, struct kvs_slice bytes);
+/* A command was refused, so EXEC must fail. */
+void multi_fail(struct multi *m);
+void multi_watch(struct conn *c, struct kvs_slice note); /* the body of a NOTE_WATCH */
+/* The commands. */
+void multi_begin(const struct local *l);
+void multi_exec(const struct local *l);
+void multi_discard(const struct local *l);
+void multi_unwatch(const struct local *l);
+
+/* ---- gaps.c ---------------------------------------------------------------------------------- */
+
+void gaps_init(struct conn *c);
+void gaps_weigh(const struct gaps *g, struct weight *w);
+void gaps_end(struct gaps *g);
 /* Takes the replies of an EXEC. If none is missing, they go to the output. */
 void gaps_begin(struct conn *c, const struct output *o);
+/* Takes the replies to its messages, or the error that stands for them. */
+void gaps_published(struct gaps *g, struct kvs_slice replies, const char *error);
 /* Moves the next piece to the output. Returns a command to execute now, unless its len is 0. */
 struct kvs_slice gaps_next(struct conn *c);
 /* Adds messages to the output, behind the reply that has gaps. */
 void gaps_append(struct conn *c, struct kvs_slice bytes);
 
+/* ---- blocked.c ------------------------------------------------------------------------------- */
+
+/* The body of a NOTE_BLOCK, or of a NOTE_YIELD, which has no command. */
+struct block_note {
+    uint64_t timeout_ms;
+    struct kvs_slice context, command;
+};
+
+enum blocked_end { BLOCKED_SERVED, BLOCKED_TIME, BLOCKED_FAILED, BLOCKED_GONE };
+
+void blocked_init(struct conn *c);
+void blocked_weigh(const struct blocked *b, struct weight *w);
+/* Does nothing unless a command is blocked. */
+void blocked_end(struct conn *c, enum blocked_end why);
+struct block_note block_note_read(struct kvs_slice body);
+/* A command is blocked, or is still blocked after another try. */
+void blocked_begin(struct conn *c, struct kvs_slice note);
+/* Starts the next wait and returns 1; or returns 0 if no command is blocked any more. */
+int blocked_wait(struct conn *c);
+/* After a wait. Returns whether the command is tried again. */
+int blocked_waited(struct conn *c, int has_news, int has_failed);
+/* Tells the leader that a blocked command will not be tried again, so that nobody waits for it. */
+void blocked_withdraw(struct conn *c, struct kvs_slice note);
+
+/* ---- subscriber.c ---------------------------------------------------------------------------- */
+
+void subscriber_end(struct conn *c); /* it has no buffers, and starts as zero */
 /* Starts a frame of this kind with the connection's context. Abandons its poll. */
 void subscriber_frame(struct conn *c, struct call *call, enum frame_kind kind);
 void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body);
 /* Starts a poll if the connection needs one. */
 void subscriber_poll(struct conn *c);
-void subscriber_leave(struct conn *c);
 
 /* ---- local.c, about.c, clients.c ------------------------------------------------------------- */
 

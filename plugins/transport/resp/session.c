@@ -150,11 +150,6 @@ static const struct command *command_at(const struct conn *c, size_t at, const s
 
 /* ---- commands for the procedure -------------------------------------------------------------- */
 
-static uint32_t flags_of(const struct command *command)
-{
-    return command->flags | (command->id == CMD_info ? NEEDS_FACTS : 0);
-}
-
 /* Commands with the same result may share a frame. */
 static uint32_t frame_class(const struct command *command)
 {
@@ -164,13 +159,13 @@ static uint32_t frame_class(const struct command *command)
 /* In RESP2, a reply could not be told from a message. */
 static int only_subscribes(const struct conn *c)
 {
-    return is_subscribed(c) && c->out.protocol == 2 && !has_gaps(c);
+    return is_subscribed(c) && c->out.protocol == 2 && !c->gaps.is_open;
 }
 
 static int is_for_frame(const struct conn *c, const struct command *command, uint32_t argc)
 {
     return command != NULL && command_takes(command, argc) && !is_local(command) &&
-           c->multi == NOT_QUEUING && (!only_subscribes(c) || command_is(command, SUBSCRIBES));
+           c->multi.state == MULTI_NONE && (!only_subscribes(c) || command_is(command, SUBSCRIBES));
 }
 
 /* Sends the first command, and the following ones that fit with it. */
@@ -180,7 +175,7 @@ static void frame_send(struct conn *c, const struct command *first)
     size_t len = c->scanner.len;
 
     c->scanner = (struct scanner){0};
-    while (count < FRAME_COUNT_MAX && c->in_at + len < c->in.len && !has_gaps(c) &&
+    while (count < FRAME_COUNT_MAX && c->in_at + len < c->in.len && !c->gaps.is_open &&
            c->reply != REPLY_SKIPPING) {
         const struct command *next;
         struct scanner s = {0};
@@ -202,54 +197,6 @@ static void frame_send(struct conn *c, const struct command *first)
 }
 
 /* ---- commands that are answered here --------------------------------------------------------- */
-
-void session_reset_multi(struct conn *c)
-{
-    c->multi = NOT_QUEUING;
-    c->queued_flags = c->queued_count = 0;
-    kvs_buf_fini(&c->queued);
-    kvs_buf_fini(&c->watches);
-}
-
-static int ends_multi(const struct command *command)
-{
-    return command->id == CMD_exec || command->id == CMD_discard || command->id == CMD_quit ||
-           command->id == CMD_reset;
-}
-
-static int fits_multi(const struct local *l)
-{
-    int64_t database;
-
-    if (l->command->id == CMD_select) { /* which must change nothing */
-        return integer_parse(l->argv[1], &database) && database == l->conn->database;
-    }
-    return !command_is(l->command, NO_MULTI) &&
-           !(l->command->id == CMD_client && local_is(l, 1, "reply"));
-}
-
-/* Returns 0 if the command was refused, so that EXEC must fail. */
-static int enqueue(const struct local *l, struct kvs_slice bytes)
-{
-    struct conn *c = l->conn;
-
-    if (!fits_multi(l)) {
-        reply_error(l->out, "ERR Command '%s' not allowed inside a transaction",
-                    l->command->id == CMD_client ? "client|reply" : l->command->name);
-        return 0;
-    }
-    if (c->queued.len + c->watches.len + bytes.len > COMMAND_SIZE_MAX) {
-        reply_error(l->out, "ERR a transaction may have %u MiB", COMMAND_SIZE_MAX >> 20);
-        return 0;
-    }
-    if (c->multi == QUEUING) {
-        kvs_buf_append(&c->queued, bytes.ptr, bytes.len);
-        c->queued_flags |= flags_of(l->command);
-        c->queued_count++;
-    }
-    reply_status(l->out, "QUEUED");
-    return 1;
-}
 
 /* A web page can make a browser send HTTP to this port, with commands in its body. */
 static int is_http(const struct local *l)
@@ -282,8 +229,8 @@ static int answer(const struct local *l, struct kvs_slice bytes)
             "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
             "RESET are allowed in this context",
             l->command->name);
-    } else if (c->multi != NOT_QUEUING && !ends_multi(l->command)) {
-        return enqueue(l, bytes);
+    } else if (multi_takes(&c->multi, l->command)) {
+        return multi_queue(l, bytes);
     } else {
         local_execute(l);
         return 1;
@@ -311,9 +258,8 @@ static void answer_first(struct conn *c, const struct command *command)
     command_split(bytes.ptr, needed, argv);
     host->metric_add(host->ctx, c->hub->resp->executed, 1);
     if (!answer(&(struct local){c, &c->out, command, argv, command == NULL ? needed : count},
-                bytes) &&
-        c->multi == QUEUING) {
-        c->multi = QUEUING_FAILED;
+                bytes)) {
+        multi_fail(&c->multi);
     }
     if (argv != small) {
         kvs_free(host, &resp_memory, argv, needed * sizeof *argv);
@@ -327,11 +273,18 @@ void session_reply_set(struct conn *c, enum reply_mode reply)
     kvs_buf_fini(&c->muted);
 }
 
+void session_repeat(struct conn *c)
+{
+    if (c->reply == REPLY_SKIPPING) {
+        session_reply_set(c, REPLY_SKIP);
+    }
+}
+
 int session_step(struct conn *c)
 {
     const struct command *command;
 
-    if (has_gaps(c)) {
+    if (c->gaps.is_open) {
         struct kvs_slice missing = gaps_next(c);
 
         if (missing.len == 0) {
@@ -353,7 +306,7 @@ int session_step(struct conn *c)
         c->scanner = (struct scanner){0};
         return 1;
     }
-    if (c->reply != REPLY_ON && !has_gaps(c)) {
+    if (c->reply != REPLY_ON && !c->gaps.is_open) {
         static const enum reply_mode NEXT[] = {
             [REPLY_OFF] = REPLY_OFF, [REPLY_SKIP] = REPLY_SKIPPING, [REPLY_SKIPPING] = REPLY_ON};
 

@@ -11,9 +11,9 @@
 
 static void poll_abandon(struct conn *c)
 {
-    struct call *poll = c->poll;
+    struct call *poll = c->subscriber.poll;
 
-    c->poll = NULL;
+    c->subscriber.poll = NULL;
     call_abandon(poll);
 }
 
@@ -24,10 +24,10 @@ void subscriber_frame(struct conn *c, struct call *call, enum frame_kind kind)
 
     poll_abandon(c);
     if (!is_subscribed(c)) {
-        c->hub->host->random(c->hub->host->ctx, &c->subscriber_id, sizeof c->subscriber_id);
+        c->hub->host->random(c->hub->host->ctx, &c->subscriber.id, sizeof c->subscriber.id);
     }
-    kvs_write_u64(&w, c->subscriber_id);
-    kvs_write_u64(&w, c->received);
+    kvs_write_u64(&w, c->subscriber.id);
+    kvs_write_u64(&w, c->subscriber.received);
     kvs_write_u8(&w, (uint8_t)is_subscribed(c));
     frame_begin(call, kind, 0, kvs_slice(context, sizeof context));
 }
@@ -43,12 +43,12 @@ void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body)
     struct kvs_reader r = kvs_read_begin(body);
 
     if (kind == NOTE_SUBSCRIBER) {
-        c->received = kvs_read_u64(&r);
-        for (size_t i = 0; i < KVS_ARRAY_COUNT(c->subscriptions); i++) {
-            c->subscriptions[i] = kvs_read_u32(&r);
+        c->subscriber.received = kvs_read_u64(&r);
+        for (size_t i = 0; i < KVS_ARRAY_COUNT(c->subscriber.counts); i++) {
+            c->subscriber.counts[i] = kvs_read_u32(&r);
         }
     } else if (kind == NOTE_LOST) {
-        memset(c->subscriptions, 0, sizeof c->subscriptions);
+        memset(c->subscriber.counts, 0, sizeof c->subscriber.counts);
         lose(c, "it was too slow, or the channels have another leader");
     }
 }
@@ -60,7 +60,7 @@ static void on_polled(struct call *call, struct kvs_slice bytes, const char *err
     enum note_kind kind;
     struct output o;
 
-    c->poll = NULL;
+    c->subscriber.poll = NULL;
     if (error != NULL || !output_read(bytes, &o)) {
         lose(c, error != NULL ? error : "a malformed response");
     } else {
@@ -70,16 +70,15 @@ static void on_polled(struct call *call, struct kvs_slice bytes, const char *err
         }
     }
     call_abandon(call);
-    conn_pump(c);
 }
 
 void subscriber_poll(struct conn *c)
 {
-    int is_changing =
-        c->state == CONN_BUSY && c->job == JOB_PIPELINE && c->call->kind == FRAME_SUBSCRIBER;
+    int is_changing = c->state == CONN_BUSY && c->job.kind == JOB_PIPELINE &&
+                      c->job.call->kind == FRAME_SUBSCRIBER;
     struct call *call;
 
-    if (!is_subscribed(c) || c->poll != NULL || is_changing || conn_is_congested(c)) {
+    if (!is_subscribed(c) || c->subscriber.poll != NULL || is_changing || conn_is_congested(c)) {
         return;
     }
     call = call_new(c);
@@ -87,18 +86,18 @@ void subscriber_poll(struct conn *c)
     call->wait_ms = POLL_MS;
     call->may_create = 0;
     call->done = on_polled;
-    c->poll = call;
+    c->subscriber.poll = call;
     call_send(call);
 }
 
-void subscriber_leave(struct conn *c)
+void subscriber_end(struct conn *c)
 {
     struct call *call = is_subscribed(c) ? call_new(c) : NULL;
 
     poll_abandon(c);
     if (call != NULL) {
         subscriber_frame(c, call, FRAME_LEAVE);
-        memset(c->subscriptions, 0, sizeof c->subscriptions);
+        memset(c->subscriber.counts, 0, sizeof c->subscriber.counts);
         call_send_last(call);
     }
 }

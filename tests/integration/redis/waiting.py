@@ -140,9 +140,18 @@ def replies_may_be_turned_off(connect):
     check(replies == [0, 2, "OK", b"3"], f"the replies are {replies}")
 
 
+def a_skipped_command_may_take_several_requests(connect):
+    r = connect()
+    r.gives("OK", "MSET", *[word for i in range(5000) for word in (f"many:{i}", i)])
+    for command in (["CLIENT", "REPLY", "SKIP"], ["FLUSHDB"], ["ECHO", "next"]):
+        r.send(*command)
+    check(r.read() == b"next", "the reply of FLUSHDB was not skipped")
+    r.gives(0, "DBSIZE")
+
+
 def check_all(connect):
     connect().gives("OK", "FLUSHDB")
     for test in (pops_wait, a_push_has_served_the_oldest, a_client_that_has_gone_takes_nothing, each_job_is_taken_once,
                  watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection,
-                 replies_may_be_turned_off):
+                 replies_may_be_turned_off, a_skipped_command_may_take_several_requests):
         test(connect)
