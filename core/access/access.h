@@ -133,7 +133,7 @@ uint64_t kvs__rate_take(struct kvs__token *t, uint64_t now_ns);
 /* Counts the request, or gives it a refusal and KVS__REQUEST_LIMITED. Such a request is dispatched
  * like any other, but to kvs__rate_hold instead of its handler. */
 void kvs__rate_check(struct kvs_request *req, struct kvs__token *t);
-void kvs__rate_hold(struct kvs_request *req, void (*then)(void *req));
+void kvs__rate_hold(const struct kvs_host *host, struct kvs_request *req);
 
 /* audit.c. Whether this is a change that requires the role operator or admin. Such a change is
  * logged when its request completes. */

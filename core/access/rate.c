@@ -12,7 +12,6 @@
  * connection rests meanwhile. The time varies, or all connections would return together. */
 #include "access/access.h"
 #include "obs/log.h"
-#include "sched/sched.h"
 
 #define SECOND_NS    UINT64_C(1000000000)
 #define HOLD_MS      100u /* on average */
@@ -64,9 +63,26 @@ void kvs__rate_check(struct kvs_request *req, struct kvs__token *t)
         "the token '%s' is limited to %u requests per second on each server", t->name, t->rate);
 }
 
-void kvs__rate_hold(struct kvs_request *req, void (*then)(void *req))
+struct hold {
+    struct kvs_wait wait; /* must be first */
+    const struct kvs_host *host;
+    struct kvs_request *req;
+};
+
+static void on_resume(struct kvs_wait *w, uint32_t why)
 {
+    const struct hold *h = (struct hold *)w;
+
+    (void)why;
+    kvs_complete(h->host, h->req);
+}
+
+void kvs__rate_hold(const struct kvs_host *host, struct kvs_request *req)
+{
+    struct hold *h = kvs_arena_xcalloc(&req->arena, sizeof *h);
     uint64_t state = req->start_ns;
 
-    (void)kvs__timer_start(HOLD_MS / 2 + kvs_random_next(&state) % HOLD_MS, 0, then, req);
+    /* Without its client, too: canceling a request must not be a way around the pause. */
+    *h = (struct hold){{.resume = on_resume, .flags = KVS_WAIT_WITHOUT_CLIENT}, host, req};
+    kvs_suspend(host, req, &h->wait, HOLD_MS / 2 + kvs_random_next(&state) % HOLD_MS);
 }

@@ -12,7 +12,17 @@
 #include "obs/panic.h"
 #include "sched/sched.h"
 
-static _Atomic int64_t in_flight;
+/* The request whose handler runs on this thread. That it is complete is noted here and not in the
+ * request, which the handler may have given to another loop. */
+struct dispatch {
+    struct kvs_request *req;
+    int is_complete;
+};
+
+static _Thread_local struct dispatch dispatching;
+static _Atomic int64_t in_flight; /* dispatched, and not yet delivered for the last time */
+
+static void deliver(struct kvs_request *req);
 
 uint64_t kvs__requests_in_flight(void)
 {
@@ -48,12 +58,7 @@ int kvs__request_route(struct kvs_request *req)
     return kvs_arena_failed(&req->arena) ? kvs_response_judge(req) : rc;
 }
 
-static void complete_held(void *req)
-{
-    kvs__request_complete(req);
-}
-
-void kvs__request_dispatch(struct kvs_request *req)
+static void handle(const struct kvs_host *host, struct kvs_request *req)
 {
     const struct kvs__route *r = req->host_data;
 
@@ -66,11 +71,25 @@ void kvs__request_dispatch(struct kvs_request *req)
         kvs_refuse(req, 403, "forbidden", "this method is only for servers of the cluster");
         kvs__request_complete(req);
     } else if (KVS_UNLIKELY((req->flags & KVS__REQUEST_LIMITED) != 0)) {
-        kvs__rate_hold(req, complete_held);
+        kvs__rate_hold(host, req);
     } else if (check_way(req) != 0 || kvs_body_check(req) != 0 || kvs_arena_failed(&req->arena)) {
         kvs__request_complete(req);
     } else {
         r->method->handler(r->self, req);
+    }
+}
+
+void kvs__request_dispatch(const struct kvs_host *host, struct kvs_request *req)
+{
+    struct dispatch outer = dispatching; /* a handler may call a method of this process */
+    int is_complete;
+
+    dispatching = (struct dispatch){req, 0};
+    handle(host, req);
+    is_complete = dispatching.is_complete;
+    dispatching = outer;
+    if (is_complete) {
+        deliver(req);
     }
 }
 
@@ -92,6 +111,9 @@ static void deliver(struct kvs_request *req)
     int is_stopped = req->gone || is_revoked(req) || failed;
 
     kvs_on_cancel(req, NULL, NULL);
+    if (next == NULL) {
+        (void)atomic_fetch_sub_explicit(&in_flight, 1, memory_order_relaxed);
+    }
     if (KVS_LIKELY(!is_stopped) || (failed && next == NULL)) {
         req->done(req);
         return;
@@ -110,9 +132,15 @@ static void deliver(struct kvs_request *req)
     req->done(req);
 }
 
-static void complete_on_loop(struct kvs_task *task)
+static void hand_over(struct kvs_task *task)
 {
-    deliver(KVS_CONTAINER_OF(task, struct kvs_request, task));
+    struct kvs_request *req = KVS_CONTAINER_OF(task, struct kvs_request, task);
+
+    if (kvs__loop_current() == req->loop) {
+        deliver(req);
+    } else {
+        kvs__loop_post(req->loop, task);
+    }
 }
 
 /* Changes the status to 304 if the client already has this version (RFC 9110, 13.1.2). Only the
@@ -168,7 +196,6 @@ static void count(struct kvs_request *req)
 
     KVS__ASSERT(k >= 1 && k <= 5);
     req->flags |= KVS__REQUEST_COMPLETED;
-    (void)atomic_fetch_sub_explicit(&in_flight, 1, memory_order_relaxed);
     kvs__audit(req);
     if (req->forwarded && r->method->access != KVS_ACCESS_PEER) {
         return; /* the server that the client has called counts it */
@@ -184,8 +211,12 @@ static void count(struct kvs_request *req)
     kvs__sample_take(req, duration_ns);
 }
 
+/* Only marks the request. Whoever has called this may go on using it, so it is neither delivered
+ * nor posted to its loop before the running callback has returned. */
 void kvs__request_complete(struct kvs_request *req)
 {
+    uint32_t loop = kvs__loop_current();
+
     KVS__ASSERT(req->magic == KVS_REQUEST_MAGIC && (req->flags & KVS__REQUEST_COMPLETED) == 0);
     /* A request that was refused before its dispatch must not be completed: the transport answers
      * it. */
@@ -198,11 +229,16 @@ void kvs__request_complete(struct kvs_request *req)
     if (req->next == NULL) {
         count(req);
     }
-    if (kvs__loop_current() == req->loop) {
-        deliver(req);
+    if (loop == req->loop) {
+        kvs_on_cancel(req, NULL, NULL); /* a cancel before the delivery must find nothing to end */
+    }
+    req->task.run = hand_over;
+    if (req == dispatching.req) {
+        dispatching.is_complete = 1;
+    } else if (loop != KVS_LOOP_NONE) {
+        kvs__loop_after(&req->task);
     } else {
-        req->task.run = complete_on_loop;
-        kvs__loop_post(req->loop, &req->task);
+        hand_over(&req->task);
     }
 }
 
@@ -311,7 +347,7 @@ static void local_timeout(void *arg)
     local_give_up(l, KVS_ETIMEDOUT);
 }
 
-static int call_local(struct kvs_call *call, struct kvs_error *err)
+static int call_local(const struct kvs_host *host, struct kvs_call *call, struct kvs_error *err)
 {
     struct local_call *l = kvs__mem_xcalloc(&call_tag, sizeof *l);
     struct kvs_request *req;
@@ -350,7 +386,7 @@ static int call_local(struct kvs_call *call, struct kvs_error *err)
     if (call->timeout_ms != 0) {
         l->timer = kvs__timer_start(call->timeout_ms, 0, local_timeout, l);
     }
-    kvs__request_dispatch(req);
+    kvs__request_dispatch(host, req);
     return 0;
 }
 
@@ -358,7 +394,7 @@ int kvs__request_call(const struct kvs_host *host, struct kvs_call *call, struct
 {
     KVS__ASSERT(kvs__loop_current() != KVS_LOOP_NONE);
     if (call->peer == NULL) {
-        return call_local(call, err);
+        return call_local(host, call, err);
     }
     call->authorization = kvs__access_authorization();
     return kvs_call_peer(host, call, err);

@@ -68,7 +68,8 @@ void kvs__request_id(struct kvs_request *req); /* assigns an id if the request h
 
 /* Finds the method and checks parameters and rights. Returns 0, or 1 with a response. */
 int kvs__request_route(struct kvs_request *req);
-void kvs__request_dispatch(struct kvs_request *req);
+/* host: that of the transport, or of the plugin that calls. */
+void kvs__request_dispatch(const struct kvs_host *host, struct kvs_request *req);
 void kvs__request_complete(struct kvs_request *req);
 int kvs__request_call(const struct kvs_host *host, struct kvs_call *call, struct kvs_error *err);
 void kvs__request_call_cancel(const struct kvs_host *host, struct kvs_call *call);

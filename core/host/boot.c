@@ -382,6 +382,19 @@ static void wait_while(int (*busy)(void), uint64_t timeout_ms)
     }
 }
 
+static void drain_service(struct kvs__instance *in, uint64_t timeout_ms)
+{
+    const struct kvs_service_ops *ops = in->plugin->ops;
+
+    kvs__instance_end_waits(in, KVS_WAITS_DRAINING);
+    if (ops->drain != NULL) {
+        (void)atomic_fetch_add(&draining, 1);
+        ops->drain(in->self, drained_one, NULL);
+        wait_while(still_waiting, timeout_ms);
+    }
+    kvs__instance_end_waits(in, KVS_WAITS_DRAINED);
+}
+
 static void drain(uint64_t timeout_ms)
 {
     for (uint32_t i = 0; i < kvs__instance_count(); i++) {
@@ -395,14 +408,10 @@ static void drain(uint64_t timeout_ms)
         kvs__loop_run_on(i, kvs__forwards_end, NULL);
     }
     for (uint32_t i = kvs__instance_count(); i > 0; i--) {
-        const struct kvs__instance *in = kvs__instance(i - 1);
-        const struct kvs_service_ops *ops = in->plugin->ops;
+        struct kvs__instance *in = kvs__instance(i - 1);
 
-        if (in->plugin->kind == KVS_KIND_SERVICE && in->state == KVS__STARTED &&
-            ops->drain != NULL) {
-            (void)atomic_fetch_add(&draining, 1);
-            ops->drain(in->self, drained_one, NULL);
-            wait_while(still_waiting, timeout_ms);
+        if (in->plugin->kind == KVS_KIND_SERVICE && in->state == KVS__STARTED) {
+            drain_service(in, timeout_ms);
         }
     }
     wait_while(still_answering, timeout_ms);

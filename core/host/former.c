@@ -17,6 +17,7 @@ void kvs__table_former(struct kvs_host *host)
 {
     /* Members added since the first release, beginning with the last. */
     static const size_t LATER[] = {
+        offsetof(struct kvs_host, wake),         offsetof(struct kvs_host, suspend),
         offsetof(struct kvs_host, split_arenas), offsetof(struct kvs_host, alloc_or_abort),
         offsetof(struct kvs_host, call_cancel),  offsetof(struct kvs_host, tokens_set),
         offsetof(struct kvs_host, revoked),      offsetof(struct kvs_host, hang_up),

@@ -24,6 +24,7 @@
 #include "kvs/plugin.h"
 #include "kvs/service.h"
 #include "kvs/transport.h"
+#include "sched/sched.h"
 
 /* ---- node settings --------------------------------------------------------------------------- */
 
@@ -103,7 +104,8 @@ struct kvs__instance {
     /* enum kvs__instance_state. Other threads read it while instances start. */
     _Atomic uint32_t state;
     struct kvs_host host;
-    struct kvs_host former_host; /* for plugins built for the first release */
+    struct kvs_host former_host;           /* for plugins built for the first release */
+    struct kvs_waits waits[KVS__LOOP_MAX]; /* its suspended requests, by loop */
 };
 
 /* All instances in start order, [kvs__instance_count()]. */
@@ -115,6 +117,8 @@ void kvs__instances_load(struct kvs__conf *c);
  * and kvs__instances_fini. */
 int kvs__instances_init(struct kvs_error *err);
 int kvs__instances_start(struct kvs_error *err);
+/* Calls kvs_waits_end on each loop. */
+void kvs__instance_end_waits(struct kvs__instance *i, enum kvs_waits_stage stage);
 void kvs__instances_stop(void);
 void kvs__instances_fini(void);
 /* Calls fn for each plugin in the settings. Unknown sections and kinds are reported in c. */

@@ -293,12 +293,32 @@ int kvs__instances_start(struct kvs_error *err)
     return 0;
 }
 
+struct ending {
+    struct kvs__instance *instance;
+    enum kvs_waits_stage stage;
+};
+
+static void end_waits_on_loop(void *arg)
+{
+    const struct ending *e = arg;
+
+    kvs_waits_end(&e->instance->waits[kvs__loop_current()], e->stage);
+}
+
+void kvs__instance_end_waits(struct kvs__instance *i, enum kvs_waits_stage stage)
+{
+    for (uint32_t loop = 0; loop < kvs__loop_count(); loop++) {
+        kvs__loop_run_on(loop, end_waits_on_loop, &(struct ending){i, stage});
+    }
+}
+
 void kvs__instances_stop(void)
 {
     for (uint32_t n = instance_n; n > 0; n--) {
         struct kvs__instance *i = instances[n - 1];
 
         if (i->state == KVS__STARTED) {
+            kvs__instance_end_waits(i, KVS_WAITS_DRAINED); /* a failed start has no drain */
             if (i->plugin->stop != NULL) {
                 i->plugin->stop(i->self);
             }

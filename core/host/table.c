@@ -211,8 +211,9 @@ static int table_admit(void *ctx, struct kvs_request *req)
 
 static void table_dispatch(void *ctx, struct kvs_request *req)
 {
-    (void)ctx;
-    kvs__request_dispatch(req);
+    const struct kvs__instance *i = ctx;
+
+    kvs__request_dispatch(&i->host, req);
 }
 
 static void table_complete(void *ctx, struct kvs_request *req)
@@ -284,6 +285,15 @@ static int table_fault(void *ctx, const char *point)
     return armed != NULL && strcmp(armed, point) == 0 ? KVS_EIO : 0;
 }
 
+static void table_suspend(void *ctx, struct kvs_request *req, struct kvs_wait *w, uint64_t limit_ms)
+{
+    struct kvs__instance *i = ctx;
+    uint32_t loop = kvs__loop_current();
+
+    KVS__ASSERT(loop != KVS_LOOP_NONE);
+    kvs_waits_add(&i->waits[loop], &i->host, req, w, limit_ms);
+}
+
 static KVS_NORETURN void table_panic(void *ctx, const char *file, int line, const char *what)
 {
     (void)ctx;
@@ -348,5 +358,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .tokens_set = table_tokens_set,
         .call_cancel = table_call_cancel,
         .alloc_or_abort = kvs__mem_host()->alloc_or_abort,
+        .suspend = table_suspend,
+        .wake = kvs_waits_wake,
     };
 }

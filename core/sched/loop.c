@@ -18,6 +18,10 @@
 
 #define SPARE_TIMERS 256u /* stopped timers kept for reuse, per loop */
 
+struct task_list {
+    struct kvs_task *first, **tail;
+};
+
 struct loop {
     uv_loop_t uv;
     uv_poll_t wake;
@@ -30,7 +34,7 @@ struct loop {
     int stopping;
     _Atomic(struct kvs_task *) mailbox; /* newest first */
     atomic_int waiting;                 /* the loop waits, so a post must wake it */
-    struct kvs_task *deferred, **deferred_tail;
+    struct task_list deferred, after;
     struct kvs_timer *spare;
     uint32_t spare_count;
     uint64_t round_ns; /* start of the first callback of this round; 0: none yet */
@@ -98,6 +102,32 @@ static void round_ends(struct loop *l)
 
 /* ---- mailbox and deferred tasks -------------------------------------------------------------- */
 
+static void list_push(struct task_list *list, struct kvs_task *task)
+{
+    task->next = NULL;
+    *list->tail = task;
+    list->tail = &task->next;
+}
+
+static void list_run_first(struct task_list *list)
+{
+    struct kvs_task *task = list->first;
+
+    list->first = task->next;
+    if (list->first == NULL) {
+        list->tail = &list->first;
+    }
+    task->run(task);
+}
+
+/* Called after every task, timer and watch. */
+static void callback_returned(struct loop *l)
+{
+    while (l->after.first != NULL) {
+        list_run_first(&l->after);
+    }
+}
+
 static void mailbox_run(struct loop *l)
 {
     /* Acquire pairs with the release of the push, so that writes of the posting thread are visible.
@@ -120,6 +150,7 @@ static void mailbox_run(struct loop *l)
 
         in_order = task->next; /* run may free the task */
         task->run(task);
+        callback_returned(l);
     }
 }
 
@@ -145,14 +176,9 @@ static void on_before_wait(uv_prepare_t *handle)
     struct loop *l = handle->data;
 
     mailbox_run(l);
-    while (l->deferred != NULL) {
-        struct kvs_task *task = l->deferred;
-
-        l->deferred = task->next;
-        if (l->deferred == NULL) {
-            l->deferred_tail = &l->deferred;
-        }
-        task->run(task);
+    while (l->deferred.first != NULL) {
+        list_run_first(&l->deferred);
+        callback_returned(l);
     }
     round_ends(l);
     /* First announce the wait, then check the mailbox again. A post does the same in reverse: it
@@ -191,9 +217,13 @@ void kvs__loop_post(uint32_t loop, struct kvs_task *task)
 void kvs__loop_defer(struct kvs_task *task)
 {
     KVS__ASSERT(here != NULL);
-    task->next = NULL;
-    *here->deferred_tail = task;
-    here->deferred_tail = &task->next;
+    list_push(&here->deferred, task);
+}
+
+void kvs__loop_after(struct kvs_task *task)
+{
+    KVS__ASSERT(here != NULL);
+    list_push(&here->after, task);
 }
 
 uint32_t kvs__loop_current(void)
@@ -230,6 +260,7 @@ static void blocking_call_run(struct kvs_task *task)
     struct blocking_call *e = KVS_CONTAINER_OF(task, struct blocking_call, task);
 
     e->fn(e->arg);
+    callback_returned(here); /* now, or the main thread could overtake these tasks */
     (void)pthread_mutex_lock(&e->lock);
     e->done = 1;
     (void)pthread_cond_signal(&e->cond);
@@ -299,6 +330,7 @@ static void on_timer(uv_timer_t *handle)
         timer_end(t);
     }
     fn(arg);
+    callback_returned(here);
 }
 
 struct kvs_timer *kvs__timer_start(uint64_t delay_ms, uint64_t period_ms, void (*fn)(void *arg),
@@ -338,6 +370,7 @@ static void on_watch(uv_poll_t *handle, int status, int events)
     what |= (events & UV_READABLE) != 0 ? KVS_WATCH_READ : 0;
     what |= (events & UV_WRITABLE) != 0 ? KVS_WATCH_WRITE : 0;
     w->fn(w->arg, what);
+    callback_returned(here);
 }
 
 static void watch_closed(uv_handle_t *handle)
@@ -433,7 +466,8 @@ static struct loop *loop_new(uint32_t index)
         return NULL;
     }
     l->index = index;
-    l->deferred_tail = &l->deferred;
+    l->deferred.tail = &l->deferred.first;
+    l->after.tail = &l->after.first;
     l->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (l->wake_fd < 0 || uv_loop_init(&l->uv) != 0) {
         if (l->wake_fd >= 0) {

@@ -28,6 +28,8 @@ uint32_t kvs__loop_current(void);
 void kvs__loop_post(uint32_t loop, struct kvs_task *task);              /* thread-safe */
 void kvs__loop_defer(struct kvs_task *task);                            /* only on a loop */
 void kvs__loop_run_on(uint32_t loop, void (*fn)(void *arg), void *arg); /* main thread */
+/* Runs the task as soon as the running task, timer or watch has returned. Only on a loop. */
+void kvs__loop_after(struct kvs_task *task);
 /* Milliseconds since the loop last completed a round, for the watchdog. Thread-safe. */
 uint64_t kvs__loop_silence_ms(uint32_t loop);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * The contract of kind `service`: its tables and life cycle, and that every method responds. */
+ * The contract of kind `service`: its tables and life cycle, that every method responds, and
+ * that a request stops waiting when its client leaves or the service drains. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -16,17 +17,23 @@ static void on_drained(void *arg)
     ++*(int *)arg;
 }
 
-/* Ends the service in the order of kvsd: first drain, then stop. */
-static void drain_and_close(struct world *w)
+static void drain(struct world *w)
 {
     int drained = 0;
 
     kvs_mock_enter(w->mock, KVS_LOOP_NONE);
-    if (ops->drain != NULL) {
-        ops->drain(w->self, on_drained, &drained);
-        (void)kvs_mock_run(w->mock, 30000);
-        CHECK(drained == 1, "drain calls done %d times in 30 s", drained);
+    kvs_mock_drain(w->mock, w->self, ops->drain, on_drained, &drained);
+    for (uint32_t ms = 0; ms < 30000 && !drained; ms += 100) {
+        (void)kvs_mock_run(w->mock, 100);
     }
+    CHECK(drained, "drain does not call done in 30 s");
+}
+
+/* Ends the service in the order of kvsd: first drain, then stop. */
+static void drain_and_close(struct world *w)
+{
+    drain(w);
+    (void)kvs_mock_run(w->mock, 30000);
     world_close(w);
 }
 
@@ -149,11 +156,112 @@ static void methods_answer(void)
     drain_and_close(&w);
 }
 
+/* ---- methods that wait ----------------------------------------------------------------------- */
+
+#define NOTICE_MS 1000u  /* how long a request may go on after it should have ended */
+#define WAIT_MS   60000u /* how long it is asked to wait, if its method allows that */
+
+static int may_wait(const struct kvs_method *m)
+{
+    int found = (m->flags & KVS_METHOD_LONG_POLL) != 0;
+
+    for (uint32_t i = 0; i < m->param_count; i++) {
+        found |= (m->params[i].flags & KVS_PARAM_WAIT) != 0;
+    }
+    return found;
+}
+
+static void on_answer(void *arg, const struct kvs_mock_answer *answer)
+{
+    *(uint32_t *)arg = answer->status;
+}
+
+/* Sends a request that asks to wait. *status is set when it is answered. */
+static void ask_to_wait(struct world *w, const struct kvs_method *m, uint32_t loop,
+                        uint32_t *status)
+{
+    const char *params[2 * KVS_METHOD_PARAM_MAX + 1];
+    char values[KVS_METHOD_PARAM_MAX][TEXT_MAX], type[TEXT_MAX];
+    int takes_body = (m->flags & 3u) != KVS_METHOD_BODY_NONE;
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < m->param_count; i++) {
+        struct kvs_param p = m->params[i];
+        int is_wait = (p.flags & KVS_PARAM_WAIT) != 0;
+
+        if (is_wait && p.min < WAIT_MS) {
+            p.min = p.max != 0 && p.max < WAIT_MS ? p.max : WAIT_MS;
+        }
+        if (is_wait || p.place == KVS_IN_PATH || (p.flags & KVS_PARAM_REQUIRED) != 0) {
+            params[n++] = p.name;
+            params[n++] = value_for(&p, values[i]);
+        }
+    }
+    params[n] = NULL;
+    kvs_mock_add(w->mock, KVS_KIND_SERVICE, check.plugin->name, ops, w->self);
+    (void)kvs_mock_ask(w->mock,
+                       &(struct kvs_mock_ask){.method = m->name,
+                                              .params = params,
+                                              .body = kvs_slice_str(takes_body ? "{}" : ""),
+                                              .content_type = body_type(m, type),
+                                              .loop = loop,
+                                              .cb = on_answer,
+                                              .arg = status});
+    (void)kvs_mock_run(w->mock, 100);
+}
+
+static void waits_end(int by_drain)
+{
+    if (check.plugin->abi_minor < 3) {
+        check_skip("it was built before kvs_suspend, for ABI 1.%u", check.plugin->abi_minor);
+    }
+    ops = check.plugin->ops;
+    for (uint32_t i = 0; i < ops->method_count; i++) {
+        const struct kvs_method *m = &ops->methods[i];
+        uint32_t status[2] = {0};
+        struct world w;
+
+        /* A write may have to finish without its client. */
+        if (!may_wait(m) || (!by_drain && (m->flags & KVS_METHOD_WRITE) != 0)) {
+            continue;
+        }
+        open_and_start(&w, 2);
+        (void)kvs_mock_run(w.mock, 1000);
+        ask_to_wait(&w, m, 0, &status[0]);
+        ask_to_wait(&w, m, 1, &status[1]);
+        if (by_drain) {
+            drain(&w);
+        } else {
+            kvs_mock_cancel(w.mock, &status[0]);
+            kvs_mock_cancel(w.mock, &status[1]);
+        }
+        (void)kvs_mock_run(w.mock, NOTICE_MS);
+        CHECK(status[0] != 0 && status[1] != 0, "%s: goes on waiting after %s: use kvs_suspend",
+              m->name, by_drain ? "the drain" : "its client has left");
+        if (!by_drain) {
+            drain(&w);
+        }
+        world_close(&w);
+    }
+}
+
+static void waits_end_with_client(void)
+{
+    waits_end(0);
+}
+
+static void waits_end_with_drain(void)
+{
+    waits_end(1);
+}
+
 const struct check_case check_service_cases[] = {
     {"the method table is sane", check_methods},
     {"schemas are JSON and exist", check_schemas},
     {"starts, drains, stops twice and leaves nothing behind", life_drained},
     {"stops right after it started", life_stopped_at_once},
     {"every method answers once, with a status it declares", methods_answer},
+    {"a request stops waiting when its client leaves", waits_end_with_client},
+    {"a request stops waiting when the service drains", waits_end_with_drain},
     {NULL, NULL},
 };

@@ -62,17 +62,28 @@ static void settle(struct world *w)
     (void)kvs_mock_run(w->mock, 0);
 }
 
+/* Like kvsd, resumes the suspended requests of a service before it stops. */
+static void end_waits(struct world *w, const struct kvs_plugin *p, void *self)
+{
+    if (p->kind == KVS_KIND_SERVICE && self != NULL) {
+        kvs_mock_drain(w->mock, self, NULL, NULL, NULL);
+        settle(w);
+    }
+}
+
 void world_close(struct world *w)
 {
     const struct kvs_plugin *p = check.plugin;
 
     kvs_mock_enter(w->mock, KVS_LOOP_NONE);
+    end_waits(w, p, w->self);
     if (w->started && p->stop != NULL) {
         p->stop(w->self);
         p->stop(w->self); /* the second call must do nothing */
     }
     settle(w);
     while (w->with_started-- > 0) {
+        end_waits(w, check.with[w->with_started], w->with_self[w->with_started]);
         if (check.with[w->with_started]->stop != NULL) {
             check.with[w->with_started]->stop(w->with_self[w->with_started]);
         }

@@ -103,6 +103,7 @@ static void mock_free_block(void *ctx, const struct kvs_mem_tag *tag, void *ptr,
     LIST_REMOVE(b, others);
     m->tags[b->tag].bytes -= size;
     b->magic = 0;
+    mock_waits_freed(m, ptr);
     block_free(b);
 }
 

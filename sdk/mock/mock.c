@@ -61,6 +61,15 @@ static struct kvs_task *pop(struct kvs_mock *m, struct task_list *list)
     return task;
 }
 
+void mock_returned(struct kvs_mock *m)
+{
+    struct kvs_task *task;
+
+    while ((task = pop(m, &m->after)) != NULL) {
+        task->run(task);
+    }
+}
+
 /* ---- log, clock, random ---------------------------------------------------------------------- */
 
 KVS_PRINTF(4, 5)
@@ -153,7 +162,10 @@ static void mock_run_on(void *ctx, uint32_t loop, void (*fn)(void *arg), void *a
         mock_stop_test("run_on from a loop: a loop that waits for another may wait forever");
     }
     m->current = loop;
+    m->depth++;
     fn(arg);
+    mock_returned(m);
+    m->depth--;
     m->current = KVS_LOOP_NONE;
 }
 
@@ -358,6 +370,7 @@ static void round_end(struct kvs_mock *m, uint32_t loop)
 
     while ((task = pop(m, &m->deferred[loop])) != NULL) {
         task->run(task);
+        mock_returned(m);
     }
 }
 
@@ -373,6 +386,7 @@ static void loop_turn(struct kvs_mock *m, uint32_t loop)
         task = pop(m, &m->tasks[loop]);
         if (task != NULL) {
             task->run(task);
+            mock_returned(m);
         }
     } while (task != NULL && burst-- > 0);
     round_end(m, loop);
@@ -436,6 +450,7 @@ static int fire_timer(struct kvs_mock *m, uint64_t until_ns)
     m->current = loop;
     m->depth++;
     fn(arg);
+    mock_returned(m);
     round_end(m, loop);
     m->depth--;
     m->current = before;
@@ -556,6 +571,7 @@ static void table_fill(struct kvs_mock *m)
     mock_registry_fill(m);
     mock_request_fill(m);
     mock_ask_fill(m);
+    mock_waits_fill(m);
 }
 
 struct kvs_mock *kvs_mock_new(const struct kvs_mock_conf *conf)
@@ -593,7 +609,9 @@ static void forget_running(struct kvs_mock *m)
     }
     memset(m->tasks, 0, sizeof m->tasks);
     memset(m->deferred, 0, sizeof m->deferred);
+    m->after = (struct task_list){0};
     m->waiting = 0;
+    mock_waits_forget(m);
 }
 
 /* Counts the resources that a plugin should have released, and prints them. */

@@ -8,6 +8,7 @@
  *   disk.c      files, names, and which of them are durable
  *   crash.c     what remains after a power failure
  *   request.c   requests and calls
+ *   waits.c     suspended requests, and the drain of a service
  *   ask.c       requests for tests with several hosts */
 #ifndef KVS_MOCK_PRIVATE_H
 #define KVS_MOCK_PRIVATE_H
@@ -72,6 +73,7 @@ struct kvs_mock {
     uint32_t log_level, loop_count, current; /* current: the loop that runs, or KVS_LOOP_NONE */
     uint32_t depth;                          /* number of nested events that are running */
     struct task_list tasks[MOCK_LOOP_MAX], deferred[MOCK_LOOP_MAX];
+    struct task_list after; /* run when the running callback has returned */
     struct kvs_queue *queues[MOCK_QUEUE_MAX];
     uint32_t waiting;         /* number of tasks in these lists */
     struct kvs_timer *timers; /* sorted by time */
@@ -117,7 +119,8 @@ struct kvs_mock {
         void *arg;
     } answers[16];
     uint32_t answer_count;
-    LIST_HEAD(, ask) asks; /* requests of ask.c that are in progress */
+    LIST_HEAD(, ask) asks;         /* requests of ask.c that are in progress */
+    LIST_HEAD(, service) services; /* of waits.c */
     struct kvs_mock_answer answer;
     struct kvs_header answer_headers[KVS_RESPONSE_HEADER_MAX];
     char *answer_text; /* the memory that `answer` points to */
@@ -129,6 +132,8 @@ void mock_stop_test(const char *why) KVS_NORETURN;
 /* Returns `memory`, or stops the test if it is NULL. */
 void *mock_need(void *memory);
 void mock_push(struct kvs_mock *m, struct task_list *list, struct kvs_task *task);
+/* Runs the tasks in m->after. Called after each callback of a loop. */
+void mock_returned(struct kvs_mock *m);
 
 void mock_memory_fill(struct kvs_mock *m);
 void mock_memory_forget(struct kvs_mock *m);
@@ -150,6 +155,11 @@ int mock_request_check(struct kvs_request *req, const char *const *params);
 
 void mock_ask_fill(struct kvs_mock *m);
 void mock_asks_forget(struct kvs_mock *m);
+
+void mock_waits_fill(struct kvs_mock *m);
+/* Forgets the service that was in this memory, whose address the next one may get. */
+void mock_waits_freed(struct kvs_mock *m, const void *memory);
+void mock_waits_forget(struct kvs_mock *m);
 
 void mock_registry_fill(struct kvs_mock *m);
 void mock_metrics_free(struct kvs_mock *m);

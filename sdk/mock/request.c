@@ -8,8 +8,8 @@
 #include "kvs/transport.h"
 #include "mock_private.h"
 
-/* A request that is in progress. The kvs_request is freed as soon as it is completed, as a
- * transport may do, so that sanitizers detect a handler that still uses it. */
+/* A request that is in progress. The kvs_request is freed as soon as it is delivered, as a
+ * transport may do, so that sanitizers detect a service that still uses it. */
 struct pending {
     struct kvs_mock *mock;
     int done;
@@ -209,6 +209,7 @@ const struct kvs_mock_answer *kvs_mock_request(struct kvs_mock *m, const struct 
         m->current = 0;
         m->depth++;
         method->handler(service, req);
+        mock_returned(m);
         m->depth--;
         m->current = before;
         kvs_mock_run_until(m, &p.done);
@@ -218,11 +219,16 @@ const struct kvs_mock_answer *kvs_mock_request(struct kvs_mock *m, const struct 
     return &m->answer;
 }
 
-static void complete_task(struct kvs_task *task)
+static void hand_over(struct kvs_task *task)
 {
     struct kvs_request *req = KVS_CONTAINER_OF(task, struct kvs_request, task);
+    struct kvs_mock *m = req->host_data;
 
-    req->done(req);
+    if (m->current == req->loop) {
+        req->done(req);
+    } else {
+        mock_push(m, &m->tasks[req->loop], task);
+    }
 }
 
 static void mock_complete(void *ctx, struct kvs_request *req)
@@ -236,10 +242,13 @@ static void mock_complete(void *ctx, struct kvs_request *req)
     req->magic = 0;
     if (m->current == req->loop) {
         kvs_on_cancel(req, NULL, NULL);
-        req->done(req);
+    }
+    req->host_data = m;
+    req->task.run = hand_over;
+    if (m->current != KVS_LOOP_NONE && m->depth > 0) {
+        mock_push(m, &m->after, &req->task);
     } else {
-        req->task.run = complete_task;
-        mock_push(m, &m->tasks[req->loop], &req->task);
+        hand_over(&req->task);
     }
 }
 

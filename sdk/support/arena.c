@@ -154,6 +154,13 @@ static char *text_copy(char *to, struct kvs_slice s)
     return to;
 }
 
+void *kvs_arena_calloc(struct kvs_arena *arena, size_t n)
+{
+    void *p = kvs_arena_alloc(arena, n);
+
+    return p == NULL ? NULL : memset(p, 0, n);
+}
+
 char *kvs_arena_strdup(struct kvs_arena *arena, struct kvs_slice s)
 {
     char *p = arena_take(arena, s.len + 1, RETURN_NULL);

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
  * Sets responses; see kvs/method.h. */
-#include <string.h>
-
 #include "kvs/method.h"
 #include "kvs/support.h"
 
@@ -53,12 +51,11 @@ void kvs_complete(const struct kvs_host *host, struct kvs_request *req)
 
 void *kvs_request_alloc(const struct kvs_host *host, struct kvs_request *req, size_t n)
 {
-    void *p = kvs_arena_alloc(&req->arena, n);
+    void *p = kvs_arena_calloc(&req->arena, n);
 
     if (p == NULL) {
         kvs_no_memory(req);
         kvs_complete(host, req);
-        return NULL;
     }
-    return memset(p, 0, n);
+    return p;
 }

@@ -137,6 +137,7 @@ static void world_free(struct world *w)
     }
     run(w, 100);
     for (uint32_t i = 0; i < w->c.member_count; i++) {
+        kvs_mock_drain(w->mocks[i], w->services[i], NULL, NULL, NULL);
         plugin->stop(w->services[i]);
         (void)kvs_mock_run(w->mocks[i], 1); /* calls in progress end */
         plugin->fini(w->services[i]);

@@ -166,8 +166,8 @@ void standalone_fini(struct standalone *s)
         const struct kvs_service_ops *ops = s->plugins[i]->ops;
         int drained = 0;
 
-        if (s->plugins[i]->kind == KVS_KIND_SERVICE && ops->drain != NULL) {
-            ops->drain(s->instances[i], on_drained, &drained);
+        if (s->plugins[i]->kind == KVS_KIND_SERVICE) {
+            kvs_mock_drain(s->mock, s->instances[i], ops->drain, on_drained, &drained);
             kvs_mock_run_until(s->mock, &drained);
         }
     }

@@ -373,7 +373,7 @@ static void node_stop(struct world *w)
     const struct kvs_service_ops *ops = w->plugins[STORAGE]->ops;
     int drained = 0;
 
-    ops->drain(w->instances[STORAGE], on_drained, &drained);
+    kvs_mock_drain(w->mock, w->instances[STORAGE], ops->drain, on_drained, &drained);
     kvs_mock_run_until(w->mock, &drained);
     (void)kvs_mock_run(w->mock, 10); /* calls to b end, as when a transport stops */
     for (uint32_t i = PLUGIN_COUNT; i > 0; i--) {

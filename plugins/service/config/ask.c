@@ -178,18 +178,6 @@ static void refuse(struct kvs_request *req, int rc, const char *detail)
 
 /* ---- waiting --------------------------------------------------------------------------------- */
 
-static void wait_end(struct config_ask *a)
-{
-    const struct kvs_host *host = a->loop->self->host;
-
-    kvs_on_cancel(a->req, NULL, NULL);
-    kvs_timer_end(host, &a->timer);
-    *a->prev = a->next;
-    if (a->next != NULL) {
-        a->next->prev = a->prev;
-    }
-}
-
 static void answer_unchanged(struct config_ask *a)
 {
     char etag[ETAG_SIZE];
@@ -214,22 +202,21 @@ static void answer_nothing(struct config_ask *a)
     complete(a);
 }
 
-static void on_time_over(void *arg)
+static void ask_step(struct config_ask *a);
+
+static void on_resume(struct kvs_wait *w, uint32_t why)
 {
-    struct config_ask *a = arg;
+    struct config_ask *a = KVS_CONTAINER_OF(w, struct config_ask, wait);
 
-    a->timer = NULL; /* a timer that has fired is freed by the host */
-    wait_end(a);
-    answer_nothing(a);
-}
-
-static void on_cancel(void *arg)
-{
-    struct config_ask *a = arg;
-
-    wait_end(a);
-    kvs_no_client(a->req);
-    complete(a);
+    LIST_REMOVE(a, others);
+    if (why == KVS_WAKE_READY) {
+        ask_step(a);
+    } else if (why == KVS_WAKE_CANCELED) {
+        kvs_no_client(a->req);
+        complete(a);
+    } else {
+        answer_nothing(a);
+    }
 }
 
 static void wait_begin(struct config_ask *a, uint64_t until_ns)
@@ -237,50 +224,24 @@ static void wait_begin(struct config_ask *a, uint64_t until_ns)
     const struct kvs_host *host = a->loop->self->host;
     uint64_t now = kvs_mono_ns(host);
 
-    if (now >= until_ns || a->loop->stopping || kvs_canceled(a->req)) {
+    if (now >= until_ns) {
         answer_nothing(a);
         return;
     }
-    a->timer =
-        host->timer_start(host->ctx, (until_ns - now + 999999) / 1000000, 0, on_time_over, a);
-    kvs_on_cancel(a->req, on_cancel, a);
-    a->next = a->loop->waiting;
-    a->prev = &a->loop->waiting;
-    a->loop->waiting = a;
-    if (a->next != NULL) {
-        a->next->prev = &a->next;
-    }
+    LIST_INSERT_HEAD(&a->loop->waiting, a, others);
+    a->wait.resume = on_resume;
+    kvs_suspend(host, a->req, &a->wait, (until_ns - now + 999999) / 1000000);
 }
-
-static void ask_step(struct config_ask *a);
 
 void ask_view_changed(struct config_loop *loop, struct config_view *take_view)
 {
-    struct config_ask *a = loop->waiting, *next;
-
     if (loop->view == NULL || strcmp(loop->view->content, take_view->content) != 0) {
         ask_cache_clear(loop);
     }
     config_view_unref(loop->view);
     loop->view = take_view;
-    loop->waiting = NULL; /* requests that still find nothing new wait again */
-    for (; a != NULL; a = next) {
-        next = a->next;
-        a->next = NULL;
-        a->prev = &a->next; /* so that wait_end() does not change the new list */
-        wait_end(a);
-        ask_step(a);
-    }
-}
-
-void ask_stop(struct config_loop *loop)
-{
-    loop->stopping = 1;
-    while (loop->waiting != NULL) {
-        struct config_ask *a = loop->waiting;
-
-        wait_end(a);
-        answer_nothing(a);
+    for (struct config_ask *a = LIST_FIRST(&loop->waiting); a != NULL; a = LIST_NEXT(a, others)) {
+        kvs_wake(loop->self->host, &a->wait);
     }
 }
 

@@ -38,6 +38,7 @@
 #define SERVICE_CONFIG_H
 
 #include <git2.h>
+#include <sys/queue.h>
 
 #include "keys.h"
 #include "kvs/service.h"
@@ -91,10 +92,9 @@ typedef int config_make_fn(struct config_ask *a, git_repository *repo, struct kv
 struct config_loop {
     struct config *self;
     uint32_t index;
-    uint32_t stopping;
-    struct config_view *view;   /* NULL until the first one arrives */
-    struct config_ask *waiting; /* long polls */
-    size_t cached;              /* size of the cached responses in bytes */
+    struct config_view *view;        /* NULL until the first one arrives */
+    LIST_HEAD(, config_ask) waiting; /* long polls */
+    size_t cached;                   /* size of the cached responses in bytes */
     struct config_answer *cache[CONFIG_CACHE_SLOTS];
 };
 
@@ -333,8 +333,8 @@ struct config_ask {
     struct kvs_work work;
     struct config_loop *loop;
     struct kvs_request *req;
-    struct config_ask *next, **prev; /* links in the list of waiting requests */
-    struct kvs_timer *timer;         /* set while the request waits */
+    LIST_ENTRY(config_ask) others; /* in loop.waiting */
+    struct kvs_wait wait;
     struct asked who;
     const char *application, *profile; /* as the client wrote them */
     const char *path, *from; /* path: of a requested file; from: the older commit of a comparison */
@@ -374,7 +374,6 @@ void ask_refresh(struct config *self, struct kvs_request *req, struct kvs_slice 
 void ask_seal(struct config *self, struct kvs_request *req);
 /* Takes over a new view and checks waiting requests again. Called on the loop. */
 void ask_view_changed(struct config_loop *loop, struct config_view *take_view);
-void ask_stop(struct config_loop *loop); /* answers all waiting requests */
 void ask_cache_clear(struct config_loop *loop);
 
 /* ---- make.c, spring.c ------------------------------------------------------------------------ */

@@ -70,8 +70,8 @@ void on_config(void *arg, struct kvs_request *req)
 /* Handles requests with a label and one more argument, which is a path or a commit. */
 static void ask_more(struct config *self, struct kvs_request *req, config_make_fn *make)
 {
-    const char *text = kvs_arena_xstrdup(&req->arena, kvs_arg(req, 3));
     struct config_ask *a = begin(self, req, 1);
+    const char *text = kvs_arena_xstrdup(&req->arena, kvs_arg(req, 3));
 
     if (a == NULL) {
         return;

@@ -279,19 +279,10 @@ const struct kvs_service_ops config_ops = {
     .drain = drain,
 };
 
-static void stop_loop(void *arg)
-{
-    ask_stop(arg);
-}
-
-/* Called on the main thread. Afterwards, no request is waiting. */
 static void drain(void *arg, void (*done)(void *arg), void *done_arg)
 {
     struct config *self = arg;
 
     self->stopping = 1;
-    for (uint32_t i = 0; i < self->loop_count; i++) {
-        self->host->run_on(self->host->ctx, i, stop_loop, &self->loops[i]);
-    }
     done(done_arg);
 }

@@ -173,11 +173,8 @@ static void done(struct kvs_work *work)
 
 void ask_validate(struct config *self, struct kvs_request *req)
 {
-    struct validate *v = kvs_request_alloc(self->host, req, sizeof *v);
+    struct validate *v = kvs_arena_xcalloc(&req->arena, sizeof *v);
 
-    if (v == NULL) {
-        return;
-    }
     *v = (struct validate){
         .work = {.reply_loop = req->loop, .run = run, .done = done}, .self = self, .req = req};
     self->host->queue_submit(self->host->ctx, self->slow, &v->work);

@@ -229,8 +229,8 @@ static void on_snapshot(struct kvs_call *call, int rc)
 static void snapshot_on_view(struct metadata *self, struct kvs_request *req)
 {
     uint32_t slot;
-    struct node_call *c = kvs_arena_xcalloc(&req->arena, sizeof *c);
     const struct meta_node *n = nodes_wanted(self, req, &slot);
+    struct node_call *c = kvs_arena_xcalloc(&req->arena, sizeof *c);
     int rc;
 
     if (n == NULL) {
@@ -252,7 +252,7 @@ static void snapshot_on_view(struct metadata *self, struct kvs_request *req)
 
 /* ---- partitions ------------------------------------------------------------------------------ */
 
-/* The table and partition in the path, or NULL after answering 404, which frees the request. */
+/* The table and partition in the path, or NULL after answering 404. */
 static struct meta_table *partition_wanted(struct metadata *self, struct kvs_request *req,
                                            uint32_t *ret_partition)
 {

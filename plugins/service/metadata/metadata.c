@@ -150,34 +150,10 @@ static void role_arrives(struct kvs_task *task)
     tokens_tell(self);
 }
 
-static void waiter_unlink(struct waiter *w)
-{
-    *w->link = w->next;
-    if (w->next != NULL) {
-        w->next->link = w->link;
-    }
-    kvs_timer_end(w->self->host, &w->timer);
-}
-
-void metadata_drop_canceled(struct metadata *self)
-{
-    struct waiter *next;
-
-    for (struct waiter *w = self->waiters; w != NULL; w = next) {
-        next = w->next;
-        if (kvs_canceled(w->req) && kvs_may_rest(w->req)) {
-            waiter_unlink(w);
-            kvs_no_client(w->req);
-            kvs_complete(self->host, w->req);
-        }
-    }
-}
-
 static void view_arrives(struct kvs_task *task)
 {
     struct view *v = KVS_CONTAINER_OF(task, struct view, task);
     struct metadata *self = v->self;
-    struct waiter *w, *next, *due = NULL, **tail = &due;
 
     monitor_view(self, v);
     view_free(self->view);
@@ -186,30 +162,27 @@ static void view_arrives(struct kvs_task *task)
     monitor_role(self);
     ready_update(self);
     tokens_tell(self);
-    for (w = self->waiters; w != NULL; w = next) {
-        next = w->next;
+    for (struct waiter *w = LIST_FIRST(&self->waiters); w != NULL; w = LIST_NEXT(w, others)) {
         if (w->min_version <= v->state.version) {
-            waiter_unlink(w);
-            w->next = NULL;
-            *tail = w;
-            tail = &w->next;
+            kvs_wake(self->host, &w->wait);
         }
-    }
-    /* These waiters were removed from the list first, because their handlers may add new ones. A
-     * waiter is freed with its request. */
-    for (w = due; w != NULL; w = next) {
-        next = w->next;
-        w->run(self, w->req);
     }
 }
 
-static void waiter_late(void *arg)
+static void waiter_resume(struct kvs_wait *wait, uint32_t why)
 {
-    struct waiter *w = arg;
+    struct waiter *w = (struct waiter *)wait;
 
-    w->timer = NULL; /* single shot: freed by the host */
-    waiter_unlink(w);
-    w->late(w->self, w->req);
+    LIST_REMOVE(w, others);
+    w->self->draining |= why == KVS_WAKE_STOPPING;
+    if (why == KVS_WAKE_CANCELED) {
+        kvs_no_client(w->req);
+        kvs_complete(w->self->host, w->req);
+    } else if (why == KVS_WAKE_READY) {
+        w->run(w->self, w->req);
+    } else {
+        w->late(w->self, w->req);
+    }
 }
 
 static void out_of_memory(struct metadata *self, struct kvs_request *req)
@@ -233,13 +206,11 @@ void metadata_wait(struct metadata *self, struct kvs_request *req, uint64_t min_
     w = kvs_arena_xcalloc(&req->arena, sizeof *w);
     *w = (struct waiter){
         .self = self, .req = req, .min_version = min_version, .run = fn, .late = late};
-    w->timer = self->host->timer_start(self->host->ctx, wait_ms, 0, waiter_late, w);
-    w->next = self->waiters;
-    w->link = &self->waiters;
-    if (w->next != NULL) {
-        w->next->link = &w->next;
-    }
-    self->waiters = w;
+    w->wait.resume = waiter_resume;
+    /* Only a long poll ends with its client. Other requests are in the middle of a change. */
+    w->wait.flags = kvs_may_rest(req) ? 0 : KVS_WAIT_WITHOUT_CLIENT;
+    LIST_INSERT_HEAD(&self->waiters, w, others);
+    kvs_suspend(self->host, req, &w->wait, wait_ms);
 }
 
 /* ---- answers --------------------------------------------------------------------------------- */
@@ -405,18 +376,12 @@ static int metadata_start(void *arg, struct kvs_error *err)
     return 0;
 }
 
-/* Ends long polls early. Changes in progress are answered by their own callbacks. */
+/* Changes in progress are answered by their own callbacks. */
 static void drain_on_loop(void *arg)
 {
     struct metadata *self = arg;
 
     self->draining = 1;
-    while (self->waiters != NULL) {
-        struct waiter *w = self->waiters;
-
-        waiter_unlink(w);
-        w->late(self, w->req);
-    }
     kvs_timer_end(self->host, &self->monitor);
     join_end(self);
 }

@@ -31,6 +31,7 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <sys/queue.h>
 
 #include "kvs/consensus.h"
 #include "kvs/service.h"
@@ -95,13 +96,13 @@ struct view {
 
 /* A request that waits for a view with version >= min_version. */
 struct waiter {
-    struct waiter *next, **link;
+    struct kvs_wait wait; /* must be first */
+    LIST_ENTRY(waiter) others;
     struct metadata *self;
     struct kvs_request *req;
-    struct kvs_timer *timer;
     uint64_t min_version;
     metadata_fn *run;
-    metadata_fn *late; /* called when the time is up */
+    metadata_fn *late; /* called when the time is up, or the server stops */
 };
 
 /* The leader's knowledge about a node, by slot; not part of the replicated state. */
@@ -154,7 +155,7 @@ struct metadata {
     atomic_uint role_posted;
     /* Used on loop 0. */
     struct view *view;
-    struct waiter *waiters;
+    LIST_HEAD(, waiter) waiters;
     struct node_watch nodes[META_NODE_MAX];
     struct traffic *traffic[META_NODE_MAX]; /* by slot; or NULL */
     struct kvs_metric_ref *traffic_metrics[2];
@@ -240,8 +241,6 @@ uint32_t metadata_voters(const struct metadata *self);
 /* On loop 0: runs `fn` when the view has at least that version, or `late` after wait_ms. */
 void metadata_wait(struct metadata *self, struct kvs_request *req, uint64_t min_version,
                    uint64_t wait_ms, metadata_fn *fn, metadata_fn *late);
-/* On loop 0: ends the long polls whose clients have left. */
-void metadata_drop_canceled(struct metadata *self);
 /* On loop 0: proposes the command for req, then runs `fn` on a view that contains the change. Takes
  * ownership of the command. Errors are answered here; `what` names the subject ("table 'x'"). */
 void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *take_command,

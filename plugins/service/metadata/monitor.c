@@ -299,7 +299,6 @@ static void monitor_tick(void *arg)
 
     monitor_start(self);
     init_cluster(self);
-    metadata_drop_canceled(self);
     join_tick(self, now);
     if (self->view != NULL && !self->draining) {
         name_self(self, now);

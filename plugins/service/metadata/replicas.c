@@ -153,20 +153,12 @@ static void survey_answer(struct survey *v)
 
 static void survey_one_less(struct survey *v)
 {
-    json_t *replies[META_NODE_MAX];
-    uint32_t n = 0;
-
     if (--v->left > 0) {
         return;
     }
+    survey_answer(v);
     for (uint32_t i = 0; i < v->count; i++) {
-        if (v->nodes[i].reply != NULL) {
-            replies[n++] = v->nodes[i].reply;
-        }
-    }
-    survey_answer(v); /* the survey is freed with its request */
-    while (n > 0) {
-        json_decref(replies[--n]);
+        json_decref(v->nodes[i].reply);
     }
 }
 

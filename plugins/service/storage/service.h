@@ -103,9 +103,6 @@ struct loop {
     uint32_t work_posted;
     struct purger purger;
     struct sealer sealer;
-    /* Wakes requests that wait for a change, when the server stops (api/wait.c). */
-    struct kvs_task wakes;
-    LIST_HEAD(, wait) waits;      /* reads that wait for a change of an item of this loop */
     _Atomic uint64_t map_version; /* version of `map`, for heartbeats */
     uint64_t node_epoch;          /* node epoch of this server when this loop last assigned roles */
     /* R14: leases that were granted under former settings may last until then. */
@@ -180,8 +177,7 @@ struct storage {
     void (*alter)(struct kvs_task *task);
     struct loop loops[STORAGE_LOOP_MAX];
     _Atomic uint32_t recovered, over_memory;
-    _Atomic uint32_t draining; /* the server is stopping, so requests no longer wait for changes */
-    _Atomic uint32_t backups;  /* backups in progress, counted per partition */
+    _Atomic uint32_t backups; /* backups in progress, counted per partition */
     _Atomic uint64_t memory[STORAGE_LOOP_MAX];
     _Atomic uint64_t flight_bytes; /* bytes being written to disk */
     _Atomic uint64_t full_at_ns;   /* see partition_conf */

@@ -181,7 +181,6 @@ static void upkeep(void *arg)
         }
     }
     leave_upkeep(l, kvs_mono_ns(s->host));
-    waits_drop_canceled(l);
     atomic_store_explicit(&s->memory[l->index], sum.memory, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].items, sum.items, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].bytes, sum.bytes, memory_order_relaxed);
@@ -379,7 +378,6 @@ static void storage_drain(void *self, void (*done)(void *arg), void *arg)
 {
     struct storage *s = self;
 
-    waits_end(s);
     s->drain_done = done;
     s->drain_arg = arg;
     atomic_store_explicit(&s->drain_left, s->host->loop_count, memory_order_relaxed);

@@ -42,6 +42,7 @@ struct kvs_watch;
 struct kvs_queue;
 struct kvs_metric_ref;
 struct kvs_file;
+struct kvs_wait;
 
 /* ---- tasks ----------------------------------------------------------------------------------- */
 
@@ -334,6 +335,11 @@ struct kvs_host {
     /* Set in tests: arenas take each allocation from alloc separately, so that each can fail. */
     uint64_t split_arenas;
     /* --- end of 1.2 --- */
+
+    /* Let a request wait, and end that; see kvs_suspend and kvs_wake in method.h. */
+    void (*suspend)(void *ctx, struct kvs_request *req, struct kvs_wait *w, uint64_t limit_ms);
+    void (*wake)(void *ctx, struct kvs_wait *w);
+    /* --- end of 1.3 --- */
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

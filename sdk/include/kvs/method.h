@@ -21,8 +21,13 @@
  *      handler, this happens before host->dispatch returns
  *   T  sends, calls response.body_free if there is one, then frees the request with its arena
  *
- * If the client leaves before the response, T calls kvs_cancel. S should then stop waiting; it must
- * still complete the request.
+ * On a loop, host->complete only marks the request. It and its arena stay valid, and nothing else
+ * runs, until the callback that the host has called returns: the handler, a task, a timer or the
+ * like. The response must not change meanwhile. On other threads, the request is gone at once. A
+ * request that was posted to another loop, or forwarded, belongs to its receiver.
+ *
+ * If the client leaves before the response, T calls kvs_cancel; S must still complete the request.
+ * A request that waits for something does so with kvs_suspend, which notices that.
  *
  * A transport other than HTTP (gRPC) sets `method_name` instead of the target and provides
  * parameters through `param()`; the rest is the same. Method names are the operationId in
@@ -352,9 +357,11 @@ int kvs_schema_put(struct kvs_buf *b, const char *text);
 void kvs_arena_init(struct kvs_arena *arena, const struct kvs_host *host, void *first, size_t size);
 void kvs_arena_fini(struct kvs_arena *arena);
 
-/* For sizes that a client decides: n bytes, aligned to 16; a copy of a text with a NUL; a formatted
- * text. If out of memory, they return NULL, and the arena has failed; see kvs/host.h. */
+/* For sizes that a client decides: n bytes, aligned to 16; the same, zeroed; a copy of a text with
+ * a NUL; a formatted text. If out of memory, they return NULL, and the arena has failed; see
+ * kvs/host.h. */
 void *kvs_arena_alloc(struct kvs_arena *arena, size_t n);
+void *kvs_arena_calloc(struct kvs_arena *arena, size_t n);
 char *kvs_arena_strdup(struct kvs_arena *arena, struct kvs_slice s);
 char *kvs_arena_printf(struct kvs_arena *arena, const char *fmt, ...) KVS_PRINTF(2, 3);
 /* For small sizes; they cannot fail. kvs_arena_xcalloc returns zeroed memory. */
@@ -404,7 +411,8 @@ static inline int kvs_canceled(const struct kvs_request *req)
 
 /* Has fn(arg) called once if the request is canceled from now on; check kvs_canceled first. This
  * function and fn run on req->loop. It holds until it is called with NULL, or the request is
- * forwarded or completed. Call it with NULL before another thread gets the request. */
+ * forwarded, suspended or completed. Call it with NULL before another thread gets the request. This
+ * is for passing a cancellation on to a call; to wait, use kvs_suspend. */
 static inline void kvs_on_cancel(struct kvs_request *req, void (*fn)(void *arg), void *arg)
 {
     if (KVS_HAS(req, cancel_arg)) {
@@ -570,8 +578,62 @@ void kvs_respond_buf(struct kvs_request *req, uint32_t status, const char *type,
 /* Completes a request whose response is set. */
 void kvs_complete(const struct kvs_host *host, struct kvs_request *req);
 /* Allocates zeroed memory of a size that the client decides, which is freed with the request. If
- * out of memory, responds with 507, completes the request and returns NULL. */
+ * out of memory, responds with 507, completes the request and returns NULL. New code should use
+ * kvs_arena_calloc, and complete the request itself. */
 void *kvs_request_alloc(const struct kvs_host *host, struct kvs_request *req, size_t n);
+
+/* ---- waiting (since ABI 1.3) ----------------------------------------------------------------- */
+
+enum kvs_wake_reason {
+    KVS_WAKE_READY = 0,    /* the service has called kvs_wake */
+    KVS_WAKE_TIME = 1,     /* limit_ms is over */
+    KVS_WAKE_CANCELED = 2, /* the client has left; this takes precedence over the other reasons */
+    KVS_WAKE_STOPPING = 3, /* the service is about to drain, or has done so: do not wait again */
+};
+
+/* The work must go on if the client leaves, so the reason is never KVS_WAKE_CANCELED. */
+#define KVS_WAIT_WITHOUT_CLIENT 1u
+/* The service needs the request while it drains. KVS_WAKE_STOPPING comes only after that. */
+#define KVS_WAIT_THROUGH_DRAIN 2u
+
+#define KVS_WAIT_FOREVER UINT64_MAX
+
+struct kvs_waits;
+
+/* Usually a member of the service's state, in the request's arena. It must start as zero, and can
+ * be used again when `resume` has been called. */
+struct kvs_wait {
+    void (*resume)(struct kvs_wait *w, uint32_t why); /* why: enum kvs_wake_reason */
+    uint32_t flags;                                   /* KVS_WAIT_* */
+    /* Used by the host. */
+    uint32_t why;
+    struct kvs_task task;
+    struct kvs_request *req;
+    struct kvs_waits *waits;
+    struct kvs_wait *next, **link;
+    struct kvs_timer *timer;
+    uint64_t reserved[2];
+};
+
+/* Lets a request wait on the current loop, which need not be req->loop. The host watches the time,
+ * the client and the shutdown; the service only keeps what the request waits for.
+ *
+ * w->resume is called exactly once, on this loop, and never within kvs_suspend or kvs_wake. That
+ * also holds if the client has already left, or the server already stops. Until then the service
+ * must not complete, post or forward the request. */
+static inline void kvs_suspend(const struct kvs_host *host, struct kvs_request *req,
+                               struct kvs_wait *w, uint64_t limit_ms)
+{
+    host->suspend(host->ctx, req, w, limit_ms);
+}
+
+/* Has w->resume called at the end of this round. Only on the loop on which it waits. Does nothing
+ * if another reason has come first, or if w does not wait. Nothing runs within this function, so a
+ * service can call it while it walks a list. */
+static inline void kvs_wake(const struct kvs_host *host, struct kvs_wait *w)
+{
+    host->wake(host->ctx, w);
+}
 
 /* ---- calls between services ------------------------------------------------------------------ */
 

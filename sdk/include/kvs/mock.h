@@ -22,7 +22,8 @@
  * Queues (host->queue_submit) run their work as events on the same thread, in order per queue.
  * Posted tasks of a loop run in order; deferred tasks run at the end of the loop's round.
  * loop_current is the loop whose event is running; between events it is what kvs_mock_enter set
- * (KVS_LOOP_NONE at first). */
+ * (KVS_LOOP_NONE at first). A request that is completed in an event is delivered when that has
+ * returned, as in kvsd; between events, it is delivered at once. */
 #ifndef KVS_MOCK_H
 #define KVS_MOCK_H
 
@@ -115,6 +116,13 @@ int kvs_mock_ask(struct kvs_mock *m, const struct kvs_mock_ask *ask);
 /* Cancels the requests with this `arg` that have no response yet, as if their client had left. Call
  * it between events. */
 void kvs_mock_cancel(struct kvs_mock *m, const void *arg);
+/* Drains a service as kvsd does: resumes its suspended requests, and calls `drain`, which may be
+ * NULL. When that has finished, resumes those with KVS_WAIT_THROUGH_DRAIN, and calls done(arg),
+ * unless it is NULL. That happens in an event, so run the mock afterwards. Call it between
+ * events. */
+void kvs_mock_drain(struct kvs_mock *m, void *service,
+                    void (*drain)(void *self, void (*done)(void *arg), void *arg),
+                    void (*done)(void *arg), void *arg);
 /* The number of requests that have no response yet. */
 uint32_t kvs_mock_asked(const struct kvs_mock *m);
 

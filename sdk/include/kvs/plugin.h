@@ -37,7 +37,9 @@
  *   1.2  Requests and calls can be canceled: kvs_request.canceled and on_cancel, host->call_cancel,
  *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. `address` of consensus
  *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails.
- *        The kind `procedure`. kvs_request.usage. */
+ *        The kind `procedure`. kvs_request.usage.
+ *   1.3  A completed request stays valid until the running callback has returned. host->suspend
+ *        and host->wake. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -51,7 +53,7 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 2
+#define KVS_ABI_MINOR 3
 
 /* Values are part of the ABI. */
 enum kvs_kind {

@@ -16,7 +16,8 @@ struct kvs_service_ops {
     const struct kvs_schema *schemas; /* ends with a row that has no name; may be NULL */
     /* The first step of a shutdown. The service completes or refuses every pending request, makes
      * its data durable, and then calls done(arg) once, on any thread. The loops are still running.
-     * May be NULL if there is nothing to do. */
+     * The host has already resumed the requests that were suspended (kvs_suspend). May be NULL if
+     * there is nothing to do. */
     void (*drain)(void *self, void (*done)(void *arg), void *arg);
     /* --- end of 1.0 --- */
     /* Called for a path that no service here has. If servers of another kind have it, writes the

@@ -380,6 +380,24 @@ int kvs_call_peer(const struct kvs_host *host, struct kvs_call *call, struct kvs
 /* Implements host->call_cancel for such a call. */
 void kvs_call_peer_cancel(const struct kvs_host *host, struct kvs_call *call);
 
+enum kvs_waits_stage { KVS_WAITS_SERVING = 0, KVS_WAITS_DRAINING = 1, KVS_WAITS_DRAINED = 2 };
+
+/* The suspended requests of one plugin on one loop. Starts as zero; only that loop uses it. */
+struct kvs_waits {
+    const struct kvs_host *host;
+    struct kvs_wait *first;
+    struct kvs_timer *look; /* runs while away_count is not 0 */
+    uint32_t away_count;    /* requests whose client has to be watched from another loop */
+    uint32_t stage;         /* enum kvs_waits_stage */
+};
+
+/* These implement host->suspend and host->wake, with the timers and tasks of that host. */
+void kvs_waits_add(struct kvs_waits *waits, const struct kvs_host *host, struct kvs_request *req,
+                   struct kvs_wait *w, uint64_t limit_ms);
+void kvs_waits_wake(void *unused, struct kvs_wait *w);
+/* Moves on to a stage of the shutdown, and resumes the requests that may not wait in it. */
+void kvs_waits_end(struct kvs_waits *waits, uint32_t stage);
+
 struct kvs_opt;
 struct kvs_param;
 struct kvs_arg;

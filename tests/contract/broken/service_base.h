@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * A valid service with one method, for services that are broken in one place. METHOD_PATH may be
- * defined before it is included. */
+ * A valid service with one method, for services that are broken in one place. METHOD_PATH,
+ * METHOD_FLAGS and METHOD_HANDLER may be defined before it is included. */
 #ifndef KVS_TESTS_SERVICE_BASE_H
 #define KVS_TESTS_SERVICE_BASE_H
 
@@ -9,6 +9,10 @@
 
 #ifndef METHOD_PATH
 #define METHOD_PATH "/v1/broken"
+#endif
+#ifndef METHOD_HANDLER
+#define METHOD_HANDLER base_get
+#define METHOD_FLAGS   0
 #endif
 
 struct base {
@@ -57,7 +61,8 @@ static const struct kvs_method methods[] = {
         .answers = answers,
         .answer_count = KVS_ARRAY_COUNT(answers),
         .summary = "Answer nothing",
-        .handler = base_get,
+        .flags = METHOD_FLAGS,
+        .handler = METHOD_HANDLER,
     },
 };
 

@@ -5,7 +5,11 @@
  *   assert  fails an assertion    segv   raises SIGSEGV
  *   block   blocks the event loop for the milliseconds in the body
  *   log     logs the body         hold   answers when the server drains; with `stubborn` never
- *   ready, unready                a readiness condition, with the body as reason */
+ *   ready, unready                a readiness condition, with the body as reason
+ *   late, late-timer, late-away   completes the request and then uses it: in the handler, in a
+ *                                 timer, on the next loop
+ *   wait, wait-away               suspends it for the milliseconds in the body, here or on the
+ *                                 next loop, and logs why it was resumed */
 #include <signal.h>
 #include <time.h>
 
@@ -39,6 +43,77 @@ static void odd_block(struct kvs_slice ms_text)
     }
 }
 
+/* ---- the life of a request ------------------------------------------------------------------- */
+
+static const struct kvs_host *host_of(const struct kvs_request *req)
+{
+    return ((const struct odd *)req->service)->host;
+}
+
+static void use_late(void *arg)
+{
+    struct kvs_request *req = arg;
+    const struct kvs_host *host = host_of(req);
+    const char *text = kvs_arena_xstrdup(&req->arena, kvs_arg(req, 0));
+
+    req->response.status = 204;
+    kvs_complete(host, req);
+    odd_block(kvs_slice_str("50")); /* time for another loop to free it, if it could */
+    memset(kvs_arena_xcalloc(&req->arena, 10000), 1, 10000);
+    KVS_LOG(host, KVS_LOG_WARN, "odd_used", "what=%s status=%u", text, req->response.status);
+}
+
+static void on_resume(struct kvs_wait *w, uint32_t why)
+{
+    static const char *const WHY[] = {"ready", "time", "canceled", "stopping"};
+    struct kvs_request *req = *(struct kvs_request **)(w + 1);
+
+    KVS_LOG(host_of(req), KVS_LOG_WARN, "odd_resumed", "what=%.*s why=%s", (int)kvs_arg(req, 0).len,
+            kvs_arg(req, 0).ptr, WHY[why]);
+    req->response.status = 204;
+    kvs_complete(host_of(req), req);
+}
+
+static void suspend(struct kvs_request *req)
+{
+    struct kvs_wait *w = kvs_arena_xcalloc(&req->arena, sizeof *w + sizeof(void *));
+    uint64_t ms = KVS_WAIT_FOREVER;
+
+    (void)kvs_u64_parse(req->body, &ms);
+    *(struct kvs_request **)(w + 1) = req;
+    w->resume = on_resume;
+    kvs_suspend(host_of(req), req, w, ms);
+    KVS_LOG(host_of(req), KVS_LOG_WARN, "odd_suspended", "ms=%llu", (unsigned long long)ms);
+}
+
+static void go_on(struct kvs_task *task)
+{
+    struct kvs_request *req = KVS_CONTAINER_OF(task, struct kvs_request, task);
+
+    if (kvs_arg(req, 0).ptr[0] == 'w') {
+        suspend(req);
+    } else {
+        use_late(req);
+    }
+}
+
+static void odd_life(struct kvs_request *req)
+{
+    const struct kvs_host *host = host_of(req);
+    struct kvs_slice what = kvs_arg(req, 0);
+
+    if (kvs_slice_eq_str(what, "late-timer")) {
+        (void)host->timer_start(host->ctx, 1, 0, use_late, req);
+    } else if (what.len == 4) {
+        go_on(&req->task);
+    } else {
+        req->task.run = go_on;
+        kvs_post(host, (req->loop + 1) % host->loop_count, &req->task);
+    }
+}
+
+/* ---- the method ------------------------------------------------------------------------------ */
+
 static void odd_post(void *self, struct kvs_request *req)
 {
     struct odd *odd = self;
@@ -57,6 +132,10 @@ static void odd_post(void *self, struct kvs_request *req)
                 (unsigned long long)odd->conf->lag_ms);
     } else if (kvs_slice_eq(what, kvs_slice_str("hold"))) {
         odd->held = req;
+        return;
+    } else if (what.len >= 4 &&
+               (memcmp(what.ptr, "late", 4) == 0 || memcmp(what.ptr, "wait", 4) == 0)) {
+        odd_life(req);
         return;
     } else {
         host->ready_set(host->ctx, "mood", kvs_slice_eq(what, kvs_slice_str("ready")) ? 1 : 0,

@@ -199,5 +199,6 @@ void node_stop(struct node *n)
     const struct instance *service = &n->instances[n->instance_count - 1];
 
     n->stopping = 1;
-    ((const struct kvs_service_ops *)service->plugin->ops)->drain(service->self, on_drained, n);
+    kvs_mock_drain(n->mock, service->self,
+                   ((const struct kvs_service_ops *)service->plugin->ops)->drain, on_drained, n);
 }

@@ -61,7 +61,7 @@ static uint32_t ask(uint32_t verb, const char *target)
     kvs_arena_init(&req.arena, kvs__mem_host(), NULL, 0);
     sent = 0;
     if (kvs__request_route(&req) == 0) {
-        kvs__request_dispatch(&req);
+        kvs__request_dispatch(kvs__mem_host(), &req);
         while (sent == 0) {
             (void)nanosleep(&(struct timespec){.tv_nsec = 100000}, NULL);
         }

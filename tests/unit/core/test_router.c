@@ -486,7 +486,7 @@ static uint32_t dispatched(uint32_t verb, const char *target, const char *type, 
     assert_int_equal(route(verb, target), 0);
     t.req.content_type = type == NULL ? kvs_slice(NULL, 0) : kvs_slice_str(type);
     t.req.body = kvs_slice_str(body);
-    kvs__request_dispatch(&t.req);
+    kvs__request_dispatch(kvs__mem_host(), &t.req);
     assert_int_equal(t.done, 1);
     assert_int_equal(handled, t.req.response.status == 200);
     return t.req.response.status;
@@ -546,7 +546,7 @@ static void test_request__methods_of_peers__are_for_peers(void **state)
         t.req.access = access;
         assert_int_equal(kvs__router_route(&t.req), 0);
         assert_int_equal(t.req.args[0].u, 3);
-        kvs__request_dispatch(&t.req);
+        kvs__request_dispatch(kvs__mem_host(), &t.req);
         assert_int_equal(t.req.response.status, access == KVS_ACCESS_PEER ? 200 : 403);
     }
     t.header_count = 0;

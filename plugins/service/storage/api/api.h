@@ -49,22 +49,19 @@ struct wait_key {
 struct wait {
     struct route route; /* must be first */
     struct wait_key *keys;
-    LIST_ENTRY(wait) others; /* in loop.waits */
-    struct kvs_timer *timer;
+    struct kvs_wait rest;
     uint32_t has_waited;
 };
 
+/* Whether the request asks to wait, and that time is not over. */
+int wait_has_time(const struct wait *w);
 /* Lets a read wait until one of w->keys changes, but for at most limit_ms unless that is 0. Must be
- * called after reading, in the same round of the loop. Returns nonzero if the request waits
- * (route.run is called again later) or was refused, and 0 if its time is over. */
-int wait_begin(struct wait *w, struct partition *p, uint64_t limit_ms);
+ * called after reading, in the same round of the loop. Either route.run is called again later, or
+ * the request is completed with a problem. */
+void wait_begin(struct wait *w, struct partition *p, uint64_t limit_ms);
 /* Sets the text of this parameter to the time that the request may still wait, in case it is
  * forwarded. */
 void wait_pass_on(const struct storage *s, struct kvs_request *req, uint32_t arg);
-/* Called periodically. Ends the reads of this loop whose clients have left. */
-void waits_drop_canceled(struct loop *l);
-/* Called at shutdown. Answers all waiting requests and accepts no more. */
-void waits_end(struct storage *s);
 /* Reserves one of the changes.waiting_max places for waiting requests. If all are taken, sets the
  * response to 429 and returns 0; the caller then completes the request. */
 int wait_enter(struct storage *s, struct kvs_request *req);

@@ -438,7 +438,7 @@ static void start(struct storage *s, struct kvs_request *req, uint32_t any_repli
     struct route *r;
 
     if (t == NULL) {
-        return; /* route_table has answered the request or keeps it, so it may be freed by now */
+        return;
     }
     partition = req->args[BACKUP_PARTITION].u;
     if (partition >= t->partition_count) {
@@ -447,11 +447,9 @@ static void start(struct storage *s, struct kvs_request *req, uint32_t any_repli
         kvs_complete(s->host, req);
         return;
     }
-    r = kvs_request_alloc(s->host, req, sizeof *r);
-    if (r != NULL) {
-        *r = (struct route){.svc = s, .req = req, .run = run, .any_replica = any_replica};
-        route_partition(r, t, (uint32_t)partition);
-    }
+    r = kvs_arena_xcalloc(&req->arena, sizeof *r);
+    *r = (struct route){.svc = s, .req = req, .run = run, .any_replica = any_replica};
+    route_partition(r, t, (uint32_t)partition);
 }
 
 static void begin_table(struct storage *s, struct kvs_request *req)

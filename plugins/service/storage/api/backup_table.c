@@ -253,10 +253,11 @@ static void save_free(void *arg)
 void backup_table(struct storage *s, struct kvs_request *req, const struct table *t)
 {
     size_t cursors = t->partition_count * sizeof *((struct save *)NULL)->cursors;
-    struct save *v = kvs_request_alloc(s->host, req, sizeof *v + cursors);
+    struct save *v = kvs_arena_calloc(&req->arena, sizeof *v + cursors);
     struct asked *a;
 
     if (v == NULL) {
+        kvs_complete(s->host, req);
         return;
     }
     v->cursors = (char(*)[CURSOR_SIZE])(v + 1);

@@ -150,7 +150,7 @@ static void loop_arrives(struct kvs_task *task)
     uint32_t work = BATCH_SLICE_WORK;
 
     for (; g != NULL; g = next) {
-        next = g->next; /* read this now: after its last group, the request may be freed */
+        next = g->next; /* read this now: after this group, another loop may free it */
         if (work == 0 || group_write(g, &work)) {
             l->groups = g;
             kvs_post(host, host->loop_current(host->ctx), task);
@@ -556,11 +556,12 @@ void items_batch(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
     const struct table *t = route_table(s, req, BATCH_MAP_VERSION);
-    struct batch_request *b = t == NULL ? NULL : kvs_request_alloc(s->host, req, sizeof *b);
+    struct batch_request *b;
 
-    if (b == NULL) {
-        return; /* the request was answered, or waits for a newer map */
+    if (t == NULL) {
+        return;
     }
+    b = kvs_arena_xcalloc(&req->arena, sizeof *b);
     b->svc = s;
     b->req = req;
     b->table_id = t->id;

@@ -22,7 +22,6 @@ const struct kvs_mem_tag feed_memory = {"storage.changes"};
 
 static void visit(struct feed *f, enum feed_phase phase);
 static void visited(struct kvs_task *task);
-static void end_rest(void *arg);
 
 static void phase_enter(struct feed *f, enum feed_phase phase)
 {
@@ -49,13 +48,12 @@ void feed_woken(struct kvs_task *task)
     struct feed *f = KVS_CONTAINER_OF(task, struct feed_share, woken)->feed;
 
     f->is_woken = 1;
-    end_rest(f);
+    kvs_wake(f->svc->host, &f->wait);
 }
 
 static int is_over(const struct feed *f)
 {
-    return kvs_mono_ns(f->svc->host) >= f->until_ns || kvs_canceled(f->req) ||
-           atomic_load_explicit(&f->svc->draining, memory_order_relaxed);
+    return kvs_mono_ns(f->svc->host) >= f->until_ns || kvs_canceled(f->req) || f->is_stopping;
 }
 
 uint32_t feed_fault(const struct feed *f)
@@ -148,21 +146,12 @@ static void visit(struct feed *f, enum feed_phase phase)
     gather_here(&f->gather, part_of_loop);
 }
 
-static void end_rest(void *arg)
+static void end_rest(struct kvs_wait *w, uint32_t why)
 {
-    struct feed *f = arg;
+    struct feed *f = KVS_CONTAINER_OF(w, struct feed, wait);
 
-    if (f->phase == FEED_REST) {
-        visit(f, FEED_END);
-    }
-}
-
-static void on_time(void *arg)
-{
-    struct feed *f = arg;
-
-    f->timer = NULL; /* a timer that has fired is freed by the host */
-    end_rest(f);
+    f->is_stopping = why == KVS_WAKE_STOPPING;
+    visit(f, FEED_END);
 }
 
 static void ask_to_wait(struct feed_share *sh)
@@ -172,7 +161,7 @@ static void ask_to_wait(struct feed_share *sh)
     uint64_t left = now < f->until_ns ? (f->until_ns - now) / 1000000u : 0;
 
     if (feed_ask(sh, left < ASK_MS ? left : ASK_MS) != 0) {
-        sh->fault = FEED_NO_MEMORY; /* reported when the timer fires */
+        sh->fault = FEED_NO_MEMORY; /* reported when the rest ends */
     }
 }
 
@@ -184,7 +173,7 @@ void feed_answered(struct feed_share *sh)
         sh->is_asked = 0;
         gather_answered(&f->gather);
     } else if (f->phase == FEED_REST && feed_has_news(f)) {
-        visit(f, FEED_END);
+        kvs_wake(f->svc->host, &f->wait);
     } else if (f->phase == FEED_REST) {
         ask_to_wait(sh);
     } /* in any other phase the next visit finds the changes */
@@ -197,10 +186,8 @@ static void rest(struct feed *f)
     uint64_t left = now < f->until_ns ? (f->until_ns - now + 999999) / 1000000u : 0;
 
     phase_enter(f, FEED_REST);
-    kvs_on_cancel(f->req, end_rest, f);
-    if (f->timer == NULL) {
-        f->timer = host->timer_start(host->ctx, left < LOOK_MS ? left : LOOK_MS, 0, on_time, f);
-    }
+    f->wait.resume = end_rest;
+    kvs_suspend(host, f->req, &f->wait, left < LOOK_MS ? left : LOOK_MS);
     for (uint32_t i = 0; i < f->share_count; i++) {
         if (f->shares[i].node >= 0 && f->shares[i].call == NULL && feed_active(&f->shares[i]) > 0) {
             ask_to_wait(&f->shares[i]);

@@ -127,8 +127,9 @@ struct feed {
     /* The request starts at the current position, so a replica that is slightly behind is good
      * enough. */
     uint32_t is_first;
-    uint32_t has_copied; /* the copy has been completed since the last page */
-    struct kvs_timer *timer;
+    uint32_t has_copied;  /* the copy has been completed since the last page */
+    uint32_t is_stopping; /* the server stops, so the request cannot wait */
+    struct kvs_wait wait; /* in FEED_REST, and while a stream waits for memory */
     /* Only for streams. */
     uint32_t form;      /* enum feed_form */
     uint32_t has_begun; /* the first page was sent, together with the status */

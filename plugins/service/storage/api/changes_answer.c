@@ -28,8 +28,6 @@
 
 void feed_release(struct feed *f)
 {
-    kvs_on_cancel(f->req, NULL, NULL);
-    kvs_timer_end(f->svc->host, &f->timer);
     if (f->has_place) {
         wait_leave(f->svc, f->req);
         f->has_place = 0;
@@ -224,26 +222,32 @@ static void look_for_next(struct feed *f)
     feed_look(f);
 }
 
-static void on_room(void *arg);
+static void on_room(struct kvs_wait *w, uint32_t why);
 
 /* Waits if the pages being sent to all clients need too much memory. */
 static void wait_for_room(struct feed *f)
 {
-    const struct kvs_host *host = f->svc->host;
-
     if (atomic_load_explicit(&f->svc->pieces, memory_order_relaxed) > PIECES_SIZE_MAX) {
-        f->timer = host->timer_start(host->ctx, NO_ROOM_MS, 0, on_room, f);
+        f->wait.resume = on_room;
+        kvs_suspend(f->svc->host, f->req, &f->wait, NO_ROOM_MS);
     } else {
         look_for_next(f);
     }
 }
 
-static void on_room(void *arg)
+static void on_room(struct kvs_wait *w, uint32_t why)
 {
-    struct feed *f = arg;
+    struct feed *f = KVS_CONTAINER_OF(w, struct feed, wait);
 
-    f->timer = NULL; /* a timer that has fired is freed by the host */
-    wait_for_room(f);
+    if (why == KVS_WAKE_CANCELED) {
+        kvs_no_client(f->req);
+        feed_finish(f);
+    } else if (why == KVS_WAKE_STOPPING) {
+        problem_stopping(f->req);
+        feed_finish(f);
+    } else {
+        wait_for_room(f);
+    }
 }
 
 /* Called when the previous page was sent, or the client has disconnected. */
@@ -266,7 +270,6 @@ static void give_piece(struct feed *f)
     struct kvs_request *req = f->req;
     const struct storage *s = f->svc;
 
-    kvs_timer_end(f->svc->host, &f->timer);
     put_answer(f, &f->piece);
     f->piece_size = f->piece.cap;
     (void)atomic_fetch_add_explicit(&f->svc->pieces, f->piece_size, memory_order_relaxed);
@@ -356,13 +359,11 @@ static int ask_others(struct feed *f, uint32_t fault)
 void feed_answer(struct feed *f)
 {
     uint32_t fault = feed_fault(f);
-    int waits = f->has_place || f->until_ns > f->req->start_ns;
 
     if (kvs_canceled(f->req)) {
         kvs_no_client(f->req);
         feed_finish(f);
-    } else if (waits && atomic_load_explicit(&f->svc->draining, memory_order_relaxed) &&
-               (fault == FEED_OK ? !feed_has_news(f) : fault <= FEED_MOVED)) {
+    } else if (f->is_stopping && (fault == FEED_OK ? !feed_has_news(f) : fault <= FEED_MOVED)) {
         problem_stopping(f->req);
         feed_finish(f);
     } else if (ask_others(f, fault)) {

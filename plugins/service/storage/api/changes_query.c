@@ -152,7 +152,6 @@ static int range_of(struct kvs_slice text, uint32_t count, uint64_t *ret_first, 
 static int take_partitions(struct feed *f, const struct table *t)
 {
     struct kvs_request *req = f->req;
-    struct feed_part *parts;
     uint64_t first, last;
 
     if (range_of(kvs_arg(req, CHANGES_PARTITIONS), t->partition_count, &first, &last) != 0) {
@@ -174,11 +173,11 @@ static int take_partitions(struct feed *f, const struct table *t)
         return 1;
     }
     f->part_count = (uint32_t)(last - first) + 1;
-    parts = kvs_request_alloc(f->svc->host, req, f->part_count * sizeof *parts);
-    if (parts == NULL) {
-        return 1; /* f has been freed with the request */
+    f->parts = kvs_arena_calloc(&req->arena, f->part_count * sizeof *f->parts);
+    if (f->parts == NULL) {
+        kvs_complete(f->svc->host, req);
+        return 1;
     }
-    f->parts = parts;
     for (uint32_t i = 0; i < f->part_count; i++) {
         f->parts[i].partition = (uint32_t)first + i;
         f->parts[i].from_now = 1;
@@ -252,11 +251,12 @@ void items_changes(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
     const struct table *t = route_table(s, req, CHANGES_MAP_VERSION);
-    struct feed *f = t == NULL ? NULL : kvs_request_alloc(s->host, req, sizeof *f);
+    struct feed *f;
 
-    if (f == NULL) {
+    if (t == NULL) {
         return;
     }
+    f = kvs_arena_xcalloc(&req->arena, sizeof *f);
     f->svc = s;
     f->req = req;
     f->table_id = t->id;

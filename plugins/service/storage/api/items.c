@@ -460,7 +460,8 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
         return;
     }
     if (req->args[GET_WAIT].u > 0 && is_same(req, found ? &item : NULL) &&
-        wait_begin((struct wait *)r, p, 0)) {
+        wait_has_time((struct wait *)r)) {
+        wait_begin((struct wait *)r, p, 0);
         return;
     }
     answer_headers(r->svc, req, r->partition);

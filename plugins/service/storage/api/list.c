@@ -460,10 +460,11 @@ static struct kvs_slice position_of(struct storage *s, struct kvs_request *req,
  * NULL if the request was answered with an error. */
 static struct kvs_slice behind(struct storage *s, struct kvs_request *req, struct kvs_slice p)
 {
-    char *next = kvs_request_alloc(s->host, req, p.len);
+    char *next = kvs_arena_alloc(&req->arena, p.len);
     size_t n = p.len;
 
     if (next == NULL) {
+        kvs_complete(s->host, req);
         return kvs_slice(NULL, 0);
     }
     memcpy(next, p.ptr, n);

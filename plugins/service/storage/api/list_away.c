@@ -222,8 +222,9 @@ void items_share(void *self, struct kvs_request *req)
         share_refuse(s, req, SHARE_NOT_LEADER);
         return;
     }
-    only = kvs_request_alloc(s->host, req, t->partition_count);
+    only = kvs_arena_calloc(&req->arena, t->partition_count);
     if (only == NULL) {
+        kvs_complete(s->host, req);
         return;
     }
     if (read_partitions(&in, t, only) != 0 || (l->q.secondary_id == 0 && !t->ordered)) {

@@ -15,7 +15,7 @@ struct call {
     uint64_t limit_ms;
 };
 
-/* Finds the plugin that the request names. Otherwise responds and returns 0. */
+/* Finds the plugin that the request names. Otherwise sets the response and returns 0. */
 static int find_procedure(struct storage *s, struct kvs_request *req, struct procedure *ret)
 {
     struct kvs_slice wanted = kvs_arg(req, CALL_PROCEDURE);
@@ -33,7 +33,6 @@ static int find_procedure(struct storage *s, struct kvs_request *req, struct pro
                "server '%s' has no such procedure: add plugins.procedure.%.*s to the settings of "
                "every storage server",
                s->host->node_id, (int)wanted.len, wanted.ptr);
-    kvs_complete(s->host, req);
     return 0;
 }
 
@@ -125,24 +124,17 @@ static void keys_clear(struct call *c)
     c->limit_ms = 0;
 }
 
-/* Returns nonzero if the request waits or was refused; then it may already have been freed. */
-static int wait_if_asked(struct call *c, struct partition *p)
+static void wait_for_keys(struct call *c, struct partition *p)
 {
-    struct kvs_buf keys = c->key_bytes, output = c->engine.output;
-    size_t end = keys.len;
-    int is_waiting;
+    size_t end = c->key_bytes.len;
 
     for (struct wait_key *k = c->wait.keys; k != NULL; k = k->next) {
         end -= k->key.len;
-        k->key.ptr = keys.ptr + end;
+        k->key.ptr = c->key_bytes.ptr + end;
     }
-    is_waiting =
-        c->wait.keys != NULL && c->engine.refusal.code == 0 && wait_begin(&c->wait, p, c->limit_ms);
-    kvs_buf_fini(&keys);
-    if (is_waiting) {
-        kvs_buf_fini(&output);
-    }
-    return is_waiting;
+    wait_begin(&c->wait, p, c->limit_ms);
+    kvs_buf_fini(&c->key_bytes);
+    kvs_buf_fini(&c->engine.output);
 }
 
 /* ---- calls ----------------------------------------------------------------------------------- */
@@ -153,17 +145,13 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     struct storage *s = r->svc;
     int rc;
 
-    if (c->wait.has_waited && kvs_canceled(r->req)) {
-        kvs_no_client(r->req);
-        kvs_complete(s->host, r->req);
-        return;
-    }
     /* A leader that is cut off would let the call wait for changes that happen elsewhere. */
     if (kvs_wait_ms(r->req) > 0 && !part_in_touch(t->parts[r->partition])) {
         answer_unread(s, r->req, partition_too_few(p), UNCONFIRMED);
         return;
     }
     if (!find_procedure(s, r->req, &c->engine.procedure)) {
+        kvs_complete(s->host, r->req);
         return;
     }
     keys_clear(c);
@@ -171,13 +159,12 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     kvs_buf_init(&c->engine.output, s->host, &output_memory);
     c->engine.wb.over_memory = atomic_load_explicit(&s->over_memory, memory_order_relaxed);
     rc = partition_run(p, &c->engine);
-    if (rc != 0) {
-        kvs_buf_fini(&c->key_bytes);
-    } else if (wait_if_asked(c, p)) {
+    if (rc == 0 && c->wait.keys != NULL && c->engine.refusal.code == 0 && wait_has_time(&c->wait)) {
+        wait_for_keys(c, p);
         return;
-    } else {
-        rc = partition_answer(p, &c->engine);
     }
+    kvs_buf_fini(&c->key_bytes);
+    rc = rc != 0 ? rc : partition_answer(p, &c->engine);
     if (rc != 0) {
         answer_failed(c, rc, 0);
     }
@@ -266,6 +253,7 @@ void procedures_prepare(void *self, struct kvs_request *req)
     struct kvs_buf spec;
 
     if (!find_procedure(s, req, &procedure)) {
+        kvs_complete(s->host, req);
         return;
     }
     kvs_buf_init(&spec, s->host, &output_memory);

@@ -448,9 +448,9 @@ static void load_free(void *arg)
 void tables_restore(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
-    struct load *l = answer_without_map(s, req) ? NULL : kvs_request_alloc(s->host, req, sizeof *l);
+    struct load *l = kvs_arena_xcalloc(&req->arena, sizeof *l);
 
-    if (l == NULL) {
+    if (answer_without_map(s, req)) {
         return;
     }
     l->e.svc = s;

@@ -198,11 +198,8 @@ void storage_status(void *self, struct kvs_request *req)
     struct storage *s = self;
     const struct kvs_host *host = s->host;
     struct status *st =
-        kvs_request_alloc(host, req, sizeof *st + host->loop_count * sizeof *st->pieces);
+        kvs_arena_xcalloc(&req->arena, sizeof *st + host->loop_count * sizeof *st->pieces);
 
-    if (st == NULL) {
-        return;
-    }
     st->pieces = (struct piece *)(st + 1);
     st->svc = s;
     st->req = req;

@@ -79,139 +79,92 @@ void wait_leave(struct storage *s, const struct kvs_request *req)
 
 static void unwatch(struct wait *w)
 {
-    LIST_REMOVE(w, others);
     for (struct wait_key *k = w->keys; k != NULL; k = k->next) {
         partition_unwatch(&k->watch);
     }
-    kvs_timer_end(w->route.svc->host, &w->timer);
-    wait_leave(w->route.svc, w->route.req);
 }
 
-static void look_again(struct wait *w)
+static void on_resume(struct kvs_wait *rest, uint32_t why)
 {
+    struct wait *w = KVS_CONTAINER_OF(rest, struct wait, rest);
+    struct route *r = &w->route;
+
     unwatch(w);
-    route_resume(&w->route);
+    wait_leave(r->svc, r->req);
+    if (why == KVS_WAKE_READY || why == KVS_WAKE_TIME) {
+        route_resume(r);
+        return;
+    }
+    if (why == KVS_WAKE_CANCELED) {
+        kvs_no_client(r->req);
+    } else {
+        problem_stopping(r->req);
+    }
+    kvs_complete(r->svc->host, r->req);
 }
 
 static void on_woken(struct partition_watch *watch)
 {
-    look_again(KVS_CONTAINER_OF(watch, struct wait_key, watch)->wait);
+    struct wait *w = KVS_CONTAINER_OF(watch, struct wait_key, watch)->wait;
+
+    kvs_wake(w->route.svc->host, &w->rest);
 }
 
-static void on_time(void *arg)
+/* If a forwarded request has waited for FORWARDED_MS, sets a response that makes the other server
+ * send it again, and returns 1. */
+static int is_sent_back(const struct storage *s, struct kvs_request *req)
 {
-    struct wait *w = arg;
-
-    w->timer = NULL; /* a timer that has fired is freed by the host */
-    look_again(w);
-}
-
-static void complete(struct wait *w)
-{
-    kvs_complete(w->route.svc->host, w->route.req);
-}
-
-/* If a forwarded request has waited for FORWARDED_MS, ends it, so that the other server sends it
- * again. Returns 1 if it was ended. */
-static int tell(struct wait *w)
-{
-    const struct kvs_request *req = w->route.req;
-    uint64_t waited_ns = kvs_mono_ns(w->route.svc->host) - req->start_ns;
-
-    if (!req->forwarded || waited_ns < FORWARDED_MS * UINT64_C(1000000)) {
+    if (!req->forwarded ||
+        kvs_mono_ns(s->host) - req->start_ns < FORWARDED_MS * UINT64_C(1000000)) {
         return 0;
     }
-    kvs_problem(w->route.req,
-                &(struct kvs_problem){.status = 421, .code = "not_here", .retryable = 1},
+    kvs_problem(req, &(struct kvs_problem){.status = 421, .code = "not_here", .retryable = 1},
                 "nothing has changed yet: retry");
-    complete(w);
     return 1;
 }
 
-static void watch(struct wait *w, struct partition *p, uint64_t ms)
+/* Takes a place and watches the keys. Otherwise sets the response and returns 0. */
+static int watch(struct wait *w, struct partition *p)
 {
-    const struct kvs_host *host = w->route.svc->host;
+    struct storage *s = w->route.svc;
     struct kvs_request *req = w->route.req;
 
-    LIST_INSERT_HEAD(&w->route.svc->loops[host->loop_current(host->ctx)].waits, w, others);
-    w->timer = host->timer_start(host->ctx, ms < LOOK_MS ? ms : LOOK_MS, 0, on_time, w);
+    if (w->has_waited) {
+        wait_stay(s, req); /* it keeps its place */
+    } else if (!wait_enter(s, req)) {
+        return 0;
+    }
     for (struct wait_key *k = w->keys; k != NULL; k = k->next) {
         k->wait = w;
         k->watch.woken = on_woken;
         if (partition_watch(p, k->key, &k->watch) != 0) {
             unwatch(w);
+            wait_leave(s, req);
             kvs_no_memory(req);
-            complete(w);
-            return;
+            return 0;
         }
-    }
-    w->has_waited = 1;
-    req->routing.restarts = 0; /* the request may be routed again as often as a new one */
-}
-
-int wait_begin(struct wait *w, struct partition *p, uint64_t limit_ms)
-{
-    struct storage *s = w->route.svc;
-    struct kvs_request *req = w->route.req;
-    int64_t left = kvs_wait_ms(req) == 0 ? 0 : left_ms(s, req);
-
-    if (left <= 0) {
-        return 0;
-    }
-    if (atomic_load_explicit(&s->draining, memory_order_relaxed)) {
-        problem_stopping(req);
-        complete(w);
-    } else if (!tell(w)) {
-        /* A request that was already waiting keeps its place. */
-        if (!w->has_waited && !wait_enter(s, req)) {
-            complete(w);
-            return 1;
-        }
-        if (w->has_waited) {
-            wait_stay(s, req);
-        }
-        watch(w, p, limit_ms != 0 && limit_ms < (uint64_t)left ? limit_ms : (uint64_t)left);
     }
     return 1;
 }
 
-/* ---- the end --------------------------------------------------------------------------------- */
-
-/* A request is canceled on the loop where it arrived, so the loop where it waits has to look. */
-void waits_drop_canceled(struct loop *l)
+int wait_has_time(const struct wait *w)
 {
-    struct wait *next;
-
-    for (struct wait *w = LIST_FIRST(&l->waits); w != NULL; w = next) {
-        next = LIST_NEXT(w, others);
-        if (kvs_canceled(w->route.req)) {
-            unwatch(w);
-            kvs_no_client(w->route.req);
-            complete(w);
-        }
-    }
+    return kvs_wait_ms(w->route.req) > 0 && left_ms(w->route.svc, w->route.req) > 0;
 }
 
-static void end_on_loop(struct kvs_task *task)
+void wait_begin(struct wait *w, struct partition *p, uint64_t limit_ms)
 {
-    const struct loop *l = KVS_CONTAINER_OF(task, struct loop, wakes);
+    struct storage *s = w->route.svc;
+    struct kvs_request *req = w->route.req;
+    int64_t left = left_ms(s, req);
+    uint64_t ms = limit_ms != 0 && limit_ms < LOOK_MS ? limit_ms : LOOK_MS;
 
-    for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {
-        const struct table *t = l->map->tables[i];
-
-        for (uint32_t k = 0; k < t->partition_count; k++) {
-            if (t->parts[k] != NULL && loop_of(l->svc, t->id, k) == l->index) {
-                partition_wake(t->parts[k]->partition);
-            }
-        }
+    if (is_sent_back(s, req) || !watch(w, p)) {
+        kvs_complete(s->host, req);
+        return;
     }
-}
-
-void waits_end(struct storage *s)
-{
-    atomic_store_explicit(&s->draining, 1, memory_order_relaxed);
-    for (uint32_t i = 0; i < s->host->loop_count; i++) {
-        s->loops[i].wakes.run = end_on_loop;
-        kvs_post(s->host, i, &s->loops[i].wakes); /* also makes `draining` visible to the loop */
-    }
+    w->has_waited = 1;
+    req->routing.restarts = 0; /* the request may be routed again as often as a new one */
+    w->rest.resume = on_resume;
+    kvs_suspend(s->host, req, &w->rest, left <= 0 ? 0 : (uint64_t)left < ms ? (uint64_t)left : ms);
 }

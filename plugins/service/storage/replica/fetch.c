@@ -65,12 +65,12 @@ struct fetch {
     uint32_t phase, woken;      /* used by the request's loop */
     struct fetch_position *at;  /* [count], grouped by loop */
     struct fetch_share *shares; /* [loop_count] */
-    struct kvs_timer *timer;
+    struct kvs_wait wait;
     struct kvs_task done;
     _Atomic uint32_t left;
 };
 
-enum fetch_phase { PHASE_LOOK = 0, PHASE_WAIT = 1, PHASE_LAST = 2 };
+enum fetch_phase { PHASE_LOOK = 0, PHASE_LAST = 1 };
 
 /* A read of batches from the journal, for one position. */
 struct read {
@@ -429,7 +429,6 @@ static void answer(struct fetch *f)
     struct kvs_buf b;
     uint32_t entries = 0;
 
-    kvs_timer_end(host, &f->timer);
     for (uint32_t i = 0; i < host->loop_count; i++) {
         entries += f->shares[i].entries;
     }
@@ -478,7 +477,7 @@ static void visit(struct fetch *f)
         }
     }
     if (own != NULL) {
-        on_visit(&own->visit); /* last, because it may free the request */
+        on_visit(&own->visit); /* last, because it may begin the next visit */
     }
 }
 
@@ -496,19 +495,13 @@ static void home_woken(struct kvs_task *task)
     struct fetch *f = KVS_CONTAINER_OF(task, struct fetch_share, woken)->fetch;
 
     f->woken = 1;
-    if (f->phase == PHASE_WAIT) {
-        visit_last(f);
-    }
+    kvs_wake(f->svc->host, &f->wait);
 }
 
-static void on_time(void *arg)
+static void on_resume(struct kvs_wait *w, uint32_t why)
 {
-    struct fetch *f = arg;
-
-    f->timer = NULL; /* a timer that has fired is freed by the host */
-    if (f->phase == PHASE_WAIT) {
-        visit_last(f);
-    }
+    (void)why;
+    visit_last(KVS_CONTAINER_OF(w, struct fetch, wait));
 }
 
 static void home_visited(struct kvs_task *task)
@@ -529,12 +522,13 @@ static void home_visited(struct kvs_task *task)
         news |= found;
         hw_news |= sh->hw_news;
     }
-    f->phase = PHASE_WAIT;
     if (news || f->wait_ms == 0) {
         visit_last(f);
         return;
     }
-    f->timer = host->timer_start(host->ctx, hw_news ? NEWS_MS : f->wait_ms, 0, on_time, f);
+    /* R13: a server that drains goes on replicating until it has handed over. */
+    f->wait = (struct kvs_wait){.resume = on_resume, .flags = KVS_WAIT_THROUGH_DRAIN};
+    kvs_suspend(host, f->req, &f->wait, hw_news ? NEWS_MS : f->wait_ms);
 }
 
 /* ---- the request ----------------------------------------------------------------------------- */
