@@ -30,7 +30,6 @@
 #define PEERS_PATH    "consensus/peers"
 #define PEERS_HEAD    "kvs-consensus-peers 1\n"
 #define TEXT_MAX      8192u
-#define PATH_SIZE     640u
 
 static int io_error(struct kvs_error *err, const char *what, const char *path)
 {
@@ -42,7 +41,8 @@ static int io_error(struct kvs_error *err, const char *what, const char *path)
     return kvs_err(err, code, "cannot %s '%s': %s", what, path, strerror(errno));
 }
 
-static const char *path_of(const struct raft_plugin *self, const char *name, char path[PATH_SIZE])
+static const char *path_of(const struct raft_plugin *self, const char *name,
+                           char path[RAFT_PATH_SIZE])
 {
     (void)snprintf(path, PATH_SIZE, "%s/%s", self->host->data_dir, name);
     return path;
@@ -51,7 +51,7 @@ static const char *path_of(const struct raft_plugin *self, const char *name, cha
 static int text_read(struct raft_plugin *self, const char *name, char text[TEXT_MAX],
                      struct kvs_error *err)
 {
-    char path[PATH_SIZE];
+    char path[RAFT_PATH_SIZE];
     int fd = open(path_of(self, name, path), O_RDONLY | O_CLOEXEC);
     ssize_t n;
 
@@ -71,7 +71,7 @@ static int text_read(struct raft_plugin *self, const char *name, char text[TEXT_
 static int text_write(struct raft_plugin *self, const char *name, const char *text,
                       struct kvs_error *err)
 {
-    char path[PATH_SIZE], final[PATH_SIZE], draft[64];
+    char path[RAFT_PATH_SIZE], final[RAFT_PATH_SIZE], draft[64];
     int fd;
 
     (void)snprintf(draft, sizeof draft, "%s.new", name);
@@ -82,6 +82,11 @@ static int text_write(struct raft_plugin *self, const char *name, const char *te
 }
 
 /* ---- identity -------------------------------------------------------------------------------- */
+
+const char *raft_identity_path(const struct raft_plugin *self, char path[RAFT_PATH_SIZE])
+{
+    return path_of(self, IDENTITY_PATH, path);
+}
 
 static int identity_parse(struct raft_plugin *self, const char *text, struct kvs_error *err)
 {
@@ -201,7 +206,7 @@ int raft_data_meet(struct raft_plugin *self, const char *id, uint64_t instance,
  * again. */
 static int make_dir(struct raft_plugin *self, const char *name, struct kvs_error *err)
 {
-    char path[PATH_SIZE];
+    char path[RAFT_PATH_SIZE];
 
     if (mkdir(path_of(self, name, path), 0750) == 0) {
         errno = kvs_name_sync(path);

@@ -86,6 +86,7 @@ void raft_link_up(struct raft_link *l, const struct raft_hello *peer)
     l->attempts = 0;
     l->refused = 0;
     l->instance = peer->instance;
+    l->level = peer->level;
     l->why[0] = l->told[0] = '\0';
     KVS_LOG(l->self->host, KVS_LOG_INFO, "peer_connected", "peer='%s'", l->address);
     while (l->pending != NULL) {
@@ -385,6 +386,17 @@ static struct raft_link *link_ready(struct raft_plugin *self, const struct raft_
     return l->state == LINK_IDLE || (l->state != LINK_UP && l->pending_count >= LINK_PENDING_MAX)
                ? NULL
                : l;
+}
+
+void raft_link_round(struct raft_link *l, uint32_t type, const struct raft_round *round)
+{
+    struct raft_out *out = l->queued > LINK_QUEUED_MAX ? NULL : raft_calloc(1, sizeof *out);
+
+    if (out == NULL || raft_round_encode(type, round, &out->bytes, &out->len) != 0) {
+        raft_free(out);
+        return;
+    }
+    link_push(l, out);
 }
 
 int raft_link_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *m,

@@ -94,7 +94,9 @@ struct raft_link {
     enum raft_link_state state;
     uint32_t wanted, removed, resolving; /* resolving: a look-up is running */
     uint32_t attempts, refused;          /* refused: enum raft_refusal in the last response */
+    uint32_t level;                      /* of the peer, while the link is up */
     uint64_t retry_ns, used_ns, instance;
+    uint64_t answered;   /* the last round of confirm.c that the peer has answered */
     uint64_t resolve_ns; /* when the look-up started */
     /* reached: the last address that worked; its family is 0 if there is none */
     struct sockaddr_storage tried, reached;
@@ -159,6 +161,10 @@ void raft_out_free(struct raft_out *out);
 /* Logs a complaint about a peer, unless it was logged a short while ago. */
 void raft_net_complain(struct raft_plugin *self, const char *event, const char *peer,
                        const char *text);
+/* Implements kvs_consensus_ops.levels. */
+void raft_levels_op(void *self, uint32_t own, uint32_t least);
+/* Ends the connections of peers that have fallen below the least level since their handshake. */
+void raft_net_refuse_old(struct raft_plugin *self);
 /* Checks whether a peer that sent this hello may communicate with this member. Returns 0, or an
  * enum raft_refusal with the reason as text. */
 uint32_t raft_net_check(struct raft_plugin *self, const struct raft_hello *h, int inbound,
@@ -176,6 +182,8 @@ void raft_link_up(struct raft_link *l, const struct raft_hello *peer);
 /* Called when the connection has failed. It is tried again after a delay. */
 void raft_link_down(struct raft_link *l, uint32_t refused, const char *fmt, ...) KVS_PRINTF(3, 4);
 void raft_link_sent(struct raft_link *l, const struct raft_out *out);
+/* Sends FRAME_ASK or FRAME_ANSWER over a link that is up. It may be lost like any message. */
+void raft_link_round(struct raft_link *l, uint32_t type, const struct raft_round *round);
 void raft_link_remove(struct raft_link *l);
 int raft_link_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *m,
                    raft_io_send_cb cb);
