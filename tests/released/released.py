@@ -20,11 +20,18 @@ def fail(text):
     sys.exit(1)
 
 
+def cases(name):
+    """The contents of a JSON file in this folder."""
+    with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), name + ".json"), encoding="utf-8") as file:
+        return json.load(file)
+
+
 class Server:
     """A server process with its data directory."""
 
     def __init__(self, source, build, conf, data, *sets):
         self.port, self.data, self.log = free_port(), data, data + ".log"
+        self.url = f"http://127.0.0.1:{self.port}"
         self.command = [build + "/bin/kvsd", "-c", f"{source}/etc/{conf}.yaml"]
         for value in ("node.data_dir=" + data,
                       f"plugins.transport.rest.listen=127.0.0.1:{self.port}", *sets):

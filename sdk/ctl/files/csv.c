@@ -2,61 +2,19 @@
  *
  * Converts the rows of a CSV to JSON objects; see import.h.
  *
- * A column has one type. It is a number if all its cells are empty or numbers without quotes, which
- * are copied digit by digit. Any other cell, such as "7", 007 or 1,5, makes the whole column text.
- * Empty cells are left out of the object.
+ * A column has one type; columns.c finds it. Numbers are copied digit by digit. Empty cells are left
+ * out of the object.
  *
  * The dashboard puts an apostrophe before cells that a spreadsheet would compute, and lists their
  * columns in the column `escaped`. */
-#include "files/import.h"
+#include <strings.h>
 
-#define DIGITS   "0123456789"
-#define EURO     "\xe2\x82\xac"
-#define POUND    "\xc2\xa3"
-#define NO_BREAK "\xc2\xa0"
+#include "files/import.h"
 
 struct row {
     struct cell *cells;
     size_t count;
 };
-
-static int consists_of(struct kvs_slice s, const char *signs)
-{
-    for (size_t i = 0; i < s.len; i++) {
-        if (s.ptr[i] == '\0' || strchr(signs, s.ptr[i]) == NULL) {
-            return 0;
-        }
-    }
-    return 1;
-}
-
-/* Programs write an exponent with its sign, as in 1e-05. 1E5 may be the code of a product. */
-static int is_number(const struct cell *cell)
-{
-    struct kvs_slice s = cell->text;
-
-    for (size_t i = 0; i + 1 < s.len; i++) {
-        if ((s.ptr[i] | 0x20) == 'e' && s.ptr[i + 1] != '+' && s.ptr[i + 1] != '-') {
-            return 0;
-        }
-    }
-    return !cell->is_quoted && !is_space(s.ptr[0]) && !is_space(s.ptr[s.len - 1]) &&
-           json_kind(s) == KVS_JSON_NUMBER;
-}
-
-/* Whether people would take a cell for an amount: "7", 1,5, $12.50 or 7%, but not 007 or a date. */
-static int is_amount(struct kvs_slice s)
-{
-    size_t digits = 0, signs = 0;
-
-    for (size_t i = 0; i < s.len; i++) {
-        digits += s.ptr[i] >= '0' && s.ptr[i] <= '9';
-        signs += s.ptr[i] == ',' || s.ptr[i] == '$' || s.ptr[i] == '%' || s.ptr[i] == '\xe2' ||
-                 s.ptr[i] == '\xc2';
-    }
-    return json_kind(s) == KVS_JSON_NUMBER ||
-           (digits > 0 && signs > 0 && consists_of(s, DIGITS " .,-$%" EURO POUND NO_BREAK));
-}
 
 int csv_is_blank(const struct csv *csv, const struct record *row)
 {
@@ -92,6 +50,27 @@ static int is_key_name(const struct csv *csv, const struct fields *fields, struc
            header_find(csv, text) == header_find(csv, kvs_slice_str(key));
 }
 
+/* Whether the row can be a header at all: it has no number, and no name twice. */
+static int has_only_names(const struct csv *csv, struct row row)
+{
+    for (size_t i = 0; i < row.count; i++) {
+        struct kvs_slice name = trimmed(row.cells[i].text);
+        int at = name.len == 0 ? -1 : header_find(csv, name);
+
+        if (at < 0 && name.len > 0 && cell_is_number(name)) {
+            return 0;
+        }
+        for (size_t k = 0; at >= 0 && k < i; k++) {
+            struct kvs_slice other = trimmed(row.cells[k].text);
+
+            if (other.len == name.len && strncasecmp(other.ptr, name.ptr, name.len) == 0) {
+                return 0;
+            }
+        }
+    }
+    return 1;
+}
+
 /* Files that were concatenated each have a header. */
 static enum kind kind_of(const struct csv *csv, const struct reading *rd, struct kvs_slice text,
                          struct row row)
@@ -120,7 +99,8 @@ static enum kind kind_of(const struct csv *csv, const struct reading *rd, struct
     if (has_key && !is_other && same == row.count && same == csv->count) {
         return KIND_SAME_HEADER;
     }
-    return known >= 2 && 2 * known > filled ? KIND_OTHER_HEADER : KIND_DATA;
+    return known >= 2 && 2 * known > filled && has_only_names(csv, row) ? KIND_OTHER_HEADER
+                                                                        : KIND_DATA;
 }
 
 /* ---- checking a row -------------------------------------------------------------------------- */
@@ -168,62 +148,12 @@ static const char *row_read(struct csv *csv, const struct reading *rd, const str
     return kind == KIND_DATA ? cells_check(csv, rd, *ret) : NULL;
 }
 
-/* ---- types ----------------------------------------------------------------------------------- */
-
 void csv_survey(struct csv *csv, const struct reading *rd, const struct record *record)
 {
     struct row row;
 
-    if (row_read(csv, rd, record, &row) != NULL) {
-        return;
-    }
-    for (size_t i = 0; i < row.count && i < csv->count; i++) {
-        struct column *c = &csv->columns[i];
-
-        if (c->is_inferred && c->type != TYPE_TEXT && row.cells[i].text.len > 0) {
-            c->type = is_number(&row.cells[i]) ? TYPE_NUMBER : TYPE_TEXT;
-        }
-    }
-}
-
-int csv_is_settled(const struct csv *csv)
-{
-    for (size_t i = 0; i < csv->count; i++) {
-        if (csv->columns[i].is_inferred && csv->columns[i].type != TYPE_TEXT) {
-            return 0;
-        }
-    }
-    return 1;
-}
-
-static void count_text(struct csv *csv, struct column *c, const struct cell *cell, uint64_t line)
-{
-    if (is_amount(cell->text)) {
-        c->amounts++;
-    } else if (consists_of(cell->text, DIGITS)) {
-        c->is_inferred = 0; /* a leading zero shows that these are codes */
-    } else {
-        c->words++;
-    }
-    if (c->cause == NULL && !is_number(cell)) {
-        c->cause = kvs_arena_printf(&csv->arena, cell->is_quoted ? "\"%s\"" : "'%s'",
-                                    name_text(&csv->arena, cell->text));
-        c->cause_line = line;
-    }
-}
-
-void csv_end(struct csv *csv, struct remarks *warnings)
-{
-    for (size_t i = 0; i < csv->count; i++) {
-        const struct column *c = &csv->columns[i];
-
-        if (c->is_inferred && c->cause != NULL && c->amounts > c->words) {
-            remark_add(warnings, c->cause_line,
-                       kvs_arena_printf(&csv->arena,
-                                        "%s makes the column '%s' text, although most of its cells "
-                                        "look like numbers. --types sets the type of a column",
-                                        c->cause, c->name));
-        }
+    if (row_read(csv, rd, record, &row) == NULL) {
+        columns_survey(csv, row.cells, row.count < csv->count ? row.count : csv->count);
     }
 }
 
@@ -272,17 +202,24 @@ static void put_empty(const struct csv *csv, struct row row, struct kvs_buf *b)
     }
 }
 
-static const char *put_cell(const struct reading *rd, const struct column *c, struct kvs_slice text,
-                            struct kvs_buf *b)
+static const char *put_cell(const struct reading *rd, const struct column *c,
+                            struct kvs_slice whole, struct kvs_buf *b)
 {
+    struct kvs_slice text = trimmed(whole);
+
     kvs_json_comma(b);
     kvs_json_str(b, kvs_slice_str(c->name));
     kvs_buf_append_str(b, ":");
     if (c->type == TYPE_OPEN || c->type == TYPE_TEXT) {
-        kvs_json_str(b, text);
+        kvs_json_str(b, whole);
         return NULL;
     }
-    text = trimmed(text);
+    if (c->is_inferred && (text.len == 0 || !cell_is_number(text))) {
+        reading_warn(rd, "its '%s' is not a number, unlike those of other rows, and stays text",
+                     c->name);
+        kvs_json_str(b, whole);
+        return NULL;
+    }
     if (c->type == TYPE_NUMBER ? json_kind(text) != KVS_JSON_NUMBER : json_kind(text) < 0) {
         return kvs_arena_printf(rd->arena, "its '%s' is not %s", c->name,
                                 c->type == TYPE_NUMBER ? "a number such as -12.5" : "JSON");
@@ -313,7 +250,7 @@ static const char *put_row(struct csv *csv, const struct reading *rd, struct row
             continue;
         }
         if (c->is_inferred && c->type == TYPE_TEXT && !csv->has_items) {
-            count_text(csv, c, &row.cells[i], rd->number);
+            column_count_text(csv, c, &row.cells[i], rd->number);
         }
         wrong = put_cell(rd, c, row.cells[i].text, b);
     }

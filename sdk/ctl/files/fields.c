@@ -2,6 +2,8 @@
  *
  * The columns or members that the options of an import name; see import.h. A name that the input
  * does not have is an error: `--ignore passwd` would store the password. */
+#include <strings.h>
+
 #include "files/import.h"
 
 static const char *const OPTION_OF[] = {[ROLE_KEY] = "key",
@@ -120,22 +122,51 @@ void fields_see(struct fields *all, struct kvs_slice object, struct kvs_arena *a
     }
 }
 
-enum outcome fields_missing(struct ctl *ctl, const struct fields *all, enum form form,
-                            const char *names)
+/* Whether a name is probably a slip of the pen for one of these, as in "id, name". */
+static int is_misspelled(struct ctl *ctl, const char *name, const char *names)
 {
-    const struct field *f = all->first;
+    for (struct kvs_slice left = kvs_slice_str(names); left.len > 0;) {
+        const char *words[] = {kvs_arena_strdup(&ctl->arena, kvs_list_next(&left, ',')), NULL};
+
+        if (strcasecmp(name, words[0]) == 0 || kvs_nearest(kvs_slice_str(name), words) != NULL) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* The same command may be used for files that have nothing to ignore, or no item that expires. */
+static int may_lack(struct ctl *ctl, const struct field *f, enum form form, const char *names)
+{
+    return (f->role == ROLE_IGNORE || (f->role == ROLE_EXPIRES && form != FORM_CSV)) &&
+           !is_misspelled(ctl, f->name, names);
+}
+
+enum outcome fields_missing(struct ctl *ctl, const struct fields *all, enum form form,
+                            const char *names, struct remarks *warnings)
+{
     const char *lacks = form == FORM_CSV ? "this CSV has no column" : "no item has a member";
     const char *has = names == NULL      ? ""
                       : form == FORM_CSV ? textf(ctl, ". It has: %s", names)
                                          : textf(ctl, ". The first one has: %s", names);
 
-    while (f->is_seen) {
-        f = f->next;
+    for (const struct field *f = all->first; f != NULL; f = f->next) {
+        const char *text;
+
+        if (f->is_seen) {
+            continue;
+        }
+        if (f->role == ROLE_KEY) {
+            (void)fail(ctl, REFUSED, "%s '%s'%s. To choose the one with the key:", lacks, f->name,
+                       has);
+            return advise(ctl, "%s",
+                          again(ctl, form == FORM_CSV ? " --key COLUMN" : " --key MEMBER"));
+        }
+        text = textf(ctl, "%s '%s', which --%s names%s", lacks, f->name, OPTION_OF[f->role], has);
+        if (!may_lack(ctl, f, form, names)) {
+            return fail(ctl, REFUSED, "%s", text);
+        }
+        remark_add(warnings, 0, text);
     }
-    if (f->role != ROLE_KEY) {
-        return fail(ctl, REFUSED, "%s '%s', which --%s names%s", lacks, f->name, OPTION_OF[f->role],
-                    has);
-    }
-    (void)fail(ctl, REFUSED, "%s '%s'%s. To choose the one with the key:", lacks, f->name, has);
-    return advise(ctl, "%s", again(ctl, form == FORM_CSV ? " --key COLUMN" : " --key MEMBER"));
+    return DONE;
 }

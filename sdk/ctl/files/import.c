@@ -360,7 +360,7 @@ static enum outcome import_run(struct ctl *ctl)
                                    .fields = &im->source.fields,
                                    .warnings = &im->tally.warnings};
     catch_interrupt();
-    how = source_open(ctl, &im->source);
+    how = source_open(ctl, &im->source, &im->reading);
     how = finish(im, how == DONE ? copy(im) : how, begin);
     for (size_t i = 0; i < KVS_ARRAY_COUNT(im->pieces); i++) {
         kvs_arena_fini(&im->pieces[i].arena);

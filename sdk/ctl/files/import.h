@@ -5,7 +5,8 @@
  *   bytes     input.c, decode.c         standard input as UTF-8; it can be read twice
  *   records   form.c, split.c,          lines, rows or JSON values; a damaged one costs only itself
  *             split_json.c
- *   objects   csv.c, header.c, cells.c  rows become JSON objects
+ *   objects   csv.c, header.c, cells.c  rows become JSON objects,
+ *             columns.c                 in which each column has a type
  *             foreign.c, documents.c    so do the records of other stores
  *   items     lines.c, objects.c,       an object describes an item, or is its value
  *             times.c
@@ -207,9 +208,10 @@ void fields_add_key(struct fields *all, struct kvs_arena *arena, const char *nam
 const struct field *fields_find(const struct fields *all, enum role role, struct kvs_slice name);
 void field_see(struct fields *all, struct field *f);
 void fields_see(struct fields *all, struct kvs_slice object, struct kvs_arena *arena);
-/* Reports the first field that was not seen. `names` are those of the input, such as "id, name". */
+/* Reports the fields that were not seen; those that a file may lack only in `warnings`. `names` are
+ * those of the input, such as "id, name". */
 enum outcome fields_missing(struct ctl *ctl, const struct fields *all, enum form form,
-                            const char *names);
+                            const char *names, struct remarks *warnings);
 
 /* ---- lines.c, objects.c, times.c ------------------------------------------------------------- */
 
@@ -277,14 +279,16 @@ const char *foreign_page(struct reading *rd, struct kvs_slice page);
 const char *of_dynamodb(struct reading *rd, const struct record *record, struct kvs_buf *b);
 const char *of_mongodb(struct reading *rd, const struct record *record, struct kvs_buf *b);
 
-/* ---- csv.c, header.c, cells.c ---------------------------------------------------------------- */
+/* ---- csv.c, header.c, cells.c, columns.c ----------------------------------------------------- */
 
 struct column {
     const char *name;
     enum type type;
     int is_unnamed;  /* neither the header nor an option names it */
     int is_inferred; /* its cells decide the type */
-    /* If that is text: how many cells look like numbers, how many do not, and the first that is not
+    int has_quotes;  /* one of them is in quotes */
+    int has_number_index, has_string_index;
+    /* If its type is text: how many cells look like numbers, how many do not, and the first that is not
      * a number, in quotes. */
     uint64_t amounts, words, cause_line;
     const char *cause;
@@ -298,6 +302,7 @@ struct csv {
     char separator;
     int is_padded;     /* as in "id, name": spaces around cells are not part of them */
     int has_items;     /* rows describe items, as in key,value; otherwise they are the values */
+    int has_bare;      /* a cell has no quotes, so those of others mean text */
     int is_astray;     /* a quote was broken, so lines may be the remains of a cell */
     const char *names; /* of the header, or of the widest row before it; or NULL */
     size_t widest;
@@ -320,6 +325,14 @@ void header_try(struct csv *csv, struct fields *fields, const struct record *row
 /* Returns the position of the column with this name, ignoring case; or -1. */
 int header_find(const struct csv *csv, struct kvs_slice name);
 
+/* columns.c. The text of a cell must not be empty. */
+int cell_is_number(struct kvs_slice text);
+/* Called once the header is found, with the indexes of the table. */
+void columns_take_indexes(struct csv *csv, const json_t *indexes);
+void columns_survey(struct csv *csv, const struct cell *cells, size_t count);
+/* Notes a cell of a column that has become text, for csv_end. */
+void column_count_text(struct csv *csv, struct column *c, const struct cell *cell, uint64_t line);
+
 /* Lets a row after the header take part in deciding the types. */
 void csv_survey(struct csv *csv, const struct reading *rd, const struct record *row);
 int csv_is_settled(const struct csv *csv); /* no further row can change a type */
@@ -341,13 +354,14 @@ struct source {
     const struct foreign *from; /* or NULL */
     struct fields fields;
     struct csv csv;
-    const char *names; /* the members of the first record, for messages; or NULL */
+    const json_t *indexes; /* of the table */
+    const char *names;     /* the members of the first record, for messages; or NULL */
 };
 
 /* Reads the options, and as much of the input as is needed to check them and to find the types of
  * columns. Then returns to the beginning. Returns DONE, INTERRUPTED, or another outcome after
  * printing the reason. source_close must be called in any case. */
-enum outcome source_open(struct ctl *ctl, struct source *src);
+enum outcome source_open(struct ctl *ctl, struct source *src, const struct reading *rd);
 void source_close(struct source *src);
 /* Like splitter_next, but leaves out empty records and the header. */
 int source_next(struct source *src, struct record *ret);

@@ -96,10 +96,11 @@ static int survey_row(struct source *src, const struct reading *rd, const struct
         if (csv->header_line == 0) {
             return ++*titles < TITLES_MAX;
         }
+        columns_take_indexes(csv, src->indexes);
         src->splitter.separator = csv->separator;
         src->splitter.is_padded = csv->is_padded;
     }
-    return csv->wrong == NULL && src->fields.unseen == 0 && !csv_is_settled(csv);
+    return csv->wrong == NULL && !csv_is_settled(csv);
 }
 
 static void say_waiting(struct ctl *ctl, const struct source *src)
@@ -152,7 +153,7 @@ static void survey(struct ctl *ctl, struct source *src)
 }
 
 /* Reports what prevents the import of any record. */
-static enum outcome survey_check(struct ctl *ctl, struct source *src)
+static enum outcome survey_check(struct ctl *ctl, struct source *src, struct remarks *warnings)
 {
     enum form form = src->splitter.form;
     int has_no_header = form == FORM_CSV && src->csv.header_line == 0;
@@ -169,7 +170,7 @@ static enum outcome survey_check(struct ctl *ctl, struct source *src)
     }
     src->names = form == FORM_CSV ? src->csv.names : src->names;
     return src->fields.unseen > 0 && (form == FORM_CSV || src->names != NULL)
-               ? fields_missing(ctl, &src->fields, form, src->names)
+               ? fields_missing(ctl, &src->fields, form, src->names, warnings)
                : DONE;
 }
 
@@ -196,11 +197,11 @@ static enum outcome options_take(struct ctl *ctl, struct source *src)
     return DONE;
 }
 
-enum outcome source_open(struct ctl *ctl, struct source *src)
+enum outcome source_open(struct ctl *ctl, struct source *src, const struct reading *rd)
 {
     enum outcome how;
 
-    *src = (struct source){.from = foreign_find(option_text(ctl, "from"))};
+    *src = (struct source){.from = foreign_find(option_text(ctl, "from")), .indexes = rd->indexes};
     input_init(&src->input);
     kvs_arena_init(&src->csv.arena, &ctl_heap, NULL, 0);
     how = options_take(ctl, src);
@@ -212,7 +213,7 @@ enum outcome source_open(struct ctl *ctl, struct source *src)
         (void)fprintf(stderr, "Type items as JSON lines, then Ctrl-D:\n");
     }
     survey(ctl, src);
-    how = interrupted ? INTERRUPTED : survey_check(ctl, src);
+    how = interrupted ? INTERRUPTED : survey_check(ctl, src, rd->warnings);
     if (how == DONE) {
         src->csv.is_astray = 0;
         splitter_again(&src->splitter);

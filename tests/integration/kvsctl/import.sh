@@ -79,8 +79,12 @@ head -n 3 rows | kvsctl import towns --key id >said 2>&1
 warned 'line 2 and 1 more: index zip cannot hold its value'
 printf 'id,a,b,c\nx,1,"2",true\n' | takes types 'x {"id":"x","a":"1","b":2,"c":true}' --key id --types a=text,B=number,c=json
 printf 'id,a\nx,one\n' | refuses 'a word in numbers' "line 2: its 'a' is not a number" --key id --types a=number
-printf 'id,a\nx,1\ny,NA\nz,3\n' | kvsctl import t --key id >said 2>&1
-warned "line 3: 'NA' makes the column 'a' text"
+printf 'id,a\nx,1\ny,NA\nz,3\n' | takes 'a gap' $'x {"id":"x","a":1}\ny {"id":"y","a":"NA"}\nz {"id":"z","a":3}' --key id
+warned "line 3: its 'a' is not a number"
+printf 'id,a\nx,1\ny,two\nz,3\n' | kvsctl import t --key id >said 2>&1
+warned "line 3: 'two' makes the column 'a' text"
+printf 'id\na\n' | takes 'nothing to leave out' 'a {"id":"a"}' --key id --ignore notes
+warned "no column 'notes', which --ignore names"
 printf 'id;a;b;c;d\nx;1,5;"7";1e-05;1E5\n' | takes amounts 'x {"id":"x","a":"1,5","b":"7","c":1e-05,"d":"1E5"}' --key id
 warned "'1,5' makes the column 'a' text"
 warned "\"7\" makes the column 'b' text"

@@ -1,0 +1,183 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Finds the types of the columns of a CSV; see import.h.
+ *
+ * A column has numbers if all its cells are numbers, empty, or a word for a gap such as NULL. Any
+ * other cell, such as 007 or 1,5, makes the whole column text. So does "7", unless the file has all
+ * its cells in quotes, which then mean nothing.
+ *
+ * An index of the table knows better. A column with a number index has numbers, whatever else it
+ * has. In one with a string index, quotes and gaps always mean text. */
+#include "files/import.h"
+
+#define DIGITS   "0123456789"
+#define EURO     "\xe2\x82\xac"
+#define POUND    "\xc2\xa3"
+#define NO_BREAK "\xc2\xa0"
+
+static int consists_of(struct kvs_slice s, const char *signs)
+{
+    for (size_t i = 0; i < s.len; i++) {
+        if (s.ptr[i] == '\0' || strchr(signs, s.ptr[i]) == NULL) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+/* Programs write an exponent with its sign, as in 1e-05. 1E5 may be the code of a product. */
+int cell_is_number(struct kvs_slice s)
+{
+    for (size_t i = 0; i + 1 < s.len; i++) {
+        if ((s.ptr[i] | 0x20) == 'e' && s.ptr[i + 1] != '+' && s.ptr[i + 1] != '-') {
+            return 0;
+        }
+    }
+    return !is_space(s.ptr[0]) && !is_space(s.ptr[s.len - 1]) && json_kind(s) == KVS_JSON_NUMBER;
+}
+
+/* Whether people would take a cell for an amount: "7", 1,5, $12.50 or 7%, but not 007 or a date. */
+static int is_amount(struct kvs_slice s)
+{
+    size_t digits = 0, signs = 0;
+
+    for (size_t i = 0; i < s.len; i++) {
+        digits += s.ptr[i] >= '0' && s.ptr[i] <= '9';
+        signs += s.ptr[i] == ',' || s.ptr[i] == '$' || s.ptr[i] == '%' || s.ptr[i] == '\xe2' ||
+                 s.ptr[i] == '\xc2';
+    }
+    return json_kind(s) == KVS_JSON_NUMBER ||
+           (digits > 0 && signs > 0 && consists_of(s, DIGITS " .,-$%" EURO POUND NO_BREAK));
+}
+
+/* What databases, spreadsheets, R and pandas write for a missing value. */
+static int is_gap(struct kvs_slice s)
+{
+    static const char *const WORDS[] = {"NULL", "null", "\\N", "NA",   "N/A", "n/a",
+                                        "#N/A", "NaN",  "nan", "None", "-",   NULL};
+
+    return kvs_word_index(s, WORDS) >= 0;
+}
+
+/* Whether a JSON pointer, such as /a~1b, means this member of the object. */
+static int points_at(const char *path, const char *name)
+{
+    if (*path++ != '/') {
+        return 0;
+    }
+    for (; *name != '\0'; name++) {
+        const char *spelled = *name == '~' ? "~0" : *name == '/' ? "~1" : name;
+        size_t len = spelled == name ? 1 : 2;
+
+        if (strncmp(path, spelled, len) != 0) {
+            return 0;
+        }
+        path += len;
+    }
+    return *path == '\0';
+}
+
+void columns_take_indexes(struct csv *csv, const json_t *indexes)
+{
+    const json_t *index;
+    size_t k;
+
+    for (size_t i = 0; i < csv->count && !csv->has_items; i++) {
+        struct column *c = &csv->columns[i];
+
+        json_array_foreach(indexes, k, index)
+        {
+            int is_meant = points_at(s_of(index, "path"), c->name);
+            int has_numbers = strcmp(s_of(index, "type"), "number") == 0;
+
+            c->has_number_index |= is_meant && has_numbers;
+            c->has_string_index |= is_meant && !has_numbers;
+        }
+        c->type = c->is_inferred && c->has_number_index ? TYPE_NUMBER : c->type;
+    }
+}
+
+/* ---- the survey ------------------------------------------------------------------------------ */
+
+static int is_open(const struct column *c)
+{
+    return c->is_inferred && c->type != TYPE_TEXT && !c->has_number_index;
+}
+
+static int fits_numbers(const struct csv *csv, const struct column *c, const struct cell *cell)
+{
+    if (cell->is_quoted && (csv->has_bare || c->has_string_index)) {
+        return 0;
+    }
+    return cell_is_number(cell->text) || (is_gap(cell->text) && !c->has_string_index);
+}
+
+void columns_survey(struct csv *csv, const struct cell *cells, size_t count)
+{
+    int had_bare = csv->has_bare;
+
+    for (size_t i = 0; i < count; i++) {
+        csv->has_bare |= !cells[i].is_quoted && cells[i].text.len > 0 && !is_gap(cells[i].text);
+    }
+    for (size_t i = 0; i < csv->count && csv->has_bare && !had_bare; i++) {
+        struct column *c = &csv->columns[i];
+
+        c->type = is_open(c) && c->has_quotes ? TYPE_TEXT : c->type;
+    }
+    for (size_t i = 0; i < count; i++) {
+        struct column *c = &csv->columns[i];
+
+        if (!is_open(c) || cells[i].text.len == 0) {
+            continue;
+        }
+        c->has_quotes |= cells[i].is_quoted;
+        if (!fits_numbers(csv, c, &cells[i])) {
+            c->type = TYPE_TEXT;
+        } else if (!is_gap(cells[i].text)) {
+            c->type = TYPE_NUMBER;
+        }
+    }
+}
+
+int csv_is_settled(const struct csv *csv)
+{
+    for (size_t i = 0; i < csv->count; i++) {
+        if (is_open(&csv->columns[i])) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+/* ---- warnings -------------------------------------------------------------------------------- */
+
+void column_count_text(struct csv *csv, struct column *c, const struct cell *cell, uint64_t line)
+{
+    if (is_amount(cell->text)) {
+        c->amounts++;
+    } else if (consists_of(cell->text, DIGITS)) {
+        c->is_inferred = 0; /* a leading zero shows that these are codes */
+    } else {
+        c->words++;
+    }
+    if (c->cause == NULL && !fits_numbers(csv, c, cell)) {
+        c->cause = kvs_arena_printf(&csv->arena, cell->is_quoted ? "\"%s\"" : "'%s'",
+                                    name_text(&csv->arena, cell->text));
+        c->cause_line = line;
+    }
+}
+
+void csv_end(struct csv *csv, struct remarks *warnings)
+{
+    for (size_t i = 0; i < csv->count; i++) {
+        const struct column *c = &csv->columns[i];
+
+        if (c->is_inferred && c->cause != NULL && c->amounts > c->words && !c->has_string_index) {
+            remark_add(warnings, c->cause_line,
+                       kvs_arena_printf(&csv->arena,
+                                        "%s makes the column '%s' text, although most of its cells "
+                                        "look like numbers. --types sets the type of a column",
+                                        c->cause, c->name));
+        }
+    }
+}
