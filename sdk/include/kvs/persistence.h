@@ -221,7 +221,10 @@ struct kvs_persistence_ops {
      * removed, but the snapshot may remain. Until the next start or a successful reset, new
      * snapshots then cannot be committed (KVS_ECONFLICT). */
     int (*reset)(void *self, uint64_t stream, struct kvs_snapshot_step *step);
-    /* --- end of 1.0 --- */
+    /* --- end of 1.2 --- */
+    /* How long the disk took for the last appends, which it wrote and synced together; 0: there
+     * were none. Thread-safe. May be NULL. */
+    uint64_t (*commit_ns)(void *self);
 };
 
 #endif

@@ -37,7 +37,8 @@
  *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. `address` of consensus
  *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails.
  *        The kind `procedure`. kvs_request.usage.
- *   1.3  `levels` of consensus plugins, kvs_txn.feature_level. */
+ *   1.3  `levels` and `age_ms` of consensus plugins, `commit_ns` of persistence plugins,
+ *        kvs_txn.feature_level. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
