@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/timerfd.h>
 #include <time.h>
@@ -534,6 +535,32 @@ static int watch_input(const struct wire *w, int fd)
     return fd < 0 ? -1 : epoll_ctl(w->epoll, EPOLL_CTL_ADD, fd, &e);
 }
 
+static int bytes_waiting(int fd)
+{
+    int count = -1;
+
+    return ioctl(fd, FIONREAD, &count) == 0 ? count : -1;
+}
+
+/* A multi handle has a pair of sockets for curl_multi_wakeup, which older versions of libcurl leave
+ * open in programs that this one starts. It does not name them, but they get the lowest free
+ * numbers, and a wakeup proves that no other thread has taken those. */
+static CURLM *multi_new(int any_fd)
+{
+    int first = fcntl(any_fd, F_DUPFD_CLOEXEC, 0), second = fcntl(any_fd, F_DUPFD_CLOEXEC, 0);
+    CURLM *multi;
+
+    (void)close(first); /* -1 does no harm */
+    (void)close(second);
+    multi = curl_multi_init();
+    if (multi != NULL && bytes_waiting(first) == 0 && curl_multi_wakeup(multi) == CURLM_OK &&
+        bytes_waiting(first) == 1) {
+        (void)fcntl(first, F_SETFD, FD_CLOEXEC);
+        (void)fcntl(second, F_SETFD, FD_CLOEXEC);
+    }
+    return multi;
+}
+
 int wire_open(struct kvs_client *c, struct kvs_error *err)
 {
     struct wire *w = &c->wire;
@@ -545,7 +572,7 @@ int wire_open(struct kvs_client *c, struct kvs_error *err)
     if (w->epoll < 0 || watch_input(w, w->timer) != 0 || watch_input(w, w->wake) != 0) {
         return kvs_err_os(err, errno, "cannot open a descriptor to wait on");
     }
-    w->multi = curl_multi_init();
+    w->multi = multi_new(w->epoll);
     if (w->multi == NULL) {
         return kvs_err(err, KVS_ENOMEM, "out of memory");
     }

@@ -144,6 +144,8 @@ final class Adapter {
                 return Option.eq(value);
             case "idempotency_key":
                 return Option.idempotencyKey((String) value);
+            case "as_put":
+                return Option.asPut();
             case "if_absent":
                 return Option.ifAbsent();
             case "if_version":

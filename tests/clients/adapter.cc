@@ -92,10 +92,11 @@ json_t *run(kvs_client *c, const json_t *words)
     if (name == "lock" && has_only(more, {"ttl", "wait", "do", "fence"})) {
         return lock(c, table, key, more);
     }
-    if (!has_only(more, {"if_absent", "if_version", "partition_key", "idempotency_key"})) {
+    if (!has_only(more, {"if_absent", "as_put", "if_version", "partition_key", "idempotency_key"})) {
         return nullptr;
     }
     o.if_absent = json_is_true(json_object_get(more, "if_absent"));
+    o.as_put = json_is_true(json_object_get(more, "as_put"));
     o.if_version = text(json_object_get(more, "if_version"));
     o.partition_key = text(json_object_get(more, "partition_key"));
     o.idempotency_key = text(json_object_get(more, "idempotency_key"));

@@ -19,7 +19,9 @@
 
 #define EVERYBODY    "application"
 #define FOLDER_MAX   1000u
-#define IMPORTED_MAX 256u /* files per request */
+#define VISITED_MAX  100000u /* folders that are looked at for a request */
+#define LEVEL_MAX    64u     /* how deep ** goes */
+#define IMPORTED_MAX 256u    /* files per request */
 
 static const char *const ENDINGS[] = {".properties", ".yml", ".yaml", NULL};
 
@@ -40,7 +42,7 @@ struct work {
     struct kvs_error *err;
     struct composed *out;
     struct folder *folders;
-    uint32_t folder_count;
+    uint32_t folder_count, visited;
     /* The requested profiles, or "default"; then the profiles that they include. */
     const char *profiles[CONFIG_PROFILE_MAX];
     uint32_t profile_count;
@@ -68,40 +70,90 @@ static int add_folder(struct work *w, const char *path, const git_tree *tree)
     return 0;
 }
 
-/* Adds the folders below `tree` whose names match the rest of a pattern. Recursion is as deep as
- * the pattern. */
-static int match_folders(struct work *w, const git_tree *tree, const char *path,
-                         const char *pattern)
+/* The first name of a path or a pattern, which then has only the others. */
+static struct kvs_slice segment_next(const char **p)
 {
-    size_t len;
-    char segment[256];
-    int rc = 0;
+    struct kvs_slice segment;
 
-    pattern += strspn(pattern, "/");
-    len = strcspn(pattern, "/");
-    if (len == 0) {
+    *p += strspn(*p, "/");
+    segment = kvs_slice(*p, strcspn(*p, "/"));
+    *p += segment.len;
+    *p += strspn(*p, "/");
+    return segment;
+}
+
+static int segment_matches(struct kvs_slice segment, struct kvs_slice name)
+{
+    char texts[2][256];
+
+    (void)snprintf(texts[0], sizeof texts[0], "%.*s", (int)segment.len, segment.ptr);
+    (void)snprintf(texts[1], sizeof texts[1], "%.*s", (int)name.len, name.ptr);
+    return segment.len < sizeof texts[0] && fnmatch(texts[0], texts[1], FNM_PERIOD) == 0;
+}
+
+/* Adds the folders below `tree` whose names match the rest of a pattern. ** stands for any number of
+ * folders; at the end, for at least one. Recursion is limited by the pattern and LEVEL_MAX. */
+static int match_folders(struct work *w, const git_tree *tree, const char *path,
+                         const char *pattern, uint32_t level)
+{
+    const char *rest = pattern;
+    struct kvs_slice segment = segment_next(&rest);
+    int is_deep = kvs_slice_eq_str(segment, "**"), rc = 0;
+
+    if (segment.len == 0) {
         return path[0] == '\0' ? 0 : add_folder(w, path, tree);
     }
-    if (len >= sizeof segment) {
-        return 0;
+    if (is_deep && (++w->visited > VISITED_MAX || level > LEVEL_MAX)) {
+        return kvs_err(w->err, KVS_ETOOMANY,
+                       "search_paths with ** look at more than %u folders, or "
+                       "%u levels: name the folders",
+                       VISITED_MAX, LEVEL_MAX);
     }
-    (void)snprintf(segment, sizeof segment, "%.*s", (int)len, pattern);
+    if (is_deep && *rest != '\0') {
+        rc = match_folders(w, tree, path, rest, level);
+    }
     for (size_t i = 0; rc == 0 && i < git_tree_entrycount(tree); i++) {
         const git_tree_entry *e = git_tree_entry_byindex(tree, i);
         const char *name = git_tree_entry_name(e), *below;
         git_tree *child = NULL;
 
-        if (git_tree_entry_type(e) != GIT_OBJECT_TREE || fnmatch(segment, name, FNM_PERIOD) != 0) {
+        if (git_tree_entry_type(e) != GIT_OBJECT_TREE ||
+            !segment_matches(segment, kvs_slice_str(name))) {
             continue;
         }
         below = kvs_arena_printf(w->arena, "%s%s/", path, name);
-        rc = below == NULL ? kvs_err(w->err, KVS_ENOMEM, "out of memory")
-             : git_tree_lookup(&child, w->repo, git_tree_entry_id(e)) != 0
-                 ? kvs_err(w->err, KVS_ECORRUPT, "cannot read folder '%.100s' of the mirror", below)
-                 : match_folders(w, child, below, pattern + len);
+        if (below == NULL) {
+            return kvs_err(w->err, KVS_ENOMEM, "out of memory");
+        }
+        if (git_tree_lookup(&child, w->repo, git_tree_entry_id(e)) != 0) {
+            return kvs_err(w->err, KVS_ECORRUPT, "cannot read folder '%.100s' of the mirror",
+                           below);
+        }
+        rc = is_deep && *rest == '\0' ? add_folder(w, below, child) : 0;
+        rc = rc != 0 ? rc : match_folders(w, child, below, is_deep ? pattern : rest, level + 1);
         git_tree_free(child);
     }
     return rc;
+}
+
+/* Whether match_folders would find this folder. Recursion is as deep as the pattern. */
+static int path_matches(const char *pattern, const char *path)
+{
+    struct kvs_slice segment = segment_next(&pattern);
+    int is_deep = kvs_slice_eq_str(segment, "**");
+
+    if (segment.len == 0 || (is_deep && *pattern != '\0' && path_matches(pattern, path))) {
+        return segment.len > 0 || *path == '\0';
+    }
+    while (*path != '\0' && segment_matches(segment, segment_next(&path))) {
+        if (path_matches(pattern, path)) {
+            return 1;
+        }
+        if (!is_deep) {
+            break;
+        }
+    }
+    return 0;
 }
 
 /* Replaces "{what}" in a pattern with a name. A name that is itself a pattern matches nothing. */
@@ -133,7 +185,7 @@ static int find_folders(struct work *w, const git_tree *top)
                 pattern = filled(w, pattern, "{profile}", w->profiles[p]);
                 pattern = filled(w, pattern, "{label}", w->who->label);
                 rc = pattern == NULL ? kvs_err(w->err, KVS_ENOMEM, "out of memory")
-                                     : match_folders(w, top, "", pattern);
+                                     : match_folders(w, top, "", pattern, 0);
             }
         }
     }
@@ -244,7 +296,8 @@ static int read_file(struct work *w, const struct folder *f, const char *file, s
         return rc;
     }
     w->out->file_count++;
-    d = document_parse(w->arena, path, text, w->door, w->problems);
+    d = document_parse(w->arena, path, text, w->door, (enum nesting)w->self->conf->nesting,
+                       w->problems);
     if (w->problems->no_memory) {
         return kvs_err(w->err, KVS_ENOMEM, "out of memory");
     }
@@ -594,9 +647,8 @@ static int is_search_path(const char *pattern, const char *folder, size_t len,
                 who != NULL && strncmp(p, "{application}", 13) == 0 ? who->names[i] : "*");
             p = close + 1;
         }
-        n -= n > 0 && glob[n - 1] == '/';
         glob[n] = '\0';
-        if (fnmatch(glob, path, FNM_PATHNAME | FNM_PERIOD) == 0) {
+        if (path_matches(glob, path)) {
             return 1;
         }
     }

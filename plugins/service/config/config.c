@@ -15,6 +15,7 @@
 const struct kvs_mem_tag config_memory = {"config"};
 
 static const char *const BACKENDS[] = {"git", "directory", NULL};
+static const char *const NESTINGS[] = {"unquoted", "all", "none", NULL};
 
 #define AT(field) offsetof(struct config_conf, field)
 
@@ -29,8 +30,12 @@ static const struct kvs_opt OPTIONS[] = {
     {"label", KVS_OPT_STR, 0, NULL, 0, CONFIG_NAME_MAX, AT(label), NULL,
      "Former name of default_label."},
     {"search_paths", KVS_OPT_LIST, KVS_OPT_COMMAS, NULL, 0, 0, AT(search_paths), NULL,
-     "Folders to read in addition to the top level: shared,{application},sites/*. {application}, "
+     "Folders to read in addition to the top level: shared,{application},sites/*. ** matches any "
+     "depth. {application}, "
      "{profile} and {label} stand for the names in the request."},
+    {"nest_keys", KVS_OPT_ENUM, 0, "unquoted", 0, 0, AT(nesting), NESTINGS,
+     "Which keys with dots are nested under /v1: those without quotes; all, as in kvs 0.2; or none "
+     "of YAML files, as in kvs 0.1."},
     {"overrides", KVS_OPT_LIST, KVS_OPT_MAP | KVS_OPT_SECRET, NULL, 0, 0, AT(overrides), NULL,
      "Values that override all documents: {db.pool: 20}."},
     {"depth", KVS_OPT_INT, 0, "0", 0, 1000000, AT(depth), NULL,

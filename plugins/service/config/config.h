@@ -63,6 +63,7 @@ struct config_conf {
     const char *webhook_secret_file, *username, *password_file, *key_file, *known_hosts;
     struct kvs_str_list search_paths, overrides;
     uint32_t backend; /* enum config_backend */
+    uint32_t nesting; /* enum nesting */
     uint64_t interval_ms, timeout_ms;
     int64_t depth; /* number of commits fetched of a branch; 0: all */
 };

@@ -6,13 +6,15 @@
  *   configurations that the file belongs to according to its name.
  *   UTF-8 in a .properties file, which only our own clients get unchanged.
  *   Quotes around a value in a .properties file.
+ *   A no-break space where YAML needs a normal one.
  *   Keys that cannot be nested, which only Spring's clients get. */
 #include "config.h"
 
 #define TYPO_MAX     12u      /* maximum length of the part in which two similar names differ */
 #define COMPARED_MAX 2000000u /* maximum number of keys compared for a file */
 #define SIMILAR_MAX  20000u   /* of these, how many are compared closely */
-#define PART_MAX     8u       /* maximum number of dashes considered in a file name */
+#define NO_BREAK     "\xc2\xa0"
+#define PART_MAX     8u /* maximum number of dashes considered in a file name */
 
 struct search {
     const struct config *self;
@@ -184,6 +186,28 @@ static void look_at_quotes(const struct value *v, struct config_problems *hints)
     }
 }
 
+static int has_blank_after(struct kvs_slice s, char sign)
+{
+    for (size_t i = 0; i + 2 < s.len; i++) {
+        if (s.ptr[i] == sign && memcmp(s.ptr + i + 1, NO_BREAK, 2) == 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* After a colon or a dash it makes a text of a map or a list, and before a key it indents nothing. */
+static void look_at_blanks(const struct value *v, struct config_problems *hints)
+{
+    int is_in_word =
+        v->kind == VALUE_WORD && (has_blank_after(v->text, ':') ||
+                                  (v->text.len > 2 && memcmp(v->text.ptr, "-" NO_BREAK, 3) == 0));
+
+    if (is_in_word || has_blank_after(v->key, '.') || strncmp(v->key.ptr, NO_BREAK, 2) == 0) {
+        config_problem_add(hints, v->path, v->line, v->column, "there is " KVS_YAML_BLANK);
+    }
+}
+
 int hints_find(const struct config *self, git_repository *repo, const char *commit,
                const char *path, const struct document *d, struct kvs_arena *arena,
                struct config_problems *hints)
@@ -201,6 +225,8 @@ int hints_find(const struct config *self, git_repository *repo, const char *comm
         for (const struct value *v = d->root.child; rc == 0 && v != NULL; v = v->next) {
             if (strcmp(strrchr(path, '.'), ".properties") == 0) {
                 look_at_quotes(v, hints);
+            } else {
+                look_at_blanks(v, hints);
             }
             if ((v->kind != VALUE_TEXT && v->kind != VALUE_WORD) ||
                 memchr(v->text.ptr, '$', v->text.len) == NULL) {

@@ -78,6 +78,8 @@ static int spawn(const char *const *argv, const char *const *more, int output, p
     (void)posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
     (void)posix_spawn_file_actions_adddup2(&files, output, STDOUT_FILENO);
     (void)posix_spawn_file_actions_adddup2(&files, output, STDERR_FILENO);
+    /* libcurl opens the server's connections without O_CLOEXEC. */
+    (void)posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
     rc = posix_spawnp(ret_pid, argv[0], &files, &attr, args, env);
     (void)posix_spawn_file_actions_destroy(&files);
     (void)posix_spawnattr_destroy(&attr);

@@ -121,6 +121,7 @@ struct options {
     std::string partition_key = {};
     std::string idempotency_key = {}; // to repeat a write whose outcome is unknown
     std::chrono::milliseconds timeout = {};
+    bool as_put = false; // update keeps nothing of the item
 };
 
 // An operation together with the data that it points to.
@@ -148,7 +149,7 @@ class operation
         op_.idempotency_key = given(o_.idempotency_key);
         op_.ttl_ms = static_cast<std::uint64_t>(o_.ttl.count());
         op_.timeout_ms = static_cast<std::uint64_t>(o_.timeout.count());
-        op_.flags = o_.if_absent ? KVS_OP_IF_ABSENT : 0;
+        op_.flags = (o_.if_absent ? KVS_OP_IF_ABSENT : 0) | (o_.as_put ? KVS_OP_AS_PUT : 0);
         return op_;
     }
 

@@ -88,7 +88,10 @@ export interface PutOptions extends VersionOptions, TouchOptions {
 export type UpdateOptions = Pick<
   PutOptions,
   'ttl' | 'indexes' | 'contentType' | 'partitionKey'
->;
+> & {
+  /** Keep nothing of the item, as `put` does. */
+  asPut?: boolean;
+};
 
 export interface ListOptions extends Named, CallOptions {
   /** First key, or first value of the index. */

@@ -128,7 +128,7 @@ export class Table<T = any> {
   async update(
     key: Key,
     change: (item: Item<T> | null) => T | null,
-    options: UpdateOptions & CallOptions = {},
+    { asPut, ...options }: UpdateOptions & CallOptions = {},
   ): Promise<T | null> {
     const table = this.withSignal(options.signal);
     const read = new Operation('get', key, options.partitionKey);
@@ -144,7 +144,7 @@ export class Table<T = any> {
       deadline += now() - began;
       if (value === null) return null;
       const [data, contentType] =
-        old && options.contentType === undefined
+        old && !asPut && options.contentType === undefined
           ? encodeLike(old, value)
           : encode(value, options.contentType);
       const write = this.batch().put(key, data, {
@@ -153,7 +153,7 @@ export class Table<T = any> {
         ifAbsent: !old,
         ifVersion: old?.version,
       });
-      if (reply) {
+      if (reply && !asPut) {
         const tableTtl = this.session.map.tables.get(this.name)?.ttl ?? 0;
         inherit(write.operations[0]!, reply.value, tableTtl);
       }

@@ -308,12 +308,14 @@ class Table:
         indexes: Optional[Mapping[str, Any]] = None,
         content_type: Optional[str] = None,
         partition_key: Optional[Key] = None,
+        as_put: bool = False,
     ) -> Any:
         """Changes an item that others may change at the same time, and returns the new
         value.
 
         change  receives what `get` returns, and returns the new value, or None to write
                 nothing. It is called again if the item has changed in the meantime
+        as_put  keep nothing of the item, as `put` does
 
         The item keeps its content type, index entries and deadline, unless they are
         given here. A table with a ttl extends the deadline, as with every write.
@@ -329,7 +331,7 @@ class Table:
             deadline += time.monotonic() - began
             if value is None:
                 return None
-            if old is None or content_type is not None:
+            if old is None or as_put or content_type is not None:
                 data, new_type = encode(value, content_type)
             else:
                 data, new_type = encode_like(old, value)
@@ -344,7 +346,7 @@ class Table:
                 content_type=new_type,
                 partition_key=partition_key,
             )
-            if reply is not None:
+            if reply is not None and not as_put:
                 layout = self.calls.current().map.tables.get(self.name)
                 inherit(
                     write.operations[0], reply.value, layout.ttl_ms if layout else 0

@@ -302,6 +302,23 @@ def with_options(work, repo):
         server.stop()
 
 
+def check_two_stars(work):
+    """** reads folders at any depth, and a token gets nothing of other applications from them."""
+    repo = Repository(f"{work}/stars")
+    repo.branch("main", {f"{folder}/shop.yml": f"a: {folder}" for folder in ("a", "a/b", "a/b/c", "a/.d", "x/conf", "x/y/z/conf", "x/y")}
+                | {"a/b/c/secret.yml": "a: 1"})
+    repo.done()
+    token = subprocess.run([os.path.join(sys.argv[2], "bin", "kvsd"), "token", "new", "--name", "shop", "--role", "viewer", "--tables",
+                            "shop", "--file", f"{work}/stars.tokens"], check=True, capture_output=True).stdout.decode().strip()
+    server = start(repo.path, "search_paths=['a/**', 'x/**/conf']", more=[f"node.access.tokens_file={work}/stars.tokens"])
+    login = [("Authorization", "Bearer " + token)]
+    got = [values["a"] for _, values in sources(server.ask("GET", "/shop/x", headers=login))]
+    check(got == ["x/y/z/conf", "x/conf", "a/b/c", "a/b"], f"{got}")
+    expect(server.ask("GET", "/shop/x/main/a/b/c/shop.yml", headers=login), 200)
+    expect(server.ask("GET", "/shop/x/main/a/b/c/secret.yml", headers=login), 404)
+    server.stop()
+
+
 def check_compare(work):
     """kvsctl reports where two servers return different values to their clients."""
     servers = []
@@ -365,6 +382,7 @@ def main():
     folders.branch("main", FOLDERS)
     folders.done()
     with_options(work, folders.path)
+    check_two_stars(work)
     check_compare(work)
     print(f"{len(SOURCES) + len(TEXTS) + len(STATUSES)} requests passed")
 

@@ -97,6 +97,9 @@ done
 status_is 7 kvsctl lock jobs left -- sh -c 'sleep 600 & echo $! >state; exit 7'
 ! work_runs || fail "a process that the command has left behind still runs"
 
+[ "$(kvsctl lock jobs alone -- ls -l /proc/self/fd | grep -c socket:)" = "$(find /proc/self/fd -lname 'socket:*' | wc -l)" ] ||
+    fail "the command inherits sockets of kvsctl"
+
 # Under cron or systemd, a paused process in the caller's group must not get SIGHUP when the command ends.
 # shellcheck disable=SC2016
 status_is 0 setsid -w bash -c 'sleep 600 & kill -STOP $!; kvsctl lock jobs beside -- sleep 0.3

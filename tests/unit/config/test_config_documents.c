@@ -146,6 +146,7 @@ static void test_yaml__what_snakeyaml_reads__is_read(void **state)
 {
     static const struct row ROWS[] = {
         {"a:\n  b: [\nx,\n  ]\n  c: {\n  d: 1\n  }", "a.b[0]=\"x\" a.c.d=1"},
+        {"a:\n- x\n- # none\n\n-\n  b: 1\n-\nc: 2", "a[0]=\"x\" a[1]=\"\" a[2].b=1 a[3]=\"\" c=2"},
         {"a:\n  b: 'x\ny\n\tz'", "a.b=\"x y z\""},
         {"a: \"x\"#c\nb: [x,#c\n y]#c\nc: |\n  'x'#\nd: x\n  \"y\"#z",
          "a=\"x\" b[0]=\"x\" b[1]=\"y\" c=\"'x'#\\n\" d=\"x \\\"y\\\"#z\""},
@@ -160,7 +161,7 @@ static void test_yaml__what_snakeyaml_reads__is_read(void **state)
                                               kvs_slice("\xff\xfe"
                                                         "a\0:\0 \0\xe4\0",
                                                         10),
-                                              DOOR_OWN, &problems);
+                                              DOOR_OWN, NEST_UNQUOTED, &problems);
 
     (void)state;
     assert_string_equal(d->root.child->text.ptr, "\xc3\xa4");

@@ -12,6 +12,7 @@
  *   "x"#note   [x]#note   no space before a comment
  *   *name: x              no space between an alias and its colon
  *   [-, x]                a dash as a word
+ *   a dash alone          an empty element, which libfyaml 0.7 refuses below a key at its column
  *   a tab before the continuation of a quoted text
  *   %YAML after a document that has no "..." at its end */
 #include "yaml_private.h"
@@ -149,6 +150,22 @@ static void skip_node(struct survey *s)
     }
 }
 
+/* Whether the dash at the current position has no value: the next token is on a later line, and not
+ * further right. */
+static int is_lone_dash(const struct survey *s)
+{
+    struct survey ahead = *s;
+
+    for (ahead.p++; ahead.p < ahead.end && is_at(&ahead, 0, " \t\n#");) {
+        if (*ahead.p == '#') {
+            skip_to(&ahead, "\n");
+        }
+        step(&ahead);
+    }
+    return ahead.p == ahead.end ||
+           (ahead.line > s->line && ahead.p - ahead.line_start <= s->p - s->line_start);
+}
+
 static void skip_token(struct survey *s)
 {
     int is_first = s->p == s->line_start;
@@ -169,6 +186,9 @@ static void skip_token(struct survey *s)
         s->depth -= *s->p++ != ',';
     } else if (at_colon(s) || (is_at(s, 0, "-?") && is_at(s, 1, " \t\n")) ||
                (s->depth > 0 && *s->p == ':' && strchr("\"']}", s->p[-1]) != NULL)) {
+        if (s->depth == 0 && *s->p == '-' && is_lone_dash(s)) {
+            mend(s, 1, "- ~");
+        }
         if (s->depth == 0) {
             s->parent = s->node < 0 ? s->p - s->line_start : s->node;
             s->node = -1;

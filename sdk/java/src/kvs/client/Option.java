@@ -34,6 +34,15 @@ public record Option(String name, Object value) {
     }
 
     /**
+     * Makes {@link Table#update} keep nothing of the item, as {@link Table#put} does.
+     *
+     * @return the option
+     */
+    public static Option asPut() {
+        return Name.AS_PUT.of(true);
+    }
+
+    /**
      * Writes only if the item is unchanged, and otherwise throws CONDITION_FAILED.
      *
      * @param version what {@link Item#version} or {@link Table#put} has returned

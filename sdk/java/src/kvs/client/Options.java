@@ -12,6 +12,7 @@ final class Options {
     enum Name {
         ACKS("acks"),
         AFTER("after"),
+        AS_PUT("asPut"),
         CONTENT_TYPE("contentType"),
         END("end"),
         EQ("eq"),
@@ -58,6 +59,7 @@ final class Options {
     String idempotencyKey;
     Map<String, Object> indexes;
     String contentType;
+    boolean asPut;
 
     // Lists and queries
     Object eq;
@@ -116,6 +118,9 @@ final class Options {
                 break;
             case AFTER:
                 after = (String) given;
+                break;
+            case AS_PUT:
+                asPut = true;
                 break;
             case CONTENT_TYPE:
                 contentType = (String) given;

@@ -120,7 +120,7 @@ public final class Table {
      * @param key of the item
      * @param change receives what {@link #get} returns, and returns the new value, or an empty
      *         Optional to write nothing. It is called again if the item has changed in the meantime
-     * @param more ttl, partitionKey, indexes, contentType
+     * @param more ttl, partitionKey, indexes, contentType, asPut
      * @return the new value
      */
     public <T> Optional<T> update(
@@ -129,7 +129,7 @@ public final class Table {
         long giveUpAt = deadline - (deadline - Clock.now()) / 3; // a round needs some time
         while (true) {
             Options options = Options.parse(
-                    "update", more, Name.TTL, Name.PARTITION_KEY, Name.INDEXES, Name.CONTENT_TYPE);
+                    "update", more, Name.TTL, Name.PARTITION_KEY, Name.INDEXES, Name.CONTENT_TYPE, Name.AS_PUT);
             Item old = withTimeout(deadline - Clock.now()).getWithIndexes(key, options);
             long began = Clock.now();
             Optional<T> value = change.apply(Optional.ofNullable(old));

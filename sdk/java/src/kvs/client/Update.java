@@ -19,6 +19,9 @@ final class Update {
             return Operation.put(key, value, options);
         }
         options.ifVersion = old.version();
+        if (options.asPut) {
+            return Operation.put(key, value, options);
+        }
         Operation put = new Operation(Kind.PUT, key, options);
         put.value = options.contentType == null ? encodeLike(old, value)
                                                 : Values.encode(value, options.contentType);
