@@ -16,7 +16,8 @@ import subprocess
 import sys
 import tempfile
 
-MAY_GROW = re.compile(r"kvs_(host|fs|plugin|request|txn|client_conf|result|\w+_ops) size|KVS_KIND_COUNT")
+MAY_GROW = re.compile(r"kvs_(host|fs|plugin|request|txn|client_conf|result|\w+_ops) size|KVS_(KIND_COUNT|ABI_MINOR|FEATURE_LEVEL)")
+NUMBER = re.compile(r"(?:[ ()<*+|-]|U?INT\d+_(?:C|MAX)|0x[0-9a-fA-F]+\w*|\d\w*)+")
 
 
 def headers(folder):
@@ -25,6 +26,9 @@ def headers(folder):
 
 def declared(text):
     """Returns C code that prints the contents of a header."""
+    numbers = [name for name, value in re.findall(r"^#define (KVS_\w+) +(.+?) *(?:/\*.*)?$", text, re.M) if NUMBER.fullmatch(value)]
+    for name in numbers:
+        yield f'printf("{name} = %llu\\n", (unsigned long long){name});'
     codes = re.findall(r"^    X\((\w+),", text, re.M)  # error codes are in a separate list
     text = re.sub(r"/\*.*?\*/|^#.*?[^\\]$", "", text, flags=re.S | re.M)
     for name, body in re.findall(r"^struct (kvs_\w+)\s*\{(.*?)^\}", text, re.S | re.M):

@@ -1,24 +1,16 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Sends the requests recorded with released versions to the new server, and compares the responses.
-
-    answers.py SOURCE_DIR BUILD_DIR
-
-Each difference must be listed in differences.json with a reason, which must also be in the manual on upgrading."""
-import fnmatch
-import json
-import os
+"""The responses of a standalone server to the requests in requests.json."""
 import re
-import sys
-import tempfile
 
-from released import Server, differences, fail
+from released import Server, cases
 
+# With these settings today's server responds in the forms of that release.
+AS_RELEASE = {"f57b77b": ["plugins.transport.rest.listen=127.0.0.1:{port}/0.1"]}
 # Depend on the run, the machine or the version, so only their types are compared.
 VOLATILE = set("""instance created_at cluster_id seed expires_at registered_at heard_ms_ago incarnation
     node_epoch endpoints version retry_after_ms path abi help detail title summary now started_at term
     next build id origin memory_bytes last_index commit_index applied_index match_index map_version
-    feature_level next_table_id port at""".split())
+    feature_level former_leases_until next_table_id port at""".split())
 HEADERS_LEFT_OUT = {"date", "content-length", "etag", "kvs-next", "kvs-partition", "kvs-request-id",
                     "kvs-expires-at", "kvs-map-version"}
 
@@ -40,13 +32,10 @@ def steady(value, key=""):
     return value
 
 
-def run(source, build, folder):
-    """Sends all requests and returns the responses by name."""
-    with open(os.path.dirname(os.path.abspath(__file__)) + "/requests.json",
-              encoding="utf-8") as file:
-        requests = json.load(file)
+def observe(source, build, folder, *sets):
+    requests = cases("requests")
     kept, answers = {}, {}
-    with Server(source, build, "standalone", folder + "/answers", "node.threads=2") as server:
+    with Server(source, build, "standalone", folder + "/answers", "node.threads=2", *sets) as server:
         for r in requests:
             def fill(text):
                 return re.sub(r"\$(\w)", lambda m: kept.get(m.group(1), m.group(0)), text)
@@ -59,48 +48,3 @@ def run(source, build, folder):
             head = {k: v for k, v in head.items() if k not in HEADERS_LEFT_OUT}
             answers[r["name"]] = {"status": status, "headers": head, "body": steady(answer)}
     return answers
-
-
-def record(source, build, path, folder):
-    lines = [f"{json.dumps(k)}: {json.dumps(v, sort_keys=True)}"
-             for k, v in run(source, build, folder).items()]
-    with open(path, "w", encoding="utf-8") as file:
-        file.write("{\n" + ",\n".join(lines) + "\n}\n")
-
-
-def explained(intended, release, name, difference):
-    for entry in intended:
-        if release in entry["since"] and any(fnmatch.fnmatchcase(name, n) for n in entry["requests"]) \
-                and any(fnmatch.fnmatchcase(difference, d) for d in entry.get("what", ["*"])):
-            entry["used"] = True
-            return True
-    return False
-
-
-def main():
-    source, build = sys.argv[1:3]
-    released = source + "/tests/data/released"
-    with open(source + "/tests/released/differences.json", encoding="utf-8") as file:
-        intended = json.load(file)
-    with tempfile.TemporaryDirectory() as folder:
-        now = run(source, build, folder)
-    problems = []
-    for release in sorted(os.listdir(released)):
-        with open(f"{released}/{release}/answers.json", encoding="utf-8") as file:
-            then = json.load(file)
-        for name, answer in then.items():
-            problems += [f"{release}: {name}{d}" for d in differences(answer, now[name])
-                         if not explained(intended, release, name, d)]
-    with open(source + "/etc/upgrading.md", encoding="utf-8") as file:
-        page = " ".join(file.read().replace("`", "").split())
-    problems += ["missing in etc/upgrading.md: " + e["why"]
-                 for e in intended if e["why"] not in page]
-    problems += ["differences.json: no longer needed: " + e["why"]
-                 for e in intended if not e.get("used")]
-    if problems:
-        fail("\n".join(problems + [f"{len(problems)} responses differ from those of released versions"]))
-    print(f"{len(now)} responses are as in released versions, with {len(intended)} intended differences")
-
-
-if __name__ == "__main__":
-    main()

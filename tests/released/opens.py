@@ -10,21 +10,24 @@ import sys
 import tarfile
 import tempfile
 
-from released import Server, differences, fail, free_port, shown
+import later
+from released import Server, fail, free_port, same, shown
 
 
-def compare(then, now, what):
-    problems = list(differences(then, now))
-    if problems:
-        fail("\n".join([f"{what}: {len(problems)} differences", *problems[:20]]))
+def format_of(data):
+    with open(data + "/format", encoding="ascii") as file:
+        return int(file.readline().split()[1])
 
 
 def standalone(source, build, folder, then):
     """Opens the data three times: as written by the release, as written by this version, and from new snapshots."""
+    before = format_of(folder + "/data")
     for how in ("opened", "opened again", "opened from new snapshots"):
         with Server(source, build, "standalone", folder + "/data",
                     "plugins.persistence.wal.segment_size=1MiB") as server:
-            compare(then, shown(server, then), how)
+            same(shown(server, then), then, how)
+            if format_of(server.data) <= before:
+                fail("the release would still open this directory: raise KVS_FEATURE_LEVEL")
             server.want(200, "PATCH", "/v1/tables/users", {"max_items": 100000})
             if how == "opened again":
                 server.snapshot()
@@ -40,7 +43,7 @@ def cluster(source, build, folder, then):
         with Server(source, build, "storage", folder + "/storage-1", known) as first, \
              Server(source, build, "storage", folder + "/storage-2", known, "node.id=storage-2"):
             first.until_led("users")
-            compare(then, shown(first, then, metadata), "the cluster's data")
+            same(shown(first, then, metadata), then, "the cluster's data")
 
 
 def values(items):
@@ -60,8 +63,7 @@ def backup(source, build, folder, then):
             subprocess.run([build + "/bin/kvsctl", "import", "imported", *where], check=True,
                            stdin=file, stdout=subprocess.DEVNULL)
         for table in ("users", "imported"):
-            compare(values(then["users"]["items"]),
-                    values(server.all(f"/v1/tables/{table}/items")), table)
+            same(values(server.all(f"/v1/tables/{table}/items")), values(then["users"]["items"]), table)
 
 
 def main():
@@ -70,14 +72,14 @@ def main():
     for release in sorted(os.listdir(released)):
         with open(f"{released}/{release}/shows.json", encoding="utf-8") as file:
             then = json.load(file)
-        for name, look in (("data", standalone), ("cluster", cluster), ("backup", backup)):
+        for name, look in (("data", standalone), ("cluster", cluster), ("backup", backup), ("later", later.look)):
             packed = f"{released}/{release}/{name}.tar.xz"
             if not os.path.exists(packed):
                 continue
             with tempfile.TemporaryDirectory() as folder:
                 with tarfile.open(packed) as tar:
                     tar.extractall(folder)
-                look(source, build, folder, then["cluster" if name == "cluster" else "data"])
+                look(source, build, folder, then["data" if name == "backup" else name])
             print(f"{release}: {name}: complete")
 
 

@@ -1,14 +1,13 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Creates the data for opens.py and answers.py with a build of a released version.
+"""Records a released version for the tests of this folder; see README.md.
 
-    git worktree add /tmp/released COMMIT && (cd /tmp/released && packaging/dev build)
-    tests/released/record.py /tmp/released tests/data/released/COMMIT
+    record.py TREE COMMIT [SUBJECT..]       TREE has that commit, built in TREE/build. Default: all subjects
 
 The data directories contain deletes and touches after the last snapshot, several restarts, explicit numbers,
 responses under idempotency keys, unusual table definitions, and metadata in a snapshot and a log. If the release
-supports them, there is also a cluster, a backup and an export. Finally, the response to each request in
-requests.json."""
+supports them, there is also a cluster, a backup, an export, and what later.py and joined.py store."""
+import importlib
 import json
 import os
 import signal
@@ -18,9 +17,12 @@ import tarfile
 import tempfile
 import time
 
-import answers
+import joined
+import later
 from released import ITEMS, Server, free_port, owner, path_of, shown
 
+HERE = os.path.dirname(os.path.abspath(__file__))
+SUBJECTS = ("data", "abi", "answers", "imports", "configs", "replies", "names")
 SMALL = ("plugins.persistence.wal.segment_size=1MiB", "plugins.consensus.raft.snapshot_threshold=64",
          "plugins.consensus.raft.snapshot_trailing=8")
 SNAPSHOTS = ("plugins.persistence.wal.snapshot_interval=1s",)
@@ -119,20 +121,48 @@ def pack(folder, names, path):
             tar.add(f"{folder}/{name}", name, filter=lambda i: None if ".log" in i.name else i)
 
 
+def data(source, folder, out):
+    view = {"data": standalone(source, folder)}
+    pack(folder, ["data"], out + "/data.tar.xz")
+    if os.path.exists(source + "/build/bin/kvsctl"):
+        backup(source, folder)
+        pack(folder, ["backup", "users.ndjson"], out + "/backup.tar.xz")
+        view["cluster"] = cluster(source, folder)
+        pack(folder, ["metadata", "storage-1", "storage-2"], out + "/cluster.tar.xz")
+    if os.path.exists(source + "/etc/join.yaml"):
+        view["later"] = later.record(source, source + "/build", folder)
+        pack(folder, later.FILES, out + "/later.tar.xz")
+        view["joined"] = json.loads(subprocess.check_output(
+            [*joined.ALONE, sys.executable, "-B", joined.__file__, source, source + "/build", "record", folder]))
+        pack(folder, joined.FILES, out + "/joined.tar.xz")
+    with open(out + "/shows.json", "w", encoding="utf-8") as file:
+        json.dump(view, file, separators=(",", ":"), sort_keys=True)
+
+
+def abi(source, commit):
+    with open(f"{HERE}/../data/abi/{commit}.txt", "w", encoding="utf-8") as file:
+        subprocess.run([sys.executable, HERE + "/../contract/abi.py", source + "/sdk/include"], stdout=file, check=True)
+
+
+def observed(source, folder, out, subject):
+    found = importlib.import_module(subject).observe(source, source + "/build", folder)
+    if found is not None:
+        with open(f"{out}/{subject}.json", "w", encoding="utf-8") as file:
+            file.write("{\n" + ",\n".join(f"{json.dumps(k)}: {json.dumps(v, sort_keys=True)}" for k, v in found.items()) + "\n}\n")
+
+
 def main():
-    source, out = sys.argv[1:3]
+    source, commit = os.path.abspath(sys.argv[1]), sys.argv[2]
+    out = f"{HERE}/../data/released/{commit}"
     os.makedirs(out, exist_ok=True)
-    with tempfile.TemporaryDirectory() as folder:
-        view = {"data": standalone(source, folder)}
-        pack(folder, ["data"], out + "/data.tar.xz")
-        if os.path.exists(source + "/build/bin/kvsctl"):
-            backup(source, folder)
-            pack(folder, ["backup", "users.ndjson"], out + "/backup.tar.xz")
-            view["cluster"] = cluster(source, folder)
-            pack(folder, ["metadata", "storage-1", "storage-2"], out + "/cluster.tar.xz")
-        with open(out + "/shows.json", "w", encoding="utf-8") as file:
-            json.dump(view, file, separators=(",", ":"), sort_keys=True)
-        answers.record(source, source + "/build", out + "/answers.json", folder)
+    for subject in sys.argv[3:] or SUBJECTS:
+        with tempfile.TemporaryDirectory() as folder:
+            if subject == "data":
+                data(source, folder, out)
+            elif subject == "abi":
+                abi(source, commit)
+            else:
+                observed(source, folder, out, subject)
 
 
 if __name__ == "__main__":

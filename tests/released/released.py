@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-"""Shared by record.py, opens.py and answers.py: runs a kvsd of any build, and sends requests to it."""
+"""Shared by the files of this folder: runs a kvsd of any build, and sends requests to it."""
+import atexit
 import http.client
 import json
 import os
@@ -29,24 +30,40 @@ def cases(name):
 class Server:
     """A server process with its data directory."""
 
-    def __init__(self, source, build, conf, data, *sets):
-        self.port, self.data, self.log = free_port(), data, data + ".log"
+    def __init__(self, source, build, conf, data, *sets, port=None, token=None):
+        """In `sets`, {port} stands for that of HTTP."""
+        self.port, self.data, self.log, self.token = port or free_port(), data, data + ".log", token
         self.url = f"http://127.0.0.1:{self.port}"
         self.command = [build + "/bin/kvsd", "-c", f"{source}/etc/{conf}.yaml"]
         for value in ("node.data_dir=" + data,
                       f"plugins.transport.rest.listen=127.0.0.1:{self.port}", *sets):
-            self.command += ["--set", value]
+            self.command += ["--set", value.replace("{port}", str(self.port))]
         self.process = None
 
-    def __enter__(self):
+    def start(self):
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(self.command, stdout=log, stderr=log)
+        atexit.register(self.__exit__)
+        return self
+
+    def said(self):
+        with open(self.log, encoding="utf-8", errors="replace") as log:
+            return log.read()
+
+    def endpoints(self):
+        self.until(lambda: os.path.exists(self.data + "/endpoints.json"), "it names its addresses")
+        with open(self.data + "/endpoints.json", encoding="utf-8") as file:
+            return json.load(file)["endpoints"]
+
+    def __enter__(self):
+        return self.start().wait()
+
+    def wait(self):
         end = time.monotonic() + WAIT_S
         while not self.ready():
             if self.process.poll() is not None or time.monotonic() > end:
                 self.process.kill()
-                with open(self.log, encoding="utf-8", errors="replace") as log:
-                    fail("kvsd does not start:\n" + log.read()[-3000:])
+                fail("kvsd does not start:\n" + self.said()[-3000:])
             time.sleep(0.05)
         return self
 
@@ -86,7 +103,7 @@ class Server:
 
     def ask(self, method, path, body=None, headers=None):
         """Returns status, headers and body, which is parsed if it is JSON."""
-        headers = dict(headers or {})
+        headers = ({"Authorization": "Bearer " + self.token} if self.token else {}) | (headers or {})
         if isinstance(body, (dict, list)):
             body = json.dumps(body)
             headers.setdefault("Content-Type", "application/json")
@@ -162,3 +179,9 @@ def differences(then, now, where=""):
             yield from differences(a, b, f"{where}[{i}]")
     elif then != now or isinstance(then, bool) != isinstance(now, bool):
         yield f"{where}: was {str(then)[:200]}, is {str(now)[:200]}"
+
+
+def same(got, expected, what):
+    problems = list(differences(expected, got))
+    if problems:
+        fail("\n".join([f"{what}: {len(problems)} differences", *problems[:20]]))

@@ -217,7 +217,7 @@ static void cluster_on_view(struct metadata *self, struct kvs_request *req)
     const struct meta_state *s = &self->view->state;
     json_t *reasons = health_reasons(self, req->tables), *body;
     struct counters c = cluster_count(s);
-    const char *verdict = "healthy", *behind;
+    const char *verdict = "healthy";
 
     if (c.offline > 0 || c.active == 0 || c.under_min_isr * 2 > c.partitions) {
         verdict = "unavailable";
@@ -241,8 +241,7 @@ static void cluster_on_view(struct metadata *self, struct kvs_request *req)
                                         (json_int_t)s->unclean_elections));
     (void)json_object_set_new(body, "suggestions", grow_suggestions(self, req->tables));
     (void)json_object_set_new(body, "configurations", configurations(self));
-    (void)json_object_set_new(body, "feature_level",
-                              json_integer((json_int_t)members_level(self, &behind)));
+    (void)json_object_set_new(body, "feature_level", json_integer((json_int_t)members_level(self)));
     if (self->leading) {
         (void)json_object_set_new(body, "feature_level_held_by", levels_behind(self, META_LEVEL));
     }

@@ -208,17 +208,16 @@ static void hop_arrives(struct kvs_task *task)
     struct kvs_request *req = KVS_CONTAINER_OF(task, struct kvs_request, task);
     struct hop *hop = req->state;
     struct metadata *self = hop->self;
-    const char *behind;
 
     if (hop->need == NEED_NOTHING) {
         hop->fn(self, req);
         return;
     }
     if (hop->need == NEED_TABLES) {
-        hop->need = req->tables == NULL || self->view == NULL ||
-                            members_level(self, &behind) >= LEVEL_OF_TABLES
-                        ? NEED_WATCH
-                        : NEED_FRESH;
+        hop->need =
+            req->tables == NULL || self->view == NULL || members_level(self) >= LEVEL_OF_TABLES
+                ? NEED_WATCH
+                : NEED_FRESH;
     }
     if (hop->need == NEED_WATCH &&
         (self->view == NULL || leader_url(self) == NULL || req->forwarded || self->draining)) {

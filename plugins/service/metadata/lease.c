@@ -97,7 +97,6 @@ static int former_leases_ended(const struct metadata *self, uint64_t now)
 static void shorten_leases(struct metadata *self)
 {
     const struct meta_state *s = &self->view->state;
-    const char *behind;
     uint32_t count = 0;
 
     if (s->short_leases || self->shortening) {
@@ -109,7 +108,7 @@ static void shorten_leases(struct metadata *self)
         }
         count += (uint32_t)state_is_live(&s->nodes[i]);
     }
-    if (count > 1 && members_level(self, &behind) >= state_op_level("leases.shorten")) {
+    if (count > 1 && members_level(self) >= state_op_level("leases.shorten")) {
         metadata_propose_own(self, json_pack("{s:s}", "op", "leases.shorten"), &self->shortening);
     }
 }

@@ -51,11 +51,10 @@ uint32_t members_voters_level(const struct metadata *self)
     return least_level(self, 0);
 }
 
-uint32_t members_level(const struct metadata *self, const char **ret_behind)
+uint32_t members_level(const struct metadata *self)
 {
     uint32_t reached = self->view->state.level, least;
 
-    *ret_behind = "a server";
     if (reached >= META_LEVEL_EDGES) {
         return reached;
     }
@@ -140,11 +139,11 @@ json_t *levels_behind(const struct metadata *self, uint32_t level)
 
 int levels_require(struct metadata *self, struct kvs_request *req, uint32_t level)
 {
-    const char *names = "", *unused;
+    const char *names = "";
     json_t *ids;
     size_t count;
 
-    if (level <= 1 || members_level(self, &unused) >= level) {
+    if (level <= 1 || members_level(self) >= level) {
         return 1;
     }
     ids = levels_behind(self, level);

@@ -159,7 +159,6 @@ static json_t *head_json(const struct metadata *self, int with_secret, uint64_t 
     const struct meta_state *s = &self->view->state;
     json_t *nodes = json_array(), *root;
     char secret[2 * META_SECRET_SIZE + 1];
-    const char *behind;
 
     for (uint32_t i = 0; i < s->node_count; i++) {
         if (s->nodes[i].state != NODE_REMOVED) {
@@ -169,7 +168,7 @@ static json_t *head_json(const struct metadata *self, int with_secret, uint64_t 
     root = json_pack("{s:I, s:s, s:I, s:o, s:o, s:o}", "version", (json_int_t)s->version,
                      "cluster_id", s->cluster_id, "next_table_id", (json_int_t)s->next_table_id,
                      "members", members_json(s), "nodes", nodes, "settings", settings_json(self));
-    (void)json_object_set_new(root, "feature_level", json_integer(members_level(self, &behind)));
+    (void)json_object_set_new(root, "feature_level", json_integer(members_level(self)));
     if (root != NULL && with_secret) {
         (void)sodium_bin2hex(secret, sizeof secret, s->secret, sizeof s->secret);
         (void)json_object_set_new(root, "cluster_secret", json_string(secret));

@@ -377,7 +377,7 @@ void guide_view(struct metadata *self, const struct meta_state *s);
 size_t guide_elsewhere(void *self, struct kvs_slice path, char *buf, size_t buf_size);
 
 /* levels.c: the feature level of the cluster. */
-uint32_t members_level(const struct metadata *self, const char **ret_behind);
+uint32_t members_level(const struct metadata *self);
 /* The highest level that all voters support. */
 uint32_t members_voters_level(const struct metadata *self);
 /* The ids of the servers that keep the cluster below this level; only the leader knows them all. */

@@ -187,11 +187,9 @@ int monitor_claimed(const struct metadata *self, uint32_t slot)
 
 json_t *monitor_prefer(const struct metadata *self, const char *table, uint64_t max)
 {
-    const char *behind;
-
     return json_pack("{s:s, s:s*, s:I, s:o*}", "op", "leaders.prefer", "table", table, "max",
                      (json_int_t)max, "settled",
-                     members_level(self, &behind) >= SETTLED_LEVEL ? json_integer(1) : NULL);
+                     members_level(self) >= SETTLED_LEVEL ? json_integer(1) : NULL);
 }
 
 /* R15: checks from time to time whether too many partitions are led by a replica other than the

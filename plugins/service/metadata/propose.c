@@ -171,8 +171,7 @@ static int op_begin(struct op *op)
 static int op_submit(struct op *op, json_t *command)
 {
     struct metadata *self = op->self;
-    const char *behind;
-    uint32_t level = self->view == NULL ? 0 : members_level(self, &behind);
+    uint32_t level = self->view == NULL ? 0 : members_level(self);
     int rc;
 
     /* Commands carry the time, because the state machine has no clock. */

@@ -162,10 +162,8 @@ static void record(struct metadata *self, uint64_t now_ms)
 
 void outages_settle(struct metadata *self, uint64_t now_ms)
 {
-    const char *behind;
-
     if (self->leading && !self->draining && !self->recording &&
-        members_level(self, &behind) >= state_op_level("outages.note")) {
+        members_level(self) >= state_op_level("outages.note")) {
         record(self, now_ms);
     }
     json_decref(self->known);

@@ -1,0 +1,182 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""This build meets the real programs of each release; see README.md.
+
+    meet.py SOURCE_DIR BUILD_DIR [COMMIT..]"""
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import later
+import resp
+from released import WAIT_S, Server, fail, free_port, same
+
+Tree = tuple[str, str]  # source and build
+NEW: Tree = (os.path.abspath(sys.argv[1]), os.path.abspath(sys.argv[2]))
+SMALL = ("node.threads=1", "plugins.persistence.wal.segment_size=1MiB")
+VOTERS = ["metadata-1", "metadata-2", "metadata-3"]
+STORAGE = ["storage-1", "storage-2", "storage-3"]
+
+
+def tree_of(commit: str) -> Tree:
+    source = os.environ.get("KVS_RELEASED", NEW[1] + "/released") + "/kvs-" + commit
+    if not os.path.exists(source + "/build/lib/kvs/plugins/service-storage.so"):
+        os.makedirs(source, exist_ok=True)
+        script = ('git -C "$0" archive "$1" | tar -x && cmake -S . -B build -G Ninja -DCMAKE_BUILD_TYPE=Release && '
+                  "ninja -C build sdk/all core/all plugins/all")
+        done = subprocess.run(["bash", "-o", "pipefail", "-c", script, NEW[0], commit], cwd=source, capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            print(f"skipped: {commit} cannot be built here: {done.stderr[-500:]}")
+            sys.exit(77)
+    return source, source + "/build"
+
+
+def contents(folder: str) -> dict[str, bytes]:
+    return {str(f): f.read_bytes() for f in Path(folder).rglob("*") if f.is_file() and f.name != "lock"}
+
+
+def going_back(old: Tree, folder: str) -> None:
+    with Server(*old, "standalone", folder + "/back", *SMALL) as server:
+        server.want(201, "POST", "/v1/tables", {"name": "t", "partitions": 1})
+        server.want(201, "PUT", "/v1/tables/t/items/k", "kept")
+        server.stop()
+    with Server(*NEW, "standalone", folder + "/back", *SMALL) as server:
+        server.stop()
+    before = contents(folder + "/back")
+    server = Server(*old, "standalone", folder + "/back", *SMALL).start()
+    same(server.process.wait(WAIT_S), 1, "the exit status of the old server")
+    same(contents(folder + "/back") == before, True, "its directory is unchanged")
+    with Server(*NEW, "standalone", folder + "/back", *SMALL) as server:
+        same(server.want(200, "GET", "/v1/tables/t/items/k")[1], "kept", "the item")
+
+
+def plugins(old: Tree, folder: str) -> None:
+    """Its template, its codec and its consensus plugin run in today's host."""
+    os.mkdir(folder + "/plugins")
+    subprocess.run(["cc", "-shared", "-fPIC", "-s", "-I" + old[0] + "/sdk/include", old[0] + "/sdk/template/hello.c",
+                    old[1] + "/lib/libkvs-support.a", "-ljansson", "-o", folder + "/plugins/service-hello.so"], check=True)
+    for name in ("compression-lz4.so", "consensus-raft.so"):
+        shutil.copy(f"{old[1]}/lib/kvs/plugins/{name}", folder + "/plugins")
+    with Server(*NEW, "standalone", folder + "/hosted", *SMALL, f"node.plugin_dir={folder}/plugins", "plugins.service.hello={}") as server:
+        server.want(200, "GET", "/v1/hello")
+        server.want(201, "POST", "/v1/tables", {"name": "t", "partitions": 1, "compression": "lz4"})
+        server.want(201, "PUT", "/v1/tables/t/items/k", "x" * 9000)
+        same(server.stop(), 0, "the exit status")
+
+
+class Cluster:
+    def __init__(self, folder: str) -> None:
+        self.folder = folder
+        self.servers: dict[str, Server] = {}
+        self.ports = {name: free_port() for name in [*VOTERS, "metadata-4", *STORAGE, "storage-4"]}
+        self.raft = {name: f"127.0.0.1:{free_port()}" for name in [*VOTERS, "metadata-4"]}
+
+    def start(self, tree: Tree, name: str) -> Server:
+        if name in self.servers:
+            self.servers[name].stop()
+        if name in self.raft:
+            members = ", ".join(f"{v}@{self.raft[v]}" for v in VOTERS if name in VOTERS)
+            sets = [f"plugins.consensus.raft.listen={self.raft[name]}", f"plugins.consensus.raft.members=[{members}]",
+                    f"plugins.consensus.raft.join={str(name not in VOTERS).lower()}"]
+        else:
+            sets = [*SMALL, "plugins.service.storage.metadata=[" + ", ".join(f"127.0.0.1:{self.ports[v]}" for v in VOTERS) + "]"]
+            sets += [resp.LISTEN, resp.PATIENT] if has_redis(tree) else []
+        self.servers[name] = Server(*tree, name.split("-")[0], f"{self.folder}/{name}", "node.id=" + name, *sets, port=self.ports[name])
+        return self.servers[name].start()
+
+    def get(self, path: str) -> dict:
+        return self.servers["metadata-1"].ask("GET", path)[2]
+
+    def until_healthy(self) -> None:
+        for server in self.servers.values():
+            server.wait()
+        Server.until(lambda: self.get("/v1/cluster").get("status") == "healthy" and self.get("/v1/cluster")["nodes"]["active"] == 3,
+                     "the cluster is healthy")
+
+    def until_said(self, names: list[str], text: str) -> None:
+        Server.until(lambda: any(text in self.servers[name].said() for name in names), f"{names} say '{text}'")
+
+
+def has_redis(tree: Tree) -> bool:
+    return os.path.exists(tree[1] + "/lib/kvs/plugins/transport-resp.so")
+
+
+def use(cluster: Cluster, step: int, with_redis: bool) -> None:
+    """Writes through one storage server, and reads through all."""
+    writer = cluster.servers[STORAGE[step % 3]]
+    Server.until(lambda: writer.ask("PUT", f"/v1/tables/t/items/k{step}", str(step))[0] < 300, "a write")
+    for name in STORAGE:
+        cluster.servers[name].until_led("t")
+        same(len(cluster.servers[name].all("/v1/tables/t/items")), step + 1, "the items at " + name)
+    if with_redis:
+        later.fill_redis(resp.Client(writer), str(step + 1))
+        views = [later.shown_redis(resp.Client(cluster.servers[name])) for name in STORAGE]
+        same(views, [views[0]] * 3, "the data of Redis")
+        same([views[0]["script"], views[0]["count"]], ["$m7!", f":{1 + 24 * (step + 1)}"], "its keys")
+
+
+def upgrade(cluster: Cluster, old: Tree) -> int:
+    """One server at a time. Keeps a copy of each old directory, and returns the feature level."""
+    order = ["storage-1", "metadata-2", "metadata-1", "storage-3", "metadata-3", "storage-2"]
+    for name in order:
+        cluster.start(old, name)
+    cluster.until_healthy()
+    cluster.servers["metadata-1"].want(201, "POST", "/v1/tables", {"name": "t", "partitions": 6, "replication_factor": 3})
+    use(cluster, 0, has_redis(old))
+    for step, name in enumerate(order, 1):
+        if name == order[-1]:
+            Server.until(lambda: cluster.get("/v1/cluster").get("feature_level_held_by") == [name], "only the last holds the level back")
+            same(cluster.get("/v1/cluster")["feature_level"], 3, "the level")
+            Server.until(lambda: len({n.get("version") for n in cluster.get("/v1/nodes")["nodes"]} - {None}) == 2, "two versions show")
+        cluster.servers[name].stop()
+        shutil.copytree(f"{cluster.folder}/{name}", f"{cluster.folder}/{name}.old")
+        cluster.start(NEW, name)
+        cluster.until_healthy()
+        use(cluster, step, has_redis(old))
+    Server.until(lambda: cluster.get("/v1/cluster").get("feature_level", 0) > 3, "the level rises")
+    return cluster.get("/v1/cluster")["feature_level"]
+
+
+def coming_late(cluster: Cluster, old: Tree, level: int) -> None:
+    """New servers from an old image, and known ones from a copy of their machine."""
+    cluster.start(old, "metadata-4")
+    body = {"id": "metadata-4", "address": cluster.raft["metadata-4"]}
+    Server.until(lambda: cluster.servers["metadata-1"].ask("POST", "/v1/quorum/members", body)[2].get("code") == "server_too_old", "a refusal")
+    for name in ("metadata-3", "storage-3"):
+        cluster.servers[name].stop()
+        shutil.rmtree(f"{cluster.folder}/{name}")
+        os.rename(f"{cluster.folder}/{name}.old", f"{cluster.folder}/{name}")
+    for name in ("metadata-3", "storage-3", "storage-4"):
+        cluster.start(old, name)
+    for name in ("metadata-3", "metadata-4", "storage-3", "storage-4"):
+        cluster.until_said([name], "is too old for this cluster")
+        cluster.until_said(VOTERS[:2], f"'{name}' is too old" if name in cluster.raft else f"server_too_old node={name}")
+    same(cluster.get("/v1/cluster")["feature_level"], level, "the level")
+    same([n["state"] for n in cluster.get("/v1/nodes")["nodes"]], ["active", "active", "fenced"], "the storage servers")
+    cluster.servers["storage-1"].until_led("t")
+    same(len(cluster.servers["storage-1"].all("/v1/tables/t/items")), 7, "the items")
+
+
+def main() -> None:
+    for commit in sys.argv[3:] or sorted(os.listdir(NEW[0] + "/tests/data/released")):
+        old = tree_of(commit)
+        with tempfile.TemporaryDirectory() as folder:
+            going_back(old, folder)
+            plugins(old, folder)
+            if os.path.exists(old[1] + "/bin/kvsctl"):  # the first release has no clusters
+                cluster = Cluster(folder)
+                try:
+                    coming_late(cluster, old, upgrade(cluster, old))
+                except SystemExit:
+                    fail("\n".join(f"{name}: {server.said()[-1500:]}" for name, server in cluster.servers.items()))
+                finally:
+                    for server in cluster.servers.values():
+                        server.__exit__()
+        print(f"{commit}: meets this version safely", flush=True)
+
+
+if __name__ == "__main__":
+    main()
