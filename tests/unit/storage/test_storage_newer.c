@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The storage service on the fake host: maps of a newer version cost it no data. */
+#include "kvs/procedure.h"
 #include "storage_node.h"
 
 #define TWO_TABLES BOTH_HERE "," ALONE(2, 0, 1) "," ALONE(2, 1, 1)
@@ -86,11 +87,47 @@ static void test_start__unknown_hash_or_higher_level__keeps_its_data(void **stat
     }
 }
 
+static int tell_level(void *self, struct kvs_txn *txn, struct kvs_slice input,
+                      struct kvs_buf *output, struct kvs_error *err)
+{
+    (void)self;
+    (void)input;
+    (void)err;
+    kvs_buf_printf(output, "%u", txn->feature_level);
+    return 0;
+}
+
+static void assert_level(struct world *w, const char *level)
+{
+    assert_int_equal(ask(w, "procedures.run",
+                         PARAMS("table", "t2", "procedure", "level", "partition_key", "k"), "x"),
+                     200);
+    assert_true(kvs_slice_eq_str(w->a->body, level));
+}
+
+/* A procedure learns the level of the cluster. Maps of earlier releases have none. */
+static void test_procedure__level_rises__may_use_it(void **state)
+{
+    static const struct kvs_procedure_ops OPS = {
+        .size = sizeof OPS, .content_type = "text/plain", .run = tell_level};
+    struct world *w = world_new();
+
+    (void)state;
+    kvs_mock_add(w->mock, KVS_KIND_PROCEDURE, "level", &OPS, w);
+    map_set(w, 2, "", TWO_TABLES);
+    node_start(w);
+    assert_level(w, "1");
+    map_with(w, "\"tables\":", "\"feature_level\":4,\"tables\":");
+    assert_level(w, "4");
+    world_free(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_table__other_hash_or_partitions__is_refused),
         cmocka_unit_test(test_start__unknown_hash_or_higher_level__keeps_its_data),
+        cmocka_unit_test(test_procedure__level_rises__may_use_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
