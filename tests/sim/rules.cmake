@@ -49,6 +49,14 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(r14_move 1 metadata machine/election.c "p->target_count < p->replica_count" "0" --operators)
   # An only replica accepts writes in the epoch of its former process.
   broken_rule(r17 205 storage replica/roles.c "if (l->has_joined)" "if (l != NULL)" --operators)
+  # A leader that its followers cannot reach keeps its partitions.
+  broken_rule(r18_cut 1 metadata sideline.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
+  # A replica with a slow disk stays in the ISR.
+  broken_rule(r18_slow 1 storage replica/lead.c "node >= 0 && m->nodes[node].is_slow" "node < -1" --lasting)
+  # A sidelined server returns although it is still cut off.
+  broken_rule(r18_calm 1 storage replica/follow.c "return leader >= 0 &&" "return leader >= 0 && f->wanted &&" --lasting)
+  # The status does not name a slow disk.
+  broken_rule(r18_status 1 metadata status/health.c "if (!is_sidelined && " "if (ms > 0 && " --lasting)
   # A replica that has restarted serves its last snapshot.
   broken_rule(stale 1 storage replica/part.c "part->stale = t" "part->stale = s->newest != NULL && t")
   # A follower of a table receives uncommitted changes.

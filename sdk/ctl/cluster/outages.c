@@ -10,6 +10,8 @@ static const struct {
     {"lost", "was down"},
     {"member_lost", "was down"},
     {"disk_full", "had a full disk"},
+    {"slow_disk", "had a slow disk"},
+    {"cut_off", "was cut off from other servers"},
     {"memory", "had reached its memory limit"},
     {"no_quorum", "had no metadata leader: reads failed"},
 };

@@ -124,6 +124,17 @@ static void setup(struct bench *b)
     }
 }
 
+static void read_version(struct bench *b, char *text, size_t size)
+{
+    ask(b, "metadata.watch", NULL, NULL, 200);
+    for (uint32_t i = 0; i < b->a->header_count; i++) {
+        if (strcmp(b->a->headers[i].name, "ETag") == 0) {
+            (void)snprintf(text, size, "%.*s", (int)strlen(b->a->headers[i].value) - 2,
+                           b->a->headers[i].value + 1);
+        }
+    }
+}
+
 /* A change, from the request to the answer for one watcher per node. */
 static void bench_change(struct bench *b, const char *delta, const char *what, const char *goal)
 {
@@ -135,13 +146,7 @@ static void bench_change(struct bench *b, const char *delta, const char *what, c
         const char *const params[] = {"after", after, "delta", delta, NULL};
         double t;
 
-        ask(b, "metadata.watch", NULL, NULL, 200);
-        for (uint32_t i = 0; i < b->a->header_count; i++) {
-            if (strcmp(b->a->headers[i].name, "ETag") == 0) {
-                (void)snprintf(after, sizeof after, "%.*s", (int)strlen(b->a->headers[i].value) - 2,
-                               b->a->headers[i].value + 1);
-            }
-        }
+        read_version(b, after, sizeof after);
         (void)snprintf(body, sizeof body, "{\"ttl\":\"%um\"}", r + 1);
         t = now_ms();
         ask(b, "tables.alter", body, (const char *const[]){"table", "table-7", NULL}, 200);
@@ -153,6 +158,35 @@ static void bench_change(struct bench *b, const char *delta, const char *what, c
     }
     (void)snprintf(body, sizeof body, "%s (%" PRIu64 " KiB each)", what, bytes >> 10);
     row(b, body, took, "ms", goal);
+}
+
+/* A partition of a large table starts to move: until every node has the changes. */
+static void bench_move(struct bench *b)
+{
+    double took[RUNS];
+    char text[96], after[24], partition[12];
+    uint64_t bytes = 0;
+
+    ask(b, "configuration.set", "{\"replica_moves_max\":100}", NULL, 200);
+    ask(b, "tables.create", "{\"name\":\"large\",\"partitions\":2000}", NULL, 201);
+    for (uint32_t r = 0; r < RUNS; r++) {
+        const char *const params[] = {"after", after, "delta", "true", "sparse", "true", NULL};
+        double t;
+
+        read_version(b, after, sizeof after);
+        (void)snprintf(partition, sizeof partition, "%u", r);
+        t = now_ms();
+        ask(b, "partitions.reassign", "{\"replicas\":[\"storage-9\",\"storage-10\",\"storage-11\"]}",
+            (const char *const[]){"table", "large", "partition", partition, NULL}, 202);
+        for (uint64_t i = 0; i < b->nodes; i++) {
+            ask(b, "metadata.watch", NULL, params, 200);
+            bytes = b->a->body.len;
+        }
+        took[r] = now_ms() - t;
+    }
+    (void)snprintf(text, sizeof text, "one of a table's 2000 partitions moves (%" PRIu64 " KiB each)",
+                   bytes >> 10);
+    row(b, text, took, "ms", "");
 }
 
 static void bench_heartbeats(struct bench *b)
@@ -240,6 +274,7 @@ int main(int argc, char **argv)
     bench_heartbeats(&b);
     bench_fence(&b);
     bench_snapshot(&b);
+    bench_move(&b);
     b.plugin->stop(b.service);
     (void)kvs_mock_run(b.mock, 0);
     b.plugin->fini(b.service);

@@ -9,7 +9,7 @@ if(TARGET service-metadata-objects)
     kvs_test(NAME test_metadata_${test} LABEL unit
       SOURCES ${KVS_AREA_DIR}/test_metadata_${test}.c LINK metadata-world TIMEOUT 120)
   endforeach()
-  foreach(test service levels operators health outages replicas tokens fencing)
+  foreach(test service levels operators health outages replicas tokens fencing sideline wishes)
     kvs_test(NAME test_metadata_${test} LABEL unit
       SOURCES ${KVS_AREA_DIR}/test_metadata_${test}.c ${worlds}/fake_consensus.c
       LINK metadata-world jansson TIMEOUT 120)

@@ -79,7 +79,7 @@ interface ActionsProps {
 function Actions({ node, leaves, onRemove }: ActionsProps) {
   const saves = usePoll<Api>('/openapi.json', 0).data?.paths['/v1/nodes/{id}/snapshot'];
   const up = node.state !== 'fenced';
-  const draining = node.state === 'draining';
+  const draining = node.state === 'draining' && !node.sidelined;
 
   return (
     <div class="acts">

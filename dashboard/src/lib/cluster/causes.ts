@@ -41,6 +41,12 @@ const TEXTS: Record<string, Text> = {
   'bad memory': {
     many: 'have reached their memory limits and refuse writes. Delete items, add a server, or raise memory_limit.',
   },
+  slow_disk: {
+    many: 'have slow disks. Look for failing disks, throttled volumes, or other programs that use them.',
+  },
+  cut_off: {
+    many: 'are cut off from other storage servers. Check the firewalls and proxies between them.',
+  },
   disk_full: {
     one: 'has a full disk. Free up space on the disk (never delete files in data_dir), enlarge it, or delete items.',
     many: 'have full disks. Free up space on the disks (never delete files in data_dir), enlarge them, or delete items.',

@@ -132,6 +132,16 @@ function warning(c: Cluster, map: ClusterMap | undefined, down: number): Verdict
       'All reads and writes work, because most metadata servers are up.',
     );
   }
+  for (const [code, one, several, effect] of [
+    ['cut_off', 'is cut off', 'are cut off', 'Some storage servers cannot reach each other.'],
+    ['slow_disk', 'has a slow disk', 'have slow disks', 'Writes are slow only where a slow disk is needed.'],
+  ] as const) {
+    const names = subjectsOf(c, code);
+
+    if (names.length > 0) {
+      return warn(`${who(c, names)} ${verb(names.length, one, several)}`, effect);
+    }
+  }
   for (const [code, text] of [
     ['draining', 'being drained'],
     ['behind', 'catching up'],
@@ -203,6 +213,8 @@ const TROUBLES = [
   'lost',
   'draining',
   'disk_full',
+  'slow_disk',
+  'cut_off',
   'memory',
   'unreachable',
   'same_id',

@@ -171,6 +171,9 @@ export function standing(n: Node, load: Load | undefined): Standing {
       text: heard === null ? 'Down' : `Down for ${span(heard)}`,
     };
   }
+  if (n.sidelined) {
+    return { severity: 'warn', text: n.sidelined.slow_disk ? 'Slow disk' : 'Cut off' };
+  }
   if (n.state === 'draining') {
     return { severity: 'warn', text: 'Draining' };
   }

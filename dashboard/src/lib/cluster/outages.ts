@@ -31,6 +31,12 @@ const CAUSES: Record<string, typeof DOWN> = {
   lost: DOWN,
   member_lost: DOWN,
   disk_full: { one: 'had a full disk', many: 'had full disks', short: 'disk full' },
+  slow_disk: { one: 'had a slow disk', many: 'had slow disks', short: 'slow disk' },
+  cut_off: {
+    one: 'was cut off from other servers',
+    many: 'were cut off from other servers',
+    short: 'cut off',
+  },
   memory: {
     one: 'had reached its memory limit',
     many: 'had reached their memory limits',

@@ -4,7 +4,7 @@
  *
  * A partition belongs to one event loop, and all functions are called on its thread. Only recovery
  * runs on another thread, before the loop gets the partition. The engine knows nothing of requests
- * or transports. R1 to R17 are the rules in replication.md.
+ * or transports. R1 to R18 are the rules in replication.md.
  *
  * Life of a write
  *   1. partition_write looks up the idempotency key, and checks limits and conditions against the
