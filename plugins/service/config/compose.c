@@ -14,7 +14,6 @@
  * everything. */
 #include "config.h"
 
-#include <fnmatch.h>
 #include <stdio.h>
 
 #define EVERYBODY    "application"
@@ -70,34 +69,13 @@ static int add_folder(struct work *w, const char *path, const git_tree *tree)
     return 0;
 }
 
-/* The first name of a path or a pattern, which then has only the others. */
-static struct kvs_slice segment_next(const char **p)
-{
-    struct kvs_slice segment;
-
-    *p += strspn(*p, "/");
-    segment = kvs_slice(*p, strcspn(*p, "/"));
-    *p += segment.len;
-    *p += strspn(*p, "/");
-    return segment;
-}
-
-static int segment_matches(struct kvs_slice segment, struct kvs_slice name)
-{
-    char texts[2][256];
-
-    (void)snprintf(texts[0], sizeof texts[0], "%.*s", (int)segment.len, segment.ptr);
-    (void)snprintf(texts[1], sizeof texts[1], "%.*s", (int)name.len, name.ptr);
-    return segment.len < sizeof texts[0] && fnmatch(texts[0], texts[1], FNM_PERIOD) == 0;
-}
-
-/* Adds the folders below `tree` whose names match the rest of a pattern. ** stands for any number of
- * folders; at the end, for at least one. Recursion is limited by the pattern and LEVEL_MAX. */
+/* Adds the folders below `tree` whose names match the rest of a pattern. Recursion is limited by
+ * the pattern and LEVEL_MAX. */
 static int match_folders(struct work *w, const git_tree *tree, const char *path,
                          const char *pattern, uint32_t level)
 {
     const char *rest = pattern;
-    struct kvs_slice segment = segment_next(&rest);
+    struct kvs_slice segment = search_segment(&rest);
     int is_deep = kvs_slice_eq_str(segment, "**"), rc = 0;
 
     if (segment.len == 0) {
@@ -118,7 +96,7 @@ static int match_folders(struct work *w, const git_tree *tree, const char *path,
         git_tree *child = NULL;
 
         if (git_tree_entry_type(e) != GIT_OBJECT_TREE ||
-            !segment_matches(segment, kvs_slice_str(name))) {
+            !search_segment_matches(segment, kvs_slice_str(name))) {
             continue;
         }
         below = kvs_arena_printf(w->arena, "%s%s/", path, name);
@@ -134,26 +112,6 @@ static int match_folders(struct work *w, const git_tree *tree, const char *path,
         git_tree_free(child);
     }
     return rc;
-}
-
-/* Whether match_folders would find this folder. Recursion is as deep as the pattern. */
-static int path_matches(const char *pattern, const char *path)
-{
-    struct kvs_slice segment = segment_next(&pattern);
-    int is_deep = kvs_slice_eq_str(segment, "**");
-
-    if (segment.len == 0 || (is_deep && *pattern != '\0' && path_matches(pattern, path))) {
-        return segment.len > 0 || *path == '\0';
-    }
-    while (*path != '\0' && segment_matches(segment, segment_next(&path))) {
-        if (path_matches(pattern, path)) {
-            return 1;
-        }
-        if (!is_deep) {
-            break;
-        }
-    }
-    return 0;
 }
 
 /* Replaces "{what}" in a pattern with a name. A name that is itself a pattern matches nothing. */
@@ -625,55 +583,12 @@ int compose_tree(const struct composed *c, enum door door, struct kvs_arena *are
 
 /* Whether a folder matches a search path. {application} matches the applications of `who`, or any
  * application if that is NULL. */
-static int is_search_path(const char *pattern, const char *folder, size_t len,
-                          const struct asked *who)
-{
-    uint32_t count = who == NULL ? 1 : who->name_count;
-    char glob[1024], path[1024];
-
-    (void)snprintf(path, sizeof path, "%.*s", (int)len, folder);
-    for (uint32_t i = 0; i < count; i++) {
-        size_t n = 0;
-
-        for (const char *p = pattern + strspn(pattern, "/"); *p != '\0' && n < 800;) {
-            const char *close = *p == '{' ? strchr(p, '}') : NULL;
-
-            if (close == NULL) {
-                glob[n++] = *p++;
-                continue;
-            }
-            n += (size_t)snprintf(
-                glob + n, sizeof glob - n, "%s",
-                who != NULL && strncmp(p, "{application}", 13) == 0 ? who->names[i] : "*");
-            p = close + 1;
-        }
-        glob[n] = '\0';
-        if (path_matches(glob, path)) {
-            return 1;
-        }
-    }
-    return 0;
-}
-
-static int in_search_paths(const struct config *self, const char *folder, size_t len,
-                           const struct asked *who)
-{
-    const struct kvs_str_list *paths = &self->conf->search_paths;
-
-    for (uint64_t i = 0; i < paths->count; i++) {
-        if (is_search_path(paths->items[i], folder, len, who)) {
-            return 1;
-        }
-    }
-    return 0;
-}
-
 int compose_reads(const struct config *self, const char *path)
 {
     const char *slash = strrchr(path, '/');
 
     return document_is_one(path) &&
-           (slash == NULL || in_search_paths(self, path, (size_t)(slash - path), NULL));
+           (slash == NULL || search_has_folder(self, path, (size_t)(slash - path), NULL));
 }
 
 static int is_document_of(const char *name, const char *application)
@@ -693,10 +608,10 @@ int compose_is_foreign(const struct config *self, const char *path, const struct
     name = strrchr(clean, '/');
     folder = name == NULL ? 0 : (size_t)(name - clean);
     name = name == NULL ? clean : name + 1;
-    if (folder > 0 && !in_search_paths(self, clean, folder, NULL)) {
+    if (folder > 0 && !search_has_folder(self, clean, folder, NULL)) {
         return 0; /* a folder for all applications */
     }
-    if (folder > 0 && !in_search_paths(self, clean, folder, who)) {
+    if (folder > 0 && !search_has_folder(self, clean, folder, who)) {
         return 1;
     }
     for (uint32_t i = 0; i < who->name_count; i++) {

@@ -320,6 +320,15 @@ int compose_reads(const struct config *self, const char *path);
 /* Returns whether the file with this path only has documents of other applications. */
 int compose_is_foreign(const struct config *self, const char *path, const struct asked *who);
 
+/* ---- search.c -------------------------------------------------------------------------------- */
+
+/* Returns the first name of a path or a pattern, which then has only the others. */
+struct kvs_slice search_segment(const char **p);
+int search_segment_matches(struct kvs_slice segment, struct kvs_slice name);
+/* Whether search_paths has this folder for one of these applications; who NULL: for any. */
+int search_has_folder(const struct config *self, const char *folder, size_t len,
+                      const struct asked *who);
+
 /* ---- composition.c --------------------------------------------------------------------------- */
 
 /* If this is a configuration for kvsd, checks whether kvsd would accept it, and adds problems.

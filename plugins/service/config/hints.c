@@ -196,7 +196,8 @@ static int has_blank_after(struct kvs_slice s, char sign)
     return 0;
 }
 
-/* After a colon or a dash it makes a text of a map or a list, and before a key it indents nothing. */
+/* After a colon or a dash it makes a text of a map or a list, and before a key it indents
+ * nothing. */
 static void look_at_blanks(const struct value *v, struct config_problems *hints)
 {
     int is_in_word =

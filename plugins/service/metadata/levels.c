@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * The feature level of the cluster; see KVS_FEATURE_LEVEL and META_LEVEL. Everything runs on loop 0.
+ * The feature level of the cluster; see KVS_FEATURE_LEVEL and META_LEVEL. Everything runs on loop
+ * 0.
  *
  * Up to level 3, it is the lowest that a metadata server has reported; those levels ask nothing of
  * storage servers. Beyond that, the leader raises it with a command once every server has reported

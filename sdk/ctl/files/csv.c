@@ -2,8 +2,8 @@
  *
  * Converts the rows of a CSV to JSON objects; see import.h.
  *
- * A column has one type; columns.c finds it. Numbers are copied digit by digit. Empty cells are left
- * out of the object.
+ * A column has one type; columns.c finds it. Numbers are copied digit by digit. Empty cells are
+ * left out of the object.
  *
  * The dashboard puts an apostrophe before cells that a spreadsheet would compute, and lists their
  * columns in the column `escaped`. */

@@ -288,8 +288,8 @@ struct column {
     int is_inferred; /* its cells decide the type */
     int has_quotes;  /* one of them is in quotes */
     int has_number_index, has_string_index;
-    /* If its type is text: how many cells look like numbers, how many do not, and the first that is not
-     * a number, in quotes. */
+    /* If its type is text: how many cells look like numbers, how many do not, and the first that is
+     * not a number, in quotes. */
     uint64_t amounts, words, cause_line;
     const char *cause;
 };

@@ -244,8 +244,8 @@ static void test_state__level_of_members__is_kept(void **state)
     assert_int_equal(state_op_level("table.creat"), 0);
 }
 
-/* The level rises only if no server has registered since the leader has looked, and then keeps older
- * ones out. Snapshots have it. */
+/* The level rises only if no server has registered since the leader has looked, and then keeps
+ * older ones out. Snapshots have it. */
 static void test_state__level_raise__and_a_registration__exclude_each_other(void **state)
 {
 #define OLD(id)                                                                                    \

@@ -10,10 +10,11 @@
  * `facts` are the sections of INFO that only the transport knows, followed by the name of the
  * database, such as db0. They may be empty if no command needs them.
  *
- * How it grows. Notes of an unknown kind are skipped. In each format after 2, the context is followed
- * by sized additions, and the receiver skips those that it does not know. What a receiver must not
- * skip needs a new kind of frame. A frame of an unknown kind is refused before anything is executed,
- * and so is any later format by 0.3.0; so a sender can fall back. Without additions it sends format 2.
+ * How it grows. Notes of an unknown kind are skipped. In each format after 2, the context is
+ * followed by sized additions, and the receiver skips those that it does not know. What a receiver
+ * must not skip needs a new kind of frame. A frame of an unknown kind is refused before anything is
+ * executed, and so is any later format by 0.3.0; so a sender can fall back. Without additions it
+ * sends format 2.
  *
  * Input that does not begin with a zero byte is plain: commands as arrays or lines, which are
  * executed as one unit. Its output is only their replies, in RESP2. */

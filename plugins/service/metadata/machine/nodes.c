@@ -373,7 +373,8 @@ int member_endpoints(struct meta_work *w, const json_t *cmd)
 /* ---- the feature level ----------------------------------------------------------------------- */
 
 /* {"op":"level.raise","level":n,"node_epoch":n}: the leader has seen that all servers support this
- * level. node_epoch is that of the last registration it knew; a later one may be of an old server. */
+ * level. node_epoch is that of the last registration it knew; a later one may be of an old
+ * server. */
 int level_raise(struct meta_work *w, const json_t *cmd)
 {
     struct meta_state *s = w->s;

@@ -60,8 +60,8 @@
  * replication factor can change, nodes can be balanced, tables can evict, and leases can be
  * short. */
 #define META_LEVEL_EDGES 3u
-/* From this level on, the level counts storage servers, rises only by level.raise, and servers below
- * it are refused. */
+/* From this level on, the level counts storage servers, rises only by level.raise, and servers
+ * below it are refused. */
 #define META_LEVEL_TOUGH 4u
 
 /* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since
