@@ -106,6 +106,7 @@ static const struct sample SAMPLES[] = {
     {"quorum.get", 200, {NULL}, NULL},
     {"quorum.endpoints", 200, {NULL}, "{'id':'mock-1','endpoints':['http://mock-1:1'],'level':4}"},
     {"quorum.join", 201, {NULL}, "{'id':'m2','address':'m2:1'}"},
+    {"quorum.claim", 200, {NULL}, "{'id':'m2','cluster_id':'c','by':'m3'}"},
     {"quorum.add", 201, {NULL}, "{'id':'m2','address':'m2:1','role':'standby'}"},
     {"quorum.remove", 200, {"id", "m2"}, NULL},
     {"quorum.transfer", 200, {NULL}, NULL},

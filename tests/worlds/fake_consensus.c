@@ -147,6 +147,14 @@ static void fake_status(void *self, struct kvs_consensus_status *st)
     }
 }
 
+/* A member that lags has heard nothing. */
+static uint64_t fake_age_ms(void *self)
+{
+    const struct fake_member *m = self;
+
+    return m->lags || m->cluster->leader < 0 || !m->cluster->tells_age ? UINT64_MAX : 0;
+}
+
 void fake_lead(struct fake_cluster *c, int32_t leader)
 {
     c->leader = leader;
@@ -182,4 +190,5 @@ const struct kvs_consensus_ops FAKE_CONSENSUS_OPS = {
     .member_remove = fake_remove,
     .transfer = fake_transfer,
     .status = fake_status,
+    .age_ms = fake_age_ms,
 };

@@ -27,9 +27,10 @@ struct fake_cluster {
     uint32_t member_count;
     int32_t leader; /* -1: none */
     uint64_t term, index;
-    uint32_t held;     /* if set, nothing is committed, so proposals and barriers wait */
-    int change_rc;     /* result of the next member change, transfer or snapshot */
-    char changed[128]; /* the last change, as text */
+    uint32_t held;      /* if set, nothing is committed, so proposals and barriers wait */
+    uint32_t tells_age; /* members report how fresh their state is; see age_ms */
+    int change_rc;      /* result of the next member change, transfer or snapshot */
+    char changed[128];  /* the last change, as text */
     struct kvs_proposal *waiting[16];
     uint32_t waiting_count;
 };

@@ -79,6 +79,15 @@ static void host_free(void *ctx, const struct kvs_mem_tag *tag, void *ptr, size_
     free(ptr);
 }
 
+static uint64_t host_now_ms(void *ctx)
+{
+    struct timespec t;
+
+    (void)ctx;
+    (void)clock_gettime(CLOCK_REALTIME, &t);
+    return (uint64_t)t.tv_sec * 1000u + (uint64_t)t.tv_nsec / 1000000u;
+}
+
 static uint64_t host_mono_ns(void *ctx)
 {
     struct timespec t;
@@ -446,6 +455,7 @@ static void host_fill(char **argv)
                                 .log = host_log,
                                 .alloc = host_alloc,
                                 .free = host_free,
+                                .now_ms = host_now_ms,
                                 .mono_ns = host_mono_ns,
                                 .random = host_random,
                                 .cluster_key = host_cluster_key,
@@ -473,6 +483,7 @@ static int run(const struct raft_conf *conf)
     rc = plugin->check(conf, &err);
     rc = rc != 0 ? rc : plugin->init(&me.host, conf, &me.plugin, &err);
     if (rc == 0) {
+        me.ops->levels(me.plugin, KVS_FEATURE_LEVEL, 0);
         rc = me.ops->bind(me.plugin, &fsm, &err);
         rc = rc != 0 ? rc : plugin->start(me.plugin, &err);
         if (rc == 0) {

@@ -26,6 +26,7 @@ interface Columns {
   memory: boolean;
   requests: boolean;
   lag: boolean;
+  sync: boolean;
   version: boolean;
   most: number; // partitions on one server
   limits: Set<number>; // memory limits; 0: no limit
@@ -40,6 +41,7 @@ function columnsOf(nodes: Node[], loads: Map<string, Load>, past: Past | undefin
     memory: told((n) => n.memory_bytes),
     requests: told((n) => n.reads_per_second),
     lag: told((n) => n.lag),
+    sync: nodes.some((n) => n.sync_ms),
     version: nodes.some((n) => n.version),
     most: Math.max(1, ...[...loads.values()].map(held)),
     limits: new Set(nodes.map((n) => n.memory_limit_bytes ?? 0)),
@@ -161,6 +163,11 @@ function Row({
           {up && n.lag !== undefined && count(n.lag)}
         </td>
       )}
+      {columns.sync && (
+        <td class={`num ${up && n.sidelined?.slow_disk ? 'warn' : ''}`} data-l="Disk sync">
+          {up && n.sync_ms ? `${n.sync_ms.toFixed(n.sync_ms < 10 ? 1 : 0)} ms` : ''}
+        </td>
+      )}
       {columns.version && (
         <td class="num" data-l="Version">
           {n.version}
@@ -187,7 +194,7 @@ function Servers({
   const columns = columnsOf(nodes, loads, past);
   const width =
     4 +
-    [columns.memory, columns.lag, columns.version].filter(Boolean).length +
+    [columns.memory, columns.lag, columns.sync, columns.version].filter(Boolean).length +
     (columns.requests ? 2 : 0);
 
   return (
@@ -200,6 +207,7 @@ function Servers({
           {columns.memory && <th>{memoryTitle(columns.limits)}</th>}
           {columns.requests && <th colSpan={2}>Requests per second</th>}
           {columns.lag && <th class="num">Records behind</th>}
+          {columns.sync && <th class="num">Disk sync</th>}
           {columns.version && <th class="num">Version</th>}
           <th class="num wide">Heartbeat</th>
         </tr>

@@ -314,6 +314,7 @@ int segment_roll(struct wal *w, uint64_t frame_size, struct kvs_error *err)
     w->file = file;
     w->current = s;
     w->next_seq++;
+    atomic_store(&w->is_full, 0);
     if (w->cut) {
         segment_shorten(w);
     }

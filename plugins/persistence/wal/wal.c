@@ -11,6 +11,7 @@
 const struct kvs_mem_tag wal_memory = {"persistence.wal"};
 
 #define TRIM_MS 60000u /* how often to check the age of kept files */
+#define ROOM_MS 1000u  /* how often to look for room on a full disk */
 
 static const char *const SYNC_CHOICES[] = {"always", "interval", "os", NULL};
 
@@ -264,6 +265,7 @@ static int wal_init(const struct kvs_host *host, const void *conf, void **ret_se
     append_list_clear(&w->inbox);
     w->work.run = writer_run;
     w->work.reply_loop = KVS_LOOP_NONE;
+    w->room_work = (struct kvs_work){.run = writer_room_run, .reply_loop = KVS_LOOP_NONE};
     w->sync_work.run = writer_sync_run;
     w->sync_work.reply_loop = KVS_LOOP_NONE;
     (void)pthread_mutex_init(&w->lock, NULL);
@@ -301,6 +303,15 @@ static void on_sync_timer(void *arg)
     }
 }
 
+static void on_room_timer(void *arg)
+{
+    struct wal *w = arg;
+
+    if (atomic_load(&w->is_full) && atomic_exchange(&w->room_busy, 1) == 0) {
+        w->host->queue_submit(w->host->ctx, w->journal, &w->room_work);
+    }
+}
+
 static void on_trim_timer(void *arg)
 {
     const struct wal *w = arg;
@@ -325,6 +336,7 @@ static void start_timers(void *arg)
         w->sync_timer = w->host->timer_start(w->host->ctx, w->conf->sync_interval_ms,
                                              w->conf->sync_interval_ms, on_sync_timer, w);
     }
+    w->room_timer = w->host->timer_start(w->host->ctx, ROOM_MS, ROOM_MS, on_room_timer, w);
     if (keeps(w)) {
         w->trim_timer = w->host->timer_start(w->host->ctx, TRIM_MS, TRIM_MS, on_trim_timer, w);
     }
@@ -336,6 +348,7 @@ static void stop_timers(void *arg)
 
     kvs_timer_end(w->host, &w->sync_timer);
     kvs_timer_end(w->host, &w->trim_timer);
+    kvs_timer_end(w->host, &w->room_timer);
 }
 
 /* Runs on every loop after `open` was set to 0. Passes the last appends to the journal thread; new
@@ -412,6 +425,13 @@ static uint64_t wal_commit_ns(void *self)
     return atomic_load_explicit(&w->commit_ns, memory_order_relaxed);
 }
 
+static uint32_t wal_is_full(void *self)
+{
+    const struct wal *w = self;
+
+    return atomic_load(&w->is_full);
+}
+
 static void wal_status(void *self, struct kvs_persistence_status *ret)
 {
     struct wal *w = self;
@@ -448,6 +468,7 @@ static const struct kvs_persistence_ops ops = {
     .blob_get = wal_blob_get,
     .status = wal_status,
     .commit_ns = wal_commit_ns,
+    .is_full = wal_is_full,
     .read = wal_read,
     .hold = wal_hold,
     .truncate = wal_truncate,

@@ -70,9 +70,12 @@ struct wal_conf {
 #define GROUP_COUNT_MAX 1024u /* maximum number of batches in a frame */
 #define ZEROS_SIZE      (16u << 10)
 /* Maximum number of zeros written after a frame; see writer.c. */
-#define AHEAD_SIZE  (256u << 10)
-#define SLICES_MAX  (GROUP_COUNT_MAX + 2u + AHEAD_SIZE / ZEROS_SIZE)
-#define SPARE_SHARE 64u /* 1/64 of each segment is reserved for deletes on a full disk */
+#define AHEAD_SIZE (256u << 10)
+#define SLICES_MAX (GROUP_COUNT_MAX + 2u + AHEAD_SIZE / ZEROS_SIZE)
+/* On a full disk, the last 1/8 of a segment is reserved for deletes and for batches that other
+ * servers have stored already; the last 1/64 for deletes alone. */
+#define RESERVE_SHARE 8u
+#define SPARE_SHARE   64u
 
 /* The headers of segments, frames, snapshots and blobs begin with a magic number and a checksum.
  * That covers the rest of the header, and `more`. */
@@ -317,6 +320,10 @@ struct wal {
     struct kvs_queue *journal, *pool, *reads;
     _Atomic int32_t failed; /* 0, or the code of a permanent failure */
     _Atomic int32_t last_append;
+    _Atomic uint32_t is_full;   /* see kvs_persistence_ops */
+    _Atomic uint32_t room_busy; /* room_work is submitted */
+    struct kvs_work room_work;
+    struct kvs_timer *room_timer;
     _Atomic uint32_t open;    /* between recovery and stop */
     _Atomic uint64_t busy_ns; /* when the current write began; 0: there is none */
 
@@ -407,6 +414,8 @@ void writer_run(struct kvs_work *work);
 void writer_sync_run(struct kvs_work *work);
 /* Makes everything that was written durable. A failure is permanent. */
 int writer_sync(struct wal *w, struct kvs_error *err);
+/* Tries to begin a new segment while the disk is full. */
+void writer_room_run(struct kvs_work *work);
 /* Notes that appends wait for the disk, unless some do already. Returns since when. */
 uint64_t writer_busy(struct wal *w);
 /* Writes all appends that the loops have passed on. */

@@ -102,8 +102,9 @@ void writer_sync_run(struct kvs_work *work)
 struct group {
     struct append_list list;
     uint32_t count;
-    uint32_t frees; /* it contains only deletes, which free space */
-    uint64_t size;  /* size of the payload in bytes */
+    uint32_t frees;    /* it contains only deletes, which free space */
+    uint32_t is_urged; /* it contains only deletes and copies (KVS_APPEND_COPY) */
+    uint64_t size;     /* size of the payload in bytes */
 };
 
 /* Takes the next group from the list: the truncations at its beginning, or else as many appends as
@@ -114,7 +115,7 @@ static void group_cut(struct append_list *list, struct group *g)
 
     append_list_clear(&g->list);
     g->count = 0;
-    g->frees = 1;
+    g->frees = g->is_urged = 1;
     g->size = 0;
     while (list->head != NULL && g->count < GROUP_COUNT_MAX) {
         uint64_t size = append_of(list->head)->batch.len;
@@ -125,7 +126,8 @@ static void group_cut(struct append_list *list, struct group *g)
         }
         g->size += size;
         g->count++;
-        g->frees &= append_of(list->head)->frees;
+        g->frees &= append_of(list->head)->frees == 1;
+        g->is_urged &= append_of(list->head)->frees != 0;
         append_list_push(&g->list, append_list_pop(list));
     }
 }
@@ -218,11 +220,16 @@ static int has_room(const struct wal *w, uint64_t total, uint64_t spare)
            (s->end + total + spare <= s->size || s->end == SEGMENT_HEADER_SIZE);
 }
 
+static uint64_t share_of_segment(const struct wal *w, uint64_t share)
+{
+    return w->conf->segment_size / share & ~(uint64_t)(FRAME_ALIGN - 1);
+}
+
 /* Makes room for a frame. While the disk has no room for another segment, the end of the current
- * one is reserved for deletes. */
+ * one is reserved; see RESERVE_SHARE. */
 static int room_make(struct wal *w, const struct group *g, uint64_t total, struct kvs_error *err)
 {
-    uint64_t spare = w->conf->segment_size / SPARE_SHARE & ~(uint64_t)(FRAME_ALIGN - 1);
+    uint64_t spare = share_of_segment(w, RESERVE_SHARE);
     int rc;
 
     if (has_room(w, total, spare)) {
@@ -238,11 +245,38 @@ static int room_make(struct wal *w, const struct group *g, uint64_t total, struc
         }
         rc = KVS_ENOSPC;
     }
-    if (rc == KVS_ENOSPC && g->frees && has_room(w, total, 0)) {
+    if (rc == KVS_ENOSPC && g->is_urged &&
+        has_room(w, total, g->frees ? 0 : share_of_segment(w, SPARE_SHARE))) {
+        atomic_store(&w->is_full, 1);
         say_full(w, err);
         return 0;
     }
     return rc;
+}
+
+static void say_room(struct wal *w)
+{
+    if (!atomic_load(&w->is_full) && atomic_exchange(&w->last_append, 0) != 0) {
+        KVS_LOG(w->host, KVS_LOG_INFO, "journal_has_room", "effect='writes are accepted again'");
+    }
+}
+
+void writer_room_run(struct kvs_work *work)
+{
+    struct wal *w = KVS_CONTAINER_OF(work, struct wal, room_work);
+    struct kvs_error err = {0};
+    int rc = KVS_ENOSPC;
+
+    if (atomic_load(&w->is_full) && atomic_load(&w->failed) == 0 && atomic_load(&w->open)) {
+        rc = writer_erase(w, &err);
+        rc = rc != 0 ? rc : segment_roll(w, 0, &err);
+    }
+    if (rc == 0) {
+        say_room(w);
+    } else if (rc != KVS_ENOSPC && rc != KVS_ENOMEM && rc != KVS_EFAILED) {
+        fail_for_good(w, &err);
+    }
+    atomic_store(&w->room_busy, 0);
 }
 
 static int group_write(struct wal *w, struct group *g, struct kvs_error *err)
@@ -346,8 +380,8 @@ static int group_commit(struct wal *w, struct group *g)
     rc = is_void ? 0 : group_finish(w, g, &err);
     /* An append proves that there is room again. Deletes and truncations do not, since they succeed
      * even on a full disk. */
-    if (rc == 0 && !g->frees && atomic_exchange(&w->last_append, 0) != 0) {
-        KVS_LOG(w->host, KVS_LOG_INFO, "journal_has_room", "effect='writes are accepted again'");
+    if (rc == 0 && !g->frees) {
+        say_room(w);
     }
     return rc;
 }

@@ -175,7 +175,13 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req);
 
 static void remove_again(struct metadata *self, struct kvs_request *req)
 {
-    metadata_serve(self, req, NEED_LEADER, remove_on_leader);
+    if (self->leading) {
+        metadata_problem(self, req, 503, "busy", 1,
+                         "'%s' has handed over the leadership, but was elected again",
+                         self->host->node_id);
+    } else {
+        metadata_serve(self, req, NEED_LEADER, remove_on_leader);
+    }
 }
 
 static void change_done(struct kvs_proposal *p, int rc)

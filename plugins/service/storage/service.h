@@ -302,6 +302,12 @@ static inline void run_last(const struct storage *s, uint32_t loop, struct kvs_t
     }
 }
 
+static inline int journal_is_full(const struct storage *s)
+{
+    return KVS_HAS(s->persistence, is_full) && s->persistence->is_full != NULL &&
+           s->persistence->is_full(s->persistence_self);
+}
+
 static inline uint32_t loop_of(const struct storage *s, uint32_t table_id, uint32_t partition)
 {
     return (table_id + partition) % s->host->loop_count;

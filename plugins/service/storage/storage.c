@@ -162,7 +162,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     }
     sum->items += st.item_count;
     sum->bytes += st.key_bytes + st.value_bytes;
-    sum->full += (uint64_t)was_full(&st, now_ns);
+    sum->full += was_full(&st, now_ns) || journal_is_full(s);
     sum->behind += part->lead == NULL && part->leader_hw > st.leo ? part->leader_hw - st.leo : 0;
     snapshots_look(l, part, &st, now_ms);
 }

@@ -45,11 +45,15 @@ struct kvs_append {
     uint32_t count;         /* as in the batch header */
     int32_t rc;             /* used by the plugin: the result for cb */
     uint32_t loop;          /* used by the plugin: the loop on which cb is called */
-    /* 1: the batch only deletes items, so on a full disk it may use the space reserved for that. */
+    /* 1: the batch only deletes items, so on a full disk it may use the space reserved for that.
+     * KVS_APPEND_COPY, only for plugins with `is_full`: another server has stored the batch, and
+     * later deletes wait until this one has it, too. It may use most of that space. */
     uint32_t frees;
     /* Called on the loop that appended, but never before append() has returned. */
     void (*cb)(struct kvs_append *append, int rc);
 };
+
+#define KVS_APPEND_COPY 2u /* see kvs_append.frees */
 
 /* Describes a snapshot. It has the effect of every record below `offset`; recovery replays the
  * records from there on. `meta` is data of the service (at most 64 KiB), which recovery returns. */
@@ -225,6 +229,9 @@ struct kvs_persistence_ops {
     /* How long the disk took for the last appends, which it wrote and synced together; 0: there
      * were none. Thread-safe. May be NULL. */
     uint64_t (*commit_ns)(void *self);
+    /* Whether appends have begun to use the reserved space. The plugin finds out by itself when
+     * there is room again. Thread-safe. May be NULL. */
+    uint32_t (*is_full)(void *self);
 };
 
 #endif

@@ -75,17 +75,19 @@ static int teardown(void **state)
     return 0;
 }
 
-/* A barrier is one write on each member, and a command is two. */
-static void test_fencing__idle_leader__renews_leases_mostly_with_barriers(void **state)
+static void test_fencing__idle_leader__renews_leases_with_barriers_alone(void **state)
 {
     struct world *w = *state;
     uint32_t before = w->c.members[0].barriers;
+    uint64_t index = w->c.index;
 
+    w->c.tells_age = 1;
     for (uint32_t ms = 0; ms < 5000; ms += 50) {
         beat(w, ALL, 50);
         assert_int_equal(number(w, "lease_ms"), 400);
     }
-    assert_in_range(w->c.members[0].barriers - before, 35, 45);
+    assert_in_range(w->c.members[0].barriers - before, 45, 55);
+    assert_int_equal(w->c.index, index);
 }
 
 static void test_fencing__knock_refused__when_the_lease_has_ended(void **state)
@@ -226,7 +228,7 @@ static void test_fencing__older_servers__leases_stay_long(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        CASE(test_fencing__idle_leader__renews_leases_mostly_with_barriers),
+        CASE(test_fencing__idle_leader__renews_leases_with_barriers_alone),
         CASE(test_fencing__knock_refused__when_the_lease_has_ended),
         CASE(test_fencing__knock_accepted__after_the_session),
         CASE(test_fencing__address_fails_anyway__knock_means_nothing),

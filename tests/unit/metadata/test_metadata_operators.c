@@ -242,7 +242,11 @@ static void test_service__quorum__changes_and_refusals(void **state)
                                       "0123456789")),
                      404);
     w->c.change_rc = 0;
-    assert_int_equal(ask(w, 0, "quorum.remove", NULL, PARAMS("id", "m1")), 200);
+    assert_int_equal(ask(w, 0, "quorum.remove", NULL, PARAMS("id", "m3")), 200);
+    assert_string_equal(w->c.changed, "remove m3 ");
+    /* The leader hands over first. Here it stays the leader. */
+    assert_int_equal(ask(w, 0, "quorum.remove", NULL, PARAMS("id", "m1")), 503);
+    assert_string_equal(w->c.changed, "transfer  ");
     world_free(w);
 }
 

@@ -213,10 +213,9 @@ static void test_replication__silent_follower__its_records_are_kept_for_a_while(
     assert_true(replica_heal(&w));
 }
 
-/* R5: the first request is refused because the follower registered again. The next one, already on
- * its way, has the new epoch and is accepted. A leader that did not count the follower in between
- * would commit without it. */
-static void test_replication__r5_refused_then_accepted__loses_nothing(void **state)
+/* R5: the request is refused because the follower registered again. However long the answer takes,
+ * no second request is on its way that could be accepted behind the leader's back. */
+static void test_replication__r5_slow_refusal__loses_nothing(void **state)
 {
     (void)state;
     want_alter();
@@ -225,18 +224,18 @@ static void test_replication__r5_refused_then_accepted__loses_nothing(void **sta
     replica_maps(&w);
     settle_but("partitions.alter", REPLICAS); /* the leader learns the new epoch */
     replica_time(&w, 600);
-    replica_upkeep(&w, 0); /* and tries again */
+    replica_upkeep(&w, 0);
     w.node[2].stuck = 1;
     replica_put_text(&w, "k", "v");
     settle_but("partitions.alter", REPLICAS);
     replica_deliver(&w, replica_find(&w, "partitions.alter", 0));
+    assert_false(replica_asks_to_alter(&w));
     replica_deliver(&w, replica_find(&w, "partitions.alter", 1));
     assert_int_equal(w.isr, 3);
-    replica_deliver(&w, replica_find(&w, "partitions.alter", 0));
-    assert_int_equal(w.isr, 7);
-    assert_true(replica_hw(&w, 0) < replica_leo(&w, 0)); /* node 2 may lead next */
+    assert_true(replica_hw(&w, 0) < replica_leo(&w, 0)); /* until the refusal is confirmed */
     w.node[2].stuck = 0;
     assert_true(replica_heal(&w));
+    assert_true(replica_has(&w, 2, "k", "v"));
 }
 
 /* R2: with too few replicas, new writes are refused immediately, and the outcome of those in
@@ -594,7 +593,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(test_replication__r1_member_being_added__is_waited_for),
         CASE(test_replication__r5_refused__is_given_up),
-        CASE(test_replication__r5_refused_then_accepted__loses_nothing),
+        CASE(test_replication__r5_slow_refusal__loses_nothing),
         CASE(test_replication__r5_no_answer__asked_again_after_half_a_second),
         CASE(test_replication__r12_replica_came_before_the_map__is_known),
         CASE(test_replication__r1_min_isr_was_raised__older_map_changes_nothing),

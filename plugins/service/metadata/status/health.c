@@ -222,8 +222,8 @@ static void look_clock(struct look *l, const char *id, int64_t off)
     }
 }
 
-/* Counts the partitions that a server with a full disk still leads, because no other replica in
- * sync has space to take over. */
+/* Counts the partitions that refuse writes because of this server's full disk: too few of their
+ * replicas in sync have space. If the leader has none either, they count only for that. */
 static uint32_t stuck(const struct look *l, uint32_t slot)
 {
     const struct meta_state *s = &l->self->view->state;
@@ -232,12 +232,18 @@ static uint32_t stuck(const struct look *l, uint32_t slot)
     for (uint32_t k = 0; k < s->table_count; k++) {
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
             const struct meta_partition *p = &s->tables[k]->partitions[i];
-            int full = p->leader == (int32_t)slot;
+            uint32_t roomy = 0;
 
-            for (uint8_t r = 0; full && r < p->isr_count; r++) {
-                full = traffic_full(l->self, p->isr[r]) > 0;
+            if (p->leader < 0) {
+                continue;
             }
-            n += full != 0;
+            for (uint8_t r = 0; r < p->isr_count; r++) {
+                roomy += traffic_full(l->self, p->isr[r]) == 0;
+            }
+            n += roomy < s->tables[k]->spec.min_isr &&
+                 (traffic_full(l->self, (uint32_t)p->leader) > 0
+                      ? p->leader == (int32_t)slot
+                      : state_slot_in(p->isr, p->isr_count, slot));
         }
     }
     return n;

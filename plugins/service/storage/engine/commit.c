@@ -166,13 +166,21 @@ void batch_seal(struct partition *p)
     batch_append(p, b);
 }
 
+/* Whether the journal should store batches of this partition even on a full disk, for a while. */
+static int is_copy(const struct partition *p)
+{
+    const struct kvs_persistence_ops *journal = p->conf.persistence;
+
+    return p->role == PARTITION_FOLLOWER && KVS_HAS(journal, is_full) && journal->is_full != NULL;
+}
+
 void batch_append(struct partition *p, struct batch *b)
 {
     int rc;
 
     b->append.batch = kvs_buf_slice(&b->buf);
     b->in_flight = 1;
-    b->append.frees = !b->adds;
+    b->append.frees = !b->adds ? 1 : is_copy(p) ? KVS_APPEND_COPY : 0;
     p->appends_under_way++;
     (void)atomic_fetch_add_explicit(p->conf.flight_bytes, b->append.batch.len,
                                     memory_order_relaxed);

@@ -365,6 +365,8 @@ void partition_give_up(struct partition *p);
 void partition_slim(struct partition *p);
 /* R2: refuses writes with acks=all from now on, or accepts them again. */
 void partition_refuse_all(struct partition *p, uint32_t refuse);
+/* Refuses writes that add data, as on a full disk, from now on; or accepts them again. */
+void partition_followers_full(struct partition *p, uint32_t are_full);
 /* R14: whether enough other replicas are in sync that a commit shows that this one still leads. */
 void partition_witnessed(struct partition *p, uint32_t is_witnessed);
 

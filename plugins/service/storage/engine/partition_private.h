@@ -229,6 +229,7 @@ struct partition {
     uint64_t lost_from;                        /* offset of the truncation */
     uint32_t lost_epoch;                       /* the epoch in which they were written */
     STAILQ_HEAD(, confirmation) confirmations; /* oldest first; see confirm.c */
+    uint32_t followers_are_full;               /* see partition_followers_full */
     uint32_t is_witnessed;                     /* see partition_witnessed */
     uint64_t stalled_end; /* a confirmation has waited in vain for the records below this offset */
 

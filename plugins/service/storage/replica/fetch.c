@@ -59,7 +59,7 @@ struct fetch {
     struct kvs_request *req;
     char id[NODE_ID_SIZE];
     uint64_t node_epoch;
-    uint32_t max_bytes, wait_ms, count;
+    uint32_t max_bytes, wait_ms, count, is_full;
     int shrink;                 /* of the follower; see loop.shrink */
     uint32_t share_bytes;       /* part of max_bytes for each loop */
     uint32_t phase, woken;      /* used by the request's loop */
@@ -227,7 +227,7 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
     e.leader_epoch = part->leader_epoch;
     e.status = diverges(part->partition, at, &e) ? FETCH_DIVERGING : FETCH_OK;
     if (e.status == FETCH_OK) {
-        lead_fetched(part, sh->fetch->id, sh->fetch->node_epoch, at->offset);
+        lead_fetched(part, sh->fetch->id, sh->fetch->node_epoch, at->offset, sh->fetch->is_full);
     }
     if (e.status == FETCH_OK && sh->fetch->shrink != SHRINK_NONE) {
         /* A request that has waited tells how things were before the last evictions. */
@@ -575,6 +575,7 @@ static int read_head(struct fetch *f, struct kvs_reader *in)
     f->count = kvs_read_u32(in);
     f->node_epoch = kvs_read_u64(in);
     f->max_bytes = kvs_read_u32(in);
+    f->is_full = f->max_bytes & FETCH_DISK_FULL;
     f->wait_ms = kvs_read_u32(in);
     if (!in->failed && version != FETCH_VERSION) {
         return KVS_EFORMAT;

@@ -173,7 +173,7 @@ static void put_head(struct fetcher *f, size_t size, uint32_t wait_ms)
     kvs_write_u8(&w, (uint8_t)(1 + s->loops[f->loop].shrink));
     kvs_write_u32(&w, (uint32_t)((f->body.len - size) / FETCH_POSITION_SIZE));
     kvs_write_u64(&w, s->loops[f->loop].node_epoch);
-    kvs_write_u32(&w, FETCH_BYTES);
+    kvs_write_u32(&w, FETCH_BYTES | (journal_is_full(s) ? FETCH_DISK_FULL : 0));
     kvs_write_u32(&w, wait_ms);
     kvs_write_bytes(&w, s->cluster_id, cluster_len);
     kvs_write_bytes(&w, s->host->node_id, id_len);

@@ -70,17 +70,20 @@ void lead_advance(struct part *part)
 {
     const struct leader *lead = part->lead;
     uint64_t hw = partition_durable(part->partition);
-    uint32_t in_sync = 0;
+    uint32_t in_sync = 0, full = 0;
 
     for (uint32_t i = 0; i < lead->count; i++) {
         const struct replica *r = &lead->replicas[i];
 
         in_sync += r->in_isr;
+        full += r->in_isr && r->is_full;
         if ((r->in_isr || r->adding) && !is_me(part, r) && r->match < hw) {
             hw = r->match;
         }
     }
     partition_refuse_all(part->partition, in_sync < lead->min_isr); /* R2 */
+    /* A record that too few can store would never be committed, nor the deletes behind it. */
+    partition_followers_full(part->partition, full > 0 && in_sync - full < lead->min_isr);
     partition_witnessed(part->partition, (uint32_t)is_witnessed(lead, in_sync));
     if (in_sync >= lead->min_isr && hw > partition_hw(part->partition)) {
         KVS_ASSERT(part->svc->host, holders(part, hw) >= lead->min_isr); /* R1 */
@@ -355,7 +358,8 @@ static int may_enter(const struct part *part, const struct replica *r, uint64_t 
            r->node_epoch == map_node_epoch(&part->svc->loops[part->loop], r->id);
 }
 
-void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset)
+void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset,
+                  uint32_t is_full)
 {
     struct replica *r = replica_find(part->lead, id);
     uint64_t now = kvs_mono_ns(part->svc->host);
@@ -371,6 +375,7 @@ void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64
     }
     r->node_epoch = node_epoch;
     r->match = offset;
+    r->is_full = is_full;
     if (offset >= partition_leo(part->partition)) {
         r->caught_up_ns = now;
     } else if (r->leo_seen != 0 && offset >= r->leo_seen && r->fetched_ns > r->caught_up_ns) {

@@ -23,6 +23,7 @@ struct replica {
     uint64_t refused_epoch;
     uint64_t refused_ns; /* when it was refused; it is proposed again after a while */
     uint32_t in_isr, adding, removing;
+    uint32_t is_full; /* its last fetch had FETCH_DISK_FULL */
     uint32_t is_slow; /* R18: it belongs in the ISR only if min ISR needs it */
     uint32_t upkeeps; /* calls of lead_upkeep since its last fetch; few if this loop was paused */
     /* This leader has already asked it to follow from the oldest batch of the journal
@@ -181,7 +182,8 @@ void lead_update(struct loop *l, struct part *part, const struct table *t);
 void lead_advance(struct part *part);
 /* Called when a follower has fetched. This proves that it has everything below `offset` (R3,
  * R4). */
-void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset);
+void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset,
+                  uint32_t is_full);
 /* Called when a follower that has the records below `offset` is short of memory; see
  * loop.shrink. */
 void lead_asked_to_shrink(struct part *part, uint64_t offset, int percent);
