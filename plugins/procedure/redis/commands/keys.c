@@ -23,7 +23,7 @@ void cmd_type(struct call *c)
     struct value v;
 
     (void)value_find(c, c->argv[1], &v);
-    reply_status(c->out, TYPE_NAMES[v.type]);
+    reply_status(c->out, TYPES[v.type].name);
 }
 
 void cmd_del(struct call *c)
@@ -72,20 +72,13 @@ void cmd_flushdb(struct call *c)
 /* The name of the encoding that comes closest in Redis. */
 static const char *encoding_of(const struct value *v)
 {
-    static const char *const SPREAD[] = {[TYPE_HASH] = "hashtable",
-                                         [TYPE_SET] = "hashtable",
-                                         [TYPE_LIST] = "quicklist",
-                                         [TYPE_ZSET] = "skiplist"};
     struct collection k;
     int64_t number;
 
     if (v->type == TYPE_STRING) {
         return integer_parse(v->item.value, &number) ? "int" : "raw";
     }
-    if (v->type == TYPE_STREAM || v->type == TYPE_UNKNOWN) {
-        return TYPE_NAMES[v->type];
-    }
-    return head_read(&v->item, &k) && k.is_spread ? SPREAD[v->type] : "listpack";
+    return head_read(&v->item, &k) && k.is_spread ? TYPES[v->type].spread : TYPES[v->type].packed;
 }
 
 void cmd_object(struct call *c)

@@ -36,10 +36,7 @@ struct scan {
 
 static int type_parse(struct kvs_slice name, struct scan *s)
 {
-    s->type = TYPE_STREAM;
-    while (s->type != TYPE_NONE && !is_word(name, TYPE_NAMES[s->type])) {
-        s->type--;
-    }
+    s->type = type_named(name);
     s->has_unknown_type = s->type == TYPE_NONE;
     return 1;
 }

@@ -18,8 +18,6 @@
 #define COUNT_MAX     (UINT64_C(1) << 40)
 #define COPIES_MAX    8192u /* a command that changes a collection more often spreads it */
 
-static const uint32_t FIELD_COUNTS[] = {[TYPE_LIST] = 3, [TYPE_STREAM] = FIELDS_MAX};
-
 size_t ordinal_put(char *to, uint64_t v)
 {
     size_t count = v == 0 ? 0 : (size_t)(64 - __builtin_clzll(v) + 6) / 7;
@@ -47,12 +45,12 @@ int head_read(const struct kvs_txn_item *item, struct collection *ret)
 
     *ret = (struct collection){
         .key = item->key, .type = type_of(item), .exists = 1, .expires_at_ms = item->expires_at_ms};
-    if (ret->type == TYPE_STRING || ret->type == TYPE_UNKNOWN || kvs_read_u8(&r) != HEAD_FORMAT) {
+    if (!is_collection(ret->type) || kvs_read_u8(&r) != HEAD_FORMAT) {
         return 0;
     }
     ret->is_spread = kvs_read_u8(&r);
     ret->count = kvs_read_varint(&r);
-    for (uint32_t i = 0; i < FIELD_COUNTS[ret->type]; i++) {
+    for (uint32_t i = 0; i < TYPES[ret->type].field_count; i++) {
         ret->fields[i] = kvs_read_varint(&r);
     }
     if (r.failed || ret->is_spread > 1 || ret->count > COUNT_MAX) {
@@ -99,20 +97,20 @@ void collection_save(struct collection *k)
 {
     char bytes[HEAD_SIZE_MAX];
     struct kvs_writer w = kvs_write_begin(bytes, sizeof bytes);
-    struct kvs_txn_item head = {k->key, {bytes, 0}, content_type_of(k->type), k->expires_at_ms};
+    struct kvs_txn_item head = {k->key, {bytes, 0}, TYPES[k->type].content_type, k->expires_at_ms};
 
     if (!k->is_changed) {
         return;
     }
     k->is_changed = 0;
-    if (k->count == 0 && k->type != TYPE_STREAM) {
+    if (k->count == 0 && !TYPES[k->type].stays_when_empty) {
         value_delete(k->call, k->key);
         return;
     }
     kvs_write_u8(&w, HEAD_FORMAT);
     kvs_write_u8(&w, (uint8_t)k->is_spread);
     kvs_write_varint(&w, k->count);
-    for (uint32_t i = 0; i < FIELD_COUNTS[k->type]; i++) {
+    for (uint32_t i = 0; i < TYPES[k->type].field_count; i++) {
         kvs_write_varint(&w, k->fields[i]);
     }
     if (k->is_spread) {

@@ -46,6 +46,8 @@ static inline struct kvs_slice key_join(char *room, const char *prefix, struct k
 
 #define WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
 
+/* ---- types.c --------------------------------------------------------------------------------- */
+
 /* TYPE_UNKNOWN is a head that a newer version has written. It can be deleted or replaced, and keeps
  * its parts until then. 0.3.0 takes such a head for a string and deletes its parts, so write a new
  * type or encoding only if kvs_txn.feature_level is that of the release that brings it. */
@@ -57,8 +59,29 @@ enum type {
     TYPE_LIST,
     TYPE_ZSET,
     TYPE_STREAM,
-    TYPE_UNKNOWN
+    TYPE_UNKNOWN,
+    TYPE_COUNT
 };
+
+struct type_info {
+    const char *name;              /* as TYPE replies */
+    struct kvs_slice content_type; /* of its head; empty unless it is a collection */
+    const char *packed, *spread;   /* the encodings that come closest in Redis */
+    uint8_t field_count;           /* of its head, at most FIELDS_MAX */
+    uint8_t entries_per_member;
+    uint8_t stays_when_empty;
+    uint8_t has_pops; /* clients can block to take its members, and are served in turn */
+};
+
+extern const struct type_info TYPES[TYPE_COUNT];
+
+enum type type_of(const struct kvs_txn_item *item);
+enum type type_named(struct kvs_slice name); /* TYPE_NONE if there is none */
+
+static inline int is_collection(enum type type)
+{
+    return TYPES[type].content_type.len > 0;
+}
 
 /* ---- values.c: keys of any type -------------------------------------------------------------- */
 
@@ -66,8 +89,6 @@ struct value {
     enum type type;
     struct kvs_txn_item item; /* for TYPE_NONE, only the key is set */
 };
-
-extern const char *const TYPE_NAMES[]; /* by enum type, as TYPE replies; ends with NULL */
 
 /* Convert between a key of Redis and that of its item. */
 struct kvs_slice item_key(struct call *c, struct kvs_slice key);
@@ -78,8 +99,6 @@ int is_digest(struct kvs_slice stored_key);
 /* Return a stored item as commands see it. */
 struct kvs_txn_item item_unwrap(struct kvs_txn_item stored);
 int item_peek(struct kvs_txn *txn, struct kvs_slice stored_key, struct kvs_txn_item *ret);
-enum type type_of(const struct kvs_txn_item *item);
-struct kvs_slice content_type_of(enum type type);
 
 /* Returns whether the key exists. */
 int value_find(struct call *c, struct kvs_slice key, struct value *ret);

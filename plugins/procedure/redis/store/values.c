@@ -5,21 +5,7 @@
 
 #include "waiters.h"
 
-#define HEAD_TYPE   "application/x.redis-"
 #define SHA256_SIZE 32u
-
-const char *const TYPE_NAMES[] = {"none", "string", "hash",    "set", "list",
-                                  "zset", "stream", "unknown", NULL};
-
-#define TEXT(text)                                                                                 \
-    {                                                                                              \
-        text, sizeof(text) - 1                                                                     \
-    }
-static const struct kvs_slice CONTENT_TYPES[] = {
-    [TYPE_HASH] = TEXT(HEAD_TYPE "hash"),     [TYPE_SET] = TEXT(HEAD_TYPE "set"),
-    [TYPE_LIST] = TEXT(HEAD_TYPE "list"),     [TYPE_ZSET] = TEXT(HEAD_TYPE "zset"),
-    [TYPE_STREAM] = TEXT(HEAD_TYPE "stream"),
-};
 
 struct kvs_slice item_key(struct call *c, struct kvs_slice key)
 {
@@ -69,25 +55,6 @@ struct kvs_txn_item item_unwrap(struct kvs_txn_item item)
         item.value = r.rest;
     }
     return item;
-}
-
-enum type type_of(const struct kvs_txn_item *item)
-{
-    if (item->content_type.len < strlen(HEAD_TYPE) ||
-        memcmp(item->content_type.ptr, HEAD_TYPE, strlen(HEAD_TYPE)) != 0) {
-        return TYPE_STRING;
-    }
-    for (enum type t = TYPE_HASH; t <= TYPE_STREAM; t++) {
-        if (kvs_slice_eq(item->content_type, CONTENT_TYPES[t])) {
-            return t;
-        }
-    }
-    return TYPE_UNKNOWN;
-}
-
-struct kvs_slice content_type_of(enum type type)
-{
-    return CONTENT_TYPES[type];
 }
 
 /* ---- reads ----------------------------------------------------------------------------------- */

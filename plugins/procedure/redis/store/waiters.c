@@ -260,7 +260,7 @@ void waiter_resume(struct request *r, uint64_t id)
 
 void waiters_note(struct database *db, struct kvs_slice key, enum type type)
 {
-    if (db->waiters != NULL && (type == TYPE_LIST || type == TYPE_ZSET)) {
+    if (db->waiters != NULL && TYPES[type].has_pops) {
         queue_change(db->waiters, queue_find(db->waiters, key, type));
     }
 }

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The types of keys, one row each; see store.h. */
+#include "store.h"
+
+#define HEAD_PREFIX "application/x.redis-"
+
+/* The name is part of the content type of a head, so it must never change. */
+#define COLLECTION(name_, packed_, spread_, ...)                                                   \
+    {                                                                                              \
+        .name = (name_), .content_type = {HEAD_PREFIX name_, sizeof(HEAD_PREFIX name_) - 1},       \
+        .packed = (packed_), .spread = (spread_), __VA_ARGS__                                      \
+    }
+
+const struct type_info TYPES[TYPE_COUNT] = {
+    [TYPE_NONE] = {.name = "none"},
+    [TYPE_STRING] = {.name = "string"},
+    [TYPE_HASH] = COLLECTION("hash", "listpack", "hashtable", .entries_per_member = 1),
+    [TYPE_SET] = COLLECTION("set", "listpack", "hashtable", .entries_per_member = 1),
+    [TYPE_LIST] = COLLECTION("list", "listpack", "quicklist", .entries_per_member = 1,
+                             .field_count = 3, .has_pops = 1),
+    [TYPE_ZSET] =
+        COLLECTION("zset", "listpack", "skiplist", .entries_per_member = 2, .has_pops = 1),
+    [TYPE_STREAM] = COLLECTION("stream", "stream", "stream", .entries_per_member = 1,
+                               .field_count = FIELDS_MAX, .stays_when_empty = 1),
+    [TYPE_UNKNOWN] = {.name = "unknown", .packed = "unknown"},
+};
+
+enum type type_of(const struct kvs_txn_item *item)
+{
+    if (item->content_type.len < strlen(HEAD_PREFIX) ||
+        memcmp(item->content_type.ptr, HEAD_PREFIX, strlen(HEAD_PREFIX)) != 0) {
+        return TYPE_STRING;
+    }
+    for (enum type t = TYPE_NONE; t < TYPE_COUNT; t++) {
+        if (is_collection(t) && kvs_slice_eq(item->content_type, TYPES[t].content_type)) {
+            return t;
+        }
+    }
+    return TYPE_UNKNOWN;
+}
+
+enum type type_named(struct kvs_slice name)
+{
+    for (enum type t = TYPE_NONE; t < TYPE_COUNT; t++) {
+        if (is_word(name, TYPES[t].name)) {
+            return t;
+        }
+    }
+    return TYPE_NONE;
+}
