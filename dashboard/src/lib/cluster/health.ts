@@ -134,7 +134,12 @@ function warning(c: Cluster, map: ClusterMap | undefined, down: number): Verdict
   }
   for (const [code, one, several, effect] of [
     ['cut_off', 'is cut off', 'are cut off', 'Some storage servers cannot reach each other.'],
-    ['slow_disk', 'has a slow disk', 'have slow disks', 'Writes are slow only where a slow disk is needed.'],
+    [
+      'slow_disk',
+      'has a slow disk',
+      'have slow disks',
+      'Writes are slow only where a slow disk is needed.',
+    ],
   ] as const) {
     const names = subjectsOf(c, code);
 

@@ -128,8 +128,8 @@ public final class Table {
         long deadline = deadline();
         long giveUpAt = deadline - (deadline - Clock.now()) / 3; // a round needs some time
         while (true) {
-            Options options = Options.parse(
-                    "update", more, Name.TTL, Name.PARTITION_KEY, Name.INDEXES, Name.CONTENT_TYPE, Name.AS_PUT);
+            Options options = Options.parse("update", more, Name.TTL, Name.PARTITION_KEY,
+                    Name.INDEXES, Name.CONTENT_TYPE, Name.AS_PUT);
             Item old = withTimeout(deadline - Clock.now()).getWithIndexes(key, options);
             long began = Clock.now();
             Optional<T> value = change.apply(Optional.ofNullable(old));
