@@ -70,6 +70,7 @@ struct map {
     uint64_t version;
     uint32_t table_count, node_count;
     uint32_t slow_count; /* of the nodes */
+    uint32_t feature_level;
     /* All lower ids have been assigned: if one is missing from the map, its table was dropped. */
     uint32_t next_table_id;
     int me;                /* index of this server in nodes; -1: it is not registered */

@@ -683,19 +683,4 @@ struct index_walk {
 };
 int partition_index_step(struct partition *p, struct index_walk *walk, uint32_t max);
 
-/* ---- recovery (one pool thread, before any loop sees the partition) -------------------------- */
-
-int partition_recover_begin(struct partition *p, const struct kvs_snapshot_info *info,
-                            struct kvs_error *err);
-int partition_recover_block(struct partition *p, struct kvs_slice raw, struct kvs_error *err);
-int partition_recover_end(struct partition *p, struct kvs_error *err);
-int partition_recover_batch(struct partition *p, const struct kvs_batch_header *h,
-                            struct kvs_slice payload, struct kvs_error *err);
-/* Completes a recovery. After any failed step, the partition can only be freed.
- *
- * A snapshot may contain versions that are newer than its offset. If the log does not reach them, a
- * partition with a single replica returns KVS_ECORRUPT. With several replicas, it stays unreadable
- * until it has caught up with its leader. */
-int partition_recover_finish(struct partition *p, struct kvs_error *err);
-
 #endif

@@ -10,6 +10,8 @@
  *
  * Snapshot blocks are sequences of (varint epoch, varint offset, record): a PUT per item, an ANSWER
  * per remembered response. */
+#include "replay.h"
+
 #include "partition_private.h"
 
 static int damaged(struct kvs_error *err, const char *what)

@@ -60,7 +60,8 @@ const char *newer_table(const struct storage *s, const struct table *t, const js
 
 void newer_encodings(struct map *m, const json_t *root)
 {
+    m->feature_level = level_of(root);
     for (uint32_t i = 0; i < m->table_count; i++) {
-        m->tables[i]->limits.feature_level = level_of(root);
+        m->tables[i]->limits.feature_level = m->feature_level;
     }
 }

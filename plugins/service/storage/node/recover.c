@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "engine/replay.h"
 #include "node/node.h"
 
 #define ROOM_MS 5000u /* how often to check whether a full disk has free space again */

@@ -32,6 +32,7 @@
 #include <stdio.h>
 
 #include "answer.h"
+#include "engine/replay.h"
 #include "replica/replica.h"
 
 #define VERSION     1u

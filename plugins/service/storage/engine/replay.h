@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Recovers a partition from its snapshot and its log. Runs on one pool thread, before any loop sees
+ * the partition. */
+#ifndef STORAGE_REPLAY_H
+#define STORAGE_REPLAY_H
+
+#include "partition.h"
+
+int partition_recover_begin(struct partition *p, const struct kvs_snapshot_info *info,
+                            struct kvs_error *err);
+int partition_recover_block(struct partition *p, struct kvs_slice raw, struct kvs_error *err);
+int partition_recover_end(struct partition *p, struct kvs_error *err);
+int partition_recover_batch(struct partition *p, const struct kvs_batch_header *h,
+                            struct kvs_slice payload, struct kvs_error *err);
+/* Completes a recovery. After any failed step, the partition can only be freed.
+ *
+ * A snapshot may contain versions that are newer than its offset. If the log does not reach them, a
+ * partition with a single replica returns KVS_ECORRUPT. With several replicas, it stays unreadable
+ * until it has caught up with its leader. */
+int partition_recover_finish(struct partition *p, struct kvs_error *err);
+
+#endif
