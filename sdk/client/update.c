@@ -105,8 +105,11 @@ static int write_back(const struct update *u, struct kvs_result *read, struct kv
     put.timeout_ms = time_left_ms(u);
     put.flags = read->code == 0 ? 0 : KVS_OP_IF_ABSENT;
     put.if_version = read->code == 0 ? read->item.version : NULL;
+    if ((u->op->flags & KVS_OP_AS_PUT) != 0) {
+        return kvs_item_run(u->client, u->table, &put, ret_result);
+    }
     kvs_buf_init(&indexes, &client_heap, &client_memory);
-    if (read->code == 0 && (u->op->flags & KVS_OP_AS_PUT) == 0) {
+    if (read->code == 0) {
         put.content_type = put.content_type == NULL ? read->item.content_type : put.content_type;
         if (put.ttl_ms == 0 && put.expires_at_ms == 0) {
             keep_deadline(u, &read->item, &put);
