@@ -11,7 +11,8 @@
 
 #include "metadata.h"
 
-/* Claims come once a second (monitor.c), and one of them may be on its way to the former process. */
+/* Claims come once a second (monitor.c), and one of them may be on its way to the former
+ * process. */
 #define CLAIM_TIMEOUT_MS 1000u
 #define CLAIM_WAIT_MS    2500u
 

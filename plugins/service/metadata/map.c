@@ -7,8 +7,8 @@
  * The text of a table is cached until the table changes. A version of the map is assembled once,
  * and shared by all requests that wait for it. With delta=true the response contains only tables
  * that changed after the client's version, with all their partitions, and the ids of all existing
- * tables. Storage servers ask for a sparse delta, which has only the partitions that changed; older
- * metadata servers ignore that wish. A caller who may see only some tables gets a map with only those. */
+ * tables. Storage servers ask for a sparse delta, which has only the partitions that changed. A
+ * caller who may see only some tables gets a map with only those. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>

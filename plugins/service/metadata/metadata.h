@@ -22,10 +22,10 @@
  * Files: machine/ (the replicated state, which does not use the other files); metadata.c (life
  * cycle, consensus, waiting, proposals), lead.c (who answers), monitor.c (periodic work of the
  * leader), lease.c (leases and fencing), sideline.c (slow and cut-off nodes), claim.c (members
- * without data), members.c, reach.c, status/ (information for people), map.c (the map), guide.c (refers clients to storage servers),
- * page.c (lists in pages), tables.c, replicas.c, cluster.c, tokens.c, admin.c, quorum.c (requests
- * of clients and operators), peers.c (requests of storage servers), methods.c and schemas.c (the
- * declarations of methods). */
+ * without data), members.c, reach.c, status/ (information for people), map.c (the map), guide.c
+ * (refers clients to storage servers), page.c (lists in pages), tables.c, replicas.c, cluster.c,
+ * tokens.c, admin.c, quorum.c (requests of clients and operators), peers.c (requests of storage
+ * servers), methods.c and schemas.c (the declarations of methods). */
 #ifndef KVS_METADATA_METADATA_H
 #define KVS_METADATA_METADATA_H
 
@@ -427,7 +427,8 @@ void outages_fini(struct metadata *self);
 /* map.c */
 void map_get(void *self, struct kvs_request *req);
 void map_watch(void *self, struct kvs_request *req);
-/* Notes which partitions have changed. Called before `is` replaces `was`, which is NULL at first. */
+/* Notes which partitions have changed. Called before `is` replaces `was`, which is NULL at
+ * first. */
 void map_view(const struct meta_state *was, const struct meta_state *is);
 void map_text_unref(void *map_text); /* any thread */
 json_t *partition_view(const struct metadata *self, struct kvs_request *req,

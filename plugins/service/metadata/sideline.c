@@ -9,8 +9,8 @@
  *               answer from it
  *
  * A sidelined server is drained: it leads only what no other server can lead. It keeps its session,
- * so wrong evidence costs a change of leaders and nothing else. It returns when it has been well for
- * a while, by a stricter measure, so that a server on the edge does not come and go.
+ * so wrong evidence costs a change of leaders and nothing else. It returns when it has been well
+ * for a while, by a stricter measure, so that a server on the edge does not come and go.
  *
  * Everything runs on loop 0; timing.h has the times. */
 #include <inttypes.h>

@@ -150,7 +150,8 @@ static enum outcome show_run(struct ctl *ctl)
                          bytes_text(ctl, limit), cells[5]));
     put_fact(ctl, "ops/s", cells[6]);
     put_fact(ctl, "behind", cells[7]);
-    put_fact(ctl, "disk sync", d_of(node, "sync_ms") > 0 ? textf(ctl, "%.1f ms", d_of(node, "sync_ms")) : NULL);
+    put_fact(ctl, "disk sync",
+             d_of(node, "sync_ms") > 0 ? textf(ctl, "%.1f ms", d_of(node, "sync_ms")) : NULL);
     put_tables(ctl, map, id);
     return DONE;
 }

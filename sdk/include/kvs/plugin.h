@@ -37,9 +37,9 @@
  *        and call_cancel of transports. New flag: KVS_REQUEST_EFFECT. `address` of consensus
  *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails.
  *        The kind `procedure`. kvs_request.usage.
- *   1.3  `levels` and `age_ms` of consensus plugins, `commit_ns` and `is_full` of persistence plugins,
- *        kvs_txn.feature_level. host->suspend and host->wake. A completed request stays valid until
- *        the running callback has returned. */
+ *   1.3  `levels` and `age_ms` of consensus plugins, `commit_ns` and `is_full` of persistence
+ *        plugins, kvs_txn.feature_level. host->suspend and host->wake. A completed request stays
+ *        valid until the running callback has returned. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

@@ -176,7 +176,8 @@ static void bench_move(struct bench *b)
         read_version(b, after, sizeof after);
         (void)snprintf(partition, sizeof partition, "%u", r);
         t = now_ms();
-        ask(b, "partitions.reassign", "{\"replicas\":[\"storage-9\",\"storage-10\",\"storage-11\"]}",
+        ask(b, "partitions.reassign",
+            "{\"replicas\":[\"storage-9\",\"storage-10\",\"storage-11\"]}",
             (const char *const[]){"table", "large", "partition", partition, NULL}, 202);
         for (uint64_t i = 0; i < b->nodes; i++) {
             ask(b, "metadata.watch", NULL, params, 200);
@@ -184,8 +185,8 @@ static void bench_move(struct bench *b)
         }
         took[r] = now_ms() - t;
     }
-    (void)snprintf(text, sizeof text, "one of a table's 2000 partitions moves (%" PRIu64 " KiB each)",
-                   bytes >> 10);
+    (void)snprintf(text, sizeof text,
+                   "one of a table's 2000 partitions moves (%" PRIu64 " KiB each)", bytes >> 10);
     row(b, text, took, "ms", "");
 }
 

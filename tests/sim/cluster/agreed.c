@@ -6,8 +6,8 @@
  * the majority is replaced after an election timeout and learns of it late, as with Raft. Its
  * proposals wait; the seed decides which of those in progress at the next election survive. Members
  * keep nothing on their disks: after a restart they start with the last snapshot. As in the plugin,
- * an entry waits for the leader's disk and a barrier does not, and a leader hands over when its disk
- * has held a majority up for an election timeout.
+ * an entry waits for the leader's disk and a barrier does not, and a leader hands over when its
+ * disk has held a majority up for an election timeout.
  *
  * The consensus plugin itself is simulated in tests/sim/raft_sim.c. */
 #include "cluster.h"

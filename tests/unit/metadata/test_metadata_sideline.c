@@ -80,7 +80,7 @@ static void test_sideline__slow_for_a_session__hands_over_until_it_is_well(void 
     assert_string_not_equal(leader(w, 0), "a");
     assert_true(has_reason("a", "slow_disk"));
     assert_false(has_reason("a", "draining"));
-    report(20000, EDGE, FAST, FAST); /* not slow enough to be sidelined, nor fast enough to return */
+    report(20000, EDGE, FAST, FAST); /* too fast to be sidelined, too slow to return */
     report(14000, FAST, FAST, FAST);
     assert_true(is_sidelined("a"));
     report(1500, FAST, FAST, FAST);

@@ -38,13 +38,14 @@ static void catch_up(void)
     json_t *p = partition(w, 0);
     char body[400];
 
-    (void)snprintf(body, sizeof body,
-                   "{\"id\":\"a\",\"node_epoch\":%d,\"changes\":[{\"table\":1,\"partition\":0,"
-                   "\"leader_epoch\":%d,\"partition_epoch\":%d,\"isr\":[{\"id\":\"a\",\"node_epoch\""
-                   ":%d},{\"id\":\"b\",\"node_epoch\":%d},{\"id\":\"c\",\"node_epoch\":%d}]}]}",
-                   (int)epochs[0], (int)json_integer_value(json_object_get(p, "leader_epoch")),
-                   (int)json_integer_value(json_object_get(p, "partition_epoch")), (int)epochs[0],
-                   (int)epochs[1], (int)epochs[2]);
+    (void)snprintf(
+        body, sizeof body,
+        "{\"id\":\"a\",\"node_epoch\":%d,\"changes\":[{\"table\":1,\"partition\":0,"
+        "\"leader_epoch\":%d,\"partition_epoch\":%d,\"isr\":[{\"id\":\"a\",\"node_epoch\""
+        ":%d},{\"id\":\"b\",\"node_epoch\":%d},{\"id\":\"c\",\"node_epoch\":%d}]}]}",
+        (int)epochs[0], (int)json_integer_value(json_object_get(p, "leader_epoch")),
+        (int)json_integer_value(json_object_get(p, "partition_epoch")), (int)epochs[0],
+        (int)epochs[1], (int)epochs[2]);
     assert_int_equal(ask(w, 0, "partitions.alter", body, NULL), 200);
 }
 
@@ -133,12 +134,13 @@ static void test_wishes__one_partition_changes__a_sparse_map_has_only_that(void 
     assert_int_equal(ask(w, 0, "partitions.reassign", "{\"replicas\":[\"a\",\"b\",\"c\"]}",
                          PARAMS("table", "t", "partition", "7")),
                      202);
-    assert_int_equal(
-        ask(w, 0, "metadata.watch", NULL, PARAMS("after", after, "delta", "true", "sparse", "true")),
-        200);
+    assert_int_equal(ask(w, 0, "metadata.watch", NULL,
+                         PARAMS("after", after, "delta", "true", "sparse", "true")),
+                     200);
     assert_int_equal(listed(w, "tables"), 1);
     assert_int_equal(listed(w, "partitions"), 1);
-    assert_int_equal(ask(w, 0, "metadata.watch", NULL, PARAMS("after", after, "delta", "true")), 200);
+    assert_int_equal(ask(w, 0, "metadata.watch", NULL, PARAMS("after", after, "delta", "true")),
+                     200);
     assert_int_equal(listed(w, "partitions"), 100); /* as servers of 0.3 expect */
 }
 

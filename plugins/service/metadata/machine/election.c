@@ -315,8 +315,8 @@ static void slots_order(const struct meta_partition *p, uint16_t *list, uint8_t 
 }
 
 /* R18: a leader that is cut off may have dropped its followers from the ISR. One of the ELR returns
- * to it then, and takes over. The former leader stays in the ISR, so that nothing is committed while
- * it may have a lease (R14). */
+ * to it then, and takes over. The former leader stays in the ISR, so that nothing is committed
+ * while it may have a lease (R14). */
 static void recall_heir(struct meta_work *w, struct meta_partition *p)
 {
     int32_t heir;

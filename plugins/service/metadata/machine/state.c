@@ -5,7 +5,8 @@
  * Commands are JSON objects. Each contains "now", the Unix ms of the proposer, and may contain
  * "rules"; see META_LEVEL.
  *   {"op":"cluster.init","cluster_id":"..","secret":"<64 hex>"}                  once
- *   {"op":"table.create","body":{..},"seed":"<hex>","first_epoch":n?,"provisional":0|1?}   returns its id
+ *   {"op":"table.create","body":{..},"seed":"<hex>","first_epoch":n?,"provisional":0|1?}
+ *       returns its id
  *   {"op":"table.alter","name","body":{..},"first_epoch":n?}
  *   {"op":"table.drop","name"}
  *   {"op":"setting.set","values":{name: number|null}}

@@ -212,8 +212,8 @@ struct meta_table {
     struct meta_partition *partitions; /* [spec.partitions] */
     /* The members from here on are not part of the state. The live state and its copies share
      * tables; state_own makes a private copy of a table before a change. `text` is the table's part
-     * of the map, and `versions` has the one in which each partition last changed. Loop 0 makes both
-     * (map.c), with malloc. */
+     * of the map, and `versions` has the one in which each partition last changed. Loop 0 makes
+     * both (map.c), with malloc. */
     atomic_uint refs;
     uint64_t *versions;
     char *text;

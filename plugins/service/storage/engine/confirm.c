@@ -7,8 +7,8 @@
  * reads of one round share the record, and that of any write will do.
  *
  * A read waits as long as a write would, or until the leader has no witness or a lease again. If
- * nothing is committed in that time, further reads are refused at once, until the log moves again. So
- * a leader that is cut off does not fill its log, and clients soon look for another one. */
+ * nothing is committed in that time, further reads are refused at once, until the log moves again.
+ * So a leader that is cut off does not fill its log, and clients soon look for another one. */
 #include "partition_private.h"
 
 struct confirmation {

@@ -7,8 +7,9 @@
  * journal. When they are durable, it sends the next request, which also acknowledges them. So a
  * write waits for one round trip and one fdatasync.
  *
- * R18: a leader that does not answer is reported to the metadata service, which gives its partitions
- * to others. Its fetcher then stays, and sends empty requests until the leader answers again. */
+ * R18: a leader that does not answer is reported to the metadata service, which gives its
+ * partitions to others. Its fetcher then stays, and sends empty requests until the leader answers
+ * again. */
 #include <inttypes.h>
 #include <stdio.h>
 

@@ -59,8 +59,8 @@ static uint32_t in_sync_count(const struct leader *lead)
     return n;
 }
 
-/* R14: whether a commit proves that no later leader has committed anything. The replicas outside the
- * ISR must be too few for that, since an unclean election may have chosen one of them. */
+/* R14: whether a commit proves that no later leader has committed anything. The replicas outside
+ * the ISR must be too few for that, since an unclean election may have chosen one of them. */
 static int is_witnessed(const struct leader *lead, uint32_t in_sync)
 {
     return in_sync > 1 && lead->count - in_sync < lead->min_isr && !lead->is_alone;
@@ -489,8 +489,8 @@ static int is_late(const struct leader *lead, const struct replica *r,
            is_silent(r, ms, now_ns);
 }
 
-/* Marks the replicas that have to leave the ISR, and returns their number. A slow one leaves once it
- * has fetched in this epoch: then it knows that it does not lead (R14). */
+/* Marks the replicas that have to leave the ISR, and returns their number. A slow one leaves once
+ * it has fetched in this epoch: then it knows that it does not lead (R14). */
 static uint32_t mark_leaving(struct part *part, const struct cluster_settings *c, uint64_t now_ns)
 {
     struct leader *lead = part->lead;
