@@ -10,8 +10,8 @@
 
 const struct kvs_mem_tag wal_memory = {"persistence.wal"};
 
-#define TRIM_MS 60000u /* how often to check the age of kept files */
-#define ROOM_MS 1000u  /* how often to look for room on a full disk */
+#define TRIM_MS 60000u      /* how often to check the age of kept files */
+#define ROOM_NS 1000000000u /* how often to look for room on a full disk */
 
 static const char *const SYNC_CHOICES[] = {"always", "interval", "os", NULL};
 
@@ -303,15 +303,6 @@ static void on_sync_timer(void *arg)
     }
 }
 
-static void on_room_timer(void *arg)
-{
-    struct wal *w = arg;
-
-    if (atomic_load(&w->is_full) && atomic_exchange(&w->room_busy, 1) == 0) {
-        w->host->queue_submit(w->host->ctx, w->journal, &w->room_work);
-    }
-}
-
 static void on_trim_timer(void *arg)
 {
     const struct wal *w = arg;
@@ -336,7 +327,6 @@ static void start_timers(void *arg)
         w->sync_timer = w->host->timer_start(w->host->ctx, w->conf->sync_interval_ms,
                                              w->conf->sync_interval_ms, on_sync_timer, w);
     }
-    w->room_timer = w->host->timer_start(w->host->ctx, ROOM_MS, ROOM_MS, on_room_timer, w);
     if (keeps(w)) {
         w->trim_timer = w->host->timer_start(w->host->ctx, TRIM_MS, TRIM_MS, on_trim_timer, w);
     }
@@ -348,7 +338,6 @@ static void stop_timers(void *arg)
 
     kvs_timer_end(w->host, &w->sync_timer);
     kvs_timer_end(w->host, &w->trim_timer);
-    kvs_timer_end(w->host, &w->room_timer);
 }
 
 /* Runs on every loop after `open` was set to 0. Passes the last appends to the journal thread; new
@@ -427,9 +416,17 @@ static uint64_t wal_commit_ns(void *self)
 
 static uint32_t wal_is_full(void *self)
 {
-    const struct wal *w = self;
+    struct wal *w = self;
 
-    return atomic_load(&w->is_full);
+    if (!atomic_load(&w->is_full)) {
+        return 0;
+    }
+    if (atomic_load(&w->open) && kvs_mono_ns(w->host) - atomic_load(&w->room_ns) >= ROOM_NS &&
+        atomic_exchange(&w->room_busy, 1) == 0) {
+        atomic_store(&w->room_ns, kvs_mono_ns(w->host));
+        w->host->queue_submit(w->host->ctx, w->journal, &w->room_work);
+    }
+    return 1;
 }
 
 static void wal_status(void *self, struct kvs_persistence_status *ret)

@@ -72,9 +72,9 @@ struct wal_conf {
 /* Maximum number of zeros written after a frame; see writer.c. */
 #define AHEAD_SIZE (256u << 10)
 #define SLICES_MAX (GROUP_COUNT_MAX + 2u + AHEAD_SIZE / ZEROS_SIZE)
-/* On a full disk, the last 1/8 of a segment is reserved for deletes and for batches that other
+/* On a full disk, the last 1/16 of a segment is reserved for deletes and for batches that other
  * servers have stored already; the last 1/64 for deletes alone. */
-#define RESERVE_SHARE 8u
+#define RESERVE_SHARE 16u
 #define SPARE_SHARE   64u
 
 /* The headers of segments, frames, snapshots and blobs begin with a magic number and a checksum.
@@ -323,7 +323,7 @@ struct wal {
     _Atomic uint32_t is_full;   /* see kvs_persistence_ops */
     _Atomic uint32_t room_busy; /* room_work is submitted */
     struct kvs_work room_work;
-    struct kvs_timer *room_timer;
+    _Atomic uint64_t room_ns; /* when it was last submitted */
     _Atomic uint32_t open;    /* between recovery and stop */
     _Atomic uint64_t busy_ns; /* when the current write began; 0: there is none */
 

@@ -229,8 +229,8 @@ struct kvs_persistence_ops {
     /* How long the disk took for the last appends, which it wrote and synced together; 0: there
      * were none. Thread-safe. May be NULL. */
     uint64_t (*commit_ns)(void *self);
-    /* Whether appends have begun to use the reserved space. The plugin finds out by itself when
-     * there is room again. Thread-safe. May be NULL. */
+    /* Whether appends have begun to use the reserved space. While it is being asked, the plugin
+     * finds out by itself when there is room again. Called on any loop. May be NULL. */
     uint32_t (*is_full)(void *self);
 };
 

@@ -143,7 +143,7 @@ static void test_wal__disk_full__deletes_pass_for_a_while(void **state)
     static const struct wal_conf SPARE = {.sync = WAL_SYNC_ALWAYS,
                                           .sync_interval_ms = 100,
                                           .segment_size = 64 * 1024,
-                                          .snapshot_interval_ms = 60000}; /* reserves 1 KiB */
+                                          .snapshot_interval_ms = 60000}; /* reserves 4 KiB */
     struct world *w = wal_new(&SPARE, 4, 2);
     struct put *p;
     uint32_t passed = 0;
@@ -157,14 +157,15 @@ static void test_wal__disk_full__deletes_pass_for_a_while(void **state)
         rc = p->rc;
     }
     assert_int_equal(world_status(w).last_append, KVS_ENOSPC);
-    w->frees = 1;
-    for (int rc = 0; rc == 0; passed += rc == 0) {
-        p = put(w, 1, 100);
-        world_run(w);
-        rc = p->rc;
-        assert_int_equal(world_status(w).last_append, KVS_ENOSPC);
+    for (w->frees = KVS_APPEND_COPY; w->frees > 0; w->frees--) { /* copies, then deletes */
+        for (int rc = 0; rc == 0; passed += rc == 0) {
+            p = put(w, 1, 100);
+            world_run(w);
+            rc = p->rc;
+            assert_int_equal(world_status(w).last_append, KVS_ENOSPC);
+        }
+        assert_int_equal(passed, w->frees == KVS_APPEND_COPY ? 6 : 8); /* frames of 512 bytes */
     }
-    assert_int_equal(passed, 2); /* frames of 512 bytes */
     world_crash(w, 1);
     wal_again(w);
     kvs_mock_disk_limit(w->mock, 0);
