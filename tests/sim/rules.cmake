@@ -34,7 +34,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A follower enters the ISR before it has all committed records.
   broken_rule(r4 1 storage replica/lead.c "r->match >= partition_hw(p) && r->match >= partition_epoch_start(p)" "p")
   # A node that lost its disk may still become leader.
-  broken_rule(r8 550 metadata machine/nodes.c "slot, restart, unclean, disk_gone" "slot, restart, 0, 0")
+  broken_rule(r8 556 metadata machine/nodes.c "slot, restart, unclean, disk_gone" "slot, restart, 0, 0")
   # A log that has diverged from the leader's is not truncated.
   broken_rule(r10 1 storage replica/fetch.c "diverges(part->partition, at, &e) ?" "diverges(part->partition, at, &e) > 1 ?")
   # A move ends before its new replicas have any data.
@@ -48,14 +48,14 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A move drops a former leader that still has its lease.
   broken_rule(r14_move 1 metadata machine/election.c "p->target_count < p->replica_count" "0" --operators)
   # An only replica accepts writes in the epoch of its former process.
-  broken_rule(r17 205 storage replica/roles.c "if (l->has_joined)" "if (l != NULL)" --operators)
+  broken_rule(r17 210 storage replica/roles.c "if (l->has_joined)" "if (l != NULL)" --operators)
   # A leader that its followers cannot reach keeps its partitions.
   broken_rule(r18_cut 1 metadata sideline.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
   # A replica with a slow disk stays in the ISR.
   broken_rule(r18_slow 1 storage replica/lead.c "node >= 0 && m->nodes[node].is_slow" "node < -1" --lasting)
-  # A sidelined server returns although it is still cut off.
-  broken_rule(r18_calm 1 storage replica/follow.c "return leader >= 0 &&" "return leader >= 0 && f->wanted &&" --lasting)
-  # The status does not name a slow disk.
+  # A follower that does not hear its leader returns to the ISR again and again.
+  broken_rule(r18_deaf 210 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
+  # The status calls a disk slow that is not.
   broken_rule(r18_status 1 metadata status/health.c "if (!is_sidelined && " "if (ms > 0 && " --lasting)
   # A replica that has restarted serves its last snapshot.
   broken_rule(stale 1 storage replica/part.c "part->stale = t" "part->stale = s->newest != NULL && t")

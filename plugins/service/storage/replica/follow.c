@@ -8,8 +8,8 @@
  * write waits for one round trip and one fdatasync.
  *
  * R18: a leader that does not answer is reported to the metadata service, which gives its
- * partitions to others. Its fetcher then stays, and sends empty requests until the leader answers
- * again. */
+ * partitions to others. Its fetcher stays in any case, and sends only empty requests until the
+ * leader answers again. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -45,6 +45,7 @@ struct fetcher {
      * process is not taken for one of the leader. has_failed: the last request has. */
     uint64_t unanswered_ms;
     uint32_t has_failed;
+    uint32_t is_knocking; /* the last request was for no partition */
     uint32_t unreachable; /* failed calls since the last map; selects the address */
     /* Milliseconds until the rate limit allows requests for new replicas again (R12). 0: the last
      * request included them. */
@@ -190,7 +191,8 @@ static int call(struct fetcher *f)
     f->call.method = "replica.fetch";
     f->call.body = kvs_buf_slice(&f->body);
     f->call.content_type = "application/octet-stream";
-    f->call.timeout_ms = f->call_ms != 0 ? f->call_ms : timing_fetch_timeout_ms(timing_of(f));
+    f->call.timeout_ms =
+        f->call_ms != 0 && !f->is_knocking ? f->call_ms : timing_fetch_timeout_ms(timing_of(f));
     f->busy = s->host->call(s->host->ctx, &f->call, &err) == 0;
     f->has_failed |= !f->busy;
     f->unreachable += !f->busy;
@@ -225,7 +227,7 @@ static void knock(struct fetcher *f)
 
     if (!f->body.failed && f->endpoint[0] != '\0') {
         put_head(f, head, 0);
-        f->call_ms = 0;
+        f->is_knocking = 1;
         (void)call(f); /* follow_upkeep tries again */
     }
 }
@@ -241,8 +243,13 @@ static void fetch_begin(struct fetcher *f)
         each_part(f, is_busy)) {
         return;
     }
+    /* The leader may still hear this server. Positions would bring it back into the ISR. */
+    if (is_cut(f)) {
+        knock(f);
+        return;
+    }
     head = body_begin(f);
-    f->durable_seen = f->waiting = 0;
+    f->durable_seen = f->waiting = f->is_knocking = 0;
     (void)each_part(f, put_position);
     if (!f->body.failed && f->body.len == head && f->waiting > 0) {
         f->durable_seen = seen; /* keep the old value, as no request was sent */
@@ -399,14 +406,16 @@ static void on_fetched(struct kvs_call *call, int rc)
     if (!f->wanted) {
         return;
     }
-    f->call_ms =
-        rc != KVS_ETIMEDOUT ? 0 : (uint32_t)timing_at_most(call->timeout_ms * 2, CALL_MS_MAX);
+    if (!f->is_knocking) {
+        f->call_ms =
+            rc != KVS_ETIMEDOUT ? 0 : (uint32_t)timing_at_most(call->timeout_ms * 2, CALL_MS_MAX);
+    }
     if (rc == 0 && call->status != 200) {
         tell_refused(f);
         rc = KVS_EPEER;
     } else if (rc == 0) {
         f->refused = 0;
-        rc = take_answer(f, call->reply);
+        rc = f->is_knocking ? 0 : take_answer(f, call->reply);
     }
     if (rc != 0) {
         back_off_more(f);
@@ -529,7 +538,7 @@ void follow_upkeep(struct loop *l)
         if (count < CUT_FROM_MAX) {
             atomic_store_explicit(&shown[count++], node_mark(f->id), memory_order_relaxed);
         }
-        if (!f->wanted && !f->busy && !l->ending &&
+        if (!f->busy && f->backoff == NULL && !l->ending &&
             now_ns - f->asked_ns > timing_fetch_wait_ms(timing_of(f)) * 1000000u) {
             knock(f);
         }
