@@ -30,3 +30,17 @@ for i in $(seq "$RUNS"); do
 done
 row "PUT durable into a full cache, compared with a table that has room" "$(of full 1)/s" "$(of roomy 1)/s" \
     "$(over full roomy 1)" "0.7"
+
+limit=$((128 << 20)) resp_port=$(free_port)
+pressure() { /usr/bin/python3 "$(dirname "$0")/programs/cache_pressure.py" "$1" 1 "$2" $limit; } # PORT PID
+start_kvsd bounded --set "plugins.transport.resp.listen=127.0.0.1:$resp_port" --set 'plugins.procedure.redis={}' \
+    --set plugins.service.storage.memory_limit=$limit
+curl -sf "http://127.0.0.1:$kvs_port/v1/tables" -H 'Content-Type: application/json' \
+    -d '{"name":"redis-1","partitions":1,"when_full":"evict"}' >/dev/null
+start_redis bounded-redis --save '' --maxmemory $limit --maxmemory-policy allkeys-lru
+note "filling caches of 128 MiB"
+read -r refused ours < <(pressure "$resp_port" "$kvs_pid")
+read -r refused_there theirs < <(pressure "$redis_port" "$redis_pid")
+row "writes of up to 8 MB that a full cache of 128 MiB refuses, compared with $redis" "$refused" "$refused_there" "" "0"
+row "its resident memory as a multiple of the limit, after values have grown" "$ours" "$theirs" \
+    "$(ratio "$ours" "$theirs")" "at most 1.33 times the limit"

@@ -76,6 +76,7 @@ export interface Node {
   heard_ms_ago?: number | null;
   heartbeat_at?: number;
   memory_limit_bytes?: number;
+  evictable_bytes?: number;
   items?: number;
   bytes?: number;
   reads_per_second?: number;

@@ -55,12 +55,12 @@ static int fits(struct metadata *self, struct kvs_request *req, const struct pre
     for (uint32_t i = 0; i < self->view->state.node_count; i++) {
         struct node_memory m = traffic_memory(self, i);
 
-        if (v->gets[i] > 0 && m.limit > 0 && m.used + v->gets[i] > m.limit) {
+        if (v->gets[i] > 0 && m.limit > 0 && m.needed + v->gets[i] > m.limit) {
             metadata_problem(
                 self, req, 409, "memory_limit", 0,
                 "server '%s' would need about %" PRIu64 " MiB, but its memory_limit is %" PRIu64
                 " MiB: raise it, or add a server",
-                self->view->state.nodes[i].id, MIB(m.used + v->gets[i]) + 1, MIB(m.limit));
+                self->view->state.nodes[i].id, MIB(m.needed + v->gets[i]) + 1, MIB(m.limit));
             return 0;
         }
     }

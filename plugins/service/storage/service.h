@@ -95,7 +95,10 @@ struct loop {
     /* By how many percent tables that evict have to shrink for memory_limit (memory.c). 0: they
      * must not grow; SHRINK_NONE: they may. */
     int shrink;
-    uint64_t failed_ms; /* when a snapshot of this loop last failed; 0: never */
+    uint64_t admitted;         /* bytes of writes since the memory was last judged */
+    struct kvs_task measure;   /* judges it between two upkeeps; see memory_admit */
+    _Atomic uint32_t measures; /* that task is posted */
+    uint64_t failed_ms;        /* when a snapshot of this loop last failed; 0: never */
     /* For requests to take a snapshot of every partition (snapshots.c). wish: number of the latest
      * request; unsaved: partitions that still need a snapshot for it. */
     uint32_t wish, unsaved;
@@ -130,7 +133,7 @@ struct loop {
 
 /* Figures for heartbeats and metrics (figures.c). Each loop writes its own. */
 #define SHRINK_NONE (-1)
-#define SHRINK_MAX  5 /* percent in one upkeep */
+#define SHRINK_MAX  5 /* percent in one upkeep, unless the limit is exceeded */
 
 #define CUT_FROM_MAX 8u
 
@@ -301,6 +304,10 @@ static inline void run_last(const struct storage *s, uint32_t loop, struct kvs_t
         kvs_post(s->host, loop, task);
     }
 }
+
+/* Called on any loop for a write of about this size. Returns whether puts are refused; see
+ * node/memory.c. */
+uint32_t memory_admit(struct storage *s, uint64_t bytes);
 
 static inline int journal_is_full(const struct storage *s)
 {

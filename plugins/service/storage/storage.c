@@ -34,8 +34,8 @@ static const struct kvs_opt options[] = {
      "Transport plugin for replication and forwarded requests between storage servers: rest or "
      "grpc. Default: grpc between servers that both have it, otherwise rest."},
     {"memory_limit", KVS_OPT_BYTES, 0, "0", 0, INT64_MAX, AT(memory_limit), NULL,
-     "Refuse writes (507) while items, indexes and remembered responses use more memory than this; "
-     "0: no limit."},
+     "Refuse writes (507) while items, indexes and remembered responses use more memory than this, "
+     "and no cache can give way; 0: no limit."},
     {"idempotency.window", KVS_OPT_DURATION, 0, "10m", 1000, 86400000, AT(idempotency_window_ms),
      NULL,
      "How long a response is remembered under its Idempotency-Key. The oldest ones are forgotten "
@@ -71,7 +71,7 @@ static void on_drained(void *arg)
 /* ---- upkeep ---------------------------------------------------------------------------------- */
 
 /* Runs one slice of the long work of a partition: removes and evicts items, lets procedures clean
- * up, builds indexes, ends abandoned backups. */
+ * up, packs items, builds indexes, ends abandoned backups. */
 static void part_work(struct part *part, uint64_t now_ms)
 {
     struct loop *l = &part->svc->loops[part->loop];
@@ -80,6 +80,7 @@ static void part_work(struct part *part, uint64_t now_ms)
     part->busy |= partition_evict(part->partition, WORK_MAX) >= WORK_MAX;
     part->busy |= partition_upkeep(part->partition) != 0;
     part->busy |= partition_forget(part->partition, l->forget_ms, WORK_MAX) == WORK_MAX;
+    part->busy |= partition_pack(part->partition, WORK_MAX) != 0;
     part->busy |= partition_build_step(part->partition, WORK_MAX) != 0;
     part->busy |= backup_work(part, now_ms) != 0;
     if (part->busy && !l->work_posted) {
@@ -88,30 +89,78 @@ static void part_work(struct part *part, uint64_t now_ms)
     }
 }
 
-/* Runs the next slice of all partitions that have more work. */
-static void on_work(struct kvs_task *task)
+/* Calls fn for each partition of this loop that is neither closed nor being rebuilt. */
+static void each_part(struct loop *l, void (*fn)(const struct table *, struct part *, void *arg),
+                      void *arg)
 {
-    struct loop *l = KVS_CONTAINER_OF(task, struct loop, work);
-    uint64_t now_ms = kvs_now_ms(l->svc->host);
-
-    l->work_posted = 0;
-    for (uint32_t i = 0; l->upkeep != NULL && i < l->map->table_count; i++) {
+    for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {
         const struct table *t = l->map->tables[i];
 
         for (uint32_t k = 0; k < t->partition_count; k++) {
             struct part *part = loop_of(l->svc, t->id, k) == l->index ? t->parts[k] : NULL;
 
-            if (part != NULL && part->busy && !part->closed && part->rebuild == NULL) {
-                part_work(part, now_ms);
+            if (part != NULL && !part->closed && part->rebuild == NULL) {
+                fn(t, part, arg);
             }
         }
     }
 }
 
+static void work_on(const struct table *t, struct part *part, void *arg)
+{
+    (void)t;
+    (void)arg;
+    if (part->busy) {
+        part_work(part, kvs_now_ms(part->svc->host));
+    }
+}
+
+/* Runs the next slice of all partitions that have more work. */
+static void on_work(struct kvs_task *task)
+{
+    struct loop *l = KVS_CONTAINER_OF(task, struct loop, work);
+
+    l->work_posted = 0;
+    if (l->upkeep != NULL) {
+        each_part(l, work_on, NULL);
+    }
+}
+
+static void measure(const struct table *t, struct part *part, void *use)
+{
+    struct partition_stats st;
+
+    partition_stats(part->partition, &st);
+    memory_add(use, t, &st);
+}
+
+static void give_way(const struct table *t, struct part *part, void *loop)
+{
+    const struct loop *l = loop;
+
+    if (t->limits.evicts) {
+        partition_shrink(part->partition, lead_shrink(part, l->shrink, kvs_mono_ns(l->svc->host)));
+        part_work(part, kvs_now_ms(l->svc->host));
+    }
+}
+
+static void on_measure(struct kvs_task *task)
+{
+    struct loop *l = KVS_CONTAINER_OF(task, struct loop, measure);
+    struct memory_use use = MEMORY_USE_NONE;
+
+    atomic_store(&l->measures, 0);
+    if (l->upkeep != NULL) {
+        each_part(l, measure, &use);
+        (void)memory_judge(l, &use, kvs_now_ms(l->svc->host));
+        each_part(l, give_way, l);
+    }
+}
+
 /* Totals over the partitions of a loop. */
 struct totals {
-    uint64_t memory, items, bytes, behind, full, alone;
-    uint64_t remembered, remembered_since_ms, leaving, cached;
+    uint64_t items, bytes, behind, full, alone;
+    struct memory_use memory;
 };
 
 static int was_full(const struct partition_stats *st, uint64_t now_ns)
@@ -150,16 +199,8 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     part_work(part, now_ms);
     partition_slim(part->partition);
     partition_stats(part->partition, &st);
-    sum->memory += st.memory_bytes;
-    sum->remembered += st.remembered_bytes;
-    sum->leaving += st.leaving_bytes;
-    if (t->limits.evicts) {
-        sum->cached += st.memory_bytes - st.remembered_bytes - st.leaving_bytes;
-    }
+    memory_add(&sum->memory, t, &st);
     figures_evicted(s, usage_of_part(t, part, &st));
-    if (st.remembered_since_ms < sum->remembered_since_ms) {
-        sum->remembered_since_ms = st.remembered_since_ms;
-    }
     sum->items += st.item_count;
     sum->bytes += st.key_bytes + st.value_bytes;
     sum->full += was_full(&st, now_ns) || journal_is_full(s);
@@ -172,7 +213,7 @@ static void upkeep(void *arg)
     struct loop *l = arg;
     struct storage *s = l->svc;
     uint64_t total, now_ms = kvs_now_ms(s->host);
-    struct totals sum = {.remembered_since_ms = UINT64_MAX};
+    struct totals sum = {.memory = MEMORY_USE_NONE};
 
     for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {
         const struct table *t = l->map->tables[i];
@@ -185,18 +226,12 @@ static void upkeep(void *arg)
     }
     leave_upkeep(l, kvs_mono_ns(s->host));
     follow_upkeep(l);
-    atomic_store_explicit(&s->memory[l->index], sum.memory, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].items, sum.items, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].bytes, sum.bytes, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].behind, sum.behind, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].full, sum.full, memory_order_relaxed);
-    atomic_store_explicit(&s->sums[l->index].remembered, sum.remembered, memory_order_relaxed);
-    atomic_store_explicit(&s->sums[l->index].remembered_since_ms, sum.remembered_since_ms,
-                          memory_order_relaxed);
-    atomic_store_explicit(&s->sums[l->index].leaving, sum.leaving, memory_order_relaxed);
-    atomic_store_explicit(&s->sums[l->index].cached, sum.cached, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].alone, sum.alone, memory_order_relaxed);
-    total = memory_judge(l, now_ms);
+    total = memory_judge(l, &sum.memory, now_ms);
     if (l->index == 0 && s->newest != NULL) {
         disk_look(s, kvs_mono_ns(s->host));
         contact_look(s, kvs_mono_ns(s->host));
@@ -243,6 +278,7 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
         s->loops[i].index = i;
         s->loops[i].shrink = SHRINK_NONE;
         s->loops[i].work.run = on_work;
+        s->loops[i].measure.run = on_measure;
         s->loops[i].pinned_ms = UINT64_MAX;
         atomic_init(&s->loops[i].pinned_shown_ms, UINT64_MAX);
     }

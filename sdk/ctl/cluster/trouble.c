@@ -325,7 +325,8 @@ const char *node_state(struct ctl *ctl, const json_t *node, const struct standin
     if (strcmp(state, "draining") == 0) {
         return s->leads > 0 ? "draining" : "drained";
     }
-    if (limit > 0 && u_of(node, "memory_bytes") * 100 / limit >= MEMORY_HIGH) {
+    if (limit > 0 &&
+        u_of(node, "memory_bytes") >= u_of(node, "evictable_bytes") + limit * MEMORY_HIGH / 100) {
         return "low on memory";
     }
     if (s->behind > 0) {

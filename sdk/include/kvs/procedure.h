@@ -138,8 +138,9 @@ struct kvs_procedure_ops {
 
     /* The following functions may be NULL.
      *
-     * `open` creates the state for a partition before its first call; it cannot fail. `close`
-     * frees it when this server no longer leads the partition, perhaps on the main thread. */
+     * `open` creates the state for a partition before its first call, or, with `removed`, as soon
+     * as it has parts of any procedure; it cannot fail. `close` frees it when this server no longer
+     * leads the partition, perhaps on the main thread. */
     void *(*open)(void *self);
     void (*close)(void *state);
     /* Called ten times per second for a partition that has state, without a partition key. Does a

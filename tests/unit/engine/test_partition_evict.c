@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Tables that evict; see evict.c. Every test runs with the ordered index and with the hash
- * index. */
+ * Tables that evict, and half-empty slabs; see evict.c and pack.c. Every test runs with the ordered
+ * index and with the hash index. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -201,6 +201,37 @@ static void test_evict__disk_refuses__items_return(void **state)
     assert_true(has(0) && has(1) && has(2));
 }
 
+/* Without packing, the items that stay would keep nearly all slabs. */
+static void test_pack__few_items_stay__their_slabs_are_freed(void **state)
+{
+    uint64_t before;
+
+    (void)state;
+    for (uint32_t i = 0; i < 20000; i++) {
+        struct write_op op = op_put(key_of(i), "v");
+
+        op.expires_at_ms = i % 32 == 0 ? world_now(&w) + 60000 : 0;
+        assert_int_equal(world_do(&w, op).result, WRITE_CREATED);
+    }
+    for (uint32_t i = 0; i < 20000; i++) {
+        if (i % 16 != 0) {
+            (void)world_do(&w, op_of(WRITE_DELETE, key_of(i)));
+        }
+    }
+    world_settle(&w);
+    before = kvs_mock_memory(w.mock, "storage.items");
+    for (uint32_t i = 0; partition_pack(w.p, 100); i += 16) {
+        (void)world_do(&w, op_put(key_of(20000 + i), "v")); /* the index changes meanwhile */
+        (void)world_do(&w, op_of(WRITE_DELETE, key_of(20000 + i)));
+    }
+    assert_true(kvs_mock_memory(w.mock, "storage.items") < before / 4);
+    for (uint32_t i = 0; i < 20000; i++) {
+        assert_int_equal(has(i), i % 16 == 0);
+    }
+    assert_int_equal(partition_expire(w.p, world_now(&w) + 60000, 20000), 20000 / 32);
+    assert_int_equal(items(), 20000 / 32);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -215,6 +246,7 @@ int main(void)
         CASE(test_evict__shrink__holds_until_it_is_lifted),
         CASE(test_evict__other_table__loses_nothing),
         CASE(test_evict__disk_refuses__items_return),
+        CASE(test_pack__few_items_stay__their_slabs_are_freed),
     };
     int failed = cmocka_run_group_tests_name("ordered", tests, NULL, NULL);
 

@@ -161,7 +161,8 @@ export interface Standing {
 
 /* The state of a storage server in two or three words. */
 export function standing(n: Node, load: Load | undefined): Standing {
-  const memory = n.memory_limit_bytes ? (n.memory_bytes ?? 0) / n.memory_limit_bytes : 0;
+  const needed = (n.memory_bytes ?? 0) - (n.evictable_bytes ?? 0);
+  const memory = n.memory_limit_bytes ? needed / n.memory_limit_bytes : 0;
 
   if (n.state === 'fenced') {
     const heard = n.heard_ms_ago ?? (n.heartbeat_at ? Date.now() - n.heartbeat_at : null);

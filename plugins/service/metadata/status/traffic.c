@@ -179,22 +179,22 @@ const char *traffic_configuration(const struct metadata *self, uint32_t slot)
 struct node_memory traffic_memory(const struct metadata *self, uint32_t slot)
 {
     const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
+    uint64_t used;
 
-    return t == NULL || self->view->state.nodes[slot].state == NODE_FENCED
-               ? (struct node_memory){0}
-               : (struct node_memory){t->value[FIGURE_POINT], t->value[FIGURE_LIMIT]};
+    if (t == NULL || self->view->state.nodes[slot].state == NODE_FENCED) {
+        return (struct node_memory){0};
+    }
+    used = t->value[FIGURE_POINT];
+    return (struct node_memory){
+        used, t->value[FIGURE_LIMIT],
+        used > t->value[FIGURE_EVICTABLE] ? used - t->value[FIGURE_EVICTABLE] : 0};
 }
 
 uint32_t traffic_memory_percent(const struct metadata *self, uint32_t slot)
 {
     struct node_memory m = traffic_memory(self, slot);
-    uint64_t evictable = m.limit == 0 ? 0 : self->traffic[slot]->value[FIGURE_EVICTABLE];
 
-    if (m.used > m.limit) { /* writes are refused */
-        evictable = 0;
-    }
-    return m.limit == 0 || m.used < evictable ? 0
-                                              : (uint32_t)((m.used - evictable) * 100 / m.limit);
+    return m.limit == 0 ? 0 : (uint32_t)(m.needed * 100 / m.limit);
 }
 
 int traffic_clock(const struct metadata *self, uint32_t slot, int64_t *ret_off_ms)

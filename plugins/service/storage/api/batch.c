@@ -171,7 +171,7 @@ static void group_init(struct group *g, struct batch_request *b, uint32_t partit
     g->wb.atomic = b->atomic;
     g->wb.acks = b->acks;
     g->wb.reads = 1; /* cleared if the group has a write */
-    g->wb.over_memory = atomic_load_explicit(&b->svc->over_memory, memory_order_relaxed);
+    g->wb.over_memory = b->over_memory;
     g->wb.arena = &g->arena;
     g->wb.room = &b->room;
     g->wb.node_room = &b->svc->gets_room;
@@ -569,6 +569,7 @@ void items_batch(void *self, struct kvs_request *req)
     b->ndjson = (uint32_t)text_is_media(req->content_type, NDJSON);
     b->atomic = req->args[BATCH_ATOMIC].u != 0;
     b->acks = kvs_arg_given(req, BATCH_ACKS) ? (uint32_t)req->args[BATCH_ACKS].u : t->acks;
+    b->over_memory = memory_admit(b->svc, req->body.len);
     b->max_bytes = req->args[BATCH_MAX_BYTES].u;
     atomic_init(&b->room, (int64_t)b->max_bytes);
     read_some(b, t);

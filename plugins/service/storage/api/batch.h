@@ -64,7 +64,7 @@ struct batch_request {
     struct write_op *sorted;  /* [count], sorted by partition */
     struct group *groups;     /* [group_count] */
     struct batch_loop *loops; /* [loop_count] */
-    uint32_t count, group_count, table_id, ndjson, atomic, acks;
+    uint32_t count, group_count, table_id, ndjson, atomic, acks, over_memory;
     uint64_t max_value_bytes, hash; /* hash: hash of all operations */
     uint64_t max_bytes;             /* maximum size of the response */
     _Atomic int64_t room;           /* bytes of max_bytes left for the values of gets */

@@ -328,7 +328,7 @@ void items_put(void *self, struct kvs_request *req)
     w->op.if_absent = none_match.ptr != NULL;
     w->if_match = kvs_arg(req, PUT_IF_MATCH);
     w->wb.acks = acks_of(req, PUT_ACKS, t);
-    w->wb.over_memory = atomic_load_explicit(&s->over_memory, memory_order_relaxed);
+    w->wb.over_memory = memory_admit(s, req->body.len);
     idempotency(w, kvs_arg(req, PUT_IDEMPOTENCY_KEY), PUT_MAP_VERSION);
     rc = index_values(w, &req->args[PUT_INDEX]);
     if (rc != 0) {

@@ -157,7 +157,7 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     keys_clear(c);
     kvs_buf_init(&c->key_bytes, s->host, &output_memory);
     kvs_buf_init(&c->engine.output, s->host, &output_memory);
-    c->engine.wb.over_memory = atomic_load_explicit(&s->over_memory, memory_order_relaxed);
+    c->engine.wb.over_memory = memory_admit(s, c->engine.input.len);
     rc = partition_run(p, &c->engine);
     if (rc == 0 && c->wait.keys != NULL && c->engine.refusal.code == 0 && wait_has_time(&c->wait)) {
         wait_for_keys(c, p);

@@ -128,7 +128,7 @@ static void choose(struct partition *p, struct choice *c, uint64_t now_ms)
 }
 
 /* Evicts until the need fits, and some items more, but about `max` at most. Returns their
- * number. */
+ * number, or `max` if the hand has yet to get past a long run of parts. */
 static uint32_t evict(struct partition *p, struct need need, uint32_t max)
 {
     uint64_t now_ms = kvs_now_ms(p->host);
@@ -136,6 +136,7 @@ static uint32_t evict(struct partition *p, struct need need, uint32_t max)
     uint32_t spare = percent < SPARE_MAX ? (uint32_t)percent : SPARE_MAX;
     uint32_t n = 0, before;
 
+    procedures_wake(p);
     do {
         struct batch *b = removals_open(p);
         struct choice c = {.p = p, .wanted = is_crowded(p, need) ? 1 : spare};
@@ -144,6 +145,8 @@ static uint32_t evict(struct partition *p, struct need need, uint32_t max)
         if (b != NULL) {
             choose(p, &c, now_ms);
         }
+        p->hand.is_among_parts =
+            c.count == 0 && c.parts >= PARTS_MAX && p->item_count > p->part_count;
         for (uint32_t i = 0; i < c.count && (is_crowded(p, need) || spare > 0); i++) {
             spare -= !is_crowded(p, need);
             if ((c.victims[i]->flags & ITEM_SUPERSEDED) == 0 &&
@@ -154,7 +157,7 @@ static uint32_t evict(struct partition *p, struct need need, uint32_t max)
         }
     } while (n > before && n < max && (is_crowded(p, need) || spare > 0));
     removals_seal(p);
-    return n;
+    return p->hand.is_among_parts && n < max ? max : n;
 }
 
 /* ---- for a write ----------------------------------------------------------------------------- */

@@ -81,6 +81,7 @@ int partition_new(const struct partition_conf *conf, struct partition **ret_p,
     p->lost_tail = &p->lost;
     STAILQ_INIT(&p->confirmations);
     kvs_buf_init(&p->hand.name, p->host, &storage_other);
+    kvs_buf_init(&p->packing.name, p->host, &storage_other);
     p->role = conf->replicated ? PARTITION_IDLE : PARTITION_LEADER;
     kvs_buf_init(&p->scratch, p->host, &storage_other);
     kvs_buf_init(&p->build.name, p->host, &storage_other);
@@ -148,6 +149,7 @@ void partition_free(struct partition *p)
     kvs_buf_fini(&p->build.name);
     kvs_buf_fini(&p->copy.name);
     kvs_buf_fini(&p->hand.name);
+    kvs_buf_fini(&p->packing.name);
     kvs_free(p->host, &storage_other, p, sizeof *p);
 }
 

@@ -586,6 +586,9 @@ uint32_t partition_evict(struct partition *p, uint32_t max);
 /* Gives a partition that evicts one more limit: its present size less `percent`. 0 keeps a limit
  * that is already set, and a negative number lifts it. */
 void partition_shrink(struct partition *p, int percent);
+/* Looks at about `max` items, and moves them out of half-empty slabs. Returns 1 if there is more to
+ * do. Items move, so no view of one may be in use. */
+int partition_pack(struct partition *p, uint32_t max);
 /* Removes at most `max` responses that were remembered before this time, although their window has
  * not ended. Returns their number. */
 uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max);

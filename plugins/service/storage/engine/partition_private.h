@@ -8,6 +8,7 @@
  *   transaction.c  procedures: their reads and writes, and their state
  *   commit.c       batches on their way through the journal; commit and rollback
  *   expire.c       removes expired items;  evict.c  and others, to make room
+ *   pack.c         gives back the memory of half-empty slabs
  *   confirm.c      strong reads without a lease
  *   seal.c         decides when the batches of replicated partitions are sealed
  *   secondary.c    secondary indexes;  build.c  building them;  pointer.c  JSON Pointer
@@ -114,6 +115,14 @@ struct build {
     struct kvs_buf name;     /* position of the walk in an ordered table */
 };
 
+/* The walk that empties slabs (pack.c). */
+struct packing {
+    uint32_t is_running;
+    uint64_t waste;      /* the least that the slabs have wasted since the last walk */
+    uint64_t scan;       /* position of the walk in an unordered table */
+    struct kvs_buf name; /* position of the walk in an ordered table */
+};
+
 struct snapshot_run; /* snapshot.c */
 
 /* A copy in progress (copy.c). */
@@ -191,7 +200,9 @@ struct partition {
     struct {
         struct kvs_buf name;
         uint64_t scan;
+        uint32_t is_among_parts; /* it has stopped there, without having found an item */
     } hand;
+    struct packing packing;
     uint64_t ceiling; /* of live_bytes; 0: none. See partition_shrink */
     uint64_t leo, hw, purged, durable;
     struct partition *purge_next; /* the next one in the list of its purger, if `purging` is set */
@@ -351,6 +362,9 @@ int disk_is_behind(const struct partition *p);
 /* ---- transaction.c --------------------------------------------------------------------------- */
 
 void deletes_note(struct deletes *all, struct kvs_slice name);
+/* Creates the state of the procedures that free parts, if this leader has parts: no client may call
+ * them before heads are removed. */
+void procedures_wake(struct partition *p);
 /* Tells the procedures of an item that has expired or is evicted. */
 void procedures_tell_removed(struct partition *p, const struct item *it);
 void procedures_free(struct partition *p);

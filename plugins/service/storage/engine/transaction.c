@@ -639,11 +639,30 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s)
     return has_more;
 }
 
+void procedures_wake(struct partition *p)
+{
+    struct procedure one;
+    const char *name;
+    const void *ops;
+
+    procedures_check(p);
+    if (p->part_count == 0 || p->role != PARTITION_LEADER || p->closing) {
+        return;
+    }
+    for (uint32_t i = 0;
+         p->host->each(p->host->ctx, KVS_KIND_PROCEDURE, i, &name, &ops, &one.self) == 0; i++) {
+        one.ops = ops;
+        if (one.ops->removed != NULL) {
+            (void)state_of(p, one);
+        }
+    }
+}
+
 int partition_upkeep(struct partition *p)
 {
     int has_more = 0;
 
-    procedures_check(p);
+    procedures_wake(p);
     if (p->closing || p->leo - p->hw > BACKLOG_MAX) {
         return 0;
     }

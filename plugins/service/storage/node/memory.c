@@ -8,7 +8,10 @@
  *
  * Tables that evict give way to the others. Near the limit they stop growing, and shrink by what
  * the server is above that mark, until they have only a small part of it left. Memory that waits
- * for a commit counts as freed; otherwise a follower that stalls would empty them. */
+ * for a commit counts as freed; otherwise a follower that stalls would empty them.
+ *
+ * Memory is judged at each upkeep, and whenever writes have brought a few percent of the limit. A
+ * write is not refused while caches can make room for it: the limit is overdrawn meanwhile. */
 #include <inttypes.h>
 
 #include "node/node.h"
@@ -16,6 +19,9 @@
 #define REMEMBERED_PART 4u  /* remembered responses may use a quarter of the limit */
 #define SPARE_PART      10u /* tables that evict leave a tenth of it free, for bursts */
 #define CACHE_PART      10u /* and keep a tenth for themselves */
+#define OVERDRAFT_PART  8u  /* by this much, the limit may be exceeded while they shrink */
+#define ADMITTED_PART   32u /* after this much, memory is judged again */
+#define URGENT_MAX      50  /* percent by which they shrink at a time above the limit */
 #define TELL_NS         UINT64_C(600000000000)
 
 static void tell_forgetting(struct storage *s, uint64_t age_ms)
@@ -56,20 +62,48 @@ static int shrink_for(const struct storage *s, uint64_t staying)
 {
     uint64_t limit = s->conf->memory_limit, mark = limit - limit / SPARE_PART;
     uint64_t evictable = memory_evictable(s), percent;
+    int most = staying > limit ? URGENT_MAX : SHRINK_MAX;
 
     if (limit == 0 || staying <= mark || evictable == 0) {
         return SHRINK_NONE;
     }
     percent = (staying - mark) * 100 / (evictable + limit / CACHE_PART);
-    return percent < SHRINK_MAX ? (int)percent : SHRINK_MAX;
+    return percent < (uint64_t)most ? (int)percent : most;
 }
 
-uint64_t memory_judge(struct loop *l, uint64_t now_ms)
+void memory_add(struct memory_use *use, const struct table *t, const struct partition_stats *st)
+{
+    use->all += st->memory_bytes;
+    use->remembered += st->remembered_bytes;
+    use->leaving += st->leaving_bytes;
+    if (t->limits.evicts) {
+        use->cached += st->memory_bytes - st->remembered_bytes - st->leaving_bytes;
+    }
+    if (st->remembered_since_ms < use->remembered_since_ms) {
+        use->remembered_since_ms = st->remembered_since_ms;
+    }
+}
+
+static void publish(const struct loop *l, const struct memory_use *use)
+{
+    struct sums *sums = &l->svc->sums[l->index];
+
+    atomic_store_explicit(&l->svc->memory[l->index], use->all, memory_order_relaxed);
+    atomic_store_explicit(&sums->remembered, use->remembered, memory_order_relaxed);
+    atomic_store_explicit(&sums->remembered_since_ms, use->remembered_since_ms,
+                          memory_order_relaxed);
+    atomic_store_explicit(&sums->leaving, use->leaving, memory_order_relaxed);
+    atomic_store_explicit(&sums->cached, use->cached, memory_order_relaxed);
+}
+
+uint64_t memory_judge(struct loop *l, const struct memory_use *use, uint64_t now_ms)
 {
     struct storage *s = l->svc;
     uint64_t limit = s->conf->memory_limit, share = limit / REMEMBERED_PART;
-    uint64_t total = 0, remembered = 0, leaving = 0, since_ms = now_ms, excess;
+    uint64_t total = 0, remembered = 0, leaving = 0, since_ms = now_ms, excess, overdraft;
 
+    publish(l, use);
+    l->admitted = 0;
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
         uint64_t since =
             atomic_load_explicit(&s->sums[i].remembered_since_ms, memory_order_relaxed);
@@ -85,7 +119,27 @@ uint64_t memory_judge(struct loop *l, uint64_t now_ms)
         tell_forgetting(s, now_ms - since_ms);
     }
     l->shrink = shrink_for(s, total > leaving + excess ? total - leaving - excess : 0);
-    atomic_store_explicit(&s->over_memory, limit != 0 && total > limit + excess,
+    overdraft = memory_evictable(s);
+    overdraft = overdraft < limit / OVERDRAFT_PART ? overdraft : limit / OVERDRAFT_PART;
+    atomic_store_explicit(&s->over_memory, limit != 0 && total > limit + excess + overdraft,
                           memory_order_relaxed);
     return total;
+}
+
+uint32_t memory_admit(struct storage *s, uint64_t bytes)
+{
+    const struct kvs_host *host = s->host;
+    struct loop *l = &s->loops[host->loop_current(host->ctx)];
+
+    l->admitted += bytes;
+    if (s->conf->memory_limit != 0 &&
+        l->admitted * ADMITTED_PART * host->loop_count > s->conf->memory_limit) {
+        l->admitted = 0;
+        for (uint32_t i = 0; i < host->loop_count; i++) {
+            if (atomic_exchange(&s->loops[i].measures, 1) == 0) {
+                kvs_post(host, i, &s->loops[i].measure);
+            }
+        }
+    }
+    return atomic_load_explicit(&s->over_memory, memory_order_relaxed);
 }

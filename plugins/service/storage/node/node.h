@@ -111,9 +111,17 @@ void recover_begin(struct storage *s, struct map *m,
 
 /* ---- memory.c -------------------------------------------------------------------------------- */
 
-/* Called by the upkeep of each loop, after it has published its sums. Decides whether puts are
- * refused, and sets l->forget_ms and l->shrink. Returns the memory that all loops use. */
-uint64_t memory_judge(struct loop *l, uint64_t now_ms);
+/* The memory of the partitions of a loop; see struct sums. */
+struct memory_use {
+    uint64_t all, remembered, remembered_since_ms, leaving, cached;
+};
+
+#define MEMORY_USE_NONE ((struct memory_use){.remembered_since_ms = UINT64_MAX})
+
+void memory_add(struct memory_use *use, const struct table *t, const struct partition_stats *st);
+/* Publishes what this loop uses. Decides whether puts are refused, and sets l->forget_ms and
+ * l->shrink. Returns the memory that all loops use. */
+uint64_t memory_judge(struct loop *l, const struct memory_use *use, uint64_t now_ms);
 /* The memory that tables which evict would give up before puts are refused. */
 uint64_t memory_evictable(const struct storage *s);
 

@@ -35,7 +35,7 @@ struct item {
     uint32_t value_len;
     uint16_t name_len;
     uint16_t partition_key_len : 13;  /* 0: the partition key equals the key */
-    uint16_t uses : 2, is_spared : 1; /* see evict.c */
+    uint16_t uses : 2, is_spared : 1; /* see evict.c, pack.c */
     uint8_t type;                     /* number of the interned content type */
     uint8_t flags;
     char data[];

@@ -25,7 +25,8 @@ struct slab {
     /* Position of the first free block in the page, or 0. Each free block contains the position of
      * the next. */
     uint16_t free;
-    uint16_t reserved[3];
+    uint16_t is_leaving; /* it is being emptied, and is in no list */
+    uint16_t reserved[2];
 };
 
 KVS_STATIC_ASSERT(sizeof(struct slab) == 32, "COUNT_MAX");
@@ -33,6 +34,7 @@ KVS_STATIC_ASSERT(sizeof(struct slab) == 32, "COUNT_MAX");
 struct slabs {
     const struct kvs_host *host;
     const struct kvs_mem_tag *tag;
+    uint64_t size, waste;
     struct slab *open[COUNT_MAX + 1]; /* slabs with free blocks, by count */
     /* Blocks allocated elsewhere so far; a slab is created when there are enough to fill one. */
     uint8_t asked[COUNT_MAX + 1];
@@ -84,6 +86,8 @@ static struct slab *slab_new(struct slabs *s, uint32_t count)
                               .size = (uint16_t)(ROOM / count & ~(size_t)(SLAB_ALIGN - 1))};
         ASAN_POISON_MEMORY_REGION(slab + 1, ROOM);
         list_add(s, slab);
+        s->size += KVS_PAGE_SIZE;
+        s->waste += (uint64_t)slab->count * slab->size;
     }
     return slab;
 }
@@ -114,6 +118,7 @@ void *slabs_alloc(struct slabs *s, size_t size)
         block = (char *)(slab + 1) + (size_t)slab->fresh++ * slab->size;
         ASAN_UNPOISON_MEMORY_REGION(block, size);
     }
+    s->waste -= slab->size;
     if (++slab->used == slab->count) {
         list_remove(s, slab);
     }
@@ -128,8 +133,13 @@ void slabs_free(struct slabs *s, void *block)
     if (slab->used == slab->count) {
         list_add(s, slab);
     }
+    s->waste += slab->size;
     if (--slab->used == 0) {
-        list_remove(s, slab);
+        if (!slab->is_leaving) {
+            list_remove(s, slab);
+        }
+        s->size -= KVS_PAGE_SIZE;
+        s->waste -= (uint64_t)slab->count * slab->size;
         ASAN_UNPOISON_MEMORY_REGION(slab, KVS_PAGE_SIZE);
         kvs_free(s->host, s->tag, slab, KVS_PAGE_SIZE);
         return;
@@ -137,4 +147,26 @@ void slabs_free(struct slabs *s, void *block)
     memcpy(block, &slab->free, sizeof slab->free);
     slab->free = (uint16_t)place;
     ASAN_POISON_MEMORY_REGION(block, slab->size);
+}
+
+int slabs_is_leaving(struct slabs *s, const void *block)
+{
+    struct slab *slab = (struct slab *)((uintptr_t)block / KVS_PAGE_SIZE * KVS_PAGE_SIZE);
+
+    /* The first slab of a list is the one that is being filled. */
+    if (!slab->is_leaving && slab->used * 8u < slab->count * 7u && slab->prev != NULL) {
+        list_remove(s, slab);
+        slab->is_leaving = 1;
+    }
+    return slab->is_leaving;
+}
+
+uint64_t slabs_size(const struct slabs *s)
+{
+    return s->size;
+}
+
+uint64_t slabs_waste(const struct slabs *s)
+{
+    return s->waste;
 }

@@ -21,6 +21,11 @@ struct slabs *slabs_new(const struct kvs_host *host, const struct kvs_mem_tag *t
  * this size to fill a slab, or there is no memory. */
 void *slabs_alloc(struct slabs *s, size_t size);
 void slabs_free(struct slabs *s, void *block);
+/* Whether the slab of this block should be emptied. Such a slab hands out no more blocks. */
+int slabs_is_leaving(struct slabs *s, const void *block);
+/* The bytes of all slabs, and of their unused blocks. */
+uint64_t slabs_size(const struct slabs *s);
+uint64_t slabs_waste(const struct slabs *s);
 /* Call this after all blocks were freed. Accepts NULL. */
 void slabs_end(struct slabs *s);
 

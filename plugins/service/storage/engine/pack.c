@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Gives back the memory of half-empty slabs; see partition_private.h.
+ *
+ * When most items of one size are gone, the few that remain keep all their slabs. So once an eighth
+ * of the slabs is unused, a walk through the index copies the items of such slabs into others. Only
+ * the index and the expiry index point to an item whose record is purged; other items wait for the
+ * next walk. */
+#include "partition_private.h"
+
+#define WASTE_PART 8u
+#define WASTE_MIN  (64u << 10) /* more than the last walk has left; less is not worth another */
+#define STEP_MAX   256u
+
+/* Items to be moved. The index must not change during a step of a walk. */
+struct step {
+    struct partition *p;
+    struct item *items[STEP_MAX];
+    uint32_t count, seen;
+};
+
+static void look_at(void *step, void *entry)
+{
+    struct step *s = step;
+    struct item *it = entry;
+
+    s->seen++;
+    if ((it->flags & (ITEM_PACKED | ITEM_TOMBSTONE)) == ITEM_PACKED && it->offset < s->p->purged &&
+        !it->is_spared && s->count < STEP_MAX && slabs_is_leaving(s->p->slabs, it)) {
+        it->is_spared = 1; /* a scan may visit it twice */
+        s->items[s->count++] = it;
+    }
+}
+
+/* Returns 0 at the end of the index. */
+static int walk(struct partition *p, struct step *s)
+{
+    const struct kvs_index_ops *index = p->conf.index;
+    struct kvs_buf *name = &p->packing.name;
+    const struct item *last = NULL;
+    struct kvs_index_cursor at;
+
+    if (index->seek == NULL) {
+        p->packing.scan = index->scan(p->index, p->packing.scan, look_at, s);
+        return p->packing.scan != 0;
+    }
+    index->seek(p->index, kvs_buf_slice(name), KVS_INDEX_GT, &at);
+    for (; at.entry != NULL && s->seen < STEP_MAX; index->next(&at)) {
+        last = at.entry;
+        look_at(s, at.entry);
+    }
+    kvs_buf_clear(name);
+    if (at.entry != NULL && last != NULL) {
+        kvs_buf_append(name, item_name(last).ptr, item_name(last).len);
+    }
+    return name->len > 0;
+}
+
+static void move(struct partition *p, struct item *it)
+{
+    struct item *copy = slabs_alloc(p->slabs, item_size(it));
+    void *old;
+
+    it->is_spared = 0;
+    if (copy == NULL) {
+        return;
+    }
+    memcpy(copy, it, item_size(it));
+    (void)p->conf.index->put(p->index, copy, &old); /* replacing never fails */
+    if ((it->flags & ITEM_EXPIRES) != 0 && p->expiry != NULL &&
+        p->conf.ordered->get(p->expiry, item_expiry_key(it)) == it) {
+        (void)p->conf.ordered->put(p->expiry, copy, &old);
+    }
+    slabs_free(p->slabs, it);
+}
+
+static int is_due(struct partition *p)
+{
+    uint64_t waste = slabs_waste(p->slabs);
+
+    p->packing.waste = waste < p->packing.waste ? waste : p->packing.waste;
+    return waste - p->packing.waste > WASTE_MIN + slabs_size(p->slabs) / WASTE_PART;
+}
+
+int partition_pack(struct partition *p, uint32_t max)
+{
+    struct packing *k = &p->packing;
+
+    if (p->slabs == NULL || p->closing || (p->conf.index->seek == NULL && !items_have_scan(p))) {
+        return 0;
+    }
+    k->is_running = k->is_running || is_due(p);
+    for (uint32_t n = 0; k->is_running && n < max;) {
+        struct step s;
+
+        s.p = p;
+        s.count = s.seen = 0;
+        k->is_running = (uint32_t)walk(p, &s);
+        for (uint32_t i = 0; i < s.count; i++) {
+            move(p, s.items[i]);
+        }
+        k->waste = slabs_waste(p->slabs);
+        n += s.seen + 1;
+    }
+    return k->is_running != 0;
+}

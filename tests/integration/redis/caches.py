@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: MIT
+"""A database that evicts gives way to whatever needs its memory, and refuses no write."""
+from world import Server, check, until
+
+LIMIT = 32 << 20
+
+
+def cache(server, **settings):
+    server.send("POST", "/v1/tables", {"name": "redis-1", "partitions": 1, "when_full": "evict", **settings}, 201)
+    c = server.client()
+    c.gives("OK", "SELECT", 1)
+    return c
+
+
+def put(server, table, key, size):
+    return server.ask("PUT", f"/v1/tables/{table}/items/{key}", b"v" * size).status
+
+
+def large_writes_make_room():
+    server = Server(f"plugins.service.storage.memory_limit={LIMIT}")
+    c = cache(server)
+    for request in range(60):
+        c.gives("OK", "MSET", *[word for i in range(4) for word in (f"{request}-{i}", b"x" * 500000)])
+    server.send("POST", "/v1/tables", {"name": "orders", "partitions": 1}, 201)
+    statuses = {put(server, "orders", n, 500000) for n in range(40)}
+    check(statuses == {201}, f"another table takes the memory of the cache: {statuses}")
+    until(lambda: server.metric("kvs_storage_memory_bytes") < LIMIT, "the limit holds again")
+    server.stop()
+
+
+def parts_are_freed_without_a_client():
+    server = Server(f"plugins.service.storage.memory_limit={LIMIT}")
+    c = cache(server)
+    for n in range(100):
+        c.gives(200, "HSET", f"page:{n}", *[word for field in range(200) for word in (field, "v" * 1000)])
+    c.close()
+    server.send("POST", "/v1/tables", {"name": "orders", "partitions": 1}, 201)
+    server.signal(15)
+    server.exits()
+    server.start()
+    for n in range(200):
+        until(lambda n=n: put(server, "orders", n, 100000) == 201, "the cache gives way after a restart")
+    server.stop()
+
+
+def a_large_collection_does_not_stop_eviction():
+    server = Server()
+    c = cache(server, max_bytes="3MiB", acks="none")
+    for first in range(0, 50000, 1000):
+        c.gives(1000, "SADD", "online", *range(first, first + 1000))
+    for n in range(300):
+        c("SISMEMBER", "online", 1)
+        check(put(server, "redis-1", f"page-{n}", 30000) < 300, f"page {n} is refused")
+    server.stop()
+
+
+large_writes_make_room()
+parts_are_freed_without_a_client()
+a_large_collection_does_not_stop_eviction()
