@@ -5,7 +5,7 @@
  *   layout/        names of items, their layout, their memory; records of the log
  *   partition.c    life cycle, reads, statistics;  cursor.c  walks in order
  *   write.c        batches of operations;  operation.c  conditions, limits, new versions
- *   transaction.c  procedures: their reads and writes, and their state
+ *   transaction.c  procedures: their reads and writes;  procedures.c  their state
  *   commit.c       batches on their way through the journal; commit and rollback
  *   expire.c       removes expired items;  evict.c  and others, to make room
  *   pack.c         gives back the memory of half-empty slabs
@@ -153,7 +153,7 @@ struct watches {
     uint32_t length_count;
 };
 
-/* What a procedure keeps for a partition (transaction.c). */
+/* What a procedure keeps for a partition (procedures.c). */
 struct procedure_state {
     struct procedure_state *next;
     const struct kvs_procedure_ops *ops;
@@ -362,6 +362,10 @@ int disk_is_behind(const struct partition *p);
 /* ---- transaction.c --------------------------------------------------------------------------- */
 
 void deletes_note(struct deletes *all, struct kvs_slice name);
+/* Frees the state of the procedures if it belongs to an earlier leadership. */
+void procedures_check(struct partition *p);
+/* The state of a procedure, which is created if necessary. */
+void *procedure_state(struct partition *p, struct procedure procedure);
 /* Creates the state of the procedures that free parts, if this leader has parts: no client may call
  * them before heads are removed. */
 void procedures_wake(struct partition *p);

@@ -528,35 +528,6 @@ static uint64_t records_of(const struct transaction *t)
     return t->batch == NULL ? 0 : t->p->leo - t->start.leo;
 }
 
-/* The state of a procedure is discarded with the leadership, and so are the counts of deletes: this
- * replica may be rebuilt before it leads again. */
-static void procedures_check(struct partition *p)
-{
-    if (p->role != PARTITION_LEADER || p->procedures_epoch != p->conf.leader_epoch) {
-        procedures_free(p);
-        p->procedures_epoch = p->conf.leader_epoch;
-    }
-}
-
-static void *state_of(struct partition *p, struct procedure procedure)
-{
-    struct procedure_state *s = p->procedures;
-
-    if (procedure.ops->open == NULL) {
-        return procedure.self;
-    }
-    while (s != NULL && s->ops != procedure.ops) {
-        s = s->next;
-    }
-    if (s == NULL) {
-        s = kvs_xcalloc(p->host, &storage_other, sizeof *s);
-        *s = (struct procedure_state){p->procedures, procedure.ops,
-                                      procedure.ops->open(procedure.self)};
-        p->procedures = s;
-    }
-    return s->state;
-}
-
 int partition_run(struct partition *p, struct procedure_call *call)
 {
     struct kvs_error *refusal = &call->refusal;
@@ -574,8 +545,8 @@ int partition_run(struct partition *p, struct procedure_call *call)
     procedures_check(p);
     transaction_begin(&t, p, call);
     refusal->msg[0] = '\0';
-    rc = call->procedure.ops->run(state_of(p, call->procedure), &t.txn, call->input, &call->output,
-                                  refusal);
+    rc = call->procedure.ops->run(procedure_state(p, call->procedure), &t.txn, call->input,
+                                  &call->output, refusal);
     if (rc == 0 && call->output.len > KVS_PROCEDURE_OUTPUT_MAX) {
         rc = kvs_err(refusal, KVS_ETOOBIG, "the output of the procedure is too large");
     }
@@ -639,25 +610,6 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s)
     return has_more;
 }
 
-void procedures_wake(struct partition *p)
-{
-    struct procedure one;
-    const char *name;
-    const void *ops;
-
-    procedures_check(p);
-    if (p->part_count == 0 || p->role != PARTITION_LEADER || p->closing) {
-        return;
-    }
-    for (uint32_t i = 0;
-         p->host->each(p->host->ctx, KVS_KIND_PROCEDURE, i, &name, &ops, &one.self) == 0; i++) {
-        one.ops = ops;
-        if (one.ops->removed != NULL) {
-            (void)state_of(p, one);
-        }
-    }
-}
-
 int partition_upkeep(struct partition *p)
 {
     int has_more = 0;
@@ -684,18 +636,4 @@ void procedures_tell_removed(struct partition *p, const struct item *it)
             p->parts_leaving += s->ops->removed(s->state, &item);
         }
     }
-}
-
-void procedures_free(struct partition *p)
-{
-    while (p->procedures != NULL) {
-        struct procedure_state *s = p->procedures;
-
-        p->procedures = s->next;
-        s->ops->close(s->state);
-        kvs_free(p->host, &storage_other, s, sizeof *s);
-    }
-    kvs_free(p->host, &storage_other, p->deletes, sizeof *p->deletes);
-    p->deletes = NULL;
-    p->parts_leaving = 0;
 }
