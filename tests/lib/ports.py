@@ -10,16 +10,16 @@ import signal
 import socket
 import sys
 
-held = []
+held: list[socket.socket] = []
 
 
-def reserve(address="127.0.0.1"):
+def reserve(address: str = "127.0.0.1") -> int:
     """Returns a port that refuses connections. A server may listen there if it sets SO_REUSEADDR, as kvsd does."""
     s = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
     s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     s.bind((address, 0))
     held.append(s)
-    return s.getsockname()[1]
+    return int(s.getsockname()[1])
 
 
 if __name__ == "__main__":
