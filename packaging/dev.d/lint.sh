@@ -13,6 +13,8 @@ lint_style() {
     stage "lint: shell and Python scripts"
     JOBS=$jobs_n bash tests/lint/shell.sh
     git ls-files '*.py' | xargs flake8 --select E9,F
+    black --quiet --check --diff tests/soak tests/lib/resp.py
+    MYPYPATH=tests/lib mypy --strict --cache-dir build/mypy-soak --no-error-summary tests/soak
     stage "lint: the clients"
     build_javascript
     bash tests/clients/lint.sh

@@ -1,0 +1,29 @@
+# SPDX-License-Identifier: MIT
+# shellcheck shell=bash disable=SC2154
+
+# Builds the last release, which is the last commit with an earlier version number, and sets $former to its folder.
+build_former() {
+    local commit
+    commit=$(git log -1 --format=%p -G '^project\(kvs VERSION' -- CMakeLists.txt 2>/dev/null) || true
+    [ -n "$commit" ] || die "the last release is not in the history of this folder; use --no-upgrade or --former TREE"
+    former=$top/build/released/$commit
+    [ ! -e "$former/built" ] || return 0
+    say "building the last release, $commit"
+    mkdir -p "$former"
+    git archive "$commit" | tar -x -C "$former"
+    (
+        cd "$former" || exit
+        export CCACHE_BASEDIR=$PWD
+        configure build -DCMAKE_BUILD_TYPE=Release -DKVS_TESTS=OFF
+        build_in build --target core/all plugins/all
+        touch built
+    )
+}
+
+verb_soak() { # [MINUTES] [OPTIONS]; see tests/soak/README.md
+    local former=''
+    install_for_tests
+    build_release --target sdk/all core/all plugins/all proxy shim check_history
+    [[ " $*" =~ \ --(no-upgrade|former|version) ]] || build_former
+    exec python3 -B tests/soak/soak.py . build ${former:+--former "$former"} "$@"
+}

@@ -1,0 +1,181 @@
+# SPDX-License-Identifier: MIT
+"""The ordinary programs, which run during every step. They repeat each request until
+they know its outcome, so the judges know exactly what must be there."""
+from __future__ import annotations
+
+import json
+import secrets
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from random import Random
+
+from protocols import Answer
+from registry import CLIENTS, Client, client
+from verdict import Failure, NotYet, Refused, check
+from world import World
+
+PAUSE_S = 0.05  # between the operations of a client
+OPERATIONS_MIN = 5  # of each client in each step
+REGISTER_OPERATIONS = 150  # of one client; then it goes on to new keys
+CUSTOMERS = 8
+ENQUEUE = (
+    "if redis.call('sadd', KEYS[1], ARGV[1]) == 1 then "
+    "redis.call('lpush', KEYS[2], ARGV[1]) redis.call('publish', 'news', ARGV[1]) end"
+)
+
+
+@contextmanager
+def running(w: World, names: list[str]) -> Iterator[None]:
+    """Raises the first failure, be it of a client or of the step."""
+    is_over, failures = threading.Event(), list[BaseException]()
+
+    def run(name: str, operations: Client) -> None:
+        try:
+            for n, _ in enumerate(operations(w, Random(f"{w.seed} {w.step} {name}"))):
+                if is_over.wait(PAUSE_S) and n >= OPERATIONS_MIN:
+                    return
+        except Exception as error:
+            is_ours = isinstance(error, Failure)
+            failures.append(Failure(f"{name}: {error}") if is_ours else error)
+            w.patiently.is_over.set()
+
+    threads = [threading.Thread(target=run, args=(n, CLIENTS[n])) for n in names]
+    for thread in threads:
+        thread.start()
+    try:
+        yield
+    except BaseException as error:
+        failures.append(error)
+        w.patiently.is_over.set()
+    is_over.set()
+    for thread in threads:
+        thread.join()
+    if failures:
+        raise failures[0]
+
+
+def note(w: World, who: int, began_ns: int, *words: str) -> None:
+    """The words are op, key, value, expect, outcome and seen."""
+    line = f"{who} {began_ns} {time.monotonic_ns()} {' '.join(words)} - - 0"
+    w.traffic.history.append(line)
+
+
+def value_of(answer: Answer) -> str:
+    return "nil" if answer.status == 404 else answer.body.decode()
+
+
+def read_register(w: World, who: int, key: str) -> Answer:
+    began_ns = time.monotonic_ns()
+    answer = w.http(f"GET /v1/tables/registers/items/{key}", also=[404])
+    note(w, who, began_ns, "get", key, "-", "-", "ok", value_of(answer))
+    return answer
+
+
+def use_registers(w: World, rng: Random, who: int) -> Iterator[None]:
+    count = 0
+    while True:
+        count += 1
+        key = f"{w.step}-{count // REGISTER_OPERATIONS}-{rng.randrange(3)}"
+        op, value, expected = rng.choice(["put", "cas", "del"]), f"v{who}-{count}", "-"
+        headers, old = {"Idempotency-Key": secrets.token_hex(16)}, read_register(
+            w, who, key
+        )
+        if op == "cas":
+            expected = value_of(old)
+            headers |= {"If-Match": old.etag} if old.etag else {"If-None-Match": "*"}
+        verb, body = ("DELETE", None) if op == "del" else ("PUT", value)
+        path, began_ns = f"/v1/tables/registers/items/{key}", time.monotonic_ns()
+        answer = w.http(f"{verb} {path}", body, headers, also=[404, 412])
+        outcome = "ok" if answer.status < 300 else "failed"
+        note(w, who, began_ns, op, key, body or "-", expected, outcome, "-")
+        yield
+
+
+@client
+def first_writer(w: World, rng: Random) -> Iterator[None]:
+    return use_registers(w, rng, 1)
+
+
+@client
+def second_writer(w: World, rng: Random) -> Iterator[None]:
+    return use_registers(w, rng, 2)
+
+
+@client
+def reader_at_troubled_server(w: World, rng: Random) -> Iterator[None]:
+    """It need not get a response, but one that it gets must not be stale."""
+    while True:
+        trouble, began_ns = w.trouble, time.monotonic_ns()
+        if trouble and w.traffic.history:
+            key = w.traffic.history[-1].split()[4]
+            request = f"GET /v1/tables/registers/items/{key}"
+            with suppress(NotYet, Refused):
+                answer = w.links.http(trouble.server, request, also=[404], wait_s=0.3)
+                note(w, 3, began_ns, "get", key, "-", "-", "ok", value_of(answer))
+        time.sleep(PAUSE_S)
+        yield
+
+
+@client
+def shop(w: World, rng: Random) -> Iterator[None]:
+    """Stores an order, and counts it in the same atomic batch."""
+    orders = w.tables["orders"].items
+    assert orders is not None
+    while True:
+        customer = f"customer-{rng.randrange(CUSTOMERS)}"
+        key, count = f"order-{len(orders)}", int(orders.get(customer, 0)) + 1
+        value = json.dumps({"n": count})
+        put = {"op": "put", "key": key, "value": value}
+        put |= {"content_type": "application/json", "partition_key": customer}
+        add = {"op": "add", "key": customer, "by": 1, "partition_key": customer}
+        w.batch("orders", [put, add], atomic=True)
+        orders |= {key: value, customer: str(count)}
+        time.sleep(PAUSE_S)
+        yield
+
+
+def read_changes(w: World, wait: str) -> bool:
+    """Applies a page to the mirror of the orders. Returns whether it had changes."""
+    page = w.get(f"tables/orders/changes?wait={wait}&after={w.cursor}")
+    for change in page["changes"]:
+        check(change["kind"] in ("copy", "copied", "put"), f"nobody did this: {change}")
+        if change["kind"] != "copied":
+            w.mirror[change["key"]] = change["value"]
+    w.cursor = page["next"]
+    return bool(page["changes"])
+
+
+@client
+def follower(w: World, rng: Random) -> Iterator[None]:
+    while True:
+        read_changes(w, "100ms")
+        yield
+
+
+@client
+def thumbnailer(w: World, rng: Random) -> Iterator[None]:
+    """Its cache is always full."""
+    while True:
+        keys = [str(rng.randrange(1000)) for _ in range(20)]
+        w.batch("thumbnails", [{"op": "put", "key": k, "value": k * 99} for k in keys])
+        time.sleep(2 * PAUSE_S)
+        yield
+
+
+@client
+def producer(w: World, rng: Random) -> Iterator[None]:
+    while True:
+        job = f"{w.step}-{len(w.traffic.jobs)}"
+        w.redis(0, ("EVAL", ENQUEUE, 2, "known", w.queues()[0], job))
+        w.traffic.jobs.append(job)
+        time.sleep(PAUSE_S)
+        yield
+
+
+@client
+def worker(w: World, rng: Random) -> Iterator[None]:
+    while True:
+        w.redis(0, ("BLMOVE", *w.queues(), "RIGHT", "LEFT", 0.1))
+        yield

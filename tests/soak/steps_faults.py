@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: MIT
+"""What happens to servers and archives. A trouble stays until `mend` is played."""
+from __future__ import annotations
+
+import signal
+import time
+from random import Random
+
+from archives import promises
+from bucket import Bucket
+from registry import all_well, can_spare_one, step
+from steps_servers import pick
+from verdict import soon
+from world import Trouble, World
+
+
+@step(all_well, cards=2, before_upgrade=True)
+def crash(w: World, rng: Random) -> None:
+    server = pick(w, rng)
+    server.kill()
+    server.start()
+    w.wait_ready(server)
+
+
+@step(all_well)
+def crash_all(w: World, rng: Random) -> None:
+    for server in w.servers:
+        server.kill()
+    for server in rng.sample(w.servers, len(w.servers)):
+        server.start()
+    for server in w.servers:
+        w.wait_ready(server)
+
+
+@step(can_spare_one, cards=2)
+def stay_down(w: World, rng: Random) -> None:
+    server = pick(w, rng)
+    w.trouble = Trouble(server, "down", server.start)
+    rng.choice([server.kill, server.stop])()
+
+
+@step(can_spare_one)
+def hang(w: World, rng: Random) -> None:
+    server = pick(w, rng)
+    w.trouble = Trouble(server, "paused", lambda: server.signal(signal.SIGCONT))
+    server.signal(signal.SIGSTOP)
+
+
+@step(can_spare_one)
+def slow_disk(w: World, rng: Random) -> None:
+    server = pick(w, rng)
+    w.trouble = Trouble(server, "slow", lambda: server.delay_disk(0))
+    server.delay_disk(rng.choice([700, 1500, 5000]))
+
+
+@step(can_spare_one)
+def cut_off(w: World, rng: Random) -> None:
+    def heal() -> None:
+        for each in w.servers:
+            each.tell_proxies("heal")
+
+    server = pick(w, rng)
+    w.trouble, w.traffic.may_lose_messages = Trouble(server, "cut off", heal), True
+    for other in w.well():
+        server.tell_proxies("stall", "both", sender=other)
+        other.tell_proxies("stall", "both", sender=server)
+
+
+@step(can_spare_one)
+def block_incoming(w: World, rng: Random) -> None:
+    """Its own connections still work, as behind a wrong rule of a firewall."""
+    server = pick(w, rng)
+    w.trouble = Trouble(server, "unreachable", lambda: server.tell_proxies("heal"))
+    server.tell_proxies("refuse")
+    server.tell_proxies("reset")
+
+
+@step(lambda w: w.trouble, cards=6)
+def mend(w: World, rng: Random) -> None:
+    assert w.trouble is not None
+    w.trouble.mend()
+    w.wait_ready(w.trouble.server)
+    w.trouble = None
+
+
+def has_bucket(w: World) -> bool:
+    return isinstance(w.archive, Bucket)
+
+
+@step(has_bucket)
+def let_s3_fail(w: World, rng: Random) -> None:
+    assert isinstance(w.archive, Bucket)
+    w.archive.failing = rng.choice([0, 0.02, 0.1])
+    w.site.note(f"# from now on, S3 fails {w.archive.failing:.0%} of the writes")
+
+
+@step(has_bucket)
+def renew_s3_keys(w: World, rng: Random) -> None:
+    assert isinstance(w.archive, Bucket)
+    w.site.note("# the keys of S3 expire, and s3.keys gets new ones")
+    w.archive.renew_key()
+
+
+@step()
+def lose_archive(w: World, rng: Random) -> None:
+    w.site.note("rm -r archive/*")
+    before_ms = time.time_ns() // 1_000_000
+    w.archive.lose_files()
+
+    def is_noticed() -> None:
+        lost = [promise for promise in promises(w) if promise.moments.start < before_ms]
+        soon(not lost, f"the files are gone, but the status has {lost[:1]}")
+
+    w.patiently(is_noticed)

@@ -1,0 +1,195 @@
+# SPDX-License-Identifier: MIT
+"""What operators do with servers: sdk/manual/cluster.md and etc/upgrading.md."""
+from __future__ import annotations
+
+import signal
+from random import Random
+
+from machines import Server, Version
+from registry import all_well, can_spare_one, step
+from steps_tables import create_first_tables, set_factor
+from verdict import soon
+from world import World
+
+ARCHIVE = {"tables": ["orders", "notes-*", "redis-0"], "every": "40s", "keep": "3m"}
+ARCHIVE |= {"changes_every": "500ms", "late_after": "20s"}
+# Instead of time limits that a busy machine would reach.
+PATIENT = {
+    "procedure": {
+        "redis": {"commands": {"timeout": "1m"}, "scripts": {"timeout": "1m"}}
+    },
+    "service": {
+        "metadata": {"session_timeout": "8s"},
+        "backup": {"late_after": "10m", "keep": "1h"},
+    },
+}
+
+
+def start_new(w: World, version: Version) -> None:
+    server = Server(w.site, f"kvs-{len(w.machines) + 1}", version)
+    w.machines.append(server)
+    server.configure_as_the_manual_says()
+    backup = {**ARCHIVE, **w.archive.settings(server.name)}
+    server.configure("archive", {"plugins": {"service": {"backup": backup}}})
+    if w.options.is_patient:
+        server.configure("patient", {"plugins": PATIENT})
+    if w.servers:
+        server.configure_join(w.well()[-1])
+    server.start()
+    w.wait_ready(server)
+    w.servers = [*w.servers, server]
+
+
+def pick(w: World, rng: Random) -> Server:
+    """Any server; the leader of the metadata more often than the others."""
+
+    def leader() -> Server:
+        name = w.get("quorum")["leader"]
+        found = [server for server in w.servers if server.name == name]
+        soon(found, f"the metadata has the leader {name}")
+        return found[0]
+
+    anyone = rng.choice(w.servers)
+    return w.patiently(leader) if rng.random() < 0.3 else anyone
+
+
+def wait_for_voters(w: World) -> None:
+    def has_three() -> None:
+        members = w.get("quorum")["members"]
+        voters = [member["id"] for member in members if member["role"] == "voter"]
+        soon(len(voters) >= 3, f"only {voters} vote")
+
+    w.patiently(has_three)
+
+
+def replicate_all(w: World) -> None:
+    for table in w.tables.values():
+        if table.factor < 3:
+            set_factor(w, table, 3)
+    w.wait_healthy()
+
+
+def restart(w: World, server: Server) -> None:
+    server.stop()
+    server.start()
+    w.wait_ready(server)
+    w.wait_healthy()
+
+
+def leave_quorum(w: World, server: Server) -> None:
+    def is_done() -> bool:
+        return all(m["id"] != server.name for m in w.get("quorum")["members"])
+
+    w.kvsctl("quorum", "remove", server.name, is_done=is_done)
+
+
+def take_out(w: World, server: Server) -> None:
+    def is_done() -> bool:
+        nodes = w.get("nodes")["nodes"]
+        return all(n["id"] != server.name or n["state"] == "removed" for n in nodes)
+
+    w.servers = [other for other in w.servers if other is not server]
+    w.kvsctl("nodes", "remove", server.name, is_done=is_done)
+    leave_quorum(w, server)
+    wait_for_voters(w)
+
+
+def begin(w: World, rng: Random) -> None:
+    start_new(w, w.options.former or w.options.version)
+    create_first_tables(w, rng)
+
+
+@step(lambda w: len(w.servers) < 3, cards=15, before_upgrade=True)
+def grow(w: World, rng: Random) -> None:
+    start_new(w, w.servers[0].version)
+    if len(w.servers) == 3:
+        wait_for_voters(w)
+        replicate_all(w)
+
+
+@step(lambda w: not w.is_upgraded(), cards=6, before_upgrade=True)
+def upgrade(w: World, rng: Random) -> None:
+    for server in rng.sample(w.servers, len(w.servers)):
+        server.version = w.options.version
+        restart(w, server)
+
+
+@step(all_well, lambda w: len(w.servers) == 3)
+def join(w: World, rng: Random) -> None:
+    start_new(w, w.options.version)
+    w.kvsctl("nodes", "balance")
+
+
+@step(all_well, lambda w: len(w.servers) > 3, cards=3)
+def remove(w: World, rng: Random) -> None:
+    server = pick(w, rng)
+    take_out(w, server)
+    server.stop()
+    server.close()
+
+
+@step(can_spare_one)
+def replace_lost_server(w: World, rng: Random) -> None:
+    replicate_all(w)
+    server = pick(w, rng)
+    w.servers = [other for other in w.servers if other is not server]
+    server.kill()
+    start_new(w, w.options.version)
+    take_out(w, server)
+    server.close()
+
+
+@step(can_spare_one)
+def rebuild_with_empty_disk(w: World, rng: Random) -> None:
+    """The machine first boots with its old settings, before the operator is there."""
+
+    def says_what_to_do() -> None:
+        answer = w.links.http(server, "GET /readyz", also=[503])
+        text = f"{server.name} has lost its disk, and reports {answer.body!r}"
+        soon(answer.status == 503 and b"remove" in answer.body, text)
+
+    replicate_all(w)
+    server, members = pick(w, rng), w.servers
+    w.servers = [other for other in members if other is not server]
+    server.kill()
+    server.wipe()
+    server.start()
+    w.patiently(says_what_to_do)
+    server.stop()
+    server.wipe()
+    leave_quorum(w, server)
+    server.configure_join(w.servers[0])
+    server.start()
+    w.wait_ready(server)
+    w.servers = members
+    wait_for_voters(w)
+
+
+@step(all_well, before_upgrade=True)
+def restart_one(w: World, rng: Random) -> None:
+    restart(w, pick(w, rng))
+
+
+@step(can_spare_one)
+def balance(w: World, rng: Random) -> None:
+    w.kvsctl("nodes", "balance")
+
+
+@step(all_well, lambda w: len(w.servers) > 3, cards=2)
+def drain_and_undrain(w: World, rng: Random) -> None:
+    name = pick(w, rng).name
+    w.kvsctl("nodes", "drain", name, *["--no-wait"] * rng.randrange(2))
+    w.kvsctl("nodes", "undrain", name)
+
+
+@step(can_spare_one)
+def transfer_quorum(w: World, rng: Random) -> None:
+    w.kvsctl("quorum", "transfer")
+
+
+@step(all_well)
+def rotate_certificates(w: World, rng: Random) -> None:
+    w.site.note("pki_certificate . server ca")
+    w.site.pki("pki_certificate . server ca")
+    for server in w.servers:
+        server.signal(signal.SIGHUP)

@@ -1,0 +1,174 @@
+# SPDX-License-Identifier: MIT
+"""What operators do with tables. Clients use the first ones; notes-* come and go."""
+from __future__ import annotations
+
+import json
+import shutil
+from random import Random
+
+from registry import all_well, can_spare_one, step
+from verdict import check, soon
+from world import Table, World
+
+NOTES = ("notes-1", "notes-2")
+INDEX = "n:number:/n"
+REDIS = ("--partitions", 1, "--max-value-bytes", "16MiB")
+EVICT = ("--when-full", "evict")
+
+
+def create(w: World, table: Table, *options: object) -> None:
+    name = table.name
+    w.kvsctl("tables", "create", name, *options, is_done=lambda: w.has_table(name))
+    w.tables[name] = table
+
+
+def delete(w: World, name: str) -> None:
+    w.tables.pop(name, None)
+    words = ("tables", "delete", name, "--confirm", name)
+    w.kvsctl(*words, is_done=lambda: not w.has_table(name))
+
+    def is_forgotten() -> None:
+        for server in w.well():
+            answer = w.links.http(server, f"GET /v1/tables/{name}", also=[404])
+            soon(answer.status == 404, f"{server.name} still has the table {name}")
+
+    if w.options.is_patient:  # the command waits only two seconds for the servers
+        w.patiently(is_forgotten)
+
+
+def set_factor(w: World, table: Table, factor: int) -> None:
+    w.kvsctl("tables", "change", table.name, "--replication-factor", factor)
+    table.factor = factor
+
+
+def write_notes(w: World, table: Table, rng: Random, count: int) -> None:
+    assert table.items is not None
+    keys = {f"note-{rng.randrange(3000)}" for _ in range(count)}
+    new = {key: json.dumps({"n": w.step, "of": key * 20}) for key in sorted(keys)}
+    gone = rng.sample(sorted(table.items.keys() - keys), len(table.items) // 50)
+    w.site.note(f"# put {len(new)} items into {table.name}, and delete {len(gone)}")
+    common = {"op": "put", "content_type": "application/json"}
+    puts = [common | {"key": key, "value": value} for key, value in new.items()]
+    w.batch(table.name, puts + [{"op": "delete", "key": key} for key in gone])
+    table.items = {k: v for k, v in (table.items | new).items() if k not in gone}
+
+
+def create_first_tables(w: World, rng: Random) -> None:
+    orders = Table("orders", 1, {}, {"n"}, is_archived=True)
+    create(w, orders, "--partitions", 4, "--index", INDEX)
+    create(w, Table("registers", 1), "--partitions", 4)
+    create(w, Table("thumbnails", 1), "--partitions", 2, "--max-items", 100, *EVICT)
+    create(w, Table("pages", 1), "--partitions", 2, *EVICT)
+    create(w, Table("redis-0", 1, is_archived=True), *REDIS)
+    create(w, Table("redis-1", 1), *REDIS, *EVICT)
+    create(w, Table("redis-channels", 1), "--partitions", 1)
+    create_notes(w, rng, NOTES[0])
+
+
+def create_notes(w: World, rng: Random, name: str) -> None:
+    """With the default number of replicas, unless another is asked for."""
+    if name in w.tables:
+        delete(w, name)
+    table = Table(name, min(3, len(w.servers)), {}, is_archived=True)
+    options: list[object] = ["--partitions", rng.choice([1, 3, 8])]
+    if not w.trouble and rng.random() < 0.5:
+        table.factor = rng.randint(1, table.factor)
+        options += ["--replication-factor", table.factor]
+    create(w, table, *options)
+    write_notes(w, table, rng, 1000)
+
+
+def notes(w: World) -> list[Table]:
+    """Those that serve, and whose items are known."""
+    return [t for t in w.serving() if t.name in NOTES and t.items is not None]
+
+
+@step(all_well, cards=2, before_upgrade=True)
+def recreate_table(w: World, rng: Random) -> None:
+    create_notes(w, rng, rng.choice(NOTES))
+
+
+@step(lambda w: w.trouble)
+def recreate_table_in_trouble(w: World, rng: Random) -> None:
+    create_notes(w, rng, rng.choice(NOTES))
+
+
+@step(notes, cards=2)
+def edit_notes(w: World, rng: Random) -> None:
+    write_notes(w, rng.choice(notes(w)), rng, 200)
+
+
+@step(notes)
+def change_index(w: World, rng: Random) -> None:
+    table = rng.choice(notes(w))
+    option = ("--drop-index", "n") if table.indexes else ("--add-index", INDEX)
+    table.indexes ^= {"n"}
+
+    def is_done() -> bool:
+        return bool(w.get(f"tables/{table.name}")["indexes"]) == bool(table.indexes)
+
+    w.kvsctl("tables", "change", table.name, *option, is_done=is_done)
+
+
+@step(notes)
+def turn_into_cache(w: World, rng: Random) -> None:
+    table = rng.choice(notes(w))
+    table.items = None
+    w.kvsctl("tables", "change", table.name, "--max-items", 100, *EVICT)
+
+
+@step(can_spare_one, notes)
+def change_factor(w: World, rng: Random) -> None:
+    table = rng.choice(notes(w))
+    set_factor(w, table, rng.choice([n for n in (1, 2, 3) if n != table.factor]))
+
+
+@step(can_spare_one, notes)
+def cancel_and_repeat(w: World, rng: Random) -> None:
+    """Replicas are filled slowly, so that the job is cancelled before its end."""
+    table, rate = rng.choice(notes(w)), "--replica-move-bytes-per-second"
+    set_factor(w, table, 1)
+    w.kvsctl("settings", "change", rate, rng.choice([10_000, 200_000]))
+    w.kvsctl("tables", "change", table.name, "--replication-factor", 3, "--no-wait")
+    for job in w.get("jobs")["jobs"]:
+        if job["state"] == "running":
+            cancel(w, job["id"])
+    w.kvsctl("settings", "change", rate, 64 << 20)
+    set_factor(w, table, 3)
+
+
+def cancel(w: World, job: object) -> None:
+    w.site.note(f"kvsctl jobs cancel {job}")
+    w.http(f"POST /v1/jobs/{job}/cancel", also=[409])  # it may have ended
+
+
+def restore(w: World, source: str, table: str, name: str, *options: object) -> None:
+    """A restore that a failover has interrupted is begun again."""
+
+    def start_anew() -> bool:
+        if w.has_table(name):
+            delete(w, name)
+        return False
+
+    w.kvsctl("restore", source, f"{table}={name}", *options, is_done=start_anew)
+
+
+@step(all_well, notes)
+def go_back_to_backup(w: World, rng: Random) -> None:
+    table = rng.choice(notes(w))
+
+    def start_anew() -> bool:
+        shutil.rmtree(w.site.work / "monday", ignore_errors=True)
+        return False
+
+    start_anew()
+    w.kvsctl("backup", "monday", table.name, is_done=start_anew)
+    delete(w, table.name)
+    restore(w, "monday", table.name, table.name, "--partitions", rng.choice([1, 5]))
+    w.tables[table.name] = table
+
+
+@step(can_spare_one)
+def compare_replicas(w: World, rng: Random) -> None:
+    rows = w.kvsctl("check", "orders", "registers", *(t.name for t in notes(w)))
+    check(rows, "kvsctl check prints nothing")
