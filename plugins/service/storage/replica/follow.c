@@ -7,8 +7,9 @@
  * journal. When they are durable, it sends the next request, which also acknowledges them. So a
  * write waits for one round trip and one fdatasync.
  *
- * R18: a leader that does not answer is reported to the metadata service, which gives its partitions
- * to others. Its fetcher then stays, and sends empty requests until the leader answers again. */
+ * R18: a leader that does not answer is reported to the metadata service, which gives its
+ * partitions to others. Its fetcher then stays, and sends empty requests until the leader answers
+ * again. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -173,7 +174,7 @@ static void put_head(struct fetcher *f, size_t size, uint32_t wait_ms)
     kvs_write_u8(&w, (uint8_t)(1 + s->loops[f->loop].shrink));
     kvs_write_u32(&w, (uint32_t)((f->body.len - size) / FETCH_POSITION_SIZE));
     kvs_write_u64(&w, s->loops[f->loop].node_epoch);
-    kvs_write_u32(&w, FETCH_BYTES);
+    kvs_write_u32(&w, FETCH_BYTES | (journal_is_full(s) ? FETCH_DISK_FULL : 0));
     kvs_write_u32(&w, wait_ms);
     kvs_write_bytes(&w, s->cluster_id, cluster_len);
     kvs_write_bytes(&w, s->host->node_id, id_len);
