@@ -170,5 +170,15 @@ def go_back_to_backup(w: World, rng: Random) -> None:
 
 @step(can_spare_one)
 def compare_replicas(w: World, rng: Random) -> None:
-    rows = w.kvsctl("check", "orders", "registers", *(t.name for t in notes(w)))
-    check(rows, "kvsctl check prints nothing")
+    """A partition cannot be compared while the archive copies it, or while it moves."""
+    words = ("check", "orders", "registers", *(table.name for table in notes(w)))
+
+    def compare() -> None:
+        status, rows, said = w.try_kvsctl(*words)
+        found = [trouble["text"] for row in rows for trouble in row["trouble"]]
+        wrong = [text for text in found if "differs" in text or "wrong" in text]
+        check(not wrong, f"kvsctl check finds: {wrong}")
+        soon(status == 0, said)
+
+    w.site.note(f"kvsctl {' '.join(words)}")
+    w.patiently(compare)
