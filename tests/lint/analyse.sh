@@ -3,7 +3,8 @@
 #
 # Runs clang-tidy on the product with .clang-tidy. A file that passed is skipped until anything it depends on
 # changes: its stamp is the hash of the preprocessor output, without the path of the checkout and the numbers of lines.
-# All checkouts of a user share the stamps.
+# The analysis of paths takes most of the time. It has a second stamp, of the file and the code that it compiles to, so a
+# new declaration in a header does not repeat it. All checkouts of a user share the stamps.
 #
 #   analyse.sh BUILD_DIR      needs its compile_commands.json; JOBS in the environment
 set -euo pipefail
@@ -15,8 +16,12 @@ cd "$(dirname "$0")/../.."
 stamps=${XDG_CACHE_HOME:-$HOME/.cache}/kvs/lint
 mkdir -p "$stamps"
 
+stamp_of() { # standard input
+    echo "$stamps/$({ echo "$rules" && sed "s|$PWD/||g"; } | sha256sum | cut -d ' ' -f 1)"
+}
+
 one() { # FILE COMMAND
-    local words flags=() i key notes
+    local words flags=(-w -D__LINE__=0) less=() i text code notes
     eval "words=($2)"
     for i in "${!words[@]}"; do
         case ${words[i]} in
@@ -24,19 +29,19 @@ one() { # FILE COMMAND
             -isystem) flags+=(-isystem "${words[i + 1]}") ;;
         esac
     done
-    key=$({
-        echo "$rules"
-        clang -E -P -w -D__LINE__=0 "${flags[@]}" "$1" # without comments, of which only NOLINT matters
-        grep -A 1 NOLINT "$1" || true
-    } | sed "s|$PWD/||g" | sha256sum | cut -d ' ' -f 1)
-    [ ! -e "$stamps/$key" ] || return 0
+    # Without comments, of which only NOLINT matters.
+    text=$({ clang -E -P "${flags[@]}" "$1" && { grep -A 1 NOLINT "$1" || true; }; } | stamp_of)
+    [ ! -e "$text" ] || return 0
+    code=$({ cat "$1" && clang -S -emit-llvm -o - -fmacro-prefix-map="$PWD/=" "${flags[@]}" "$1"; } | stamp_of)
+    [ ! -e "$code" ] || less=('--checks=-clang-analyzer-*')
     # The number of suppressed warnings goes to standard error, the relevant ones to standard output.
     notes=$build_dir/lint.$$
-    clang-tidy -p "$build_dir" --quiet "${depth[@]/#/--extra-arg=}" "$1" 2>"$notes" || {
+    clang-tidy -p "$build_dir" --quiet "${less[@]}" "${depth[@]/#/--extra-arg=}" "$1" 2>"$notes" || {
         grep -E 'error:' "$notes" >&2 || true
         return 1
     }
-    mv "$notes" "$stamps/$key"
+    rm "$notes"
+    touch "$text" "$code"
 }
 
 if [ "${2:-}" = --one ]; then
