@@ -51,6 +51,7 @@ struct pull {
     size_t table_count;
     const char *subject; /* start of the progress line */
     uint64_t after_ms;   /* see sum_add */
+    int is_at_rest;      /* nobody writes, so the copies need not start at the same time */
     uint64_t as_of_ms;   /* out: the time of the copy */
     uint64_t within_ms;  /* out: the time it took until all leaders had started */
     /* Receives lines of a table. NULL if only checksums are needed. If it does not return DONE, it

@@ -200,7 +200,7 @@ static void begin(struct run *r)
     struct timespec pause = {.tv_sec = 1};
 
     begin_all(r);
-    while (r->how == DONE && !interrupted &&
+    while (r->how == DONE && !interrupted && !r->pull->is_at_rest &&
            r->pull->within_ms > MOMENT_MS + r->part_count * MOMENT_MS / 1000) {
         if (mono_us() > until) {
             r->how = fail(r->pull->ctl, LATER,

@@ -360,7 +360,8 @@ static enum outcome verify(struct restore *r, const struct target *t, uint64_t t
                         .tables = &table,
                         .table_count = 1,
                         .subject = textf(ctl, "%s  reading back", t->name),
-                        .after_ms = now_ms() + took_ms + READ_BACK_MS};
+                        .after_ms = now_ms() + took_ms + READ_BACK_MS,
+                        .is_at_rest = 1};
     int some_expire = saved.first_expiry_ms != 0 && saved.first_expiry_ms <= pull.after_ms;
     const char *wrong =
         some_expire ? file_check(ctl, &t->file, &t->sum, pull.after_ms, &saved) : NULL;
