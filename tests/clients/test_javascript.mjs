@@ -247,10 +247,13 @@ test('writes that shared a request are repeated one by one, and count once', asy
   await table.delete('twice');
   const writes = [];
   for (let i = 0; i < 100; i++) {
-    writes.push(counters.add('twice', 1), counters.add('twice', 2));
+    // They may fail before this loop ends, and must have a handler by then.
+    writes.push(
+      Promise.allSettled([1, 2].map((by) => counters.add('twice', by))),
+    );
     await new Promise((go) => setImmediate(go)); // the next ones share another request
   }
-  const first = await Promise.allSettled(writes);
+  const first = (await Promise.all(writes)).flat();
   lost = false;
   for (const [i, { reason }] of first.entries()) {
     assert.ok(reason instanceof kvs.OutcomeUnknown, String(reason));
