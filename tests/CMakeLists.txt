@@ -51,8 +51,14 @@ endfunction()
 
 # Tests that cannot all run at once begin first, or they would run alone at the end: whole clusters, of which there is
 # one at a time, and tests that only compute, which take a processor each. ctest orders the others by their last times.
+# A TIMEOUT is written for a test that has a processor of its own. It is tripled, because three tests share one.
 function(schedule tests)
   foreach(test ${tests})
+    get_test_property(${test} TIMEOUT timeout)
+    if(timeout)
+      math(EXPR timeout "3 * ${timeout}")
+      set_tests_properties(${test} PROPERTIES TIMEOUT ${timeout})
+    endif()
     get_test_property(${test} LABELS labels)
     get_test_property(${test} RESOURCE_LOCK lock)
     if(lock)

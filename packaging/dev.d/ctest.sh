@@ -23,19 +23,30 @@ say_slowest() { # LastTest.log
         sort -rn | sed -n 1,10p
 }
 
+# Whether programs with a normal priority use more than a third of the processors, over one second.
+machine_is_busy() {
+    { head -n 1 /proc/stat && sleep 1 && head -n 1 /proc/stat; } |
+        awk '{ user = $2 - user; all = $2 + $3 + $4 + $5 + $6 - all } END { exit !(3 * user > all) }'
+}
+
 # ctest_in DIR [ctest options]. Most tests wait for disks and clocks, so three run for each processor; of those that
-# only compute, one. Long tests begin first, by the times of earlier runs in any checkout. A test that skips itself is
-# named; in CI it is a failure.
+# only compute, one. On a busy machine, half as many. Long tests begin first, by the times of earlier runs in any
+# checkout. A test that skips itself is named; in CI it is a failure.
 ctest_in() {
     local dir=$1 status=0 notes=$1/Testing/Temporary times=$cache_dir/times-$1
     local failed=$notes/LastTestsFailed.log skipped=$notes/LastTestsDisabled.log
+    local processors=$jobs_n
     shift
+    if machine_is_busy; then
+        processors=$(((jobs_n + 1) / 2))
+        echo "this machine is busy, so only $((3 * processors)) tests run at once"
+    fi
     mkdir -p "$notes" "$cache_dir"
     rm -f "$failed" "$skipped"
     [ ! -e "$times" ] || cp "$times" "$notes/CTestCostData.txt"
-    jq -n --argjson n "$jobs_n" '{version: {major: 1, minor: 0}, local: [{processors: [{id: "all", slots: $n}]}]}' \
+    jq -n --argjson n "$processors" '{version: {major: 1, minor: 0}, local: [{processors: [{id: "all", slots: $n}]}]}' \
         >"$notes/processors.json"
-    ctest --test-dir "$dir" --output-on-failure --no-tests=error --no-label-summary -j $((3 * jobs_n)) \
+    ctest --test-dir "$dir" --output-on-failure --no-tests=error --no-label-summary -j $((3 * processors)) \
         --resource-spec-file "$PWD/$notes/processors.json" "$@" || status=1
     [ ! -e "$notes/CTestCostData.txt" ] || cp "$notes/CTestCostData.txt" "$times"
     [ ! -e "$notes/LastTest.log" ] || say_slowest "$notes/LastTest.log"

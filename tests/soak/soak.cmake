@@ -7,5 +7,5 @@ if(TARGET consensus-raft AND TARGET service-storage AND TARGET service-backup AN
     compete_for_lock restore_database replace_lost_server crash_all)
   add_test(NAME soak_minute COMMAND ${KVS_PYTHON} -B ${KVS_AREA_DIR}/soak.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}
     --seed 1 --play ${steps} --patient --without-known)
-  set_tests_properties(soak_minute PROPERTIES LABELS integration TIMEOUT 900 RESOURCE_LOCK cluster)
+  set_tests_properties(soak_minute PROPERTIES LABELS integration TIMEOUT 600 RESOURCE_LOCK cluster)
 endif()
