@@ -47,7 +47,7 @@ def the_list_has_the_clients_of_all_loops(server):
 
     expected = [(ids[0], "queuing", "x", "2", "0", "1", "get"), (ids[1], "", "P", "0", "1", "-1", "psubscribe"),
                 (ids[2], "", "b", "0", "0", "-1", "blpop")]
-    until(lambda: shown() == expected, f"the clients are {expected}; at first they were {shown()}")
+    until(lambda: shown() == sorted(expected), f"the clients are {expected}; at first they were {shown()}")
     check({c["flags"] for c in clients(r, "TYPE", "pubsub")} == {"P"} and clients(r, "TYPE", "replica") == [], "by type")
     r.refuses("Unknown client type", "CLIENT", "LIST", "TYPE", "other")
     r.refuses("WRONGPASS", "AUTH", "somebody", "secret")
