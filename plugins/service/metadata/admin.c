@@ -442,6 +442,7 @@ static void elect_preferred_on_leader(struct metadata *self, struct kvs_request 
     const struct meta_table *t = tables_wanted(self, req);
 
     if (t != NULL) {
+        sideline_pardon(self);
         metadata_propose(self, req, monitor_prefer(self, t->name, KVS_PARTITION_COUNT_MAX),
                          subject(req, "table", t->name), preferred);
     }

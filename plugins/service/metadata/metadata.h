@@ -328,6 +328,8 @@ uint64_t lease_length_ms(const struct metadata *self);
 uint64_t lease_silent_since_ms(const struct metadata *self, uint32_t slot);
 /* sideline.c: only the leader calls sideline_tick. */
 void sideline_tick(struct metadata *self, uint64_t now);
+/* Lets the servers that are well now return at once, before the next command. */
+void sideline_pardon(struct metadata *self);
 /* Whether the node's heartbeats arrive here, so that their figures are current. */
 int sideline_is_heard(const struct metadata *self, uint32_t slot);
 /* Whether both nodes are heard, and the first one gets no answer from the other. */

@@ -118,7 +118,8 @@ static int has_held(uint64_t *since_ns, int holds, uint64_t ms, uint64_t now)
     return holds && now - *since_ns >= ms * NS_PER_MS;
 }
 
-static void judge(struct metadata *self, uint32_t slot, int any_cut, uint64_t now)
+/* calm_ms: for how long a sidelined server must have been well. */
+static void judge(struct metadata *self, uint32_t slot, int any_cut, uint64_t calm_ms, uint64_t now)
 {
     const struct meta_node *n = &self->view->state.nodes[slot];
     struct timing t = metadata_timing(self);
@@ -127,16 +128,16 @@ static void judge(struct metadata *self, uint32_t slot, int any_cut, uint64_t no
     int was_slow = (n->drain & DRAIN_SLOW) != 0, was_cut = (n->drain & DRAIN_CUT) != 0;
     int slow = was_slow ^ has_held(&w->slow_differs_ns,
                                    is_heard && is_slow(self, slot, was_slow) != was_slow,
-                                   was_slow ? timing_calm_ms(t) : t.session_ms, now);
+                                   was_slow ? calm_ms : t.session_ms, now);
     int cut =
         was_cut ^ has_held(&w->cut_differs_ns,
                            is_heard && (any_cut && is_cut_off(self, slot, was_cut)) != was_cut,
-                           was_cut ? timing_calm_ms(t) : timing_horizon_ms(t), now);
+                           was_cut ? calm_ms : timing_horizon_ms(t), now);
 
     w->has_bad_disk = (uint32_t)has_held(
         &w->bad_disk_ns, is_heard && traffic_sync_us(self, slot) / 1000 >= timing_bad_sync_ms(t),
         t.session_ms, now);
-    if ((slow == was_slow && cut == was_cut) || self->sidelining ||
+    if ((slow == was_slow && cut == was_cut) || (self->sidelining && calm_ms > 0) ||
         self->view->state.level < state_op_level("node.sideline")) {
         return;
     }
@@ -152,7 +153,7 @@ static void judge(struct metadata *self, uint32_t slot, int any_cut, uint64_t no
                          &self->sidelining);
 }
 
-void sideline_tick(struct metadata *self, uint64_t now)
+static void judge_all(struct metadata *self, uint64_t calm_ms, uint64_t now)
 {
     uint32_t count = self->view->state.node_count;
     int any_cut = 0;
@@ -161,6 +162,16 @@ void sideline_tick(struct metadata *self, uint64_t now)
         any_cut |= traffic_cut_count(self, i) > 0;
     }
     for (uint32_t i = 0; i < count; i++) {
-        judge(self, i, any_cut, now);
+        judge(self, i, any_cut, calm_ms, now);
     }
+}
+
+void sideline_tick(struct metadata *self, uint64_t now)
+{
+    judge_all(self, timing_calm_ms(metadata_timing(self)), now);
+}
+
+void sideline_pardon(struct metadata *self)
+{
+    judge_all(self, 0, kvs_mono_ns(self->host));
 }

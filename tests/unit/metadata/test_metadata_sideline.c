@@ -116,6 +116,18 @@ static void test_sideline__both_followers_miss_the_leader__it_is_replaced(void *
     assert_false(has_reason("b", "cut_off"));
 }
 
+static void test_sideline__operator_elects_the_preferred__returns_if_it_is_well(void **state)
+{
+    (void)state;
+    report(4000, "", MISS_A, MISS_A);
+    assert_int_equal(ask(w, 0, "tables.elect_preferred", NULL, PARAMS("table", "t")), 200);
+    assert_string_not_equal(leader(w, 0), "a");
+    report(500, "", "", "");
+    assert_true(is_sidelined("a"));
+    assert_int_equal(ask(w, 0, "tables.elect_preferred", NULL, PARAMS("table", "t")), 200);
+    assert_string_equal(leader(w, 0), "a");
+}
+
 /* R14: the former leader may have a lease, so it must stay in the ISR. */
 static void test_sideline__leader_has_dropped_its_followers__one_is_recalled(void **state)
 {
@@ -158,6 +170,7 @@ int main(void)
         TEST(test_sideline__all_disks_slow__are_named_but_stay),
         TEST(test_sideline__one_follower_misses_the_leader__only_that_is_reported),
         TEST(test_sideline__both_followers_miss_the_leader__it_is_replaced),
+        TEST(test_sideline__operator_elects_the_preferred__returns_if_it_is_well),
         TEST(test_sideline__leader_has_dropped_its_followers__one_is_recalled),
         TEST(test_sideline__leader_is_silent_itself__is_left_to_the_session),
     };
