@@ -36,6 +36,16 @@ tests:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 14m, exp_samples: []}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 59m, exp_samples: []}
 
+  - name: no server writes the archive
+    interval: 1m
+    input_series:
+      - {series: 'kvs_metadata_archives_late{job="kvs-metadata", instance="m"}', values: 1x10}
+      - {series: 'kvs_metadata_archives_late{job="kvs-metadata", instance="n"}', values: 1x10}
+    promql_expr_test:
+      - expr: 'count(ALERTS{alertstate="firing", alertname="KvsArchiveLate"})'
+        eval_time: 9m
+        exp_samples: [{labels: '{}', value: 1}]
+
   - name: everything at once
     interval: 1m
     input_series:

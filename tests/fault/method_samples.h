@@ -94,6 +94,7 @@ static const struct sample SAMPLES[] = {
     {"nodes.remove", 202, {"id", "b"}, NULL},
     {"cluster.get", 200, {NULL}, NULL},
     {"cluster.archives", 200, {NULL}, NULL},
+    {"cluster.forget_archives", 204, {NULL}, NULL},
     {"archive.report", 200, {NULL}, "{'server':'b','tables':[]}"},
     {"cluster.balance", 200, {"dry_run", "true"}, NULL},
     {"events.list", 200, {"limit", "2"}, NULL},

@@ -93,11 +93,23 @@ static void put_numbered(struct kvs_buf *b, const struct meta_state *s, const st
     kvs_buf_append_str(b, "}");
 }
 
+/* The map also says when a table was altered, so that an archive can date its definitions. */
+static json_t *dated_view(const struct meta_table *t)
+{
+    json_t *o = table_view(t);
+
+    if (t->alter_count > 0) {
+        (void)json_object_set_new(o, "alter_count", json_integer((json_int_t)t->alter_count));
+        (void)json_object_set_new(o, "altered_at", json_integer((json_int_t)t->altered_at));
+    }
+    return o;
+}
+
 /* Writes the text of the table and its partitions to t->text, unless it is there already. */
 static int table_text(const struct metadata *self, struct meta_table *t)
 {
     const struct meta_state *s = &self->view->state;
-    json_t *view = t->text != NULL ? NULL : table_view(t);
+    json_t *view = t->text != NULL ? NULL : dated_view(t);
     char *table = view == NULL ? NULL : json_dumps(view, JSON_COMPACT);
     struct kvs_buf b;
 
@@ -239,7 +251,7 @@ static int put_sparse(const struct meta_state *s, struct kvs_buf *b, uint64_t si
     for (uint32_t k = 0; k < s->table_count; k++) {
         const struct meta_table *t = s->tables[k];
 
-        if (t->changed > since && json_array_append_new(tables, table_view(t)) != 0) {
+        if (t->changed > since && json_array_append_new(tables, dated_view(t)) != 0) {
             json_decref(tables);
             return KVS_ENOMEM;
         }

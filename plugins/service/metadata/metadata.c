@@ -416,6 +416,7 @@ static void metadata_fini(void *arg)
     state_fini(&self->state);
     traffic_fini(self);
     json_decref(self->archives);
+    json_decref(self->archives_heard);
     reach_fini(self);
     outages_fini(self);
     (void)pthread_mutex_destroy(&self->guide_lock);

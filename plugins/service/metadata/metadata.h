@@ -183,7 +183,9 @@ struct metadata {
     uint32_t is_claimed; /* another cluster counts this server as its member */
     struct node_level node_levels[META_NODE_MAX]; /* by slot */
     uint32_t raising;                             /* level.raise is in progress */
-    json_t *archives;                             /* used by archives.c */
+    /* Used by archives.c: the reports by server, and when each place was last reported. */
+    json_t *archives, *archives_heard;
+    uint32_t expecting; /* archives.expect is in progress */
     /* Used by outages.c: JSON objects with a member for each problem. known: when the problems of
      * the previous check began; seen: when those of the current check began; outages: what the
      * current check wants to record. */
@@ -217,7 +219,7 @@ struct metadata {
     /* The last standby that has asked to vote while there was only one voter, and when. */
     char candidate[META_NODE_ID_SIZE];
     uint64_t candidate_ns;
-    struct kvs_metric_ref *metrics[4];
+    struct kvs_metric_ref *metrics[5];
     uint32_t tokens_told; /* the host has the cluster's tokens */
     pthread_mutex_t guide_lock;
     char guide_url[128]; /* guarded by: guide_lock; address of a storage server, or "" */
@@ -361,8 +363,9 @@ int traffic_is_cut_from(const struct metadata *self, uint32_t slot, uint32_t oth
 void traffic_measure(struct metadata *self); /* sets the metrics that are sums over all nodes */
 void traffic_fini(struct metadata *self);
 
-/* archives.c, on loop 0: the current reports of service-backup, by server; or NULL. */
+/* archives.c, on loop 0. A new list, as in GET /v1/cluster/archives. */
 json_t *archives_current(struct metadata *self);
+uint32_t archives_late(const struct meta_state *s); /* how many are recorded as late */
 /* reach.c: checks the addresses of storage servers */
 void reach_ask(struct metadata *self);
 /* The address at which the server does not respond, or NULL. */
@@ -422,6 +425,7 @@ uint64_t outages_recorded(const struct metadata *self, const char *subject, cons
 void outages_settle(struct metadata *self, uint64_t now_ms);
 void outages_list(void *self, struct kvs_request *req);
 void archives_list(void *self, struct kvs_request *req);
+void archives_forget(void *self, struct kvs_request *req);
 void archives_report(void *self, struct kvs_request *req);
 void outages_init(struct metadata *self);
 void outages_fini(struct metadata *self);
@@ -496,7 +500,7 @@ kvs_handler_fn tokens_list, tokens_create, tokens_change, tokens_delete;
 void tokens_tell(struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 44
+#define METADATA_METHOD_COUNT 45
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

@@ -129,7 +129,8 @@ static const struct kvs_answer EVENTS_ANSWER[] = {
 static const struct kvs_answer OUTAGES_ANSWER[] = {
     ONE_ANSWER(200, "Outages", "the latest past outages, oldest first")};
 static const struct kvs_answer ARCHIVES_ANSWER[] = {
-    ONE_ANSWER(200, "Archives", "an entry for each server that archives; none without one")};
+    ONE_ANSWER(200, "Archives",
+               "an entry for each server that archives, and for each archive that has stopped")};
 static const struct kvs_answer SETTINGS_ANSWER[] = {ONE_ANSWER(200, "Settings", "all settings")};
 static const struct kvs_answer QUORUM_ANSWER[] = {ONE_ANSWER(200, "Quorum", "the metadata quorum")};
 static const struct kvs_answer MEMBER_ANSWER[] = {
@@ -158,6 +159,8 @@ static const struct kvs_answer TOKEN_CREATED[] = {
 static const struct kvs_answer TOKEN_CHANGED[] = {ONE_ANSWER(200, "Token", "the changed token")};
 static const struct kvs_answer TOKEN_DELETED[] = {
     KVS_ANSWER(204, NULL, NULL, METADATA_MAP_VERSION, "the token was deleted")};
+static const struct kvs_answer FORGOTTEN[] = {
+    KVS_ANSWER(204, NULL, NULL, METADATA_MAP_VERSION, "they are no longer expected")};
 static const struct kvs_answer OBJECT_ANSWER[] = {ONE_ANSWER(200, "Object", "done")};
 
 const struct kvs_method METADATA_METHODS[] = {
@@ -216,6 +219,9 @@ const struct kvs_method METADATA_METHODS[] = {
     KVS_METHOD("cluster.archives", GET, "/v1/cluster/archives", VIEWER, archives_list,
                KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(ARCHIVES_ANSWER),
                .summary = "Get the moments to which the archive can restore each table"),
+    KVS_METHOD("cluster.forget_archives", DELETE, "/v1/cluster/archives", ADMIN, archives_forget,
+               .flags = KVS_METHOD_WRITE, KVS_PARAMS(NO_PARAMS), KVS_ANSWERS(FORGOTTEN),
+               .summary = "Stop expecting archives that no server writes; their files are kept"),
     KVS_METHOD("archive.report", NONE, NULL, PEER, archives_report,
                .flags = KVS_METHOD_BODY_REQUIRED, KVS_ANSWERS(OBJECT_ANSWER),
                .body_types = "application/json", .summary = "Report the state of an archive"),

@@ -33,6 +33,9 @@ static const struct kvs_metric METRICS[] = {
     KVS_METRIC("kvs_metadata_unclean_elections", GAUGE, "",
                "Elections of replicas that may have lacked acknowledged writes.",
                "Each may have lost data; GET /v1/tables/{table}/partitions shows where."),
+    KVS_METRIC("kvs_metadata_archives_late", GAUGE, "",
+               "Archives that are late, or that no server writes any longer.",
+               "`kvsctl archive status` names the cause."),
 };
 
 /* ---- own proposals --------------------------------------------------------------------------- */
@@ -387,7 +390,8 @@ void monitor_view(struct metadata *self, const struct view *v)
     struct counters is = cluster_count(&v->state);
     json_int_t offline_before;
     const int64_t values[KVS_ARRAY_COUNT(METRICS)] = {is.offline, is.under_replicated, is.active,
-                                                      (int64_t)v->state.unclean_elections};
+                                                      (int64_t)v->state.unclean_elections,
+                                                      archives_late(&v->state)};
 
     guide_view(self, &v->state);
     self->refusing = is.refusing;

@@ -37,7 +37,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
                    "removes replicas.), " FIRST_EPOCH "}"},
     {"Table", "{id: integer, state?: string, created_at?: integer, ttl_ms?: integer, hash: "
               "{algorithm?: string, version?: integer, seed?: string}, job?: Job (After a change "
-              "of replication_factor.), partitions: " SPEC "}"},
+              "of replication_factor.), alter_count?: integer (Only in the map: how often it was "
+              "changed.), altered_at?: integer (Only in the map: when it was last changed.), "
+              "partitions: " SPEC "}"},
     {"Tables", "{next?: string, tables: [Table]}"},
     {"Partitions", "{partitions: [Partition], usage?: [Usage]}"},
     {"Usage", "{node: string, requests: integer (For this table, from clients that have called "
@@ -104,7 +106,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "{next?: string, events: [{id: integer, at: integer, severity: string, kind?: string (The "
      "kind of the subject: server, table or setting.), subject: string, text: string}]}"},
     {"Archives",
-     "{archives: [{server: string, to: string, late: boolean, error?: string (Why the last attempt "
+     "{archives: [{server: string, to: string, late: boolean, forked?: boolean (It has a second "
+     "history; late is then true, too.), error?: string (Why the last attempt "
      "failed.), tables: [{name: string, from?: integer (Missing until the first backup is "
      "complete.), until?: integer, backup_at?: integer}]}]}"},
     {"Outages",

@@ -44,7 +44,7 @@ NEEDS = {
         DELETE /v1/nodes/{id}, PATCH /v1/configuration, POST /v1/quorum/members, DELETE /v1/quorum/members/{id},
         POST /v1/tables/{table}/partitions/{partition}/elect-unclean, POST /v1/quorum/transfer,
         POST /v1/quorum/snapshot, GET /v1/tokens, POST /v1/tokens, PATCH /v1/tokens/{name},
-        DELETE /v1/tokens/{name}, POST /decrypt, POST /decrypt/{name}/{profiles}""",
+        DELETE /v1/cluster/archives, DELETE /v1/tokens/{name}, POST /decrypt, POST /decrypt/{name}/{profiles}""",
 }
 NEEDS = {m.strip(): role for role, methods in NEEDS.items() for m in methods.split(",")}
 # Tokens for some tables have the same rights otherwise. These methods check the name in their body or parameter

@@ -342,6 +342,7 @@ CLUSTER = [
     get("/v1/events?after=9007199254740991", raw=b'{"events":[]}'),
     get("/v1/outages", raw=b'{"outages":[]}'),
     get("/v1/cluster/archives", raw=b'{"archives":[]}'),
+    Row("DELETE", "/v1/cluster/archives", 204),
     get("/v1/quorum", members={"leader": "standalone-1", "term": lambda t: t > 0,
                                "members.0.id": "standalone-1"}),
     get("/v1/configuration", members={"configuration": lambda c: all(

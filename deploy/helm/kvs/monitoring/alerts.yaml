@@ -84,11 +84,13 @@ groups:
           summary: "one in a hundred writes waits {{ $value | humanizeDuration }} for the disk of {{ $labels.instance }}"
           runbook_url: deploy/runbooks/KvsDiskSlow.md
       - alert: KvsArchiveLate
-        expr: kvs_backup_late == 1
+        expr: >-
+          kvs_backup_late == 1
+          or on (namespace, job) max by (namespace, job) (kvs_metadata_archives_late) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is late with the archive: recent changes or backups are missing from it"
+          summary: "the archive of {{ $labels.job }} is late, has stopped or has a second history"
           runbook_url: deploy/runbooks/KvsArchiveLate.md
       - alert: KvsCertificateExpires
         expr: min without (transport) (kvs_tls_expiry_seconds) - time() < 14 * 86400

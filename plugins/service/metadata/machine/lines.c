@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * Parts of the state that are text: API tokens (tokens.c) and outages (outages.c).
+ * Parts of the state that are text: API tokens (tokens.c), outages (outages.c) and the archives
+ * that are expected (archives.c).
  *
  *   {"op":"token.create","line":"shop writer <hash> 2026-01-02 orders-*\n"}
  *   {"op":"token.limit","name","rate":n}           0: unlimited
  *   {"op":"token.delete","name"}
  *   {"op":"outages.note","began":{name: outage,..},"ended":{name: time,..}}
+ *   {"op":"archives.expect","archives":{place: archive,..}}       replaces all of them
  *
  * Current outages are stored by name. `began` adds outages, and replaces those that got worse.
  * `ended` moves outages to the past ones, but only if they are still current, so a command that is
@@ -162,11 +164,26 @@ static void outage_append(struct meta_state *s, const json_t *outage)
     free(text);
 }
 
-json_t *state_lasting(const struct meta_state *s)
+static json_t *object_read(const struct kvs_buf *text)
 {
-    json_t *o = s->lasting.len == 0 ? NULL : json_loadb(s->lasting.ptr, s->lasting.len, 0, NULL);
+    json_t *o = text->len == 0 ? NULL : json_loadb(text->ptr, text->len, 0, NULL);
 
     return o == NULL ? json_object() : o;
+}
+
+static void object_write(struct kvs_buf *to, const json_t *o)
+{
+    char *text = json_dumps(o, JSON_COMPACT | JSON_SORT_KEYS);
+
+    kvs_buf_clear(to);
+    kvs_buf_append_str(to, json_object_size(o) == 0 ? "" : text);
+    KVS_ASSERT(to->host, !to->failed);
+    free(text);
+}
+
+json_t *state_lasting(const struct meta_state *s)
+{
+    return object_read(&s->lasting);
 }
 
 int outages_note(struct meta_work *w, const json_t *cmd)
@@ -174,7 +191,6 @@ int outages_note(struct meta_work *w, const json_t *cmd)
     json_t *lasting = state_lasting(w->s), *began = json_object_get(cmd, "began"), *at;
     int rc = json_object_size(began) == 0 ? COMMAND_NO_EFFECT : 0;
     const char *name;
-    char *text;
 
     (void)json_object_update(lasting, began);
     json_object_foreach(json_object_get(cmd, "ended"), name, at)
@@ -188,11 +204,25 @@ int outages_note(struct meta_work *w, const json_t *cmd)
             rc = 0;
         }
     }
-    text = json_dumps(lasting, JSON_COMPACT | JSON_SORT_KEYS);
-    kvs_buf_clear(&w->s->lasting);
-    kvs_buf_append_str(&w->s->lasting, json_object_size(lasting) == 0 ? "" : text);
-    KVS_ASSERT(w->s->host, !w->s->lasting.failed);
-    free(text);
+    object_write(&w->s->lasting, lasting);
     json_decref(lasting);
     return rc;
+}
+
+/* ---- archives -------------------------------------------------------------------------------- */
+
+json_t *state_archives(const struct meta_state *s)
+{
+    return object_read(&s->archives);
+}
+
+int archives_expect(struct meta_work *w, const json_t *cmd)
+{
+    const json_t *archives = json_object_get(cmd, "archives");
+
+    if (!json_is_object(archives)) {
+        return KVS_EINVAL;
+    }
+    object_write(&w->s->archives, archives);
+    return 0;
 }

@@ -21,6 +21,12 @@ static int load_u64(const json_t *o, const char *key, uint64_t max, uint64_t *re
     return 0;
 }
 
+/* Leaves *ret_v unchanged if the member is missing. */
+static int load_optional(const json_t *o, const char *key, uint64_t max, uint64_t *ret_v)
+{
+    return json_object_get(o, key) == NULL ? 0 : load_u64(o, key, max, ret_v);
+}
+
 static int load_text(const json_t *o, const char *key, char *dst, size_t size)
 {
     const char *text = json_string_value(json_object_get(o, key));
@@ -331,10 +337,10 @@ static int load_table(struct meta_state *s, const json_t *o, struct meta_table *
         load_text(o, "name", t->name, sizeof t->name) != 0 || load_hex(o, "seed", &t->seed) != 0 ||
         load_u64(o, "created_at", INT64_MAX, &t->created_at) != 0 ||
         load_u64(o, "changed", INT64_MAX, &t->changed) != 0 || !json_is_object(spec) ||
-        (json_object_get(o, "provisional_until") != NULL &&
-         load_u64(o, "provisional_until", INT64_MAX, &t->provisional_until) != 0) ||
-        (json_object_get(o, "min_isr_wanted") != NULL &&
-         load_u64(o, "min_isr_wanted", META_REPLICA_MAX, &min_isr_wanted) != 0)) {
+        load_optional(o, "provisional_until", INT64_MAX, &t->provisional_until) != 0 ||
+        load_optional(o, "alter_count", INT64_MAX, &t->alter_count) != 0 ||
+        load_optional(o, "altered_at", INT64_MAX, &t->altered_at) != 0 ||
+        load_optional(o, "min_isr_wanted", META_REPLICA_MAX, &min_isr_wanted) != 0) {
         return KVS_ECORRUPT;
     }
     t->id = (uint32_t)id;
@@ -479,6 +485,7 @@ static int load_rest(struct meta_state *s, const json_t *root)
     rc = rc != 0 ? rc : load_jobs(s, json_object_get(root, "jobs"));
     rc = rc != 0 ? rc : load_tokens(s, root);
     rc = rc != 0 ? rc : load_buf(&s->outages, json_object_get(root, "outages"));
+    rc = rc != 0 ? rc : load_buf(&s->archives, json_object_get(root, "archives"));
     return rc == 0 ? load_buf(&s->lasting, json_object_get(root, "lasting")) : rc;
 }
 

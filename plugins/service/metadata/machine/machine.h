@@ -116,6 +116,7 @@ int token_create(struct meta_work *w, const json_t *cmd);
 int token_limit(struct meta_work *w, const json_t *cmd);
 int token_delete(struct meta_work *w, const json_t *cmd);
 int outages_note(struct meta_work *w, const json_t *cmd);
+int archives_expect(struct meta_work *w, const json_t *cmd);
 /* alter.c */
 int isr_alter(struct meta_work *w, const json_t *cmd);
 /* jobs.c */

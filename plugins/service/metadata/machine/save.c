@@ -9,13 +9,15 @@
  *              "disk":hex,"endpoints":[..]}],
  *    "tables":[{"id","name","seed":hex,"created_at","changed","next_index_id","spec":{..},
  *               "partitions":["<numbers>",..],
- *               "provisional_until":N,"min_isr_wanted":N}],     each only if it is set
+ *               "provisional_until":N,"min_isr_wanted":N,       each only if it is set
+ *               "alter_count":N,"altered_at":N}],               likewise
  *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target]]],
  *    "level":N,                                       only from level 3 on
  *    "short_leases":true,                             only if it is set
  *    "former_leases":N,"former_leases_until":N,       both only if they are set
  *    "tokens":"<lines>","tokens_version":N,           both only if there has been a token
- *    "outages":"<lines>","lasting":"<object>"}        each only if there are any
+ *    "outages":"<lines>","lasting":"<object>",        each only if there are any
+ *    "archives":"<object>"}                           likewise
  *
  * A partition is a string of decimal numbers separated by spaces: leader slot + 1 (0: none), leader
  * epoch, partition epoch, adding_count, handed, number of unclean elections, then the lists
@@ -130,12 +132,13 @@ static json_t *table_json(const struct meta_table *t)
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         (void)json_array_append_new(parts, partition_json(&t->partitions[i]));
     }
-    return json_pack("{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*}", "id",
+    return json_pack("{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:o*, s:o*}", "id",
                      (json_int_t)t->id, "name", t->name, "seed", hex64(t->seed), "created_at",
                      (json_int_t)t->created_at, "changed", (json_int_t)t->changed, "next_index_id",
                      (json_int_t)t->next_index_id, "spec", spec_json(&t->spec), "partitions", parts,
                      "provisional_until", unless_zero(t->provisional_until), "min_isr_wanted",
-                     unless_zero(t->min_isr_wanted));
+                     unless_zero(t->min_isr_wanted), "alter_count", unless_zero(t->alter_count),
+                     "altered_at", unless_zero(t->altered_at));
 }
 
 static json_t *settings_json(const struct meta_state *s)
@@ -241,6 +244,7 @@ char *state_save(const struct meta_state *s)
     former_leases_save(s, root);
     text_save(root, "outages", &s->outages);
     text_save(root, "lasting", &s->lasting);
+    text_save(root, "archives", &s->archives);
     text = json_dumps(root, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(root);
     return text;

@@ -14,7 +14,7 @@
  *   node.register node.fence node.shutdown node.sideline                         nodes.c
  *   member.endpoints level.raise                                                 nodes.c
  *   node.state                                         node.fence, as release f57b77b called it
- *   token.create token.limit token.delete outages.note                           lines.c
+ *   token.create token.limit token.delete outages.note archives.expect           lines.c
  *   isr.alter                                                                    alter.c
  *   leaders.prefer partition.recover                                             election.c
  *   node.drain node.undrain node.remove partition.reassign job.cancel            jobs.c
@@ -37,6 +37,7 @@ void state_init(struct meta_state *s, const struct kvs_host *host)
     kvs_buf_init(&s->tokens, host, &TAG);
     kvs_buf_init(&s->outages, host, &TAG);
     kvs_buf_init(&s->lasting, host, &TAG);
+    kvs_buf_init(&s->archives, host, &TAG);
 }
 
 static void table_free(const struct kvs_host *host, struct meta_table *t)
@@ -67,6 +68,7 @@ void state_fini(struct meta_state *s)
     kvs_buf_fini(&s->tokens);
     kvs_buf_fini(&s->outages);
     kvs_buf_fini(&s->lasting);
+    kvs_buf_fini(&s->archives);
     state_init(s, s->host);
 }
 
@@ -84,6 +86,7 @@ int state_copy(const struct meta_state *s, struct meta_state *dst)
     buf_copy(s, &s->tokens, &dst->tokens);
     buf_copy(s, &s->outages, &dst->outages);
     buf_copy(s, &s->lasting, &dst->lasting);
+    buf_copy(s, &s->archives, &dst->archives);
     dst->node_cap = 0;
     dst->table_cap = 0;
     dst->table_count = 0;
@@ -96,7 +99,7 @@ int state_copy(const struct meta_state *s, struct meta_state *dst)
     dst->table_cap = dst->tables == NULL ? 0 : s->table_cap;
     if (dst->node_cap != s->node_cap || dst->table_cap != s->table_cap ||
         (dst->jobs == NULL) != (s->jobs == NULL) || dst->tokens.failed || dst->outages.failed ||
-        dst->lasting.failed) {
+        dst->lasting.failed || dst->archives.failed) {
         state_fini(dst);
         return KVS_ENOMEM;
     }
@@ -445,6 +448,10 @@ static int table_alter(struct meta_work *w, const json_t *cmd)
         note_wishes(w, t, cmd);
         t->spec = spec;
         t->next_index_id = next_id;
+        if (w->level >= META_LEVEL_TOUGH) {
+            t->alter_count++;
+            t->altered_at = w->now;
+        }
         t->changed = s->version + 1;
         if (first_epoch > 0) {
             table_epochs_raise(w, t, (uint32_t)first_epoch - 1);
@@ -550,6 +557,7 @@ static const struct meta_op {
     {"token.limit", 3, token_limit, NULL},
     {"level.raise", 4, level_raise, NULL},
     {"node.sideline", 4, node_sideline, NULL},
+    {"archives.expect", 4, archives_expect, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)

@@ -204,6 +204,8 @@ struct meta_table {
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
     uint64_t seed;
     uint64_t created_at; /* Unix ms */
+    /* From META_LEVEL_TOUGH on: how often table.alter was applied, and the Unix ms of the last. */
+    uint64_t alter_count, altered_at;
     uint64_t changed; /* state version of the last change to the table or one of its partitions */
     /* Until this Unix time, it gets more replicas when new nodes register (growth.c); or 0. */
     uint64_t provisional_until;
@@ -249,6 +251,7 @@ struct meta_state {
     uint64_t tokens_version; /* state version of their last change; 0: none */
     struct kvs_buf outages;  /* past outages: lines of JSON, oldest first; see outages.c */
     struct kvs_buf lasting;  /* current outages: a JSON object, by name; "": none */
+    struct kvs_buf archives; /* expected archives: a JSON object, see archives.c; "": none */
     uint64_t clock_ms;       /* Unix time of the last command; not part of the state */
 };
 
@@ -287,6 +290,8 @@ static inline struct kvs_slice state_tokens(const struct meta_state *s)
 int state_line_next(struct kvs_slice *left, struct kvs_slice *ret_line);
 /* The current outages, by name. A new reference. */
 json_t *state_lasting(const struct meta_state *s);
+/* The archives that are expected, by their place. A new reference. */
+json_t *state_archives(const struct meta_state *s);
 /* Sets the members "tokens" and "tokens_version" of a snapshot or map. */
 void tokens_save(const struct meta_state *s, json_t *root);
 

@@ -1,18 +1,91 @@
 /* SPDX-License-Identifier: MIT
  *
  * The state of the archives, for GET /v1/cluster/archives and the health. Each server on which
- * service-backup works reports to the leader once a second. Reports are kept in memory only. */
+ * service-backup works reports to the leader once a second. Reports are kept in memory only.
+ *
+ * An archiver cannot report that it is gone, and one that has just started does not know how late
+ * it is. So the leader records in the log which archives are expected, by their place:
+ *
+ *   {"s3://backups/shop":{"server":"metadata-1","late_after":300000,"late":false}}
+ *
+ *   expected  from the first report, until an operator forgets it or `server` reports another place
+ *   late      from when a report says so or there is none for late_after, until one says `current`
+ *
+ * Only these transitions are written, so an idle cluster writes nothing. */
 #include "metadata.h"
 
-#define HEARD    "heard_ms" /* added to a report: when it arrived, on the monotonic clock */
-#define VALID_MS 30000
+#define HEARD         "heard_ms" /* added to a report: when it arrived, on the monotonic clock */
+#define VALID_MS      30000
+#define SILENT_MS_MIN 5000 /* reports may pause for this long, however short late_after is */
+
+static const char STOPPED[] =
+    "no server writes this archive. Set plugins.service.backup on all metadata servers, or run "
+    "`kvsctl archive forget` if you no longer want it";
 
 static json_int_t mono_ms(const struct metadata *self)
 {
     return (json_int_t)(kvs_mono_ns(self->host) / 1000000u);
 }
 
-json_t *archives_current(struct metadata *self)
+static json_int_t number_of(const json_t *o, const char *name)
+{
+    return json_integer_value(json_object_get(o, name));
+}
+
+static const char *text_of(const json_t *o, const char *name)
+{
+    const char *text = json_string_value(json_object_get(o, name));
+
+    return text == NULL ? "" : text;
+}
+
+static int says(const json_t *o, const char *name)
+{
+    return json_is_true(json_object_get(o, name));
+}
+
+/* ---- what is expected ------------------------------------------------------------------------ */
+
+uint32_t archives_late(const struct meta_state *s)
+{
+    json_t *expected = s->archives.len == 0 ? NULL : state_archives(s), *archive;
+    const char *place;
+    uint32_t count = 0;
+
+    json_object_foreach(expected, place, archive)
+    {
+        count += says(archive, "late") != 0;
+    }
+    json_decref(expected);
+    return count;
+}
+
+/* Whether there is a report of this place; if `flag` is not NULL, one that has it. */
+static int is_reported(const struct metadata *self, const char *place, const char *flag)
+{
+    const char *server;
+    json_t *report;
+
+    json_object_foreach(self->archives, server, report)
+    {
+        if (strcmp(text_of(report, "to"), place) == 0 && (flag == NULL || says(report, flag))) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static int is_silent(const struct metadata *self, const char *place, const json_t *archive)
+{
+    json_int_t led_ms = mono_ms(self) - (json_int_t)(self->leader_since_ns / 1000000u);
+    json_int_t silent_ms = mono_ms(self) - number_of(self->archives_heard, place);
+
+    silent_ms = silent_ms < led_ms ? silent_ms : led_ms;
+    return self->leading && silent_ms > SILENT_MS_MIN &&
+           silent_ms > number_of(archive, "late_after");
+}
+
+static void drop_old_reports(struct metadata *self, const json_t *expected)
 {
     const char *server;
     json_t *report;
@@ -20,12 +93,107 @@ json_t *archives_current(struct metadata *self)
 
     json_object_foreach_safe(self->archives, next, server, report)
     {
-        if (mono_ms(self) - json_integer_value(json_object_get(report, HEARD)) > VALID_MS) {
+        const char *place = text_of(report, "to");
+        const json_t *archive = json_object_get(expected, place);
+
+        if (mono_ms(self) - number_of(report, HEARD) > VALID_MS ||
+            (archive != NULL && is_silent(self, place, archive))) {
             (void)json_object_del(self->archives, server);
         }
     }
-    return self->archives;
 }
+
+static void expect_reported(const struct metadata *self, json_t *expected)
+{
+    const char *server;
+    json_t *report;
+
+    json_object_foreach(self->archives, server, report)
+    {
+        json_t *late_after = json_object_get(report, "late_after");
+        json_t *archive = json_object_get(expected, text_of(report, "to"));
+
+        if (late_after != NULL && archive == NULL) {
+            (void)json_object_set_new(expected, text_of(report, "to"),
+                                      json_pack("{s:s, s:O, s:b}", "server", server, "late_after",
+                                                late_after, "late", 0));
+        } else if (late_after != NULL && (json_object_size(self->archives) == 1 ||
+                                          strcmp(text_of(archive, "server"), server) == 0)) {
+            (void)json_object_set_new(archive, "server", json_string(server));
+            (void)json_object_set(archive, "late_after", late_after);
+        }
+    }
+}
+
+static void judge(const struct metadata *self, json_t *expected)
+{
+    const char *place;
+    json_t *archive;
+    void *next;
+
+    json_object_foreach_safe(expected, next, place, archive)
+    {
+        if (!is_reported(self, place, NULL) &&
+            json_object_get(self->archives, text_of(archive, "server")) != NULL) {
+            (void)json_object_del(expected, place); /* its server has moved to another place */
+        } else if (is_silent(self, place, archive) || is_reported(self, place, "late")) {
+            (void)json_object_set_new(archive, "late", json_true());
+        } else if (is_reported(self, place, "current")) {
+            (void)json_object_set_new(archive, "late", json_false());
+        }
+    }
+}
+
+static json_t *expect_command(json_t *archives)
+{
+    return json_pack("{s:s, s:O}", "op", "archives.expect", "archives", archives);
+}
+
+/* Returns what is expected now. The leader records it; if that fails, the next call does. */
+static json_t *settle(struct metadata *self)
+{
+    json_t *recorded = state_archives(&self->view->state), *expected = json_deep_copy(recorded);
+
+    drop_old_reports(self, recorded);
+    if (self->leading && expected != NULL) {
+        expect_reported(self, expected);
+        judge(self, expected);
+        if (!json_equal(expected, recorded) && !self->draining && !self->expecting &&
+            members_level(self) >= state_op_level("archives.expect")) {
+            metadata_propose_own(self, expect_command(expected), &self->expecting);
+        }
+    }
+    json_decref(recorded);
+    return expected;
+}
+
+json_t *archives_current(struct metadata *self)
+{
+    json_t *expected = settle(self), *list = json_array(), *o;
+    const char *name;
+
+    json_object_foreach(self->archives, name, o)
+    {
+        json_t *report = json_copy(o);
+
+        if (says(json_object_get(expected, text_of(o, "to")), "late") && !says(o, "current")) {
+            (void)json_object_set_new(report, "late", json_true());
+        }
+        (void)json_array_append_new(list, report);
+    }
+    json_object_foreach(expected, name, o)
+    {
+        if (says(o, "late") && !is_reported(self, name, NULL)) {
+            (void)json_array_append_new(list, json_pack("{s:s, s:s, s:b, s:s, s:[]}", "server",
+                                                        text_of(o, "server"), "to", name, "late", 1,
+                                                        "error", STOPPED, "tables"));
+        }
+    }
+    json_decref(expected);
+    return list;
+}
+
+/* ---- methods --------------------------------------------------------------------------------- */
 
 static void report_on_leader(struct metadata *self, struct kvs_request *req)
 {
@@ -36,12 +204,31 @@ static void report_on_leader(struct metadata *self, struct kvs_request *req)
         return;
     }
     self->archives = self->archives != NULL ? self->archives : json_object();
+    self->archives_heard = self->archives_heard != NULL ? self->archives_heard : json_object();
     if (server != NULL && strlen(server) < META_NODE_ID_SIZE &&
         json_object_set_new(report, HEARD, json_integer(mono_ms(self))) == 0) {
         (void)json_object_set(self->archives, server, report);
+        (void)json_object_set(self->archives_heard, text_of(report, "to"),
+                              json_object_get(report, HEARD));
     }
     json_decref(report);
     metadata_reply(self, req, 200, json_object());
+}
+
+static void forgotten(struct metadata *self, struct kvs_request *req)
+{
+    req->response.status = 204;
+    metadata_complete(self, req);
+}
+
+/* An archive that is still written is expected again with its next report. */
+static void forget_on_leader(struct metadata *self, struct kvs_request *req)
+{
+    json_t *none = json_object();
+
+    (void)json_object_clear(self->archives);
+    metadata_propose(self, req, expect_command(none), "the archive", forgotten);
+    json_decref(none);
 }
 
 /* A caller who may see only some tables does not get the error, which may name another one. */
@@ -58,6 +245,8 @@ static json_t *report_view(json_t *report, const char *globs)
         }
     }
     (void)json_object_del(view, HEARD);
+    (void)json_object_del(view, "late_after");
+    (void)json_object_del(view, "current");
     if (globs != NULL) {
         (void)json_object_del(view, "error");
     }
@@ -71,14 +260,16 @@ static json_t *report_view(json_t *report, const char *globs)
 static void list_on_view(struct metadata *self, struct kvs_request *req)
 {
     json_t *archives = archives_current(self), *list = json_array(), *report;
-    const char *server;
+    size_t i;
 
-    json_object_foreach(archives, server, report)
+    json_array_foreach(archives, i, report)
     {
         (void)json_array_append_new(list, report_view(report, req->tables));
     }
+    json_decref(archives);
     metadata_reply(self, req, 200, json_pack("{s:o}", "archives", list));
 }
 
 METADATA_HANDLER(archives_report, NEED_LEADER, report_on_leader);
+METADATA_HANDLER(archives_forget, NEED_LEADER, forget_on_leader);
 METADATA_HANDLER(archives_list, NEED_WATCH, list_on_view);

@@ -441,16 +441,23 @@ static void look_members(struct look *l)
 static void look_archives(struct look *l)
 {
     json_t *archives = archives_current(l->self), *report;
-    const char *server;
+    size_t i;
 
-    json_object_foreach(archives, server, report)
+    json_array_foreach(archives, i, report)
     {
-        if (json_is_true(json_object_get(report, "late"))) {
+        const char *server = json_string_value(json_object_get(report, "server"));
+
+        if (json_is_true(json_object_get(report, "forked"))) {
+            add(l, "warn", server, "archive_forked",
+                "has a second history in its archive: a copy of this cluster may be writing to it",
+                "kvsctl archive status");
+        } else if (json_is_true(json_object_get(report, "late"))) {
             add(l, "warn", server, "archive_late",
                 "is late with the archive: recent changes or backups are missing from it",
                 "kvsctl archive status");
         }
     }
+    json_decref(archives);
 }
 
 json_t *health_reasons(struct metadata *self, const char *globs)
