@@ -235,15 +235,17 @@ static int unpack(struct kvs_slice frame, struct kvs_buf *out)
     return out->failed ? KVS_ENOMEM : wanted == 0 && frame.len == 0 ? 0 : KVS_ECORRUPT;
 }
 
-/* Replaces the contents of `lines` with the lines of a file, and returns its head. */
-static int open_file(const char *path, struct kvs_slice frame, json_t **ret_head,
-                     struct kvs_buf *lines, struct kvs_error *err)
+int archive_decode(const char *path, int fetched, struct kvs_slice frame, json_t **ret_head,
+                   struct kvs_buf *lines, struct kvs_error *err)
 {
     const char *eol;
     json_error_t why;
     json_t *head;
     int rc;
 
+    if (fetched != 0) {
+        return fetched == KVS_ENOTFOUND ? kvs_err(err, fetched, "'%s' is missing", path) : fetched;
+    }
     kvs_buf_clear(lines);
     rc = frame.len == 0 ? KVS_ECORRUPT : unpack(frame, lines);
     eol = rc != 0 ? NULL : memchr(lines->ptr, '\n', lines->len);
@@ -274,12 +276,8 @@ int archive_get(struct store *store, const char *path, json_t **ret_head, struct
     kvs_buf_init(&frame, store->host, &store_memory);
     kvs_buf_init(&unwanted, store->host, &store_memory);
     rc = store_get(store, path, &frame, err);
-    if (rc == KVS_ENOTFOUND) {
-        rc = kvs_err(err, KVS_ENOTFOUND, "'%s' is missing", path);
-    } else if (rc == 0) {
-        rc = open_file(path, kvs_buf_slice(&frame), ret_head, lines != NULL ? lines : &unwanted,
-                       err);
-    }
+    rc = archive_decode(path, rc, kvs_buf_slice(&frame), ret_head,
+                        lines != NULL ? lines : &unwanted, err);
     kvs_buf_fini(&unwanted);
     kvs_buf_fini(&frame);
     return rc;

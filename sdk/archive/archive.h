@@ -29,6 +29,12 @@ static inline const char *archive_text(const json_t *o, const char *name)
     return text == NULL ? "" : text;
 }
 
+/* The history to which the head of a file of changes, or an entry of a cluster's file, belongs. */
+static inline uint64_t archive_history(const json_t *o)
+{
+    return archive_number(o, "history") == 0 ? 1 : archive_number(o, "history");
+}
+
 /* ---- names ----------------------------------------------------------------------------------- */
 
 /* The history of one table without a gap. */
@@ -73,6 +79,11 @@ int archive_put(struct store *store, const char *path, json_t *take_head, struct
  * NULL. Returns KVS_ENOTFOUND or KVS_ECORRUPT if it is missing or damaged. */
 int archive_get(struct store *store, const char *path, json_t **ret_head, struct kvs_buf *lines,
                 struct kvs_error *err) KVS_MUST_CHECK;
+
+/* The second half of archive_get: `fetched` is the result of store_get, which has set `frame` or
+ * `err`. */
+int archive_decode(const char *path, int fetched, struct kvs_slice frame, json_t **ret_head,
+                   struct kvs_buf *lines, struct kvs_error *err) KVS_MUST_CHECK;
 
 /* Returns the names of the complete backups of a series, oldest first. */
 int series_backups(struct store *store, const struct series *s, json_t **ret_names,

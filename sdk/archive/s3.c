@@ -5,7 +5,10 @@
  *
  * libcurl 7.88 signs a URL as it is written. So the parameters of a query must be sorted and
  * percent-encoded, and names must not need encoding. Each request has the hash of its body, with
- * which the server checks the upload. */
+ * which the server checks the upload.
+ *
+ * A request is repeated after a passing failure, with growing pauses, and after a refusal if the
+ * file of credentials has new keys. So neither costs the caller what it has uploaded before. */
 #define _GNU_SOURCE /* memmem */
 #include <poll.h>
 #include <stdio.h>
@@ -17,7 +20,7 @@
 
 #define CONNECT_S    10L
 #define STALL_S      30L /* a transfer without progress fails after this time */
-#define READ_TRIES   4
+#define TRIES        5
 #define AGAIN_MS     100 /* the pause before the second try; it then doubles */
 #define SETTING_SIZE 1008u
 
@@ -27,6 +30,7 @@ struct s3 {
     char endpoint[SETTING_SIZE], bucket[SETTING_SIZE];
     char prefix[SETTING_SIZE]; /* "", or ends with a slash */
     char signature[128];       /* CURLOPT_AWS_SIGV4 */
+    struct store_conf conf;
     struct credentials keys;
     struct kvs_buf url, reply;
 };
@@ -37,6 +41,7 @@ struct request {
     struct kvs_slice body;     /* for PUT */
     const char *condition;     /* a header, or NULL */
     struct kvs_buf *out;
+    int is_in_doubt; /* an earlier try may have had its effect */
 };
 
 /* Returns the text of the next element with this tag, and moves `xml` past it. ptr is NULL if there
@@ -133,6 +138,9 @@ static CURLcode transfer(struct s3 *s, const struct request *r, long *ret_status
     (void)curl_easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
     (void)curl_easy_setopt(c, CURLOPT_XFERINFODATA, s);
     (void)curl_easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
+    if (*s->conf.ca_file != '\0') {
+        (void)curl_easy_setopt(c, CURLOPT_CAINFO, s->conf.ca_file);
+    }
     if (r->body.ptr != NULL) {
         (void)curl_easy_setopt(c, CURLOPT_POSTFIELDS, r->body.ptr);
         (void)curl_easy_setopt(c, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)r->body.len);
@@ -143,6 +151,42 @@ static CURLcode transfer(struct s3 *s, const struct request *r, long *ret_status
     (void)curl_easy_getinfo(c, CURLINFO_RESPONSE_CODE, ret_status);
     curl_slist_free_all(headers);
     return code;
+}
+
+/* Amazon S3 responds with 400 to temporary keys that have expired or are malformed. */
+static int is_denied(const struct request *r, long status)
+{
+    struct kvs_slice code = status == 400 ? xml_text(r->out, "<Code>") : kvs_slice("", 0);
+
+    return status == 401 || status == 403 || kvs_slice_eq_str(code, "ExpiredToken") ||
+           kvs_slice_eq_str(code, "InvalidToken") || kvs_slice_eq_str(code, "TokenRefreshRequired");
+}
+
+/* Whether another try may succeed. A timeout has taken too long already. 409: a conditional write
+ * has met another write. */
+static int is_passing(const struct request *r, CURLcode code, long status)
+{
+    if (code != CURLE_OK) {
+        return code != CURLE_OPERATION_TIMEDOUT && code != CURLE_PEER_FAILED_VERIFICATION &&
+               code != CURLE_SSL_CACERT_BADFILE;
+    }
+    return (status >= 500 && status != 501 && status != 507) || status == 429 || status == 409 ||
+           (status == 400 && kvs_slice_eq_str(xml_text(r->out, "<Code>"), "RequestTimeout"));
+}
+
+/* Returns whether there are new keys. */
+static int renew_keys(struct s3 *s)
+{
+    struct credentials keys;
+    struct kvs_error ignored;
+    int is_new = credentials_find(s->store.host, &s->conf, &keys, &ignored) == 0 &&
+                 memcmp(&keys, &s->keys, sizeof keys) != 0;
+
+    if (is_new) {
+        s->keys = keys;
+    }
+    sodium_memzero(&keys, sizeof keys);
+    return is_new;
 }
 
 static int refused(const struct s3 *s, const struct request *r, long status, struct kvs_error *err)
@@ -159,7 +203,7 @@ static int refused(const struct s3 *s, const struct request *r, long status, str
     if (status == 412) {
         return kvs_err(err, KVS_EEXIST, "cannot %s '%s': it already exists", r->action, r->name);
     }
-    if (status == 401 || status == 403) {
+    if (is_denied(r, status)) {
         return kvs_err(err, KVS_EACCES,
                        "%s refused to %s '%s' (%ld %.*s): check the credentials, their rights and "
                        "the region",
@@ -170,19 +214,21 @@ static int refused(const struct s3 *s, const struct request *r, long status, str
                    (int)why.len, why.ptr);
 }
 
-/* Sends the request to s->url. Only reads are repeated; the archiver repeats its writes itself. */
-static int request_run(struct s3 *s, const struct request *r, struct kvs_error *err)
+/* Sends the request to s->url. */
+static int request_run(struct s3 *s, struct request *r, struct kvs_error *err)
 {
-    int tries = strcmp(r->verb, "GET") == 0 ? READ_TRIES : 1;
     long status = 0;
     CURLcode code;
 
     kvs_buf_append(&s->url, "", 1);
     code = transfer(s, r, &status);
-    for (int i = 1; i < tries && (code != CURLE_OK || status >= 500) &&
-                    !on_progress(s, 0, 0, 0, 0) && code != CURLE_OPERATION_TIMEDOUT;
-         i++) {
-        (void)poll(NULL, 0, AGAIN_MS << (i - 1));
+    for (int i = 1; i < TRIES && !on_progress(s, 0, 0, 0, 0); i++) {
+        if (is_passing(r, code, status)) {
+            r->is_in_doubt = 1;
+            (void)poll(NULL, 0, AGAIN_MS << (i - 1));
+        } else if (code != CURLE_OK || !is_denied(r, status) || !renew_keys(s)) {
+            break;
+        }
         code = transfer(s, r, &status);
     }
     if (code == CURLE_ABORTED_BY_CALLBACK) {
@@ -190,6 +236,12 @@ static int request_run(struct s3 *s, const struct request *r, struct kvs_error *
     }
     if (code == CURLE_OUT_OF_MEMORY || code == CURLE_WRITE_ERROR) {
         return kvs_err(err, KVS_ENOMEM, "cannot %s '%s': out of memory", r->action, r->name);
+    }
+    if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE) {
+        return kvs_err(err, KVS_EUNREACHABLE,
+                       "cannot reach %s: %s. For a private CA, name its certificate file in "
+                       "AWS_CA_BUNDLE",
+                       s->endpoint, curl_easy_strerror(code));
     }
     if (code != CURLE_OK) {
         return kvs_err(err, KVS_EUNREACHABLE, "cannot reach %s: %s", s->endpoint,
@@ -200,39 +252,51 @@ static int request_run(struct s3 *s, const struct request *r, struct kvs_error *
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-static int file_request(struct store *store, struct request r, struct kvs_error *err)
+static int file_request(struct store *store, struct request *r, struct kvs_error *err)
 {
     struct s3 *s = (struct s3 *)store;
 
-    r.out = r.out != NULL ? r.out : &s->reply;
+    r->out = r->out != NULL ? r->out : &s->reply;
     kvs_buf_clear(&s->url);
-    kvs_buf_printf(&s->url, "%s/%s/%s%s", s->endpoint, s->bucket, s->prefix, r.name);
-    return request_run(s, &r, err);
+    kvs_buf_printf(&s->url, "%s/%s/%s%s", s->endpoint, s->bucket, s->prefix, r->name);
+    return request_run(s, r, err);
 }
 
 static int s3_get(struct store *s, const char *name, struct kvs_buf *out, struct kvs_error *err)
 {
     return file_request(
-        s, (struct request){.verb = "GET", .action = "read", .name = name, .out = out}, err);
+        s, &(struct request){.verb = "GET", .action = "read", .name = name, .out = out}, err);
 }
 
 static int s3_put(struct store *s, const char *name, struct kvs_slice bytes, enum store_mode mode,
                   struct kvs_error *err)
 {
-    return file_request(
-        s,
-        (struct request){.verb = "PUT",
-                         .action = "write",
-                         .name = name,
-                         .body = bytes,
-                         .condition = mode == STORE_CREATE ? "If-None-Match: *" : NULL},
-        err);
+    struct request r = {.verb = "PUT",
+                        .action = "write",
+                        .name = name,
+                        .body = bytes,
+                        .condition = mode == STORE_CREATE ? "If-None-Match: *" : NULL};
+    int rc = file_request(s, &r, err);
+    struct kvs_buf there;
+
+    /* The file may be that of an earlier try. The mark is the same for every writer, and
+     * archive_claim relies on the refusal. */
+    if (rc != KVS_EEXIST || !r.is_in_doubt || strchr(name, '/') == NULL) {
+        return rc;
+    }
+    kvs_buf_init(&there, s->host, &store_memory);
+    rc = s3_get(s, name, &there, err);
+    if (rc == 0 && kvs_slice_cmp(kvs_buf_slice(&there), bytes) != 0) {
+        rc = KVS_EEXIST; /* err still has the refusal */
+    }
+    kvs_buf_fini(&there);
+    return rc;
 }
 
 static int s3_remove(struct store *s, const char *name, struct kvs_error *err)
 {
     int rc =
-        file_request(s, (struct request){.verb = "DELETE", .action = "remove", .name = name}, err);
+        file_request(s, &(struct request){.verb = "DELETE", .action = "remove", .name = name}, err);
 
     return rc == KVS_ENOTFOUND ? 0 : rc;
 }
@@ -268,7 +332,7 @@ static int s3_list(struct store *store, const char *folder, const char *after, s
                    struct kvs_buf *out, struct kvs_error *err)
 {
     struct s3 *s = (struct s3 *)store;
-    const struct request r = {.verb = "GET", .action = "list", .name = folder, .out = &s->reply};
+    struct request r = {.verb = "GET", .action = "list", .name = folder, .out = &s->reply};
     size_t count = 0, skip = strlen(s->prefix) + strlen(folder) + 1;
     struct kvs_slice token = {NULL, 0};
 
@@ -321,6 +385,25 @@ static int without_slash(const char *text)
     return (int)len - (len > 0 && text[len - 1] == '/');
 }
 
+int s3_open_twin(const struct store *like, struct store **ret_store, struct kvs_error *err)
+{
+    struct s3 *s = kvs_alloc(like->host, &store_memory, sizeof *s);
+
+    if (s == NULL) {
+        return kvs_err(err, KVS_ENOMEM, "out of memory");
+    }
+    *s = *(const struct s3 *)like;
+    kvs_buf_init(&s->url, like->host, &store_memory);
+    kvs_buf_init(&s->reply, like->host, &store_memory);
+    s->curl = curl_easy_init();
+    if (s->curl == NULL) {
+        s3_close(&s->store);
+        return kvs_err(err, KVS_ENOMEM, "out of memory");
+    }
+    *ret_store = &s->store;
+    return 0;
+}
+
 int s3_open(const struct kvs_host *host, const struct store_conf *conf, struct store **ret_store,
             struct kvs_error *err)
 {
@@ -336,6 +419,8 @@ int s3_open(const struct kvs_host *host, const struct store_conf *conf, struct s
         return kvs_err(err, KVS_ENOMEM, "out of memory");
     }
     s->store.ops = &OPS;
+    s->conf = *conf;
+    s->conf.ca_file = setting_or(conf->ca_file, "AWS_CA_BUNDLE");
     kvs_buf_init(&s->url, host, &store_memory);
     kvs_buf_init(&s->reply, host, &store_memory);
     (void)snprintf(s->endpoint, sizeof s->endpoint, "%.*s", without_slash(endpoint), endpoint);

@@ -82,6 +82,17 @@ int store_open(const struct kvs_host *host, const struct store_conf *conf, const
     return 0;
 }
 
+int store_open_twin(const struct store *s, struct store **ret_store, struct kvs_error *err)
+{
+    int rc = store_is_s3(s->where) ? s3_open_twin(s, ret_store, err)
+                                   : folder_open(s->host, ret_store, err);
+
+    if (rc == 0) {
+        **ret_store = *s;
+    }
+    return rc;
+}
+
 void store_close(struct store *s)
 {
     if (s != NULL) {

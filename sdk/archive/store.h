@@ -20,8 +20,8 @@
 struct store_conf {
     const char *where; /* a path, or s3://BUCKET[/PREFIX] */
     /* For S3. What is not set is taken from the environment: AWS_ENDPOINT_URL, AWS_REGION,
-     * AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN. */
-    const char *endpoint, *region, *access_key_id, *secret_access_key, *credentials_file;
+     * AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN and AWS_CA_BUNDLE. */
+    const char *endpoint, *region, *access_key_id, *secret_access_key, *credentials_file, *ca_file;
 };
 
 struct store {
@@ -36,10 +36,13 @@ extern const struct kvs_mem_tag store_memory;
 int store_is_s3(const char *where);
 /* Checks the form of `where` and `endpoint`, without any I/O. Returns 0 or KVS_EINVAL. */
 int store_check(const struct store_conf *conf, struct kvs_error *err) KVS_MUST_CHECK;
-/* Reads the credentials, but does not contact the store. conf->where must outlive it. The host
- * provides memory and, for writing, random numbers. */
+/* Reads the credentials, but does not contact the store. The texts of `conf` must outlive it. The
+ * host provides memory and, for writing, random numbers. */
 int store_open(const struct kvs_host *host, const struct store_conf *conf, const volatile int *stop,
                struct store **ret_store, struct kvs_error *err) KVS_MUST_CHECK;
+/* Opens the same place with the same credentials, for another thread. */
+int store_open_twin(const struct store *s, struct store **ret_store,
+                    struct kvs_error *err) KVS_MUST_CHECK;
 void store_close(struct store *s); /* accepts NULL */
 
 /* Replaces the contents of `out` with those of a file. Returns KVS_ENOTFOUND if there is none. */

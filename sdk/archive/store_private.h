@@ -22,6 +22,7 @@ struct store_ops {
 int folder_open(const struct kvs_host *host, struct store **ret_store, struct kvs_error *err);
 int s3_open(const struct kvs_host *host, const struct store_conf *conf, struct store **ret_store,
             struct kvs_error *err);
+int s3_open_twin(const struct store *like, struct store **ret_store, struct kvs_error *err);
 
 /* Whether a text consists only of characters that a name may have. */
 int store_name_ok(const char *name);

@@ -87,7 +87,7 @@ static int call_server(struct archiver *a, const char *id)
     return rc;
 }
 
-static int refused(const struct archiver *a, const char *leader, struct kvs_error *err)
+static int refused(struct archiver *a, const char *leader, struct kvs_error *err)
 {
     json_t *problem = json_loadb(a->ask.reply.ptr, a->ask.reply.len, 0, NULL);
     const char *detail = archive_text(problem, "detail");
@@ -99,6 +99,9 @@ static int refused(const struct archiver *a, const char *leader, struct kvs_erro
     int rc = kvs_err(err, is_gone ? KVS_ECONFLICT : KVS_EPEER, "%s returned %" PRIu32 ": %.*s",
                      leader, status, len, detail);
 
+    /* Changes that are damaged on disk are lost, too, but they did happen. */
+    a->ask.has_diverged =
+        strcmp(archive_text(problem, "reason"), "lost") == 0 && strstr(detail, "damaged") == NULL;
     json_decref(problem);
     return rc;
 }

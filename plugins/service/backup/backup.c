@@ -37,6 +37,8 @@ static const struct kvs_opt OPTIONS[] = {
      "S3: the access key, instead of credentials_file. Default: AWS_ACCESS_KEY_ID."},
     {"secret_access_key", KVS_OPT_STR, KVS_OPT_SECRET, NULL, 0, 255, AT(store.secret_access_key),
      NULL, "S3: its secret. Default: AWS_SECRET_ACCESS_KEY."},
+    {"ca_file", KVS_OPT_STR, 0, NULL, 0, 4000, AT(store.ca_file), NULL,
+     "S3: CA certificate file (PEM) for the endpoint. Default: AWS_CA_BUNDLE, or the system's."},
     KVS_OPTS_END,
 };
 

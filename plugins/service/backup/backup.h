@@ -45,9 +45,14 @@ struct table {
     uint32_t is_loaded;
     uint64_t file_count;         /* the number of the next file of changes */
     uint64_t until_ms, saved_ms; /* saved_ms: until_ms as the cluster's file has it */
+    uint64_t history;            /* the number of the series with which it began */
     json_t *stored_definition;
     json_t *cursors;                      /* [partition_count] */
     struct archive_backup oldest, newest; /* all zero without a backup */
+    uint64_t lost_ms; /* backups that ended by then are pruned, or lack a file up to the next one */
+    /* Audits. */
+    uint64_t audited_ms; /* the end of the older backup that was checked last; or 0 */
+    uint32_t needs_audit;
     /* Reading changes. */
     uint32_t resume;    /* the partition to read first */
     uint32_t is_behind; /* the last file was full, so the next one follows at once */
@@ -57,11 +62,13 @@ struct table {
     uint64_t read_ms[];     /* [partition_count]; all changes before this time were read */
 };
 
-enum job { JOB_CHANGES, JOB_COPY, JOB_PRUNE, JOB_COUNT };
+enum job { JOB_CHANGES, JOB_COPY, JOB_PRUNE, JOB_AUDIT, JOB_COUNT };
 
 /* The result of the last turn. */
 struct outcome {
     uint64_t safe_ms;    /* the minimum of all tables */
+    uint64_t proven_ms;  /* the same, without the grace that tables get when they are first seen */
+    uint32_t is_forked;  /* another history was archived within late_after */
     uint64_t overdue_ms; /* when the first table will have missed a whole backup */
     uint64_t failures;   /* in that turn */
     char *tables;        /* for the report, as JSON from malloc; or NULL */
@@ -76,7 +83,8 @@ struct ask {
     int rc;
     uint32_t is_open; /* used on the loop: the call can be canceled */
     struct kvs_buf reply;
-    char next[72]; /* the header KVS-Next, or "" */
+    char next[72];         /* the header KVS-Next, or "" */
+    uint32_t has_diverged; /* the cursor was refused because the table has another history */
 };
 
 struct archiver {
@@ -92,8 +100,8 @@ struct archiver {
     struct kvs_timer *ticker, *pause;
     struct kvs_work work;
     struct kvs_call map_call, report_call;
-    struct kvs_call_arg map_arg;
-    char map_tag[24];
+    struct kvs_call_arg map_args[2];
+    char map_tag[24], map_wait[24];
     struct kvs_buf report;
     struct outcome shown;
     uint32_t is_active, is_in_turn, is_fetching, is_reporting, is_late;
@@ -104,7 +112,8 @@ struct archiver {
     /* Used on the queue during a turn, and on the loop between turns. */
     struct kvs_buf map_text; /* empty if `map` is current */
     json_t *map;
-    json_t *silent; /* names of the servers that did not respond in this turn */
+    uint64_t map_ms; /* when it was known to be current */
+    json_t *silent;  /* names of the servers that did not respond in this turn */
     struct store *store;
     struct table *tables;
     json_t *series;   /* the names of all series, if they were listed in this turn */
@@ -114,7 +123,7 @@ struct archiver {
     uint64_t busy_until_ns;        /* until then, `changes` keeps its memory */
     json_t *to_prune;              /* names of series, or NULL */
     uint32_t has_pruned;
-    uint64_t changes_due_ns, prune_due_ns, next_turn_ns;
+    uint64_t changes_due_ns, prune_due_ns, audit_due_ns, next_turn_ns;
     struct kvs_error errors[JOB_COUNT]; /* of the last attempt */
     uint64_t logged_ns[JOB_COUNT];
     struct outcome outcome;
@@ -135,6 +144,12 @@ static inline uint64_t ns_after(const struct archiver *a, uint64_t ms)
 static inline int is_restorable(const struct table *t)
 {
     return t->oldest.finished_ms != 0 && t->oldest.finished_ms <= t->until_ms;
+}
+
+static inline int is_same_table(const struct series *a, const struct series *b)
+{
+    return a->table_id == b->table_id && strcmp(a->cluster, b->cluster) == 0 &&
+           strcmp(a->table, b->table) == 0;
 }
 
 static inline int no_memory(struct kvs_error *err)
@@ -166,6 +181,8 @@ void turn_forget(struct archiver *a);
 
 /* changes.c. Writes at most one file with the new changes of a table. */
 int changes_collect(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
+/* Leaves a series that cannot be continued. The next one may exist already, from another server. */
+void series_begin(const struct archiver *a, struct table *t, const char *why);
 /* Sets the oldest and the newest backup of a table from a list of series_backups. */
 void table_set_backups(struct table *t, const json_t *backups);
 
@@ -174,6 +191,13 @@ struct table *copy_choose(const struct archiver *a);
 /* Copies one page, or completes the backup. */
 int copy_step(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
 void copy_clear(struct copy *c);
+
+/* audit.c. Checks that the files of the newest backup, of one older backup and of their changes
+ * exist. If one does not, it takes back what the status promises, and returns KVS_ENOTFOUND or
+ * KVS_ECORRUPT. */
+int audit_table(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
+/* Writes the mark of the archive again if it is gone, because no restore works without it. */
+int audit_mark(struct archiver *a, struct kvs_error *err) KVS_MUST_CHECK;
 
 /* prune.c. Begins to clean up, or continues until the deadline. It is complete when a->to_prune is
  * NULL again. */

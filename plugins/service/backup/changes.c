@@ -16,7 +16,11 @@ static const char EMPTY[] = "{\"changes\":[]";
 
 void table_set_backups(struct table *t, const json_t *backups)
 {
-    t->oldest = series_backup_at(backups, 0);
+    size_t i = 0;
+
+    do {
+        t->oldest = series_backup_at(backups, i++);
+    } while (t->oldest.finished_ms != 0 && t->oldest.finished_ms <= t->lost_ms);
     t->newest = series_backup_at(backups, json_array_size(backups) - 1);
 }
 
@@ -40,8 +44,7 @@ static int continue_from(struct table *t, const json_t *head, struct kvs_error *
     return 0;
 }
 
-/* Leaves a series that cannot be continued. The next one may exist already, from another server. */
-static void begin_series(const struct archiver *a, struct table *t, const char *why)
+void series_begin(const struct archiver *a, struct table *t, const char *why)
 {
     KVS_LOG(a->host, KVS_LOG_WARN, "archive_gap",
             "table=%s reason='%s' effect='a new backup is taken; the moments until it is "
@@ -66,8 +69,7 @@ static int find_series(struct archiver *a, struct table *t, struct kvs_error *er
 
     json_array_foreach(a->series, i, name)
     {
-        if (series_parse(json_string_value(name), &s) && s.table_id == t->series.table_id &&
-            strcmp(s.cluster, t->series.cluster) == 0 && strcmp(s.table, t->series.table) == 0 &&
+        if (series_parse(json_string_value(name), &s) && is_same_table(&s, &t->series) &&
             s.number > t->series.number) {
             t->series = s;
             t->until_ms = t->saved_ms = 0;
@@ -100,6 +102,9 @@ static int load(struct archiver *a, struct table *t, struct kvs_error *err)
         rc = archive_get(a->store, series_changes(&t->series, t->file_count - 1, path), &head, NULL,
                          err);
         rc = rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? KVS_ECONFLICT : rc;
+        if (head != NULL || progress != NULL) {
+            t->history = archive_history(head != NULL ? head : progress);
+        }
     }
     if (rc == 0) {
         uint64_t until_ms = archive_number(head, "until");
@@ -192,8 +197,9 @@ static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, st
 {
     char path[STORE_NAME_SIZE];
     int rc = archive_put(a->store, series_changes(&t->series, t->file_count, path),
-                         json_pack("{s:I, s:O, s:O}", "until", (json_int_t)until_ms, "table",
-                                   t->definition, "cursors", t->cursors),
+                         json_pack("{s:I, s:I, s:O, s:O}", "until", (json_int_t)until_ms, "history",
+                                   (json_int_t)t->history, "table", t->definition, "cursors",
+                                   t->cursors),
                          kvs_buf_slice(&a->changes), STORE_CREATE, err);
 
     if (a->changes.len >= PAGE_BYTES) {
@@ -212,16 +218,17 @@ static void note_progress(struct archiver *a, struct table *t, uint64_t until_ms
     char name[ARCHIVE_SERIES_SIZE];
 
     t->until_ms = until_ms;
-    (void)json_object_set_new(
-        a->progress, series_name(&t->series, name),
-        json_pack("{s:I, s:I}", "next", (json_int_t)t->file_count, "until", (json_int_t)until_ms));
+    (void)json_object_set_new(a->progress, series_name(&t->series, name),
+                              json_pack("{s:I, s:I, s:I}", "next", (json_int_t)t->file_count,
+                                        "until", (json_int_t)until_ms, "history",
+                                        (json_int_t)t->history));
     a->has_progress_changed = 1;
 }
 
 static int collect(struct archiver *a, struct table *t, struct kvs_error *err)
 {
     int has_moved = 0, rc = 0, unread = read_table(a, t, &has_moved, err);
-    uint64_t until_ms = UINT64_MAX;
+    uint64_t until_ms = a->map_ms; /* a later change of the definition is not known yet */
 
     if (unread != 0 && unread != KVS_EPEER) {
         return unread;
@@ -246,11 +253,12 @@ int changes_collect(struct archiver *a, struct table *t, struct kvs_error *err)
 {
     int rc = t->is_loaded ? 0 : load(a, t, err);
 
-    t->is_behind = 0;
+    t->is_behind = a->ask.has_diverged = 0;
     kvs_buf_clear(&a->changes);
     rc = rc != 0 ? rc : collect(a, t, err);
     if (rc == KVS_ECONFLICT && t->file_count > 0) {
-        begin_series(a, t, err->msg);
+        series_begin(a, t, err->msg);
+        t->history = a->ask.has_diverged ? t->series.number : t->history;
         return 0;
     }
     if (rc != 0 && rc != KVS_EPEER) {

@@ -133,9 +133,10 @@ static int finish(struct archiver *a, struct table *t, struct kvs_error *err)
 {
     struct copy *c = &t->copy;
     char path[STORE_NAME_SIZE];
-    json_t *backups;
-    int rc = series_backups(a->store, &t->series, &backups, err);
+    json_t *backups = NULL;
+    int rc = audit_mark(a, err);
 
+    rc = rc != 0 ? rc : series_backups(a->store, &t->series, &backups, err);
     if (rc != 0) {
         return rc;
     }

@@ -70,15 +70,19 @@ static int prune_current(struct archiver *a, struct table *t, uint64_t deadline_
     if (rc != 0) {
         return rc;
     }
-    table_set_backups(t, backups);
     /* The backups of two servers may overlap, so the oldest files may belong to any of them. */
     for (size_t i = json_array_size(backups); i > 0 && !is_old; i--) {
-        t->oldest = series_backup_at(backups, i - 1);
-        kept.finished_ms = t->oldest.finished_ms;
-        kept.begun_ms = t->oldest.begun_ms < kept.begun_ms ? t->oldest.begun_ms : kept.begun_ms;
-        kept.first = t->oldest.first < kept.first ? t->oldest.first : kept.first;
+        struct archive_backup b = series_backup_at(backups, i - 1);
+
+        kept.finished_ms = b.finished_ms;
+        kept.begun_ms = b.begun_ms < kept.begun_ms ? b.begun_ms : kept.begun_ms;
+        kept.first = b.first < kept.first ? b.first : kept.first;
         is_old = kept.finished_ms + a->conf->keep_ms <= now_ms && kept.finished_ms <= t->until_ms;
     }
+    if (is_old && kept.finished_ms - 1 > t->lost_ms) {
+        t->lost_ms = kept.finished_ms - 1;
+    }
+    table_set_backups(t, backups);
     json_decref(backups);
     return is_old ? remove_older(a, &t->series, &kept, deadline_ns, err) : 0;
 }
@@ -111,6 +115,19 @@ static int prune_ended(struct archiver *a, const struct series *s, uint64_t dead
     return rc;
 }
 
+/* Whether another series of the table is no longer continued. One of another history may belong to
+ * a copy of this cluster that still runs, so it must have been idle for `keep`. */
+static int is_replaced(const struct archiver *a, const struct table *t, const struct series *s,
+                       const json_t *progress)
+{
+    if (s->number == t->series.number || !is_restorable(t)) {
+        return 0;
+    }
+    return progress == NULL || archive_history(progress) == t->history
+               ? s->number < t->series.number
+               : archive_number(progress, "until") + a->conf->keep_ms <= kvs_now_ms(a->host);
+}
+
 static int prune_series(struct archiver *a, const char *name, uint64_t deadline_ns,
                         struct kvs_error *err)
 {
@@ -122,11 +139,10 @@ static int prune_series(struct archiver *a, const char *name, uint64_t deadline_
         s.table_id >= archive_number(a->map, "next_table_id")) {
         return 0;
     }
-    while (t != NULL &&
-           (t->series.table_id != s.table_id || strcmp(t->series.table, s.table) != 0)) {
+    while (t != NULL && !is_same_table(&t->series, &s)) {
         t = t->next;
     }
-    if (t == NULL || (s.number < t->series.number && is_restorable(t))) {
+    if (t == NULL || is_replaced(a, t, &s, json_object_get(a->progress, name))) {
         return prune_ended(a, &s, deadline_ns, err);
     }
     return s.number == t->series.number ? prune_current(a, t, deadline_ns, err) : 0;

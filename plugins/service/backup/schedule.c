@@ -3,21 +3,27 @@
  * Starts the turns of the archiver, and tells how it is doing. All of this runs on the loop, so an
  * archive becomes late even if the queue hangs in a write.
  *
- *   pause -> fetch the map -> the turn, on the queue -> report -> pause */
+ *   pause -> wait for the map -> the turn, on the queue -> report -> pause
+ *
+ * The wait ends when the next turn is due, or when the map changes. So a definition is archived
+ * even if the table has it for less than changes_every. */
 #include <stdlib.h>
 
 #include "backup.h"
 
-#define TICK_MS 1000u
+#define TICK_MS      1000u
+#define PAUSE_MS_MAX 100u /* limits the turns that changes of the map cause */
+#define WAIT_MS_MAX  5000u
 
 static const struct kvs_metric AGE = KVS_METRIC(
     "kvs_backup_age_seconds", GAUGE, "",
     "Age of the latest moment to which all tables can be restored; 0 if another server archives.",
     "Changes of this time would be lost with the cluster. See `kvsctl archive status`.");
-static const struct kvs_metric LATE = KVS_METRIC(
-    "kvs_backup_late", GAUGE, "",
-    "1 if the archive is more than late_after behind, or a table has missed a whole backup.",
-    "`kvsctl archive status` and the log of this server name the cause.");
+static const struct kvs_metric LATE =
+    KVS_METRIC("kvs_backup_late", GAUGE, "",
+               "1 if the archive is more than late_after behind, has missed a whole backup, or has "
+               "a second history.",
+               "`kvsctl archive status` and the log of this server name the cause.");
 static const struct kvs_metric FAILURES =
     KVS_METRIC("kvs_backup_failures_total", COUNTER, "", "Steps of the archiver that failed.",
                "They are retried. If this keeps growing, see `kvsctl archive status`.");
@@ -31,7 +37,8 @@ static void measure(struct archiver *a)
     uint64_t age = a->is_active && now > a->shown.safe_ms ? now - a->shown.safe_ms : 0;
     uint64_t overdue = a->is_active && now > a->shown.overdue_ms ? now - a->shown.overdue_ms : 0;
 
-    a->is_late = age > a->conf->late_after_ms || overdue > a->conf->late_after_ms;
+    a->is_late =
+        age > a->conf->late_after_ms || overdue > a->conf->late_after_ms || a->shown.is_forked;
     if (a->age != NULL && a->late != NULL) {
         host->metric_set(host->ctx, a->age, (int64_t)(age / 1000));
         host->metric_set(host->ctx, a->late, a->is_late);
@@ -68,6 +75,11 @@ static void report(struct archiver *a)
     kvs_buf_append_str(b, "{");
     kvs_json_text(b, "server", a->host->node_id);
     kvs_json_text(b, "to", a->conf->store.where);
+    kvs_buf_printf(b, ",\"late_after\":%" PRIu64, a->conf->late_after_ms);
+    if (!a->is_late && a->shown.proven_ms + a->conf->late_after_ms >= kvs_now_ms(a->host)) {
+        kvs_buf_append_str(b, ",\"current\":true");
+    }
+    kvs_buf_append_str(b, a->shown.is_forked ? ",\"forked\":true" : "");
     kvs_buf_printf(b, ",\"late\":%s,\"tables\":", a->is_late ? "true" : "false");
     kvs_buf_append_str(b, a->shown.tables == NULL ? "[]" : a->shown.tables);
     if (a->shown.error.code != 0) {
@@ -113,6 +125,25 @@ static uint64_t retry_ms(const struct archiver *a)
     return a->conf->changes_every_ms < TICK_MS ? a->conf->changes_every_ms : TICK_MS;
 }
 
+static uint64_t ms_to_next_turn(const struct archiver *a, uint64_t max_ms)
+{
+    uint64_t now = kvs_mono_ns(a->host);
+    uint64_t ms = a->next_turn_ns > now ? (a->next_turn_ns - now + 999999) / 1000000 : 0;
+
+    return ms < max_ms ? ms : max_ms;
+}
+
+static uint32_t should_archive(const struct archiver *a)
+{
+    struct kvs_consensus_status quorum;
+
+    if (a->consensus == NULL) {
+        return 0;
+    }
+    a->consensus->status(a->consensus_self, &quorum);
+    return !store_is_s3(a->conf->store.where) || quorum.state == KVS_CONSENSUS_LEADER;
+}
+
 static void work_run(struct kvs_work *work)
 {
     turn_run(KVS_CONTAINER_OF(work, struct archiver, work));
@@ -121,7 +152,6 @@ static void work_run(struct kvs_work *work)
 static void work_done(struct kvs_work *work)
 {
     struct archiver *a = KVS_CONTAINER_OF(work, struct archiver, work);
-    uint64_t now = kvs_mono_ns(a->host);
 
     free(a->shown.tables);
     a->shown = a->outcome;
@@ -129,7 +159,7 @@ static void work_done(struct kvs_work *work)
     if (a->failures != NULL) {
         a->host->metric_add(a->host->ctx, a->failures, (int64_t)a->shown.failures);
     }
-    end_turn(a, a->next_turn_ns > now ? (a->next_turn_ns - now + 999999) / 1000000 : 0);
+    end_turn(a, ms_to_next_turn(a, PAUSE_MS_MAX));
 }
 
 static void on_map(struct kvs_call *call, int rc)
@@ -141,11 +171,12 @@ static void on_map(struct kvs_call *call, int rc)
     if (rc == 0 && call->status == 200) {
         kvs_buf_append(&a->map_text, call->reply.ptr, call->reply.len);
     }
-    if (is_stopped(a) || rc != 0 || a->map_text.failed ||
+    if (is_stopped(a) || rc != 0 || a->map_text.failed || !should_archive(a) ||
         (call->status != 200 && call->status != 304)) {
         end_turn(a, retry_ms(a));
         return;
     }
+    a->map_ms = kvs_now_ms(a->host);
     a->work = (struct kvs_work){.reply_loop = HOME, .run = work_run, .done = work_done};
     a->host->queue_submit(a->host->ctx, a->queue, &a->work);
 }
@@ -153,13 +184,8 @@ static void on_map(struct kvs_call *call, int rc)
 /* Starts or stops archiving on this server, when it gains or loses the lead. */
 static void choose_role(struct archiver *a)
 {
-    struct kvs_consensus_status quorum;
-    uint32_t is_active = 0;
+    uint32_t is_active = should_archive(a);
 
-    if (a->consensus != NULL) {
-        a->consensus->status(a->consensus_self, &quorum);
-        is_active = !store_is_s3(a->conf->store.where) || quorum.state == KVS_CONSENSUS_LEADER;
-    }
     if (is_active != a->is_active) {
         KVS_LOG(a->host, KVS_LOG_INFO, is_active ? "archiving" : "standing_by", "to='%s'",
                 a->conf->store.where);
@@ -179,11 +205,14 @@ static void begin_turn(void *arg)
     choose_role(a);
     (void)snprintf(a->map_tag, sizeof a->map_tag, "\"%" PRIu64 "\"",
                    archive_number(a->map, "version"));
-    a->map_arg = (struct kvs_call_arg){"If-None-Match", kvs_slice_str(a->map_tag)};
+    (void)snprintf(a->map_wait, sizeof a->map_wait, "%" PRIu64 "ms",
+                   ms_to_next_turn(a, WAIT_MS_MAX));
+    a->map_args[0] = (struct kvs_call_arg){"If-None-Match", kvs_slice_str(a->map_tag)};
+    a->map_args[1] = (struct kvs_call_arg){"wait", kvs_slice_str(a->map_wait)};
     a->map_call = (struct kvs_call){.method = "metadata.get",
-                                    .args = &a->map_arg,
-                                    .arg_count = a->map != NULL,
-                                    .timeout_ms = CALL_MS,
+                                    .args = a->map_args,
+                                    .arg_count = a->map != NULL ? 2 : 0,
+                                    .timeout_ms = WAIT_MS_MAX + CALL_MS,
                                     .cb = on_map};
     a->is_fetching = a->is_active && a->host->call(a->host->ctx, &a->map_call, NULL) == 0;
     a->is_in_turn = a->is_fetching;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
  * One turn of the archiver, on its queue. The changes of all tables come first, if they are due.
- * Backups and the cleanup then get a slice of time each, and continue in the next turn. */
+ * Audits, backups and the cleanup then get a slice of time each, and continue in the next turn. */
 #include <stdlib.h>
 
 #include "backup.h"
 
 #define SLICE_MS     500u
 #define LOG_AGAIN_MS 60000u   /* a job that keeps failing is logged this often */
-#define PRUNE_MS_MAX 3600000u /* the longest time between cleanups */
+#define PRUNE_MS_MAX 3600000u /* the longest time between cleanups, and between audits */
 
 /* ---- the tables ------------------------------------------------------------------------------ */
 
@@ -67,6 +67,7 @@ static struct table *table_take(const struct archiver *a, struct table **list,
         (void)snprintf(t->series.cluster, sizeof t->series.cluster, "%s",
                        archive_text(a->map, "cluster_id"));
         t->partition_count = count;
+        t->history = 1;
         t->safe_ms = kvs_now_ms(a->host);
     }
     return t;
@@ -92,6 +93,7 @@ static int take_map(struct archiver *a, struct kvs_error *err)
                 a->map = NULL;
                 break;
             }
+            (*end)->is_behind |= (*end)->is_loaded && !json_equal((*end)->definition, definition);
             json_decref((*end)->definition);
             (*end)->definition = json_incref(definition);
             (*end)->first_partition = first_partition;
@@ -112,17 +114,30 @@ static void drop_store(struct archiver *a)
     a->store = NULL;
 }
 
+/* Takes from the cluster's file what other writers have added: other servers, or a copy of this
+ * cluster. An entry that is older than `keep` may be one that this server has pruned. */
 static int load_progress(struct archiver *a, struct kvs_error *err)
 {
     char path[STORE_NAME_SIZE];
-    json_t *head = NULL;
+    json_t *head = NULL, *entry;
+    const char *name;
+    int is_first = a->progress == NULL;
     int rc = archive_get(a->store, archive_progress(archive_text(a->map, "cluster_id"), path),
                          &head, NULL, err);
 
     if (rc != 0 && rc != KVS_ENOTFOUND && rc != KVS_ECORRUPT) {
         return rc;
     }
-    a->progress = rc == 0 ? json_incref(json_object_get(head, "series")) : json_object();
+    a->progress = is_first ? json_object() : a->progress;
+    json_object_foreach(json_object_get(head, "series"), name, entry)
+    {
+        uint64_t until_ms = archive_number(entry, "until");
+
+        if (is_first || (until_ms > archive_number(json_object_get(a->progress, name), "until") &&
+                         until_ms + a->conf->keep_ms > kvs_now_ms(a->host))) {
+            (void)json_object_set(a->progress, name, entry);
+        }
+    }
     json_decref(head);
     return a->progress == NULL ? no_memory(err) : 0;
 }
@@ -130,10 +145,12 @@ static int load_progress(struct archiver *a, struct kvs_error *err)
 static int save_progress(struct archiver *a, struct kvs_error *err)
 {
     char path[STORE_NAME_SIZE];
-    int rc = archive_put(a->store, archive_progress(archive_text(a->map, "cluster_id"), path),
-                         json_pack("{s:O}", "series", a->progress), kvs_slice(NULL, 0),
-                         STORE_REPLACE, err);
+    int rc = load_progress(a, err);
 
+    rc = rc != 0 ? rc
+                 : archive_put(a->store, archive_progress(archive_text(a->map, "cluster_id"), path),
+                               json_pack("{s:O}", "series", a->progress), kvs_slice(NULL, 0),
+                               STORE_REPLACE, err);
     a->has_progress_changed = 0;
     for (struct table *t = a->tables; t != NULL && rc == 0; t = t->next) {
         t->safe_ms = is_restorable(t) ? t->until_ms : t->safe_ms;
@@ -195,6 +212,41 @@ static void collect_changes(struct archiver *a, int is_due)
         if (rc != 0) {
             (void)kvs_err_wrap(&err, "changes of %s", t->series.table);
             note_failure(a, JOB_CHANGES, rc, &err);
+        }
+    }
+}
+
+static struct table *next_to_audit(const struct archiver *a)
+{
+    struct table *t = a->tables;
+
+    while (t != NULL && !t->needs_audit) {
+        t = t->next;
+    }
+    return t;
+}
+
+/* Audits all tables twice within late_after. */
+static void audit(struct archiver *a)
+{
+    uint64_t deadline_ns = ns_after(a, SLICE_MS), every_ms = a->conf->late_after_ms / 2;
+    struct kvs_error err;
+    struct table *t;
+
+    if (next_to_audit(a) == NULL && kvs_mono_ns(a->host) >= a->audit_due_ns) {
+        a->errors[JOB_AUDIT].code = 0;
+        a->audit_due_ns = ns_after(a, every_ms < PRUNE_MS_MAX ? every_ms : PRUNE_MS_MAX);
+        for (t = a->tables; t != NULL; t = t->next) {
+            t->needs_audit = 1;
+        }
+    }
+    while (can_work(a) && kvs_mono_ns(a->host) < deadline_ns && (t = next_to_audit(a)) != NULL) {
+        int rc = audit_table(a, t, &err);
+
+        t->needs_audit = 0;
+        if (rc != 0) {
+            (void)kvs_err_wrap(&err, "check of %s", t->series.table);
+            note_failure(a, JOB_AUDIT, rc, &err);
         }
     }
 }
@@ -268,6 +320,9 @@ static void run_jobs(struct archiver *a)
         note_failure(a, JOB_CHANGES, rc, &err);
     }
     if (a->map != NULL && can_work(a)) {
+        audit(a);
+    }
+    if (a->map != NULL && can_work(a)) {
         take_backups(a);
     }
     if (a->map != NULL && can_work(a)) {
@@ -289,23 +344,58 @@ static json_t *table_status(const struct table *t)
     return o;
 }
 
+/* Returns a table of which another history was archived within late_after, or NULL. */
+static const struct table *find_fork(const struct archiver *a)
+{
+    uint64_t now_ms = kvs_now_ms(a->host);
+    const char *name;
+    json_t *progress;
+    struct series s;
+
+    json_object_foreach(a->progress, name, progress)
+    {
+        if (archive_number(progress, "until") + a->conf->late_after_ms < now_ms ||
+            !series_parse(name, &s)) {
+            continue;
+        }
+        for (const struct table *t = a->tables; t != NULL; t = t->next) {
+            if (is_same_table(&s, &t->series) && t->is_loaded &&
+                archive_history(progress) != t->history) {
+                return t;
+            }
+        }
+    }
+    return NULL;
+}
+
 static void sum_up(struct archiver *a)
 {
     struct outcome *o = &a->outcome;
     json_t *tables = json_array();
-    int has_more = a->to_prune != NULL || copy_choose(a) != NULL;
+    const struct table *forked = find_fork(a);
+    int has_more = a->to_prune != NULL || copy_choose(a) != NULL || next_to_audit(a) != NULL;
 
     o->error.code = 0;
+    o->is_forked = forked != NULL;
+    if (forked != NULL) {
+        (void)kvs_err(&o->error, KVS_ECONFLICT,
+                      "the archive has a second history of %s. If a copy of this cluster writes to "
+                      "it, give the copy another plugins.service.backup.to",
+                      forked->series.table);
+    }
     for (enum job job = 0; job < JOB_COUNT && o->error.code == 0; job++) {
         o->error = a->errors[job];
     }
     o->overdue_ms = UINT64_MAX;
     o->safe_ms = a->tables != NULL || o->error.code == 0 ? kvs_now_ms(a->host) : o->safe_ms;
+    o->proven_ms = a->tables != NULL || o->error.code == 0 ? o->safe_ms : 0;
     for (const struct table *t = a->tables; t != NULL; t = t->next) {
+        uint64_t proven_ms = is_restorable(t) ? t->saved_ms : 0;
         uint64_t overdue_ms =
             t->newest.finished_ms == 0 ? UINT64_MAX : t->newest.finished_ms + 2 * a->conf->every_ms;
 
         o->safe_ms = t->safe_ms < o->safe_ms ? t->safe_ms : o->safe_ms;
+        o->proven_ms = proven_ms < o->proven_ms ? proven_ms : o->proven_ms;
         o->overdue_ms = overdue_ms < o->overdue_ms ? overdue_ms : o->overdue_ms;
         has_more |= (int)t->is_behind;
         (void)json_array_append_new(tables, table_status(t));
@@ -343,6 +433,6 @@ void turn_forget(struct archiver *a)
     kvs_buf_fini(&a->ask.reply);
     a->tables = NULL;
     a->map = a->progress = a->to_prune = NULL;
-    a->changes_due_ns = a->prune_due_ns = 0;
+    a->changes_due_ns = a->prune_due_ns = a->audit_due_ns = 0;
     memset(a->errors, 0, sizeof a->errors);
 }

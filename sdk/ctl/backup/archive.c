@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * kvsctl archive status: the moments to which tables can be restored, as the cluster reports them
- * or as the files of an archive show them. */
+ * or as the files of an archive show them. kvsctl archive forget. */
 #include "backup/archived.h"
 
 static void put_tables(struct ctl *ctl, const json_t *tables)
@@ -9,8 +9,13 @@ static void put_tables(struct ctl *ctl, const json_t *tables)
     const json_t *o;
     struct table t;
     size_t i;
+    int has_histories = 0;
 
-    table_begin(&t, ctl, "TABLE|FROM|UNTIL|>AGE|CLUSTER");
+    json_array_foreach(tables, i, o)
+    {
+        has_histories |= u_of(o, "history") > 1;
+    }
+    table_begin(&t, ctl, "TABLE|FROM|UNTIL|>AGE|CLUSTER|>HISTORY");
     json_array_foreach(tables, i, o)
     {
         uint64_t until_ms = u_of(o, "until"), now = now_ms();
@@ -22,7 +27,8 @@ static void put_tables(struct ctl *ctl, const json_t *tables)
         TABLE_ROW(&t, has(o, "from") ? ' ' : '!', s_of(o, "name"), ends[0], ends[1],
                   has(o, "from") ? span_text(ctl, now > until_ms ? (now - until_ms) / 100 * 100 : 0)
                                  : NULL,
-                  has(o, "cluster") ? textf(ctl, "%.8s", s_of(o, "cluster")) : NULL);
+                  has(o, "cluster") ? textf(ctl, "%.8s", s_of(o, "cluster")) : NULL,
+                  has_histories ? textf(ctl, "%" PRIu64, u_of(o, "history")) : NULL);
     }
     table_print_below(&t);
 }
@@ -32,11 +38,13 @@ static void put_tables(struct ctl *ctl, const json_t *tables)
 static void put_report(struct ctl *ctl, const json_t *report)
 {
     int is_late = json_is_true(json_object_get(report, "late"));
+    int is_forked = json_is_true(json_object_get(report, "forked"));
 
     (void)printf("%s archives to %s%s.\n", shown(ctl, s_of(report, "server")),
-                 shown(ctl, s_of(report, "to")), is_late ? ", but is late" : "");
+                 shown(ctl, s_of(report, "to")), is_late && !is_forked ? ", but is late" : "");
     if (has(report, "error")) {
-        (void)printf("%s The last attempt failed: %s\n", painted(ctl, is_late ? 'X' : '!'),
+        (void)printf("%s %s: %s\n", painted(ctl, is_late ? 'X' : '!'),
+                     is_forked ? "Conflict" : "The last attempt failed",
                      shown(ctl, s_of(report, "error")));
     }
     put_tables(ctl, json_object_get(report, "tables"));
@@ -75,8 +83,9 @@ static enum outcome status_of_cluster(struct ctl *ctl)
 
 static json_t *range_json(const struct range *r)
 {
-    json_t *o = json_pack("{s:s, s:s, s:b}", "name", r->series.table, "cluster", r->series.cluster,
-                          "ended", r->has_ended);
+    json_t *o =
+        json_pack("{s:s, s:s, s:b, s:I}", "name", r->series.table, "cluster", r->series.cluster,
+                  "ended", r->has_ended, "history", (json_int_t)r->history);
     struct archive_backup newest = series_backup_at(r->backups, json_array_size(r->backups) - 1);
 
     if (r->from_ms != 0) {
@@ -117,6 +126,16 @@ static enum outcome status_run(struct ctl *ctl)
     return session_open(ctl) == DONE ? status_of_cluster(ctl) : ctl->outcome;
 }
 
+static enum outcome forget_run(struct ctl *ctl)
+{
+    ctl->act = "the archives were forgotten";
+    if (ctl_send(ctl, "DELETE", "/v1/cluster/archives", NULL) == NULL) {
+        return ctl->outcome;
+    }
+    tell(ctl, "the cluster no longer expects archives that no server writes; their files are kept");
+    return DONE;
+}
+
 static const struct option_row OPTIONS[] = {
     OPTIONS_S3,
     {NULL, NULL, NULL, 0},
@@ -128,5 +147,7 @@ const struct command ARCHIVE_COMMANDS[] = {
      "kvsctl archive status /srv/archive\n"
      "kvsctl archive status s3://backups/shop --s3-endpoint https://s3.example.org",
      status_run, COMMAND_FIRST | COMMAND_LOCAL, NULL},
+    {"archive", "forget", "", "stop expecting an archive that no server writes", NULL,
+     "kvsctl archive forget", forget_run, 0, NULL},
     {.noun = NULL},
 };

@@ -6,8 +6,9 @@
  *
  *   ranges.c   which moments an archive has, and which series to restore
  *   unpack.c   reads a backup and the changes up to a moment
+ *   ahead.c    fetches the files of changes before they are needed
  *   fold.c     reduces them to the last state of each item
- *   archive.c  kvsctl archive status */
+ *   archive.c  kvsctl archive status and forget */
 #ifndef CTL_ARCHIVED_H
 #define CTL_ARCHIVED_H
 
@@ -32,14 +33,18 @@ struct range {
     const json_t *backups;      /* names; NULL until range_survey */
     uint64_t file_count;        /* the number after that of its last file of changes */
     uint64_t from_ms, until_ms; /* from_ms is 0 if it cannot be restored yet */
+    uint64_t history;           /* see README.md */
     int has_ended;
 };
+
+#define AHEAD_COUNT 16u /* files that are fetched at the same time */
 
 struct archive {
     struct ctl *ctl;
     const char *where;
     struct store *store;
-    struct range *ranges; /* [count], sorted by table */
+    struct store *twins[AHEAD_COUNT]; /* for ahead.c; NULL until they are needed */
+    struct range *ranges;             /* [count], sorted by table */
     size_t count;
     json_t *progress;   /* by cluster: `series` of its file */
     struct file folded; /* the temporary file; fd is -1 until it is needed */
@@ -73,6 +78,16 @@ void range_texts(struct ctl *ctl, uint64_t from_ms, uint64_t until_ms, const cha
  * why not. */
 const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at_ms,
                            struct file *ret_file, struct sum *ret_sum);
+
+/* ---- ahead.c --------------------------------------------------------------------------------- */
+
+struct ahead;
+
+/* Starts to fetch the files of changes of a series, from the number `first` on. */
+struct ahead *ahead_start(struct archive *a, const struct range *r, uint64_t first);
+/* Like archive_get, for the next file. There must be one. */
+int ahead_next(struct ahead *h, json_t **ret_head, struct kvs_buf *lines, struct kvs_error *err);
+void ahead_stop(struct ahead *take_h);
 
 /* ---- fold.c ---------------------------------------------------------------------------------- */
 

@@ -73,6 +73,7 @@ enum outcome archive_open(struct ctl *ctl, const char *where, struct archive *re
                                     .endpoint = option_or_empty(ctl, "s3-endpoint"),
                                     .region = option_or_empty(ctl, "s3-region"),
                                     .credentials_file = option_or_empty(ctl, "s3-credentials"),
+                                    .ca_file = "",
                                     .access_key_id = "",
                                     .secret_access_key = ""};
     const char *cluster = option_or_empty(ctl, "cluster");
@@ -112,6 +113,9 @@ enum outcome archive_open(struct ctl *ctl, const char *where, struct archive *re
 void archive_close(struct archive *a)
 {
     store_close(a->store);
+    for (size_t i = 0; i < AHEAD_COUNT; i++) {
+        store_close(a->twins[i]);
+    }
     json_decref(a->progress);
     if (a->folded.fd >= 0) {
         (void)close(a->folded.fd);
@@ -175,6 +179,7 @@ enum outcome range_survey(struct archive *a, struct range *r)
         return archive_fail(a, rc, &err);
     }
     r->backups = backups;
+    r->history = archive_history(head != NULL ? head : progress);
     r->has_ended = has(progress, "ended");
     r->until_ms = u_of(head, "until") > u_of(progress, "until") ? u_of(head, "until")
                                                                 : u_of(progress, "until");
@@ -205,6 +210,56 @@ static enum outcome two_clusters(struct archive *a, const struct range *one,
     return MISUSED;
 }
 
+static int is_rival(const struct range *one, const struct range *other, uint64_t at_ms)
+{
+    return strcmp(one->series.table, other->series.table) == 0 && has_moment(other, at_ms) &&
+           one->series.table_id == other->series.table_id && one->history != other->history;
+}
+
+/* Refuses to choose between histories that were written at the same time. If the other one had
+ * ended before, as after an unclean election, a warning names it. */
+static enum outcome check_history(struct archive *a, const struct range *best, uint64_t at_ms)
+{
+    struct ctl *ctl = a->ctl;
+    uint64_t from_ms = best->from_ms;
+    int is_contested = 0;
+
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (strcmp(r->series.table, best->series.table) == 0 && has_moment(r, at_ms) &&
+            r->series.table_id == best->series.table_id && r->history == best->history &&
+            r->from_ms < from_ms) {
+            from_ms = r->from_ms;
+        }
+    }
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        is_contested |= is_rival(best, r, at_ms) && r->until_ms >= from_ms;
+    }
+    if (is_contested) {
+        (void)fail(ctl, MISUSED,
+                   "%s has several histories of %s: copies of one cluster have written to it. "
+                   "Choose one, or restore each under another name and compare them:",
+                   a->where, best->series.table);
+    }
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (is_contested && (r == best || is_rival(best, r, at_ms))) {
+            (void)advise(ctl, "%s  # %s", again(ctl, textf(ctl, " --history %" PRIu64, r->history)),
+                         range_text(ctl, r));
+        } else if (is_rival(best, r, at_ms)) {
+            archive_warn(a, textf(ctl,
+                                  "%s has an earlier history, %s, with changes that the latest one "
+                                  "lacks. To restore that, add --history %" PRIu64,
+                                  r->series.table, range_text(ctl, r), r->history));
+        }
+    }
+    return is_contested ? MISUSED : DONE;
+}
+
+/* Whether --history names this one. */
+static int is_wanted(const struct archive *a, const struct range *r)
+{
+    return r->history == option_number(a->ctl, "history", 0);
+}
+
 /* Finds the latest series of a table that has the moment; *ret_range is NULL if there is none. */
 static enum outcome find(struct archive *a, const char *table, uint64_t at_ms,
                          const struct range **ret_range)
@@ -224,7 +279,10 @@ static enum outcome find(struct archive *a, const char *table, uint64_t at_ms,
         if (best != NULL && strcmp(best->series.cluster, r->series.cluster) != 0) {
             return two_clusters(a, best, r);
         }
-        best = best == NULL || r->until_ms > best->until_ms ? r : best;
+        if (best == NULL || (is_wanted(a, r) == is_wanted(a, best) ? r->until_ms > best->until_ms
+                                                                   : is_wanted(a, r))) {
+            best = r;
+        }
     }
     *ret_range = best;
     return DONE;
@@ -254,7 +312,21 @@ const struct range *range_choose(struct archive *a, const char *table, uint64_t 
                    at_ms == LATEST ? "" : " to ", at_ms == LATEST ? "" : moment_text(a->ctl, at_ms),
                    ranges_text(a, table));
     }
-    return r;
+    if (r == NULL || is_wanted(a, r)) {
+        return r;
+    }
+    if (option_set(a->ctl, "history")) {
+        if (a->ctl->line.word_count > 1) {
+            (void)fail(a->ctl, MISSING,
+                       "%s has no history %s with this moment. To list them:", table,
+                       option_text(a->ctl, "history"));
+            (void)advise(a->ctl, "kvsctl archive status %s", quoted(a->ctl, a->where));
+            return NULL;
+        }
+        archive_warn(a, textf(a->ctl, "%s has no history %s with this moment, only %" PRIu64, table,
+                              option_text(a->ctl, "history"), r->history));
+    }
+    return check_history(a, r, at_ms) == DONE ? r : NULL;
 }
 
 const json_t *archive_tables(struct archive *a, uint64_t at_ms, int is_whole)

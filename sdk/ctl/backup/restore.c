@@ -14,6 +14,7 @@
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
 #define READ_BACK_MS      60000u
+#define PEEK_MS           5000u
 #define FIRST_EPOCH_LEVEL 3u /* the feature level from which tables accept `first_epoch` */
 
 static const char *const SPEC[] = {
@@ -179,17 +180,54 @@ static enum outcome check_empty(struct restore *r, const struct target *t)
                        t->name);
 }
 
+/* Whether the Redis protocol uses a table of this name, by the settings of the server or else by
+ * default. */
+static int is_for_redis(struct ctl *ctl, const char *name)
+{
+    const json_t *plugins = json_object_get(ctl_peek(ctl, NULL, "/v1/plugins", PEEK_MS), "plugins");
+    const json_t *options = json_object_get(find_in(plugins, "name", "resp"), "options");
+    const json_t *option = find_in(options, "name", "table_prefix");
+    const char *prefix = option != NULL ? s_of(option, "value") : "redis-";
+
+    if (strncmp(name, prefix, strlen(prefix)) != 0) {
+        return 0;
+    }
+    name += strlen(prefix);
+    return strcmp(name, "channels") == 0 ||
+           (*name != '\0' && name[strspn(name, "0123456789")] == '\0');
+}
+
+/* A database of Redis is found only in a table with one partition. */
+static enum outcome check_partitions(struct restore *r, const struct target *t)
+{
+    struct ctl *ctl = r->ctl;
+    uint64_t count =
+        t->there != NULL ? u_of(t->there, "partitions") : option_number(ctl, "partitions", 1);
+
+    if (count == 1 || u_of(json_object_get(t->saved, "definition"), "partitions") != 1 ||
+        !is_for_redis(ctl, t->name)) {
+        return DONE;
+    }
+    return fail(ctl, REFUSED,
+                "%s would have %" PRIu64
+                " partitions, but a database of Redis needs exactly one. %s",
+                t->name, count,
+                t->there != NULL ? "Delete the empty table, and restore it again"
+                                 : "Restore it without --partitions");
+}
+
 static enum outcome check_targets(struct restore *r)
 {
     const json_t *tables = json_object_get(ctl_get(r->ctl, "/v1/tables"), "tables");
     enum outcome how = tables == NULL ? r->ctl->outcome : DONE;
 
-    for (size_t i = 0; i < r->count && how == DONE; i++) {
-        r->targets[i].there = find_in(tables, "name", r->targets[i].name);
-        if (r->targets[i].there != NULL) {
-            how = table_check(r->ctl, r->targets[i].there);
-            how = how != DONE ? how : check_empty(r, &r->targets[i]);
+    for (struct target *t = r->targets; t < r->targets + r->count && how == DONE; t++) {
+        t->there = find_in(tables, "name", t->name);
+        if (t->there != NULL) {
+            how = table_check(r->ctl, t->there);
+            how = how != DONE ? how : check_empty(r, t);
         }
+        how = how != DONE ? how : check_partitions(r, t);
     }
     return how;
 }
@@ -534,6 +572,7 @@ static const struct option_row OPTIONS[] = {
     {"partitions", "N", "partitions of new tables; default: as in the backup", OPTION_NUMBER},
     {"replication-factor", "N", "replicas of new tables; default: as in the backup", OPTION_NUMBER},
     {"cluster", "ID", "if the archive has tables of several clusters", OPTION_TEXT},
+    {"history", "N", "if copies of a cluster have written to the archive", OPTION_NUMBER},
     OPTIONS_S3,
     {NULL, NULL, NULL, 0},
 };

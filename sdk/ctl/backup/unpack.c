@@ -23,7 +23,8 @@ struct unpack {
     struct archive_backup backup;
     struct fold *fold;
     json_t *definition;
-    struct part *parts; /* [part_count] */
+    int has_next_definition; /* one from after the moment was seen */
+    struct part *parts;      /* [part_count] */
     uint64_t part_count, passed_count;
     uint64_t epoch, change_count; /* epoch: the highest that was seen */
     uint64_t until_ms;            /* all changes before this time have been read */
@@ -162,27 +163,30 @@ static int take_page(struct unpack *u, struct kvs_slice line)
 
 /* ---- files ----------------------------------------------------------------------------------- */
 
-/* Reads the file u->path. Its head is the caller's if ret_head is not NULL. */
-static int take_file(struct unpack *u, int (*take)(struct unpack *u, struct kvs_slice line),
-                     json_t **ret_head)
+/* Takes u->lines, which are those of the file with this head. */
+static int take_lines(struct unpack *u, const json_t *head,
+                      int (*take)(struct unpack *u, struct kvs_slice line))
+{
+    struct kvs_slice lines = kvs_buf_slice(&u->lines);
+    int rc = 0;
+
+    fold_define(u->fold, json_object_get(head, "table"));
+    while (rc == 0 && lines.len > 0) {
+        rc = take(u, kvs_list_next(&lines, '\n'));
+    }
+    u->progress.done++;
+    progress_show(u->a->ctl, &u->progress);
+    return rc;
+}
+
+static int take_items(struct unpack *u)
 {
     json_t *head = NULL;
     int rc =
         interrupted ? KVS_ECANCELED : archive_get(u->a->store, u->path, &head, &u->lines, &u->err);
-    struct kvs_slice lines = kvs_buf_slice(&u->lines);
 
-    if (rc == 0) {
-        fold_define(u->fold, json_object_get(head, "table"));
-    }
-    while (rc == 0 && lines.len > 0) {
-        rc = take(u, kvs_list_next(&lines, '\n'));
-    }
-    if (rc == 0 && ret_head != NULL) {
-        *ret_head = json_incref(head);
-    }
+    rc = rc != 0 ? rc : take_lines(u, head, take_item);
     json_decref(head);
-    u->progress.done++;
-    progress_show(u->a->ctl, &u->progress);
     return rc;
 }
 
@@ -213,55 +217,89 @@ static int take_backup(struct unpack *u)
         u->epoch = u->parts[i].epoch > u->epoch ? u->parts[i].epoch : u->epoch;
         for (uint64_t k = 0; k < u_of(p, "piece_count") && rc == 0; k++) {
             (void)series_items(s, u->backup.begun_ms, u_of(p, "first_piece") + k, u->path);
-            rc = take_file(u, take_item, NULL);
+            rc = take_items(u);
         }
     }
     return rc;
 }
 
-/* The table gets its last definition before the moment. The next one may have been in force at the
- * moment, too, so its indexes are added: otherwise entries could be lost. */
-static void take_definition(struct unpack *u, const json_t *head)
+/* The table may have had the indexes of this definition at the moment. Without them, entries could
+ * be lost. */
+static void add_indexes(struct unpack *u, const json_t *table)
 {
-    json_t *table = json_object_get(head, "table"), *index;
-    json_t *indexes = json_object_get(u->definition, "indexes");
+    json_t *indexes = json_object_get(u->definition, "indexes"), *index;
     size_t i;
 
-    if (u_of(head, "until") <= u->at_ms) {
-        json_decref(u->definition);
-        u->definition = json_deep_copy(table);
-    } else if (u->until_ms <= u->at_ms) {
-        json_array_foreach(json_object_get(table, "indexes"), i, index)
-        {
-            if (find_in(indexes, "name", s_of(index, "name")) == NULL) {
-                (void)json_array_append(indexes, index);
-            }
+    json_array_foreach(json_object_get(table, "indexes"), i, index)
+    {
+        if (find_in(indexes, "name", s_of(index, "name")) == NULL) {
+            (void)json_array_append(indexes, index);
         }
     }
 }
 
-static int is_past(const struct unpack *u, uint64_t margin_ms)
+/* Whether the file that was just read was written before the moment, for all that it shows. Its
+ * `until` alone does not tell: that stays behind if a partition was not read to its end. */
+static int is_before(const struct unpack *u, const json_t *head)
 {
-    return u->passed_count == u->part_count ||
-           (u->until_ms >= u->at_ms && u->until_ms - u->at_ms >= margin_ms);
+    return u->at_ms == LATEST || (u_of(head, "until") > u->until_ms &&
+                                  u_of(head, "until") <= u->at_ms && u->passed_count == 0);
+}
+
+/* Gives the table its last definition before the moment. */
+static void take_definition(struct unpack *u, const json_t *head)
+{
+    json_t *table = json_object_get(head, "table");
+    uint64_t count = u_of(table, "alter_count"), known = u_of(u->definition, "alter_count");
+
+    if (count > known ? u_of(table, "altered_at") <= u->at_ms
+                      : count == known && is_before(u, head)) {
+        json_decref(u->definition);
+        u->definition = json_deep_copy(table);
+    } else if (count > known && !u->has_next_definition) {
+        u->has_next_definition = 1;
+        if (count > known + 1 && u->until_ms <= u->at_ms) {
+            archive_warn(u->a, textf(u->a->ctl,
+                                     "%s was changed several times before %s, and the archive has "
+                                     "only the result. It gets its earlier settings: check them",
+                                     u->range->series.table,
+                                     moment_text(u->a->ctl, u_of(table, "altered_at") + 1)));
+            add_indexes(u, table);
+        }
+    } else if (count == 0 && known == 0 && u->until_ms <= u->at_ms) { /* it has no time */
+        add_indexes(u, table);
+    }
+}
+
+/* Whether later files can have neither changes nor a definition from before the moment. */
+static int is_past(const struct unpack *u)
+{
+    return u->until_ms >= u->at_ms &&
+           (u->passed_count == u->part_count || u->until_ms - u->at_ms >= MARGIN_MS);
 }
 
 static int take_changes(struct unpack *u)
 {
-    for (uint64_t n = u->backup.first; n < u->range->file_count && !is_past(u, MARGIN_MS); n++) {
+    struct ahead *ahead = ahead_start(u->a, u->range, u->backup.first);
+    int rc = 0;
+
+    for (uint64_t n = u->backup.first; n < u->range->file_count && !is_past(u) && rc == 0; n++) {
         json_t *head = NULL;
-        int rc;
 
         (void)series_changes(&u->range->series, n, u->path);
-        rc = take_file(u, take_page, &head);
-        if (rc != 0) {
-            return (rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT) && is_past(u, 0) ? 0 : rc;
+        rc = interrupted ? KVS_ECANCELED : ahead_next(ahead, &head, &u->lines, &u->err);
+        rc = rc != 0 ? rc : take_lines(u, head, take_page);
+        if (rc == 0) {
+            take_definition(u, head);
+            u->until_ms = u_of(head, "until");
         }
-        take_definition(u, head);
-        u->until_ms = u_of(head, "until");
         json_decref(head);
     }
-    return 0;
+    ahead_stop(ahead);
+    return (rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT) &&
+                   (u->until_ms >= u->at_ms || u->passed_count == u->part_count)
+               ? 0
+               : rc;
 }
 
 /* ---- the table ------------------------------------------------------------------------------- */

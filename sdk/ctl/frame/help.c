@@ -20,7 +20,7 @@ static const char TOP[] =
     "      tables          list show create change delete\n"
     "      import export                                       a table as JSON lines\n"
     "      backup restore                                      whole tables as files\n"
-    "      archive         status                              scheduled backups\n"
+    "      archive         status forget                       scheduled backups\n"
     "      watch                                               changes as they happen\n"
     "Admin nodes           list show drain undrain remove      storage servers\n"
     "                      balance\n"

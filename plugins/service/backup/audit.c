@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Checks that the archive has the files for the moments that the status promises.
+ *
+ * A backup and the changes up to the next one form a span. An audit checks the newest span, which
+ * the latest moment needs, and one of the older ones in turn, so its cost does not grow with
+ * `keep`. It reads manifests, and only lists the other files.
+ *
+ *   the newest span lacks a file  a new series begins, with a backup
+ *   an older span does            the status promises only the moments after it */
+#include "backup.h"
+
+/* Files of a folder whose numbers follow each other. */
+struct files {
+    enum series_folder folder;
+    uint64_t begun_ms; /* SERIES_ITEMS: of their backup */
+    uint64_t first, end;
+};
+
+static char *path_of(const struct series *s, const struct files *f, uint64_t number,
+                     char path[STORE_NAME_SIZE])
+{
+    return f->folder == SERIES_ITEMS ? series_items(s, f->begun_ms, number, path)
+                                     : series_changes(s, number, path);
+}
+
+/* Checks files against sorted names, from *at on. */
+static int find_files(const struct series *s, const struct files *f, const json_t *names,
+                      size_t *at, struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+
+    for (uint64_t number = f->first; number < f->end; number++) {
+        const char *name = strrchr(path_of(s, f, number, path), '/') + 1;
+        int order = -1;
+
+        while (order < 0 && *at < json_array_size(names)) {
+            order = strcmp(json_string_value(json_array_get(names, (*at)++)), name);
+        }
+        if (order != 0) {
+            return kvs_err(err, KVS_ENOTFOUND, "'%s' is missing", path);
+        }
+    }
+    return 0;
+}
+
+/* Lists the names from the first of these files on: enough, even with some others among them. */
+static int list_files(struct archiver *a, const struct series *s, const struct files *f,
+                      json_t **ret_names, struct kvs_error *err)
+{
+    char folder[STORE_NAME_SIZE], path[STORE_NAME_SIZE];
+    char *after = strrchr(path_of(s, f, f->first, path), '/') + 1;
+
+    after[strcspn(after, ".")] = '\0'; /* sorts just before the name itself */
+    return store_list(a->store, series_folder(s, f->folder, folder), after,
+                      2 * (size_t)(f->end - f->first) + 1, ret_names, err);
+}
+
+static int check_backup(struct archiver *a, const struct series *s, const struct archive_backup *b,
+                        struct kvs_error *err)
+{
+    struct files f = {.folder = SERIES_ITEMS, .begun_ms = b->begun_ms};
+    char path[STORE_NAME_SIZE];
+    json_t *manifest = NULL, *names = NULL;
+    int rc = archive_get(a->store, series_manifest(s, b, path), &manifest, NULL, err);
+    const json_t *partitions = json_object_get(manifest, "partitions");
+    const json_t *p = json_array_get(partitions, json_array_size(partitions) - 1);
+    size_t at = 0;
+
+    f.end = archive_number(p, "first_piece") + archive_number(p, "piece_count");
+    rc = rc != 0 ? rc : list_files(a, s, &f, &names, err);
+    for (size_t i = 0; i < json_array_size(partitions) && rc == 0; i++) {
+        p = json_array_get(partitions, i);
+        f.first = archive_number(p, "first_piece");
+        f.end = f.first + archive_number(p, "piece_count");
+        rc = find_files(s, &f, names, &at, err);
+    }
+    json_decref(names);
+    json_decref(manifest);
+    return rc;
+}
+
+/* `end`: the number of the first file of changes after the span. */
+static int check_span(struct archiver *a, const struct series *s, const struct archive_backup *b,
+                      uint64_t end, struct kvs_error *err)
+{
+    const struct files f = {.folder = SERIES_CHANGES, .first = b->first, .end = end};
+    json_t *names = NULL;
+    size_t at = 0;
+    int rc = check_backup(a, s, b, err);
+
+    if (rc == 0 && f.first < f.end) {
+        rc = list_files(a, s, &f, &names, err);
+        rc = rc != 0 ? rc : find_files(s, &f, names, &at, err);
+    }
+    json_decref(names);
+    return rc;
+}
+
+/* Like check_span for the i-th backup, but no file is missed if it was pruned meanwhile by another
+ * server, which removes the manifest first. */
+static int check_listed(struct archiver *a, const struct table *t, const json_t *backups, size_t i,
+                        struct kvs_error *err)
+{
+    struct archive_backup b = series_backup_at(backups, i), next = series_backup_at(backups, i + 1);
+    int rc = check_span(a, &t->series, &b, next.first != 0 ? next.first : t->file_count, err);
+    json_t *left = NULL;
+
+    if (rc == KVS_ENOTFOUND && series_backups(a->store, &t->series, &left, NULL) == 0 &&
+        series_backup_at(left, 0).finished_ms > b.finished_ms) {
+        rc = 0;
+    }
+    json_decref(left);
+    return rc;
+}
+
+static int is_loss(int rc)
+{
+    return rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT;
+}
+
+static int check_newest(struct archiver *a, struct table *t, const json_t *backups,
+                        struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+    size_t last = json_array_size(backups) - 1;
+    int rc = series_backup_at(backups, last).finished_ms < t->newest.finished_ms
+                 ? kvs_err(err, KVS_ENOTFOUND, "'%s' is missing",
+                           series_manifest(&t->series, &t->newest, path))
+                 : check_listed(a, t, backups, last, err);
+
+    if (is_loss(rc)) {
+        series_begin(a, t, err->msg);
+    }
+    return rc;
+}
+
+/* Goes from newer spans to older ones, and then starts again. */
+static int check_older(struct archiver *a, struct table *t, const json_t *backups,
+                       struct kvs_error *err)
+{
+    size_t i = json_array_size(backups) - 1;
+    int rc = 0;
+
+    do {
+        i--; /* before the first one, series_backup_at returns zeros */
+    } while (t->audited_ms != 0 && series_backup_at(backups, i).finished_ms >= t->audited_ms);
+    t->audited_ms = series_backup_at(backups, i).finished_ms;
+    if (t->audited_ms > t->lost_ms) {
+        rc = check_listed(a, t, backups, i, err);
+        t->lost_ms = is_loss(rc) ? t->audited_ms : t->lost_ms;
+    }
+    if (series_backup_at(backups, i - 1).finished_ms <= t->lost_ms) {
+        t->audited_ms = 0;
+    }
+    table_set_backups(t, backups);
+    return rc;
+}
+
+int audit_mark(struct archiver *a, struct kvs_error *err)
+{
+    int rc = archive_check(a->store, err);
+
+    return rc == KVS_ENOTFOUND ? archive_claim(a->store, err) : rc;
+}
+
+int audit_table(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    json_t *backups = NULL;
+    int rc;
+
+    if (!t->is_loaded || t->newest.finished_ms == 0) {
+        return 0; /* nothing is promised, or the changes report why they fail */
+    }
+    rc = audit_mark(a, err);
+    rc = rc != 0 ? rc : series_backups(a->store, &t->series, &backups, err);
+    rc = rc != 0 ? rc : check_newest(a, t, backups, err);
+    rc = rc != 0 ? rc : check_older(a, t, backups, err);
+    json_decref(backups);
+    return rc;
+}

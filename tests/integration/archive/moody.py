@@ -1,0 +1,168 @@
+# SPDX-License-Identifier: MIT
+"""S3 storage that does what Amazon's may do, as a mock on loopback: it asks to slow down, loses responses, lets keys expire
+and is far away. Or it has a certificate of a private CA.
+
+    moody.py SOURCE_DIR BUILD_DIR [CASE..]"""
+import collections
+import http.server
+import ssl
+import subprocess
+import sys
+import threading
+import urllib.parse
+
+from world import INDEXES, WORK, Model, Server, check, until
+
+KEYS = WORK + "/keys"
+
+
+def issue(token):
+    with open(KEYS, "w", encoding="ascii") as f:
+        f.write(f"aws_access_key_id = id\naws_secret_access_key = secret\naws_session_token = {token}\n")
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
+
+    def do_GET(self):
+        self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        url = urllib.parse.urlsplit(self.path)
+        self.key, self.query = url.path.removeprefix("/b").lstrip("/"), dict(urllib.parse.parse_qsl(url.query))
+        status, text = self.server.mood(self) or self.serve()
+        body = text if isinstance(text, bytes) else f"<Error><Code>{text}</Code></Error>".encode()
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    do_PUT = do_GET
+
+    def serve(self):
+        files = self.server.objects
+        if self.command == "PUT" and self.key in files and "If-None-Match" in self.headers:
+            return 412, "PreconditionFailed"
+        if self.command == "PUT":
+            files[self.key] = self.body
+            return 200, b""
+        if self.key:
+            return (200, files[self.key]) if self.key in files else (404, "NoSuchKey")
+        prefix, after = self.query["prefix"], self.query.get("start-after", "")
+        names = {prefix + k[len(prefix):].split("/")[0] for k in list(files) if k.startswith(prefix) and k > after}
+        return 200, ("<IsTruncated>false</IsTruncated>" + "".join(f"<Key>{n}</Key>" for n in sorted(names))).encode()
+
+    def log_message(self, *_):
+        pass
+
+
+class Bucket(http.server.ThreadingHTTPServer):
+    """`mood` may respond in place of the storage."""
+    request_queue_size = 64
+
+    def __init__(self, mood=lambda request: None, tls=None):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.mood, self.objects, self.where = mood, {}, "s3://b/p"
+        if tls is not None:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
+        url = f"{'http' if tls is None else 'https'}://127.0.0.1:{self.server_port}"
+        self.settings = {"to": self.where, "endpoint": url, "credentials_file": KEYS}
+        self.options = ["--s3-endpoint", url, "--s3-credentials", KEYS]
+        issue("first")
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def handle_error(self, *_):
+        pass
+
+
+def with_orders(bucket, **settings):
+    server = Server()
+    server.send("POST", "/v1/tables", {"name": "orders", "partitions": 1, "indexes": INDEXES}, 201)
+    model = Model(server, "orders")
+    model.change()
+    server.stop()
+    server.start(*(f"plugins.service.backup.{k}={v}" for k, v in {**bucket.settings, "changes_every": "20ms", **settings}.items()))
+    return server, model
+
+
+def uploads():
+    """No upload of items succeeds at first. The third try is stored, but its response is an error."""
+    tries = collections.Counter()
+
+    def mood(request):
+        if request.command != "PUT" or "/items/" not in request.key:
+            return None
+        tries[request.key] += 1
+        if tries[request.key] == 3:
+            request.serve()
+        return {1: (503, "SlowDown"), 2: (409, "ConditionalRequestConflict"), 3: (500, "InternalError")}.get(tries[request.key])
+    bucket = Bucket(mood)
+    server, model = with_orders(bucket)
+    server.archived("orders")
+    check(list(tries.values()) == [4], f"the partition was started again: {tries}")
+    server.restores(bucket, "orders", None, model.items)
+    server.stop()
+
+
+def expired_keys():
+    valid = ["first"]
+    bucket = Bucket(lambda request: None if request.headers["x-amz-security-token"] in valid else (400, "ExpiredToken"))
+    server, _ = with_orders(bucket)
+    server.archived("orders")
+    valid[0] = "second"
+    until(lambda: "check the credentials" in server.report().get("error", ""), "the keys are refused")
+    issue("second")
+    server.archived("orders")
+
+    valid.append("third")
+    issue("third")
+    until(lambda: "error" not in server.report(), "the error is gone")
+    failures = [line for line in server.ask("GET", "/metrics").body.splitlines() if line.startswith(b"kvs_backup_failures")]
+    del valid[0]
+    for _ in range(2):
+        server.archived("orders")
+    check(failures[0] + b"\n" in server.ask("GET", "/metrics").body, "a step failed although the file had new keys")
+    server.stop()
+
+
+def far_away():
+    """The first file of changes that a restore needs arrives only after eight were asked for."""
+    bucket = Bucket()
+    server, model = with_orders(bucket)
+    for _ in range(40):
+        server.archived("orders")
+        model.change(3)
+    server.archived("orders")
+    server.stop()
+    asked, enough = set(), threading.Event()
+
+    def mood(request):
+        if "/changes/" in request.key:
+            asked.add(request.key)
+            if len(asked) >= 8:
+                enough.set()
+            if request.key.endswith("/0000000001.lz4") and not enough.wait(25):
+                return 400, "OneByOne"
+        return None
+    bucket.mood, new = mood, Server()
+    for moment in (None, list(model.moments)[20]):
+        new.restores(bucket, "orders", moment, model.moments.get(moment, model.items))
+    new.stop()
+
+
+def private_ca():
+    certificate, key = WORK + "/s3.pem", WORK + "/s3.key"
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=s3",
+                    "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate], capture_output=True, check=True)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(certificate, key)
+    bucket = Bucket(tls=tls)
+    server, _ = with_orders(bucket, ca_file=certificate)
+    server.archived("orders")
+    server.ctl("archive", "status", bucket.where, *bucket.options, status=6, says="AWS_CA_BUNDLE")
+    server.ctl("archive", "status", bucket.where, *bucket.options, says="orders", env={"AWS_CA_BUNDLE": certificate})
+    server.stop()
+
+
+for case in (uploads, expired_keys, far_away, private_ca):
+    if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
+        case()
+print("moody storage is endured")
