@@ -7,7 +7,7 @@ import subprocess
 import time
 from typing import Any
 
-import resp
+import redis_wire
 from released import Server, same
 
 Json = dict[str, Any]
@@ -19,12 +19,12 @@ ITEMS = "/v1/tables/orders/items"
 
 
 def server_of(source: str, build: str, folder: str, token: str) -> Server:
-    return Server(source, build, "standalone", folder + "/later", resp.LISTEN, resp.PATIENT, "plugins.persistence.wal={segment_size: 1MiB, keep_time: 3650d}",
+    return Server(source, build, "standalone", folder + "/later", redis_wire.LISTEN, redis_wire.PATIENT, "plugins.persistence.wal={segment_size: 1MiB, keep_time: 3650d}",
                   f"node.access.tokens_file={folder}/tokens", f"node.access.cluster_secret_file={folder}/secret",
                   f"plugins.service.backup={{to: {folder}/archive, changes_every: 50ms, every: 3650d, keep: 3650d}}", token=token)
 
 
-def fill_redis(client: resp.Client, mark: str) -> None:
+def fill_redis(client: redis_wire.Client, mark: str) -> None:
     """Each type packed and spread, under each kind of key."""
     for key in ("plain", "", "\xff\x00", "k" * 1100):
         client("SET", key and key + mark, "\x00\xff text")
@@ -43,7 +43,7 @@ def fill_redis(client: resp.Client, mark: str) -> None:
     client("SCRIPT", "LOAD", SCRIPT)
 
 
-def shown_redis(client: resp.Client) -> Json:
+def shown_redis(client: redis_wire.Client) -> Json:
     """Keys and contents as digests, to keep the file small."""
     shown = {"script": client("EVALSHA", hashlib.sha1(SCRIPT.encode()).hexdigest(), 1, "many1hash", "m7")}
     for key in (name[1:] for name in client("KEYS", "*")[1:]):
@@ -62,7 +62,7 @@ def values(server: Server, table: str) -> Json:
 def shown(server: Server, kept: Json) -> Json:
     cache = server.want(200, "GET", "/v1/tables/cache")[1]
     changes = server.want(200, "GET", "/v1/tables/orders/changes?after=" + kept["changes"])[1]["changes"]
-    return {"redis": shown_redis(resp.Client(server, server.token)),
+    return {"redis": shown_redis(redis_wire.Client(server, server.token)),
             "cache": [cache["when_full"], cache["max_items"], values(server, "cache")],
             "tokens": [{k: t.get(k) for k in ("name", "role", "tables", "rate")} for t in server.want(200, "GET", "/v1/tokens")[1]["tokens"]],
             "token works": server.ask("GET", ITEMS + "/o01", headers={"Authorization": "Bearer " + kept["shop"]})[0],
@@ -80,7 +80,7 @@ def restored(build: str, folder: str, server: Server, table: str, name: str, *mo
 
 
 def fill(server: Server, round_: int) -> None:
-    fill_redis(resp.Client(server, server.token), str(round_))
+    fill_redis(redis_wire.Client(server, server.token), str(round_))
     for i in range(30):
         server.ask("PUT", f"{ITEMS}/o{i:02d}", {"n": i, "round": round_})
         server.want(201, "PUT", f"/v1/tables/cache/items/c{round_}-{i}", "cached")

@@ -11,7 +11,7 @@ import tempfile
 from pathlib import Path
 
 import later
-import resp
+import redis_wire
 from released import WAIT_S, Server, fail, free_port, same
 
 Tree = tuple[str, str]  # source and build
@@ -83,7 +83,7 @@ class Cluster:
                     f"plugins.consensus.raft.join={str(name not in VOTERS).lower()}"]
         else:
             sets = [*SMALL, "plugins.service.storage.metadata=[" + ", ".join(f"127.0.0.1:{self.ports[v]}" for v in VOTERS) + "]"]
-            sets += [resp.LISTEN, resp.PATIENT] if has_redis(tree) else []
+            sets += [redis_wire.LISTEN, redis_wire.PATIENT] if has_redis(tree) else []
         self.servers[name] = Server(*tree, name.split("-")[0], f"{self.folder}/{name}", "node.id=" + name, *sets, port=self.ports[name])
         return self.servers[name].start()
 
@@ -112,8 +112,8 @@ def use(cluster: Cluster, step: int, with_redis: bool) -> None:
         cluster.servers[name].until_led("t")
         same(len(cluster.servers[name].all("/v1/tables/t/items")), step + 1, "the items at " + name)
     if with_redis:
-        later.fill_redis(resp.Client(writer), str(step + 1))
-        views = [later.shown_redis(resp.Client(cluster.servers[name])) for name in STORAGE]
+        later.fill_redis(redis_wire.Client(writer), str(step + 1))
+        views = [later.shown_redis(redis_wire.Client(cluster.servers[name])) for name in STORAGE]
         same(views, [views[0]] * 3, "the data of Redis")
         same([views[0]["script"], views[0]["count"]], ["$m7!", f":{1 + 24 * (step + 1)}"], "its keys")
 

@@ -4,7 +4,7 @@ import json
 import os
 from typing import Any
 
-import resp
+import redis_wire
 from released import Server, cases
 
 UNORDERED = {"SMEMBERS", "SUNION", "SINTER", "SDIFF", "KEYS"}
@@ -14,11 +14,11 @@ def observe(source: str, build: str, folder: str) -> dict[str, Any] | None:
     if not os.path.exists(build + "/lib/kvs/plugins/transport-resp.so"):
         return None
     replies: dict[str, Any] = {}
-    with Server(source, build, "standalone", folder + "/replies", resp.LISTEN, resp.PATIENT,
+    with Server(source, build, "standalone", folder + "/replies", redis_wire.LISTEN, redis_wire.PATIENT,
                 "plugins.persistence.wal.sync=os") as server:
         for protocol in (2, 3):
             for family, commands in cases("replies").items():
-                client = resp.Client(server)
+                client = redis_wire.Client(server)
                 client("HELLO", protocol)
                 client("FLUSHALL")
                 found = replies[f"{family}, RESP{protocol}"] = {}
