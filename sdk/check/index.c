@@ -91,6 +91,17 @@ static struct entry *make_key(struct model *w, uint32_t shape, uint32_t i)
     return entry_new(buf, len);
 }
 
+static int has_ranks(void)
+{
+    return KVS_HAS(ops, seek_rank) && ops->rank_by != NULL;
+}
+
+static int is_counted(void *arg, const void *entry)
+{
+    (void)arg;
+    return ((const struct entry *)entry)->tag == 0;
+}
+
 static void model_open(struct model *w, uint64_t seed, uint32_t shape)
 {
     struct kvs_index_conf conf = {.key_of = key_of, .tag = &tag};
@@ -103,8 +114,12 @@ static void model_open(struct model *w, uint64_t seed, uint32_t shape)
     world_init(&w->host, check_conf(check.plugin, check.sets, check.set_count));
     world_start(&w->host);
     CHECK_CODE(ops->map_new(w->host.self, &conf, &w->map), 0, "map_new");
+    if (has_ranks()) {
+        ops->rank_by(w->map, is_counted);
+    }
     for (uint32_t i = 0; i < n; i++) {
         w->all[i] = make_key(w, shape, i);
+        w->all[i]->tag = i % 7 == 0 || i % 1000 > 800;
     }
     qsort(w->all, n, sizeof w->all[0], by_key);
     for (uint32_t i = 0; i < n; i++) {
@@ -208,6 +223,23 @@ static void check_walk(struct model *w)
     }
 }
 
+static void check_ranks(struct model *w)
+{
+    struct kvs_index_cursor c;
+    uint64_t rank = 0;
+
+    for (uint32_t i = 0; i < w->count; i++) {
+        CHECK(ops->rank(w->map, key_of(NULL, w->all[i])) == rank,
+              "rank is not the number of counted entries below the key");
+        if (w->present[i] != NULL && is_counted(NULL, w->present[i])) {
+            ops->seek_rank(w->map, rank++, &c);
+            CHECK(c.entry == w->present[i], "seek_rank finds the wrong entry");
+        }
+    }
+    ops->seek_rank(w->map, rank, &c);
+    CHECK(c.entry == NULL, "seek_rank finds an entry behind the last one");
+}
+
 static void check_all(struct model *w)
 {
     uint64_t n = 0;
@@ -226,6 +258,9 @@ static void check_all(struct model *w)
                                       : "returns a different entry than the one that was put");
     }
     check_walk(w);
+    if (has_ranks()) {
+        check_ranks(w);
+    }
 }
 
 static void put(struct model *w, uint32_t i)
@@ -317,6 +352,7 @@ static void same_key(void)
     for (uint32_t i = 0; i < w.count; i++) {
         struct entry *fresh = entry_new(w.all[i]->key, w.all[i]->len);
 
+        fresh->tag = i % 5 == 0;
         CHECK_CODE(ops->put(w.map, fresh, &old), 0, "put of the same key");
         CHECK(old == w.all[i], "put does not return the entry it replaced");
         free(w.all[i]); /* sanitizers report an index that still uses it */

@@ -75,6 +75,11 @@ static void reply_failure(struct request *r)
     case KVS_EFORMAT:
         reply_error(&r->out, WRONG_TYPE ": its type needs a newer version of kvs");
         break;
+    case KVS_ESTATE:
+        reply_error(&r->out,
+                    "ERR this needs a newer version of kvs on every server, so nothing was "
+                    "written: kvsctl nodes shows which are older");
+        break;
     case KVS_ETIMEDOUT:
         reply_error(&r->out,
                     "ERR the script was stopped and undone, because it ran too long: the limit is "

@@ -106,10 +106,11 @@ static void stored_put(struct call *c, const struct kvs_txn_item *item)
      * their jobs while the memory is full. */
     int may_exceed =
         !command_is(c->command, ADDS) || (c->place == CALL_IN_SCRIPT && c->request->has_written);
+    enum type type = type_of(item);
 
-    if (c->request->failure == 0) {
+    if (call_check(c, call_has_level(c, TYPES[type].level) ? 0 : KVS_ESTATE)) {
         note_write(c, c->txn->put(c->txn, item, may_exceed ? KVS_PUT_FREES : 0));
-        waiters_note(c->request->db, item->key, type_of(item));
+        waiters_note(c->request->db, item->key, type);
     }
 }
 

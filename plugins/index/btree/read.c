@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Reads the entries of a tree in order, from a key or from a rank; see btree.c. */
+#include "tree.h"
+
+/* ---- walking --------------------------------------------------------------------------------- */
+
+static struct leaf *edge(const struct kvs_index_map *m, int last)
+{
+    struct head *h = m->root;
+
+    while (h != NULL && !h->is_leaf) {
+        struct inner *n = (struct inner *)(void *)h;
+
+        h = n->children[last ? n->h.count : 0];
+    }
+    return (struct leaf *)(void *)h;
+}
+
+int btree_each(const struct kvs_index_map *m, int (*fn)(void *arg, void *entry), void *arg)
+{
+    for (struct leaf *l = edge(m, 0); l != NULL; l = l->next) {
+        for (uint32_t i = 0; i < l->h.count; i++) {
+            int rc = fn(arg, l->entries[i]);
+
+            if (rc != 0) {
+                return rc;
+            }
+        }
+    }
+    return 0;
+}
+
+/* The cursor stores the leaf in opaque[0] and the position in opaque[1]. */
+static void cursor_set(struct kvs_index_cursor *c, struct leaf *l, uint32_t at)
+{
+    c->opaque[0] = (uint64_t)(uintptr_t)l;
+    c->opaque[1] = at;
+    c->entry = l == NULL ? NULL : l->entries[at];
+}
+
+static struct leaf *cursor_leaf(const struct kvs_index_cursor *c)
+{
+    uintptr_t p = (uintptr_t)c->opaque[0];
+
+    return (struct leaf *)p; /* NOLINT(performance-no-int-to-ptr) */
+}
+
+/* Loads the next entry into the cache while the caller looks at the current one. */
+static void fetch_ahead(const struct leaf *l, uint32_t at)
+{
+    __builtin_prefetch(l->entries[at]);
+    __builtin_prefetch((const char *)l->entries[at] + 64);
+}
+
+void btree_next(struct kvs_index_cursor *c)
+{
+    struct leaf *l = cursor_leaf(c);
+    uint32_t at = (uint32_t)c->opaque[1] + 1;
+
+    if (c->entry == NULL) {
+        return;
+    }
+    if (at == l->h.count) {
+        l = l->next;
+        at = 0;
+    } else if (at + 1 < l->h.count) {
+        fetch_ahead(l, at + 1);
+    }
+    cursor_set(c, l, at);
+}
+
+void btree_prev(struct kvs_index_cursor *c)
+{
+    struct leaf *l = cursor_leaf(c);
+    uint32_t at = (uint32_t)c->opaque[1];
+
+    if (c->entry == NULL) {
+        return;
+    }
+    if (at == 0) {
+        l = l->prev;
+        at = l == NULL ? 0 : l->h.count;
+    } else if (at > 1) {
+        fetch_ahead(l, at - 2);
+    }
+    cursor_set(c, l, at - 1);
+}
+
+void btree_seek(struct kvs_index_map *m, struct kvs_slice key, uint32_t mode,
+                struct kvs_index_cursor *ret_cursor)
+{
+    struct kvs_index_cursor *c = ret_cursor;
+    int exact, backward = mode == KVS_INDEX_LE || mode == KVS_INDEX_LT;
+    struct path p;
+    struct leaf *l;
+    uint32_t at;
+
+    memset(c, 0, sizeof *c);
+    c->map = m;
+    if (m->root == NULL || (mode == KVS_INDEX_LE && key.len == 0)) {
+        return;
+    }
+    if (key.len == 0) {
+        l = edge(m, backward);
+        cursor_set(c, l, backward ? l->h.count - 1u : 0);
+        return;
+    }
+    l = descend(m, key, &p);
+    at = node_search(&m->conf, &l->h, l->heads, l->entries, key, &exact);
+    if (backward) {
+        /* Finds the last entry before the position. For KVS_INDEX_LE, this may also be the entry at
+         * the position, if its key is equal. */
+        at += mode == KVS_INDEX_LE && exact;
+        if (at == 0) {
+            l = l->prev;
+            at = l == NULL ? 0 : l->h.count;
+        }
+        cursor_set(c, l, at - 1);
+        return;
+    }
+    at += mode == KVS_INDEX_GT && exact;
+    if (at == l->h.count) {
+        l = l->next;
+        at = 0;
+    }
+    cursor_set(c, l, at);
+}
+
+/* ---- ranks ----------------------------------------------------------------------------------- */
+
+void btree_rank_by(struct kvs_index_map *m, int (*fn)(void *arg, const void *entry))
+{
+    m->is_counted = fn;
+}
+
+uint64_t btree_rank(const struct kvs_index_map *m, struct kvs_slice key)
+{
+    const struct leaf *l;
+    struct path p;
+    uint64_t rank;
+    uint32_t at;
+    int exact;
+
+    if (m->root == NULL || key.len == 0) {
+        return 0;
+    }
+    l = descend(m, key, &p);
+    at = node_search(&m->conf, &l->h, l->heads, l->entries, key, &exact);
+    rank = at - (l->h.uncounted == 0 ? 0 : uncounted_among(m, l->entries, at));
+    for (uint32_t i = 0; i < p.depth; i++) {
+        rank += weight_before(p.step[i].node, p.step[i].at);
+    }
+    return rank;
+}
+
+void btree_seek_rank(struct kvs_index_map *m, uint64_t rank, struct kvs_index_cursor *c)
+{
+    struct head *h = m->root;
+    struct leaf *l;
+    uint32_t at = 0;
+
+    memset(c, 0, sizeof *c);
+    c->map = m;
+    if (h == NULL || rank >= weight_of(h)) {
+        return;
+    }
+    while (!h->is_leaf) {
+        const struct inner *n = (const struct inner *)(const void *)h;
+
+        for (at = 0; rank >= n->weights[at]; at++) {
+            rank -= n->weights[at];
+        }
+        h = n->children[at];
+    }
+    l = (struct leaf *)(void *)h;
+    at = h->uncounted == 0 ? (uint32_t)rank : 0;
+    while (h->uncounted != 0 && (!is_counted(m, l->entries[at]) || rank-- > 0)) {
+        at++;
+    }
+    cursor_set(c, l, at);
+}

@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The tree, the way to a key, and the weights of nodes: what btree.c and read.c share. */
+#ifndef BTREE_TREE_H
+#define BTREE_TREE_H
+
+#include "node.h"
+
+#define DEPTH_MAX 16u
+
+struct kvs_index_map {
+    const struct kvs_host *host;
+    struct kvs_index_conf conf;
+    struct head *root; /* NULL if the map is empty */
+    uint64_t count, memory;
+    int (*is_counted)(void *arg, const void *entry); /* NULL: all entries are */
+};
+
+/* The path from the root to a leaf. In step[i], it continues with child `at` of `node`. */
+struct path {
+    uint32_t depth; /* number of inner nodes in the path */
+    struct {
+        struct inner *node;
+        uint32_t at;
+    } step[DEPTH_MAX];
+    struct leaf *leaf;
+};
+
+/* Finds the leaf that contains the key, or into which it would be inserted. */
+static inline struct leaf *descend(const struct kvs_index_map *m, struct kvs_slice key,
+                                   struct path *p)
+{
+    struct head *h = m->root;
+
+    p->depth = 0;
+    while (!h->is_leaf) {
+        struct inner *n = (struct inner *)(void *)h;
+        int exact;
+        uint32_t at = node_search(&m->conf, &n->h, n->heads, n->separators, key, &exact);
+
+        at += exact != 0; /* an equal separator is the first entry of the child to its right */
+        p->step[p->depth].node = n;
+        p->step[p->depth].at = at;
+        p->depth++;
+        h = n->children[at];
+    }
+    p->leaf = (struct leaf *)(void *)h;
+    return p->leaf;
+}
+
+/* ---- weights --------------------------------------------------------------------------------- */
+
+static inline int is_counted(const struct kvs_index_map *m, const void *entry)
+{
+    return m->is_counted == NULL || m->is_counted(m->conf.arg, entry) != 0;
+}
+
+static inline uint32_t uncounted_among(const struct kvs_index_map *m, void *const *entries,
+                                       uint32_t count)
+{
+    uint32_t n = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        n += !is_counted(m, entries[i]);
+    }
+    return n;
+}
+
+/* Called after entries have moved between two leaves. Usually all count, and none is read. */
+static inline void leaves_recount(const struct kvs_index_map *m, struct leaf *left,
+                                  struct leaf *right)
+{
+    uint32_t both = left->h.uncounted + right->h.uncounted;
+
+    left->h.uncounted = both == 0 ? 0 : uncounted_among(m, left->entries, left->h.count);
+    right->h.uncounted = both - left->h.uncounted;
+}
+
+static inline uint64_t weight_before(const struct inner *n, uint32_t child)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < child; i++) {
+        sum += n->weights[i];
+    }
+    return sum;
+}
+
+static inline uint64_t weight_of(const struct head *h)
+{
+    return h->is_leaf ? h->count - h->uncounted
+                      : weight_before((const struct inner *)(const void *)h, h->count + 1u);
+}
+
+static inline void path_weigh(const struct path *p, int change)
+{
+    for (uint32_t i = 0; change != 0 && i < p->depth; i++) {
+        p->step[i].node->weights[p->step[i].at] += (uint64_t)(int64_t)change;
+    }
+}
+
+/* ---- read.c: functions of struct kvs_index_ops ----------------------------------------------- */
+
+int btree_each(const struct kvs_index_map *m, int (*fn)(void *arg, void *entry), void *arg);
+void btree_next(struct kvs_index_cursor *c);
+void btree_prev(struct kvs_index_cursor *c);
+void btree_seek(struct kvs_index_map *m, struct kvs_slice key, uint32_t mode,
+                struct kvs_index_cursor *ret_cursor);
+void btree_rank_by(struct kvs_index_map *m, int (*fn)(void *arg, const void *entry));
+uint64_t btree_rank(const struct kvs_index_map *m, struct kvs_slice key);
+void btree_seek_rank(struct kvs_index_map *m, uint64_t rank, struct kvs_index_cursor *c);
+
+#endif
