@@ -28,6 +28,12 @@ static uint64_t table_now_ms(void *ctx)
     return kvs__now_ms();
 }
 
+static uint64_t table_processor_ns(void *ctx)
+{
+    (void)ctx;
+    return kvs__processor_ns();
+}
+
 static uint64_t table_mono_ns(void *ctx)
 {
     (void)ctx;
@@ -359,6 +365,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .call_cancel = table_call_cancel,
         .alloc_or_abort = kvs__mem_host()->alloc_or_abort,
         .suspend = table_suspend,
+        .processor_ns = table_processor_ns,
         .wake = kvs_waits_wake,
     };
 }

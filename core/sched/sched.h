@@ -53,6 +53,7 @@ void kvs__queue_free(struct kvs_queue *queue);
 void kvs__thread_wakes_first(void);
 
 uint64_t kvs__mono_ns(void);
-uint64_t kvs__now_ms(void); /* Unix time */
+uint64_t kvs__processor_ns(void); /* of the calling thread */
+uint64_t kvs__now_ms(void);       /* Unix time */
 
 #endif

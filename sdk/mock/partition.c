@@ -19,6 +19,7 @@ struct version {
 struct kvs_mock_partition {
     struct kvs_txn txn; /* must be first */
     const struct kvs_host *host;
+    uint64_t used_ns;              /* see txn_pace */
     struct version *newest, *unit; /* unit: the newest version when the unit began */
     uint64_t version_count;
     int refusal;
@@ -202,6 +203,12 @@ static void txn_count(struct kvs_txn *txn, struct kvs_txn_counts *ret)
     }
 }
 
+/* Each look takes a microsecond, so that a procedure reaches its time limits. */
+static uint64_t txn_pace(struct kvs_txn *txn)
+{
+    return ((struct kvs_mock_partition *)txn)->used_ns += 1000;
+}
+
 struct kvs_mock_partition *kvs_mock_partition_new(struct kvs_mock *m)
 {
     struct kvs_mock_partition *p = calloc(1, sizeof *p);
@@ -224,7 +231,10 @@ struct kvs_mock_partition *kvs_mock_partition_new(struct kvs_mock *m)
                               .stamp = txn_stamp,
                               .wait = txn_wait,
                               .wake = txn_wake,
-                              .count = txn_count};
+                              .count = txn_count,
+                              .pace = txn_pace,
+                              .writes_max = KVS_UNIT_WRITES_MAX,
+                              .size_max = KVS_UNIT_SIZE_MAX};
     return p;
 }
 

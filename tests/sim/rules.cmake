@@ -66,7 +66,9 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A follower receives changes of items before their copy.
   broken_rule(c5 1 storage engine/changes.c "return c == NULL ||" "return c == NULL || r != NULL ||" --changes)
   # A procedure that has only read answers with versions that are not committed.
-  broken_rule(p1 1 storage engine/transaction.c "newest != NULL && item_pending(t->p, newest) ?" "newest == NULL && t->p == NULL ?" --procedures)
+  broken_rule(p1 1 storage engine/calls/reads.c "newest != NULL && item_pending(t->p, newest) ?" "newest == NULL && t->p == NULL ?" --procedures)
+  # A new leader keeps the beginning of a unit whose end it lacks.
+  broken_rule(r19 2 storage engine/replica.c "if (unit_is_open(p)) {" "if (unit_is_open(p) && epoch == 0) {" --procedures)
   # C6, epochs of cursors, matters only after an unclean election: test_partition_changes checks it.
   # Changes that are only in the journal are reported as gone.
   broken_rule(c8 1 storage api/changes_read.c "return read_begin(sh, part, d->at.offset);"

@@ -38,25 +38,35 @@ int call_check(struct call *c, int rc)
     return c->request->failure == 0;
 }
 
+uint64_t call_clock(struct call *c)
+{
+    uint64_t used_ns = c->request->txn->pace(c->request->txn);
+
+    return call_check(c, used_ns == KVS_PACE_STOP ? KVS_ECANCELED : 0) ? used_ns : 0;
+}
+
 int call_has_time(struct call *c)
 {
     struct request *r = c->request;
-    uint64_t now_ns = kvs_mono_ns(r->db->host),
-             ns = r->db->redis->conf->command_timeout_ms * 1000000;
-    uint64_t *penalty_ends_ns = &r->db->penalty_ends_ns[c->command->id];
-    int is_penalized = now_ns < *penalty_ends_ns;
+    uint64_t used_ns = call_clock(c), ns = r->db->redis->conf->command_timeout_ms * 1000000;
+    uint64_t *penalty_ends_ns = &r->db->penalty_ends_ns[c->command->id], now_ns;
 
     r->steps = 0;
-    if (c->place == CALL_IN_SCRIPT) {
-        return call_check(c, now_ns > r->script_deadline_ns ? KVS_ETIMEDOUT : 0);
+    if (r->failure != 0 || c->place == CALL_IN_SCRIPT) {
+        return call_check(c, used_ns > r->script_deadline_ns ? KVS_ETIMEDOUT : 0);
     }
-    now_ns -= r->scripts_ns; /* they have their own limit */
-    r->began_ns = r->began_ns == 0 ? now_ns : r->began_ns;
-    if (now_ns - r->began_ns <= (is_penalized ? ns / PENALTY_PART : ns)) {
-        return r->failure == 0;
+    used_ns -= r->scripts_ns; /* they have their own limit */
+    now_ns = kvs_mono_ns(r->db->host);
+    if (!r->has_looked) {
+        r->has_looked = 1;
+        r->is_penalized = now_ns < *penalty_ends_ns;
+        r->began_ns = used_ns;
     }
-    if (!is_penalized) {
-        *penalty_ends_ns = now_ns + r->scripts_ns + PENALTY_NS;
+    if (used_ns - r->began_ns <= (r->is_penalized ? ns / PENALTY_PART : ns)) {
+        return 1;
+    }
+    if (!r->is_penalized) {
+        *penalty_ends_ns = now_ns + PENALTY_NS;
     }
     return call_check(c, KVS_EBUSY);
 }

@@ -18,17 +18,17 @@ const struct kvs_mem_tag redis_memory = {"procedure.redis"};
 #define AT(field) offsetof(struct redis_conf, field)
 
 static const struct kvs_opt options[] = {
-    {"commands.timeout", KVS_OPT_DURATION, 0, "1s", 1, 60000, AT(command_timeout_ms), NULL,
-     "A command or transaction that runs longer is stopped and undone. Its event loop serves "
-     "nobody else meanwhile, so keep this well below session_timeout."},
+    {"commands.timeout", KVS_OPT_DURATION, 0, "10s", 1, 60000, AT(command_timeout_ms), NULL,
+     "A command or transaction that needs more processor time is stopped and undone. The other "
+     "clients of its database wait meanwhile."},
     {"pops.turn_timeout", KVS_OPT_DURATION, 0, "100ms", 1, 60000, AT(turn_timeout_ms), NULL,
      "How long the next blocked client has to take what was pushed, before others may. The reply "
      "of the push waits for it so long, too."},
     {"scripts.enabled", KVS_OPT_BOOL, 0, "true", 0, 0, AT(has_scripts), NULL,
      "Whether clients may run Lua scripts. Most locks, rate limiters and job queues need them."},
-    {"scripts.timeout", KVS_OPT_DURATION, 0, "250ms", 1, 60000, AT(script_timeout_ms), NULL,
-     "A script that runs longer is stopped and undone. Its event loop serves nobody else "
-     "meanwhile, so keep this well below session_timeout."},
+    {"scripts.timeout", KVS_OPT_DURATION, 0, "5s", 1, 60000, AT(script_timeout_ms), NULL,
+     "A script that needs more processor time is stopped and undone. The other clients of its "
+     "database wait meanwhile."},
     {"scripts.memory_limit", KVS_OPT_BYTES, 0, "256MiB", 1 << 20, INT64_MAX,
      AT(script_memory_bytes), NULL,
      "Memory for the interpreter of each database. A script that needs more is stopped and "
@@ -45,7 +45,7 @@ struct unit {
 static struct unit unit_begin(struct request *r)
 {
     r->out.len_max = r->out.buf->len + REPLY_SIZE_MAX;
-    r->has_written = 0;
+    r->has_written = r->has_looked = 0;
     r->scripts_ns = r->steps = r->began_ns = r->published_size = 0;
     return (struct unit){r->out.buf->len, r->notes.len};
 }
@@ -62,9 +62,13 @@ static void reply_failure(struct request *r)
         break;
     case KVS_ETOOMANY:
         reply_error(&r->out,
-                    "ERR a command, transaction or script may write at most %u items and %u MiB, "
-                    "so nothing was written: do it in smaller steps",
-                    KVS_UNIT_WRITES_MAX, KVS_UNIT_SIZE_MAX >> 20);
+                    "ERR a command, transaction or script may write at most %" PRIu64
+                    " items and %" PRIu64 " MiB, "
+                    "so nothing was written: do it in smaller steps, or %s",
+                    r->txn->writes_max, r->txn->size_max >> 20,
+                    r->txn->writes_max == KVS_UNIT_WRITES_MAX
+                        ? "upgrade all servers"
+                        : "raise procedures.writes_max and procedures.size_max of service-storage");
         break;
     case KVS_ENOSPC:
         reply_error(&r->out, "MISCONF the disk is full, so nothing was written; DEL still works");

@@ -27,7 +27,7 @@
 /* What a unit may publish. It is passed on in one frame, with that of the units before it. */
 #define PUBLISHED_SIZE_MAX (30u << 20)
 /* A script or command that was just stopped gets only a small part of the time. Otherwise a few
- * clients that repeat it would keep the loop from everything else, heartbeats included. */
+ * clients that repeat it would keep everybody else from their database. */
 #define PENALTY_NS     UINT64_C(2000000000)
 #define PENALTY_PART   50u
 #define STEPS_PER_LOOK 1024u /* at the clock; a step is about as much as reading one item */
@@ -87,9 +87,10 @@ struct request {
      * ends the request, because it is blocked or has to be executed again. */
     int failure;
     uint32_t has_written;
-    uint64_t scripts_ns;         /* that its scripts have taken */
-    uint64_t script_deadline_ns; /* of the one that runs */
-    uint64_t steps, began_ns;    /* see call_spend; began_ns is 0 before the first look */
+    uint64_t scripts_ns;               /* that its scripts have taken */
+    uint64_t script_deadline_ns;       /* of the one that runs */
+    uint64_t steps, began_ns;          /* see call_spend */
+    uint32_t has_looked, is_penalized; /* at the clock, and what it has found then */
     size_t published_size;
     enum { UNIT_DONE, UNIT_BLOCKED, UNIT_UNFINISHED } progress;
 };
@@ -118,6 +119,9 @@ PROCEDURE_COMMANDS(COMMAND_FUNCTION)
 void call_execute(struct call *c);
 /* Makes the unit fail, unless rc is 0. Returns whether it has not failed so far. */
 int call_check(struct call *c, int rc);
+/* The processor time of the request so far. The loop may serve others meanwhile (kvs_txn.pace).
+ * Returns 0 if the unit has failed. */
+uint64_t call_clock(struct call *c);
 /* Makes the unit fail if its time is over. Returns whether it has not failed. See call_spend. */
 int call_has_time(struct call *c);
 /* Whether what the release of this feature level has brought may be written: no older server can

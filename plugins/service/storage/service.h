@@ -19,7 +19,7 @@
  *   stream       the log of one partition; the server's journal contains all its streams
  *   upkeep       what each loop does for its partitions ten times per second (storage.c)
  *   incarnation  the random id of a server process, new at each start
- *   R1 to R18    the rules in replication.md, which also explains ISR and node epoch
+ *   R1 to R19    the rules in replication.md, which also explains ISR and node epoch
  *
  * Threads. Partition i of a table belongs to loop (table id + i) % loops. Every loop has its own
  * pointer to the current map. A loop may only access the parts of its own partitions: other loops
@@ -70,6 +70,8 @@ struct storage_conf {
     uint64_t idempotency_window_ms;
     int64_t idempotency_keys_max;
     int64_t waiting_max;
+    int64_t unit_writes_max;
+    uint64_t unit_size_max, turn_ms;
     uint32_t rejoin;
 };
 

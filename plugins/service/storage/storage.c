@@ -46,6 +46,14 @@ static const struct kvs_opt options[] = {
      "Maximum number of requests that wait for a change at the same time; further ones get status "
      "429. Each waiting request occupies a connection, so keep this below connections_max of "
      "the transports."},
+    {"procedures.writes_max", KVS_OPT_INT, 0, "4000000", 1, INT32_MAX, AT(unit_writes_max), NULL,
+     "Maximum number of items that one Redis command, transaction or script may write. Until they "
+     "are committed, the old and the new versions are in memory."},
+    {"procedures.size_max", KVS_OPT_BYTES, 0, "1GiB", 1 << 20, INT64_MAX, AT(unit_size_max), NULL,
+     "Maximum size of these writes."},
+    {"procedures.turn", KVS_OPT_DURATION, 0, "50ms", 0, 60000, AT(turn_ms), NULL,
+     "How long such a call may hold up its event loop. Then it starts again in slices, and holds "
+     "up only its own partition."},
     {"rejoin", KVS_OPT_BOOL, 0, "false", 0, 0, AT(rejoin), NULL,
      "A server that was removed from the cluster joins it as a new one at its next start, even "
      "with its former data directory."},

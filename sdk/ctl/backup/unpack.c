@@ -14,6 +14,7 @@
 struct part {
     uint64_t epoch, offset; /* of its copy in the backup */
     int has_passed;         /* a change after the moment was seen */
+    struct kvs_buf held;    /* pages that end within a unit, until the one with its end comes */
 };
 
 struct unpack {
@@ -140,7 +141,7 @@ static int take_change(struct unpack *u, const struct entry *e)
     return fold_add(u->fold, &e->step) == DONE ? 0 : STOPPED;
 }
 
-static int take_page(struct unpack *u, struct kvs_slice line)
+static int page_apply(struct unpack *u, struct kvs_slice line)
 {
     struct kvs_json_reader r;
     struct kvs_json_value v;
@@ -159,6 +160,52 @@ static int take_page(struct unpack *u, struct kvs_slice line)
         rc = entry_read(&r, &e) ? take_change(u, &e) : damaged(u);
     }
     return rc == 0 && r.wrong != NULL ? damaged(u) : rc;
+}
+
+/* The part whose changes are in this page, or NULL. */
+static struct part *part_of_page(const struct unpack *u, struct kvs_slice page)
+{
+    static const char BEGIN[] = "{\"changes\":[";
+    struct kvs_json_reader r;
+    struct entry e;
+
+    if (!starts(page, BEGIN)) {
+        return NULL;
+    }
+    kvs_json_begin(&r, kvs_slice(page.ptr + strlen(BEGIN), page.len - strlen(BEGIN)), NULL);
+    return entry_read(&r, &e) && e.partition < u->part_count ? &u->parts[e.partition] : NULL;
+}
+
+static int is_continued(struct kvs_slice page)
+{
+    static const char MARK[] = ",\"continued\":true}]";
+    size_t end = page.len; /* the cursor that follows the changes has no brackets */
+
+    while (end > 0 && page.ptr[end - 1] != ']') {
+        end--;
+    }
+    return end >= strlen(MARK) && memcmp(page.ptr + end - strlen(MARK), MARK, strlen(MARK)) == 0;
+}
+
+/* If the archive ends within a unit, none of it is restored. */
+static int take_page(struct unpack *u, struct kvs_slice page)
+{
+    struct part *p = part_of_page(u, page);
+    int rc = 0;
+
+    if (p == NULL) {
+        return page_apply(u, page);
+    }
+    if (is_continued(page)) {
+        kvs_buf_append(&p->held, page.ptr, page.len);
+        kvs_buf_append_str(&p->held, "\n");
+        return p->held.failed ? kvs_err(&u->err, KVS_ENOMEM, "out of memory") : 0;
+    }
+    for (struct kvs_slice held = kvs_buf_slice(&p->held); rc == 0 && held.len > 0;) {
+        rc = page_apply(u, kvs_list_next(&held, '\n'));
+    }
+    kvs_buf_fini(&p->held);
+    return rc != 0 ? rc : page_apply(u, page);
 }
 
 /* ---- files ----------------------------------------------------------------------------------- */
@@ -283,6 +330,9 @@ static int take_changes(struct unpack *u)
     struct ahead *ahead = ahead_start(u->a, u->range, u->backup.first);
     int rc = 0;
 
+    for (uint64_t i = 0; i < u->part_count; i++) {
+        kvs_buf_init(&u->parts[i].held, &ctl_heap, &ctl_memory);
+    }
     for (uint64_t n = u->backup.first; n < u->range->file_count && !is_past(u) && rc == 0; n++) {
         json_t *head = NULL;
 
@@ -296,6 +346,9 @@ static int take_changes(struct unpack *u)
         json_decref(head);
     }
     ahead_stop(ahead);
+    for (uint64_t i = 0; i < u->part_count; i++) {
+        kvs_buf_fini(&u->parts[i].held);
+    }
     return (rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT) &&
                    (u->until_ms >= u->at_ms || u->passed_count == u->part_count)
                ? 0

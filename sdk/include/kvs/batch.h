@@ -40,6 +40,8 @@ extern "C" {
 
 #define KVS_BATCH_ATOMIC  1u /* either all records take effect or none */
 #define KVS_BATCH_EXPIRES 2u /* the batch deletes items that have expired */
+/* The next batch of the stream belongs to the same unit: they are committed together. */
+#define KVS_BATCH_CONTINUED 4u
 /* Never stored. Recovery sets it for batches from a journal of format 1, whose records have a
  * different meaning. */
 #define KVS_BATCH_FORMAT_1 0x100u

@@ -339,6 +339,8 @@ struct kvs_host {
     /* Let a request wait, and end that; see kvs_suspend and kvs_wake in method.h. */
     void (*suspend)(void *ctx, struct kvs_request *req, struct kvs_wait *w, uint64_t limit_ms);
     void (*wake)(void *ctx, struct kvs_wait *w);
+    /* Processor time that the calling thread has used. May be NULL; see kvs_processor_ns. */
+    uint64_t (*processor_ns)(void *ctx);
     /* --- end of 1.3 --- */
 };
 
@@ -402,6 +404,13 @@ static inline uint64_t kvs_now_ms(const struct kvs_host *host)
 static inline uint64_t kvs_mono_ns(const struct kvs_host *host)
 {
     return host->mono_ns(host->ctx);
+}
+
+/* Without processor_ns, as in a simulation, all time counts. */
+static inline uint64_t kvs_processor_ns(const struct kvs_host *host)
+{
+    return KVS_HAS(host, processor_ns) && host->processor_ns != NULL ? host->processor_ns(host->ctx)
+                                                                     : kvs_mono_ns(host);
 }
 
 /* Some fake hosts in tests have no tokens_set. */

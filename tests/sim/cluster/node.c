@@ -64,7 +64,11 @@ static void add_storage(struct node *n)
     /* Small, so that files are rolled, recycled and deleted within seconds. */
     static const char *const WAL[] = {"segment_size", "64KiB", "snapshot_interval", "5s", NULL};
     char quorum[NODE_MAX * sizeof n->address] = "";
-    const char *const storage[] = {"metadata", quorum, "rejoin", "true", NULL};
+    /* In every second seed, each transfer is a long call with a batch for each record. */
+    const char *const turn =
+        n->world->conf->procedures && n->world->seed % 2 == 0 ? "procedures.turn" : NULL;
+    const char *const storage[] = {
+        "metadata", quorum, "rejoin", "true", turn, "0ms", "procedures.writes_max", "100", NULL};
     size_t len = 0;
 
     for (uint32_t i = 0; i < n->world->conf->metadata_count; i++) {

@@ -36,7 +36,7 @@ static int must_stop(struct interpreter *it)
 {
     uint64_t deadline_ns = it->call->request->script_deadline_ns;
 
-    (void)call_check(it->call, kvs_mono_ns(it->db->host) > deadline_ns ? KVS_ETIMEDOUT : 0);
+    (void)call_check(it->call, call_clock(it->call) > deadline_ns ? KVS_ETIMEDOUT : 0);
     return call_has_failed(it->call);
 }
 
@@ -155,6 +155,7 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
     struct interpreter *it = job.it;
     uint64_t now_ns = kvs_mono_ns(db->host), ns = db->redis->conf->script_timeout_ms * 1000000;
     int is_penalized = now_ns - db->stopped_ns < PENALTY_NS && strcmp(db->stopped_sha, s->sha) == 0;
+    uint64_t began_ns = call_clock(c);
     int rc = 0;
 
     if (!call_check(c, c->request->scripts_ns > UNIT_TIMEOUTS * ns ? KVS_ETIMEDOUT : 0)) {
@@ -167,7 +168,7 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
         buf_init(&it->argv, db);
     }
     it->call = c;
-    c->request->script_deadline_ns = now_ns + (is_penalized ? ns / PENALTY_PART : ns);
+    c->request->script_deadline_ns = began_ns + (is_penalized ? ns / PENALTY_PART : ns);
     if (it->lua == NULL) {
         it->lua = lua_newstate(allocate, it);
         rc = it->lua == NULL ? LUA_ERRMEM : lua_cpcall(it->lua, prepare, NULL);
@@ -175,7 +176,7 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
     if (rc == 0) {
         rc = lua_cpcall(it->lua, function, &job);
     }
-    c->request->scripts_ns += kvs_mono_ns(db->host) - now_ns;
+    c->request->scripts_ns += call_clock(c) - began_ns; /* it matters only if nothing has failed */
     if (c->request->failure == KVS_ETIMEDOUT && !is_penalized) {
         memcpy(db->stopped_sha, s->sha, sizeof s->sha);
         db->stopped_ns = kvs_mono_ns(db->host);

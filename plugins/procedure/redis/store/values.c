@@ -6,6 +6,7 @@
 #include "waiters.h"
 
 #define SHA256_SIZE 32u
+#define WRITE_STEPS 2u
 
 struct kvs_slice item_key(struct call *c, struct kvs_slice key)
 {
@@ -95,9 +96,10 @@ int value_open(struct call *c, struct kvs_slice key, enum type type, struct valu
 
 /* ---- writes ---------------------------------------------------------------------------------- */
 
-static void note_write(struct call *c, int rc)
+static void note_write(struct call *c, int rc, size_t size)
 {
     c->request->has_written |= (uint32_t)call_check(c, rc);
+    (void)call_spend(c, WRITE_STEPS + size / STEP_SIZE);
 }
 
 static void stored_put(struct call *c, const struct kvs_txn_item *item)
@@ -109,7 +111,7 @@ static void stored_put(struct call *c, const struct kvs_txn_item *item)
     enum type type = type_of(item);
 
     if (call_check(c, call_has_level(c, TYPES[type].level) ? 0 : KVS_ESTATE)) {
-        note_write(c, c->txn->put(c->txn, item, may_exceed ? KVS_PUT_FREES : 0));
+        note_write(c, c->txn->put(c->txn, item, may_exceed ? KVS_PUT_FREES : 0), item->value.len);
         waiters_note(c->request->db, item->key, type);
     }
 }
@@ -137,7 +139,7 @@ void item_delete(struct call *c, struct kvs_slice key)
     char room[LONG_KEY_SIZE];
 
     if (c->request->failure == 0) {
-        note_write(c, c->txn->del(c->txn, stored_key(c, key, room)));
+        note_write(c, c->txn->del(c->txn, stored_key(c, key, room)), 0);
     }
 }
 
@@ -188,6 +190,7 @@ void value_expire(struct call *c, const struct value *v, uint64_t expires_at_ms)
     if (has_passed(c, expires_at_ms)) {
         value_delete(c, v->item.key);
     } else if (c->request->failure == 0) {
-        note_write(c, c->txn->touch(c->txn, stored_key(c, v->item.key, room), expires_at_ms));
+        note_write(c, c->txn->touch(c->txn, stored_key(c, v->item.key, room), expires_at_ms),
+                   v->item.value.len);
     }
 }

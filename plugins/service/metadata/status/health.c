@@ -297,8 +297,16 @@ static int look_disk(struct look *l, uint32_t slot)
     return 1;
 }
 
-/* R18. Of a server that is sidelined for it, the others are not blamed. Returns whether there is a
- * reason. */
+/* Whether the server `other` is the cause if `slot` gets no answer from it: it is sidelined for
+ * that, or it misses this server and more others than this one does. */
+static int is_cause(const struct metadata *self, uint32_t other, uint32_t slot)
+{
+    return (self->view->state.nodes[other].drain & DRAIN_CUT) != 0 ||
+           (sideline_misses(self, other, slot) &&
+            traffic_cut_count(self, other) > traffic_cut_count(self, slot));
+}
+
+/* R18. Returns whether there is a reason. */
 static int look_links(struct look *l, uint32_t slot)
 {
     const struct meta_state *s = &l->self->view->state;
@@ -306,7 +314,7 @@ static int look_links(struct look *l, uint32_t slot)
     uint32_t count = 0, first = 0;
 
     for (uint32_t i = 0; traffic_cut_count(l->self, slot) > 0 && i < s->node_count; i++) {
-        if (sideline_misses(l->self, slot, i) && (s->nodes[i].drain & DRAIN_CUT) == 0) {
+        if (sideline_misses(l->self, slot, i) && !is_cause(l->self, i, slot)) {
             first = count++ == 0 ? i : first;
         }
     }

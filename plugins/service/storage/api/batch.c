@@ -11,6 +11,7 @@
 #include <inttypes.h>
 
 #include "api/batch.h"
+#include "transaction.h"
 
 void batch_later(struct batch_request *b, void (*run)(struct kvs_task *task))
 {
@@ -142,6 +143,15 @@ static int group_write(struct group *g, uint32_t *work)
     return 0;
 }
 
+/* Whether the task is run again when it is its turn at the partition. */
+static int must_wait(const struct batch_request *b, uint32_t partition, struct kvs_task *task)
+{
+    const struct table *t;
+    struct partition *p = part_here(b->svc, b->table_id, partition, &t);
+
+    return p != NULL && partition_defer(p, task);
+}
+
 static void loop_arrives(struct kvs_task *task)
 {
     struct batch_loop *l = KVS_CONTAINER_OF(task, struct batch_loop, task);
@@ -151,8 +161,11 @@ static void loop_arrives(struct kvs_task *task)
 
     for (; g != NULL; g = next) {
         next = g->next; /* read this now: after this group, another loop may free it */
+        l->groups = g;
+        if (must_wait(l->b, g->partition, task)) {
+            return;
+        }
         if (work == 0 || group_write(g, &work)) {
-            l->groups = g;
             kvs_post(host, host->loop_current(host->ctx), task);
             return;
         }
@@ -304,8 +317,12 @@ static void claim_arrives(struct kvs_task *task)
     struct batch_request *b = KVS_CONTAINER_OF(task, struct batch_request, claim_task);
     const struct table *t;
     struct partition *p = part_here(b->svc, b->table_id, b->home, &t);
-    int rc = p == NULL ? part_missing(b->svc, b->table_id) : partition_write(p, &b->claim);
+    int rc;
 
+    if (must_wait(b, b->home, task)) {
+        return;
+    }
+    rc = p == NULL ? part_missing(b->svc, b->table_id) : partition_write(p, &b->claim);
     if (rc != 0) {
         on_claimed(&b->claim, rc);
     }

@@ -94,6 +94,10 @@ struct feed_share {
      * number of partitions read. */
     uint32_t first, done;
     enum share_state state;
+    /* The partition being read is within a unit of several batches, and its changes begin here in
+     * `out`. */
+    uint32_t is_within_unit;
+    size_t unit_at;
     int64_t looked; /* bytes of the log that were read for this page */
     int64_t room;   /* bytes that may still be read in this round */
     struct kvs_journal_read read;

@@ -7,14 +7,17 @@
  * delayed.
  *
  * A position also moves past changes that the client did not ask for. A client that follows a
- * prefix without changes therefore stays near the end of the log, where changes are in memory. */
+ * prefix without changes therefore stays near the end of the log, where changes are in memory.
+ *
+ * A page grows beyond its size to hold a whole unit, but only as far as other servers accept it. */
 #include "api/changes.h"
 
 #define SILENT_NS   UINT64_C(3000000000)
 #define ROUND_BYTES (32 << 10) /* maximum number of bytes read in one round */
 /* Maximum number of bytes read for one page, even if it stays empty. */
 #define VISIT_BYTES (32 << 20)
-#define READ_BYTES  (1u << 20) /* bytes read from the journal at a time */
+#define UNIT_BYTES  (40u << 20) /* a page ends within a unit once it has so many */
+#define READ_BYTES  (1u << 20)  /* bytes read from the journal at a time */
 
 /* ---- one partition --------------------------------------------------------------------------- */
 
@@ -24,13 +27,17 @@ static uint64_t room_of(const struct feed_share *sh)
 {
     const struct feed *f = sh->feed;
 
+    if (sh->is_within_unit) {
+        return UNIT_BYTES;
+    }
     return f->copying < f->part_count && f->parts[f->copying].share == sh ? f->max_bytes
                                                                           : f->share_bytes;
 }
 
 static int is_full(const struct feed_share *sh)
 {
-    return sh->fault != FEED_OK || sh->out.len >= room_of(sh) || sh->looked >= VISIT_BYTES;
+    return sh->fault != FEED_OK || sh->out.len >= room_of(sh) ||
+           (sh->looked >= VISIT_BYTES && !sh->is_within_unit);
 }
 
 struct taker {
@@ -120,7 +127,11 @@ static void end_watch(struct feed_part *d)
 static struct taker taker_of(struct feed_share *sh, const struct feed_part *d, struct partition *p)
 {
     return (struct taker){
-        .share = sh, .of = d, .p = p, .reader = {.at = d->at, .room = sh->room, .take = take}};
+        .share = sh,
+        .of = d,
+        .p = p,
+        .reader = {
+            .at = d->at, .room = sh->room, .is_within_unit = sh->is_within_unit, .take = take}};
 }
 
 static void count_taken(struct feed_share *sh, const struct taker *k)
@@ -140,12 +151,14 @@ static int take_changes(struct feed_share *sh, struct feed_part *d, struct parti
     struct taker k = taker_of(sh, d, p);
     int rc;
 
+    sh->unit_at = sh->is_within_unit ? sh->unit_at : sh->out.len;
     k.reader.arg = &k;
     k.reader.copied = feed_is_copying(d) ? sh->feed->copied : NULL;
     rc = batches == NULL ? partition_changes(p, &k.reader)
                          : partition_changes_of(p, batches, sh->read_end, &k.reader);
     count_taken(sh, &k);
     d->at = k.reader.at;
+    sh->is_within_unit = k.reader.is_within_unit;
     if (sh->out.failed) {
         fail(sh, FEED_NO_MEMORY);
     } else if (rc != 0 && rc != KVS_ENOTFOUND) {
@@ -329,6 +342,17 @@ static void wait_for_turn(struct feed_share *sh)
     l->turns = sh;
 }
 
+/* Called when no more is read of a partition. If that is within a unit, its last change says so. */
+static void unit_leave(struct feed_share *sh)
+{
+    if (sh->is_within_unit && sh->out.len > sh->unit_at && !sh->out.failed) {
+        sh->out.len -= strlen("}\n");
+        kvs_buf_append_str(&sh->out, ",\"continued\":true}\n");
+        fail(sh, sh->out.failed ? FEED_NO_MEMORY : FEED_OK);
+    }
+    sh->is_within_unit = 0;
+}
+
 /* Reads the partitions, continuing where the previous call stopped. Watches can only be set after
  * all partitions were read in a single round of the loop and none had changes. */
 static void share_run(struct feed_share *sh)
@@ -352,10 +376,12 @@ static void share_run(struct feed_share *sh)
         }
         if (d->at.offset + d->steps == before) {
             read_finish(sh);
+            unit_leave(sh);
             sh->done++;
         }
     }
     read_finish(sh);
+    unit_leave(sh);
     if (sh->feed->phase != FEED_SETTLE || sh->out.len > 0 || is_full(sh)) {
         share_enter(sh, SHARE_IDLE);
     } else if (sh->state == SHARE_READING) {

@@ -409,7 +409,7 @@ const struct kvs_schema STORAGE_SCHEMAS[] = {
     {"ChangePage", "{next: string, changes: [{partition?: integer, kind: "
                    "'copy'|'copied'|'put'|'touch'|'delete'|'expire', value_bytes?: integer, " ITEM
                    "?: string, version?: string, expires_at?: integer|null, indexes?: object, "
-                   "written_at?: integer}]}"},
+                   "written_at?: integer, continued?: boolean}]}"},
     {"BatchOperations", "[{op: 'put'|'delete'|'get'|'touch'|'add', by?: integer, " ITEM
                         "?: string, ttl?: string, expires_at?: integer|null, version?: string, "
                         "indexes?: object, if_version?: string, if_absent?: boolean}] ..10000"},

@@ -139,6 +139,21 @@ static void wait_for_keys(struct call *c, struct partition *p)
 
 /* ---- calls ----------------------------------------------------------------------------------- */
 
+static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
+{
+    struct call *c = KVS_CONTAINER_OF(engine, struct call, engine);
+
+    if (rc == 0 && c->wait.keys != NULL && engine->refusal.code == 0 && wait_has_time(&c->wait)) {
+        wait_for_keys(c, p);
+        return;
+    }
+    kvs_buf_fini(&c->key_bytes);
+    rc = rc != 0 ? rc : partition_answer(p, engine);
+    if (rc != 0) {
+        answer_failed(c, rc, 0);
+    }
+}
+
 static void call_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct call *c = (struct call *)r;
@@ -159,14 +174,8 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     kvs_buf_init(&c->engine.output, s->host, &output_memory);
     c->engine.wb.over_memory = memory_admit(s, c->engine.input.len);
     rc = partition_run(p, &c->engine);
-    if (rc == 0 && c->wait.keys != NULL && c->engine.refusal.code == 0 && wait_has_time(&c->wait)) {
-        wait_for_keys(c, p);
-        return;
-    }
-    kvs_buf_fini(&c->key_bytes);
-    rc = rc != 0 ? rc : partition_answer(p, &c->engine);
-    if (rc != 0) {
-        answer_failed(c, rc, 0);
+    if (rc != CALL_IS_LONG) {
+        on_ran(&c->engine, p, rc);
     }
 }
 
@@ -206,6 +215,7 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
     c->engine.input = req->body;
     c->engine.is_read_only = is_read_only;
     c->engine.wait = on_wait;
+    c->engine.ran = on_ran;
     if (partition_key.ptr == NULL) {
         route_partition(&c->wait.route, t, 0);
     } else {

@@ -125,6 +125,7 @@ static int take_batch(struct partition *p, const struct kvs_batch_header *h,
     }
     kvs_free(p->host, &storage_batches, owned, (size_t)h->raw_size + 1);
     if (rc == 0) {
+        r->is_within_unit = (h->flags & KVS_BATCH_CONTINUED) != 0;
         r->room -= (int64_t)h->total_size + h->raw_size + (int64_t)h->count * LOOK_BYTES;
     }
     return rc;

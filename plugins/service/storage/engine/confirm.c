@@ -32,22 +32,36 @@ int partition_may_confirm(const struct partition *p)
            !p->refuse_all && !p->closing && p->failed == 0;
 }
 
+/* Makes sure that the log has a record which no follower has. */
+static int news_write(struct partition *p)
+{
+    int rc = skip_told(p);
+
+    return rc == 0 && sealed_end(p) == p->leo ? append_noop(p) : rc;
+}
+
+void confirmations_resume(struct partition *p)
+{
+    if (!STAILQ_EMPTY(&p->confirmations) && partition_may_confirm(p)) {
+        (void)news_write(p); /* otherwise they expire */
+    }
+}
+
 int partition_confirm(struct partition *p, void (*done)(void *arg, int rc), void *arg)
 {
     struct confirmation *c;
     int rc;
 
     KVS_ASSERT(p->host, partition_may_confirm(p));
-    rc = skip_told(p);
-    if (rc == 0 && sealed_end(p) == p->leo) { /* followers may have every record */
-        rc = append_noop(p);
-    }
+    rc = p->long_call != NULL ? 0 : news_write(p);
     c = rc != 0 ? NULL : kvs_alloc(p->host, &storage_other, sizeof *c);
     if (c == NULL) {
         return KVS_ENOMEM;
     }
-    *c = (struct confirmation){
-        .offset = p->leo - 1, .since_ns = kvs_mono_ns(p->host), .done = done, .arg = arg};
+    *c = (struct confirmation){.offset = p->long_call != NULL ? long_call_begin(p) : p->leo - 1,
+                               .since_ns = kvs_mono_ns(p->host),
+                               .done = done,
+                               .arg = arg};
     STAILQ_INSERT_TAIL(&p->confirmations, c, next);
     return 0;
 }

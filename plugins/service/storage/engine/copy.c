@@ -86,7 +86,7 @@ int partition_copy_reach(struct partition *p)
     int rc = 0;
 
     while (rc == 0 && p->role == PARTITION_LEADER && p->copy.state == COPY_WAITS &&
-           p->leo < p->copy.offset) {
+           p->long_call == NULL && p->leo < p->copy.offset) {
         rc = p->failed != 0 ? p->failed : append_noop(p);
     }
     return rc;

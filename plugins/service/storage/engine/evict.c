@@ -48,7 +48,7 @@ static int is_crowded(const struct partition *p, struct need n)
 static int may_evict(const struct partition *p)
 {
     return p->conf.limits.evicts && p->role == PARTITION_LEADER && !p->refuse_all && !p->closing &&
-           p->failed == 0;
+           p->failed == 0 && p->long_call == NULL;
 }
 
 /* ---- the hand -------------------------------------------------------------------------------- */

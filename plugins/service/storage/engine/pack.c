@@ -86,7 +86,8 @@ int partition_pack(struct partition *p, uint32_t max)
 {
     struct packing *k = &p->packing;
 
-    if (p->slabs == NULL || p->closing || (p->conf.index->seek == NULL && !items_have_scan(p))) {
+    if (p->slabs == NULL || p->closing || p->long_call != NULL ||
+        (p->conf.index->seek == NULL && !items_have_scan(p))) {
         return 0;
     }
     k->is_running = k->is_running || is_due(p);

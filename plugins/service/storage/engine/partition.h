@@ -4,7 +4,7 @@
  *
  * A partition belongs to one event loop, and all functions are called on its thread. Only recovery
  * runs on another thread, before the loop gets the partition. The engine knows nothing of requests
- * or transports. R1 to R18 are the rules in replication.md.
+ * or transports. R1 to R19 are the rules in replication.md.
  *
  * Life of a write
  *   1. partition_write looks up the idempotency key, and checks limits and conditions against the
@@ -99,6 +99,12 @@ struct sealer {
     uint32_t under_way;       /* partitions with batches of that group that are not committed */
 };
 
+/* For calls of procedures that use kvs_txn.pace. */
+struct call_limits {
+    uint64_t writes_max, size_max; /* of a unit; 0: those of kvs/procedure.h */
+    uint64_t turn_ns;              /* after this time, a call becomes a long one */
+};
+
 /* What a partition needs. partition_new copies the structure; its pointers must remain valid as
  * long as the partition. */
 struct partition_conf {
@@ -121,6 +127,7 @@ struct partition_conf {
     const struct kvs_compression_ops *(*codec_by_id)(const struct kvs_host *host, uint32_t id,
                                                      void **ret_self);
     struct table_limits limits;
+    struct call_limits calls;
     /* Bytes that are not durable yet, over all partitions of this server. */
     _Atomic uint64_t *flight_bytes;
     /* When the disk last refused an append of any partition of this server. Its owner sets it to 0
@@ -543,6 +550,7 @@ struct copied {
 struct change_reader {
     struct version at; /* advances after each batch */
     int64_t room; /* how many bytes may still be read; no batch is started if nothing is left */
+    uint32_t is_within_unit; /* the last batch that was read is continued by the next */
     /* If not NULL, only changes of items that were already copied are returned. */
     const struct copied *copied;
     void (*take)(void *arg, const struct log_change *c);

@@ -95,7 +95,7 @@ void purge_soon(struct partition *p)
 {
     struct purger *u = p->conf.purger;
 
-    if (p->purging || p->closing) {
+    if (p->purging || p->closing || p->long_call != NULL) {
         return;
     }
     p->purging = 1;

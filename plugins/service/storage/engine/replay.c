@@ -121,9 +121,17 @@ int replay_records(struct partition *p, const struct kvs_batch_header *h, struct
                    uint32_t *ret_adds, struct kvs_error *err)
 {
     int rc = 0, former = (h->flags & KVS_BATCH_FORMAT_1) != 0;
+    uint32_t is_continued = (h->flags & KVS_BATCH_CONTINUED) != 0;
+    int is_pending = p->conf.replicated || is_continued || unit_is_open(p);
     uint64_t first = p->leo;
 
     *ret_adds = 0;
+    /* If the snapshot has a part of a unit, all of it is committed, and the replica needs all. */
+    if (h->base_offset < p->recover_end && (is_continued || unit_is_open(p))) {
+        uint64_t end = h->base_offset + h->count + is_continued;
+
+        p->recover_end = end > p->recover_end ? end : p->recover_end;
+    }
     for (uint32_t i = 0; i < h->count && rc == 0; i++) {
         uint64_t offset = h->base_offset + i;
         struct record r;
@@ -135,7 +143,7 @@ int replay_records(struct partition *p, const struct kvs_batch_header *h, struct
         if (offset < first) {
             continue;
         }
-        if (p->conf.replicated && offset >= p->recover_end && !former) {
+        if (is_pending && offset >= p->recover_end && !former) {
             rc = record_apply(p, &r, h->leader_epoch, offset, err);
         } else {
             rc = replay_any(p, &r, former, h->leader_epoch, offset, err);
@@ -206,6 +214,12 @@ int partition_recover_batch(struct partition *p, const struct kvs_batch_header *
     kvs_free(p->host, &storage_batches, owned, (size_t)h->raw_size + 1);
     if (rc == 0) {
         p->journaled_bytes += h->total_size;
+        units_note(p, h->base_offset, h->count, h->flags & KVS_BATCH_CONTINUED);
+    }
+    if (rc == 0 && !p->conf.replicated && !unit_is_open(p)) {
+        p->hw = p->leo;
+        units_committed(p);
+        purge_all(p);
     }
     return rc;
 }
@@ -224,5 +238,8 @@ int partition_recover_finish(struct partition *p, struct kvs_error *err)
             (unsigned long long)p->leo);
     }
     p->durable = p->leo;
+    if (!p->conf.replicated && unit_is_open(p)) {
+        unit_abandon(p, unit_begin(p, p->leo));
+    }
     return 0;
 }

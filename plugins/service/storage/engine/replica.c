@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Leading and following; see the section "replication" in partition.h. The rules R1 to R18 are in
+ * Leading and following; see the section "replication" in partition.h. The rules R1 to R19 are in
  * replication.md.
  *
  * The log of a replica is a sequence of epochs, each started by one leader. If two logs have a
@@ -201,7 +201,7 @@ int partition_fetch(struct partition *p, uint64_t from, uint64_t max_bytes, stru
     size_t begun = b->len;
 
     if (at == NULL || from >= at->append.base_offset + at->append.count) {
-        return from >= p->leo || p->open != NULL || at != NULL ? 0 : KVS_ENOTFOUND;
+        return from >= partition_leo(p) || p->open != NULL || at != NULL ? 0 : KVS_ENOTFOUND;
     }
     at = cache_find(p, from);
     if (at == NULL) {
@@ -214,6 +214,9 @@ int partition_fetch(struct partition *p, uint64_t from, uint64_t max_bytes, stru
         p->served = at->append.base_offset + at->append.count > p->served
                         ? at->append.base_offset + at->append.count
                         : p->served;
+        if (at->is_continued) {
+            break; /* however well it is compressed, it is enough work for one round */
+        }
     }
     return b->failed ? KVS_ENOMEM : 0;
 }
@@ -236,6 +239,9 @@ static void memory_truncate(struct partition *p, uint64_t offset)
 
 void partition_replicated_set(struct partition *p, uint32_t replicated)
 {
+    if (p->conf.replicated != replicated) {
+        long_call_stop(p, KVS_ENOTLEADER);
+    }
     if (p->conf.replicated && !replicated) {
         p->conf.replicated = p->refuse_all = 0;
         cache_cut(p, 0);
@@ -253,7 +259,7 @@ void partition_replicated_set(struct partition *p, uint32_t replicated)
 
 uint64_t partition_leo(const struct partition *p)
 {
-    return p->leo;
+    return p->long_call != NULL ? long_call_begin(p) : p->leo;
 }
 
 uint64_t partition_hw(const struct partition *p)
@@ -263,7 +269,7 @@ uint64_t partition_hw(const struct partition *p)
 
 uint64_t sealed_end(const struct partition *p)
 {
-    return p->open != NULL ? p->open->append.base_offset : p->leo;
+    return p->open != NULL ? p->open->append.base_offset : partition_leo(p);
 }
 
 /* If the disk was full recently, for any partition, followers get only what this disk has stored.
@@ -281,7 +287,7 @@ uint64_t partition_sealed(const struct partition *p)
 
 int partition_busy(const struct partition *p)
 {
-    return p->appends_under_way > 0 || p->truncating;
+    return p->appends_under_way > 0 || p->truncating || p->cut.is_under_way;
 }
 
 int partition_failed(const struct partition *p)
@@ -357,6 +363,7 @@ int partition_lead(struct partition *p, uint32_t epoch)
     if (p->role == PARTITION_LEADER && former == epoch) {
         return 0;
     }
+    long_call_stop(p, KVS_ENOTLEADER);
     confirmations_fail(p);
     if (p->open != NULL) {
         batch_seal(p); /* these records belong to the previous epoch */
@@ -368,6 +375,15 @@ int partition_lead(struct partition *p, uint32_t epoch)
         return KVS_EBUSY;
     }
     forget_refused(p);
+    if (unit_is_open(p)) {
+        waiters_lose(p, unit_begin(p, p->leo));
+        unit_abandon(p, unit_begin(p, p->leo));
+    }
+    if (p->conf.replicated && p->cut.is_owed) { /* followers must not read it from the journal */
+        partition_follow(p, former);
+        (void)unit_cut(p);
+        return KVS_EBUSY;
+    }
     rc = epoch_note(p, epoch, p->leo);
     if (rc != 0) {
         return rc;
@@ -393,6 +409,7 @@ int partition_lead(struct partition *p, uint32_t epoch)
 
 static void step_down(struct partition *p, uint32_t role)
 {
+    long_call_stop(p, KVS_ENOTLEADER);
     if (p->role == PARTITION_LEADER) {
         uint64_t sealed = sealed_end(p);
 
@@ -576,6 +593,7 @@ static int replicate_one(struct partition *p, struct kvs_slice bytes,
     kvs_buf_append(&b->buf, bytes.ptr, h->total_size);
     b->append.base_offset = h->base_offset;
     b->append.count = h->count;
+    b->is_continued = (h->flags & KVS_BATCH_CONTINUED) != 0;
     batch_append(p, b);
     return 0;
 }

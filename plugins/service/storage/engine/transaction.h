@@ -2,7 +2,7 @@
  *
  * Runs procedures in a partition; kvs/procedure.h says what they can rely on.
  *
- * All records of a call are in one batch, so the journal and the followers take all or none. A
+ * The records of a call are committed together: they are in one batch, or in one unit (unit.c). A
  * transaction notes whether it has seen anything that is not committed, tombstones included. If so,
  * its response waits like that of a write. Otherwise it is a strong read (R14). */
 #ifndef STORAGE_TRANSACTION_H
@@ -28,14 +28,23 @@ struct procedure_call {
     uint32_t is_read_only;
     /* Implements kvs_txn.wait. */
     void (*wait)(struct procedure_call *call, struct kvs_slice key, uint64_t limit_ms);
+    /* Called when a long call has ended, with what partition_run returns for others. NULL: the call
+     * is never run as a long one. */
+    void (*ran)(struct procedure_call *call, struct partition *p, int rc);
     /* Set by partition_run: what the procedure has returned, and why. */
     enum call_basis basis;
     struct kvs_error refusal; /* its code is 0 if the output is valid */
 };
 
+#define CALL_IS_LONG 1
+
+/* Must be called before partition_run and partition_write. Returns 1 if the request has to wait
+ * for its turn: then `task` is run later, on this loop, and looks for the partition again. */
+int partition_defer(struct partition *p, struct kvs_task *task);
 /* Runs the procedure. If this returns 0, call partition_answer in the same round of the loop,
  * unless nothing was written and the response is not needed. Otherwise nothing was written; the
- * codes are those of partition_write. */
+ * codes are those of partition_write. CALL_IS_LONG means that it runs again from its beginning, in
+ * later rounds, and call->ran gets the result. */
 int partition_run(struct partition *p, struct procedure_call *call);
 /* Has call->wb.cb called, now or later, once the result may be told. Returns 0, or a code without
  * calling it. */

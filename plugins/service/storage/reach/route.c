@@ -12,6 +12,7 @@
  * longer leads, or does not lead yet. Then the newest map is fetched, and the request is routed
  * again. This is repeated for about a second, and for long polls as long as they may wait. */
 #include "reach/reach.h"
+#include "transaction.h"
 
 struct parked {
     struct map_wait w;
@@ -255,7 +256,10 @@ static void arrive(struct kvs_task *task)
         }
         return;
     }
-    r->run(r, t, p);
+    task->run = arrive;
+    if (!partition_defer(p, task)) {
+        r->run(r, t, p);
+    }
 }
 
 void route_resume(struct route *r)

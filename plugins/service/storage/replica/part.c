@@ -70,6 +70,8 @@ static int conf_fill(struct storage *s, const struct table *t, struct partition_
     conf->codec_name = "none";
     conf->codec_by_id = codec_by_id;
     conf->limits = t->limits;
+    conf->calls = (struct call_limits){(uint64_t)s->conf->unit_writes_max, s->conf->unit_size_max,
+                                       s->conf->turn_ms * 1000000u};
     conf->idempotency_window_ms = s->conf->idempotency_window_ms;
     conf->idempotency_count_max = (uint64_t)s->conf->idempotency_keys_max;
     conf->secondaries = t->secondaries;

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * What procedures keep for a partition; see partition_private.h.
+ * What procedures keep for a partition; see calls.h.
  *
  * The state of a procedure is discarded with the leadership, and so are the counts of deletes: this
  * replica may be rebuilt before it leads again. */
-#include "partition_private.h"
+#include "calls.h"
 
 void procedures_check(struct partition *p)
 {

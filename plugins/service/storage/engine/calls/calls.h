@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Shared by the files that run procedures; ../transaction.h is their interface.
+ *
+ *   run.c     a call from its beginning to its answer;  states.c  what procedures keep
+ *   reads.c   the functions of kvs_txn that read;  writes.c  and those that write
+ *   long.c    calls that run in slices, on a stack of their own (fiber.c)
+ *   turns.c   requests that wait for such a call, or for the next round of the loop */
+#ifndef STORAGE_CALLS_H
+#define STORAGE_CALLS_H
+
+#include "partition_private.h"
+
+/* A call gets no further unit after this time, or once its batch has so many records. */
+#define TURN_NS      2000000u
+#define TURN_RECORDS 4096u
+
+/* A point to which writes can be undone. */
+struct savepoint {
+    uint64_t leo;
+    size_t len;      /* of the batch that was being filled */
+    uint64_t size;   /* transaction.size */
+    uint64_t writes; /* transaction.writes */
+};
+
+struct transaction {
+    struct kvs_txn txn; /* must be first */
+    struct partition *p;
+    struct procedure_call *call;
+    /* NULL until the first write. A long call has batches of its own, linked to the older ones. */
+    struct batch *batch;
+    struct savepoint start, unit;
+    uint64_t size, writes; /* bytes of its records, and how many count towards the limit */
+    uint64_t begun_ns;
+    struct long_call *slices; /* NULL unless it is a long call */
+    uint32_t is_paced;        /* the procedure has called `pace`, so it can be run as a long call */
+    int canceled;             /* why the call must be refused as a whole, or CALL_IS_LONG, or 0 */
+    /* The last look-up, because a write usually follows it. Valid if has_last is set. */
+    uint32_t has_last;
+    struct item *last;
+    size_t last_len;
+    char last_key[KVS_KEY_SIZE_MAX];
+};
+
+static inline struct transaction *transaction_of(struct kvs_txn *txn)
+{
+    return (struct transaction *)txn;
+}
+
+static inline void rely_on(struct transaction *t, enum call_basis basis)
+{
+    t->call->basis = basis > t->call->basis ? basis : t->call->basis;
+}
+
+/* Makes sure that the call is undone and refused, whatever the procedure returns. */
+static inline int cancel(struct transaction *t, int rc)
+{
+    t->canceled = t->canceled != 0 ? t->canceled : rc;
+    return KVS_ECANCELED;
+}
+
+static inline int is_key(struct kvs_slice key)
+{
+    return key.len > 0 && key.len <= KVS_KEY_SIZE_MAX;
+}
+
+/* ---- reads.c, writes.c ----------------------------------------------------------------------- */
+
+/* Set the members of t->txn. */
+void reads_offer(struct transaction *t);
+void writes_offer(struct transaction *t);
+
+/* The item with this key, as the call sees it, or NULL. Sets t->last to its newest version. */
+struct item *look_up(struct transaction *t, struct kvs_slice key);
+void item_tell(const struct partition *p, const struct item *it, struct kvs_txn_item *ret,
+               char room[KVS_KEY_SIZE_MAX]);
+void undo_to(struct transaction *t, struct savepoint to);
+/* Why the partition takes no writes of this call, or 0. */
+int write_refusal(const struct transaction *t);
+/* Seals the open batch if a whole call might not fit into it. That cannot wait until the first
+ * write: if the journal refuses the batch, versions are freed that the call may have seen. */
+int batch_prepare(struct partition *p);
+
+/* ---- run.c ----------------------------------------------------------------------------------- */
+
+void transaction_begin(struct transaction *t, struct partition *p, struct procedure_call *call);
+/* Runs the procedure, and undoes its writes if it fails or is canceled. */
+void transaction_run(struct transaction *t);
+
+/* ---- long.c ---------------------------------------------------------------------------------- */
+
+/* Starts a call again that was canceled with CALL_IS_LONG. Returns CALL_IS_LONG or an error. */
+int long_begin(struct partition *p, struct procedure_call *call);
+/* Runs the next slice of p->long_call, and ends it if that was the last. */
+void long_resume(struct partition *p);
+/* Implements kvs_txn.pace. */
+uint64_t txn_pace(struct kvs_txn *txn);
+
+/* ---- turns.c --------------------------------------------------------------------------------- */
+
+/* Has the long call and the waiting requests continued in the next round of the loop. */
+void turn_soon(struct partition *p);
+
+#endif

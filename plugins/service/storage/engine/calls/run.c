@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Runs procedures for requests, and between them; see calls.h. */
+#include "calls.h"
+#include "kvs/method.h"
+
+#define BACKLOG_MAX 16384u /* with more uncommitted records, procedures get no upkeep */
+
+/* ---- calls ----------------------------------------------------------------------------------- */
+
+void transaction_begin(struct transaction *t, struct partition *p, struct procedure_call *call)
+{
+    memset(t, 0, offsetof(struct transaction, last_key));
+    t->p = p;
+    t->call = call;
+    t->begun_ns = kvs_mono_ns(p->host);
+    t->txn.size = sizeof t->txn;
+    t->txn.now_ms = kvs_now_ms(p->host);
+    t->txn.feature_level = p->conf.limits.feature_level;
+    t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
+    t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;
+    t->txn.pace = txn_pace;
+    reads_offer(t);
+    writes_offer(t);
+    call->basis = BASIS_NOTHING;
+}
+
+void transaction_run(struct transaction *t)
+{
+    struct procedure_call *call = t->call;
+    struct kvs_error *refusal = &call->refusal;
+    struct partition *p = t->p;
+    uint64_t work = p->work;
+    int rc;
+
+    refusal->msg[0] = '\0';
+    rc = call->procedure.ops->run(procedure_state(p, call->procedure), &t->txn, call->input,
+                                  &call->output, refusal);
+    if (rc == 0 && call->output.len > KVS_PROCEDURE_OUTPUT_MAX) {
+        rc = kvs_err(refusal, KVS_ETOOBIG, "the output of the procedure is too large");
+    }
+    if (call->output.failed || kvs_arena_failed(call->wb.arena)) {
+        (void)cancel(t, KVS_ENOMEM);
+    }
+    if (rc != 0 || t->canceled != 0) {
+        undo_to(t, t->start);
+    }
+    refusal->code = rc;
+    rely_on(t, t->batch != NULL && p->leo > t->start.leo ? BASIS_WRITTEN : BASIS_NOTHING);
+    /* What a long call has superseded is purged in many rounds. */
+    p->written += t->slices == NULL ? p->work - work : 0;
+}
+
+int partition_run(struct partition *p, struct procedure_call *call)
+{
+    struct transaction t;
+    int rc;
+
+    if (p->closing || p->role != PARTITION_LEADER) {
+        return p->closing ? KVS_ECANCELED : KVS_ENOTLEADER;
+    }
+    KVS_ASSERT(p->host, p->long_call == NULL); /* see partition_defer */
+    rc = call->is_read_only ? 0 : batch_prepare(p);
+    if (rc != 0) {
+        return rc;
+    }
+    procedures_check(p);
+    transaction_begin(&t, p, call);
+    transaction_run(&t);
+    p->turns.spent_ns += kvs_mono_ns(p->host) - t.begun_ns;
+    return t.canceled == CALL_IS_LONG ? long_begin(p, call) : t.canceled;
+}
+
+int partition_answer(struct partition *p, struct procedure_call *call)
+{
+    struct write_batch *wb = &call->wb;
+    int has_written = call->basis == BASIS_WRITTEN, rc = 0;
+
+    wb->is_read = !has_written;
+    if (call->basis == BASIS_NOTHING) {
+        wb->cb(wb, 0);
+    } else if (call->basis == BASIS_COMMITTED) {
+        rc = confirm_batch(p, wb);
+    } else if (p->refuse_all && wb->acks == 2) {
+        rc = KVS_ENOREPLICAS; /* what it has seen cannot be committed now */
+    } else {
+        rc = wait_or_answer(p, wb);
+    }
+    if (has_written) {
+        (void)partition_evict(p, TURN_RECORDS);
+    }
+    return rc != 0 && partition_too_few(p) ? KVS_ENOREPLICAS : rc;
+}
+
+/* ---- between calls --------------------------------------------------------------------------- */
+
+static int upkeep_one(struct partition *p, const struct procedure_state *s)
+{
+    struct kvs_arena arena;
+    struct procedure_call call = {.wb = {.acks = 2, .arena = &arena}};
+    uint64_t work = p->work, parts = p->part_count;
+    struct transaction t;
+    int has_more;
+
+    if (s->ops->upkeep == NULL || batch_prepare(p) != 0) {
+        return 0;
+    }
+    transaction_begin(&t, p, &call);
+    kvs_arena_init(&arena, p->host, NULL, 0);
+    has_more = s->ops->upkeep(s->state, &t.txn);
+    kvs_arena_fini(&arena);
+    if (t.canceled != 0) {
+        undo_to(&t, t.start);
+        return 0;
+    }
+    parts = parts > p->part_count ? parts - p->part_count : 0;
+    p->parts_leaving -= parts < p->parts_leaving ? parts : p->parts_leaving;
+    p->written += p->work - work;
+    return has_more;
+}
+
+int partition_upkeep(struct partition *p)
+{
+    int has_more = 0;
+
+    if (p->long_call != NULL) {
+        return 0;
+    }
+    procedures_wake(p);
+    if (p->closing || p->leo - p->hw > BACKLOG_MAX) {
+        return 0;
+    }
+    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+        has_more |= upkeep_one(p, s);
+    }
+    p->parts_leaving = has_more ? p->parts_leaving : 0;
+    return has_more;
+}
+
+void procedures_tell_removed(struct partition *p, const struct item *it)
+{
+    struct kvs_txn_item item;
+    char room[KVS_KEY_SIZE_MAX];
+
+    item_tell(p, it, &item, room);
+    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+        if (s->ops->removed != NULL && item.content_type.len > 0) {
+            p->parts_leaving += s->ops->removed(s->state, &item);
+        }
+    }
+}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Requests that wait for their turn at a partition; see partition_defer.
+ *
+ * Once procedures have used ROUND_NS of a loop for one partition, further requests for it wait, in
+ * their order, until the loop has served its timers, its sockets and the other partitions. */
+#include "calls.h"
+
+#define ROUND_NS 5000000u
+
+static int is_taken(const struct partition *p)
+{
+    return p->long_call != NULL || p->turns.spent_ns >= ROUND_NS;
+}
+
+static void on_turn(struct kvs_task *task)
+{
+    struct partition *p = KVS_CONTAINER_OF(task, struct partition, turns.task);
+    struct turns *u = &p->turns;
+
+    u->spent_ns = 0;
+    if (p->long_call != NULL) {
+        long_resume(p);
+    }
+    while (u->first != NULL && !is_taken(p)) {
+        u->served = u->first;
+        u->first = u->first->next;
+        u->served->run(u->served);
+        u->served = NULL;
+    }
+    u->is_posted = 0;
+    if (u->first != NULL || p->long_call != NULL) {
+        turn_soon(p);
+    }
+    close_check(p);
+}
+
+void turn_soon(struct partition *p)
+{
+    if (!p->turns.is_posted) {
+        p->turns.is_posted = 1;
+        p->turns.task.run = on_turn;
+        kvs_post(p->host, p->host->loop_current(p->host->ctx), &p->turns.task);
+    }
+}
+
+int partition_defer(struct partition *p, struct kvs_task *task)
+{
+    struct turns *u = &p->turns;
+
+    if (p->closing || (!is_taken(p) && (u->first == NULL || task == u->served))) {
+        return 0;
+    }
+    task->next = NULL;
+    *(u->first == NULL ? &u->first : &u->last->next) = task;
+    u->last = task;
+    turn_soon(p);
+    return 1;
+}

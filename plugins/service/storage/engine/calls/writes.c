@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What procedures write, and how much; see calls.h. */
+#include "calls.h"
+
+#define LEVEL_PIECES      4u   /* the feature level from which a unit may have several batches */
+#define PIECE_COUNT       256u /* a unit that reaches its limits has about so many */
+#define PIECE_RECORDS_MAX 16384u
+#define PIECE_SIZE_MAX    (4u << 20)
+
+KVS_STATIC_ASSERT(TURN_RECORDS + KVS_UNIT_WRITES_MAX < KVS_BATCH_RECORD_MAX, "one batch");
+KVS_STATIC_ASSERT(2 * OPEN_BATCH_SIZE + KVS_UNIT_SIZE_MAX < KVS_BATCH_SIZE_MAX, "one batch");
+
+static struct savepoint savepoint(const struct transaction *t)
+{
+    return (struct savepoint){t->p->leo, t->batch->buf.len, t->size, t->writes};
+}
+
+void undo_to(struct transaction *t, struct savepoint to)
+{
+    if (t->batch == NULL) {
+        return;
+    }
+    while (t->slices != NULL && t->batch->append.base_offset > to.leo) {
+        struct batch *b = t->batch;
+
+        t->batch = b->older;
+        roll_back(t->p, b->append.base_offset);
+        batch_release(b);
+        (void)txn_pace(&t->txn);
+    }
+    /* If the point is at the beginning of a batch, `len` may belong to the one before. */
+    t->batch->buf.len = t->batch->append.base_offset == to.leo ? KVS_BATCH_HEADER_SIZE : to.len;
+    t->batch->append.count -= (uint32_t)(t->p->leo - to.leo);
+    roll_back(t->p, to.leo);
+    t->size = to.size;
+    t->writes = to.writes;
+    t->has_last = 0;
+}
+
+static int batch_is_full(const struct batch *b)
+{
+    return b->append.count >= TURN_RECORDS || b->buf.len >= OPEN_BATCH_SIZE;
+}
+
+int write_refusal(const struct transaction *t)
+{
+    const struct partition *p = t->p;
+    uint32_t acks = t->call->wb.acks;
+
+    if (p->failed != 0) {
+        return p->failed;
+    }
+    if (p->refuse_all && acks == 2) {
+        return KVS_ENOREPLICAS; /* R2 */
+    }
+    return acks == 0 && disk_is_behind(p) ? KVS_EBUSY : 0;
+}
+
+/* Whether every server that may come to hold this partition commits several batches as one, and
+ * can remove those of a unit that was cut short. */
+static int may_have_pieces(const struct partition *p)
+{
+    return p->conf.limits.feature_level >= LEVEL_PIECES && KVS_HAS(p->conf.persistence, truncate) &&
+           p->conf.persistence->truncate != NULL;
+}
+
+static int piece_is_full(const struct transaction *t)
+{
+    const struct batch *b = t->batch;
+
+    return may_have_pieces(t->p) && b->append.count > 0 &&
+           (b->append.count >= PIECE_RECORDS_MAX || b->buf.len >= PIECE_SIZE_MAX ||
+            b->append.count >= t->txn.writes_max / PIECE_COUNT ||
+            b->buf.len >= t->txn.size_max / PIECE_COUNT);
+}
+
+/* Gives a long call its next batch. Returns 0 if out of memory. */
+static int piece_begin(struct transaction *t)
+{
+    struct batch *b = batch_begin(t->p);
+
+    if (b != NULL) {
+        b->older = t->batch;
+        t->batch = b;
+    }
+    return b != NULL;
+}
+
+/* Makes room for a record of this size. Returns 0, KVS_ETOOMANY or KVS_ECANCELED. */
+static int room_for(struct transaction *t, size_t size)
+{
+    uint64_t all = t->size - t->unit.size + size;
+
+    if (t->writes - t->unit.writes >= t->txn.writes_max || all > t->txn.size_max) {
+        return KVS_ETOOMANY;
+    }
+    if (t->slices != NULL && piece_is_full(t)) {
+        return piece_begin(t) ? 0 : cancel(t, KVS_ENOMEM);
+    }
+    if ((t->slices != NULL && may_have_pieces(t->p)) ||
+        (t->p->leo - t->unit.leo < KVS_UNIT_WRITES_MAX && all <= KVS_UNIT_SIZE_MAX)) {
+        return 0;
+    }
+    return t->is_paced && may_have_pieces(t->p) ? cancel(t, CALL_IS_LONG) : KVS_ETOOMANY;
+}
+
+static int write_begin(struct transaction *t)
+{
+    int rc = write_refusal(t);
+
+    if (rc != 0) {
+        return cancel(t, rc);
+    }
+    /* partition_run has sealed the open batch if necessary. */
+    t->batch = t->slices != NULL ? batch_begin(t->p) : batch_open(t->p, 0);
+    if (t->batch == NULL) {
+        return cancel(t, KVS_ENOMEM);
+    }
+    t->start = t->unit = savepoint(t);
+    return 0;
+}
+
+static int write_code(uint32_t result)
+{
+    switch (result) {
+    case WRITE_TOO_LARGE:
+        return KVS_ETOOBIG;
+    case WRITE_NO_SPACE:
+        return KVS_ENOSPC;
+    default:
+        return op_changed(result) ? 0 : KVS_ENOMEM;
+    }
+}
+
+static int write_op(struct transaction *t, struct write_op *op, uint32_t flags)
+{
+    struct partition *p = t->p;
+    size_t size = op->key.len + op->value.len + KVS_KEY_SIZE_MAX + (size_t)2 * RECORD_SIZE_EXTRA;
+    struct item *it;
+    uint32_t result, is_repeated;
+    int rc;
+
+    if (t->call->is_read_only || !is_key(op->key)) {
+        return t->call->is_read_only ? KVS_EACCES : KVS_EINVAL;
+    }
+    it = look_up(t, op->key);
+    if (it == NULL && op->kind != WRITE_PUT) {
+        return 0;
+    }
+    if (t->canceled != 0 || (t->batch == NULL && write_begin(t) != 0)) {
+        return KVS_ECANCELED;
+    }
+    if (it != NULL && expires_meanwhile(p, it, t->txn.now_ms)) {
+        return cancel(t, KVS_ECONFLICT);
+    }
+    rc = op->value.len <= KVS_VALUE_SIZE_MAX ? room_for(t, size) : 0;
+    if (rc != 0) {
+        return rc;
+    }
+    if (op->kind == WRITE_PUT && t->call->wb.over_memory && (flags & KVS_PUT_FREES) == 0) {
+        return KVS_ENOMEM;
+    }
+    if (it == NULL && t->last != NULL && (t->last->flags & ITEM_TOMBSTONE) == 0) {
+        procedures_tell_removed(p, t->last); /* it has expired */
+    }
+    op->partition_key = t->call->partition_key;
+    /* A table that evicts makes room after the call. */
+    p->is_overdrawn = p->conf.limits.evicts || (flags & KVS_PUT_FREES) != 0;
+    is_repeated = t->last != NULL && t->last->offset >= t->unit.leo && t->last->offset < p->leo;
+    size = t->batch->buf.len;
+    result = op_write(p, t->batch, op, it, t->call->wb.arena);
+    t->size += t->batch->buf.len - size;
+    t->writes += op_changed(result) && !is_repeated;
+    p->is_overdrawn = 0;
+    p->work++;
+    t->has_last = 0;
+    return write_code(result);
+}
+
+static int txn_put(struct kvs_txn *txn, const struct kvs_txn_item *item, uint32_t flags)
+{
+    struct write_op op = {.kind = WRITE_PUT,
+                          .key = item->key,
+                          .value = item->value.ptr == NULL ? kvs_slice("", 0) : item->value,
+                          .content_type = item->content_type,
+                          .expires_at_ms = item->expires_at_ms};
+
+    return content_type_ok(op.content_type) ? write_op(transaction_of(txn), &op, flags)
+                                            : KVS_EINVAL;
+}
+
+static int txn_del(struct kvs_txn *txn, struct kvs_slice key)
+{
+    return write_op(transaction_of(txn), &(struct write_op){.kind = WRITE_DELETE, .key = key}, 0);
+}
+
+static int txn_touch(struct kvs_txn *txn, struct kvs_slice key, uint64_t expires_at_ms)
+{
+    struct write_op op = {.kind = WRITE_TOUCH, .key = key, .expires_at_ms = expires_at_ms};
+
+    return write_op(transaction_of(txn), &op, 0);
+}
+
+static int txn_begin(struct kvs_txn *txn)
+{
+    struct transaction *t = transaction_of(txn);
+
+    if (t->batch != NULL) {
+        t->unit = savepoint(t);
+    }
+    return t->canceled == 0 && (t->batch == NULL || !batch_is_full(t->batch)) &&
+           t->size < OPEN_BATCH_SIZE && kvs_mono_ns(t->p->host) - t->begun_ns < TURN_NS;
+}
+
+static void txn_undo(struct kvs_txn *txn)
+{
+    undo_to(transaction_of(txn), transaction_of(txn)->unit);
+}
+
+int batch_prepare(struct partition *p)
+{
+    if (skip_told(p) != 0) {
+        return KVS_ENOMEM;
+    }
+    if (p->open != NULL && batch_is_full(p->open)) {
+        batch_seal(p);
+    }
+    return p->leo < p->told ? KVS_ENOSPC : 0;
+}
+
+void writes_offer(struct transaction *t)
+{
+    const struct call_limits *l = &t->p->conf.calls;
+    int is_free = may_have_pieces(t->p);
+
+    t->txn.put = txn_put;
+    t->txn.del = txn_del;
+    t->txn.touch = txn_touch;
+    t->txn.begin = txn_begin;
+    t->txn.undo = txn_undo;
+    t->txn.writes_max =
+        is_free || l->writes_max < KVS_UNIT_WRITES_MAX ? l->writes_max : KVS_UNIT_WRITES_MAX;
+    t->txn.size_max = is_free || l->size_max < KVS_UNIT_SIZE_MAX ? l->size_max : KVS_UNIT_SIZE_MAX;
+}
