@@ -128,7 +128,7 @@ static void unit_end(struct request *r, struct unit u)
 
 /* Whether this frame may contain the command. The transport sends no others, but plain input can
  * have anything. */
-static int belongs(const struct request *r, const struct command *command)
+static int belongs(const struct request *r, const struct command *command, int is_alone)
 {
     if (command_is(command, LOCAL) || command_is(command, SUBSCRIBES)) {
         return !command_is(command, LOCAL) && r->kind == FRAME_SUBSCRIBER;
@@ -137,18 +137,18 @@ static int belongs(const struct request *r, const struct command *command)
         return command_is(command, CHANNELS);
     }
     return r->kind != FRAME_SUBSCRIBER && !command_is(command, AFTER_UNIT) &&
-           (r->kind == FRAME_EXEC || !command_is(command, CHANNELS)) &&
-           (r->kind == FRAME_PIPELINE || !command_is(command, NO_MULTI));
+           (r->kind == FRAME_EXEC || r->kind == FRAME_MIXED || !command_is(command, CHANNELS)) &&
+           (is_alone || !command_is(command, NO_MULTI));
 }
 
-static void execute(struct request *r, const struct kvs_slice *argv, uint32_t argc)
+static void execute(struct request *r, const struct kvs_slice *argv, uint32_t argc, int is_alone)
 {
     struct call c = {.request = r,
                      .out = &r->out,
                      .command = command_find(&r->db->redis->commands, argv[0]),
                      .argv = argv,
                      .argc = argc,
-                     .place = r->kind == FRAME_PIPELINE ? CALL_ALONE : CALL_IN_UNIT};
+                     .place = is_alone ? CALL_ALONE : CALL_IN_UNIT};
 
     if (c.command == NULL) {
         reply_unknown_command(c.out, argv, argc);
@@ -156,54 +156,120 @@ static void execute(struct request *r, const struct kvs_slice *argv, uint32_t ar
         reply_wrong_arity(c.out, c.command->name);
     } else if (r->kind == FRAME_EXEC && command_is(c.command, AFTER_UNIT)) {
         gap_leave(&c, 1);
-    } else if (!belongs(r, c.command)) {
+    } else if (r->kind == FRAME_MIXED && call_is(&c, CMD_select)) {
+        reply_ok(c.out);
+    } else if (!belongs(r, c.command, is_alone)) {
         reply_error(c.out, "ERR '%s' needs a connection of the Redis protocol", c.command->name);
-    } else if (c.place == CALL_ALONE || call_spend(&c, QUEUED_STEPS)) {
+    } else if (is_alone || call_spend(&c, QUEUED_STEPS)) {
         call_execute(&c);
     }
 }
 
-/* Executes the first command, and removes it. Returns 0 if it is malformed. */
-static int execute_next(struct request *r, struct kvs_slice *commands, uint64_t *replies)
-{
-    struct kvs_slice small[ARGV_SMALL], *argv = small;
-    struct scanner s = {0};
+/* A command that was taken from the input. */
+struct taken {
+    const char *bytes;
+    struct scanner scanner;
+};
 
-    if (command_scan(&s, *commands) != SCAN_DONE) {
+/* Removes the first command. Returns 0 if it is malformed. */
+static int take(struct kvs_slice *commands, struct taken *ret)
+{
+    *ret = (struct taken){.bytes = commands->ptr};
+    if (command_scan(&ret->scanner, *commands) != SCAN_DONE) {
         return 0;
     }
-    if (s.count > ARGV_SMALL) {
-        argv = kvs_alloc(r->db->host, &redis_memory, s.count * sizeof *argv);
-    }
-    if (argv == NULL) {
-        r->failure = KVS_ENOMEM;
-    } else if (s.count > 0) {
-        command_split(commands->ptr, s.count, argv);
-        execute(r, argv, s.count);
-    }
-    if (argv != small) {
-        kvs_free(r->db->host, &redis_memory, argv, s.count * sizeof *argv);
-    }
-    *commands = kvs_slice(commands->ptr + s.len, commands->len - s.len);
-    *replies += s.count > 0;
+    *commands = kvs_slice(commands->ptr + ret->scanner.len, commands->len - ret->scanner.len);
     return 1;
 }
 
-/* Executes each command as a unit, as many as there is time for, and removes them. */
+static int taken_is(const struct taken *t, const char *name)
+{
+    return is_word(kvs_slice(t->bytes + t->scanner.name_at, t->scanner.name_len), name);
+}
+
+static void taken_execute(struct request *r, const struct taken *t, int is_alone)
+{
+    struct kvs_slice small[ARGV_SMALL], *argv = small;
+    uint32_t count = t->scanner.count;
+
+    if (count > ARGV_SMALL) {
+        argv = kvs_alloc(r->db->host, &redis_memory, count * sizeof *argv);
+    }
+    if (argv == NULL) {
+        r->failure = KVS_ENOMEM;
+    } else if (count > 0) {
+        command_split(t->bytes, count, argv);
+        execute(r, argv, count, is_alone);
+    }
+    if (argv != small) {
+        kvs_free(r->db->host, &redis_memory, argv, count * sizeof *argv);
+    }
+}
+
+/* Executes the commands after a MULTI as one unit, and removes them with their EXEC. Returns 0 if
+ * they are malformed. */
+static int run_transaction(struct request *r, struct kvs_slice *commands)
+{
+    struct kvs_slice queued = *commands;
+    uint64_t count = 0;
+    struct taken t;
+    struct unit u;
+
+    reply_ok(&r->out);
+    for (;; count++) {
+        if (!take(commands, &t)) {
+            return 0;
+        }
+        if (taken_is(&t, "exec")) {
+            break;
+        }
+        reply_status(&r->out, "QUEUED");
+    }
+    u = unit_begin(r);
+    if (watches_hold(r)) {
+        reply_array(&r->out, count);
+        while (count-- > 0 && r->failure == 0 && !r->out.is_over && take(&queued, &t)) {
+            taken_execute(r, &t, 0);
+        }
+    }
+    unit_end(r, u);
+    if (r->progress == UNIT_DONE) {
+        watches_end(r);
+    }
+    return 1;
+}
+
+/* Executes the first command or transaction, and removes it. Returns 0 if it is malformed. */
+static int run_next(struct request *r, struct kvs_slice *commands)
+{
+    struct taken t;
+    struct unit u;
+
+    if (!take(commands, &t)) {
+        return 0;
+    }
+    if (r->kind == FRAME_MIXED && taken_is(&t, "multi")) {
+        return run_transaction(r, commands);
+    }
+    u = unit_begin(r);
+    taken_execute(r, &t, r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED);
+    unit_end(r, u);
+    return 1;
+}
+
+/* Executes as many units as there is time for, and removes their commands. */
 static int run_pipeline(struct request *r, struct kvs_slice *commands)
 {
-    uint64_t replies = 0;
-
     while (commands->len > 0) {
         struct kvs_slice before = *commands;
-        struct unit u = unit_begin(r);
+        size_t output_len = r->out.buf->len;
 
-        if (!execute_next(r, commands, &replies)) {
+        if (!run_next(r, commands)) {
             return KVS_EINVAL;
         }
-        unit_end(r, u);
         if (r->progress == UNIT_UNFINISHED) {
             *commands = before;
+            r->out.buf->len = output_len;
         }
         if (r->progress != UNIT_DONE || r->out.buf->len + r->notes.len > OUTPUT_TURN ||
             !r->txn->begin(r->txn)) {
@@ -220,9 +286,13 @@ static int run_unit(struct request *r, struct kvs_slice *commands)
     uint64_t replies = 0;
 
     while (commands->len > 0 && r->failure == 0 && !r->out.is_over) {
-        if (!execute_next(r, commands, &replies)) {
+        struct taken t;
+
+        if (!take(commands, &t)) {
             return KVS_EINVAL;
         }
+        taken_execute(r, &t, 0);
+        replies += t.scanner.count > 0;
     }
     if (r->kind == FRAME_EXEC) {
         reply_head_at(&r->out, u.output_len, AS_ARRAY, replies);
@@ -246,6 +316,7 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         blocked_resume(r);
         return run_pipeline(r, commands);
     case FRAME_PUBLISH:
+    case FRAME_MIXED:
         return run_pipeline(r, commands);
     case FRAME_EXEC:
         if (watches_hold(r)) {

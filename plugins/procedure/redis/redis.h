@@ -82,6 +82,7 @@ struct request {
     struct kvs_slice facts, context;
     struct out out;
     struct kvs_buf notes;
+    size_t watches_at;     /* the watches in the notes before this have ended */
     struct waiter *waiter; /* of its blocked pop, if that has one; see store/waiters.h */
     /* Of the current unit: the code of its first failure, whether it has written, and whether it
      * ends the request, because it is blocked or has to be executed again. */

@@ -122,13 +122,6 @@ int output_read(struct kvs_slice bytes, struct output *ret)
     return 1;
 }
 
-int note_next(struct kvs_reader *notes, enum note_kind *ret_kind, struct kvs_slice *ret_body)
-{
-    *ret_kind = (enum note_kind)kvs_read_u8(notes);
-    *ret_body = kvs_read_sized(notes);
-    return !notes->failed;
-}
-
 /* ---- requests -------------------------------------------------------------------------------- */
 
 static struct kvs_slice header_of(struct kvs_request *req, const char *name, uint32_t nth)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Completes the reply of an EXEC; see resp_private.h and NOTE_GAP.
+ * Completes the reply of an EXEC, or the replies of a FRAME_MIXED; see resp_private.h and NOTE_GAP.
  *
  * A transaction may have commands about the connection or the channels, which its database cannot
  * answer. When it is committed, its messages are published. Then its reply is sent piece by piece.
@@ -62,7 +62,7 @@ static size_t line_len(struct kvs_slice bytes)
 
 void gaps_begin(struct conn *c, const struct output *o)
 {
-    size_t head_len = line_len(o->replies), at = 0;
+    size_t head_len = c->job.kind == JOB_EXEC ? line_len(o->replies) : 0, at = 0;
     struct kvs_reader notes = o->notes;
     struct kvs_slice body;
     enum note_kind kind;

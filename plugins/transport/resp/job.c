@@ -15,7 +15,8 @@
  * would otherwise send the commands again, and an INCR could count twice. */
 #include "resp_private.h"
 
-#define FLUSHDB "*1\r\n$7\r\nflushdb\r\n"
+#define FLUSHDB  "*1\r\n$7\r\nflushdb\r\n"
+#define PLAIN_MS 5000u /* see conn.plain_until_ms */
 
 static void on_done(struct call *call, struct kvs_slice output, const char *error);
 
@@ -63,11 +64,15 @@ static void job_send(struct conn *c, struct kvs_slice commands, uint32_t flags)
 
 void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags)
 {
-    enum frame_kind kind = (flags & SUBSCRIBES) == SUBSCRIBES ? FRAME_SUBSCRIBER
-                           : (flags & CHANNELS) != 0          ? FRAME_PUBLISH
-                                                              : FRAME_PIPELINE;
+    enum frame_kind kind = (flags & IS_MIXED) != 0              ? FRAME_MIXED
+                           : (flags & SUBSCRIBES) == SUBSCRIBES ? FRAME_SUBSCRIBER
+                           : (flags & CHANNELS) != 0            ? FRAME_PUBLISH
+                                                                : FRAME_PIPELINE;
+    struct call *call =
+        job_begin(c, JOB_PIPELINE, kind, (flags & NEEDS_FACTS) != 0,
+                  kind == FRAME_MIXED ? kvs_buf_slice(&c->multi.watches) : kvs_slice(NULL, 0));
 
-    (void)job_begin(c, JOB_PIPELINE, kind, (flags & NEEDS_FACTS) != 0, kvs_slice(NULL, 0));
+    call->frame.failed |= c->multi.watches.failed;
     c->job.count = count;
     job_send(c, kvs_slice(c->in.ptr + c->in_at, len), flags);
 }
@@ -164,6 +169,9 @@ void job_end(struct conn *c)
 /* Starts what has to follow a frame, or makes the connection READY. */
 static void go_on(struct conn *c)
 {
+    while (c->job.publishes.len == 0 && c->blocked.is_on && c->gaps.is_open) {
+        (void)gaps_next(c); /* the replies before a blocked command do not wait for it */
+    }
     if (c->job.publishes.len > 0) {
         (void)job_begin(c, JOB_PUBLISH, FRAME_PUBLISH, 0, kvs_slice(NULL, 0));
         job_send(c, kvs_buf_slice(&c->job.publishes), FREES);
@@ -186,6 +194,8 @@ static int notes_take(struct conn *c, struct kvs_reader notes)
     while (note_next(&notes, &kind, &body)) {
         if (kind == NOTE_WATCH) {
             multi_watch(c, body);
+        } else if (kind == NOTE_UNWATCH) {
+            kvs_buf_fini(&c->multi.watches);
         } else if (kind == NOTE_PUBLISH) {
             kvs_buf_append(&c->job.publishes, body.ptr, body.len);
         } else if (kind == NOTE_BLOCK) {
@@ -235,7 +245,7 @@ static void take_output(struct conn *c, const struct output *o)
     if (!notes_take(c, o->notes)) {
         blocked_end(c, BLOCKED_SERVED);
     }
-    if (c->job.kind == JOB_EXEC) {
+    if (c->job.kind == JOB_EXEC || c->job.call->kind == FRAME_MIXED) {
         gaps_begin(c, o);
         return;
     }
@@ -248,12 +258,24 @@ static void take_output(struct conn *c, const struct output *o)
                    o->replies.ptr + messages_len, o->replies.len - messages_len);
 }
 
+/* Whether the commands should be sent again in plain frames: the leader is of 0.3, or the token or
+ * the table is wrong, which does not concern all of them. */
+static int needs_plain(const struct call *call)
+{
+    return call->kind == FRAME_MIXED && call->status >= 400 && call->status <= 404;
+}
+
 static void take_error(struct conn *c, const char *error)
 {
-    for (uint32_t i = 0; i < (c->job.kind == JOB_PIPELINE ? c->job.count : 1); i++) {
+    if (needs_plain(c->job.call)) {
+        c->plain_until_ms = c->hub->swept_ms + PLAIN_MS;
+        return;
+    }
+    if (c->job.kind == JOB_PIPELINE) {
+        session_refuse(c, c->job.len, error);
+    } else {
         reply_line(&c->out, '-', kvs_slice_str(error));
     }
-    c->in_at += c->job.kind == JOB_PIPELINE ? c->job.len : 0;
     blocked_end(c, BLOCKED_FAILED);
 }
 

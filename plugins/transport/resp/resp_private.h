@@ -36,6 +36,7 @@
 #define POLL_MS        8000u /* the longest wait of one request */
 #define UNKNOWN_LOGGED 64u
 #define NEEDS_FACTS    (1u << 31) /* in addition to the flags of commands: one of them is INFO */
+#define IS_MIXED       (1u << 30) /* and: they need a FRAME_MIXED */
 
 extern const struct kvs_mem_tag resp_memory;
 
@@ -144,7 +145,6 @@ void call_send_last(struct call *call);
 void call_last_done(struct call *call, struct kvs_slice output, const char *error);
 /* Returns 0 if the output is malformed. */
 int output_read(struct kvs_slice bytes, struct output *ret);
-int note_next(struct kvs_reader *notes, enum note_kind *ret_kind, struct kvs_slice *ret_body);
 
 struct identity {
     uint32_t has_token; /* 0: the server has admitted it without looking at one */
@@ -262,6 +262,8 @@ struct conn {
     struct kvs_buf authorization, name; /* the header for requests; CLIENT SETNAME */
     uint32_t is_admitted;
     uint32_t database;
+    /* Until then, by hub.swept_ms, it sends only the frames that a leader of 0.3 accepts. */
+    uint64_t plain_until_ms;
 
     struct job job;
     struct multi multi;
@@ -273,6 +275,11 @@ struct conn {
 static inline int is_subscribed(const struct conn *c)
 {
     return (c->subscriber.counts[0] | c->subscriber.counts[1] | c->subscriber.counts[2]) != 0;
+}
+
+static inline int is_plain(const struct conn *c)
+{
+    return c->hub->swept_ms < c->plain_until_ms;
 }
 
 static inline void conn_buf_init(const struct conn *c, struct kvs_buf *b)
@@ -317,6 +324,8 @@ void socket_close(struct conn *c);
 int session_step(struct conn *c);
 /* The first command of a frame has not finished, and stays in the input. */
 void session_repeat(struct conn *c);
+/* Removes `len` bytes of commands from the input. Those that need a leader get this error. */
+void session_refuse(struct conn *c, size_t len, const char *error);
 void session_reply_set(struct conn *c, enum reply_mode reply);
 void unknown_count(struct conn *c, struct kvs_slice name);
 
@@ -364,7 +373,7 @@ void multi_unwatch(const struct local *l);
 void gaps_init(struct conn *c);
 void gaps_weigh(const struct gaps *g, struct weight *w);
 void gaps_end(struct gaps *g);
-/* Takes the replies of an EXEC. If none is missing, they go to the output. */
+/* Takes the replies of an EXEC or a FRAME_MIXED. If none is missing, they go to the output. */
 void gaps_begin(struct conn *c, const struct output *o);
 /* Takes the replies to its messages, or the error that stands for them. */
 void gaps_published(struct gaps *g, struct kvs_slice replies, const char *error);

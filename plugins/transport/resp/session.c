@@ -2,8 +2,10 @@
  *
  * Takes commands from the input of a connection; see resp_private.h.
  *
- * Commands that follow each other and go to the same table form one frame. The others are answered
- * here, one at a time: those about the connection, those that MULTI queues, and wrong ones. */
+ * Commands that follow each other and go to the same table form one frame. That of a database also
+ * takes whole transactions, PUBLISH and PING, so that they share its commit. The others are
+ * answered here, one at a time: those about the connection, those that MULTI queues, and wrong
+ * ones. */
 #include "kvs/batch.h"
 #include "resp_private.h"
 
@@ -168,32 +170,102 @@ static int is_for_frame(const struct conn *c, const struct command *command, uin
            c->multi.state == MULTI_NONE && (!only_subscribes(c) || command_is(command, SUBSCRIBES));
 }
 
-/* Sends the first command, and the following ones that fit with it. */
-static void frame_send(struct conn *c, const struct command *first)
-{
-    uint32_t count = 1, flags = flags_of(first);
-    size_t len = c->scanner.len;
+/* Commands that follow each other in the input. */
+struct stretch {
+    size_t len;
+    uint32_t count, flags;
+    uint32_t is_open; /* it ends within a transaction */
+    const struct command *last;
+};
 
-    c->scanner = (struct scanner){0};
-    while (count < FRAME_COUNT_MAX && c->in_at + len < c->in.len && !c->gaps.is_open &&
+static int may_mix(const struct conn *c)
+{
+    return !is_plain(c) && (c->multi.watches.len == 0 || c->multi.watched_database == c->database);
+}
+
+static int selects_same(const struct conn *c, size_t at)
+{
+    struct kvs_slice argv[2];
+    int64_t database;
+
+    command_split(c->in.ptr + at, 2, argv);
+    return integer_parse(argv[1], &database) && database == c->database;
+}
+
+/* Whether a FRAME_MIXED can take this command behind the stretch. */
+static int mixes(const struct conn *c, const struct stretch *s, const struct command *next)
+{
+    switch (next->id) {
+    case CMD_multi:
+        return !s->is_open;
+    case CMD_exec:
+        return s->is_open != 0;
+    case CMD_select:
+        return selects_same(c, c->in_at + s->len);
+    default:
+        return !command_is(next, AFTER_UNIT) && !(s->is_open && command_is(next, NO_MULTI));
+    }
+}
+
+static void stretch_add(struct stretch *s, const struct command *next, size_t len, uint32_t flags)
+{
+    s->len += len;
+    s->count++;
+    s->flags |= flags;
+    s->is_open ^= next->id == CMD_multi || next->id == CMD_exec;
+    s->last = next;
+}
+
+/* Finds the commands that share a frame with the first. There are none if that is a MULTI whose
+ * transaction does not fit. */
+static struct stretch stretch_find(const struct conn *c, const struct command *first)
+{
+    int is_mixable = frame_class(first) == 0 && may_mix(c);
+    struct stretch all = {0}, whole = {0};
+
+    stretch_add(&all, first, c->scanner.len, first->id == CMD_multi ? IS_MIXED : flags_of(first));
+    while (all.count < FRAME_COUNT_MAX && c->in_at + all.len < c->in.len && !c->gaps.is_open &&
            c->reply != REPLY_SKIPPING) {
         const struct command *next;
         struct scanner s = {0};
 
-        if (command_scan(&s, input_at(c, c->in_at + len)) != SCAN_DONE || s.count == 0 ||
-            len + s.len > FRAME_SIZE_MAX) {
+        whole = all.is_open ? whole : all;
+        if (command_scan(&s, input_at(c, c->in_at + all.len)) != SCAN_DONE || s.count == 0 ||
+            all.len + s.len > FRAME_SIZE_MAX) {
             break;
         }
-        next = command_at(c, c->in_at + len, &s);
-        if (!is_for_frame(c, next, s.count) || frame_class(next) != frame_class(first)) {
+        next = command_at(c, c->in_at + all.len, &s);
+        if (!all.is_open && is_for_frame(c, next, s.count) &&
+            frame_class(next) == frame_class(first)) {
+            stretch_add(&all, next, s.len, flags_of(next));
+        } else if (is_mixable && next != NULL && command_takes(next, s.count) &&
+                   mixes(c, &all, next)) {
+            stretch_add(&all, next, s.len, flags_of(next) | IS_MIXED);
+        } else {
             break;
         }
-        c->last = next;
-        flags |= flags_of(next);
-        len += s.len;
-        count++;
     }
-    job_pipeline(c, len, count, flags);
+    return all.is_open ? whole : all;
+}
+
+/* Sends the first command, and the following ones that fit with it. Returns 0 if it has to be
+ * answered here. */
+static int frame_send(struct conn *c, const struct command *first)
+{
+    int is_multi = first != NULL && first->id == CMD_multi && c->scanner.count == 1 &&
+                   c->multi.state == MULTI_NONE && c->is_admitted && !only_subscribes(c);
+    struct stretch s = {0};
+
+    if (is_multi ? may_mix(c) : is_for_frame(c, first, c->scanner.count)) {
+        s = stretch_find(c, first);
+    }
+    if (s.count == 0) {
+        return 0;
+    }
+    c->scanner = (struct scanner){0};
+    c->last = s.last;
+    job_pipeline(c, s.len, s.count, s.flags);
+    return 1;
 }
 
 /* ---- commands that are answered here --------------------------------------------------------- */
@@ -266,6 +338,24 @@ static void answer_first(struct conn *c, const struct command *command)
     }
 }
 
+void session_refuse(struct conn *c, size_t len, const char *error)
+{
+    for (size_t end = c->in_at + len; c->in_at < end && first_scan(c);) {
+        const struct command *command = command_at(c, c->in_at, &c->scanner);
+
+        if (command->id == CMD_exec || (c->multi.state == MULTI_NONE && !is_local(command))) {
+            reply_line(&c->out, '-', kvs_slice_str(error));
+            c->in_at += c->scanner.len;
+            c->scanner = (struct scanner){0};
+        } else {
+            answer_first(c, command);
+        }
+        if (command->id == CMD_exec) {
+            multi_end(&c->multi);
+        }
+    }
+}
+
 void session_reply_set(struct conn *c, enum reply_mode reply)
 {
     c->reply = reply;
@@ -313,9 +403,7 @@ int session_step(struct conn *c)
         session_reply_set(c, NEXT[c->reply]);
     }
     command = c->last = command_at(c, c->in_at, &c->scanner);
-    if (is_for_frame(c, command, c->scanner.count)) {
-        frame_send(c, command);
-    } else {
+    if (!frame_send(c, command)) {
         answer_first(c, command);
     }
     return 1;

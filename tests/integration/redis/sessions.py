@@ -28,6 +28,16 @@ def a_unit_publishes_all_or_nothing(server):
     subscriber.close()
 
 
+def a_pipeline_shares_its_commits(server):
+    r = server.client()
+    for commands in ([["MULTI"], ["INCR", "n"], ["EXEC"]], [["INCR", "n"], ["PUBLISH", "none", 1]], [["INCR", "n"], ["PING"]],
+                     [["WATCH", "n"], ["MULTI"], ["INCR", "n"], ["EXEC"]], [["SELECT", 0], ["INCR", "n"]]):
+        before = server.metric("kvs_wal_fsync_seconds_count")
+        r.pipeline(commands * 200)
+        syncs = server.metric("kvs_wal_fsync_seconds_count") - before
+        check(syncs < 50, f"200 times {commands} took {syncs} syncs")
+
+
 def clients(r, *words):
     return [dict(field.split("=", 1) for field in line.split()) for line in r("CLIENT", "LIST", *words).decode().splitlines()]
 
@@ -184,6 +194,7 @@ def main():
     check([url[:4] for url in endpoints] == ["http", "http", "grpc", "redi"], f"of five addresses, it registers {endpoints}")
     waiting.check_all(server.client)
     a_unit_publishes_all_or_nothing(server)
+    a_pipeline_shares_its_commits(server)
     the_list_has_the_clients_of_all_loops(server)
     a_client_that_left_much_input_takes_nothing(server)
     clients_do_not_take_it_for_a_cluster(server)

@@ -2,7 +2,7 @@
 """Checks of commands that wait, for one server and for a cluster. `connect` returns a new client of one server."""
 from concurrent.futures import ThreadPoolExecutor
 
-from world import Push, check, until
+from world import Push, check, encode, until
 
 
 def blocked(r, count):
@@ -130,6 +130,31 @@ def a_transaction_may_use_its_connection(connect):
     other.close()
 
 
+def a_pipeline_may_hold_anything(connect):
+    r, other = connect(), connect()
+    other("SUBSCRIBE", "mixed")
+    r("DEL", "m", "gate")
+    queued = ["OK", "QUEUED"]
+    steps = [([["INCR", "m"], ["PUBLISH", "mixed", 1], ["PING"], ["SELECT", 0], ["ECHO", "e"]], [1, 1, "PONG", "OK", b"e"]),
+             ([["MULTI"], ["INCR", "m"], ["PUBLISH", "mixed", 2], ["BLPOP", "gate", 0], ["EXEC"]],
+              [*queued, "QUEUED", "QUEUED", [2, 1, None]]),
+             ([["MULTI"], ["EXEC"]], ["OK", []]),
+             ([["WATCH", "m"], ["INCR", "m"], ["MULTI"], ["PUBLISH", "mixed", "no"], ["EXEC"]], ["OK", 3, *queued, None]),
+             ([["MULTI"], ["INCR", "m"], ["EXEC"]], [*queued, [4]]),
+             ([["WATCH", "m"], ["INCR", "m"], ["UNWATCH"], ["MULTI"], ["INCR", "m"], ["EXEC"]], ["OK", 5, "OK", *queued, [6]]),
+             ([["PUBLISH", "mixed", 3], ["WATCH", "m"]], [1, "OK"])]
+    r.sock.sendall(b"".join(encode(c) for commands, _ in steps for c in commands) + encode(["BLPOP", "gate", 0]))
+    for commands, expected in steps:
+        replies = [r.read() for _ in commands]
+        check(replies == expected, f"{commands}: {replies}")
+    check([other.read()[2] for _ in range(3)] == [b"1", b"2", b"3"], "the messages")
+    connect().pipeline([["INCR", "m"], ["RPUSH", "gate", "open"]])
+    check(r.read() == [b"gate", b"open"], "the blocked command at its end")
+    replies = r.pipeline([["MULTI"], ["INCR", "m"], ["EXEC"]] * 2)
+    check(replies[2::3] == [None, [8]], f"the last WATCH holds for one more transaction: {replies}")
+    other.close()
+
+
 def replies_may_be_turned_off(connect):
     r = connect()
     for command in (["DEL", "n"], ["CLIENT", "REPLY", "SKIP"], ["INCR", "n"], ["INCR", "n"], ["CLIENT", "REPLY", "OFF"], ["NONE"],
@@ -153,5 +178,5 @@ def check_all(connect):
     connect().gives("OK", "FLUSHDB")
     for test in (pops_wait, a_push_has_served_the_oldest, a_client_that_has_gone_takes_nothing, each_job_is_taken_once,
                  watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection,
-                 replies_may_be_turned_off, a_skipped_command_may_take_several_requests):
+                 a_pipeline_may_hold_anything, replies_may_be_turned_off, a_skipped_command_may_take_several_requests):
         test(connect)

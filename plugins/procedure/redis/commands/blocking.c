@@ -127,17 +127,31 @@ void cmd_watch(struct call *c)
     reply_ok(c->out);
 }
 
-/* Within MULTI it has no effect. Otherwise the transport answers it. */
+void watches_end(struct request *r)
+{
+    struct kvs_buf nothing;
+
+    if (r->context.len > 0 || r->notes.len > r->watches_at) {
+        buf_init(&nothing, r->db);
+        note_add(r, NOTE_UNWATCH, &nothing);
+    }
+    r->context.len = 0;
+    r->watches_at = r->notes.len;
+}
+
 void cmd_unwatch(struct call *c)
 {
+    if (c->place == CALL_ALONE) {
+        watches_end(c->request);
+    }
     reply_ok(c->out);
 }
 
 /* A new leader cannot tell whether a key that is missing has changed. That must be an error: some
  * programs take the usual reply to mean that somebody else has done their work. */
-int watches_hold(struct request *r)
+static int stamps_hold(struct request *r, struct kvs_slice stamps)
 {
-    struct kvs_reader watches = kvs_read_begin(r->context);
+    struct kvs_reader watches = kvs_read_begin(stamps);
     struct kvs_txn_item item;
     struct stamped s;
 
@@ -154,6 +168,20 @@ int watches_hold(struct request *r)
         return 0;
     }
     return 1;
+}
+
+int watches_hold(struct request *r)
+{
+    struct kvs_reader notes = kvs_read_begin(kvs_buf_slice(&r->notes));
+    int holds = stamps_hold(r, r->context);
+    struct kvs_slice body;
+    enum note_kind kind;
+
+    (void)kvs_read_bytes(&notes, r->watches_at);
+    while (holds && note_next(&notes, &kind, &body)) {
+        holds = kind != NOTE_WATCH || stamps_hold(r, body);
+    }
+    return holds;
 }
 
 /* ---- waiting --------------------------------------------------------------------------------- */

@@ -60,7 +60,9 @@ void blocked_wait(struct request *r); /* FRAME_WAIT */
 /* Before and after the commands of a request. */
 void blocked_resume(struct request *r);
 void blocked_serve(struct request *r);
-int watches_hold(struct request *r); /* FRAME_EXEC; otherwise it replies */
+/* Checks the watches of the context and of this frame. If a key has changed, replies to EXEC. */
+int watches_hold(struct request *r);
+void watches_end(struct request *r);
 
 /* ---- zsets.c --------------------------------------------------------------------------------- */
 

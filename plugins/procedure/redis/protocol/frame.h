@@ -40,6 +40,10 @@ enum frame_kind {
     FRAME_SUBSCRIBER = 5,
     FRAME_LEAVE = 6,   /* ends all subscriptions; the same context */
     FRAME_UNBLOCK = 7, /* the command with this context of a NOTE_BLOCK is given up */
+    /* A pipeline that may also have whole transactions from MULTI to EXEC, PUBLISH, UNWATCH, and
+     * SELECT of its own database. The context is that of a FRAME_EXEC. The offset of a NOTE_GAP
+     * counts from the beginning of the replies. 0.3 refuses it. */
+    FRAME_MIXED = 8,
 };
 
 enum note_kind {
@@ -57,6 +61,16 @@ enum note_kind {
     /* A reply is missing in the array of an EXEC: u32 offset behind the head of that; the command
      * that the transport has to execute for it, or nothing for that of the last NOTE_PUBLISH. */
     NOTE_GAP = 8,
+    NOTE_UNWATCH = 9, /* in a FRAME_MIXED: the watches up to here have ended */
 };
+
+/* Reads the next note. Returns 0 at the end. */
+static inline int note_next(struct kvs_reader *notes, enum note_kind *ret_kind,
+                            struct kvs_slice *ret_body)
+{
+    *ret_kind = (enum note_kind)kvs_read_u8(notes);
+    *ret_body = kvs_read_sized(notes);
+    return !notes->failed;
+}
 
 #endif
