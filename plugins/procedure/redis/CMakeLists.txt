@@ -9,9 +9,10 @@ target_link_libraries(redis-protocol PUBLIC kvs::sdk PRIVATE kvs-flags)
 
 kvs_plugin(KIND procedure NAME redis
   SOURCES redis.c call.c store/cleaner.c store/collection.c store/types.c store/values.c
-    store/waiters.c store/walk.c
+    store/waiters.c store/walk.c store/topics.c store/lines.c
     commands/algebra.c commands/bits.c commands/blocking.c commands/channels.c commands/glob.c
     commands/hashes.c commands/keys.c commands/lists.c commands/ranges.c commands/scan.c commands/server.c
     commands/sets.c commands/streams.c commands/strings.c commands/zsets.c
+    commands/intents.c
     lua/calls.c lua/interpreter.c lua/msgpack.c lua/patterns.c lua/sandbox.c lua/scripts.c lua/struct.c
   LIBS redis-protocol PkgConfig::LUA PkgConfig::GNUTLS PkgConfig::XXHASH)

@@ -5,10 +5,12 @@
 
 #include "commands/commands.h"
 #include "lua/lua_private.h"
+#include "store/topics.h"
 #include "store/waiters.h"
 
 #define ARGV_SMALL   16u
 #define OUTPUT_TURN  (1u << 20) /* with so much output, the rest of a pipeline has to wait */
+#define PREVIEW_NS   2000000u   /* for finding out to which channels later scripts publish */
 #define QUEUED_STEPS 64u        /* what a command of a transaction counts as, for the time limit */
 
 KVS_STATIC_ASSERT(OUTPUT_TURN + PUBLISHED_SIZE_MAX < KVS_PROCEDURE_INPUT_MAX, "they fit a frame");
@@ -46,6 +48,7 @@ static struct unit unit_begin(struct request *r)
 {
     r->out.len_max = r->out.buf->len + REPLY_SIZE_MAX;
     r->has_written = 0;
+    kvs_buf_clear(&r->clearance.channels);
     r->scripts_ns = r->steps = r->began_ns = r->published_size = 0;
     return (struct unit){r->out.buf->len, r->notes.len};
 }
@@ -107,21 +110,35 @@ static void reply_failure(struct request *r)
     }
 }
 
-/* If the unit has failed, undoes it and replaces its reply. */
-static void unit_end(struct request *r, struct unit u)
+static void unit_undo(struct request *r, struct unit u)
 {
-    size_t size = r->out.buf->len - u.output_len + r->notes.len - u.notes_len;
-
-    if (KVS_LIKELY(r->failure == 0 && !r->out.is_over && size <= REPLY_SIZE_MAX)) {
-        return;
-    }
     r->txn->undo(r->txn);
     r->out.buf->len = u.output_len;
     r->out.is_over = 0;
     r->notes.len = u.notes_len;
     r->progress = UNIT_DONE;
-    reply_failure(r);
+}
+
+/* If the unit has failed, undoes it and replaces its reply. If it has to ask before it publishes,
+ * leaves it to unit_ask. */
+static void unit_end(struct request *r, struct unit u)
+{
+    size_t size = r->out.buf->len - u.output_len + r->notes.len - u.notes_len;
+    struct clearance *has = &r->clearance;
+
+    if (KVS_UNLIKELY(r->failure != 0 || r->out.is_over || size > REPLY_SIZE_MAX)) {
+        unit_undo(r, u);
+        reply_failure(r);
+    } else if (has->is_missing && has->kind == CLEARANCE_REFUSED) {
+        unit_undo(r, u);
+        reply_line(&r->out, '-', has->rest);
+    } else if (has->is_missing) {
+        r->progress = UNIT_UNFINISHED;
+        return;
+    }
     r->failure = 0;
+    has->is_missing = 0;
+    has->kind = has->kind == CLEARANCE_FINAL && has->rest.len > 0 ? CLEARANCE_GIVEN : has->kind;
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */
@@ -206,6 +223,25 @@ static void taken_execute(struct request *r, const struct taken *t, int is_alone
     }
 }
 
+/* Undoes a unit that lacks a clearance, and asks for one. Before that, it tries the scripts among
+ * the later commands, so that they need not ask again and can share its commit. */
+static void unit_ask(struct request *r, struct unit u, struct kvs_slice later)
+{
+    uint64_t until_ns = kvs_mono_ns(r->db->host) + PREVIEW_NS;
+    struct taken t;
+
+    while (r->failure == 0 && !r->out.is_over && kvs_mono_ns(r->db->host) < until_ns &&
+           take(&later, &t)) {
+        if (taken_is(&t, "evalsha") || taken_is(&t, "eval") || taken_is(&t, "fcall")) {
+            taken_execute(r, &t, 0);
+        }
+    }
+    unit_undo(r, u);
+    r->failure = 0;
+    r->progress = UNIT_UNFINISHED;
+    note_add(r, NOTE_ASK, &r->clearance.channels);
+}
+
 /* Executes the commands after a MULTI as one unit, and removes them with their EXEC. Returns 0 if
  * they are malformed. */
 static int run_transaction(struct request *r, struct kvs_slice *commands)
@@ -262,14 +298,16 @@ static int run_pipeline(struct request *r, struct kvs_slice *commands)
 {
     while (commands->len > 0) {
         struct kvs_slice before = *commands;
-        size_t output_len = r->out.buf->len;
+        struct unit start = {r->out.buf->len, r->notes.len};
 
         if (!run_next(r, commands)) {
             return KVS_EINVAL;
         }
+        if (r->clearance.is_missing) {
+            unit_ask(r, start, *commands);
+        }
         if (r->progress == UNIT_UNFINISHED) {
             *commands = before;
-            r->out.buf->len = output_len;
         }
         if (r->progress != UNIT_DONE || r->out.buf->len + r->notes.len > OUTPUT_TURN ||
             !r->txn->begin(r->txn)) {
@@ -282,6 +320,7 @@ static int run_pipeline(struct request *r, struct kvs_slice *commands)
 /* Executes all commands as one unit. */
 static int run_unit(struct request *r, struct kvs_slice *commands)
 {
+    struct kvs_slice all = *commands;
     struct unit u = unit_begin(r);
     uint64_t replies = 0;
 
@@ -299,6 +338,10 @@ static int run_unit(struct request *r, struct kvs_slice *commands)
     }
     unit_end(r, u);
     commands->len = 0;
+    if (r->clearance.is_missing) {
+        unit_ask(r, u, *commands);
+        *commands = all;
+    }
     return 0;
 }
 
@@ -306,6 +349,7 @@ static int run_unit(struct request *r, struct kvs_slice *commands)
 
 static int run_commands(struct request *r, struct kvs_slice *commands)
 {
+    size_t len = commands->len;
     int rc;
 
     switch (r->kind) {
@@ -316,6 +360,11 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         blocked_resume(r);
         return run_pipeline(r, commands);
     case FRAME_PUBLISH:
+        rc = run_pipeline(r, commands);
+        if (commands->len == 0) {
+            intent_close(r);
+        }
+        return rc;
     case FRAME_MIXED:
         return run_pipeline(r, commands);
     case FRAME_EXEC:
@@ -332,13 +381,49 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
             return 0;
         }
         rc = run_pipeline(r, commands);
-        subscriber_end(r);
+        subscriber_end(r, len - commands->len);
         return rc;
     case FRAME_LEAVE:
         subscriber_leave(r);
         return 0;
+    case FRAME_LINE:
+        line_poll(r);
+        return 0;
+    case FRAME_LINE_LEAVE:
+        line_leave(r, *commands);
+        commands->len = 0;
+        return 0;
+    case FRAME_INTENT:
+        return intent_open(r, *commands);
+    case FRAME_DOUBT:
+        intent_doubt(r);
+        return 0;
     default:
         return KVS_EINVAL;
+    }
+}
+
+static void additions_read(struct request *r, struct kvs_slice additions)
+{
+    struct kvs_reader all = kvs_read_begin(additions);
+
+    while (all.rest.len > 0) {
+        uint32_t kind = kvs_read_u8(&all);
+        struct kvs_reader body = kvs_read_begin(kvs_read_sized(&all));
+
+        if (kind == ADDED_MEMBER) {
+            r->member = body.rest;
+        } else if (kind == ADDED_CLEARANCE) {
+            r->clearance.kind = (enum clearance_kind)kvs_read_u8(&body);
+            r->clearance.rest = body.rest;
+        }
+    }
+}
+
+static void lines_wake(struct database *db, struct kvs_txn *txn)
+{
+    for (struct kvs_slice key; (key = lines_next_woken(db)).len > 0;) {
+        txn->wake(txn, key);
     }
 }
 
@@ -354,7 +439,7 @@ static int run_frame(struct request *r, struct kvs_slice input)
     r->facts = kvs_read_sized(&in);
     r->context = kvs_read_sized(&in);
     if (format > FRAME_FORMAT) {
-        (void)kvs_read_sized(&in); /* the additions */
+        additions_read(r, kvs_read_sized(&in));
     }
     commands = in.rest;
     rc = in.failed || format < FRAME_FORMAT ? KVS_EINVAL : run_commands(r, &commands);
@@ -395,6 +480,7 @@ static int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input,
         return kvs_err(err, KVS_EINVAL, "the table of a Redis database needs the index btree");
     }
     buf_init(&r.notes, r.db);
+    buf_init(&r.clearance.channels, r.db);
     if (input.len > 0 && input.ptr[0] == '\0') {
         rc = run_frame(&r, input);
     } else {
@@ -403,6 +489,8 @@ static int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input,
     }
     output->failed |= r.notes.failed;
     kvs_buf_fini(&r.notes);
+    kvs_buf_fini(&r.clearance.channels);
+    lines_wake(r.db, txn);
     if (rc == KVS_EINVAL) {
         return kvs_err(err, rc, "send Redis commands, as arrays of RESP or as lines of words");
     }
@@ -432,15 +520,18 @@ static void redis_close(void *state)
     cleaner_free(db);
     scans_free(db);
     waiters_free(db);
-    channels_free(db);
+    topics_free(db);
+    intents_free(db);
     interpreter_free(db);
     kvs_free(db->host, &redis_memory, db, sizeof *db);
 }
 
 static int redis_upkeep(void *state, struct kvs_txn *txn)
 {
-    channels_upkeep(state);
+    lines_upkeep(state);
+    intents_upkeep(state);
     waiters_upkeep(state, txn);
+    lines_wake(state, txn);
     return cleaner_step(state, txn);
 }
 
@@ -449,6 +540,19 @@ static uint64_t redis_removed(void *state, const struct kvs_txn_item *item)
     struct kvs_txn_item plain = item_unwrap(*item);
 
     return cleaner_note(state, &plain);
+}
+
+static int redis_observes(const void *state)
+{
+    return topic_first(state, TOPIC_WAIT) != NULL;
+}
+
+static void redis_changed(void *state, const struct kvs_change *change)
+{
+    blocked_notice(state, change);
+    for (struct kvs_slice key; (key = lines_next_woken(state)).len > 0;) {
+        change->wake(change, key);
+    }
 }
 
 static int redis_init(const struct kvs_host *host, const void *conf, void **ret_self,
@@ -481,6 +585,8 @@ static const struct kvs_procedure_ops ops = {
     .close = redis_close,
     .upkeep = redis_upkeep,
     .removed = redis_removed,
+    .observes = redis_observes,
+    .changed = redis_changed,
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_PROCEDURE, .name = "redis", .version = "1.0.0",

@@ -66,12 +66,22 @@ struct database {
     struct cleaner *cleaner;
     struct scans *scans;
     struct waiters *waiters;
-    struct channels *channels;
+    struct topics *topics;
+    struct intents *intents;
     struct interpreter *interpreter;
     /* The last script that was stopped, and when. */
     char stopped_sha[48];
     uint64_t stopped_ns;
     uint64_t penalty_ends_ns[COMMAND_COUNT]; /* of commands that were stopped */
+};
+
+/* What the ADDED_CLEARANCE of a frame allows; see commands/intents.c. */
+struct clearance {
+    enum clearance_kind kind; /* 0: its transport does not know them */
+    struct kvs_slice rest;
+    size_t found_at;
+    uint32_t is_missing;     /* it does not cover the current unit */
+    struct kvs_buf channels; /* to which the scripts of that have published */
 };
 
 /* One run of the procedure. */
@@ -80,6 +90,9 @@ struct request {
     struct kvs_txn *txn;
     uint32_t kind; /* enum frame_kind; 0: plain input */
     struct kvs_slice facts, context;
+    struct kvs_slice member;       /* the body of its ADDED_MEMBER */
+    struct subscriber *subscriber; /* that of its connection, if it has one; see store/topics.h */
+    struct clearance clearance;
     struct out out;
     struct kvs_buf notes;
     size_t watches_at;     /* the watches in the notes before this have ended */

@@ -7,11 +7,15 @@
  *             '-|------' none                v
  *               '-- its time is over -----> end  <-- an error; the connection closes
  *
- * A wait takes nothing. Only a try does, and it is sent only if the client is still there. */
+ * A wait makes the connection a member of a line, which wakes it. A leader of 0.3 lets the request
+ * wait instead. A wait takes nothing. Only a try does, and it is sent only if the client is still there. */
 #include "resp_private.h"
+
+static void on_told(struct member *m, enum event_kind kind, struct kvs_slice body);
 
 void blocked_init(struct conn *c)
 {
+    c->blocked.member.told = on_told;
     conn_buf_init(c, &c->blocked.note);
 }
 
@@ -68,8 +72,15 @@ int blocked_wait(struct conn *c)
     return 1;
 }
 
-/* Nothing is lost if a wait fails, so the next try may as well find out what is wrong. */
-int blocked_waited(struct conn *c, int has_news, int has_failed)
+static void wait_end(struct conn *c, int is_known)
+{
+    member_leave(&c->blocked.member, is_known);
+    kvs_timer_end(c->hub->host, &c->blocked.timer);
+}
+
+/* Nothing is lost if a wait fails, so the next try may as well find out what is wrong. Returns
+ * whether there is one. */
+static int try_again(struct conn *c, int has_news, int has_failed)
 {
     int is_worth_a_try = has_news || (has_failed && now_ms(c) < c->blocked.until_ms);
     struct block_note note;
@@ -79,6 +90,44 @@ int blocked_waited(struct conn *c, int has_news, int has_failed)
     }
     note = block_note_read(kvs_buf_slice(&c->blocked.note));
     job_retry(c, note.context, note.command, has_failed);
+    return 1;
+}
+
+static void on_told(struct member *m, enum event_kind kind, struct kvs_slice body)
+{
+    struct conn *c = m->conn;
+
+    wait_end(c, 0);
+    job_interrupt(c);
+    if (!try_again(c, kind == EVENT_WAKE && body.len > 0 && body.ptr[0] != 0, kind != EVENT_WAKE)) {
+        job_go_on(c);
+    }
+}
+
+static void on_time(void *arg)
+{
+    struct conn *c = arg;
+
+    c->blocked.timer = NULL;
+    conn_wake(c);
+    blocked_end(c, BLOCKED_TIME);
+    job_go_on(c);
+}
+
+int blocked_waited(struct conn *c, int has_news, int has_failed)
+{
+    const struct kvs_host *host = c->hub->host;
+    struct blocked *b = &c->blocked;
+    uint64_t at_ms = now_ms(c);
+
+    if (has_news || has_failed || b->member.line == NULL) {
+        wait_end(c, has_failed && c->job.call->status >= 500);
+        return try_again(c, has_news, has_failed);
+    }
+    if (b->until_ms != UINT64_MAX) {
+        b->timer = host->timer_start(host->ctx, b->until_ms > at_ms ? b->until_ms - at_ms : 0, 0,
+                                     on_time, c);
+    }
     return 1;
 }
 
@@ -97,6 +146,7 @@ void blocked_end(struct conn *c, enum blocked_end why)
     if (!b->is_on) {
         return;
     }
+    wait_end(c, 1);
     if (why == BLOCKED_TIME) {
         reply_null_array(&c->out);
     }

@@ -10,35 +10,67 @@
 #include "resp_private.h"
 
 #define PAUSE_MS       20u
+#define PAUSES_PER_MS  10u /* of a loop: thousands of clients may wait for the same leader */
 #define FRAME_KEPT_MAX (512u << 10)
 #define ERROR_SIZE     600u
+#define FOR_CHANNELS                                                                               \
+    (1u << FRAME_PUBLISH | 1u << FRAME_SUBSCRIBER | 1u << FRAME_LEAVE | 1u << FRAME_INTENT |       \
+     1u << FRAME_DOUBT)
 #define NOT_AUTHORIZED "NOAUTH Authentication required."
 
 static void request_send(struct call *call, const char *method);
 
 static const struct kvs_host *host_of(const struct call *call)
 {
-    return call->conn->hub->host;
+    return call->hub->host;
+}
+
+static struct call *call_alloc(struct hub *hub)
+{
+    struct call *call = kvs_xcalloc(hub->host, &resp_memory, sizeof *call);
+
+    call->hub = hub;
+    kvs_buf_init(&call->frame, hub->host, &resp_memory);
+    kvs_buf_init(&call->authorization, hub->host, &resp_memory);
+    return call;
 }
 
 struct call *call_new(struct conn *c)
 {
-    struct call *call = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *call);
+    struct call *call = call_alloc(c->hub);
 
     call->conn = c;
-    kvs_buf_init(&call->frame, c->hub->host, &resp_memory);
     conn_hold(c);
     return call;
 }
 
+struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice authorization)
+{
+    struct call *call = call_alloc(hub);
+
+    call->line = line;
+    kvs_buf_append(&call->authorization, authorization.ptr, authorization.len);
+    return call;
+}
+
+static struct kvs_slice authorization_of(const struct call *call)
+{
+    return kvs_buf_slice(call->conn != NULL ? &call->conn->authorization : &call->authorization);
+}
+
 static void call_free(struct call *call)
 {
+    const struct kvs_host *host = host_of(call);
     struct conn *c = call->conn;
 
-    kvs_timer_end(c->hub->host, &call->timer);
+    call->hub->paused_count -= call->timer != NULL;
+    kvs_timer_end(host, &call->timer);
     kvs_buf_fini(&call->frame);
-    kvs_free(c->hub->host, &resp_memory, call, sizeof *call);
-    conn_release(c);
+    kvs_buf_fini(&call->authorization);
+    kvs_free(host, &resp_memory, call, sizeof *call);
+    if (c != NULL) {
+        conn_release(c);
+    }
 }
 
 static void cancel(struct call *call)
@@ -67,7 +99,7 @@ static int is_unwanted(const struct call *call)
 {
     const struct conn *c = call->conn;
 
-    return (c->has_ended || c->state == CONN_DEAD) && call->may_write && !call->has_created &&
+    return call->may_write && (c->has_ended || c->state == CONN_DEAD) && !call->has_created &&
            call->database != CHANNELS_DB;
 }
 
@@ -83,7 +115,7 @@ void call_doubt(struct call *call)
 void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct kvs_slice context)
 {
     const struct conn *c = call->conn;
-    const char head[] = {0, FRAME_FORMAT, (char)kind, (char)c->out.protocol};
+    const char head[] = {0, FRAME_FORMAT, (char)kind, (char)(c == NULL ? 2 : c->out.protocol)};
     struct kvs_buf facts;
 
     if (call->frame.cap > FRAME_KEPT_MAX) {
@@ -91,7 +123,7 @@ void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct
     }
     kvs_buf_clear(&call->frame);
     kvs_buf_append(&call->frame, head, sizeof head);
-    if (with_facts) {
+    if (with_facts && c != NULL) {
         kvs_buf_init(&facts, c->hub->host, &resp_memory);
         about_server(c, &facts);
         kvs_buf_sized(&call->frame, kvs_buf_slice(&facts));
@@ -100,13 +132,42 @@ void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct
         kvs_buf_u8(&call->frame, 0);
     }
     kvs_buf_sized(&call->frame, context);
+    call->head_len = call->frame.len;
     call->kind = kind;
-    call->database = kind == FRAME_PUBLISH || kind == FRAME_SUBSCRIBER || kind == FRAME_LEAVE
-                         ? CHANNELS_DB
-                         : c->database;
+    call->database = c == NULL || (1u << kind & FOR_CHANNELS) != 0 ? CHANNELS_DB : c->database;
     call->may_write = call->is_delayed = 0;
     call->may_create = 1;
-    call->wait_ms = 0;
+    call->wait_ms = call->intent = 0;
+}
+
+void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head,
+               struct kvs_slice rest)
+{
+    struct kvs_buf *frame = &call->frame, additions;
+    struct kvs_reader former;
+
+    if (frame->failed) {
+        return;
+    }
+    former = kvs_read_begin(kvs_slice(frame->ptr + call->head_len, frame->len - call->head_len));
+    former.rest = kvs_read_sized(&former);
+    kvs_buf_init(&additions, host_of(call), &resp_memory);
+    kvs_buf_append(&additions, former.rest.ptr, former.rest.len);
+    kvs_buf_u8(&additions, (uint8_t)kind);
+    kvs_buf_varint(&additions, head.len + rest.len);
+    kvs_buf_append(&additions, head.ptr, head.len);
+    kvs_buf_append(&additions, rest.ptr, rest.len);
+    frame->ptr[1] = FRAME_FORMAT_ADDED;
+    frame->len = call->head_len;
+    kvs_buf_sized(frame, kvs_buf_slice(&additions));
+    frame->failed |= additions.failed;
+    kvs_buf_fini(&additions);
+}
+
+int call_is_too_new(const struct call *call)
+{
+    return call->status == 400 && !call->frame.failed &&
+           (call->kind >= FRAME_MIXED || call->frame.ptr[1] != FRAME_FORMAT);
 }
 
 int output_read(struct kvs_slice bytes, struct output *ret)
@@ -126,10 +187,10 @@ int output_read(struct kvs_slice bytes, struct output *ret)
 
 static struct kvs_slice header_of(struct kvs_request *req, const char *name, uint32_t nth)
 {
-    const struct conn *c = ((struct call *)req)->conn;
+    struct kvs_slice authorization = authorization_of((struct call *)req);
 
-    return nth == 0 && c->authorization.len > 0 && strcmp(name, "Authorization") == 0
-               ? kvs_buf_slice(&c->authorization)
+    return nth == 0 && authorization.len > 0 && strcmp(name, "Authorization") == 0
+               ? authorization
                : kvs_slice(NULL, 0);
 }
 
@@ -150,7 +211,7 @@ static struct kvs_slice param_of(struct kvs_request *req, const char *name, uint
 
 static void table_name(struct call *call)
 {
-    const char *prefix = call->conn->hub->resp->conf->table_prefix;
+    const char *prefix = call->hub->resp->conf->table_prefix;
     char text[NUMBER_TEXT_SIZE];
     struct kvs_slice rest = call->database == CHANNELS_DB ? kvs_slice_str("channels")
                                                           : integer_text(call->database, text);
@@ -171,13 +232,13 @@ static int request_route(struct call *call, const char *method)
 
     *req = (struct kvs_request){.magic = KVS_REQUEST_MAGIC,
                                 .size = sizeof *req,
-                                .loop = call->conn->hub->loop,
+                                .loop = call->hub->loop,
                                 .method_name = method,
                                 .header = header_of,
                                 .param = param_of,
                                 .done = on_response,
                                 .transport = "resp",
-                                .peer = call->conn->peer};
+                                .peer = call->conn != NULL ? call->conn->peer : ""};
     kvs_arena_init(&req->arena, host, NULL, 0);
     return host->route(host->ctx, req);
 }
@@ -204,7 +265,7 @@ static void remains_free(struct remains *r)
 
 const char *token_refusal(struct conn *c, struct identity *ret)
 {
-    struct call call = {.conn = c, .database = c->database};
+    struct call call = {.hub = c->hub, .conn = c, .database = c->database};
     struct remains remains;
 
     table_name(&call);
@@ -235,23 +296,26 @@ static void on_pause_over(void *arg)
     struct call *call = arg;
 
     call->timer = NULL;
+    call->hub->paused_count--;
     frame_send(call);
 }
 
 static void pause_for(struct call *call, uint64_t ms)
 {
     call->state = CALL_PAUSED;
+    call->hub->paused_count++;
     call->timer = host_of(call)->timer_start(host_of(call)->ctx, ms, 0, on_pause_over, call);
 }
 
 static int has_time(struct call *call)
 {
-    const struct resp *r = call->conn->hub->resp;
+    const struct resp *r = call->hub->resp;
     uint64_t now_ns = kvs_mono_ns(r->host);
     uint64_t limit_ms = call->wait_ms > 0 ? call->wait_ms : r->conf->retry_timeout_ms;
 
     call->first_ns = call->first_ns == 0 ? now_ns : call->first_ns;
-    return now_ns - call->first_ns < limit_ms * 1000000 && call->conn->state != CONN_DEAD &&
+    return now_ns - call->first_ns < limit_ms * 1000000 &&
+           (call->conn == NULL || call->conn->state != CONN_DEAD) &&
            !atomic_load_explicit(&r->is_draining, memory_order_relaxed);
 }
 
@@ -272,15 +336,15 @@ static void error_text(const struct call *call, int was_creating, const struct k
     }
     if (call->status == 401) {
         (void)snprintf(text, ERROR_SIZE, NOT_AUTHORIZED "%s%.400s",
-                       call->conn->authorization.len > 0 ? " " : "",
-                       call->conn->authorization.len > 0 ? p->detail : "");
+                       authorization_of(call).len > 0 ? " " : "",
+                       authorization_of(call).len > 0 ? p->detail : "");
     } else if (was_creating && call->status == 403) {
         (void)snprintf(
             text, ERROR_SIZE,
             "ERR table '%s' does not exist, and this token may not create it. Run: kvsctl "
             "tables create %s --partitions 1 --max-value-bytes 16MiB",
             call->table, call->table);
-    } else if (!was_creating && call->may_write && p->outcome != KVS_OUTCOME_NOT_APPLIED) {
+    } else if (call->is_in_doubt) {
         (void)snprintf(text, ERROR_SIZE, "ERR outcome unknown: %.400s", p->detail);
     } else {
         (void)snprintf(text, ERROR_SIZE, "%s table '%s': %.400s", code, call->table, p->detail);
@@ -295,9 +359,12 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
     char text[ERROR_SIZE];
 
     kvs_problem_read(body, &p);
-    if (call->conn->hub->is_stopped) {
+    call->is_in_doubt = !was_creating && call->may_write && call->kind != FRAME_INTENT &&
+                        p.outcome != KVS_OUTCOME_NOT_APPLIED;
+    if (call->hub->is_stopped) {
         call->done(call, kvs_slice(NULL, 0), "ERR this server is stopping");
-    } else if (call->status < 400 || (call->status == 403 && call->may_write && !was_creating)) {
+    } else if (call->status < 400 || (call->status == 403 && call->may_write && !was_creating &&
+                                      call->kind != FRAME_INTENT)) {
         /* The table exists now. Or the token may only read, which some of the commands do. */
         call->may_write = call->may_write && was_creating;
         pause_for(call, 0);
@@ -305,22 +372,12 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
         call->has_created = 1;
         request_send(call, "procedures.prepare");
     } else if (is_passing && p.retryable && strcmp(p.code, "storage_failed") != 0 &&
-               (was_creating || !call->may_write || p.outcome == KVS_OUTCOME_NOT_APPLIED) &&
-               has_time(call) && !is_unwanted(call)) {
-        pause_for(call, PAUSE_MS);
+               !call->is_in_doubt && has_time(call) && !is_unwanted(call)) {
+        pause_for(call, PAUSE_MS + call->hub->paused_count / PAUSES_PER_MS);
     } else {
         error_text(call, was_creating, &p, text);
         call->done(call, kvs_slice(NULL, 0), text);
     }
-}
-
-static void on_response(struct kvs_request *req)
-{
-    struct call *call = (struct call *)req;
-
-    call->is_answered = 1;
-    STAILQ_INSERT_TAIL(&call->conn->answered, call, answered);
-    conn_wake(call->conn);
 }
 
 static void collect(struct call *call)
@@ -342,6 +399,25 @@ static void collect(struct call *call)
     remains_free(&remains);
 }
 
+static void on_collection(struct kvs_task *task)
+{
+    collect(KVS_CONTAINER_OF(task, struct call, collection));
+}
+
+static void on_response(struct kvs_request *req)
+{
+    struct call *call = (struct call *)req;
+
+    call->is_answered = 1;
+    if (call->conn == NULL) {
+        call->collection.run = on_collection;
+        host_of(call)->defer(host_of(call)->ctx, &call->collection);
+        return;
+    }
+    STAILQ_INSERT_TAIL(&call->conn->answered, call, answered);
+    conn_wake(call->conn);
+}
+
 void calls_collect(struct conn *c)
 {
     while (!STAILQ_EMPTY(&c->answered)) {
@@ -357,6 +433,7 @@ static void request_send(struct call *call, const char *method)
     const struct kvs_host *host = host_of(call);
     struct kvs_request *req = &call->req;
 
+    call->is_in_doubt = 0;
     call->state = strcmp(method, "procedures.prepare") == 0 ? CALL_CREATING : CALL_SENT;
     if (request_route(call, method) != 0) {
         on_response(req);
@@ -411,7 +488,7 @@ void call_send_last(struct call *call)
 {
     call->done = call_last_done;
     call->may_create = 0;
-    if (call->conn->hub->is_stopped) {
+    if (call->hub->is_stopped) {
         call_free(call);
     } else {
         call_send(call);

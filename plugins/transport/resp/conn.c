@@ -13,6 +13,7 @@
 #define READ_AHEAD_MAX (1u << 20)   /* input that is read while earlier commands are not done */
 #define KEPT_SIZE_MAX  (256u << 10) /* a larger buffer is freed as soon as it is empty */
 #define STALL_MS       60000u       /* for a handshake, and for a client that must read */
+#define BACKLOG_MS     2000u        /* the same for a subscriber with a large backlog */
 #define TURN_NS        2000000u
 
 static const struct resp_conf *conf_of(const struct conn *c)
@@ -36,8 +37,7 @@ void conn_state_set(struct conn *c, enum conn_state to)
 
 /* ---- buffers --------------------------------------------------------------------------------- */
 
-/* Updates the connection's share of all buffers. Returns 0 if one has run out of memory. */
-static int buffers_count(struct conn *c)
+int conn_weigh(struct conn *c)
 {
     struct weight w = {0};
 
@@ -50,6 +50,8 @@ static int buffers_count(struct conn *c)
     multi_weigh(&c->multi, &w);
     gaps_weigh(&c->gaps, &w);
     blocked_weigh(&c->blocked, &w);
+    clearance_weigh(&c->clearance, &w);
+    backlog_count(c);
     if (w.size != c->counted) {
         (void)atomic_fetch_add_explicit(&c->hub->resp->buffer_bytes, w.size - c->counted,
                                         memory_order_relaxed);
@@ -102,7 +104,7 @@ void conn_release(struct conn *c)
     kvs_buf_fini(&c->muted);
     kvs_buf_fini(&c->authorization);
     kvs_buf_fini(&c->name);
-    (void)buffers_count(c);
+    (void)conn_weigh(c);
     kvs_free(c->hub->host, &resp_memory, c, sizeof *c);
 }
 
@@ -112,6 +114,7 @@ static void parts_end(struct conn *c)
     blocked_end(c, BLOCKED_GONE);
     job_end(c);
     subscriber_end(c);
+    clearance_end(c);
     multi_end(&c->multi);
     gaps_end(&c->gaps);
 }
@@ -130,6 +133,9 @@ void conn_close(struct conn *c)
     conn_state_set(c, CONN_DEAD);
     LIST_REMOVE(c, others);
     parts_end(c);
+    kvs_buf_fini(&c->output);
+    c->sent = 0;
+    (void)conn_weigh(c);
     (void)atomic_fetch_sub_explicit(&r->conn_count, 1, memory_order_relaxed);
     r->host->metric_add(r->host->ctx, r->connections, -1);
     c->holds--; /* that of the socket */
@@ -144,7 +150,7 @@ void conn_refuse(struct conn *c, const char *error)
         reply_line(&c->out, '-', kvs_slice_str(error));
     }
     /* If a part has run out of memory, replies may be missing, and the output must not be sent. */
-    c->output.failed |= !buffers_count(c);
+    c->output.failed |= !conn_weigh(c);
     conn_state_set(c, CONN_CLOSING);
     parts_end(c);
 }
@@ -174,6 +180,18 @@ static void send_output(struct conn *c)
         c->stalled_ms = 0;
     }
     buffer_compact(&c->output, &c->sent);
+    if (c->is_pushed_to && c->output.len == 0 && !c->output.failed && !c->gaps.is_open) {
+        c->is_pushed_to = 0;
+        kvs_buf_fini(&c->output); /* there may be thousands of them */
+    }
+}
+
+void conn_flush(struct conn *c)
+{
+    if (c->state != CONN_DEAD && conn_weigh(c)) {
+        send_output(c);
+        (void)conn_weigh(c);
+    }
 }
 
 static void receive(struct conn *c)
@@ -201,44 +219,45 @@ int conn_is_present(struct conn *c)
     return c->state == CONN_BUSY;
 }
 
+static void on_turn(struct turn *turn)
+{
+    struct conn *c = KVS_CONTAINER_OF(turn, struct conn, turn);
+
+    conn_pump(c);
+    conn_release(c);
+}
+
+/* Goes on in a later round, after the other connections. */
+static void await_turn(struct conn *c)
+{
+    if (!c->turn.is_awaited) {
+        c->turn.run = on_turn;
+        conn_hold(c);
+        turn_await(c->hub, &c->turn);
+    }
+}
+
 static void on_wake(struct kvs_task *task)
 {
     struct conn *c = KVS_CONTAINER_OF(task, struct conn, wake);
 
     c->is_woken = 0;
-    if (!STAILQ_EMPTY(&c->answered)) {
+    if (c->needs_pump && round_has_time(c->hub)) {
         conn_pump(c);
+    } else if (c->needs_pump) {
+        await_turn(c);
     }
     conn_release(c);
 }
 
 void conn_wake(struct conn *c)
 {
+    c->needs_pump = 1;
     if (!c->is_woken) {
         c->is_woken = 1;
         c->wake.run = on_wake;
         conn_hold(c);
         c->hub->host->defer(c->hub->host->ctx, &c->wake);
-    }
-}
-
-static void on_turn(struct kvs_task *task)
-{
-    struct conn *c = KVS_CONTAINER_OF(task, struct conn, turn);
-
-    c->awaits_turn = 0;
-    conn_pump(c);
-    conn_release(c);
-}
-
-/* Goes on in the next round, after the other connections. */
-static void await_turn(struct conn *c)
-{
-    if (!c->awaits_turn) {
-        c->awaits_turn = 1;
-        c->turn.run = on_turn;
-        conn_hold(c);
-        kvs_post(c->hub->host, c->hub->loop, &c->turn);
     }
 }
 
@@ -256,7 +275,8 @@ static int execute(struct conn *c)
     const struct kvs_host *host = c->hub->host;
     uint64_t until_ns = 0;
 
-    for (uint32_t n = 0; c->state == CONN_READY && !c->awaits_turn && !conn_is_congested(c); n++) {
+    for (uint32_t n = 0; c->state == CONN_READY && !c->turn.is_awaited && !conn_is_congested(c);
+         n++) {
         if (must_stop(c)) {
             return 1;
         }
@@ -269,7 +289,7 @@ static int execute(struct conn *c)
         }
         if (n == 0) {
             until_ns = kvs_mono_ns(host) + TURN_NS;
-        } else if (kvs_mono_ns(host) > until_ns || !buffers_count(c)) {
+        } else if (kvs_mono_ns(host) > until_ns || !conn_weigh(c)) {
             await_turn(c);
         }
     }
@@ -296,6 +316,8 @@ static void pump(struct conn *c)
         c->state == CONN_BUSY &&
         (c->job.kind == JOB_EXEC || c->job.kind == JOB_PUBLISH || c->job.kind == JOB_YIELD);
 
+    c->needs_pump = !STAILQ_EMPTY(&c->answered);
+
     if (is_finished(c, has_commands)) {
         conn_refuse(c, NULL);
     }
@@ -308,14 +330,14 @@ static void pump(struct conn *c)
     }
     subscriber_poll(c);
     buffer_compact(&c->in, &c->in_at);
-    if (!buffers_count(c)) {
+    if (!conn_weigh(c)) {
         conn_close(c); /* replies may be missing, so the later ones would be misunderstood */
         return;
     }
     if (c->state != CONN_DEAD && !holds_back) {
         int was_congested = conn_is_congested(c);
 
-        send_output(c);
+        conn_flush(c);
         if (was_congested && !conn_is_congested(c)) {
             await_turn(c);
         }
@@ -366,7 +388,12 @@ static void on_event(void *arg, uint32_t events)
     } else if ((events & KVS_WATCH_READ) != 0 && (c->events & KVS_WATCH_READ) != 0) {
         receive(c);
     }
-    conn_pump(c);
+    if (round_has_time(c->hub)) {
+        conn_pump(c);
+    } else if (c->state != CONN_DEAD && c->state != CONN_HANDSHAKE) {
+        events_set(c, c->has_ended || c->in.len - c->in_at >= READ_AHEAD_MAX ? 0 : KVS_WATCH_READ);
+        await_turn(c);
+    }
     conn_release(c);
 }
 
@@ -385,6 +412,7 @@ void conn_new(struct hub *hub, int fd, const char *peer)
     multi_init(c);
     gaps_init(c);
     blocked_init(c);
+    clearance_init(c);
     STAILQ_INIT(&c->answered);
     c->fd = fd;
     c->holds = 2; /* the socket, and this function */
@@ -409,6 +437,9 @@ void conn_new(struct hub *hub, int fd, const char *peer)
 /* Frees the buffers of a connection that has nothing to do. */
 static void slim(struct conn *c)
 {
+    if (c->state == CONN_READY && conn_is_congested(c)) {
+        clearance_end(c); /* its intent must not stay open while the client does not read */
+    }
     if (c->in.len == 0 && c->output.len == 0 && c->state == CONN_READY) {
         kvs_buf_fini(&c->in);
         kvs_buf_fini(&c->output);
@@ -421,19 +452,22 @@ void conns_sweep(struct hub *hub)
     uint64_t now_ms = kvs_now_ms(hub->host);
 
     for (struct conn *c = LIST_FIRST(&hub->conns), *next; c != NULL; c = next) {
-        int must_move =
-            c->state == CONN_HANDSHAKE || c->state == CONN_CLOSING || conn_is_congested(c);
+        int must_move = c->state == CONN_HANDSHAKE || c->state == CONN_CLOSING ||
+                        conn_is_congested(c) || backlog_is_large(c);
 
         next = LIST_NEXT(c, others);
         conn_hold(c);
         c->stalled_ms = !must_move ? 0 : c->stalled_ms == 0 ? now_ms : c->stalled_ms;
-        if (must_move && now_ms > c->stalled_ms + STALL_MS) {
+        if (must_move && now_ms > c->stalled_ms + (backlog_is_large(c) ? BACKLOG_MS : STALL_MS)) {
             KVS_LOG(hub->host, KVS_LOG_INFO, "client_stalled", "peer=%s unread_bytes=%zu", c->peer,
                     c->output.len - c->sent);
             conn_close(c);
         } else {
             slim(c);
-            conn_pump(c); /* the other connections may have freed buffers */
+            (void)conn_weigh(c);
+            if (c->output.len > 0) {
+                await_turn(c); /* the other connections may have freed buffers */
+            }
         }
         conn_release(c);
     }

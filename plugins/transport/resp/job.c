@@ -3,12 +3,12 @@
  * What a connection waits for; see resp_private.h. It has one job at a time, which keeps its
  * commands in order, also when they are forwarded.
  *
- *   PIPELINE or EXEC --> PUBLISH --> YIELD --> READY    each step only if it is needed
+ *   PIPELINE or EXEC --> PUBLISH --> YIELD --> ASK --> READY    each step only if it is needed
  *                           |
  *                           v              PUBLISH  what a unit has published follows its commit
  *                          WAIT            YIELD    blocked clients take what it has pushed
- *                          ^  |            WAIT     the last command is blocked: blocked.c
- *                          |  v
+ *                          ^  |            ASK      the next unit publishes: clearance.c
+ *                          |  v            WAIT     the last command is blocked: blocked.c
  *                          RETRY --> READY, also when its time is over
  *
  * If a frame fails, each of its commands gets the error. The connection stays open: some clients
@@ -16,6 +16,7 @@
 #include "resp_private.h"
 
 #define FLUSHDB  "*1\r\n$7\r\nflushdb\r\n"
+#define EXEC     "*1\r\n$4\r\nexec\r\n"
 #define PLAIN_MS 5000u /* see conn.plain_until_ms */
 
 static void on_done(struct call *call, struct kvs_slice output, const char *error);
@@ -33,8 +34,7 @@ void job_weigh(const struct job *j, struct weight *w)
     weigh(w, &j->yield);
 }
 
-static struct call *job_begin(struct conn *c, enum job_kind job, enum frame_kind kind,
-                              int with_facts, struct kvs_slice context)
+static struct call *job_call(struct conn *c, enum job_kind job)
 {
     if (c->state != CONN_BUSY) {
         conn_state_set(c, CONN_BUSY);
@@ -44,12 +44,23 @@ static struct call *job_begin(struct conn *c, enum job_kind job, enum frame_kind
     }
     c->job.kind = job;
     c->job.call->done = on_done;
-    if (kind == FRAME_SUBSCRIBER) {
-        subscriber_frame(c, c->job.call, kind);
-    } else {
-        frame_begin(c->job.call, kind, with_facts, context);
-    }
     return c->job.call;
+}
+
+static struct call *job_begin(struct conn *c, enum job_kind job, enum frame_kind kind,
+                              uint32_t flags, struct kvs_slice context)
+{
+    struct call *call = job_call(c, job);
+
+    if (kind == FRAME_SUBSCRIBER) {
+        subscriber_frame(c, call);
+        return call;
+    }
+    frame_begin(call, kind, (flags & NEEDS_FACTS) != 0, context);
+    if (kind != FRAME_PUBLISH && (flags & MAY_PUBLISH) != 0) {
+        clearance_add(c, call);
+    }
+    return call;
 }
 
 static void job_send(struct conn *c, struct kvs_slice commands, uint32_t flags)
@@ -69,7 +80,7 @@ void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags)
                            : (flags & CHANNELS) != 0            ? FRAME_PUBLISH
                                                                 : FRAME_PIPELINE;
     struct call *call =
-        job_begin(c, JOB_PIPELINE, kind, (flags & NEEDS_FACTS) != 0,
+        job_begin(c, JOB_PIPELINE, kind, flags,
                   kind == FRAME_MIXED ? kvs_buf_slice(&c->multi.watches) : kvs_slice(NULL, 0));
 
     call->frame.failed |= c->multi.watches.failed;
@@ -80,8 +91,7 @@ void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags)
 void job_exec(struct conn *c)
 {
     const struct multi *m = &c->multi;
-    struct call *call = job_begin(c, JOB_EXEC, FRAME_EXEC, (m->flags & NEEDS_FACTS) != 0,
-                                  kvs_buf_slice(&m->watches));
+    struct call *call = job_begin(c, JOB_EXEC, FRAME_EXEC, m->flags, kvs_buf_slice(&m->watches));
 
     call->frame.failed |= m->queued.failed | m->watches.failed;
     job_send(c, kvs_buf_slice(&m->queued), m->flags);
@@ -110,6 +120,9 @@ void job_wait(struct conn *c, enum job_kind kind, struct kvs_slice context, uint
     call->is_delayed = is_again;
     call->may_create = 0;
     call->wait_ms = ms < POLL_MS ? ms : POLL_MS;
+    if (kind == JOB_WAIT && !is_plain(c)) {
+        member_add(&c->blocked.member, call);
+    }
     call_send(call);
 }
 
@@ -136,8 +149,8 @@ static void on_orphan_done(struct call *call, struct kvs_slice bytes, const char
          is_valid && note_next(&o.notes, &kind, &body);) {
         if (kind == NOTE_PUBLISH && last == NULL) {
             last = call_new(call->conn);
-            frame_begin(last, FRAME_PUBLISH, 0, kvs_slice(NULL, 0));
-            last->may_write = 1;
+            intent_frame(last, FRAME_PUBLISH, call->intent);
+            call->intent = 0;
         }
         if (kind == NOTE_PUBLISH) {
             kvs_buf_append(&last->frame, body.ptr, body.len);
@@ -148,37 +161,57 @@ static void on_orphan_done(struct call *call, struct kvs_slice bytes, const char
     if (last != NULL) {
         call_send_last(last);
     }
+    intent_end(call);
     call_abandon(call);
 }
 
 void job_end(struct conn *c)
 {
     struct call *call = c->job.call;
+    int is_publishing = c->job.kind == JOB_PUBLISH && c->job.publishes.len > 0;
 
     c->job.call = NULL;
     kvs_buf_fini(&c->job.publishes);
     kvs_buf_fini(&c->job.yield);
-    if (call != NULL && call->state == CALL_SENT && call->may_write) {
-        call->done = c->job.kind == JOB_PUBLISH ? call_last_done : on_orphan_done;
+    if (call == NULL) {
+        return;
+    }
+    if (is_publishing && call->state != CALL_IDLE) {
+        call->done = call_last_done; /* the messages of committed units still follow */
+    } else if (call->state == CALL_SENT && call->may_write) {
+        call->done = on_orphan_done;
         call_doubt(call);
     } else {
+        intent_end(call);
         call_abandon(call);
     }
 }
 
-/* Starts what has to follow a frame, or makes the connection READY. */
-static void go_on(struct conn *c)
+void job_interrupt(struct conn *c)
 {
+    if (c->job.call != NULL && c->job.call->state != CALL_IDLE) {
+        call_abandon(c->job.call);
+        c->job.call = NULL;
+    }
+}
+
+void job_go_on(struct conn *c)
+{
+    if (c->state != CONN_BUSY) {
+        return;
+    }
     while (c->job.publishes.len == 0 && c->blocked.is_on && c->gaps.is_open) {
         (void)gaps_next(c); /* the replies before a blocked command do not wait for it */
     }
     if (c->job.publishes.len > 0) {
-        (void)job_begin(c, JOB_PUBLISH, FRAME_PUBLISH, 0, kvs_slice(NULL, 0));
+        intent_frame(job_call(c, JOB_PUBLISH), FRAME_PUBLISH, c->job.intent);
         job_send(c, kvs_buf_slice(&c->job.publishes), FREES);
     } else if (c->job.yield.len > 0) {
         struct block_note yield = block_note_read(kvs_buf_slice(&c->job.yield));
 
         job_wait(c, JOB_YIELD, yield.context, yield.timeout_ms);
+    } else if (c->clearance.is_needed) {
+        clearance_ask(c, job_call(c, JOB_ASK));
     } else if (!blocked_wait(c)) {
         conn_state_set(c, CONN_READY);
     }
@@ -203,6 +236,11 @@ static int notes_take(struct conn *c, struct kvs_reader notes)
             is_blocked = 1;
         } else if (kind == NOTE_YIELD) {
             kvs_buf_append(&c->job.yield, body.ptr, body.len);
+        } else if (kind == NOTE_ASK) {
+            clearance_note(c, body);
+        } else if (kind == NOTE_LINE) {
+            member_confirm(c->job.kind == JOB_WAIT ? &c->blocked.member : &c->subscriber.member,
+                           body);
         } else if (kind == NOTE_UNKNOWN) {
             unknown_count(c, body);
         } else {
@@ -228,58 +266,111 @@ static uint32_t commands_in(const struct conn *c, size_t len)
     return len < c->job.len ? count : c->job.count;
 }
 
+static void commands_drop(struct conn *c, size_t len)
+{
+    c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed, commands_in(c, len));
+    c->in_at += len;
+    c->is_admitted = 1;
+    if (len == 0) {
+        session_repeat(c);
+    } else {
+        c->clearance.ask_count = 0;
+    }
+}
+
+/* The replies of a subscriber are never muted. */
+static void subscriber_reply(struct conn *c, struct kvs_slice replies)
+{
+    kvs_buf_append(c->gaps.is_open ? c->out.buf : &c->output, replies.ptr, replies.len);
+}
+
+void job_subscribed(struct conn *c, size_t taken, struct kvs_slice replies)
+{
+    job_interrupt(c);
+    commands_drop(c, taken < c->job.len ? taken : c->job.len);
+    subscriber_reply(c, replies);
+    job_go_on(c);
+}
+
 static void take_output(struct conn *c, const struct output *o)
 {
-    const struct kvs_host *host = c->hub->host;
-    int is_subscribing = c->job.call->kind == FRAME_SUBSCRIBER;
-    uint64_t received = c->subscriber.received, messages_len;
+    struct call *call = c->job.call;
+    enum frame_kind kind = call->kind;
+    uint64_t received = c->subscriber.received;
 
     if (c->job.kind == JOB_PIPELINE) {
-        host->metric_add(host->ctx, c->hub->resp->executed, commands_in(c, o->taken));
-        c->in_at += o->taken;
-        if (o->taken == 0) {
-            session_repeat(c);
-        }
+        commands_drop(c, o->taken);
     }
-    c->is_admitted = 1;
     if (!notes_take(c, o->notes)) {
         blocked_end(c, BLOCKED_SERVED);
     }
-    if (c->job.kind == JOB_EXEC || c->job.call->kind == FRAME_MIXED) {
-        gaps_begin(c, o);
+    if (c->state != CONN_BUSY) {
         return;
     }
-    /* The replies of a FRAME_SUBSCRIBER begin with messages, and are never muted. */
-    messages_len = c->subscriber.received - received < o->replies.len
-                       ? c->subscriber.received - received
-                       : o->replies.len;
-    gaps_append(c, kvs_slice(o->replies.ptr, messages_len));
-    kvs_buf_append(is_subscribing && !c->gaps.is_open ? &c->output : c->out.buf,
-                   o->replies.ptr + messages_len, o->replies.len - messages_len);
+    c->job.intent = call->intent;
+    call->intent = c->job.publishes.len > 0 ? 0 : call->intent;
+    intent_end(call);
+    if (kind == FRAME_EXEC && c->clearance.is_needed) {
+        session_insert(c, kvs_slice_str(EXEC));
+    } else if (kind == FRAME_EXEC) {
+        multi_end(&c->multi);
+        gaps_begin(c, o);
+    } else if (kind == FRAME_MIXED) {
+        gaps_begin(c, o);
+    } else if (kind == FRAME_SUBSCRIBER) { /* its replies begin with messages */
+        size_t len = c->subscriber.received - received < o->replies.len
+                         ? c->subscriber.received - received
+                         : o->replies.len;
+
+        gaps_append(c, kvs_slice(o->replies.ptr, len));
+        subscriber_reply(c, kvs_slice(o->replies.ptr + len, o->replies.len - len));
+    } else {
+        kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
+    }
 }
 
-/* Whether the commands should be sent again in plain frames: the leader is of 0.3, or the token or
- * the table is wrong, which does not concern all of them. */
-static int needs_plain(const struct call *call)
+/* Returns whether the commands should be sent again in other frames: the leader runs 0.3; or the
+ * token or the table is wrong, which does not concern all commands of a FRAME_MIXED. */
+static int falls_back(struct conn *c, const struct call *call)
 {
-    return call->kind == FRAME_MIXED && call->status >= 400 && call->status <= 404;
+    if (call_is_too_new(call) && !is_plain(c)) {
+        c->plain_until_ms = c->hub->swept_ms + PLAIN_MS;
+    } else if (call->kind != FRAME_MIXED || call->status < 400 || call->status > 404) {
+        return 0;
+    }
+    c->unmixed_until_ms = c->hub->swept_ms + PLAIN_MS;
+    return 1;
 }
 
 static void take_error(struct conn *c, const char *error)
 {
-    if (needs_plain(c->job.call)) {
-        c->plain_until_ms = c->hub->swept_ms + PLAIN_MS;
+    struct call *call = c->job.call;
+    int is_repeated = falls_back(c, call);
+
+    intent_end(call);
+    if (call->kind == FRAME_SUBSCRIBER) {
+        subscriber_fail(c, call, error);
+    }
+    if (c->state != CONN_BUSY) {
         return;
     }
-    if (c->job.kind == JOB_PIPELINE) {
+    if (is_repeated && c->job.kind == JOB_EXEC) {
+        session_insert(c, kvs_slice_str(EXEC));
+    } else if (is_repeated && c->job.kind == JOB_PIPELINE) {
+        session_repeat(c);
+    } else if (c->job.kind == JOB_PIPELINE) {
         session_refuse(c, c->job.len, error);
     } else {
         reply_line(&c->out, '-', kvs_slice_str(error));
+        if (c->job.kind == JOB_EXEC) {
+            multi_end(&c->multi);
+        }
     }
     blocked_end(c, BLOCKED_FAILED);
 }
 
-/* The unit is committed, so a failure can only be logged, and replace the counts of an EXEC. */
+/* The unit is committed, so a failure can only replace the counts of an EXEC. Its intent stays
+ * open, which disconnects the subscribers. */
 static void published(struct conn *c, const struct output *o, const char *error)
 {
     if (error != NULL) {
@@ -320,21 +411,29 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
     if (error == NULL && (!output_read(bytes, &o) || o.taken > c->job.len)) {
         o = (struct output){0};
         error = "ERR outcome unknown: the leader has sent a malformed response";
+        call->is_in_doubt = 1;
     }
     if (c->job.kind == JOB_FLUSHALL) {
         goes_on = flushed(c, &o, error);
     } else if (c->job.kind == JOB_WAIT) {
+        (void)notes_take(c, o.notes);
+        (void)falls_back(c, call);
         goes_on = blocked_waited(c, o.replies.len > 0, error != NULL);
+    } else if (c->job.kind == JOB_ASK) {
+        clearance_answered(c, o.replies, error);
     } else if (c->job.kind == JOB_YIELD) {
         kvs_buf_fini(&c->job.yield); /* whatever has happened */
     } else if (c->job.kind == JOB_PUBLISH) {
         published(c, &o, error);
     } else if (error != NULL) {
         take_error(c, error);
+    } else if (call->kind == FRAME_SUBSCRIBER && c->subscriber.member.line != NULL) {
+        (void)notes_take(c, o.notes);
+        goes_on = 1; /* until the line brings its replies */
     } else {
         take_output(c, &o);
     }
-    if (!goes_on && c->state == CONN_BUSY) {
-        go_on(c);
+    if (!goes_on) {
+        job_go_on(c);
     }
 }

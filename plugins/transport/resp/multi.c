@@ -109,7 +109,8 @@ void multi_exec(const struct local *l)
         reply_error(l->out, "EXECABORT Transaction discarded because it watches keys of another "
                             "database.");
     } else {
-        job_exec(l->conn);
+        job_exec(l->conn); /* which ends it when it has its reply */
+        return;
     }
     multi_end(m);
 }

@@ -36,12 +36,12 @@ static const struct kvs_opt options[] = {
      "What clients in cluster mode are told. slots: all but CLUSTER NODES, after which "
      "StackExchange.Redis would insist on that mode. all: also that, for Lettuce and Redisson in "
      "cluster mode. none: nothing, for clients that try CLUSTER SLOTS first."},
-    {"connections_max", KVS_OPT_INT, 0, "10000", 1, 1000000, AT(connections_max), NULL,
+    {"connections_max", KVS_OPT_INT, 0, "20000", 1, 1000000, AT(connections_max), NULL,
      "Maximum number of open connections; further ones are refused."},
     {"buffers_size_max", KVS_OPT_BYTES, 0, "1GiB", 1 << 20, INT64_MAX, AT(buffers_size_max), NULL,
      "Memory for the commands and replies of all connections. Above it, large commands are "
-     "refused, "
-     "and clients that do not read their replies have to wait."},
+     "refused, and clients that do not read their replies have to wait. Unread messages get half "
+     "of it; then the subscribers that hold the most are disconnected."},
     {"retry_timeout", KVS_OPT_DURATION, 0, "10s", 0, 600000, AT(retry_timeout_ms), NULL,
      "How long commands wait while their database has no leader, before they get an error."},
     {"drain_timeout", KVS_OPT_DURATION, 0, "2s", 0, 3600000, AT(drain_timeout_ms), NULL,
@@ -116,6 +116,8 @@ static void on_sweep(void *arg)
     }
     hub->swept_ms += SWEEP_MS;
     conns_sweep(hub);
+    backlogs_sweep(hub);
+    lines_sweep(hub);
 }
 
 static void listen_on_loop(void *arg)
@@ -159,6 +161,8 @@ static void stop_on_loop(void *arg)
         conn_release(c);
     }
     drain_on_loop(hub);
+    rounds_stop(hub);
+    lines_sweep(hub);
 }
 
 /* ---- the plugin ------------------------------------------------------------------------------ */
@@ -244,6 +248,7 @@ static int resp_init(const struct kvs_host *host, const void *conf, void **ret_s
         hub->resp = r;
         hub->host = host;
         hub->loop = r->hub_count;
+        TAILQ_INIT(&hub->rounds.turns);
     }
     if (r->files.certificate[0] != '\0') {
         r->tls.host = host;

@@ -11,7 +11,10 @@
  *   multi.c       MULTI and WATCH, up to EXEC
  *   gaps.c        completes the reply of an EXEC that has commands about the connection
  *   blocked.c     a command that waits for data
- *   subscriber.c  the poll of a connection that has subscriptions
+ *   subscriber.c  a connection that has subscriptions;  backlog.c  one that does not read them
+ *   lines.c       one poll for all connections of a loop that wait for a table
+ *   clearance.c   what a unit needs before it may publish
+ *   rounds.c      shares the time of a loop
  *   local.c       commands about the connection;  about.c  and about the server
  *   clients.c     CLIENT LIST, which visits all loops
  *
@@ -34,9 +37,11 @@
 #define ADDRESS_SIZE   96u
 #define READ_SIZE      (64u << 10)
 #define POLL_MS        8000u /* the longest wait of one request */
+#define MEMBER_BUCKETS 4096u
 #define UNKNOWN_LOGGED 64u
 #define NEEDS_FACTS    (1u << 31) /* in addition to the flags of commands: one of them is INFO */
 #define IS_MIXED       (1u << 30) /* and: they need a FRAME_MIXED */
+#define MAY_PUBLISH    (1u << 29) /* and: one of them is PUBLISH, or may run a script */
 
 extern const struct kvs_mem_tag resp_memory;
 
@@ -58,6 +63,20 @@ struct listener {
     struct kvs_error err;
 };
 
+/* Work that waits for the time of its loop; see rounds.c. */
+struct turn {
+    TAILQ_ENTRY(turn) others;
+    uint32_t is_awaited;
+    void (*run)(struct turn *turn);
+};
+
+struct rounds {
+    TAILQ_HEAD(turns, turn) turns;
+    struct kvs_task next, end;
+    uint32_t is_posted;
+    uint64_t until_ns; /* 0: this round has done nothing yet */
+};
+
 struct hub {
     struct resp *resp;
     const struct kvs_host *host;
@@ -66,6 +85,12 @@ struct hub {
     struct kvs_timer *sweep;
     uint64_t swept_ms; /* a coarse clock: it advances with each sweep */
     LIST_HEAD(, conn) conns;
+    struct rounds rounds;
+    LIST_HEAD(, line) lines;
+    LIST_HEAD(, member) members[MEMBER_BUCKETS];
+    uint32_t last_number;           /* of a member */
+    uint32_t paused_count;          /* of calls */
+    _Atomic size_t largest_backlog; /* of its connections, or somewhat more */
     char scratch[READ_SIZE];
     uint32_t unknown_logged[UNKNOWN_LOGGED]; /* checksums of names that were logged */
 };
@@ -84,6 +109,7 @@ struct resp {
     struct kvs_metric_ref *connections, *executed, *unknown;
     _Atomic uint32_t endpoint_count, is_draining, listing_count;
     _Atomic uint64_t conn_count, blocked_count, last_id, buffer_bytes;
+    _Atomic uint64_t backlog_bytes; /* the part of buffer_bytes that is pushed to clients */
 };
 
 /* ---- call.c ---------------------------------------------------------------------------------- */
@@ -98,23 +124,31 @@ struct resp {
  *            | v
  *           PAUSED, or CREATING the table
  *
- * A response only puts the call into conn.answered. It goes on in calls_collect, so `done` never
- * runs within the function that has sent or canceled it. */
+ * A response only puts the call into conn.answered. It goes on in calls_collect, or without a
+ * connection at the end of the round. So `done` never runs within the function that has sent or
+ * canceled it. */
 struct call {
     struct kvs_request req; /* must be first */
-    struct conn *conn;
+    struct hub *hub;
+    struct conn *conn; /* NULL if it belongs to a line; then it has the next three */
+    struct line *line;
+    struct kvs_buf authorization;
+    struct kvs_task collection;
     enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_PAUSED } state;
     uint32_t is_answered;
     STAILQ_ENTRY(call) answered;
     /* Set by the caller, with frame_begin: */
     struct kvs_buf frame;
+    size_t head_len; /* of the frame without its additions */
     enum frame_kind kind;
+    uint64_t intent; /* that the frame needs closed, or 0 */
     uint32_t database, may_write, may_create;
     uint64_t wait_ms;
     uint32_t is_delayed; /* it is sent after a short pause, so that a series cannot hold the loop */
     /* `error` is NULL if `output` is valid; otherwise it is the text of an error reply. */
     void (*done)(struct call *call, struct kvs_slice output, const char *error);
     uint32_t status;       /* of the last response; valid in `done` */
+    uint32_t is_in_doubt;  /* the error says that the outcome is unknown */
     uint32_t is_abandoned; /* `done` will not be called, and the call frees itself */
     uint32_t has_created;  /* it has had to create its table */
     uint64_t first_ns;     /* when it first failed; 0: it has not */
@@ -130,12 +164,18 @@ struct output {
 };
 
 struct call *call_new(struct conn *c);
+struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice authorization);
 /* Frees a call, now or when its request has ended. Accepts NULL. */
 void call_abandon(struct call *call);
 /* To be called when the client may have left: its write then no longer waits for a leader. */
 void call_doubt(struct call *call);
 /* Starts call->frame for the connection's database, without the right to write. */
 void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct kvs_slice context);
+/* Adds to the head of a frame, before its commands are appended. The body has two parts. */
+void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head,
+               struct kvs_slice rest);
+/* Whether it has failed because its leader runs 0.3, which has not executed it. */
+int call_is_too_new(const struct call *call);
 void call_send(struct call *call);
 /* Lets the calls of this connection go on that have their responses. Only conn.c calls it. */
 void calls_collect(struct conn *c);
@@ -154,6 +194,35 @@ struct identity {
 /* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. `ret`
  * may be NULL. */
 const char *token_refusal(struct conn *c, struct identity *ret);
+
+/* ---- rounds.c -------------------------------------------------------------------------------- */
+
+/* Whether there is time for more work in this round, and no other work waits. */
+int round_has_time(struct hub *hub);
+/* Has turn->run called in a later round, after the turns that wait already. */
+void turn_await(struct hub *hub, struct turn *turn);
+void turn_cancel(struct hub *hub, struct turn *turn);
+void rounds_stop(struct hub *hub); /* runs the turns that wait */
+
+/* ---- lines.c --------------------------------------------------------------------------------- */
+
+/* The place of a connection in a line; see frame.h. */
+struct member {
+    LIST_ENTRY(member) in_line, in_bucket;
+    struct line *line; /* NULL: it is in none */
+    struct conn *conn;
+    uint32_t database, number, frame_number;
+    /* Never called within a pump; one follows. After EVENT_LOST it is in no line. */
+    void (*told)(struct member *m, enum event_kind kind, struct kvs_slice body);
+};
+
+/* Adds the member to a frame, and first to the line for its table and token unless it is in one. */
+void member_add(struct member *m, struct call *call);
+/* Takes the body of the NOTE_LINE that answers such a frame. */
+void member_confirm(struct member *m, struct kvs_slice note);
+/* Does nothing if it is in no line. `is_known`: the leader may still have it, and must be told. */
+void member_leave(struct member *m, int is_known);
+void lines_sweep(struct hub *hub);
 
 /* ---- the parts of a connection ---------------------------------------------------------------
  *
@@ -175,6 +244,7 @@ enum job_kind {
     JOB_PIPELINE,
     JOB_EXEC,
     JOB_PUBLISH,
+    JOB_ASK,
     JOB_YIELD,
     JOB_WAIT,
     JOB_RETRY,
@@ -190,6 +260,15 @@ struct job {
     uint32_t count;           /* their number */
     struct kvs_buf publishes; /* commands that are still to follow the units of the frame */
     struct kvs_buf yield;     /* the body of a NOTE_YIELD that is still to be followed */
+    uint64_t intent;          /* that the last of `publishes` closes, or 0 */
+};
+
+struct clearance {
+    enum clearance_kind kind; /* for the next frame that may publish */
+    uint32_t is_needed;       /* `bytes` is the body of a NOTE_ASK */
+    uint32_t ask_count;       /* for the same unit */
+    uint64_t intent;          /* that is open, or 0 */
+    struct kvs_buf bytes;     /* the rest of its ADDED_CLEARANCE */
 };
 
 struct multi {
@@ -210,12 +289,16 @@ struct blocked {
     uint32_t is_on;
     struct kvs_buf note; /* the body of its last NOTE_BLOCK */
     uint64_t until_ms;   /* on the monotonic clock */
+    struct member member;
+    struct kvs_timer *timer; /* while it waits for its line, unless it has no timeout */
 };
 
 struct subscriber {
-    uint64_t id, received; /* see FRAME_SUBSCRIBER */
-    uint32_t counts[3];    /* of its channels, patterns and shard channels */
-    struct call *poll;     /* NULL: there is none in progress */
+    uint32_t counts[3]; /* of its channels, patterns and shard channels */
+    struct member member;
+    /* With a leader of 0.3, it is in no line but has its own poll; see FRAME_SUBSCRIBER. */
+    uint64_t id, received;
+    struct call *poll; /* NULL: there is none in progress */
 };
 
 /* ---- conn.c, socket.c ------------------------------------------------------------------------ */
@@ -240,10 +323,9 @@ struct conn {
     uint32_t events;    /* that the watch waits for */
     uint32_t holds;     /* reasons why it must not be freed: calls, tasks, functions that use it */
     uint32_t has_ended; /* the client has sent everything */
-    /* `wake` collects the answered calls at the end of the round. `turn` goes on with the input in
-     * the next round. */
-    struct kvs_task wake, turn;
-    uint32_t is_woken, awaits_turn;
+    struct kvs_task wake; /* pumps at the end of the round */
+    struct turn turn;     /* pumps in a later one */
+    uint32_t is_woken, needs_pump;
     STAILQ_HEAD(, call) answered;
     uint64_t id, opened_ms;
     uint64_t heard_ms;          /* by hub.swept_ms */
@@ -254,6 +336,8 @@ struct conn {
     struct kvs_buf in, output;
     size_t in_at, sent;     /* the bytes before these are used up */
     size_t counted;         /* its share of resp.buffer_bytes */
+    size_t backlog;         /* and of resp.backlog_bytes */
+    uint32_t is_pushed_to;  /* its output holds messages */
     struct scanner scanner; /* of the command at in_at */
     struct out out;         /* for replies: to `output`, or to `muted` */
     struct kvs_buf muted;
@@ -262,12 +346,13 @@ struct conn {
     struct kvs_buf authorization, name; /* the header for requests; CLIENT SETNAME */
     uint32_t is_admitted;
     uint32_t database;
-    /* Until then, by hub.swept_ms, it sends only the frames that a leader of 0.3 accepts. */
-    uint64_t plain_until_ms;
+    /* Until then, by hub.swept_ms, it sends no FRAME_MIXED; and nothing else that 0.3 refuses. */
+    uint64_t unmixed_until_ms, plain_until_ms;
 
     struct job job;
     struct multi multi;
     struct gaps gaps;
+    struct clearance clearance;
     struct blocked blocked;
     struct subscriber subscriber;
 };
@@ -293,7 +378,7 @@ void conn_state_set(struct conn *c, enum conn_state to);
  * be freed afterwards, unless it is held. Only for callbacks of the host: nothing that it calls may
  * call it again. */
 void conn_pump(struct conn *c);
-/* Has the answered calls collected at the end of this round, unless that happens earlier. */
+/* Has it pumped soon, unless that happens earlier. */
 void conn_wake(struct conn *c);
 /* The caller must hold the connection. */
 void conn_close(struct conn *c);
@@ -306,6 +391,10 @@ int conn_is_congested(const struct conn *c);
 /* Whether the client is still there, as far as its socket can tell right now. Otherwise closes the
  * connection. */
 int conn_is_present(struct conn *c);
+/* Sends what the socket accepts, and counts the buffers. The caller must hold the connection. */
+void conn_flush(struct conn *c);
+/* Counts its buffers. Returns 0 if one has run out of memory. */
+int conn_weigh(struct conn *c);
 void conns_sweep(struct hub *hub);
 
 int socket_open(struct conn *c);
@@ -318,12 +407,25 @@ ssize_t socket_send(struct conn *c, const void *buf, size_t len);
 int socket_has_ended(const struct conn *c);
 void socket_close(struct conn *c);
 
+/* ---- backlog.c ------------------------------------------------------------------------------- */
+
+/* Adds a push message of RESP3 to the output. Subscribers that hold too much are disconnected, this
+ * one or others, so it must not be called within a pump. */
+void backlog_push(struct conn *c, struct kvs_slice push);
+/* Updates its share of resp.backlog_bytes. */
+void backlog_count(struct conn *c);
+/* Whether it holds so much that it is disconnected if it stops reading. */
+int backlog_is_large(const struct conn *c);
+void backlogs_sweep(struct hub *hub);
+
 /* ---- session.c ------------------------------------------------------------------------------- */
 
 /* Answers the next command, or starts a job for the next ones. Returns 0 if none is complete. */
 int session_step(struct conn *c);
 /* The first command of a frame has not finished, and stays in the input. */
 void session_repeat(struct conn *c);
+/* Puts a command before the input, as if the client had sent it now. */
+void session_insert(struct conn *c, struct kvs_slice command);
 /* Removes `len` bytes of commands from the input. Those that need a leader get this error. */
 void session_refuse(struct conn *c, size_t len, const char *error);
 void session_reply_set(struct conn *c, enum reply_mode reply);
@@ -331,7 +433,10 @@ void unknown_count(struct conn *c, struct kvs_slice name);
 
 static inline uint32_t flags_of(const struct command *command)
 {
-    return command->flags | (command->id == CMD_info ? NEEDS_FACTS : 0);
+    int may_publish = command_is(command, FREES) && (command->flags & (NO_SCRIPT | CHANNELS)) != 0;
+
+    return command->flags | (command->id == CMD_info ? NEEDS_FACTS : 0) |
+           (may_publish ? MAY_PUBLISH : 0);
 }
 
 /* ---- job.c ----------------------------------------------------------------------------------- */
@@ -347,6 +452,29 @@ void job_flushall(struct conn *c);
 /* The steps of a blocked command, whose context comes from the leader. */
 void job_wait(struct conn *c, enum job_kind kind, struct kvs_slice context, uint64_t ms);
 void job_retry(struct conn *c, struct kvs_slice context, struct kvs_slice command, int is_delayed);
+/* For a job that an event or a timer ends. The first gives up its request, if it has one; the second
+ * starts what follows, or makes the connection READY. */
+void job_interrupt(struct conn *c);
+void job_go_on(struct conn *c);
+/* Takes the result of the commands of a subscriber. */
+void job_subscribed(struct conn *c, size_t taken, struct kvs_slice replies);
+
+/* ---- clearance.c ----------------------------------------------------------------------------- */
+
+void clearance_init(struct conn *c);
+void clearance_weigh(const struct clearance *has, struct weight *w);
+void clearance_end(struct conn *c);
+/* Adds it to a frame that may publish, which uses it up. */
+void clearance_add(struct conn *c, struct call *call);
+/* Takes the body of a NOTE_ASK. */
+void clearance_note(struct conn *c, struct kvs_slice note);
+/* Sends the FRAME_INTENT for that, and takes its result. */
+void clearance_ask(struct conn *c, struct call *call);
+void clearance_answered(struct conn *c, struct kvs_slice channels, const char *error);
+/* Starts the FRAME_PUBLISH that closes an intent, which may be 0. */
+void intent_frame(struct call *call, enum frame_kind kind, uint64_t intent);
+/* Ends the intent of a call that has no messages to pass on, if it has one. */
+void intent_end(struct call *call);
 
 /* ---- multi.c --------------------------------------------------------------------------------- */
 
@@ -401,7 +529,7 @@ struct block_note block_note_read(struct kvs_slice body);
 void blocked_begin(struct conn *c, struct kvs_slice note);
 /* Starts the next wait and returns 1; or returns 0 if no command is blocked any more. */
 int blocked_wait(struct conn *c);
-/* After a wait. Returns whether the command is tried again. */
+/* After a FRAME_WAIT. Returns whether the job goes on. */
 int blocked_waited(struct conn *c, int has_news, int has_failed);
 /* Tells the leader that a blocked command will not be tried again, so that nobody waits for it. */
 void blocked_withdraw(struct conn *c, struct kvs_slice note);
@@ -409,8 +537,10 @@ void blocked_withdraw(struct conn *c, struct kvs_slice note);
 /* ---- subscriber.c ---------------------------------------------------------------------------- */
 
 void subscriber_end(struct conn *c); /* it has no buffers, and starts as zero */
-/* Starts a frame of this kind with the connection's context. Abandons its poll. */
-void subscriber_frame(struct conn *c, struct call *call, enum frame_kind kind);
+/* Starts the FRAME_SUBSCRIBER for its commands. */
+void subscriber_frame(struct conn *c, struct call *call);
+/* That frame has failed. */
+void subscriber_fail(struct conn *c, const struct call *call, const char *error);
 void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body);
 /* Starts a poll if the connection needs one. */
 void subscriber_poll(struct conn *c);

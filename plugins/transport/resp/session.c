@@ -98,6 +98,11 @@ static void input_replace(struct conn *c, size_t len, struct kvs_slice with)
     }
 }
 
+void session_insert(struct conn *c, struct kvs_slice command)
+{
+    input_replace(c, 0, command);
+}
+
 /* Replaces lines of words at the beginning of the input by arrays: as many as fill a frame, so that
  * they share a commit. Returns 0 if it has replaced none. */
 static int lines_convert(struct conn *c)
@@ -180,7 +185,8 @@ struct stretch {
 
 static int may_mix(const struct conn *c)
 {
-    return !is_plain(c) && (c->multi.watches.len == 0 || c->multi.watched_database == c->database);
+    return c->hub->swept_ms >= c->unmixed_until_ms &&
+           (c->multi.watches.len == 0 || c->multi.watched_database == c->database);
 }
 
 static int selects_same(const struct conn *c, size_t at)
@@ -380,7 +386,7 @@ int session_step(struct conn *c)
         if (missing.len == 0) {
             return 1;
         }
-        input_replace(c, 0, missing); /* as if the client had sent it now */
+        session_insert(c, missing);
     }
     if (c->in.failed) {
         return 0;

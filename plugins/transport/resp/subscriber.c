@@ -2,12 +2,36 @@
  *
  * The subscriptions of a connection; see resp_private.h, and channels.c of procedure-redis.
  *
- * A subscribed connection polls for its messages, beside its job. Before it changes subscriptions,
- * it abandons the poll: the response to that change begins with the messages so far, so each
- * message comes after the confirmation of its subscription and before that of its end. */
+ * A subscribed connection is a member of a line, which brings its messages and the replies to its
+ * commands in their order.
+ *
+ * A leader of 0.3 has no lines. Then the connection polls for its messages itself, beside its job.
+ * Before it changes subscriptions, it abandons the poll: the response to that change begins with the
+ * messages so far. */
 #include "resp_private.h"
 
 #define CONTEXT_SIZE 17u
+
+static int is_changing(const struct conn *c)
+{
+    return c->state == CONN_BUSY && c->job.kind == JOB_PIPELINE &&
+           c->job.call->kind == FRAME_SUBSCRIBER;
+}
+
+static void counts_read(struct conn *c, struct kvs_reader *r)
+{
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(c->subscriber.counts); i++) {
+        c->subscriber.counts[i] = kvs_read_u32(r);
+    }
+}
+
+static void lose(struct conn *c, const char *why)
+{
+    KVS_LOG(c->hub->host, KVS_LOG_DEBUG, "subscriber_lost", "peer=%s reason='%s'", c->peer, why);
+    conn_refuse(c, NULL);
+}
+
+/* ---- with its own poll ----------------------------------------------------------------------- */
 
 static void poll_abandon(struct conn *c)
 {
@@ -17,7 +41,8 @@ static void poll_abandon(struct conn *c)
     call_abandon(poll);
 }
 
-void subscriber_frame(struct conn *c, struct call *call, enum frame_kind kind)
+/* Starts a frame with the connection's context. */
+static void own_frame(struct conn *c, struct call *call, enum frame_kind kind)
 {
     char context[CONTEXT_SIZE];
     struct kvs_writer w = kvs_write_begin(context, sizeof context);
@@ -32,10 +57,9 @@ void subscriber_frame(struct conn *c, struct call *call, enum frame_kind kind)
     frame_begin(call, kind, 0, kvs_slice(context, sizeof context));
 }
 
-static void lose(struct conn *c, const char *why)
+static int polls_itself(const struct conn *c)
 {
-    KVS_LOG(c->hub->host, KVS_LOG_INFO, "subscriber_lost", "peer=%s reason='%s'", c->peer, why);
-    conn_refuse(c, NULL);
+    return is_subscribed(c) && c->subscriber.member.line == NULL;
 }
 
 void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body)
@@ -44,9 +68,7 @@ void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body)
 
     if (kind == NOTE_SUBSCRIBER) {
         c->subscriber.received = kvs_read_u64(&r);
-        for (size_t i = 0; i < KVS_ARRAY_COUNT(c->subscriber.counts); i++) {
-            c->subscriber.counts[i] = kvs_read_u32(&r);
-        }
+        counts_read(c, &r);
     } else if (kind == NOTE_LOST) {
         memset(c->subscriber.counts, 0, sizeof c->subscriber.counts);
         lose(c, "it was too slow, or the channels have another leader");
@@ -64,6 +86,7 @@ static void on_polled(struct call *call, struct kvs_slice bytes, const char *err
     if (error != NULL || !output_read(bytes, &o)) {
         lose(c, error != NULL ? error : "a malformed response");
     } else {
+        c->is_pushed_to |= o.replies.len > 0;
         gaps_append(c, o.replies);
         while (note_next(&o.notes, &kind, &body)) {
             subscriber_note(c, kind, body);
@@ -74,15 +97,13 @@ static void on_polled(struct call *call, struct kvs_slice bytes, const char *err
 
 void subscriber_poll(struct conn *c)
 {
-    int is_changing = c->state == CONN_BUSY && c->job.kind == JOB_PIPELINE &&
-                      c->job.call->kind == FRAME_SUBSCRIBER;
     struct call *call;
 
-    if (!is_subscribed(c) || c->subscriber.poll != NULL || is_changing || conn_is_congested(c)) {
+    if (!polls_itself(c) || c->subscriber.poll != NULL || is_changing(c) || conn_is_congested(c)) {
         return;
     }
     call = call_new(c);
-    subscriber_frame(c, call, FRAME_SUBSCRIBER);
+    own_frame(c, call, FRAME_SUBSCRIBER);
     call->wait_ms = POLL_MS;
     call->may_create = 0;
     call->done = on_polled;
@@ -90,14 +111,59 @@ void subscriber_poll(struct conn *c)
     call_send(call);
 }
 
+/* ---- as a member ----------------------------------------------------------------------------- */
+
+static void on_told(struct member *m, enum event_kind kind, struct kvs_slice body)
+{
+    struct kvs_reader r = kvs_read_begin(body);
+    struct conn *c = m->conn;
+
+    if (kind == EVENT_PUSH) {
+        backlog_push(c, body);
+    } else if (kind == EVENT_LOST) {
+        memset(c->subscriber.counts, 0, sizeof c->subscriber.counts);
+        lose(c, "it may have missed a message");
+    } else if (kind == EVENT_REPLIES && is_changing(c) && kvs_read_u32(&r) == m->frame_number) {
+        size_t taken = kvs_read_u32(&r);
+
+        counts_read(c, &r);
+        if (!is_subscribed(c)) {
+            member_leave(m, 0);
+        }
+        job_subscribed(c, taken, r.rest);
+    }
+}
+
+void subscriber_frame(struct conn *c, struct call *call)
+{
+    if (is_subscribed(c) ? polls_itself(c) : is_plain(c)) {
+        own_frame(c, call, FRAME_SUBSCRIBER);
+        return;
+    }
+    frame_begin(call, FRAME_SUBSCRIBER, 0, kvs_slice(NULL, 0));
+    c->subscriber.member.told = on_told;
+    member_add(&c->subscriber.member, call);
+}
+
+/* After a timeout, nobody knows which subscriptions it has. */
+void subscriber_fail(struct conn *c, const struct call *call, const char *error)
+{
+    if (!is_subscribed(c)) {
+        member_leave(&c->subscriber.member, call->status >= 500);
+    } else if (!polls_itself(c) && (call->status >= 500 || call_is_too_new(call))) {
+        lose(c, error);
+    }
+}
+
 void subscriber_end(struct conn *c)
 {
-    struct call *call = is_subscribed(c) ? call_new(c) : NULL;
+    struct call *call = polls_itself(c) ? call_new(c) : NULL;
 
     poll_abandon(c);
+    member_leave(&c->subscriber.member, 1);
     if (call != NULL) {
-        subscriber_frame(c, call, FRAME_LEAVE);
-        memset(c->subscriber.counts, 0, sizeof c->subscriber.counts);
+        own_frame(c, call, FRAME_LEAVE);
         call_send_last(call);
     }
+    memset(c->subscriber.counts, 0, sizeof c->subscriber.counts);
 }

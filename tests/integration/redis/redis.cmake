@@ -2,6 +2,6 @@
 # The Redis protocol; see README.md.
 if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_scripts(caches.py compare.py data.py limits.py LABELS short)
-  kvs_scripts(sessions.py LABELS short threads)
+  kvs_scripts(crowds.py sessions.py LABELS short threads)
   kvs_scripts(cluster.sh ALONE)
 endif()

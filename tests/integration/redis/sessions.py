@@ -31,7 +31,8 @@ def a_unit_publishes_all_or_nothing(server):
 def a_pipeline_shares_its_commits(server):
     r = server.client()
     for commands in ([["MULTI"], ["INCR", "n"], ["EXEC"]], [["INCR", "n"], ["PUBLISH", "none", 1]], [["INCR", "n"], ["PING"]],
-                     [["WATCH", "n"], ["MULTI"], ["INCR", "n"], ["EXEC"]], [["SELECT", 0], ["INCR", "n"]]):
+                     [["WATCH", "n"], ["MULTI"], ["INCR", "n"], ["EXEC"]], [["SELECT", 0], ["INCR", "n"]],
+                     [["EVAL", "return redis.call('publish', 'none' .. redis.call('incr', 'n'), 1)", 0]]):
         before = server.metric("kvs_wal_fsync_seconds_count")
         r.pipeline(commands * 200)
         syncs = server.metric("kvs_wal_fsync_seconds_count") - before
@@ -136,6 +137,7 @@ def tokens_and_tls(work):
     tokens = {role: kvsd("token", "new", "--name", role, "--role", role, "--tables", "redis-0,redis-channels")
               for role in ("viewer", "writer", "operator")}
     tokens["admin"] = kvsd("token", "new", "--name", "admin", "--role", "admin")
+    tokens["mute"] = kvsd("token", "new", "--name", "mute", "--role", "writer", "--tables", "redis-0")
     tokens["slow"] = kvsd("token", "new", "--name", "slow", "--role", "writer", "--rate", "2")
     server = Server(f"node.access.tokens_file={work}/tokens",
                     f"plugins.transport.resp.tls={{certificate: {work}/server.pem, key: {work}/server.key}}")
@@ -163,6 +165,12 @@ def tokens_and_tls(work):
     check([len(clients(c)) for c in (writer, admin)] == [1, 4], "only an administrator sees the clients with other tokens")
     replies = operator.pipeline([["MULTI"], ["AUTH", "kvs_wrong"], ["GET", "a"], ["EXEC"]])
     check(replies[-1][0].startswith("WRONGPASS") and replies[-1][1] == b"1", f"AUTH in a transaction: {replies}")
+
+    mute = server.client(context)
+    mute.gives("OK", "AUTH", tokens["mute"])
+    mute.refuses("NOPERM", "EVAL", "redis.call('set', 'a', 2) redis.call('publish', 'news', 1)", 0)
+    replies = mute.pipeline([["MULTI"], ["SET", "a", 2], ["PUBLISH", "news", 1], ["EXEC"], ["GET", "a"], ["PUBLISH", "news", 1]])
+    check([r[:6] for r in replies[3:]] == ["NOPERM", b"1", "NOPERM"], f"a token that may not publish: {replies}")
 
     slow, count = server.client(context), 0
     slow.gives("OK", "AUTH", tokens["slow"])

@@ -120,7 +120,7 @@ def a_transaction_may_use_its_connection(connect):
     replies = r.pipeline([["MULTI"], ["PUBLISH", "own", 1], ["SET", "a", 1], ["EVAL", script, 0], ["CLIENT", "SETNAME", "me"],
                           ["PUBLISH", "none", 2], ["SUBSCRIBE", "own"], ["PUBSUB", "NUMSUB", "own"], ["INCR", "a"], ["EXEC"],
                           ["CLIENT", "GETNAME"]])
-    check(replies[-2:] == [[1, "OK", 0, "OK", 0, [b"subscribe", b"own", 1], [b"own", 2], 2], b"me"], f"the replies: {replies}")
+    check(replies[-2:] == [[1, "OK", 1, "OK", 0, [b"subscribe", b"own", 1], [b"own", 2], 2], b"me"], f"the replies: {replies}")
     check([other.read()[2], other.read()[2]] == [b"1", b"script"], "the messages")
     replies = r.pipeline([["MULTI"], ["PUBLISH", "own", 3], ["GET", "a"], ["UNSUBSCRIBE"], ["EXEC"]])
     check(replies[-1] == [2, b"2", [b"unsubscribe", b"own", 0]] and r.read() == [b"message", b"own", b"3"],
@@ -128,6 +128,25 @@ def a_transaction_may_use_its_connection(connect):
     check(r.pipeline([["MULTI"], ["SELECT", 0], ["EXEC"]])[-1] == ["OK"], "SELECT of the current database")
     check(r.pipeline([["MULTI"], ["SELECT", 1], ["EXEC"]])[-1].startswith("EXECABORT"), "SELECT cannot wait for the commit")
     other.close()
+
+
+def a_script_counts_its_receivers(connect):
+    r, named, matching = connect(), connect(), connect()
+    script = "redis.call('incr', 'runs') return {redis.call('publish', ARGV[1], 1), redis.call('spublish', ARGV[1], 2)}"
+    r("DEL", "runs")
+    r.gives([0, 0], "EVAL", script, 0, "count:1")
+    named("SUBSCRIBE", "count:1")
+    matching("PSUBSCRIBE", "count:*")
+    r.gives([2, 0], "EVAL", script, 0, "count:1")
+    replies = r.pipeline([["EVAL", script, 0, name] for name in ("count:2", "other", "count:1")])
+    check(replies == [[1, 0], [0, 0], [2, 0]], f"in a pipeline: {replies}")
+    r.gives(b"5", "GET", "runs")
+    r.gives(3, "EVAL", "local n = 0 while n < 2 and redis.call('publish', 'count:' .. n + 5, 1) > 0 do n = n + 1 end return n + 1", 0)
+    r.gives(0, "EVAL", "return redis.call('publish', table.concat(redis.call('time')), 1)", 0)
+    heard = [matching.read()[2] for _ in range(5)]
+    check(heard == [b"count:%d" % i for i in (1, 2, 1, 5, 6)], f"each message is sent once: {heard}")
+    named.close()
+    matching.close()
 
 
 def a_pipeline_may_hold_anything(connect):
@@ -178,5 +197,6 @@ def check_all(connect):
     connect().gives("OK", "FLUSHDB")
     for test in (pops_wait, a_push_has_served_the_oldest, a_client_that_has_gone_takes_nothing, each_job_is_taken_once,
                  watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection,
-                 a_pipeline_may_hold_anything, replies_may_be_turned_off, a_skipped_command_may_take_several_requests):
+                 a_script_counts_its_receivers, a_pipeline_may_hold_anything,
+                 replies_may_be_turned_off, a_skipped_command_may_take_several_requests):
         test(connect)

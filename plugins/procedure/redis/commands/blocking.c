@@ -3,13 +3,14 @@
  * Commands that wait for keys, and WATCH.
  *
  * A command that finds nothing ends with a NOTE_BLOCK. The transport then sends a FRAME_WAIT, which
- * only reads, and when that returns, the command again if its client is still there. The context of
- * both begins with a u8 of enum wait:
+ * only reads. When that returns, or the connection is woken through its line, it sends the command
+ * again if its client is still there. The context of both begins with a u8 of enum wait:
  *
  *   WAIT_TURN    u64 id of a waiter: pops take turns; see store/waiters.h
  *   WAIT_STREAM  keys and their stamps: readers take nothing, so a change wakes all of them
  *   WAIT_OTHERS  u64 cause: a client that has pushed waits for the turns of others */
 #include "commands.h"
+#include "store/topics.h"
 #include "store/waiters.h"
 
 enum wait { WAIT_TURN = 1, WAIT_STREAM, WAIT_OTHERS };
@@ -216,8 +217,9 @@ void block_on(struct call *c, const struct pop *pop, enum type type, const struc
 }
 
 /* Returns whether one of the streams has changed, and otherwise waits for that. */
-static int streams_poll(struct kvs_txn *txn, struct kvs_reader stamps)
+static int streams_poll(struct request *r, struct kvs_reader stamps)
 {
+    struct kvs_txn *txn = r->txn;
     struct kvs_reader again = stamps;
     struct kvs_txn_item item;
     struct stamped s;
@@ -229,7 +231,7 @@ static int streams_poll(struct kvs_txn *txn, struct kvs_reader stamps)
         }
     }
     while (stamp_read(&again, &s)) {
-        txn->wait(txn, s.key, 0);
+        key_await(r, s.key);
     }
     return 0;
 }
@@ -238,12 +240,41 @@ void blocked_wait(struct request *r)
 {
     struct kvs_reader context = kvs_read_begin(r->context);
     enum wait wait = (enum wait)kvs_read_u8(&context);
+    struct subscriber *member;
+    int has_news;
 
     if (wait == WAIT_OTHERS) {
         turns_await(r, kvs_read_u64(&context));
-    } else if (wait == WAIT_STREAM ? streams_poll(r->txn, context)
-                                   : waiter_poll(r, kvs_read_u64(&context))) {
+        return;
+    }
+    member = member_enter(r);
+    while (member != NULL && member->count > 0) { /* the frame is repeated */
+        subscription_free(r->db, TAILQ_FIRST(&member->subscriptions));
+    }
+    r->subscriber = member;
+    has_news =
+        wait == WAIT_STREAM ? streams_poll(r, context) : waiter_poll(r, kvs_read_u64(&context));
+    if (has_news) {
         reply_int(&r->out, 1);
+    }
+    if (member != NULL && member->is_lost) {
+        subscriber_lose(r->db, member);
+    } else if (member != NULL && member->count == 0) {
+        subscriber_free(r->db, member);
+    }
+    r->subscriber = NULL;
+}
+
+/* Pops look at their keys with the next request or upkeep. */
+void blocked_notice(struct database *db, const struct kvs_change *change)
+{
+    const struct kvs_txn_item *item = change->after != NULL ? change->after : change->before;
+
+    if (change->after != NULL) {
+        waiters_note(db, item->key, type_of(item));
+    }
+    if (item != NULL) {
+        members_wake(db, item->key, change->after != NULL && type_of(item) == TYPE_STREAM);
     }
 }
 

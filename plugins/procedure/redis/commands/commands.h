@@ -57,6 +57,7 @@ struct kvs_slice pop_find(struct call *c, struct pop *pop, enum type type, struc
  * Where commands cannot block, replies that there is nothing. */
 void block_on(struct call *c, const struct pop *pop, enum type type, const struct kvs_slice *argv);
 void blocked_wait(struct request *r); /* FRAME_WAIT */
+void blocked_notice(struct database *db, const struct kvs_change *change);
 /* Before and after the commands of a request. */
 void blocked_resume(struct request *r);
 void blocked_serve(struct request *r);
@@ -90,9 +91,22 @@ static inline uint64_t elements_per_pair(const struct out *o)
 
 /* Surround the commands of a FRAME_SUBSCRIBER. The first returns 0 if they must not be executed. */
 int subscriber_begin(struct request *r, int may_wait);
-void subscriber_end(struct request *r);
+void subscriber_end(struct request *r, size_t taken);
 void subscriber_leave(struct request *r);
-void channels_upkeep(struct database *db);
-void channels_free(struct database *db);
+/* On the leader of the channels. Both return the number of receivers. */
+uint64_t receivers_count(struct call *c, int is_shard, struct kvs_slice channel);
+uint64_t message_publish(struct call *c, int is_shard, struct kvs_slice channel,
+                         struct kvs_slice message);
+
+/* ---- intents.c ------------------------------------------------------------------------------- */
+
+/* The current unit publishes. Both may set is_missing of the clearance. */
+void clearance_need(struct request *r);
+uint64_t clearance_receivers(struct call *c, int is_shard, struct kvs_slice name);
+int intent_open(struct request *r, struct kvs_slice channels); /* FRAME_INTENT */
+void intent_close(struct request *r);
+void intent_doubt(struct request *r); /* FRAME_DOUBT */
+void intents_upkeep(struct database *db);
+void intents_free(struct database *db);
 
 #endif

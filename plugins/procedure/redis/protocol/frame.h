@@ -11,10 +11,24 @@
  * database, such as db0. They may be empty if no command needs them.
  *
  * How it grows. Notes of an unknown kind are skipped. In each format after 2, the context is
- * followed by sized additions, and the receiver skips those that it does not know. What a receiver
- * must not skip needs a new kind of frame. A frame of an unknown kind is refused before anything is
- * executed, and so is any later format by 0.3.0; so a sender can fall back. Without additions it
- * sends format 2.
+ * followed by sized additions, which have the form of notes, and the receiver skips those that it
+ * does not know. What a receiver must not skip needs a new kind of frame. A frame of an unknown kind
+ * is refused before anything is executed, and so is any later format by 0.3.0; so a sender can fall
+ * back. Without additions it sends format 2.
+ *
+ * Lines. What a leader has to tell waiting connections goes through a line: a queue of events that
+ * one request polls for all its members. The transport chooses the id of a line and the numbers of
+ * its members. The leader creates it with the first ADDED_MEMBER, and gives it a random incarnation.
+ * If that changes, events have been lost.
+ *
+ *   event    u8 kind; sized body; u32 count; so many u32 numbers of the members that get it
+ *
+ * Intents. What a unit publishes is passed on after its commit, and that may fail. So the unit first
+ * ends with a NOTE_ASK, and the transport opens an intent with the leader of the channels. That also
+ * checks the token and counts the receivers. If the intent is not closed, subscribers may have
+ * missed messages and are disconnected.
+ *
+ *   channel  u8 1 for a shard channel; sized name; u32 receivers
  *
  * Input that does not begin with a zero byte is plain: commands as arrays or lines, which are
  * executed as one unit. Its output is only their replies, in RESP2. */
@@ -24,6 +38,7 @@
 #include "kvs/binary.h"
 
 #define FRAME_FORMAT       2u
+#define FRAME_FORMAT_ADDED 3u
 #define FRAME_TRAILER_SIZE 8u
 
 enum frame_kind {
@@ -33,10 +48,13 @@ enum frame_kind {
     /* Has no commands. With the context of a NOTE_BLOCK, it waits until that command is worth
      * another try, and only then has a reply. With that of a NOTE_YIELD, it only waits. */
     FRAME_WAIT = 3,
-    FRAME_PUBLISH = 4, /* like a pipeline, but for the table of the channels */
+    /* Like a pipeline, but for the table of the channels. The context may be the u64 id of an intent,
+     * which is closed when all commands are executed. */
+    FRAME_PUBLISH = 4,
     /* For the same table. The context is a u64 id of the connection, a u64 number of the bytes of
      * messages that it has received, and a u8 that is 1 if it has subscriptions. The replies begin
-     * with the messages that follow. Without commands, it waits for some. */
+     * with the messages that follow. Without commands, it waits for some. With an ADDED_MEMBER, the
+     * context is ignored, and the result is an EVENT_REPLIES. */
     FRAME_SUBSCRIBER = 5,
     FRAME_LEAVE = 6,   /* ends all subscriptions; the same context */
     FRAME_UNBLOCK = 7, /* the command with this context of a NOTE_BLOCK is given up */
@@ -44,6 +62,40 @@ enum frame_kind {
      * SELECT of its own database. The context is that of a FRAME_EXEC. The offset of a NOTE_GAP
      * counts from the beginning of the replies. 0.3 refuses it. */
     FRAME_MIXED = 8,
+    /* The context is the u64 id of a line, its u64 incarnation, and the u64 number of its bytes that
+     * were received. The replies are the events that follow, and it waits for some. */
+    FRAME_LINE = 9,
+    FRAME_LINE_LEAVE =
+        10, /* the same context; instead of commands, the numbers of members that left */
+    /* For the table of the channels. Opens the intent whose u64 id is the context. Instead of commands
+     * it has channels, and the replies are the same with their receivers. */
+    FRAME_INTENT = 11,
+    FRAME_DOUBT =
+        12, /* the units of this intent may have been committed, but their messages are lost */
+};
+
+enum addition_kind {
+    /* u64 id of a line; u32 number of the connection in it; u32 number of this frame, so that it can
+     * be repeated. A FRAME_WAIT does not wait then, but has an EVENT_WAKE sent later. */
+    ADDED_MEMBER = 1,
+    ADDED_CLEARANCE = 2, /* u8 of enum clearance; the rest as it says */
+};
+
+/* Whether the units of a frame may publish. */
+enum clearance_kind {
+    CLEARANCE_NONE = 1, /* they have to ask */
+    CLEARANCE_GIVEN,    /* channels follow; a script that publishes to others has to ask again */
+    CLEARANCE_FINAL,    /* the same, but others have no receivers for the first unit, or all */
+    CLEARANCE_REFUSED,  /* the error reply follows */
+};
+
+enum event_kind {
+    EVENT_LOST = 1, /* the leader has forgotten the member */
+    EVENT_PUSH = 2, /* a push message of RESP3 */
+    /* u32 number of the frame; u32 bytes of its commands that were executed; u32 counts of the three
+     * kinds of subscriptions; the replies. */
+    EVENT_REPLIES = 3,
+    EVENT_WAKE = 4, /* u8: 1 if the command is worth another try, 0 if it has to wait anew */
 };
 
 enum note_kind {
@@ -62,6 +114,9 @@ enum note_kind {
      * that the transport has to execute for it, or nothing for that of the last NOTE_PUBLISH. */
     NOTE_GAP = 8,
     NOTE_UNWATCH = 9, /* in a FRAME_MIXED: the watches up to here have ended */
+    NOTE_LINE = 10,   /* the u64 incarnation of the line of an ADDED_MEMBER */
+    NOTE_ASK =
+        11, /* the next unit needs a clearance; the channels of its scripts, and of later ones */
 };
 
 /* Reads the next note. Returns 0 at the end. */
@@ -71,6 +126,19 @@ static inline int note_next(struct kvs_reader *notes, enum note_kind *ret_kind,
     *ret_kind = (enum note_kind)kvs_read_u8(notes);
     *ret_body = kvs_read_sized(notes);
     return !notes->failed;
+}
+
+struct event {
+    enum event_kind kind;
+    struct kvs_slice body, numbers;
+};
+
+static inline int event_next(struct kvs_reader *events, struct event *ret)
+{
+    ret->kind = (enum event_kind)kvs_read_u8(events);
+    ret->body = kvs_read_sized(events);
+    ret->numbers = kvs_read_bytes(events, (uint64_t)kvs_read_u32(events) * sizeof(uint32_t));
+    return !events->failed;
 }
 
 #endif

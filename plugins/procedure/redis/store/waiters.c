@@ -7,6 +7,8 @@
 #include <sys/queue.h>
 #include <xxhash.h>
 
+#include "topics.h"
+
 #define BUCKETS    4096u
 #define MEMORY_MAX (256u << 20)
 #define WANTED_MAX UINT32_MAX /* so that sums cannot overflow */
@@ -59,6 +61,35 @@ static uint64_t id_new(struct database *db)
 static struct kvs_slice wait_key(const uint64_t *id)
 {
     return kvs_slice(id, sizeof *id);
+}
+
+void key_await(struct request *r, struct kvs_slice key)
+{
+    if (r->subscriber != NULL) {
+        subscribe(r->db, r->subscriber, TOPIC_WAIT, key);
+    } else {
+        r->txn->wait(r->txn, key, 0);
+    }
+}
+
+void members_wake(struct database *db, struct kvs_slice key, int has_news)
+{
+    const struct topic *t = topic_find(db, TOPIC_WAIT, key);
+
+    if (t == NULL) {
+        return;
+    }
+    (void)topic_tell(db, t, EVENT_WAKE, kvs_slice(has_news ? "\1" : "\0", 1));
+    for (struct subscription *s = TAILQ_FIRST(&t->subscriptions), *next; s != NULL; s = next) {
+        next = TAILQ_NEXT(s, in_topic);
+        subscriber_free(db, s->subscriber);
+    }
+}
+
+static void waiter_wake(struct database *db, struct kvs_txn *txn, const struct waiter *w)
+{
+    txn->wake(txn, wait_key(&w->id));
+    members_wake(db, wait_key(&w->id), 1);
 }
 
 /* ---- queues ---------------------------------------------------------------------------------- */
@@ -180,7 +211,7 @@ static void waiter_free(struct database *db, struct waiter *w)
 static void waiter_forget(struct database *db, struct kvs_txn *txn, struct waiter *w)
 {
     waiter_set(db, txn, w, 0);
-    txn->wake(txn, wait_key(&w->id));
+    waiter_wake(db, txn, w);
     waiter_free(db, w);
 }
 
@@ -293,7 +324,7 @@ static int queues_serve(struct database *db, struct kvs_txn *txn, uint64_t cause
             before += p->waiter->wanted;
             if (p->waiter->cause == 0) {
                 waiter_set(db, txn, p->waiter, cause);
-                txn->wake(txn, wait_key(&p->waiter->id));
+                waiter_wake(db, txn, p->waiter);
                 has_given = 1;
             }
         }
@@ -334,7 +365,7 @@ int waiter_poll(struct request *r, uint64_t id)
     if (w == NULL || w->cause != 0) {
         return 1;
     }
-    r->txn->wait(r->txn, wait_key(&id), 0);
+    key_await(r, wait_key(&id));
     return 0;
 }
 
@@ -381,7 +412,12 @@ void waiters_upkeep(struct database *db, struct kvs_txn *txn)
         turn_miss(db, txn, w);
     }
     while ((w = TAILQ_FIRST(&db->waiters->waiting)) != NULL && now_ns - w->since_ns > SILENCE_NS) {
-        waiter_forget(db, txn, w);
+        if (topic_find(db, TOPIC_WAIT, wait_key(&w->id)) != NULL) {
+            waiter_set(db, txn, w, 0); /* its line is still polled */
+            now_ns = kvs_mono_ns(db->host);
+        } else {
+            waiter_forget(db, txn, w);
+        }
     }
     (void)queues_serve(db, txn, id_new(db));
 }

@@ -30,6 +30,12 @@ void waiter_resume(struct request *r, uint64_t id);
 /* For the poll of a waiter: returns whether it should try again, and otherwise waits. */
 int waiter_poll(struct request *r, uint64_t id);
 
+/* Has the connection of a FRAME_WAIT woken by this key: through its line, or else by letting the
+ * request wait. */
+void key_await(struct request *r, struct kvs_slice key);
+/* Wakes the members of lines that wait for this key; see EVENT_WAKE. */
+void members_wake(struct database *db, struct kvs_slice key, int has_news);
+
 /* Tells of an item that was written. */
 void waiters_note(struct database *db, struct kvs_slice stored_key, enum type type);
 /* At the end of each request: gives the turns that have become possible. Returns a cause for

@@ -52,6 +52,52 @@ void procedures_wake(struct partition *p)
     }
 }
 
+struct change {
+    struct kvs_change told; /* must be first */
+    struct partition *p;
+};
+
+static void change_wake(const struct kvs_change *told, struct kvs_slice key)
+{
+    if (key.len > 0 && key.len <= KVS_KEY_SIZE_MAX) {
+        watches_wake(((const struct change *)told)->p, key);
+    }
+}
+
+static const struct kvs_txn_item *version_tell(const struct partition *p, const struct item *it,
+                                               struct kvs_txn_item *ret,
+                                               char room[KVS_KEY_SIZE_MAX])
+{
+    struct item_parts parts;
+
+    if (it == NULL || (it->flags & ITEM_TOMBSTONE) != 0 || it->partition_key_len > 0) {
+        return NULL;
+    }
+    version_parts(p, it, &parts, room);
+    *ret = (struct kvs_txn_item){parts.key, parts.value, parts.content_type, parts.expires_at_ms};
+    return kvs_slice_eq_str(parts.content_type, KVS_PART_TYPE) ? NULL : ret;
+}
+
+void procedures_tell_change(struct partition *p, enum kvs_change_cause cause,
+                            const struct item *before, const struct item *after)
+{
+    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+        struct change c = {{sizeof c.told, cause, NULL, NULL, change_wake}, p};
+        struct kvs_txn_item items[2];
+        char rooms[2][KVS_KEY_SIZE_MAX];
+
+        if (!KVS_HAS(s->ops, changed) || s->ops->changed == NULL || s->ops->observes == NULL ||
+            p->role != PARTITION_LEADER || !s->ops->observes(s->state)) {
+            continue;
+        }
+        c.told.before = version_tell(p, before, &items[0], rooms[0]);
+        c.told.after = version_tell(p, after, &items[1], rooms[1]);
+        if (c.told.before != NULL || c.told.after != NULL || cause == KVS_CHANGE_UNDONE) {
+            s->ops->changed(s->state, &c.told);
+        }
+    }
+}
+
 void procedures_free(struct partition *p)
 {
     while (p->procedures != NULL) {

@@ -1,0 +1,278 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The queues of events, and their polls; see topics.h. */
+#include "topics.h"
+
+#define QUEUE_SIZE_MAX   (256u << 20)
+#define PRIVATE_SIZE_MAX (32u << 20)
+/* A poll gets no further event beyond this, nor once its server has so much to copy for members. */
+#define POLLED_SIZE_MAX (1u << 20)
+#define COPIED_SIZE_MAX (4u << 20)
+#define COPY_SIZE_MIN   32u
+
+struct line *line_find(const struct database *db, uint64_t id)
+{
+    struct line *line =
+        db->topics == NULL ? NULL : LIST_FIRST(&db->topics->lines[id % LINE_BUCKETS]);
+
+    while (line != NULL && line->id != id) {
+        line = LIST_NEXT(line, in_bucket);
+    }
+    return line;
+}
+
+struct line *line_new(struct database *db, uint64_t id)
+{
+    struct topics *all = topics_of(db);
+    struct line *line = kvs_xcalloc(db->host, &redis_memory, sizeof *line);
+
+    line->id = id;
+    line->incarnation = kvs_random_next(&db->random) | 1;
+    line->heard_ns = kvs_mono_ns(db->host);
+    buf_init(&line->queue, db);
+    LIST_INSERT_HEAD(&all->lines[id % LINE_BUCKETS], line, in_bucket);
+    TAILQ_INSERT_TAIL(&all->by_age, line, by_age);
+    return line;
+}
+
+static void queue_drop(struct topics *all, struct line *line, size_t len)
+{
+    all->queued -= len;
+    line->received += len;
+    kvs_buf_drop(&line->queue, len);
+    if (line->queue.len == 0) {
+        kvs_buf_fini(&line->queue);
+    }
+}
+
+void line_free(struct database *db, struct line *line)
+{
+    struct topics *all = db->topics;
+
+    for (struct subscriber *s = LIST_FIRST(&line->subscribers), *next; s != NULL; s = next) {
+        next = LIST_NEXT(s, in_line);
+        subscriber_free(db, s);
+    }
+    queue_drop(all, line, line->queue.len);
+    if (line->has_news) {
+        TAILQ_REMOVE(&all->news, line, in_news);
+    }
+    LIST_REMOVE(line, in_bucket);
+    TAILQ_REMOVE(&all->by_age, line, by_age);
+    kvs_free(db->host, &redis_memory, line, sizeof *line);
+}
+
+void lines_upkeep(struct database *db)
+{
+    struct line *next = db->topics == NULL ? NULL : TAILQ_FIRST(&db->topics->by_age);
+    uint64_t now_ns = kvs_mono_ns(db->host);
+
+    for (struct line *line = next; line != NULL && now_ns - line->heard_ns > SILENCE_NS;
+         line = next) {
+        next = TAILQ_NEXT(line, by_age);
+        line_free(db, line);
+    }
+}
+
+/* ---- events ---------------------------------------------------------------------------------- */
+
+/* The key for which its poll waits. No item has it. */
+static struct kvs_slice wait_key(const struct line *line)
+{
+    return kvs_slice(&line->id, sizeof line->id);
+}
+
+static void news_note(struct topics *all, struct line *line)
+{
+    if (!line->has_news) {
+        line->has_news = 1;
+        TAILQ_INSERT_TAIL(&all->news, line, in_news);
+    }
+}
+
+struct kvs_slice lines_next_woken(struct database *db)
+{
+    struct line *line = db->topics == NULL ? NULL : TAILQ_FIRST(&db->topics->news);
+
+    if (line == NULL) {
+        return kvs_slice(NULL, 0);
+    }
+    TAILQ_REMOVE(&db->topics->news, line, in_news);
+    line->has_news = 0;
+    return wait_key(line);
+}
+
+void line_lose(struct database *db, struct line *line)
+{
+    line->is_lost = 1;
+    queue_drop(db->topics, line, line->queue.len);
+    news_note(db->topics, line);
+}
+
+static struct line *line_longest(const struct topics *all, struct line *longest)
+{
+    for (struct line *line = TAILQ_FIRST(&all->by_age); line != NULL;
+         line = TAILQ_NEXT(line, by_age)) {
+        longest = line->queue.len > longest->queue.len ? line : longest;
+    }
+    return longest;
+}
+
+static void queue_add(struct line *line, uint32_t number, uint64_t event_number,
+                      enum event_kind kind, struct kvs_slice body)
+{
+    struct kvs_buf *queue = &line->queue;
+
+    if (line->private_protocol != 0) {
+        kvs_buf_u8(queue, line->private_protocol == 3 ? AS_PUSH : AS_ARRAY);
+        kvs_buf_append(queue, body.ptr + 1, body.len - 1);
+        return;
+    }
+    if (line->event_number != event_number) {
+        line->event_number = event_number;
+        kvs_buf_u8(queue, (uint8_t)kind);
+        kvs_buf_sized(queue, body);
+        line->count_at = queue->len;
+        kvs_buf_u32(queue, 0);
+    }
+    kvs_buf_u32(queue, number);
+    if (!queue->failed) {
+        kvs_put_u32(queue->ptr + line->count_at, kvs_get_u32(queue->ptr + line->count_at) + 1);
+    }
+}
+
+/* Adds a subscriber to the current event. Returns 0 if it was lost before. */
+static uint32_t event_add(struct database *db, const struct subscriber *s, enum event_kind kind,
+                          struct kvs_slice body)
+{
+    struct topics *all = db->topics;
+    struct line *line = s->line;
+    size_t before = line->queue.len;
+
+    if (line->is_lost || (line->private_protocol != 0 && kind != EVENT_PUSH)) {
+        return 0;
+    }
+    queue_add(line, s->number, all->event_number, kind, body);
+    all->queued += line->queue.len - before;
+    news_note(all, line);
+    if (line->queue.failed ||
+        line->queue.len > (line->private_protocol != 0 ? PRIVATE_SIZE_MAX : QUEUE_SIZE_MAX)) {
+        line_lose(db, line);
+    } else if (all->queued > TOPICS_MEMORY_MAX) {
+        line_lose(db, line_longest(all, line));
+    }
+    return 1;
+}
+
+void subscriber_tell(struct database *db, const struct subscriber *s, enum event_kind kind,
+                     struct kvs_slice body)
+{
+    db->topics->event_number++;
+    (void)event_add(db, s, kind, body);
+}
+
+uint64_t topic_tell(struct database *db, const struct topic *t, enum event_kind kind,
+                    struct kvs_slice body)
+{
+    uint64_t count = 0;
+
+    db->topics->event_number++;
+    for (const struct subscription *s = TAILQ_FIRST(&t->subscriptions); s != NULL;
+         s = TAILQ_NEXT(s, in_topic)) {
+        count += event_add(db, s->subscriber, kind, body);
+    }
+    return count;
+}
+
+/* ---- frames ---------------------------------------------------------------------------------- */
+
+struct subscriber *member_enter(struct request *r)
+{
+    struct kvs_reader member = kvs_read_begin(r->member);
+    uint64_t id = kvs_read_u64(&member);
+    uint32_t number = kvs_read_u32(&member);
+    struct kvs_buf note;
+    struct line *line;
+
+    if (member.failed) {
+        return NULL;
+    }
+    line = line_find(r->db, id);
+    line = line != NULL ? line : line_new(r->db, id);
+    buf_init(&note, r->db);
+    kvs_buf_u64(&note, line->incarnation);
+    note_add(r, NOTE_LINE, &note);
+    return subscriber_of(r->db, line, number);
+}
+
+void note_lost(struct request *r)
+{
+    struct kvs_buf nothing;
+
+    buf_init(&nothing, r->db);
+    note_add(r, NOTE_LOST, &nothing);
+}
+
+int line_advance(struct database *db, struct line *line, uint64_t received)
+{
+    if (received < line->received || received - line->received > line->queue.len) {
+        return 0;
+    }
+    queue_drop(db->topics, line, received - line->received);
+    line->heard_ns = kvs_mono_ns(db->host);
+    TAILQ_REMOVE(&db->topics->by_age, line, by_age);
+    TAILQ_INSERT_TAIL(&db->topics->by_age, line, by_age);
+    return 1;
+}
+
+void line_wait(struct request *r, const struct line *line)
+{
+    r->txn->wait(r->txn, wait_key(line), 0);
+}
+
+/* How much of the queue one poll gets. */
+static size_t polled_len(const struct line *line)
+{
+    struct kvs_reader events = kvs_read_begin(kvs_buf_slice(&line->queue));
+    size_t len = 0, copied = 0;
+    struct event e;
+
+    while (len < POLLED_SIZE_MAX && copied < COPIED_SIZE_MAX && event_next(&events, &e)) {
+        len = line->queue.len - events.rest.len;
+        copied += (COPY_SIZE_MIN + e.body.len) * (e.numbers.len / sizeof(uint32_t));
+    }
+    return len;
+}
+
+void line_poll(struct request *r)
+{
+    struct kvs_reader context = kvs_read_begin(r->context);
+    struct line *line = line_find(r->db, kvs_read_u64(&context));
+
+    if (line == NULL || line->incarnation != kvs_read_u64(&context)) {
+        note_lost(r);
+    } else if (line->is_lost) {
+        line_free(r->db, line);
+        note_lost(r);
+    } else if (!line_advance(r->db, line, kvs_read_u64(&context))) {
+        note_lost(r); /* its transport has given this poll up, and has sent another since */
+    } else if (line->queue.len == 0) {
+        line_wait(r, line);
+    } else {
+        kvs_buf_append(r->out.buf, line->queue.ptr, polled_len(line));
+    }
+}
+
+void line_leave(struct request *r, struct kvs_slice numbers)
+{
+    struct kvs_reader context = kvs_read_begin(r->context), left = kvs_read_begin(numbers);
+    const struct line *line = line_find(r->db, kvs_read_u64(&context));
+
+    while (line != NULL && left.rest.len > 0) {
+        struct subscriber *s = subscriber_find(r->db, line, kvs_read_u32(&left));
+
+        if (s != NULL) {
+            subscriber_free(r->db, s);
+        }
+    }
+}

@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: MIT
+"""Many clients of the Redis protocol that wait, subscribers that do not read, and messages that are lost."""
+import struct
+
+import waiting
+from world import Server, check, encode, until, wire
+
+COUNT = 200
+RUN = "/v1/tables/redis-channels/procedures/redis/run"
+
+
+def subscribed(server, count, channel):
+    clients = [server.client() for _ in range(count)]
+    for client in clients:
+        client.send("SUBSCRIBE", channel)
+    check(all(client.read() == [b"subscribe", channel.encode(), 1] for client in clients), "a subscription is not confirmed")
+    return clients
+
+
+def they_share_their_waits(server):
+    r, subscribers = server.client(), subscribed(server, COUNT, "all")
+    poppers, readers = ([server.client() for _ in range(COUNT)] for _ in range(2))
+    for popper, reader in zip(poppers, readers):
+        popper.send("BLPOP", "jobs", 0)
+        reader.send("XREAD", "BLOCK", 0, "STREAMS", "log", "$")
+    waiting.blocked(r, 2 * COUNT)
+    check(r.pipeline([["PUBLISH", "all", i] for i in range(20)]) == [COUNT] * 20, "not all are counted")
+    r.pipeline([["RPUSH", "jobs", *range(COUNT)], ["XADD", "log", "1-1", "f", "v"]])
+    check(all([s.read()[2] for _ in range(20)] == [b"%d" % i for i in range(20)] for s in subscribers), "a message is missing")
+    check(sorted(int(p.read()[1]) for p in poppers) == list(range(COUNT)), "jobs are lost or repeated")
+    check(all(reader.read()[0][0] == b"log" for reader in readers), "a reader is not woken")
+    for client in subscribers + poppers + readers:
+        client.close()
+    until(lambda: r("PUBSUB", "NUMSUB", "all")[1] == 0, "those that have left are no longer counted")
+
+
+def those_that_do_not_read_are_disconnected(server):
+    r, (reader, *stuck) = server.client(), subscribed(server, 5, "bulk")
+    for _ in range(200):
+        count = r("PUBLISH", "bulk", b"x" * 200000)
+        check(len(reader.read()[2]) == 200000, "the one that reads gets every message")
+        r.gives("OK", "SET", "page", b"y" * 300000)
+    check(count == 1 and "subscriber_too_slow" in server.log(), f"{count} subscribers are left")
+    for client in [reader, *stuck]:
+        client.close()
+
+
+def frame(kind, context, commands=b""):
+    return bytes([0, 2, kind, 2, 0, len(context)]) + context + commands
+
+
+def a_lost_message_disconnects(server):
+    """Another server is played by frames over HTTP: it reports a doubt, and then fails with an open intent."""
+    for kind in (12, 11):
+        subscriber, = subscribed(server, 1, "news")
+        wire.expect(server.ask("POST", RUN, frame(kind, struct.pack("<Q", 7))), 200)
+        check(subscriber.is_closed(), "the subscriber stays connected")
+
+
+def a_server_of_the_last_release_is_served(server):
+    """Its subscribers poll one by one."""
+    def poll(received, is_known, commands=b""):
+        return wire.expect(server.ask("POST", RUN, frame(5, struct.pack("<QQB", 9, received, is_known), commands)), 200).body
+
+    check(poll(0, 0, encode(["SUBSCRIBE", "old"])).startswith(b"*3\r\n$9\r\nsubscribe"), "the confirmation")
+    server.client().gives(1, "PUBLISH", "old", "m")
+    message = encode(["message", "old", "m"])
+    check(poll(0, 1).startswith(message) and not poll(len(message), 1).startswith(message), "the message comes once")
+
+
+def main():
+    server = Server("plugins.service.storage.changes.waiting_max=16", "plugins.transport.resp.buffers_size_max=16MiB")
+    they_share_their_waits(server)
+    those_that_do_not_read_are_disconnected(server)
+    a_server_of_the_last_release_is_served(server)
+    a_lost_message_disconnects(server)
+    server.stop()
+
+
+main()
