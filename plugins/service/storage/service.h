@@ -109,8 +109,9 @@ struct loop {
     uint32_t work_posted;
     struct purger purger;
     struct sealer sealer;
-    _Atomic uint64_t map_version; /* version of `map`, for heartbeats */
-    uint64_t node_epoch;          /* node epoch of this server when this loop last assigned roles */
+    _Atomic uint64_t map_version;     /* version of `map`, for heartbeats */
+    _Atomic uint64_t settled_version; /* the same, when no write last waited for its outcome */
+    uint64_t node_epoch; /* node epoch of this server when this loop last assigned roles */
     /* R14: leases that were granted under former settings may last until then. */
     uint64_t former_leases_ns;
     uint32_t has_joined; /* it has used a map that contains a registration of this process */
@@ -234,10 +235,11 @@ struct storage {
     uint64_t incarnation, node_epoch;
     uint64_t metadata_at, heartbeat_sent_ns, heartbeat_ms;
     uint32_t registered, registering, register_refused, watching, refreshing, stopped, leaving;
-    uint32_t removed;   /* an operator removed this server from the cluster */
-    uint32_t whole;     /* request a complete map next time instead of the changes */
-    uint32_t may_leave; /* the session has ended, and all other servers know it */
-    uint64_t heard_ns;  /* time of the last response to a heartbeat */
+    uint32_t removed;             /* an operator removed this server from the cluster */
+    uint32_t whole;               /* request a complete map next time instead of the changes */
+    _Atomic uint32_t is_stopping; /* a shutdown has begun; for all loops */
+    uint32_t may_leave;           /* the session has ended, and all other servers know it */
+    uint64_t heard_ns;            /* time of the last response to a heartbeat */
     uint64_t leased_ns; /* when it last got a lease, or turned to another metadata server for one */
     const char *out_of_contact; /* why it cannot serve (contact.c), or NULL */
     struct disk disk_time;

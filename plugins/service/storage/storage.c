@@ -159,6 +159,7 @@ static void on_measure(struct kvs_task *task)
 
 /* Totals over the partitions of a loop. */
 struct totals {
+    uint32_t has_waiters;
     uint64_t items, bytes, behind, full, alone;
     struct memory_use memory;
 };
@@ -201,6 +202,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     partition_stats(part->partition, &st);
     memory_add(&sum->memory, t, &st);
     figures_evicted(s, usage_of_part(t, part, &st));
+    sum->has_waiters |= st.has_waiters;
     sum->items += st.item_count;
     sum->bytes += st.key_bytes + st.value_bytes;
     sum->full += was_full(&st, now_ns) || journal_is_full(s);
@@ -226,6 +228,9 @@ static void upkeep(void *arg)
     }
     leave_upkeep(l, kvs_mono_ns(s->host));
     follow_upkeep(l);
+    if (l->map != NULL && !sum.has_waiters) {
+        atomic_store_explicit(&l->settled_version, l->map->version, memory_order_relaxed);
+    }
     atomic_store_explicit(&s->sums[l->index].items, sum.items, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].bytes, sum.bytes, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].behind, sum.behind, memory_order_relaxed);
@@ -423,6 +428,7 @@ static void storage_drain(void *self, void (*done)(void *arg), void *arg)
 {
     struct storage *s = self;
 
+    atomic_store_explicit(&s->is_stopping, 1, memory_order_relaxed);
     s->drain_done = done;
     s->drain_arg = arg;
     atomic_store_explicit(&s->drain_left, s->host->loop_count, memory_order_relaxed);

@@ -43,6 +43,7 @@ struct outcall {
     uint32_t keeps;    /* it is a stream of Peer/Calls */
     uint32_t is_idle;  /* it is in link->idle */
     uint32_t deferred; /* nghttp2 must be notified when there is more data */
+    uint32_t is_turned_away; /* the peer stops, and has ended the stream before it took the call */
     uint32_t grpc_status;
     struct kvs_buf credential; /* the header `authorization` of the stream */
     struct kvs_buf head;       /* the message without the body, which belongs to the caller */
@@ -154,7 +155,9 @@ void client_detach(struct link *l)
 
     for (; o != NULL; o = next) {
         next = LIST_NEXT(o, others);
-        outcall_end(o, l->hub->stopped ? KVS_ECANCELED : o->sent ? KVS_EPEER : KVS_EUNREACHABLE);
+        outcall_end(o, l->hub->stopped                 ? KVS_ECANCELED
+                       : o->sent && !o->is_turned_away ? KVS_EPEER
+                                                       : KVS_EUNREACHABLE);
     }
 }
 
@@ -258,6 +261,10 @@ static int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint
                              ? (uint32_t)v
                              : GRPC_UNKNOWN;
     }
+    /* The status alone would not do: a proxy also sends it when it has lost the peer. */
+    if (o != NULL && kvs_slice_eq_str(kvs_slice(name, name_len), "grpc-message")) {
+        o->is_turned_away = (uint32_t)kvs_slice_eq_str(kvs_slice(value, value_len), STOPPING_TEXT);
+    }
     return 0;
 }
 
@@ -342,7 +349,7 @@ static int on_stream_close(nghttp2_session *h2, int32_t id, uint32_t error, void
     if (o == NULL || send_as_before(o)) {
         return 0;
     }
-    if (error == NGHTTP2_REFUSED_STREAM || !o->sent) {
+    if (error == NGHTTP2_REFUSED_STREAM || !o->sent || o->is_turned_away) {
         rc = KVS_EUNREACHABLE;
     } else if (error == NGHTTP2_NO_ERROR && o->grpc_status == GRPC_OK && o->in.complete) {
         rc = 0;

@@ -183,13 +183,19 @@ static void stop_on_loop(void *arg)
     stream_spare_free(hub);
 }
 
-static void drain_on_loop(void *arg)
+static void listeners_close(void *arg)
 {
     struct hub *hub = arg;
 
     for (uint32_t i = 0; i < hub->listener_count; i++) {
         listener_close(&hub->listeners[i]);
     }
+}
+
+static void drain_on_loop(void *arg)
+{
+    struct hub *hub = arg;
+
     for (struct link *l = LIST_FIRST(&hub->links); l != NULL; l = LIST_NEXT(l, others)) {
         if (!l->is_client) {
             link_shutdown(l);
@@ -413,6 +419,11 @@ static void grpc_drain(void *self)
     struct grpc *grpc = self;
 
     atomic_store_explicit(&grpc->draining, 1, memory_order_relaxed);
+    /* All listeners first. A client that gets a GOAWAY connects again at once, and a listener that
+     * closes then would reset that connection, with a call whose fate the client cannot know. */
+    for (uint32_t i = 0; i < grpc->hub_count; i++) {
+        grpc->host->run_on(grpc->host->ctx, i, listeners_close, grpc->hubs[i]);
+    }
     for (uint32_t i = 0; i < grpc->hub_count; i++) {
         grpc->host->run_on(grpc->host->ctx, i, drain_on_loop, grpc->hubs[i]);
     }

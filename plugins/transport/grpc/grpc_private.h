@@ -33,6 +33,9 @@
 #include "kvs/support.h"
 #include "kvs/transport.h"
 
+/* The grpc-message of a stream that a shutdown ends between two calls. Other servers rely on it. */
+#define STOPPING_TEXT "this server is stopping: try another server"
+
 #define HUB_MAX       64u
 #define LISTENER_MAX  8u /* maximum number of addresses to listen on */
 #define SCRATCH_SIZE  (256u << 10)

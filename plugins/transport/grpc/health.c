@@ -108,7 +108,7 @@ void health_watch_answer(struct stream *st)
         stream_send(st);
     }
     if (atomic_load_explicit(&st->hub->grpc->draining, memory_order_relaxed) != 0) {
-        stream_end(st, GRPC_UNAVAILABLE, "this server is stopping: try another server");
+        stream_end(st, GRPC_UNAVAILABLE, STOPPING_TEXT);
     } else {
         stream_pause(st, WATCH_MS);
     }

@@ -120,7 +120,7 @@ void stream_rest(struct stream *st)
     if (st->input != INPUT_ARRIVING) {
         stream_end(st, GRPC_OK, NULL);
     } else if (l->state == LINK_DRAINING) {
-        stream_end(st, GRPC_UNAVAILABLE, "this server is stopping: try another server");
+        stream_end(st, GRPC_UNAVAILABLE, STOPPING_TEXT);
     }
 }
 

@@ -517,7 +517,7 @@ static int is_draining(struct stream *st)
     int draining = atomic_load_explicit(&st->hub->grpc->draining, memory_order_relaxed) != 0;
 
     if (draining) {
-        stream_end(st, GRPC_UNAVAILABLE, "this server is stopping: try another server");
+        stream_end(st, GRPC_UNAVAILABLE, STOPPING_TEXT);
     }
     return draining;
 }

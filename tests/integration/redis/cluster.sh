@@ -59,6 +59,22 @@ wait_for 60 "the end of their connections" is_alone
 node_start "$leader"
 wait_isr redis-0 3
 
+# A planned shutdown of the leader gives the clients of other servers no error.
+for _ in 1 2; do
+    leader=$(partition_leader redis-0 0)
+    mapfile -t others < <(for name in $(names_of storage | grep -vx "$leader"); do echo "127.0.0.1:${port[$name]}"; done)
+    "${load[@]}" steady "$work" "${others[@]}" &
+    loader=$!
+    more_jobs
+    node_stop "$leader"
+    touch "$work/stop"
+    wait $loader || fail "a shutdown of $leader has disturbed the clients of other servers"
+    rm "$work/stop" "$work/acknowledged"
+    node_start "$leader"
+    wait_isr redis-0 3
+    wait_isr redis-channels 3
+done
+
 "${load[@]}" run "$work" "${port[@]/#/127.0.0.1:}" >"$work/result" &
 loader=$!
 for _ in $(seq "${KILLS:-2}"); do

@@ -4,6 +4,7 @@
     queue_load.py SOURCE_DIR BUILD_DIR waiting HOST:PORT      the checks of waiting.py
     queue_load.py SOURCE_DIR BUILD_DIR leave HOST:PORT        asks for a job, and leaves without the reply
     queue_load.py SOURCE_DIR BUILD_DIR run FOLDER ADDRESS..   works until FOLDER/stop exists, then prints what it found
+    queue_load.py SOURCE_DIR BUILD_DIR steady FOLDER ADDRESS..  works as long, and fails if any command does
 
 Each ADDRESS is HOST:PORT of a server, or sentinel:HOST:PORT of a Sentinel that knows the primary `queue`. A client
 whose connection breaks goes on with the next address. FOLDER/acknowledged has the number of jobs so far."""
@@ -16,9 +17,10 @@ import struct
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import waiting
-from world import Client, Error
+from world import Client, Error, check
 
 
 def address_of(text):
@@ -97,7 +99,26 @@ class Load:
                 "longest_pause_ms": round(1000 * max(self.pauses))}
 
 
-if sys.argv[3] == "waiting":
+def steady(folder, addresses):
+    def work(n):
+        client, count = Client(address_of(addresses[n % len(addresses)])), 0
+        client("DEL", f"steady:{n}")
+        while not os.path.exists(folder + "/stop"):
+            replies = client.pipeline([["INCR", f"steady:{n}"], *[["PUBLISH", "steady", 1]] * (n % 3)])
+            count += 1
+            check(replies == [count, *[0] * (n % 3)], f"expected {count}, got {replies}")
+            if n == 0:
+                with open(folder + "/count", "w", encoding="ascii") as f:
+                    print(count * 10, file=f)
+                os.rename(folder + "/count", folder + "/acknowledged")
+
+    with ThreadPoolExecutor(12) as pool:
+        list(pool.map(work, range(12)))
+
+
+if sys.argv[3] == "steady":
+    steady(sys.argv[4], sys.argv[5:])
+elif sys.argv[3] == "waiting":
     waiting.check_all(lambda: Client(address_of(sys.argv[4])))
 elif sys.argv[3] == "leave":
     for linger in (0, 1):  # with FIN, and with RST

@@ -193,10 +193,20 @@ def a_skipped_command_may_take_several_requests(connect):
     r.gives(0, "DBSIZE")
 
 
+def a_skipped_command_may_ask_or_block(connect):
+    r = connect()
+    for skipped in (["EVAL", "return redis.call('publish', 'none', 1)", 0], ["BLPOP", "none", 0.01], ["FLUSHALL"], ["MULTI"],
+                    ["CLIENT", "LIST"], ["NONE"]):
+        r.sock.sendall(b"".join(map(encode, (["CLIENT", "REPLY", "SKIP"], skipped, ["RESET"], ["ECHO", "next"]))))
+        replies = [r.read(), r.read()]
+        check(replies == ["RESET", b"next"], f"after a skipped {skipped}: {replies}")
+
+
 def check_all(connect):
     connect().gives("OK", "FLUSHDB")
     for test in (pops_wait, a_push_has_served_the_oldest, a_client_that_has_gone_takes_nothing, each_job_is_taken_once,
                  watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection,
                  a_script_counts_its_receivers, a_pipeline_may_hold_anything,
-                 replies_may_be_turned_off, a_skipped_command_may_take_several_requests):
+                 replies_may_be_turned_off, a_skipped_command_may_take_several_requests,
+                 a_skipped_command_may_ask_or_block):
         test(connect)

@@ -653,6 +653,7 @@ struct partition_stats {
     uint64_t full_until_ns;
     int32_t failed;
     uint32_t leader_epoch;
+    uint32_t has_waiters; /* requests wait to learn whether their records are committed */
 };
 void partition_stats(const struct partition *p, struct partition_stats *ret);
 const char *partition_codec(const struct partition *p); /* name of its codec, or "none" */

@@ -27,6 +27,8 @@
 /* Timeouts in milliseconds. */
 #define CALL_MS 5000u
 #define SOON_MS 2u
+/* So long before the limit of a shutdown, it no longer waits for the outcomes of writes. */
+#define UNSETTLED_NS UINT64_C(5000000000)
 /* Size of the note on disk that R8 needs, without `tried`: the node epoch (u64), and whether
  * confirmed writes survive a power failure (u8). */
 #define NOTE_SIZE 9u
@@ -271,6 +273,24 @@ static uint64_t map_in_use(const struct storage *s)
     return version;
 }
 
+/* R13: a server that stops is fenced once it reports the map that has moved its leaderships, and
+ * the others then cancel their calls to it. So it reports that map only when the writes that it has
+ * begun know their outcome, which it learns as a follower. */
+static uint64_t map_reported(const struct storage *s)
+{
+    uint64_t version = map_in_use(s);
+
+    if (!s->leaving || kvs_mono_ns(s->host) + UNSETTLED_NS > s->leave_until_ns) {
+        return version;
+    }
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        uint64_t v = atomic_load_explicit(&s->loops[i].settled_version, memory_order_relaxed);
+
+        version = v < version ? v : version;
+    }
+    return version > 0 ? version : 1; /* 0 would mean that it does not tell */
+}
+
 static void session_lost(struct storage *s, const char *why)
 {
     KVS_LOG(s->host, KVS_LOG_WARN, "session_lost", "why='%s' registering_again=true", why);
@@ -351,7 +371,7 @@ static void heartbeat(void *arg)
                           s->host->node_id, "node_epoch", (json_int_t)s->node_epoch, "incarnation",
                           incarnation, "want_shutdown", s->leaving || resigns, "for_disk",
                           resigns && !s->leaving, "failed", look_at_journal(s), "version",
-                          (json_int_t)map_in_use(s), "stats", figures(s), "confirms_reads", 1,
+                          (json_int_t)map_reported(s), "stats", figures(s), "confirms_reads", 1,
                           "level", (int)KVS_FEATURE_LEVEL),
                 0, UINT32_MAX, (uint32_t)timing_heartbeat_wait_ms(s->newest->settings.timing), NULL,
                 on_heartbeat) != 0) {

@@ -105,10 +105,12 @@ static void begin_anew(struct storage *s, struct kvs_request *req)
     }
 }
 
-static uint32_t restarts_max(const struct kvs_request *req)
+static uint32_t restarts_max(const struct storage *s, const struct kvs_request *req)
 {
+    /* A server that stops hands the request back at once. If it still had it when it is fenced, the
+     * sender could not know that nothing was written. */
     if (req->forwarded) {
-        return RESTARTS_FORWARDED;
+        return atomic_load_explicit(&s->is_stopping, memory_order_relaxed) ? 0 : RESTARTS_FORWARDED;
     }
     return (req->flags & KVS_REQUEST_WAITS) != 0 ? RESTARTS_LONG_POLL : RESTARTS_MAX;
 }
@@ -133,7 +135,7 @@ int route_wait(struct storage *s, struct kvs_request *req,
 {
     const struct loop *l = loop_here(s);
 
-    if (req->routing.restarts == restarts_max(req) || l->ending || goes_direct(req) ||
+    if (req->routing.restarts >= restarts_max(s, req) || l->ending || goes_direct(req) ||
         kvs_canceled(req) || due_in_ms(s, req) == 0) {
         return 0;
     }
