@@ -11,6 +11,7 @@
 
 #define BUCKETS    4096u
 #define MEMORY_MAX (256u << 20)
+#define TURNS_MAX  256u       /* in one queue at a time: each pop walks past those before it */
 #define WANTED_MAX UINT32_MAX /* so that sums cannot overflow */
 
 struct queue {
@@ -314,12 +315,12 @@ static int queues_serve(struct database *db, struct kvs_txn *txn, uint64_t cause
     int has_given = 0;
 
     for (struct queue *q; (q = TAILQ_FIRST(&all->changed)) != NULL;) {
-        uint64_t members = members_of(txn, q), before = 0;
+        uint64_t members = members_of(txn, q), before = 0, count = 0;
 
         TAILQ_REMOVE(&all->changed, q, in_changed);
         q->is_changed = 0;
         for (struct place *p = TAILQ_FIRST(&q->places);
-             p != NULL && is_enough(members, before, p->waiter->wanted);
+             p != NULL && count++ < TURNS_MAX && is_enough(members, before, p->waiter->wanted);
              p = TAILQ_NEXT(p, in_queue)) {
             before += p->waiter->wanted;
             if (p->waiter->cause == 0) {
