@@ -9,9 +9,10 @@
 #include "store/waiters.h"
 
 #define ARGV_SMALL   16u
-#define OUTPUT_TURN  (1u << 20) /* with so much output, the rest of a pipeline has to wait */
-#define PREVIEW_NS   2000000u   /* for finding out to which channels later scripts publish */
-#define QUEUED_STEPS 64u        /* what a command of a transaction counts as, for the time limit */
+#define OUTPUT_TURN  (1u << 20)   /* with so much output, the rest of a pipeline has to wait */
+#define READ_TURN    (256u << 10) /* the same if no commit is shared: the output stays in the cache */
+#define PREVIEW_NS   2000000u     /* for finding out to which channels later scripts publish */
+#define QUEUED_STEPS 64u /* what a command of a transaction counts as, for the time limit */
 
 KVS_STATIC_ASSERT(OUTPUT_TURN + PUBLISHED_SIZE_MAX < KVS_PROCEDURE_INPUT_MAX, "they fit a frame");
 
@@ -301,6 +302,8 @@ static int run_next(struct request *r, struct kvs_slice *commands)
 /* Executes as many units as there is time for, and removes their commands. */
 static int run_pipeline(struct request *r, struct kvs_slice *commands)
 {
+    size_t turn = (r->txn->flags & KVS_TXN_READ_ONLY) != 0 ? READ_TURN : OUTPUT_TURN;
+
     while (commands->len > 0) {
         struct kvs_slice before = *commands;
         struct unit start = {r->out.buf->len, r->notes.len};
@@ -314,7 +317,7 @@ static int run_pipeline(struct request *r, struct kvs_slice *commands)
         if (r->progress == UNIT_UNFINISHED) {
             *commands = before;
         }
-        if (r->progress != UNIT_DONE || r->out.buf->len + r->notes.len > OUTPUT_TURN ||
+        if (r->progress != UNIT_DONE || r->out.buf->len + r->notes.len > turn ||
             !r->txn->begin(r->txn)) {
             break;
         }

@@ -2,19 +2,23 @@
  *
  * A connection: its states and buffers; see resp_private.h.
  *
- * Some clients send a whole pipeline before they read any reply. So a connection goes on executing
- * while its output grows, up to OUTPUT_MAX, or less if all connections together have too much. */
+ * Large replies go from the response straight to the socket. When that is full, the connection
+ * pauses, so that its output stays small. But some clients send a whole pipeline before they read any
+ * reply. So if nothing is read for a moment, it goes on executing while its output grows, up to
+ * OUTPUT_MAX, or less if all connections together have too much. */
 #include <errno.h>
 #include <stdio.h>
 
 #include "resp_private.h"
 
-#define OUTPUT_MAX     (256u << 20)
-#define READ_AHEAD_MAX (1u << 20)   /* input that is read while earlier commands are not done */
-#define KEPT_SIZE_MAX  (256u << 10) /* a larger buffer is freed as soon as it is empty */
-#define STALL_MS       60000u       /* for a handshake, and for a client that must read */
-#define BACKLOG_MS     2000u        /* the same for a subscriber with a large backlog */
-#define TURN_NS        2000000u
+#define OUTPUT_MAX      (256u << 20)
+#define READ_AHEAD_MAX  (1u << 20)   /* input that is read while earlier commands are not done */
+#define KEPT_SIZE_MAX   (256u << 10) /* a larger buffer is freed as soon as it is empty */
+#define STALL_MS        60000u       /* for a handshake, and for a client that must read */
+#define BACKLOG_MS      2000u        /* the same for a subscriber with a large backlog */
+#define DIRECT_SIZE_MIN (32u << 10)
+#define PAUSE_MS        20u
+#define TURN_NS         2000000u
 
 static const struct resp_conf *conf_of(const struct conn *c)
 {
@@ -129,6 +133,7 @@ void conn_close(struct conn *c)
     if (c->watch != NULL) {
         r->host->watch_stop(r->host->ctx, c->watch);
     }
+    kvs_timer_end(r->host, &c->pause);
     socket_close(c);
     conn_state_set(c, CONN_DEAD);
     LIST_REMOVE(c, others);
@@ -180,9 +185,55 @@ static void send_output(struct conn *c)
         c->stalled_ms = 0;
     }
     buffer_compact(&c->output, &c->sent);
+    if (c->output.len == 0) {
+        c->reads_late = 0;
+        kvs_timer_end(c->hub->host, &c->pause);
+    }
     if (c->is_pushed_to && c->output.len == 0 && !c->output.failed && !c->gaps.is_open) {
         c->is_pushed_to = 0;
         kvs_buf_fini(&c->output); /* there may be thousands of them */
+    }
+}
+
+static void on_pause_over(void *arg)
+{
+    struct conn *c = arg;
+
+    c->pause = NULL;
+    c->reads_late = 1;
+    conn_wake(c);
+}
+
+/* Removes what the socket takes. An error shows when the rest is sent. */
+static void send_some(struct conn *c, struct kvs_slice *bytes)
+{
+    for (ssize_t n; bytes->len > 0 && (n = socket_send(c, bytes->ptr, bytes->len)) > 0;) {
+        *bytes = kvs_slice(bytes->ptr + n, bytes->len - (size_t)n);
+        c->stalled_ms = 0;
+    }
+}
+
+void conn_reply(struct conn *c, struct kvs_slice replies)
+{
+    const struct kvs_host *host = c->hub->host;
+    struct kvs_slice earlier;
+
+    if (replies.len < DIRECT_SIZE_MIN || c->out.buf != &c->output || c->output.failed ||
+        c->job.publishes.len > 0 || c->job.yield.len > 0) {
+        kvs_buf_append(c->out.buf, replies.ptr, replies.len);
+        return;
+    }
+    earlier =
+        kvs_slice(c->output.len == 0 ? NULL : c->output.ptr + c->sent, c->output.len - c->sent);
+    send_some(c, &earlier);
+    c->sent = c->output.len - earlier.len;
+    if (earlier.len == 0) {
+        c->output.len = c->sent = 0;
+        send_some(c, &replies);
+    }
+    kvs_buf_append(&c->output, replies.ptr, replies.len);
+    if (replies.len > 0 && !c->reads_late && c->pause == NULL) {
+        c->pause = host->timer_start(host->ctx, PAUSE_MS, 0, on_pause_over, c);
     }
 }
 
@@ -268,6 +319,11 @@ static int must_stop(const struct conn *c)
            !c->gaps.is_open;
 }
 
+static int waits_for_client(const struct conn *c)
+{
+    return c->pause != NULL || conn_is_congested(c);
+}
+
 /* Executes commands. After a while it lets other connections have their turn. Returns whether a
  * complete command may be left. */
 static int execute(struct conn *c)
@@ -275,7 +331,7 @@ static int execute(struct conn *c)
     const struct kvs_host *host = c->hub->host;
     uint64_t until_ns = 0;
 
-    for (uint32_t n = 0; c->state == CONN_READY && !c->turn.is_awaited && !conn_is_congested(c);
+    for (uint32_t n = 0; c->state == CONN_READY && !c->turn.is_awaited && !waits_for_client(c);
          n++) {
         if (must_stop(c)) {
             return 1;
@@ -335,10 +391,10 @@ static void pump(struct conn *c)
         return;
     }
     if (c->state != CONN_DEAD && !holds_back) {
-        int was_congested = conn_is_congested(c);
+        int has_waited = waits_for_client(c);
 
         conn_flush(c);
-        if (was_congested && !conn_is_congested(c)) {
+        if (has_waited && !waits_for_client(c)) {
             await_turn(c);
         }
     }

@@ -85,7 +85,7 @@ void gaps_begin(struct conn *c, const struct output *o)
         piece_add(&c->gaps, kvs_slice(o->replies.ptr + at, o->replies.len - at), 0,
                   kvs_slice("", 0));
     } else {
-        kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
+        conn_reply(c, o->replies);
     }
 }
 

@@ -325,7 +325,7 @@ static void take_output(struct conn *c, const struct output *o)
         gaps_append(c, kvs_slice(o->replies.ptr, len));
         subscriber_reply(c, kvs_slice(o->replies.ptr + len, o->replies.len - len));
     } else {
-        kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
+        conn_reply(c, o->replies);
     }
 }
 

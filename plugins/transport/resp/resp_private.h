@@ -334,12 +334,14 @@ struct conn {
     char peer[ADDRESS_SIZE];
 
     struct kvs_buf in, output;
-    size_t in_at, sent;     /* the bytes before these are used up */
-    size_t counted;         /* its share of resp.buffer_bytes */
-    size_t backlog;         /* and of resp.backlog_bytes */
-    uint32_t is_pushed_to;  /* its output holds messages */
-    struct scanner scanner; /* of the command at in_at */
-    struct out out;         /* for replies: to `output`, or to `muted` */
+    size_t in_at, sent;      /* the bytes before these are used up */
+    size_t counted;          /* its share of resp.buffer_bytes */
+    size_t backlog;          /* and of resp.backlog_bytes */
+    uint32_t is_pushed_to;   /* its output holds messages */
+    struct kvs_timer *pause; /* the socket is full, so it executes nothing for now */
+    uint32_t reads_late;     /* a pause has not helped */
+    struct scanner scanner;  /* of the command at in_at */
+    struct out out;          /* for replies: to `output`, or to `muted` */
     struct kvs_buf muted;
     enum reply_mode reply;
 
@@ -391,6 +393,8 @@ int conn_is_congested(const struct conn *c);
 /* Whether the client is still there, as far as its socket can tell right now. Otherwise closes the
  * connection. */
 int conn_is_present(struct conn *c);
+/* Adds the replies of a frame to the output, or sends them at once. */
+void conn_reply(struct conn *c, struct kvs_slice replies);
 /* Sends what the socket accepts, and counts the buffers. The caller must hold the connection. */
 void conn_flush(struct conn *c);
 /* Counts its buffers. Returns 0 if one has run out of memory. */

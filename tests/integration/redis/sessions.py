@@ -39,6 +39,16 @@ def a_pipeline_shares_its_commits(server):
         check(syncs < 50, f"200 times {commands} took {syncs} syncs")
 
 
+def large_replies_keep_their_order(server):
+    r, other = server.client(), server.client()
+    values = [bytes([65 + i]) * (40000 << i) for i in range(5)]
+    r.pipeline([["SET", f"large:{i}", value] for i, value in enumerate(values)])
+    r.sock.sendall(b"".join(encode(["GET", f"large:{i % 5}"]) + encode(["CLIENT", "GETNAME"]) for i in range(100))
+                   + encode(["SET", "unread", 1]))
+    until(lambda: other("GET", "unread") == b"1", "a client that reads nothing yet has its commands executed")
+    check(all([r.read(), r.read()] == [values[i % 5], None] for i in range(100)) and r.read() == "OK", "a reply is wrong")
+
+
 def clients(r, *words):
     return [dict(field.split("=", 1) for field in line.split()) for line in r("CLIENT", "LIST", *words).decode().splitlines()]
 
@@ -203,6 +213,7 @@ def main():
     waiting.check_all(server.client)
     a_unit_publishes_all_or_nothing(server)
     a_pipeline_shares_its_commits(server)
+    large_replies_keep_their_order(server)
     the_list_has_the_clients_of_all_loops(server)
     a_client_that_left_much_input_takes_nothing(server)
     clients_do_not_take_it_for_a_cluster(server)
