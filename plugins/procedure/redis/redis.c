@@ -10,7 +10,7 @@
 
 #define ARGV_SMALL   16u
 #define OUTPUT_TURN  (1u << 20)   /* with so much output, the rest of a pipeline has to wait */
-#define READ_TURN    (256u << 10) /* the same if no commit is shared: the output stays in the cache */
+#define READ_TURN    (512u << 10) /* the same if no commit is shared: the output stays in the cache */
 #define PREVIEW_NS   2000000u     /* for finding out to which channels later scripts publish */
 #define QUEUED_STEPS 64u /* what a command of a transaction counts as, for the time limit */
 
@@ -304,6 +304,9 @@ static int run_pipeline(struct request *r, struct kvs_slice *commands)
 {
     size_t turn = (r->txn->flags & KVS_TXN_READ_ONLY) != 0 ? READ_TURN : OUTPUT_TURN;
 
+    if (r->db->output_size > 0) { /* growing would copy the first replies */
+        (void)kvs_buf_reserve(r->out.buf, r->db->output_size);
+    }
     while (commands->len > 0) {
         struct kvs_slice before = *commands;
         struct unit start = {r->out.buf->len, r->notes.len};
@@ -322,6 +325,7 @@ static int run_pipeline(struct request *r, struct kvs_slice *commands)
             break;
         }
     }
+    r->db->output_size = commands->len > 0 && r->out.buf->len / turn == 1 ? r->out.buf->len : 0;
     return 0;
 }
 

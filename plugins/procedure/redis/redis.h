@@ -63,6 +63,7 @@ struct database {
     uint64_t random;       /* for kvs_random_next */
     uint64_t id;           /* random: another leader has another one */
     uint64_t stream_block; /* CONFIG SET stream-node-max-entries */
+    size_t output_size; /* of the last pipeline if that was cut for its size: its rest comes next */
     struct cleaner *cleaner;
     struct scans *scans;
     struct waiters *waiters;

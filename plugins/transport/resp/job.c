@@ -266,9 +266,13 @@ static uint32_t commands_in(const struct conn *c, size_t len)
     return len < c->job.len ? count : c->job.count;
 }
 
-static void commands_drop(struct conn *c, size_t len)
+static void commands_drop(struct conn *c, size_t len, int is_cut)
 {
-    c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed, commands_in(c, len));
+    uint32_t count = commands_in(c, len);
+
+    c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed, count);
+    /* The rest of a pipeline with large replies is not scanned and copied for each piece. */
+    c->job.count_max = is_cut ? 2 * count : 0;
     c->in_at += len;
     c->is_admitted = 1;
     if (len == 0) {
@@ -287,7 +291,7 @@ static void subscriber_reply(struct conn *c, struct kvs_slice replies)
 void job_subscribed(struct conn *c, size_t taken, struct kvs_slice replies)
 {
     job_interrupt(c);
-    commands_drop(c, taken < c->job.len ? taken : c->job.len);
+    commands_drop(c, taken < c->job.len ? taken : c->job.len, 0);
     subscriber_reply(c, replies);
     job_go_on(c);
 }
@@ -299,7 +303,7 @@ static void take_output(struct conn *c, const struct output *o)
     uint64_t received = c->subscriber.received;
 
     if (c->job.kind == JOB_PIPELINE) {
-        commands_drop(c, o->taken);
+        commands_drop(c, o->taken, o->taken < c->job.len && o->replies.len >= READ_SIZE);
     }
     if (!notes_take(c, o->notes)) {
         blocked_end(c, BLOCKED_SERVED);

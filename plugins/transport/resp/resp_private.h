@@ -255,9 +255,11 @@ enum job_kind {
 /* What a BUSY connection does. */
 struct job {
     enum job_kind kind;
-    struct call *call;        /* kept for the next job; or NULL */
-    size_t len;               /* bytes of commands in the frame */
-    uint32_t count;           /* their number */
+    struct call *call; /* kept for the next job; or NULL */
+    size_t len;        /* bytes of commands in the frame */
+    uint32_t count;    /* their number */
+    uint32_t
+        count_max; /* for the next frame, if the leader has had no time for a whole one; or 0 */
     struct kvs_buf publishes; /* commands that are still to follow the units of the frame */
     struct kvs_buf yield;     /* the body of a NOTE_YIELD that is still to be followed */
     uint64_t intent;          /* that the last of `publishes` closes, or 0 */

@@ -228,10 +228,11 @@ static struct stretch stretch_find(const struct conn *c, const struct command *f
 {
     int is_mixable = frame_class(first) == 0 && may_mix(c);
     struct stretch all = {0}, whole = {0};
+    uint32_t count_max = c->job.count_max == 0 ? FRAME_COUNT_MAX : c->job.count_max;
 
     stretch_add(&all, first, c->scanner.len, first->id == CMD_multi ? IS_MIXED : flags_of(first));
-    while (all.count < FRAME_COUNT_MAX && c->in_at + all.len < c->in.len && !c->gaps.is_open &&
-           c->reply != REPLY_SKIPPING) {
+    while (all.count < FRAME_COUNT_MAX && (all.count < count_max || all.is_open) &&
+           c->in_at + all.len < c->in.len && !c->gaps.is_open && c->reply != REPLY_SKIPPING) {
         const struct command *next;
         struct scanner s = {0};
 
