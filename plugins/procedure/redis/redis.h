@@ -63,15 +63,26 @@ struct database {
     uint64_t random;       /* for kvs_random_next */
     uint64_t id;           /* random: another leader has another one */
     uint64_t stream_block; /* CONFIG SET stream-node-max-entries */
+    size_t output_size; /* of the last pipeline if that was cut for its size: its rest comes next */
     struct cleaner *cleaner;
     struct scans *scans;
     struct waiters *waiters;
-    struct channels *channels;
+    struct topics *topics;
+    struct intents *intents;
     struct interpreter *interpreter;
     /* The last script that was stopped, and when. */
     char stopped_sha[48];
     uint64_t stopped_ns;
     uint64_t penalty_ends_ns[COMMAND_COUNT]; /* of commands that were stopped */
+};
+
+/* What the ADDED_CLEARANCE of a frame allows; see commands/intents.c. */
+struct clearance {
+    enum clearance_kind kind; /* 0: its transport does not know them */
+    struct kvs_slice rest;
+    size_t found_at;
+    uint32_t is_missing;     /* it does not cover the current unit */
+    struct kvs_buf channels; /* to which the scripts of that have published */
 };
 
 /* One run of the procedure. */
@@ -80,8 +91,12 @@ struct request {
     struct kvs_txn *txn;
     uint32_t kind; /* enum frame_kind; 0: plain input */
     struct kvs_slice facts, context;
+    struct kvs_slice member;       /* the body of its ADDED_MEMBER */
+    struct subscriber *subscriber; /* that of its connection, if it has one; see store/topics.h */
+    struct clearance clearance;
     struct out out;
     struct kvs_buf notes;
+    size_t watches_at;     /* the watches in the notes before this have ended */
     struct waiter *waiter; /* of its blocked pop, if that has one; see store/waiters.h */
     /* Of the current unit: the code of its first failure, whether it has written, and whether it
      * ends the request, because it is blocked or has to be executed again. */
