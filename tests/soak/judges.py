@@ -123,6 +123,14 @@ def collections_have_their_sizes(w: World, rng: Random) -> None:
 
 
 @judge
+def entries_stay_pending(w: World, rng: Random) -> None:
+    if w.pending:
+        (rows,) = w.redis(0, ("XPENDING", "events", "workers", "-", "+", 100_000))
+        found = [int(row[0].split(b"-")[0]) for row in rows]
+        check(found == w.pending, f"{len(found)} are pending, not {len(w.pending)}")
+
+
+@judge
 def advice_works(w: World, rng: Random) -> None:
     """A command that the status names succeeds, unless a server is still in trouble."""
     for reason in [] if w.trouble else w.reasons():

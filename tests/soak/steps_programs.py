@@ -113,6 +113,25 @@ def restore_database(w: World, rng: Random) -> None:
     delete(w, "redis-2")
 
 
+@step(World.is_upgraded, cards=2)
+def consume_stream(w: World, rng: Random) -> None:
+    """What it leaves pending must stay so through the steps that follow."""
+    size = rng.choice([100, 20_000])
+    done = range(1, size, rng.choice([2, 10]))
+    commands: list[Command] = [
+        ("DEL", "events"),
+        ("XGROUP", "CREATE", "events", "workers", 0, "MKSTREAM"),
+        *(("XADD", "events", n, "n", n) for n in range(1, size + 1)),
+        ("XREADGROUP", "GROUP", "workers", "first", "STREAMS", "events", ">"),
+        ("XAUTOCLAIM", "events", "workers", "second", 0, 0, "COUNT", size // 3),
+        ("XACK", "events", "workers", *done),
+    ]
+    w.patiently(lambda: soon(w.get("cluster")["feature_level"] >= 4, "an old level"))
+    w.site.note(f"# a group reads {size} entries, and acknowledges {len(done)}")
+    w.redis(0, *commands)
+    w.pending = [n for n in range(1, size + 1) if n not in done]
+
+
 @step(cards=2)
 def fill_cache(w: World, rng: Random) -> None:
     """Writes as much as the servers may hold, in requests of up to 8 MB."""

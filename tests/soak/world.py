@@ -71,6 +71,7 @@ class World:
         self.trouble: Trouble | None = None
         self.tables: dict[str, Table] = {}
         self.collections: dict[str, int] = {}  # in redis-0, with their sizes
+        self.pending: list[int] = []  # entries of the stream `events`
         self.moments: list[tuple[int, Table]] = []  # Unix milliseconds
         self.traffic = Traffic()
         self.cursor, self.mirror = "start", dict[str, str]()  # a follower of orders

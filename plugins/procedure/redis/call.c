@@ -61,6 +61,11 @@ int call_has_time(struct call *c)
     return call_check(c, KVS_EBUSY);
 }
 
+int call_has_level(const struct call *c, uint32_t level)
+{
+    return level == 0 || (KVS_HAS(c->txn, feature_level) && c->txn->feature_level >= level);
+}
+
 void *call_alloc(struct call *c, size_t size)
 {
     void *p = kvs_arena_alloc(&c->arena, size);

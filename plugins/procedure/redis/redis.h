@@ -120,6 +120,9 @@ void call_execute(struct call *c);
 int call_check(struct call *c, int rc);
 /* Makes the unit fail if its time is over. Returns whether it has not failed. See call_spend. */
 int call_has_time(struct call *c);
+/* Whether what the release of this feature level has brought may be written: no older server can
+ * come to lead the partition. See README.md. */
+int call_has_level(const struct call *c, uint32_t level);
 /* Returns NULL if out of memory; then the unit has failed. */
 void *call_alloc(struct call *c, size_t size);
 uint64_t call_random(struct call *c, uint64_t below);

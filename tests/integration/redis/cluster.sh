@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: MIT
 #
 # The Redis protocol in a cluster. Commands that wait also work through a server that does not lead. Then leaders are
-# killed while a job queue runs: no acknowledged job is missing, and no INCR counts twice.
+# killed while a job queue runs: no acknowledged job is missing, no INCR counts twice, and each entry of a consumer
+# group stays pending until it is acknowledged.
 #
 #   cluster.sh SOURCE_DIR BUILD_DIR [COMMAND ..]      COMMAND runs with $REDIS_PORT of a server that does not lead
 set -euo pipefail
@@ -61,6 +62,9 @@ wait_isr redis-0 3
 
 "${load[@]}" run "$work" "${port[@]/#/127.0.0.1:}" >"$work/result" &
 loader=$!
+mkdir "$work/group"
+"${load[@]}" group "$work/group" "${port[@]/#/127.0.0.1:}" >"$work/group/result" &
+consumers=$!
 for _ in $(seq "${KILLS:-2}"); do
     more_jobs
     leader=$(partition_leader redis-0 0)
@@ -69,8 +73,12 @@ for _ in $(seq "${KILLS:-2}"); do
     node_start "$leader"
     wait_isr redis-0 3
 done
-touch "$work/stop"
+touch "$work/stop" "$work/group/stop"
 wait $loader || fail "the load has failed"
 cat "$work/result"
 jq -e '.missing + .repeated + .counts_lost + .counted_twice == 0' "$work/result" >/dev/null ||
     fail "writes were lost or repeated"
+wait $consumers || fail "the consumers have failed"
+cat "$work/group/result"
+jq -e '.missing + .repeated == 0 and .acknowledged > 0 and .pending > 0' "$work/group/result" >/dev/null ||
+    fail "entries of a stream were not pending until they were acknowledged"

@@ -61,6 +61,16 @@ FAMILIES = {
         XADD key next (member value)+; XADD key [NOMKSTREAM] [MAXLEN large] next member value; XADD key id member value
         XLEN key; XRANGE|XREVRANGE key edge edge [COUNT small]; XDEL key (id)+; XTRIM key MAXLEN large
         XTRIM key MINID id; XREAD [COUNT small] STREAMS key key id id; XRANGE key - +""",
+    "group": """
+        XADD key next member value; XADD key next f v; XADD key MAXLEN large next f v; XDEL key id; XTRIM key MINID id
+        XGROUP CREATE key group 0|$|id [MKSTREAM] [ENTRIESREAD small]; XGROUP CREATE key group 0 MKSTREAM
+        XGROUP SETID key group 0|id; XGROUP DESTROY key g2; XGROUP DELCONSUMER key group consumer
+        XREADGROUP GROUP group consumer [COUNT small] [NOACK] STREAMS key >; XREADGROUP GROUP group consumer STREAMS key >
+        XREADGROUP GROUP group consumer [COUNT small] STREAMS key key >|0|id >|0|id; XACK key group (id)+
+        XPENDING key group; XPENDING key group [IDLE 0|far] edge edge index [consumer]; XPENDING key group - + 1000
+        XCLAIM key group consumer 0|0|far (id)+ [RETRYCOUNT small] [FORCE] [JUSTID] [LASTID id]
+        XAUTOCLAIM key group consumer 0|0|far edge [COUNT small] [JUSTID]; XINFO GROUPS key; XINFO STREAM key
+        XGROUP CREATECONSUMER key group consumer; XINFO CONSUMERS key group""",
 }
 ANY = """DEL|UNLINK|EXISTS|TOUCH key [key]; TYPE key; RENAME|RENAMENX key key; COPY key key [REPLACE]; PERSIST key
     EXPIREAT key far|far|far|1 [NX|XX|GT|LT]; EXPIRETIME|PEXPIRETIME key; KEYS pattern; DBSIZE"""
@@ -114,6 +124,8 @@ class Generator:
             "field": lambda: r.choice(("u1", "u8", "i8", "u13", "i17", "u63", "i64", "u64")),
             "offset": lambda: r.choice((0, 3, 70, "#1", "#2")),
             "pattern": lambda: r.choice(("*", "k*", "k[12]", "k[^1]", "?2", "k\\1", "*3", "[a-l]*")),
+            "group": lambda: r.choice(("g1", "g1", "g1", "g2", "", "g" * 600)),
+            "consumer": lambda: r.choice(("alice", "bob", "", b"\0\xff", "c" * 600)),
             "next": self.next_id,
             "id": self.some_id,
             "edge": lambda: r.choice(("-", "+", self.some_id(), "(" + self.some_id())),
@@ -162,7 +174,7 @@ class Generator:
         chance, command = self.random.random(), self.command()
         if chance < 0.05:
             return [self.expression()]
-        if chance < 0.12 and command[0] not in UNORDERED | {"HGETALL"}:
+        if chance < 0.12 and command[0] not in UNORDERED | {"HGETALL", "XGROUP", "XINFO", "XPENDING"}:
             return [["MULTI"], command, ["EXEC"]] if chance < 0.08 else [["EVAL", SCRIPT, 0, *command]]
         return [command]
 
@@ -182,8 +194,26 @@ def plain(reply):
     return reply
 
 
-def comparable(name, reply):
-    reply = plain(reply)
+def of_groups(command, reply):
+    """Leaves out times, the layout in memory, and what later versions of Redis have corrected: the lag, and that a consumer
+    exists as soon as it has asked."""
+    def fields(items):
+        pairs = items[1] if isinstance(items, tuple) else zip(items[::2], items[1::2])
+        return {k: v for k, v in pairs if k not in (b"idle", b"lag", b"entries-read", b"consumers") and b"radix" not in k}
+
+    if command[0] == "XPENDING":
+        return [row[:2] + row[3:] for row in reply] if len(command) > 3 else reply
+    if command[0] == "XGROUP":
+        return command[1] == "CREATECONSUMER" or reply
+    if command[1] == "STREAM":
+        return fields(reply)
+    return [row for row in map(fields, reply) if command[1] == "GROUPS" or row[b"pending"]]
+
+
+def comparable(command, reply):
+    name, reply = command[0], plain(reply)
+    if name in ("XGROUP", "XINFO", "XPENDING") and not isinstance(reply, Error):
+        return of_groups(command, reply)
     if name == "HGETALL" and isinstance(reply, list):
         return sorted(zip(reply[::2], reply[1::2]))
     if name in UNORDERED and isinstance(reply, (list, tuple)):
@@ -217,7 +247,7 @@ def compare(seed, ours, theirs):
     for first in range(0, len(commands), 200):
         batch = commands[first:first + 200]
         for i, (got, expected) in enumerate(zip(ours.pipeline(batch), theirs.pipeline(batch))):
-            check(comparable(batch[i][0], got) == comparable(batch[i][0], expected),
+            check(comparable(batch[i], got) == comparable(batch[i], expected),
                   f"seed {seed}, command {first + i}: {str(batch[i - (batch[i] == ['EXEC'])])[-700:]}\n"
                   f"  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
 
@@ -226,7 +256,7 @@ def main():
     if shutil.which("redis-server") is None:
         print("skipped: there is no redis-server")
         sys.exit(77)
-    first, count = [int(n) for n in sys.argv[3:]] + [0, 24][len(sys.argv) - 3:]
+    first, count = [int(n) for n in sys.argv[3:]] + [0, 4 * len(FAMILIES)][len(sys.argv) - 3:]
     server, theirs = Server(PATIENT), reference()
     ours = server.client()
     for seed in range(first, first + count):

@@ -4,6 +4,7 @@
     queue_load.py SOURCE_DIR BUILD_DIR waiting HOST:PORT      the checks of waiting.py
     queue_load.py SOURCE_DIR BUILD_DIR leave HOST:PORT        asks for a job, and leaves without the reply
     queue_load.py SOURCE_DIR BUILD_DIR run FOLDER ADDRESS..   works until FOLDER/stop exists, then prints what it found
+    queue_load.py SOURCE_DIR BUILD_DIR group FOLDER ADDRESS.. the same with a stream and a consumer group
 
 Each ADDRESS is HOST:PORT of a server, or sentinel:HOST:PORT of a Sentinel that knows the primary `queue`. A client
 whose connection breaks goes on with the next address. FOLDER/acknowledged has the number of jobs so far."""
@@ -97,6 +98,40 @@ class Load:
                 "longest_pause_ms": round(1000 * max(self.pauses))}
 
 
+class GroupLoad(Load):
+    """Consumers acknowledge every other entry that they get. The others, and those whose delivery was lost, must stay pending."""
+
+    def __init__(self, folder, addresses):
+        super().__init__(folder, addresses)
+        self.delivered, self.acknowledged, self.in_doubt = [], set(), set()
+        Caller(addresses, 0)("XGROUP", "CREATE", "stream", "workers", 0, "MKSTREAM")
+
+    def produce(self, n):
+        call = Caller(self.addresses, n)
+        while self.runs():
+            name = call("XADD", "stream", "*", "by", n)
+            self.jobs += [] if isinstance(name, Error) else [name]
+
+    def consume(self, n):
+        call = Caller(self.addresses, n)
+        while self.runs():
+            reply = call("XREADGROUP", "GROUP", "workers", n, "COUNT", 4, "BLOCK", 200, "STREAMS", "stream", ">")
+            names = [name for name, _ in reply[0][1]] if isinstance(reply, list) else []
+            self.delivered += names
+            if names[::2]:
+                done = call("XACK", "stream", "workers", *names[::2])
+                (self.in_doubt if isinstance(done, Error) else self.acknowledged).update(names[::2])
+
+    def result(self):
+        call = Caller(self.addresses, 0)
+        pending = {row[0] for row in call("XPENDING", "stream", "workers", "-", "+", 10 ** 9)}
+        rest = call("XREADGROUP", "GROUP", "workers", "last", "STREAMS", "stream", ">")
+        unread = [name for name, _ in rest[0][1]] if rest else []
+        return {"acknowledged": len(self.acknowledged), "pending": len(pending),
+                "missing": len({*self.jobs, *self.delivered} - pending - {*unread} - self.acknowledged - self.in_doubt),
+                "repeated": len(self.delivered + unread) - len({*self.delivered, *unread}) + len(pending & self.acknowledged)}
+
+
 if sys.argv[3] == "waiting":
     waiting.check_all(lambda: Client(address_of(sys.argv[4])))
 elif sys.argv[3] == "leave":
@@ -107,6 +142,6 @@ elif sys.argv[3] == "leave":
         gone.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", linger, 0))
         gone.close()
 else:
-    load = Load(sys.argv[4], sys.argv[5:])
+    load = (GroupLoad if sys.argv[3] == "group" else Load)(sys.argv[4], sys.argv[5:])
     load.run()
     print(json.dumps(load.result()))

@@ -53,6 +53,24 @@ def a_push_has_served_the_oldest(connect):
         check(first.read() == [key.encode(), b"a", b"1"], "the first client gets the member")
 
 
+def consumers_of_a_group_take_turns(connect):
+    def read(group, consumer):
+        return ["XREADGROUP", "GROUP", group, consumer, "COUNT", 1, "BLOCK", 0, "STREAMS", "events", ">"]
+
+    r = connect()
+    for ending, error in ((["XGROUP", "DESTROY", "events", "g"], "NOGROUP"), (["DEL", "events"], "NOGROUP"),
+                          (["RENAME", "events", "old"], "NOGROUP"), (["SET", "events", 1], "WRONGTYPE")):
+        r.pipeline([["DEL", "events"], *(["XGROUP", "CREATE", "events", group, 0, "MKSTREAM"] for group in "gh")])
+        waiters = block(r, connect, read("g", "a"), read("h", "a"), read("g", "b"), read("g", "c"), read("g", "d"))
+        r.pipeline([["MULTI"], ["XADD", "events", 1, "f", "v"], ["XDEL", "events", 1], ["EXEC"]])
+        r.pipeline([["XADD", "events", n, "f", "v"] for n in (2, 3)])
+        names = [waiter.read()[0][1][0][0] for waiter in waiters[:3]]
+        check(names[1] == b"2-0" and sorted(names[::2]) == [b"2-0", b"3-0"], f"the oldest of each group got {names}")
+        r(*ending)
+        replies = [waiter.read() for waiter in waiters[3:]]
+        check(all(str(reply).startswith(error) for reply in replies), f"after {ending}: {replies}")
+
+
 def a_client_that_has_gone_takes_nothing(connect):
     r, gone, waiter = connect(), connect(), connect()
     r.gives(None, "BRPOP", "jobs", 0.01)
@@ -153,5 +171,6 @@ def check_all(connect):
     connect().gives("OK", "FLUSHDB")
     for test in (pops_wait, a_push_has_served_the_oldest, a_client_that_has_gone_takes_nothing, each_job_is_taken_once,
                  watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection,
+                 consumers_of_a_group_take_turns,
                  replies_may_be_turned_off, a_skipped_command_may_take_several_requests):
         test(connect)

@@ -33,7 +33,7 @@ int arg_timeout(struct call *c, uint32_t i, uint64_t *ret_ms)
 
 int pop_parse(struct call *c, uint32_t is_from_end, struct pop *ret)
 {
-    *ret = (struct pop){&c->argv[1], c->argc - 2, is_from_end, 1, 0};
+    *ret = (struct pop){&c->argv[1], c->argc - 2, is_from_end, 1, 0, {NULL, 0}};
     return arg_timeout(c, c->argc - 1, &ret->timeout_ms);
 }
 
@@ -160,6 +160,7 @@ int watches_hold(struct request *r)
 
 void block_on(struct call *c, const struct pop *pop, enum type type, const struct kvs_slice *argv)
 {
+    int takes_turns = type != TYPE_STREAM || pop->group.ptr != NULL;
     struct kvs_buf context, note;
 
     if (!may_block(c)) {
@@ -173,12 +174,12 @@ void block_on(struct call *c, const struct pop *pop, enum type type, const struc
     }
     buf_init(&context, c->request->db);
     buf_init(&note, c->request->db);
-    kvs_buf_u8(&context, type == TYPE_STREAM ? WAIT_STREAM : WAIT_TURN);
-    if (type == TYPE_STREAM) {
+    kvs_buf_u8(&context, takes_turns ? WAIT_TURN : WAIT_STREAM);
+    if (!takes_turns) {
         stamps_put(c, &context, pop->keys, pop->key_count);
     } else {
-        kvs_buf_u64(&context,
-                    waiter_enter(c, pop->keys, pop->key_count, type, (uint64_t)pop->count));
+        kvs_buf_u64(&context, waiter_enter(c, pop->keys, pop->key_count, type, pop->group,
+                                           (uint64_t)pop->count));
     }
     kvs_buf_u64(&note, pop->timeout_ms);
     buf_nest(&note, &context);

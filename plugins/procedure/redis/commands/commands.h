@@ -43,7 +43,8 @@ struct pop {
     uint32_t key_count;
     uint32_t is_from_end; /* RIGHT or MAX */
     int64_t count;
-    uint64_t timeout_ms; /* 0: none */
+    uint64_t timeout_ms;    /* 0: none */
+    struct kvs_slice group; /* of XREADGROUP; otherwise ptr is NULL */
 };
 
 int arg_timeout(struct call *c, uint32_t i, uint64_t *ret_ms);

@@ -1,42 +1,18 @@
 /* SPDX-License-Identifier: MIT
  *
- * Commands for streams, without consumer groups. Each entry is ORDERED: its name is the two
- * ordinals of its id, and its value has the fields and their values as sized strings. */
+ * The entries of streams; see streams.h. */
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "commands.h"
+#include "streams.h"
 
 #define BLOCK_SIZE   4096u  /* bytes that ~ trims at a time, unless those are too many entries */
 #define LIMIT_BLOCKS 100u   /* the default LIMIT */
 #define LIMIT_MAX    10000u /* and at most */
-#define ID_TEXT_SIZE 42u
-#define ID_NAME_SIZE (2 * ORDINAL_SIZE_MAX)
+#define COPY_PART    4u     /* a trim that keeps less than such a part copies that instead */
 #define WRONG_ID     "ERR Invalid stream ID specified as stream command argument"
 
-/* The fields of the head. Those of ids are followed by their sequence numbers. */
-enum { LAST = 0, DELETED = 2, ADDED = 4 };
-
-struct id {
-    uint64_t ms, sequence;
-};
-
-static const struct id ID_MAX = {UINT64_MAX, UINT64_MAX};
-
 /* ---- ids ------------------------------------------------------------------------------------- */
-
-static int id_compare(struct id a, struct id b)
-{
-    if (a.ms != b.ms) {
-        return a.ms < b.ms ? -1 : 1;
-    }
-    return (a.sequence > b.sequence) - (a.sequence < b.sequence);
-}
-
-static struct id field_id(const struct collection *k, uint32_t field)
-{
-    return (struct id){k->fields[field], k->fields[field + 1]};
-}
 
 static void field_id_set(struct collection *k, uint32_t field, struct id id)
 {
@@ -45,16 +21,15 @@ static void field_id_set(struct collection *k, uint32_t field, struct id id)
     k->is_changed = 1;
 }
 
-static struct kvs_slice name_of(struct id id, char room[ID_NAME_SIZE])
+struct kvs_slice id_name(struct id id, char room[ID_NAME_SIZE])
 {
     size_t len = ordinal_put(room, id.ms);
 
     return kvs_slice(room, len + ordinal_put(room + len, id.sequence));
 }
 
-static struct id id_of(const struct walk *w)
+struct id id_named(struct kvs_slice name)
 {
-    struct kvs_slice name = w->name;
     struct id id;
 
     id.ms = ordinal_take(&name);
@@ -68,15 +43,14 @@ static struct kvs_slice id_text(struct id id, char text[ID_TEXT_SIZE])
         text, (size_t)snprintf(text, ID_TEXT_SIZE, "%" PRIu64 "-%" PRIu64, id.ms, id.sequence));
 }
 
-static void reply_id(struct out *o, struct id id)
+void reply_id(struct out *o, struct id id)
 {
     char text[ID_TEXT_SIZE];
 
     reply_bulk(o, id_text(id, text));
 }
 
-/* Without a sequence number, the id gets this one. */
-static int id_parse(struct kvs_slice text, uint64_t sequence, struct id *ret)
+int id_parse(struct kvs_slice text, uint64_t sequence, struct id *ret)
 {
     const char *dash = memchr(text.ptr, '-', text.len);
     size_t len = dash == NULL ? text.len : (size_t)(dash - text.ptr);
@@ -87,13 +61,12 @@ static int id_parse(struct kvs_slice text, uint64_t sequence, struct id *ret)
             kvs_u64_parse(kvs_slice(dash + 1, text.len - len - 1), &ret->sequence) == 0);
 }
 
-static int arg_id(struct call *c, uint32_t i, struct id *ret)
+int arg_id(struct call *c, uint32_t i, struct id *ret)
 {
     return id_parse(c->argv[i], 0, ret) || refuse(c, WRONG_ID);
 }
 
-/* Moves to the next id or, if step is -1, to the previous one. Returns 0 if there is none. */
-static int id_step(struct id *id, int step)
+int id_step(struct id *id, int step)
 {
     uint64_t edge = step > 0 ? UINT64_MAX : 0;
 
@@ -105,9 +78,42 @@ static int id_step(struct id *id, int step)
     return 1;
 }
 
-static int stream_open(struct call *c, uint32_t i, struct collection *ret)
+/* ---- entries --------------------------------------------------------------------------------- */
+
+int stream_open(struct call *c, uint32_t i, struct collection *ret)
 {
     return collection_open(c, c->argv[i], TYPE_STREAM, ret);
+}
+
+int stream_get(struct collection *k, struct id id, struct kvs_slice *ret_fields)
+{
+    char room[ID_NAME_SIZE];
+
+    return entry_get(k, ORDERED, id_name(id, room), ret_fields);
+}
+
+static int is_entry(const struct walk *w)
+{
+    return w->name.len > 0 && (unsigned char)w->name.ptr[0] <= ORDINAL_SIZE_MAX;
+}
+
+int stream_from(struct walk *w, struct collection *k, struct id id, uint32_t how)
+{
+    char room[ID_NAME_SIZE];
+
+    return walk_from(w, k, id_name(id, room), how) && is_entry(w);
+}
+
+int stream_next(struct walk *w)
+{
+    return walk_next(w) && is_entry(w);
+}
+
+struct id stream_first(struct collection *k)
+{
+    struct walk w;
+
+    return stream_from(&w, k, ID_MIN, 0) ? id_named(w.name) : ID_MIN;
 }
 
 /* ---- trimming -------------------------------------------------------------------------------- */
@@ -183,8 +189,9 @@ static uint64_t excess_of(struct collection *k, const struct trim *t)
     if (t->by == TRIM_LENGTH && k->count > (uint64_t)t->len) {
         count = k->count - (uint64_t)t->len;
     }
-    for (int more = t->by == TRIM_ID && walk_all(&w, k, ORDERED, 0);
-         more && count < limit && id_compare(id_of(&w), t->least) < 0; more = walk_next(&w)) {
+    for (int more = t->by == TRIM_ID && stream_from(&w, k, ID_MIN, 0);
+         more && count < limit && id_compare(id_named(w.name), t->least) < 0;
+         more = stream_next(&w)) {
         count++;
     }
     return count < limit ? count : limit;
@@ -198,8 +205,8 @@ static uint64_t whole_blocks(struct collection *k, uint64_t count)
     uint64_t cut = k->fields[ADDED] - k->count + count; /* among all that were ever added */
     struct walk first, last;
 
-    if (count == 0 || count == k->count || !walk_all(&first, k, ORDERED, 0) ||
-        !walk_all(&last, k, ORDERED, KVS_WALK_BACKWARD)) {
+    if (count == 0 || count == k->count || !stream_from(&first, k, ID_MIN, 0) ||
+        !stream_from(&last, k, ID_MAX, KVS_WALK_BACKWARD)) {
         return count;
     }
     fitting = 1 + BLOCK_SIZE /
@@ -208,19 +215,32 @@ static uint64_t whole_blocks(struct collection *k, uint64_t count)
     return count > rest ? count - rest : 0;
 }
 
+/* Replaces a stream by a copy of its groups and newest entries. The cleaner deletes the rest. */
+static void keep_only(struct collection *k, uint64_t kept)
+{
+    struct collection copy;
+    struct walk w;
+
+    collection_save(k);
+    collection_new(k->call, k->key, TYPE_STREAM, &copy);
+    copy.expires_at_ms = k->expires_at_ms;
+    memcpy(copy.fields, k->fields, sizeof k->fields);
+    for (int more = walk_all(&w, k, ORDERED, KVS_WALK_BACKWARD);
+         more && (copy.count < kept || !is_entry(&w)); more = walk_next(&w)) {
+        entry_put(&copy, ORDERED, w.name, w.value);
+        copy.count += (uint64_t)is_entry(&w);
+    }
+    *k = copy;
+}
+
 static uint64_t trim(struct collection *k, const struct trim *t)
 {
     uint64_t count = t->is_approximate ? whole_blocks(k, excess_of(k, t)) : excess_of(k, t);
     uint64_t kept = k->count - count;
-    struct collection empty;
     struct walk w;
 
-    if (count > 0 && kept == 0) {
-        collection_new(k->call, k->key, TYPE_STREAM, &empty); /* the cleaner deletes the entries */
-        empty.expires_at_ms = k->expires_at_ms;
-        memcpy(empty.fields, k->fields, sizeof k->fields);
-        collection_save(k);
-        *k = empty;
+    if (COPY_PART * kept < count && COPY_PART * (kept + groups_size(k)) < count) {
+        keep_only(k, kept);
         return count;
     }
     for (int more = count > 0 && walk_all(&w, k, ORDERED, 0); more && k->count > kept;
@@ -298,7 +318,7 @@ static void entry_add(struct collection *k, struct id id, uint32_t first_field)
         kvs_buf_sized(&fields, c->argv[i]);
     }
     if (call_check(c, fields.failed ? KVS_ENOMEM : 0)) {
-        entry_put(k, ORDERED, name_of(id, name), kvs_buf_slice(&fields));
+        entry_put(k, ORDERED, id_name(id, name), kvs_buf_slice(&fields));
     }
     kvs_buf_fini(&fields);
     k->count++;
@@ -355,8 +375,8 @@ void cmd_xdel(struct call *c)
     }
     before = k.count;
     for (uint32_t i = 2; i < c->argc; i++) {
-        if (id_parse(c->argv[i], 0, &id) && entry_get(&k, ORDERED, name_of(id, room), &value)) {
-            entry_delete(&k, ORDERED, name_of(id, room));
+        if (id_parse(c->argv[i], 0, &id) && stream_get(&k, id, &value)) {
+            entry_delete(&k, ORDERED, id_name(id, room));
             k.count--;
             field_id_set(&k, DELETED,
                          id_compare(id, field_id(&k, DELETED)) > 0 ? id : field_id(&k, DELETED));
@@ -399,7 +419,8 @@ void cmd_xsetid(struct call *c)
     if (id_compare(last, field_id(&k, DELETED)) < 0) {
         (void)refuse(c, "ERR The ID specified in XSETID is smaller than current "
                         "max_deleted_entry_id");
-    } else if (walk_all(&w, &k, ORDERED, KVS_WALK_BACKWARD) && id_compare(last, id_of(&w)) < 0) {
+    } else if (stream_from(&w, &k, ID_MAX, KVS_WALK_BACKWARD) &&
+               id_compare(last, id_named(w.name)) < 0) {
         (void)refuse(c,
                      "ERR The ID specified in XSETID is smaller than the target stream top item");
     } else if (added >= 0 && (uint64_t)added < k.count) {
@@ -418,14 +439,14 @@ void cmd_xsetid(struct call *c)
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
-static void reply_entry(struct out *o, const struct walk *w)
+void reply_entry(struct out *o, struct id id, struct kvs_slice fields)
 {
-    struct kvs_reader r = kvs_read_begin(w->value);
+    struct kvs_reader r = kvs_read_begin(fields);
     uint64_t count = 0;
     size_t at;
 
     reply_array(o, 2);
-    reply_id(o, id_of(w));
+    reply_id(o, id);
     at = o->buf->len;
     for (; r.rest.len > 0; count++) {
         reply_bulk(o, kvs_read_sized(&r));
@@ -433,20 +454,17 @@ static void reply_entry(struct out *o, const struct walk *w)
     reply_head_at(o, at, AS_ARRAY, count);
 }
 
-/* Replies with up to `count` entries between two ids, in this direction; 0 means all. */
-static void reply_entries(struct collection *k, struct id from, struct id to, uint32_t way,
-                          uint64_t count)
+void reply_entries(struct collection *k, struct id from, struct id to, uint32_t way, uint64_t count)
 {
     struct out *o = k->call->out;
     size_t at = o->buf->len;
-    char room[ID_NAME_SIZE];
     uint64_t n = 0;
     struct walk w;
 
-    for (int more = walk_from(&w, k, name_of(from, room), way);
-         more && id_compare(id_of(&w), to) != (way == 0 ? 1 : -1);
-         more = ++n != count && walk_next(&w)) {
-        reply_entry(o, &w);
+    for (int more = stream_from(&w, k, from, way);
+         more && id_compare(id_named(w.name), to) != (way == 0 ? 1 : -1);
+         more = ++n != count && stream_next(&w)) {
+        reply_entry(o, id_named(w.name), w.value);
     }
     reply_head_at(o, at, AS_ARRAY, n);
 }
@@ -460,14 +478,13 @@ void cmd_xlen(struct call *c)
     }
 }
 
-/* `inward` is 1 for the start of a range, and -1 for its end. */
-static int arg_bound(struct call *c, uint32_t i, int inward, struct id *ret)
+int arg_id_bound(struct call *c, uint32_t i, int inward, struct id *ret)
 {
     struct kvs_slice text = c->argv[i];
     size_t is_exclusive = text.len > 1 && text.ptr[0] == '(';
 
     if (arg_is(c, i, "-") || arg_is(c, i, "+")) {
-        *ret = arg_is(c, i, "+") ? ID_MAX : (struct id){0, 0};
+        *ret = arg_is(c, i, "+") ? ID_MAX : ID_MIN;
         return 1;
     }
     if (!id_parse(kvs_slice(text.ptr + is_exclusive, text.len - is_exclusive),
@@ -486,7 +503,7 @@ void cmd_xrange(struct call *c)
     struct collection k;
     int64_t count = INT64_MAX;
     int is_valid =
-        arg_bound(c, 2 + is_reversed, 1, &start) && arg_bound(c, 3 - is_reversed, -1, &end);
+        arg_id_bound(c, 2 + is_reversed, 1, &start) && arg_id_bound(c, 3 - is_reversed, -1, &end);
 
     for (uint32_t i = 4; is_valid && i < c->argc; i += 2) {
         is_valid = ((arg_is(c, i, "count") && i + 1 < c->argc) || refuse(c, SYNTAX_ERROR)) &&
@@ -504,38 +521,70 @@ void cmd_xrange(struct call *c)
     }
 }
 
-/* Reads the options. *ret_block_ms is -1 if the command must not block. */
-static int read_parse(struct call *c, struct pop *p, int64_t *ret_block_ms)
+static int arg_block(struct call *c, uint32_t i, uint64_t *ret_ms)
 {
+    int64_t ms;
+
+    if (!integer_parse(c->argv[i], &ms)) {
+        return refuse(c, "ERR timeout is not an integer or out of range");
+    }
+    if (ms < 0 || ms > INT64_MAX - (int64_t)c->txn->now_ms) {
+        return refuse(c, ms < 0 ? "ERR timeout is negative" : "ERR timeout is out of range");
+    }
+    *ret_ms = (uint64_t)ms;
+    return 1;
+}
+
+int reading_parse(struct call *c, struct reading *ret)
+{
+    int has_group = call_is(c, CMD_xreadgroup), is_valid = 1;
     uint32_t i = 1;
 
-    *p = (struct pop){0};
-    *ret_block_ms = -1;
-    for (; i + 1 < c->argc && !arg_is(c, i, "streams"); i += 2) {
+    *ret = (struct reading){0};
+    for (; is_valid && i + 1 < c->argc && !arg_is(c, i, "streams"); i++) {
         if (arg_is(c, i, "count")) {
-            if (!arg_integer(c, i + 1, &p->count)) {
-                return 0;
-            }
-        } else if (!arg_is(c, i, "block")) {
+            is_valid = arg_integer(c, ++i, &ret->pop.count);
+        } else if (arg_is(c, i, "block")) {
+            is_valid = arg_block(c, ++i, &ret->pop.timeout_ms);
+            ret->may_block = 1;
+        } else if (has_group && arg_is(c, i, "group") && i + 2 < c->argc) {
+            ret->group = c->argv[++i];
+            ret->consumer = c->argv[++i];
+        } else if (has_group && arg_is(c, i, "noack")) {
+            ret->needs_no_ack = 1;
+        } else {
             return refuse(c, SYNTAX_ERROR);
-        } else if (!integer_parse(c->argv[i + 1], ret_block_ms)) {
-            return refuse(c, "ERR timeout is not an integer or out of range");
-        } else if (*ret_block_ms < 0 || *ret_block_ms > INT64_MAX - (int64_t)c->txn->now_ms) {
-            return refuse(c, *ret_block_ms < 0 ? "ERR timeout is negative"
-                                               : "ERR timeout is out of range");
         }
     }
-    if (i + 1 >= c->argc) {
-        return refuse(c, SYNTAX_ERROR);
+    if (!is_valid || i + 1 >= c->argc) {
+        return is_valid && refuse(c, SYNTAX_ERROR);
     }
-    p->keys = &c->argv[i + 1];
-    p->key_count = (c->argc - i - 1) / 2;
-    p->count = p->count < 0 ? 0 : p->count;
-    p->timeout_ms = (uint64_t)*ret_block_ms;
-    return (c->argc - i - 1) % 2 == 0 ||
-           refuse(c,
-                  "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must "
-                  "be specified.");
+    ret->first_key = i + 1;
+    ret->pop.keys = &c->argv[i + 1];
+    ret->pop.key_count = (c->argc - i - 1) / 2;
+    ret->pop.count = ret->pop.count < 0 ? 0 : ret->pop.count;
+    if ((c->argc - i - 1) % 2 != 0) {
+        reply_error(c->out,
+                    "ERR Unbalanced '%s' list of streams: for each stream key an ID or '%c' must "
+                    "be specified.",
+                    c->command->name, has_group ? '>' : '$');
+        return 0;
+    }
+    return !has_group || ret->group.ptr != NULL ||
+           refuse(c, "ERR Missing GROUP option for XREADGROUP");
+}
+
+void reply_stream_key(struct out *o, struct kvs_slice key)
+{
+    if (o->protocol == 2) {
+        reply_array(o, 2);
+    }
+    reply_bulk(o, key);
+}
+
+void reply_streams_at(struct out *o, size_t at, uint64_t count)
+{
+    reply_head_at(o, at, o->protocol == 2 ? AS_ARRAY : AS_MAP, count);
 }
 
 /* Replaces the ids in argv by numbers, so that $ means the same when the command is tried again. */
@@ -551,8 +600,8 @@ static int ids_resolve(struct call *c, uint32_t key_count, struct kvs_slice *arg
             return 0;
         }
         id = field_id(&k, LAST);
-        if (arg_is(c, i, "+") && walk_all(&w, &k, ORDERED, KVS_WALK_BACKWARD)) {
-            id = id_of(&w);
+        if (arg_is(c, i, "+") && stream_from(&w, &k, ID_MAX, KVS_WALK_BACKWARD)) {
+            id = id_named(w.name);
             (void)id_step(&id, -1);
         } else if (!arg_is(c, i, "+") && !arg_is(c, i, "$") && !arg_id(c, i, &id)) {
             return 0;
@@ -565,19 +614,15 @@ static int ids_resolve(struct call *c, uint32_t key_count, struct kvs_slice *arg
 /* Replies with the key at i and its entries behind an id, if there are any. */
 static int reply_news(struct call *c, uint32_t i, struct kvs_slice after, uint64_t count)
 {
-    char room[ID_NAME_SIZE];
     struct collection k;
     struct walk w;
     struct id id;
 
     if (!stream_open(c, i, &k) || !id_parse(after, 0, &id) || !id_step(&id, 1) ||
-        !walk_from(&w, &k, name_of(id, room), 0)) {
+        !stream_from(&w, &k, id, 0)) {
         return 0;
     }
-    if (c->out->protocol == 2) {
-        reply_array(c->out, 2);
-    }
-    reply_bulk(c->out, c->argv[i]);
+    reply_stream_key(c->out, c->argv[i]);
     reply_entries(&k, id, ID_MAX, 0, count);
     return 1;
 }
@@ -587,85 +632,20 @@ void cmd_xread(struct call *c)
     struct kvs_slice *argv = call_alloc(c, c->argc * sizeof *argv);
     size_t at = c->out->buf->len;
     uint64_t count = 0;
-    int64_t block_ms;
-    struct pop p;
+    struct reading r;
 
-    if (argv == NULL || !read_parse(c, &p, &block_ms) ||
-        !ids_resolve(c, p.key_count, memcpy(argv, c->argv, c->argc * sizeof *argv))) {
+    if (argv == NULL || !reading_parse(c, &r) ||
+        !ids_resolve(c, r.pop.key_count, memcpy(argv, c->argv, c->argc * sizeof *argv))) {
         return;
     }
-    for (uint32_t i = c->argc - p.key_count; i < c->argc; i++) {
-        count += (uint64_t)reply_news(c, i - p.key_count, argv[i], (uint64_t)p.count);
+    for (uint32_t i = r.first_key; i + r.pop.key_count < c->argc; i++) {
+        count += (uint64_t)reply_news(c, i, argv[i + r.pop.key_count], (uint64_t)r.pop.count);
     }
     if (count > 0) {
-        reply_head_at(c->out, at, c->out->protocol == 2 ? AS_ARRAY : AS_MAP, count);
-    } else if (block_ms < 0) {
+        reply_streams_at(c->out, at, count);
+    } else if (r.may_block) {
+        block_on(c, &r.pop, TYPE_STREAM, argv);
+    } else {
         reply_null_array(c->out);
-    } else {
-        block_on(c, &p, TYPE_STREAM, argv);
-    }
-}
-
-/* ---- XINFO ----------------------------------------------------------------------------------- */
-
-static void reply_edge(struct collection *k, const char *name, uint32_t way)
-{
-    struct walk w;
-
-    reply_text(k->call->out, name);
-    if (walk_all(&w, k, ORDERED, way)) {
-        reply_entry(k->call->out, &w);
-    } else {
-        reply_null(k->call->out);
-    }
-}
-
-/* With FULL, `count` is the number of entries to show; otherwise it is negative. */
-static void reply_stream(struct collection *k, int64_t count)
-{
-    struct out *o = k->call->out;
-    struct walk w;
-
-    reply_head(o, AS_MAP, count < 0 ? 8 : 7);
-    reply_text(o, "length");
-    reply_count(o, k->count);
-    reply_text(o, "last-generated-id");
-    reply_id(o, field_id(k, LAST));
-    reply_text(o, "max-deleted-entry-id");
-    reply_id(o, field_id(k, DELETED));
-    reply_text(o, "entries-added");
-    reply_count(o, k->fields[ADDED]);
-    reply_text(o, "recorded-first-entry-id");
-    reply_id(o, walk_all(&w, k, ORDERED, 0) ? id_of(&w) : (struct id){0, 0});
-    if (count >= 0) {
-        reply_text(o, "entries");
-        reply_entries(k, (struct id){0, 0}, ID_MAX, 0, (uint64_t)count);
-        reply_text(o, "groups");
-        reply_array(o, 0);
-        return;
-    }
-    reply_text(o, "groups");
-    reply_int(o, 0);
-    reply_edge(k, "first-entry", 0);
-    reply_edge(k, "last-entry", KVS_WALK_BACKWARD);
-}
-
-void cmd_xinfo(struct call *c)
-{
-    int is_stream = arg_is(c, 1, "stream"), is_full = is_stream && arg_is(c, 3, "full");
-    int has_count = is_full && c->argc == 6 && arg_is(c, 4, "count");
-    int64_t count = is_full ? 10 : -1;
-    struct collection k;
-
-    if ((!is_stream && !arg_is(c, 1, "groups")) ||
-        (c->argc != 3 + (uint32_t)is_full && !has_count)) {
-        refuse_subcommand(c);
-    } else if (!stream_open(c, 2, &k) || !(k.exists || refuse(c, NO_SUCH_KEY)) ||
-               (has_count && !arg_least(c, 5, 0, NOT_INTEGER, &count))) {
-        return;
-    } else if (is_stream) {
-        reply_stream(&k, count);
-    } else {
-        reply_array(c->out, 0);
     }
 }

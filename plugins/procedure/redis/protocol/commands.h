@@ -212,12 +212,18 @@ enum variant {
     X(zunionstore, -4, ADDS, 1, 1, 1, cmd_algebra, OF_ZSET | STORES)
 
 #define STREAM_COMMANDS(X) \
+    X(xack, -4, FREES, 1, 1, 1, cmd_xack, 0) \
     X(xadd, -5, ADDS, 1, 1, 1, cmd_xadd, 0) \
+    X(xautoclaim, -6, FREES, 1, 1, 1, cmd_xautoclaim, 0) \
+    X(xclaim, -6, FREES, 1, 1, 1, cmd_xclaim, 0) \
     X(xdel, -3, FREES, 1, 1, 1, cmd_xdel, 0) \
+    X(xgroup, -2, ADDS, 2, 2, 1, cmd_xgroup, 0) \
     X(xinfo, -2, READS, 2, 2, 1, cmd_xinfo, 0) \
     X(xlen, 2, READS, 1, 1, 1, cmd_xlen, 0) \
+    X(xpending, -3, READS, 1, 1, 1, cmd_xpending, 0) \
     X(xrange, -4, READS, 1, 1, 1, cmd_xrange, 0) \
     X(xread, -4, READS | BLOCKS, 0, 0, 0, cmd_xread, 0) \
+    X(xreadgroup, -7, FREES | BLOCKS, 0, 0, 0, cmd_xreadgroup, 0) \
     X(xrevrange, -4, READS, 1, 1, 1, cmd_xrange, FROM_END) \
     X(xsetid, -3, ADDS, 1, 1, 1, cmd_xsetid, 0) \
     X(xtrim, -4, FREES, 1, 1, 1, cmd_xtrim, 0)

@@ -136,7 +136,9 @@ void item_delete(struct call *c, struct kvs_slice key)
     char room[LONG_KEY_SIZE];
 
     if (c->request->failure == 0) {
-        note_write(c, c->txn->del(c->txn, stored_key(c, key, room)));
+        key = stored_key(c, key, room);
+        waiters_note(c->request->db, key, TYPE_NONE);
+        note_write(c, c->txn->del(c->txn, key));
     }
 }
 

@@ -7,9 +7,10 @@
 #include <sys/queue.h>
 #include <xxhash.h>
 
-#define BUCKETS    4096u
-#define MEMORY_MAX (256u << 20)
-#define WANTED_MAX UINT32_MAX /* so that sums cannot overflow */
+#define BUCKETS     4096u
+#define MEMORY_MAX  (256u << 20)
+#define BACKLOG_MAX 256u       /* entries of a stream for which turns are given at once */
+#define WANTED_MAX  UINT32_MAX /* so that sums cannot overflow */
 
 struct queue {
     LIST_ENTRY(queue) in_bucket;
@@ -19,8 +20,8 @@ struct queue {
     uint32_t is_changed;
     uint32_t was_missed; /* the last turn in it */
     enum type type;
-    size_t len;
-    char key[];
+    size_t len, group_len;
+    char key[]; /* then the group, for a stream */
 };
 
 struct place {
@@ -45,9 +46,9 @@ TAILQ_HEAD(waiter_list, waiter);
 struct waiters {
     LIST_HEAD(, queue) queues[BUCKETS];
     LIST_HEAD(, waiter) ids[BUCKETS];
-    TAILQ_HEAD(, queue) changed;       /* in which somebody may have become next */
-    struct waiter_list waiting, turns; /* both by since_ns */
-    uint64_t seed, memory;
+    TAILQ_HEAD(, queue) changed;         /* in which somebody may have become next */
+    struct waiter_list waiting, turns;   /* both by since_ns */
+    uint64_t seed, memory, stream_count; /* of queues */
 };
 
 static uint64_t id_new(struct database *db)
@@ -68,16 +69,23 @@ static struct kvs_slice key_of(const struct queue *q)
     return kvs_slice(q->key, q->len);
 }
 
+static struct kvs_slice group_of(const struct queue *q)
+{
+    return kvs_slice(q->key + q->len, q->group_len);
+}
+
 static size_t bucket_of(const struct waiters *all, struct kvs_slice key)
 {
     return XXH3_64bits_withSeed(key.ptr, key.len, all->seed) % BUCKETS;
 }
 
-static struct queue *queue_find(const struct waiters *all, struct kvs_slice key, enum type type)
+static struct queue *queue_find(const struct waiters *all, struct kvs_slice key, enum type type,
+                                struct kvs_slice group)
 {
     struct queue *q = LIST_FIRST(&all->queues[bucket_of(all, key)]);
 
-    while (q != NULL && (q->type != type || !kvs_slice_eq(key_of(q), key))) {
+    while (q != NULL && (q->type != type || !kvs_slice_eq(key_of(q), key) ||
+                         (type == TYPE_STREAM && !kvs_slice_eq(group_of(q), group)))) {
         q = LIST_NEXT(q, in_bucket);
     }
     return q;
@@ -91,23 +99,29 @@ static void queue_change(struct waiters *all, struct queue *q)
     }
 }
 
-static void queue_join(struct database *db, struct waiter *w, struct kvs_slice key, enum type type)
+static void queue_join(struct database *db, struct waiter *w, struct kvs_slice key, enum type type,
+                       struct kvs_slice group)
 {
     struct waiters *all = db->waiters;
-    struct queue *q = queue_find(all, key, type);
+    struct queue *q = queue_find(all, key, type, group);
     struct place *p = &w->places[w->place_count];
 
     if (q != NULL && TAILQ_LAST(&q->places, places)->waiter == w) {
         return; /* the command names the key twice */
     }
     if (q == NULL) {
-        q = kvs_xcalloc(db->host, &redis_memory, sizeof *q + key.len);
+        q = kvs_xcalloc(db->host, &redis_memory, sizeof *q + key.len + group.len);
         q->type = type;
         q->len = key.len;
         memcpy(q->key, key.ptr, key.len);
+        if (type == TYPE_STREAM) {
+            q->group_len = group.len;
+            memcpy(q->key + key.len, group.ptr, group.len);
+            all->stream_count++;
+        }
         TAILQ_INIT(&q->places);
         LIST_INSERT_HEAD(&all->queues[bucket_of(all, key)], q, in_bucket);
-        all->memory += sizeof *q + q->len;
+        all->memory += sizeof *q + q->len + q->group_len;
     }
     *p = (struct place){.queue = q, .waiter = w};
     TAILQ_INSERT_TAIL(&q->places, p, in_queue);
@@ -126,8 +140,9 @@ static void queue_leave(struct database *db, struct place *p)
     if (TAILQ_EMPTY(&q->places)) {
         TAILQ_REMOVE(&all->changed, q, in_changed);
         LIST_REMOVE(q, in_bucket);
-        all->memory -= sizeof *q + q->len;
-        kvs_free(db->host, &redis_memory, q, sizeof *q + q->len);
+        all->stream_count -= q->type == TYPE_STREAM;
+        all->memory -= sizeof *q + q->len + q->group_len;
+        kvs_free(db->host, &redis_memory, q, sizeof *q + q->len + q->group_len);
     }
 }
 
@@ -197,7 +212,7 @@ static struct waiters *waiters_of(struct database *db)
 }
 
 uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key_count,
-                      enum type type, uint64_t count)
+                      enum type type, struct kvs_slice group, uint64_t count)
 {
     struct database *db = c->request->db;
     struct waiters *all = waiters_of(db);
@@ -219,7 +234,7 @@ uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key
     LIST_INSERT_HEAD(&all->ids[w->id % BUCKETS], w, in_bucket);
     TAILQ_INSERT_TAIL(&all->waiting, w, by_age);
     for (uint32_t i = 0; i < key_count && call_spend(c, 1); i++) {
-        queue_join(db, w, stored_key(c, item_key(c, keys[i]), room), type);
+        queue_join(db, w, stored_key(c, item_key(c, keys[i]), room), type, group);
         (void)call_check(c, all->memory > MEMORY_MAX ? KVS_ENOMEM : 0);
     }
     if (call_has_failed(c)) {
@@ -236,7 +251,8 @@ uint64_t waiter_share(struct call *c, const struct collection *k)
     const struct waiter *w = c->request->waiter;
     char room[LONG_KEY_SIZE];
     const struct queue *q =
-        all == NULL ? NULL : queue_find(all, stored_key(c, k->key, room), k->type);
+        all == NULL ? NULL
+                    : queue_find(all, stored_key(c, k->key, room), k->type, kvs_slice(NULL, 0));
     uint64_t before = q != NULL && w == NULL ? q->wanted : 0;
 
     for (const struct place *p = q == NULL || w == NULL ? NULL : TAILQ_FIRST(&q->places);
@@ -260,20 +276,33 @@ void waiter_resume(struct request *r, uint64_t id)
 
 void waiters_note(struct database *db, struct kvs_slice key, enum type type)
 {
-    if (db->waiters != NULL && TYPES[type].has_pops) {
-        queue_change(db->waiters, queue_find(db->waiters, key, type));
+    struct waiters *all = db->waiters;
+
+    if (all == NULL || (!TYPES[type].has_pops && all->stream_count == 0)) {
+        return;
+    }
+    for (struct queue *q = LIST_FIRST(&all->queues[bucket_of(all, key)]); q != NULL;
+         q = LIST_NEXT(q, in_bucket)) {
+        if ((q->type == type || q->type == TYPE_STREAM) && kvs_slice_eq(key_of(q), key)) {
+            queue_change(all, q);
+        }
     }
 }
 
-static uint64_t members_of(struct kvs_txn *txn, const struct queue *q)
+static uint64_t members_of(struct database *db, struct kvs_txn *txn, const struct queue *q)
 {
     struct kvs_txn_item head;
     struct collection k;
 
     if (!item_peek(txn, key_of(q), &head) || type_of(&head) != q->type) {
-        return 0;
+        return q->type == TYPE_STREAM ? BACKLOG_GONE : 0;
     }
-    return head_read(&head, &k) ? k.count : 1; /* the pop will report the damage */
+    if (!head_read(&head, &k)) {
+        return 1; /* the pop will report the damage */
+    }
+    return q->type == TYPE_STREAM ? group_backlog(db, txn, &k, group_of(q),
+                                                  q->wanted < BACKLOG_MAX ? q->wanted : BACKLOG_MAX)
+                                  : k.count;
 }
 
 /* Returns whether it has given a turn. */
@@ -283,7 +312,7 @@ static int queues_serve(struct database *db, struct kvs_txn *txn, uint64_t cause
     int has_given = 0;
 
     for (struct queue *q; (q = TAILQ_FIRST(&all->changed)) != NULL;) {
-        uint64_t members = members_of(txn, q), before = 0;
+        uint64_t members = members_of(db, txn, q), before = 0;
 
         TAILQ_REMOVE(&all->changed, q, in_changed);
         q->is_changed = 0;

@@ -20,9 +20,9 @@
 #include "store.h"
 
 /* Puts the command of this call into the queues of these keys, unless it is there already. It wants
- * up to `count` members. Returns its id, or 0 if the unit has failed. */
+ * up to `count` members. A stream has a queue for each group. Returns its id, or 0 if the unit has failed. */
 uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key_count,
-                      enum type type, uint64_t count);
+                      enum type type, struct kvs_slice group, uint64_t count);
 /* How many members of a collection a blocking pop may take now. */
 uint64_t waiter_share(struct call *c, const struct collection *k);
 /* Makes a waiter that of this request. Unless the request ends blocked, turns_give removes it. */
@@ -30,13 +30,18 @@ void waiter_resume(struct request *r, uint64_t id);
 /* For the poll of a waiter: returns whether it should try again, and otherwise waits. */
 int waiter_poll(struct request *r, uint64_t id);
 
-/* Tells of an item that was written. */
+/* Tells of an item that was written, or with TYPE_NONE, deleted. */
 void waiters_note(struct database *db, struct kvs_slice stored_key, enum type type);
 /* At the end of each request: gives the turns that have become possible. Returns a cause for
  * turns_await if the reply has to wait for them, or else 0. */
 uint64_t turns_give(struct request *r);
 /* Waits while there are turns with this cause. */
 void turns_await(struct request *r, uint64_t cause);
+
+/* How many entries of a stream its group has yet to read, up to `most`. In commands/groups.c. */
+#define BACKLOG_GONE (UINT64_MAX / 2) /* the group is gone, which all its waiters have to learn */
+uint64_t group_backlog(struct database *db, struct kvs_txn *txn, struct collection *k,
+                       struct kvs_slice group, uint64_t most);
 
 void waiters_upkeep(struct database *db, struct kvs_txn *txn);
 void waiters_free(struct database *db);
