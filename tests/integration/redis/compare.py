@@ -71,6 +71,9 @@ FAMILIES = {
         XCLAIM key group consumer 0|0|far (id)+ [RETRYCOUNT small] [FORCE] [JUSTID] [LASTID id]
         XAUTOCLAIM key group consumer 0|0|far edge [COUNT small] [JUSTID]; XINFO GROUPS key; XINFO STREAM key
         XGROUP CREATECONSUMER key group consumer; XINFO CONSUMERS key group""",
+    "sketch": """
+        PFADD sketch (element)+; PFADD sketch (element)+; PFADD sketch (element)+; PFADD sketch [member]; PFADD bits a
+        PFCOUNT sketch; PFCOUNT sketch sketch sketch; PFMERGE sketch [sketch] [sketch]; PFCOUNT sketch bits""",
 }
 ANY = """DEL|UNLINK|EXISTS|TOUCH key [key]; TYPE key; RENAME|RENAMENX key key; COPY key key [REPLACE]; PERSIST key
     EXPIREAT key far|far|far|1 [NX|XX|GT|LT]; EXPIRETIME|PEXPIRETIME key; KEYS pattern; DBSIZE"""
@@ -126,6 +129,8 @@ class Generator:
             "pattern": lambda: r.choice(("*", "k*", "k[12]", "k[^1]", "?2", "k\\1", "*3", "[a-l]*")),
             "group": lambda: r.choice(("g1", "g1", "g1", "g2", "", "g" * 600)),
             "consumer": lambda: r.choice(("alice", "bob", "", b"\0\xff", "c" * 600)),
+            "sketch": lambda: r.choice(("h1", "h1", "h1", "h2", f"h{r.randrange(99)}")),
+            "element": lambda: r.randbytes(r.randrange(20)),
             "next": self.next_id,
             "id": self.some_id,
             "edge": lambda: r.choice(("-", "+", self.some_id(), "(" + self.some_id())),
@@ -252,6 +257,16 @@ def compare(seed, ours, theirs):
                   f"  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
 
 
+def exchange_sketches(ours, theirs):
+    """Each goes on with the HyperLogLog of the other, sparse and dense."""
+    for count in (0, 1, 100, 1500, 5000, 100_000):
+        for first, second in ((ours, theirs), (theirs, ours)):
+            first.pipeline([["DEL", "h"], ["PFADD", "h", *range(count)], ["PFCOUNT", "h"]])
+            second("SET", "h", first("GET", "h"))
+            rest = [["PFCOUNT", "h"], ["PFADD", "h", *range(count - 9, count + 99)], ["PFCOUNT", "h"], ["GETRANGE", "h", 0, 4]]
+            check(first.pipeline(rest) == second.pipeline(rest), f"a HyperLogLog of {count} elements")
+
+
 def main():
     if shutil.which("redis-server") is None:
         print("skipped: there is no redis-server")
@@ -261,6 +276,7 @@ def main():
     ours = server.client()
     for seed in range(first, first + count):
         compare(seed, ours, theirs)
+    exchange_sketches(ours, theirs)
     ours.gives("OK", "FLUSHALL")
     ours.gives("OK", "SCRIPT", "FLUSH")
     server.holds(0)

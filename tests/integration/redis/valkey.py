@@ -14,7 +14,7 @@ import tempfile
 from world import Server
 
 UNITS = """type/string type/incr keyspace expire scan multi protocol scripting type/hash type/set type/list type/zset bitfield
-    pubsub type/stream type/stream-cgroups""".split()
+    pubsub type/stream type/stream-cgroups hyperloglog""".split()
 OPTIONS = ["--singledb", "--ignore-encoding", "--ignore-digest", "--durable", "--dont-clean", "--dont-pre-clean",
            "--tags", "-needs:repl -needs:debug -needs:save -needs:config-maxmemory -needs:config-resetstat -slow"]
 NEVER = ["MULTI / EXEC with REPLICAOF", "exec with read commands and stale replica state change", "allow-stale shebang flag",

@@ -103,6 +103,7 @@ static int changes_nothing(struct call *c, struct kvs_slice name, struct kvs_sli
                                            "*-max-ziplist-*",
                                            "set-max-intset-entries",
                                            "stream-node-max-bytes",
+                                           "hll-sparse-max-bytes",
                                            "list-compress-depth",
                                            "lazyfree-*",
                                            "hz"};

@@ -109,6 +109,9 @@ enum variant {
     X(bitpos, -3, READS, 1, 1, 1, cmd_bitpos, 0) \
     X(getbit, 3, READS, 1, 1, 1, cmd_getbit, 0) \
     X(setbit, 4, ADDS, 1, 1, 1, cmd_setbit, 0) \
+    X(pfadd, -2, ADDS, 1, 1, 1, cmd_pfadd, 0) \
+    X(pfcount, -2, READS, 1, -1, 1, cmd_pfcount, 0) \
+    X(pfmerge, -2, ADDS, 1, -1, 1, cmd_pfmerge, 0) \
     X(delifeq, 3, FREES, 1, 1, 1, cmd_delifeq, 0) \
     X(msetex, -4, ADDS, 0, 0, 0, cmd_msetex, 0)
 
