@@ -15,5 +15,6 @@ kvs_plugin(KIND procedure NAME redis
     commands/sets.c commands/streams.c commands/strings.c commands/zsets.c
     commands/consumers.c commands/groups.c commands/hyperloglog.c commands/xinfo.c
     commands/intents.c
+    questions.c lua/functions.c lua/register.c
     lua/calls.c lua/interpreter.c lua/msgpack.c lua/patterns.c lua/sandbox.c lua/scripts.c lua/struct.c
   LIBS redis-protocol PkgConfig::LUA PkgConfig::GNUTLS PkgConfig::XXHASH m)

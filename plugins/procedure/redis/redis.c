@@ -49,6 +49,7 @@ static struct unit unit_begin(struct request *r)
     r->out.len_max = r->out.buf->len + REPLY_SIZE_MAX;
     r->has_written = 0;
     kvs_buf_clear(&r->clearance.channels);
+    kvs_buf_clear(&r->questions);
     r->scripts_ns = r->steps = r->began_ns = r->published_size = 0;
     return (struct unit){r->out.buf->len, r->notes.len};
 }
@@ -131,6 +132,10 @@ static void unit_end(struct request *r, struct unit u)
     size_t size = r->out.buf->len - u.output_len + r->notes.len - u.notes_len;
     struct clearance *has = &r->clearance;
 
+    if (KVS_UNLIKELY(r->questions.len > 0 && !r->questions.failed)) {
+        r->progress = UNIT_UNFINISHED; /* see unit_inquire */
+        return;
+    }
     if (KVS_UNLIKELY(r->failure != 0 || r->out.is_over || size > REPLY_SIZE_MAX)) {
         unit_undo(r, u);
         reply_failure(r);
@@ -247,6 +252,19 @@ static void unit_ask(struct request *r, struct unit u, struct kvs_slice later)
     note_add(r, NOTE_ASK, &r->clearance.channels);
 }
 
+/* If a unit has questions, undoes it and passes them on. Returns whether it has. */
+static int unit_inquire(struct request *r, struct unit u)
+{
+    if (KVS_LIKELY(r->questions.len == 0 || r->questions.failed)) {
+        return 0;
+    }
+    unit_undo(r, u);
+    r->failure = 0;
+    r->progress = UNIT_UNFINISHED;
+    note_add(r, NOTE_QUESTIONS, &r->questions);
+    return 1;
+}
+
 /* Executes the commands after a MULTI as one unit, and removes them with their EXEC. Returns 0 if
  * they are malformed. */
 static int run_transaction(struct request *r, struct kvs_slice *commands)
@@ -308,7 +326,7 @@ static int run_pipeline(struct request *r, struct kvs_slice *commands)
         if (!run_next(r, commands)) {
             return KVS_EINVAL;
         }
-        if (r->clearance.is_missing) {
+        if (!unit_inquire(r, start) && r->clearance.is_missing) {
             unit_ask(r, start, *commands);
         }
         if (r->progress == UNIT_UNFINISHED) {
@@ -343,7 +361,9 @@ static int run_unit(struct request *r, struct kvs_slice *commands)
     }
     unit_end(r, u);
     commands->len = 0;
-    if (r->clearance.is_missing) {
+    if (unit_inquire(r, u)) {
+        *commands = all;
+    } else if (r->clearance.is_missing) {
         unit_ask(r, u, *commands);
         *commands = all;
     }
@@ -421,6 +441,9 @@ static void additions_read(struct request *r, struct kvs_slice additions)
         } else if (kind == ADDED_CLEARANCE) {
             r->clearance.kind = (enum clearance_kind)kvs_read_u8(&body);
             r->clearance.rest = body.rest;
+        } else if (kind == ADDED_ANSWERS) {
+            r->database = kvs_read_u32(&body);
+            r->answers = body.rest;
         }
     }
 }
@@ -485,6 +508,7 @@ static int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input,
         return kvs_err(err, KVS_EINVAL, "the table of a Redis database needs the index btree");
     }
     buf_init(&r.notes, r.db);
+    buf_init(&r.questions, r.db);
     buf_init(&r.clearance.channels, r.db);
     if (input.len > 0 && input.ptr[0] == '\0') {
         rc = run_frame(&r, input);
@@ -494,6 +518,7 @@ static int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input,
     }
     output->failed |= r.notes.failed;
     kvs_buf_fini(&r.notes);
+    kvs_buf_fini(&r.questions);
     kvs_buf_fini(&r.clearance.channels);
     lines_wake(r.db, txn);
     if (rc == KVS_EINVAL) {

@@ -4,6 +4,7 @@
  *
  *   redis.c    the plugin; frames and their units
  *   call.c     executes one command; reads its arguments
+ *   questions.c  what a command asks other databases
  *   store/     how keys, strings and collections are kept in items, and who waits for them
  *   commands/  the commands, by family
  *   lua/       the interpreter for scripts
@@ -93,6 +94,9 @@ struct request {
     struct kvs_slice member;       /* the body of its ADDED_MEMBER */
     struct subscriber *subscriber; /* that of its connection, if it has one; see store/topics.h */
     struct clearance clearance;
+    uint32_t database;        /* its number; 0 also if that is not known */
+    struct kvs_slice answers; /* ptr is NULL if its units must not ask */
+    struct kvs_buf questions; /* of the current unit */
     struct out out;
     struct kvs_buf notes;
     size_t watches_at;     /* the watches in the notes before this have ended */
@@ -168,6 +172,23 @@ int floats_add(struct call *c, struct kvs_slice old, struct kvs_slice amount, co
 /* Converts inclusive indexes, which count from the end if they are negative, to the first one in a
  * sequence of this length. Returns how many they cover. */
 uint64_t indexes_cover(int64_t start, int64_t stop, uint64_t len, uint64_t *ret_first);
+
+/* ---- questions.c ----------------------------------------------------------------------------- */
+
+/* Sends a command to other databases. Returns 0 if their answers are not there yet: then the call
+ * must end, needs no reply, and is executed again. Where nobody can be asked, there are none. */
+int question_ask(struct call *c, enum audience whom, const struct kvs_slice *argv, uint32_t argc,
+                 struct kvs_reader *ret_answers);
+
+struct answer {
+    uint32_t database;
+    char kind;             /* the first byte of the reply, such as $ or - */
+    struct kvs_slice text; /* of a string or an error */
+};
+
+int answer_next(struct kvs_reader *answers, struct answer *ret);
+
+/* ---- for all commands ------------------------------------------------------------------------ */
 
 static inline int arg_is(const struct call *c, uint32_t i, const char *word)
 {

@@ -50,6 +50,7 @@ int conn_weigh(struct conn *c)
     multi_weigh(&c->multi, &w);
     gaps_weigh(&c->gaps, &w);
     blocked_weigh(&c->blocked, &w);
+    survey_weigh(&c->survey, &w);
     clearance_weigh(&c->clearance, &w);
     backlog_count(c);
     if (w.size != c->counted) {
@@ -115,6 +116,7 @@ static void parts_end(struct conn *c)
     job_end(c);
     subscriber_end(c);
     clearance_end(c);
+    survey_end(c);
     multi_end(&c->multi);
     gaps_end(&c->gaps);
 }
@@ -413,6 +415,7 @@ void conn_new(struct hub *hub, int fd, const char *peer)
     gaps_init(c);
     blocked_init(c);
     clearance_init(c);
+    survey_init(c);
     STAILQ_INIT(&c->answered);
     c->fd = fd;
     c->holds = 2; /* the socket, and this function */

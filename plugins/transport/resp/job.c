@@ -11,6 +11,8 @@
  *                          |  v            WAIT     the last command is blocked: blocked.c
  *                          RETRY --> READY, also when its time is over
  *
+ * A SURVEY takes the place of ASK if the next unit has questions to other databases: survey.c.
+ *
  * If a frame fails, each of its commands gets the error. The connection stays open: some clients
  * would otherwise send the commands again, and an INCR could count twice. */
 #include "resp_private.h"
@@ -57,6 +59,12 @@ static struct call *job_begin(struct conn *c, enum job_kind job, enum frame_kind
         return call;
     }
     frame_begin(call, kind, (flags & NEEDS_FACTS) != 0, context);
+    if (job == JOB_PIPELINE && (flags & AT_HOME) == AT_HOME) {
+        call->database = 0;
+    }
+    if ((flags & ASKS) != 0) {
+        survey_add(c, call);
+    }
     if (kind != FRAME_PUBLISH && (flags & MAY_PUBLISH) != 0) {
         clearance_add(c, call);
     }
@@ -210,6 +218,8 @@ void job_go_on(struct conn *c)
         struct block_note yield = block_note_read(kvs_buf_slice(&c->job.yield));
 
         job_wait(c, JOB_YIELD, yield.context, yield.timeout_ms);
+    } else if (survey_goes_on(c)) {
+        return;
     } else if (c->clearance.is_needed) {
         clearance_ask(c, job_call(c, JOB_ASK));
     } else if (!blocked_wait(c)) {
@@ -238,6 +248,8 @@ static int notes_take(struct conn *c, struct kvs_reader notes)
             kvs_buf_append(&c->job.yield, body.ptr, body.len);
         } else if (kind == NOTE_ASK) {
             clearance_note(c, body);
+        } else if (kind == NOTE_QUESTIONS) {
+            kvs_buf_append(&c->survey.questions, body.ptr, body.len);
         } else if (kind == NOTE_LINE) {
             member_confirm(c->job.kind == JOB_WAIT ? &c->blocked.member : &c->subscriber.member,
                            body);
@@ -307,10 +319,11 @@ static void take_output(struct conn *c, const struct output *o)
     if (c->state != CONN_BUSY) {
         return;
     }
+    survey_used(c, o->taken > 0);
     c->job.intent = call->intent;
     call->intent = c->job.publishes.len > 0 ? 0 : call->intent;
     intent_end(call);
-    if (kind == FRAME_EXEC && c->clearance.is_needed) {
+    if (kind == FRAME_EXEC && (c->clearance.is_needed || c->survey.questions.len > 0)) {
         session_insert(c, kvs_slice_str(EXEC));
     } else if (kind == FRAME_EXEC) {
         multi_end(&c->multi);
@@ -347,6 +360,7 @@ static void take_error(struct conn *c, const char *error)
     struct call *call = c->job.call;
     int is_repeated = falls_back(c, call);
 
+    survey_used(c, 1);
     intent_end(call);
     if (call->kind == FRAME_SUBSCRIBER) {
         subscriber_fail(c, call, error);

@@ -235,7 +235,7 @@ static void flushall(const struct local *l)
     }
 }
 
-/* There are no functions, so there are none to list or to delete. */
+/* Only for a leader that runs 0.3. It has no functions, so there are none to list or to delete. */
 static void function(const struct local *l)
 {
     if (local_is(l, 1, "flush")) {

@@ -15,6 +15,7 @@
  *   lines.c       one poll for all connections of a loop that wait for a table
  *   clearance.c   what a unit needs before it may publish
  *   rounds.c      shares the time of a loop
+ *   survey.c      the questions of a unit to other databases
  *   local.c       commands about the connection;  about.c  and about the server
  *   clients.c     CLIENT LIST, which visits all loops
  *
@@ -245,6 +246,7 @@ enum job_kind {
     JOB_EXEC,
     JOB_PUBLISH,
     JOB_ASK,
+    JOB_SURVEY,
     JOB_YIELD,
     JOB_WAIT,
     JOB_RETRY,
@@ -269,6 +271,17 @@ struct clearance {
     uint32_t ask_count;       /* for the same unit */
     uint64_t intent;          /* that is open, or 0 */
     struct kvs_buf bytes;     /* the rest of its ADDED_CLEARANCE */
+};
+
+#define SURVEY_CALLS 16u
+
+struct survey {
+    struct kvs_buf questions; /* that have no answers yet; the first is being asked */
+    struct kvs_buf replies;   /* to that one */
+    struct kvs_buf answers;   /* for the next frame */
+    uint32_t next;            /* database to ask */
+    struct call *calls[SURVEY_CALLS];
+    struct kvs_timer *timer;
 };
 
 struct multi {
@@ -353,6 +366,7 @@ struct conn {
     struct multi multi;
     struct gaps gaps;
     struct clearance clearance;
+    struct survey survey;
     struct blocked blocked;
     struct subscriber subscriber;
 };
@@ -475,6 +489,18 @@ void clearance_answered(struct conn *c, struct kvs_slice channels, const char *e
 void intent_frame(struct call *call, enum frame_kind kind, uint64_t intent);
 /* Ends the intent of a call that has no messages to pass on, if it has one. */
 void intent_end(struct call *call);
+
+/* ---- survey.c -------------------------------------------------------------------------------- */
+
+void survey_init(struct conn *c);
+void survey_weigh(const struct survey *s, struct weight *w);
+void survey_end(struct conn *c);
+/* Adds the answers to a frame whose commands may ask. After it, survey_used forgets them, unless
+ * the same unit is sent again. */
+void survey_add(struct conn *c, struct call *call);
+void survey_used(struct conn *c, int has_progress);
+/* Asks what is left to ask. Returns whether the job waits for that. */
+int survey_goes_on(struct conn *c);
 
 /* ---- multi.c --------------------------------------------------------------------------------- */
 

@@ -160,6 +160,9 @@ static const struct command *command_at(const struct conn *c, size_t at, const s
 /* Commands with the same result may share a frame. */
 static uint32_t frame_class(const struct command *command)
 {
+    if (command_is(command, AT_HOME)) {
+        return AT_HOME;
+    }
     return command_is(command, SUBSCRIBES) ? SUBSCRIBES : command->flags & CHANNELS;
 }
 
@@ -172,7 +175,8 @@ static int only_subscribes(const struct conn *c)
 static int is_for_frame(const struct conn *c, const struct command *command, uint32_t argc)
 {
     return command != NULL && command_takes(command, argc) && !is_local(command) &&
-           c->multi.state == MULTI_NONE && (!only_subscribes(c) || command_is(command, SUBSCRIBES));
+           !(command_is(command, AT_HOME) && is_plain(c)) && c->multi.state == MULTI_NONE &&
+           (!only_subscribes(c) || command_is(command, SUBSCRIBES));
 }
 
 /* Commands that follow each other in the input. */
@@ -209,7 +213,8 @@ static int mixes(const struct conn *c, const struct stretch *s, const struct com
     case CMD_select:
         return selects_same(c, c->in_at + s->len);
     default:
-        return !command_is(next, AFTER_UNIT) && !(s->is_open && command_is(next, NO_MULTI));
+        return !command_is(next, AFTER_UNIT) && !command_is(next, AT_HOME) &&
+               !(s->is_open && command_is(next, NO_MULTI));
     }
 }
 

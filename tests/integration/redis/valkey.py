@@ -14,7 +14,7 @@ import tempfile
 from world import Server
 
 UNITS = """type/string type/incr keyspace expire scan multi protocol scripting type/hash type/set type/list type/zset bitfield
-    pubsub type/stream type/stream-cgroups hyperloglog""".split()
+    pubsub type/stream type/stream-cgroups hyperloglog functions""".split()
 OPTIONS = ["--singledb", "--ignore-encoding", "--ignore-digest", "--durable", "--dont-clean", "--dont-pre-clean",
            "--tags", "-needs:repl -needs:debug -needs:save -needs:config-maxmemory -needs:config-resetstat -slow"]
 NEVER = ["MULTI / EXEC with REPLICAOF", "exec with read commands and stale replica state change", "allow-stale shebang flag",
@@ -27,9 +27,7 @@ def listed(unit):
 
 
 def prepare(work):
-    """Copies the suite. Its unit on scripts runs most tests twice, with FCALL and with EVAL, under the same names."""
     shutil.copytree(os.path.join(sys.argv[3], "tests"), os.path.join(work, "tests"))
-    subprocess.run(["sed", "-i", "1s/{0 1}/{1}/", os.path.join(work, "tests", "unit", "scripting.tcl")], check=True)
     os.mkdir(os.path.join(work, "src"))
     os.symlink(shutil.which("false"), os.path.join(work, "src", "valkey-server"))  # it must exist, but is not started
 

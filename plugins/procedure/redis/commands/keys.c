@@ -193,15 +193,18 @@ void cmd_copy(struct call *c)
 {
     struct value from, to;
     int64_t database;
-    int is_copied;
+    int is_copied, may_replace = 0;
 
     for (uint32_t i = 3; i < c->argc; i++) {
         if (arg_is(c, i, "db") && i + 1 < c->argc) {
-            if (arg_integer(c, i + 1, &database)) {
-                (void)refuse(c, "ERR COPY works only within a database");
+            if (!arg_integer(c, ++i, &database) ||
+                !((c->request->answers.ptr != NULL && database == c->request->database) ||
+                  refuse(c, "ERR COPY works only within a database"))) {
+                return;
             }
-            return;
+            continue;
         }
+        may_replace = 1;
         if (!arg_is(c, i, "replace")) {
             (void)refuse(c, SYNTAX_ERROR);
             return;
@@ -212,7 +215,7 @@ void cmd_copy(struct call *c)
         return;
     }
     is_copied =
-        value_find(c, c->argv[1], &from) && (!value_find(c, c->argv[2], &to) || c->argc > 3);
+        value_find(c, c->argv[1], &from) && (!value_find(c, c->argv[2], &to) || may_replace);
     if (is_copied) {
         copy_to(c, &from, to.item.key);
     }

@@ -221,6 +221,9 @@ static const char *arguments_take(lua_State *lua, struct call *c)
 /* Finds c->command. Returns why the script may not execute it, or NULL. */
 static const char *command_take(const struct interpreter *it, struct call *c)
 {
+    if (it->loading != NULL) {
+        return "ERR A library cannot execute commands while it is loaded, only its functions can";
+    }
     c->command = command_find(&it->db->redis->commands, c->argv[0]);
     if (c->command == NULL) {
         unknown_note(c->request, c->argv[0]);
@@ -358,6 +361,7 @@ void redis_library(lua_State *lua)
                                          {"log", redis_log},
                                          {"replicate_commands", redis_replicate_commands},
                                          {"set_repl", redis_set_repl},
+                                         {"register_function", register_function},
                                          {NULL, NULL}};
     static const struct {
         const char *name;

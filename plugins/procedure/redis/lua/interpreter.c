@@ -11,10 +11,6 @@
 #define LARGE_SIZE   (64u << 10)
 #define COMPILED_MAX 1000u /* then all are compiled anew */
 #define SOURCE_PIECE 1024u /* bytes that are compiled between two looks at the clock */
-#define CHUNK_NAME   "@user_script"
-
-/* Places in the registry. */
-enum { GLOBALS = 1000, COMPILED };
 
 struct job {
     struct interpreter *it;
@@ -226,12 +222,70 @@ int source_load(lua_State *lua, struct kvs_slice text, const char *name)
     return rc;
 }
 
+static const char *chunk_name(const struct script *s)
+{
+    return s->is_library ? "@user_function" : "@user_script";
+}
+
+static int call_limited(lua_State *lua, int argument_count, int handler)
+{
+    int rc;
+
+    (void)lua_sethook(lua, on_hook, LUA_MASKCOUNT, HOOK_COUNT);
+    rc = lua_pcall(lua, argument_count, 1, handler);
+    (void)lua_sethook(lua, NULL, 0, 0);
+    return rc;
+}
+
+/* Sets KEYS and ARGV to the two values on top of the stack, and pops them. */
+static void arguments_set(lua_State *lua)
+{
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, GLOBALS);
+    lua_insert(lua, -3);
+    lua_setfield(lua, -3, "ARGV");
+    lua_setfield(lua, -2, "KEYS");
+    lua_pop(lua, 1);
+}
+
+/* A library must not see those of the last script. */
+static void arguments_clear(lua_State *lua)
+{
+    lua_pushnil(lua);
+    lua_pushnil(lua);
+    arguments_set(lua);
+}
+
+/* Replaces the code of a library on top of the stack by the table of its functions. */
+static int library_load(lua_State *lua, const struct job *job)
+{
+    int rc;
+
+    arguments_clear(lua);
+    lua_newtable(lua);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, REGISTERED);
+    job->it->loading = job->script;
+    rc = call_limited(lua, 0, 0);
+    job->it->loading = NULL;
+    if (rc != 0 && lua_istable(lua, -1)) {
+        lua_pushliteral(lua, "err");
+        lua_rawget(lua, -2);
+    }
+    if (rc != 0) {
+        reply_error(job->it->call->out, "ERR Error registering functions: %s",
+                    lua_isstring(lua, -1) ? lua_tostring(lua, -1) : "unknown error");
+        return 0;
+    }
+    lua_pop(lua, 1);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, REGISTERED);
+    return 1;
+}
+
 static int compile(lua_State *lua)
 {
     struct job *job = lua_touserdata(lua, 1);
 
     compiled_push(lua, job->script);
-    job->is_valid = !lua_isnil(lua, -1);
+    job->is_valid = !lua_isnil(lua, -1) && job->script->declarations == NULL;
     if (job->is_valid) {
         return 0;
     }
@@ -239,9 +293,13 @@ static int compile(lua_State *lua)
         compiled_clear(lua);
     }
     lua_rawgeti(lua, LUA_REGISTRYINDEX, COMPILED);
-    if (source_load(lua, job->script->text, CHUNK_NAME) != 0) {
-        reply_error(job->it->call->out, "ERR Error compiling script (new function): %s",
+    if (source_load(lua, job->script->text, chunk_name(job->script)) != 0) {
+        reply_error(job->it->call->out, "ERR Error compiling %s: %s",
+                    job->script->is_library ? "function" : "script (new function)",
                     lua_tostring(lua, -1));
+        return 0;
+    }
+    if (job->script->is_library && !library_load(lua, job)) {
         return 0;
     }
     lua_setfield(lua, -2, job->script->sha);
@@ -256,15 +314,13 @@ int interpreter_compile(struct call *c, const struct script *s)
 
 /* ---- running --------------------------------------------------------------------------------- */
 
-static void global_list(lua_State *lua, const char *name, const struct kvs_slice *items,
-                        uint32_t count)
+static void list_push(lua_State *lua, const struct kvs_slice *items, uint32_t count)
 {
     lua_createtable(lua, (int)count, 0);
     for (uint32_t i = 0; i < count; i++) {
         lua_pushlstring(lua, items[i].ptr, items[i].len);
         lua_rawseti(lua, -2, (int)i + 1);
     }
-    lua_setfield(lua, -2, name);
 }
 
 /* Turns what a script has raised into the text of an error reply, with its place. */
@@ -284,8 +340,9 @@ static int describe_error(lua_State *lua)
         text = lua_pushfstring(lua, "ERR %s",
                                lua_isstring(lua, 1) ? lua_tostring(lua, 1) : luaL_typename(lua, 1));
     }
-    (void)lua_pushfstring(lua, "%s script: %s, on " CHUNK_NAME ":%d.", text,
-                          lua_tostring(lua, lua_upvalueindex(1)), where.currentline);
+    (void)lua_pushfstring(lua, "%s script: %s, on %s:%d.", text,
+                          lua_tostring(lua, lua_upvalueindex(1)),
+                          lua_tostring(lua, lua_upvalueindex(2)), where.currentline);
     return 1;
 }
 
@@ -293,20 +350,28 @@ static int run(lua_State *lua)
 {
     struct job *job = lua_touserdata(lua, 1);
     const struct script *s = job->script;
+    struct kvs_slice name = s->is_library ? s->function : kvs_slice_str(s->sha);
     struct call *c = job->it->call;
-    int rc;
+    int rc, handler;
 
     job->it->protocol = 2;
     job->it->may_write = s->may_write;
-    lua_rawgeti(lua, LUA_REGISTRYINDEX, GLOBALS);
-    global_list(lua, "KEYS", c->argv + 3, s->key_count);
-    global_list(lua, "ARGV", c->argv + 3 + s->key_count, c->argc - 3 - s->key_count);
-    lua_pushstring(lua, s->sha);
-    lua_pushcclosure(lua, describe_error, 1);
+    lua_pushlstring(lua, name.ptr, name.len);
+    lua_pushstring(lua, chunk_name(s));
+    lua_pushcclosure(lua, describe_error, 2);
+    handler = lua_gettop(lua);
     compiled_push(lua, s);
-    (void)lua_sethook(lua, on_hook, LUA_MASKCOUNT, HOOK_COUNT);
-    rc = lua_pcall(lua, 0, 1, -3);
-    (void)lua_sethook(lua, NULL, 0, 0);
+    if (s->is_library) {
+        arguments_clear(lua);
+        lua_pushlstring(lua, name.ptr, name.len);
+        lua_gettable(lua, -2);
+    }
+    list_push(lua, c->argv + 3, s->key_count);
+    list_push(lua, c->argv + 3 + s->key_count, c->argc - 3 - s->key_count);
+    if (!s->is_library) {
+        arguments_set(lua);
+    }
+    rc = call_limited(lua, s->is_library ? 2 : 0, handler);
     if (call_has_failed(c)) {
         return 0;
     }

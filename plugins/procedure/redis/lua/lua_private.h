@@ -3,6 +3,7 @@
  * Scripts. Each partition has its own Lua 5.1 interpreter.
  *
  *   scripts.c      EVAL and SCRIPT; scripts are stored as items, so that they survive a failover
+ *   functions.c    FCALL and FUNCTION;  register.c  how a library declares its functions
  *   interpreter.c  runs a script within its limits
  *   sandbox.c      what a script can see: libraries that it cannot change
  *   calls.c        the library `redis`, and the conversions between replies and Lua values
@@ -25,6 +26,21 @@
 #define SHA_LEN   40u
 #define DEPTH_MAX 200 /* of tables that are converted, and of patterns */
 
+#define FUNCTION_NAME_MAX 1000u /* also of a library */
+#define NAME_RULE                                                                                  \
+    "names can only contain letters, numbers, or underscores(_) and must be at least one "         \
+    "character long, and at most 1000"
+#define NOT_BUSY "NOTBUSY No scripts in execution right now."
+
+/* The flags of scripts and functions, which end with NULL. Only the first has an effect. */
+#define SCRIPT_FLAG_COUNT 5u
+#define NO_WRITES         1u
+extern const char *const SCRIPT_FLAGS[SCRIPT_FLAG_COUNT + 1];
+
+/* Places in the registry. COMPILED has a function for the SHA-1 of each script, and a table of
+ * functions for that of each library. REGISTERED is the table of the library that is loading. */
+enum { GLOBALS = 1000, COMPILED, REGISTERED };
+
 struct interpreter {
     struct database *db;
     lua_State *lua;
@@ -33,7 +49,8 @@ struct interpreter {
     struct kvs_buf scratch, argv;
     /* Of the script that runs: */
     struct call *call;
-    uint32_t protocol; /* of the replies that it gets */
+    const struct script *loading; /* the library whose own code runs, or NULL */
+    uint32_t protocol;            /* of the replies that it gets */
     uint32_t may_write;
     uint32_t is_spoiled; /* it has changed a setting, so the interpreter is replaced afterwards */
 };
@@ -43,13 +60,16 @@ struct script {
     struct kvs_slice text;
     uint32_t may_write;
     uint32_t key_count;
+    uint32_t is_library;
+    struct kvs_slice function;    /* of it, to run; in lower case */
+    struct kvs_buf *declarations; /* unless NULL, it is loaded anew and they are appended */
 };
 
 /* ---- interpreter.c --------------------------------------------------------------------------- */
 
 /* Returns 1 if the script is valid, and otherwise replies with an error. */
 int interpreter_compile(struct call *c, const struct script *s);
-/* Runs a script with the keys and arguments of an EVAL, and replies with its result. */
+/* Runs a script with the keys and arguments of an EVAL or FCALL, and replies with its result. */
 void interpreter_run(struct call *c, const struct script *s);
 /* Like luaL_loadbuffer, but refuses bytecode, and raises an error if the script must stop. */
 int source_load(lua_State *lua, struct kvs_slice text, const char *name);
@@ -66,6 +86,16 @@ int scratch_push(lua_State *lua);
 /* ---- the other files ------------------------------------------------------------------------- */
 
 void sha_text(struct kvs_slice bytes, char text[SHA_LEN + 1]);
+int scripts_are_enabled(struct call *c);
+int key_count_parse(struct call *c, uint32_t *ret);
+/* Reads a first line such as "#!lua flags=no-writes", and removes it but for its line break. That
+ * of a library has a name instead of flags. */
+int shebang_parse(struct call *c, struct script *s, struct kvs_slice *ret_name);
+/* The number of scripts, libraries or functions. */
+uint64_t stored_count(struct call *c, const char *prefix);
+int name_is_valid(struct kvs_slice name);
+struct kvs_slice name_lower(struct kvs_slice name, char *room);
+int register_function(lua_State *lua);
 /* Replaces the globals by a view that cannot be changed. Pushes the table behind it. */
 void sandbox_open(lua_State *lua);
 /* Replies with the value on top of the stack, and pops it. */

@@ -6,6 +6,9 @@
  * known. So EVAL stores them, too. Some programs make up a new script for each call, so only the
  * newest EVALS_MAX of those are kept.
  *
+ * A script belongs to the cluster. A database that lacks it asks the others, and keeps a copy as if
+ * it had come with EVAL.
+ *
  *   item   key: SCRIPT_PREFIX, SHA-1
  *          value: u64 time of its first EVAL, or 0 after SCRIPT LOAD; text */
 #include <gnutls/crypto.h>
@@ -16,6 +19,9 @@
 #define FREE_SIZE (64u << 10) /* up to this size, EVAL stores a script even if memory is full */
 #define TIME_SIZE 8u
 #define KEY_SIZE  (PREFIX_SIZE + SHA_LEN)
+
+const char *const SCRIPT_FLAGS[] = {
+    "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys", NULL};
 
 void sha_text(struct kvs_slice bytes, char text[SHA_LEN + 1])
 {
@@ -47,20 +53,34 @@ static int script_find(struct call *c, const struct script *s, struct kvs_txn_it
     return c->txn->peek(c->txn, key_of(s, room), ret) && ret->value.len >= TIME_SIZE;
 }
 
-static int script_by_sha(struct call *c, struct kvs_slice sha, struct script *ret)
+enum search { SCRIPT_MISSING, SCRIPT_HERE, SCRIPT_ELSEWHERE, SCRIPT_ASKED_FOR };
+
+static enum search script_by_sha(struct call *c, struct kvs_slice sha, struct script *ret)
 {
+    const struct kvs_slice question[] = {
+        kvs_slice_str("script"), kvs_slice_str("show"), {ret->sha, SHA_LEN}};
+    struct kvs_reader answers;
     struct kvs_txn_item item;
+    struct answer a;
 
     *ret = (struct script){.may_write = 1};
-    for (size_t i = 0; i < sha.len && i < SHA_LEN; i++) {
-        ret->sha[i] =
-            (char)(sha.ptr[i] >= 'A' && sha.ptr[i] <= 'F' ? sha.ptr[i] | 0x20 : sha.ptr[i]);
+    if (sha.len != SHA_LEN) {
+        return SCRIPT_MISSING;
     }
-    if (sha.len != SHA_LEN || !script_find(c, ret, &item)) {
-        return 0;
+    (void)name_lower(sha, ret->sha);
+    if (script_find(c, ret, &item)) {
+        ret->text = kvs_slice(item.value.ptr + TIME_SIZE, item.value.len - TIME_SIZE);
+        return SCRIPT_HERE;
     }
-    ret->text = kvs_slice(item.value.ptr + TIME_SIZE, item.value.len - TIME_SIZE);
-    return 1;
+    if (!question_ask(c, ASK_ANY, question, KVS_ARRAY_COUNT(question), &answers)) {
+        return SCRIPT_ASKED_FOR;
+    }
+    if (!answer_next(&answers, &a)) {
+        return SCRIPT_MISSING;
+    }
+    ret->text = a.text;
+    sha_text(a.text, ret->sha); /* the writers of another table must not choose what runs here */
+    return is_word(sha, ret->sha) ? SCRIPT_ELSEWHERE : SCRIPT_MISSING;
 }
 
 static int scripts_first(struct call *c, struct kvs_txn_cursor *at)
@@ -117,12 +137,9 @@ static void script_store(struct call *c, const struct script *s, uint64_t time_m
 
 static int flags_parse(struct call *c, struct kvs_slice flags, struct script *s)
 {
-    static const char *const KNOWN[] = {
-        "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys", NULL};
-
     while (flags.len > 0) {
         struct kvs_slice flag = kvs_list_next(&flags, ',');
-        int index = kvs_word_index(flag, KNOWN);
+        int index = kvs_word_index(flag, SCRIPT_FLAGS);
 
         if (index < 0) {
             reply_error(c->out, "ERR Unexpected flag in script shebang: %.*s", (int)flag.len,
@@ -134,28 +151,38 @@ static int flags_parse(struct call *c, struct kvs_slice flags, struct script *s)
     return 1;
 }
 
-/* Reads a first line such as "#!lua flags=no-writes", and removes it but for its line break. */
-static int shebang_parse(struct call *c, struct script *s)
+static int library_name_parse(struct call *c, struct kvs_slice line, struct kvs_slice *ret)
 {
-    const char *end = memchr(s->text.ptr, '\n', s->text.len);
-    struct kvs_slice line, word;
-
-    if (s->text.len < 2 || memcmp(s->text.ptr, "#!", 2) != 0) {
-        return 1;
-    }
-    if (end == NULL) {
-        return refuse(c, "ERR Invalid script shebang");
-    }
-    line = kvs_slice(s->text.ptr, (size_t)(end - s->text.ptr));
-    s->text = kvs_slice(end, s->text.len - line.len);
-    word = kvs_list_next(&line, ' ');
-    if (!kvs_slice_eq_str(word, "#!lua")) {
-        reply_error(c->out, "ERR Could not find scripting engine '%.*s'", (int)word.len - 2,
-                    word.ptr + 2);
-        return 0;
-    }
+    *ret = kvs_slice(NULL, 0);
     while (line.len > 0) {
-        word = kvs_list_next(&line, ' ');
+        struct kvs_slice word = kvs_list_next(&line, ' '), name = word;
+
+        if (word.len == 0) {
+            continue;
+        }
+        if (!is_word(kvs_list_next(&name, '='), "name")) {
+            reply_error(c->out, "ERR Invalid metadata value given: %.*s", (int)word.len, word.ptr);
+            return 0;
+        }
+        if (ret->ptr != NULL) {
+            return refuse(c, "ERR Invalid metadata value, name argument was given multiple times");
+        }
+        if (name.len >= 2 && name.ptr[0] == '"' && name.ptr[name.len - 1] == '"') {
+            name = kvs_slice(name.ptr + 1, name.len - 2);
+        }
+        if (!name_is_valid(name)) {
+            return refuse(c, "ERR Library " NAME_RULE);
+        }
+        *ret = name;
+    }
+    return ret->ptr != NULL || refuse(c, "ERR Library name was not given");
+}
+
+static int options_parse(struct call *c, struct kvs_slice line, struct script *s)
+{
+    while (line.len > 0) {
+        struct kvs_slice word = kvs_list_next(&line, ' ');
+
         if (word.len > 0 && !kvs_slice_eq_str(kvs_list_next(&word, '='), "flags")) {
             return refuse(c, "ERR Unknown lua shebang option");
         }
@@ -166,7 +193,33 @@ static int shebang_parse(struct call *c, struct script *s)
     return 1;
 }
 
-static int scripts_are_enabled(struct call *c)
+int shebang_parse(struct call *c, struct script *s, struct kvs_slice *ret_name)
+{
+    const char *end = memchr(s->text.ptr, '\n', s->text.len);
+    struct kvs_slice line, word;
+
+    if (s->text.len < 2 || memcmp(s->text.ptr, "#!", 2) != 0) {
+        return !s->is_library || refuse(c, "ERR Missing library metadata");
+    }
+    if (end == NULL) {
+        return refuse(c, s->is_library ? "ERR Invalid library metadata"
+                                       : "ERR Invalid script shebang");
+    }
+    line = kvs_slice(s->text.ptr, (size_t)(end - s->text.ptr));
+    s->text = kvs_slice(end, s->text.len - line.len);
+    word = kvs_list_next(&line, ' ');
+    if (!is_word(word, "#!lua")) {
+        reply_error(c->out,
+                    s->is_library ? "ERR Engine '%.*s' not found"
+                                  : "ERR Could not find scripting engine '%.*s'",
+                    (int)word.len - 2, word.ptr + 2);
+        return 0;
+    }
+    line.len -= line.len > 0 && line.ptr[line.len - 1] == '\r';
+    return s->is_library ? library_name_parse(c, line, ret_name) : options_parse(c, line, s);
+}
+
+int scripts_are_enabled(struct call *c)
 {
     return c->request->db->redis->conf->has_scripts ||
            refuse(c, "ERR scripts are turned off: see scripts.enabled of procedure-redis");
@@ -179,7 +232,7 @@ static int script_load(struct call *c, struct kvs_slice text, uint64_t time_ms, 
 
     sha_text(text, whole.sha);
     *ret = whole;
-    if (!shebang_parse(c, ret) || !interpreter_compile(c, ret)) {
+    if (!shebang_parse(c, ret, NULL) || !interpreter_compile(c, ret)) {
         return 0;
     }
     if (time_ms == 0 || (c->txn->flags & KVS_TXN_READ_ONLY) == 0) {
@@ -188,40 +241,71 @@ static int script_load(struct call *c, struct kvs_slice text, uint64_t time_ms, 
     return !call_has_failed(c);
 }
 
+int key_count_parse(struct call *c, uint32_t *ret)
+{
+    int64_t count;
+
+    if (!integer_parse(c->argv[2], &count)) {
+        return refuse(c, call_is(c, CMD_fcall) || call_is(c, CMD_fcall_ro)
+                             ? "ERR Bad number of keys provided"
+                             : NOT_INTEGER);
+    }
+    if (count < 0 || count > c->argc - 3) {
+        return refuse(c, count < 0 ? "ERR Number of keys can't be negative"
+                                   : "ERR Number of keys can't be greater than number of args");
+    }
+    *ret = (uint32_t)count;
+    return 1;
+}
+
+/* Compiles the script of an EVAL or EVALSHA. */
+static int script_prepare(struct call *c, struct script *ret)
+{
+    if (!call_has(c, BY_SHA)) {
+        return script_load(c, c->argv[1], c->txn->now_ms, ret);
+    }
+    switch (script_by_sha(c, c->argv[1], ret)) {
+    case SCRIPT_HERE:
+        return shebang_parse(c, ret, NULL) && interpreter_compile(c, ret);
+    case SCRIPT_ELSEWHERE:
+        return script_load(c, ret->text, c->txn->now_ms, ret);
+    case SCRIPT_MISSING:
+        return refuse(c, "NOSCRIPT No matching script. Please use EVAL.");
+    default:
+        return 0;
+    }
+}
+
 void cmd_eval(struct call *c)
 {
-    int64_t key_count;
+    uint32_t key_count = 0;
     struct script s;
 
-    if (!scripts_are_enabled(c) || !arg_integer(c, 2, &key_count)) {
-        return;
+    if (scripts_are_enabled(c) && key_count_parse(c, &key_count) && script_prepare(c, &s)) {
+        s.key_count = key_count;
+        s.may_write &= (uint32_t)command_is(c->command, FREES);
+        interpreter_run(c, &s);
     }
-    if (key_count < 0 || key_count > c->argc - 3) {
-        (void)refuse(c, key_count < 0 ? "ERR Number of keys can't be negative"
-                                      : "ERR Number of keys can't be greater than number of args");
-        return;
-    }
-    if (!call_has(c, BY_SHA)) {
-        if (!script_load(c, c->argv[1], c->txn->now_ms, &s)) {
-            return;
-        }
-    } else if (!(script_by_sha(c, c->argv[1], &s) ||
-                 refuse(c, "NOSCRIPT No matching script. Please use EVAL.")) ||
-               !shebang_parse(c, &s) || !interpreter_compile(c, &s)) {
-        return;
-    }
-    s.key_count = (uint32_t)key_count;
-    s.may_write &= (uint32_t)command_is(c->command, FREES);
-    interpreter_run(c, &s);
 }
 
 static void scripts_flush(struct call *c)
 {
+    struct kvs_reader answers;
     struct kvs_txn_cursor at;
+    struct answer a;
 
     if (c->argc == 3 && !arg_is(c, 2, "sync") && !arg_is(c, 2, "async")) {
         (void)refuse(c, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
         return;
+    }
+    if (!question_ask(c, TELL_ALL, c->argv, 2, &answers)) {
+        return;
+    }
+    while (answer_next(&answers, &a)) {
+        if (a.kind == '-') {
+            reply_line(c->out, '-', a.text);
+            return;
+        }
     }
     for (int more = scripts_first(c, &at); more; more = c->txn->next(c->txn, &at)) {
         item_delete(c, at.item.key);
@@ -241,16 +325,17 @@ void cmd_script(struct call *c)
     } else if (arg_is(c, 1, "exists") && c->argc > 2) {
         reply_array(c->out, c->argc - 2);
         for (uint32_t i = 2; i < c->argc; i++) {
-            reply_int(c->out, script_by_sha(c, c->argv[i], &s));
+            reply_int(c->out, script_by_sha(c, c->argv[i], &s) != SCRIPT_MISSING);
         }
     } else if (arg_is(c, 1, "show") && c->argc == 3) {
-        if (script_by_sha(c, c->argv[2], &s) || refuse(c, "NOSCRIPT No matching script.")) {
+        if (script_by_sha(c, c->argv[2], &s) != SCRIPT_MISSING ||
+            refuse(c, "NOSCRIPT No matching script.")) {
             reply_bulk(c->out, s.text);
         }
     } else if (arg_is(c, 1, "flush") && c->argc <= 3) {
         scripts_flush(c);
     } else if (arg_is(c, 1, "kill") && c->argc == 2) {
-        (void)refuse(c, "NOTBUSY No scripts in execution right now.");
+        (void)refuse(c, NOT_BUSY);
     } else {
         refuse_subcommand(c);
     }

@@ -23,6 +23,8 @@
 #define SUBSCRIBES (AFTER_UNIT | 64u)  /* it needs a FRAME_SUBSCRIBER */
 #define LOCAL      (AFTER_UNIT | 128u) /* the transport answers it */
 #define ANYONE     (LOCAL | 256u)      /* even without a token */
+#define ASKS       4096u /* it may need the number of its database, or the answers of others */
+#define AT_HOME    (ASKS | 8192u) /* outside of a unit, it goes to database 0 */
 
 /* How a command differs from the others that have its function. */
 enum variant {
@@ -54,7 +56,7 @@ enum variant {
 
 /* clang-format off */
 #define KEY_COMMANDS(X) \
-    X(copy, -3, ADDS, 1, 2, 1, cmd_copy, 0) \
+    X(copy, -3, ADDS | ASKS, 1, 2, 1, cmd_copy, 0) \
     X(dbsize, 1, READS, 0, 0, 0, cmd_dbsize, 0) \
     X(del, -2, FREES, 1, -1, 1, cmd_del, 0) \
     X(exists, -2, READS, 1, -1, 1, cmd_exists, 0) \
@@ -245,12 +247,15 @@ enum variant {
 #define SERVER_COMMANDS(X) \
     X(eval, -3, FREES | NO_SCRIPT, 0, 0, 0, cmd_eval, 0) \
     X(eval_ro, -3, NO_SCRIPT, 0, 0, 0, cmd_eval, 0) \
-    X(evalsha, -3, FREES | NO_SCRIPT, 0, 0, 0, cmd_eval, BY_SHA) \
-    X(evalsha_ro, -3, NO_SCRIPT, 0, 0, 0, cmd_eval, BY_SHA) \
-    X(script, -2, FREES | NO_SCRIPT, 0, 0, 0, cmd_script, 0) \
+    X(evalsha, -3, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_eval, BY_SHA) \
+    X(evalsha_ro, -3, NO_SCRIPT | ASKS, 0, 0, 0, cmd_eval, BY_SHA) \
+    X(script, -2, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_script, 0) \
+    X(fcall, -3, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_fcall, 0) \
+    X(fcall_ro, -3, NO_SCRIPT | ASKS, 0, 0, 0, cmd_fcall, 0) \
+    X(function, -2, FREES | NO_SCRIPT | AT_HOME, 0, 0, 0, cmd_function, 0) \
     X(config, -2, FREES | NO_SCRIPT, 0, 0, 0, cmd_config, 0) \
     X(echo, 2, READS, 0, 0, 0, cmd_echo, 0) \
-    X(info, -1, READS, 0, 0, 0, cmd_info, 0) \
+    X(info, -1, READS | ASKS, 0, 0, 0, cmd_info, 0) \
     X(ping, -1, READS, 0, 0, 0, cmd_ping, 0) \
     X(time, 1, READS, 0, 0, 0, cmd_time, 0) \
     X(unwatch, 1, NO_SCRIPT, 0, 0, 0, cmd_unwatch, 0) \
@@ -266,7 +271,7 @@ enum variant {
     X(auth, -2, ANYONE, 0, 0, 0)               X(client, -2, LOCAL, 0, 0, 0) \
     X(cluster, -2, LOCAL, 0, 0, 0)             X(command, -1, LOCAL, 0, 0, 0) \
     X(discard, 1, LOCAL, 0, 0, 0)              X(exec, 1, LOCAL, 0, 0, 0) \
-    X(flushall, -1, LOCAL | NO_MULTI, 0, 0, 0) X(function, -2, LOCAL, 0, 0, 0) \
+    X(flushall, -1, LOCAL | NO_MULTI, 0, 0, 0) \
     X(hello, -1, ANYONE | NO_MULTI, 0, 0, 0)   X(multi, 1, LOCAL | NO_MULTI, 0, 0, 0) \
     X(quit, -1, ANYONE, 0, 0, 0)               X(readonly, 1, LOCAL, 0, 0, 0) \
     X(readwrite, 1, LOCAL, 0, 0, 0)            X(reset, 1, ANYONE, 0, 0, 0) \

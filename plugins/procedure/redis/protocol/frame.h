@@ -30,6 +30,13 @@
  *
  *   channel  u8 1 for a shard channel; sized name; u32 receivers
  *
+ * Questions. A unit may need what other databases have: a script, a function, their numbers of keys.
+ * Then it ends with a NOTE_QUESTIONS. The transport sends these commands to the others, and the unit
+ * again with their replies, in RESP2.
+ *
+ *   question  u8 of enum audience; sized command
+ *   answer    sized command; sized replies, each after the u32 number of its database and sized
+ *
  * Input that does not begin with a zero byte is plain: commands as arrays or lines, which are
  * executed as one unit. Its output is only their replies, in RESP2. */
 #ifndef REDIS_FRAME_H
@@ -39,6 +46,7 @@
 
 #define FRAME_FORMAT       2u
 #define FRAME_FORMAT_ADDED 3u
+#define FRAME_PROTOCOL_AT  3u
 #define FRAME_TRAILER_SIZE 8u
 
 enum frame_kind {
@@ -79,6 +87,15 @@ enum addition_kind {
      * be repeated. A FRAME_WAIT does not wait then, but has an EVENT_WAKE sent later. */
     ADDED_MEMBER = 1,
     ADDED_CLEARANCE = 2, /* u8 of enum clearance; the rest as it says */
+    ADDED_ANSWERS = 16,  /* u32 number of the database; answers. Without it, a unit must not ask */
+};
+
+/* Who gets a question, besides the database that asks. */
+enum audience {
+    ASK_ANY = 1, /* until one has a reply that is not an error */
+    ASK_EACH,    /* that replies soon */
+    ASK_HOME,    /* database 0 */
+    TELL_ALL,    /* the command writes */
 };
 
 /* Whether the units of a frame may publish. */
@@ -117,6 +134,7 @@ enum note_kind {
     NOTE_LINE = 10,   /* the u64 incarnation of the line of an ADDED_MEMBER */
     NOTE_ASK =
         11, /* the next unit needs a clearance; the channels of its scripts, and of later ones */
+    NOTE_QUESTIONS = 16, /* that the next unit needs answered */
 };
 
 /* Reads the next note. Returns 0 at the end. */

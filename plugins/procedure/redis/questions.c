@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Questions to other databases; see "Questions" in protocol/frame.h. */
+#include "redis.h"
+
+#define QUESTIONS_MAX 1024u /* of one unit; further ones get no answers */
+
+/* Looks for a question among those that have their answers, and counts them. */
+static int answers_find(const struct request *r, struct kvs_slice question, uint32_t *count,
+                        struct kvs_reader *ret)
+{
+    for (struct kvs_reader all = kvs_read_begin(r->answers); all.rest.len > 0; ++*count) {
+        struct kvs_slice asked = kvs_read_sized(&all), answers = kvs_read_sized(&all);
+
+        if (!all.failed && kvs_slice_eq(asked, question)) {
+            *ret = kvs_read_begin(answers);
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static int is_asked(const struct request *r, struct kvs_slice question, uint32_t *count)
+{
+    for (struct kvs_reader all = kvs_read_begin(kvs_buf_slice(&r->questions)); all.rest.len > 0;
+         ++*count) {
+        (void)kvs_read_u8(&all);
+        if (kvs_slice_eq(kvs_read_sized(&all), question)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+int question_ask(struct call *c, enum audience whom, const struct kvs_slice *argv, uint32_t argc,
+                 struct kvs_reader *ret_answers)
+{
+    struct request *r = c->request;
+    struct kvs_buf question;
+    uint32_t count = 0;
+    int is_settled;
+
+    *ret_answers = kvs_read_begin(kvs_slice("", 0));
+    if (r->answers.ptr == NULL || c->place == CALL_IN_SCRIPT) {
+        return 1;
+    }
+    buf_init(&question, r->db);
+    reply_command(&(struct out){.buf = &question, .protocol = 2}, argv, argc);
+    is_settled = !call_check(c, question.failed ? KVS_ENOMEM : 0) ||
+                 answers_find(r, kvs_buf_slice(&question), &count, ret_answers);
+    if (!is_settled && !is_asked(r, kvs_buf_slice(&question), &count)) {
+        is_settled = count >= QUESTIONS_MAX && whom != TELL_ALL;
+        if (!is_settled) {
+            kvs_buf_u8(&r->questions, (uint8_t)whom);
+            kvs_buf_sized(&r->questions, kvs_buf_slice(&question));
+        }
+    }
+    kvs_buf_fini(&question);
+    return call_spend(c, count) && call_check(c, r->questions.failed ? KVS_ENOMEM : 0) &&
+           is_settled;
+}
+
+int answer_next(struct kvs_reader *answers, struct answer *ret)
+{
+    struct kvs_slice reply, head;
+
+    ret->database = kvs_read_u32(answers);
+    reply = kvs_read_sized(answers);
+    if (answers->failed || reply.len < 3) {
+        return 0;
+    }
+    ret->kind = reply.ptr[0];
+    head = kvs_list_next(&reply, '\n');
+    if (ret->kind == '$') {
+        ret->text = kvs_slice(reply.ptr, reply.len < 2 ? 0 : reply.len - 2);
+    } else {
+        ret->text = kvs_slice(head.ptr + 1, head.len < 2 ? 0 : head.len - 2);
+    }
+    return 1;
+}
