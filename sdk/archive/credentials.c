@@ -6,13 +6,16 @@
  *   aws_secret_access_key = ..
  *   aws_session_token = ..           only for temporary keys
  *
- * If the file has sections, only [default] is read. Nothing is ever fetched from the network. */
+ * If the file has sections, only [default] is read. Without any keys, those of the role in
+ * AWS_ROLE_ARN are used; s3.c sends the request for them. */
+#define _GNU_SOURCE /* strptime, timegm */
 #include <stdio.h>
 #include <strings.h>
+#include <time.h>
 
 #include <sodium.h>
 
-#include "archive/store_private.h"
+#include "archive/s3_private.h"
 
 #define FILE_SIZE_MAX (64u << 10)
 
@@ -95,7 +98,61 @@ int credentials_find(const struct kvs_host *host, const struct store_conf *conf,
     if (ret->id[0] == '\0' || ret->secret[0] == '\0') {
         return kvs_err(err, KVS_EACCES,
                        "there are no S3 credentials: name a file with them, or set "
-                       "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+                       "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_ROLE_ARN and "
+                       "AWS_WEB_IDENTITY_TOKEN_FILE");
     }
     return 0;
+}
+
+/* ---- the keys of a role ---------------------------------------------------------------------- */
+
+int credentials_are_of_role(const struct store_conf *conf)
+{
+    return *setting_or(conf->access_key_id, "AWS_ACCESS_KEY_ID") == '\0' &&
+           *conf->credentials_file == '\0' && *setting_or("", "AWS_ROLE_ARN") != '\0' &&
+           *setting_or("", "AWS_WEB_IDENTITY_TOKEN_FILE") != '\0';
+}
+
+int credentials_ask(struct kvs_buf *form, struct kvs_error *err)
+{
+    const char *session = setting_or("", "AWS_ROLE_SESSION_NAME");
+    struct kvs_buf token;
+    int rc;
+
+    kvs_buf_init(&token, form->host, &store_memory);
+    rc = kvs_text_read(&token, setting_or("", "AWS_WEB_IDENTITY_TOKEN_FILE"), FILE_SIZE_MAX, err);
+    kvs_buf_append_str(form, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=");
+    kvs_percent_encode(form, kvs_slice_str(setting_or("", "AWS_ROLE_ARN")));
+    kvs_buf_append_str(form, "&RoleSessionName=");
+    kvs_percent_encode(form, kvs_slice_str(*session == '\0' ? "kvs" : session));
+    kvs_buf_append_str(form, "&WebIdentityToken=");
+    if (rc == 0 && token.len > 0) {
+        struct kvs_slice lines = kvs_buf_slice(&token);
+
+        kvs_percent_encode(form, kvs_list_next(&lines, '\n'));
+        sodium_memzero(token.ptr, token.len);
+    }
+    kvs_buf_fini(&token);
+    if (rc != 0) {
+        return kvs_err_wrap(err, "AWS_WEB_IDENTITY_TOKEN_FILE");
+    }
+    return form->failed ? kvs_err(err, KVS_ENOMEM, "out of memory") : 0;
+}
+
+int credentials_take(const struct kvs_buf *xml, struct credentials *ret, uint64_t *ret_expires_ms)
+{
+    struct tm expires = {0};
+    char text[64];
+
+    memset(ret, 0, sizeof *ret);
+    set(ret->id, sizeof ret->id, xml_text(xml, "<AccessKeyId>"));
+    set(ret->secret, sizeof ret->secret, xml_text(xml, "<SecretAccessKey>"));
+    set(ret->token, sizeof ret->token, xml_text(xml, "<SessionToken>"));
+    set(text, sizeof text, xml_text(xml, "<Expiration>"));
+    if (ret->id[0] == '\0' || ret->secret[0] == '\0' ||
+        strptime(text, "%Y-%m-%dT%H:%M:%S", &expires) == NULL) {
+        return 0;
+    }
+    *ret_expires_ms = (uint64_t)timegm(&expires) * 1000;
+    return 1;
 }

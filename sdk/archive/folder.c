@@ -2,9 +2,11 @@
  *
  * A store in a folder; see store.h. A file is written under another name and synced, and then gets
  * its own name: with link(2), which fails if that exists, or with rename(2). */
+#define _DEFAULT_SOURCE /* fts */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fts.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -127,6 +129,32 @@ static int folder_list(struct store *s, const char *folder, const char *after, s
     return e == 0 ? 0 : kvs_err_os(err, e, "cannot list '%s'", folder);
 }
 
+/* Counts one entry of the folder. The cursor is its name. */
+static int folder_measure(struct store *s, const char *folder, struct kvs_buf *cursor,
+                          uint64_t *bytes, struct kvs_error *err)
+{
+    char path[PATH_SIZE], *const roots[] = {path, NULL};
+    json_t *names = NULL;
+    int rc = store_list(s, folder, cursor->len == 0 ? "" : cursor->ptr, 1, &names, err);
+    const char *name = json_string_value(json_array_get(names, 0));
+    FTS *tree = NULL;
+
+    kvs_buf_clear(cursor);
+    if (name != NULL) {
+        kvs_buf_append(cursor, name, strlen(name) + 1);
+        (void)snprintf(path, sizeof path, "%s/%s/%s", s->where, folder, name);
+        tree = fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+    }
+    if (tree != NULL) {
+        for (const FTSENT *e = fts_read(tree); e != NULL; e = fts_read(tree)) {
+            *bytes += e->fts_info == FTS_F ? (uint64_t)e->fts_statp->st_size : 0;
+        }
+        (void)fts_close(tree);
+    }
+    json_decref(names);
+    return rc;
+}
+
 static void folder_close(struct store *s)
 {
     kvs_free(s->host, &store_memory, s, sizeof *s);
@@ -134,8 +162,8 @@ static void folder_close(struct store *s)
 
 int folder_open(const struct kvs_host *host, struct store **ret_store, struct kvs_error *err)
 {
-    static const struct store_ops OPS = {folder_get, folder_put, folder_remove, folder_list,
-                                         folder_close};
+    static const struct store_ops OPS = {folder_get,  folder_put,     folder_remove,
+                                         folder_list, folder_measure, folder_close};
     struct store *s = kvs_calloc(host, &store_memory, sizeof *s);
 
     if (s == NULL) {

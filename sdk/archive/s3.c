@@ -1,28 +1,33 @@
 /* SPDX-License-Identifier: MIT
  *
- * A store in S3-compatible storage; see store.h. The bucket is part of the path of a request, and
- * libcurl signs it (AWS Signature Version 4).
+ * A store in S3-compatible storage; see store.h. libcurl signs the requests (AWS Signature
+ * Version 4).
  *
  * libcurl 7.88 signs a URL as it is written. So the parameters of a query must be sorted and
  * percent-encoded, and names must not need encoding. Each request has the hash of its body, with
  * which the server checks the upload.
  *
- * A request is repeated after a passing failure, with growing pauses, and after a refusal if the
- * file of credentials has new keys. So neither costs the caller what it has uploaded before. */
+ * A request is repeated after a passing failure, with growing pauses, and after a refusal if there
+ * are new keys. So neither costs the caller what it has uploaded before. The keys of a role are
+ * renewed halfway through their life, which leaves the other half for failed attempts. */
 #define _GNU_SOURCE /* memmem */
 #include <poll.h>
 #include <stdio.h>
 
 #include <curl/curl.h>
+#include <gnutls/crypto.h>
 #include <sodium.h>
 
-#include "archive/store_private.h"
+#include "archive/s3_private.h"
 
 #define CONNECT_S    10L
 #define STALL_S      30L /* a transfer without progress fails after this time */
 #define TRIES        5
 #define AGAIN_MS     100 /* the pause before the second try; it then doubles */
+#define RENEW_MS_MIN 1000u
 #define SETTING_SIZE 1008u
+#define HEADER_SIZE  128u
+#define MD5_SIZE     16u
 
 struct s3 {
     struct store store; /* must be first */
@@ -30,15 +35,19 @@ struct s3 {
     char endpoint[SETTING_SIZE], bucket[SETTING_SIZE];
     char prefix[SETTING_SIZE]; /* "", or ends with a slash */
     char signature[128];       /* CURLOPT_AWS_SIGV4 */
+    char base[S3_URL_SIZE];    /* the URL of the bucket */
+    char sts[S3_URL_SIZE];     /* the URL that issues the keys of a role; "": keys are given */
     struct store_conf conf;
     struct credentials keys;
+    uint64_t renew_ms, expires_ms; /* of the keys of a role; 0 before the first */
     struct kvs_buf url, reply;
 };
 
 struct request {
-    const char *verb;
+    const char *verb, *url;
+    int is_for_keys;           /* to STS, and not signed */
     const char *action, *name; /* for errors: "read", and the file */
-    struct kvs_slice body;     /* for PUT */
+    struct kvs_slice body;     /* for PUT and POST */
     const char *condition;     /* a header, or NULL */
     struct kvs_buf *out;
     int is_in_doubt; /* an earlier try may have had its effect */
@@ -62,7 +71,7 @@ static struct kvs_slice xml_next(struct kvs_slice *xml, const char *tag)
     return kvs_slice(begin, (size_t)(end - begin));
 }
 
-static struct kvs_slice xml_text(const struct kvs_buf *document, const char *tag)
+struct kvs_slice xml_text(const struct kvs_buf *document, const char *tag)
 {
     struct kvs_slice xml = kvs_buf_slice(document), text = xml_next(&xml, tag);
 
@@ -87,20 +96,44 @@ static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl
     return __atomic_load_n(s->stop, __ATOMIC_RELAXED) != 0;
 }
 
+/* A bucket with Object Lock refuses uploads without a checksum. Not all storage accepts another one
+ * than MD5, so SHA-256 is only for systems that forbid MD5. */
+static const char *checksum_header(struct kvs_slice body, const uint8_t *sha256,
+                                   char line[HEADER_SIZE])
+{
+    uint8_t md5[MD5_SIZE];
+    int has_md5 = gnutls_hash_fast(GNUTLS_DIG_MD5, body.ptr, body.len, md5) == 0;
+    char text[HEADER_SIZE / 2];
+
+    (void)snprintf(line, HEADER_SIZE, "%s: %s", has_md5 ? "Content-MD5" : "x-amz-checksum-sha256",
+                   sodium_bin2base64(text, sizeof text, has_md5 ? md5 : sha256,
+                                     has_md5 ? MD5_SIZE : crypto_hash_sha256_BYTES,
+                                     sodium_base64_VARIANT_ORIGINAL));
+    return line;
+}
+
 /* Returns NULL if out of memory. */
 static struct curl_slist *headers_of(const struct s3 *s, const struct request *r)
 {
-    char hex[2 * crypto_hash_sha256_BYTES + 1], hash[128], token[sizeof s->keys.token + 32];
+    char hex[2 * crypto_hash_sha256_BYTES + 1], hash[HEADER_SIZE], checksum[HEADER_SIZE];
+    char token[sizeof s->keys.token + 32];
     const char *lines[] = {hash, s->keys.token[0] == '\0' ? NULL : token, r->condition,
-                           r->body.ptr == NULL ? NULL : "Content-Type: application/octet-stream"};
+                           r->body.ptr == NULL ? NULL : "Content-Type: application/octet-stream",
+                           NULL};
     uint8_t sum[crypto_hash_sha256_BYTES];
     struct curl_slist *list = NULL;
 
+    if (r->is_for_keys) {
+        return curl_slist_append(NULL, "Content-Type: application/x-www-form-urlencoded");
+    }
     (void)crypto_hash_sha256(sum, (const uint8_t *)(r->body.ptr == NULL ? "" : r->body.ptr),
                              r->body.len);
     (void)snprintf(hash, sizeof hash, "x-amz-content-sha256: %s",
                    sodium_bin2hex(hex, sizeof hex, sum, sizeof sum));
     (void)snprintf(token, sizeof token, "x-amz-security-token: %s", s->keys.token);
+    if (r->body.ptr != NULL) {
+        lines[KVS_ARRAY_COUNT(lines) - 1] = checksum_header(r->body, sum, checksum);
+    }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(lines); i++) {
         struct curl_slist *longer = lines[i] == NULL ? list : curl_slist_append(list, lines[i]);
 
@@ -115,20 +148,18 @@ static struct curl_slist *headers_of(const struct s3 *s, const struct request *r
 
 static CURLcode transfer(struct s3 *s, const struct request *r, long *ret_status)
 {
-    struct curl_slist *headers = s->url.failed ? NULL : headers_of(s, r);
+    struct curl_slist *headers = r->url == NULL ? NULL : headers_of(s, r);
     CURL *c = s->curl;
-    CURLcode code;
+    CURLcode code = CURLE_OK;
 
     if (headers == NULL) {
         return CURLE_OUT_OF_MEMORY;
     }
     kvs_buf_clear(r->out);
     curl_easy_reset(c); /* keeps the connection */
-    (void)curl_easy_setopt(c, CURLOPT_URL, s->url.ptr);
+    (void)curl_easy_setopt(c, CURLOPT_URL, r->url);
     (void)curl_easy_setopt(c, CURLOPT_CUSTOMREQUEST, r->verb);
     (void)curl_easy_setopt(c, CURLOPT_HTTPHEADER, headers);
-    (void)curl_easy_setopt(c, CURLOPT_USERNAME, s->keys.id);
-    (void)curl_easy_setopt(c, CURLOPT_PASSWORD, s->keys.secret);
     (void)curl_easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
     (void)curl_easy_setopt(c, CURLOPT_CONNECTTIMEOUT, CONNECT_S);
     (void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_LIMIT, 1L);
@@ -145,21 +176,37 @@ static CURLcode transfer(struct s3 *s, const struct request *r, long *ret_status
         (void)curl_easy_setopt(c, CURLOPT_POSTFIELDS, r->body.ptr);
         (void)curl_easy_setopt(c, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)r->body.len);
     }
-    /* Without this option, libcurl would send the secret key as a password. */
-    code = curl_easy_setopt(c, CURLOPT_AWS_SIGV4, s->signature);
+    if (!r->is_for_keys) {
+        (void)curl_easy_setopt(c, CURLOPT_USERNAME, s->keys.id);
+        (void)curl_easy_setopt(c, CURLOPT_PASSWORD, s->keys.secret);
+        /* Without this option, libcurl would send the secret key as a password. */
+        code = curl_easy_setopt(c, CURLOPT_AWS_SIGV4, s->signature);
+    }
     code = code != CURLE_OK ? code : curl_easy_perform(c);
     (void)curl_easy_getinfo(c, CURLINFO_RESPONSE_CODE, ret_status);
     curl_slist_free_all(headers);
     return code;
 }
 
+static int says(const struct request *r, const char *code)
+{
+    return kvs_slice_eq_str(xml_text(r->out, "<Code>"), code);
+}
+
 /* Amazon S3 responds with 400 to temporary keys that have expired or are malformed. */
 static int is_denied(const struct request *r, long status)
 {
-    struct kvs_slice code = status == 400 ? xml_text(r->out, "<Code>") : kvs_slice("", 0);
+    return status == 401 || status == 403 ||
+           (status == 400 && (says(r, "ExpiredToken") || says(r, "InvalidToken") ||
+                              says(r, "TokenRefreshRequired")));
+}
 
-    return status == 401 || status == 403 || kvs_slice_eq_str(code, "ExpiredToken") ||
-           kvs_slice_eq_str(code, "InvalidToken") || kvs_slice_eq_str(code, "TokenRefreshRequired");
+/* Whether a rule of the bucket protects a file from deletion. Each kind of storage has its own
+ * response for that. The keys have just listed the file, so they are valid. */
+static int is_protected(const struct request *r, long status)
+{
+    return strcmp(r->verb, "DELETE") == 0 && !says(r, "OperationAborted") &&
+           (status == 403 || status == 409 || (status == 400 && !is_denied(r, status)));
 }
 
 /* Whether another try may succeed. A timeout has taken too long already. 409: a conditional write
@@ -170,67 +217,61 @@ static int is_passing(const struct request *r, CURLcode code, long status)
         return code != CURLE_OPERATION_TIMEDOUT && code != CURLE_PEER_FAILED_VERIFICATION &&
                code != CURLE_SSL_CACERT_BADFILE;
     }
-    return (status >= 500 && status != 501 && status != 507) || status == 429 || status == 409 ||
-           (status == 400 && kvs_slice_eq_str(xml_text(r->out, "<Code>"), "RequestTimeout"));
-}
-
-/* Returns whether there are new keys. */
-static int renew_keys(struct s3 *s)
-{
-    struct credentials keys;
-    struct kvs_error ignored;
-    int is_new = credentials_find(s->store.host, &s->conf, &keys, &ignored) == 0 &&
-                 memcmp(&keys, &s->keys, sizeof keys) != 0;
-
-    if (is_new) {
-        s->keys = keys;
-    }
-    sodium_memzero(&keys, sizeof keys);
-    return is_new;
+    return (status >= 500 && status != 501 && status != 507) || status == 429 ||
+           (status == 409 && !is_protected(r, status)) ||
+           (status == 400 && (says(r, "RequestTimeout") || says(r, "Throttling") ||
+                              says(r, "IDPCommunicationError")));
 }
 
 static int refused(const struct s3 *s, const struct request *r, long status, struct kvs_error *err)
 {
     struct kvs_slice code = xml_text(r->out, "<Code>"), why = xml_text(r->out, "<Message>");
 
-    if (kvs_slice_eq_str(code, "NoSuchBucket")) {
+    if (r->is_for_keys) {
+        return kvs_err(err, KVS_EACCES, "%s issued no keys for the role (%ld %.*s): %.*s", s->sts,
+                       status, (int)code.len, code.ptr, (int)why.len, why.ptr);
+    }
+    if (says(r, "NoSuchBucket")) {
         return kvs_err(err, KVS_EACCES, "there is no bucket '%s' at %s", s->bucket, s->endpoint);
     }
-    if (kvs_slice_eq_str(code, "NoSuchKey")) {
+    if (says(r, "NoSuchKey")) {
         return kvs_err(err, KVS_ENOTFOUND, "cannot %s '%s': there is no such file", r->action,
                        r->name);
     }
     if (status == 412) {
         return kvs_err(err, KVS_EEXIST, "cannot %s '%s': it already exists", r->action, r->name);
     }
-    if (is_denied(r, status)) {
+    if (status == 301 || says(r, "AuthorizationHeaderMalformed")) {
         return kvs_err(err, KVS_EACCES,
-                       "%s refused to %s '%s' (%ld %.*s): check the credentials, their rights and "
+                       "the bucket '%s' is in another region (%ld %.*s): correct the endpoint and "
                        "the region",
-                       s->endpoint, r->action, r->name, status, (int)code.len, code.ptr);
+                       s->bucket, status, (int)code.len, code.ptr);
     }
-    return kvs_err(err, KVS_EIO, "cannot %s '%s': %s returned %ld %.*s%s%.*s", r->action, r->name,
-                   s->endpoint, status, (int)code.len, code.ptr, why.len > 0 ? ": " : "",
-                   (int)why.len, why.ptr);
+    if (is_denied(r, status) && !is_protected(r, status)) {
+        return kvs_err(err, KVS_EACCES, "%s refused to %s '%s' (%ld %.*s): check %s", s->endpoint,
+                       r->action, r->name, status, (int)code.len, code.ptr,
+                       says(r, "RequestTimeTooSkewed")
+                           ? "the clock of this machine"
+                           : "the credentials, their rights and the region");
+    }
+    return kvs_err(err, is_protected(r, status) ? KVS_ELOCKED : KVS_EIO,
+                   "cannot %s '%s': %s returned %ld %.*s%s%.*s", r->action, r->name, s->endpoint,
+                   status, (int)code.len, code.ptr, why.len > 0 ? ": " : "", (int)why.len, why.ptr);
 }
 
-/* Sends the request to s->url. */
-static int request_run(struct s3 *s, struct request *r, struct kvs_error *err)
+/* Sends a request, and repeats it after passing failures. *ret_status is 0 without a response. */
+static int request_send(struct s3 *s, struct request *r, long *ret_status, struct kvs_error *err)
 {
+    const char *server = r->is_for_keys ? s->sts : s->endpoint;
     long status = 0;
-    CURLcode code;
+    CURLcode code = transfer(s, r, &status);
 
-    kvs_buf_append(&s->url, "", 1);
-    code = transfer(s, r, &status);
-    for (int i = 1; i < TRIES && !on_progress(s, 0, 0, 0, 0); i++) {
-        if (is_passing(r, code, status)) {
-            r->is_in_doubt = 1;
-            (void)poll(NULL, 0, AGAIN_MS << (i - 1));
-        } else if (code != CURLE_OK || !is_denied(r, status) || !renew_keys(s)) {
-            break;
-        }
+    for (int i = 1; i < TRIES && !on_progress(s, 0, 0, 0, 0) && is_passing(r, code, status); i++) {
+        r->is_in_doubt = 1;
+        (void)poll(NULL, 0, AGAIN_MS << (i - 1));
         code = transfer(s, r, &status);
     }
+    *ret_status = code == CURLE_OK ? status : 0;
     if (code == CURLE_ABORTED_BY_CALLBACK) {
         return kvs_err(err, KVS_ECANCELED, "canceled");
     }
@@ -241,13 +282,90 @@ static int request_run(struct s3 *s, struct request *r, struct kvs_error *err)
         return kvs_err(err, KVS_EUNREACHABLE,
                        "cannot reach %s: %s. For a private CA, name its certificate file in "
                        "AWS_CA_BUNDLE",
-                       s->endpoint, curl_easy_strerror(code));
+                       server, curl_easy_strerror(code));
     }
     if (code != CURLE_OK) {
-        return kvs_err(err, KVS_EUNREACHABLE, "cannot reach %s: %s", s->endpoint,
+        return kvs_err(err, KVS_EUNREACHABLE, "cannot reach %s: %s", server,
                        curl_easy_strerror(code));
     }
     return status / 100 == 2 ? 0 : refused(s, r, status, err);
+}
+
+/* ---- keys ------------------------------------------------------------------------------------ */
+
+static void wipe(struct kvs_buf *b)
+{
+    if (b->len > 0) {
+        sodium_memzero(b->ptr, b->len);
+    }
+    kvs_buf_fini(b);
+}
+
+static int assume_role(struct s3 *s, struct credentials *ret_keys, struct kvs_error *err)
+{
+    struct kvs_buf form, reply;
+    struct request r = {.verb = "POST",
+                        .url = s->sts,
+                        .is_for_keys = 1,
+                        .action = "ask",
+                        .name = s->sts,
+                        .out = &reply};
+    uint64_t now_ms;
+    long status;
+    int rc;
+
+    kvs_buf_init(&form, s->store.host, &store_memory);
+    kvs_buf_init(&reply, s->store.host, &store_memory);
+    rc = credentials_ask(&form, err);
+    r.body = kvs_buf_slice(&form);
+    rc = rc != 0 ? rc : request_send(s, &r, &status, err);
+    if (rc == 0 && !credentials_take(&reply, ret_keys, &s->expires_ms)) {
+        rc = kvs_err(err, KVS_EACCES, "%s did not return keys: check AWS_ENDPOINT_URL_STS", s->sts);
+    }
+    wipe(&form);
+    wipe(&reply);
+    now_ms = kvs_now_ms(s->store.host);
+    s->renew_ms = now_ms + RENEW_MS_MIN + (s->expires_ms > now_ms ? s->expires_ms - now_ms : 0) / 2;
+    return rc == KVS_ENOTFOUND ? KVS_EACCES
+                               : rc; /* it is not a file of the store that is missing */
+}
+
+/* Fetches the keys again. Returns KVS_EEXIST, without a message, if they are the same. */
+static int renew_keys(struct s3 *s, struct kvs_error *err)
+{
+    struct credentials keys;
+    int rc = s->sts[0] != '\0' ? assume_role(s, &keys, err)
+                               : credentials_find(s->store.host, &s->conf, &keys, err);
+
+    if (rc == 0) {
+        rc = memcmp(&keys, &s->keys, sizeof keys) == 0 ? KVS_EEXIST : 0;
+        s->keys = keys;
+    }
+    sodium_memzero(&keys, sizeof keys);
+    return rc;
+}
+
+/* Sends the request to s->url, with keys that are valid. */
+static int request_run(struct s3 *s, struct request *r, struct kvs_error *err)
+{
+    uint64_t now_ms = kvs_now_ms(s->store.host);
+    struct kvs_error ignored;
+    long status = 0;
+    int rc;
+
+    if (s->sts[0] != '\0' && (now_ms >= s->renew_ms || now_ms >= s->expires_ms)) {
+        rc = renew_keys(s, err);
+        if (rc != 0 && rc != KVS_EEXIST && now_ms >= s->expires_ms) {
+            return rc;
+        }
+    }
+    kvs_buf_append(&s->url, "", 1);
+    r->url = s->url.failed ? NULL : s->url.ptr;
+    rc = request_send(s, r, &status, err);
+    if (is_denied(r, status) && renew_keys(s, &ignored) == 0) {
+        rc = request_send(s, r, &status, err);
+    }
+    return rc;
 }
 
 /* ---- files ----------------------------------------------------------------------------------- */
@@ -258,7 +376,7 @@ static int file_request(struct store *store, struct request *r, struct kvs_error
 
     r->out = r->out != NULL ? r->out : &s->reply;
     kvs_buf_clear(&s->url);
-    kvs_buf_printf(&s->url, "%s/%s/%s%s", s->endpoint, s->bucket, s->prefix, r->name);
+    kvs_buf_printf(&s->url, "%s/%s%s", s->base, s->prefix, r->name);
     return request_run(s, r, err);
 }
 
@@ -328,6 +446,20 @@ static size_t take_names(struct kvs_slice xml, const char *tag, size_t skip, str
     return count;
 }
 
+/* Begins the URL for a page of a list. `more`: the parameters that sort before list-type. */
+static void url_begin_list(struct s3 *s, struct kvs_slice token, const char *more,
+                           const char *folder)
+{
+    int has_path = strchr(s->base + strlen("https://"), '/') != NULL;
+
+    kvs_buf_clear(&s->url);
+    kvs_buf_printf(&s->url, "%s%s?%s", s->base, has_path ? "" : "/",
+                   token.len > 0 ? "continuation-token=" : "");
+    kvs_percent_encode(&s->url, token);
+    kvs_buf_printf(&s->url, "%s%slist-type=2", token.len > 0 ? "&" : "", more);
+    url_add_path(s, "prefix", folder, "");
+}
+
 static int s3_list(struct store *store, const char *folder, const char *after, size_t max,
                    struct kvs_buf *out, struct kvs_error *err)
 {
@@ -339,12 +471,7 @@ static int s3_list(struct store *store, const char *folder, const char *after, s
     do {
         int rc;
 
-        kvs_buf_clear(&s->url);
-        kvs_buf_printf(&s->url, "%s/%s?%s", s->endpoint, s->bucket,
-                       token.len > 0 ? "continuation-token=" : "");
-        kvs_percent_encode(&s->url, token);
-        kvs_buf_printf(&s->url, "%sdelimiter=%%2F&list-type=2", token.len > 0 ? "&" : "");
-        url_add_path(s, "prefix", folder, "");
+        url_begin_list(s, token, "delimiter=%2F&", folder);
         if (*after != '\0' && token.len == 0) {
             url_add_path(s, "start-after", folder, after);
         }
@@ -361,6 +488,30 @@ static int s3_list(struct store *store, const char *folder, const char *after, s
         count += take_names(kvs_buf_slice(&s->reply), "<Key>", skip, out);
         count += take_names(kvs_buf_slice(&s->reply), "<Prefix>", skip, out);
     } while (token.len > 0 && count < max);
+    return 0;
+}
+
+/* Counts one page of a list. The cursor is the token of the next. */
+static int s3_measure(struct store *store, const char *folder, struct kvs_buf *cursor,
+                      uint64_t *bytes, struct kvs_error *err)
+{
+    struct s3 *s = (struct s3 *)store;
+    struct request r = {.verb = "GET", .action = "list", .name = folder, .out = &s->reply};
+    struct kvs_slice xml, text;
+    uint64_t size;
+    int rc;
+
+    url_begin_list(s, kvs_buf_slice(cursor), "", folder);
+    rc = request_run(s, &r, err);
+    if (rc != 0) {
+        return rc;
+    }
+    for (xml = kvs_buf_slice(&s->reply); (text = xml_next(&xml, "<Size>")).ptr != NULL;) {
+        *bytes += kvs_u64_parse(text, &size) == 0 ? size : 0;
+    }
+    text = xml_text(&s->reply, "<NextContinuationToken>");
+    kvs_buf_clear(cursor);
+    kvs_buf_append(cursor, text.ptr, text.len);
     return 0;
 }
 
@@ -385,6 +536,21 @@ static int without_slash(const char *text)
     return (int)len - (len > 0 && text[len - 1] == '/');
 }
 
+/* Those of a role are fetched by the first request. */
+static int find_keys(struct s3 *s, const struct kvs_host *host, const char *region,
+                     struct kvs_error *err)
+{
+    if (!credentials_are_of_role(&s->conf)) {
+        return credentials_find(host, &s->conf, &s->keys, err);
+    }
+    address_of_sts(s->endpoint, s->bucket, region, s->sts);
+    return s->sts[0] != '\0' ? 0
+                             : kvs_err(err, KVS_EACCES,
+                                       "%s is not Amazon S3: to use the role in AWS_ROLE_ARN, set "
+                                       "AWS_ENDPOINT_URL_STS",
+                                       s->endpoint);
+}
+
 int s3_open_twin(const struct store *like, struct store **ret_store, struct kvs_error *err)
 {
     struct s3 *s = kvs_alloc(like->host, &store_memory, sizeof *s);
@@ -407,9 +573,9 @@ int s3_open_twin(const struct store *like, struct store **ret_store, struct kvs_
 int s3_open(const struct kvs_host *host, const struct store_conf *conf, struct store **ret_store,
             struct kvs_error *err)
 {
-    static const struct store_ops OPS = {s3_get, s3_put, s3_remove, s3_list, s3_close};
-    const char *endpoint = setting_or(conf->endpoint, "AWS_ENDPOINT_URL");
-    const char *region = setting_or(conf->region, "AWS_REGION");
+    static const struct store_ops OPS = {s3_get, s3_put, s3_remove, s3_list, s3_measure, s3_close};
+    const char *endpoint = endpoint_of(conf);
+    const char *region = setting_or(setting_or(conf->region, "AWS_REGION"), "AWS_DEFAULT_REGION");
     const char *bucket = conf->where + strlen("s3://"), *end = bucket + strcspn(bucket, "/");
     const char *prefix = end + (*end == '/');
     struct s3 *s = kvs_calloc(host, &store_memory, sizeof *s);
@@ -427,11 +593,12 @@ int s3_open(const struct kvs_host *host, const struct store_conf *conf, struct s
     (void)snprintf(s->bucket, sizeof s->bucket, "%.*s", (int)(end - bucket), bucket);
     (void)snprintf(s->prefix, sizeof s->prefix, "%.*s%s", without_slash(prefix), prefix,
                    *prefix == '\0' ? "" : "/");
-    (void)snprintf(s->signature, sizeof s->signature, "aws:amz:%.64s:s3",
-                   *region == '\0' ? "us-east-1" : region);
+    region = *region == '\0' ? "us-east-1" : region;
+    (void)snprintf(s->signature, sizeof s->signature, "aws:amz:%.64s:s3", region);
+    address_of_bucket(s->endpoint, s->bucket, conf->addressing, s->base);
     s->curl = curl_easy_init();
     rc = s->curl == NULL ? kvs_err(err, KVS_ENOMEM, "out of memory")
-                         : credentials_find(host, conf, &s->keys, err);
+                         : find_keys(s, host, region, err);
     if (rc != 0) {
         s3_close(&s->store);
         return rc;

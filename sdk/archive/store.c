@@ -28,6 +28,11 @@ const char *setting_or(const char *setting, const char *variable)
     return text == NULL ? "" : text;
 }
 
+const char *endpoint_of(const struct store_conf *conf)
+{
+    return setting_or(setting_or(conf->endpoint, "AWS_ENDPOINT_URL_S3"), "AWS_ENDPOINT_URL");
+}
+
 static int check_endpoint(const char *url, struct kvs_error *err)
 {
     if (*url == '\0') {
@@ -59,7 +64,7 @@ int store_check(const struct store_conf *conf, struct kvs_error *err)
                        "an archive in S3 must be s3://BUCKET/PREFIX, with only letters, digits and "
                        "'-_./'");
     }
-    return check_endpoint(setting_or(conf->endpoint, "AWS_ENDPOINT_URL"), err);
+    return check_endpoint(endpoint_of(conf), err);
 }
 
 int store_open(const struct kvs_host *host, const struct store_conf *conf, const volatile int *stop,
@@ -115,6 +120,14 @@ int store_put(struct store *s, const char *name, struct kvs_slice bytes, enum st
 int store_remove(struct store *s, const char *name, struct kvs_error *err)
 {
     return s->ops->remove(s, name, err);
+}
+
+int store_measure(struct store *s, const char *folder, struct kvs_buf *cursor, uint64_t *bytes,
+                  struct kvs_error *err)
+{
+    int rc = s->ops->measure(s, folder, cursor, bytes, err);
+
+    return rc == 0 && cursor->failed ? kvs_err(err, KVS_ENOMEM, "out of memory") : rc;
 }
 
 /* ---- lists ----------------------------------------------------------------------------------- */

@@ -16,12 +16,15 @@
 #define STORE_NAME_SIZE     256u
 #define STORE_INCOMING      ".incoming" /* a killed writer may leave a file in this folder */
 
+/* Whether the bucket is part of the path or of the host name. Auto: the latter for Amazon S3. */
+enum store_addressing { STORE_BY_AUTO, STORE_BY_PATH, STORE_BY_HOST };
+
 /* No text is NULL; "" means not set. */
 struct store_conf {
     const char *where; /* a path, or s3://BUCKET[/PREFIX] */
-    /* For S3. What is not set is taken from the environment: AWS_ENDPOINT_URL, AWS_REGION,
-     * AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN and AWS_CA_BUNDLE. */
+    /* For S3. What is not set is taken from the environment; `man kvsctl` lists the variables. */
     const char *endpoint, *region, *access_key_id, *secret_access_key, *credentials_file, *ca_file;
+    uint32_t addressing; /* enum store_addressing */
 };
 
 struct store {
@@ -37,7 +40,7 @@ int store_is_s3(const char *where);
 /* Checks the form of `where` and `endpoint`, without any I/O. Returns 0 or KVS_EINVAL. */
 int store_check(const struct store_conf *conf, struct kvs_error *err) KVS_MUST_CHECK;
 /* Reads the credentials, but does not contact the store. The texts of `conf` must outlive it. The
- * host provides memory and, for writing, random numbers. */
+ * host provides memory, the time and, for writing, random numbers. */
 int store_open(const struct kvs_host *host, const struct store_conf *conf, const volatile int *stop,
                struct store **ret_store, struct kvs_error *err) KVS_MUST_CHECK;
 /* Opens the same place with the same credentials, for another thread. */
@@ -55,11 +58,16 @@ enum store_mode { STORE_CREATE, STORE_REPLACE };
  * there is one. After another error, it is unknown whether it was stored. */
 int store_put(struct store *s, const char *name, struct kvs_slice bytes, enum store_mode mode,
               struct kvs_error *err) KVS_MUST_CHECK;
-/* Removes a file if it exists, and the folders that become empty. */
+/* Removes a file if it exists, and the folders that become empty. Returns KVS_ELOCKED if the
+ * storage protects the file. */
 int store_remove(struct store *s, const char *name, struct kvs_error *err) KVS_MUST_CHECK;
 /* Returns the sorted names of the first `max` files and folders in a folder that come after `after`
  * ("": from the start). The list is empty if the folder does not exist. */
 int store_list(struct store *s, const char *folder, const char *after, size_t max,
                json_t **ret_names, struct kvs_error *err) KVS_MUST_CHECK;
+/* Adds the sizes of some files in and below a folder to *bytes. `cursor` must be empty at first,
+ * and is empty again when all were counted. */
+int store_measure(struct store *s, const char *folder, struct kvs_buf *cursor, uint64_t *bytes,
+                  struct kvs_error *err) KVS_MUST_CHECK;
 
 #endif

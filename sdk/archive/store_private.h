@@ -15,6 +15,8 @@ struct store_ops {
      * returns. */
     int (*list)(struct store *s, const char *folder, const char *after, size_t max,
                 struct kvs_buf *out, struct kvs_error *err);
+    int (*measure)(struct store *s, const char *folder, struct kvs_buf *cursor, uint64_t *bytes,
+                   struct kvs_error *err);
     void (*close)(struct store *s);
 };
 
@@ -28,13 +30,7 @@ int s3_open_twin(const struct store *like, struct store **ret_store, struct kvs_
 int store_name_ok(const char *name);
 /* Returns the setting if it is set, otherwise the variable of the environment, otherwise "". */
 const char *setting_or(const char *setting, const char *variable);
-
-struct credentials {
-    char id[256], secret[256], token[4096]; /* token: "" unless the keys are temporary */
-};
-
-/* Takes the keys from the settings, else from their file, else from the environment. */
-int credentials_find(const struct kvs_host *host, const struct store_conf *conf,
-                     struct credentials *ret, struct kvs_error *err);
+/* The S3 endpoint, from the settings or the environment; or "". */
+const char *endpoint_of(const struct store_conf *conf);
 
 #endif

@@ -13,6 +13,8 @@ const struct kvs_mem_tag backup_memory = {"backup.files"};
 
 #define AT(field) offsetof(struct backup_conf, field)
 
+static const char *const ADDRESSINGS[] = {"auto", "path", "host", NULL};
+
 static const struct kvs_opt OPTIONS[] = {
     {"to", KVS_OPT_STR, KVS_OPT_REQUIRED, NULL, 1, 1000, AT(store.where), NULL,
      "Where the archive is: the absolute path of a folder, or s3://BUCKET/PREFIX."},
@@ -30,9 +32,11 @@ static const struct kvs_opt OPTIONS[] = {
      "S3: URL of the storage, such as https://s3.example.org. Default: AWS_ENDPOINT_URL."},
     {"region", KVS_OPT_STR, 0, NULL, 0, 64, AT(store.region), NULL,
      "S3: region of the bucket. Default: AWS_REGION, or us-east-1."},
+    {"style", KVS_OPT_ENUM, 0, "auto", 0, 0, AT(store.addressing), ADDRESSINGS,
+     "S3: whether the bucket is part of the path or of the host name. auto: host for Amazon S3."},
     {"credentials_file", KVS_OPT_STR, 0, NULL, 0, 4000, AT(store.credentials_file), NULL,
      "S3: file with the lines `aws_access_key_id = ..` and `aws_secret_access_key = ..`; read "
-     "again when they are refused."},
+     "again when they are refused. Without any keys, the role in AWS_ROLE_ARN is used."},
     {"access_key_id", KVS_OPT_STR, 0, NULL, 0, 255, AT(store.access_key_id), NULL,
      "S3: the access key, instead of credentials_file. Default: AWS_ACCESS_KEY_ID."},
     {"secret_access_key", KVS_OPT_STR, KVS_OPT_SECRET, NULL, 0, 255, AT(store.secret_access_key),
@@ -94,6 +98,7 @@ static int backup_init(const struct kvs_host *host, const void *conf, void **ret
     kvs_buf_init(&a->map_text, host, &backup_memory);
     kvs_buf_init(&a->changes, host, &backup_memory);
     kvs_buf_init(&a->items, host, &backup_memory);
+    kvs_buf_init(&a->size.cursor, host, &backup_memory);
     *ret_self = a;
     return 0;
 }

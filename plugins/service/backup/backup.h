@@ -62,6 +62,12 @@ struct table {
     uint64_t read_ms[];     /* [partition_count]; all changes before this time were read */
 };
 
+/* A measurement of the archive in progress. */
+struct size {
+    struct kvs_buf cursor;
+    uint64_t sum_bytes, spent_ns, due_ns;
+};
+
 enum job { JOB_CHANGES, JOB_COPY, JOB_PRUNE, JOB_AUDIT, JOB_COUNT };
 
 /* The result of the last turn. */
@@ -71,6 +77,7 @@ struct outcome {
     uint32_t is_forked;  /* another history was archived within late_after */
     uint64_t overdue_ms; /* when the first table will have missed a whole backup */
     uint64_t failures;   /* in that turn */
+    uint64_t bytes;      /* of all series, when they were last measured; or 0 */
     char *tables;        /* for the report, as JSON from malloc; or NULL */
     struct kvs_error error;
 };
@@ -123,9 +130,10 @@ struct archiver {
     uint64_t busy_until_ns;        /* until then, `changes` keeps its memory */
     json_t *to_prune;              /* names of series, or NULL */
     uint32_t has_pruned;
+    struct size size;
     uint64_t changes_due_ns, prune_due_ns, audit_due_ns, next_turn_ns;
     struct kvs_error errors[JOB_COUNT]; /* of the last attempt */
-    uint64_t logged_ns[JOB_COUNT];
+    uint64_t logged_ns[JOB_COUNT], protected_logged_ns;
     struct outcome outcome;
 };
 
@@ -198,6 +206,9 @@ void copy_clear(struct copy *c);
 int audit_table(struct archiver *a, struct table *t, struct kvs_error *err) KVS_MUST_CHECK;
 /* Writes the mark of the archive again if it is gone, because no restore works without it. */
 int audit_mark(struct archiver *a, struct kvs_error *err) KVS_MUST_CHECK;
+
+/* size.c. Continues to measure the archive, if that is due. Sets a->outcome.bytes at the end. */
+void size_step(struct archiver *a, uint64_t deadline_ns);
 
 /* prune.c. Begins to clean up, or continues until the deadline. It is complete when a->to_prune is
  * NULL again. */

@@ -76,6 +76,10 @@ static void report(struct archiver *a)
     kvs_json_text(b, "server", a->host->node_id);
     kvs_json_text(b, "to", a->conf->store.where);
     kvs_buf_printf(b, ",\"late_after\":%" PRIu64, a->conf->late_after_ms);
+    kvs_buf_printf(b, ",\"keep_ms\":%" PRIu64, a->conf->keep_ms);
+    if (a->shown.bytes > 0) {
+        kvs_buf_printf(b, ",\"bytes\":%" PRIu64, a->shown.bytes);
+    }
     if (!a->is_late && a->shown.proven_ms + a->conf->late_after_ms >= kvs_now_ms(a->host)) {
         kvs_buf_append_str(b, ",\"current\":true");
     }

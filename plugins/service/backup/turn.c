@@ -275,6 +275,16 @@ static void take_backups(struct archiver *a)
     }
 }
 
+/* A file that the bucket retains for longer than `keep` does no harm to the archive. */
+static void note_protected(struct archiver *a, const struct kvs_error *err)
+{
+    if (kvs_mono_ns(a->host) >= a->protected_logged_ns) {
+        a->protected_logged_ns = ns_after(a, PRUNE_MS_MAX);
+        KVS_LOG(a->host, KVS_LOG_WARN, "cleanup_refused", "to='%s' error='%s' next=retrying",
+                a->conf->store.where, err->msg);
+    }
+}
+
 static void prune(struct archiver *a)
 {
     uint64_t deadline_ns = ns_after(a, SLICE_MS), every_ms = a->conf->keep_ms / 4;
@@ -290,7 +300,9 @@ static void prune(struct archiver *a)
     do {
         int rc = prune_step(a, deadline_ns, &err);
 
-        if (rc != 0) {
+        if (rc == KVS_ELOCKED) {
+            note_protected(a, &err);
+        } else if (rc != 0) {
             (void)kvs_err_wrap(&err, "cleanup");
             note_failure(a, JOB_PRUNE, rc, &err);
         }
@@ -327,6 +339,9 @@ static void run_jobs(struct archiver *a)
     }
     if (a->map != NULL && can_work(a)) {
         prune(a);
+    }
+    if (a->map != NULL && can_work(a)) {
+        size_step(a, ns_after(a, SLICE_MS));
     }
 }
 
@@ -431,6 +446,8 @@ void turn_forget(struct archiver *a)
     kvs_buf_fini(&a->items);
     kvs_buf_fini(&a->changes);
     kvs_buf_fini(&a->ask.reply);
+    kvs_buf_fini(&a->size.cursor);
+    a->size = (struct size){.cursor = a->size.cursor};
     a->tables = NULL;
     a->map = a->progress = a->to_prune = NULL;
     a->changes_due_ns = a->prune_due_ns = a->audit_due_ns = 0;

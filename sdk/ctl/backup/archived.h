@@ -20,9 +20,10 @@
 #define OPTIONS_S3                                                                                 \
     {"s3-endpoint", "URL", "of the storage; default: AWS_ENDPOINT_URL", OPTION_TEXT},              \
         {"s3-region", "NAME", "default: AWS_REGION, or us-east-1", OPTION_TEXT},                   \
+        {"s3-style", "auto|path|host", "where the bucket is in a URL", OPTION_CHOICE},             \
     {                                                                                              \
-        "s3-credentials", "FILE", "default: AWS_ACCESS_KEY_ID and\nAWS_SECRET_ACCESS_KEY",         \
-            OPTION_TEXT                                                                            \
+        "s3-credentials", "FILE",                                                                  \
+            "default: AWS_ACCESS_KEY_ID and\nAWS_SECRET_ACCESS_KEY, or a role", OPTION_TEXT        \
     }
 
 /* ---- ranges.c -------------------------------------------------------------------------------- */

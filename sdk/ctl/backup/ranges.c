@@ -73,6 +73,8 @@ enum outcome archive_open(struct ctl *ctl, const char *where, struct archive *re
                                     .endpoint = option_or_empty(ctl, "s3-endpoint"),
                                     .region = option_or_empty(ctl, "s3-region"),
                                     .credentials_file = option_or_empty(ctl, "s3-credentials"),
+                                    .addressing =
+                                        (uint32_t)option_number(ctl, "s3-style", STORE_BY_AUTO),
                                     .ca_file = "",
                                     .access_key_id = "",
                                     .secret_access_key = ""};

@@ -180,21 +180,35 @@ static enum outcome check_empty(struct restore *r, const struct target *t)
                        t->name);
 }
 
-/* Whether the Redis protocol uses a table of this name, by the settings of the server or else by
- * default. */
-static int is_for_redis(struct ctl *ctl, const char *name)
+/* Whether the Redis protocol of a server uses a table of this name. */
+static int is_database_at(struct ctl *ctl, const char *server, const char *name)
 {
-    const json_t *plugins = json_object_get(ctl_peek(ctl, NULL, "/v1/plugins", PEEK_MS), "plugins");
+    const json_t *plugins =
+        json_object_get(ctl_peek(ctl, server, "/v1/plugins", PEEK_MS), "plugins");
     const json_t *options = json_object_get(find_in(plugins, "name", "resp"), "options");
-    const json_t *option = find_in(options, "name", "table_prefix");
-    const char *prefix = option != NULL ? s_of(option, "value") : "redis-";
+    const char *prefix = s_of(find_in(options, "name", "table_prefix"), "value");
 
-    if (strncmp(name, prefix, strlen(prefix)) != 0) {
+    if (options == NULL || strncmp(name, prefix, strlen(prefix)) != 0) {
         return 0;
     }
     name += strlen(prefix);
     return strcmp(name, "channels") == 0 ||
            (*name != '\0' && name[strspn(name, "0123456789")] == '\0');
+}
+
+/* Asks the storage servers too, because kvsctl may be talking to a metadata server. */
+static int is_for_redis(struct ctl *ctl, const char *name)
+{
+    const json_t *nodes = json_object_get(ctl_peek(ctl, NULL, "/v1/nodes", PEEK_MS), "nodes");
+    int is_found = is_database_at(ctl, NULL, name);
+
+    for (size_t i = 0; i < json_array_size(nodes) && !is_found; i++) {
+        const json_t *node = json_array_get(nodes, i);
+
+        is_found = strcmp(s_of(node, "state"), "active") == 0 &&
+                   is_database_at(ctl, s_of(node, "id"), name);
+    }
+    return is_found;
 }
 
 /* A database of Redis is found only in a table with one partition. */

@@ -105,11 +105,18 @@ static void heap_free(void *ctx, const struct kvs_mem_tag *tag, void *ptr, size_
     free(ptr);
 }
 
+static uint64_t heap_now_ms(void *ctx)
+{
+    (void)ctx;
+    return now_ms();
+}
+
 const struct kvs_host ctl_heap = {
     .size = sizeof(struct kvs_host),
     .alloc = heap_alloc,
     .realloc = heap_realloc,
     .free = heap_free,
+    .now_ms = heap_now_ms,
 };
 
 char *textv(struct ctl *ctl, const char *fmt, va_list args)

@@ -1,14 +1,18 @@
 # SPDX-License-Identifier: MIT
 """S3 storage that does what Amazon's may do, as a mock on loopback: it asks to slow down, loses responses, lets keys expire
-and is far away. Or it has a certificate of a private CA.
+and is far away. Or it has a private CA, retains files, has the bucket in its host name, or issues the keys of a role.
 
     moody.py SOURCE_DIR BUILD_DIR [CASE..]"""
+import base64
 import collections
+import hashlib
 import http.server
+import os
 import ssl
 import subprocess
 import sys
 import threading
+import time
 import urllib.parse
 
 from world import INDEXES, WORK, Model, Server, check, until
@@ -35,7 +39,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    do_PUT = do_GET
+    do_PUT = do_POST = do_DELETE = do_GET
 
     def serve(self):
         files = self.server.objects
@@ -44,6 +48,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.command == "PUT":
             files[self.key] = self.body
             return 200, b""
+        if self.command == "DELETE":
+            files.pop(self.key, None)
+            return 204, b""
         if self.key:
             return (200, files[self.key]) if self.key in files else (404, "NoSuchKey")
         prefix, after = self.query["prefix"], self.query.get("start-after", "")
@@ -73,8 +80,8 @@ class Bucket(http.server.ThreadingHTTPServer):
         pass
 
 
-def with_orders(bucket, **settings):
-    server = Server()
+def with_orders(bucket, env=None, **settings):
+    server = Server(env=env)
     server.send("POST", "/v1/tables", {"name": "orders", "partitions": 1, "indexes": INDEXES}, 201)
     model = Model(server, "orders")
     model.change()
@@ -162,7 +169,101 @@ def private_ca():
     server.stop()
 
 
-for case in (uploads, expired_keys, far_away, private_ca):
+def retention():
+    """Uploads need a checksum. Deletes are refused, in the words of several kinds of storage, and later leave only markers,
+    which make pages of a list empty."""
+    refusals, refused = [(403, "AccessDenied"), (409, "ObjectLockedByBucketPolicy"), (400, "InvalidRequest")], []
+
+    def mood(request):
+        if request.command == "PUT" and request.headers["Content-MD5"] != base64.b64encode(hashlib.md5(request.body).digest()).decode():
+            return 400, "InvalidRequest"
+        if request.command == "DELETE" and refusals:
+            refused.append(request.key)
+            return refusals[len(refused) % 3]
+        if "list-type" in request.query and not request.query.get("continuation-token"):
+            after = request.query.get("start-after", "")
+            return 200, f"<IsTruncated>true</IsTruncated><NextContinuationToken>+={after}</NextContinuationToken>".encode()
+        request.query["start-after"] = request.query.get("continuation-token", "")[2:]
+        return None
+    bucket = Bucket(mood)
+    server, model = with_orders(bucket, every="200ms", keep="400ms")
+    until(lambda: len(refused) > 6, "old files are to be deleted")
+    server.archived("orders")
+    with open(server.work + "/log", encoding="utf-8") as f:
+        log = f.read()
+    check(log.count("cleanup_refused") == 1 and "cleanup:" not in log, "a retained file is logged once, and is no failure")
+    oldest = min(k for k in list(bucket.objects) if "/backups/" in k)
+    refusals.clear()
+    until(lambda: oldest not in bucket.objects, "a file is deleted after its retention")
+    server.stop()
+    new = Server()
+    new.restores(bucket, "orders", None, model.items)
+    new.stop()
+
+
+def virtual_host():
+    """libcurl takes every name below localhost for the loopback address."""
+    bucket = Bucket(lambda request: None if request.headers["Host"].startswith("b.localhost:") and request.path.startswith(("/p/", "/?"))
+                    else (403, "SecondLevelDomainForbidden"))
+    bucket.settings.update(endpoint=f"http://localhost:{bucket.server_port}", style="host")
+    bucket.options = ["--s3-endpoint", f"http://b.localhost:{bucket.server_port}", "--s3-credentials", KEYS, "--s3-style", "host"]
+    server, model = with_orders(bucket)
+    server.archived("orders")
+    server.restores(bucket, "orders", None, model.items)
+    server.stop()
+
+
+def role():
+    """Keys are renewed while they are valid, with the current token; refusals are named."""
+    state = {"identity": "first+jwt", "life": 4, "asked": 0}
+    issued, identity = {}, WORK + "/identity"
+
+    def sts(request):
+        form = dict(urllib.parse.parse_qsl(request.body.decode()))
+        state["asked"] += 1
+        if state["asked"] == 1:
+            return 400, "IDPCommunicationError"
+        if "Authorization" in request.headers or form != {
+                "Action": "AssumeRoleWithWebIdentity", "Version": "2011-06-15", "RoleArn": env["AWS_ROLE_ARN"],
+                "RoleSessionName": "kvs", "WebIdentityToken": state["identity"]}:
+            return 400, "InvalidIdentityToken"
+        token = f"{state['asked']}/{'t' * 5000}="
+        issued[token] = state["life"]
+        expires = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + state["life"]))
+        return 200, (f"<Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>{token}"
+                     f"</SessionToken><Expiration>{expires}</Expiration></Credentials>").encode()
+
+    def rotate(text):
+        with open(identity + ".new", "w", encoding="ascii") as f:
+            f.write(text + "\n")
+        os.rename(identity + ".new", identity)
+        state["identity"] = text
+    bucket, issuer = Bucket(lambda request: None if request.headers["x-amz-security-token"] in issued else (400, "ExpiredToken")), Bucket(sts)
+    env = {"AWS_ROLE_ARN": "arn:aws:iam::123456789012:role/kvs", "AWS_WEB_IDENTITY_TOKEN_FILE": identity,
+           "AWS_ENDPOINT_URL_STS": issuer.settings["endpoint"], "AWS_ENDPOINT_URL_S3": bucket.settings["endpoint"]}
+    del bucket.settings["credentials_file"]
+    rotate("first+jwt")
+    server, _ = with_orders(bucket, env)
+    until(lambda: len(issued) >= 2, "the keys are renewed although they were never refused")
+    state["life"] = 3600
+    rotate("second")
+    until(lambda: 3600 in issued.values(), "the new token is used")
+    server.archived("orders")
+    server.ctl("archive", "status", bucket.where, says="orders", env=env)
+
+    state["identity"] = "third"
+    server.archived("orders")
+    server.ctl("archive", "status", bucket.where, status=5, says="InvalidIdentityToken", env=env)
+    server.ctl("archive", "status", bucket.where, status=5, says="AWS_WEB_IDENTITY_TOKEN_FILE",
+               env={**env, "AWS_WEB_IDENTITY_TOKEN_FILE": WORK + "/none"})
+    issued.clear()
+    until(lambda: "issued no keys" in server.report().get("error", ""), "the refusal of the role is reported")
+    rotate("third")
+    server.archived("orders")
+    server.stop()
+
+
+for case in (uploads, expired_keys, far_away, private_ca, retention, virtual_host, role):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 print("moody storage is endured")

@@ -216,16 +216,17 @@ def put_back():
 def redis():
     archive = Folder("redis")
     server, _ = with_orders(archive)
-    server.ctl("restore", archive.where, "orders=redis-0", "--partitions", 4, status=1, says="needs exactly one")
-    server.send("POST", "/v1/tables", {"name": "redis-1", "partitions": 4, "indexes": INDEXES}, 201)
-    server.ctl("restore", archive.where, "orders=redis-1", status=1, says="Delete the empty table")
-    check(sorted(server.tables()) == ["orders", "redis-1"], "a table was created")
-    server.ctl("restore", archive.where, "orders=redis-old", "--partitions", 4)
-    server.ctl("restore", archive.where, "orders=redis-0")
+    server.ctl("restore", archive.where, "orders=redis-0", "--partitions", 4)  # the protocol is off
     if os.path.exists(sys.argv[2] + "/lib/kvs/plugins/transport-resp.so"):
         restart(server, (*server.sets, "plugins.transport.resp={listen: '127.0.0.1:0', table_prefix: db}",
                          "plugins.procedure.redis={}"))
         server.ctl("restore", archive.where, "orders=db3", "--partitions", 4, status=1, says="needs exactly one")
+        server.send("POST", "/v1/tables", {"name": "db1", "partitions": 4, "indexes": INDEXES}, 201)
+        server.ctl("restore", archive.where, "orders=db1", status=1, says="Delete the empty table")
+        check("db3" not in server.tables(), "a table was created")
+        server.ctl("restore", archive.where, "orders=db-old", "--partitions", 4)
+        server.ctl("restore", archive.where, "orders=redis-1", "--partitions", 4)
+        server.ctl("restore", archive.where, "orders=db3")
     server.stop()
 
 

@@ -6,8 +6,11 @@
 #include <math.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
+
+#include "archive/s3_private.h"
 
 static struct ctl ctl;
 
@@ -204,6 +207,40 @@ static void test_commands__synonyms(void **state)
     assert_null(command_meant("login", NULL, &used)); /* similar to "plugins", but something else */
 }
 
+/* Only Amazon S3 gets the bucket in its host name by default, and only its users go to Amazon's STS.
+ * Nothing is sent. */
+static void test_archive__addresses(void **state)
+{
+    static const struct {
+        const char *endpoint, *bucket, *url, *sts;
+    } ROWS[] = {
+        {"https://s3.r.amazonaws.com", "b", "https://b.s3.r.amazonaws.com",
+         "https://sts.r.amazonaws.com"},
+        {"https://s3.r.amazonaws.com", "s3", "https://s3.s3.r.amazonaws.com",
+         "https://sts.r.amazonaws.com"},
+        {"https://b.s3.r.amazonaws.com", "b", "https://b.s3.r.amazonaws.com",
+         "https://sts.r.amazonaws.com"},
+        {"https://s3.r.amazonaws.com", "a.b", "https://s3.r.amazonaws.com/a.b",
+         "https://sts.r.amazonaws.com"},
+        {"https://s3.r.amazonaws.com.cn", "b", "https://b.s3.r.amazonaws.com.cn",
+         "https://sts.r.amazonaws.com.cn"},
+        {"http://s3-1.elb.amazonaws.com", "b", "http://s3-1.elb.amazonaws.com/b", ""},
+        {"https://b.example.org:9000", "b", "https://b.example.org:9000/b", ""},
+    };
+    char url[S3_URL_SIZE];
+
+    (void)state;
+    assert_int_equal(unsetenv("AWS_ENDPOINT_URL") + unsetenv("AWS_ENDPOINT_URL_STS"), 0);
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(ROWS); i++) {
+        address_of_bucket(ROWS[i].endpoint, ROWS[i].bucket, STORE_BY_AUTO, url);
+        assert_string_equal(url, ROWS[i].url);
+        address_of_sts(ROWS[i].endpoint, ROWS[i].bucket, "r", url);
+        assert_string_equal(url, ROWS[i].sts);
+    }
+    address_of_bucket(ROWS[0].endpoint, "b", STORE_BY_PATH, url);
+    assert_string_equal(url, "https://s3.r.amazonaws.com/b");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -215,6 +252,7 @@ int main(void)
         cmocka_unit_test(test_workload__many_keys),
         cmocka_unit_test(test_help__complete_and_narrow),
         cmocka_unit_test(test_commands__synonyms),
+        cmocka_unit_test(test_archive__addresses),
     };
 
     return cmocka_run_group_tests(tests, begin, end);
