@@ -24,6 +24,8 @@ x-member: &member
     - --config=/etc/kvs/standalone.yaml
     - "--set=node.access={insecure: true, hosts: [localhost], cluster_secret_file: /run/kvs/secret}"
     - "--set=plugins.transport.rest.listen=['*:9200', '*:9207/dashboard']"
+    - --set=plugins.transport.resp.listen=*:6379
+    - --set=plugins.procedure.redis={}
     - --set=plugins.transport.grpc.listen=*:9300
     - --set=plugins.consensus.raft.listen=*:9310
     - --set=plugins.consensus.raft.members=[kvs-1@kvs-1:9310, kvs-2@kvs-2:9310, kvs-3@kvs-3:9310]
@@ -37,7 +39,9 @@ services:
       - --config=/etc/kvs/standalone.yaml
       - "--set=node.access={insecure: true, hosts: [localhost]}"
       - "--set=plugins.transport.rest.listen=['*:9200', '*:9207/dashboard']"
-    ports: ["127.0.0.1:9200:9200", "127.0.0.1:9207:9207"]
+      - --set=plugins.transport.resp.listen=*:6379
+      - --set=plugins.procedure.redis={}
+    ports: ["127.0.0.1:9200:9200", "127.0.0.1:9207:9207", "127.0.0.1:${KVS_REDIS_PORT:-9209}:6379"]
     volumes: ["kvs:/var/lib/kvs"]
 
   # Creates the secret with which the members authenticate each other, once.
@@ -54,7 +58,7 @@ services:
       - --set=node.id=kvs-1
       - --set=plugins.transport.rest.advertise=http://kvs-1:9200
       - --set=plugins.transport.grpc.advertise=grpc://kvs-1:9300
-    ports: ["127.0.0.1:9210:9200", "127.0.0.1:9217:9207"]
+    ports: ["127.0.0.1:9210:9200", "127.0.0.1:9217:9207", "127.0.0.1:9219:6379"]
     volumes: ["kvs-1:/var/lib/kvs", "secret:/run/kvs:ro"]
 
   kvs-2:
@@ -63,7 +67,7 @@ services:
       - --set=node.id=kvs-2
       - --set=plugins.transport.rest.advertise=http://kvs-2:9200
       - --set=plugins.transport.grpc.advertise=grpc://kvs-2:9300
-    ports: ["127.0.0.1:9220:9200", "127.0.0.1:9227:9207"]
+    ports: ["127.0.0.1:9220:9200", "127.0.0.1:9227:9207", "127.0.0.1:9229:6379"]
     volumes: ["kvs-2:/var/lib/kvs", "secret:/run/kvs:ro"]
 
   kvs-3:
@@ -72,7 +76,7 @@ services:
       - --set=node.id=kvs-3
       - --set=plugins.transport.rest.advertise=http://kvs-3:9200
       - --set=plugins.transport.grpc.advertise=grpc://kvs-3:9300
-    ports: ["127.0.0.1:9230:9200", "127.0.0.1:9237:9207"]
+    ports: ["127.0.0.1:9230:9200", "127.0.0.1:9237:9207", "127.0.0.1:9239:6379"]
     volumes: ["kvs-3:/var/lib/kvs", "secret:/run/kvs:ro"]
 
 volumes:

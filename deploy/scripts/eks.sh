@@ -7,6 +7,7 @@
 #   eks.sh down                   delete the cluster. Volumes remain; their names are printed
 #
 #   REGION=eu-central-1 CLUSTER=kvs NAMESPACE=kvs KUBERNETES=1.35 IMAGE=build/image/kvs-VERSION.tar
+#   ARCHIVE=s3://BUCKET/PREFIX    keep an archive in this bucket, which must exist in REGION; creates a role for it
 #
 #   REGION=eu-central-1 deploy/scripts/eks.sh up --set storage.replicas=6,storage.memory=16Gi,storage.disk=64Gi
 set -euo pipefail
@@ -37,6 +38,33 @@ reclaimPolicy: Retain
 YAML
 }
 
+# A role that only the service account of the archive can assume, and that reaches only its prefix.
+archive_role() {
+    local place=${ARCHIVE#s3://}
+    cluster_config
+    cat <<YAML
+iam:
+  withOIDC: true
+  serviceAccounts:
+    - metadata: {name: kvs-archive, namespace: $NAMESPACE}
+      roleName: $CLUSTER-$NAMESPACE-archive
+      roleOnly: true
+      attachPolicy:
+        Version: "2012-10-17"
+        Statement:
+          - {Effect: Allow, Action: ["s3:ListBucket"], Resource: "arn:aws:s3:::${place%%/*}"}
+          - {Effect: Allow, Action: ["s3:GetObject", "s3:PutObject", "s3:DeleteObject"], Resource: "arn:aws:s3:::${place%/}/*"}
+YAML
+}
+
+set_up_archive() { # prints the values for the chart
+    local backup=metadata.settings.plugins.service.backup account
+    archive_role | eksctl utils associate-iam-oidc-provider --approve --config-file - >&2 || return
+    archive_role | eksctl create iamserviceaccount --approve --config-file - >&2 || return
+    account=$(aws sts get-caller-identity --query Account --output text) || return
+    echo "metadata.awsRole=arn:aws:iam::$account:role/$CLUSTER-$NAMESPACE-archive,$backup.to=$ARCHIVE,$backup.region=$REGION,$backup.endpoint=https://s3.$REGION.amazonaws.com"
+}
+
 push_image() { # ARCHIVE: prints the repository
     local registry
     registry=$(aws sts get-caller-identity --query Account --output text).dkr.ecr.$REGION.amazonaws.com
@@ -57,7 +85,8 @@ case ${1:-} in
         aws eks update-kubeconfig --name "$CLUSTER" --region "$REGION" --alias "$CLUSTER"
         storage_class | kubectl --context "$CLUSTER" apply -f -
         repository=$(push_image "$archive")
-        install_chart "$CLUSTER" --set "image.repository=$repository,spread=DoNotSchedule" \
+        values=${ARCHIVE:+$(set_up_archive),}
+        install_chart "$CLUSTER" --set "${values}image.repository=$repository,spread=DoNotSchedule" \
             --set metadata.storageClass=kvs,storage.storageClass=kvs,dashboard.storageClass=kvs,config.storageClass=kvs \
             "${@:2}"
         ;;

@@ -7,9 +7,12 @@
 //   node chart.mjs RENDERED.yaml IMAGE_ROOT [ipv6]     ipv6: the pods have no IPv4 addresses
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { text } from 'node:stream/consumers';
+import { connect as connectTls } from 'node:tls';
 import { read } from './manifests.mjs';
 import { names } from './monitoring.mjs';
 import { Cluster } from './pods.mjs';
@@ -89,6 +92,13 @@ async function hasShop() {
   assert.deepEqual(await (await fetch(`${shop}/cart/cup`, { method: 'POST' })).json(), { cup: 1 });
 }
 
+async function speaksRedis() {
+  const [pod] = cluster.serving('kvs-redis');
+  const socket = (cluster.isSecure ? connectTls : connect)(6379, pod.address);
+  socket.write(`INCR visits\r\nAUTH ${token('admin').split(' ')[1]}\r\nINCR visits\r\nQUIT\r\n`);
+  assert.match(await text(socket), /^-NOAUTH.*\r\n\+OK\r\n:1\r\n\+OK\r\n$/);
+}
+
 async function servesConfiguration() {
   const answer = await ask('kvs-config', '/v1/config/shop/prod');
   assert.equal((await answer.json()).config.currency, 'USD');
@@ -156,7 +166,7 @@ async function shrinks() {
   assert.equal(admin.exec(['kvsctl', 'nodes', '-o', 'name']), 'kvs-storage-0\nkvs-storage-1\nkvs-storage-2\n');
 }
 
-const steps = [forms, asksForTokens, hasDashboard, hasShop, servesConfiguration, hasMetrics];
+const steps = [forms, asksForTokens, hasDashboard, hasShop, speaksRedis, servesConfiguration, hasMetrics];
 if (!cluster.isSecure) steps.push(rolls, replacesMember, shrinks);
 try {
   for (const step of steps) {

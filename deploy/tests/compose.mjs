@@ -6,9 +6,11 @@
 //   node compose.mjs COMPOSE.yaml IMAGE_ROOT
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { text } from 'node:stream/consumers';
 import { parse } from 'yaml';
 import { Cluster } from './pods.mjs';
 
@@ -57,6 +59,12 @@ async function hasDashboard(pod) {
   assert.ok(response.ok, await response.text());
 }
 
+async function speaksRedis(pod) {
+  const socket = connect(6379, pod.address);
+  socket.write('PING\r\nQUIT\r\n');
+  assert.equal(await text(socket), '+PONG\r\n+OK\r\n');
+}
+
 // A web page whose own name resolves to this machine must not reach the API.
 function refusesOtherNames(pod) {
   const command = ['wget', '-q', '-O-', '--header', 'Host: shop.example', 'http://127.0.0.1:9200/v1/tables'];
@@ -96,6 +104,7 @@ try {
   for (const pod of servers) {
     await healthy(pod);
     await hasDashboard(pod);
+    await speaksRedis(pod);
     refusesOtherNames(pod);
   }
   await oneServer();

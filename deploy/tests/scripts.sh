@@ -46,6 +46,16 @@ grep -q 'name: shop, region: eu-central-1' "$work/eksctl.yaml" || fail "$(cat "$
 grep -q 'image: "123456789012.dkr.ecr' "$work/chart.yaml" || fail "the chart uses another image"
 grep -q 'storageClassName: kvs' "$work/chart.yaml" || fail "the chart uses another storage class"
 node "$here/manifests.mjs" "$work/kubectl.yaml" "$work/chart.yaml"
+! grep -q serviceAccountName "$work/chart.yaml" || fail "there is a service account without an archive"
+for replicas in 3 0; do
+    REGION=eu-central-1 ARCHIVE=s3://backups/shop bash "$here/../scripts/eks.sh" up --set metadata.replicas=$replicas
+    told "eksctl create iamserviceaccount"
+    grep -qF '"arn:aws:s3:::backups/shop/*"' "$work/eksctl.yaml" || fail "$(cat "$work/eksctl.yaml")"
+    for text in 'role-arn: "arn:aws:iam::123456789012:role/kvs-kvs-archive"' 'serviceAccountName: kvs-archive' s3://backups/shop; do
+        [ "$(grep -cF "$text" "$work/chart.yaml")" = 1 ] || fail "the chart must have this once: $text"
+    done
+done
+node "$here/manifests.mjs" "$work/chart.yaml"
 ! bash "$here/../scripts/eks.sh" up 2>"$work/error" || fail "eks.sh runs without a region"
 grep -q 'REGION is not set' "$work/error" || fail "$(cat "$work/error")"
 echo "scripts: kind.sh and eks.sh run the expected commands"

@@ -9,7 +9,7 @@
 . packaging/dev.d/image.sh
 
 CHART=deploy/helm/kvs
-CHART_ALL=shop.enabled=true,dashboard.ingress.host=kvs.example.org,dashboard.ingress.tlsSecret=tls,monitoring.enabled=true,monitoring.labels.release=prometheus
+CHART_ALL=redis.enabled=true,shop.enabled=true,dashboard.ingress.host=kvs.example.org,dashboard.ingress.tlsSecret=tls,monitoring.enabled=true,monitoring.labels.release=prometheus
 CHART_ALL+=,monitoring.runbooks=https://kvs.example.org/runbooks,tls.secret=tls,config.replicas=2,config.repository=https://git.example.org/config.git,config.secret=git
 
 chart_tools() {
@@ -31,7 +31,7 @@ chart_certificate() {
     dir=$(mktemp -d)
     # shellcheck source=tests/lib/pki.sh
     . tests/lib/pki.sh
-    for name in kvs kvs-{metadata,dashboard,config} '*.kvs-'{metadata,storage}.default.svc; do names+=,DNS:$name; done
+    for name in kvs kvs-{redis,metadata,dashboard,config} '*.kvs-'{metadata,storage}.default.svc; do names+=,DNS:$name; done
     pki_authority "$dir" ca
     pki_certificate "$dir" tls ca "${names#,}"
     echo ---
@@ -41,7 +41,7 @@ chart_certificate() {
 }
 
 chart_render() { # DIR: creates kvs.yaml and tls.yaml
-    local sets=(--set "storage.replicas=4,config.replicas=1,shop.enabled=true" --set config.repository=/usr/share/kvs/sample
+    local sets=(--set "storage.replicas=4,config.replicas=1,shop.enabled=true,redis.enabled=true" --set config.repository=/usr/share/kvs/sample
         --set config.settings.plugins.service.config.backend=directory
         --set metadata.settings.plugins.service.backup.to=/var/lib/kvs/archive)
     mkdir -p "$1"
@@ -51,7 +51,7 @@ chart_render() { # DIR: creates kvs.yaml and tls.yaml
     helm template other $CHART --set "$CHART_ALL" --set-json 'networkPolicy.clients=[]' >"$1/all.yaml"
     helm template kvs $CHART --set metadata.replicas=0,tls.secret=tls >"$1/combined.yaml"
     # After `helm upgrade --reuse-values` from the released chart, newer values are missing.
-    helm template kvs $CHART --set-json shop=null >"$1/reused.yaml"
+    helm template kvs $CHART --set-json shop=null,redis=null >"$1/reused.yaml"
 }
 
 verb_chart() {

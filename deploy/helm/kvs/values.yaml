@@ -12,8 +12,8 @@ image:
   pullSecrets: [] # names of secrets
 
 # Metadata servers manage tables, partitions and leaders: a quorum of 1, 3 or 5. With 0, the first three storage
-# servers do this as well; then only `join` and the settings of consensus.raft and service.metadata apply. Whether it is
-# 0 cannot be changed after the installation.
+# servers do this as well; then only `join`, `awsRole`, `secret` and the settings of consensus.raft, service.metadata and
+# service.backup apply. Whether it is 0 cannot be changed after the installation.
 metadata:
   replicas: 3
   cpu: 1 # reserved processors, and number of event loops
@@ -21,9 +21,11 @@ metadata:
   disk: 4Gi
   storageClass: "" # default: the default of the cluster
   secret: "" # name of a secret, mounted at /etc/kvs/secret
+  awsRole: "" # on EKS: ARN of the role for an archive in S3, which must trust the service account NAME-archive
   join: false # true: a member without data joins the existing quorum instead of forming one; see deploy/README.md
   settings: {}
-  # For scheduled backups and restores to any moment (sdk/manual/backups.md), put the S3 credentials in that secret, and:
+  # For scheduled backups and restores to any moment (sdk/manual/backups.md), set awsRole or put the S3
+  # credentials in that secret, and:
   # settings:
   #   plugins:
   #     service:
@@ -37,6 +39,10 @@ storage:
   disk: 16Gi # at least three times the memory: journal and two snapshots
   storageClass: ""
   settings: {}
+
+# The Redis protocol, on port 6379 of the service NAME-redis. The password is a token. It uses TLS if `tls.secret` is set.
+redis:
+  enabled: false
 
 # The web interface of the cluster, with a login: 0 or 1.
 dashboard:
@@ -81,7 +87,7 @@ access:
 
 # TLS between servers and for clients. Without it, only the network policy protects the traffic.
 tls:
-  # A secret with tls.crt, tls.key and ca.crt, as written by cert-manager, for the names kvs, kvs-metadata,
+  # A secret with tls.crt, tls.key and ca.crt, as written by cert-manager, for the names kvs, kvs-redis, kvs-metadata,
   # kvs-dashboard, kvs-config, *.kvs-metadata.NAMESPACE.svc and *.kvs-storage.NAMESPACE.svc, if the release is
   # called kvs. An ingress must then use HTTPS for the dashboard, which usually requires an annotation.
   secret: ""
@@ -92,7 +98,7 @@ spread: ScheduleAnyway
 
 networkPolicy:
   enabled: true
-  clients: # who can reach the API, besides Prometheus. Default: this namespace; []: no one else
+  clients: # who can reach the API and the Redis protocol, besides Prometheus. Default: this namespace; []: no one else
     - podSelector: {}
 
 # For the Prometheus operator: targets and alerts; and a dashboard for the sidecar of Grafana.

@@ -2,7 +2,12 @@
 {{- define "kvs.pod" -}}
 {{- $selector := printf "%s\napp.kubernetes.io/component: %s" (include "kvs.selector" .root) .kind -}}
 {{- $isCombined := not .root.Values.metadata.replicas -}}
+{{- $isMetadata := eq .kind (ternary "storage" "metadata" $isCombined) -}}
+{{- $secret := ternary .root.Values.metadata.secret .values.secret $isMetadata -}}
 {{ include "kvs.pod.common" .root }}
+{{- if and $isMetadata .root.Values.metadata.awsRole }}
+serviceAccountName: {{ include "kvs.name" .root }}-archive
+{{- end }}
 terminationGracePeriodSeconds: 120 # enough for preStop and node.shutdown_timeout
 topologySpreadConstraints:
   {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
@@ -26,6 +31,9 @@ containers:
       - --set=plugins.service.storage.metadata=[] # this process
       - {{ printf "--set=plugins.consensus.raft=%s" (toJson $plugins.consensus.raft) | quote }}
       - {{ printf "--set=plugins.service.metadata=%s" (toJson $plugins.service.metadata) | quote }}
+      {{- with $plugins.service.backup }}
+      - {{ printf "--set=plugins.service.backup=%s" (toJson .) | quote }}
+      {{- end }}
     {{- else }}
     args: [-c, /etc/kvs/{{ .kind }}.yaml]
     {{- end }}
@@ -54,6 +62,8 @@ containers:
       - {name: raft, containerPort: 9310}
       {{- else if eq .kind "dashboard" }}
       - {name: pages, containerPort: 9207}
+      {{- else if and (eq .kind "storage") (.root.Values.redis).enabled }}
+      - {name: redis, containerPort: 6379}
       {{- end }}
     startupProbe: # reading the data may take minutes
       httpGet: {path: /healthz, port: health}
@@ -96,7 +106,7 @@ containers:
       {{- if .root.Values.tls.secret }}
       - {name: tls, mountPath: /etc/kvs/tls}
       {{- end }}
-      {{- if .values.secret }}
+      {{- if $secret }}
       - {name: secret, mountPath: /etc/kvs/secret}
       {{- end }}
 volumes:
@@ -116,8 +126,8 @@ volumes:
   - name: tls
     secret: {secretName: {{ . }}, defaultMode: 0440}
   {{- end }}
-  {{- if .values.secret }}
+  {{- if $secret }}
   - name: secret
-    secret: {secretName: {{ .values.secret }}, defaultMode: 0440}
+    secret: {secretName: {{ $secret }}, defaultMode: 0440}
   {{- end }}
 {{- end }}

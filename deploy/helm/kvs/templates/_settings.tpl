@@ -46,6 +46,15 @@ plugins:
       {{- if .Values.tls.secret }}
       tls: {certificate: /etc/kvs/tls/tls.crt, key: /etc/kvs/tls/tls.key, peer_ca: /etc/kvs/tls/ca.crt}
       {{- end }}
+    {{- if (.Values.redis).enabled }}
+    resp:
+      listen: "*:6379"
+      {{- if .Values.tls.secret }}
+      tls: {certificate: /etc/kvs/tls/tls.crt, key: /etc/kvs/tls/tls.key}
+      {{- end }}
+  procedure:
+    redis: {}
+    {{- end }}
   service:
     storage:
       metadata: {{- include "kvs.metadata.urls" . | nindent 8 }}

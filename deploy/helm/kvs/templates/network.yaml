@@ -12,6 +12,20 @@ spec:
     app.kubernetes.io/component: storage
   ports:
     - {name: api, port: 9200}
+{{- if (.Values.redis).enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-redis
+  labels: {{- include "kvs.labels" . | nindent 4 }}
+spec:
+  selector:
+    {{- include "kvs.selector" . | nindent 4 }}
+    app.kubernetes.io/component: storage
+  ports:
+    - {name: redis, port: 6379}
+{{- end }}
 {{- with .Values.dashboard.ingress }}
 {{- if and .host (or $.Values.dashboard.replicas ($.Values.shop).enabled) }}
 ---
@@ -70,7 +84,7 @@ spec:
     {{- end }}
     {{- with .Values.networkPolicy.clients }}
     - from: {{- toYaml . | nindent 8 }}
-      ports: [{port: 9200}]
+      ports: [{port: 9200}{{ if ($.Values.redis).enabled }}, {port: 6379}{{ end }}]
     {{- end }}
     {{- if .Values.monitoring.enabled }}
     - from: # the Prometheus operator gives its pods this label; they are usually in another namespace
