@@ -5,6 +5,7 @@
 import { call, Problem } from './http.ts';
 import { itemName, keyBytes, type ItemName, type Page } from './items.ts';
 import { percent, readable } from '../lib/items/keys.ts';
+import { usePoll } from './poll.ts';
 import type { Item } from './types.ts';
 
 const SHOWN = 50;
@@ -156,6 +157,20 @@ export async function loadCollection(
   const [count, first] = replies(new Uint8Array(await answer.arrayBuffer()));
 
   return { count: Number(count), rows: kind.rows(first as Reply[]).slice(0, SHOWN) };
+}
+
+/* The number of keys of a database of Redis, whose items also include parts and scripts. It is
+ * undefined for other tables, and where the servers lack the procedure. */
+export function useKeyCount(table: string | null): number | undefined {
+  const load = async () => {
+    const answer = await call('POST', `/v1/tables/${table}/procedures/redis/read`, {
+      body: 'DBSIZE',
+    });
+
+    return Number(replies(new Uint8Array(await answer.arrayBuffer()))[0]);
+  };
+
+  return usePoll(/^redis-\d+$/.test(table ?? '') ? `keys of ${table}` : null, 5000, load).data;
 }
 
 export function curlOfCollection(endpoint: string, table: string, name: ItemName, kind: Kind) {

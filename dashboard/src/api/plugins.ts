@@ -8,7 +8,7 @@ import type { ClusterMap, OptionValue, Plugin, PluginOption } from './types.ts';
 export interface Server {
   id: string;
   part: 'metadata' | 'storage' | 'both';
-  plugins: Plugin[] | null; // null: the server is down
+  plugins: Plugin[] | null; // null: the server did not respond
   options?: PluginOption[]; // of the server itself, not of its plugins
 }
 
@@ -68,11 +68,11 @@ export function serversText(ids: string[], servers: Server[]): string {
   return `${ids.length} ${parts.size === 1 && !parts.has('both') ? [...parts][0] + ' ' : ''}servers`;
 }
 
-/* The sentence about servers that are down, or "". */
+/* The sentence about servers that did not respond, or "". They may be up, and still catching up. */
 export function silent(servers: Server[]): string {
   const ids = servers.filter((s) => !s.plugins).map((s) => s.id);
 
-  return ids.length > 0 ? ` ${listed(ids)} ${ids.length === 1 ? 'is' : 'are'} down.` : '';
+  return ids.length > 0 ? ` There is no response from ${listed(ids)}.` : '';
 }
 
 export const optionText = (value: OptionValue = '') =>

@@ -166,6 +166,9 @@ export interface Archive {
   server: string;
   to: string;
   late: boolean;
+  forked?: boolean; // it has a second history
+  keep_ms?: number;
+  bytes?: number;
   error?: string; // of the last attempt
   tables: { name: string; from?: number; until?: number; backup_at?: number }[];
 }

@@ -98,7 +98,7 @@ function troubles(
     return refuse > 0 ? { n: refuse, severity: 'bad' } : { n: behind, severity: 'warn' };
   }
   if (page === 'archive') {
-    return { n: subjectsOf(c, 'archive_late').length, severity: 'warn' };
+    return { n: subjectsOf(c, 'archive_late', 'archive_forked').length, severity: 'warn' };
   }
   return page === 'jobs' ? { ...none, n: c.jobs_running ?? 0 } : none;
 }

@@ -6,12 +6,13 @@ import type { Figures } from '../api/tables.ts';
 import type { Severity, Table } from '../api/types.ts';
 import { RANK } from './cluster/map.ts';
 
-export type Column = 'name' | 'partitions' | 'items' | 'memory' | 'reads' | 'writes';
+export type Column = 'name' | 'replicas' | 'partitions' | 'items' | 'memory' | 'reads' | 'writes';
 
 const VALUES: Record<
   Exclude<Column, 'name'>,
   (t: Table, f?: Figures) => number | null | undefined
 > = {
+  replicas: (t) => t.replication_factor,
   partitions: (t) => t.partitions,
   items: (_, f) => f?.sums.items,
   memory: (_, f) => f?.sums.memory,
@@ -19,7 +20,8 @@ const VALUES: Record<
   writes: (_, f) => f?.writes,
 };
 
-export const needsFigures = (column: Column) => column !== 'name' && column !== 'partitions';
+export const needsFigures = (column: Column) =>
+  !['name', 'replicas', 'partitions'].includes(column);
 
 export function sorted(
   tables: Table[],

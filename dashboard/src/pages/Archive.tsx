@@ -8,7 +8,7 @@ import { Head } from '../components/Head.tsx';
 import { Icon } from '../components/Icon.tsx';
 import { Loaded } from '../components/State.tsx';
 import { now } from '../lib/connection.ts';
-import { moment, sentence, span } from '../lib/format.ts';
+import { bytes as size, moment, sentence, span } from '../lib/format.ts';
 import { href } from '../lib/route.ts';
 
 const SETTINGS = `plugins:
@@ -47,17 +47,25 @@ function Rows({ tables }: { tables: Report['tables'] }) {
   );
 }
 
-function One({ server, to, late, error, tables }: Report) {
+function One({ server, to, late, forked, error, keep_ms, bytes, tables }: Report) {
   return (
     <section>
       <h2>
         {server} archives to <code>{to}</code>
       </h2>
+      {keep_ms && (
+        <p class="quiet">
+          It keeps the last {span(keep_ms)}
+          {bytes && `, and takes about ${size(bytes)}`}.
+        </p>
+      )}
       {(late || error) && (
         <p class="harm">
           <Icon name="warn" label="Warning:" />{' '}
-          {late && <b>The archive is late: recent changes or backups are missing from it. </b>}
-          {error && `The last attempt failed. ${sentence(error)}`}
+          {late && !forked && (
+            <b>The archive is late: recent changes or backups are missing from it. </b>
+          )}
+          {error && `${forked ? '' : 'The last attempt failed. '}${sentence(error)}`}
         </p>
       )}
       {tables.length > 0 ? <Rows tables={tables} /> : <p class="quiet">It has no tables yet.</p>}

@@ -5,7 +5,7 @@
 import { useSignal, type Signal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { useChanges } from '../api/changes.ts';
-import { isPart, kindOf, withoutParts } from '../api/collections.ts';
+import { isPart, kindOf, useKeyCount, withoutParts } from '../api/collections.ts';
 import {
   itemBytes,
   itemName,
@@ -326,10 +326,18 @@ export function Items() {
     mode.value = ''; // a new search closes the form, which was for the previous results
   }, [searchOf(route.value.raw)]);
   const sums = useFigures(table?.name ?? null)?.sums;
+  const keys = useKeyCount(table?.name ?? null);
 
   return (
     <>
-      <Head title="Items" text={table && sums?.whole && `${count(sums.items)} in ${table.name}.`}>
+      <Head
+        title="Items"
+        text={
+          table &&
+          sums?.whole &&
+          `${keys === undefined ? count(sums.items) : many(keys, 'key')} in ${table.name}.`
+        }
+      >
         {table && may('writer') && (
           <>
             {act('new', 'New item')}

@@ -3,9 +3,10 @@
  * The list of tables with their size and requests, and the selected table next to it. */
 import type { ComponentChildren } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
+import { useKeyCount } from '../api/collections.ts';
 import { usePoll } from '../api/poll.ts';
 import { figureText, useAllFigures, useFigures } from '../api/tables.ts';
-import type { ClusterMap, Severity, Table } from '../api/types.ts';
+import type { Archive, ClusterMap, Severity, Table } from '../api/types.ts';
 import { RestoreForm } from '../components/tables/Backup.tsx';
 import { Beside } from '../components/Beside.tsx';
 import { Find } from '../components/Find.tsx';
@@ -27,6 +28,7 @@ const ROW_HEIGHT = 33;
 const COLUMNS: [Column, string][] = [
   ['name', 'Table'],
   ['partitions', 'Partitions'],
+  ['replicas', 'Replicas'],
   ['items', 'Items'],
   ['memory', 'Memory'],
   ['reads', 'Reads/s'],
@@ -37,13 +39,19 @@ const WORDS = { bad: 'Unavailable:', warn: 'Degraded:', info: '' };
 interface RowProps {
   table: Table;
   severity: Severity;
+  unarchived: boolean;
   chosen: boolean;
   stop: boolean; // where the Tab key stops
 }
 
-function Row({ table, severity, chosen, stop }: RowProps) {
+function Row({ table, severity, unarchived, chosen, stop }: RowProps) {
   const row = useRef<HTMLAnchorElement>(null);
-  const f = useFigures(useSeen(row) ? table.name : null);
+  const seen = useSeen(row) ? table.name : null;
+  const f = useFigures(seen);
+  const keys = useKeyCount(seen);
+  const notes = [table.when_full === 'evict' && 'cache', unarchived && 'not archived'].filter(
+    Boolean,
+  );
 
   return (
     <a
@@ -57,9 +65,11 @@ function Row({ table, severity, chosen, stop }: RowProps) {
     >
       <span>
         {severity !== 'info' && <Icon name={severity} label={WORDS[severity]} />} {table.name}
+        {notes.length > 0 && <small> {notes.join(', ')}</small>}
       </span>
       <span class="num">{count(table.partitions)}</span>
-      <span class="num">{figureText(f, 'items')}</span>
+      <span class="num">{table.replication_factor}</span>
+      <span class="num">{keys === undefined ? figureText(f, 'items') : many(keys, 'key')}</span>
       <span class="num">{figureText(f, 'memory')}</span>
       <span class="num">{figureText(f, 'reads')}</span>
       <span class="num">{figureText(f, 'writes')}</span>
@@ -71,6 +81,13 @@ function List({ tables, chosen }: { tables: Table[]; chosen: string }) {
   const find = text(route.value, 'find');
   const sort = (text(route.value, 'sort') || 'name') as Column;
   const map = usePoll<ClusterMap>('/v1/metadata').data;
+  const archives = usePoll<{ archives: Archive[] }>('/v1/cluster/archives', 5000).data?.archives;
+  const archived = useMemo(
+    () =>
+      archives &&
+      new Set(archives.flatMap((a) => a.tables.filter((t) => t.from).map((t) => t.name))),
+    [archives],
+  );
   const figures = useAllFigures(needsFigures(sort));
   const worst = useMemo(() => (map ? worstOf(map) : new Map<string, Severity>()), [map]);
   const list = useMemo(
@@ -116,6 +133,7 @@ function List({ tables, chosen }: { tables: Table[]; chosen: string }) {
               key={t.id}
               table={t}
               severity={worst.get(t.name) ?? 'info'}
+              unarchived={archived?.has(t.name) === false}
               chosen={t.name === chosen}
               stop={t === list[0] || t.name === chosen}
             />

@@ -69,3 +69,11 @@ test('parts are hidden until they are asked for; neither they nor heads can be e
   await page.getByRole('link', { name: 'Hide them' }).click();
   await until(6, () => page.locator('[data-row]').count());
 });
+
+test('a database counts its keys, not the items that hold them', async () => {
+  const { page } = await stage.open('viewer', ITEMS);
+
+  await page.getByText('6 keys in redis-0.').waitFor();
+  await page.goto(stage.address('tables'));
+  await page.getByRole('link', { name: /^redis-0 .* 6 keys / }).waitFor();
+});

@@ -13,7 +13,7 @@ const folder = mkdtempSync(join(tmpdir(), 'kvs-pages-'));
 const archive = join(folder, 'archive');
 const stage = new Stage(() =>
   startKvsd('standalone-1', 'standalone.yaml', [
-    `plugins.service.backup={to: ${archive}, changes_every: 200ms, late_after: 2s}`,
+    `plugins.service.backup={to: ${archive}, tables: [orders-*, full], changes_every: 200ms, late_after: 2s}`,
   ]),
 );
 let client: ReturnType<typeof setInterval> | undefined;
@@ -35,10 +35,15 @@ const item = (table: string, key: string, method = 'GET') =>
 
 test('the archive shows what can be restored, and is loud when it is late', async () => {
   await stage.ask('/v1/tables', 'POST', { name: 'orders-of-all-northern-shops', partitions: 12 });
+  await stage.ask('/v1/tables', 'POST', { name: 'sessions', partitions: 1, when_full: 'evict' });
   const { page, errors } = await stage.open('viewer', 'archive');
 
   await page.getByRole('row', { name: /orders.* ago/ }).waitFor();
   expect(await page.locator('.command pre').textContent()).toContain(`kvsctl restore ${archive} `);
+  await page.getByText(/It keeps the last 14 d.*, and takes about \d/).waitFor();
+  await page.goto(stage.address('tables'));
+  await page.getByRole('link', { name: /^sessions cache, not archived 1 1 / }).waitFor();
+  await page.getByRole('link', { name: /^orders-of-all-northern-shops 12 1 / }).waitFor();
   renameSync(archive, `${archive}.away`);
   writeFileSync(archive, 'not a folder');
   await page.goto(stage.address('overview'));
@@ -68,5 +73,6 @@ test('a table shows its requests, errors and hits', async () => {
 testLooks('while writes fail', stage, [
   ['overview', 'text=Errors per second'],
   ['archive', '.harm'],
+  ['tables', 'text=cache, not archived'],
   ['tables?table=full', 'dd:text-matches("%$")'],
 ]);

@@ -295,7 +295,7 @@ test('servers that differ are told, except where they must', () => {
   expect(silent(servers)).toBe('');
   servers.push({ id: 'd', part: 'storage', plugins: null });
   expect(serversText(['a', 'b', 'c'], servers)).toBe('3 storage servers');
-  expect(silent(servers)).toBe(' d is down.');
+  expect(silent(servers)).toBe(' There is no response from d.');
 });
 
 test('values of options are read as they are meant', () => {

@@ -60,3 +60,12 @@ test('several subjects are told in one sentence', () => {
     'a and b joined the cluster',
   ]);
 });
+
+test('a setting and a table that change together stay apart', () => {
+  const changed = (id: number, kind: string) => ({ ...event(id, `x${id}`, 'was changed'), kind });
+
+  expect(storiesOf([changed(1, 'setting'), changed(2, 'table')]).map((s) => toldOf(s)[0])).toEqual([
+    'Table x2',
+    'Setting x1',
+  ]);
+});

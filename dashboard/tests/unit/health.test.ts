@@ -290,3 +290,20 @@ test('much that is wrong at once is few rows: servers first, partitions by table
   );
   expect(rows[1]!.address).toBe('#partitions?show=offline');
 });
+
+test('a second history in the archive is named, and leads to its page', () => {
+  const c = { ...healthy, reasons: [reason('m1', 'archive_forked')] };
+
+  expect(verdict(c).title).toBe('The archive has a second history');
+  expect(causes(c)).toMatchObject([{ address: '#archive', act: 'Show the archive' }]);
+});
+
+test('servers that are catching up are not called down because the map is older', () => {
+  const nodes = ['b', 'c'].map((id) => ({ id, state: 'fenced' }));
+  const map = { ...tablesOf({}), nodes } as unknown as ClusterMap;
+  const reasons = [reason('b', 'behind'), reason('c', 'behind')];
+  const lost = [...reasons, reason('a', 'lost'), reason('d', 'lost')];
+
+  expect(verdict({ ...healthy, reasons }, map).title).toBe('b and c are catching up');
+  expect(verdict({ ...trouble({}, 1), reasons: lost }, map).title).toBe('a and d are down');
+});

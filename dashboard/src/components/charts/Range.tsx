@@ -41,8 +41,7 @@ export function RangeChoice({ past }: { past: Past }) {
       )}
       <span class="quiet">
         {past.began && `History begins at ${moment(past.began, now.value)}. `}
-        {silent.length > 0 &&
-          `${firstOf(silent, 3)} ${silent.length > 1 ? 'are down, so their' : 'is down, so its'} history is missing.`}
+        {silent.length > 0 && `No history has arrived from ${firstOf(silent, 3)}.`}
       </span>
     </div>
   );

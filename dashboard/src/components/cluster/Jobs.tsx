@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 import { callJson } from '../../api/http.ts';
-import type { Job } from '../../api/types.ts';
+import type { Partitions } from '../../api/partitions.ts';
+import { usePoll } from '../../api/poll.ts';
+import type { ClusterMap, Job } from '../../api/types.ts';
 import { may } from '../../lib/access.ts';
-import { count, many } from '../../lib/format.ts';
+import { copyOf, isMovedBy, progressOf, type Copy } from '../../lib/cluster/jobs.ts';
+import { now } from '../../lib/connection.ts';
+import { bytes, count, many, span } from '../../lib/format.ts';
 import { Act } from '../Act.tsx';
 
 const UNITS: Record<string, string> = {
@@ -10,6 +14,35 @@ const UNITS: Record<string, string> = {
   replicate: 'partition',
   balance: 'partition',
 };
+
+async function loadCopies(job: Job): Promise<Copy[]> {
+  const map = await callJson<ClusterMap>('GET', '/v1/metadata');
+  const names = new Map(map.tables.map((t) => [t.id, t.name]));
+  const moved = map.partitions.filter((p) => isMovedBy(job, names.get(p.table)!, p.partition, p));
+  const copies = [...new Set(moved.map((p) => names.get(p.table)!))].map(async (table) => {
+    const { partitions } = await callJson<Partitions>('GET', `/v1/tables/${table}/partitions`);
+
+    return partitions.filter((p) => isMovedBy(job, table, p.id, p)).map(copyOf);
+  });
+
+  return (await Promise.all(copies)).flat();
+}
+
+function Running({ job }: { job: Job }) {
+  const copies = usePoll(`copies of ${job.id}`, 2000, () => loadCopies(job)).data ?? [];
+  const { share, leftMs } = progressOf(job, copies, now.value);
+  const sum = (what: keyof Copy) => copies.reduce((n, c) => n + c[what], 0);
+
+  return (
+    <>
+      {sum('total') > 0 && `; now copying ${bytes(sum('done'))} of ${bytes(sum('total'))}`}
+      {leftMs && `; about ${span(leftMs)} left`}
+      <div class="progress">
+        <i style={{ width: `${share * 100}%` }} />
+      </div>
+    </>
+  );
+}
 
 export function JobProgress({ job }: { job: Job }) {
   const { total, left } = job.progress;
@@ -20,11 +53,7 @@ export function JobProgress({ job }: { job: Job }) {
       {total === 0
         ? `There was no ${unit} to move`
         : `${count(total - left)} of ${many(total, unit)} moved`}
-      {job.state === 'running' && (
-        <div class="progress">
-          <i style={{ width: `${total ? ((total - left) / total) * 100 : 0}%` }} />
-        </div>
-      )}
+      {job.state === 'running' && <Running job={job} />}
     </>
   );
 }

@@ -4,6 +4,7 @@
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
+import { useKeyCount } from '../../api/collections.ts';
 import { callJson } from '../../api/http.ts';
 import { refresh, usePoll } from '../../api/poll.ts';
 import { figureText, useFigures, type Figures } from '../../api/tables.ts';
@@ -80,11 +81,16 @@ function Traffic({ table, figures: { rates } }: { table: Table; figures: Figures
 
 function Facts({ table }: { table: Table }) {
   const f = useFigures(table.name);
+  const keys = useKeyCount(table.name);
 
   return (
     <>
       <dl class="facts">
-        <Fact name="Items">{figureText(f, 'items')}</Fact>
+        {keys === undefined ? (
+          <Fact name="Items">{figureText(f, 'items')}</Fact>
+        ) : (
+          <Fact name="Keys">{count(keys)}</Fact>
+        )}
         <Fact name="Memory">{figureText(f, 'memory')}</Fact>
         <Fact name="Reads per second">{figureText(f, 'reads')}</Fact>
         <Fact name="Writes per second">{figureText(f, 'writes')}</Fact>

@@ -33,6 +33,10 @@ const TEXTS: Record<string, Text> = {
     one: 'is late with the archive: recent changes or backups are missing from it.',
     many: 'are late with their archives: recent changes or backups are missing from them.',
   },
+  archive_forked: {
+    one: 'has a second history in its archive. If a copy of this cluster writes to it, give the copy another archive.',
+    many: 'have second histories in their archives. If a copy of this cluster writes to them, give the copy another archive.',
+  },
   behind: { many: 'are catching up.' },
   draining: { many: 'are being drained.' },
   'warn memory': {
@@ -70,7 +74,7 @@ function restartText(unit: string, names: string[], map: ClusterMap | undefined)
 const kindOf = (r: Reason) => [r.code ?? '', `${r.severity} ${r.code}`].find((kind) => TEXTS[kind]);
 
 function pageOf({ code, subject }: Reason, map: ClusterMap | undefined) {
-  if (code === 'archive_late') {
+  if (code === 'archive_late' || code === 'archive_forked') {
     return 'archive';
   }
   if (code === 'no_quorum' || code === 'member_lost') {

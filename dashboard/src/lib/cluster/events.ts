@@ -37,7 +37,7 @@ export function storiesOf(events: Event[]): Story[] {
     .sort((a, b) => b.at - a.at || b.id - a.id);
 
   for (const e of told) {
-    const key = `${e.severity} ${e.text}`;
+    const key = `${e.kind} ${e.severity} ${e.text}`;
     const same = open.get(key);
 
     if (same && same.oldest - e.at < SAME_TIME_MS) {

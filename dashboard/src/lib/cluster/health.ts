@@ -36,7 +36,11 @@ const who = (c: Cluster, names: string[], n = names.length) =>
     : `${n === c.nodes.total && n > 1 ? 'All' : `${n} of`} ${many(c.nodes.total, 'storage server')}`;
 
 function downText(c: Cluster, map: ClusterMap | undefined, n: number): string {
-  const names = map?.nodes.filter((node) => node.state === 'fenced').map((node) => node.id) ?? [];
+  const lost = subjectsOf(c, 'lost'); // the map may be older, and name servers that are back
+  const names =
+    lost.length > 0
+      ? lost
+      : (map?.nodes.filter((node) => node.state === 'fenced').map((node) => node.id) ?? []);
 
   return `${who(c, names, n)} ${verb(n, 'is', 'are')} down`;
 }
@@ -156,6 +160,9 @@ function warning(c: Cluster, map: ClusterMap | undefined, down: number): Verdict
     if (names.length > 0) {
       return warn(`${who(c, names)} ${verb(names.length, 'is', 'are')} ${text}`, ALL_WORK);
     }
+  }
+  if (subjectsOf(c, 'archive_forked').length > 0) {
+    return warn('The archive has a second history', ALL_WORK);
   }
   if (subjectsOf(c, 'archive_late').length > 0) {
     return warn('The archive is late', ALL_WORK);
