@@ -33,8 +33,11 @@ row "PUT durable into a full cache, compared with a table that has room" "$(of f
 
 limit=$((128 << 20)) resp_port=$(free_port)
 pressure() { /usr/bin/python3 "$(dirname "$0")/programs/cache_pressure.py" "$1" 1 "$2" $limit; } # PORT PID
-start_kvsd bounded --set "plugins.transport.resp.listen=127.0.0.1:$resp_port" --set 'plugins.procedure.redis={}' \
-    --set plugins.service.storage.memory_limit=$limit
+peak_kib() { awk '/^VmHWM/ { print $2 }' "/proc/$kvs_pid/status"; }
+bounded=(--set "plugins.transport.resp.listen=127.0.0.1:$resp_port" --set 'plugins.procedure.redis={}'
+    --set "plugins.service.storage.memory_limit=$limit")
+start_kvsd bounded "${bounded[@]}"
+idle_kib=$(peak_kib)
 curl -sf "http://127.0.0.1:$kvs_port/v1/tables" -H 'Content-Type: application/json' \
     -d '{"name":"redis-1","partitions":1,"when_full":"evict"}' >/dev/null
 start_redis bounded-redis --save '' --maxmemory $limit --maxmemory-policy allkeys-lru
@@ -44,3 +47,8 @@ read -r refused_there theirs < <(pressure "$redis_port" "$redis_pid")
 row "writes of up to 8 MB that a full cache of 128 MiB refuses, compared with $redis" "$refused" "$refused_there" "" "0"
 row "its resident memory as a multiple of the limit, after values have grown" "$ours" "$theirs" \
     "$(ratio "$ours" "$theirs")" "at most 1.33 times the limit"
+kill -KILL "$kvs_pid"
+stop "$kvs_pid" 2>/dev/null
+start_kvsd bounded "${bounded[@]}"
+row "the same at its peak, during a restart after a crash" "$(ratio $(($(peak_kib) - idle_kib)) $((limit >> 10)))" "" "" \
+    "at most 1.33 times the limit"

@@ -3,5 +3,8 @@
 if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_scripts(caches.py compare.py data.py limits.py LABELS short)
   kvs_scripts(sessions.py LABELS short threads)
+  if(NOT KVS_SANITIZE) # it measures the allocator
+    kvs_scripts(restarts.py)
+  endif()
   kvs_scripts(cluster.sh ALONE)
 endif()
