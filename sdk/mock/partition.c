@@ -234,7 +234,8 @@ struct kvs_mock_partition *kvs_mock_partition_new(struct kvs_mock *m)
                               .count = txn_count,
                               .pace = txn_pace,
                               .writes_max = KVS_UNIT_WRITES_MAX,
-                              .size_max = KVS_UNIT_SIZE_MAX};
+                              .size_max = KVS_UNIT_SIZE_MAX,
+                              .value_size_max = KVS_VALUE_SIZE_MAX};
     return p;
 }
 

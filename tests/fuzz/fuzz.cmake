@@ -25,7 +25,8 @@ endfunction()
 
 # All plugins export the same symbol. It is renamed here, so that two plugins can be linked into one program.
 add_library(fuzz-btree OBJECT ${CMAKE_SOURCE_DIR}/plugins/index/btree/btree.c
-  ${CMAKE_SOURCE_DIR}/plugins/index/btree/node.c ${CMAKE_SOURCE_DIR}/plugins/index/btree/read.c)
+  ${CMAKE_SOURCE_DIR}/plugins/index/btree/node.c ${CMAKE_SOURCE_DIR}/plugins/index/btree/read.c
+  ${CMAKE_SOURCE_DIR}/plugins/index/btree/finger.c)
 target_compile_definitions(fuzz-btree PRIVATE kvs_plugin_entry=fuzz_btree_entry)
 add_library(fuzz-lz4 OBJECT ${CMAKE_SOURCE_DIR}/plugins/compression/lz4/lz4.c)
 target_compile_definitions(fuzz-lz4 PRIVATE kvs_plugin_entry=fuzz_lz4_entry)

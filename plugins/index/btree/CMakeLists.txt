@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: MIT
-kvs_plugin(KIND index NAME btree SOURCES btree.c node.c read.c)
+kvs_plugin(KIND index NAME btree SOURCES btree.c finger.c node.c read.c)

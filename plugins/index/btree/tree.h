@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * The tree, the way to a key, and the weights of nodes: what btree.c and read.c share. */
+ * The tree, the way to a key, and the weights of nodes: what the files of this plugin share. */
 #ifndef BTREE_TREE_H
 #define BTREE_TREE_H
 
 #include "node.h"
 
-#define DEPTH_MAX 16u
+#define DEPTH_MAX    16u
+#define FINGER_COUNT 4u
 
 struct kvs_index_map {
     const struct kvs_host *host;
@@ -14,6 +15,8 @@ struct kvs_index_map {
     struct head *root; /* NULL if the map is empty */
     uint64_t count, memory;
     int (*is_counted)(void *arg, const void *entry); /* NULL: all entries are */
+    uint64_t shape;          /* counts the nodes that were created or freed */
+    struct fingers *fingers; /* NULL while the map is small */
 };
 
 /* The path from the root to a leaf. In step[i], it continues with child `at` of `node`. */
@@ -25,6 +28,22 @@ struct path {
     } step[DEPTH_MAX];
     struct leaf *leaf;
 };
+
+/* The place of a key. Its path is valid until a node is created or freed. */
+struct finger {
+    uint64_t shape; /* that of the map when the path was found */
+    uint32_t at;    /* in the leaf */
+    struct path path;
+};
+
+struct fingers {
+    uint32_t oldest, hashes[FINGER_COUNT];
+    struct finger fingers[FINGER_COUNT];
+};
+
+/* Finds where a key is or belongs, in a map that is not empty. The result may be in `room`. */
+struct finger *locate(const struct kvs_index_map *m, struct kvs_slice key, struct finger *room,
+                      int *ret_exact);
 
 /* Finds the leaf that contains the key, or into which it would be inserted. */
 static inline struct leaf *descend(const struct kvs_index_map *m, struct kvs_slice key,

@@ -63,7 +63,8 @@ static void reply_failure(struct request *r)
         break;
     case KVS_ETOOBIG:
         reply_error(&r->out, "ERR string exceeds maximum allowed size: see max_value_bytes of the "
-                             "table, which may be up to 16MiB");
+                             "table. With 16MiB there, only APPEND, SETRANGE and the commands for "
+                             "bits go up to 512MiB");
         break;
     case KVS_ETOOMANY:
         reply_error(&r->out,

@@ -63,6 +63,7 @@ struct database {
     const struct kvs_host *host;
     uint64_t random;       /* for kvs_random_next */
     uint64_t id;           /* random: another leader has another one */
+    uint32_t has_advised;  /* the log has told of split_above_bytes */
     uint64_t stream_block; /* CONFIG SET stream-node-max-entries */
     size_t output_size; /* of the last pipeline if that was cut for its size: its rest comes next */
     struct cleaner *cleaner;

@@ -49,7 +49,7 @@ struct fact {
     const char *name, *value;
 };
 
-#define FACTS_MAX (KVS_INDEX_COUNT_MAX + 4u)
+#define FACTS_MAX (KVS_INDEX_COUNT_MAX + 5u)
 
 /* Prints two columns of facts. Unused cells have the name "". */
 static void put_facts(struct ctl *ctl, const struct fact *left, const struct fact *right,
@@ -83,7 +83,7 @@ static void show_facts(struct ctl *ctl, const json_t *table)
 {
     static const struct fact USUAL[] = {
         {"index", "btree"}, {"compression", "lz4"}, {"unclean_recovery", "manual"}};
-    static const char *const LIMITS[] = {"max_items", "max_bytes"};
+    static const char *const LIMITS[] = {"max_items", "max_bytes", "split_above_bytes"};
     struct fact left[FACTS_MAX], right[FACTS_MAX];
     size_t l = 0, r = 0, i;
     const json_t *o;
@@ -171,6 +171,8 @@ static const struct option_row CREATE_OPTIONS[] = {
     {"max-value-bytes", "1MiB", "refuse larger values", OPTION_BYTES},
     {"max-items", "N", "limit for the whole table; 0: none", OPTION_NUMBER},
     {"max-bytes", "1GiB", "limit for the whole table; 0: none", OPTION_BYTES},
+    {"split-above-bytes", "16KiB",
+     "keep longer Redis strings in pieces,\nonce a part of them is changed", OPTION_BYTES},
     {"when-full", "refuse|evict",
      "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
     {"keys", "btree|hash", "hash: less memory, but items cannot be listed", OPTION_CHOICE},
@@ -194,6 +196,8 @@ static const struct option_row CHANGE_OPTIONS[] = {
     {"max-value-bytes", "1MiB", "refuse larger values", OPTION_BYTES},
     {"max-items", "N", "limit for the whole table; 0: none", OPTION_NUMBER},
     {"max-bytes", "1GiB", "limit for the whole table; 0: none", OPTION_BYTES},
+    {"split-above-bytes", "16KiB",
+     "keep longer Redis strings in pieces,\nonce a part of them is changed", OPTION_BYTES},
     {"when-full", "refuse|evict",
      "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
     {"unclean-recovery", "manual|balanced|proactive",

@@ -18,6 +18,7 @@ import ports  # world.py has added its folder
 
 COMMANDS_PER_SEED = 4000
 FAR = 4000000000
+LARGE = 100_000
 
 # Words in lower case stand for arguments; [..] is optional, (..)+ is repeated, and a|b is a choice.
 FAMILIES = {
@@ -30,6 +31,12 @@ FAMILIES = {
         BITOP AND|OR|XOR key (key)+; BITOP NOT key key; BITFIELD_RO key (GET field offset)+
         BITFIELD key ([OVERFLOW WRAP|SAT|FAIL] SET|INCRBY field offset amount)+ [GET field offset]
         BITCOUNT bits index index [BYTE|BIT]; BITPOS bits 0|1 [index]; BITPOS bits 0|1 index index [BYTE|BIT]""",
+    "pieces": """
+        SETRANGE key place value; SETRANGE key place block; APPEND key value|block; SETBIT key bit 0|1; GETBIT key bit; GET key
+        GETRANGE key place place; STRLEN key; MGET key key; BITCOUNT key; BITOP AND|OR|XOR key key key; BITOP NOT key key
+        SETBIT map bit 1; SETRANGE map place block; BITCOUNT map place bit [BYTE|BIT]; BITPOS bits 0|1 place bit BIT
+        BITOP OR bits bits map; BITPOS bits 0|1 [place]; BITFIELD key SET|INCRBY field bit amount GET field bit
+        SET key value [NX] [GET]; GETSET key number; GETDEL key; INCR key""",
     "hash": """
         HSET key (member value)+; HSET key (member number)+; HMSET key (member value)+; HSETNX key member value
         HGET key member; HMGET key (member)+; HDEL key (member)+; HEXISTS key member; HLEN key; HSTRLEN key member
@@ -77,6 +84,12 @@ FAMILIES = {
 }
 ANY = """DEL|UNLINK|EXISTS|TOUCH key [key]; TYPE key; RENAME|RENAMENX key key; COPY key key [REPLACE]; PERSIST key
     EXPIREAT key far|far|far|1 [NX|XX|GT|LT]; EXPIRETIME|PEXPIRETIME key; KEYS pattern; DBSIZE"""
+# For collections of LARGE members, in this order.
+OF_LARGE = """ZREVRANK z some; ZCOUNT z some +inf; ZRANGE z 500 510 REV; ZRANGEBYSCORE z 9 +inf LIMIT some 3; ZUNIONSTORE u 2 z s
+    ZREMRANGEBYSCORE u 70 70000; ZRANK u 99999; ZREMRANGEBYRANK z 5 -6; ZRANGE z 0 -1 WITHSCORES; ZRANGE u 60 80 WITHSCORES
+    SINTERCARD 2 s t; SDIFFSTORE d s t; SINTERCARD 2 d t; ZINTERCARD 2 u t; LREM l 1 some; LINDEX l some; LINDEX l last
+    LINSERT l BEFORE 50000 x; LTRIM l 20000 -30000; LRANGE l 29990 30010; LPOP l 40000; COPY h copy; HGET copy some; HLEN copy
+    SETBIT map 4294967295 1; SETBIT map some 1; BITCOUNT map; BITPOS map 1 20000; STRLEN map; GETRANGE map -3 -1"""
 UNORDERED = {"HKEYS", "HVALS", "HRANDFIELD", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SRANDMEMBER", "SPOP", "KEYS"}
 SCRIPT = "return {redis.pcall(unpack(ARGV))}"
 
@@ -126,6 +139,11 @@ class Generator:
             "far": lambda: FAR + r.randrange(3),
             "field": lambda: r.choice(("u1", "u8", "i8", "u13", "i17", "u63", "i64", "u64")),
             "offset": lambda: r.choice((0, 3, 70, "#1", "#2")),
+            "place": lambda: max(0, r.randrange(6) * 1024 + r.randrange(-4, 4)),
+            "bit": lambda: max(0, r.randrange(6) * 8192 + r.randrange(-70, 70)),
+            "block": lambda: r.choice((b"\0", b"\xff", b"ab")) * r.choice((700, 1024, 2500)),
+            "some": lambda: r.randrange(LARGE),
+            "last": lambda: -1 - r.randrange(LARGE),
             "pattern": lambda: r.choice(("*", "k*", "k[12]", "k[^1]", "?2", "k\\1", "*3", "[a-l]*")),
             "group": lambda: r.choice(("g1", "g1", "g1", "g2", "", "g" * 600)),
             "consumer": lambda: r.choice(("alice", "bob", "", b"\0\xff", "c" * 600)),
@@ -257,6 +275,15 @@ def compare(seed, ours, theirs):
                   f"  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
 
 
+def compare_large(ours, theirs):
+    generator, numbers = Generator(0), range(LARGE)
+    pairs = [word for i in numbers for word in (i * 7919 % LARGE, i)]
+    commands = [["FLUSHALL"], ["ZADD", "z", *pairs], ["HSET", "h", *pairs], ["SADD", "s", *numbers], ["RPUSH", "l", *numbers],
+                ["SADD", "t", *range(0, 3 * LARGE, 3)], *(generator.expand(template.split()) for template in parts(OF_LARGE))]
+    for command, got, expected in zip(commands, ours.pipeline(commands), theirs.pipeline(commands)):
+        check(plain(got) == plain(expected), f"{command[:9]}\n  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
+
+
 def exchange_sketches(ours, theirs):
     """Each goes on with the HyperLogLog of the other, sparse and dense."""
     for count in (0, 1, 100, 1500, 5000, 100_000):
@@ -274,6 +301,8 @@ def main():
     first, count = [int(n) for n in sys.argv[3:]] + [0, 4 * len(FAMILIES)][len(sys.argv) - 3:]
     server, theirs = Server(PATIENT), reference()
     ours = server.client()
+    compare_large(ours, theirs)
+    server.send("PATCH", "/v1/tables/redis-0", {"split_above_bytes": 2000})
     for seed in range(first, first + count):
         compare(seed, ours, theirs)
     exchange_sketches(ours, theirs)

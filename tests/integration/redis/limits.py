@@ -55,7 +55,7 @@ def unknown_commands_are_counted():
 def units_that_are_too_large_are_undone():
     r.refuses("maximum allowed size", "MSET", "kept", 2, "k" * (16 << 20), 1)
     r.gives(None, "GET", "k" * (16 << 20))
-    r.refuses("maximum allowed size", "SETRANGE", "kept", 16 << 20, "x")
+    r.refuses("maximum allowed size", "SETRANGE", "kept", 512 << 20, "x")
     r.gives("OK", "SET", "large", b"x" * (16 << 20))
     replies = r.pipeline([["MULTI"], ["INCR", "kept"], ["MGET", *["large"] * 5], ["EXEC"]])
     check("would exceed" in replies[-1], f"a huge reply: {str(replies)[:200]}")

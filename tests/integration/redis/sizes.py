@@ -51,6 +51,17 @@ def pops_in_a_script_pass_what_they_have_deleted():
     r.gives([b"%d" % (COUNT - 1002), b"%d" % (COUNT - 1001)], "EVAL", script, 1, "board", COUNT - 1002, "zpopmin")
 
 
+def strings_stay_items_unless_the_table_splits_them():
+    r.gives(0, "SETBIT", "map", 8 << 20, 1)
+    check(server.ask("GET", TABLE + "/items/map").body == bytes(1 << 20) + b"\x80", "the string as an item")
+    server.send("PATCH", TABLE, {"split_above_bytes": "16KiB"})
+    until(lambda: r("SETBIT", "map", 0, 0) == 0 and len(server.ask("GET", TABLE + "/items/map").body) < 100, "it is split")
+    before = server.metric("kvs_wal_write_bytes_total")
+    r.pipeline([["SETBIT", "map", i * 80000, 1] for i in range(100)])
+    check(server.metric("kvs_wal_write_bytes_total") - before < 1 << 20, "each change writes the whole string")
+    r.gives(101, "BITCOUNT", "map")
+
+
 def a_long_script_holds_up_only_its_database():
     busy, waiting, other = (server.client() for _ in range(3))
     other.pipeline([["SELECT", 1], ["SET", "n", 0]])
@@ -113,7 +124,9 @@ def the_limit_names_its_setting():
 
 large_commands_succeed()
 pops_in_a_script_pass_what_they_have_deleted()
+strings_stay_items_unless_the_table_splits_them()
 r = restart()
+r.gives(101, "BITCOUNT", "map")
 r.gives(COUNT, "ZCOUNT", "sum", "-inf", "+inf")
 r.gives(10, "ZCOUNT", "copy", "-inf", "+inf")
 a_long_script_holds_up_only_its_database()

@@ -8,7 +8,9 @@
 
 #include "commands.h"
 
-#define SLOTS_MIN 64u
+#define SLOTS_MIN    64u
+#define BESIDE_MAX   64u /* so many sources may be walked side by side */
+#define LOOKUP_STEPS 6u  /* finding a member costs about so many steps of a walk */
 
 enum operation { UNION, INTERSECTION, DIFFERENCE };
 enum result { REPLIED, STORED, COUNTED };
@@ -16,6 +18,9 @@ enum result { REPLIED, STORED, COUNTED };
 struct source {
     struct collection k;
     double weight;
+    /* For an intersection or a difference, if it is walked beside the source that is filtered. */
+    struct walk *beside;
+    int has_entry;
 };
 
 struct slot {
@@ -78,6 +83,7 @@ static int sources_open(struct algebra *a, uint32_t first)
         enum type type = value_find(c, key, &v) && v.type == TYPE_SET ? TYPE_SET : a->type;
 
         a->sources[i].weight = 1;
+        a->sources[i].beside = NULL;
         if (!collection_open(c, key, type, &a->sources[i].k)) {
             return 0;
         }
@@ -254,8 +260,25 @@ static void find_union(struct algebra *a)
     }
 }
 
+/* Finds the member at which the walk through another source is. Spread collections have the same
+ * order, so a walk beside that one only ever moves on. */
+static int source_find(struct source *s, const struct walk *at, struct kvs_slice *ret_value)
+{
+    int order = 1;
+
+    if (s->beside == NULL) {
+        return entry_get(&s->k, NAMED, at->name, ret_value);
+    }
+    while (s->has_entry && (order = walks_compare(s->beside, at)) < 0) {
+        s->has_entry = walk_next(s->beside);
+    }
+    *ret_value = s->beside->value;
+    return order == 0;
+}
+
 /* Whether a member of `own` belongs to the intersection or difference. Updates its score. */
-static int belongs(const struct algebra *a, const struct source *own, struct scored *m)
+static int belongs(const struct algebra *a, const struct source *own, const struct walk *at,
+                   struct scored *m)
 {
     for (struct source *s = a->sources; s < a->sources + a->count; s++) {
         struct kvs_slice value;
@@ -264,7 +287,7 @@ static int belongs(const struct algebra *a, const struct source *own, struct sco
             continue;
         }
         if (!call_spend(a->call, 1 + m->member.len / STEP_SIZE) ||
-            entry_get(&s->k, NAMED, m->member, &value) != (a->operation == INTERSECTION)) {
+            source_find(s, at, &value) != (a->operation == INTERSECTION)) {
             return 0;
         }
         if (a->operation == INTERSECTION) {
@@ -282,11 +305,18 @@ static void find_filtered(struct algebra *a)
     for (uint32_t i = 1; a->operation == INTERSECTION && i < a->count; i++) {
         own = a->sources[i].k.count < own->k.count ? &a->sources[i] : own;
     }
+    for (struct source *s = a->sources; s < a->sources + a->count && a->count <= BESIDE_MAX; s++) {
+        if (s != own && own->k.is_spread && s->k.is_spread &&
+            s->k.count < own->k.count * LOOKUP_STEPS &&
+            (s->beside = call_alloc(a->call, sizeof *s->beside)) != NULL) {
+            s->has_entry = walk_all(s->beside, &s->k, NAMED, 0);
+        }
+    }
     for (int more = walk_all(&w, &own->k, NAMED, 0);
          more && (a->limit == 0 || found_count(a) < (uint64_t)a->limit); more = walk_next(&w)) {
         struct scored m = {w.name, weighted(own, w.value)};
 
-        if (belongs(a, own, &m)) {
+        if (belongs(a, own, &w, &m)) {
             found_add(a, m);
         }
     }

@@ -31,9 +31,6 @@ void scans_free(struct database *db);
 
 /* Gives a string another value, with the same expiry and content type. */
 void string_change(struct call *c, const struct value *v, struct kvs_slice bytes);
-/* Returns a copy that is at least `len` bytes long, filled with zeros. Returns NULL if the unit has
- * failed. */
-char *string_grow(struct call *c, struct kvs_slice *bytes, uint64_t len);
 
 /* ---- blocking.c ------------------------------------------------------------------------------ */
 

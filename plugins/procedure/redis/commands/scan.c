@@ -277,7 +277,8 @@ static uint64_t reply_keys(struct call *c, const struct scan *s, struct kvs_slic
         struct kvs_slice key = redis_key(item_unwrap(at->item).key);
 
         if (is_wanted(c, s, key) && !s->has_unknown_type &&
-            (s->type == TYPE_NONE || s->type == type_of(&at->item))) {
+            (s->type == TYPE_NONE ||
+             strcmp(TYPES[s->type].name, TYPES[type_of(&at->item)].name) == 0)) {
             reply_bulk(c->out, key);
             count++;
         }

@@ -10,25 +10,7 @@ void string_change(struct call *c, const struct value *v, struct kvs_slice bytes
     struct kvs_txn_item item = v->item;
 
     item.value = bytes;
-    item_put(c, &item);
-}
-
-char *string_grow(struct call *c, struct kvs_slice *bytes, uint64_t len)
-{
-    char *copy;
-
-    len = len > bytes->len ? len : bytes->len;
-    copy =
-        call_check(c, len > KVS_VALUE_SIZE_MAX ? KVS_ETOOBIG : 0) ? call_alloc(c, len + 1) : NULL;
-    if (copy == NULL) {
-        return NULL;
-    }
-    if (bytes->len > 0) {
-        memcpy(copy, bytes->ptr, bytes->len);
-    }
-    memset(copy + bytes->len, 0, len - bytes->len);
-    *bytes = kvs_slice(copy, len);
-    return copy;
+    value_write(c, &item);
 }
 
 static void string_set(struct call *c, struct kvs_slice key, struct kvs_slice bytes,
@@ -65,16 +47,17 @@ void cmd_mget(struct call *c)
     reply_array(c->out, c->argc - 1);
     for (uint32_t i = 1; i < c->argc; i++) {
         (void)value_find(c, c->argv[i], &v);
+        value_join(c, &v);
         reply_string(c, &v);
     }
 }
 
 void cmd_strlen(struct call *c)
 {
-    struct value v;
+    struct string s;
 
-    if (value_open(c, c->argv[1], TYPE_STRING, &v)) {
-        reply_count(c->out, v.item.value.len);
+    if (string_open(c, c->argv[1], &s)) {
+        reply_count(c->out, s.len);
     }
 }
 
@@ -82,18 +65,18 @@ void cmd_getrange(struct call *c)
 {
     int64_t start, stop;
     uint64_t first, len;
-    struct value v;
+    struct string s;
 
     if (!arg_integer(c, 2, &start) || !arg_integer(c, 3, &stop) ||
-        !value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        !string_open(c, c->argv[1], &s)) {
         return;
     }
-    len = v.item.value.len;
+    len = s.len;
     if (stop < -(int64_t)len && (start >= 0 || start <= stop)) {
         stop = 0; /* unlike the ranges of lists */
     }
     len = indexes_cover(start, stop, len, &first);
-    reply_bulk(c->out, len == 0 ? kvs_slice("", 0) : kvs_slice(v.item.value.ptr + first, len));
+    reply_bulk(c->out, len == 0 ? kvs_slice("", 0) : string_range(&s, first, len));
 }
 
 /* ---- SET and its relatives ------------------------------------------------------------------- */
@@ -178,7 +161,7 @@ void cmd_set(struct call *c)
     if ((o.returns_old || o.when == IF_EQUAL) && !value_open(c, c->argv[1], TYPE_STRING, &old)) {
         return;
     }
-    if (o.when != ALWAYS || o.expiry == EXPIRY_KEPT) {
+    if (old.type == TYPE_NONE && (o.when != ALWAYS || o.expiry == EXPIRY_KEPT)) {
         (void)value_find(c, c->argv[1], &old);
     }
     applies = condition_holds(c, &o, &old);
@@ -318,40 +301,37 @@ void cmd_msetex(struct call *c)
 
 /* ---- changes --------------------------------------------------------------------------------- */
 
-static void overwrite(struct call *c, const struct value *v, uint64_t offset, struct kvs_slice part)
+static void overwrite(struct call *c, struct string *s, uint64_t offset, struct kvs_slice part)
 {
-    struct kvs_slice bytes = v->item.value;
-    char *copy = string_grow(c, &bytes, offset + part.len);
-
-    if (copy != NULL) {
-        memcpy(copy + offset, part.ptr, part.len);
-        string_change(c, v, bytes);
-        reply_count(c->out, bytes.len);
+    if (string_grow(s, offset + part.len)) {
+        string_write(s, offset, part);
+        string_save(s);
+        reply_count(c->out, s->len);
     }
 }
 
 void cmd_append(struct call *c)
 {
-    struct value v;
+    struct string s;
 
-    if (value_open(c, c->argv[1], TYPE_STRING, &v)) {
-        overwrite(c, &v, v.item.value.len, c->argv[2]);
+    if (string_open(c, c->argv[1], &s)) {
+        overwrite(c, &s, s.len, c->argv[2]);
     }
 }
 
 void cmd_setrange(struct call *c)
 {
-    struct value v;
+    struct string s;
     int64_t offset;
 
     if (!arg_integer(c, 2, &offset) || !(offset >= 0 || refuse(c, "ERR offset is out of range")) ||
-        !value_open(c, c->argv[1], TYPE_STRING, &v)) {
+        !string_open(c, c->argv[1], &s)) {
         return;
     }
     if (c->argv[3].len == 0) {
-        reply_count(c->out, v.item.value.len);
+        reply_count(c->out, s.len);
     } else {
-        overwrite(c, &v, (uint64_t)offset, c->argv[3]);
+        overwrite(c, &s, (uint64_t)offset, c->argv[3]);
     }
 }
 
@@ -431,6 +411,8 @@ static int lcs_parse(struct call *c, struct lcs *l)
     *l = (struct lcs){0};
     (void)value_find(c, c->argv[1], &a);
     (void)value_find(c, c->argv[2], &b);
+    value_join(c, &a);
+    value_join(c, &b);
     if (a.type > TYPE_STRING || b.type > TYPE_STRING) {
         return refuse(c, "ERR The specified keys must contain string values");
     }

@@ -23,6 +23,14 @@ const struct type_info TYPES[TYPE_COUNT] = {
         COLLECTION("zset", "listpack", "skiplist", .entries_per_member = 2, .has_pops = 1),
     [TYPE_STREAM] = COLLECTION("stream", "stream", "stream", .entries_per_member = 1,
                                .field_count = FIELDS_MAX, .stays_when_empty = 1),
+    [TYPE_PIECES] = {.name = "string",
+                     .content_type = {HEAD_PREFIX "pieces", sizeof(HEAD_PREFIX "pieces") - 1},
+                     .packed = "raw",
+                     .spread = "raw",
+                     .entries_per_member = 1,
+                     .field_count = 1,
+                     .stays_when_empty = 1,
+                     .level = 4},
     [TYPE_UNKNOWN] = {.name = "unknown", .packed = "unknown"},
 };
 

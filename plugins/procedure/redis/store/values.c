@@ -91,7 +91,10 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
 
 int value_open(struct call *c, struct kvs_slice key, enum type type, struct value *ret)
 {
-    return !value_find(c, key, ret) || ret->type == type || refuse(c, WRONG_TYPE);
+    if (value_find(c, key, ret) && type == TYPE_STRING) {
+        value_join(c, ret);
+    }
+    return ret->type == TYPE_NONE || ret->type == type || refuse(c, WRONG_TYPE);
 }
 
 /* ---- writes ---------------------------------------------------------------------------------- */
@@ -192,7 +195,6 @@ void value_expire(struct call *c, const struct value *v, uint64_t expires_at_ms)
     if (has_passed(c, expires_at_ms)) {
         value_delete(c, v->item.key);
     } else if (c->request->failure == 0) {
-        note_write(c, c->txn->touch(c->txn, stored_key(c, v->item.key, room), expires_at_ms),
-                   v->item.value.len);
+        note_write(c, c->txn->touch(c->txn, stored_key(c, v->item.key, room), expires_at_ms), 0);
     }
 }

@@ -38,7 +38,10 @@
                          "room. Default: refuse)",                                                 \
               WORD, evicts, WORDS("refuse", "evict"), .level = META_LEVEL_EDGES)                   \
     ALTERABLE(unclean_recovery, "'manual'|'balanced'|'proactive'",                                 \
-              WORD, unclean_recovery, WORDS("manual", "balanced", "proactive"))
+              WORD, unclean_recovery, WORDS("manual", "balanced", "proactive"))                    \
+    ALTERABLE(split_above_bytes, "integer|string (a longer Redis string is kept in pieces once "   \
+                                 "a part of it is changed. Default: 16MiB)",                       \
+              COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .level = META_LEVEL_TOUGH)
 /* clang-format on */
 
 #endif

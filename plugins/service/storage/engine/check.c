@@ -13,11 +13,13 @@
 static uint64_t digest_of(const struct item *it)
 {
     uint64_t fields[3] = {it->offset, it->epoch, item_expires_at(it)};
-    const char *value = (const char *)it + item_size(it) - it->value_len;
+    char room[KVS_KEY_SIZE_MAX];
+    struct item_parts parts;
 
+    item_parts(it, &parts, room);
     return XXH3_64bits_withSeed(
         item_name(it).ptr, it->name_len,
-        XXH3_64bits_withSeed(value, it->value_len, XXH3_64bits(fields, sizeof fields)));
+        XXH3_64bits_withSeed(parts.value.ptr, it->value_len, XXH3_64bits(fields, sizeof fields)));
 }
 
 struct digest {

@@ -58,14 +58,14 @@ static int walk(struct partition *p, struct step *s)
 
 static void move(struct partition *p, struct item *it)
 {
-    struct item *copy = slabs_alloc(p->slabs, item_size(it));
+    struct item *copy = slabs_alloc(p->slabs, item_own_size(it));
     void *old;
 
     it->is_spared = 0;
     if (copy == NULL) {
         return;
     }
-    memcpy(copy, it, item_size(it));
+    memcpy(copy, it, item_own_size(it));
     (void)p->conf.index->put(p->index, copy, &old); /* replacing never fails */
     if ((it->flags & ITEM_EXPIRES) != 0 && p->expiry != NULL &&
         p->conf.ordered->get(p->expiry, item_expiry_key(it)) == it) {

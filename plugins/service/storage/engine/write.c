@@ -6,17 +6,12 @@
 #include "kvs/method.h"
 #include "partition_private.h"
 
-int ring_reserve(struct partition *p, uint64_t n)
+#define RING_KEPT 8192u /* a larger ring shrinks when it is nearly empty */
+
+static int ring_resize(struct partition *p, uint64_t cap)
 {
-    uint64_t need = p->leo - p->purged + n, cap = p->ring_cap;
     struct pending *grown;
 
-    if (need <= cap) {
-        return 0;
-    }
-    while (cap < need) {
-        cap *= 2;
-    }
     grown = kvs_alloc(p->host, &storage_other, cap * sizeof *grown);
     if (grown == NULL) {
         return KVS_ENOMEM;
@@ -28,6 +23,23 @@ int ring_reserve(struct partition *p, uint64_t n)
     p->ring = grown;
     p->ring_cap = cap;
     return 0;
+}
+
+int ring_reserve(struct partition *p, uint64_t n)
+{
+    uint64_t need = p->leo - p->purged + n, cap = p->ring_cap;
+
+    while (cap < need) {
+        cap *= 2;
+    }
+    return cap == p->ring_cap ? 0 : ring_resize(p, cap);
+}
+
+void ring_slim(struct partition *p)
+{
+    if (p->ring_cap > RING_KEPT && p->leo - p->purged < RING_KEPT / 4) {
+        (void)ring_resize(p, RING_KEPT);
+    }
 }
 
 static int in_expiry(const struct item *it)

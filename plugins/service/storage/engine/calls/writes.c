@@ -239,6 +239,8 @@ void writes_offer(struct transaction *t)
     t->txn.touch = txn_touch;
     t->txn.begin = txn_begin;
     t->txn.undo = txn_undo;
+    t->txn.value_size_max = t->p->conf.limits.max_value_bytes;
+    t->txn.split_above = t->p->conf.limits.split_above;
     t->txn.writes_max =
         is_free || l->writes_max < KVS_UNIT_WRITES_MAX ? l->writes_max : KVS_UNIT_WRITES_MAX;
     t->txn.size_max = is_free || l->size_max < KVS_UNIT_SIZE_MAX ? l->size_max : KVS_UNIT_SIZE_MAX;

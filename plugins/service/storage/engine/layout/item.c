@@ -7,6 +7,16 @@
 
 #define HEAD offsetof(struct item, data)
 
+struct shared_value {
+    uint64_t refs;
+    char bytes[];
+};
+
+static size_t own_value_size(size_t len)
+{
+    return len < SHARED_SIZE_MIN ? len : sizeof(struct shared_value *);
+}
+
 uint64_t item_expires_at(const struct item *it)
 {
     uint64_t v = 0;
@@ -26,7 +36,8 @@ static const char *behind_name(const struct item *it)
     return it->data + item_name_at(it) + it->name_len;
 }
 
-size_t item_size(const struct item *it)
+/* Where the value is, or the pointer to it. */
+static const char *value_place(const struct item *it)
 {
     const char *p = behind_name(it);
 
@@ -36,7 +47,25 @@ size_t item_size(const struct item *it)
     if ((it->flags & ITEM_TYPE_INLINE) != 0) {
         p += 1 + (uint8_t)*p;
     }
-    return (size_t)(p - (const char *)it) + it->value_len;
+    return p;
+}
+
+static struct shared_value *shared_at(const char *place)
+{
+    struct shared_value *shared;
+
+    memcpy(&shared, place, sizeof(struct shared_value *));
+    return shared;
+}
+
+size_t item_size(const struct item *it)
+{
+    return (size_t)(value_place(it) - (const char *)it) + it->value_len;
+}
+
+size_t item_own_size(const struct item *it)
+{
+    return (size_t)(value_place(it) - (const char *)it) + own_value_size(it->value_len);
 }
 
 void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY_SIZE_MAX])
@@ -56,7 +85,8 @@ void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY
         ret->content_type = kvs_slice(p + 1, (uint8_t)*p);
         p += 1 + ret->content_type.len;
     }
-    ret->value = kvs_slice(p, it->value_len);
+    ret->shared = it->value_len < SHARED_SIZE_MIN ? NULL : shared_at(p);
+    ret->value = kvs_slice(ret->shared != NULL ? ret->shared->bytes : p, it->value_len);
     ret->expires_at_ms = item_expires_at(it);
     ret->offset = it->offset;
     ret->epoch = it->epoch;
@@ -71,6 +101,32 @@ static char *put(char *p, struct kvs_slice s)
     return p + s.len;
 }
 
+/* Returns NULL if out of memory. */
+static struct shared_value *shared_take(const struct kvs_host *host, const struct item_parts *parts)
+{
+    struct shared_value *shared = parts->shared;
+
+    if (shared == NULL || parts->value.ptr != shared->bytes) {
+        shared = kvs_alloc(host, &storage_items, sizeof *shared + parts->value.len);
+        if (shared == NULL) {
+            return NULL;
+        }
+        shared->refs = 0;
+        (void)put(shared->bytes, parts->value);
+    }
+    shared->refs++;
+    return shared;
+}
+
+static void own_free(const struct kvs_host *host, struct slabs *slabs, struct item *it)
+{
+    if ((it->flags & ITEM_PACKED) != 0) {
+        slabs_free(slabs, it);
+    } else {
+        kvs_free(host, &storage_items, it, item_own_size(it));
+    }
+}
+
 struct item *item_new(const struct kvs_host *host, struct slabs *slabs,
                       const struct item_parts *parts, int type)
 {
@@ -79,7 +135,8 @@ struct item *item_new(const struct kvs_host *host, struct slabs *slabs,
     int alone = parts->partition_key.len == 0 || kvs_slice_eq(parts->partition_key, parts->key);
     size_t size = HEAD + (parts->expires_at_ms != 0 ? 8 : 0) + name.len +
                   (parts->indexes.len > 0 ? 2 + parts->indexes.len : 0) +
-                  (type < 0 ? 1 + parts->content_type.len : 0) + parts->value.len;
+                  (type < 0 ? 1 + parts->content_type.len : 0) + own_value_size(parts->value.len);
+    struct shared_value *shared;
     struct item *it = slabs == NULL ? NULL : slabs_alloc(slabs, size);
     uint8_t packed = it == NULL ? 0 : ITEM_PACKED;
     char *p;
@@ -114,17 +171,26 @@ struct item *item_new(const struct kvs_host *host, struct slabs *slabs,
         *p = (char)parts->content_type.len;
         p = put(p + 1, parts->content_type);
     }
-    (void)put(p, parts->value);
+    if (parts->value.len < SHARED_SIZE_MIN) {
+        (void)put(p, parts->value);
+    } else if ((shared = shared_take(host, parts)) != NULL) {
+        memcpy(p, &shared, sizeof(struct shared_value *));
+    } else {
+        own_free(host, slabs, it);
+        return NULL;
+    }
     return it;
 }
 
 void item_free(const struct kvs_host *host, struct slabs *slabs, struct item *it)
 {
-    if ((it->flags & ITEM_PACKED) != 0) {
-        slabs_free(slabs, it);
-    } else {
-        kvs_free(host, &storage_items, it, item_size(it));
+    struct shared_value *shared =
+        it->value_len < SHARED_SIZE_MIN ? NULL : shared_at(value_place(it));
+
+    if (shared != NULL && --shared->refs == 0) {
+        kvs_free(host, &storage_items, shared, sizeof *shared + it->value_len);
     }
+    own_free(host, slabs, it);
 }
 
 int content_type_ok(struct kvs_slice type)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * A version of an item: a single allocation.
+ * A version of an item.
  *
  *   header        22 bytes
  *   [expiry]      8 bytes big-endian, if ITEM_EXPIRES. Expiry and name are adjacent, because
@@ -8,7 +8,8 @@
  *   name          key and partition key: name.h
  *   [indexes]     u16 length and explicit secondary keys: (varint id, varint length, encoded)..
  *   [type]        u8 length and content type, if it is not interned
- *   value
+ *   value         or, from SHARED_SIZE_MIN on, a pointer to it: versions that differ only in
+ *                 their expiry share it
  *
  * Apart from its flags and the members for eviction, a version never changes. */
 #ifndef STORAGE_ITEM_H
@@ -28,6 +29,8 @@
 #define ITEM_MARK        32u  /* see build.c */
 #define ITEM_COPIED      64u  /* see copy.c */
 #define ITEM_PACKED      128u /* it was allocated from the slabs */
+
+#define SHARED_SIZE_MIN 8192u
 
 struct item {
     uint64_t offset;
@@ -51,6 +54,7 @@ struct item_parts {
     uint64_t offset;
     uint32_t epoch;
     uint32_t tombstone;
+    struct shared_value *shared; /* where the value was when it was read from an item, or NULL */
 };
 
 static inline size_t item_name_at(const struct item *it)
@@ -85,7 +89,8 @@ static inline void item_use(struct item *it)
 }
 
 uint64_t item_expires_at(const struct item *it); /* 0: never */
-size_t item_size(const struct item *it);         /* size of the allocation */
+size_t item_size(const struct item *it);         /* its memory, with the value */
+size_t item_own_size(const struct item *it);     /* size of its allocation */
 /* Fills ret with the contents of an item. `room` is used if the key contains zero bytes; see
  * name_key. partition_key.ptr is NULL if it equals the key. content_type is set only if it is not
  * interned. */

@@ -1,0 +1,210 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Strings of which parts are read or changed; see store.h.
+ *
+ * A string in pieces is a collection. An ORDERED entry has the number of a piece and its bytes, and
+ * the head has the length. What is missing of a piece, or a whole one, is zeros. So a change writes
+ * one piece and the head, whatever the length. SET makes an ordinary item again. */
+#include <inttypes.h>
+
+#include "store.h"
+
+#define STRING_SIZE_MAX (512u << 20)
+#define ADVISE_ABOVE    (256u << 10)
+
+enum { LENGTH }; /* the field of the head */
+
+static const char ZEROS[PIECE_SIZE];
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static int string_of(struct call *c, struct string *s)
+{
+    s->k.call = c;
+    s->room = NULL;
+    s->len = s->v.item.value.len;
+    if (s->v.type != TYPE_PIECES) {
+        return 1;
+    }
+    s->len = collection_of(c, &s->v, &s->k) ? s->k.fields[LENGTH] : 0;
+    return call_check(c, s->len > STRING_SIZE_MAX ? KVS_ECORRUPT : 0);
+}
+
+int string_open(struct call *c, struct kvs_slice key, struct string *ret)
+{
+    (void)value_find(c, key, &ret->v);
+    return ret->v.type == TYPE_NONE || is_string(ret->v.type) ? string_of(c, ret)
+                                                              : refuse(c, WRONG_TYPE);
+}
+
+void string_new(struct call *c, struct kvs_slice key, struct string *ret)
+{
+    ret->v = (struct value){.item.key = item_key(c, key)};
+    (void)string_of(c, ret);
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+static struct kvs_slice piece_get(struct string *s, uint64_t number)
+{
+    char name[ORDINAL_SIZE_MAX];
+    struct kvs_slice piece;
+
+    (void)entry_get(&s->k, ORDERED, kvs_slice(name, ordinal_put(name, number)), &piece);
+    piece.len = least(piece.len, PIECE_SIZE);
+    return piece;
+}
+
+struct kvs_slice string_at(struct string *s, uint64_t offset, uint64_t len)
+{
+    struct kvs_slice bytes = s->v.item.value;
+    uint64_t zeros = PIECE_SIZE;
+
+    if (s->v.type == TYPE_PIECES) {
+        bytes = piece_get(s, offset / PIECE_SIZE);
+        offset %= PIECE_SIZE;
+        zeros -= offset;
+    }
+    bytes = offset < bytes.len ? kvs_slice(bytes.ptr + offset, least(len, bytes.len - offset))
+                               : kvs_slice(ZEROS, least(len, zeros));
+    (void)call_spend(s->k.call, 1 + bytes.len / STEP_SIZE);
+    return bytes;
+}
+
+void string_read(struct string *s, uint64_t offset, char *to, size_t len)
+{
+    for (size_t done = 0; done < len;) {
+        struct kvs_slice bytes = string_at(s, offset + done, len - done);
+
+        memcpy(to + done, bytes.ptr, bytes.len);
+        done += bytes.len;
+    }
+}
+
+struct kvs_slice string_range(struct string *s, uint64_t offset, uint64_t len)
+{
+    struct kvs_slice first = string_at(s, offset, len);
+    struct call *c = s->k.call;
+    char *copy;
+
+    if (first.len == len) {
+        return first;
+    }
+    c->out->is_over |= len > REPLY_SIZE_MAX;
+    copy = call_has_failed(c) ? NULL : call_alloc(c, len);
+    if (copy == NULL) {
+        return kvs_slice("", 0);
+    }
+    string_read(s, offset, copy, len);
+    return kvs_slice(copy, len);
+}
+
+void value_join(struct call *c, struct value *v)
+{
+    struct string s;
+
+    if (v->type == TYPE_PIECES) {
+        s.v = *v;
+        v->item.value = string_of(c, &s) ? string_range(&s, 0, s.len) : kvs_slice("", 0);
+        v->item.content_type = kvs_slice("", 0);
+        v->type = TYPE_STRING;
+    }
+}
+
+/* ---- writing --------------------------------------------------------------------------------- */
+
+/* Changes bytes within one piece. */
+static void piece_write(struct string *s, uint64_t offset, struct kvs_slice bytes)
+{
+    struct kvs_slice old = piece_get(s, offset / PIECE_SIZE);
+    size_t at = offset % PIECE_SIZE, len = at + bytes.len > old.len ? at + bytes.len : old.len;
+    char name[ORDINAL_SIZE_MAX], piece[PIECE_SIZE];
+
+    if (old.ptr == NULL && memcmp(bytes.ptr, ZEROS, bytes.len) == 0) {
+        return;
+    }
+    memcpy(piece, old.ptr == NULL ? ZEROS : old.ptr, old.len);
+    memset(piece + old.len, 0, len - old.len);
+    memcpy(piece + at, bytes.ptr, bytes.len);
+    entry_put(&s->k, ORDERED, kvs_slice(name, ordinal_put(name, offset / PIECE_SIZE)),
+              kvs_slice(piece, len));
+    s->k.count += old.ptr == NULL;
+}
+
+void string_write(struct string *s, uint64_t offset, struct kvs_slice bytes)
+{
+    if (s->v.type != TYPE_PIECES) {
+        memcpy(s->room + offset, bytes.ptr, bytes.len);
+        return;
+    }
+    for (size_t done = 0; done < bytes.len && !call_has_failed(s->k.call);) {
+        size_t len = least(bytes.len - done, PIECE_SIZE - (offset + done) % PIECE_SIZE);
+
+        piece_write(s, offset + done, kvs_slice(bytes.ptr + done, len));
+        done += len;
+    }
+}
+
+/* Programs may read a string as an item. So it stays one unless the table says otherwise, or it
+ * could not be one. A content type shows that it was written as an item. */
+static int needs_pieces(const struct string *s)
+{
+    const struct call *c = s->k.call;
+    uint64_t above = s->v.item.content_type.len == 0 ? c->txn->split_above : 0;
+
+    return s->len > KVS_VALUE_SIZE_MAX ||
+           (above != 0 && s->len > above && call_has_level(c, TYPES[TYPE_PIECES].level));
+}
+
+static void advise_pieces(const struct string *s)
+{
+    const struct call *c = s->k.call;
+    struct database *db = c->request->db;
+
+    if (s->v.item.value.len > ADVISE_ABOVE && c->txn->split_above == 0 && !db->has_advised) {
+        db->has_advised = 1;
+        KVS_LOG(db->host, KVS_LOG_WARN, "string_rewritten",
+                "command=%s bytes=%" PRIu64 " effect='each change writes the whole string' "
+                "hint='kvsctl tables change TABLE --split-above-bytes 16KiB'",
+                c->command->name, s->len);
+    }
+}
+
+int string_grow(struct string *s, uint64_t len)
+{
+    struct kvs_slice old = s->v.item.value;
+    struct call *c = s->k.call;
+    uint64_t max = c->txn->value_size_max;
+
+    s->len = len > s->len ? len : s->len;
+    if (!call_check(c, s->len > (max < KVS_VALUE_SIZE_MAX ? max : STRING_SIZE_MAX) ? KVS_ETOOBIG
+                                                                                   : 0)) {
+        return 0;
+    }
+    if (s->v.type != TYPE_PIECES && needs_pieces(s)) {
+        collection_new(c, s->v.item.key, TYPE_PIECES, &s->k);
+        s->k.expires_at_ms = s->v.item.expires_at_ms;
+        s->v.type = TYPE_PIECES;
+        string_write(s, 0, old);
+    } else if (s->v.type != TYPE_PIECES && (s->room = call_alloc(c, s->len + 1)) != NULL) {
+        advise_pieces(s);
+        memcpy(s->room, old.len == 0 ? ZEROS : old.ptr, old.len);
+        memset(s->room + old.len, 0, s->len - old.len);
+        s->v.item.value = kvs_slice(s->room, s->len);
+    }
+    return !call_has_failed(c);
+}
+
+void string_save(struct string *s)
+{
+    if (s->v.type != TYPE_PIECES) {
+        value_write(s->k.call, &s->v.item);
+        return;
+    }
+    s->k.fields[LENGTH] = s->len;
+    s->k.is_changed = 1;
+    collection_save(&s->k);
+}
