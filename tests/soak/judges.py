@@ -9,6 +9,7 @@ from random import Random
 from archives import promises, wait_for_archive
 from clients import read_changes, read_register
 from machines import MEMORY_LIMIT_BYTES
+from protocols import Redis
 from registry import judge
 from steps_programs import KINDS
 from steps_tables import delete, restore
@@ -90,6 +91,15 @@ def jobs_are_there_once(w: World, rng: Random) -> None:
     w.redis(0, ("DEL", *w.queues()))
 
 
+def is_disconnected(link: Redis) -> bool:
+    """The leader of the channels takes some seconds to miss a server that has failed."""
+    try:
+        while True:
+            link.read()
+    except OSError as error:
+        return not isinstance(error, TimeoutError)
+
+
 @judge
 def subscriber_misses_nothing(w: World, rng: Random) -> None:
     """It gets the news of every job, or is disconnected."""
@@ -104,7 +114,8 @@ def subscriber_misses_nothing(w: World, rng: Random) -> None:
         except OSError:
             pass
         missed = [job for job in w.traffic.jobs if job not in heard and end in heard]
-        check(not missed, f"a subscriber of {link.name} has missed {missed}")
+        is_told = not missed or is_disconnected(link)
+        check(is_told, f"a subscriber of {link.name} has missed {missed}")
 
     def subscribe() -> None:
         w.subscriber = w.links.new_redis(w.anyone())

@@ -10,6 +10,7 @@
 
 #include "redis.h"
 
+#define DELIVERY_NS     2000000u /* see request.delivered_ns */
 #define ARENA_SIZE      4096u
 #define FLOAT_TEXT_SIZE 5120u /* enough for any long double with 17 decimals */
 
@@ -40,8 +41,14 @@ int call_check(struct call *c, int rc)
 
 uint64_t call_clock(struct call *c)
 {
-    uint64_t used_ns = c->request->txn->pace(c->request->txn);
+    struct request *r = c->request;
+    uint64_t used_ns;
 
+    if (r->delivered_ns != 0) { /* a slow command has to be the first of another frame */
+        used_ns = kvs_mono_ns(r->db->host) - r->delivered_ns;
+        return call_check(c, used_ns > DELIVERY_NS ? KVS_ESTATE : 0) ? used_ns : 0;
+    }
+    used_ns = r->txn->pace(r->txn);
     return call_check(c, used_ns == KVS_PACE_STOP ? KVS_ECANCELED : 0) ? used_ns : 0;
 }
 

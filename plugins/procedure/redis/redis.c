@@ -123,6 +123,7 @@ static void reply_failure(struct request *r)
 
 static void unit_undo(struct request *r, struct unit u)
 {
+    r->is_canceled |= r->failure == KVS_ECANCELED;
     r->txn->undo(r->txn);
     r->out.buf->len = u.output_len;
     r->out.is_over = 0;
@@ -141,7 +142,10 @@ static void unit_end(struct request *r, struct unit u)
         r->progress = UNIT_UNFINISHED; /* see unit_inquire */
         return;
     }
-    if (KVS_UNLIKELY(r->failure != 0 || r->out.is_over || size > REPLY_SIZE_MAX)) {
+    if (KVS_UNLIKELY(r->failure == KVS_ESTATE && r->delivered_ns != 0)) {
+        unit_undo(r, u);
+        r->progress = UNIT_UNFINISHED;
+    } else if (KVS_UNLIKELY(r->failure != 0 || r->out.is_over || size > REPLY_SIZE_MAX)) {
         unit_undo(r, u);
         reply_failure(r);
     } else if (has->is_missing && has->kind == CLEARANCE_REFUSED) {
@@ -397,7 +401,7 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         return run_pipeline(r, commands);
     case FRAME_PUBLISH:
         rc = run_pipeline(r, commands);
-        if (commands->len == 0) {
+        if (commands->len == 0 && !r->is_canceled) {
             intent_close(r);
         }
         return rc;
@@ -431,6 +435,9 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         return 0;
     case FRAME_INTENT:
         return intent_open(r, *commands);
+    case FRAME_RENEWAL:
+        intent_renew(r);
+        return 0;
     case FRAME_DOUBT:
         intent_doubt(r);
         return 0;

@@ -100,6 +100,10 @@ struct request {
     struct kvs_buf questions; /* of the current unit */
     struct out out;
     struct kvs_buf notes;
+    /* When it began to deliver messages, or 0. They cannot be taken back, so it must not be stopped
+     * and run again as a long call. */
+    uint64_t delivered_ns;
+    uint32_t is_canceled;  /* all its units are undone */
     size_t watches_at;     /* the watches in the notes before this have ended */
     struct waiter *waiter; /* of its blocked pop, if that has one; see store/waiters.h */
     /* Of the current unit: the code of its first failure, whether it has written, and whether it

@@ -15,7 +15,7 @@
 #define ERROR_SIZE     600u
 #define FOR_CHANNELS                                                                               \
     (1u << FRAME_PUBLISH | 1u << FRAME_SUBSCRIBER | 1u << FRAME_LEAVE | 1u << FRAME_INTENT |       \
-     1u << FRAME_DOUBT)
+     1u << FRAME_DOUBT | 1u << FRAME_RENEWAL)
 #define NOT_AUTHORIZED "NOAUTH Authentication required."
 
 static void request_send(struct call *call, const char *method);

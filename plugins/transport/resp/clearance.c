@@ -47,6 +47,16 @@ void intent_end(struct call *call)
     call->intent = 0;
 }
 
+void clearance_sweep(struct conn *c)
+{
+    const struct call *call = c->state == CONN_BUSY ? c->job.call : NULL;
+
+    if (call != NULL && call->database != CHANNELS_DB) {
+        intent_send(c, FRAME_RENEWAL, call->intent);
+    }
+    intent_send(c, FRAME_RENEWAL, c->clearance.intent);
+}
+
 void clearance_end(struct conn *c)
 {
     struct clearance *has = &c->clearance;

@@ -496,9 +496,6 @@ void conn_new(struct hub *hub, int fd, const char *peer)
 /* Frees the buffers of a connection that has nothing to do. */
 static void slim(struct conn *c)
 {
-    if (c->state == CONN_READY && conn_is_congested(c)) {
-        clearance_end(c); /* its intent must not stay open while the client does not read */
-    }
     if (c->in.len == 0 && c->output.len == 0 && c->state == CONN_READY) {
         kvs_buf_fini(&c->in);
         kvs_buf_fini(&c->output);
@@ -523,6 +520,7 @@ void conns_sweep(struct hub *hub)
             conn_close(c);
         } else {
             slim(c);
+            clearance_sweep(c);
             (void)conn_weigh(c);
             if (c->output.len > 0) {
                 await_turn(c); /* the other connections may have freed buffers */

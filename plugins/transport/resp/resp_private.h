@@ -484,6 +484,7 @@ void job_subscribed(struct conn *c, size_t taken, struct kvs_slice replies);
 void clearance_init(struct conn *c);
 void clearance_weigh(const struct clearance *has, struct weight *w);
 void clearance_end(struct conn *c);
+void clearance_sweep(struct conn *c); /* renews its intent */
 /* Adds it to a frame that may publish, which uses it up. */
 void clearance_add(struct conn *c, struct call *call);
 /* Takes the body of a NOTE_ASK. */

@@ -45,6 +45,17 @@ def those_that_do_not_read_are_disconnected(server):
         client.close()
 
 
+def many_patterns_repeat_no_message(server):
+    """A call that takes long is stopped and run again, which must not happen after it has delivered a message."""
+    r, slow, (subscriber,) = server.client(), server.client(), subscribed(server, 1, "once")
+    slow.send("PSUBSCRIBE", *[f"*{'a' * 200}{i}" for i in range(2000)])
+    until(lambda: r("PUBSUB", "NUMPAT") == 2000, "the patterns are there")
+    replies = r.pipeline([["PUBLISH", "once", 1], ["PUBLISH", "a" * 600, 2], ["PUBLISH", "once", 3]])
+    check(replies == [1, 0, 1] and [subscriber.read()[2] for _ in range(2)] == [b"1", b"3"], f"a message is repeated: {replies}")
+    slow.close()
+    subscriber.close()
+
+
 def frame(kind, context, commands=b""):
     return bytes([0, 2, kind, 2, 0, len(context)]) + context + commands
 
@@ -72,6 +83,7 @@ def main():
     server = Server("plugins.service.storage.changes.waiting_max=16", "plugins.transport.resp.buffers_size_max=16MiB")
     they_share_their_waits(server)
     those_that_do_not_read_are_disconnected(server)
+    many_patterns_repeat_no_message(server)
     a_server_of_the_last_release_is_served(server)
     a_lost_message_disconnects(server)
     server.stop()

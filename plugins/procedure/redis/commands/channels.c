@@ -242,6 +242,9 @@ uint64_t message_publish(struct call *c, int is_shard, struct kvs_slice channel,
     if (receivers_count(c, is_shard, channel) == 0 || call_has_failed(c)) {
         return 0;
     }
+    if (c->request->delivered_ns == 0) {
+        c->request->delivered_ns = kvs_mono_ns(db->host);
+    }
     t = topic_find(db, is_shard ? TOPIC_SHARD : TOPIC_CHANNEL, channel);
     count += t == NULL ? 0 : deliver(db, t, channel, message);
     for (t = is_shard ? NULL : topic_first(db, TOPIC_PATTERN); t != NULL;

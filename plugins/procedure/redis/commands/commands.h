@@ -106,6 +106,7 @@ void clearance_need(struct request *r);
 uint64_t clearance_receivers(struct call *c, int is_shard, struct kvs_slice name);
 int intent_open(struct request *r, struct kvs_slice channels); /* FRAME_INTENT */
 void intent_close(struct request *r);
+void intent_renew(struct request *r); /* FRAME_RENEWAL */
 void intent_doubt(struct request *r); /* FRAME_DOUBT */
 void intents_upkeep(struct database *db);
 void intents_free(struct database *db);

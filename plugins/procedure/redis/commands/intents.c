@@ -5,8 +5,7 @@
 #include "commands.h"
 #include "store/topics.h"
 
-/* An intent that is open for longer has lost its server, or waits for a commit that is stuck. */
-#define INTENT_NS      UINT64_C(10000000000)
+#define INTENT_NS      UINT64_C(6000000000) /* if it is not renewed for so long, its server has failed */
 #define INTENTS_MAX    (1u << 20)
 #define INTENT_BUCKETS 1024u
 #define LOOKS_PER_STEP 16u
@@ -173,6 +172,16 @@ void intent_close(struct request *r)
 
     if (i != NULL) {
         intent_free(r->db, i);
+    }
+}
+
+void intent_renew(struct request *r)
+{
+    struct intent *i = may_publish(r) ? intent_find(r) : NULL;
+
+    if (i != NULL) {
+        intent_free(r->db, i);
+        intent_new(r->db, intent_id(r));
     }
 }
 

@@ -78,8 +78,9 @@ enum frame_kind {
     /* For the table of the channels. Opens the intent whose u64 id is the context. Instead of commands
      * it has channels, and the replies are the same with their receivers. */
     FRAME_INTENT = 11,
-    FRAME_DOUBT =
-        12, /* the units of this intent may have been committed, but their messages are lost */
+    /* The units of this intent may have been committed, but their messages are lost. */
+    FRAME_DOUBT = 12,
+    FRAME_RENEWAL = 13, /* they still wait for their turn or their commit */
 };
 
 enum addition_kind {
