@@ -28,6 +28,9 @@ void call_execute(struct call *c)
     c->variant = ROWS[c->command->id].variant;
     kvs_arena_init(&c->arena, c->request->db->host, first, sizeof first);
     ROWS[c->command->id].function(c);
+    if (KVS_UNLIKELY(c->request->changes.len > 0)) {
+        changes_name(c);
+    }
     kvs_arena_fini(&c->arena);
 }
 

@@ -3,7 +3,7 @@
  * procedure-redis: the plugin, and the units of a frame; see redis.h and protocol/frame.h. */
 #include <inttypes.h>
 
-#include "commands/commands.h"
+#include "commands/changes.h"
 #include "lua/lua_private.h"
 #include "store/topics.h"
 #include "store/waiters.h"
@@ -42,17 +42,21 @@ static const struct kvs_opt options[] = {
 /* ---- units ----------------------------------------------------------------------------------- */
 
 struct unit {
-    size_t output_len, notes_len;
+    size_t output_len, notes_len, effects_len;
 };
 
 static struct unit unit_begin(struct request *r)
 {
+    if (KVS_UNLIKELY(r->db->notify_setting != SETTING_READ) && r->kind != FRAME_PUBLISH &&
+        r->kind != FRAME_SUBSCRIBER) {
+        notifications_load(r->db, r->txn);
+    }
     r->out.len_max = r->out.buf->len + REPLY_SIZE_MAX;
     r->has_written = r->has_looked = 0;
     kvs_buf_clear(&r->clearance.channels);
     kvs_buf_clear(&r->questions);
     r->scripts_ns = r->steps = r->began_ns = r->published_size = 0;
-    return (struct unit){r->out.buf->len, r->notes.len};
+    return (struct unit){r->out.buf->len, r->notes.len, r->effects.len};
 }
 
 static void reply_failure(struct request *r)
@@ -128,6 +132,7 @@ static void unit_undo(struct request *r, struct unit u)
     r->out.buf->len = u.output_len;
     r->out.is_over = 0;
     r->notes.len = u.notes_len;
+    r->effects.len = u.effects_len;
     r->progress = UNIT_DONE;
 }
 
@@ -335,7 +340,7 @@ static int run_pipeline(struct request *r, struct kvs_slice *commands)
     }
     while (commands->len > 0) {
         struct kvs_slice before = *commands;
-        struct unit start = {r->out.buf->len, r->notes.len};
+        struct unit start = {r->out.buf->len, r->notes.len, r->effects.len};
 
         if (!run_next(r, commands)) {
             return KVS_EINVAL;
@@ -435,6 +440,11 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         return 0;
     case FRAME_INTENT:
         return intent_open(r, *commands);
+    case FRAME_OUTBOX:
+        outbox_fetch(r);
+        return 0;
+    case FRAME_NOTIFICATIONS:
+        return outbox_publish(r, commands);
     case FRAME_RENEWAL:
         intent_renew(r);
         return 0;
@@ -459,6 +469,10 @@ static void additions_read(struct request *r, struct kvs_slice additions)
         } else if (kind == ADDED_CLEARANCE) {
             r->clearance.kind = (enum clearance_kind)kvs_read_u8(&body);
             r->clearance.rest = body.rest;
+        } else if (kind == ADDED_TRACKING) {
+            r->tracking = body.rest;
+        } else if (kind == ADDED_NAMES) {
+            r->names = body.rest;
         } else if (kind == ADDED_ANSWERS) {
             r->database = kvs_read_u32(&body);
             r->answers = body.rest;
@@ -471,6 +485,19 @@ static void lines_wake(struct database *db, struct kvs_txn *txn)
     for (struct kvs_slice key; (key = lines_next_woken(db)).len > 0;) {
         txn->wake(txn, key);
     }
+}
+
+/* What follows the commands of a request. */
+static void request_end(struct request *r, int rc)
+{
+    if (r->db->notify_setting == SETTING_CHANGED) {
+        notifications_load(r->db, r->txn);
+    }
+    if (rc == 0 && !r->is_canceled && !r->out.buf->failed && !r->notes.failed) {
+        changes_release(r);
+    }
+    tracking_end(r);
+    blocked_serve(r);
 }
 
 static int run_frame(struct request *r, struct kvs_slice input)
@@ -488,8 +515,11 @@ static int run_frame(struct request *r, struct kvs_slice input)
         additions_read(r, kvs_read_sized(&in));
     }
     commands = in.rest;
+    if (r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED || r->kind == FRAME_EXEC) {
+        tracking_begin(r);
+    }
     rc = in.failed || format < FRAME_FORMAT ? KVS_EINVAL : run_commands(r, &commands);
-    blocked_serve(r);
+    request_end(r, rc);
     kvs_buf_append(r->out.buf, r->notes.ptr, r->notes.len);
     kvs_buf_u32(r->out.buf, (uint32_t)r->notes.len);
     kvs_buf_u32(r->out.buf, (uint32_t)(in.rest.len - commands.len));
@@ -525,6 +555,9 @@ static int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input,
     if ((txn->flags & KVS_TXN_ORDERED) == 0) {
         return kvs_err(err, KVS_EINVAL, "the table of a Redis database needs the index btree");
     }
+    r.db->request = &r;
+    buf_init(&r.changes, r.db);
+    buf_init(&r.effects, r.db);
     buf_init(&r.notes, r.db);
     buf_init(&r.questions, r.db);
     buf_init(&r.clearance.channels, r.db);
@@ -532,9 +565,12 @@ static int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input,
         rc = run_frame(&r, input);
     } else {
         rc = run_plain(&r, input);
-        blocked_serve(&r);
+        request_end(&r, rc);
     }
     output->failed |= r.notes.failed;
+    r.db->request = NULL;
+    kvs_buf_fini(&r.changes);
+    kvs_buf_fini(&r.effects);
     kvs_buf_fini(&r.notes);
     kvs_buf_fini(&r.questions);
     kvs_buf_fini(&r.clearance.channels);
@@ -570,12 +606,15 @@ static void redis_close(void *state)
     waiters_free(db);
     topics_free(db);
     intents_free(db);
+    outbox_free(db);
     interpreter_free(db);
     kvs_free(db->host, &redis_memory, db, sizeof *db);
 }
 
 static int redis_upkeep(void *state, struct kvs_txn *txn)
 {
+    notifications_load(state, txn); /* a restore may have changed it */
+    outbox_upkeep(state);
     lines_upkeep(state);
     intents_upkeep(state);
     waiters_upkeep(state, txn);
@@ -592,12 +631,15 @@ static uint64_t redis_removed(void *state, const struct kvs_txn_item *item)
 
 static int redis_observes(const void *state)
 {
-    return topic_first(state, TOPIC_WAIT) != NULL;
+    const struct database *db = state;
+
+    return db->notifies != 0 || topic_first(db, TOPIC_WAIT) != NULL || tracking_is_used(db);
 }
 
 static void redis_changed(void *state, const struct kvs_change *change)
 {
     blocked_notice(state, change);
+    changes_notice(state, change);
     for (struct kvs_slice key; (key = lines_next_woken(state)).len > 0;) {
         change->wake(change, key);
     }

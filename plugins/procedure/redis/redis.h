@@ -70,6 +70,11 @@ struct database {
     struct waiters *waiters;
     struct topics *topics;
     struct intents *intents;
+    struct request *request; /* that is being executed, or NULL */
+    uint32_t notifies;       /* enum notification; 0: none */
+    enum { SETTING_UNREAD, SETTING_READ, SETTING_CHANGED } notify_setting;
+    struct outbox *outbox;
+    struct sources *sources;
     struct interpreter *interpreter;
     /* The last script that was stopped, and when. */
     char stopped_sha[48];
@@ -95,6 +100,11 @@ struct request {
     struct kvs_slice member;       /* the body of its ADDED_MEMBER */
     struct subscriber *subscriber; /* that of its connection, if it has one; see store/topics.h */
     struct clearance clearance;
+    struct kvs_slice names, tracking; /* the bodies of these additions */
+    struct subscriber *tracker;       /* if its connection has tracking on */
+    uint32_t tracking_flags;
+    /* Those of the current command, and what follows from those of all; see commands/changes.c. */
+    struct kvs_buf changes, effects;
     uint32_t database;        /* its number; 0 also if that is not known */
     struct kvs_slice answers; /* ptr is NULL if its units must not ask */
     struct kvs_buf questions; /* of the current unit */
@@ -181,6 +191,13 @@ int floats_add(struct call *c, struct kvs_slice old, struct kvs_slice amount, co
 /* Converts inclusive indexes, which count from the end if they are negative, to the first one in a
  * sequence of this length. Returns how many they cover. */
 uint64_t indexes_cover(int64_t start, int64_t stop, uint64_t len, uint64_t *ret_first);
+
+/* ---- commands/changes.c ---------------------------------------------------------------------- */
+
+/* A command has ended that has made request.changes. */
+void changes_name(struct call *c);
+/* A command that only reads has looked for this key. */
+void changes_read(struct call *c, struct kvs_slice key, int is_found);
 
 /* ---- questions.c ----------------------------------------------------------------------------- */
 

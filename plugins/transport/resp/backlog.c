@@ -74,14 +74,14 @@ static void shed(struct hub *hub)
     atomic_store_explicit(&hub->largest_backlog, left, memory_order_relaxed);
 }
 
-void backlog_push(struct conn *c, struct kvs_slice push)
+void backlog_add(struct conn *c, struct kvs_slice head, struct kvs_slice rest)
 {
-    if (push.len == 0 || c->state == CONN_CLOSING) {
+    if (c->state == CONN_CLOSING || c->state == CONN_DEAD) {
         return;
     }
     c->is_pushed_to = 1;
-    gaps_append(c, kvs_slice(c->out.protocol == 3 ? ">" : "*", 1));
-    gaps_append(c, kvs_slice(push.ptr + 1, push.len - 1));
+    gaps_append(c, head);
+    gaps_append(c, rest);
     if (c->output.cap + c->gaps.pieces.cap == c->backlog) {
         return;
     }
@@ -93,6 +93,14 @@ void backlog_push(struct conn *c, struct kvs_slice push)
         disconnect(c);
     } else if (backlogs_are_full(c->hub->resp)) {
         shed(c->hub);
+    }
+}
+
+void backlog_push(struct conn *c, struct kvs_slice push)
+{
+    if (push.len > 0) {
+        backlog_add(c, kvs_slice(c->out.protocol == 3 ? ">" : "*", 1),
+                    kvs_slice(push.ptr + 1, push.len - 1));
     }
 }
 

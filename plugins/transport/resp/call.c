@@ -75,7 +75,7 @@ static void call_free(struct call *call)
 
 static void cancel(struct call *call)
 {
-    if (!call->is_answered) {
+    if (!call->is_answered && call->state != CALL_INHERITING) {
         kvs_cancel(&call->req);
     }
 }
@@ -162,6 +162,15 @@ void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head
     kvs_buf_sized(frame, kvs_buf_slice(&additions));
     frame->failed |= additions.failed;
     kvs_buf_fini(&additions);
+}
+
+void frame_add_names(struct call *call)
+{
+    char database[sizeof call->database];
+
+    kvs_put_u32(database, call->database);
+    frame_add(call, ADDED_NAMES, kvs_slice(database, sizeof database),
+              kvs_slice_str(call->hub->resp->conf->table_prefix));
 }
 
 int call_is_too_new(const struct call *call)
@@ -284,6 +293,19 @@ const char *token_refusal(struct conn *c, struct identity *ret)
     return call.req.response.status == 401 ? NOT_AUTHORIZED : NULL;
 }
 
+int token_may_read(struct conn *c, uint32_t database)
+{
+    struct call call = {.hub = c->hub, .conn = c, .database = database};
+    struct remains remains;
+    int rc;
+
+    table_name(&call);
+    rc = request_route(&call, "procedures.read");
+    remains = remains_of(&call.req);
+    remains_free(&remains);
+    return rc == 0;
+}
+
 /* ---- responses ------------------------------------------------------------------------------- */
 
 static void frame_send(struct call *call)
@@ -305,6 +327,18 @@ static void pause_for(struct call *call, uint64_t ms)
     call->state = CALL_PAUSED;
     call->hub->paused_count++;
     call->timer = host_of(call)->timer_start(host_of(call)->ctx, ms, 0, on_pause_over, call);
+}
+
+void call_resume(struct call *call)
+{
+    if (call->is_abandoned) {
+        call_free(call);
+    } else if (call->hub->is_stopped) {
+        call->state = CALL_IDLE;
+        call->done(call, kvs_slice(NULL, 0), "ERR this server is stopping");
+    } else {
+        pause_for(call, 0);
+    }
 }
 
 static int has_time(struct call *call)
@@ -363,6 +397,10 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
                         p.outcome != KVS_OUTCOME_NOT_APPLIED;
     if (call->hub->is_stopped) {
         call->done(call, kvs_slice(NULL, 0), "ERR this server is stopping");
+    } else if (was_creating && call->status < 400 && call->database != 0 &&
+               call->database != CHANNELS_DB && call->conn != NULL) {
+        call->state = CALL_INHERITING;
+        inherit_begin(call);
     } else if (call->status < 400 || (call->status == 403 && call->may_write && !was_creating &&
                                       call->kind != FRAME_INTENT)) {
         /* The table exists now. Or the token may only read, which some of the commands do. */

@@ -56,6 +56,7 @@ int conn_weigh(struct conn *c)
     blocked_weigh(&c->blocked, &w);
     survey_weigh(&c->survey, &w);
     clearance_weigh(&c->clearance, &w);
+    tracking_weigh(&c->tracking, &w);
     backlog_count(c);
     if (w.size != c->counted) {
         (void)atomic_fetch_add_explicit(&c->hub->resp->buffer_bytes, w.size - c->counted,
@@ -119,6 +120,8 @@ static void parts_end(struct conn *c)
     blocked_end(c, BLOCKED_GONE);
     job_end(c);
     subscriber_end(c);
+    tracking_end(c);
+    monitor_end(c);
     clearance_end(c);
     survey_end(c);
     multi_end(&c->multi);
@@ -470,6 +473,7 @@ void conn_new(struct hub *hub, int fd, const char *peer)
     multi_init(c);
     gaps_init(c);
     blocked_init(c);
+    tracking_init(c);
     clearance_init(c);
     survey_init(c);
     STAILQ_INIT(&c->answered);

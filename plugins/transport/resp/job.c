@@ -62,6 +62,12 @@ static struct call *job_begin(struct conn *c, enum job_kind job, enum frame_kind
     if (job == JOB_PIPELINE && (flags & AT_HOME) == AT_HOME) {
         call->database = 0;
     }
+    if ((flags & NEEDS_NAMES) != 0 && !is_plain(c)) {
+        frame_add_names(call);
+    }
+    if (job == JOB_PIPELINE || job == JOB_EXEC || job == JOB_TRACK) {
+        tracking_add(c, call);
+    }
     if ((flags & ASKS) != 0) {
         survey_add(c, call);
     }
@@ -118,6 +124,12 @@ static void flush(struct conn *c, uint32_t database)
 void job_flushall(struct conn *c)
 {
     flush(c, 0);
+}
+
+void job_track(struct conn *c)
+{
+    (void)job_begin(c, JOB_TRACK, FRAME_PIPELINE, 0, kvs_slice(NULL, 0));
+    job_send(c, kvs_slice(NULL, 0), 0);
 }
 
 void job_wait(struct conn *c, enum job_kind kind, struct kvs_slice context, uint64_t ms)
@@ -250,6 +262,9 @@ static int notes_take(struct conn *c, struct kvs_reader notes)
             clearance_note(c, body);
         } else if (kind == NOTE_QUESTIONS) {
             kvs_buf_append(&c->survey.questions, body.ptr, body.len);
+        } else if (kind == NOTE_PUSH || (kind == NOTE_LINE && c->job.kind != JOB_WAIT &&
+                                         c->job.call->kind != FRAME_SUBSCRIBER)) {
+            tracking_note(c, kind, body);
         } else if (kind == NOTE_LINE) {
             member_confirm(c->job.kind == JOB_WAIT ? &c->blocked.member : &c->subscriber.member,
                            body);
@@ -285,12 +300,13 @@ static void commands_drop(struct conn *c, size_t len, int is_cut)
     c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed, count);
     /* The rest of a pipeline with large replies is not scanned and copied for each piece. */
     c->job.count_max = is_cut ? 2 * count : 0;
+    monitor_show(c, c->database, kvs_slice(c->in.ptr + c->in_at, len));
     c->in_at += len;
     c->is_admitted = 1;
     if (len == 0) {
         session_repeat(c);
     } else {
-        c->clearance.ask_count = 0;
+        c->clearance.ask_count = c->tracking.is_excepted = 0;
     }
 }
 
@@ -330,6 +346,7 @@ static void take_output(struct conn *c, const struct output *o)
     if (kind == FRAME_EXEC && (c->clearance.is_needed || c->survey.questions.len > 0)) {
         session_insert(c, kvs_slice_str(EXEC));
     } else if (kind == FRAME_EXEC) {
+        c->tracking.is_excepted = 0;
         multi_end(&c->multi);
         gaps_begin(c, o);
     } else if (kind == FRAME_MIXED) {
@@ -344,6 +361,7 @@ static void take_output(struct conn *c, const struct output *o)
     } else {
         conn_reply(c, o->replies);
     }
+    tracking_replied(c, 0);
 }
 
 /* Returns whether the commands should be sent again in other frames: the leader runs 0.3; or the
@@ -362,7 +380,7 @@ static int falls_back(struct conn *c, const struct call *call)
 static void take_error(struct conn *c, const char *error)
 {
     struct call *call = c->job.call;
-    int is_repeated = falls_back(c, call);
+    int is_repeated = falls_back(c, call), is_in_doubt = call->is_in_doubt != 0;
 
     survey_used(c, 1);
     intent_end(call);
@@ -384,6 +402,8 @@ static void take_error(struct conn *c, const char *error)
             multi_end(&c->multi);
         }
     }
+    c->tracking.is_excepted &= (uint32_t)is_repeated;
+    tracking_replied(c, is_in_doubt);
     blocked_end(c, BLOCKED_FAILED);
 }
 
@@ -420,6 +440,19 @@ static int flushed(struct conn *c, const struct output *o, const char *error)
     return 0;
 }
 
+static void tracked(struct conn *c, const struct output *o, const char *error)
+{
+    if (error == NULL) {
+        (void)notes_take(c, o->notes);
+        reply_ok(&c->out);
+        return;
+    }
+    reply_error(&c->out, "%s",
+                call_is_too_new(c->job.call) ? "ERR client tracking needs kvs 0.4 on all servers"
+                                             : error);
+    tracking_end(c);
+}
+
 static void on_done(struct call *call, struct kvs_slice bytes, const char *error)
 {
     struct conn *c = call->conn;
@@ -437,6 +470,8 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
         (void)notes_take(c, o.notes);
         (void)falls_back(c, call);
         goes_on = blocked_waited(c, o.replies.len > 0, error != NULL);
+    } else if (c->job.kind == JOB_TRACK) {
+        tracked(c, &o, error);
     } else if (c->job.kind == JOB_ASK) {
         clearance_answered(c, o.replies, error);
     } else if (c->job.kind == JOB_YIELD) {

@@ -63,6 +63,7 @@ static int authenticate(const struct local *l, struct kvs_slice user, struct kvs
     }
     if (refusal == NULL) {
         kvs_buf_fini(&former);
+        c->monitor.rights.len = 0;
         c->is_admitted = 1;
         return 1;
     }
@@ -181,6 +182,16 @@ static void client(const struct local *l)
         client_info(l);
     } else if (local_is(l, 1, "list")) {
         client_list(l);
+    } else if (local_is(l, 1, "kill") && l->argc > 2) {
+        client_kill(l);
+    } else if (local_is(l, 1, "tracking") && l->argc > 2) {
+        client_tracking(l);
+    } else if (local_is(l, 1, "caching") && l->argc == 3) {
+        client_caching(l);
+    } else if (local_is(l, 1, "getredir") && l->argc == 2) {
+        client_getredir(l);
+    } else if (local_is(l, 1, "trackinginfo") && l->argc == 2) {
+        client_trackinginfo(l);
     } else if ((local_is(l, 1, "setinfo") && l->argc == 4) ||
                (local_is(l, 1, "no-evict") && l->argc == 3)) {
         reply_ok(l->out);
@@ -198,6 +209,8 @@ static void reset(const struct local *l)
     struct conn *c = l->conn;
 
     subscriber_end(c);
+    tracking_end(c);
+    monitor_end(c);
     multi_end(&c->multi);
     session_reply_set(c, REPLY_ON);
     kvs_buf_fini(&c->name);
@@ -284,6 +297,7 @@ void local_execute(const struct local *l)
         [CMD_flushall] = flushall,
         [CMD_function] = function,
         [CMD_hello] = hello,
+        [CMD_monitor] = monitor_begin,
         [CMD_multi] = multi_begin,
         [CMD_ping] = ping,
         [CMD_quit] = quit,

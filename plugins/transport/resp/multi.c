@@ -24,7 +24,7 @@ void multi_weigh(const struct multi *m, struct weight *w)
 void multi_end(struct multi *m)
 {
     m->state = MULTI_NONE;
-    m->flags = m->count = 0;
+    m->flags = m->count = m->is_sent = 0;
     kvs_buf_fini(&m->queued);
     kvs_buf_fini(&m->watches);
 }
@@ -109,6 +109,7 @@ void multi_exec(const struct local *l)
         reply_error(l->out, "EXECABORT Transaction discarded because it watches keys of another "
                             "database.");
     } else {
+        m->is_sent = 1;
         job_exec(l->conn); /* which ends it when it has its reply */
         return;
     }

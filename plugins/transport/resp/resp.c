@@ -10,6 +10,8 @@
 #include "resp_private.h"
 
 #define ACCEPTS_PER_EVENT 64u
+#define ID_STARTS         1000u
+#define ID_STRIDE         1000000u
 #define SWEEP_MS          1000u
 #define PRIORITY          "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2"
 #define TOO_MANY          "-ERR max number of clients reached\r\n"
@@ -234,12 +236,17 @@ static int resp_init(const struct kvs_host *host, const void *conf, void **ret_s
                      struct kvs_error *err)
 {
     struct resp *r = kvs_xcalloc(host, &resp_memory, sizeof *r);
+    uint64_t first_id;
     int rc = 0;
 
     r->host = host;
     r->conf = conf;
     r->files = files_of(conf);
     r->started_ms = kvs_now_ms(host);
+    /* A client behind a load balancer must not mistake a connection of another server for its own,
+     * in CLIENT KILL or as the target of its invalidations. Some keep ids in 32 bits. */
+    host->random(host->ctx, &first_id, sizeof first_id);
+    atomic_init(&r->last_id, first_id % ID_STARTS * ID_STRIDE);
     command_index_init(&r->commands);
     metrics_begin(r);
     for (; r->hub_count < host->loop_count && r->hub_count < HUB_MAX; r->hub_count++) {

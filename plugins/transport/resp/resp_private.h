@@ -17,7 +17,9 @@
  *   rounds.c      shares the time of a loop
  *   survey.c      the questions of a unit to other databases
  *   local.c       commands about the connection;  about.c  and about the server
- *   clients.c     CLIENT LIST, which visits all loops
+ *   clients.c     CLIENT LIST and KILL, which visit all loops;  letters.c  and other tasks for them
+ *   tracking.c    CLIENT TRACKING;  monitor.c  MONITOR
+ *   inherit.c     gives a new database the settings of database 0
  *
  * Every loop has its own listeners and connections, in a hub. Nothing here is shared between loops
  * but the counters in struct resp. */
@@ -42,6 +44,7 @@
 #define UNKNOWN_LOGGED 64u
 #define NEEDS_FACTS    (1u << 31) /* in addition to the flags of commands: one of them is INFO */
 #define IS_MIXED       (1u << 30) /* and: they need a FRAME_MIXED */
+#define NEEDS_NAMES    (1u << 28) /* and: one of them is CONFIG */
 #define MAY_PUBLISH    (1u << 29) /* and: one of them is PUBLISH, or may run a script */
 
 extern const struct kvs_mem_tag resp_memory;
@@ -89,6 +92,10 @@ struct hub {
     struct rounds rounds;
     LIST_HEAD(, line) lines;
     LIST_HEAD(, member) members[MEMBER_BUCKETS];
+    LIST_HEAD(, conn) monitors;
+    _Atomic uint32_t monitor_count;
+    struct kvs_buf monitored; /* the commands of this round; see monitor.c */
+    struct kvs_task monitored_end;
     uint32_t last_number;           /* of a member */
     uint32_t paused_count;          /* of calls */
     _Atomic size_t largest_backlog; /* of its connections, or somewhat more */
@@ -108,7 +115,8 @@ struct resp {
     char endpoints[LISTENER_MAX][ADDRESS_SIZE + 16];
     uint64_t started_ms;
     struct kvs_metric_ref *connections, *executed, *unknown;
-    _Atomic uint32_t endpoint_count, is_draining, listing_count;
+    _Atomic uint32_t endpoint_count, is_draining, monitor_count;
+    _Atomic uint32_t listing_count; /* tasks on their way between loops */
     _Atomic uint64_t conn_count, blocked_count, last_id, buffer_bytes;
     _Atomic uint64_t backlog_bytes; /* the part of buffer_bytes that is pushed to clients */
 };
@@ -135,8 +143,9 @@ struct call {
     struct line *line;
     struct kvs_buf authorization;
     struct kvs_task collection;
-    enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_PAUSED } state;
+    enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_INHERITING, CALL_PAUSED } state;
     uint32_t is_answered;
+    struct call *heir; /* that waits for this one; see inherit.c */
     STAILQ_ENTRY(call) answered;
     /* Set by the caller, with frame_begin: */
     struct kvs_buf frame;
@@ -175,9 +184,14 @@ void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct
 /* Adds to the head of a frame, before its commands are appended. The body has two parts. */
 void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head,
                struct kvs_slice rest);
+void frame_add_names(struct call *call); /* for its database */
 /* Whether it has failed because its leader runs 0.3, which has not executed it. */
 int call_is_too_new(const struct call *call);
 void call_send(struct call *call);
+/* Copies the settings of database 0 to the table that a call has created, as far as its token may.
+ * Then calls call_resume. */
+void inherit_begin(struct call *call);
+void call_resume(struct call *call);
 /* Lets the calls of this connection go on that have their responses. Only conn.c calls it. */
 void calls_collect(struct conn *c);
 /* Sends a frame whose result nobody needs. The call frees itself. */
@@ -195,6 +209,18 @@ struct identity {
 /* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. `ret`
  * may be NULL. */
 const char *token_refusal(struct conn *c, struct identity *ret);
+
+/* Whether the connection's token may read this table. */
+int token_may_read(struct conn *c, uint32_t database);
+
+/* ---- letters.c ------------------------------------------------------------------------------- */
+
+/* Calls `deliver` on the loop of a hub, with a copy of the bytes. Their ptr is NULL if there was no
+ * memory for that. The caller must see to it that `conn`, which may be NULL, stays held. */
+void letter_post(struct hub *to, struct conn *conn, struct kvs_slice bytes,
+                 void (*deliver)(struct hub *hub, struct conn *conn, struct kvs_slice bytes));
+/* Releases a connection on its own loop. Accepts NULL. */
+void letter_release(struct conn *c);
 
 /* ---- rounds.c -------------------------------------------------------------------------------- */
 
@@ -251,6 +277,7 @@ enum job_kind {
     JOB_WAIT,
     JOB_RETRY,
     JOB_FLUSHALL,
+    JOB_TRACK,
     JOB_LIST
 };
 
@@ -291,6 +318,7 @@ struct multi {
     struct kvs_buf queued; /* the commands since MULTI */
     uint32_t flags, count; /* of all of them */
     struct kvs_buf watches;
+    uint32_t is_sent;          /* a further EXEC is only a repetition */
     uint32_t watched_database; /* CHANNELS_DB: several */
 };
 
@@ -306,6 +334,30 @@ struct blocked {
     uint64_t until_ms;   /* on the monotonic clock */
     struct member member;
     struct kvs_timer *timer; /* while it waits for its line, unless it has no timeout */
+};
+
+enum tracking_option {
+    TRACKING_ON = 1,
+    TRACKING_BCAST = 2,
+    TRACKING_OPTIN = 4,
+    TRACKING_OPTOUT = 8,
+    TRACKING_NOLOOP = 16
+};
+
+struct tracking {
+    uint32_t options;
+    uint32_t is_excepted;    /* CLIENT CACHING applies to the next command */
+    struct kvs_buf prefixes; /* each sized */
+    struct kvs_buf held;     /* sized invalidations that must not overtake the replies of a frame */
+    struct tracker *trackers; /* one for each database that it has used */
+    struct conn *redirect;    /* held, and maybe on another loop; or NULL */
+};
+
+struct monitor {
+    LIST_ENTRY(conn) others;
+    uint32_t is_on;
+    uint64_t checked_ms;   /* by hub.swept_ms */
+    struct kvs_buf rights; /* a byte for each table: 0 if it is not known */
 };
 
 struct subscriber {
@@ -373,6 +425,8 @@ struct conn {
     struct survey survey;
     struct blocked blocked;
     struct subscriber subscriber;
+    struct tracking tracking;
+    struct monitor monitor;
 };
 
 static inline int is_subscribed(const struct conn *c)
@@ -432,6 +486,7 @@ void socket_close(struct conn *c);
 /* Adds a push message of RESP3 to the output. Subscribers that hold too much are disconnected, this
  * one or others, so it must not be called within a pump. */
 void backlog_push(struct conn *c, struct kvs_slice push);
+void backlog_add(struct conn *c, struct kvs_slice head, struct kvs_slice rest); /* for any bytes */
 /* Updates its share of resp.backlog_bytes. */
 void backlog_count(struct conn *c);
 /* Whether it holds so much that it is disconnected if it stops reading. */
@@ -456,7 +511,7 @@ static inline uint32_t flags_of(const struct command *command)
     int may_publish = command_is(command, FREES) && (command->flags & (NO_SCRIPT | CHANNELS)) != 0;
 
     return command->flags | (command->id == CMD_info ? NEEDS_FACTS : 0) |
-           (may_publish ? MAY_PUBLISH : 0);
+           (command->id == CMD_config ? NEEDS_NAMES : 0) | (may_publish ? MAY_PUBLISH : 0);
 }
 
 /* ---- job.c ----------------------------------------------------------------------------------- */
@@ -469,6 +524,7 @@ void job_end(struct conn *c); /* the connection closes, or has nothing to do */
 void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags);
 void job_exec(struct conn *c);
 void job_flushall(struct conn *c);
+void job_track(struct conn *c); /* tells the leader of CLIENT TRACKING, and replies to that */
 /* The steps of a blocked command, whose context comes from the leader. */
 void job_wait(struct conn *c, enum job_kind kind, struct kvs_slice context, uint64_t ms);
 void job_retry(struct conn *c, struct kvs_slice context, struct kvs_slice command, int is_delayed);
@@ -578,6 +634,33 @@ void subscriber_note(struct conn *c, enum note_kind kind, struct kvs_slice body)
 /* Starts a poll if the connection needs one. */
 void subscriber_poll(struct conn *c);
 
+/* ---- tracking.c ------------------------------------------------------------------------------ */
+
+void tracking_init(struct conn *c);
+void tracking_weigh(const struct tracking *t, struct weight *w);
+void tracking_end(struct conn *c);
+/* Adds to a frame for a database, if tracking is on. */
+void tracking_add(struct conn *c, struct call *call);
+/* Takes a NOTE_LINE or NOTE_PUSH of such a frame. */
+void tracking_note(struct conn *c, enum note_kind kind, struct kvs_slice body);
+/* Its replies are in the output. If it is in doubt, the client has to empty its cache. */
+void tracking_replied(struct conn *c, int is_in_doubt);
+/* Turns it on, with these options and prefixes. `take_redirect` is held, or NULL. */
+void tracking_begin(struct conn *c, uint32_t options, struct kvs_slice prefixes,
+                    struct conn *take_redirect);
+/* The subcommands of CLIENT. */
+void client_tracking(const struct local *l);
+void client_caching(const struct local *l);
+void client_getredir(const struct local *l);
+void client_trackinginfo(const struct local *l);
+
+/* ---- monitor.c ------------------------------------------------------------------------------- */
+
+void monitor_begin(const struct local *l);
+void monitor_end(struct conn *c);
+/* Shows these commands of a connection to the monitors, if there are any. */
+void monitor_show(struct conn *c, uint32_t database, struct kvs_slice commands);
+
 /* ---- local.c, about.c, clients.c ------------------------------------------------------------- */
 
 struct local {
@@ -594,7 +677,11 @@ void local_execute(const struct local *l);
 /* Refuses and counts a subcommand. */
 void local_unknown(const struct local *l);
 void client_info(const struct local *l);
-void client_list(const struct local *l); /* makes the connection BUSY */
+/* These make the connection BUSY. The last goes on with tracking_begin. */
+void client_list(const struct local *l);
+void client_kill(const struct local *l);
+void client_redirect(const struct local *l, int64_t id, uint32_t options,
+                     struct kvs_slice prefixes);
 void about_command(const struct local *l);
 void about_cluster(const struct local *l);
 /* The facts for INFO; see frame.h. */

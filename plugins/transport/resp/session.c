@@ -233,7 +233,9 @@ static struct stretch stretch_find(const struct conn *c, const struct command *f
 {
     int is_mixable = frame_class(first) == 0 && may_mix(c);
     struct stretch all = {0}, whole = {0};
-    uint32_t count_max = c->job.count_max == 0 ? FRAME_COUNT_MAX : c->job.count_max;
+    uint32_t count_max = c->tracking.is_excepted ? 1
+                         : c->job.count_max == 0 ? FRAME_COUNT_MAX
+                                                 : c->job.count_max;
 
     stretch_add(&all, first, c->scanner.len, first->id == CMD_multi ? IS_MIXED : flags_of(first));
     while (all.count < FRAME_COUNT_MAX && (all.count < count_max || all.is_open) &&
@@ -326,7 +328,7 @@ static void answer_first(struct conn *c, const struct command *command)
 {
     const struct kvs_host *host = c->hub->host;
     struct kvs_slice small[ARGV_SMALL], bytes = {c->in.ptr + c->in_at, c->scanner.len};
-    uint32_t count = c->scanner.count;
+    uint32_t count = c->scanner.count, is_repeated = c->multi.is_sent | c->gaps.is_open;
     /* Of other commands, only the first arguments are needed, for a message. */
     uint32_t needed =
         count <= ARGV_SMALL || (command != NULL && is_local(command)) ? count : ARGV_SMALL;
@@ -344,6 +346,12 @@ static void answer_first(struct conn *c, const struct command *command)
     if (!answer(&(struct local){c, &c->out, command, argv, command == NULL ? needed : count},
                 bytes)) {
         multi_fail(&c->multi);
+    }
+    if (c->is_admitted && !is_repeated) {
+        monitor_show(c, c->database, bytes);
+    }
+    if (c->multi.state == MULTI_NONE && (command == NULL || command->id != CMD_client)) {
+        c->tracking.is_excepted = 0;
     }
     if (argv != small) {
         kvs_free(host, &resp_memory, argv, needed * sizeof *argv);

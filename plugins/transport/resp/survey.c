@@ -129,6 +129,14 @@ static void on_time(void *arg)
     job_go_on(c);
 }
 
+static int is_config(struct kvs_slice command)
+{
+    struct scanner s = {0};
+
+    return command_scan(&s, command) == SCAN_DONE &&
+           is_word(kvs_slice(command.ptr + s.name_at, s.name_len), "config");
+}
+
 static struct call *ask(struct conn *c, struct question q, uint32_t database)
 {
     struct call *call = call_new(c);
@@ -137,8 +145,11 @@ static struct call *ask(struct conn *c, struct question q, uint32_t database)
     if (!call->frame.failed) {
         call->frame.ptr[FRAME_PROTOCOL_AT] = 2;
     }
-    kvs_buf_append(&call->frame, q.command.ptr, q.command.len);
     call->database = database;
+    if (is_config(q.command) && !is_plain(c)) {
+        frame_add_names(call);
+    }
+    kvs_buf_append(&call->frame, q.command.ptr, q.command.len);
     call->may_create = 0;
     call->may_write = q.whom == TELL_ALL;
     call->done = on_done;

@@ -60,6 +60,17 @@ wait_for 60 "the end of their connections" is_alone
 node_start "$leader"
 wait_isr redis-0 3
 
+leader=$(partition_leader redis-0 0)
+other=$(names_of storage | grep -vx "$leader" | head -n 1)
+"${load[@]}" listen "127.0.0.1:${port[$other]}" "$work/listening" &
+loader=$!
+wait_for 60 "the listeners" test -e "$work/listening"
+node_stop "$leader"
+wait $loader || fail "notifications or invalidations may be missed in silence"
+node_start "$leader"
+wait_isr redis-0 3
+wait_isr redis-channels 3
+
 # A planned shutdown of the leader gives the clients of other servers no error.
 for _ in 1 2; do
     leader=$(partition_leader redis-0 0)

@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: MIT
 """A job queue and a counter under faults. cluster.sh and the benchmark use it.
 
-    queue_load.py SOURCE_DIR BUILD_DIR waiting HOST:PORT      the checks of waiting.py
+    queue_load.py SOURCE_DIR BUILD_DIR waiting HOST:PORT      the checks of waiting.py and listening.py
+    queue_load.py SOURCE_DIR BUILD_DIR listen HOST:PORT FILE  creates FILE, and waits until a failover disconnects its listeners
     queue_load.py SOURCE_DIR BUILD_DIR leave HOST:PORT        asks for a job, and leaves without the reply
     queue_load.py SOURCE_DIR BUILD_DIR run FOLDER ADDRESS..   works until FOLDER/stop exists, then prints what it found
     queue_load.py SOURCE_DIR BUILD_DIR group FOLDER ADDRESS.. the same with a stream and a consumer group
@@ -20,6 +21,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import listening
 import waiting
 from world import Client, Error, check
 
@@ -151,10 +153,27 @@ def steady(folder, addresses):
         list(pool.map(work, range(12)))
 
 
-if sys.argv[3] == "steady":
+def listen(connect, ready):
+    """They may have missed changes. Those that connect afterwards hear of them again."""
+    r, listener, cache = connect(), connect(), listening.tracker(connect, "BCAST", "PREFIX", "heard")
+    r.gives("OK", "CONFIG", "SET", "notify-keyspace-events", "K$")
+    listener("SUBSCRIBE", "__keyspace@0__:heard")
+    open(ready, "w", encoding="ascii").close()
+    check(listener.is_closed() and cache.is_closed(), "a listener has stayed connected")
+    listener = connect()
+    listener("SUBSCRIBE", "__keyspace@0__:heard")
+    r.gives("OK", "SET", "heard", 1)
+    check(listener.read()[2] == b"set", "the new leader sends no notifications")
+    r.gives("OK", "CONFIG", "SET", "notify-keyspace-events", "")
+
+
+if sys.argv[3] == "listen":
+    listen(lambda: Client(address_of(sys.argv[4])), sys.argv[5])
+elif sys.argv[3] == "steady":
     steady(sys.argv[4], sys.argv[5:])
 elif sys.argv[3] == "waiting":
     waiting.check_all(lambda: Client(address_of(sys.argv[4])))
+    listening.check_all(lambda: Client(address_of(sys.argv[4])))
 elif sys.argv[3] == "leave":
     for linger in (0, 1):  # with FIN, and with RST
         gone = Client(address_of(sys.argv[4]))

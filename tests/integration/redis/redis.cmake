@@ -2,6 +2,6 @@
 # The Redis protocol; see README.md.
 if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_scripts(caches.py compare.py data.py groups.py limits.py scripts.py LABELS short)
-  kvs_scripts(crowds.py sessions.py LABELS short threads)
+  kvs_scripts(crowds.py notices.py sessions.py LABELS short threads)
   kvs_scripts(cluster.sh ALONE)
 endif()

@@ -182,6 +182,14 @@ def tokens_and_tls(work):
     replies = mute.pipeline([["MULTI"], ["SET", "a", 2], ["PUBLISH", "news", 1], ["EXEC"], ["GET", "a"], ["PUBLISH", "news", 1]])
     check([r[:6] for r in replies[3:]] == ["NOPERM", b"1", "NOPERM"], f"a token that may not publish: {replies}")
 
+    mute.gives(0, "CLIENT", "KILL", "TYPE", "normal")
+    mute.refuses("does not exist", "CLIENT", "TRACKING", "ON", "REDIRECT", admin("CLIENT", "ID"))
+    mute.gives("OK", "MONITOR")
+    admin.pipeline([["SELECT", 1], ["SET", "secret", 1], ["PUBLISH", "secret", 1], ["SELECT", 0], ["GET", "a"]])
+    seen = [mute.read().split("] ")[1] for _ in range(2)]
+    check(seen == ['"SELECT" "0"', '"GET" "a"'], f"a monitor sees more than its token may read: {seen}")
+    mute.close()
+
     slow, count = server.client(context), 0
     slow.gives("OK", "AUTH", tokens["slow"])
     while "token_limited" not in server.log():  # a command beyond the rate waits, and counts once

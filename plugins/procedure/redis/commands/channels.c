@@ -222,11 +222,11 @@ static uint64_t deliver(struct database *db, struct topic *t, struct kvs_slice c
     }
     reply_bulk(&o, channel);
     reply_bulk(&o, message);
-    for (const struct subscription *s = TAILQ_FIRST(&t->subscriptions); push.failed && s != NULL;
-         s = TAILQ_NEXT(s, in_topic)) {
-        line_lose(db, s->subscriber->line);
+    if (push.failed) {
+        topic_cut(db, t);
+    } else {
+        count = topic_tell(db, t, NULL, EVENT_PUSH, kvs_buf_slice(&push));
     }
-    count = push.failed ? 0 : topic_tell(db, t, EVENT_PUSH, kvs_buf_slice(&push));
     kvs_buf_fini(&push);
     return count;
 }

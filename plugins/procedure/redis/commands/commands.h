@@ -94,6 +94,16 @@ static inline uint64_t elements_per_pair(const struct out *o)
 int subscriber_begin(struct request *r, int may_wait);
 void subscriber_end(struct request *r, size_t taken);
 void subscriber_leave(struct request *r);
+/* A stand-in for PUBLISH, for the frames that have no commands. */
+static inline struct call call_of_frame(struct request *r)
+{
+    return (struct call){.request = r,
+                         .txn = r->txn,
+                         .out = &r->out,
+                         .command = &COMMANDS[CMD_publish],
+                         .place = CALL_IN_UNIT};
+}
+
 /* On the leader of the channels. Both return the number of receivers. */
 uint64_t receivers_count(struct call *c, int is_shard, struct kvs_slice channel);
 uint64_t message_publish(struct call *c, int is_shard, struct kvs_slice channel,

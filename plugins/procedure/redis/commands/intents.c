@@ -139,11 +139,7 @@ static int may_publish(const struct request *r)
 
 int intent_open(struct request *r, struct kvs_slice channels)
 {
-    struct call c = {.request = r,
-                     .txn = r->txn,
-                     .out = &r->out,
-                     .command = &COMMANDS[CMD_publish],
-                     .place = CALL_IN_UNIT};
+    struct call c = call_of_frame(r);
     struct kvs_reader asked = kvs_read_begin(channels);
     struct channel channel;
 

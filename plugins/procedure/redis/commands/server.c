@@ -4,7 +4,7 @@
  * not in the transport. */
 #include <inttypes.h>
 
-#include "commands.h"
+#include "changes.h"
 
 #define STREAM_BLOCK_NAME "stream-node-max-entries"
 
@@ -71,6 +71,8 @@ static void reply_setting(struct call *c, const char *name, const char *value)
     reply_text(c->out, name);
     if (strcmp(name, STREAM_BLOCK_NAME) == 0) {
         reply_bulk(c->out, integer_text((int64_t)c->request->db->stream_block, text));
+    } else if (strcmp(name, NOTIFY_SETTING) == 0) {
+        reply_bulk(c->out, notifications_text(c->request->db, text));
     } else {
         reply_text(c->out, value == NULL ? eviction_policy(c) : value);
     }
@@ -127,6 +129,7 @@ static int changes_nothing(struct call *c, struct kvs_slice name, struct kvs_sli
 static void config_set(struct call *c)
 {
     int64_t block = (int64_t)c->request->db->stream_block;
+    uint32_t notify_at = 0;
 
     for (uint32_t i = 2; i < c->argc; i += 2) {
         if (arg_is(c, i, STREAM_BLOCK_NAME)) {
@@ -134,15 +137,18 @@ static void config_set(struct call *c)
                 !arg_least(c, i + 1, 0, NOT_POSITIVE, &block)) {
                 return;
             }
+        } else if (arg_is(c, i, NOTIFY_SETTING)) {
+            notify_at = i + 1;
         } else if (!changes_nothing(c, c->argv[i], c->argv[i + 1])) {
-            reply_error(c->out, "ERR CONFIG SET failed: kvs cannot set '%.*s'. %s",
-                        (int)c->argv[i].len, c->argv[i].ptr,
-                        arg_is(c, i, "notify-keyspace-events")
-                            ? "It has no keyspace notifications"
-                            : "Limits and eviction are settings of the table: see kvsctl tables "
-                              "change --help");
+            reply_error(c->out,
+                        "ERR CONFIG SET failed: kvs cannot set '%.*s'. Limits and eviction are "
+                        "settings of the table: see kvsctl tables change --help",
+                        (int)c->argv[i].len, c->argv[i].ptr);
             return;
         }
+    }
+    if (notify_at != 0 && !notifications_set(c, notify_at)) {
+        return;
     }
     c->request->db->stream_block = (uint64_t)block;
     reply_ok(c->out);

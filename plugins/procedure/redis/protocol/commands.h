@@ -253,7 +253,7 @@ enum variant {
     X(fcall, -3, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_fcall, 0) \
     X(fcall_ro, -3, NO_SCRIPT | ASKS, 0, 0, 0, cmd_fcall, 0) \
     X(function, -2, FREES | NO_SCRIPT | AT_HOME, 0, 0, 0, cmd_function, 0) \
-    X(config, -2, FREES | NO_SCRIPT, 0, 0, 0, cmd_config, 0) \
+    X(config, -2, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_config, 0) \
     X(echo, 2, READS, 0, 0, 0, cmd_echo, 0) \
     X(info, -1, READS | ASKS, 0, 0, 0, cmd_info, 0) \
     X(ping, -1, READS, 0, 0, 0, cmd_ping, 0) \
@@ -275,7 +275,8 @@ enum variant {
     X(hello, -1, ANYONE | NO_MULTI, 0, 0, 0)   X(multi, 1, LOCAL | NO_MULTI, 0, 0, 0) \
     X(quit, -1, ANYONE, 0, 0, 0)               X(readonly, 1, LOCAL, 0, 0, 0) \
     X(readwrite, 1, LOCAL, 0, 0, 0)            X(reset, 1, ANYONE, 0, 0, 0) \
-    X(role, 1, LOCAL, 0, 0, 0)                 X(select, 2, LOCAL | NO_MULTI, 0, 0, 0)
+    X(role, 1, LOCAL, 0, 0, 0)                 X(select, 2, LOCAL | NO_MULTI, 0, 0, 0) \
+    X(monitor, 1, LOCAL | NO_MULTI, 0, 0, 0)
 /* clang-format on */
 
 #define COMMAND_ID(name, ...) CMD_##name,

@@ -81,6 +81,10 @@ enum frame_kind {
     /* The units of this intent may have been committed, but their messages are lost. */
     FRAME_DOUBT = 12,
     FRAME_RENEWAL = 13, /* they still wait for their turn or their commit */
+    /* The next two are sent by the procedure itself, for keyspace notifications; see
+     * commands/outbox.c. */
+    FRAME_OUTBOX = 14,
+    FRAME_NOTIFICATIONS = 15,
 };
 
 enum addition_kind {
@@ -88,8 +92,13 @@ enum addition_kind {
      * be repeated. A FRAME_WAIT does not wait then, but has an EVENT_WAKE sent later. */
     ADDED_MEMBER = 1,
     ADDED_CLEARANCE = 2, /* u8 of enum clearance; the rest as it says */
-    ADDED_ANSWERS = 16,  /* u32 number of the database; answers. Without it, a unit must not ask */
+    /* With an ADDED_MEMBER: u8 of enum tracking_flag; then sized prefixes, if it tracks those. */
+    ADDED_TRACKING = 3,
+    ADDED_NAMES = 4,    /* u32 number of the database; the prefix of all tables */
+    ADDED_ANSWERS = 16, /* u32 number of the database; answers. Without it, a unit must not ask */
 };
+
+enum tracking_flag { TRACKS_READS = 1, TRACKS_NO_LOOP = 2 };
 
 /* Who gets a question, besides the database that asks. */
 enum audience {
@@ -135,6 +144,7 @@ enum note_kind {
     NOTE_LINE = 10,   /* the u64 incarnation of the line of an ADDED_MEMBER */
     NOTE_ASK =
         11, /* the next unit needs a clearance; the channels of its scripts, and of later ones */
+    NOTE_PUSH = 12,      /* an invalidation for this connection, which follows the replies */
     NOTE_QUESTIONS = 16, /* that the next unit needs answered */
 };
 

@@ -109,6 +109,14 @@ void line_lose(struct database *db, struct line *line)
     news_note(db->topics, line);
 }
 
+void topic_cut(struct database *db, const struct topic *t)
+{
+    for (const struct subscription *s = TAILQ_FIRST(&t->subscriptions); s != NULL;
+         s = TAILQ_NEXT(s, in_topic)) {
+        line_lose(db, s->subscriber->line);
+    }
+}
+
 static struct line *line_longest(const struct topics *all, struct line *longest)
 {
     for (struct line *line = TAILQ_FIRST(&all->by_age); line != NULL;
@@ -171,15 +179,15 @@ void subscriber_tell(struct database *db, const struct subscriber *s, enum event
     (void)event_add(db, s, kind, body);
 }
 
-uint64_t topic_tell(struct database *db, const struct topic *t, enum event_kind kind,
-                    struct kvs_slice body)
+uint64_t topic_tell(struct database *db, const struct topic *t, const struct subscriber *except,
+                    enum event_kind kind, struct kvs_slice body)
 {
     uint64_t count = 0;
 
     db->topics->event_number++;
     for (const struct subscription *s = TAILQ_FIRST(&t->subscriptions); s != NULL;
          s = TAILQ_NEXT(s, in_topic)) {
-        count += event_add(db, s->subscriber, kind, body);
+        count += s->subscriber == except ? 0 : event_add(db, s->subscriber, kind, body);
     }
     return count;
 }
@@ -259,6 +267,9 @@ void line_poll(struct request *r)
     } else if (line->queue.len == 0) {
         line_wait(r, line);
     } else {
+        if (line->tells_changes) {
+            r->txn->count(r->txn, &(struct kvs_txn_counts){0}); /* which depends on all changes */
+        }
         kvs_buf_append(r->out.buf, line->queue.ptr, polled_len(line));
     }
 }

@@ -234,3 +234,16 @@ void topic_lose(struct database *db, struct topic *t)
         subscriber_lose(db, s->subscriber);
     }
 }
+
+void subscribers_sweep(struct database *db)
+{
+    for (uint32_t i = 0; db->topics != NULL && i < SUBSCRIBER_BUCKETS; i++) {
+        for (struct subscriber *s = LIST_FIRST(&db->topics->subscribers[i]), *next; s != NULL;
+             s = next) {
+            next = LIST_NEXT(s, in_bucket);
+            if (s->is_lost) {
+                subscriber_lose(db, s);
+            }
+        }
+    }
+}

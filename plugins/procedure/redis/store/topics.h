@@ -26,7 +26,9 @@ enum topic_kind {
     TOPIC_CHANNEL,
     TOPIC_PATTERN,
     TOPIC_SHARD,
-    TOPIC_WAIT, /* a key for which blocked commands wait */
+    TOPIC_WAIT,   /* a key for which blocked commands wait */
+    TOPIC_KEY,    /* that clients have read and cached */
+    TOPIC_PREFIX, /* of the keys that clients cache */
     TOPIC_KIND_COUNT
 };
 
@@ -66,7 +68,8 @@ struct line {
     uint64_t id, incarnation, heard_ns;
     uint32_t private_protocol; /* of a private line; otherwise 0 */
     uint32_t is_lost, has_news;
-    uint64_t received; /* bytes before those in the queue */
+    uint32_t tells_changes; /* its events must wait for their commit */
+    uint64_t received;      /* bytes before those in the queue */
     struct kvs_buf queue;
     /* The last event in the queue, to which further subscribers may be added. */
     uint64_t event_number;
@@ -112,6 +115,8 @@ struct subscriber *subscriber_of(struct database *db, struct line *line, uint32_
 void subscriber_free(struct database *db, struct subscriber *s);
 /* Frees it, and tells its transport. */
 void subscriber_lose(struct database *db, struct subscriber *s);
+/* The same for those that are marked as lost. */
+void subscribers_sweep(struct database *db);
 /* The same for all its subscribers, which frees the topic, and maybe others. */
 void topic_lose(struct database *db, struct topic *t);
 
@@ -122,6 +127,7 @@ struct line *line_new(struct database *db, uint64_t id);
 void line_free(struct database *db, struct line *line);
 /* Drops the queue. The line is freed later, so that its subscribers stay valid for now. */
 void line_lose(struct database *db, struct line *line);
+void topic_cut(struct database *db, const struct topic *t); /* the same for all its lines */
 /* Drops what a poll has received. Returns 0 if that is no position in the queue. */
 int line_advance(struct database *db, struct line *line, uint64_t received);
 void line_wait(struct request *r, const struct line *line);
@@ -134,9 +140,9 @@ void line_leave(struct request *r, struct kvs_slice numbers); /* FRAME_LINE_LEAV
 
 void subscriber_tell(struct database *db, const struct subscriber *s, enum event_kind kind,
                      struct kvs_slice body);
-/* Tells all its subscribers. Returns their number. */
-uint64_t topic_tell(struct database *db, const struct topic *t, enum event_kind kind,
-                    struct kvs_slice body);
+/* Tells its subscribers, except one unless that is NULL. Returns their number. */
+uint64_t topic_tell(struct database *db, const struct topic *t, const struct subscriber *except,
+                    enum event_kind kind, struct kvs_slice body);
 /* Returns the key to wake for the next line that has new events; its len is 0 at the end. */
 struct kvs_slice lines_next_woken(struct database *db);
 void lines_upkeep(struct database *db);

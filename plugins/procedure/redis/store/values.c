@@ -75,9 +75,15 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
     int (*read)(struct kvs_txn *, struct kvs_slice, struct kvs_txn_item *) =
         command_is(c->command, ADDS) ? c->txn->peek : c->txn->get;
     char room[LONG_KEY_SIZE];
+    int is_found;
 
     key = item_key(c, key);
-    if (!read(c->txn, stored_key(c, key, room), &ret->item)) {
+    is_found = read(c->txn, stored_key(c, key, room), &ret->item);
+    if (KVS_UNLIKELY(c->request->tracker != NULL || c->request->db->notifies != 0) &&
+        !command_is(c->command, FREES)) {
+        changes_read(c, redis_key(key), is_found);
+    }
+    if (!is_found) {
         *ret = (struct value){.item.key = key};
         return 0;
     }

@@ -80,7 +80,7 @@ void members_wake(struct database *db, struct kvs_slice key, int has_news)
     if (t == NULL) {
         return;
     }
-    (void)topic_tell(db, t, EVENT_WAKE, kvs_slice(has_news ? "\1" : "\0", 1));
+    (void)topic_tell(db, t, NULL, EVENT_WAKE, kvs_slice(has_news ? "\1" : "\0", 1));
     for (struct subscription *s = TAILQ_FIRST(&t->subscriptions), *next; s != NULL; s = next) {
         next = TAILQ_NEXT(s, in_topic);
         subscriber_free(db, s->subscriber);

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What clients are told of changes: keyspace notifications, and invalidations of their caches.
+ *
+ *   storage --> changes.c --> tracking.c --> the lines of the clients
+ *                   |
+ *                   '-------> outbox.c --> the leader of the channels --> subscribers
+ *
+ *   changes.c        names the changes of a command, and holds them back while it may be undone
+ *   notifications.c  the setting notify-keyspace-events
+ *
+ * Storage tells of every change, also over HTTP, by expiry or by eviction, before it is committed.
+ * The requests that fetch from a line or the outbox wait for that commit. */
+#ifndef REDIS_CHANGES_H
+#define REDIS_CHANGES_H
+
+#include "commands.h"
+
+#define NOTIFY_SETTING "notify-keyspace-events"
+
+/* The letters of the setting, in the order of NOTIFY_LETTERS. */
+#define NOTIFY_LETTERS "g$lshzxetdnKEm"
+enum notification {
+    NOTIFY_GENERIC = 1 << 0,
+    NOTIFY_STRING = 1 << 1,
+    NOTIFY_LIST = 1 << 2,
+    NOTIFY_SET = 1 << 3,
+    NOTIFY_HASH = 1 << 4,
+    NOTIFY_ZSET = 1 << 5,
+    NOTIFY_EXPIRED = 1 << 6,
+    NOTIFY_EVICTED = 1 << 7,
+    NOTIFY_STREAM = 1 << 8,
+    NOTIFY_MODULE = 1 << 9,
+    NOTIFY_ALL = (1 << 10) - 1, /* the letter A */
+    NOTIFY_NEW = 1 << 10,
+    NOTIFY_KEYSPACE = 1 << 11,
+    NOTIFY_KEYEVENT = 1 << 12,
+    NOTIFY_MISS = 1 << 13,
+};
+
+/* Stored as a u8 kind, a sized event, and a sized key. */
+struct effect {
+    uint32_t kind; /* one of the following, or both of the first two */
+    struct kvs_slice event, key;
+};
+
+enum { EFFECT_KEYSPACE = 1, EFFECT_KEYEVENT = 2, EFFECT_INVALIDATION = 4, EFFECT_GAP = 8 };
+
+void effect_put(struct kvs_buf *b, struct effect e);
+int effect_next(struct kvs_reader *r, struct effect *ret);
+
+/* ---- changes.c ------------------------------------------------------------------------------- */
+
+void changes_notice(struct database *db, const struct kvs_change *change);
+/* At the end of a request whose units stay. */
+void changes_release(struct request *r);
+
+/* ---- notifications.c ------------------------------------------------------------------------- */
+
+#define NOTIFY_TEXT_SIZE 16u
+
+void notifications_load(struct database *db, struct kvs_txn *txn);
+struct kvs_slice notifications_text(const struct database *db, char text[NOTIFY_TEXT_SIZE]);
+/* For CONFIG SET; the value is at this index. Returns 0 if the command must end: it has been
+ * refused, or is executed again. */
+int notifications_set(struct call *c, uint32_t i);
+
+/* ---- outbox.c -------------------------------------------------------------------------------- */
+
+/* `names` is the body of an ADDED_NAMES. */
+void outbox_open(struct database *db, struct kvs_slice names);
+void outbox_add(struct database *db, struct effect e);
+/* Notifications may have been missed, so their subscribers must be disconnected. */
+void outbox_lose(struct database *db);
+void outbox_upkeep(struct database *db);
+void outbox_free(struct database *db);
+void outbox_fetch(struct request *r);                             /* FRAME_OUTBOX */
+int outbox_publish(struct request *r, struct kvs_slice *effects); /* FRAME_NOTIFICATIONS */
+
+/* ---- tracking.c ------------------------------------------------------------------------------ */
+
+int tracking_is_used(const struct database *db);
+/* Before and after the commands of a frame. */
+void tracking_begin(struct request *r);
+void tracking_end(struct request *r);
+void tracking_read(struct request *r, struct kvs_slice key);
+void tracking_invalidate(struct database *db, struct kvs_slice key);
+void tracking_lose(struct database *db); /* all its clients */
+
+#endif

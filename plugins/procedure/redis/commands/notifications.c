@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The setting notify-keyspace-events; see changes.h.
+ *
+ * Each database stores it, so that it survives a failover: a part with the key NOTIFY_KEY, whose
+ * value is the u32 of enum notification and the body of an ADDED_NAMES. */
+#include "changes.h"
+
+#define NOTIFY_LEVEL 4u /* an older leader would not send them */
+
+void notifications_load(struct database *db, struct kvs_txn *txn)
+{
+    struct kvs_txn_item item;
+    struct kvs_reader value = kvs_read_begin(
+        txn->peek(txn, kvs_slice_str(NOTIFY_KEY), &item) ? item.value : kvs_slice(NULL, 0));
+
+    db->notifies = kvs_read_u32(&value);
+    if (db->notifies != 0) {
+        outbox_open(db, value.rest);
+    }
+    if (db->notifies != 0 && db->notify_setting == SETTING_UNREAD) {
+        outbox_lose(db); /* that of the former leader */
+    }
+    db->notify_setting = SETTING_READ;
+}
+
+struct kvs_slice notifications_text(const struct database *db, char text[NOTIFY_TEXT_SIZE])
+{
+    uint32_t flags = db->notifies;
+    size_t len = 0;
+
+    if ((flags & NOTIFY_ALL) == NOTIFY_ALL) {
+        text[len++] = 'A';
+        flags &= ~(uint32_t)NOTIFY_ALL;
+    }
+    for (size_t i = 0; i < strlen(NOTIFY_LETTERS); i++) {
+        if ((flags & 1u << i) != 0) {
+            text[len++] = NOTIFY_LETTERS[i];
+        }
+    }
+    return kvs_slice(text, len);
+}
+
+static int letters_parse(struct call *c, struct kvs_slice text, uint32_t *ret)
+{
+    static const char LETTERS[] = NOTIFY_LETTERS;
+
+    *ret = 0;
+    for (size_t i = 0; i < text.len; i++) {
+        const char *letter = memchr(LETTERS, text.ptr[i], sizeof LETTERS - 1);
+
+        if (letter == NULL && text.ptr[i] != 'A') {
+            return refuse(c, "ERR CONFIG SET failed (possibly related to argument '" NOTIFY_SETTING
+                             "') - Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+        }
+        *ret |= letter == NULL ? NOTIFY_ALL : 1u << (letter - LETTERS);
+    }
+    return 1;
+}
+
+static int others_tell(struct call *c, struct kvs_slice text)
+{
+    const struct kvs_slice argv[] = {kvs_slice_str("config"), kvs_slice_str("set"),
+                                     kvs_slice_str(NOTIFY_SETTING), text};
+    struct kvs_reader answers;
+    struct answer a;
+
+    if (!question_ask(c, TELL_ALL, argv, KVS_ARRAY_COUNT(argv), &answers)) {
+        return 0;
+    }
+    while (answer_next(&answers, &a)) {
+        if (a.kind == '-') {
+            reply_line(c->out, '-', a.text);
+            return 0;
+        }
+    }
+    return 1;
+}
+
+int notifications_set(struct call *c, uint32_t i)
+{
+    struct request *r = c->request;
+    struct kvs_buf value;
+    uint32_t flags;
+
+    if (!letters_parse(c, c->argv[i], &flags)) {
+        return 0;
+    }
+    if ((c->txn->flags & KVS_TXN_READ_ONLY) != 0) {
+        return call_check(c, flags != r->db->notifies ? KVS_EACCES : 0);
+    }
+    if (flags != 0 && !call_has_level(c, NOTIFY_LEVEL)) {
+        return refuse(c, "ERR keyspace notifications need kvs 0.4 on all servers");
+    }
+    if (flags != 0 && r->names.len == 0) {
+        return refuse(c, "ERR '" NOTIFY_SETTING "' needs a connection of the Redis protocol");
+    }
+    if (!others_tell(c, c->argv[i])) {
+        return 0;
+    }
+    r->db->notify_setting = SETTING_CHANGED;
+    if (flags == 0) {
+        item_delete(c, kvs_slice_str(NOTIFY_KEY));
+        return 1;
+    }
+    buf_init(&value, r->db);
+    kvs_buf_u32(&value, flags);
+    kvs_buf_append(&value, r->names.ptr, r->names.len);
+    if (call_check(c, value.failed ? KVS_ENOMEM : 0)) {
+        part_put(c, kvs_slice_str(NOTIFY_KEY), kvs_buf_slice(&value));
+    }
+    kvs_buf_fini(&value);
+    return 1;
+}

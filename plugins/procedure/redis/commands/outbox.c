@@ -1,0 +1,383 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Takes keyspace notifications from a database to the leader of the channels; see changes.h.
+ *
+ * No client causes an expiry, so the server itself has to pass them on. While the outbox is not
+ * empty, a relay makes two requests in turn:
+ *
+ *   FRAME_OUTBOX         to its own table. The context is the u64 id of the relay and the u64
+ *                        position up to which it has published. The response, which waits for the
+ *                        commit, is the next frame, or nothing.
+ *   FRAME_NOTIFICATIONS  to the channels. The context is the u32 number of the database, the u64 id
+ *                        of its leader, and the u64 position of the effects that follow.
+ *
+ * A relay shares no memory with its database, which may be closed at any time. It ends at any
+ * failure, and the database starts another. The positions keep them from publishing twice. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "changes.h"
+#include "store/topics.h"
+
+#define OUTBOX_SIZE_MAX (128u << 20)
+#define FETCHED_SIZE    (256u << 10)
+#define RELAY_NS        UINT64_C(1000000000) /* a relay that is silent for so long is replaced */
+#define REQUEST_MS      30000u
+#define DATABASES_MAX   1024u
+#define CHANNEL_SIZE    32u /* of the prefix of a channel */
+
+struct tables {
+    char own[KVS_TABLE_NAME_SIZE_MAX + 1], channels[KVS_TABLE_NAME_SIZE_MAX + 1];
+};
+
+struct outbox {
+    struct tables tables;
+    uint32_t database;
+    struct kvs_buf effects;
+    size_t at;                   /* the bytes before this are published */
+    uint64_t position;           /* of `at` */
+    uint64_t relay_id, heard_ns; /* the id is 0 if there is none */
+};
+
+static void head_put(struct kvs_buf *b, enum frame_kind kind, size_t context_len)
+{
+    const char head[] = {0, FRAME_FORMAT, (char)kind, 2, 0, (char)context_len};
+
+    kvs_buf_append(b, head, sizeof head);
+}
+
+/* ---- the relay ------------------------------------------------------------------------------- */
+
+struct relay {
+    struct kvs_call call; /* must be first */
+    struct kvs_call_arg args[2];
+    struct kvs_task start;
+    const struct kvs_host *host;
+    struct tables tables;
+    uint64_t id, position;
+    size_t len; /* of the effects in the frame */
+    struct kvs_buf frame;
+};
+
+#define NOTIFICATIONS_CONTEXT_SIZE (sizeof(uint32_t) + 2 * sizeof(uint64_t))
+
+static void relay_free(struct relay *relay)
+{
+    kvs_buf_fini(&relay->frame);
+    kvs_free(relay->host, &redis_memory, relay, sizeof *relay);
+}
+
+static void relay_send(struct relay *relay, const char *method, const char *table,
+                       void (*cb)(struct kvs_call *call, int rc))
+{
+    struct kvs_error err = {0};
+
+    relay->args[0] = (struct kvs_call_arg){"table", kvs_slice_str(table)};
+    relay->args[1] = (struct kvs_call_arg){"procedure", kvs_slice_str("redis")};
+    relay->call = (struct kvs_call){.method = method,
+                                    .args = relay->args,
+                                    .arg_count = KVS_ARRAY_COUNT(relay->args),
+                                    .body = kvs_buf_slice(&relay->frame),
+                                    .content_type = "application/octet-stream",
+                                    .timeout_ms = REQUEST_MS,
+                                    .cb = cb};
+    if (relay->frame.failed || relay->host->call(relay->host->ctx, &relay->call, &err) != 0) {
+        relay_free(relay);
+    }
+}
+
+static void relay_fetch(struct relay *relay);
+
+static void on_published(struct kvs_call *call, int rc)
+{
+    struct relay *relay = (struct relay *)call;
+
+    if (rc == 0 && call->status == 404) { /* without a table there are no subscribers */
+        relay->position += relay->len;
+    } else if (rc == 0 && call->status == 200 && call->reply.len >= FRAME_TRAILER_SIZE) {
+        relay->position += kvs_get_u32(call->reply.ptr + call->reply.len - sizeof(uint32_t));
+    } else {
+        relay_free(relay);
+        return;
+    }
+    relay_fetch(relay);
+}
+
+static void on_fetched(struct kvs_call *call, int rc)
+{
+    struct relay *relay = (struct relay *)call;
+    struct kvs_reader r;
+
+    if (rc != 0 || call->status != 200 || call->reply.len <= FRAME_TRAILER_SIZE) {
+        relay_free(relay);
+        return;
+    }
+    kvs_buf_clear(&relay->frame);
+    head_put(&relay->frame, FRAME_NOTIFICATIONS, NOTIFICATIONS_CONTEXT_SIZE);
+    r = kvs_read_begin(kvs_slice(call->reply.ptr, call->reply.len - FRAME_TRAILER_SIZE));
+    kvs_buf_append(&relay->frame, r.rest.ptr, r.rest.len);
+    (void)kvs_read_bytes(&r, NOTIFICATIONS_CONTEXT_SIZE - sizeof relay->position);
+    relay->position = kvs_read_u64(&r);
+    relay->len = r.rest.len;
+    relay_send(relay, "procedures.run", relay->tables.channels, on_published);
+}
+
+static void relay_fetch(struct relay *relay)
+{
+    kvs_buf_clear(&relay->frame);
+    head_put(&relay->frame, FRAME_OUTBOX, sizeof relay->id + sizeof relay->position);
+    kvs_buf_u64(&relay->frame, relay->id);
+    kvs_buf_u64(&relay->frame, relay->position);
+    relay_send(relay, "procedures.read", relay->tables.own, on_fetched);
+}
+
+static void on_start(struct kvs_task *task)
+{
+    relay_fetch(KVS_CONTAINER_OF(task, struct relay, start));
+}
+
+/* Its ids begin like that of the database, which so knows the relays that it has replaced. */
+static void relay_start(struct database *db)
+{
+    struct relay *relay = kvs_xcalloc(db->host, &redis_memory, sizeof *relay);
+    struct outbox *box = db->outbox;
+
+    box->relay_id = (db->id & ~(uint64_t)UINT32_MAX) | (uint32_t)kvs_random_next(&db->random) | 1;
+    box->heard_ns = kvs_mono_ns(db->host);
+    relay->host = db->host;
+    relay->tables = box->tables;
+    relay->id = box->relay_id;
+    relay->start.run = on_start;
+    buf_init(&relay->frame, db);
+    db->host->defer(db->host->ctx, &relay->start);
+}
+
+/* ---- the outbox ------------------------------------------------------------------------------ */
+
+void outbox_open(struct database *db, struct kvs_slice names)
+{
+    struct kvs_reader r = kvs_read_begin(names);
+    struct outbox *box = db->outbox;
+    const char *prefix;
+
+    if (box == NULL) {
+        box = db->outbox = kvs_xcalloc(db->host, &redis_memory, sizeof *box);
+        buf_init(&box->effects, db);
+    }
+    box->database = kvs_read_u32(&r);
+    prefix = r.rest.len == 0 ? "" : r.rest.ptr;
+    (void)snprintf(box->tables.own, sizeof box->tables.own, "%.*s%" PRIu32, (int)r.rest.len, prefix,
+                   box->database);
+    (void)snprintf(box->tables.channels, sizeof box->tables.channels, "%.*schannels",
+                   (int)r.rest.len, prefix);
+}
+
+static void outbox_drop(struct outbox *box, size_t len)
+{
+    box->at += len;
+    box->position += len;
+    if (box->at == box->effects.len) {
+        kvs_buf_fini(&box->effects);
+        box->at = 0;
+    } else if (box->at > box->effects.len / 2) {
+        kvs_buf_drop(&box->effects, box->at);
+        box->at = 0;
+    }
+}
+
+void outbox_lose(struct database *db)
+{
+    struct outbox *box = db->outbox;
+
+    if (box != NULL) {
+        outbox_drop(box, box->effects.len - box->at);
+        effect_put(&box->effects, (struct effect){EFFECT_GAP, kvs_slice("", 0), kvs_slice("", 0)});
+    }
+}
+
+void outbox_add(struct database *db, struct effect e)
+{
+    struct outbox *box = db->outbox;
+
+    effect_put(&box->effects, e);
+    if (box->effects.failed || box->effects.len - box->at > OUTBOX_SIZE_MAX) {
+        outbox_lose(db);
+    }
+    if (box->relay_id == 0) {
+        relay_start(db);
+    }
+}
+
+void outbox_upkeep(struct database *db)
+{
+    const struct outbox *box = db->outbox;
+
+    if (box != NULL && box->effects.failed) {
+        outbox_lose(db);
+    }
+    if (box != NULL && box->effects.len > 0 &&
+        (box->relay_id == 0 || kvs_mono_ns(db->host) - box->heard_ns > RELAY_NS)) {
+        relay_start(db);
+    }
+}
+
+void outbox_fetch(struct request *r)
+{
+    struct kvs_reader context = kvs_read_begin(r->context), rest;
+    uint64_t id = kvs_read_u64(&context), position = kvs_read_u64(&context);
+    struct outbox *box = r->db->outbox;
+    struct kvs_txn_counts counts;
+    struct effect e;
+    size_t len = 0;
+
+    if (box == NULL || id >> 32 != r->db->id >> 32) {
+        return;
+    }
+    if (position > box->position && position - box->position <= box->effects.len - box->at) {
+        outbox_drop(box, position - box->position);
+    }
+    box->relay_id = id == box->relay_id && box->effects.len == 0 ? 0 : box->relay_id;
+    if (id != box->relay_id) {
+        return;
+    }
+    box->heard_ns = kvs_mono_ns(r->db->host);
+    rest = kvs_read_begin(kvs_slice(box->effects.ptr + box->at, box->effects.len - box->at));
+    while (len < FETCHED_SIZE && effect_next(&rest, &e)) {
+        len = box->effects.len - box->at - rest.rest.len;
+    }
+    r->txn->count(r->txn, &counts); /* so the response waits until all is committed */
+    kvs_buf_u32(r->out.buf, box->database);
+    kvs_buf_u64(r->out.buf, r->db->id);
+    kvs_buf_u64(r->out.buf, box->position);
+    kvs_buf_append(r->out.buf, box->effects.ptr + box->at, len);
+}
+
+/* ---- at the leader of the channels ----------------------------------------------------------- */
+
+struct source {
+    uint64_t id, position; /* up to which its effects are published */
+};
+
+struct sources {
+    struct source of[DATABASES_MAX];
+};
+
+void outbox_free(struct database *db)
+{
+    if (db->outbox != NULL) {
+        kvs_buf_fini(&db->outbox->effects);
+    }
+    kvs_free(db->host, &redis_memory, db->outbox, sizeof *db->outbox);
+    kvs_free(db->host, &redis_memory, db->sources, sizeof *db->sources);
+}
+
+static struct kvs_slice prefix_of(uint32_t kind, uint32_t database, char text[CHANNEL_SIZE])
+{
+    (void)snprintf(text, CHANNEL_SIZE,
+                   "__key%s@%" PRIu32 "__:", kind == EFFECT_KEYSPACE ? "space" : "event", database);
+    return kvs_slice_str(text);
+}
+
+/* Whether the topic may match a channel with this prefix. */
+static int may_match(const struct topic *t, struct kvs_slice prefix)
+{
+    for (size_t i = 0; i < prefix.len; i++) {
+        if (i < t->len && t->kind == TOPIC_PATTERN && strchr("*?[\\", t->name[i]) != NULL) {
+            return 1;
+        }
+        if (i == t->len || t->name[i] != prefix.ptr[i]) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+/* Losing a subscriber may free any topic, so they are only marked while the topics are walked. */
+static void subscribers_lose(struct database *db, uint32_t database)
+{
+    char space[CHANNEL_SIZE], event[CHANNEL_SIZE];
+    struct kvs_slice prefixes[] = {prefix_of(EFFECT_KEYSPACE, database, space),
+                                   prefix_of(EFFECT_KEYEVENT, database, event)};
+
+    for (enum topic_kind kind = TOPIC_CHANNEL; kind <= TOPIC_PATTERN; kind++) {
+        for (struct topic *t = topic_first(db, kind); t != NULL; t = TAILQ_NEXT(t, in_kind)) {
+            int is_affected = may_match(t, prefixes[0]) || may_match(t, prefixes[1]);
+
+            for (struct subscription *s = TAILQ_FIRST(&t->subscriptions); is_affected && s != NULL;
+                 s = TAILQ_NEXT(s, in_topic)) {
+                s->subscriber->is_lost = 1;
+            }
+        }
+    }
+    subscribers_sweep(db);
+}
+
+static void half_publish(struct call *c, uint32_t kind, uint32_t database, struct effect e)
+{
+    struct kvs_slice name = kind == EFFECT_KEYSPACE ? e.key : e.event;
+    char text[CHANNEL_SIZE];
+    struct kvs_slice prefix = prefix_of(kind, database, text);
+    struct kvs_buf channel;
+
+    buf_init(&channel, c->request->db);
+    kvs_buf_append(&channel, prefix.ptr, prefix.len);
+    kvs_buf_append(&channel, name.ptr, name.len);
+    if (call_check(c, channel.failed ? KVS_ENOMEM : 0)) {
+        (void)message_publish(c, 0, kvs_buf_slice(&channel),
+                              kind == EFFECT_KEYSPACE ? e.event : e.key);
+    }
+    kvs_buf_fini(&channel);
+}
+
+/* The position passes the two messages of an effect one by one, so that a frame can end between
+ * them: the first counts as its first byte. Returns 0 if the frame has to end. */
+static int effect_publish(struct call *c, struct source *source, uint32_t database, struct effect e,
+                          uint64_t position)
+{
+    struct request *r = c->request;
+
+    for (uint32_t kind = EFFECT_KEYSPACE; kind <= EFFECT_KEYEVENT; kind++) {
+        if (source->position >= position + kind) {
+            continue;
+        }
+        if ((e.kind & kind) != 0) {
+            half_publish(c, kind, database, e);
+        }
+        if (r->failure == KVS_ESTATE || r->failure == KVS_ECANCELED) {
+            return 0;
+        }
+        if (r->failure != 0 || (e.kind == EFFECT_GAP && kind == EFFECT_KEYSPACE)) {
+            subscribers_lose(r->db, database);
+            r->failure = 0;
+        }
+        source->position = position + kind;
+    }
+    return 1;
+}
+
+int outbox_publish(struct request *r, struct kvs_slice *effects)
+{
+    struct kvs_reader context = kvs_read_begin(r->context), all = kvs_read_begin(*effects);
+    uint32_t database = kvs_read_u32(&context);
+    uint64_t id = kvs_read_u64(&context), position = kvs_read_u64(&context);
+    struct call c = call_of_frame(r);
+    struct source *source;
+    struct effect e;
+
+    if (database >= DATABASES_MAX || (r->txn->flags & KVS_TXN_READ_ONLY) != 0) {
+        return KVS_EINVAL;
+    }
+    if (r->db->sources == NULL) {
+        r->db->sources = kvs_xcalloc(r->db->host, &redis_memory, sizeof *r->db->sources);
+    }
+    source = &r->db->sources->of[database];
+    *source = source->id == id ? *source : (struct source){id, 0};
+    while (effect_next(&all, &e) && effect_publish(&c, source, database, e, position)) {
+        position += effects->len - all.rest.len;
+        *effects = all.rest;
+        if (!r->txn->begin(r->txn)) {
+            break;
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,362 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * CLIENT TRACKING; see resp_private.h, and commands/tracking.c of procedure-redis.
+ *
+ * The connection is a member of a line for each database that it uses, and the leader sends its
+ * invalidations there. They could overtake the reply that they invalidate, so they are held while a
+ * frame is on its way. If a line is lost, the connection is closed, and its client empties the
+ * cache. */
+#include "resp_private.h"
+
+#define PREFIXES_SIZE_MAX (64u << 10) /* they are sent with every frame */
+#define PUSH_HEAD         ">2\r\n$10\r\ninvalidate\r\n"
+#define MESSAGE_HEAD      "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n"
+#define ALL_KEYS          "_\r\n"
+
+struct tracker {
+    struct member member;
+    struct tracker *next;
+};
+
+void tracking_init(struct conn *c)
+{
+    conn_buf_init(c, &c->tracking.prefixes);
+    conn_buf_init(c, &c->tracking.held);
+}
+
+void tracking_weigh(const struct tracking *t, struct weight *w)
+{
+    weigh(w, &t->prefixes);
+    weigh(w, &t->held);
+}
+
+/* ---- to another connection ------------------------------------------------------------------- */
+
+/* Without bytes, an invalidation may have been missed. */
+static void on_redirected(struct hub *hub, struct conn *c, struct kvs_slice push)
+{
+    struct kvs_slice keys;
+
+    (void)hub;
+    conn_wake(c);
+    if (push.len <= strlen(PUSH_HEAD)) {
+        conn_refuse(c, NULL);
+        return;
+    }
+    keys = kvs_slice(push.ptr + strlen(PUSH_HEAD), push.len - strlen(PUSH_HEAD));
+    if (c->out.protocol == 3) {
+        backlog_push(c, push);
+    } else if (is_subscribed(c)) {
+        backlog_add(c, kvs_slice_str(MESSAGE_HEAD),
+                    kvs_slice_eq_str(keys, ALL_KEYS) ? kvs_slice_str("$-1\r\n") : keys);
+    }
+}
+
+static void redirect_set(struct tracking *t, struct conn *take_to)
+{
+    letter_release(t->redirect);
+    t->redirect = take_to;
+}
+
+void tracking_end(struct conn *c)
+{
+    struct tracking *t = &c->tracking;
+
+    while (t->trackers != NULL) {
+        struct tracker *first = t->trackers;
+
+        t->trackers = first->next;
+        member_leave(&first->member, 1);
+        kvs_free(c->hub->host, &resp_memory, first, sizeof *first);
+    }
+    redirect_set(t, NULL);
+    kvs_buf_fini(&t->prefixes);
+    kvs_buf_fini(&t->held);
+    t->options = t->is_excepted = 0;
+}
+
+/* ---- invalidations --------------------------------------------------------------------------- */
+
+static int is_reading(const struct conn *c)
+{
+    return c->state == CONN_BUSY && (c->job.kind == JOB_PIPELINE || c->job.kind == JOB_EXEC) &&
+           c->job.call->database != CHANNELS_DB;
+}
+
+static void on_told(struct member *m, enum event_kind kind, struct kvs_slice body)
+{
+    struct conn *c = m->conn, *redirect = c->tracking.redirect;
+
+    if (redirect != NULL) {
+        letter_post(redirect->hub, redirect, body, on_redirected);
+    }
+    if (kind != EVENT_PUSH) {
+        conn_refuse(c, NULL);
+    } else if (redirect == NULL && is_reading(c)) {
+        kvs_buf_sized(&c->tracking.held, body);
+    } else if (redirect == NULL && c->out.protocol == 3) {
+        backlog_push(c, body);
+    }
+}
+
+static struct tracker *tracker_find(const struct conn *c, uint32_t database)
+{
+    struct tracker *t = c->tracking.trackers;
+
+    while (t != NULL && t->member.database != database) {
+        t = t->next;
+    }
+    return t;
+}
+
+void tracking_add(struct conn *c, struct call *call)
+{
+    struct tracking *t = &c->tracking;
+    int reads = (t->options & TRACKING_BCAST) == 0 &&
+                ((t->options & TRACKING_OPTIN) != 0) == (t->is_excepted != 0);
+    char flags = (char)((reads ? TRACKS_READS : 0) |
+                        ((t->options & TRACKING_NOLOOP) != 0 ? TRACKS_NO_LOOP : 0));
+    struct tracker *tracker;
+
+    if (t->options == 0 || call->database == CHANNELS_DB) {
+        return;
+    }
+    tracker = tracker_find(c, call->database);
+    if (tracker == NULL) {
+        tracker = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *tracker);
+        tracker->member.told = on_told;
+        tracker->next = t->trackers;
+        t->trackers = tracker;
+    }
+    member_add(&tracker->member, call);
+    frame_add(call, ADDED_TRACKING, kvs_slice(&flags, 1), kvs_buf_slice(&t->prefixes));
+}
+
+void tracking_note(struct conn *c, enum note_kind kind, struct kvs_slice body)
+{
+    struct tracker *tracker = tracker_find(c, c->job.call->database);
+
+    if (tracker != NULL && kind == NOTE_LINE) {
+        member_confirm(&tracker->member, body);
+    } else if (tracker != NULL) {
+        kvs_buf_sized(&c->tracking.held, body);
+    }
+}
+
+void tracking_replied(struct conn *c, int is_in_doubt)
+{
+    struct tracking *t = &c->tracking;
+    struct kvs_reader all;
+
+    if (is_in_doubt && t->options != 0) { /* those of its own changes were in the lost response */
+        kvs_buf_sized(&t->held, kvs_slice_str(PUSH_HEAD ALL_KEYS));
+    }
+    if (t->held.failed) {
+        return; /* the pump closes the connection */
+    }
+    for (all = kvs_read_begin(kvs_buf_slice(&t->held)); all.rest.len > 0;) {
+        struct kvs_slice push = kvs_read_sized(&all);
+
+        if (t->redirect != NULL) {
+            letter_post(t->redirect->hub, t->redirect, push, on_redirected);
+        } else if (c->out.protocol == 3) {
+            gaps_append(c, push);
+        }
+    }
+    kvs_buf_fini(&t->held);
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+void tracking_begin(struct conn *c, uint32_t options, struct kvs_slice prefixes,
+                    struct conn *take_redirect)
+{
+    struct tracking *t = &c->tracking;
+
+    redirect_set(t, take_redirect);
+    t->options = options;
+    t->is_excepted = 0;
+    kvs_buf_clear(&t->prefixes);
+    kvs_buf_append(&t->prefixes, prefixes.ptr, prefixes.len);
+    job_track(c);
+}
+
+/* Adds a prefix unless it is there. Returns 0 after an error reply. */
+static int prefix_add(const struct local *l, struct kvs_buf *all, struct kvs_slice prefix)
+{
+    for (struct kvs_reader r = kvs_read_begin(kvs_buf_slice(all));
+         r.rest.len > 0 && !all->failed;) {
+        struct kvs_slice other = kvs_read_sized(&r);
+        size_t len = other.len < prefix.len ? other.len : prefix.len;
+
+        if (kvs_slice_eq(other, prefix)) {
+            return 1;
+        }
+        if (kvs_slice_eq(kvs_slice(other.ptr, len), kvs_slice(prefix.ptr, len))) {
+            reply_error(l->out,
+                        "ERR Prefix '%.*s' overlaps with an existing prefix '%.*s'. Prefixes for a "
+                        "single client must not overlap.",
+                        (int)prefix.len, prefix.ptr, (int)other.len, other.ptr);
+            return 0;
+        }
+    }
+    kvs_buf_sized(all, prefix);
+    if (all->failed || all->len > PREFIXES_SIZE_MAX) {
+        reply_error(l->out, "ERR the prefixes of a client may have %u KiB",
+                    PREFIXES_SIZE_MAX >> 10);
+        return 0;
+    }
+    return 1;
+}
+
+struct wish {
+    uint32_t options, has_prefix;
+    int64_t redirect; /* 0: none */
+    struct kvs_buf prefixes;
+};
+
+/* Returns 0 after an error reply. */
+static int wish_parse(const struct local *l, struct wish *w)
+{
+    static const char *const WORDS[] = {"bcast", "optin", "optout", "noloop"};
+
+    for (uint32_t i = 3; i < l->argc; i++) {
+        size_t k = 0;
+
+        while (k < KVS_ARRAY_COUNT(WORDS) && !local_is(l, i, WORDS[k])) {
+            k++;
+        }
+        if (k < KVS_ARRAY_COUNT(WORDS)) {
+            w->options |= (uint32_t)TRACKING_BCAST << k;
+        } else if (local_is(l, i, "prefix") && i + 1 < l->argc) {
+            w->has_prefix = 1;
+            if (!prefix_add(l, &w->prefixes, l->argv[++i])) {
+                return 0;
+            }
+        } else if (!local_is(l, i, "redirect") || ++i == l->argc) {
+            reply_error(l->out, "ERR syntax error");
+            return 0;
+        } else if (w->redirect != 0 || !integer_parse(l->argv[i], &w->redirect)) {
+            reply_error(l->out, w->redirect != 0
+                                    ? "ERR A client can only redirect to a single other client"
+                                    : "ERR value is not an integer or out of range");
+            return 0;
+        }
+    }
+    return (w->options & TRACKING_BCAST) == 0 || w->has_prefix ||
+           prefix_add(l, &w->prefixes, kvs_slice("", 0));
+}
+
+/* Returns NULL, or the error reply. */
+static const char *wish_refusal(const struct wish *w, uint32_t former)
+{
+    const uint32_t opts = TRACKING_OPTIN | TRACKING_OPTOUT;
+
+    if (w->has_prefix && (w->options & TRACKING_BCAST) == 0) {
+        return "ERR PREFIX option requires BCAST mode to be enabled";
+    }
+    if (former != 0 && ((former ^ w->options) & TRACKING_BCAST) != 0) {
+        return "ERR You can't switch BCAST mode on/off before disabling tracking for this client, "
+               "and then re-enabling it with a different mode.";
+    }
+    if ((w->options & TRACKING_BCAST) != 0 && (w->options & opts) != 0) {
+        return "ERR OPTIN and OPTOUT are not compatible with BCAST";
+    }
+    if ((w->options & opts) == opts) {
+        return "ERR You can't use OPTIN and OPTOUT at the same time";
+    }
+    return ((w->options | former) & opts) != opts
+               ? NULL
+               : "ERR You can't switch OPTIN/OPTOUT mode before disabling tracking for this "
+                 "client, and then re-enabling it with a different mode.";
+}
+
+static void wish_grant(const struct local *l, const struct wish *w)
+{
+    const char *refusal = wish_refusal(w, l->conn->tracking.options);
+
+    if (local_is(l, 2, "off")) {
+        tracking_end(l->conn);
+        reply_ok(l->out);
+    } else if (!local_is(l, 2, "on") || refusal != NULL) {
+        reply_error(l->out, "%s", local_is(l, 2, "on") ? refusal : "ERR syntax error");
+    } else if (w->redirect != 0) {
+        client_redirect(l, w->redirect, w->options, kvs_buf_slice(&w->prefixes));
+    } else {
+        tracking_begin(l->conn, w->options, kvs_buf_slice(&w->prefixes), NULL);
+    }
+}
+
+void client_tracking(const struct local *l)
+{
+    const struct tracking *t = &l->conn->tracking;
+    struct wish w = {.options = TRACKING_ON};
+
+    conn_buf_init(l->conn, &w.prefixes);
+    kvs_buf_append(&w.prefixes, t->prefixes.ptr, t->prefixes.len);
+    if (wish_parse(l, &w)) {
+        wish_grant(l, &w);
+    }
+    kvs_buf_fini(&w.prefixes);
+}
+
+void client_caching(const struct local *l)
+{
+    struct tracking *t = &l->conn->tracking;
+    int is_yes = local_is(l, 2, "yes");
+
+    if (t->options == 0) {
+        reply_error(l->out, "ERR CLIENT CACHING can be called only when the client is in tracking "
+                            "mode with OPTIN or OPTOUT mode enabled");
+    } else if (!is_yes && !local_is(l, 2, "no")) {
+        reply_error(l->out, "ERR syntax error");
+    } else if ((t->options & (is_yes ? TRACKING_OPTIN : TRACKING_OPTOUT)) == 0) {
+        reply_error(l->out,
+                    "ERR CLIENT CACHING %s is only valid when tracking is enabled in %s mode.",
+                    is_yes ? "YES" : "NO", is_yes ? "OPTIN" : "OPTOUT");
+    } else {
+        t->is_excepted = 1;
+        reply_ok(l->out);
+    }
+}
+
+void client_getredir(const struct local *l)
+{
+    const struct tracking *t = &l->conn->tracking;
+
+    reply_int(l->out, t->options == 0 ? -1 : t->redirect == NULL ? 0 : (int64_t)t->redirect->id);
+}
+
+void client_trackinginfo(const struct local *l)
+{
+    static const char *const WORDS[] = {"on", "bcast", "optin", "optout", "noloop"};
+    const struct tracking *t = &l->conn->tracking;
+    struct out *o = l->out;
+    uint64_t count = 0;
+    size_t at;
+
+    reply_head(o, AS_MAP, 3);
+    reply_text(o, "flags");
+    reply_head(o, AS_SET,
+               t->options == 0 ? 1 : (uint64_t)__builtin_popcount(t->options) + t->is_excepted);
+    if (t->options == 0) {
+        reply_text(o, "off");
+    }
+    for (uint32_t i = 0; i < KVS_ARRAY_COUNT(WORDS); i++) {
+        if ((t->options & 1u << i) != 0) {
+            reply_text(o, WORDS[i]);
+        }
+        if (t->is_excepted && (t->options & 1u << i & (TRACKING_OPTIN | TRACKING_OPTOUT)) != 0) {
+            reply_text(o, 1u << i == TRACKING_OPTIN ? "caching-yes" : "caching-no");
+        }
+    }
+    reply_text(o, "redirect");
+    client_getredir(l);
+    reply_text(o, "prefixes");
+    at = o->buf->len;
+    for (struct kvs_reader r = kvs_read_begin(kvs_buf_slice(&t->prefixes)); r.rest.len > 0;
+         count++) {
+        reply_bulk(o, kvs_read_sized(&r));
+    }
+    reply_head_at(o, at, AS_ARRAY, count);
+}
