@@ -200,6 +200,33 @@ def suspend_subscribers(w: World, rng: Random) -> None:
     w.redis(0, ("DEL", "page"))
 
 
+@step(World.is_upgraded, cards=2)
+def listen_to_changes(w: World, rng: Random) -> None:
+    """Each session that expires has its event, and leaves the cache of a client."""
+    keys = {f"session:{w.step}:{n}".encode() for n in range(rng.choice([10, 5000]))}
+    setting = ("CONFIG", "SET", "notify-keyspace-events")
+    w.patiently(lambda: soon(w.get("cluster")["feature_level"] >= 4, "an old level"))
+    w.site.note(f"# {len(keys)} sessions expire, and two clients listen")
+
+    def listen() -> None:
+        with ExitStack() as stack:
+            (listener,) = subscribe(w, stack, 1, "__keyevent@0__:expired")
+            cache = stack.enter_context(closing(w.links.new_redis(w.anyone())))
+            prefix = ("BCAST", "PREFIX", f"session:{w.step}:")
+            cache.ask([("HELLO", 3), ("CLIENT", "TRACKING", "ON", *prefix)])
+            w.redis(0, *(("SET", key, 1, "PX", 100) for key in keys))
+            for link in (listener, cache):
+                missing = set(keys)
+                with reaching(f"a listener of {link.name}"):
+                    while missing:
+                        told = link.read()[-1]
+                        missing -= set(told) if link is cache else {told}
+
+    w.redis(0, (*setting, "Ex"))
+    w.patiently(listen)
+    w.redis(0, (*setting, rng.choice(["", "KEA"])))
+
+
 @step()
 def compete_for_lock(w: World, rng: Random) -> None:
     """Holders follow each other, and each has a greater fence."""

@@ -142,8 +142,8 @@ enum note_kind {
     NOTE_GAP = 8,
     NOTE_UNWATCH = 9, /* in a FRAME_MIXED: the watches up to here have ended */
     NOTE_LINE = 10,   /* the u64 incarnation of the line of an ADDED_MEMBER */
-    NOTE_ASK =
-        11, /* the next unit needs a clearance; the channels of its scripts, and of later ones */
+    /* The next unit needs a clearance: the channels of its scripts, and of later ones. */
+    NOTE_ASK = 11,
     NOTE_PUSH = 12,      /* an invalidation for this connection, which follows the replies */
     NOTE_QUESTIONS = 16, /* that the next unit needs answered */
 };
