@@ -222,11 +222,11 @@ static uint64_t deliver(struct database *db, struct topic *t, struct kvs_slice c
     }
     reply_bulk(&o, channel);
     reply_bulk(&o, message);
-    for (const struct subscription *s = TAILQ_FIRST(&t->subscriptions); push.failed && s != NULL;
-         s = TAILQ_NEXT(s, in_topic)) {
-        line_lose(db, s->subscriber->line);
+    if (push.failed) {
+        topic_cut(db, t);
+    } else {
+        count = topic_tell(db, t, NULL, EVENT_PUSH, kvs_buf_slice(&push));
     }
-    count = push.failed ? 0 : topic_tell(db, t, EVENT_PUSH, kvs_buf_slice(&push));
     kvs_buf_fini(&push);
     return count;
 }
@@ -241,6 +241,9 @@ uint64_t message_publish(struct call *c, int is_shard, struct kvs_slice channel,
     /* If the time is over, nothing is sent: a message could not be taken back. */
     if (receivers_count(c, is_shard, channel) == 0 || call_has_failed(c)) {
         return 0;
+    }
+    if (c->request->delivered_ns == 0) {
+        c->request->delivered_ns = kvs_mono_ns(db->host);
     }
     t = topic_find(db, is_shard ? TOPIC_SHARD : TOPIC_CHANNEL, channel);
     count += t == NULL ? 0 : deliver(db, t, channel, message);

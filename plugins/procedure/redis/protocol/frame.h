@@ -78,8 +78,13 @@ enum frame_kind {
     /* For the table of the channels. Opens the intent whose u64 id is the context. Instead of commands
      * it has channels, and the replies are the same with their receivers. */
     FRAME_INTENT = 11,
-    FRAME_DOUBT =
-        12, /* the units of this intent may have been committed, but their messages are lost */
+    /* The units of this intent may have been committed, but their messages are lost. */
+    FRAME_DOUBT = 12,
+    FRAME_RENEWAL = 13, /* they still wait for their turn or their commit */
+    /* The next two are sent by the procedure itself, for keyspace notifications; see
+     * commands/outbox.c. */
+    FRAME_OUTBOX = 14,
+    FRAME_NOTIFICATIONS = 15,
 };
 
 enum addition_kind {
@@ -87,8 +92,13 @@ enum addition_kind {
      * be repeated. A FRAME_WAIT does not wait then, but has an EVENT_WAKE sent later. */
     ADDED_MEMBER = 1,
     ADDED_CLEARANCE = 2, /* u8 of enum clearance; the rest as it says */
-    ADDED_ANSWERS = 16,  /* u32 number of the database; answers. Without it, a unit must not ask */
+    /* With an ADDED_MEMBER: u8 of enum tracking_flag; then sized prefixes, if it tracks those. */
+    ADDED_TRACKING = 3,
+    ADDED_NAMES = 4,    /* u32 number of the database; the prefix of all tables */
+    ADDED_ANSWERS = 16, /* u32 number of the database; answers. Without it, a unit must not ask */
 };
+
+enum tracking_flag { TRACKS_READS = 1, TRACKS_NO_LOOP = 2 };
 
 /* Who gets a question, besides the database that asks. */
 enum audience {
@@ -132,8 +142,9 @@ enum note_kind {
     NOTE_GAP = 8,
     NOTE_UNWATCH = 9, /* in a FRAME_MIXED: the watches up to here have ended */
     NOTE_LINE = 10,   /* the u64 incarnation of the line of an ADDED_MEMBER */
-    NOTE_ASK =
-        11, /* the next unit needs a clearance; the channels of its scripts, and of later ones */
+    /* The next unit needs a clearance: the channels of its scripts, and of later ones. */
+    NOTE_ASK = 11,
+    NOTE_PUSH = 12,      /* an invalidation for this connection, which follows the replies */
     NOTE_QUESTIONS = 16, /* that the next unit needs answered */
 };
 
