@@ -5,11 +5,14 @@
 
 #include "commands/commands.h"
 #include "lua/lua_private.h"
+#include "store/topics.h"
 #include "store/waiters.h"
 
 #define ARGV_SMALL   16u
-#define OUTPUT_TURN  (1u << 20) /* with so much output, the rest of a pipeline has to wait */
-#define QUEUED_STEPS 64u        /* what a command of a transaction counts as, for the time limit */
+#define OUTPUT_TURN  (1u << 20)   /* with so much output, the rest of a pipeline has to wait */
+#define READ_TURN    (512u << 10) /* the same if no commit is shared: the output stays in the cache */
+#define PREVIEW_NS   2000000u     /* for finding out to which channels later scripts publish */
+#define QUEUED_STEPS 64u /* what a command of a transaction counts as, for the time limit */
 
 KVS_STATIC_ASSERT(OUTPUT_TURN + PUBLISHED_SIZE_MAX < KVS_PROCEDURE_INPUT_MAX, "they fit a frame");
 
@@ -18,17 +21,17 @@ const struct kvs_mem_tag redis_memory = {"procedure.redis"};
 #define AT(field) offsetof(struct redis_conf, field)
 
 static const struct kvs_opt options[] = {
-    {"commands.timeout", KVS_OPT_DURATION, 0, "1s", 1, 60000, AT(command_timeout_ms), NULL,
-     "A command or transaction that runs longer is stopped and undone. Its event loop serves "
-     "nobody else meanwhile, so keep this well below session_timeout."},
+    {"commands.timeout", KVS_OPT_DURATION, 0, "10s", 1, 60000, AT(command_timeout_ms), NULL,
+     "A command or transaction that needs more processor time is stopped and undone. The other "
+     "clients of its database wait meanwhile."},
     {"pops.turn_timeout", KVS_OPT_DURATION, 0, "100ms", 1, 60000, AT(turn_timeout_ms), NULL,
      "How long the next blocked client has to take what was pushed, before others may. The reply "
      "of the push waits for it so long, too."},
     {"scripts.enabled", KVS_OPT_BOOL, 0, "true", 0, 0, AT(has_scripts), NULL,
      "Whether clients may run Lua scripts. Most locks, rate limiters and job queues need them."},
-    {"scripts.timeout", KVS_OPT_DURATION, 0, "250ms", 1, 60000, AT(script_timeout_ms), NULL,
-     "A script that runs longer is stopped and undone. Its event loop serves nobody else "
-     "meanwhile, so keep this well below session_timeout."},
+    {"scripts.timeout", KVS_OPT_DURATION, 0, "5s", 1, 60000, AT(script_timeout_ms), NULL,
+     "A script that needs more processor time is stopped and undone. The other clients of its "
+     "database wait meanwhile."},
     {"scripts.memory_limit", KVS_OPT_BYTES, 0, "256MiB", 1 << 20, INT64_MAX,
      AT(script_memory_bytes), NULL,
      "Memory for the interpreter of each database. A script that needs more is stopped and "
@@ -45,7 +48,9 @@ struct unit {
 static struct unit unit_begin(struct request *r)
 {
     r->out.len_max = r->out.buf->len + REPLY_SIZE_MAX;
-    r->has_written = 0;
+    r->has_written = r->has_looked = 0;
+    kvs_buf_clear(&r->clearance.channels);
+    kvs_buf_clear(&r->questions);
     r->scripts_ns = r->steps = r->began_ns = r->published_size = 0;
     return (struct unit){r->out.buf->len, r->notes.len};
 }
@@ -62,9 +67,13 @@ static void reply_failure(struct request *r)
         break;
     case KVS_ETOOMANY:
         reply_error(&r->out,
-                    "ERR a command, transaction or script may write at most %u items and %u MiB, "
-                    "so nothing was written: do it in smaller steps",
-                    KVS_UNIT_WRITES_MAX, KVS_UNIT_SIZE_MAX >> 20);
+                    "ERR a command, transaction or script may write at most %" PRIu64
+                    " items and %" PRIu64 " MiB, "
+                    "so nothing was written: do it in smaller steps, or %s",
+                    r->txn->writes_max, r->txn->size_max >> 20,
+                    r->txn->writes_max == KVS_UNIT_WRITES_MAX
+                        ? "upgrade all servers"
+                        : "raise procedures.writes_max and procedures.size_max of service-storage");
         break;
     case KVS_ENOSPC:
         reply_error(&r->out, "MISCONF the disk is full, so nothing was written; DEL still works");
@@ -74,6 +83,11 @@ static void reply_failure(struct request *r)
         break;
     case KVS_EFORMAT:
         reply_error(&r->out, WRONG_TYPE ": its type needs a newer version of kvs");
+        break;
+    case KVS_ESTATE:
+        reply_error(&r->out,
+                    "ERR this needs a newer version of kvs on every server, so nothing was "
+                    "written: kvsctl nodes shows which are older");
         break;
     case KVS_ETIMEDOUT:
         reply_error(&r->out,
@@ -107,28 +121,46 @@ static void reply_failure(struct request *r)
     }
 }
 
-/* If the unit has failed, undoes it and replaces its reply. */
-static void unit_end(struct request *r, struct unit u)
+static void unit_undo(struct request *r, struct unit u)
 {
-    size_t size = r->out.buf->len - u.output_len + r->notes.len - u.notes_len;
-
-    if (KVS_LIKELY(r->failure == 0 && !r->out.is_over && size <= REPLY_SIZE_MAX)) {
-        return;
-    }
     r->txn->undo(r->txn);
     r->out.buf->len = u.output_len;
     r->out.is_over = 0;
     r->notes.len = u.notes_len;
     r->progress = UNIT_DONE;
-    reply_failure(r);
+}
+
+/* If the unit has failed, undoes it and replaces its reply. If it has to ask before it publishes,
+ * leaves it to unit_ask. */
+static void unit_end(struct request *r, struct unit u)
+{
+    size_t size = r->out.buf->len - u.output_len + r->notes.len - u.notes_len;
+    struct clearance *has = &r->clearance;
+
+    if (KVS_UNLIKELY(r->questions.len > 0 && !r->questions.failed)) {
+        r->progress = UNIT_UNFINISHED; /* see unit_inquire */
+        return;
+    }
+    if (KVS_UNLIKELY(r->failure != 0 || r->out.is_over || size > REPLY_SIZE_MAX)) {
+        unit_undo(r, u);
+        reply_failure(r);
+    } else if (has->is_missing && has->kind == CLEARANCE_REFUSED) {
+        unit_undo(r, u);
+        reply_line(&r->out, '-', has->rest);
+    } else if (has->is_missing) {
+        r->progress = UNIT_UNFINISHED;
+        return;
+    }
     r->failure = 0;
+    has->is_missing = 0;
+    has->kind = has->kind == CLEARANCE_FINAL && has->rest.len > 0 ? CLEARANCE_GIVEN : has->kind;
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
 /* Whether this frame may contain the command. The transport sends no others, but plain input can
  * have anything. */
-static int belongs(const struct request *r, const struct command *command)
+static int belongs(const struct request *r, const struct command *command, int is_alone)
 {
     if (command_is(command, LOCAL) || command_is(command, SUBSCRIBES)) {
         return !command_is(command, LOCAL) && r->kind == FRAME_SUBSCRIBER;
@@ -137,18 +169,18 @@ static int belongs(const struct request *r, const struct command *command)
         return command_is(command, CHANNELS);
     }
     return r->kind != FRAME_SUBSCRIBER && !command_is(command, AFTER_UNIT) &&
-           (r->kind == FRAME_EXEC || !command_is(command, CHANNELS)) &&
-           (r->kind == FRAME_PIPELINE || !command_is(command, NO_MULTI));
+           (r->kind == FRAME_EXEC || r->kind == FRAME_MIXED || !command_is(command, CHANNELS)) &&
+           (is_alone || !command_is(command, NO_MULTI));
 }
 
-static void execute(struct request *r, const struct kvs_slice *argv, uint32_t argc)
+static void execute(struct request *r, const struct kvs_slice *argv, uint32_t argc, int is_alone)
 {
     struct call c = {.request = r,
                      .out = &r->out,
                      .command = command_find(&r->db->redis->commands, argv[0]),
                      .argv = argv,
                      .argc = argc,
-                     .place = r->kind == FRAME_PIPELINE ? CALL_ALONE : CALL_IN_UNIT};
+                     .place = is_alone ? CALL_ALONE : CALL_IN_UNIT};
 
     if (c.command == NULL) {
         reply_unknown_command(c.out, argv, argc);
@@ -156,79 +188,196 @@ static void execute(struct request *r, const struct kvs_slice *argv, uint32_t ar
         reply_wrong_arity(c.out, c.command->name);
     } else if (r->kind == FRAME_EXEC && command_is(c.command, AFTER_UNIT)) {
         gap_leave(&c, 1);
-    } else if (!belongs(r, c.command)) {
+    } else if (r->kind == FRAME_MIXED && call_is(&c, CMD_select)) {
+        reply_ok(c.out);
+    } else if (!belongs(r, c.command, is_alone)) {
         reply_error(c.out, "ERR '%s' needs a connection of the Redis protocol", c.command->name);
-    } else if (c.place == CALL_ALONE || call_spend(&c, QUEUED_STEPS)) {
+    } else if (is_alone || call_spend(&c, QUEUED_STEPS)) {
         call_execute(&c);
     }
 }
 
-/* Executes the first command, and removes it. Returns 0 if it is malformed. */
-static int execute_next(struct request *r, struct kvs_slice *commands, uint64_t *replies)
-{
-    struct kvs_slice small[ARGV_SMALL], *argv = small;
-    struct scanner s = {0};
+/* A command that was taken from the input. */
+struct taken {
+    const char *bytes;
+    struct scanner scanner;
+};
 
-    if (command_scan(&s, *commands) != SCAN_DONE) {
+/* Removes the first command. Returns 0 if it is malformed. */
+static int take(struct kvs_slice *commands, struct taken *ret)
+{
+    *ret = (struct taken){.bytes = commands->ptr};
+    if (command_scan(&ret->scanner, *commands) != SCAN_DONE) {
         return 0;
     }
-    if (s.count > ARGV_SMALL) {
-        argv = kvs_alloc(r->db->host, &redis_memory, s.count * sizeof *argv);
-    }
-    if (argv == NULL) {
-        r->failure = KVS_ENOMEM;
-    } else if (s.count > 0) {
-        command_split(commands->ptr, s.count, argv);
-        execute(r, argv, s.count);
-    }
-    if (argv != small) {
-        kvs_free(r->db->host, &redis_memory, argv, s.count * sizeof *argv);
-    }
-    *commands = kvs_slice(commands->ptr + s.len, commands->len - s.len);
-    *replies += s.count > 0;
+    *commands = kvs_slice(commands->ptr + ret->scanner.len, commands->len - ret->scanner.len);
     return 1;
 }
 
-/* Executes each command as a unit, as many as there is time for, and removes them. */
+static int taken_is(const struct taken *t, const char *name)
+{
+    return is_word(kvs_slice(t->bytes + t->scanner.name_at, t->scanner.name_len), name);
+}
+
+static void taken_execute(struct request *r, const struct taken *t, int is_alone)
+{
+    struct kvs_slice small[ARGV_SMALL], *argv = small;
+    uint32_t count = t->scanner.count;
+
+    if (count > ARGV_SMALL) {
+        argv = kvs_alloc(r->db->host, &redis_memory, count * sizeof *argv);
+    }
+    if (argv == NULL) {
+        r->failure = KVS_ENOMEM;
+    } else if (count > 0) {
+        command_split(t->bytes, count, argv);
+        execute(r, argv, count, is_alone);
+    }
+    if (argv != small) {
+        kvs_free(r->db->host, &redis_memory, argv, count * sizeof *argv);
+    }
+}
+
+/* Undoes a unit that lacks a clearance, and asks for one. Before that, it tries the scripts among
+ * the later commands, so that they need not ask again and can share its commit. */
+static void unit_ask(struct request *r, struct unit u, struct kvs_slice later)
+{
+    uint64_t until_ns = kvs_mono_ns(r->db->host) + PREVIEW_NS;
+    struct taken t;
+
+    while (r->failure == 0 && !r->out.is_over && kvs_mono_ns(r->db->host) < until_ns &&
+           take(&later, &t)) {
+        if (taken_is(&t, "evalsha") || taken_is(&t, "eval") || taken_is(&t, "fcall")) {
+            taken_execute(r, &t, 0);
+        }
+    }
+    unit_undo(r, u);
+    r->failure = 0;
+    r->progress = UNIT_UNFINISHED;
+    note_add(r, NOTE_ASK, &r->clearance.channels);
+}
+
+/* If a unit has questions, undoes it and passes them on. Returns whether it has. */
+static int unit_inquire(struct request *r, struct unit u)
+{
+    if (KVS_LIKELY(r->questions.len == 0 || r->questions.failed)) {
+        return 0;
+    }
+    unit_undo(r, u);
+    r->failure = 0;
+    r->progress = UNIT_UNFINISHED;
+    note_add(r, NOTE_QUESTIONS, &r->questions);
+    return 1;
+}
+
+/* Executes the commands after a MULTI as one unit, and removes them with their EXEC. Returns 0 if
+ * they are malformed. */
+static int run_transaction(struct request *r, struct kvs_slice *commands)
+{
+    struct kvs_slice queued = *commands;
+    uint64_t count = 0;
+    struct taken t;
+    struct unit u;
+
+    reply_ok(&r->out);
+    for (;; count++) {
+        if (!take(commands, &t)) {
+            return 0;
+        }
+        if (taken_is(&t, "exec")) {
+            break;
+        }
+        reply_status(&r->out, "QUEUED");
+    }
+    u = unit_begin(r);
+    if (watches_hold(r)) {
+        reply_array(&r->out, count);
+        while (count-- > 0 && r->failure == 0 && !r->out.is_over && take(&queued, &t)) {
+            taken_execute(r, &t, 0);
+        }
+    }
+    unit_end(r, u);
+    if (r->progress == UNIT_DONE) {
+        watches_end(r);
+    }
+    return 1;
+}
+
+/* Executes the first command or transaction, and removes it. Returns 0 if it is malformed. */
+static int run_next(struct request *r, struct kvs_slice *commands)
+{
+    struct taken t;
+    struct unit u;
+
+    if (!take(commands, &t)) {
+        return 0;
+    }
+    if (r->kind == FRAME_MIXED && taken_is(&t, "multi")) {
+        return run_transaction(r, commands);
+    }
+    u = unit_begin(r);
+    taken_execute(r, &t, r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED);
+    unit_end(r, u);
+    return 1;
+}
+
+/* Executes as many units as there is time for, and removes their commands. */
 static int run_pipeline(struct request *r, struct kvs_slice *commands)
 {
-    uint64_t replies = 0;
+    size_t turn = (r->txn->flags & KVS_TXN_READ_ONLY) != 0 ? READ_TURN : OUTPUT_TURN;
 
+    if (r->db->output_size > 0) { /* growing would copy the first replies */
+        (void)kvs_buf_reserve(r->out.buf, r->db->output_size);
+    }
     while (commands->len > 0) {
         struct kvs_slice before = *commands;
-        struct unit u = unit_begin(r);
+        struct unit start = {r->out.buf->len, r->notes.len};
 
-        if (!execute_next(r, commands, &replies)) {
+        if (!run_next(r, commands)) {
             return KVS_EINVAL;
         }
-        unit_end(r, u);
+        if (!unit_inquire(r, start) && r->clearance.is_missing) {
+            unit_ask(r, start, *commands);
+        }
         if (r->progress == UNIT_UNFINISHED) {
             *commands = before;
         }
-        if (r->progress != UNIT_DONE || r->out.buf->len + r->notes.len > OUTPUT_TURN ||
+        if (r->progress != UNIT_DONE || r->out.buf->len + r->notes.len > turn ||
             !r->txn->begin(r->txn)) {
             break;
         }
     }
+    r->db->output_size = commands->len > 0 && r->out.buf->len / turn == 1 ? r->out.buf->len : 0;
     return 0;
 }
 
 /* Executes all commands as one unit. */
 static int run_unit(struct request *r, struct kvs_slice *commands)
 {
+    struct kvs_slice all = *commands;
     struct unit u = unit_begin(r);
     uint64_t replies = 0;
 
     while (commands->len > 0 && r->failure == 0 && !r->out.is_over) {
-        if (!execute_next(r, commands, &replies)) {
+        struct taken t;
+
+        if (!take(commands, &t)) {
             return KVS_EINVAL;
         }
+        taken_execute(r, &t, 0);
+        replies += t.scanner.count > 0;
     }
     if (r->kind == FRAME_EXEC) {
         reply_head_at(&r->out, u.output_len, AS_ARRAY, replies);
     }
     unit_end(r, u);
     commands->len = 0;
+    if (unit_inquire(r, u)) {
+        *commands = all;
+    } else if (r->clearance.is_missing) {
+        unit_ask(r, u, *commands);
+        *commands = all;
+    }
     return 0;
 }
 
@@ -236,6 +385,7 @@ static int run_unit(struct request *r, struct kvs_slice *commands)
 
 static int run_commands(struct request *r, struct kvs_slice *commands)
 {
+    size_t len = commands->len;
     int rc;
 
     switch (r->kind) {
@@ -246,6 +396,12 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         blocked_resume(r);
         return run_pipeline(r, commands);
     case FRAME_PUBLISH:
+        rc = run_pipeline(r, commands);
+        if (commands->len == 0) {
+            intent_close(r);
+        }
+        return rc;
+    case FRAME_MIXED:
         return run_pipeline(r, commands);
     case FRAME_EXEC:
         if (watches_hold(r)) {
@@ -261,13 +417,52 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
             return 0;
         }
         rc = run_pipeline(r, commands);
-        subscriber_end(r);
+        subscriber_end(r, len - commands->len);
         return rc;
     case FRAME_LEAVE:
         subscriber_leave(r);
         return 0;
+    case FRAME_LINE:
+        line_poll(r);
+        return 0;
+    case FRAME_LINE_LEAVE:
+        line_leave(r, *commands);
+        commands->len = 0;
+        return 0;
+    case FRAME_INTENT:
+        return intent_open(r, *commands);
+    case FRAME_DOUBT:
+        intent_doubt(r);
+        return 0;
     default:
         return KVS_EINVAL;
+    }
+}
+
+static void additions_read(struct request *r, struct kvs_slice additions)
+{
+    struct kvs_reader all = kvs_read_begin(additions);
+
+    while (all.rest.len > 0) {
+        uint32_t kind = kvs_read_u8(&all);
+        struct kvs_reader body = kvs_read_begin(kvs_read_sized(&all));
+
+        if (kind == ADDED_MEMBER) {
+            r->member = body.rest;
+        } else if (kind == ADDED_CLEARANCE) {
+            r->clearance.kind = (enum clearance_kind)kvs_read_u8(&body);
+            r->clearance.rest = body.rest;
+        } else if (kind == ADDED_ANSWERS) {
+            r->database = kvs_read_u32(&body);
+            r->answers = body.rest;
+        }
+    }
+}
+
+static void lines_wake(struct database *db, struct kvs_txn *txn)
+{
+    for (struct kvs_slice key; (key = lines_next_woken(db)).len > 0;) {
+        txn->wake(txn, key);
     }
 }
 
@@ -283,7 +478,7 @@ static int run_frame(struct request *r, struct kvs_slice input)
     r->facts = kvs_read_sized(&in);
     r->context = kvs_read_sized(&in);
     if (format > FRAME_FORMAT) {
-        (void)kvs_read_sized(&in); /* the additions */
+        additions_read(r, kvs_read_sized(&in));
     }
     commands = in.rest;
     rc = in.failed || format < FRAME_FORMAT ? KVS_EINVAL : run_commands(r, &commands);
@@ -324,6 +519,8 @@ static int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input,
         return kvs_err(err, KVS_EINVAL, "the table of a Redis database needs the index btree");
     }
     buf_init(&r.notes, r.db);
+    buf_init(&r.questions, r.db);
+    buf_init(&r.clearance.channels, r.db);
     if (input.len > 0 && input.ptr[0] == '\0') {
         rc = run_frame(&r, input);
     } else {
@@ -332,6 +529,9 @@ static int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input,
     }
     output->failed |= r.notes.failed;
     kvs_buf_fini(&r.notes);
+    kvs_buf_fini(&r.questions);
+    kvs_buf_fini(&r.clearance.channels);
+    lines_wake(r.db, txn);
     if (rc == KVS_EINVAL) {
         return kvs_err(err, rc, "send Redis commands, as arrays of RESP or as lines of words");
     }
@@ -361,15 +561,18 @@ static void redis_close(void *state)
     cleaner_free(db);
     scans_free(db);
     waiters_free(db);
-    channels_free(db);
+    topics_free(db);
+    intents_free(db);
     interpreter_free(db);
     kvs_free(db->host, &redis_memory, db, sizeof *db);
 }
 
 static int redis_upkeep(void *state, struct kvs_txn *txn)
 {
-    channels_upkeep(state);
+    lines_upkeep(state);
+    intents_upkeep(state);
     waiters_upkeep(state, txn);
+    lines_wake(state, txn);
     return cleaner_step(state, txn);
 }
 
@@ -378,6 +581,19 @@ static uint64_t redis_removed(void *state, const struct kvs_txn_item *item)
     struct kvs_txn_item plain = item_unwrap(*item);
 
     return cleaner_note(state, &plain);
+}
+
+static int redis_observes(const void *state)
+{
+    return topic_first(state, TOPIC_WAIT) != NULL;
+}
+
+static void redis_changed(void *state, const struct kvs_change *change)
+{
+    blocked_notice(state, change);
+    for (struct kvs_slice key; (key = lines_next_woken(state)).len > 0;) {
+        change->wake(change, key);
+    }
 }
 
 static int redis_init(const struct kvs_host *host, const void *conf, void **ret_self,
@@ -410,6 +626,8 @@ static const struct kvs_procedure_ops ops = {
     .close = redis_close,
     .upkeep = redis_upkeep,
     .removed = redis_removed,
+    .observes = redis_observes,
+    .changed = redis_changed,
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_PROCEDURE, .name = "redis", .version = "1.0.0",

@@ -4,6 +4,7 @@
  *
  *   redis.c    the plugin; frames and their units
  *   call.c     executes one command; reads its arguments
+ *   questions.c  what a command asks other databases
  *   store/     how keys, strings and collections are kept in items, and who waits for them
  *   commands/  the commands, by family
  *   lua/       the interpreter for scripts
@@ -27,7 +28,7 @@
 /* What a unit may publish. It is passed on in one frame, with that of the units before it. */
 #define PUBLISHED_SIZE_MAX (30u << 20)
 /* A script or command that was just stopped gets only a small part of the time. Otherwise a few
- * clients that repeat it would keep the loop from everything else, heartbeats included. */
+ * clients that repeat it would keep everybody else from their database. */
 #define PENALTY_NS     UINT64_C(2000000000)
 #define PENALTY_PART   50u
 #define STEPS_PER_LOOK 1024u /* at the clock; a step is about as much as reading one item */
@@ -63,15 +64,26 @@ struct database {
     uint64_t random;       /* for kvs_random_next */
     uint64_t id;           /* random: another leader has another one */
     uint64_t stream_block; /* CONFIG SET stream-node-max-entries */
+    size_t output_size; /* of the last pipeline if that was cut for its size: its rest comes next */
     struct cleaner *cleaner;
     struct scans *scans;
     struct waiters *waiters;
-    struct channels *channels;
+    struct topics *topics;
+    struct intents *intents;
     struct interpreter *interpreter;
     /* The last script that was stopped, and when. */
     char stopped_sha[48];
     uint64_t stopped_ns;
     uint64_t penalty_ends_ns[COMMAND_COUNT]; /* of commands that were stopped */
+};
+
+/* What the ADDED_CLEARANCE of a frame allows; see commands/intents.c. */
+struct clearance {
+    enum clearance_kind kind; /* 0: its transport does not know them */
+    struct kvs_slice rest;
+    size_t found_at;
+    uint32_t is_missing;     /* it does not cover the current unit */
+    struct kvs_buf channels; /* to which the scripts of that have published */
 };
 
 /* One run of the procedure. */
@@ -80,16 +92,24 @@ struct request {
     struct kvs_txn *txn;
     uint32_t kind; /* enum frame_kind; 0: plain input */
     struct kvs_slice facts, context;
+    struct kvs_slice member;       /* the body of its ADDED_MEMBER */
+    struct subscriber *subscriber; /* that of its connection, if it has one; see store/topics.h */
+    struct clearance clearance;
+    uint32_t database;        /* its number; 0 also if that is not known */
+    struct kvs_slice answers; /* ptr is NULL if its units must not ask */
+    struct kvs_buf questions; /* of the current unit */
     struct out out;
     struct kvs_buf notes;
+    size_t watches_at;     /* the watches in the notes before this have ended */
     struct waiter *waiter; /* of its blocked pop, if that has one; see store/waiters.h */
     /* Of the current unit: the code of its first failure, whether it has written, and whether it
      * ends the request, because it is blocked or has to be executed again. */
     int failure;
     uint32_t has_written;
-    uint64_t scripts_ns;         /* that its scripts have taken */
-    uint64_t script_deadline_ns; /* of the one that runs */
-    uint64_t steps, began_ns;    /* see call_spend; began_ns is 0 before the first look */
+    uint64_t scripts_ns;               /* that its scripts have taken */
+    uint64_t script_deadline_ns;       /* of the one that runs */
+    uint64_t steps, began_ns;          /* see call_spend */
+    uint32_t has_looked, is_penalized; /* at the clock, and what it has found then */
     size_t published_size;
     enum { UNIT_DONE, UNIT_BLOCKED, UNIT_UNFINISHED } progress;
 };
@@ -118,8 +138,14 @@ PROCEDURE_COMMANDS(COMMAND_FUNCTION)
 void call_execute(struct call *c);
 /* Makes the unit fail, unless rc is 0. Returns whether it has not failed so far. */
 int call_check(struct call *c, int rc);
+/* The processor time of the request so far. The loop may serve others meanwhile (kvs_txn.pace).
+ * Returns 0 if the unit has failed. */
+uint64_t call_clock(struct call *c);
 /* Makes the unit fail if its time is over. Returns whether it has not failed. See call_spend. */
 int call_has_time(struct call *c);
+/* Whether what the release of this feature level has brought may be written: no older server can
+ * come to lead the partition. See README.md. */
+int call_has_level(const struct call *c, uint32_t level);
 /* Returns NULL if out of memory; then the unit has failed. */
 void *call_alloc(struct call *c, size_t size);
 uint64_t call_random(struct call *c, uint64_t below);
@@ -151,6 +177,23 @@ int floats_add(struct call *c, struct kvs_slice old, struct kvs_slice amount, co
 /* Converts inclusive indexes, which count from the end if they are negative, to the first one in a
  * sequence of this length. Returns how many they cover. */
 uint64_t indexes_cover(int64_t start, int64_t stop, uint64_t len, uint64_t *ret_first);
+
+/* ---- questions.c ----------------------------------------------------------------------------- */
+
+/* Sends a command to other databases. Returns 0 if their answers are not there yet: then the call
+ * must end, needs no reply, and is executed again. Where nobody can be asked, there are none. */
+int question_ask(struct call *c, enum audience whom, const struct kvs_slice *argv, uint32_t argc,
+                 struct kvs_reader *ret_answers);
+
+struct answer {
+    uint32_t database;
+    char kind;             /* the first byte of the reply, such as $ or - */
+    struct kvs_slice text; /* of a string or an error */
+};
+
+int answer_next(struct kvs_reader *answers, struct answer *ret);
+
+/* ---- for all commands ------------------------------------------------------------------------ */
 
 static inline int arg_is(const struct call *c, uint32_t i, const char *word)
 {

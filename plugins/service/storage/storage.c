@@ -46,6 +46,14 @@ static const struct kvs_opt options[] = {
      "Maximum number of requests that wait for a change at the same time; further ones get status "
      "429. Each waiting request occupies a connection, so keep this below connections_max of "
      "the transports."},
+    {"procedures.writes_max", KVS_OPT_INT, 0, "4000000", 1, INT32_MAX, AT(unit_writes_max), NULL,
+     "Maximum number of items that one Redis command, transaction or script may write. Until they "
+     "are committed, the old and the new versions are in memory."},
+    {"procedures.size_max", KVS_OPT_BYTES, 0, "1GiB", 1 << 20, INT64_MAX, AT(unit_size_max), NULL,
+     "Maximum size of these writes."},
+    {"procedures.turn", KVS_OPT_DURATION, 0, "50ms", 0, 60000, AT(turn_ms), NULL,
+     "How long such a call may hold up its event loop. Then it starts again in slices, and holds "
+     "up only its own partition."},
     {"rejoin", KVS_OPT_BOOL, 0, "false", 0, 0, AT(rejoin), NULL,
      "A server that was removed from the cluster joins it as a new one at its next start, even "
      "with its former data directory."},
@@ -159,6 +167,7 @@ static void on_measure(struct kvs_task *task)
 
 /* Totals over the partitions of a loop. */
 struct totals {
+    uint32_t has_waiters;
     uint64_t items, bytes, behind, full, alone;
     struct memory_use memory;
 };
@@ -201,6 +210,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     partition_stats(part->partition, &st);
     memory_add(&sum->memory, t, &st);
     figures_evicted(s, usage_of_part(t, part, &st));
+    sum->has_waiters |= st.has_waiters;
     sum->items += st.item_count;
     sum->bytes += st.key_bytes + st.value_bytes;
     sum->full += was_full(&st, now_ns) || journal_is_full(s);
@@ -226,6 +236,9 @@ static void upkeep(void *arg)
     }
     leave_upkeep(l, kvs_mono_ns(s->host));
     follow_upkeep(l);
+    if (l->map != NULL && !sum.has_waiters) {
+        atomic_store_explicit(&l->settled_version, l->map->version, memory_order_relaxed);
+    }
     atomic_store_explicit(&s->sums[l->index].items, sum.items, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].bytes, sum.bytes, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].behind, sum.behind, memory_order_relaxed);
@@ -423,6 +436,7 @@ static void storage_drain(void *self, void (*done)(void *arg), void *arg)
 {
     struct storage *s = self;
 
+    atomic_store_explicit(&s->is_stopping, 1, memory_order_relaxed);
     s->drain_done = done;
     s->drain_arg = arg;
     atomic_store_explicit(&s->drain_left, s->host->loop_count, memory_order_relaxed);

@@ -2,7 +2,7 @@
 """Checks of commands that wait, for one server and for a cluster. `connect` returns a new client of one server."""
 from concurrent.futures import ThreadPoolExecutor
 
-from world import Push, check, until
+from world import Push, check, encode, until
 
 
 def blocked(r, count):
@@ -51,6 +51,24 @@ def a_push_has_served_the_oldest(connect):
         first, = block(r, connect, ["BZPOPMAX", key, 0])
         check(r.pipeline([["ZADD", key, 1, "a"], ["BZPOPMAX", key, 0.05]]) == [1, None], "a later client has jumped the queue")
         check(first.read() == [key.encode(), b"a", b"1"], "the first client gets the member")
+
+
+def consumers_of_a_group_take_turns(connect):
+    def read(group, consumer):
+        return ["XREADGROUP", "GROUP", group, consumer, "COUNT", 1, "BLOCK", 0, "STREAMS", "events", ">"]
+
+    r = connect()
+    for ending, error in ((["XGROUP", "DESTROY", "events", "g"], "NOGROUP"), (["DEL", "events"], "NOGROUP"),
+                          (["RENAME", "events", "old"], "NOGROUP"), (["SET", "events", 1], "WRONGTYPE")):
+        r.pipeline([["DEL", "events"], *(["XGROUP", "CREATE", "events", group, 0, "MKSTREAM"] for group in "gh")])
+        waiters = block(r, connect, read("g", "a"), read("h", "a"), read("g", "b"), read("g", "c"), read("g", "d"))
+        r.pipeline([["MULTI"], ["XADD", "events", 1, "f", "v"], ["XDEL", "events", 1], ["EXEC"]])
+        r.pipeline([["XADD", "events", n, "f", "v"] for n in (2, 3)])
+        names = [waiter.read()[0][1][0][0] for waiter in waiters[:3]]
+        check(names[1] == b"2-0" and sorted(names[::2]) == [b"2-0", b"3-0"], f"the oldest of each group got {names}")
+        r(*ending)
+        replies = [waiter.read() for waiter in waiters[3:]]
+        check(all(str(reply).startswith(error) for reply in replies), f"after {ending}: {replies}")
 
 
 def a_client_that_has_gone_takes_nothing(connect):
@@ -120,13 +138,57 @@ def a_transaction_may_use_its_connection(connect):
     replies = r.pipeline([["MULTI"], ["PUBLISH", "own", 1], ["SET", "a", 1], ["EVAL", script, 0], ["CLIENT", "SETNAME", "me"],
                           ["PUBLISH", "none", 2], ["SUBSCRIBE", "own"], ["PUBSUB", "NUMSUB", "own"], ["INCR", "a"], ["EXEC"],
                           ["CLIENT", "GETNAME"]])
-    check(replies[-2:] == [[1, "OK", 0, "OK", 0, [b"subscribe", b"own", 1], [b"own", 2], 2], b"me"], f"the replies: {replies}")
+    check(replies[-2:] == [[1, "OK", 1, "OK", 0, [b"subscribe", b"own", 1], [b"own", 2], 2], b"me"], f"the replies: {replies}")
     check([other.read()[2], other.read()[2]] == [b"1", b"script"], "the messages")
     replies = r.pipeline([["MULTI"], ["PUBLISH", "own", 3], ["GET", "a"], ["UNSUBSCRIBE"], ["EXEC"]])
     check(replies[-1] == [2, b"2", [b"unsubscribe", b"own", 0]] and r.read() == [b"message", b"own", b"3"],
           f"a message to itself follows the reply: {replies}")
     check(r.pipeline([["MULTI"], ["SELECT", 0], ["EXEC"]])[-1] == ["OK"], "SELECT of the current database")
     check(r.pipeline([["MULTI"], ["SELECT", 1], ["EXEC"]])[-1].startswith("EXECABORT"), "SELECT cannot wait for the commit")
+    other.close()
+
+
+def a_script_counts_its_receivers(connect):
+    r, named, matching = connect(), connect(), connect()
+    script = "redis.call('incr', 'runs') return {redis.call('publish', ARGV[1], 1), redis.call('spublish', ARGV[1], 2)}"
+    r("DEL", "runs")
+    r.gives([0, 0], "EVAL", script, 0, "count:1")
+    named("SUBSCRIBE", "count:1")
+    matching("PSUBSCRIBE", "count:*")
+    r.gives([2, 0], "EVAL", script, 0, "count:1")
+    replies = r.pipeline([["EVAL", script, 0, name] for name in ("count:2", "other", "count:1")])
+    check(replies == [[1, 0], [0, 0], [2, 0]], f"in a pipeline: {replies}")
+    r.gives(b"5", "GET", "runs")
+    r.gives(3, "EVAL", "local n = 0 while n < 2 and redis.call('publish', 'count:' .. n + 5, 1) > 0 do n = n + 1 end return n + 1", 0)
+    r.gives(0, "EVAL", "return redis.call('publish', table.concat(redis.call('time')), 1)", 0)
+    heard = [matching.read()[2] for _ in range(5)]
+    check(heard == [b"count:%d" % i for i in (1, 2, 1, 5, 6)], f"each message is sent once: {heard}")
+    named.close()
+    matching.close()
+
+
+def a_pipeline_may_hold_anything(connect):
+    r, other = connect(), connect()
+    other("SUBSCRIBE", "mixed")
+    r("DEL", "m", "gate")
+    queued = ["OK", "QUEUED"]
+    steps = [([["INCR", "m"], ["PUBLISH", "mixed", 1], ["PING"], ["SELECT", 0], ["ECHO", "e"]], [1, 1, "PONG", "OK", b"e"]),
+             ([["MULTI"], ["INCR", "m"], ["PUBLISH", "mixed", 2], ["BLPOP", "gate", 0], ["EXEC"]],
+              [*queued, "QUEUED", "QUEUED", [2, 1, None]]),
+             ([["MULTI"], ["EXEC"]], ["OK", []]),
+             ([["WATCH", "m"], ["INCR", "m"], ["MULTI"], ["PUBLISH", "mixed", "no"], ["EXEC"]], ["OK", 3, *queued, None]),
+             ([["MULTI"], ["INCR", "m"], ["EXEC"]], [*queued, [4]]),
+             ([["WATCH", "m"], ["INCR", "m"], ["UNWATCH"], ["MULTI"], ["INCR", "m"], ["EXEC"]], ["OK", 5, "OK", *queued, [6]]),
+             ([["PUBLISH", "mixed", 3], ["WATCH", "m"]], [1, "OK"])]
+    r.sock.sendall(b"".join(encode(c) for commands, _ in steps for c in commands) + encode(["BLPOP", "gate", 0]))
+    for commands, expected in steps:
+        replies = [r.read() for _ in commands]
+        check(replies == expected, f"{commands}: {replies}")
+    check([other.read()[2] for _ in range(3)] == [b"1", b"2", b"3"], "the messages")
+    connect().pipeline([["INCR", "m"], ["RPUSH", "gate", "open"]])
+    check(r.read() == [b"gate", b"open"], "the blocked command at its end")
+    replies = r.pipeline([["MULTI"], ["INCR", "m"], ["EXEC"]] * 2)
+    check(replies[2::3] == [None, [8]], f"the last WATCH holds for one more transaction: {replies}")
     other.close()
 
 
@@ -149,9 +211,21 @@ def a_skipped_command_may_take_several_requests(connect):
     r.gives(0, "DBSIZE")
 
 
+def a_skipped_command_may_ask_or_block(connect):
+    r = connect()
+    for skipped in (["EVAL", "return redis.call('publish', 'none', 1)", 0], ["BLPOP", "none", 0.01], ["FLUSHALL"], ["MULTI"],
+                    ["CLIENT", "LIST"], ["NONE"]):
+        r.sock.sendall(b"".join(map(encode, (["CLIENT", "REPLY", "SKIP"], skipped, ["RESET"], ["ECHO", "next"]))))
+        replies = [r.read(), r.read()]
+        check(replies == ["RESET", b"next"], f"after a skipped {skipped}: {replies}")
+
+
 def check_all(connect):
     connect().gives("OK", "FLUSHDB")
     for test in (pops_wait, a_push_has_served_the_oldest, a_client_that_has_gone_takes_nothing, each_job_is_taken_once,
                  watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection,
-                 replies_may_be_turned_off, a_skipped_command_may_take_several_requests):
+                 consumers_of_a_group_take_turns,
+                 a_script_counts_its_receivers, a_pipeline_may_hold_anything,
+                 replies_may_be_turned_off, a_skipped_command_may_take_several_requests,
+                 a_skipped_command_may_ask_or_block):
         test(connect)

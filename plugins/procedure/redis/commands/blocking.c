@@ -3,13 +3,14 @@
  * Commands that wait for keys, and WATCH.
  *
  * A command that finds nothing ends with a NOTE_BLOCK. The transport then sends a FRAME_WAIT, which
- * only reads, and when that returns, the command again if its client is still there. The context of
- * both begins with a u8 of enum wait:
+ * only reads. When that returns, or the connection is woken through its line, it sends the command
+ * again if its client is still there. The context of both begins with a u8 of enum wait:
  *
  *   WAIT_TURN    u64 id of a waiter: pops take turns; see store/waiters.h
  *   WAIT_STREAM  keys and their stamps: readers take nothing, so a change wakes all of them
  *   WAIT_OTHERS  u64 cause: a client that has pushed waits for the turns of others */
 #include "commands.h"
+#include "store/topics.h"
 #include "store/waiters.h"
 
 enum wait { WAIT_TURN = 1, WAIT_STREAM, WAIT_OTHERS };
@@ -33,7 +34,7 @@ int arg_timeout(struct call *c, uint32_t i, uint64_t *ret_ms)
 
 int pop_parse(struct call *c, uint32_t is_from_end, struct pop *ret)
 {
-    *ret = (struct pop){&c->argv[1], c->argc - 2, is_from_end, 1, 0};
+    *ret = (struct pop){&c->argv[1], c->argc - 2, is_from_end, 1, 0, {NULL, 0}};
     return arg_timeout(c, c->argc - 1, &ret->timeout_ms);
 }
 
@@ -127,17 +128,31 @@ void cmd_watch(struct call *c)
     reply_ok(c->out);
 }
 
-/* Within MULTI it has no effect. Otherwise the transport answers it. */
+void watches_end(struct request *r)
+{
+    struct kvs_buf nothing;
+
+    if (r->context.len > 0 || r->notes.len > r->watches_at) {
+        buf_init(&nothing, r->db);
+        note_add(r, NOTE_UNWATCH, &nothing);
+    }
+    r->context.len = 0;
+    r->watches_at = r->notes.len;
+}
+
 void cmd_unwatch(struct call *c)
 {
+    if (c->place == CALL_ALONE) {
+        watches_end(c->request);
+    }
     reply_ok(c->out);
 }
 
 /* A new leader cannot tell whether a key that is missing has changed. That must be an error: some
  * programs take the usual reply to mean that somebody else has done their work. */
-int watches_hold(struct request *r)
+static int stamps_hold(struct request *r, struct kvs_slice stamps)
 {
-    struct kvs_reader watches = kvs_read_begin(r->context);
+    struct kvs_reader watches = kvs_read_begin(stamps);
     struct kvs_txn_item item;
     struct stamped s;
 
@@ -156,10 +171,25 @@ int watches_hold(struct request *r)
     return 1;
 }
 
+int watches_hold(struct request *r)
+{
+    struct kvs_reader notes = kvs_read_begin(kvs_buf_slice(&r->notes));
+    int holds = stamps_hold(r, r->context);
+    struct kvs_slice body;
+    enum note_kind kind;
+
+    (void)kvs_read_bytes(&notes, r->watches_at);
+    while (holds && note_next(&notes, &kind, &body)) {
+        holds = kind != NOTE_WATCH || stamps_hold(r, body);
+    }
+    return holds;
+}
+
 /* ---- waiting --------------------------------------------------------------------------------- */
 
 void block_on(struct call *c, const struct pop *pop, enum type type, const struct kvs_slice *argv)
 {
+    int takes_turns = type != TYPE_STREAM || pop->group.ptr != NULL;
     struct kvs_buf context, note;
 
     if (!may_block(c)) {
@@ -173,12 +203,12 @@ void block_on(struct call *c, const struct pop *pop, enum type type, const struc
     }
     buf_init(&context, c->request->db);
     buf_init(&note, c->request->db);
-    kvs_buf_u8(&context, type == TYPE_STREAM ? WAIT_STREAM : WAIT_TURN);
-    if (type == TYPE_STREAM) {
+    kvs_buf_u8(&context, takes_turns ? WAIT_TURN : WAIT_STREAM);
+    if (!takes_turns) {
         stamps_put(c, &context, pop->keys, pop->key_count);
     } else {
-        kvs_buf_u64(&context,
-                    waiter_enter(c, pop->keys, pop->key_count, type, (uint64_t)pop->count));
+        kvs_buf_u64(&context, waiter_enter(c, pop->keys, pop->key_count, type, pop->group,
+                                           (uint64_t)pop->count));
     }
     kvs_buf_u64(&note, pop->timeout_ms);
     buf_nest(&note, &context);
@@ -188,8 +218,9 @@ void block_on(struct call *c, const struct pop *pop, enum type type, const struc
 }
 
 /* Returns whether one of the streams has changed, and otherwise waits for that. */
-static int streams_poll(struct kvs_txn *txn, struct kvs_reader stamps)
+static int streams_poll(struct request *r, struct kvs_reader stamps)
 {
+    struct kvs_txn *txn = r->txn;
     struct kvs_reader again = stamps;
     struct kvs_txn_item item;
     struct stamped s;
@@ -201,7 +232,7 @@ static int streams_poll(struct kvs_txn *txn, struct kvs_reader stamps)
         }
     }
     while (stamp_read(&again, &s)) {
-        txn->wait(txn, s.key, 0);
+        key_await(r, s.key);
     }
     return 0;
 }
@@ -210,12 +241,41 @@ void blocked_wait(struct request *r)
 {
     struct kvs_reader context = kvs_read_begin(r->context);
     enum wait wait = (enum wait)kvs_read_u8(&context);
+    struct subscriber *member;
+    int has_news;
 
     if (wait == WAIT_OTHERS) {
         turns_await(r, kvs_read_u64(&context));
-    } else if (wait == WAIT_STREAM ? streams_poll(r->txn, context)
-                                   : waiter_poll(r, kvs_read_u64(&context))) {
+        return;
+    }
+    member = member_enter(r);
+    while (member != NULL && member->count > 0) { /* the frame is repeated */
+        subscription_free(r->db, TAILQ_FIRST(&member->subscriptions));
+    }
+    r->subscriber = member;
+    has_news =
+        wait == WAIT_STREAM ? streams_poll(r, context) : waiter_poll(r, kvs_read_u64(&context));
+    if (has_news) {
         reply_int(&r->out, 1);
+    }
+    if (member != NULL && member->is_lost) {
+        subscriber_lose(r->db, member);
+    } else if (member != NULL && member->count == 0) {
+        subscriber_free(r->db, member);
+    }
+    r->subscriber = NULL;
+}
+
+/* Pops look at their keys with the next request or upkeep. */
+void blocked_notice(struct database *db, const struct kvs_change *change)
+{
+    const struct kvs_txn_item *item = change->after != NULL ? change->after : change->before;
+
+    if (change->after != NULL) {
+        waiters_note(db, item->key, type_of(item));
+    }
+    if (item != NULL) {
+        members_wake(db, item->key, change->after != NULL && type_of(item) == TYPE_STREAM);
     }
 }
 

@@ -23,6 +23,8 @@
 #define SUBSCRIBES (AFTER_UNIT | 64u)  /* it needs a FRAME_SUBSCRIBER */
 #define LOCAL      (AFTER_UNIT | 128u) /* the transport answers it */
 #define ANYONE     (LOCAL | 256u)      /* even without a token */
+#define ASKS       4096u /* it may need the number of its database, or the answers of others */
+#define AT_HOME    (ASKS | 8192u) /* outside of a unit, it goes to database 0 */
 
 /* How a command differs from the others that have its function. */
 enum variant {
@@ -54,7 +56,7 @@ enum variant {
 
 /* clang-format off */
 #define KEY_COMMANDS(X) \
-    X(copy, -3, ADDS, 1, 2, 1, cmd_copy, 0) \
+    X(copy, -3, ADDS | ASKS, 1, 2, 1, cmd_copy, 0) \
     X(dbsize, 1, READS, 0, 0, 0, cmd_dbsize, 0) \
     X(del, -2, FREES, 1, -1, 1, cmd_del, 0) \
     X(exists, -2, READS, 1, -1, 1, cmd_exists, 0) \
@@ -109,6 +111,9 @@ enum variant {
     X(bitpos, -3, READS, 1, 1, 1, cmd_bitpos, 0) \
     X(getbit, 3, READS, 1, 1, 1, cmd_getbit, 0) \
     X(setbit, 4, ADDS, 1, 1, 1, cmd_setbit, 0) \
+    X(pfadd, -2, ADDS, 1, 1, 1, cmd_pfadd, 0) \
+    X(pfcount, -2, READS, 1, -1, 1, cmd_pfcount, 0) \
+    X(pfmerge, -2, ADDS, 1, -1, 1, cmd_pfmerge, 0) \
     X(delifeq, 3, FREES, 1, 1, 1, cmd_delifeq, 0) \
     X(msetex, -4, ADDS, 0, 0, 0, cmd_msetex, 0)
 
@@ -212,12 +217,18 @@ enum variant {
     X(zunionstore, -4, ADDS, 1, 1, 1, cmd_algebra, OF_ZSET | STORES)
 
 #define STREAM_COMMANDS(X) \
+    X(xack, -4, FREES, 1, 1, 1, cmd_xack, 0) \
     X(xadd, -5, ADDS, 1, 1, 1, cmd_xadd, 0) \
+    X(xautoclaim, -6, FREES, 1, 1, 1, cmd_xautoclaim, 0) \
+    X(xclaim, -6, FREES, 1, 1, 1, cmd_xclaim, 0) \
     X(xdel, -3, FREES, 1, 1, 1, cmd_xdel, 0) \
+    X(xgroup, -2, ADDS, 2, 2, 1, cmd_xgroup, 0) \
     X(xinfo, -2, READS, 2, 2, 1, cmd_xinfo, 0) \
     X(xlen, 2, READS, 1, 1, 1, cmd_xlen, 0) \
+    X(xpending, -3, READS, 1, 1, 1, cmd_xpending, 0) \
     X(xrange, -4, READS, 1, 1, 1, cmd_xrange, 0) \
     X(xread, -4, READS | BLOCKS, 0, 0, 0, cmd_xread, 0) \
+    X(xreadgroup, -7, FREES | BLOCKS, 0, 0, 0, cmd_xreadgroup, 0) \
     X(xrevrange, -4, READS, 1, 1, 1, cmd_xrange, FROM_END) \
     X(xsetid, -3, ADDS, 1, 1, 1, cmd_xsetid, 0) \
     X(xtrim, -4, FREES, 1, 1, 1, cmd_xtrim, 0)
@@ -236,12 +247,15 @@ enum variant {
 #define SERVER_COMMANDS(X) \
     X(eval, -3, FREES | NO_SCRIPT, 0, 0, 0, cmd_eval, 0) \
     X(eval_ro, -3, NO_SCRIPT, 0, 0, 0, cmd_eval, 0) \
-    X(evalsha, -3, FREES | NO_SCRIPT, 0, 0, 0, cmd_eval, BY_SHA) \
-    X(evalsha_ro, -3, NO_SCRIPT, 0, 0, 0, cmd_eval, BY_SHA) \
-    X(script, -2, FREES | NO_SCRIPT, 0, 0, 0, cmd_script, 0) \
+    X(evalsha, -3, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_eval, BY_SHA) \
+    X(evalsha_ro, -3, NO_SCRIPT | ASKS, 0, 0, 0, cmd_eval, BY_SHA) \
+    X(script, -2, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_script, 0) \
+    X(fcall, -3, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_fcall, 0) \
+    X(fcall_ro, -3, NO_SCRIPT | ASKS, 0, 0, 0, cmd_fcall, 0) \
+    X(function, -2, FREES | NO_SCRIPT | AT_HOME, 0, 0, 0, cmd_function, 0) \
     X(config, -2, FREES | NO_SCRIPT, 0, 0, 0, cmd_config, 0) \
     X(echo, 2, READS, 0, 0, 0, cmd_echo, 0) \
-    X(info, -1, READS, 0, 0, 0, cmd_info, 0) \
+    X(info, -1, READS | ASKS, 0, 0, 0, cmd_info, 0) \
     X(ping, -1, READS, 0, 0, 0, cmd_ping, 0) \
     X(time, 1, READS, 0, 0, 0, cmd_time, 0) \
     X(unwatch, 1, NO_SCRIPT, 0, 0, 0, cmd_unwatch, 0) \
@@ -257,7 +271,7 @@ enum variant {
     X(auth, -2, ANYONE, 0, 0, 0)               X(client, -2, LOCAL, 0, 0, 0) \
     X(cluster, -2, LOCAL, 0, 0, 0)             X(command, -1, LOCAL, 0, 0, 0) \
     X(discard, 1, LOCAL, 0, 0, 0)              X(exec, 1, LOCAL, 0, 0, 0) \
-    X(flushall, -1, LOCAL | NO_MULTI, 0, 0, 0) X(function, -2, LOCAL, 0, 0, 0) \
+    X(flushall, -1, LOCAL | NO_MULTI, 0, 0, 0) \
     X(hello, -1, ANYONE | NO_MULTI, 0, 0, 0)   X(multi, 1, LOCAL | NO_MULTI, 0, 0, 0) \
     X(quit, -1, ANYONE, 0, 0, 0)               X(readonly, 1, LOCAL, 0, 0, 0) \
     X(readwrite, 1, LOCAL, 0, 0, 0)            X(reset, 1, ANYONE, 0, 0, 0) \

@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What procedures keep for a partition; see calls.h.
+ *
+ * The state of a procedure is discarded with the leadership, and so are the counts of deletes: this
+ * replica may be rebuilt before it leads again. */
+#include "calls.h"
+
+void procedures_check(struct partition *p)
+{
+    if (p->role != PARTITION_LEADER || p->procedures_epoch != p->conf.leader_epoch) {
+        procedures_free(p);
+        p->procedures_epoch = p->conf.leader_epoch;
+    }
+}
+
+void *procedure_state(struct partition *p, struct procedure procedure)
+{
+    struct procedure_state *s = p->procedures;
+
+    if (procedure.ops->open == NULL) {
+        return procedure.self;
+    }
+    while (s != NULL && s->ops != procedure.ops) {
+        s = s->next;
+    }
+    if (s == NULL) {
+        s = kvs_xcalloc(p->host, &storage_other, sizeof *s);
+        *s = (struct procedure_state){p->procedures, procedure.ops,
+                                      procedure.ops->open(procedure.self)};
+        p->procedures = s;
+    }
+    return s->state;
+}
+
+void procedures_wake(struct partition *p)
+{
+    struct procedure one;
+    const char *name;
+    const void *ops;
+
+    procedures_check(p);
+    if (p->part_count == 0 || p->role != PARTITION_LEADER || p->closing) {
+        return;
+    }
+    for (uint32_t i = 0;
+         p->host->each(p->host->ctx, KVS_KIND_PROCEDURE, i, &name, &ops, &one.self) == 0; i++) {
+        one.ops = ops;
+        if (one.ops->removed != NULL) {
+            (void)procedure_state(p, one);
+        }
+    }
+}
+
+struct change {
+    struct kvs_change told; /* must be first */
+    struct partition *p;
+};
+
+static void change_wake(const struct kvs_change *told, struct kvs_slice key)
+{
+    if (key.len > 0 && key.len <= KVS_KEY_SIZE_MAX) {
+        watches_wake(((const struct change *)told)->p, key);
+    }
+}
+
+static const struct kvs_txn_item *version_tell(const struct partition *p, const struct item *it,
+                                               struct kvs_txn_item *ret,
+                                               char room[KVS_KEY_SIZE_MAX])
+{
+    struct item_parts parts;
+
+    if (it == NULL || (it->flags & ITEM_TOMBSTONE) != 0 || it->partition_key_len > 0) {
+        return NULL;
+    }
+    version_parts(p, it, &parts, room);
+    *ret = (struct kvs_txn_item){parts.key, parts.value, parts.content_type, parts.expires_at_ms};
+    return kvs_slice_eq_str(parts.content_type, KVS_PART_TYPE) ? NULL : ret;
+}
+
+void procedures_tell_change(struct partition *p, enum kvs_change_cause cause,
+                            const struct item *before, const struct item *after)
+{
+    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+        struct change c = {{sizeof c.told, cause, NULL, NULL, change_wake}, p};
+        struct kvs_txn_item items[2];
+        char rooms[2][KVS_KEY_SIZE_MAX];
+
+        if (!KVS_HAS(s->ops, changed) || s->ops->changed == NULL || s->ops->observes == NULL ||
+            p->role != PARTITION_LEADER || !s->ops->observes(s->state)) {
+            continue;
+        }
+        c.told.before = version_tell(p, before, &items[0], rooms[0]);
+        c.told.after = version_tell(p, after, &items[1], rooms[1]);
+        if (c.told.before != NULL || c.told.after != NULL || cause == KVS_CHANGE_UNDONE) {
+            s->ops->changed(s->state, &c.told);
+        }
+    }
+}
+
+void procedures_free(struct partition *p)
+{
+    while (p->procedures != NULL) {
+        struct procedure_state *s = p->procedures;
+
+        p->procedures = s->next;
+        s->ops->close(s->state);
+        kvs_free(p->host, &storage_other, s, sizeof *s);
+    }
+    kvs_free(p->host, &storage_other, p->deletes, sizeof *p->deletes);
+    p->deletes = NULL;
+    p->parts_leaving = 0;
+}
