@@ -60,7 +60,7 @@ while read -r folder rooms; do
 done <<'ROOMS'
 core host api access conf sched obs base
 plugins/service/storage api reach node replica engine .
-sdk/ctl backup items files cluster config bench frame
+sdk/ctl redis backup items files cluster config bench frame
 ROOMS
 
 # Folders that only include their own files and public headers.

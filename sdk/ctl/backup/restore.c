@@ -14,7 +14,6 @@
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
 #define READ_BACK_MS      60000u
-#define PEEK_MS           5000u
 #define FIRST_EPOCH_LEVEL 3u /* the feature level from which tables accept `first_epoch` */
 
 static const char *const SPEC[] = {
@@ -180,12 +179,10 @@ static enum outcome check_empty(struct restore *r, const struct target *t)
                        t->name);
 }
 
-/* Whether the Redis protocol of a server uses a table of this name. */
-static int is_database_at(struct ctl *ctl, const char *server, const char *name)
+/* Whether the Redis protocol is on, and uses a table of this name. */
+static int is_for_redis(struct ctl *ctl, const char *name)
 {
-    const json_t *plugins =
-        json_object_get(ctl_peek(ctl, server, "/v1/plugins", PEEK_MS), "plugins");
-    const json_t *options = json_object_get(find_in(plugins, "name", "resp"), "options");
+    const json_t *options = redis_options(ctl);
     const char *prefix = s_of(find_in(options, "name", "table_prefix"), "value");
 
     if (options == NULL || strncmp(name, prefix, strlen(prefix)) != 0) {
@@ -194,21 +191,6 @@ static int is_database_at(struct ctl *ctl, const char *server, const char *name)
     name += strlen(prefix);
     return strcmp(name, "channels") == 0 ||
            (*name != '\0' && name[strspn(name, "0123456789")] == '\0');
-}
-
-/* Asks the storage servers too, because kvsctl may be talking to a metadata server. */
-static int is_for_redis(struct ctl *ctl, const char *name)
-{
-    const json_t *nodes = json_object_get(ctl_peek(ctl, NULL, "/v1/nodes", PEEK_MS), "nodes");
-    int is_found = is_database_at(ctl, NULL, name);
-
-    for (size_t i = 0; i < json_array_size(nodes) && !is_found; i++) {
-        const json_t *node = json_array_get(nodes, i);
-
-        is_found = strcmp(s_of(node, "state"), "active") == 0 &&
-                   is_database_at(ctl, s_of(node, "id"), name);
-    }
-    return is_found;
 }
 
 /* A database of Redis is found only in a table with one partition. */

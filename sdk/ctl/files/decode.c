@@ -30,6 +30,32 @@ void decoder_free(struct decoder *d)
     free(d);
 }
 
+/* In `form`, a 9 stands for any digit. */
+static int begins_with(struct kvs_slice text, const char *form)
+{
+    for (size_t i = 0; form[i] != '\0'; i++) {
+        if (i == text.len ||
+            (form[i] == '9' ? text.ptr[i] < '0' || text.ptr[i] > '9' : text.ptr[i] != form[i])) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+/* Says what to do with a file of Redis, which is no text. Returns NULL for any other. */
+static const char *of_redis(struct kvs_slice text)
+{
+    if (begins_with(text, "REDIS9999") || begins_with(text, "VALKEY999")) {
+        return "this is an RDB file of Redis or Valkey. Load it with: kvsctl redis copy FILE";
+    }
+    if (begins_with(text, "*9\r\n$9") || begins_with(text, "#TS:") ||
+        begins_with(text, "file appendonly")) {
+        return "this is an append-only file (AOF) or a list of commands of Redis. Start Redis on a "
+               "copy of it, and run: kvsctl redis copy redis://HOST:PORT";
+    }
+    return NULL;
+}
+
 static const char *unpack(struct decoder *d, struct kvs_buf *out, const uint8_t *bytes, size_t n)
 {
     uint8_t part[PART_BYTES];
@@ -37,6 +63,7 @@ static const char *unpack(struct decoder *d, struct kvs_buf *out, const uint8_t 
     d->packed.next_in = (uint8_t *)(uintptr_t)bytes;
     d->packed.avail_in = (uInt)n;
     do {
+        struct kvs_slice text;
         int rc;
 
         if (d->done) { /* separately compressed files may be concatenated */
@@ -50,7 +77,11 @@ static const char *unpack(struct decoder *d, struct kvs_buf *out, const uint8_t 
             return "this gzip file is damaged";
         }
         d->done = rc == Z_STREAM_END;
-        kvs_decode(&d->text, out, part, sizeof part - d->packed.avail_out);
+        text = kvs_slice((const char *)part, sizeof part - d->packed.avail_out);
+        if (d->packed.total_out == text.len && of_redis(text) != NULL) {
+            return of_redis(text);
+        }
+        kvs_decode(&d->text, out, text.ptr, text.len);
     } while (d->packed.avail_in > 0 || (d->packed.avail_out == 0 && !d->done));
     return NULL;
 }
@@ -70,6 +101,9 @@ const char *decoder_take(struct decoder *d, struct kvs_buf *out, const void *byt
     };
 
     if (d->is_packed < 0) {
+        if (of_redis(kvs_slice(bytes, n)) != NULL) {
+            return of_redis(kvs_slice(bytes, n));
+        }
         for (size_t i = 0; i < KVS_ARRAY_COUNT(OTHERS); i++) {
             size_t len = strlen(OTHERS[i].begin);
 

@@ -7,9 +7,12 @@
  *   consul    consul kv export                   [{"key":"fox","flags":0,"value":".."}]
  *             GET /v1/kv/?recurse                [{"Key":"fox","Flags":0,"Value":".."}]
  *   redis     redis-dump                         {"db":0,"key":"fox","ttl":-1,"value":".."}
+ *             RIOT                               [{"key":"fox","ttl":1797500000123,"value":".."}]
  *             redis-dump-load                    {"fox":{"type":"string","value":".."}}
  *             rdb --command json                 [{"fox":"..","owls":[..]}] */
 #include "files/import.h"
+
+#define MOMENT_MS_MIN UINT64_C(1000000000000) /* the year 2001; as a duration, 31 years */
 
 static void put_member(struct kvs_buf *b, const char *name, struct kvs_slice text)
 {
@@ -149,38 +152,63 @@ static int redis_is_map(struct kvs_slice begin)
            (all.r.wrong == NULL && member_of(begin, "value", NULL).text.ptr == NULL);
 }
 
-static void put_redis_value(struct kvs_buf *b, struct kvs_slice key, struct member value)
+static void put_redis_value(const struct reading *rd, struct kvs_buf *b, struct kvs_slice key,
+                            struct member value)
 {
     put_member(b, "key", key);
     put_member(b, "value", value.text);
     if (value.v.type == KVS_JSON_STRING) {
         put_type(b, value.v.text);
+    } else if (value.v.type >= KVS_JSON_ARRAY) {
+        reading_warn(rd, "a collection becomes a JSON value, on which the commands of Redis do not "
+                         "work. To keep it as it is, use kvsctl redis copy");
     }
 }
 
-/* A time to live counts from now. It is -1 for a key that does not expire. */
+/* Sets the deadline from a time to live, which counts from now. RIOT calls the moment of expiry
+ * `ttl`, and writes 0 or -1 for none. redis-dump, which also writes `db`, has the replies of TTL: 0
+ * in the last second of a key, and -2 after it. */
+static const char *take_ttl(const struct reading *rd, struct kvs_slice record,
+                            const struct member *m, struct kvs_op *op)
+{
+    int is_reply = member_of(record, "db", NULL).text.ptr != NULL, is_ms = *m->name.ptr == 'p';
+    uint64_t ms = 0;
+
+    if (m->v.text.len > 0 && *m->v.text.ptr == '-') {
+        op->expires_at_ms = kvs_slice_eq_str(m->v.text, "-2") ? now_ms() - 1 : 0;
+    } else if (json_kind(m->v.text) != KVS_JSON_NUMBER ||
+               !number_scaled(trimmed(m->v.text), is_ms ? 0 : 3, &ms)) {
+        return kvs_arena_printf(rd->arena, "its '%s' is not a number", is_ms ? "pttl" : "ttl");
+    } else if (!is_ms && ms / 1000 >= MOMENT_MS_MIN) {
+        op->expires_at_ms = ms / 1000;
+    } else if (ms > 0 || is_reply) {
+        op->expires_at_ms = ms > 0 ? now_ms() + ms : now_ms() - 1;
+        if (ms >= MOMENT_MS_MIN && !is_reply) {
+            reading_warn(rd, "its '%s' is read as a duration, although it is over 30 years",
+                         is_ms ? "pttl" : "ttl");
+        }
+    }
+    return NULL;
+}
+
+/* A moment comes first, because a time to live was right only when the file was written. */
 static const char *put_redis_deadline(const struct reading *rd, struct kvs_slice record,
                                       struct kvs_buf *b)
 {
-    static const char *const NAMES[] = {"pttl", "ttl", "expireat", "expiration"};
+    static const char *const NAMES[] = {"expireat", "expiration", "pttl", "ttl"};
     struct kvs_op op = {.kind = KVS_OP_PUT};
     const char *wrong = NULL;
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(NAMES) && wrong == NULL && op.expires_at_ms == 0; i++) {
         struct member m = member_of(record, NAMES[i], rd->arena);
-        uint64_t ms = 0;
 
-        if (m.v.type == KVS_JSON_NULL || (m.v.text.len > 0 && *m.v.text.ptr == '-') ||
-            fields_find(rd->fields, ROLE_IGNORE, m.name) != NULL) {
+        if (m.v.type == KVS_JSON_NULL || fields_find(rd->fields, ROLE_IGNORE, m.name) != NULL) {
             continue;
         }
         if (i >= 2) {
+            wrong = take_ttl(rd, record, &m, &op);
+        } else if (m.v.text.len == 0 || *m.v.text.ptr != '-') {
             wrong = deadline_take(rd, &m, UNIT_ANY, &op);
-        } else if (json_kind(m.v.text) != KVS_JSON_NUMBER ||
-                   !number_scaled(trimmed(m.v.text), i == 0 ? 0 : 3, &ms)) {
-            wrong = kvs_arena_printf(rd->arena, "its '%s' is not a number", NAMES[i]);
-        } else if (ms > 0) {
-            op.expires_at_ms = now_ms() + ms;
         }
     }
     if (op.expires_at_ms != 0) {
@@ -193,13 +221,20 @@ static const char *put_redis_deadline(const struct reading *rd, struct kvs_slice
 static const char *put_redis(const struct reading *rd, struct kvs_slice key,
                              struct kvs_slice record, struct kvs_buf *b)
 {
-    struct member value = member_of(record, "value", rd->arena);
+    struct member value = member_of(record, "value", rd->arena), db = member_of(record, "db", NULL);
     const char *wrong;
 
     if (key.ptr == NULL || value.text.ptr == NULL) {
         return "this is not a Redis key as exported by redis-dump or `rdb --command json`";
     }
-    put_redis_value(b, key, value);
+    if (db.text.ptr != NULL && !kvs_slice_eq_str(db.v.text, "0")) {
+        reading_warn(rd, "database %s goes into the same table as any other in the file",
+                     name_text(rd->arena, db.v.text));
+    }
+    if (kvs_slice_eq_str(member_of(record, "encoding", NULL).v.text, "base64")) {
+        reading_warn(rd, "its value is stored as it is, in base64");
+    }
+    put_redis_value(rd, b, key, value);
     wrong = put_redis_deadline(rd, record, b);
     put_end(rd, record, REDIS_MEMBERS, b);
     return wrong;
@@ -256,7 +291,11 @@ static const char *of_redis(struct reading *rd, const struct record *record, str
         fields_see(rd->fields, value.text, rd->arena);
         return put_redis(rd, key, value.text, b);
     }
-    put_redis_value(b, key, value);
+    if (record->in_array) {
+        reading_warn(rd, "the output of `rdb --command json` has no deadlines, and its databases "
+                         "go into one table. To keep both, use kvsctl redis copy dump.rdb");
+    }
+    put_redis_value(rd, b, key, value);
     kvs_buf_append_str(b, "}");
     return NULL;
 }

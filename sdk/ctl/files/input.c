@@ -3,12 +3,10 @@
  * Reads standard input; see import.h. It may arrive slowly, so requests of the client continue
  * while waiting for it. Whatever the size of the file, memory only contains one record and the data
  * read ahead. To read a pipe twice, it is copied to a temporary file that has no name. */
-#define _GNU_SOURCE /* O_TMPFILE, memfd_create */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <stdlib.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,16 +14,6 @@
 
 #define INPUT_BYTES  (64u << 10)
 #define RECORD_BYTES (128u << 20)
-
-static int temporary_open(void)
-{
-    const char *folder = getenv("TMPDIR");
-    int fd = open(folder == NULL ? "/tmp" : folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
-
-    fd = fd >= 0 ? fd : memfd_create("import", MFD_CLOEXEC); /* containers may be read-only */
-    need_memory(fd >= 0);
-    return fd;
-}
 
 void input_init(struct input *in)
 {

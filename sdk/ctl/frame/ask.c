@@ -6,6 +6,7 @@
 
 #include "frame/ctl.h"
 
+#define OPTIONS_MS    5000u
 #define WAIT_SHOWN_US 1000000u
 
 struct pending {
@@ -240,4 +241,30 @@ const char *cluster_name(struct ctl *ctl)
     }
     ctl->cluster = *name == '\0' ? "the cluster" : shown(ctl, textf(ctl, "%s", name));
     return ctl->cluster;
+}
+
+static const json_t *redis_options_at(struct ctl *ctl, const char *server)
+{
+    const json_t *plugins =
+        json_object_get(ctl_peek(ctl, server, "/v1/plugins", OPTIONS_MS), "plugins");
+
+    return json_object_get(find_in(plugins, "name", "resp"), "options");
+}
+
+/* Asks the storage servers too, because kvsctl may be talking to a metadata server. */
+const json_t *redis_options(struct ctl *ctl)
+{
+    const json_t *options = redis_options_at(ctl, NULL);
+    const json_t *nodes =
+        options != NULL ? NULL
+                        : json_object_get(ctl_peek(ctl, NULL, "/v1/nodes", OPTIONS_MS), "nodes");
+
+    for (size_t i = 0; i < json_array_size(nodes) && options == NULL; i++) {
+        const json_t *node = json_array_get(nodes, i);
+
+        options = strcmp(s_of(node, "state"), "active") == 0
+                      ? redis_options_at(ctl, s_of(node, "id"))
+                      : NULL;
+    }
+    return options;
 }

@@ -200,6 +200,9 @@ pid_t command_start(struct ctl *ctl, size_t first, int in, const sigset_t *mask)
 /* The exit status that a shell would return; `status` is from wait(2). */
 enum outcome command_status(int status);
 
+/* Opens a file without a name in TMPDIR, or else in memory. */
+int temporary_open(void);
+
 void ctl_init(struct ctl *ctl);
 void ctl_fini(struct ctl *ctl);
 char *textf(struct ctl *ctl, const char *fmt, ...) KVS_PRINTF(2, 3);
@@ -250,6 +253,8 @@ struct kvs_result *ctl_item(struct ctl *ctl, const char *table, const struct kvs
 void ctl_wait(struct ctl *ctl, const size_t *open);
 /* The name to print for the cluster: its own, that of the context, or that of its only server. */
 const char *cluster_name(struct ctl *ctl);
+/* The settings of transport-resp, as in GET /v1/plugins. Returns NULL if no server has it. */
+const json_t *redis_options(struct ctl *ctl);
 
 /* ---- exact.c --------------------------------------------------------------------------------- */
 

@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
  * Memory, time and signals of this program. */
+#define _GNU_SOURCE /* O_TMPFILE, memfd_create */
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -37,6 +40,16 @@ void end_if_unread(int fd)
         (void)signal(SIGPIPE, SIG_DFL);
         (void)raise(SIGPIPE);
     }
+}
+
+int temporary_open(void)
+{
+    const char *folder = getenv("TMPDIR");
+    int fd = open(folder == NULL ? "/tmp" : folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+
+    fd = fd >= 0 ? fd : memfd_create("kvsctl", MFD_CLOEXEC); /* containers may be read-only */
+    need_memory(fd >= 0);
+    return fd;
 }
 
 /* ---- commands of users ----------------------------------------------------------------------- */

@@ -182,6 +182,17 @@ printf '{"db":0,"key":"fox","ttl":-1,"type":"string","value":"red","size":3}\n{"
 kvsctl export t | jq -se '.[0].expires_at == null and (.[1].expires_at / 1000 - now | . > 500 and . < 601)' >/dev/null ||
     fail "lifetimes of Redis: $(kvsctl export t)"
 printf '[{"fox":"red","owls":["a","b"],\n"n":"7"}]' | takes 'Redis, a map' $'fox red\nn 7\nowls ["a","b"]' --from redis
+warned 'has no deadlines'
+warned 'a collection becomes a JSON value'
+printf '[{"key":"a","ttl":4102444800000,"value":"x"},{"key":"b","ttl":0,"value":"y"}]' | takes RIOT $'a x\nb y' --from redis
+deadlines_are 4102444800000 null
+printf '{"a":{"type":"string","value":"x","ttl":60.5,"expireat":4102444800.25}}' | takes redis-dump-load 'a x' --from redis
+deadlines_are 4102444800250
+printf '{"db":%d,"key":"%s","ttl":%d,"value":"x"}\n' 0 ending 0 0 gone -2 3 other -1 | takes 'keys that end' 'other x' --from redis
+warned 'database 3 goes into the same table'
+printf 'REDIS0011\372' | refuses 'an RDB file' 'kvsctl redis copy FILE'
+printf 'VALKEY080\372' | gzip | refuses 'a compressed RDB file' 'kvsctl redis copy FILE' --from redis
+printf '*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n' | refuses 'a log' 'append-only file' --from redis
 row='{"id":{"S":"fox"},"n":{"N":"9007199254740993"},"l":{"L":[{"BOOL":true},{"NULL":true},{"M":{"x":{"NS":["1","2.50"]}}}]}}'
 plain='fox {"id":"fox","n":9007199254740993,"l":[true,null,{"x":[1,2.50]}]}'
 printf '{"Item":%s}\n' "$row" | gzip | takes 'DynamoDB, exported' "$plain" --from dynamodb --key id

@@ -1,0 +1,312 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * kvsctl redis check: what would not work in kvs, judging by the commands that a server has counted,
+ * its settings and its keys; see move.h. */
+#include <ctype.h>
+
+#include "redis/move.h"
+
+#define ITEM_BYTES   56u /* what kvs needs for an item, besides its key and value */
+#define PART_BYTES   20u /* the key of a part, besides its name */
+#define HEAD_MEMBERS 128u
+#define HEAD_BYTES   1024u
+#define UNIT_WRITES  60000u /* the most that one command may write */
+#define SLOW_US      100000
+
+/* Of operators, replicas and monitoring, which programs do not need. */
+static const char *const OF_OPERATORS[] = {"acl",
+                                           "bgrewriteaof",
+                                           "bgsave",
+                                           "commandlog",
+                                           "debug",
+                                           "failover",
+                                           "lastsave",
+                                           "latency",
+                                           "lolwut",
+                                           "module",
+                                           "monitor",
+                                           "psync",
+                                           "replconf",
+                                           "replicaof",
+                                           "save",
+                                           "shutdown",
+                                           "slaveof",
+                                           "slowlog",
+                                           "sync",
+                                           "client|kill",
+                                           "client|pause",
+                                           "client|unpause",
+                                           "config|resetstat",
+                                           "config|rewrite",
+                                           "memory|doctor",
+                                           "memory|stats",
+                                           NULL};
+
+/* The transport answers these commands, so the procedure cannot be asked for their subcommands. */
+static const char *const PARENTS[] = {"client", "cluster", "command", "config", "function",
+                                      "memory", "object",  "script",  NULL};
+static const char *const SUBCOMMANDS[] = {"client|getname",  "client|id",
+                                          "client|info",     "client|list",
+                                          "client|no-evict", "client|reply",
+                                          "client|setinfo",  "client|setname",
+                                          "cluster|info",    "cluster|myid",
+                                          "cluster|nodes",   "cluster|shards",
+                                          "cluster|slots",   "command|count",
+                                          "command|docs",    "command|info",
+                                          "command|list",    "config|get",
+                                          "config|set",      "function|delete",
+                                          "function|flush",  "function|kill",
+                                          "function|list",   "function|load",
+                                          "function|stats",  "memory|usage",
+                                          "object|encoding", "object|refcount",
+                                          "script|exists",   "script|flush",
+                                          "script|kill",     "script|load",
+                                          "script|show",     NULL};
+
+struct checker {
+    struct sink sink; /* must be first */
+    struct move *move;
+    json_t *lacking, *of_operators, *notes;
+    struct key key;
+    uint64_t sampled, sampled_bytes; /* members of that key */
+    uint64_t memory_bytes, largest;
+};
+
+/* ---- memory ---------------------------------------------------------------------------------- */
+
+static void on_begin(struct sink *s, const struct key *key)
+{
+    struct checker *c = (struct checker *)s;
+
+    c->key = *key;
+    c->sampled = c->sampled_bytes = 0;
+}
+
+static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
+{
+    struct checker *c = (struct checker *)s;
+
+    c->sampled += part == PART_MEMBER;
+    for (size_t i = 0; part == PART_MEMBER && i < count; i++) {
+        c->sampled_bytes += words[i].len + 1;
+    }
+}
+
+static void on_lose(struct sink *s, enum loss loss)
+{
+    (void)loss;
+    ((struct checker *)s)->key.size = 0;
+}
+
+static int on_end(struct sink *s)
+{
+    struct checker *c = (struct checker *)s;
+    const struct key *k = &c->key;
+    uint64_t copies = k->kind == KIND_ZSET ? 2 : 1;
+    uint64_t bytes = k->kind == KIND_STRING || c->sampled == 0
+                         ? k->size
+                         : copies * k->size * c->sampled_bytes / c->sampled;
+
+    if (k->kind != KIND_STRING) {
+        bytes += copies * k->size > HEAD_MEMBERS || bytes > HEAD_BYTES
+                     ? copies * k->size * (ITEM_BYTES + PART_BYTES)
+                     : 0;
+        c->largest = copies * k->size > c->largest ? copies * k->size : c->largest;
+    }
+    c->memory_bytes += ITEM_BYTES + k->name.len + bytes;
+    return 1;
+}
+
+/* ---- commands and settings ------------------------------------------------------------------- */
+
+static void note(struct checker *c, const char *text)
+{
+    (void)json_array_append_new(c->notes, json_string(shown(c->move->ctl, text)));
+}
+
+static int kvs_has(struct move *m, struct kvs_slice name)
+{
+    struct kvs_slice sub = name, parent = kvs_list_next(&sub, '|');
+    struct reply r;
+
+    if (sub.len > 0 && kvs_word_index(parent, PARENTS) >= 0) {
+        return kvs_word_index(name, SUBCOMMANDS) >= 0;
+    }
+    r = side_ask(m->target, DB_PROBE, "?", &parent); /* it may only read, so this changes nothing */
+    return !reply_says(r, "unknown command") && !kvs_slice_eq_str(sub, "help");
+}
+
+static void check_commands(struct checker *c)
+{
+    struct move *m = c->move;
+    struct reply r = side_ask(m->source, DB_PROBE, "INFO commandstats", NULL);
+    struct kvs_slice value;
+
+    if (r.type == '-') {
+        note(c, "this user may not call INFO, so the commands of the programs were not checked");
+    }
+    while (r.text.len > 0 && is_fine(&m->trouble)) {
+        struct kvs_slice name = info_next(&r.text, &value);
+        uint64_t calls = info_number(value, "calls");
+
+        if (!has_prefix(name, "cmdstat_") || calls == 0) {
+            continue;
+        }
+        name = kvs_slice(name.ptr + strlen("cmdstat_"), name.len - strlen("cmdstat_"));
+        if (!kvs_has(m, name)) {
+            struct kvs_slice sub = name, parent = kvs_list_next(&sub, '|');
+            int is_operators = kvs_word_index(name, OF_OPERATORS) >= 0 ||
+                               kvs_word_index(parent, OF_OPERATORS) >= 0;
+            char *text = key_text(m->ctl, name);
+
+            for (char *p = text; *p != '\0'; p++) {
+                *p = *p == '|' ? ' ' : (char)toupper((unsigned char)*p);
+            }
+            (void)json_array_append_new(
+                is_operators ? c->of_operators : c->lacking,
+                json_pack("{s:s, s:I}", "command", text, "calls", (json_int_t)calls));
+        }
+    }
+}
+
+static void check_settings(struct checker *c, struct kvs_slice info)
+{
+    struct move *m = c->move;
+    struct kvs_slice policy = info_value(info, "maxmemory_policy");
+    uint64_t limit = number_of(info_value(info, "maxmemory"));
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+    struct reply r = side_ask(m->source, DB_PROBE, "CONFIG GET notify-keyspace-events", NULL);
+
+    if (reply_at(r, 1).text.len > 0) {
+        note(c, "notify-keyspace-events is set, but kvs sends no such messages: programs may wait "
+                "for them");
+    }
+    if (number_of(info_value(info, "tracking_clients")) > 0) {
+        note(c,
+             "some clients use tracking to cache values, which kvs lacks: turn their caches off");
+    }
+    if (m->source->is_cluster_node) {
+        note(c, "this is one node of a Redis Cluster: check the other primaries too. All their "
+                "keys must fit on one server");
+    }
+    if (limit > 0 && !kvs_slice_eq_str(policy, "noeviction")) {
+        note(c,
+             textf(m->ctl,
+                   "it evicts keys (%.*s). For the same in kvs, first run: kvsctl tables create %s "
+                   "--partitions 1 --max-value-bytes 16MiB --max-bytes %" PRIu64
+                   " --when-full evict",
+                   (int)policy.len, policy.ptr,
+                   side_table(m->target, m->route_count == 0 ? 0 : m->routes[0].to, table), limit));
+    }
+    for (r = side_ask(m->source, DB_PROBE, "SLOWLOG GET 128", NULL);
+         r.type == '*' && r.text.len > 0;) {
+        struct reply entry = reply_next(&r.text);
+
+        if (reply_at(entry, 2).number > SLOW_US) {
+            note(c,
+                 textf(m->ctl,
+                       "%s has taken %s. kvs stops a command after 1 s, and a script after 250 ms",
+                       key_text(m->ctl, reply_at(reply_at(entry, 3), 0).text),
+                       span_text(m->ctl, (uint64_t)reply_at(entry, 2).number / 1000)));
+            break;
+        }
+    }
+}
+
+/* ---- the report ------------------------------------------------------------------------------ */
+
+static void print_report(const struct checker *c, const json_t *o)
+{
+    struct ctl *ctl = c->move->ctl;
+    const json_t *row;
+    struct table t;
+    size_t i;
+
+    (void)printf("%s, %s, %s, %s; about %s in kvs, on each replica\n",
+                 shown(ctl, s_of(o, "server")),
+                 plural(ctl, u_of(o, "databases"), "database", "databases"),
+                 plural(ctl, u_of(o, "keys"), "key", "keys"),
+                 bytes_text(ctl, u_of(o, "used_bytes")), bytes_text(ctl, c->memory_bytes));
+    (void)printf("kvs lacks %s that programs have used in the last %s%s\n",
+                 json_array_size(c->lacking) == 0
+                     ? "no command"
+                     : plural(ctl, json_array_size(c->lacking), "command", "commands"),
+                 span_text(ctl, u_of(o, "uptime_ms")), json_array_size(c->lacking) == 0 ? "" : ":");
+    table_begin(&t, ctl, "COMMAND|>CALLS");
+    json_array_foreach(c->lacking, i, row)
+    {
+        TABLE_ROW(&t, '!', s_of(row, "command"), number_text(ctl, u_of(row, "calls")));
+    }
+    table_print_below(&t);
+    if (json_array_size(c->of_operators) > 0) {
+        (void)printf("It also lacks these, for operators and replicas: %s\n",
+                     list_text(ctl, c->of_operators, "command", ", "));
+    }
+    json_array_foreach(c->notes, i, row)
+    {
+        (void)printf("%s %s\n", painted(ctl, '!'), json_string_value(row));
+    }
+}
+
+static void check_keys(struct checker *c)
+{
+    struct move *m = c->move;
+
+    m->sink = &c->sink;
+    m->is_survey = m->is_sampling = 1;
+    move_progress(m, m->source->label);
+    read_all(m);
+    for (size_t i = 0; i < LOSS_COUNT; i++) {
+        if (m->tally.losses[i] > 0) {
+            note(c,
+                 textf(m->ctl, "%s cannot be copied whole, and need%s --lose %s",
+                       plural(m->ctl, m->tally.losses[i], i == LOSS_FUNCTIONS ? "library" : "key",
+                              i == LOSS_FUNCTIONS ? "libraries" : "keys"),
+                       m->tally.losses[i] == 1 ? "s" : "", LOSS_NAMES[i]));
+        }
+    }
+    if (c->largest > UNIT_WRITES) {
+        note(c, "some collections are very large. They can be copied, but one command writes at "
+                "most 60,000 members, or 30,000 of a sorted set");
+    }
+}
+
+enum outcome check_redis_run(struct ctl *ctl)
+{
+    struct move *m = move_open(ctl, ctl->line.words[0][0] == '\0' ? "?" : ctl->line.words[0], "");
+    struct checker c = {.sink = {on_begin, on_part, on_lose, on_end},
+                        .move = m,
+                        .lacking = json_array(),
+                        .of_operators = json_array(),
+                        .notes = json_array()};
+    struct kvs_slice info = kvs_slice_str(
+        kvs_arena_strdup(&ctl->arena, side_ask(m->source, DB_PROBE, "INFO", NULL).text));
+    struct kvs_slice valkey = info_value(info, "valkey_version");
+    enum outcome how;
+    json_t *o;
+
+    move_probe(m);
+    check_commands(&c);
+    if (is_fine(&m->trouble)) {
+        check_settings(&c, info);
+        check_keys(&c);
+    }
+    how = move_close(m);
+    o = json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o}", "server",
+                  textf(ctl, "%s %s", valkey.len > 0 ? "Valkey" : "Redis",
+                        key_text(ctl, valkey.len > 0 ? valkey : info_value(info, "redis_version"))),
+                  "databases", (json_int_t)m->route_count, "keys", (json_int_t)m->tally.read,
+                  "used_bytes", (json_int_t)number_of(info_value(info, "used_memory")),
+                  "memory_bytes", (json_int_t)c.memory_bytes, "uptime_ms",
+                  (json_int_t)number_of(info_value(info, "uptime_in_seconds")) * 1000, "lacking",
+                  c.lacking, "lacking_for_operators", c.of_operators, "notes", c.notes);
+    need_memory(o != NULL);
+    if (how == DONE && for_people(ctl)) {
+        print_report(&c, o);
+    } else if (how == DONE) {
+        put_one(ctl, o, "server");
+    }
+    how = how == DONE && json_array_size(c.lacking) + json_array_size(c.notes) > 0 ? TROUBLE : how;
+    json_decref(o);
+    return how;
+}

@@ -1,0 +1,325 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * kvsctl redis copy, and the declarations of all commands for Redis; see move.h. */
+#include <errno.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "redis/move.h"
+#include "redis/rdb.h"
+
+#define PEEK_MS 10000u
+
+/* What the leaders of the tables of a move have counted. */
+struct counts {
+    uint64_t epochs, records, evictions;
+};
+
+static struct counts counts_of(struct move *m, const struct side *kvs)
+{
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+    struct counts sum = {0};
+
+    for (size_t i = 0; kvs->is_kvs && i < m->route_count && is_fine(&m->trouble); i++) {
+        const char *path =
+            path_of(m->ctl, "/v1/tables/%s/partitions",
+                    side_table(kvs, kvs == m->source ? m->routes[i].from : m->routes[i].to, table));
+        const json_t *p =
+            json_array_get(json_object_get(ctl_peek(m->ctl, NULL, path, PEEK_MS), "partitions"), 0);
+        const json_t *leader =
+            find_in(json_object_get(p, "replica_status"), "node", s_of(p, "leader"));
+
+        sum.epochs += u_of(p, "leader_epoch");
+        sum.records += u_of(leader, "leo");
+        sum.evictions += u_of(leader, "evictions");
+    }
+    return sum;
+}
+
+/* ---- from a file ----------------------------------------------------------------------------- */
+
+/* A file is read more than once, so a pipe is copied into a temporary one. */
+static FILE *file_open(struct trouble *t, const char *path)
+{
+    FILE *in = strcmp(path, "-") == 0 ? fdopen(dup(STDIN_FILENO), "r") : fopen(path, "re"), *copy;
+    char chunk[BUFSIZ];
+    struct stat st;
+    size_t n;
+
+    if (in == NULL || fstat(fileno(in), &st) != 0) {
+        trouble_set(t, errno == ENOENT ? MISSING : REFUSED, "%s: %s%s", path, strerror(errno),
+                    strchr(path, ':') != NULL ? ". For a server, write redis://HOST:PORT" : "");
+    } else if (S_ISDIR(st.st_mode)) {
+        trouble_set(t, REFUSED,
+                    "%s is a folder. Name its dump.rdb; or, for append-only files, start Redis on "
+                    "a copy of them, and copy from redis://HOST:PORT",
+                    path);
+    }
+    if (in == NULL || !is_fine(t) || S_ISREG(st.st_mode)) {
+        return in;
+    }
+    copy = fdopen(temporary_open(), "w+");
+    need_memory(copy != NULL);
+    while ((n = fread(chunk, 1, sizeof chunk, in)) > 0 && fwrite(chunk, 1, n, copy) == n) {
+    }
+    if (n > 0 || fflush(copy) != 0) {
+        trouble_set(t, REFUSED,
+                    "there is no room for a temporary copy. Name a file, or set TMPDIR to a folder "
+                    "with more space");
+    }
+    (void)fclose(in);
+    return copy;
+}
+
+/* Passes the whole file through the gate. Returns the bits of its losses. */
+static uint32_t file_read(struct move *m, FILE *file, const char *path, const char *subject)
+{
+    struct rdb r = {.file = file, .sink = &m->gate};
+    uint32_t losses = 0;
+
+    if (!is_fine(&m->trouble)) {
+        return 0;
+    }
+    progress_begin(&m->progress, subject, "keys", m->progress.done);
+    m->tally = (struct tally){0};
+    if (fseek(file, 0, SEEK_SET) != 0 || !rdb_read(&r)) {
+        trouble_set(&m->trouble, REFUSED, "%s: %s%s", path, r.wrong,
+                    m->sink == NULL ? ". Nothing was written" : "");
+    }
+    if (r.is_base && m->sink != NULL) {
+        move_warn(m, NULL,
+                  "this is the base of an append-only log: the changes in its other files are not "
+                  "copied");
+    }
+    for (size_t i = 0; i < LOSS_COUNT; i++) {
+        losses |= m->tally.losses[i] > 0 ? 1u << i : 0;
+    }
+    return losses;
+}
+
+/* Checks the file before anything is written. The target is asked only about one that is intact. */
+static void file_survey(struct move *m, FILE *file, const char *path)
+{
+    const char *words = "";
+    uint32_t losses;
+
+    m->is_survey = m->is_silent = 1;
+    m->lacking = 1u << LOSS_GROUPS | 1u << LOSS_FUNCTIONS;
+    losses = file_read(m, file, path, "checking");
+    move_probe(m);
+    losses &= ~m->allowed & (m->lacking | ~(1u << LOSS_GROUPS | 1u << LOSS_FUNCTIONS));
+    m->is_silent = 0;
+    losses = losses == 0 ? 0 : file_read(m, file, path, "checking");
+    for (size_t i = 0; i < LOSS_COUNT; i++) {
+        words = (losses & 1u << i) == 0
+                    ? words
+                    : textf(m->ctl, "%s%s%s", words, *words == '\0' ? "" : ",", LOSS_NAMES[i]);
+    }
+    if ((losses & ~m->allowed) != 0) {
+        trouble_set(&m->trouble, REFUSED, "nothing was written. To copy the rest, add --lose %s",
+                    words);
+    }
+    m->is_survey = 0;
+}
+
+/* ---- to a file ------------------------------------------------------------------------------- */
+
+static void file_write(struct move *m, const char *path)
+{
+    char *temporary = textf(m->ctl, "%s.XXXXXX", path);
+    struct counts before = counts_of(m, m->source), after;
+    struct stat st;
+    int fd, error;
+
+    if (stat(path, &st) == 0 && (!S_ISREG(st.st_mode) || !option_set(m->ctl, "replace"))) {
+        trouble_set(&m->trouble, REFUSED, "%s already exists%s", path,
+                    S_ISREG(st.st_mode) ? ". To overwrite it, add --replace"
+                                        : ", and is not a regular file");
+    }
+    if (!is_fine(&m->trouble)) {
+        return;
+    }
+    fd = mkstemp(temporary);
+    if (fd < 0) {
+        trouble_set(&m->trouble, REFUSED, "cannot write %s: %s", path, strerror(errno));
+        return;
+    }
+    m->sink = rdb_writer_new(fd);
+    move_probe(m);
+    move_progress(m, path);
+    read_all(m);
+    error = rdb_writer_end(m->sink);
+    after = counts_of(m, m->source);
+    if (after.epochs != before.epochs) { /* its scans have begun again, and keys must not repeat */
+        trouble_set(&m->trouble, LATER,
+                    "a database has changed its leader meanwhile: run this again");
+    }
+    if (error != 0 || (is_fine(&m->trouble) && rename(temporary, path) != 0)) {
+        m->trouble.how = DONE;
+        trouble_set(&m->trouble, REFUSED, "cannot write %s: %s", path,
+                    strerror(error != 0 ? error : errno));
+    }
+    if (!is_fine(&m->trouble)) {
+        (void)unlink(temporary);
+    } else if (after.records != before.records) {
+        move_warn(m, NULL,
+                  "keys have changed or expired meanwhile, so the file is not of a single moment");
+    }
+    (void)close(fd);
+}
+
+/* ---- to a side ------------------------------------------------------------------------------- */
+
+static void check_sides(struct move *m)
+{
+    const struct side *server = m->source != NULL && !m->source->is_kvs ? m->source : m->target;
+
+    if (server->is_other_kvs && option_set(m->ctl, "replace")) {
+        trouble_set(
+            &m->trouble, REFUSED,
+            "%s is kvs too, and may be this very cluster, so --replace could delete the source",
+            server->label);
+    }
+    if (server->is_cluster_node && server == m->target) {
+        trouble_set(&m->trouble, REFUSED,
+                    "%s is a node of a Redis Cluster, which cannot be the target", server->label);
+    } else if (server->is_cluster_node && !option_set(m->ctl, "merge")) {
+        trouble_set(&m->trouble, REFUSED,
+                    "%s is a node of a Redis Cluster, and has only a part of its keys. Stop the "
+                    "programs, and copy each primary with --merge",
+                    server->label);
+    }
+}
+
+static void side_write(struct move *m, const char *path)
+{
+    FILE *file = path == NULL ? NULL : file_open(&m->trouble, path);
+    struct counts before;
+
+    check_sides(m);
+    if (file != NULL) {
+        file_survey(m, file, path);
+    } else {
+        move_probe(m);
+    }
+    before = counts_of(m, m->target);
+    m->sink = writer_new(m);
+    if (option_set(m->ctl, "follow")) {
+        follow(m);
+    } else if (file != NULL) {
+        writer_prepare(m->sink);
+        (void)file_read(m, file, path, path);
+    } else {
+        writer_prepare(m->sink);
+        move_progress(m, m->source->label);
+        read_all(m);
+    }
+    writer_flush(m->sink);
+    writer_free(m->sink);
+    if (counts_of(m, m->target).evictions > before.evictions) {
+        trouble_set(&m->trouble, REFUSED,
+                    "kvs has evicted keys during the copy: raise max_bytes of the table or "
+                    "memory_limit, and copy again with --replace");
+    }
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+}
+
+/* ---- the command ----------------------------------------------------------------------------- */
+
+static void report(const struct move *m, uint64_t ms)
+{
+    struct ctl *ctl = m->ctl;
+    const struct tally *t = &m->tally;
+    json_t *lost = json_object();
+
+    for (size_t i = 0; i < LOSS_COUNT; i++) {
+        if (t->losses[i] > 0) {
+            (void)json_object_set_new(lost, LOSS_NAMES[i], json_integer((json_int_t)t->losses[i]));
+        }
+    }
+    if (for_people(ctl)) {
+        tell(ctl, "read %s: %s copied, %s expired, %s refused%s, %s",
+             plural(ctl, t->read, "key", "keys"), number_text(ctl, t->copied),
+             number_text(ctl, t->expired), number_text(ctl, t->refused),
+             json_object_size(lost) > 0 ? "; see the warnings" : "", span_text(ctl, ms));
+    } else {
+        put_new(ctl,
+                json_pack("{s:I, s:I, s:I, s:I, s:O}", "read", (json_int_t)t->read, "copied",
+                          (json_int_t)t->copied, "expired", (json_int_t)t->expired, "refused",
+                          (json_int_t)t->refused, "lost", lost),
+                "copied");
+    }
+    json_decref(lost);
+}
+
+static enum outcome copy_run(struct ctl *ctl)
+{
+    const char *from = ctl->line.words[0], *to = option_text(ctl, "to"),
+               *other = to != NULL ? to : from;
+    uint64_t begin_us = mono_us();
+    enum outcome how;
+    struct move *m;
+
+    if (other == NULL || *other == '\0' || (from != NULL && to != NULL)) {
+        return fail(
+            ctl, MISUSED,
+            "name either a source, to copy into kvs, or a target with --to, to copy out of it");
+    }
+    if (option_set(ctl, "merge") && (option_set(ctl, "replace") || option_set(ctl, "follow"))) {
+        return fail(ctl, MISUSED,
+                    "--merge keeps other keys, which --replace and --follow would delete");
+    }
+    if (option_set(ctl, "follow") && !is_address(other)) {
+        return fail(ctl, MISUSED, "--follow needs a server, as in redis://old:6379");
+    }
+    if (to != NULL && strcmp(to, "-") == 0) {
+        return fail(ctl, MISUSED, "--to needs the name of a file: it cannot write to a pipe");
+    }
+    m = to != NULL ? move_open(ctl, "", is_address(to) ? to : NULL)
+                   : move_open(ctl, is_address(from) ? from : NULL, "");
+    if (is_fine(&m->trouble) && m->target == NULL) {
+        file_write(m, other);
+    } else if (is_fine(&m->trouble)) {
+        side_write(m, m->source == NULL ? other : NULL);
+    }
+    how = move_close(m);
+    if (how == DONE) {
+        report(m, (mono_us() - begin_us) / 1000);
+    } else if (m->has_written) {
+        explain(
+            ctl,
+            "The target has only a part of the keys. Do not use it; copy again with --replace.");
+    }
+    return how;
+}
+
+static const struct option_row COPY_OPTIONS[] = {
+    {"to", "URL|FILE", "copy from kvs to this server or RDB file", OPTION_TEXT},
+    {"follow", NULL, "then copy changes, until Enter or SIGUSR1", OPTION_FLAG},
+    {"replace", NULL, "first empty the databases of the target", OPTION_FLAG},
+    {"merge", NULL, "keep the other keys of the target", OPTION_FLAG},
+    {"lose", "WHAT,..",
+     "go on without what the target cannot keep: groups,\nfield-deadlines, producers, functions, "
+     "modules,\nlarge, databases; or all",
+     OPTION_TEXT},
+    OPTIONS_OF_KEYS,
+    {NULL, NULL, NULL, 0},
+};
+
+static const struct option_row READ_OPTIONS[] = {OPTIONS_OF_KEYS, {NULL, NULL, NULL, 0}};
+
+const struct command REDIS_COMMANDS[] = {
+    {"redis", "check", "URL", "find what would not work in kvs", READ_OPTIONS,
+     "kvsctl redis check redis://old:6379\nREDISCLI_AUTH=.. kvsctl redis check "
+     "rediss://reader@old:6379",
+     check_redis_run, 0, NULL},
+    {"redis", "copy", "[URL|FILE]", "copy keys from Redis, or back", COPY_OPTIONS,
+     "kvsctl redis copy redis://old:6379 --follow\nkvsctl redis copy dump.rdb --db 0=3\n"
+     "kvsctl redis copy --to redis://old:6379 --follow --replace\nkvsctl redis copy --to dump.rdb",
+     copy_run, 0, NULL},
+    {"redis", "verify", "URL", "compare all keys with those in kvs", READ_OPTIONS,
+     "kvsctl redis verify redis://old:6379", verify_run, 0, NULL},
+    {.noun = NULL},
+};

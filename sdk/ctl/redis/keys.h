@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Keys of Redis on their way from a source to a sink, piece by piece, so that no collection has to
+ * fit into memory. */
+#ifndef CTL_REDIS_KEYS_H
+#define CTL_REDIS_KEYS_H
+
+#include <stdlib.h>
+
+#include "frame/ctl.h"
+
+enum kind {
+    KIND_NONE, /* the key does not exist */
+    KIND_STRING,
+    KIND_LIST,
+    KIND_SET,
+    KIND_HASH,
+    KIND_ZSET,
+    KIND_STREAM,
+    KIND_OTHER,   /* of a module, or of a later version */
+    KIND_LIBRARY, /* not a key, but a library of functions; its only member is the code */
+};
+
+struct key {
+    uint32_t db;
+    enum kind kind;
+    struct kvs_slice name; /* valid until the end of the key */
+    uint64_t expires_ms;   /* by the clock of the target; 0: never */
+    uint64_t size;         /* only from a server: bytes of a string, or members of a collection */
+};
+
+/* The pieces of a value, and their words. Numbers are text. */
+enum part {
+    PART_MEMBER,   /* a value; field, value; score, member; or ID, then fields and values */
+    PART_LAST_ID,  /* after the entries: the last ID, entries added, the highest deleted ID */
+    PART_GROUP,    /* name, last delivered ID, entries read or -1 */
+    PART_CONSUMER, /* of the last group: name */
+    PART_PENDING,  /* of the last consumer: ID, time of the delivery, number of deliveries */
+};
+
+/* What a target may be unable to keep, in the order of LOSS_NAMES. From LOSS_MODULES on, that is
+ * the whole key. */
+enum loss {
+    LOSS_GROUPS,
+    LOSS_FIELD_DEADLINES,
+    LOSS_PRODUCERS,
+    LOSS_FUNCTIONS,
+    LOSS_MODULES,
+    LOSS_LARGE,
+    LOSS_DATABASES,
+    LOSS_COUNT,
+};
+
+struct sink {
+    void (*begin)(struct sink *s, const struct key *key);
+    void (*part)(struct sink *s, enum part part, const struct kvs_slice *words, size_t count);
+    void (*lose)(struct sink *s, enum loss loss); /* the source has something that has no part */
+    int (*end)(struct sink *s);                   /* returns 0 if the source should stop */
+};
+
+struct id {
+    uint64_t ms, seq;
+};
+
+#define ID_SIZE 48u
+
+static inline struct kvs_slice id_text(struct id id, char text[ID_SIZE])
+{
+    return kvs_slice(text, (size_t)snprintf(text, ID_SIZE, "%" PRIu64 "-%" PRIu64, id.ms, id.seq));
+}
+
+static inline uint64_t number_of(struct kvs_slice text)
+{
+    uint64_t n = 0;
+
+    return kvs_u64_parse(text, &n) == 0 ? n : 0;
+}
+
+static inline struct id id_of(struct kvs_slice text)
+{
+    uint64_t ms = number_of(kvs_list_next(&text, '-'));
+
+    return (struct id){ms, number_of(text)};
+}
+
+static inline struct kvs_slice number_word(uint64_t n, char text[ID_SIZE])
+{
+    return kvs_slice(text, (size_t)snprintf(text, ID_SIZE, "%" PRIu64, n));
+}
+
+static inline double score_of(struct kvs_slice word)
+{
+    char text[400];
+
+    (void)snprintf(text, sizeof text, "%.*s", (int)word.len, word.ptr);
+    return strtod(text, NULL);
+}
+
+static inline void buf_begin(struct kvs_buf *b)
+{
+    kvs_buf_init(b, &ctl_heap, &ctl_memory);
+}
+
+/* Room for `n` more bytes. */
+static inline char *buf_room(struct kvs_buf *b, size_t n)
+{
+    char *room = kvs_buf_reserve(b, n);
+
+    need_memory(room != NULL);
+    return room;
+}
+
+/* The first line of a library, which names it. */
+static inline struct kvs_slice library_title(struct kvs_slice code)
+{
+    return kvs_list_next(&code, '\n');
+}
+
+#endif

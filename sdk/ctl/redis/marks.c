@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Collects the names of changed keys; see move.h. A server sends them to a connection with client
+ * tracking, which needs no setting and no right to replicate. kvs has them in the changes of its
+ * tables, because every change of a collection rewrites its head. */
+#include "redis/move.h"
+
+#define PAGES_MAX 8u /* at a time, unless all are needed */
+
+static void mark(struct marks *k, struct kvs_slice name)
+{
+    need_memory(json_object_setn_new_nocheck(k->names, name.len == 0 ? "" : name.ptr, name.len,
+                                             json_null()) == 0);
+}
+
+/* ---- a server -------------------------------------------------------------------------------- */
+
+/* Takes messages up to the next reply, and returns it. If not `waits`, there may be none. */
+static struct reply take_messages(struct marks *k, int waits)
+{
+    for (;;) {
+        struct kvs_slice bytes = link_receive(k->link, 1, waits);
+        struct reply r = reply_next(&bytes), names = reply_at(r, 1);
+
+        if (r.type != '>') {
+            return r;
+        }
+        k->needs_sweep |= names.number < 0; /* a flush */
+        while (names.type == '*' && names.text.len > 0) {
+            mark(k, reply_next(&names.text).text);
+        }
+    }
+}
+
+static struct reply ask(struct marks *k, const char *form)
+{
+    commands_clear(&k->side->one);
+    commands_add(&k->side->one, form, NULL);
+    link_send(k->link, &k->side->one);
+    return take_messages(k, 1);
+}
+
+static void begin_tracking(struct marks *k)
+{
+    struct reply r;
+
+    link_close(k->link);
+    k->link = link_open(k->side->trouble, &k->side->address);
+    if (k->link == NULL) {
+        return;
+    }
+    r = ask(k, "HELLO 3");
+    r = r.type == '-' ? r : ask(k, "CLIENT TRACKING ON BCAST");
+    if (r.type == '-') {
+        trouble_set(k->side->trouble, REFUSED,
+                    "%s cannot be followed, because it refuses client tracking (%.*s). Stop the "
+                    "programs that write to it, and copy it without --follow",
+                    k->side->label, (int)r.text.len, r.text.ptr);
+    }
+}
+
+/* ---- kvs ------------------------------------------------------------------------------------- */
+
+/* Keys of items that begin with FF are parts, or with FF 01 escaped names; see the manual. */
+static void mark_item(struct marks *k, struct kvs_slice key)
+{
+    if (!has_prefix(key, "\xff")) {
+        mark(k, key);
+    } else if (has_prefix(key, "\xff\x01\x01")) {
+        k->has_unnamed = 1;
+    } else if (has_prefix(key, "\xff\x01")) {
+        mark(k, kvs_slice(key.ptr + 2, key.len - 2));
+    }
+}
+
+/* Returns the number of changes. */
+static size_t take_page(struct marks *k, const char *table, struct kvs_slice body)
+{
+    json_t *page = json_loadb(body.ptr, body.len, JSON_ALLOW_NUL, NULL), *change;
+    size_t count = json_array_size(json_object_get(page, "changes")), i, len;
+    char bytes[KVS_KEY_SIZE_MAX + 4];
+
+    json_array_foreach(json_object_get(page, "changes"), i, change)
+    {
+        const json_t *key = json_object_get(change, "key");
+
+        if (key != NULL) {
+            mark_item(k, kvs_slice(json_string_value(key), json_string_length(key)));
+        } else if (kvs_base64_decode(kvs_slice_str(s_of(change, "key_base64")), bytes, sizeof bytes,
+                                     &len) == 0) {
+            mark_item(k, kvs_slice(bytes, len));
+        }
+    }
+    (void)json_object_set(k->cursors, table, json_object_get(page, "next"));
+    json_decref(page);
+    return count;
+}
+
+static size_t read_changes(struct marks *k, const char *table)
+{
+    struct trouble *t = k->side->trouble;
+    struct kvs_result *r;
+    struct kvs_buf path;
+    size_t count = 0;
+
+    k->needs_sweep |= !has(k->cursors, table);
+    buf_begin(&path);
+    kvs_buf_printf(&path, "/v1/tables/%s/changes?values=false&after=", table);
+    kvs_percent_encode(&path,
+                       kvs_slice_str(has(k->cursors, table) ? s_of(k->cursors, table) : "now"));
+    kvs_buf_append(&path, "", 1);
+    r = side_request(k->side, (struct kvs_ask){.path = path.ptr});
+    if (r->code == 0) {
+        count = take_page(k, table, r->body);
+    } else if (r->status == 410) {
+        (void)json_object_del(k->cursors, table);
+        count = 1; /* the next page begins anew */
+    } else {
+        t->how = fail_result(t->ctl, r);
+    }
+    kvs_result_free(r);
+    kvs_buf_fini(&path);
+    return count;
+}
+
+/* ---- both ------------------------------------------------------------------------------------ */
+
+void marks_collect(struct marks *k, int is_all)
+{
+    const struct side *s = k->side;
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+
+    /* A server sends names at the end of a turn of its loop, so only the second reply follows them. */
+    for (int i = 0; !s->is_kvs && i < (is_all ? 2 : 1) && is_fine(s->trouble); i++) {
+        (void)(is_all ? ask(k, "PING") : take_messages(k, 0));
+    }
+    for (size_t i = 0; s->is_kvs && i < s->database_count; i++) {
+        (void)side_table(s, s->databases[i].number, table);
+        for (size_t n = 0;
+             (is_all || n < PAGES_MAX) && is_fine(s->trouble) && read_changes(k, table) > 0; n++) {
+        }
+    }
+}
+
+void marks_begin(struct marks *k, struct side *s)
+{
+    k->side = s;
+    k->names = k->names != NULL ? k->names : json_object();
+    k->cursors = k->cursors != NULL ? k->cursors : json_object();
+    if (s->is_kvs) {
+        marks_collect(k, 0);
+    } else if (is_fine(s->trouble)) {
+        begin_tracking(k);
+    }
+    k->needs_sweep = 1;
+}
+
+void marks_end(struct marks *k)
+{
+    link_close(k->link);
+    json_decref(k->names);
+    json_decref(k->cursors);
+}

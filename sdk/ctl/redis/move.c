@@ -1,0 +1,352 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The gate between a source and a sink; see move.h. */
+#include "redis/move.h"
+
+#define COMMAND_BYTES_MAX (KVS_VALUE_SIZE_MAX + (512u << 10)) /* fits into a request */
+#define ODD_TEXT_SIZE     16378u /* in a stream; vendors disagree about its encoding */
+
+const char *const LOSS_NAMES[LOSS_COUNT + 1] = {
+    "groups", "field-deadlines", "producers", "functions", "modules", "large", "databases", NULL};
+
+static const char *const LOSS_TEXTS[LOSS_COUNT] = {
+    "has consumer groups",
+    "has fields with deadlines",
+    "has idempotent producers",
+    "has functions",
+    "has the type of a module, or an unknown one",
+    "has a string or member above 16 MiB",
+    "is in a database above the setting `databases` (see --db)"};
+
+/* ---- which keys ------------------------------------------------------------------------------ */
+
+/* Whether a byte matches the element of a pattern at *p, which then moves past it. */
+static int byte_matches(const unsigned char **p, unsigned char c)
+{
+    const unsigned char *at = *p;
+    int is_found = 0, is_negated;
+
+    if (*at != '[') {
+        at += *at == '\\' && at[1] != '\0';
+        is_found = *at == c || (at == *p && *at == '?');
+        *p = at + 1;
+        return is_found;
+    }
+    is_negated = *++at == '^';
+    for (at += is_negated; *at != '\0' && *at != ']'; at++) {
+        unsigned char low = *(at += *at == '\\' && at[1] != '\0');
+
+        at += at[1] == '-' && at[2] != '\0' && at[2] != ']' ? 2 : 0;
+        is_found |= c >= low && c <= *at;
+    }
+    *p = at + (*at == ']');
+    return is_found != is_negated;
+}
+
+int move_matches(const struct move *m, struct kvs_slice name)
+{
+    const unsigned char *p = (const unsigned char *)m->pattern, *after_star = NULL;
+    size_t i = 0, again = 0;
+
+    while (p != NULL && (i < name.len || *p != '\0')) {
+        if (*p == '*') {
+            after_star = ++p;
+            again = i;
+        } else if (*p != '\0' && i < name.len && byte_matches(&p, (unsigned char)name.ptr[i])) {
+            i++;
+        } else if (after_star != NULL && again < name.len) {
+            p = after_star;
+            i = ++again;
+        } else {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+const struct route *move_route(struct move *m, uint32_t db)
+{
+    for (size_t i = 0; i < m->route_count; i++) {
+        if (m->routes[i].from == db) {
+            return &m->routes[i];
+        }
+    }
+    if (m->has_fixed_routes) {
+        return NULL;
+    }
+    if (m->route_count == DATABASES_MAX) {
+        trouble_set(&m->trouble, REFUSED, "there are more than %u databases: choose some with --db",
+                    DATABASES_MAX);
+        return NULL;
+    }
+    m->routes[m->route_count] = (struct route){db, db};
+    return &m->routes[m->route_count++];
+}
+
+void move_add_routes(struct move *m, const struct side *s)
+{
+    for (size_t i = 0; i < s->database_count; i++) {
+        (void)move_route(m, s->databases[i].number);
+    }
+}
+
+static void take_routes(struct move *m, struct kvs_slice list)
+{
+    m->has_fixed_routes = 1;
+    do {
+        struct kvs_slice to = kvs_list_next(&list, ','), from = kvs_list_next(&to, '=');
+        uint64_t a = 0, b = 0;
+        int is_ok = kvs_u64_parse(from, &a) == 0 &&
+                    kvs_u64_parse(to.len > 0 ? to : from, &b) == 0 && a < INT32_MAX &&
+                    b < INT32_MAX && m->route_count < DATABASES_MAX;
+
+        for (size_t i = 0; i < m->route_count; i++) {
+            is_ok &= m->routes[i].from != a && m->routes[i].to != b;
+        }
+        if (!is_ok) {
+            trouble_set(
+                &m->trouble, MISUSED,
+                "--db takes numbers of databases, each at most once on each side, as in 0,2=5");
+            return;
+        }
+        m->routes[m->route_count++] = (struct route){(uint32_t)a, (uint32_t)b};
+    } while (list.len > 0);
+}
+
+/* ---- losses ---------------------------------------------------------------------------------- */
+
+void move_warn(struct move *m, const struct key *key, const char *text)
+{
+    struct kvs_buf b;
+
+    buf_begin(&b);
+    if (key != NULL) {
+        key_describe(&b, key);
+    }
+    kvs_buf_printf(&b, "%s%s", key == NULL ? "" : " ", text);
+    if (m->named == NULL || json_object_getn(m->named, b.ptr, b.len) == NULL) {
+        live(m->ctl, "");
+        (void)fprintf(stderr, "warning: %.*s\n", (int)b.len, b.ptr);
+        (void)json_object_setn_new_nocheck(m->named, b.ptr, b.len, json_null());
+    }
+    kvs_buf_fini(&b);
+}
+
+void move_lose(struct move *m, const struct key *key, enum loss loss)
+{
+    const char *target = m->target == NULL ? "the file" : m->target->label;
+    char text[400];
+
+    m->tally.losses[loss]++;
+    if (m->is_silent) {
+        return;
+    }
+    (void)snprintf(text, sizeof text, "%s, which %s cannot keep", LOSS_TEXTS[loss], target);
+    move_warn(m, key, text);
+    if (!m->is_survey && (m->allowed & 1u << loss) == 0) {
+        trouble_set(&m->trouble, REFUSED,
+                    "the copy has stopped there. To go on without that, add --lose %s",
+                    LOSS_NAMES[loss]);
+    }
+}
+
+static void take_allowed(struct move *m, struct kvs_slice list)
+{
+    while (list.len > 0) {
+        struct kvs_slice word = kvs_list_next(&list, ',');
+        int loss = kvs_word_index(word, LOSS_NAMES);
+
+        m->allowed |= loss >= 0 ? 1u << loss : (1u << LOSS_COUNT) - 1;
+        if (loss < 0 && !kvs_slice_eq_str(word, "all")) {
+            trouble_set(&m->trouble, MISUSED,
+                        "--lose takes all, or some of groups, field-deadlines, producers, "
+                        "functions, modules, large and databases");
+        }
+    }
+}
+
+void move_probe(struct move *m)
+{
+    struct side *t = m->target;
+
+    if (t != NULL) {
+        m->lacking = (side_knows(t, "XPENDING") ? 0 : 1u << LOSS_GROUPS) |
+                     (side_knows(t, "FCALL") ? 0 : 1u << LOSS_FUNCTIONS);
+        t->clock_ms = side_clock_ms(t);
+    }
+    if (m->source != NULL) {
+        m->source->clock_ms = side_clock_ms(m->source);
+    }
+}
+
+/* ---- the gate -------------------------------------------------------------------------------- */
+
+static void gate_lose(struct sink *gate, enum loss loss)
+{
+    struct move *m = (struct move *)gate;
+
+    if (m->state != KEY_OPEN || (m->key_losses & 1u << loss) != 0) {
+        return;
+    }
+    m->key_losses |= 1u << loss;
+    move_lose(m, &m->key, loss);
+    if (loss >= LOSS_MODULES || m->key.kind == KIND_LIBRARY) {
+        m->state = KEY_REFUSED;
+    }
+    if (m->state == KEY_REFUSED && m->has_begun) {
+        m->sink->lose(m->sink, loss);
+    }
+}
+
+/* A key that is not copied reaches the sink as a missing one, in case it has an earlier value. */
+static void gate_begin(struct sink *gate, const struct key *key)
+{
+    struct move *m = (struct move *)gate;
+    int is_library = key->kind == KIND_LIBRARY;
+    const struct route *route = is_library ? NULL : move_route(m, key->db);
+    uint64_t now = now_ms() + (uint64_t)(m->target == NULL ? 0 : m->target->clock_ms);
+    struct key passed = *key;
+
+    m->key = *key;
+    m->key_losses = 0;
+    m->has_begun = 0;
+    m->state = !is_library && (route == NULL || !move_matches(m, key->name)) ? KEY_IGNORED
+               : key->kind == KIND_NONE || (key->expires_ms != 0 && key->expires_ms <= now)
+                   ? KEY_EXPIRED
+                   : KEY_OPEN;
+    if (route != NULL && m->target != NULL && route->to >= m->target->database_limit) {
+        gate_lose(gate, LOSS_DATABASES);
+        return;
+    }
+    if (key->kind == KIND_OTHER || (is_library && (m->lacking & 1u << LOSS_FUNCTIONS) != 0)) {
+        gate_lose(gate, is_library ? LOSS_FUNCTIONS : LOSS_MODULES);
+    } else if (key->kind == KIND_STRING && key->size > KVS_VALUE_SIZE_MAX) {
+        gate_lose(gate, LOSS_LARGE);
+    }
+    if (m->sink != NULL && (m->state == KEY_OPEN ||
+                            (route != NULL && m->state != KEY_IGNORED && m->follower != NULL))) {
+        passed.db = route == NULL ? 0 : route->to;
+        passed.kind = m->state == KEY_OPEN ? key->kind : KIND_NONE;
+        m->has_begun = 1;
+        m->sink->begin(m->sink, &passed);
+    }
+}
+
+static int fits_into_kvs(const struct key *key, const struct kvs_slice *words, size_t count)
+{
+    size_t extra =
+        key->kind == KIND_STRING && key->name.len > KVS_KEY_SIZE_MAX ? key->name.len + 8 : 0;
+    size_t total = key->name.len;
+
+    for (size_t i = 0; i < count; i++) {
+        if (words[i].len + extra > KVS_VALUE_SIZE_MAX) {
+            return 0;
+        }
+        total += words[i].len + 16;
+    }
+    return total <= COMMAND_BYTES_MAX;
+}
+
+static void gate_part(struct sink *gate, enum part part, const struct kvs_slice *words,
+                      size_t count)
+{
+    struct move *m = (struct move *)gate;
+
+    if (part >= PART_GROUP && (m->lacking & 1u << LOSS_GROUPS) != 0) {
+        gate_lose(gate, LOSS_GROUPS);
+        return;
+    }
+    if (m->target != NULL && m->target->is_kvs && !fits_into_kvs(&m->key, words, count)) {
+        gate_lose(gate, LOSS_LARGE);
+    }
+    for (size_t i = 0; m->target == NULL && m->key.kind == KIND_STREAM && i < count; i++) {
+        if (words[i].len == ODD_TEXT_SIZE) {
+            move_warn(m, &m->key,
+                      "has a text of 16,378 bytes, with which Redis 8.8 and later do not load the "
+                      "file. Copy to them directly");
+        }
+    }
+    if (m->state == KEY_OPEN && m->has_begun) {
+        m->sink->part(m->sink, part, words, count);
+    }
+}
+
+static int gate_end(struct sink *gate)
+{
+    struct move *m = (struct move *)gate;
+    int goes_on = !m->has_begun || m->sink->end(m->sink);
+
+    if (m->state != KEY_IGNORED && m->key.kind != KIND_LIBRARY && is_fine(&m->trouble)) {
+        m->tally.read++;
+        m->tally.copied += m->state == KEY_OPEN;
+        m->tally.expired += m->state == KEY_EXPIRED;
+        m->tally.refused += m->state == KEY_REFUSED;
+    }
+    if (m->progress.subject != NULL) {
+        m->progress.done++;
+        progress_show(m->ctl, &m->progress);
+    }
+    if (!goes_on) {
+        trouble_set(&m->trouble, REFUSED, "%s", ""); /* the owner of the sink knows why */
+    }
+    return is_fine(&m->trouble);
+}
+
+void move_progress(struct move *m, const char *subject)
+{
+    uint64_t total = 0;
+
+    for (size_t i = 0; m->source != NULL && m->pattern == NULL && i < m->route_count; i++) {
+        const struct database *d = side_database(m->source, m->routes[i].from);
+
+        total += d == NULL ? 0 : d->key_count;
+    }
+    progress_begin(&m->progress, subject, "keys", total);
+}
+
+/* ---- life cycle ------------------------------------------------------------------------------ */
+
+static struct side *open_side(struct move *m, const char *address)
+{
+    struct side *s =
+        address == NULL ? NULL : side_open(&m->trouble, *address == '\0' ? NULL : address);
+
+    if (s != NULL && s->address.db != NULL && m->has_fixed_routes) {
+        trouble_set(&m->trouble, MISUSED,
+                    "give the database in the address or with --db, not both");
+    } else if (s != NULL && s->address.db != NULL) {
+        take_routes(m, kvs_slice_str(s->address.db));
+    }
+    return s;
+}
+
+struct move *move_open(struct ctl *ctl, const char *source, const char *target)
+{
+    struct move *m = kvs_arena_calloc(&ctl->arena, sizeof *m);
+    const char *text;
+
+    m->gate = (struct sink){gate_begin, gate_part, gate_lose, gate_end};
+    m->trouble.ctl = m->ctl = ctl;
+    m->pattern = option_text(ctl, "match");
+    for (size_t at = 0; (text = option_next(ctl, "db", &at)) != NULL;) {
+        take_routes(m, kvs_slice_str(text));
+    }
+    for (size_t at = 0; (text = option_next(ctl, "lose", &at)) != NULL;) {
+        take_allowed(m, kvs_slice_str(text));
+    }
+    catch_interrupt();
+    m->source = open_side(m, source);
+    m->target = open_side(m, target);
+    if (m->source != NULL) {
+        move_add_routes(m, m->source);
+    }
+    return m;
+}
+
+enum outcome move_close(struct move *m)
+{
+    side_close(m->source);
+    side_close(m->target);
+    json_decref(m->named);
+    return trouble_tell(&m->trouble);
+}

@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Shared by the files of kvsctl redis.
+ *
+ *   sources   read.c, rdb_read.c    a side or a file, as keys; see keys.h
+ *   the gate  move.c                chooses and counts them, and names what the target cannot keep
+ *   sinks     write.c, rdb_write.c  a side or a file
+ *   commands  copy.c, verify.c, check.c; follow.c copies the keys that marks.c names again
+ *
+ * read = copied + expired + refused. A source is only read, and in small pieces. Every write sets
+ * the state of a whole key, so a key may be copied any number of times. */
+#ifndef CTL_REDIS_MOVE_H
+#define CTL_REDIS_MOVE_H
+
+#include "redis/side.h"
+
+#define NAMES_MAX 500u /* keys that are read together */
+
+/* clang-format off */
+#define OPTIONS_OF_KEYS \
+    {"db", "N[=M],..", "only these databases; N=M: N becomes M", OPTION_TEXT}, \
+    {"match", "PATTERN", "only these keys, as in 'session:*'", OPTION_TEXT}, \
+    {"rate", "N", "read at most N keys per second", OPTION_NUMBER}, \
+    {"password-file", "FILE", "password of Redis; default: REDISCLI_AUTH", OPTION_TEXT}, \
+    {"redis-ca", "FILE", "CA certificate file for rediss://", OPTION_TEXT}, \
+    {"redis-cert", "FILE", "client certificate for rediss://", OPTION_TEXT}, \
+    {"redis-key", "FILE", "its private key", OPTION_TEXT}
+/* clang-format on */
+
+struct route {
+    uint32_t from, to; /* databases */
+};
+
+struct tally {
+    uint64_t read, copied, expired, refused;
+    uint64_t losses[LOSS_COUNT]; /* keys with each; a key that keeps its value counts as copied */
+};
+
+struct move {
+    struct sink gate; /* must be first; passes keys on to `sink` */
+    struct trouble trouble;
+    struct ctl *ctl;
+    struct side *source, *target; /* NULL for a file */
+    struct sink *sink;            /* or NULL */
+    struct route routes[DATABASES_MAX];
+    size_t route_count;
+    int has_fixed_routes; /* otherwise each database keeps its number */
+    const char *pattern;  /* or NULL */
+    uint32_t allowed,
+        lacking;     /* bits of enum loss: by --lose; what the target has no commands for */
+    int is_silent;   /* losses are only counted */
+    int is_survey;   /* no loss ends the work */
+    int is_sampling; /* only the first members of each collection are read, and no strings */
+    struct tally tally;
+    int has_written;
+    struct progress progress;
+    uint64_t rate_due_us;      /* --rate allows the next keys then */
+    int has_enough;            /* read_names should end */
+    struct follower *follower; /* or NULL */
+    /* The key in the gate. */
+    struct key key;
+    enum { KEY_OPEN, KEY_IGNORED, KEY_EXPIRED, KEY_REFUSED } state;
+    uint32_t key_losses;
+    int has_begun; /* the sink has it */
+    json_t *named; /* while following: the losses that were printed */
+};
+
+/* ---- move.c ---------------------------------------------------------------------------------- */
+
+extern const char *const LOSS_NAMES[LOSS_COUNT + 1];
+
+/* Reads the options, and opens the sides. An address is a URL, "" for kvs, or NULL for a file. The
+ * move lives in the arena. */
+struct move *move_open(struct ctl *ctl, const char *source, const char *target);
+/* Returns the exit code, after printing a failure. */
+enum outcome move_close(struct move *m);
+/* Adds routes for the databases of a side, unless they are fixed. */
+void move_add_routes(struct move *m, const struct side *s);
+/* The route of a database of the source, which is added if possible; or NULL. */
+const struct route *move_route(struct move *m, uint32_t db);
+/* Asks the target what it can keep, and both sides for their time. */
+void move_probe(struct move *m);
+int move_matches(const struct move *m, struct kvs_slice name);
+/* Counts and prints a loss. Ends the work unless it is allowed. */
+void move_lose(struct move *m, const struct key *key, enum loss loss);
+void move_warn(struct move *m, const struct key *key, const char *text); /* `key` may be NULL */
+void move_progress(struct move *m, const char *subject);
+
+/* ---- read.c ---------------------------------------------------------------------------------- */
+
+/* Gets at most NAMES_MAX names at a time. */
+typedef void (*names_fn)(void *arg, uint32_t db, const struct kvs_slice *names, size_t count);
+
+/* Lists the keys of a database that match. One may be listed twice. */
+void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void *arg);
+/* Lists those of the target that the source lacks. `take` gets the database of the source. */
+void read_extra_names(struct move *m, const struct route *route, names_fn take, void *arg);
+/* Passes these keys to the sink in their order, also those that do not exist. */
+void read_keys(struct move *m, struct side *s, uint32_t db, const struct kvs_slice *names,
+               size_t count, struct sink *sink);
+void read_libraries(struct move *m);
+/* Passes all keys of the source, or these, to the gate. */
+void read_all(struct move *m);
+void read_into_gate(void *move, uint32_t db, const struct kvs_slice *names, size_t count);
+
+/* ---- write.c --------------------------------------------------------------------------------- */
+
+struct sink *writer_new(struct move *m);
+void writer_free(struct sink *s);
+/* Checks that the databases of new routes are empty, or empties them. Writes do so too. */
+void writer_prepare(struct sink *s);
+void writer_flush(struct sink *s);
+void writer_forget(struct sink *s); /* drops what was not sent yet */
+
+/* ---- marks.c --------------------------------------------------------------------------------- */
+
+/* The names of the keys that have changed in a side, without their databases. */
+struct marks {
+    struct side *side;
+    json_t *names;     /* an object; its values are null */
+    int needs_sweep;   /* changes were missed, so all keys must be compared */
+    int has_unnamed;   /* kvs: a key has changed whose name is too long to be listed */
+    struct link *link; /* a server: the connection with client tracking */
+    json_t *cursors;   /* kvs: by table */
+};
+
+void marks_begin(struct marks *k, struct side *s); /* also after a failure; `k` is zero at first */
+void marks_end(struct marks *k);
+/* Takes the names that have arrived. With `is_all`, those of all changes before this call. */
+void marks_collect(struct marks *k, int is_all);
+
+/* ---- follow.c, verify.c ---------------------------------------------------------------------- */
+
+/* Copies all keys, and then their changes until the switch. */
+void follow(struct move *m);
+/* Called by read.c after each piece of a key, and with is_done after the last. */
+void follow_note(struct move *m, const struct key *key, int is_done);
+/* Compares up to `max` keys of each database, without their consumer groups. Returns the number of
+ * keys that differ, and prints them. */
+uint64_t verify_sample(struct move *m, uint64_t max, uint64_t *ret_compared);
+enum outcome verify_run(struct ctl *ctl);
+enum outcome check_redis_run(struct ctl *ctl);
+
+#endif

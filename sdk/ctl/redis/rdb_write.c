@@ -1,0 +1,375 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Writes an RDB file of version 9, in its plain encodings; see rdb.h. The number of members precedes
+ * them, so it is filled in afterwards, and the checksum is computed by reading the file again.
+ *
+ * That version has no place for the highest deleted ID of a stream, nor for its counts of entries
+ * added and read. A file with libraries gets version 10, the first that has them. */
+#include <errno.h>
+#include <unistd.h>
+
+#include "redis/rdb.h"
+
+#define FLUSH_BYTES  (1u << 20)
+#define NODE_ENTRIES 100u
+#define NODE_BYTES   4096u
+
+struct writer {
+    struct sink sink; /* must be first */
+    int fd, error, has_libraries;
+    struct kvs_buf out; /* what follows the first `flushed` bytes */
+    uint64_t flushed;
+    uint32_t db; /* UINT32_MAX before the first key */
+    /* The current key. */
+    struct key key;
+    uint64_t key_at, count_at, count;
+    int is_lost;
+    /* Its stream. `count` is the number of nodes, and after has_last_id that of groups. */
+    struct kvs_buf node, names; /* entries of the listpack; its first fields */
+    struct id base, last;
+    uint64_t node_entries, node_items, length;
+    int has_last_id, has_group;
+    struct kvs_buf pending, consumers; /* of the current group */
+    uint64_t pending_count, consumer_count, owned_count;
+    size_t owned_at; /* in `consumers`, where the last one has its count */
+};
+
+static void put_byte(struct kvs_buf *b, unsigned byte)
+{
+    kvs_buf_append(b, &(uint8_t){(uint8_t)byte}, 1);
+}
+
+static void put_fixed(struct kvs_buf *b, uint64_t n, size_t len)
+{
+    uint8_t bytes[8];
+
+    kvs_put_u64(bytes, n);
+    kvs_buf_append(b, bytes, len);
+}
+
+static void put_long_length(struct kvs_buf *b, uint64_t n)
+{
+    put_byte(b, n > UINT32_MAX ? 0x81 : 0x80);
+    put_fixed(b, n > UINT32_MAX ? __builtin_bswap64(n) : __builtin_bswap32((uint32_t)n),
+              n > UINT32_MAX ? 8 : 4);
+}
+
+static void put_length(struct kvs_buf *b, uint64_t n)
+{
+    if (n < 0x40) {
+        put_byte(b, (unsigned)n);
+    } else {
+        put_long_length(b, n);
+    }
+}
+
+static void put_string(struct kvs_buf *b, struct kvs_slice s)
+{
+    put_length(b, s.len);
+    kvs_buf_append(b, s.ptr, s.len);
+}
+
+static void put_id(struct kvs_buf *b, struct id id)
+{
+    put_fixed(b, __builtin_bswap64(id.ms), 8);
+    put_fixed(b, __builtin_bswap64(id.seq), 8);
+}
+
+/* ---- the file -------------------------------------------------------------------------------- */
+
+static void write_at(struct writer *w, uint64_t at, const char *bytes, size_t len)
+{
+    while (len > 0 && w->error == 0) {
+        ssize_t n = pwrite(w->fd, bytes, len, (off_t)at);
+
+        w->error = n < 0 ? errno : 0;
+        n = n < 0 ? 0 : n;
+        at += (uint64_t)n;
+        bytes += n;
+        len -= (size_t)n;
+    }
+}
+
+static void flush(struct writer *w)
+{
+    write_at(w, w->flushed, w->out.ptr, w->out.len);
+    w->flushed += w->out.len;
+    kvs_buf_clear(&w->out);
+}
+
+static void count_begin(struct writer *w)
+{
+    w->count = 0;
+    put_long_length(&w->out, 0);
+    w->count_at = w->flushed + w->out.len - 4;
+}
+
+static void count_end(struct writer *w)
+{
+    char bytes[4];
+
+    kvs_put_u32(bytes, __builtin_bswap32((uint32_t)w->count));
+    if (w->count_at >= w->flushed) {
+        memcpy(w->out.ptr + (w->count_at - w->flushed), bytes, sizeof bytes);
+    } else {
+        write_at(w, w->count_at, bytes, sizeof bytes);
+    }
+}
+
+/* ---- streams --------------------------------------------------------------------------------- */
+
+/* Appends the size of an entry of a listpack, in groups of seven bits. */
+static void pack_end(struct kvs_buf *b, size_t size)
+{
+    unsigned groups = size <= 127 ? 1 : size < 16383 ? 2 : size < 2097151 ? 3 : 4;
+
+    for (unsigned i = groups; i-- > 0;) {
+        put_byte(b, (unsigned)((size >> (7 * i)) & 127) | (i + 1 < groups ? 128 : 0));
+    }
+}
+
+static void pack_number(struct kvs_buf *b, uint64_t n)
+{
+    put_byte(b, n < 128 ? (unsigned)n : 0xf4);
+    put_fixed(b, n, n < 128 ? 0 : 8);
+    pack_end(b, n < 128 ? 1 : 9);
+}
+
+static void pack_text(struct kvs_buf *b, struct kvs_slice s)
+{
+    put_byte(b, s.len < 64 ? 0x80 | (unsigned)s.len : 0xf0);
+    put_fixed(b, s.len, s.len < 64 ? 0 : 4);
+    kvs_buf_append(b, s.ptr, s.len);
+    pack_end(b, s.len + (s.len < 64 ? 1 : 5));
+}
+
+static void node_end(struct writer *w)
+{
+    uint64_t items = w->node_items + 2;
+
+    if (w->node_entries == 0) {
+        return;
+    }
+    put_length(&w->out, sizeof w->base);
+    put_id(&w->out, w->base);
+    put_length(&w->out, w->node.len + 11);
+    put_fixed(&w->out, w->node.len + 11, 4);
+    put_fixed(&w->out, items < UINT16_MAX ? items : UINT16_MAX, 2);
+    pack_number(&w->out, w->node_entries);
+    pack_number(&w->out, 0); /* deleted entries */
+    kvs_buf_append(&w->out, w->node.ptr, w->node.len);
+    put_byte(&w->out, 0xff);
+    kvs_buf_clear(&w->node);
+    w->node_entries = 0;
+    w->count++;
+}
+
+/* A node has entries with the same fields, which it names once. */
+static void put_entry(struct writer *w, const struct kvs_slice *words, size_t count)
+{
+    size_t before = w->names.len;
+
+    for (size_t i = 1; i < count; i += 2) {
+        pack_text(&w->names, words[i]);
+    }
+    if (w->node_entries == NODE_ENTRIES || w->node.len > NODE_BYTES || w->names.len != 2 * before ||
+        memcmp(w->names.ptr, w->names.ptr + before, before) != 0) {
+        node_end(w);
+    }
+    kvs_buf_drop(&w->names, before);
+    w->last = id_of(words[0]);
+    if (w->node_entries++ == 0) {
+        w->base = w->last;
+        pack_number(&w->node, count / 2);
+        kvs_buf_append(&w->node, w->names.ptr, w->names.len);
+        pack_number(&w->node, 0);
+        w->node_items = count / 2 + 2;
+    }
+    pack_number(&w->node, 2); /* the flag for the fields of its node */
+    pack_number(&w->node, w->last.ms - w->base.ms);
+    pack_number(&w->node, w->last.seq - w->base.seq);
+    for (size_t i = 2; i < count; i += 2) {
+        pack_text(&w->node, words[i]);
+    }
+    pack_number(&w->node, count / 2 + 3);
+    w->node_items += count / 2 + 4;
+    w->length++;
+}
+
+static void put_last_id(struct writer *w, struct id last)
+{
+    node_end(w);
+    count_end(w);
+    put_length(&w->out, w->length);
+    put_length(&w->out, last.ms);
+    put_length(&w->out, last.seq);
+    count_begin(w);
+    w->has_last_id = 1;
+}
+
+static void group_end(struct writer *w)
+{
+    if (w->has_group) {
+        put_length(&w->out, w->pending_count);
+        kvs_buf_append(&w->out, w->pending.ptr, w->pending.len);
+        put_length(&w->out, w->consumer_count);
+        kvs_buf_append(&w->out, w->consumers.ptr, w->consumers.len);
+    }
+    kvs_buf_clear(&w->pending);
+    kvs_buf_clear(&w->consumers);
+    w->pending_count = w->consumer_count = 0;
+    w->has_group = 0;
+}
+
+static void put_of_group(struct writer *w, enum part part, const struct kvs_slice *words)
+{
+    if (part == PART_GROUP) {
+        group_end(w);
+        put_string(&w->out, words[0]);
+        put_length(&w->out, id_of(words[1]).ms);
+        put_length(&w->out, id_of(words[1]).seq);
+        w->has_group = 1;
+        w->count++;
+    } else if (part == PART_CONSUMER) {
+        put_string(&w->consumers, words[0]);
+        put_fixed(&w->consumers, now_ms(), 8);
+        put_long_length(&w->consumers, 0);
+        w->owned_at = w->consumers.len - 4;
+        w->owned_count = 0;
+        w->consumer_count++;
+    } else {
+        put_id(&w->pending, id_of(words[0]));
+        put_fixed(&w->pending, number_of(words[1]), 8);
+        put_length(&w->pending, number_of(words[2]));
+        put_id(&w->consumers, id_of(words[0]));
+        kvs_put_u32(w->consumers.ptr + w->owned_at, __builtin_bswap32((uint32_t)++w->owned_count));
+        w->pending_count++;
+    }
+}
+
+/* ---- keys ------------------------------------------------------------------------------------ */
+
+static void on_begin(struct sink *s, const struct key *key)
+{
+    static const uint8_t CODES[KIND_LIBRARY + 1] = {[KIND_LIST] = RDB_LIST,
+                                                    [KIND_SET] = RDB_SET,
+                                                    [KIND_HASH] = RDB_HASH,
+                                                    [KIND_ZSET] = RDB_ZSET,
+                                                    [KIND_STREAM] = RDB_STREAM_1};
+    struct writer *w = (struct writer *)s;
+
+    if (key->db != w->db && key->kind != KIND_LIBRARY) {
+        put_byte(&w->out, RDB_DATABASE);
+        put_length(&w->out, w->db = key->db);
+    }
+    w->key = *key;
+    w->key_at = w->flushed + w->out.len;
+    w->count = w->length = 0;
+    w->is_lost = w->has_last_id = 0;
+    if (key->kind == KIND_LIBRARY) {
+        put_byte(&w->out, RDB_LIBRARY);
+        w->has_libraries = 1;
+        return;
+    }
+    if (key->expires_ms != 0) {
+        put_byte(&w->out, RDB_DEADLINE_MS);
+        put_fixed(&w->out, key->expires_ms, 8);
+    }
+    put_byte(&w->out, CODES[key->kind]);
+    put_string(&w->out, key->name);
+    if (key->kind != KIND_STRING) {
+        count_begin(w);
+    }
+}
+
+static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
+{
+    struct writer *w = (struct writer *)s;
+
+    if (part == PART_LAST_ID) {
+        put_last_id(w, id_of(words[0]));
+    } else if (part != PART_MEMBER) {
+        put_of_group(w, part, words);
+    } else if (w->key.kind == KIND_STREAM) {
+        put_entry(w, words, count);
+    } else if (w->key.kind == KIND_ZSET) {
+        double score = score_of(words[0]);
+        uint64_t bits;
+
+        memcpy(&bits, &score, sizeof bits);
+        put_string(&w->out, words[1]);
+        put_fixed(&w->out, bits, 8);
+        w->count++;
+    } else {
+        for (size_t i = 0; i < count; i++) {
+            put_string(&w->out, words[i]);
+        }
+        w->count++;
+    }
+    if (w->out.len >= FLUSH_BYTES) {
+        flush(w);
+    }
+}
+
+static void on_lose(struct sink *s, enum loss loss)
+{
+    (void)loss;
+    ((struct writer *)s)->is_lost = 1;
+}
+
+static int on_end(struct sink *s)
+{
+    struct writer *w = (struct writer *)s;
+
+    node_end(w);
+    group_end(w);
+    if (w->is_lost || (w->key.kind == KIND_STREAM ? !w->has_last_id : w->count == 0)) {
+        w->out.len = w->key_at > w->flushed ? (size_t)(w->key_at - w->flushed) : 0;
+        w->flushed = w->key_at - w->out.len;
+    } else if (w->key.kind != KIND_STRING && w->key.kind != KIND_LIBRARY) {
+        count_end(w);
+    }
+    return w->error == 0;
+}
+
+struct sink *rdb_writer_new(int fd)
+{
+    struct writer *w = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *w);
+
+    *w = (struct writer){.sink = {on_begin, on_part, on_lose, on_end}, .fd = fd, .db = UINT32_MAX};
+    buf_begin(&w->out);
+    buf_begin(&w->node);
+    buf_begin(&w->names);
+    buf_begin(&w->pending);
+    buf_begin(&w->consumers);
+    kvs_buf_append_str(&w->out, "REDIS0000");
+    return &w->sink;
+}
+
+int rdb_writer_end(struct sink *take_sink)
+{
+    struct writer *w = (struct writer *)take_sink;
+    char *chunk = buf_room(&w->node, FLUSH_BYTES);
+    uint64_t crc = 0;
+    ssize_t n = 0;
+    int error;
+
+    put_byte(&w->out, RDB_END);
+    flush(w);
+    write_at(w, 0, w->has_libraries ? "REDIS0010" : "REDIS0009", 9);
+    w->error = w->error != 0 || ftruncate(w->fd, (off_t)w->flushed) == 0 ? w->error : errno;
+    for (off_t at = 0; w->error == 0 && (n = pread(w->fd, chunk, FLUSH_BYTES, at)) > 0; at += n) {
+        crc = rdb_crc(crc, chunk, (size_t)n);
+    }
+    w->error = n < 0 ? errno : w->error;
+    put_fixed(&w->out, crc, 8);
+    flush(w);
+    error = w->error != 0 || fsync(w->fd) == 0 ? w->error : errno;
+    kvs_buf_fini(&w->out);
+    kvs_buf_fini(&w->node);
+    kvs_buf_fini(&w->names);
+    kvs_buf_fini(&w->pending);
+    kvs_buf_fini(&w->consumers);
+    kvs_free(&ctl_heap, &ctl_memory, w, sizeof *w);
+    return error;
+}

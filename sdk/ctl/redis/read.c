@@ -1,0 +1,507 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Reads keys from a side, with commands that are quick whatever the size of a key; see move.h.
+ *
+ * Many keys share three round trips: for their types and deadlines, their sizes, and their first
+ * pages. A key that changes in between may be read torn. Its name is then marked again. */
+#include "redis/move.h"
+
+#define GROUP_BYTES       (4u << 20) /* expected size of the replies with first pages */
+#define MEMBER_BYTES      256u       /* expected size of a member */
+#define PAGE_BYTES        (1u << 20)
+#define PAGE_COUNT_FIRST  64u
+#define PAGE_COUNT_SAMPLE 10u
+#define PAGE_COUNT_MAX    1000u
+
+static const struct {
+    const char *type, *size, *page;
+} KINDS[] = {
+    [KIND_NONE] = {"none", NULL, NULL},
+    [KIND_STRING] = {"string", "STRLEN ?", "GET ?"},
+    [KIND_LIST] = {"list", "LLEN ?", "LRANGE ? ? ?"},
+    [KIND_SET] = {"set", "SCARD ?", "SSCAN ? ? COUNT ?"},
+    [KIND_HASH] = {"hash", "HLEN ?", "HSCAN ? ? COUNT ?"},
+    [KIND_ZSET] = {"zset", "ZCARD ?", "ZSCAN ? ? COUNT ?"},
+    [KIND_STREAM] = {"stream", "XLEN ?", "XRANGE ? ? + COUNT ?"},
+    [KIND_OTHER] = {"", NULL, NULL},
+};
+
+struct reader {
+    struct move *move;
+    struct side *side;
+    struct sink *sink;
+    struct commands commands;
+    struct kvs_buf first_pages, page, words;
+};
+
+/* Where the next page of a key begins. */
+struct position {
+    char at[ID_SIZE]; /* a cursor, an index or an ID; "": there is none */
+    uint64_t count;
+};
+
+/* Returns whether the reply is no error. An error ends the work, unless the key has just changed. */
+static int is_value(struct reader *r, struct reply reply, const struct key *key)
+{
+    if (reply.type == '-' && !reply_says(reply, "WRONGTYPE") && !reply_says(reply, "no such key") &&
+        !reply_says(reply, "NOGROUP")) {
+        side_refused(r->side, reply, "read", key);
+    }
+    return reply.type != '-' && reply.type != 0;
+}
+
+/* Copies a reply, so that it outlives the next command. */
+static struct reply kept(struct kvs_buf *to, struct reply reply)
+{
+    kvs_buf_clear(to);
+    kvs_buf_append(to, reply.text.ptr, reply.text.len);
+    reply.text = to->len == 0 ? kvs_slice("", 0) : kvs_buf_slice(to);
+    return reply;
+}
+
+static struct kvs_slice successor(struct kvs_slice text, char next[ID_SIZE])
+{
+    struct id id = id_of(text);
+
+    id.ms += ++id.seq == 0;
+    return id_text(id, next);
+}
+
+/* ---- streams --------------------------------------------------------------------------------- */
+
+static void read_pending(struct reader *r, const struct key *key, struct kvs_slice group,
+                         struct kvs_slice consumer)
+{
+    const struct side *target = r->move->target;
+    char from[ID_SIZE] = "-", time[ID_SIZE], count[ID_SIZE];
+    struct reply page;
+
+    do {
+        page = side_ask(r->side, key->db, "XPENDING ? ? ? + 1000 ?",
+                        WORDS(key->name, group, kvs_slice_str(from), consumer));
+        for (struct kvs_slice rest = page.text; is_value(r, page, key) && rest.len > 0;) {
+            struct reply p = reply_next(&rest);
+            uint64_t now = now_ms() + (uint64_t)(target == NULL ? 0 : target->clock_ms);
+
+            r->sink->part(r->sink, PART_PENDING,
+                          WORDS(reply_at(p, 0).text,
+                                number_word(now - (uint64_t)reply_at(p, 2).number, time),
+                                number_word((uint64_t)reply_at(p, 3).number, count)),
+                          3);
+            (void)successor(reply_at(p, 0).text, from);
+        }
+    } while (page.number == 1000);
+}
+
+static void read_group(struct reader *r, const struct key *key, struct reply group)
+{
+    struct kvs_slice name = reply_field(group, "name").text;
+    struct reply read = reply_field(group, "entries-read"), consumers;
+
+    r->sink->part(r->sink, PART_GROUP,
+                  WORDS(name, reply_field(group, "last-delivered-id").text,
+                        read.type == ':' ? read.text : kvs_slice_str("-1")),
+                  3);
+    if (r->move->is_sampling) {
+        return;
+    }
+    consumers =
+        kept(&r->words, side_ask(r->side, key->db, "XINFO CONSUMERS ? ?", WORDS(key->name, name)));
+    while (is_value(r, consumers, key) && consumers.text.len > 0) {
+        struct reply consumer = reply_next(&consumers.text);
+
+        r->sink->part(r->sink, PART_CONSUMER, WORDS(reply_field(consumer, "name").text), 1);
+        if (reply_field(consumer, "pending").number > 0) {
+            read_pending(r, key, name, reply_field(consumer, "name").text);
+        }
+    }
+}
+
+static void read_stream_state(struct reader *r, const struct key *key)
+{
+    struct reply info = side_ask(r->side, key->db, "XINFO STREAM ?", &key->name);
+    struct reply added = reply_field(info, "entries-added"),
+                 deleted = reply_field(info, "max-deleted-entry-id");
+
+    if (!is_value(r, info, key)) {
+        return;
+    }
+    r->sink->part(r->sink, PART_LAST_ID,
+                  WORDS(reply_field(info, "last-generated-id").text,
+                        (added.type != 0 ? added : reply_field(info, "length")).text,
+                        deleted.type != 0 ? deleted.text : kvs_slice_str("0-0")),
+                  3);
+    if (reply_field(info, "pids-tracked").number > 0) {
+        r->sink->lose(r->sink, LOSS_PRODUCERS);
+    }
+    if (reply_field(info, "groups").number > 0) {
+        struct reply groups =
+            kept(&r->page, side_ask(r->side, key->db, "XINFO GROUPS ?", &key->name));
+
+        while (is_value(r, groups, key) && groups.text.len > 0) {
+            read_group(r, key, reply_next(&groups.text));
+        }
+    }
+}
+
+/* ---- pages ----------------------------------------------------------------------------------- */
+
+static struct position first_position(const struct reader *r)
+{
+    return (struct position){"0", r->move->is_sampling ? PAGE_COUNT_SAMPLE : PAGE_COUNT_FIRST};
+}
+
+static int has_pages(const struct reader *r, const struct key *key)
+{
+    if (key->kind == KIND_STRING) {
+        return !r->move->is_sampling && key->size <= KVS_VALUE_SIZE_MAX;
+    }
+    return KINDS[key->kind].page != NULL;
+}
+
+static void page_ask(struct reader *r, const struct key *key, const struct position *p)
+{
+    struct kvs_slice at = kvs_slice_str(p->at);
+    char text[ID_SIZE];
+
+    commands_add(
+        &r->commands, KINDS[key->kind].page,
+        WORDS(key->name, at,
+              number_word(key->kind == KIND_LIST ? number_of(at) + p->count - 1 : p->count, text)));
+}
+
+static void take_entry(struct reader *r, struct reply entry, struct position *p)
+{
+    struct kvs_slice word = reply_at(entry, 0).text, rest = reply_at(entry, 1).text;
+
+    (void)successor(word, p->at);
+    kvs_buf_clear(&r->words);
+    kvs_buf_append(&r->words, &word, sizeof word);
+    while (rest.len > 0) {
+        word = reply_next(&rest).text;
+        kvs_buf_append(&r->words, &word, sizeof word);
+    }
+    r->sink->part(r->sink, PART_MEMBER, (const void *)r->words.ptr, r->words.len / sizeof word);
+}
+
+/* No command tells whether a hash has any such field, so those of each page are asked for. */
+static void look_for_deadlines(struct reader *r, const struct key *key, struct reply pairs)
+{
+    size_t count = (size_t)pairs.number / 2;
+    struct kvs_slice replies;
+    struct reply times;
+    char text[ID_SIZE];
+
+    commands_clear(&r->commands);
+    commands_begin(&r->commands, 4 + count);
+    word_add(&r->commands.bytes, kvs_slice_str("HPTTL"));
+    word_add(&r->commands.bytes, key->name);
+    word_add(&r->commands.bytes, kvs_slice_str("FIELDS"));
+    word_add(&r->commands.bytes, number_word(count, text));
+    for (; pairs.text.len > 0; (void)reply_next(&pairs.text)) {
+        word_add(&r->commands.bytes, reply_next(&pairs.text).text);
+    }
+    replies = side_run(r->side, key->db, RUN_READ, &r->commands);
+    for (times = reply_next(&replies); is_value(r, times, key) && times.text.len > 0;) {
+        if (reply_next(&times.text).number >= 0) {
+            r->sink->lose(r->sink, LOSS_FIELD_DEADLINES);
+            return;
+        }
+    }
+}
+
+/* Passes on the members of a page, and moves the position past it. */
+static void page_take(struct reader *r, const struct key *key, struct reply page,
+                      struct position *p)
+{
+    int is_scan = key->kind == KIND_SET || key->kind == KIND_HASH || key->kind == KIND_ZSET;
+    struct reply members = is_scan ? reply_at(page, 1) : page;
+    uint64_t count = 0, index = number_of(kvs_slice_str(p->at));
+    struct kvs_slice cursor = reply_at(page, 0).text;
+
+    for (struct kvs_slice rest = members.text; rest.len > 0; count++) {
+        struct reply first = reply_next(&rest);
+
+        if (key->kind == KIND_STREAM) {
+            take_entry(r, first, p);
+        } else if (key->kind == KIND_HASH) {
+            r->sink->part(r->sink, PART_MEMBER, WORDS(first.text, reply_next(&rest).text), 2);
+        } else if (key->kind == KIND_ZSET) {
+            r->sink->part(r->sink, PART_MEMBER, WORDS(reply_next(&rest).text, first.text), 2);
+        } else {
+            r->sink->part(r->sink, PART_MEMBER, &first.text, 1);
+        }
+    }
+    if (is_scan) {
+        (void)snprintf(p->at, sizeof p->at, "%.*s", (int)cursor.len, cursor.ptr);
+    } else if (key->kind == KIND_LIST) {
+        (void)number_word(index + count, p->at);
+    }
+    if (is_scan ? strcmp(p->at, "0") == 0 : count < p->count || strcmp(p->at, "0-0") == 0) {
+        p->at[0] = '\0';
+    }
+    p->count = 1 + count * PAGE_BYTES / (members.text.len + 1);
+    p->count = count == 0 || p->count > PAGE_COUNT_MAX ? PAGE_COUNT_MAX : p->count;
+    if (key->kind == KIND_HASH && count > 0 && r->side->may_have_field_deadlines) {
+        look_for_deadlines(r, key, members);
+    }
+}
+
+static void read_collection(struct reader *r, const struct key *key, struct reply page)
+{
+    struct position p = first_position(r);
+
+    for (;;) {
+        struct kvs_slice replies;
+
+        if (reply_says(page, "reply would exceed") && p.count > 1) {
+            p.count = 1;
+        } else if (is_value(r, page, key)) {
+            page_take(r, key, page, &p);
+        } else {
+            return;
+        }
+        if (p.at[0] == '\0' || r->move->is_sampling) {
+            return;
+        }
+        follow_note(r->move, key, 0);
+        commands_clear(&r->commands);
+        page_ask(r, key, &p);
+        replies = side_run(r->side, key->db, RUN_READ, &r->commands);
+        page = reply_next(&replies);
+    }
+}
+
+/* ---- keys ------------------------------------------------------------------------------------ */
+
+static void read_key(struct reader *r, struct key *key, struct kvs_slice *first_pages)
+{
+    int is_paged = has_pages(r, key);
+    struct reply page = is_paged ? reply_next(first_pages) : (struct reply){.type = 0};
+
+    if (is_paged && (page.number < 0 || reply_says(page, "WRONGTYPE"))) {
+        key->kind = KIND_NONE;
+    }
+    r->sink->begin(r->sink, key);
+    if (is_paged && key->kind == KIND_STRING && is_value(r, page, key)) {
+        r->sink->part(r->sink, PART_MEMBER, &page.text, 1);
+    } else if (is_paged && key->kind > KIND_STRING) {
+        read_collection(r, key, page);
+    }
+    if (key->kind == KIND_STREAM) {
+        read_stream_state(r, key);
+    }
+    (void)r->sink->end(r->sink); /* a sink that stops sets the trouble */
+    follow_note(r->move, key, 1);
+}
+
+static uint64_t deadline_of(const struct reader *r, int64_t ms)
+{
+    const struct side *target = r->move->target;
+
+    if (ms < 0) {
+        return 0;
+    }
+    ms += r->side->is_version_7 ? -r->side->clock_ms : (int64_t)now_ms();
+    ms += target == NULL ? 0 : target->clock_ms;
+    return ms > 0 ? (uint64_t)ms : 1;
+}
+
+static void read_heads(struct reader *r, struct key *keys, size_t count)
+{
+    struct kvs_slice replies;
+
+    for (size_t i = 0; i < count; i++) {
+        commands_add(&r->commands, "TYPE ?", &keys[i].name);
+        commands_add(&r->commands, r->side->is_version_7 ? "PEXPIRETIME ?" : "PTTL ?",
+                     &keys[i].name);
+    }
+    replies = side_run(r->side, keys->db, RUN_READ, &r->commands);
+    commands_clear(&r->commands);
+    for (struct key *k = keys; k < keys + count; k++) {
+        struct reply type = reply_next(&replies), time = reply_next(&replies);
+
+        while (is_value(r, type, k) && is_value(r, time, k) && time.number != -2 &&
+               k->kind < KIND_OTHER && !kvs_slice_eq_str(type.text, KINDS[k->kind].type)) {
+            k->kind++;
+        }
+        k->expires_ms = deadline_of(r, time.number);
+        if (KINDS[k->kind].size != NULL) {
+            commands_add(&r->commands, KINDS[k->kind].size, &k->name);
+        }
+    }
+    replies = side_run(r->side, keys->db, RUN_READ, &r->commands);
+    for (struct key *k = keys; k < keys + count; k++) {
+        k->size = KINDS[k->kind].size == NULL ? 0 : (uint64_t)reply_next(&replies).number;
+    }
+}
+
+/* Reads as many of the keys as fit into one reply. Returns their number. */
+static size_t read_some(struct reader *r, struct key *keys, size_t max)
+{
+    const struct position p = first_position(r);
+    struct kvs_slice pages;
+    uint64_t bytes = 0;
+    size_t count = 0;
+
+    commands_clear(&r->commands);
+    for (; count < max && bytes < GROUP_BYTES; count++) {
+        const struct key *k = &keys[count];
+
+        if (has_pages(r, k)) {
+            page_ask(r, k, &p);
+            bytes += k->kind == KIND_STRING
+                         ? k->size
+                         : (k->size < p.count ? k->size : p.count) * MEMBER_BYTES;
+        }
+    }
+    pages = kept(&r->first_pages,
+                 (struct reply){.text = side_run(r->side, keys->db, RUN_READ, &r->commands)})
+                .text;
+    for (size_t i = 0; i < count && is_fine(&r->move->trouble); i++) {
+        read_key(r, &keys[i], &pages);
+    }
+    return count;
+}
+
+static void keep_rate(struct move *m, size_t count)
+{
+    uint64_t rate = option_number(m->ctl, "rate", 0);
+
+    while (m->rate_due_us > mono_us() && is_fine(&m->trouble)) {
+        pause_ms(1 + (m->rate_due_us - mono_us()) / 2000 % 100);
+    }
+    m->rate_due_us = rate == 0 ? 0 : mono_us() + count * 1000000 / rate;
+}
+
+void read_keys(struct move *m, struct side *s, uint32_t db, const struct kvs_slice *names,
+               size_t count, struct sink *sink)
+{
+    struct reader r = {.move = m, .side = s, .sink = sink};
+    struct kvs_buf *const buffers[] = {&r.commands.bytes, &r.first_pages, &r.page, &r.words};
+    struct key keys[NAMES_MAX];
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(buffers); i++) {
+        buf_begin(buffers[i]);
+    }
+    for (size_t i = 0; i < count; i++) {
+        keys[i] = (struct key){.db = db, .name = names[i]};
+    }
+    keep_rate(m, s == m->source ? count : 0);
+    if (count > 0 && (!s->is_kvs || side_database(s, db) != NULL)) {
+        read_heads(&r, keys, count);
+    }
+    for (size_t i = 0; i < count && is_fine(&m->trouble);) {
+        i += read_some(&r, keys + i, count - i);
+    }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(buffers); i++) {
+        kvs_buf_fini(buffers[i]);
+    }
+}
+
+/* ---- databases ------------------------------------------------------------------------------- */
+
+void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void *arg)
+{
+    uint64_t rate = option_number(m->ctl, "rate", 0);
+    size_t max = rate == 0 || rate / 10 >= NAMES_MAX ? NAMES_MAX : (size_t)rate / 10 + 1;
+    struct kvs_slice names[NAMES_MAX];
+    char cursor[ID_SIZE] = "0";
+    struct kvs_buf page;
+
+    if (s->is_kvs && side_database(s, db) == NULL) {
+        return;
+    }
+    buf_begin(&page);
+    do {
+        struct reply r =
+            kept(&page, side_ask(s, db, "SCAN ? COUNT 480", WORDS(kvs_slice_str(cursor))));
+        struct kvs_slice next = reply_at(r, 0).text, rest = reply_at(r, 1).text;
+
+        if (r.type == '-') {
+            side_refused(s, r, "list its keys", NULL);
+        }
+        (void)snprintf(cursor, sizeof cursor, "%.*s", (int)next.len, next.ptr);
+        while (rest.len > 0 && is_fine(&m->trouble) && !m->has_enough) {
+            size_t count = 0;
+
+            while (rest.len > 0 && count < max) {
+                names[count] = reply_next(&rest).text;
+                count += move_matches(m, names[count]) != 0;
+            }
+            take(arg, db, names, count);
+        }
+    } while (strcmp(cursor, "0") != 0 && is_fine(&m->trouble) && !m->has_enough);
+    kvs_buf_fini(&page);
+}
+
+struct extras {
+    struct move *move;
+    uint32_t db; /* of the source */
+    names_fn take;
+    void *arg;
+};
+
+static void take_missing(void *extras, uint32_t db, const struct kvs_slice *names, size_t count)
+{
+    const struct extras *e = extras;
+    struct side *s = e->move->source;
+    struct kvs_slice missing[NAMES_MAX], replies;
+    size_t missing_count = 0;
+
+    (void)db;
+    commands_clear(&s->one);
+    for (size_t i = 0; i < count && (!s->is_kvs || side_database(s, e->db) != NULL); i++) {
+        commands_add(&s->one, "EXISTS ?", &names[i]);
+    }
+    replies = side_run(s, e->db, RUN_READ, &s->one);
+    for (size_t i = 0; i < count; i++) {
+        missing[missing_count] = names[i];
+        missing_count += reply_next(&replies).number == 0;
+    }
+    e->take(e->arg, e->db, missing, missing_count);
+}
+
+void read_extra_names(struct move *m, const struct route *route, names_fn take, void *arg)
+{
+    if (route->to < m->target->database_limit) {
+        read_names(m, m->target, route->to, take_missing,
+                   &(struct extras){m, route->from, take, arg});
+    }
+}
+
+void read_libraries(struct move *m)
+{
+    struct side *s = m->source;
+    struct reply all;
+
+    if (s->is_kvs && side_database(s, 0) == NULL) { /* that holds the libraries of all */
+        return;
+    }
+    all = side_ask(s, s->is_kvs ? 0 : DB_PROBE, "FUNCTION LIST WITHCODE", NULL);
+    if (reply_says(all, "NOPERM")) {
+        move_warn(m, NULL, "this user may not list functions, so none are copied");
+    }
+    while (all.type == '*' && all.text.len > 0) {
+        struct kvs_slice code = reply_field(reply_next(&all.text), "library_code").text;
+
+        m->gate.begin(&m->gate, &(struct key){.kind = KIND_LIBRARY, .name = library_title(code)});
+        m->gate.part(&m->gate, PART_MEMBER, &code, 1);
+        (void)m->gate.end(&m->gate); /* it sets the trouble */
+    }
+}
+
+void read_into_gate(void *move, uint32_t db, const struct kvs_slice *names, size_t count)
+{
+    struct move *m = move;
+
+    read_keys(m, m->source, db, names, count, &m->gate);
+}
+
+void read_all(struct move *m)
+{
+    read_libraries(m);
+    for (size_t i = 0; i < m->route_count; i++) {
+        read_names(m, m->source, m->routes[i].from, read_into_gate, m);
+    }
+}

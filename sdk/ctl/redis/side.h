@@ -1,0 +1,157 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * One side of a copy, which executes commands of Redis: a server at a redis:// address, or the kvs
+ * cluster. That is reached through its procedure, so it needs no second address or token.
+ *
+ *   wire.c  commands and replies as bytes
+ *   link.c  a connection, with or without TLS
+ *   side.c  both kinds of sides, and what they can do */
+#ifndef CTL_REDIS_SIDE_H
+#define CTL_REDIS_SIDE_H
+
+#include "redis/keys.h"
+
+#define DATABASES_MAX 1024u /* in use at a time */
+
+/* The first failure ends all work: afterwards, sides send nothing and return no replies. */
+struct trouble {
+    struct ctl *ctl;
+    enum outcome how;
+    int is_passing; /* a connection was lost */
+    char why[700];  /* "": it was printed already */
+};
+
+void trouble_set(struct trouble *t, enum outcome how, const char *fmt, ...) KVS_PRINTF(3, 4);
+/* Prints the failure, if there was one. Returns the exit code. */
+enum outcome trouble_tell(struct trouble *t);
+
+void pause_ms(uint64_t ms);
+
+static inline int is_fine(const struct trouble *t)
+{
+    return t->how == DONE && !interrupted;
+}
+
+/* ---- wire.c ---------------------------------------------------------------------------------- */
+
+struct commands {
+    struct kvs_buf bytes;
+    size_t count;
+};
+
+void commands_clear(struct commands *c);
+/* Appends a command. In `form`, words are separated by spaces, and each ? is the next of `words`. */
+void commands_add(struct commands *c, const char *form, const struct kvs_slice *words);
+#define WORDS(...) ((const struct kvs_slice[]){__VA_ARGS__})
+/* For commands of any length: the head, and then as many words. */
+void commands_begin(struct commands *c, size_t word_count);
+void word_add(struct kvs_buf *b, struct kvs_slice word);
+
+struct reply {
+    char type;             /* its first byte; 0: there is none */
+    int64_t number;        /* an integer, or a size; -1 for null */
+    struct kvs_slice text; /* of an array or map: its elements, for reply_next */
+};
+
+/* The search for the end of replies, which continues when more bytes have arrived. */
+struct framing {
+    size_t at;
+    uint64_t missing; /* replies, and elements of those that have begun */
+};
+
+/* Returns 1 when nothing is missing, 0 if more bytes are needed, and -1 if they are not RESP. */
+int framing_advance(struct framing *f, struct kvs_slice bytes);
+/* Removes the first reply from complete ones. It also reads commands, which are arrays. */
+struct reply reply_next(struct kvs_slice *rest);
+struct reply reply_at(struct reply array, size_t index);
+/* The value after this name in an array of names and values. */
+struct reply reply_field(struct reply array, const char *name);
+int reply_says(struct reply r, const char *part); /* it is an error with this in its text */
+/* Removes the first line from the text of INFO, and splits it at its colon. */
+struct kvs_slice info_next(struct kvs_slice *info, struct kvs_slice *ret_value);
+struct kvs_slice info_value(struct kvs_slice info, const char *name);
+uint64_t info_number(struct kvs_slice value, const char *name); /* in "keys=3,expires=1" */
+int has_prefix(struct kvs_slice text, const char *prefix);
+
+/* ---- link.c ---------------------------------------------------------------------------------- */
+
+struct address {
+    const char *host, *port, *user, *password; /* the last two may be NULL */
+    const char *label;                         /* host:port */
+    const char *db;                            /* from its path, or NULL */
+    int has_tls;
+};
+
+struct link;
+
+int is_address(const char *word);
+/* Also takes the password from the options or the environment. */
+void address_parse(struct trouble *t, const char *url, struct address *ret);
+/* Connects and logs in. Returns NULL after a failure. */
+struct link *link_open(struct trouble *t, const struct address *a);
+void link_close(struct link *l); /* accepts NULL */
+void link_send(struct link *l, const struct commands *c);
+/* Returns the next `count` replies, valid until the next call. If not `waits`, and they have not
+ * arrived yet, returns an empty text. */
+struct kvs_slice link_receive(struct link *l, size_t count, int waits);
+
+/* ---- side.c ---------------------------------------------------------------------------------- */
+
+struct database {
+    uint32_t number;
+    uint64_t key_count;
+};
+
+struct side {
+    struct trouble *trouble;
+    const char *label; /* "kvs", or host:port */
+    int is_kvs;
+    struct commands one; /* of side_ask */
+    /* A server. */
+    struct address address;
+    struct link *link;
+    uint32_t selected;
+    int is_cluster_node, is_other_kvs, may_have_field_deadlines;
+    /* kvs. */
+    const char *prefix;      /* of its tables */
+    uint32_t database_limit; /* numbers from here on cannot be selected */
+    struct kvs_buf replies;
+    int has_responded;
+    /* Both. */
+    int is_version_7; /* it has PEXPIRETIME, PXAT and the newer options of streams */
+    int64_t clock_ms; /* how far its clock is ahead of this machine's */
+    struct database databases[DATABASES_MAX]; /* with keys, or in kvs with a table */
+    size_t database_count;
+};
+
+#define DB_PROBE UINT32_MAX /* any database that suits questions about commands */
+
+enum run { RUN_READ, RUN_WRITE };
+
+/* `url`: NULL for kvs. The side lives in the arena. */
+struct side *side_open(struct trouble *t, const char *url);
+void side_close(struct side *s); /* accepts NULL */
+void side_reconnect(struct side *s);
+/* Measures how far its clock is ahead. Returns 0 if that is less than a second, or unknown. */
+int64_t side_clock_ms(struct side *s);
+void side_list_databases(struct side *s);
+const struct database *side_database(const struct side *s, uint32_t db); /* or NULL */
+/* kvs: the name of the table, which side_create creates unless it exists. */
+const char *side_table(const struct side *s, uint32_t db, char name[KVS_TABLE_NAME_SIZE_MAX + 1]);
+void side_create(struct side *s, uint32_t db);
+/* kvs: sends a request. Once kvs has responded, this also outlasts a restart of all its servers.
+ * The caller frees the result, which is never NULL. */
+struct kvs_result *side_request(struct side *s, struct kvs_ask ask);
+/* Returns a reply for each command, valid until the next call. Without a failure, ptr is NULL only
+ * if kvs may or may not have executed writes. */
+struct kvs_slice side_run(struct side *s, uint32_t db, enum run run, const struct commands *c);
+/* Executes one command that only reads. */
+struct reply side_ask(struct side *s, uint32_t db, const char *form, const struct kvs_slice *words);
+/* Whether it knows the command. Nothing is changed. */
+int side_knows(struct side *s, const char *form);
+/* Ends the work because of this reply. `key` may be NULL. */
+void side_refused(struct side *s, struct reply r, const char *act, const struct key *key);
+/* Appends "key 'fox' in database 3". */
+void key_describe(struct kvs_buf *b, const struct key *key);
+
+#endif

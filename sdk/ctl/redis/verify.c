@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * kvsctl redis verify: compares the keys of both sides by digests; see move.h. A key that differs is
+ * compared again a little later, because it may have expired, or a copy may be following. */
+#include <xxhash.h>
+
+#include "redis/move.h"
+
+#define DEADLINE_SLACK_MS 2000u
+#define SUSPECTS_MAX      10000u /* further keys that differ get no second look */
+#define SHOWN_MAX         20u
+
+struct digest {
+    enum kind kind;
+    uint64_t expires_ms, value, groups;
+    int is_unread; /* kvs cannot have it, so its value was not read */
+};
+
+struct digester {
+    struct sink sink; /* must be first */
+    struct digest *at;
+    uint64_t group, consumer; /* digests of their names */
+};
+
+struct comparison {
+    struct move *move;
+    int is_sample;
+    uint64_t left; /* keys that may still be compared */
+    uint64_t compared, different;
+    struct commands suspects; /* database and name of each */
+    int is_final;
+    json_t *shown;
+};
+
+/* ---- digests --------------------------------------------------------------------------------- */
+
+static uint64_t digest_of(uint64_t seed, const struct kvs_slice *words, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        seed = XXH3_64bits_withSeed(words[i].ptr, words[i].len, seed + words[i].len);
+    }
+    return seed;
+}
+
+static void on_begin(struct sink *s, const struct key *key)
+{
+    *((struct digester *)s)->at =
+        (struct digest){.kind = key->kind,
+                        .expires_ms = key->expires_ms,
+                        .is_unread = key->kind == KIND_OTHER ||
+                                     (key->kind == KIND_STRING && key->size > KVS_VALUE_SIZE_MAX)};
+}
+
+/* Where the order is not defined, digests are added up. */
+static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
+{
+    struct digester *d = (struct digester *)s;
+    struct digest *at = d->at;
+
+    if (part == PART_GROUP) {
+        at->groups += d->group = digest_of(0, words, 2);
+    } else if (part == PART_CONSUMER) {
+        at->groups += d->consumer = digest_of(d->group, words, 1);
+    } else if (part == PART_PENDING) {
+        at->groups += digest_of(d->consumer, WORDS(words[0], words[2]), 2);
+    } else if (at->kind == KIND_ZSET) {
+        double score = score_of(words[0]) + 0.0; /* -0 is 0 */
+
+        at->value +=
+            digest_of(0, WORDS(kvs_slice((const char *)&score, sizeof score), words[1]), 2);
+    } else if (at->kind == KIND_SET || at->kind == KIND_HASH) {
+        at->value += digest_of(0, words, count);
+    } else {
+        at->value = digest_of(at->value, words, part == PART_LAST_ID ? 1 : count);
+    }
+}
+
+static void on_lose(struct sink *s, enum loss loss)
+{
+    (void)s, (void)loss;
+}
+
+static int on_end(struct sink *s)
+{
+    ((struct digester *)s)->at++;
+    return 1;
+}
+
+static void read_digests(struct move *m, struct side *s, uint32_t db, const struct kvs_slice *names,
+                         size_t count, struct digest *ret)
+{
+    struct digester d = {.sink = {on_begin, on_part, on_lose, on_end}, .at = ret};
+
+    memset(ret, 0, count * sizeof *ret);
+    read_keys(m, s, db, names, count, &d.sink);
+}
+
+/* ---- comparing ------------------------------------------------------------------------------- */
+
+/* Returns what differs, or NULL. */
+static const char *difference(const struct comparison *c, const struct digest *a,
+                              const struct digest *b)
+{
+    uint64_t apart = a->expires_ms > b->expires_ms ? a->expires_ms - b->expires_ms
+                                                   : b->expires_ms - a->expires_ms;
+    const struct move *m = c->move;
+
+    if (a->kind != b->kind) {
+        int may_be_lost = b->kind == KIND_NONE && c->is_sample &&
+                          m->tally.losses[LOSS_MODULES] + m->tally.losses[LOSS_LARGE] > 0;
+
+        return may_be_lost            ? NULL
+               : a->kind == KIND_NONE ? "is only in the copy"
+               : b->kind == KIND_NONE ? "is missing in the copy"
+                                      : "has another type";
+    }
+    if (a->value != b->value || a->is_unread != b->is_unread) {
+        return "has another value";
+    }
+    if (a->kind != KIND_NONE && apart > DEADLINE_SLACK_MS) {
+        return "has another deadline";
+    }
+    return a->groups != b->groups && !c->is_sample ? "has other consumer groups" : NULL;
+}
+
+static void report(struct comparison *c, const struct key *key, const char *what)
+{
+    struct ctl *ctl = c->move->ctl;
+    struct kvs_buf b;
+
+    if (c->different++ >= SHOWN_MAX && !option_set(ctl, "all")) {
+        return;
+    }
+    if (c->shown != NULL) {
+        (void)json_array_append_new(c->shown,
+                                    json_pack("{s:I, s:s, s:s}", "database", (json_int_t)key->db,
+                                              "key", key_text(ctl, key->name), "difference", what));
+        return;
+    }
+    buf_begin(&b);
+    key_describe(&b, key);
+    live(ctl, "");
+    (void)fprintf(c->is_sample ? stderr : stdout, "%.*s %s\n", (int)b.len, b.ptr, what);
+    kvs_buf_fini(&b);
+}
+
+static void compare(void *comparison, uint32_t db, const struct kvs_slice *names, size_t count)
+{
+    struct comparison *c = comparison;
+    struct move *m = c->move;
+    struct digest a[NAMES_MAX], b[NAMES_MAX];
+    const struct route *route = move_route(m, db);
+    char text[ID_SIZE];
+
+    read_digests(m, m->source, db, names, count, a);
+    read_digests(m, m->target, route == NULL ? db : route->to, names, count, b);
+    for (size_t i = 0; i < count && is_fine(&m->trouble); i++) {
+        const char *what = difference(c, &a[i], &b[i]);
+
+        if (what != NULL && !c->is_final && c->suspects.count < SUSPECTS_MAX) {
+            commands_add(&c->suspects, "? ?", WORDS(number_word(db, text), names[i]));
+        } else if (what != NULL) {
+            report(c, &(struct key){.db = db, .name = names[i]}, what);
+        }
+    }
+    if (!c->is_final) {
+        m->progress.done = c->compared += count;
+        c->left -= c->left < count ? c->left : count;
+        m->has_enough = c->left == 0;
+        progress_show(m->ctl, &m->progress);
+    }
+}
+
+static void compare_suspects(struct comparison *c)
+{
+    struct kvs_slice rest = kvs_buf_slice(&c->suspects.bytes), names[NAMES_MAX];
+    size_t count = 0;
+    uint32_t db = 0;
+
+    c->is_final = 1;
+    pause_ms(rest.len > 0 && is_fine(&c->move->trouble) ? DEADLINE_SLACK_MS : 0);
+    while (rest.len > 0) {
+        struct reply suspect = reply_next(&rest);
+        uint32_t next_db = (uint32_t)number_of(reply_at(suspect, 0).text);
+
+        if (count == NAMES_MAX || (count > 0 && next_db != db)) {
+            compare(c, db, names, count);
+            count = 0;
+        }
+        db = next_db;
+        names[count++] = reply_at(suspect, 1).text;
+    }
+    if (count > 0) {
+        compare(c, db, names, count);
+    }
+}
+
+static void compare_all(struct comparison *c, uint64_t max)
+{
+    struct move *m = c->move;
+
+    buf_begin(&c->suspects.bytes);
+    move_progress(m, "comparing");
+    for (size_t i = 0; i < m->route_count; i++) {
+        if (c->is_sample && m->routes[i].to >= m->target->database_limit) {
+            continue;
+        }
+        c->left = max;
+        read_names(m, m->source, m->routes[i].from, compare, c);
+        if (!m->has_enough) {
+            read_extra_names(m, &m->routes[i], compare, c);
+        }
+        m->has_enough = 0;
+    }
+    compare_suspects(c);
+    kvs_buf_fini(&c->suspects.bytes);
+}
+
+uint64_t verify_sample(struct move *m, uint64_t max, uint64_t *ret_compared)
+{
+    struct comparison c = {.move = m, .is_sample = 1};
+
+    compare_all(&c, max);
+    *ret_compared = c.compared;
+    return c.different;
+}
+
+enum outcome verify_run(struct ctl *ctl)
+{
+    struct move *m = move_open(ctl, ctl->line.words[0][0] == '\0' ? "?" : ctl->line.words[0], "");
+    struct comparison c = {.move = m, .shown = for_people(ctl) ? NULL : json_array()};
+    enum outcome how;
+
+    move_add_routes(m, m->target);
+    move_probe(m);
+    compare_all(&c, UINT64_MAX);
+    how = move_close(m);
+    if (how == DONE && !for_people(ctl)) {
+        put_new(ctl,
+                json_pack("{s:I, s:I, s:O}", "compared", (json_int_t)c.compared, "different",
+                          (json_int_t)c.different, "keys", c.shown),
+                "different");
+    } else if (how == DONE && c.different == 0) {
+        tell(ctl, "compared %s: %s and kvs agree", plural(ctl, c.compared, "key", "keys"),
+             m->source->label);
+    } else if (how == DONE) {
+        tell(ctl, "compared %s: %s%s", plural(ctl, c.compared, "key", "keys"),
+             plural(ctl, c.different, "differs", "differ"),
+             c.different > SHOWN_MAX && !option_set(ctl, "all") ? "; --all lists them" : "");
+    }
+    json_decref(c.shown);
+    return how == DONE && c.different > 0 ? TROUBLE : how;
+}

@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: MIT
+"""RDB files, in both directions.
+
+    files.py SOURCE_DIR BUILD_DIR"""
+import glob
+import gzip
+import os
+import random
+import time
+
+import samples
+from world import WORK, Kvs, Redis, check, everything, same
+
+FILE = WORK + "/given.rdb"
+
+
+def given(data):
+    with open(FILE, "wb") as f:
+        f.write(data)
+    return FILE
+
+
+def saved(server):
+    server.c("SAVE")
+    with open(server.dump, "rb") as f:
+        return f.read()
+
+
+def damaged_files_write_nothing():
+    whole, chance = saved(redis), random.Random(1)
+    for at in [5, 9, len(whole) - 9, len(whole) - 1] + chance.sample(range(len(whole)), 12):
+        kvs.ctl("copy", given(whole[:at]), status=1, says="Nothing was written")
+        kvs.ctl("copy", given(whole[:at] + bytes([whole[at] ^ 16]) + whole[at + 1:]), status=1, says="Nothing was written")
+    kvs.ctl("copy", given(whole + b"*1\r\n$4\r\nPING\r\n"), status=1, says="append-only")
+    kvs.ctl("copy", given(b"key,value\n"), status=1, says="not an RDB file")
+    kvs.ctl("copy", WORK, status=1, says="is a folder")
+    check(not kvs.tables(), "a table was created")
+
+
+def dumps_of_all_versions():
+    paths = sorted(glob.glob(samples.DUMPS + "/*.rdb.gz"))
+    check(len(paths) >= 4, "the dumps are missing")
+    for path in paths:
+        with gzip.open(path) as f:
+            given(f.read())
+        lose = [] if any(old in path for old in ("redis-6", "redis-7.0")) else ["--lose", "field-deadlines"]
+        if lose:
+            kvs.c("SET", "earlier", 1)
+            kvs.ctl("copy", FILE, "--replace", status=1, says=["'fields:small'", "'fields:large'", "--lose field-deadlines"])
+            check(kvs.c("GET", "earlier") == b"1", "the target was emptied")
+        check(kvs.ctl("copy", FILE, "--replace", *lose)["copied"] == len(expected), kvs.said)
+        same(everything(kvs), expected, os.path.basename(path))
+    check(kvs.c("FCALL", "one", 0) == 1, "the library is there")
+
+
+def exports_load():
+    out = WORK + "/out.rdb"
+    check(kvs.ctl("copy", "--to", out)["copied"] == len(expected), kvs.said)
+    kvs.ctl("copy", "--to", out, status=1, says="already exists")
+    loaded = Redis("--sanitize-dump-payload", "yes", dump=out)
+    same(everything(loaded), expected, "the export")
+    check(loaded.c("FCALL", "one", 0) == 1, "the library is there")
+    kvs.ctl("copy", out, status=1, says="add --replace")
+    kvs.ctl("copy", out, "--replace")
+    same(everything(kvs), expected, "the export, read again")
+    kvs.ctl("copy", "--to", WORK + "/none/out.rdb", status=1, says="cannot write")
+
+
+def choices():
+    whole = saved(redis)
+    kvs.ctl("copy", "-", "--db", "0=3,11=4", "--match", "s[a-t]?ing:*0", input=whole + b"0123456789" * 4)
+    same(everything(kvs, (3, 4)), {({0: 3, 11: 4}[db], k): v for (db, k), v in expected.items() if k[:7] == b"string:" and k[-1:] == b"0"}, "--db")
+    kvs.ctl("copy", FILE, "--db", "0=1,2=1", status=2, says="at most once")
+
+
+def what_cannot_be_kept():
+    other = Redis("--databases", 32)
+    other.c("SET", "huge", b"x" * (16 << 20) + b"x")
+    other.c("SET", "largest", b"x" * (16 << 20))
+    other.c("RPUSH", "with a huge member", *range(5000), b"x" * (17 << 20), "last")
+    other.c("SET", "brief", 1, "PX", 1000)
+    other.c("SELECT", 20)
+    other.c("SET", "far", 1)
+    given(saved(other))
+    time.sleep(1)  # until the deadline in the file has passed
+    for source in (FILE, other.url):
+        kvs.ctl("copy", source, "--replace", status=1, says="--lose large")
+        result = kvs.ctl("copy", source, "--replace", "--lose", "large,databases",
+                         says=["'huge'", "'with a huge member'", "'far' in database 20"])
+        check((result["copied"], result["refused"]) == (1, 3) and kvs.c("KEYS", "*") == [b"largest"], kvs.said)
+
+
+kvs, redis = Kvs(), Redis()
+samples.fill(redis, samples.small, samples.large)
+damaged_files_write_nothing()
+for key, count in (("fields:small", 4), ("fields:large", 2000)):
+    redis.c("HSET", key, *range(count))
+expected = everything(redis)
+dumps_of_all_versions()
+exports_load()
+choices()
+what_cannot_be_kept()
+kvs.stop()
+print("files arrive exactly")

@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: MIT
+"""Copies between running servers.
+
+    live.py SOURCE_DIR BUILD_DIR [CASE..]"""
+import random
+import signal
+import subprocess
+import sys
+import threading
+
+import samples
+from world import WORK, Kvs, Redis, check, connect, everything, free_port, same, until
+
+
+def both_ways():
+    redis, other = Redis(), Redis()
+    samples.fill(redis, samples.small, samples.large)
+    expected = everything(redis)
+    check(kvs.ctl("copy", redis.url, "--replace")["copied"] == len(expected), kvs.said)
+    same(everything(kvs), expected, "the copy")
+    check(kvs.ctl("verify", redis.url)["compared"] == len(expected), kvs.said)
+    kvs.ctl("copy", "--to", other.url)
+    same(everything(other), expected, "the way back")
+    kvs.ctl("copy", "--to", other.url, status=1, says="add --replace")
+    kvs.ctl("copy", f"redis://127.0.0.1:{kvs.port}", "--replace", status=1, says="is kvs too")
+
+    changes = [("APPEND", "string:1", "x"), ("LSET", "list:long", 4000, "x"), ("SREM", "set:large", 7), ("HSET", "hash:large", 0, "x"),
+               ("ZADD", "zset:large", "0.10000000000000002", 5), ("XDEL", "stream:long", "2-1000"), ("PERSIST", "list:small"),
+               ("PEXPIREAT", "string:0", samples.FAR + 5000), ("XACK", "stream:jobs", "workers", "1-0"), ("DEL", "set:16"),
+               ("SET", "extra", 1), ("SET", "hash:small", 1)]
+    kvs.c.pipeline(changes)
+    found = kvs.ctl("verify", redis.url, status=8)
+    check(sorted(k["key"] for k in found["keys"]) == sorted(c[1] for c in changes), kvs.said)
+
+
+def access():
+    certificate, key, port = WORK + "/redis.pem", WORK + "/redis.key", free_port()
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=redis",
+                    "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate], capture_output=True, check=True)
+    redis = Redis("--tls-port", port, "--tls-cert-file", certificate, "--tls-key-file", key, "--tls-ca-cert-file", certificate)
+    samples.fill(redis, samples.small)
+    redis.c.pipeline([("SELECT", 11), ("SET", "text", b"x" * 300000)])
+    expected = everything(redis)
+    redis.c("ACL", "SETUSER", "reader", "on", ">p@ss", "~*", "+@read", "+select")
+    redis.c("CONFIG", "SET", "requirepass", "secret")
+    kvs.ctl("copy", redis.url, status=5, says="REDISCLI_AUTH")
+    kvs.ctl("copy", redis.url.replace("//", "//:wrong-one@"), status=5, says="refused the password")
+    check("wrong-one" not in kvs.said, "the password is printed")
+    url, tls = f"rediss://reader@127.0.0.1:{port}", ["--redis-ca", certificate, "--redis-cert", certificate, "--redis-key", key]
+    kvs.ctl("copy", url, status=5, says="--redis-ca")
+    kvs.ctl("copy", f"redis://127.0.0.1:{port}", status=6, says="rediss://")
+    kvs.ctl("copy", url, *tls, "--replace", env={"REDISCLI_AUTH": "p@ss"})
+    same(everything(kvs), expected, "with TLS")
+    kvs.ctl("verify", redis.url.replace("//", "//reader:p%40ss@"))
+    kvs.ctl("copy", url, *tls, "--replace", "--follow", env={"REDISCLI_AUTH": "p@ss"}, status=1, says="without --follow")
+    redis.c("ACL", "SETUSER", "reader", "+@connection", "+info", "+time", "+function|list")  # as in the manual
+    redis.c("CONFIG", "SET", "requirepass", "")
+    followed(redis, kvs, [url.replace("reader", "reader:p%40ss"), *tls])
+    redis.stop()
+    kvs.ctl("verify", redis.url, status=6, says="cannot reach")
+
+
+def churn(port, stop, chance):
+    c = connect(port)
+    while not stop.is_set():
+        n, v = chance.randrange(30), chance.randrange(1000)
+        c(*chance.choice([
+            ("SET", f"s{n}", v), ("SET", f"s{n}", v, "EX", 3600), ("DEL", f"s{n}", f"l{n}"), ("RPUSH", f"l{n}", v), ("LPOP", f"l{n}"),
+            ("HSET", f"h{n}", v, v), ("ZADD", f"z{n}", v / 7, v), ("SADD", f"s{n}", v), ("RENAME", f"h{n}", f"s{n}"), ("SELECT", n % 2 * 11),
+            ("XADD", "stream:jobs", "*", "a", v), ("XREADGROUP", "GROUP", "workers", f"w{n}", "COUNT", 1, "STREAMS", "stream:jobs", ">"),
+            ("SET", b"\xff%d" % n, v), ("LPUSH", "list:long", v), ("EVAL", "redis.call('incr', KEYS[1])", 1, f"n{n}")]))
+        stop.wait(0.001)
+
+
+def followed(source, target, words, *disturbances):
+    """Writes to the source while it is followed. The target must catch up after each disturbance."""
+    copy = subprocess.Popen(kvs.words("copy", *words, "--follow", "--replace"), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                            stderr=subprocess.STDOUT)
+    for step, disturb in enumerate((lambda: None, *disturbances)):
+        disturb()
+        stop = threading.Event()
+        writer = threading.Thread(target=churn, args=(source.port, stop, random.Random(step)), daemon=True)
+        writer.start()
+        for turn in range(2):
+            connect(source.port)("SET", "step", f"{step}.{turn}")
+            until(lambda mark=f"{step}.{turn}".encode(): copy.poll() is not None or connect(target.port)("GET", "step") == mark, "it follows")
+        stop.set()
+        writer.join()
+    c = connect(source.port)
+    c.pipeline([("SET", b"k" * 2000, "last"), ("XGROUP", "CREATE", "stream:late", "g", 0, "MKSTREAM"), ("SET", "step", "end")])
+    until(lambda: copy.poll() is not None or connect(target.port)("GET", "step") == b"end", "it follows")
+    c("XGROUP", "CREATECONSUMER", "stream:late", "g", "who names no key")
+    copy.send_signal(signal.SIGUSR1)
+    said = copy.communicate()[0].decode()
+    check(copy.returncode == 0 and "Start the programs" in said, said)
+    same(everything(target), everything(source), "after the switch")
+
+
+def following():
+    redis = Redis()
+    samples.fill(redis, samples.small, samples.large)
+
+    def restart(server):
+        server.stop()
+        server.start()
+
+    def crash_kvs():
+        kvs.kill()
+        kvs.start()
+    followed(redis, kvs, [redis.url], crash_kvs)
+    followed(kvs, redis, ["--to", redis.url], lambda: restart(redis))
+    followed(redis, kvs, [redis.url], lambda: redis.c("SWAPDB", 0, 11), lambda: redis.c("FLUSHDB"), lambda: restart(redis))
+
+
+def checks():
+    redis = Redis()
+    samples.fill(redis, samples.small)
+    found = kvs.ctl("check", redis.url)
+    check(found["keys"] == redis.c("DBSIZE") and found["memory_bytes"] > 1000, kvs.said)
+    redis.c.pipeline([("GEOADD", "places", 1, 1, "a"), ("SORT", "set:16"), ("OBJECT", "IDLETIME", "places"), ("SAVE",), ("MULTI",), ("EXEC",),
+                      ("CONFIG", "SET", "notify-keyspace-events", "Ex"), ("CONFIG", "SET", "maxmemory", "1gb"), ("FLUSHDB",),
+                      ("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), ("SET", "huge", b"x" * (17 << 20))])
+    connect(kvs.port)("SET", "stays", 1)
+    found = kvs.ctl("check", redis.url, status=8, says=["notify-keyspace-events", "--when-full evict", "'huge'", "--lose large"])
+    check(sorted(c["command"] for c in found["lacking"]) == ["GEOADD", "OBJECT IDLETIME", "SORT"], kvs.said)
+    check(connect(kvs.port)("GET", "stays") == b"1", "the check has changed kvs")
+    kvs.ctl("check", redis.url, "-o", "table", status=8, says=["kvs lacks 3 commands", "SAVE"])
+
+
+kvs = Kvs()
+for case in (both_ways, access, following, checks):
+    if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
+        case()
+kvs.stop()
+print("live copies arrive exactly")

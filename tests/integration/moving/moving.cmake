@@ -1,0 +1,5 @@
+# SPDX-License-Identifier: MIT
+# kvsctl redis; see README.md.
+if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
+  kvs_scripts(files.py live.py LABELS short)
+endif()
