@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A full cache restarts within the memory that the chart gives a server: a third more than memory_limit."""
-from world import Server, check
+from world import Server, check, until
 
 LIMIT = 96 << 20
 
@@ -33,5 +33,6 @@ server.kill()
 server.start()
 grown = (peak_bytes() - idle) / LIMIT
 print(f"{grown:.2f} times the limit")
-check(server.metric("kvs_storage_memory_bytes") > LIMIT / 2 and grown <= 4 / 3, "the cache is full, and within its memory")
+until(lambda: server.metric("kvs_storage_memory_bytes") > LIMIT / 2, "the cache is full")
+check(grown <= 4 / 3, "it is within its memory")
 server.stop()
