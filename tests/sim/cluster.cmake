@@ -28,11 +28,12 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
   add_test(NAME cluster_sim_small COMMAND cluster_sim --seeds 1-30 --metadata 1 --storage 2)
   add_test(NAME cluster_sim_operators COMMAND cluster_sim --seeds 1-40 --operators)
   add_test(NAME cluster_sim_changes COMMAND cluster_sim --seeds 1-40 --changes)
+  add_test(NAME cluster_sim_interval COMMAND cluster_sim --seeds 1-30 --interval)
   add_test(NAME cluster_sim_procedures COMMAND cluster_sim --seeds 1-30 --procedures)
   add_test(NAME cluster_sim_lasting COMMAND cluster_sim --seeds 1-40 --lasting)
   set_tests_properties(cluster_sim_short PROPERTIES LABELS "sim;short" TIMEOUT 1800)
   set_tests_properties(cluster_sim cluster_sim_commit cluster_sim_small cluster_sim_operators cluster_sim_changes
-    cluster_sim_procedures cluster_sim_lasting PROPERTIES LABELS sim TIMEOUT 1800
+    cluster_sim_interval cluster_sim_procedures cluster_sim_lasting PROPERTIES LABELS sim TIMEOUT 1800
     ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.hugetlb=1) # huge pages save a third of the time
   file(STRINGS ${KVS_AREA_DIR}/seeds/cluster seeds REGEX "^[0-9]")
   foreach(line ${seeds})

@@ -228,6 +228,7 @@ static void mark_run(struct kvs_work *work)
     list = w->asked;
     w->asked = NULL;
     (void)pthread_mutex_unlock(&w->streams_lock);
+    (void)pthread_mutex_lock(&w->turn);
     writer_flush(w);
     (void)pthread_mutex_lock(&w->streams_lock);
     while (list != NULL) {
@@ -241,6 +242,7 @@ static void mark_run(struct kvs_work *work)
     submit = w->marked != NULL && !w->drop_busy;
     w->drop_busy |= (uint32_t)submit;
     (void)pthread_mutex_unlock(&w->streams_lock);
+    (void)pthread_mutex_unlock(&w->turn);
     if (submit) {
         w->drop_work.run = drop_run;
         w->drop_work.reply_loop = KVS_LOOP_NONE;

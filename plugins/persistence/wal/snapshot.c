@@ -207,7 +207,9 @@ static void trim_run(struct kvs_work *work)
     struct wal *w = KVS_CONTAINER_OF(work, struct wal, trim_work);
 
     atomic_store(&w->trim_busy, 0);
+    (void)pthread_mutex_lock(&w->turn);
     segments_trim(w);
+    (void)pthread_mutex_unlock(&w->turn);
 }
 
 void trim_ask(struct wal *w)
@@ -374,9 +376,11 @@ static void journal_first(struct kvs_work *work)
     struct wal *w = sw->snapshot->wal;
     struct kvs_error err = {0};
 
+    (void)pthread_mutex_lock(&w->turn);
     if (atomic_load(&w->failed) != 0 || writer_sync(w, &err) != 0) {
         sw->snapshot->failed = KVS_EFAILED;
     }
+    (void)pthread_mutex_unlock(&w->turn);
     w->host->queue_submit(w->host->ctx, w->pool, &sw->work);
 }
 
@@ -405,7 +409,7 @@ static void submit(struct kvs_snapshot *s, struct kvs_snapshot_step *step, enum 
     sw->work.run = step_run;
     sw->work.done = kind == STEP_ABORT ? NULL : step_done;
     sw->work.reply_loop = kind == STEP_ABORT ? KVS_LOOP_NONE : host->loop_current(host->ctx);
-    if (kind == STEP_COMMIT && s->wal->conf->sync != WAL_SYNC_ALWAYS) {
+    if (kind == STEP_COMMIT && atomic_load(&s->wal->owes_sync)) {
         sw->before.run = journal_first;
         sw->before.reply_loop = KVS_LOOP_NONE;
         host->queue_submit(host->ctx, s->wal->journal, &sw->before);

@@ -23,7 +23,8 @@ static const struct kvs_opt options[] = {
      "sync_interval of acknowledged writes. os: it may lose everything that the kernel has not "
      "written yet."},
     {"sync_interval", KVS_OPT_DURATION, 0, "100ms", 1, 60000, AT(sync_interval_ms), NULL,
-     "How often the journal is flushed to disk with sync: interval."},
+     "How often the journal is flushed to disk with sync: interval, and for tables with "
+     "durability: interval."},
     {"segment_size", KVS_OPT_BYTES, 0, "64MiB", 1 << 20, 1 << 30, AT(segment_size), NULL,
      "Size of a journal file; files are reused."},
     {"snapshot_interval", KVS_OPT_DURATION, 0, "60s", 1000, 86400000, AT(snapshot_interval_ms),
@@ -105,12 +106,28 @@ static void on_completed(struct kvs_task *task)
 
 /* ---- append ---------------------------------------------------------------------------------- */
 
+static void on_sync_timer(void *arg)
+{
+    struct loop_state *l = arg;
+    struct wal *w = l->wal;
+
+    l->sync_timer = NULL; /* a timer that has fired is freed by the host */
+    if (atomic_exchange(&w->sync_busy, 1) == 0) {
+        w->host->queue_submit(w->host->ctx, w->journal, &w->sync_work);
+    }
+}
+
 void loop_flush(struct loop_state *l)
 {
     struct wal *w = l->wal;
     int submit;
 
-    if (l->mine.head == NULL) {
+    if (l->has_unsynced && l->sync_timer == NULL && w->conf->sync != WAL_SYNC_OS) {
+        l->sync_timer =
+            w->host->timer_start(w->host->ctx, w->conf->sync_interval_ms, 0, on_sync_timer, l);
+    }
+    l->has_unsynced = 0;
+    if (l->mine.head == NULL || writer_try(l)) {
         return;
     }
     (void)pthread_mutex_lock(&w->lock);
@@ -144,9 +161,8 @@ void loop_push(struct loop_state *l, struct kvs_append *append)
     }
 }
 
-static int wal_append(void *self, struct kvs_append *append)
+static int append_begin(struct wal *w, struct kvs_append *append, int is_synced)
 {
-    struct wal *w = self;
     const struct kvs_host *host = w->host;
     uint32_t loop = host->loop_current(host->ctx);
 
@@ -164,9 +180,22 @@ static int wal_append(void *self, struct kvs_append *append)
     KVS_ASSERT(host, kvs_get_u32(append->batch.ptr) == KVS_BATCH_MAGIC);
     KVS_ASSERT(host, kvs_get_u32(append->batch.ptr + 8) == append->batch.len);
     append->loop = loop;
-    append->rc = 0;
+    append->rc = is_synced ? 0 : APPEND_UNSYNCED;
+    w->loops[loop].has_unsynced |= !is_synced;
     loop_push(&w->loops[loop], append);
     return 0;
+}
+
+static int wal_append(void *self, struct kvs_append *append)
+{
+    struct wal *w = self;
+
+    return append_begin(w, append, w->conf->sync == WAL_SYNC_ALWAYS);
+}
+
+static int wal_append_unsynced(void *self, struct kvs_append *append)
+{
+    return append_begin(self, append, 0);
 }
 
 /* ---- life cycle ------------------------------------------------------------------------------ */
@@ -223,6 +252,7 @@ static void wal_free(struct wal *w)
     (void)pthread_mutex_destroy(&w->lock);
     (void)pthread_mutex_destroy(&w->streams_lock);
     (void)pthread_mutex_destroy(&w->read_lock);
+    (void)pthread_mutex_destroy(&w->turn);
     (void)pthread_cond_destroy(&w->unpinned);
     kvs_free(w->host, &wal_memory, w, sizeof *w);
 }
@@ -271,6 +301,7 @@ static int wal_init(const struct kvs_host *host, const void *conf, void **ret_se
     (void)pthread_mutex_init(&w->lock, NULL);
     (void)pthread_mutex_init(&w->streams_lock, NULL);
     (void)pthread_mutex_init(&w->read_lock, NULL);
+    (void)pthread_mutex_init(&w->turn, NULL);
     (void)pthread_cond_init(&w->unpinned, NULL);
     w->pinned = UINT64_MAX;
     for (uint32_t i = 0; i < WAL_LOOP_MAX; i++) {
@@ -294,15 +325,6 @@ static int wal_init(const struct kvs_host *host, const void *conf, void **ret_se
     return 0;
 }
 
-static void on_sync_timer(void *arg)
-{
-    struct wal *w = arg;
-
-    if (atomic_exchange(&w->sync_busy, 1) == 0) {
-        w->host->queue_submit(w->host->ctx, w->journal, &w->sync_work);
-    }
-}
-
 static void on_trim_timer(void *arg)
 {
     const struct wal *w = arg;
@@ -323,10 +345,6 @@ static void start_timers(void *arg)
 {
     struct wal *w = arg;
 
-    if (w->conf->sync == WAL_SYNC_INTERVAL) {
-        w->sync_timer = w->host->timer_start(w->host->ctx, w->conf->sync_interval_ms,
-                                             w->conf->sync_interval_ms, on_sync_timer, w);
-    }
     if (keeps(w)) {
         w->trim_timer = w->host->timer_start(w->host->ctx, TRIM_MS, TRIM_MS, on_trim_timer, w);
     }
@@ -336,7 +354,6 @@ static void stop_timers(void *arg)
 {
     struct wal *w = arg;
 
-    kvs_timer_end(w->host, &w->sync_timer);
     kvs_timer_end(w->host, &w->trim_timer);
 }
 
@@ -348,6 +365,7 @@ static void stop_on_loop(void *arg)
     struct wal *w = l->wal;
 
     loop_flush(l);
+    kvs_timer_end(w->host, &l->sync_timer);
     if (l == &w->loops[0]) {
         stop_timers(w);
     }
@@ -358,9 +376,7 @@ static int wal_start(void *self, struct kvs_error *err)
     struct wal *w = self;
 
     w->host->run_on(w->host->ctx, 0, start_timers, w);
-    if ((w->conf->sync == WAL_SYNC_INTERVAL && w->sync_timer == NULL) ||
-        (keeps(w) && w->trim_timer == NULL)) {
-        w->host->run_on(w->host->ctx, 0, stop_timers, w);
+    if (keeps(w) && w->trim_timer == NULL) {
         return kvs_err(err, KVS_ENOMEM, "out of memory");
     }
     return 0;
@@ -466,6 +482,7 @@ static const struct kvs_persistence_ops ops = {
     .status = wal_status,
     .commit_ns = wal_commit_ns,
     .is_full = wal_is_full,
+    .append_unsynced = wal_append_unsynced,
     .read = wal_read,
     .hold = wal_hold,
     .truncate = wal_truncate,

@@ -41,6 +41,8 @@
 #include "kvs/persistence.h"
 #include "kvs/support.h"
 
+#define APPEND_UNSYNCED 1 /* kvs_append.rc until it has a result: it waits for no sync */
+
 enum wal_sync { WAL_SYNC_ALWAYS = 0, WAL_SYNC_INTERVAL = 1, WAL_SYNC_OS = 2 };
 
 struct wal_conf {
@@ -310,6 +312,8 @@ struct loop_state {
      * it. */
     uint32_t failing;
     uint32_t flush_armed;
+    uint32_t has_unsynced;        /* `mine` has an append that waits for no sync */
+    struct kvs_timer *sync_timer; /* runs from such an append until a sync is asked for */
 };
 
 #define WAL_LOOP_MAX 64u
@@ -337,7 +341,11 @@ struct wal {
     struct kvs_work mark_work; /* for drops: finds the last segment that has the stream */
     struct kvs_work drop_work; /* for drops: lists the streams, removes their snapshots */
     _Atomic uint32_t sync_busy, trim_busy;
-    struct kvs_timer *sync_timer, *trim_timer;
+    _Atomic uint32_t owes_sync; /* appends have completed that are not synced */
+    /* Held by whoever does the work of the journal thread: that thread, or a loop (writer_try). */
+    pthread_mutex_t turn;
+    uint64_t synced_ns; /* guarded by: turn; when the last sync began */
+    struct kvs_timer *trim_timer;
 
     /* Used only by the journal thread; also by recovery and stop, while that thread is idle. */
     struct segment *segments, *current; /* from the oldest to the newest; old ones come first */
@@ -411,6 +419,9 @@ void loop_push(struct loop_state *l, struct kvs_append *append);
 
 /* writer.c, on the journal thread */
 void writer_run(struct kvs_work *work);
+/* On a loop: writes its appends there and then, if that needs nothing but the page cache. Returns
+ * whether it has. */
+int writer_try(struct loop_state *l);
 void writer_sync_run(struct kvs_work *work);
 /* Makes everything that was written durable. A failure is permanent. */
 int writer_sync(struct wal *w, struct kvs_error *err);

@@ -11,6 +11,9 @@
  * with zeros. The next small frames are then synced quickly. */
 #include "wal_private.h"
 
+#define QUICK_SIZE_MAX (16u << 10)
+#define QUICK_NS_MAX   20000000u /* after a slower sync, loops leave all writes to the thread */
+
 void frame_encode(uint8_t head[FRAME_HEADER_SIZE], const struct frame *f, uint32_t crc)
 {
     struct kvs_writer to = header_begin(head, FRAME_HEADER_SIZE, FRAME_MAGIC);
@@ -80,6 +83,8 @@ int writer_sync(struct wal *w, struct kvs_error *err)
         return KVS_EFAILED;
     }
     w->dirty = 0;
+    w->synced_ns = begin;
+    atomic_store(&w->owes_sync, 0);
     w->durable_number = w->next_number;
     (void)atomic_fetch_add_explicit(&w->sync_count, 1, memory_order_relaxed);
     host->metric_observe(host->ctx, w->sync_seconds, kvs_mono_ns(host) - begin);
@@ -90,11 +95,16 @@ void writer_sync_run(struct kvs_work *work)
 {
     struct wal *w = KVS_CONTAINER_OF(work, struct wal, sync_work);
     struct kvs_error err = {0};
+    uint64_t began_ns = kvs_mono_ns(w->host);
 
+    (void)pthread_mutex_lock(&w->turn);
     atomic_store(&w->sync_busy, 0);
-    if (atomic_load(&w->failed) == 0) {
-        (void)writer_sync(w, &err); /* writer_sync logs a failure, which is permanent */
+    writer_flush(w); /* the timer of these appends may be the one that has fired */
+    /* writer_sync logs a failure, which is permanent. */
+    if (atomic_load(&w->failed) == 0 && w->dirty && writer_sync(w, &err) == 0) {
+        atomic_store_explicit(&w->commit_ns, kvs_mono_ns(w->host) - began_ns, memory_order_relaxed);
     }
+    (void)pthread_mutex_unlock(&w->turn);
 }
 
 /* ---- one group ------------------------------------------------------------------------------- */
@@ -104,6 +114,7 @@ struct group {
     uint32_t count;
     uint32_t frees;    /* it contains only deletes, which free space */
     uint32_t is_urged; /* it contains only deletes and copies (KVS_APPEND_COPY) */
+    uint32_t syncs;    /* one of its appends waits for that */
     uint64_t size;     /* size of the payload in bytes */
 };
 
@@ -114,7 +125,7 @@ static void group_cut(struct append_list *list, struct group *g)
     int is_void = append_is_void(list->head);
 
     append_list_clear(&g->list);
-    g->count = 0;
+    g->count = g->syncs = 0;
     g->frees = g->is_urged = 1;
     g->size = 0;
     while (list->head != NULL && g->count < GROUP_COUNT_MAX) {
@@ -126,6 +137,7 @@ static void group_cut(struct append_list *list, struct group *g)
         }
         g->size += size;
         g->count++;
+        g->syncs |= is_void || append_of(list->head)->rc != APPEND_UNSYNCED;
         g->frees &= append_of(list->head)->frees == 1;
         g->is_urged &= append_of(list->head)->frees != 0;
         append_list_push(&g->list, append_list_pop(list));
@@ -267,6 +279,7 @@ void writer_room_run(struct kvs_work *work)
     struct kvs_error err = {0};
     int rc = KVS_ENOSPC;
 
+    (void)pthread_mutex_lock(&w->turn);
     if (atomic_load(&w->is_full) && atomic_load(&w->failed) == 0 && atomic_load(&w->open)) {
         rc = writer_erase(w, &err);
         rc = rc != 0 ? rc : segment_roll(w, 0, &err);
@@ -276,6 +289,7 @@ void writer_room_run(struct kvs_work *work)
     } else if (rc != KVS_ENOSPC && rc != KVS_ENOMEM && rc != KVS_EFAILED) {
         fail_for_good(w, &err);
     }
+    (void)pthread_mutex_unlock(&w->turn);
     atomic_store(&w->room_busy, 0);
 }
 
@@ -323,7 +337,7 @@ static void group_publish(struct wal *w, const struct group *g)
 {
     uint64_t pos = w->current->end - frame_total(g->size) + FRAME_HEADER_SIZE;
 
-    KVS_ASSERT(w->host, w->conf->sync != WAL_SYNC_ALWAYS || w->durable_number == w->next_number);
+    KVS_ASSERT(w->host, !g->syncs || w->durable_number == w->next_number);
     (void)pthread_mutex_lock(&w->read_lock);
     for (struct kvs_task *t = g->list.head; t != NULL; t = t->next) {
         const struct kvs_append *a = append_of(t);
@@ -349,8 +363,10 @@ static int group_finish(struct wal *w, const struct group *g, struct kvs_error *
 
         segment_note(w, w->current, a->stream, a->base_offset + a->count);
     }
-    if (w->conf->sync == WAL_SYNC_ALWAYS) {
+    if (g->syncs) {
         rc = writer_sync(w, err);
+    } else {
+        atomic_store(&w->owes_sync, 1);
     }
     if (rc == 0) {
         group_publish(w, g);
@@ -460,12 +476,53 @@ void writer_flush(struct wal *w)
         int rc;
 
         group_cut(&list, &g);
+        /* While appends keep coming, the work that syncs does not get its turn. */
+        if (atomic_load(&w->sync_busy) &&
+            kvs_mono_ns(w->host) - w->synced_ns >= w->conf->sync_interval_ms * 1000000u) {
+            g.syncs = 1;
+        }
         began_ns = writer_busy(w);
         rc = atomic_load(&w->failed) != 0 ? KVS_EFAILED : group_commit(w, &g);
-        atomic_store_explicit(&w->commit_ns, kvs_mono_ns(w->host) - began_ns, memory_order_relaxed);
+        if (g.syncs || w->conf->sync == WAL_SYNC_OS) {
+            atomic_store_explicit(&w->commit_ns, kvs_mono_ns(w->host) - began_ns,
+                                  memory_order_relaxed);
+        }
         atomic_store_explicit(&w->busy_ns, 0, memory_order_relaxed);
         group_return(w, &g, rc, &list);
     }
+}
+
+/* Whether a group can be written without waiting for the disk. */
+static int is_quick(const struct wal *w, const struct group *g)
+{
+    return !g->syncs && g->size <= QUICK_SIZE_MAX && !w->erase && atomic_load(&w->failed) == 0 &&
+           atomic_load_explicit(&w->commit_ns, memory_order_relaxed) < QUICK_NS_MAX &&
+           has_room(w, frame_total(g->size), share_of_segment(w, RESERVE_SHARE));
+}
+
+/* This saves two wake-ups. While the disk is busy with a sync, the journal thread has the turn. */
+int writer_try(struct loop_state *l)
+{
+    struct append_list rest = {NULL, &rest.head};
+    struct wal *w = l->wal;
+    struct group g;
+    int is_free;
+
+    if (append_of(l->mine.head)->rc != APPEND_UNSYNCED || pthread_mutex_trylock(&w->turn) != 0) {
+        return 0;
+    }
+    (void)pthread_mutex_lock(&w->lock);
+    is_free = !w->writing && !l->failing;
+    (void)pthread_mutex_unlock(&w->lock);
+    append_list_join(&rest, &l->mine);
+    group_cut(&rest, &g);
+    if (is_free && rest.head == NULL && is_quick(w, &g)) {
+        group_return(w, &g, group_commit(w, &g), &rest);
+    }
+    (void)pthread_mutex_unlock(&w->turn);
+    append_list_join(&l->mine, &g.list);
+    append_list_join(&l->mine, &rest);
+    return l->mine.head == NULL;
 }
 
 void writer_run(struct kvs_work *work)
@@ -474,7 +531,9 @@ void writer_run(struct kvs_work *work)
     int more;
 
     do {
+        (void)pthread_mutex_lock(&w->turn);
         writer_flush(w);
+        (void)pthread_mutex_unlock(&w->turn);
         (void)pthread_mutex_lock(&w->lock);
         more = w->inbox.head != NULL;
         w->writing = (uint32_t)more;

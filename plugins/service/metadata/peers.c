@@ -135,6 +135,9 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
     if (json_is_false(json_object_get(body, "rejoin"))) {
         (void)json_object_set_new(command, "stays_out", json_integer(1));
     }
+    if (json_is_true(json_object_get(body, "crashed"))) {
+        (void)json_object_set_new(command, "crashed", json_integer(1));
+    }
     (void)json_object_set_new(command, "level", json_integer(levels_told(body)));
     for (size_t i = 0; i < KVS_ARRAY_COUNT(OPTIONAL); i++) {
         if (json_object_get(body, OPTIONAL[i]) != NULL) {

@@ -466,6 +466,18 @@ void calls_collect(struct conn *c)
     }
 }
 
+/* Those of a new table. The metadata servers of older releases refuse even their defaults. */
+static void settings_add(const struct resp_conf *conf, struct kvs_request *req)
+{
+    if (conf->syncs_later || conf->split_above_bytes != 0) {
+        req->body = kvs_slice_str(
+            kvs_arena_printf(&req->arena, "{\"durability\":\"%s\",\"split_above_bytes\":%llu}",
+                             conf->syncs_later ? "interval" : "always",
+                             (unsigned long long)conf->split_above_bytes));
+        req->content_type = kvs_slice_str("application/json");
+    }
+}
+
 static void request_send(struct call *call, const char *method)
 {
     const struct kvs_host *host = host_of(call);
@@ -480,6 +492,8 @@ static void request_send(struct call *call, const char *method)
     if (call->state == CALL_SENT) {
         req->body = kvs_buf_slice(&call->frame);
         req->content_type = kvs_slice_str("application/octet-stream");
+    } else {
+        settings_add(call->hub->resp->conf, req);
     }
     if (call->frame.failed) {
         kvs_arena_fail(&req->arena); /* so the host refuses it */

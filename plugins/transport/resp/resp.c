@@ -22,6 +22,8 @@ const struct kvs_mem_tag resp_memory = {"transport.resp"};
 
 static const char *const CLUSTER_COMMANDS[] = {"none", "slots", "all", NULL};
 
+static const char *const DURABILITIES[] = {"always", "interval", NULL};
+
 static const struct kvs_opt options[] = {
     {"listen", KVS_OPT_LIST, 0, NULL, 0, 0, AT(listen), NULL,
      "Addresses, host:port. The host * means all IPv4 and IPv6 addresses; port 0 selects a free "
@@ -32,6 +34,11 @@ static const struct kvs_opt options[] = {
      "cluster mode need it. Default: the address at which their connection arrived."},
     {"table_prefix", KVS_OPT_STR, 0, "redis-", 1, 48, AT(table_prefix), NULL,
      "Database 3 is the table with this prefix and 3; the channels use the prefix and `channels`."},
+    {"tables.durability", KVS_OPT_ENUM, 0, "always", 0, 0, AT(syncs_later), DURABILITIES,
+     "For the tables that are created on first use. interval: like appendfsync everysec."},
+    {"tables.split_above_bytes", KVS_OPT_BYTES, 0, "0", 0, KVS_VALUE_SIZE_MAX,
+     AT(split_above_bytes), NULL,
+     "For those tables: a longer string is kept in pieces once a part of it is changed; 0: 16MiB."},
     {"databases", KVS_OPT_INT, 0, "16", 1, 1024, AT(database_count), NULL,
      "Number of databases. The table of each is created when it is first used."},
     {"cluster_commands", KVS_OPT_ENUM, 0, "slots", 0, 0, AT(cluster_commands), CLUSTER_COMMANDS,

@@ -54,6 +54,8 @@ enum cluster_commands { CLUSTER_NONE, CLUSTER_SLOTS, CLUSTER_ALL };
 struct resp_conf {
     struct kvs_str_list listen, advertise;
     const char *table_prefix;
+    uint32_t syncs_later; /* tables.durability is interval */
+    uint64_t split_above_bytes;
     uint32_t cluster_commands; /* enum cluster_commands */
     int64_t database_count, connections_max;
     uint64_t buffers_size_max, retry_timeout_ms, drain_timeout_ms;

@@ -118,6 +118,9 @@ static void show_facts(struct ctl *ctl, const json_t *table)
             right[r++] = (struct fact){LIMITS[i], number_or_bytes(ctl, table, LIMITS[i])};
         }
     }
+    if (has(table, "durability")) {
+        left[l++] = (struct fact){"durability", s_of(table, "durability")};
+    }
     if (has(table, "when_full")) {
         left[l++] = (struct fact){"when_full", s_of(table, "when_full")};
     }
@@ -166,6 +169,8 @@ static const struct option_row CREATE_OPTIONS[] = {
     {"min-in-sync-replicas", "N", "replicas that must be in sync for a write", OPTION_NUMBER},
     {"acks", "all|leader|none",
      "replicas that store a write before it succeeds;\nall: those that are in sync", OPTION_CHOICE},
+    {"durability", "always|interval",
+     "interval: faster, but a power failure of\nall replicas loses the last 100 ms", OPTION_CHOICE},
     {"ttl", "24h|none", "delete items after this time", OPTION_TTL},
     {"index", "NAME:TYPE[:PATH]", "index the string or number at this JSON Pointer", OPTION_TEXT},
     {"max-value-bytes", "1MiB", "refuse larger values", OPTION_BYTES},
@@ -189,6 +194,8 @@ static const struct option_row CHANGE_OPTIONS[] = {
     {"min-in-sync-replicas", "N", "replicas that must be in sync for a write", OPTION_NUMBER},
     {"acks", "all|leader|none",
      "replicas that store a write before it succeeds;\nall: those that are in sync", OPTION_CHOICE},
+    {"durability", "always|interval",
+     "interval: faster, but a power failure of\nall replicas loses the last 100 ms", OPTION_CHOICE},
     {"ttl", "24h|none", "for items written from now on", OPTION_TTL},
     {"add-index", "NAME:TYPE[:PATH]", "built while the table stays in use; repeatable",
      OPTION_TEXT},

@@ -232,6 +232,9 @@ struct kvs_persistence_ops {
     /* Whether appends have begun to use the reserved space. While it is being asked, the plugin
      * finds out by itself when there is room again. Called on any loop. May be NULL. */
     uint32_t (*is_full)(void *self);
+    /* Like append, but cb may be called as soon as the batch survives the end of the process. It
+     * becomes durable soon, at the latest with any later append or snapshot. May be NULL. */
+    int (*append_unsynced)(void *self, struct kvs_append *append);
 };
 
 #endif

@@ -381,8 +381,9 @@ void table_spec(const struct world *w, const char *name, const char *more, char 
 
     (void)snprintf(text, size,
                    "{\"name\":\"%s\",\"partitions\":2,\"replication_factor\":%u,"
-                   "\"min_in_sync_replicas\":%u%s}",
-                   name, factor, factor > 1 ? 2 : 1, more);
+                   "\"min_in_sync_replicas\":%u%s%s}",
+                   name, factor, factor > 1 ? 2 : 1, more,
+                   w->conf->interval ? ",\"durability\":\"interval\"" : "");
 }
 
 static void make_tables(struct load *load)

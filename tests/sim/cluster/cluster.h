@@ -48,6 +48,7 @@ struct conf {
     uint64_t without;    /* a bit for each trouble in the list that is left out */
     uint32_t operators;  /* use all actions of operator.c, not only the harmless ones */
     uint32_t changes;    /* clients also wait for changes */
+    uint32_t interval;   /* tables have durability: interval; only one storage node loses power */
     uint32_t procedures; /* clients also run a procedure */
     uint32_t lasting;    /* faults stay (lasting.c) */
     uint32_t verbose;    /* 1: print events; 2: also every call */

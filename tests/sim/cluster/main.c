@@ -22,6 +22,7 @@ static const char USAGE[] =
     "  --operators    people also change min ISR and sessions, cancel moves, remove servers\n"
     "  --changes      clients also wait for changes, and follow them\n"
     "  --procedures   clients also move amounts between items, with a procedure\n"
+    "  --interval     tables do not wait for the disks; only one storage server loses power\n"
     "  --lasting      faults stay, and the cluster must serve and report them meanwhile\n"
     "  --twice        run each seed two times: the digests must be equal\n"
     "  --must-fail    succeed if a seed fails: for plugins that break a rule\n"
@@ -241,6 +242,7 @@ enum {
     OPERATORS,
     CHANGES,
     PROCEDURES,
+    INTERVAL,
     LASTING,
     TWICE,
     MUST_FAIL,
@@ -257,6 +259,7 @@ static const struct option OPTIONS[] = {
     {"seconds", required_argument, NULL, SECONDS},
     {"operators", no_argument, NULL, OPERATORS},
     {"changes", no_argument, NULL, CHANGES},
+    {"interval", no_argument, NULL, INTERVAL},
     {"procedures", no_argument, NULL, PROCEDURES},
     {"lasting", no_argument, NULL, LASTING},
     {"twice", no_argument, NULL, TWICE},
@@ -292,6 +295,9 @@ int main(int argc, char **argv)
             break;
         case CHANGES:
             conf.changes = 1;
+            break;
+        case INTERVAL:
+            conf.interval = 1;
             break;
         case PROCEDURES:
             conf.procedures = 1;

@@ -62,7 +62,8 @@ static void add_storage(struct node *n)
 {
     static const char *const NONE[] = {NULL};
     /* Small, so that files are rolled, recycled and deleted within seconds. */
-    static const char *const WAL[] = {"segment_size", "64KiB", "snapshot_interval", "5s", NULL};
+    static const char *const WAL[] = {
+        "segment_size", "64KiB", "snapshot_interval", "5s", "sync_interval", "2s", NULL};
     char quorum[NODE_MAX * sizeof n->address] = "";
     /* In every second seed, each transfer is a long call with a batch for each record. */
     const char *const turn =

@@ -69,6 +69,9 @@ uint32_t trouble_draw(const struct conf *conf, uint64_t seed, struct trouble lis
         uint32_t first = KINDS[t.kind].storage_only ? conf->metadata_count : 0;
 
         t.node = first + (uint32_t)world_random(&dice, nodes - first);
+        if (conf->interval && t.kind <= TROUBLE_WIPE && t.node >= conf->metadata_count) {
+            t.node = conf->metadata_count; /* then nothing may be lost */
+        }
         t.other = (t.node + 1 + (uint32_t)world_random(&dice, nodes - 1)) % nodes;
         t.for_ms = 100 + world_random(&dice, KINDS[t.kind].for_ms_max + 1);
         t.for_ms = at_ms + t.for_ms > end_ms ? end_ms - at_ms : t.for_ms;

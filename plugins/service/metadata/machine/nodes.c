@@ -30,9 +30,13 @@ static int endpoints_read(const json_t *list, struct meta_endpoint *ret_list, ui
     return 0;
 }
 
+/* R8: of which tables a node may have lost writes that it has confirmed. */
+enum doubt { DOUBT_NONE, DOUBT_UNSYNCED, DOUBT_ALL };
+
 /* Updates every partition that has a replica on the node, and applies the rules that follow.
- * `leave`: the session has ended; `distrust` and `disk_gone`: see R8. */
-static void node_settle(struct meta_work *w, uint32_t slot, int leave, int distrust, int disk_gone)
+ * `leave`: the session has ended; `doubt` and `disk_gone`: see R8. */
+static void node_settle(struct meta_work *w, uint32_t slot, int leave, enum doubt doubt,
+                        int disk_gone)
 {
     struct meta_state *s = w->s;
 
@@ -57,7 +61,8 @@ static void node_settle(struct meta_work *w, uint32_t slot, int leave, int distr
                     p->leader_epoch = epoch_after(w, p->leader_epoch);
                 }
             }
-            if (distrust || disk_gone) {
+            if (doubt == DOUBT_ALL || (doubt == DOUBT_UNSYNCED && t->spec.syncs_later) ||
+                disk_gone) {
                 partition_distrust(p, slot, disk_gone);
                 /* R8: it can be elected only if no other replica can have more. */
                 KVS_ASSERT(s->host, !state_slot_in(p->isr, p->isr_count, slot));
@@ -73,7 +78,7 @@ static void node_settle(struct meta_work *w, uint32_t slot, int leave, int distr
 
 struct registration {
     struct meta_node fresh;
-    uint64_t clean_epoch, takeover, level, stays_out;
+    uint64_t clean_epoch, takeover, level, stays_out, crashed;
     /* The command comes from a leader of release f57b77b, which checks that the old process has
      * ended. */
     uint32_t plain;
@@ -94,6 +99,7 @@ static int registration_read(struct meta_work *w, const json_t *cmd, struct regi
         command_u64(cmd, "takeover", 1, &r->takeover) != 0 ||
         command_u64(cmd, "level", UINT32_MAX, &r->level) != 0 ||
         (w->level >= META_LEVEL_TOUGH && command_u64(cmd, "stays_out", 1, &r->stays_out) != 0) ||
+        (w->level >= META_LEVEL_TOUGH && command_u64(cmd, "crashed", 1, &r->crashed) != 0) ||
         endpoints_read(json_object_get(cmd, "endpoints"), n->endpoints, &n->endpoint_count) != 0) {
         return KVS_EINVAL;
     }
@@ -173,7 +179,7 @@ static int shows_all(const json_t *cmd, const struct meta_node *n, uint64_t clea
 }
 
 /* {"op":"node.register","id","rack","incarnation":hex,"endpoints":[..],"clean_epoch":n?,
- *  "tried":[hex..]?,"disk":hex?,"takeover":0|1?,"level":n?,"stays_out":0|1?}
+ *  "tried":[hex..]?,"disk":hex?,"takeover":0|1?,"level":n?,"stays_out":0|1?,"crashed":0|1?}
  *
  * R9: another process may take the place of the node only after the former one was fenced, unless
  * the former one is known to have ended (takeover). The same process may register again, and after
@@ -183,7 +189,8 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     struct meta_state *s = w->s;
     struct registration r;
     struct meta_node *n;
-    int restart, unclean, disk_gone, rc = registration_read(w, cmd, &r);
+    enum doubt doubt;
+    int restart, disk_gone, rc = registration_read(w, cmd, &r);
     uint32_t slot;
 
     if (rc != 0) {
@@ -207,7 +214,10 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     if (n->state != NODE_FENCED && !r.takeover && !r.plain) {
         return KVS_EBUSY;
     }
-    unclean = restart && !r.plain && !shows_all(cmd, n, r.clean_epoch);
+    doubt = !restart || r.plain                 ? DOUBT_NONE
+            : !shows_all(cmd, n, r.clean_epoch) ? DOUBT_ALL
+            : r.crashed                         ? DOUBT_UNSYNCED
+                                                : DOUBT_NONE;
     disk_gone = n->disk != 0 && r.fresh.disk != 0 && n->disk != r.fresh.disk;
     if (r.fresh.disk == 0) {
         r.fresh.disk = n->disk;
@@ -222,7 +232,7 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     if (restart && w->level >= META_LEVEL_EDGES) { /* R17: tables may be missing from this state */
         s->dropped_epoch = epoch_after(w, s->dropped_epoch) - 1;
     }
-    node_settle(w, slot, restart, unclean, disk_gone);
+    node_settle(w, slot, restart, doubt, disk_gone);
     *ret_epoch = n->node_epoch;
     return 0;
 }
@@ -263,7 +273,7 @@ int node_fence(struct meta_work *w, const json_t *cmd)
         return COMMAND_NO_EFFECT;
     }
     n->state = NODE_FENCED;
-    node_settle(w, slot, 1, failed != 0, 0);
+    node_settle(w, slot, 1, failed != 0 ? DOUBT_ALL : DOUBT_NONE, 0);
     return 0;
 }
 
@@ -274,7 +284,7 @@ void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain)
     n->drain = drain;
     if (n->state != NODE_FENCED) {
         n->state = drain != 0 ? NODE_DRAINING : NODE_ACTIVE;
-        node_settle(w, slot, 0, 0, 0);
+        node_settle(w, slot, 0, DOUBT_NONE, 0);
     }
 }
 

@@ -132,7 +132,8 @@ struct meta_spec {
     uint64_t max_items; /* of the table; 0: none */
     uint64_t max_bytes; /* of keys and values of the table; 0: none */
     uint64_t split_above_bytes;
-    uint32_t evicts; /* when_full is "evict" */
+    uint32_t syncs_later; /* durability is "interval" */
+    uint32_t evicts;      /* when_full is "evict" */
     uint32_t index_count;
     uint32_t unclean_recovery; /* enum meta_recovery (R7) */
     struct meta_index indexes[KVS_INDEX_COUNT_MAX];

@@ -41,7 +41,10 @@
               WORD, unclean_recovery, WORDS("manual", "balanced", "proactive"))                    \
     ALTERABLE(split_above_bytes, "integer|string (a longer Redis string is kept in pieces once "   \
                                  "a part of it is changed. Default: 16MiB)",                       \
-              COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .level = META_LEVEL_TOUGH)
+              COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .level = META_LEVEL_TOUGH) \
+    ALTERABLE(durability, "'always'|'interval' (interval: writes do not wait for the disks. "      \
+                          "Default: always)",                                                      \
+              WORD, syncs_later, WORDS("always", "interval"), .level = META_LEVEL_TOUGH)
 /* clang-format on */
 
 #endif

@@ -352,11 +352,13 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                .body_size_max = KVS_PROCEDURE_INPUT_MAX,
                .summary = "Run a procedure that may only read"),
     KVS_METHOD("procedures.prepare", PUT, "/v1/tables/{table}/procedures/{procedure}", OPERATOR,
-               procedures_prepare, .flags = KVS_METHOD_WRITE, KVS_PARAMS(PREPARE_PARAMS),
+               procedures_prepare, .flags = KVS_METHOD_WRITE | KVS_METHOD_BODY_OPTIONAL,
+               .body_types = "*", .body_size_max = 65536, KVS_PARAMS(PREPARE_PARAMS),
                KVS_ANSWERS(PREPARE_ANSWERS),
                .summary = "Create a table for a procedure, unless it exists",
                .help = "The new table has one partition, and takes values of the largest size. "
-                       "Unlike tables.create, every storage server has this method."),
+                       "A JSON body may have other settings of tables.create. Unlike that, every "
+                       "storage server has this method."),
     KVS_METHOD("backup.begin", POST, "/v1/tables/{table}/backup", VIEWER, backup_begin,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(BACKUP_PARAMS), KVS_ANSWERS(BACKUP_ANSWERS),
                .summary = "Back up a table, or start a backup of a partition",

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * The methods for procedures; see api.h and kvs/procedure.h. */
+#include <stdlib.h>
+
 #include "api/api.h"
 #include "transaction.h"
 
@@ -255,21 +257,43 @@ static void on_created(struct retried_call *e)
     kvs_complete(e->svc->host, req);
 }
 
+static void spec_write(struct kvs_buf *b, struct kvs_slice name, json_t *settings)
+{
+    char *text = NULL;
+
+    if (json_object_update_missing_new(
+            settings, json_pack("{s:i}", "max_value_bytes", (int)KVS_VALUE_SIZE_MAX)) == 0 &&
+        json_object_update_new(
+            settings, json_pack("{s:i, s:s%}", "partitions", 1, "name", name.ptr, name.len)) == 0) {
+        text = json_dumps(settings, JSON_COMPACT);
+    }
+    kvs_buf_append_str(b, text == NULL ? "" : text);
+    b->failed |= text == NULL;
+    free(text);
+}
+
 void procedures_prepare(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
     struct procedure procedure;
     struct preparation *prep;
     struct kvs_buf spec;
+    json_t *settings;
 
     if (!find_procedure(s, req, &procedure)) {
         kvs_complete(s->host, req);
         return;
     }
+    settings =
+        req->body.len == 0 ? json_object() : json_loadb(req->body.ptr, req->body.len, 0, NULL);
+    if (!json_is_object(settings)) {
+        json_decref(settings);
+        answer_malformed(s, req, "the body must be a JSON object with settings of the table");
+        return;
+    }
     kvs_buf_init(&spec, s->host, &output_memory);
-    kvs_buf_printf(&spec, "{\"partitions\":1,\"max_value_bytes\":%u,\"name\":", KVS_VALUE_SIZE_MAX);
-    kvs_json_str(&spec, kvs_arg(req, CALL_TABLE));
-    kvs_buf_append_str(&spec, "}");
+    spec_write(&spec, kvs_arg(req, CALL_TABLE), settings);
+    json_decref(settings);
     prep = kvs_arena_xcalloc(&req->arena, sizeof *prep);
     prep->req = req;
     prep->creation = (struct retried_call){.call = {.method = "tables.create",

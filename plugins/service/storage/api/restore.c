@@ -134,7 +134,8 @@ static json_t *spec_of(const json_t *table, const char *name, uint64_t replicas)
 {
     static const char *const MEMBERS[] = {
         "partitions", "replication_factor", "min_in_sync_replicas", "acks",    "ttl",
-        "index",      "compression",        "unclean_recovery",     "indexes", "split_above_bytes"};
+        "index",      "compression",        "unclean_recovery",     "indexes", "split_above_bytes",
+        "durability"};
     json_t *spec = json_object(), *v;
     size_t i;
 

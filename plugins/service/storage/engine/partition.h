@@ -61,6 +61,7 @@ struct table_limits {
     uint64_t max_items;     /* limit of one partition; 0: none */
     uint64_t max_bytes;     /* limit for keys and values of one partition; 0: none */
     uint64_t split_above;   /* see kvs_txn */
+    uint32_t syncs_later;   /* its batches count as stored before they are synced */
     uint32_t evicts;        /* items are removed to stay within these limits; see evict.c */
     uint32_t feature_level; /* see kvs_txn */
 };

@@ -509,6 +509,7 @@ void session_recall(struct storage *s, uint32_t clean_shutdown)
     uint32_t first;
 
     note_get(s, clean_shutdown);
+    s->has_crashed = !clean_shutdown || s->tried_count > 0;
     first = s->tried_count == KVS_ARRAY_COUNT(s->tried); /* if the list is full, drop the oldest */
     memcpy(tried, s->tried + first, (s->tried_count - first) * sizeof *tried);
     tried[s->tried_count - first] = s->incarnation;
@@ -660,12 +661,12 @@ static void enrol(struct storage *s)
         (void)json_array_append_new(tried, hex(s->tried[i]));
     }
     if (session_ask(s, "nodes.register",
-                    json_pack("{s:s, s:s, s:o, s:o, s:I, s:o, s:s, s:s, s:i, s:b}", "id",
+                    json_pack("{s:s, s:s, s:o, s:o, s:I, s:o, s:s, s:s, s:i, s:b, s:b}", "id",
                               s->host->node_id, "rack", s->host->rack, "incarnation",
                               hex(s->incarnation), "endpoints", list, "clean_epoch",
                               (json_int_t)s->clean_epoch, "tried", tried, "disk", s->disk,
                               "cluster_id", s->cluster_id, "level", (int)KVS_FEATURE_LEVEL,
-                              "rejoin", (int)s->conf->rejoin),
+                              "rejoin", (int)s->conf->rejoin, "crashed", (int)s->has_crashed),
                     on_registered) != 0) {
         s->registering = 0;
         session_begin_soon(s, STORAGE_RETRY_MS);
