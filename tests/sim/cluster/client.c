@@ -371,8 +371,12 @@ static void think(struct client *c)
 static void on_made(struct exchange *x, int rc)
 {
     struct load *load = x->arg;
+    struct kvs_problem_seen problem = {0};
 
-    load->made += rc == 0 && (x->status == 201 || x->status == 409);
+    if (rc == 0 && x->status == 409) {
+        kvs_problem_read(x->reply, &problem);
+    }
+    load->made += rc == 0 && (x->status == 201 || strcmp(problem.code, "already_exists") == 0);
 }
 
 void table_spec(const struct world *w, const char *name, const char *more, char *text, size_t size)

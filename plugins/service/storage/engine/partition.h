@@ -332,6 +332,8 @@ void partition_follow(struct partition *p, uint32_t epoch);
 void partition_idle(struct partition *p);
 
 uint64_t partition_leo(const struct partition *p);
+/* R19: whether this offset lies between the batches of a unit that is not committed. */
+int partition_within_unit(const struct partition *p, uint64_t offset);
 uint64_t partition_hw(const struct partition *p);
 /* Followers may get the records below this offset: those passed to the journal or, if the disk was
  * full recently, only the durable ones. */

@@ -62,6 +62,22 @@ uint64_t unit_begin(const struct partition *p, uint64_t offset)
     return offset;
 }
 
+int partition_within_unit(const struct partition *p, uint64_t offset)
+{
+    return unit_begin(p, offset) < offset;
+}
+
+uint64_t units_reach(struct partition *p, uint64_t offset)
+{
+    uint64_t begin = unit_begin(p, offset);
+
+    if (begin < offset && offset != p->unit_reached) {
+        p->unit_reached = offset;
+        p->unit_moved_ns = kvs_mono_ns(p->host);
+    }
+    return begin;
+}
+
 void units_committed(struct partition *p)
 {
     for (struct unit **at = &p->units; *at != NULL;) {

@@ -373,6 +373,9 @@ void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64
         r->moved_ns = now;
         r->upkeeps = 0;
     }
+    if (offset > r->match && partition_within_unit(part->partition, offset)) {
+        r->caught_up_ns = now; /* R19: a large unit may take longer than the lag allows */
+    }
     r->node_epoch = node_epoch;
     r->match = offset;
     r->is_full = is_full;
