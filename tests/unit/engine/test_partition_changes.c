@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "following.h"
 #include "partition_world.h"
 
 #define OPS      4u

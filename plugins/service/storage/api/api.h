@@ -4,6 +4,7 @@
 #ifndef STORAGE_API_H
 #define STORAGE_API_H
 
+#include "following.h"
 #include "reach/reach.h"
 
 /* ---- render.c -------------------------------------------------------------------------------- */

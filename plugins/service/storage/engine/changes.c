@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Returns the committed changes of a partition to clients; see the section "following" in
- * partition.h.
+ * Returns the committed changes of a partition to clients; see following.h.
  *
  * Changes are read from the batches of the log, which are the same on every replica. Recent batches
  * are in memory; older ones have to be read from the journal by the caller. A batch is only read
@@ -11,6 +10,7 @@
  * log and the items: it first returns the changes of items that were already copied. When there are
  * none left, it returns the next items. So the client misses no deletes, and never sees an older
  * version after a newer one. */
+#include "following.h"
 #include "partition_private.h"
 
 /* How long recent batches are kept after a client has read them: a minute, in calls of

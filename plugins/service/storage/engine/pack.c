@@ -26,7 +26,8 @@ static void look_at(void *step, void *entry)
 
     s->seen++;
     if ((it->flags & (ITEM_PACKED | ITEM_TOMBSTONE)) == ITEM_PACKED && it->offset < s->p->purged &&
-        !it->is_spared && s->count < STEP_MAX && slabs_is_leaving(s->p->slabs, it)) {
+        !it->is_spared && s->count < STEP_MAX &&
+        slabs_is_leaving(s->p->slabs, it, item_own_size(it))) {
         it->is_spared = 1; /* a scan may visit it twice */
         s->items[s->count++] = it;
     }
@@ -71,7 +72,7 @@ static void move(struct partition *p, struct item *it)
         p->conf.ordered->get(p->expiry, item_expiry_key(it)) == it) {
         (void)p->conf.ordered->put(p->expiry, copy, &old);
     }
-    slabs_free(p->slabs, it);
+    slabs_free(p->slabs, it, item_own_size(it));
 }
 
 static int is_due(struct partition *p)

@@ -13,6 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "following.h"
 #include "replica/replica.h"
 #include "replica/wire.h"
 

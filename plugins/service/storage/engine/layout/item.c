@@ -121,7 +121,7 @@ static struct shared_value *shared_take(const struct kvs_host *host, const struc
 static void own_free(const struct kvs_host *host, struct slabs *slabs, struct item *it)
 {
     if ((it->flags & ITEM_PACKED) != 0) {
-        slabs_free(slabs, it);
+        slabs_free(slabs, it, item_own_size(it));
     } else {
         kvs_free(host, &storage_items, it, item_own_size(it));
     }

@@ -4,7 +4,8 @@
  *
  * Slabs are grouped by the number of blocks that fit into them. For each number, there is a list of
  * the slabs that have free blocks. Full slabs are not in any list: they are found from the address
- * of a block, because pages are aligned to their size. */
+ * of a block, because pages are aligned to their size. A wide slab is not aligned, so each of its
+ * blocks follows its distance from the beginning. */
 #include "slab.h"
 
 #ifdef __SANITIZE_ADDRESS__
@@ -14,8 +15,12 @@
 #define ASAN_UNPOISON_MEMORY_REGION(at, size) ((void)(at), (void)(size))
 #endif
 
-#define ROOM      (KVS_PAGE_SIZE - sizeof(struct slab))
-#define COUNT_MAX ((KVS_PAGE_SIZE - 32u) / 24u)
+#define ROOM       (KVS_PAGE_SIZE - sizeof(struct slab))
+#define COUNT_MAX  ((KVS_PAGE_SIZE - 32u) / 24u)
+#define WIDE_SIZE  (64u << 10)
+#define WIDE_ROOM  (WIDE_SIZE - sizeof(struct slab))
+#define LINK_SIZE  sizeof(uint32_t)
+#define KIND_COUNT (COUNT_MAX + 1 + WIDE_SIZE / SLAB_BLOCK_MAX)
 
 struct slab {
     struct slab *next, *prev; /* list of slabs with the same count that have free blocks */
@@ -26,7 +31,8 @@ struct slab {
      * the next. */
     uint16_t free;
     uint16_t is_leaving; /* it is being emptied, and is in no list */
-    uint16_t reserved[2];
+    uint16_t kind;       /* its list: the count, plus COUNT_MAX if it is wide */
+    uint16_t reserved;
 };
 
 KVS_STATIC_ASSERT(sizeof(struct slab) == 32, "COUNT_MAX");
@@ -35,9 +41,10 @@ struct slabs {
     const struct kvs_host *host;
     const struct kvs_mem_tag *tag;
     uint64_t size, waste;
-    struct slab *open[COUNT_MAX + 1]; /* slabs with free blocks, by count */
+    uint32_t has_wide;
+    struct slab *open[KIND_COUNT]; /* slabs with free blocks, by kind */
     /* Blocks allocated elsewhere so far; a slab is created when there are enough to fill one. */
-    uint8_t asked[COUNT_MAX + 1];
+    uint8_t asked[KIND_COUNT];
 };
 
 struct slabs *slabs_new(const struct kvs_host *host, const struct kvs_mem_tag *tag)
@@ -61,62 +68,115 @@ void slabs_end(struct slabs *s)
 static void list_add(struct slabs *s, struct slab *slab)
 {
     slab->prev = NULL;
-    slab->next = s->open[slab->count];
+    slab->next = s->open[slab->kind];
     if (slab->next != NULL) {
         slab->next->prev = slab;
     }
-    s->open[slab->count] = slab;
+    s->open[slab->kind] = slab;
 }
 
 static void list_remove(struct slabs *s, struct slab *slab)
 {
-    *(slab->prev != NULL ? &slab->prev->next : &s->open[slab->count]) = slab->next;
+    *(slab->prev != NULL ? &slab->prev->next : &s->open[slab->kind]) = slab->next;
     if (slab->next != NULL) {
         slab->next->prev = slab->prev;
     }
 }
 
-static struct slab *slab_new(struct slabs *s, uint32_t count)
+static size_t size_of_kind(uint32_t kind)
 {
-    struct slab *slab = kvs_alloc(s->host, s->tag, KVS_PAGE_SIZE);
+    return kind > COUNT_MAX ? WIDE_SIZE : KVS_PAGE_SIZE;
+}
+
+static uint32_t count_of_kind(uint32_t kind)
+{
+    return kind > COUNT_MAX ? kind - COUNT_MAX : kind;
+}
+
+/* 0: blocks of this size have no slabs. */
+static uint32_t kind_of(const struct slabs *s, size_t size)
+{
+    size_t aligned = (size + SLAB_ALIGN - 1) & ~(size_t)(SLAB_ALIGN - 1);
+    uint32_t count, step = 1;
+
+    if (size <= SLAB_BLOCK_MAX) {
+        return ROOM / aligned > COUNT_MAX ? 0 : (uint32_t)(ROOM / aligned);
+    }
+    count = (uint32_t)(WIDE_ROOM / (LINK_SIZE + aligned));
+    while (count / step >= 32) { /* few kinds, since each has a slab that is not full */
+        step *= 2;
+    }
+    return s->has_wide && count >= 7 ? COUNT_MAX + count / step * step : 0;
+}
+
+static struct slab *slab_of(const void *block, size_t size)
+{
+    uint32_t place = (uintptr_t)block % KVS_PAGE_SIZE;
+
+    if (size > SLAB_BLOCK_MAX) {
+        memcpy(&place, (const char *)block - LINK_SIZE, LINK_SIZE);
+    }
+    return (struct slab *)((uintptr_t)block - place);
+}
+
+static struct slab *slab_new(struct slabs *s, uint32_t kind)
+{
+    size_t size = size_of_kind(kind), count = count_of_kind(kind);
+    struct slab *slab = kvs_alloc(s->host, s->tag, size);
 
     if (slab != NULL) {
-        KVS_ASSERT(s->host, (uintptr_t)slab % KVS_PAGE_SIZE == 0);
-        *slab = (struct slab){.count = (uint16_t)count,
-                              .size = (uint16_t)(ROOM / count & ~(size_t)(SLAB_ALIGN - 1))};
-        ASAN_POISON_MEMORY_REGION(slab + 1, ROOM);
+        KVS_ASSERT(s->host, kind > COUNT_MAX || (uintptr_t)slab % KVS_PAGE_SIZE == 0);
+        *slab = (struct slab){
+            .count = (uint16_t)count,
+            .kind = (uint16_t)kind,
+            .size = (uint16_t)((size - sizeof *slab) / count & ~(size_t)(SLAB_ALIGN - 1))};
+        ASAN_POISON_MEMORY_REGION(slab + 1, size - sizeof *slab);
         list_add(s, slab);
-        s->size += KVS_PAGE_SIZE;
+        s->size += size;
         s->waste += (uint64_t)slab->count * slab->size;
     }
     return slab;
 }
 
+void slabs_widen(struct slabs *s)
+{
+    s->has_wide = 1;
+}
+
+static char *block_fresh(struct slab *slab)
+{
+    char *block = (char *)(slab + 1) + (size_t)slab->fresh++ * slab->size;
+    uint32_t place = (uint32_t)(block + LINK_SIZE - (char *)slab);
+
+    if (slab->kind <= COUNT_MAX) {
+        return block;
+    }
+    ASAN_UNPOISON_MEMORY_REGION(block, LINK_SIZE);
+    memcpy(block, &place, LINK_SIZE);
+    return block + LINK_SIZE;
+}
+
 void *slabs_alloc(struct slabs *s, size_t size)
 {
-    size_t aligned = (size + SLAB_ALIGN - 1) & ~(size_t)(SLAB_ALIGN - 1);
-    uint32_t count = size > SLAB_BLOCK_MAX ? 0 : (uint32_t)(ROOM / aligned);
+    uint32_t kind = kind_of(s, size);
     struct slab *slab;
     char *block;
 
-    if (count == 0 || count > COUNT_MAX) {
+    if (kind == 0) {
         return NULL;
     }
-    if (s->asked[count] < count) {
-        s->asked[count]++;
+    if (s->asked[kind] < count_of_kind(kind)) {
+        s->asked[kind]++;
         return NULL;
     }
-    slab = s->open[count] != NULL ? s->open[count] : slab_new(s, count);
+    slab = s->open[kind] != NULL ? s->open[kind] : slab_new(s, kind);
     if (slab == NULL) {
         return NULL;
     }
+    block = slab->free != 0 ? (char *)slab + slab->free : block_fresh(slab);
+    ASAN_UNPOISON_MEMORY_REGION(block, size);
     if (slab->free != 0) {
-        block = (char *)slab + slab->free;
-        ASAN_UNPOISON_MEMORY_REGION(block, size);
         memcpy(&slab->free, block, sizeof slab->free);
-    } else {
-        block = (char *)(slab + 1) + (size_t)slab->fresh++ * slab->size;
-        ASAN_UNPOISON_MEMORY_REGION(block, size);
     }
     s->waste -= slab->size;
     if (++slab->used == slab->count) {
@@ -125,33 +185,34 @@ void *slabs_alloc(struct slabs *s, size_t size)
     return block;
 }
 
-void slabs_free(struct slabs *s, void *block)
+void slabs_free(struct slabs *s, void *block, size_t size)
 {
-    uintptr_t place = (uintptr_t)block % KVS_PAGE_SIZE;
-    struct slab *slab = (struct slab *)(void *)((char *)block - place);
+    struct slab *slab = slab_of(block, size);
 
     if (slab->used == slab->count) {
         list_add(s, slab);
     }
     s->waste += slab->size;
     if (--slab->used == 0) {
+        size_t all = size_of_kind(slab->kind);
+
         if (!slab->is_leaving) {
             list_remove(s, slab);
         }
-        s->size -= KVS_PAGE_SIZE;
+        s->size -= all;
         s->waste -= (uint64_t)slab->count * slab->size;
-        ASAN_UNPOISON_MEMORY_REGION(slab, KVS_PAGE_SIZE);
-        kvs_free(s->host, s->tag, slab, KVS_PAGE_SIZE);
+        ASAN_UNPOISON_MEMORY_REGION(slab, all);
+        kvs_free(s->host, s->tag, slab, all);
         return;
     }
     memcpy(block, &slab->free, sizeof slab->free);
-    slab->free = (uint16_t)place;
-    ASAN_POISON_MEMORY_REGION(block, slab->size);
+    slab->free = (uint16_t)((char *)block - (char *)slab);
+    ASAN_POISON_MEMORY_REGION(block, size);
 }
 
-int slabs_is_leaving(struct slabs *s, const void *block)
+int slabs_is_leaving(struct slabs *s, const void *block, size_t size)
 {
-    struct slab *slab = (struct slab *)((uintptr_t)block / KVS_PAGE_SIZE * KVS_PAGE_SIZE);
+    struct slab *slab = slab_of(block, size);
 
     /* The first slab of a list is the one that is being filled. */
     if (!slab->is_leaving && slab->used * 8u < slab->count * 7u && slab->prev != NULL) {

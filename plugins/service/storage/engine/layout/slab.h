@@ -10,19 +10,21 @@
 
 #include "kvs/host.h"
 
-#define SLAB_BLOCK_MAX 504u /* for larger blocks a general allocator is as good */
+#define SLAB_BLOCK_MAX 504u /* larger blocks, up to 9 KiB, need a wide slab */
 #define SLAB_ALIGN     4u   /* alignment of blocks */
 
 struct slabs;
 
 /* Returns NULL if out of memory. */
 struct slabs *slabs_new(const struct kvs_host *host, const struct kvs_mem_tag *tag);
+/* Allows wide slabs. They cost up to a few MiB, but can be emptied like the others. */
+void slabs_widen(struct slabs *s);
 /* Returns NULL if the block should be allocated elsewhere: it is too large, there are not enough of
  * this size to fill a slab, or there is no memory. */
 void *slabs_alloc(struct slabs *s, size_t size);
-void slabs_free(struct slabs *s, void *block);
+void slabs_free(struct slabs *s, void *block, size_t size);
 /* Whether the slab of this block should be emptied. Such a slab hands out no more blocks. */
-int slabs_is_leaving(struct slabs *s, const void *block);
+int slabs_is_leaving(struct slabs *s, const void *block, size_t size);
 /* The bytes of all slabs, and of their unused blocks. */
 uint64_t slabs_size(const struct slabs *s);
 uint64_t slabs_waste(const struct slabs *s);
