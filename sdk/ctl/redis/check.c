@@ -6,7 +6,7 @@
 
 #include "redis/move.h"
 
-#define ITEM_BYTES   56u /* what kvs needs for an item, besides its key and value */
+#define ITEM_BYTES   46u /* what kvs needs for an item, besides its key and value */
 #define PART_BYTES   20u /* the key of a part, besides its name */
 #define HEAD_MEMBERS 128u
 #define HEAD_BYTES   1024u

@@ -82,6 +82,7 @@ static uint32_t file_read(struct move *m, FILE *file, const char *path, const ch
     }
     progress_begin(&m->progress, subject, "keys", m->progress.done);
     m->tally = (struct tally){0};
+    (void)json_object_clear(m->named);
     if (fseek(file, 0, SEEK_SET) != 0 || !rdb_read(&r)) {
         trouble_set(&m->trouble, REFUSED, "%s: %s%s", path, r.wrong,
                     m->sink == NULL ? ". Nothing was written" : "");

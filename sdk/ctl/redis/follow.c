@@ -282,7 +282,6 @@ void follow(struct move *m)
     (void)sigaction(SIGUSR1, &(struct sigaction){.sa_handler = on_switch, .sa_flags = SA_RESTART},
                     NULL);
     m->follower = &f;
-    m->named = json_object();
     marks_begin(&f.marks, m->source);
     f.unnamed = count_unnamed(m->source);
     f.unnamed.is_unknown = 0;

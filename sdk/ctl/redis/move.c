@@ -124,7 +124,10 @@ void move_warn(struct move *m, const struct key *key, const char *text)
         key_describe(&b, key);
     }
     kvs_buf_printf(&b, "%s%s", key == NULL ? "" : " ", text);
-    if (m->named == NULL || json_object_getn(m->named, b.ptr, b.len) == NULL) {
+    if (json_object_getn(m->named, b.ptr, b.len) == NULL) {
+        if (m->follower == NULL) { /* no earlier key comes again */
+            (void)json_object_clear(m->named);
+        }
         live(m->ctl, "");
         (void)fprintf(stderr, "warning: %.*s\n", (int)b.len, b.ptr);
         (void)json_object_setn_new_nocheck(m->named, b.ptr, b.len, json_null());
@@ -327,6 +330,7 @@ struct move *move_open(struct ctl *ctl, const char *source, const char *target)
 
     m->gate = (struct sink){gate_begin, gate_part, gate_lose, gate_end};
     m->trouble.ctl = m->ctl = ctl;
+    m->named = json_object();
     m->pattern = option_text(ctl, "match");
     for (size_t at = 0; (text = option_next(ctl, "db", &at)) != NULL;) {
         take_routes(m, kvs_slice_str(text));

@@ -62,7 +62,7 @@ struct move {
     enum { KEY_OPEN, KEY_IGNORED, KEY_EXPIRED, KEY_REFUSED } state;
     uint32_t key_losses;
     int has_begun; /* the sink has it */
-    json_t *named; /* while following: the losses that were printed */
+    json_t *named; /* warnings that must not be repeated */
 };
 
 /* ---- move.c ---------------------------------------------------------------------------------- */

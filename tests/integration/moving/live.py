@@ -112,6 +112,32 @@ def following():
     followed(redis, kvs, [redis.url], lambda: redis.c("SWAPDB", 0, 11), lambda: redis.c("FLUSHDB"), lambda: restart(redis))
 
 
+def crashes():
+    """kvs is killed within large keys, so batches with an unknown outcome are sent again."""
+    redis = Redis()
+    for db, command in ((0, "'rpush', 'k', i"), (11, "'xadd', 'k', '*', 'a', i")):
+        redis.c.pipeline([("SELECT", db), ("EVAL", f"for i = 1, 60000 do redis.call({command}) end", 0)])
+    kvs.ctl("copy", Redis().url, "--db", "0,11", "--replace")
+    copy = subprocess.Popen(kvs.words("copy", redis.url), stdout=subprocess.DEVNULL)
+    for db, length in ((0, "LLEN"), (11, "XLEN")):
+        c = connect(kvs.port)
+        until(lambda c=c, db=db, length=length: copy.poll() is not None or c.pipeline([("SELECT", db), (length, "k")])[1], "it has begun")
+        kvs.kill()
+        kvs.start()
+    check(copy.wait() == 0, "the copy has failed")
+    kvs.ctl("verify", redis.url)
+
+
+def unfit_targets():
+    redis = Redis()
+    redis.c("EVAL", "for i = 1, 3000 do redis.call('set', i, string.rep('x', 1000)) end", 0)
+    for db, settings, says in ((5, '"max_items": 100, "when_full": "evict"', "has evicted keys"), (6, '"max_items": 100', "OOM"),
+                               (7, '"max_value_bytes": 500', "max_value_bytes")):
+        kvs.ask("POST", "/v1/tables", f'{{"name": "redis-{db}", "partitions": 1, {settings}}}', [("Content-Type", "application/json")])
+        kvs.ctl("copy", redis.url, "--db", f"0={db}", status=1, says=says)
+        kvs.ask("DELETE", f"/v1/tables/redis-{db}")
+
+
 def checks():
     redis = Redis()
     samples.fill(redis, samples.small)
@@ -128,7 +154,7 @@ def checks():
 
 
 kvs = Kvs()
-for case in (both_ways, access, following, checks):
+for case in (both_ways, access, following, crashes, unfit_targets, checks):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 kvs.stop()
