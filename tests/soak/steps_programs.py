@@ -113,6 +113,17 @@ def restore_database(w: World, rng: Random) -> None:
     delete(w, "redis-2")
 
 
+@step(World.is_upgraded, lambda w: w.collections)
+def copy_through_file(w: World, rng: Random) -> None:
+    key = rng.choice(list(w.collections))
+    chosen = ("--match", key, "--replace", "--db")
+    w.kvsctl("redis", "copy", "--to", "dump.rdb", *chosen, 0)
+    w.kvsctl("redis", "copy", "dump.rdb", *chosen, "0=2")
+    (found,) = w.redis(2, (KINDS[key].count, key))
+    check(found == w.collections[key], f"the copy of {key} has {found} members")
+    delete(w, "redis-2")
+
+
 @step(World.is_upgraded, cards=2)
 def consume_stream(w: World, rng: Random) -> None:
     """What it leaves pending must stay so through the steps that follow."""

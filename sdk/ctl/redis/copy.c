@@ -198,7 +198,7 @@ static void side_write(struct move *m, const char *path)
     struct counts before;
 
     check_sides(m);
-    if (file != NULL) {
+    if (path != NULL) {
         file_survey(m, file, path);
     } else {
         move_probe(m);
@@ -207,7 +207,7 @@ static void side_write(struct move *m, const char *path)
     m->sink = writer_new(m);
     if (option_set(m->ctl, "follow")) {
         follow(m);
-    } else if (file != NULL) {
+    } else if (path != NULL) {
         writer_prepare(m->sink);
         (void)file_read(m, file, path, path);
     } else {

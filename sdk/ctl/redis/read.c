@@ -184,6 +184,11 @@ static void take_entry(struct reader *r, struct reply entry, struct position *p)
     r->sink->part(r->sink, PART_MEMBER, (const void *)r->words.ptr, r->words.len / sizeof word);
 }
 
+static int may_have_deadlines(const struct reader *r, const struct key *key)
+{
+    return key->kind == KIND_HASH && r->side->may_have_field_deadlines;
+}
+
 /* No command tells whether a hash has any such field, so those of each page are asked for. */
 static void look_for_deadlines(struct reader *r, const struct key *key, struct reply pairs)
 {
@@ -242,7 +247,7 @@ static void page_take(struct reader *r, const struct key *key, struct reply page
     }
     p->count = 1 + count * PAGE_BYTES / (members.text.len + 1);
     p->count = count == 0 || p->count > PAGE_COUNT_MAX ? PAGE_COUNT_MAX : p->count;
-    if (key->kind == KIND_HASH && count > 0 && r->side->may_have_field_deadlines) {
+    if (count > 0 && may_have_deadlines(r, key)) {
         look_for_deadlines(r, key, members);
     }
 }
@@ -261,7 +266,7 @@ static void read_collection(struct reader *r, const struct key *key, struct repl
         } else {
             return;
         }
-        if (p.at[0] == '\0' || r->move->is_sampling) {
+        if (p.at[0] == '\0' || (r->move->is_sampling && !may_have_deadlines(r, key))) {
             return;
         }
         follow_note(r->move, key, 0);

@@ -33,6 +33,7 @@ def damaged_files_write_nothing():
         kvs.ctl("copy", given(whole[:at] + bytes([whole[at] ^ 16]) + whole[at + 1:]), status=1, says="Nothing was written")
     kvs.ctl("copy", given(whole + b"*1\r\n$4\r\nPING\r\n"), status=1, says="append-only")
     kvs.ctl("copy", given(b"key,value\n"), status=1, says="not an RDB file")
+    kvs.ctl("copy", "no such file:6379", status=3, says="write redis://")
     kvs.ctl("copy", WORK, status=1, says="is a folder")
     check(not kvs.tables(), "a table was created")
 
