@@ -56,6 +56,7 @@ int conn_weigh(struct conn *c)
     blocked_weigh(&c->blocked, &w);
     survey_weigh(&c->survey, &w);
     clearance_weigh(&c->clearance, &w);
+    tracking_weigh(&c->tracking, &w);
     backlog_count(c);
     if (w.size != c->counted) {
         (void)atomic_fetch_add_explicit(&c->hub->resp->buffer_bytes, w.size - c->counted,
@@ -119,6 +120,8 @@ static void parts_end(struct conn *c)
     blocked_end(c, BLOCKED_GONE);
     job_end(c);
     subscriber_end(c);
+    tracking_end(c);
+    monitor_end(c);
     clearance_end(c);
     survey_end(c);
     multi_end(&c->multi);
@@ -470,6 +473,7 @@ void conn_new(struct hub *hub, int fd, const char *peer)
     multi_init(c);
     gaps_init(c);
     blocked_init(c);
+    tracking_init(c);
     clearance_init(c);
     survey_init(c);
     STAILQ_INIT(&c->answered);
@@ -496,9 +500,6 @@ void conn_new(struct hub *hub, int fd, const char *peer)
 /* Frees the buffers of a connection that has nothing to do. */
 static void slim(struct conn *c)
 {
-    if (c->state == CONN_READY && conn_is_congested(c)) {
-        clearance_end(c); /* its intent must not stay open while the client does not read */
-    }
     if (c->in.len == 0 && c->output.len == 0 && c->state == CONN_READY) {
         kvs_buf_fini(&c->in);
         kvs_buf_fini(&c->output);
@@ -523,6 +524,7 @@ void conns_sweep(struct hub *hub)
             conn_close(c);
         } else {
             slim(c);
+            clearance_sweep(c);
             (void)conn_weigh(c);
             if (c->output.len > 0) {
                 await_turn(c); /* the other connections may have freed buffers */

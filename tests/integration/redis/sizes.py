@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: MIT
+"""Commands of the Redis protocol that write much or take long: they succeed, as a whole, and hold up nobody else."""
+import os
+import select
+import sys
+import tempfile
+
+from world import Error, Server, check, until
+
+TABLE = "/v1/tables/redis-0"
+COUNT = 35000  # members of a sorted set: more writes than one batch has
+disk = tempfile.NamedTemporaryFile()
+os.pwrite(disk.fileno(), b"--000000+00000000000-", 0)
+server = Server("node.threads=1", "plugins.procedure.redis.scripts.timeout=1m",
+                env={"LD_PRELOAD": os.path.join(sys.argv[2], "tests", "shim.so"), "KVS_SHIM": disk.name,
+                     "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"})
+r = server.client()
+
+
+def set_disk(is_full=False, sync_ms=0):
+    os.pwrite(disk.fileno(), b"-%s%06d" % (b"e" if is_full else b"-", sync_ms), 0)
+
+
+def restart(*sets):
+    server.kill()
+    set_disk()
+    server.start(*sets)
+    return server.client()
+
+
+def pages(cursor):
+    while (page := server.send("GET", f"{TABLE}/changes?after={cursor}&max_bytes=4096"))["changes"]:
+        yield page["changes"]
+        cursor = page["next"]
+
+
+def large_commands_succeed():
+    r.gives(COUNT, "ZADD", "board", *(word for i in range(COUNT) for word in (i, i)))
+    cursor = server.send("GET", TABLE + "/changes")["next"]
+    r.gives(1, "COPY", "board", "copy")
+    check([len(page) for page in pages(cursor)] == [2 * COUNT + 2], "a follower gets the command in one page")
+    r.gives(COUNT - 10, "ZREMRANGEBYSCORE", "copy", 5, COUNT - 6)
+    r.gives(5, "ZRANK", "copy", COUNT - 5)
+    replies = r.pipeline([["MULTI"], ["ZUNIONSTORE", "sum", 2, "board", "copy"], ["ZRANGE", "sum", 1, 1, "WITHSCORES"], ["EXEC"]])
+    check(replies[-1] == [COUNT, [b"1", b"2"]], f"a large transaction: {replies}")
+
+
+def pops_in_a_script_pass_what_they_have_deleted():
+    script = "for i = 1, ARGV[1] do redis.call(ARGV[2], KEYS[1]) end return redis.call('zrange', KEYS[1], 0, -1)"
+    r("EVAL", script, 1, "board", 1000, "zpopmax")
+    r.gives([b"%d" % (COUNT - 1002), b"%d" % (COUNT - 1001)], "EVAL", script, 1, "board", COUNT - 1002, "zpopmin")
+
+
+def strings_stay_items_unless_the_table_splits_them():
+    r.gives(0, "SETBIT", "map", 8 << 20, 1)
+    check(server.ask("GET", TABLE + "/items/map").body == bytes(1 << 20) + b"\x80", "the string as an item")
+    server.send("PATCH", TABLE, {"split_above_bytes": "16KiB"})
+    until(lambda: r("SETBIT", "map", 0, 0) == 0 and len(server.ask("GET", TABLE + "/items/map").body) < 100, "it is split")
+    before = server.metric("kvs_wal_write_bytes_total")
+    r.pipeline([["SETBIT", "map", i * 80000, 1] for i in range(100)])
+    check(server.metric("kvs_wal_write_bytes_total") - before < 1 << 20, "each change writes the whole string")
+    r.gives(101, "BITCOUNT", "map")
+
+
+def a_long_script_holds_up_only_its_database():
+    busy, waiting, other = (server.client() for _ in range(3))
+    other.pipeline([["SELECT", 1], ["SET", "n", 0]])
+    busy.send("EVAL", "redis.call('set', 'half', 1) while true do end", 0)
+    for n in range(1, 100):
+        other.gives(n, "INCR", "n")
+    waiting.send("GET", "half")
+    other.gives(100, "INCR", "n")
+    check(not select.select([busy.sock, waiting.sock], [], [], 0)[0], "the script still runs, and nobody sees its writes")
+    server.stop()
+    server.start()
+    server.client().gives(None, "GET", "half")
+
+
+def begin_slow_copy(client):
+    """Returns when the journal has some of its batches, but not all."""
+    before = server.metric("kvs_wal_write_bytes_total")
+    set_disk(sync_ms=400)
+    client.send("COPY", "blobs", "torn")
+    until(lambda: server.metric("kvs_wal_write_bytes_total") > before + (1 << 20), "the journal has a part")
+
+
+def is_whole_or_absent(client):
+    count = client("HLEN", "torn")
+    check(count in (0, 40) and len(client("HKEYS", "torn")) == count, f"{count} fields")
+    client.gives("OK", "SET", "after", "1")
+    return count
+
+
+def a_unit_that_is_cut_short_is_undone():
+    c = server.client()
+    c("FLUSHALL")
+    for i in range(40):
+        c("HSET", "blobs", i, os.urandom(1 << 20))
+    cursor = server.send("GET", TABLE + "/changes")["next"]
+    c("COPY", "blobs", "whole")
+    found = [[change.get("continued") for change in page] for page in pages(cursor)]
+    check(len(found) == 2 and found[0][-1] and not any(found[0][:-1] + found[1]), f"a unit beyond a page: {found}")
+    c("DEL", "whole")
+    begin_slow_copy(c)
+    c = restart()
+    is_whole_or_absent(c)
+    c("DEL", "torn")
+    begin_slow_copy(c)
+    set_disk(is_full=True)
+    reply = c.read()
+    set_disk()
+    until(lambda: c("SET", "after", 1) == "OK", "there is space again")
+    count = is_whole_or_absent(c)
+    check(isinstance(reply, Error) == (count == 0), f"{reply} with {count} fields")
+    check(is_whole_or_absent(restart()) == count, "a restart changes nothing")
+
+
+def the_limit_names_its_setting():
+    c = restart("plugins.service.storage.procedures.writes_max=1000")
+    c.refuses("procedures.writes_max", "SADD", "s", *range(2000))
+    c.gives(0, "EXISTS", "s")
+    c.gives(5000, "EVAL", "for i = 1, 4999 do redis.call('incr', 'n') end return redis.call('incr', 'n')", 0)
+
+
+large_commands_succeed()
+pops_in_a_script_pass_what_they_have_deleted()
+strings_stay_items_unless_the_table_splits_them()
+r = restart()
+r.gives(101, "BITCOUNT", "map")
+r.gives(COUNT, "ZCOUNT", "sum", "-inf", "+inf")
+r.gives(10, "ZCOUNT", "copy", "-inf", "+inf")
+a_long_script_holds_up_only_its_database()
+a_unit_that_is_cut_short_is_undone()
+the_limit_names_its_setting()
+server.stop()
