@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * kvsctl redis check: what would not work in kvs, judging by the commands that a server has counted,
- * its settings and its keys; see move.h. */
+ * kvsctl redis check: what would not work in kvs, judging by the commands that a server has
+ * counted, its settings and its keys; see move.h. */
 #include <ctype.h>
 
 #include "redis/move.h"

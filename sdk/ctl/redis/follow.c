@@ -3,8 +3,9 @@
  * kvsctl redis copy --follow; see move.h.
  *
  * The names of changed keys are collected from before the first copy. Each round takes the names
- * first and then reads those keys, so a key that changes while it is read is named again. If changes
- * may have been missed, a sweep copies all keys, and deletes those that the source no longer has. */
+ * first and then reads those keys, so a key that changes while it is read is named again. If
+ * changes may have been missed, a sweep copies all keys, and deletes those that the source no
+ * longer has. */
 #include <poll.h>
 #include <unistd.h>
 

@@ -130,7 +130,7 @@ void marks_collect(struct marks *k, int is_all)
     const struct side *s = k->side;
     char table[KVS_TABLE_NAME_SIZE_MAX + 1];
 
-    /* A server sends names at the end of a turn of its loop, so only the second reply follows them. */
+    /* A server sends names at the end of its turn, so only the second reply follows them. */
     for (int i = 0; !s->is_kvs && i < (is_all ? 2 : 1) && is_fine(s->trouble); i++) {
         (void)(is_all ? ask(k, "PING") : take_messages(k, 0));
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Writes an RDB file of version 9, in its plain encodings; see rdb.h. The number of members precedes
- * them, so it is filled in afterwards, and the checksum is computed by reading the file again.
+ * Writes an RDB file of version 9, in its plain encodings; see rdb.h. The number of members
+ * precedes them, so it is filled in afterwards. The checksum is computed by reading the file again.
  *
  * That version has no place for the highest deleted ID of a stream, nor for its counts of entries
  * added and read. A file with libraries gets version 10, the first that has them. */

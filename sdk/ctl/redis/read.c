@@ -40,7 +40,8 @@ struct position {
     uint64_t count;
 };
 
-/* Returns whether the reply is no error. An error ends the work, unless the key has just changed. */
+/* Returns whether the reply is no error. An error ends the work, unless the key has just
+ * changed. */
 static int is_value(struct reader *r, struct reply reply, const struct key *key)
 {
     if (reply.type == '-' && !reply_says(reply, "WRONGTYPE") && !reply_says(reply, "no such key") &&

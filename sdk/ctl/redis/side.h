@@ -40,7 +40,7 @@ struct commands {
 };
 
 void commands_clear(struct commands *c);
-/* Appends a command. In `form`, words are separated by spaces, and each ? is the next of `words`. */
+/* Appends a command. In `form`, spaces separate words, and each ? is the next of `words`. */
 void commands_add(struct commands *c, const char *form, const struct kvs_slice *words);
 #define WORDS(...) ((const struct kvs_slice[]){__VA_ARGS__})
 /* For commands of any length: the head, and then as many words. */

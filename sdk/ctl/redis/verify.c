@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * kvsctl redis verify: compares the keys of both sides by digests; see move.h. A key that differs is
- * compared again a little later, because it may have expired, or a copy may be following. */
+ * kvsctl redis verify: compares the keys of both sides by digests; see move.h. A key that differs
+ * is compared again a little later, because it may have expired, or a copy may be following. */
 #include <xxhash.h>
 
 #include "redis/move.h"

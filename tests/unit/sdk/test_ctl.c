@@ -207,7 +207,7 @@ static void test_commands__synonyms(void **state)
     assert_null(command_meant("login", NULL, &used)); /* similar to "plugins", but something else */
 }
 
-/* Only Amazon S3 gets the bucket in its host name by default, and only its users go to Amazon's STS.
+/* Only Amazon S3 gets the bucket in its host name by default, and only its users go to its STS.
  * Nothing is sent. */
 static void test_archive__addresses(void **state)
 {

@@ -86,7 +86,7 @@ static int on_batch(void *arg, const struct kvs_batch_header *h, struct kvs_slic
     struct partition *p = stream_partition(arg, h->stream);
     int rc = p == NULL ? orphan(arg, h->stream, err) : partition_recover_batch(p, h, payload, err);
 
-    /* The journal leaves the same half-empty slabs as its writes did, and no loop packs them yet. */
+    /* The journal leaves half-empty slabs as its writes did, and no loop packs them yet. */
     if (rc == 0 && p != NULL) {
         (void)partition_pack(p, UINT32_MAX / 2);
     }
