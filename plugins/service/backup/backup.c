@@ -13,7 +13,7 @@ const struct kvs_mem_tag backup_memory = {"backup.files"};
 
 #define AT(field) offsetof(struct backup_conf, field)
 
-static const char *const ADDRESSINGS[] = {"auto", "path", "host", NULL};
+static const char *const STYLES[] = {"auto", "path", "host", NULL};
 
 static const struct kvs_opt OPTIONS[] = {
     {"to", KVS_OPT_STR, KVS_OPT_REQUIRED, NULL, 1, 1000, AT(store.where), NULL,
@@ -32,7 +32,7 @@ static const struct kvs_opt OPTIONS[] = {
      "S3: URL of the storage, such as https://s3.example.org. Default: AWS_ENDPOINT_URL."},
     {"region", KVS_OPT_STR, 0, NULL, 0, 64, AT(store.region), NULL,
      "S3: region of the bucket. Default: AWS_REGION, or us-east-1."},
-    {"style", KVS_OPT_ENUM, 0, "auto", 0, 0, AT(store.addressing), ADDRESSINGS,
+    {"style", KVS_OPT_ENUM, 0, "auto", 0, 0, AT(store.addressing), STYLES,
      "S3: whether the bucket is part of the path or of the host name. auto: host for Amazon S3."},
     {"credentials_file", KVS_OPT_STR, 0, NULL, 0, 4000, AT(store.credentials_file), NULL,
      "S3: file with the lines `aws_access_key_id = ..` and `aws_secret_access_key = ..`; read "
