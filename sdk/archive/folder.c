@@ -2,7 +2,7 @@
  *
  * A store in a folder; see store.h. A file is written under another name and synced, and then gets
  * its own name: with link(2), which fails if that exists, or with rename(2). */
-#define _DEFAULT_SOURCE /* fts */
+#define _GNU_SOURCE /* fts */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

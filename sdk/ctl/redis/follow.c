@@ -75,7 +75,7 @@ void follow_note(struct move *m, const struct key *key, int is_done)
             f->slowest_us = took > f->slowest_us ? took : f->slowest_us;
         }
         (void)json_object_setn_new_nocheck(f->resting, name, key->name.len,
-                                           json_integer((json_int_t)(now + 9 * took)));
+                                           json_integer((json_int_t)now + 9 * (json_int_t)took));
     }
     f->key_begin_us = is_done ? 0 : f->key_begin_us;
     if (now - f->collected_us > COLLECT_US) {

@@ -76,7 +76,7 @@ uint64_t rdb_fixed(struct rdb *r, size_t len)
 
 int64_t rdb_signed(uint64_t bits, unsigned bit_count)
 {
-    uint64_t sign = UINT64_C(1) << (bit_count - 1);
+    uint64_t sign = UINT64_C(1) << ((bit_count - 1) % 64);
 
     return (int64_t)((bits ^ sign) - sign);
 }

@@ -88,7 +88,9 @@ struct kvs_result *side_request(struct side *s, struct kvs_ask ask)
     ask.timeout_ms = option_number(ctl, "timeout", CALL_MS_DEFAULT);
     for (;;) {
         (void)kvs_ask_run(ctl->client, &ask, &r);
-        need_memory(r != NULL);
+        if (r == NULL) {
+            out_of_memory();
+        }
         if (outcome_of(r) != LATER || !s->has_responded || interrupted ||
             mono_us() - begin_us > ask.timeout_ms * 1000) {
             s->has_responded |= r->code == 0;

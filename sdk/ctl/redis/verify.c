@@ -11,8 +11,8 @@
 #define SHOWN_MAX         20u
 
 struct digest {
-    enum kind kind;
     uint64_t expires_ms, value, groups;
+    enum kind kind;
     int is_unread; /* kvs cannot have it, so its value was not read */
 };
 
