@@ -10,7 +10,6 @@
 #define PART_BYTES   20u /* the key of a part, besides its name */
 #define HEAD_MEMBERS 128u
 #define HEAD_BYTES   1024u
-#define UNIT_WRITES  60000u /* the most that one command may write */
 #define SLOW_US      100000
 
 /* Of operators, replicas and monitoring, which programs do not need. */
@@ -24,7 +23,6 @@ static const char *const OF_OPERATORS[] = {"acl",
                                            "latency",
                                            "lolwut",
                                            "module",
-                                           "monitor",
                                            "psync",
                                            "replconf",
                                            "replicaof",
@@ -33,7 +31,6 @@ static const char *const OF_OPERATORS[] = {"acl",
                                            "slaveof",
                                            "slowlog",
                                            "sync",
-                                           "client|kill",
                                            "client|pause",
                                            "client|unpause",
                                            "config|resetstat",
@@ -45,23 +42,20 @@ static const char *const OF_OPERATORS[] = {"acl",
 /* The transport answers these commands, so the procedure cannot be asked for their subcommands. */
 static const char *const PARENTS[] = {"client", "cluster", "command", "config", "function",
                                       "memory", "object",  "script",  NULL};
-static const char *const SUBCOMMANDS[] = {"client|getname",  "client|id",
-                                          "client|info",     "client|list",
-                                          "client|no-evict", "client|reply",
-                                          "client|setinfo",  "client|setname",
-                                          "cluster|info",    "cluster|myid",
-                                          "cluster|nodes",   "cluster|shards",
-                                          "cluster|slots",   "command|count",
-                                          "command|docs",    "command|info",
-                                          "command|list",    "config|get",
-                                          "config|set",      "function|delete",
-                                          "function|flush",  "function|kill",
-                                          "function|list",   "function|load",
-                                          "function|stats",  "memory|usage",
-                                          "object|encoding", "object|refcount",
-                                          "script|exists",   "script|flush",
-                                          "script|kill",     "script|load",
-                                          "script|show",     NULL};
+static const char *const SUBCOMMANDS[] = {
+    "client|caching",  "client|getname",  "client|getredir",
+    "client|kill",     "client|tracking", "client|trackinginfo",
+    "client|id",       "client|info",     "client|list",
+    "client|no-evict", "client|reply",    "client|setinfo",
+    "client|setname",  "cluster|info",    "cluster|myid",
+    "cluster|nodes",   "cluster|shards",  "cluster|slots",
+    "command|count",   "command|docs",    "command|info",
+    "command|list",    "config|get",      "config|set",
+    "function|delete", "function|flush",  "function|kill",
+    "function|list",   "function|load",   "function|stats",
+    "memory|usage",    "object|encoding", "object|refcount",
+    "script|exists",   "script|flush",    "script|kill",
+    "script|load",     "script|show",     NULL};
 
 struct checker {
     struct sink sink; /* must be first */
@@ -69,7 +63,7 @@ struct checker {
     json_t *lacking, *of_operators, *notes;
     struct key key;
     uint64_t sampled, sampled_bytes; /* members of that key */
-    uint64_t memory_bytes, largest;
+    uint64_t memory_bytes;
 };
 
 /* ---- memory ---------------------------------------------------------------------------------- */
@@ -111,7 +105,6 @@ static int on_end(struct sink *s)
         bytes += copies * k->size > HEAD_MEMBERS || bytes > HEAD_BYTES
                      ? copies * k->size * (ITEM_BYTES + PART_BYTES)
                      : 0;
-        c->largest = copies * k->size > c->largest ? copies * k->size : c->largest;
     }
     c->memory_bytes += ITEM_BYTES + k->name.len + bytes;
     return 1;
@@ -178,12 +171,10 @@ static void check_settings(struct checker *c, struct kvs_slice info)
     struct reply r = side_ask(m->source, DB_PROBE, "CONFIG GET notify-keyspace-events", NULL);
 
     if (reply_at(r, 1).text.len > 0) {
-        note(c, "notify-keyspace-events is set, but kvs sends no such messages: programs may wait "
-                "for them");
-    }
-    if (number_of(info_value(info, "tracking_clients")) > 0) {
-        note(c,
-             "some clients use tracking to cache values, which kvs lacks: turn their caches off");
+        note(c, textf(m->ctl,
+                      "it sends keyspace notifications, and settings are not copied. Send this to "
+                      "kvs: CONFIG SET notify-keyspace-events %s",
+                      key_text(m->ctl, reply_at(r, 1).text)));
     }
     if (m->source->is_cluster_node) {
         note(c, "this is one node of a Redis Cluster: check the other primaries too. All their "
@@ -264,10 +255,6 @@ static void check_keys(struct checker *c)
                               i == LOSS_FUNCTIONS ? "libraries" : "keys"),
                        m->tally.losses[i] == 1 ? "s" : "", LOSS_NAMES[i]));
         }
-    }
-    if (c->largest > UNIT_WRITES) {
-        note(c, "some collections are very large. They can be copied, but one command writes at "
-                "most 60,000 members, or 30,000 of a sorted set");
     }
 }
 

@@ -3,6 +3,7 @@
 
     live.py SOURCE_DIR BUILD_DIR [CASE..]"""
 import random
+import re
 import signal
 import subprocess
 import sys
@@ -133,6 +134,7 @@ def unfit_targets():
     redis.c("EVAL", "for i = 1, 3000 do redis.call('set', i, string.rep('x', 1000)) end", 0)
     for db, settings, says in ((5, '"max_items": 100, "when_full": "evict"', "has evicted keys"), (6, '"max_items": 100', "OOM"),
                                (7, '"max_value_bytes": 500', "max_value_bytes")):
+        kvs.ask("DELETE", f"/v1/tables/redis-{db}")
         kvs.ask("POST", "/v1/tables", f'{{"name": "redis-{db}", "partitions": 1, {settings}}}', [("Content-Type", "application/json")])
         kvs.ctl("copy", redis.url, "--db", f"0={db}", status=1, says=says)
         kvs.ask("DELETE", f"/v1/tables/redis-{db}")
@@ -153,8 +155,16 @@ def checks():
     kvs.ctl("check", redis.url, "-o", "table", status=8, says=["kvs lacks 3 commands", "SAVE"])
 
 
+def subcommands():
+    """kvsctl cannot ask for these, so its list must follow the manual."""
+    with open(sys.argv[1] + "/sdk/manual/redis.md", encoding="utf-8") as manual, open(sys.argv[1] + "/sdk/ctl/redis/check.c", encoding="utf-8") as f:
+        rows, known = "".join(line for line in manual if line.startswith("| ")), f.read().split("SUBCOMMANDS[]")[1].split(";")[0]
+    listed = [f'"{parent}|{name}"'.lower() for parent, names in re.findall(r"([A-Z]{4,}) \(([A-Z, -]+)\)", rows) for name in names.split(", ")]
+    check(len(listed) > 20 and all(name in known for name in listed), f"check.c lacks {[name for name in listed if name not in known]}")
+
+
 kvs = Kvs()
-for case in (both_ways, access, following, crashes, unfit_targets, checks):
+for case in (both_ways, access, following, crashes, unfit_targets, checks, subcommands):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 kvs.stop()
