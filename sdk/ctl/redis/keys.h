@@ -29,6 +29,14 @@ struct key {
     uint64_t size;         /* only from a server: bytes of a string, or members of a collection */
 };
 
+#define PIECE_BYTES (8u << 20)
+
+/* A server's string above the size of an item comes as several members, which follow each other. */
+static inline int is_long_string(const struct key *key)
+{
+    return key->kind == KIND_STRING && key->size > KVS_VALUE_SIZE_MAX;
+}
+
 /* The pieces of a value, and their words. Numbers are text. */
 enum part {
     PART_MEMBER,   /* a value; field, value; score, member; or ID, then fields and values */

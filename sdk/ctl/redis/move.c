@@ -4,6 +4,7 @@
 #include "redis/move.h"
 
 #define COMMAND_BYTES_MAX (KVS_VALUE_SIZE_MAX + (512u << 10)) /* fits into a request */
+#define STRING_BYTES_MAX  (512u << 20)
 #define ODD_TEXT_SIZE     16378u /* in a stream; vendors disagree about its encoding */
 
 const char *const LOSS_NAMES[LOSS_COUNT + 1] = {
@@ -15,7 +16,7 @@ static const char *const LOSS_TEXTS[LOSS_COUNT] = {
     "has idempotent producers",
     "has functions",
     "has the type of a module, or an unknown one",
-    "has a string or member above 16 MiB",
+    "has a member above 16 MiB, or a string above 512 MiB (in a file: 64 MiB)",
     "is in a database above the setting `databases` (see --db)"};
 
 /* ---- which keys ------------------------------------------------------------------------------ */
@@ -223,7 +224,7 @@ static void gate_begin(struct sink *gate, const struct key *key)
     }
     if (key->kind == KIND_OTHER || (is_library && (m->lacking & 1u << LOSS_FUNCTIONS) != 0)) {
         gate_lose(gate, is_library ? LOSS_FUNCTIONS : LOSS_MODULES);
-    } else if (key->kind == KIND_STRING && key->size > KVS_VALUE_SIZE_MAX) {
+    } else if (key->kind == KIND_STRING && key->size > STRING_BYTES_MAX) {
         gate_lose(gate, LOSS_LARGE);
     }
     if (m->sink != NULL && (m->state == KEY_OPEN ||
@@ -237,12 +238,10 @@ static void gate_begin(struct sink *gate, const struct key *key)
 
 static int fits_into_kvs(const struct key *key, const struct kvs_slice *words, size_t count)
 {
-    size_t extra =
-        key->kind == KIND_STRING && key->name.len > KVS_KEY_SIZE_MAX ? key->name.len + 8 : 0;
     size_t total = key->name.len;
 
-    for (size_t i = 0; i < count; i++) {
-        if (words[i].len + extra > KVS_VALUE_SIZE_MAX) {
+    for (size_t i = 0; key->kind != KIND_STRING && i < count; i++) {
+        if (words[i].len > KVS_VALUE_SIZE_MAX) {
             return 0;
         }
         total += words[i].len + 16;

@@ -277,7 +277,7 @@ static void on_begin(struct sink *s, const struct key *key)
     }
     put_byte(&w->out, CODES[key->kind]);
     put_string(&w->out, key->name);
-    if (key->kind != KIND_STRING) {
+    if (key->kind != KIND_STRING || is_long_string(key)) {
         count_begin(w);
     }
 }
@@ -292,6 +292,9 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
         put_of_group(w, part, words);
     } else if (w->key.kind == KIND_STREAM) {
         put_entry(w, words, count);
+    } else if (is_long_string(&w->key)) {
+        kvs_buf_append(&w->out, words[0].ptr, words[0].len);
+        w->count += words[0].len;
     } else if (w->key.kind == KIND_ZSET) {
         double score = score_of(words[0]);
         uint64_t bits;
@@ -326,7 +329,8 @@ static int on_end(struct sink *s)
     if (w->is_lost || (w->key.kind == KIND_STREAM ? !w->has_last_id : w->count == 0)) {
         w->out.len = w->key_at > w->flushed ? (size_t)(w->key_at - w->flushed) : 0;
         w->flushed = w->key_at - w->out.len;
-    } else if (w->key.kind != KIND_STRING && w->key.kind != KIND_LIBRARY) {
+    } else if (is_long_string(&w->key) ||
+               (w->key.kind != KIND_STRING && w->key.kind != KIND_LIBRARY)) {
         count_end(w);
     }
     return w->error == 0;

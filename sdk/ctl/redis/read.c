@@ -155,7 +155,7 @@ static struct position first_position(const struct reader *r)
 static int has_pages(const struct reader *r, const struct key *key)
 {
     if (key->kind == KIND_STRING) {
-        return !r->move->is_sampling && key->size <= KVS_VALUE_SIZE_MAX;
+        return !r->move->is_sampling && !is_long_string(key);
     }
     return KINDS[key->kind].page != NULL;
 }
@@ -280,6 +280,22 @@ static void read_collection(struct reader *r, const struct key *key, struct repl
 
 /* ---- keys ------------------------------------------------------------------------------------ */
 
+static void read_long_string(struct reader *r, const struct key *key)
+{
+    char from[ID_SIZE], to[ID_SIZE];
+    struct reply piece = {.number = PIECE_BYTES};
+
+    for (uint64_t at = 0; piece.number == PIECE_BYTES; at += PIECE_BYTES) {
+        follow_note(r->move, key, 0);
+        piece = side_ask(
+            r->side, key->db, "GETRANGE ? ? ?",
+            WORDS(key->name, number_word(at, from), number_word(at + PIECE_BYTES - 1, to)));
+        if (is_value(r, piece, key) && piece.number > 0) {
+            r->sink->part(r->sink, PART_MEMBER, &piece.text, 1);
+        }
+    }
+}
+
 static void read_key(struct reader *r, struct key *key, struct kvs_slice *first_pages)
 {
     int is_paged = has_pages(r, key);
@@ -293,6 +309,9 @@ static void read_key(struct reader *r, struct key *key, struct kvs_slice *first_
         r->sink->part(r->sink, PART_MEMBER, &page.text, 1);
     } else if (is_paged && key->kind > KIND_STRING) {
         read_collection(r, key, page);
+    }
+    if (is_long_string(key) && !r->move->is_sampling) {
+        read_long_string(r, key);
     }
     if (key->kind == KIND_STREAM) {
         read_stream_state(r, key);

@@ -13,7 +13,6 @@
 struct digest {
     uint64_t expires_ms, value, groups;
     enum kind kind;
-    int is_unread; /* kvs cannot have it, so its value was not read */
 };
 
 struct digester {
@@ -44,11 +43,7 @@ static uint64_t digest_of(uint64_t seed, const struct kvs_slice *words, size_t c
 
 static void on_begin(struct sink *s, const struct key *key)
 {
-    *((struct digester *)s)->at =
-        (struct digest){.kind = key->kind,
-                        .expires_ms = key->expires_ms,
-                        .is_unread = key->kind == KIND_OTHER ||
-                                     (key->kind == KIND_STRING && key->size > KVS_VALUE_SIZE_MAX)};
+    *((struct digester *)s)->at = (struct digest){.kind = key->kind, .expires_ms = key->expires_ms};
 }
 
 /* Where the order is not defined, digests are added up. */
@@ -114,7 +109,7 @@ static const char *difference(const struct comparison *c, const struct digest *a
                : b->kind == KIND_NONE ? "is missing in the copy"
                                       : "has another type";
     }
-    if (a->value != b->value || a->is_unread != b->is_unread) {
+    if (a->value != b->value) {
         return "has another value";
     }
     if (a->kind != KIND_NONE && apart > DEADLINE_SLACK_MS) {

@@ -24,7 +24,7 @@ struct writer {
     struct key key;
     struct kvs_buf members; /* words for its next command */
     size_t word_count;
-    uint64_t length; /* members so far */
+    uint64_t length; /* members so far, or bytes of a string in pieces */
     struct kvs_buf group, consumer;
 };
 
@@ -256,6 +256,27 @@ static void set_string(struct writer *w, struct kvs_slice value)
     w->key.expires_ms = has_deadline ? 0 : w->key.expires_ms;
 }
 
+/* Unlike APPEND, SETRANGE may be repeated. */
+static void put_piece(struct writer *w, struct kvs_slice bytes)
+{
+    char text[ID_SIZE];
+
+    while (bytes.len > 0) {
+        struct kvs_slice piece =
+            kvs_slice(bytes.ptr, bytes.len < PIECE_BYTES ? bytes.len : PIECE_BYTES);
+
+        make_room(w, &piece, 1);
+        if (w->length == 0) {
+            commands_add(&w->batch, "SET ? ?", WORDS(w->key.name, piece));
+        } else {
+            commands_add(&w->batch, "SETRANGE ? ? ?",
+                         WORDS(w->key.name, number_word(w->length, text), piece));
+        }
+        w->length += piece.len;
+        bytes = kvs_slice(bytes.ptr + piece.len, bytes.len - piece.len);
+    }
+}
+
 static void remember(struct kvs_buf *to, struct kvs_slice word)
 {
     kvs_buf_clear(to);
@@ -296,6 +317,9 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     make_room(w, words, count);
     if (part != PART_MEMBER) {
         put_of_stream(w, part, words);
+    } else if (is_long_string(&w->key) || (w->key.kind == KIND_STRING &&
+                                           w->key.name.len + words[0].len > KVS_VALUE_SIZE_MAX)) {
+        put_piece(w, words[0]);
     } else if (w->key.kind == KIND_STRING) {
         set_string(w, words[0]);
     } else if (w->key.kind == KIND_LIBRARY) {

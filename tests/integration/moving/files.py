@@ -74,9 +74,21 @@ def choices():
     kvs.ctl("copy", FILE, "--db", "0=1,2=1", status=2, says="at most once")
 
 
+def long_strings():
+    other, out = Redis(), WORK + "/long.rdb"
+    other.c("SET", "bits", (random.Random(1).randbytes(1001) * 25200)[:24 << 20], "PXAT", samples.FAR)
+    other.c("SAVE")
+    for source in (other.dump, other.url):
+        kvs.ctl("copy", source, "--db", "0=9", "--replace")
+        check(everything(kvs, [9])[9, b"bits"] == everything(other)[0, b"bits"], f"a long string from {source}")
+    kvs.ctl("verify", other.url, "--db", "0=9")
+    kvs.ctl("copy", "--to", out, "--db", "9=0")
+    check(everything(Redis(dump=out)) == everything(other), "a long string in the export")
+
+
 def what_cannot_be_kept():
     other = Redis("--databases", 32)
-    other.c("SET", "huge", b"x" * (16 << 20) + b"x")
+    other.c("SADD", "huge", b"x" * (16 << 20) + b"x")
     other.c("SET", "largest", b"x" * (16 << 20))
     other.c("RPUSH", "with a huge member", *range(5000), b"x" * (17 << 20), "last")
     other.c("SET", "brief", 1, "PX", 1000)
@@ -100,6 +112,7 @@ expected = everything(redis)
 dumps_of_all_versions()
 exports_load()
 choices()
+long_strings()
 what_cannot_be_kept()
 kvs.stop()
 print("files arrive exactly")
