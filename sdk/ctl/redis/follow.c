@@ -3,8 +3,9 @@
  * kvsctl redis copy --follow; see move.h.
  *
  * The names of changed keys are collected from before the first copy. Each round takes the names
- * first and then reads those keys, so a key that changes while it is read is named again. If changes
- * may have been missed, a sweep copies all keys, and deletes those that the source no longer has. */
+ * first and then reads those keys, so a key that changes while it is read is named again. If
+ * changes may have been missed, a sweep copies all keys, and deletes those that the source no
+ * longer has. */
 #include <poll.h>
 #include <unistd.h>
 
@@ -74,7 +75,7 @@ void follow_note(struct move *m, const struct key *key, int is_done)
             f->slowest_us = took > f->slowest_us ? took : f->slowest_us;
         }
         (void)json_object_setn_new_nocheck(f->resting, name, key->name.len,
-                                           json_integer((json_int_t)(now + 9 * took)));
+                                           json_integer((json_int_t)now + 9 * (json_int_t)took));
     }
     f->key_begin_us = is_done ? 0 : f->key_begin_us;
     if (now - f->collected_us > COLLECT_US) {
@@ -282,7 +283,6 @@ void follow(struct move *m)
     (void)sigaction(SIGUSR1, &(struct sigaction){.sa_handler = on_switch, .sa_flags = SA_RESTART},
                     NULL);
     m->follower = &f;
-    m->named = json_object();
     marks_begin(&f.marks, m->source);
     f.unnamed = count_unnamed(m->source);
     f.unnamed.is_unknown = 0;

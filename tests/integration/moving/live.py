@@ -3,6 +3,7 @@
 
     live.py SOURCE_DIR BUILD_DIR [CASE..]"""
 import random
+import re
 import signal
 import subprocess
 import sys
@@ -112,6 +113,33 @@ def following():
     followed(redis, kvs, [redis.url], lambda: redis.c("SWAPDB", 0, 11), lambda: redis.c("FLUSHDB"), lambda: restart(redis))
 
 
+def crashes():
+    """kvs is killed within large keys, so batches with an unknown outcome are sent again."""
+    redis = Redis()
+    for db, command in ((0, "'rpush', 'k', i"), (11, "'xadd', 'k', '*', 'a', i")):
+        redis.c.pipeline([("SELECT", db), ("EVAL", f"for i = 1, 60000 do redis.call({command}) end", 0)])
+    kvs.ctl("copy", Redis().url, "--db", "0,11", "--replace")
+    copy = subprocess.Popen(kvs.words("copy", redis.url), stdout=subprocess.DEVNULL)
+    for db, length in ((0, "LLEN"), (11, "XLEN")):
+        c = connect(kvs.port)
+        until(lambda c=c, db=db, length=length: copy.poll() is not None or c.pipeline([("SELECT", db), (length, "k")])[1], "it has begun")
+        kvs.kill()
+        kvs.start()
+    check(copy.wait() == 0, "the copy has failed")
+    kvs.ctl("verify", redis.url)
+
+
+def unfit_targets():
+    redis = Redis()
+    redis.c("EVAL", "for i = 1, 3000 do redis.call('set', i, string.rep('x', 1000)) end", 0)
+    for db, settings, says in ((5, '"max_items": 100, "when_full": "evict"', "has evicted keys"), (6, '"max_items": 100', "OOM"),
+                               (7, '"max_value_bytes": 500', "max_value_bytes")):
+        kvs.ask("DELETE", f"/v1/tables/redis-{db}")
+        kvs.ask("POST", "/v1/tables", f'{{"name": "redis-{db}", "partitions": 1, {settings}}}', [("Content-Type", "application/json")])
+        kvs.ctl("copy", redis.url, "--db", f"0={db}", status=1, says=says)
+        kvs.ask("DELETE", f"/v1/tables/redis-{db}")
+
+
 def checks():
     redis = Redis()
     samples.fill(redis, samples.small)
@@ -119,7 +147,7 @@ def checks():
     check(found["keys"] == redis.c("DBSIZE") and found["memory_bytes"] > 1000, kvs.said)
     redis.c.pipeline([("GEOADD", "places", 1, 1, "a"), ("SORT", "set:16"), ("OBJECT", "IDLETIME", "places"), ("SAVE",), ("MULTI",), ("EXEC",),
                       ("CONFIG", "SET", "notify-keyspace-events", "Ex"), ("CONFIG", "SET", "maxmemory", "1gb"), ("FLUSHDB",),
-                      ("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), ("SET", "huge", b"x" * (17 << 20))])
+                      ("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), ("SADD", "huge", b"x" * (17 << 20))])
     connect(kvs.port)("SET", "stays", 1)
     found = kvs.ctl("check", redis.url, status=8, says=["notify-keyspace-events", "--when-full evict", "'huge'", "--lose large"])
     check(sorted(c["command"] for c in found["lacking"]) == ["GEOADD", "OBJECT IDLETIME", "SORT"], kvs.said)
@@ -127,8 +155,16 @@ def checks():
     kvs.ctl("check", redis.url, "-o", "table", status=8, says=["kvs lacks 3 commands", "SAVE"])
 
 
+def subcommands():
+    """kvsctl cannot ask for these, so its list must follow the manual."""
+    with open(sys.argv[1] + "/sdk/manual/redis.md", encoding="utf-8") as manual, open(sys.argv[1] + "/sdk/ctl/redis/check.c", encoding="utf-8") as f:
+        rows, known = "".join(line for line in manual if line.startswith("| ")), f.read().split("SUBCOMMANDS[]")[1].split(";")[0]
+    listed = [f'"{parent}|{name}"'.lower() for parent, names in re.findall(r"([A-Z]{4,}) \(([A-Z, -]+)\)", rows) for name in names.split(", ")]
+    check(len(listed) > 20 and all(name in known for name in listed), f"check.c lacks {[name for name in listed if name not in known]}")
+
+
 kvs = Kvs()
-for case in (both_ways, access, following, checks):
+for case in (both_ways, access, following, crashes, unfit_targets, checks, subcommands):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 kvs.stop()
