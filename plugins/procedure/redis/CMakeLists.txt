@@ -3,7 +3,7 @@ if(NOT LUA_FOUND)
   return()
 endif()
 
-add_library(redis-protocol STATIC protocol/commands.c protocol/read.c protocol/write.c)
+add_library(redis-protocol STATIC protocol/commands.c protocol/keys.c protocol/read.c protocol/write.c)
 target_include_directories(redis-protocol PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(redis-protocol PUBLIC kvs::sdk PRIVATE kvs-flags)
 
@@ -15,6 +15,6 @@ kvs_plugin(KIND procedure NAME redis
     commands/sets.c commands/streams.c commands/strings.c commands/zsets.c
     commands/consumers.c commands/groups.c commands/hyperloglog.c commands/xinfo.c
     commands/intents.c
-    questions.c lua/functions.c lua/register.c
+    questions.c commands/info.c store/uses.c lua/functions.c lua/register.c
     lua/calls.c lua/interpreter.c lua/msgpack.c lua/patterns.c lua/sandbox.c lua/scripts.c lua/struct.c
   LIBS redis-protocol PkgConfig::LUA PkgConfig::GNUTLS PkgConfig::XXHASH m)

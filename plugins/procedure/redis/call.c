@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "redis.h"
+#include "store/store.h"
 
 #define ARENA_SIZE      4096u
 #define FLOAT_TEXT_SIZE 5120u /* enough for any long double with 17 decimals */
@@ -26,6 +26,7 @@ void call_execute(struct call *c)
     c->txn = c->request->txn;
     c->variant = ROWS[c->command->id].variant;
     kvs_arena_init(&c->arena, c->request->db->host, first, sizeof first);
+    uses_note(c);
     ROWS[c->command->id].function(c);
     kvs_arena_fini(&c->arena);
 }

@@ -117,6 +117,13 @@ static void reply_failure(struct request *r)
     }
 }
 
+static void reply_check(struct request *r, size_t at)
+{
+    if (KVS_UNLIKELY(r->out.buf->len > at && r->out.buf->ptr[at] == '-')) {
+        error_note(r, at);
+    }
+}
+
 static void unit_undo(struct request *r, struct unit u)
 {
     r->txn->undo(r->txn);
@@ -140,6 +147,7 @@ static void unit_end(struct request *r, struct unit u)
     if (KVS_UNLIKELY(r->failure != 0 || r->out.is_over || size > REPLY_SIZE_MAX)) {
         unit_undo(r, u);
         reply_failure(r);
+        reply_check(r, u.output_len);
     } else if (has->is_missing && has->kind == CLEARANCE_REFUSED) {
         unit_undo(r, u);
         reply_line(&r->out, '-', has->rest);
@@ -189,7 +197,11 @@ static void execute(struct request *r, const struct kvs_slice *argv, uint32_t ar
     } else if (!belongs(r, c.command, is_alone)) {
         reply_error(c.out, "ERR '%s' needs a connection of the Redis protocol", c.command->name);
     } else if (is_alone || call_spend(&c, QUEUED_STEPS)) {
+        size_t at = c.out->buf->len;
+
+        r->command = c.command;
         call_execute(&c);
+        reply_check(r, at);
     }
 }
 
@@ -551,6 +563,7 @@ static void redis_close(void *state)
     struct database *db = state;
 
     cleaner_free(db);
+    uses_free(db);
     scans_free(db);
     waiters_free(db);
     topics_free(db);
@@ -563,6 +576,7 @@ static int redis_upkeep(void *state, struct kvs_txn *txn)
 {
     lines_upkeep(state);
     intents_upkeep(state);
+    info_upkeep(state, txn);
     waiters_upkeep(state, txn);
     lines_wake(state, txn);
     return cleaner_step(state, txn);

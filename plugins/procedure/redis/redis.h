@@ -64,6 +64,8 @@ struct database {
     uint64_t random;       /* for kvs_random_next */
     uint64_t id;           /* random: another leader has another one */
     uint64_t stream_block; /* CONFIG SET stream-node-max-entries */
+    uint64_t peak_bytes;   /* of its memory */
+    struct uses *uses;
     struct cleaner *cleaner;
     struct scans *scans;
     struct waiters *waiters;
@@ -98,6 +100,7 @@ struct request {
     struct kvs_slice answers; /* ptr is NULL if its units must not ask */
     struct kvs_buf questions; /* of the current unit */
     struct out out;
+    const struct command *command; /* the last one, not counting those of scripts */
     struct kvs_buf notes;
     size_t watches_at;     /* the watches in the notes before this have ended */
     struct waiter *waiter; /* of its blocked pop, if that has one; see store/waiters.h */

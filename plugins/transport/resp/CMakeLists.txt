@@ -6,5 +6,5 @@ endif()
 kvs_plugin(KIND transport NAME resp
   SOURCES resp.c conn.c socket.c session.c call.c job.c multi.c gaps.c blocked.c subscriber.c
     lines.c clearance.c rounds.c backlog.c local.c about.c clients.c ../listen.c ../tls_files.c
-    survey.c
+    describe.c slowlog.c stats.c survey.c
   LIBS redis-protocol PkgConfig::GNUTLS)

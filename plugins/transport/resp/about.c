@@ -1,20 +1,29 @@
 /* SPDX-License-Identifier: MIT
  *
- * What the transport tells about the server: COMMAND, CLUSTER, and its part of INFO; see
+ * What the transport tells about the server: CLUSTER, and its part of INFO; see
  * resp_private.h.
  *
  * For clients in cluster mode, kvs is a cluster of one node with all slots: the server that they
  * have asked. But some clients choose that mode, with its limits, if CLUSTER NODES works. */
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "../listen.h"
+#include "kvs/batch.h"
 #include "resp_private.h"
 
 #define SLOT_COUNT 16384u
 #define NODE_ID    "6b76730000000000000000000000000000000000"
+#define CLUSTER_INFO                                                                               \
+    "cluster_state:ok\r\ncluster_slots_assigned:16384\r\ncluster_slots_ok:16384\r\n"               \
+    "cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:1\r\ncluster_size:1\r\n" \
+    "cluster_current_epoch:1\r\ncluster_my_epoch:1\r\ncluster_stats_messages_sent:0\r\n"           \
+    "cluster_stats_messages_received:0\r\ntotal_cluster_links_buffer_limit_exceeded:0\r\n"
 
 /* ---- the address of this server -------------------------------------------------------------- */
 
@@ -45,27 +54,104 @@ static void address_of(const struct conn *c, struct address *a)
     }
 }
 
-void about_server(const struct conn *c, struct kvs_buf *b)
+/* ---- INFO ------------------------------------------------------------------------------------ */
+
+/* The kernel answers from memory. Returns 0 if it does not. */
+static uint64_t resident_pages(void)
 {
-    struct resp *r = c->hub->resp;
-    uint64_t uptime_s = (kvs_now_ms(r->host) - r->started_ms) / 1000;
+    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
+    char text[128] = "";
+    const char *second;
+
+    if (fd < 0) {
+        return 0;
+    }
+    second = read(fd, text, sizeof text - 1) > 0 ? strchr(text, ' ') : NULL;
+    (void)close(fd);
+    return second == NULL ? 0 : strtoull(second, NULL, 10);
+}
+
+static void server_write(const struct conn *c, struct kvs_buf *b)
+{
+    const struct resp *r = c->hub->resp;
+    uint64_t now_ms = kvs_now_ms(r->host), uptime_s = (now_ms - r->started_ms) / 1000;
+    uint64_t page_size = (uint64_t)sysconf(_SC_PAGESIZE);
+    struct utsname system = {0};
     struct address a;
 
     address_of(c, &a);
+    (void)uname(&system);
+    kvs_buf_printf(
+        b,
+        "# Server\r\nredis_version:" REDIS_VERSION "\r\nredis_git_sha1:00000000\r\n"
+        "redis_git_dirty:0\r\nredis_build_id:%x\r\nredis_mode:standalone\r\n"
+        "os:%s %s %s\r\narch_bits:64\r\nmultiplexing_api:epoll\r\nprocess_id:%ld\r\nrun_id:",
+        kvs_crc32c(0, r->host->version, strlen(r->host->version)), system.sysname, system.release,
+        system.machine, (long)getpid());
+    for (size_t i = 0; i < sizeof r->run_id; i++) {
+        kvs_buf_printf(b, "%02x", r->run_id[i]);
+    }
     kvs_buf_printf(b,
-                   "# Server\r\nredis_version:" REDIS_VERSION "\r\nredis_mode:standalone\r\n"
-                   "server_name:kvs\r\nkvs_version:%s\r\nkvs_node:%s\r\narch_bits:64\r\n"
-                   "process_id:%ld\r\ntcp_port:%" PRId64 "\r\nuptime_in_seconds:%" PRIu64 "\r\n"
-                   "uptime_in_days:%" PRIu64 "\r\n"
-                   "# Clients\r\nconnected_clients:%" PRIu64 "\r\nblocked_clients:%" PRIu64 "\r\n"
-                   "maxclients:%" PRId64 "\r\ndb%u",
-                   r->host->version, r->host->node_id, (long)getpid(), a.port, uptime_s,
-                   uptime_s / 86400, atomic_load_explicit(&r->conn_count, memory_order_relaxed),
-                   atomic_load_explicit(&r->blocked_count, memory_order_relaxed),
-                   r->conf->connections_max, c->database);
+                   "\r\ntcp_port:%" PRId64 "\r\nserver_time_usec:%" PRIu64 "000\r\n"
+                   "uptime_in_seconds:%" PRIu64 "\r\nuptime_in_days:%" PRIu64 "\r\nhz:10\r\n"
+                   "configured_hz:10\r\nlru_clock:%" PRIu64 "\r\nio_threads_active:%d\r\n",
+                   a.port, now_ms, uptime_s, uptime_s / 86400, now_ms / 1000 % (1u << 24),
+                   r->hub_count > 1);
+    kvs_buf_printf(b,
+                   "server_name:kvs\r\nkvs_version:%s\r\nkvs_node:%s\r\nkvs_databases:%" PRId64
+                   "\r\n"
+                   "kvs_resident_bytes:%" PRIu64 "\r\nkvs_system_bytes:%" PRIu64 "\r\n",
+                   r->host->version, r->host->node_id, r->conf->database_count,
+                   resident_pages() * page_size, (uint64_t)sysconf(_SC_PHYS_PAGES) * page_size);
+}
+
+static void seconds_write(struct kvs_buf *b, const char *name, struct timeval t)
+{
+    kvs_buf_printf(b, "used_cpu_%s:%ld.%06ld\r\n", name, (long)t.tv_sec, (long)t.tv_usec);
+}
+
+void about_server(const struct conn *c, struct kvs_buf *b)
+{
+    const struct resp *r = c->hub->resp;
+    struct rusage own = {0}, children = {0};
+
+    server_write(c, b);
+    kvs_buf_printf(b,
+                   "# Clients\r\nconnected_clients:%" PRIu64 "\r\ncluster_connections:0\r\n"
+                   "maxclients:%" PRId64 "\r\nblocked_clients:%" PRIu64 "\r\n# CPU\r\n",
+                   atomic_load_explicit(&r->conn_count, memory_order_relaxed),
+                   r->conf->connections_max,
+                   atomic_load_explicit(&r->blocked_count, memory_order_relaxed));
+    (void)getrusage(RUSAGE_SELF, &own);
+    (void)getrusage(RUSAGE_CHILDREN, &children);
+    seconds_write(b, "sys", own.ru_stime);
+    seconds_write(b, "user", own.ru_utime);
+    seconds_write(b, "sys_children", children.ru_stime);
+    seconds_write(b, "user_children", children.ru_utime);
+    stats_write(r, b);
+    kvs_buf_printf(b, "db%u", c->database);
 }
 
 /* ---- CLUSTER --------------------------------------------------------------------------------- */
+
+/* CRC-16/XMODEM of the key, or of its first part in braces unless that is empty. */
+static uint32_t slot_of(struct kvs_slice key)
+{
+    const char *left = memchr(key.ptr, '{', key.len);
+    const char *right = left == NULL ? NULL : memchr(left, '}', key.len - (size_t)(left - key.ptr));
+    uint32_t crc = 0;
+
+    if (right != NULL && right > left + 1) {
+        key = kvs_slice(left + 1, (size_t)(right - left - 1));
+    }
+    for (size_t i = 0; i < key.len; i++) {
+        uint32_t x = (crc >> 8 ^ (unsigned char)key.ptr[i]) & 0xff;
+
+        x ^= x >> 4;
+        crc = (crc << 8 ^ x << 12 ^ x << 5 ^ x) & 0xffff;
+    }
+    return crc % SLOT_COUNT;
+}
 
 static void cluster_slots(struct out *o, const struct address *a)
 {
@@ -122,61 +208,11 @@ void about_cluster(const struct local *l)
                        a.port, SLOT_COUNT - 1);
         reply_verbatim(l->out, kvs_slice_str(line));
     } else if (local_is(l, 1, "info")) {
-        reply_verbatim(l->out, kvs_slice_str("cluster_state:ok\r\ncluster_slots_assigned:16384\r\n"
-                                             "cluster_slots_ok:16384\r\ncluster_known_nodes:1\r\n"
-                                             "cluster_size:1\r\n"));
+        reply_verbatim(l->out, kvs_slice_str(CLUSTER_INFO));
+    } else if (local_is(l, 1, "keyslot") && l->argc == 3) {
+        reply_int(l->out, slot_of(l->argv[2]));
     } else if (local_is(l, 1, "myid")) {
         reply_text(l->out, NODE_ID);
-    } else {
-        local_unknown(l);
-    }
-}
-
-/* ---- COMMAND --------------------------------------------------------------------------------- */
-
-static void command_describe(struct out *o, const struct command *c)
-{
-    if (c == NULL) {
-        reply_null(o);
-        return;
-    }
-    reply_array(o, 10);
-    reply_text(o, c->name);
-    reply_int(o, c->arity);
-    reply_head(o, AS_SET, 1 + (uint64_t)command_is(c, ADDS) + (uint64_t)command_is(c, BLOCKS));
-    reply_status(o, command_is(c, FREES) ? "write" : c->first_key > 0 ? "readonly" : "fast");
-    if (command_is(c, ADDS)) {
-        reply_status(o, "denyoom");
-    }
-    if (command_is(c, BLOCKS)) {
-        reply_status(o, "blocking");
-    }
-    reply_int(o, c->first_key);
-    reply_int(o, c->last_key);
-    reply_int(o, c->key_step);
-    for (int i = 0; i < 4; i++) { /* categories, tips, key specifications and subcommands */
-        reply_array(o, 0);
-    }
-}
-
-void about_command(const struct local *l)
-{
-    int is_info = local_is(l, 1, "info"), is_list = local_is(l, 1, "list") && l->argc == 2;
-
-    if (is_info && l->argc > 2) {
-        reply_array(l->out, l->argc - 2);
-        for (uint32_t i = 2; i < l->argc; i++) {
-            command_describe(l->out, command_find(&l->conn->hub->resp->commands, l->argv[i]));
-        }
-    } else if (l->argc == 1 || is_info || is_list) {
-        reply_array(l->out, COMMAND_COUNT);
-        for (const struct command *c = COMMANDS; c < COMMANDS + COMMAND_COUNT; c++) {
-            is_list ? reply_text(l->out, c->name) : command_describe(l->out, c);
-        }
-    } else if (local_is(l, 1, "count")) {
-        reply_int(l->out, COMMAND_COUNT);
-    } else if (local_is(l, 1, "docs")) {
-        reply_head(l->out, AS_MAP, 0);
     } else {
         local_unknown(l);
     }

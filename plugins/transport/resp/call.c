@@ -284,6 +284,19 @@ const char *token_refusal(struct conn *c, struct identity *ret)
     return call.req.response.status == 401 ? NOT_AUTHORIZED : NULL;
 }
 
+void token_tables(struct conn *c, struct kvs_buf *b)
+{
+    struct call call = {.hub = c->hub, .conn = c, .database = c->database};
+    struct remains remains;
+    int is_admitted;
+
+    table_name(&call);
+    is_admitted = request_route(&call, "procedures.read") == 0;
+    kvs_buf_append_str(b, call.req.tables != NULL ? call.req.tables : is_admitted ? "*" : "");
+    remains = remains_of(&call.req);
+    remains_free(&remains);
+}
+
 /* ---- responses ------------------------------------------------------------------------------- */
 
 static void frame_send(struct call *call)

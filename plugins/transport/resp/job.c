@@ -74,6 +74,7 @@ static struct call *job_begin(struct conn *c, enum job_kind job, enum frame_kind
 static void job_send(struct conn *c, struct kvs_slice commands, uint32_t flags)
 {
     c->job.len = commands.len;
+    c->job.began_ns = kvs_mono_ns(c->hub->host);
     c->job.call->may_write = flags & FREES;
     kvs_buf_append(&c->job.call->frame, commands.ptr, commands.len);
     call_send(c->job.call);
@@ -250,6 +251,8 @@ static int notes_take(struct conn *c, struct kvs_reader notes)
             clearance_note(c, body);
         } else if (kind == NOTE_QUESTIONS) {
             kvs_buf_append(&c->survey.questions, body.ptr, body.len);
+        } else if (kind == NOTE_ERROR) {
+            stats_note(c, body);
         } else if (kind == NOTE_LINE) {
             member_confirm(c->job.kind == JOB_WAIT ? &c->blocked.member : &c->subscriber.member,
                            body);
@@ -262,25 +265,24 @@ static int notes_take(struct conn *c, struct kvs_reader notes)
     return is_blocked;
 }
 
-/* How many commands are in the first `len` bytes of the pipeline. */
-static uint32_t commands_in(const struct conn *c, size_t len)
+/* Returns how long the frame with these commands has taken, and lists it if that was slow. */
+static uint64_t job_time(struct conn *c, struct kvs_slice commands, uint32_t count)
 {
-    uint32_t count = 0;
+    uint64_t ns = kvs_mono_ns(c->hub->host) - c->job.began_ns;
 
-    for (size_t at = 0; len < c->job.len && at < len; count++) {
-        struct scanner s = {0};
-
-        if (command_scan(&s, kvs_slice(c->in.ptr + c->in_at + at, len - at)) != SCAN_DONE) {
-            break;
-        }
-        at += s.len;
+    if (KVS_UNLIKELY(ns / 1000 > SLOWLOG_US && c->job.call != NULL)) {
+        slowlog_add(c, commands, count, ns);
     }
-    return len < c->job.len ? count : c->job.count;
+    return ns;
 }
 
 static void commands_drop(struct conn *c, size_t len)
 {
-    c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed, commands_in(c, len));
+    struct kvs_slice commands = {c->in.ptr + c->in_at, len};
+    uint64_t ns = job_time(c, commands, c->job.count);
+
+    c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed,
+                             stats_commands(c, commands, ns / c->job.count));
     c->in_at += len;
     c->is_admitted = 1;
     if (len == 0) {
@@ -326,6 +328,8 @@ static void take_output(struct conn *c, const struct output *o)
     if (kind == FRAME_EXEC && (c->clearance.is_needed || c->survey.questions.len > 0)) {
         session_insert(c, kvs_slice_str(EXEC));
     } else if (kind == FRAME_EXEC) {
+        stats_command(c, &COMMANDS[CMD_exec],
+                      job_time(c, kvs_buf_slice(&c->multi.queued), c->multi.count));
         multi_end(&c->multi);
         gaps_begin(c, o);
     } else if (kind == FRAME_MIXED) {

@@ -284,6 +284,7 @@ void local_execute(const struct local *l)
         [CMD_flushall] = flushall,
         [CMD_function] = function,
         [CMD_hello] = hello,
+        [CMD_latency] = latency_command,
         [CMD_multi] = multi_begin,
         [CMD_ping] = ping,
         [CMD_quit] = quit,
@@ -292,6 +293,7 @@ void local_execute(const struct local *l)
         [CMD_reset] = reset,
         [CMD_role] = role,
         [CMD_select] = select_database,
+        [CMD_slowlog] = slowlog_command,
         [CMD_unwatch] = multi_unwatch,
     };
 

@@ -91,8 +91,10 @@ static void on_accept(void *arg, uint32_t events)
             (uint64_t)r->conf->connections_max) {
             (void)send(fd, TOO_MANY, r->tls.files == NULL ? sizeof TOO_MANY - 1 : 0, MSG_NOSIGNAL);
             (void)close(fd);
+            counter_add(&l->hub->stats.totals[TOTAL_REJECTED], 1);
             continue;
         }
+        counter_add(&l->hub->stats.totals[TOTAL_ACCEPTED], 1);
         address_text((const struct sockaddr *)&at, len, peer, sizeof peer);
         conn_new(l->hub, fd, peer);
     }
@@ -115,6 +117,7 @@ static void on_sweep(void *arg)
         }
     }
     hub->swept_ms += SWEEP_MS;
+    stats_sweep(&hub->stats);
     conns_sweep(hub);
     backlogs_sweep(hub);
     lines_sweep(hub);
@@ -210,6 +213,7 @@ static void resp_fini(void *self)
     if (r->priority != NULL) {
         gnutls_priority_deinit(r->priority);
     }
+    slowlog_free(r->host, r->slowlog);
     kvs_free(r->host, &resp_memory, r, sizeof *r);
 }
 
@@ -240,6 +244,8 @@ static int resp_init(const struct kvs_host *host, const void *conf, void **ret_s
     r->conf = conf;
     r->files = files_of(conf);
     r->started_ms = kvs_now_ms(host);
+    r->slowlog = slowlog_new(host);
+    host->random(host->ctx, r->run_id, sizeof r->run_id);
     command_index_init(&r->commands);
     metrics_begin(r);
     for (; r->hub_count < host->loop_count && r->hub_count < HUB_MAX; r->hub_count++) {

@@ -17,6 +17,7 @@
  *   rounds.c      shares the time of a loop
  *   survey.c      the questions of a unit to other databases
  *   local.c       commands about the connection;  about.c  and about the server
+ *   describe.c    COMMAND;  stats.c  counters for INFO;  slowlog.c  SLOWLOG
  *   clients.c     CLIENT LIST, which visits all loops
  *
  * Every loop has its own listeners and connections, in a hub. Nothing here is shared between loops
@@ -40,7 +41,7 @@
 #define POLL_MS        8000u /* the longest wait of one request */
 #define MEMBER_BUCKETS 4096u
 #define UNKNOWN_LOGGED 64u
-#define NEEDS_FACTS    (1u << 31) /* in addition to the flags of commands: one of them is INFO */
+#define NEEDS_FACTS    (1u << 31) /* in addition to the flags of commands: one is INFO or CONFIG */
 #define IS_MIXED       (1u << 30) /* and: they need a FRAME_MIXED */
 #define MAY_PUBLISH    (1u << 29) /* and: one of them is PUBLISH, or may run a script */
 
@@ -78,6 +79,36 @@ struct rounds {
     uint64_t until_ns; /* 0: this round has done nothing yet */
 };
 
+enum total {
+    TOTAL_ACCEPTED,
+    TOTAL_COMMANDS,
+    TOTAL_INPUT,
+    TOTAL_OUTPUT,
+    TOTAL_REJECTED,
+    TOTAL_ERRORS,
+    TOTAL_READS,
+    TOTAL_WRITES,
+    TOTAL_COUNT
+};
+
+#define ERROR_CODE_COUNT 16u
+
+/* Only its loop writes them, and all read them. */
+struct stats {
+    _Atomic uint64_t totals[TOTAL_COUNT], rates[TOTAL_COUNT]; /* the latter in the last second */
+    uint64_t swept[TOTAL_COUNT];
+    _Atomic uint64_t errors[ERROR_CODE_COUNT];
+    struct {
+        _Atomic uint64_t calls, ns, rejected, failed;
+    } commands[COMMAND_COUNT];
+};
+
+static inline void counter_add(_Atomic uint64_t *counter, uint64_t n)
+{
+    atomic_store_explicit(counter, atomic_load_explicit(counter, memory_order_relaxed) + n,
+                          memory_order_relaxed);
+}
+
 struct hub {
     struct resp *resp;
     const struct kvs_host *host;
@@ -92,6 +123,7 @@ struct hub {
     uint32_t last_number;           /* of a member */
     uint32_t paused_count;          /* of calls */
     _Atomic size_t largest_backlog; /* of its connections, or somewhat more */
+    struct stats stats;
     char scratch[READ_SIZE];
     uint32_t unknown_logged[UNKNOWN_LOGGED]; /* checksums of names that were logged */
 };
@@ -107,6 +139,8 @@ struct resp {
     uint32_t hub_count;
     char endpoints[LISTENER_MAX][ADDRESS_SIZE + 16];
     uint64_t started_ms;
+    unsigned char run_id[20];
+    struct slowlog *slowlog;
     struct kvs_metric_ref *connections, *executed, *unknown;
     _Atomic uint32_t endpoint_count, is_draining, listing_count;
     _Atomic uint64_t conn_count, blocked_count, last_id, buffer_bytes;
@@ -195,6 +229,8 @@ struct identity {
 /* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. `ret`
  * may be NULL. */
 const char *token_refusal(struct conn *c, struct identity *ret);
+/* Appends the patterns of the tables that it covers, for kvs_table_in. */
+void token_tables(struct conn *c, struct kvs_buf *b);
 
 /* ---- rounds.c -------------------------------------------------------------------------------- */
 
@@ -260,6 +296,7 @@ struct job {
     struct call *call;        /* kept for the next job; or NULL */
     size_t len;               /* bytes of commands in the frame */
     uint32_t count;           /* their number */
+    uint64_t began_ns;        /* when they were sent */
     struct kvs_buf publishes; /* commands that are still to follow the units of the frame */
     struct kvs_buf yield;     /* the body of a NOTE_YIELD that is still to be followed */
     uint64_t intent;          /* that the last of `publishes` closes, or 0 */
@@ -453,7 +490,8 @@ static inline uint32_t flags_of(const struct command *command)
 {
     int may_publish = command_is(command, FREES) && (command->flags & (NO_SCRIPT | CHANNELS)) != 0;
 
-    return command->flags | (command->id == CMD_info ? NEEDS_FACTS : 0) |
+    return command->flags |
+           (command->id == CMD_info || command->id == CMD_config ? NEEDS_FACTS : 0) |
            (may_publish ? MAY_PUBLISH : 0);
 }
 
@@ -596,6 +634,25 @@ void about_command(const struct local *l);
 void about_cluster(const struct local *l);
 /* The facts for INFO; see frame.h. */
 void about_server(const struct conn *c, struct kvs_buf *b);
+
+/* ---- stats.c, slowlog.c ---------------------------------------------------------------------- */
+
+void stats_command(struct conn *c, const struct command *command, uint64_t ns);
+/* The same for a series of commands. Returns their number. */
+uint32_t stats_commands(struct conn *c, struct kvs_slice commands, uint64_t ns_each);
+/* `command` may be NULL. `error` begins with its code. */
+void stats_error(struct conn *c, const struct command *command, struct kvs_slice error,
+                 int was_executed);
+void stats_note(struct conn *c, struct kvs_slice body); /* of a NOTE_ERROR */
+void stats_sweep(struct stats *s);                      /* once a second */
+void stats_write(const struct resp *r, struct kvs_buf *b);
+
+struct slowlog *slowlog_new(const struct kvs_host *host);
+void slowlog_free(const struct kvs_host *host, struct slowlog *log);
+/* Lists the request of the connection's job. */
+void slowlog_add(struct conn *c, struct kvs_slice commands, uint32_t count, uint64_t ns);
+void slowlog_command(const struct local *l);
+void latency_command(const struct local *l);
 
 static inline int local_is(const struct local *l, uint32_t i, const char *word)
 {

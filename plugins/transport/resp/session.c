@@ -321,11 +321,27 @@ static int answer(const struct local *l, struct kvs_slice bytes)
     return 0;
 }
 
+/* Counts a command whose reply begins at `at`. An EXEC counts when its job ends, and a command that
+ * fills a gap has counted when it was queued. */
+static void answer_count(struct conn *c, const struct command *command, size_t at, int was_executed)
+{
+    const struct kvs_buf *b = c->out.buf;
+
+    if (was_executed && !c->gaps.is_open && !(command->id == CMD_exec && c->state == CONN_BUSY)) {
+        stats_command(c, command, 0);
+    }
+    if (b->len > at && b->ptr[at] == '-') {
+        stats_error(c, command, kvs_slice(b->ptr + at + 1, b->len - at - 1), was_executed);
+    }
+}
+
 static void answer_first(struct conn *c, const struct command *command)
 {
     const struct kvs_host *host = c->hub->host;
     struct kvs_slice small[ARGV_SMALL], bytes = {c->in.ptr + c->in_at, c->scanner.len};
     uint32_t count = c->scanner.count;
+    size_t at = c->out.buf->len;
+    int was_executed;
     /* Of other commands, only the first arguments are needed, for a message. */
     uint32_t needed =
         count <= ARGV_SMALL || (command != NULL && is_local(command)) ? count : ARGV_SMALL;
@@ -340,8 +356,10 @@ static void answer_first(struct conn *c, const struct command *command)
     }
     command_split(bytes.ptr, needed, argv);
     host->metric_add(host->ctx, c->hub->resp->executed, 1);
-    if (!answer(&(struct local){c, &c->out, command, argv, command == NULL ? needed : count},
-                bytes)) {
+    was_executed =
+        answer(&(struct local){c, &c->out, command, argv, command == NULL ? needed : count}, bytes);
+    answer_count(c, command, at, was_executed);
+    if (!was_executed) {
         multi_fail(&c->multi);
     }
     if (argv != small) {
@@ -356,6 +374,7 @@ void session_refuse(struct conn *c, size_t len, const char *error)
 
         if (command->id == CMD_exec || (c->multi.state == MULTI_NONE && !is_local(command))) {
             reply_line(&c->out, '-', kvs_slice_str(error));
+            stats_error(c, command, kvs_slice_str(error), 0);
             c->in_at += c->scanner.len;
             c->scanner = (struct scanner){0};
         } else {

@@ -77,11 +77,21 @@ static ssize_t outcome(ssize_t n)
     return n;
 }
 
+static ssize_t counted(struct conn *c, enum total calls, enum total bytes, ssize_t n)
+{
+    if (n > 0) {
+        counter_add(&c->hub->stats.totals[calls], 1);
+        counter_add(&c->hub->stats.totals[bytes], (uint64_t)n);
+    }
+    return n;
+}
+
 /* A buffer of READ_SIZE takes a whole record, so nothing stays behind in GnuTLS. */
 ssize_t socket_recv(struct conn *c, void *buf, size_t size)
 {
-    return c->tls == NULL ? recv(c->fd, buf, size, 0)
-                          : outcome(gnutls_record_recv(c->tls, buf, size));
+    return counted(c, TOTAL_READS, TOTAL_INPUT,
+                   c->tls == NULL ? recv(c->fd, buf, size, 0)
+                                  : outcome(gnutls_record_recv(c->tls, buf, size)));
 }
 
 ssize_t socket_send(struct conn *c, const void *buf, size_t len)
@@ -89,12 +99,12 @@ ssize_t socket_send(struct conn *c, const void *buf, size_t len)
     ssize_t n;
 
     if (c->tls == NULL) {
-        return send(c->fd, buf, len, MSG_NOSIGNAL);
+        return counted(c, TOTAL_WRITES, TOTAL_OUTPUT, send(c->fd, buf, len, MSG_NOSIGNAL));
     }
     /* A call without data sends what GnuTLS has kept, and returns its length. */
     n = c->has_unsent ? gnutls_record_send(c->tls, NULL, 0) : gnutls_record_send(c->tls, buf, len);
     c->has_unsent = n == GNUTLS_E_AGAIN || n == GNUTLS_E_INTERRUPTED;
-    return outcome(n);
+    return counted(c, TOTAL_WRITES, TOTAL_OUTPUT, outcome(n));
 }
 
 int socket_has_ended(const struct conn *c)

@@ -5,16 +5,10 @@
 
 Of errors, only the code is compared, because the texts differ between versions of Redis. Replies whose order is not
 defined are sorted, and scores are compared as numbers."""
-import atexit
 import random
-import shutil
-import socket
-import subprocess
 import sys
-import tempfile
 
-from world import PATIENT, Client, Error, Server, check, until
-import ports  # world.py has added its folder
+from world import PATIENT, Error, Server, check, reference
 
 COMMANDS_PER_SEED = 4000
 FAR = 4000000000
@@ -226,22 +220,6 @@ def comparable(command, reply):
     return reply
 
 
-def reference():
-    work = tempfile.mkdtemp(prefix="kvs-redis-")
-    atexit.register(shutil.rmtree, work, ignore_errors=True)
-    address = "127.0.0.1", ports.reserve()
-    process = subprocess.Popen(["redis-server", "--bind", address[0], "--port", str(address[1]), "--save", "", "--dir", work],
-                               stdout=subprocess.DEVNULL)
-    atexit.register(process.kill)
-
-    def listens():
-        with socket.socket() as s:
-            return s.connect_ex(address) == 0
-
-    until(listens, "redis-server listens")
-    return Client(address)
-
-
 def compare(seed, ours, theirs):
     generator = Generator(seed)
     commands = [["FLUSHALL"], ["SET", "bits", b"\xff\xf0\x00\x01\x80abcdefghijk\xff"]]
@@ -268,11 +246,8 @@ def exchange_sketches(ours, theirs):
 
 
 def main():
-    if shutil.which("redis-server") is None:
-        print("skipped: there is no redis-server")
-        sys.exit(77)
     first, count = [int(n) for n in sys.argv[3:]] + [0, 4 * len(FAMILIES)][len(sys.argv) - 3:]
-    server, theirs = Server(PATIENT), reference()
+    theirs, server = reference(), Server(PATIENT)
     ours = server.client()
     for seed in range(first, first + count):
         compare(seed, ours, theirs)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # The Redis protocol; see README.md.
 if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
-  kvs_scripts(caches.py compare.py data.py groups.py limits.py scripts.py LABELS short)
+  kvs_scripts(caches.py compare.py data.py groups.py limits.py scripts.py shapes.py LABELS short)
   kvs_scripts(crowds.py sessions.py LABELS short threads)
   kvs_scripts(cluster.sh ALONE)
 endif()

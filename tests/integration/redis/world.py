@@ -1,10 +1,16 @@
 # SPDX-License-Identifier: MIT
 """What the tests of the Redis protocol share: a client that checks replies, and a server that speaks it."""
+import atexit
 import json
 import os
+import shutil
+import socket
+import subprocess
 import sys
+import tempfile
 
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
+import ports
 import resp
 import wire
 from resp import Error, Push, encode  # noqa: F401 (for the tests)
@@ -28,13 +34,33 @@ class Client(resp.Client):
         check(isinstance(got, Error) and text in got, f"{str(words)[:300]}: expected '{text}', got {str(got)[:300]}")
 
     def info(self, name):
-        return dict(line.split(":", 1) for line in self("INFO").decode().splitlines() if ":" in line)[name]
+        return dict(line.split(":", 1) for line in self("INFO", "clients" if name.endswith("_clients") else "default").decode().splitlines() if ":" in line)[name]
 
     def is_closed(self):
         try:
             return self.file.read(1) == b""
         except ConnectionError:
             return True
+
+
+def reference():
+    """A client of a new redis-server. Without one, the test is skipped."""
+    if shutil.which("redis-server") is None:
+        print("skipped: there is no redis-server")
+        sys.exit(77)
+    work = tempfile.mkdtemp(prefix="kvs-redis-")
+    atexit.register(shutil.rmtree, work, ignore_errors=True)
+    address = "127.0.0.1", ports.reserve()
+    process = subprocess.Popen(["redis-server", "--bind", address[0], "--port", str(address[1]), "--save", "", "--dir", work],
+                               stdout=subprocess.DEVNULL)
+    atexit.register(process.kill)
+
+    def listens():
+        with socket.socket() as s:
+            return s.connect_ex(address) == 0
+
+    until(listens, "redis-server listens")
+    return Client(address)
 
 
 class Server(wire.Server):

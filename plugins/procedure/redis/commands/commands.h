@@ -17,6 +17,16 @@ static inline enum type call_type(const struct call *c)
 /* Matches with *, ?, [a-z], [^a] and backslashes. Returns 0 if the unit runs out of time. */
 int glob_matches(struct call *c, struct kvs_slice pattern, struct kvs_slice text);
 
+/* ---- info.c, server.c ------------------------------------------------------------------------ */
+
+/* The value of a field in a text of INFO; empty if there is none. */
+struct kvs_slice info_field(struct kvs_slice text, const char *name);
+void info_upkeep(struct database *db, struct kvs_txn *txn);
+/* Has the transport count the error reply that begins here. */
+void error_note(struct request *r, size_t reply_at);
+const char *eviction_policy(const struct call *c);
+uint64_t memory_limit(const struct call *c); /* of the table; 0: none */
+
 /* ---- keys.c ---------------------------------------------------------------------------------- */
 
 /* Converts to Unix milliseconds, which may be negative; `how` has TIME_SECONDS and TIME_RELATIVE.

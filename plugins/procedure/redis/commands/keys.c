@@ -85,12 +85,15 @@ void cmd_object(struct call *c)
 {
     struct value v;
 
-    if (c->argc != 3 || !(arg_is(c, 1, "encoding") || arg_is(c, 1, "refcount"))) {
+    if (c->argc != 3 ||
+        !(arg_is(c, 1, "encoding") || arg_is(c, 1, "refcount") || arg_is(c, 1, "idletime"))) {
         refuse_subcommand(c);
     } else if (!value_find(c, c->argv[2], &v)) {
         reply_null(c->out);
     } else if (arg_is(c, 1, "encoding")) {
         reply_text(c->out, encoding_of(&v));
+    } else if (arg_is(c, 1, "idletime")) {
+        reply_count(c->out, idle_seconds(c, c->argv[2]));
     } else {
         reply_int(c->out, 1);
     }

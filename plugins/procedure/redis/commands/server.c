@@ -2,8 +2,6 @@
  *
  * Commands about the server. They may be part of a transaction or a script, so they are here and
  * not in the transport. */
-#include <inttypes.h>
-
 #include "commands.h"
 
 #define STREAM_BLOCK_NAME "stream-node-max-entries"
@@ -43,42 +41,85 @@ void cmd_wait(struct call *c)
     }
 }
 
-static const char *eviction_policy(const struct call *c)
+/* Every write that was acknowledged is on disk. */
+void cmd_lastsave(struct call *c)
+{
+    reply_count(c->out, c->txn->now_ms / 1000);
+}
+
+uint64_t memory_limit(const struct call *c)
+{
+    return KVS_HAS(c->txn, max_bytes) ? c->txn->max_bytes : 0;
+}
+
+const char *eviction_policy(const struct call *c)
 {
     return (c->txn->flags & KVS_TXN_EVICTS) != 0 ? "allkeys-lru" : "noeviction";
 }
 
 /* ---- CONFIG ---------------------------------------------------------------------------------- */
 
-/* Settings of Redis that programs ask for, with the values that describe kvs best. */
+/* Settings of Redis that programs ask for, with the values that describe kvs best. setting_value
+ * knows those that have none here. */
 static const char *const SETTINGS[][2] = {
     {"appendfsync", "always"},
     {"appendonly", "yes"},
-    {"databases", "16"},
-    {"maxmemory", "0"},
+    {"busy-reply-threshold", NULL},
+    {"cluster-enabled", "no"},
+    {"databases", NULL},
+    {"latency-monitor-threshold", "0"},
+    {"lua-time-limit", NULL},
+    {"maxclients", NULL},
+    {"maxmemory", NULL},
     {"maxmemory-policy", NULL},
     {"notify-keyspace-events", ""},
-    {"save", ""},
+    {"port", NULL},
     {"proto-max-bulk-len", "16777216"},
+    {"replica-read-only", "yes"},
+    {"save", ""},
+    {"slave-read-only", "yes"},
+    {"slowlog-log-slower-than", NULL},
+    {"slowlog-max-len", NULL},
     {STREAM_BLOCK_NAME, NULL},
     {"timeout", "0"},
 };
 
-static void reply_setting(struct call *c, const char *name, const char *value)
+/* Returns a number of the transport, or the default of Redis if that has not sent its facts. */
+static uint64_t fact_of(const struct call *c, const char *name, uint64_t otherwise)
 {
-    char text[NUMBER_TEXT_SIZE];
+    uint64_t number;
 
-    reply_text(c->out, name);
-    if (strcmp(name, STREAM_BLOCK_NAME) == 0) {
-        reply_bulk(c->out, integer_text((int64_t)c->request->db->stream_block, text));
-    } else {
-        reply_text(c->out, value == NULL ? eviction_policy(c) : value);
+    return kvs_u64_parse(info_field(c->request->facts, name), &number) == 0 ? number : otherwise;
+}
+
+static struct kvs_slice setting_value(const struct call *c, size_t row, char text[NUMBER_TEXT_SIZE])
+{
+    const struct database *db = c->request->db;
+    const struct {
+        const char *name;
+        uint64_t value;
+    } numbers[] = {{"busy-reply-threshold", db->redis->conf->script_timeout_ms},
+                   {"databases", fact_of(c, "kvs_databases", 16)},
+                   {"lua-time-limit", db->redis->conf->script_timeout_ms},
+                   {"maxclients", fact_of(c, "maxclients", 10000)},
+                   {"maxmemory", memory_limit(c)},
+                   {"port", fact_of(c, "tcp_port", 6379)},
+                   {"slowlog-log-slower-than", SLOWLOG_US},
+                   {"slowlog-max-len", SLOWLOG_COUNT},
+                   {STREAM_BLOCK_NAME, db->stream_block}};
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(numbers); i++) {
+        if (strcmp(numbers[i].name, SETTINGS[row][0]) == 0) {
+            return integer_text((int64_t)numbers[i].value, text);
+        }
     }
+    return kvs_slice_str(SETTINGS[row][1] == NULL ? eviction_policy(c) : SETTINGS[row][1]);
 }
 
 static void config_get(struct call *c)
 {
     size_t at = c->out->buf->len;
+    char text[NUMBER_TEXT_SIZE];
     uint64_t count = 0;
 
     for (size_t k = 0; k < KVS_ARRAY_COUNT(SETTINGS); k++) {
@@ -89,7 +130,8 @@ static void config_get(struct call *c)
             i++;
         }
         if (i < c->argc) {
-            reply_setting(c, SETTINGS[k][0], SETTINGS[k][1]);
+            reply_text(c->out, SETTINGS[k][0]);
+            reply_bulk(c->out, setting_value(c, k, text));
             count++;
         }
     }
@@ -113,7 +155,11 @@ static int changes_nothing(struct call *c, struct kvs_slice name, struct kvs_sli
     }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(SETTINGS); i++) {
         if (is_word(name, SETTINGS[i][0])) {
-            return is_word(value, SETTINGS[i][1] == NULL ? eviction_policy(c) : SETTINGS[i][1]);
+            char text[NUMBER_TEXT_SIZE], word[NUMBER_TEXT_SIZE] = "";
+            struct kvs_slice present = setting_value(c, i, text);
+
+            memcpy(word, present.ptr, present.len);
+            return is_word(value, word);
         }
     }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(PATTERNS); i++) {
@@ -157,82 +203,4 @@ void cmd_config(struct call *c)
     } else {
         refuse_subcommand(c);
     }
-}
-
-/* ---- INFO ------------------------------------------------------------------------------------ */
-
-/* The facts of the transport end with the beginning of the line for this database. */
-static void info_write(struct call *c, struct kvs_buf *b)
-{
-    struct kvs_slice facts = c->request->facts, database = kvs_slice_str("db0");
-    struct kvs_txn_counts n;
-
-    c->txn->count(c->txn, &n);
-    if (facts.len > 0) {
-        database = kvs_slice(facts.ptr + facts.len, 0);
-        while (database.ptr > facts.ptr && database.ptr[-1] != '\n') {
-            database = kvs_slice(database.ptr - 1, database.len + 1);
-        }
-        kvs_buf_append(b, facts.ptr, facts.len - database.len);
-    } else { /* in a script, or over HTTP */
-        kvs_buf_append_str(b, "# Server\r\nredis_version:" REDIS_VERSION
-                              "\r\nredis_mode:standalone\r\n");
-    }
-    kvs_buf_printf(b,
-                   "# Memory\r\nused_memory:%" PRIu64 "\r\nused_memory_human:%.2fM\r\n"
-                   "maxmemory:0\r\nmaxmemory_policy:%s\r\n"
-                   "# Persistence\r\nloading:0\r\naof_enabled:1\r\n"
-                   "# Stats\r\nevicted_keys:%" PRIu64 "\r\nkeyspace_hits:%" PRIu64 "\r\n"
-                   "keyspace_misses:%" PRIu64 "\r\n"
-                   "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n"
-                   "# Cluster\r\ncluster_enabled:0\r\n# Keyspace\r\n",
-                   n.memory_bytes, (double)n.memory_bytes / (1 << 20), eviction_policy(c),
-                   n.evictions, n.hits, n.misses);
-    if (n.items > 0) {
-        kvs_buf_printf(b, "%.*s:keys=%" PRIu64 ",expires=%" PRIu64 ",avg_ttl=0\r\n",
-                       (int)database.len, database.ptr, n.items, n.expiring);
-    }
-}
-
-static int is_asked_for(const struct call *c, struct kvs_slice title)
-{
-    static const char *const ALL[] = {"all", "default", "everything", NULL};
-    char name[NUMBER_TEXT_SIZE] = "";
-
-    for (size_t i = 2; i < title.len && i < sizeof name; i++) {
-        name[i - 2] = (char)(title.ptr[i] == '\r' ? '\0' : title.ptr[i] | 0x20);
-    }
-    for (uint32_t i = 1; i < c->argc; i++) {
-        if (arg_is(c, i, name) || arg_among(c, i, ALL) >= 0) {
-            return 1;
-        }
-    }
-    return c->argc == 1;
-}
-
-void cmd_info(struct call *c)
-{
-    struct kvs_buf all, chosen;
-    struct kvs_slice rest;
-    int is_chosen = 0;
-
-    buf_init(&all, c->request->db);
-    buf_init(&chosen, c->request->db);
-    info_write(c, &all);
-    for (rest = kvs_buf_slice(&all); rest.len > 0;) {
-        const char *end = memchr(rest.ptr, '\n', rest.len);
-        struct kvs_slice line = {rest.ptr, end == NULL ? rest.len : (size_t)(end + 1 - rest.ptr)};
-
-        if (line.ptr[0] == '#') {
-            is_chosen = is_asked_for(c, line);
-            kvs_buf_append_str(&chosen, is_chosen && chosen.len > 0 ? "\r\n" : "");
-        }
-        kvs_buf_append(&chosen, line.ptr, is_chosen ? line.len : 0);
-        rest = kvs_slice(rest.ptr + line.len, rest.len - line.len);
-    }
-    if (call_check(c, all.failed || chosen.failed ? KVS_ENOMEM : 0)) {
-        reply_verbatim(c->out, kvs_buf_slice(&chosen));
-    }
-    kvs_buf_fini(&all);
-    kvs_buf_fini(&chosen);
 }

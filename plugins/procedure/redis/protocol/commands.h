@@ -12,6 +12,9 @@
 #define REDIS_VERSION        "7.0.0" /* the version that kvs claims to be */
 #define REDIS_VERSION_NUMBER 0x070000
 
+#define SLOWLOG_US    10000u /* a request that takes longer is listed */
+#define SLOWLOG_COUNT 128u
+
 #define READS      0u
 #define FREES      1u           /* it writes, and is allowed when the memory is full */
 #define ADDS       (FREES | 2u) /* it writes, and is refused then */
@@ -256,6 +259,7 @@ enum variant {
     X(config, -2, FREES | NO_SCRIPT, 0, 0, 0, cmd_config, 0) \
     X(echo, 2, READS, 0, 0, 0, cmd_echo, 0) \
     X(info, -1, READS | ASKS, 0, 0, 0, cmd_info, 0) \
+    X(lastsave, 1, READS, 0, 0, 0, cmd_lastsave, 0) \
     X(ping, -1, READS, 0, 0, 0, cmd_ping, 0) \
     X(time, 1, READS, 0, 0, 0, cmd_time, 0) \
     X(unwatch, 1, NO_SCRIPT, 0, 0, 0, cmd_unwatch, 0) \
@@ -273,6 +277,7 @@ enum variant {
     X(discard, 1, LOCAL, 0, 0, 0)              X(exec, 1, LOCAL, 0, 0, 0) \
     X(flushall, -1, LOCAL | NO_MULTI, 0, 0, 0) \
     X(hello, -1, ANYONE | NO_MULTI, 0, 0, 0)   X(multi, 1, LOCAL | NO_MULTI, 0, 0, 0) \
+    X(latency, -2, LOCAL, 0, 0, 0)             X(slowlog, -2, LOCAL, 0, 0, 0) \
     X(quit, -1, ANYONE, 0, 0, 0)               X(readonly, 1, LOCAL, 0, 0, 0) \
     X(readwrite, 1, LOCAL, 0, 0, 0)            X(reset, 1, ANYONE, 0, 0, 0) \
     X(role, 1, LOCAL, 0, 0, 0)                 X(select, 2, LOCAL | NO_MULTI, 0, 0, 0)
@@ -310,6 +315,29 @@ static inline int command_takes(const struct command *c, uint32_t argc)
 {
     return c->arity < 0 ? argc >= (uint32_t)-c->arity : argc == (uint32_t)c->arity;
 }
+
+/* ---- keys.c ---------------------------------------------------------------------------------- */
+
+/* Keys that follow an argument with their number. */
+struct counted_keys {
+    uint8_t count_at, step; /* 0: the command has none */
+};
+
+struct counted_keys keys_counted(const struct command *c);
+int keys_move(const struct command *c); /* whether its row cannot name them all */
+
+/* Visits the keys of a command whose arity is right. */
+struct keys {
+    struct key_run {
+        uint32_t at, end, step;
+    } fixed, moving;
+};
+
+void key_indexes_begin(struct keys *keys, const struct command *c, const struct kvs_slice *argv,
+                       uint32_t argc);
+uint32_t key_index_next(struct keys *keys); /* the index of the next one, or 0 */
+
+/* ---- replies --------------------------------------------------------------------------------- */
 
 void reply_wrong_arity(struct out *o, const char *name);
 void reply_unknown_command(struct out *o, const struct kvs_slice *argv, uint32_t argc);

@@ -135,6 +135,7 @@ enum note_kind {
     NOTE_ASK =
         11, /* the next unit needs a clearance; the channels of its scripts, and of later ones */
     NOTE_QUESTIONS = 16, /* that the next unit needs answered */
+    NOTE_ERROR = 17, /* for statistics: the sized name of a command; the beginning of its error */
 };
 
 /* Reads the next note. Returns 0 at the end. */

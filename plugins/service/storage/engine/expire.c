@@ -104,6 +104,7 @@ uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max)
         }
         n++;
     }
+    p->expirations += n;
     removals_seal(p);
     return n > forgotten ? n : forgotten;
 }
