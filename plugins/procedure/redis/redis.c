@@ -10,7 +10,7 @@
 
 #define ARGV_SMALL   16u
 #define OUTPUT_TURN  (1u << 20)   /* with so much output, the rest of a pipeline has to wait */
-#define READ_TURN    (256u << 10) /* the same if no commit is shared: the output stays in the cache */
+#define READ_TURN    (512u << 10) /* the same if no commit is shared: the output stays in the cache */
 #define PREVIEW_NS   2000000u     /* for finding out to which channels later scripts publish */
 #define QUEUED_STEPS 64u /* what a command of a transaction counts as, for the time limit */
 
@@ -21,17 +21,17 @@ const struct kvs_mem_tag redis_memory = {"procedure.redis"};
 #define AT(field) offsetof(struct redis_conf, field)
 
 static const struct kvs_opt options[] = {
-    {"commands.timeout", KVS_OPT_DURATION, 0, "1s", 1, 60000, AT(command_timeout_ms), NULL,
-     "A command or transaction that runs longer is stopped and undone. Its event loop serves "
-     "nobody else meanwhile, so keep this well below session_timeout."},
+    {"commands.timeout", KVS_OPT_DURATION, 0, "10s", 1, 60000, AT(command_timeout_ms), NULL,
+     "A command or transaction that needs more processor time is stopped and undone. The other "
+     "clients of its database wait meanwhile."},
     {"pops.turn_timeout", KVS_OPT_DURATION, 0, "100ms", 1, 60000, AT(turn_timeout_ms), NULL,
      "How long the next blocked client has to take what was pushed, before others may. The reply "
      "of the push waits for it so long, too."},
     {"scripts.enabled", KVS_OPT_BOOL, 0, "true", 0, 0, AT(has_scripts), NULL,
      "Whether clients may run Lua scripts. Most locks, rate limiters and job queues need them."},
-    {"scripts.timeout", KVS_OPT_DURATION, 0, "250ms", 1, 60000, AT(script_timeout_ms), NULL,
-     "A script that runs longer is stopped and undone. Its event loop serves nobody else "
-     "meanwhile, so keep this well below session_timeout."},
+    {"scripts.timeout", KVS_OPT_DURATION, 0, "5s", 1, 60000, AT(script_timeout_ms), NULL,
+     "A script that needs more processor time is stopped and undone. The other clients of its "
+     "database wait meanwhile."},
     {"scripts.memory_limit", KVS_OPT_BYTES, 0, "256MiB", 1 << 20, INT64_MAX,
      AT(script_memory_bytes), NULL,
      "Memory for the interpreter of each database. A script that needs more is stopped and "
@@ -48,7 +48,7 @@ struct unit {
 static struct unit unit_begin(struct request *r)
 {
     r->out.len_max = r->out.buf->len + REPLY_SIZE_MAX;
-    r->has_written = 0;
+    r->has_written = r->has_looked = 0;
     kvs_buf_clear(&r->clearance.channels);
     kvs_buf_clear(&r->questions);
     r->scripts_ns = r->steps = r->began_ns = r->published_size = 0;
@@ -67,9 +67,13 @@ static void reply_failure(struct request *r)
         break;
     case KVS_ETOOMANY:
         reply_error(&r->out,
-                    "ERR a command, transaction or script may write at most %u items and %u MiB, "
-                    "so nothing was written: do it in smaller steps",
-                    KVS_UNIT_WRITES_MAX, KVS_UNIT_SIZE_MAX >> 20);
+                    "ERR a command, transaction or script may write at most %" PRIu64
+                    " items and %" PRIu64 " MiB, "
+                    "so nothing was written: do it in smaller steps, or %s",
+                    r->txn->writes_max, r->txn->size_max >> 20,
+                    r->txn->writes_max == KVS_UNIT_WRITES_MAX
+                        ? "upgrade all servers"
+                        : "raise procedures.writes_max and procedures.size_max of service-storage");
         break;
     case KVS_ENOSPC:
         reply_error(&r->out, "MISCONF the disk is full, so nothing was written; DEL still works");
@@ -334,6 +338,9 @@ static int run_pipeline(struct request *r, struct kvs_slice *commands)
 {
     size_t turn = (r->txn->flags & KVS_TXN_READ_ONLY) != 0 ? READ_TURN : OUTPUT_TURN;
 
+    if (r->db->output_size > 0) { /* growing would copy the first replies */
+        (void)kvs_buf_reserve(r->out.buf, r->db->output_size);
+    }
     while (commands->len > 0) {
         struct kvs_slice before = *commands;
         struct unit start = {r->out.buf->len, r->notes.len};
@@ -352,6 +359,7 @@ static int run_pipeline(struct request *r, struct kvs_slice *commands)
             break;
         }
     }
+    r->db->output_size = commands->len > 0 && r->out.buf->len / turn == 1 ? r->out.buf->len : 0;
     return 0;
 }
 

@@ -297,6 +297,7 @@ struct job {
     size_t len;               /* bytes of commands in the frame */
     uint32_t count;           /* their number */
     uint64_t began_ns;        /* when they were sent */
+    uint32_t count_max;       /* for the next frame, if the last one was cut short; or 0 */
     struct kvs_buf publishes; /* commands that are still to follow the units of the frame */
     struct kvs_buf yield;     /* the body of a NOTE_YIELD that is still to be followed */
     uint64_t intent;          /* that the last of `publishes` closes, or 0 */

@@ -76,7 +76,7 @@ def polling_in_vain_rarely_writes():
 
 
 def many_may_be_pending():
-    count = 20_000
+    count = 100_000
     fill("s", count)
     r("XGROUP", "CREATE", "s", "g", 0)
     check(len(read("s", "slow", 0)) == count, "one read takes all")

@@ -2,6 +2,9 @@
 # The Redis protocol; see README.md.
 if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_scripts(caches.py compare.py data.py groups.py limits.py scripts.py shapes.py LABELS short)
-  kvs_scripts(crowds.py sessions.py LABELS short threads)
+  kvs_scripts(crowds.py sessions.py sizes.py LABELS short threads)
+  if(NOT KVS_SANITIZE) # it measures the allocator
+    kvs_scripts(restarts.py)
+  endif()
   kvs_scripts(cluster.sh ALONE)
 endif()
