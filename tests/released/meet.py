@@ -116,6 +116,15 @@ def use(cluster: Cluster, step: int, with_redis: bool) -> None:
         views = [later.shown_redis(redis_wire.Client(cluster.servers[name])) for name in STORAGE]
         same(views, [views[0]] * 3, "the data of Redis")
         same([views[0]["script"], views[0]["count"]], ["$m7!", f":{1 + 24 * (step + 1)}"], "its keys")
+        for client in (redis_wire.Client(cluster.servers[name]) for name in STORAGE):
+            same([client("FUNCTION", "LIST"), "db0:keys=" in client("INFO")], [["*"], True], "what a server says about itself")
+
+
+def new_encodings(cluster: Cluster) -> list[object]:
+    """The replies to commands that need feature level 4, and whether the first has left its stream behind."""
+    client = redis_wire.Client(cluster.servers["storage-1"])
+    return [client("XGROUP", "CREATE", "events", "g", 0, "MKSTREAM"), client("DEL", "events"),
+            client("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() end)")]
 
 
 def upgrade(cluster: Cluster, old: Tree) -> int:
@@ -131,12 +140,16 @@ def upgrade(cluster: Cluster, old: Tree) -> int:
             Server.until(lambda: cluster.get("/v1/cluster").get("feature_level_held_by") == [name], "only the last holds the level back")
             same(cluster.get("/v1/cluster")["feature_level"], 3, "the level")
             Server.until(lambda: len({n.get("version") for n in cluster.get("/v1/nodes")["nodes"]} - {None}) == 2, "two versions show")
+            if has_redis(old):
+                same(new_encodings(cluster), ["-ERR", ":0", "-ERR"], "below level 4")
         cluster.servers[name].stop()
         shutil.copytree(f"{cluster.folder}/{name}", f"{cluster.folder}/{name}.old")
         cluster.start(NEW, name)
         cluster.until_healthy()
         use(cluster, step, has_redis(old))
     Server.until(lambda: cluster.get("/v1/cluster").get("feature_level", 0) > 3, "the level rises")
+    if has_redis(old):
+        Server.until(lambda: new_encodings(cluster)[:2] == ["+OK", ":1"], "level 4 is used")
     return cluster.get("/v1/cluster")["feature_level"]
 
 

@@ -182,6 +182,17 @@ def tokens_and_tls(work):
     replies = mute.pipeline([["MULTI"], ["SET", "a", 2], ["PUBLISH", "news", 1], ["EXEC"], ["GET", "a"], ["PUBLISH", "news", 1]])
     check([r[:6] for r in replies[3:]] == ["NOPERM", b"1", "NOPERM"], f"a token that may not publish: {replies}")
 
+    admin("SELECT", 1)
+    hidden = admin("SCRIPT", "LOAD", "for i = 1, 3000000 do end return redis.call('set', 'hidden', 1)")
+    admin.gives("OK", "EVALSHA", hidden, 0)
+    mute.refuses("NOSCRIPT", "EVALSHA", hidden, 0)
+    mute.refuses("NOPERM", "SLOWLOG", "RESET")
+    mute.gives("OK", "SCRIPT", "FLUSH")
+    admin("SELECT", 0)
+    seen = [[hidden.decode() in str(c("SLOWLOG", "GET", -1)), b"db1:" in c("INFO")] for c in (mute, admin)]
+    check(seen == [[False, False], [True, True]], f"SLOWLOG and INFO show a token only its tables: {seen}")
+    admin.gives([1], "SCRIPT", "EXISTS", hidden)
+
     slow, count = server.client(context), 0
     slow.gives("OK", "AUTH", tokens["slow"])
     while "token_limited" not in server.log():  # a command beyond the rate waits, and counts once

@@ -71,6 +71,14 @@ def consumers_of_a_group_take_turns(connect):
         check(all(str(reply).startswith(error) for reply in replies), f"after {ending}: {replies}")
 
 
+def a_group_may_have_a_long_name(connect):
+    r, name = connect(), "g" * 900_000
+    r.pipeline([["DEL", "events"], ["XGROUP", "CREATE", "events", name, 0, "MKSTREAM"]])
+    waiter, = block(r, connect, ["XREADGROUP", "GROUP", name, "c", "BLOCK", 0, "STREAMS", "events", ">"])
+    r("XADD", "events", 1, "f", "v")
+    check(waiter.read()[0][1][0][0] == b"1-0", "the consumer gets the entry")
+
+
 def a_client_that_has_gone_takes_nothing(connect):
     r, gone, waiter = connect(), connect(), connect()
     r.gives(None, "BRPOP", "jobs", 0.01)
@@ -224,7 +232,7 @@ def check_all(connect):
     connect().gives("OK", "FLUSHDB")
     for test in (pops_wait, a_push_has_served_the_oldest, a_client_that_has_gone_takes_nothing, each_job_is_taken_once,
                  watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection,
-                 consumers_of_a_group_take_turns,
+                 consumers_of_a_group_take_turns, a_group_may_have_a_long_name,
                  a_script_counts_its_receivers, a_pipeline_may_hold_anything,
                  replies_may_be_turned_off, a_skipped_command_may_take_several_requests,
                  a_skipped_command_may_ask_or_block):
