@@ -70,13 +70,18 @@ static int register_raise(struct sketch *s, uint32_t index, uint32_t value)
     return is_higher;
 }
 
-static int sketch_add(struct sketch *s, struct kvs_slice element)
+/* An element raises one register to at least a value. */
+struct mark {
+    uint32_t index, value;
+};
+
+static struct mark mark_of(struct kvs_slice element)
 {
     uint64_t hash = hash_of(element);
 
-    return register_raise(
-        s, hash % REGISTER_COUNT,
-        1 + (uint32_t)__builtin_ctzll(hash >> INDEX_BITS | UINT64_C(1) << RANK_BITS));
+    return (struct mark){
+        hash % REGISTER_COUNT,
+        1 + (uint32_t)__builtin_ctzll(hash >> INDEX_BITS | UINT64_C(1) << RANK_BITS)};
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */
@@ -170,16 +175,29 @@ static void dense_write(const struct sketch *s, struct kvs_writer *w)
     }
 }
 
+/* How many registers from this one on form a run. */
+static uint32_t run_len(const struct sketch *s, uint32_t first)
+{
+    static const uint8_t ZEROS[16];
+    uint32_t value = s->registers[first], end = first + 1;
+
+    while (value == 0 && end + sizeof ZEROS <= REGISTER_COUNT &&
+           memcmp(s->registers + end, ZEROS, sizeof ZEROS) == 0) {
+        end += sizeof ZEROS;
+    }
+    while (end < REGISTER_COUNT && s->registers[end] == value && (value == 0 || end < first + 4)) {
+        end++;
+    }
+    return end - first;
+}
+
 /* Returns 0 if the sketch has outgrown this encoding. */
 static int sparse_write(const struct sketch *s, struct kvs_writer *w)
 {
     for (uint32_t i = 0, len; i < REGISTER_COUNT; i += len) {
         uint32_t value = s->registers[i];
 
-        for (len = 1;
-             i + len < REGISTER_COUNT && s->registers[i + len] == value && (value == 0 || len < 4);
-             len++) {
-        }
+        len = run_len(s, i);
         if (value == 0 && len > 0x40) {
             kvs_write_u8(w, (uint8_t)(0x40 | (len - 1) >> 8));
         }
@@ -263,23 +281,64 @@ static uint64_t estimate(const struct sketch *s)
 
 /* ---- commands -------------------------------------------------------------------------------- */
 
-void cmd_pfadd(struct call *c)
+/* Most elements of a large set change nothing, so this reads only their registers. */
+static void dense_add(struct call *c, const struct value *v)
 {
-    struct sketch s = {0};
-    struct value v;
-    int is_changed;
+    const unsigned char *old = (const unsigned char *)v->item.value.ptr;
+    unsigned char copy[DENSE_SIZE];
 
-    if (!sketch_open(c, 1, &v) || !sketch_read(c, &v, &s)) {
+    for (uint32_t i = 2; i < c->argc; i++) {
+        struct mark m = mark_of(c->argv[i]);
+        uint32_t at = HEADER_SIZE + m.index / 4 * 3, shift = m.index % 4 * 6;
+        uint32_t four = old[at] | (uint32_t)old[at + 1] << 8 | (uint32_t)old[at + 2] << 16;
+        uint32_t value = (four >> shift) % REGISTER_VALUES;
+
+        if (m.value > value) {
+            old = old == copy ? copy : memcpy(copy, old, sizeof copy);
+            four += (m.value - value) << shift;
+            for (uint32_t k = 0; k < 3; k++) {
+                copy[at + k] = (unsigned char)(four >> 8 * k);
+            }
+        }
+    }
+    if (old == copy) {
+        (void)header_write((char *)copy, DENSE);
+        string_change(c, v, kvs_slice(copy, sizeof copy));
+    }
+    reply_int(c->out, old == copy);
+}
+
+static void sparse_add(struct call *c, const struct value *v)
+{
+    int is_changed = v->type == TYPE_NONE;
+    struct sketch s = {0};
+
+    if (!sketch_read(c, v, &s)) {
         return;
     }
-    is_changed = v.type == TYPE_NONE;
     for (uint32_t i = 2; i < c->argc; i++) {
-        is_changed |= sketch_add(&s, c->argv[i]);
+        struct mark m = mark_of(c->argv[i]);
+
+        is_changed |= register_raise(&s, m.index, m.value);
     }
     if (is_changed) {
-        sketch_write(c, &v, &s);
+        sketch_write(c, v, &s);
     }
     reply_int(c->out, is_changed);
+}
+
+void cmd_pfadd(struct call *c)
+{
+    struct value v;
+
+    if (!sketch_open(c, 1, &v)) {
+        return;
+    }
+    if (v.type != TYPE_NONE && v.item.value.ptr[ENCODING_AT] == DENSE) {
+        dense_add(c, &v);
+    } else {
+        sparse_add(c, &v);
+    }
 }
 
 void cmd_pfcount(struct call *c)
