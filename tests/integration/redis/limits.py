@@ -46,7 +46,7 @@ def a_web_page_gets_nothing_done():
 def unknown_commands_are_counted():
     before = server.metric("kvs_redis_unknown_commands_total")
     r.refuses("unknown command 'GEOPOS'", "GEOPOS", "a", "b")
-    r.refuses("client|KILL", "CLIENT", "KILL", "x")
+    r.refuses("client|PAUSE", "CLIENT", "PAUSE", 1)
     r.refuses("object|freq", "OBJECT", "freq", "a")
     r.refuses("Unknown", "EVAL", "return redis.call('geoadd')", 0)
     check(server.metric("kvs_redis_unknown_commands_total") == before + 4 and "name=GEOPOS" in server.log(), "they are counted")
@@ -55,7 +55,7 @@ def unknown_commands_are_counted():
 def units_that_are_too_large_are_undone():
     r.refuses("maximum allowed size", "MSET", "kept", 2, "k" * (16 << 20), 1)
     r.gives(None, "GET", "k" * (16 << 20))
-    r.refuses("maximum allowed size", "SETRANGE", "kept", 16 << 20, "x")
+    r.refuses("maximum allowed size", "SETRANGE", "kept", 512 << 20, "x")
     r.gives("OK", "SET", "large", b"x" * (16 << 20))
     replies = r.pipeline([["MULTI"], ["INCR", "kept"], ["MGET", *["large"] * 5], ["EXEC"]])
     check("would exceed" in replies[-1], f"a huge reply: {str(replies)[:200]}")

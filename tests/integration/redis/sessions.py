@@ -192,6 +192,13 @@ def tokens_and_tls(work):
     seen = [[hidden.decode() in str(c("SLOWLOG", "GET", -1)), b"db1:" in c("INFO")] for c in (mute, admin)]
     check(seen == [[False, False], [True, True]], f"SLOWLOG and INFO show a token only its tables: {seen}")
     admin.gives([1], "SCRIPT", "EXISTS", hidden)
+    mute.gives(0, "CLIENT", "KILL", "TYPE", "normal")
+    mute.refuses("does not exist", "CLIENT", "TRACKING", "ON", "REDIRECT", admin("CLIENT", "ID"))
+    mute.gives("OK", "MONITOR")
+    admin.pipeline([["SELECT", 1], ["SET", "secret", 1], ["PUBLISH", "secret", 1], ["SELECT", 0], ["GET", "a"]])
+    seen = [mute.read().split("] ")[1] for _ in range(2)]
+    check(seen == ['"SELECT" "0"', '"GET" "a"'], f"a monitor sees more than its token may read: {seen}")
+    mute.close()
 
     slow, count = server.client(context), 0
     slow.gives("OK", "AUTH", tokens["slow"])

@@ -41,9 +41,6 @@ void scans_free(struct database *db);
 
 /* Gives a string another value, with the same expiry and content type. */
 void string_change(struct call *c, const struct value *v, struct kvs_slice bytes);
-/* Returns a copy that is at least `len` bytes long, filled with zeros. Returns NULL if the unit has
- * failed. */
-char *string_grow(struct call *c, struct kvs_slice *bytes, uint64_t len);
 
 /* ---- blocking.c ------------------------------------------------------------------------------ */
 
@@ -104,6 +101,16 @@ static inline uint64_t elements_per_pair(const struct out *o)
 int subscriber_begin(struct request *r, int may_wait);
 void subscriber_end(struct request *r, size_t taken);
 void subscriber_leave(struct request *r);
+/* A stand-in for PUBLISH, for the frames that have no commands. */
+static inline struct call call_of_frame(struct request *r)
+{
+    return (struct call){.request = r,
+                         .txn = r->txn,
+                         .out = &r->out,
+                         .command = &COMMANDS[CMD_publish],
+                         .place = CALL_IN_UNIT};
+}
+
 /* On the leader of the channels. Both return the number of receivers. */
 uint64_t receivers_count(struct call *c, int is_shard, struct kvs_slice channel);
 uint64_t message_publish(struct call *c, int is_shard, struct kvs_slice channel,
@@ -116,6 +123,7 @@ void clearance_need(struct request *r);
 uint64_t clearance_receivers(struct call *c, int is_shard, struct kvs_slice name);
 int intent_open(struct request *r, struct kvs_slice channels); /* FRAME_INTENT */
 void intent_close(struct request *r);
+void intent_renew(struct request *r); /* FRAME_RENEWAL */
 void intent_doubt(struct request *r); /* FRAME_DOUBT */
 void intents_upkeep(struct database *db);
 void intents_free(struct database *db);

@@ -2,7 +2,7 @@
  *
  * Commands about the server. They may be part of a transaction or a script, so they are here and
  * not in the transport. */
-#include "commands.h"
+#include "changes.h"
 
 #define STREAM_BLOCK_NAME "stream-node-max-entries"
 
@@ -113,6 +113,9 @@ static struct kvs_slice setting_value(const struct call *c, size_t row, char tex
             return integer_text((int64_t)numbers[i].value, text);
         }
     }
+    if (strcmp(SETTINGS[row][0], NOTIFY_SETTING) == 0) {
+        return notifications_text(c->request->db, text);
+    }
     return kvs_slice_str(SETTINGS[row][1] == NULL ? eviction_policy(c) : SETTINGS[row][1]);
 }
 
@@ -173,6 +176,7 @@ static int changes_nothing(struct call *c, struct kvs_slice name, struct kvs_sli
 static void config_set(struct call *c)
 {
     int64_t block = (int64_t)c->request->db->stream_block;
+    uint32_t notify_at = 0;
 
     for (uint32_t i = 2; i < c->argc; i += 2) {
         if (arg_is(c, i, STREAM_BLOCK_NAME)) {
@@ -180,15 +184,18 @@ static void config_set(struct call *c)
                 !arg_least(c, i + 1, 0, NOT_POSITIVE, &block)) {
                 return;
             }
+        } else if (arg_is(c, i, NOTIFY_SETTING)) {
+            notify_at = i + 1;
         } else if (!changes_nothing(c, c->argv[i], c->argv[i + 1])) {
-            reply_error(c->out, "ERR CONFIG SET failed: kvs cannot set '%.*s'. %s",
-                        (int)c->argv[i].len, c->argv[i].ptr,
-                        arg_is(c, i, "notify-keyspace-events")
-                            ? "It has no keyspace notifications"
-                            : "Limits and eviction are settings of the table: see kvsctl tables "
-                              "change --help");
+            reply_error(c->out,
+                        "ERR CONFIG SET failed: kvs cannot set '%.*s'. Limits and eviction are "
+                        "settings of the table: see kvsctl tables change --help",
+                        (int)c->argv[i].len, c->argv[i].ptr);
             return;
         }
+    }
+    if (notify_at != 0 && !notifications_set(c, notify_at)) {
+        return;
     }
     c->request->db->stream_block = (uint64_t)block;
     reply_ok(c->out);

@@ -75,9 +75,15 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
     int (*read)(struct kvs_txn *, struct kvs_slice, struct kvs_txn_item *) =
         command_is(c->command, ADDS) ? c->txn->peek : c->txn->get;
     char room[LONG_KEY_SIZE];
+    int is_found;
 
     key = item_key(c, key);
-    if (!read(c->txn, stored_key(c, key, room), &ret->item)) {
+    is_found = read(c->txn, stored_key(c, key, room), &ret->item);
+    if (KVS_UNLIKELY(c->request->tracker != NULL || c->request->db->notifies != 0) &&
+        !command_is(c->command, FREES)) {
+        changes_read(c, redis_key(key), is_found);
+    }
+    if (!is_found) {
         *ret = (struct value){.item.key = key};
         return 0;
     }
@@ -91,7 +97,10 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
 
 int value_open(struct call *c, struct kvs_slice key, enum type type, struct value *ret)
 {
-    return !value_find(c, key, ret) || ret->type == type || refuse(c, WRONG_TYPE);
+    if (value_find(c, key, ret) && type == TYPE_STRING) {
+        value_join(c, ret);
+    }
+    return ret->type == TYPE_NONE || ret->type == type || refuse(c, WRONG_TYPE);
 }
 
 /* ---- writes ---------------------------------------------------------------------------------- */
@@ -192,7 +201,6 @@ void value_expire(struct call *c, const struct value *v, uint64_t expires_at_ms)
     if (has_passed(c, expires_at_ms)) {
         value_delete(c, v->item.key);
     } else if (c->request->failure == 0) {
-        note_write(c, c->txn->touch(c->txn, stored_key(c, v->item.key, room), expires_at_ms),
-                   v->item.value.len);
+        note_write(c, c->txn->touch(c->txn, stored_key(c, v->item.key, room), expires_at_ms), 0);
     }
 }
