@@ -16,8 +16,7 @@
  *   clearance.c   what a unit needs before it may publish
  *   rounds.c      shares the time of a loop
  *   survey.c      the questions of a unit to other databases
- *   local.c       commands about the connection;  about.c  and about the server
- *   describe.c    COMMAND;  stats.c  counters for INFO;  slowlog.c  SLOWLOG
+ *   local.c       commands about the connection;  about.h  and about the server
  *   clients.c     CLIENT LIST and KILL, which visit all loops;  letters.c  and other tasks for them
  *   tracking.c    CLIENT TRACKING;  monitor.c  MONITOR
  *   inherit.c     gives a new database the settings of database 0
@@ -32,6 +31,7 @@
 #include <sys/types.h>
 
 #include "../tls_files.h"
+#include "about.h"
 #include "kvs/transport.h"
 #include "protocol/commands.h"
 #include "protocol/frame.h"
@@ -81,36 +81,6 @@ struct rounds {
     uint32_t is_posted;
     uint64_t until_ns; /* 0: this round has done nothing yet */
 };
-
-enum total {
-    TOTAL_ACCEPTED,
-    TOTAL_COMMANDS,
-    TOTAL_INPUT,
-    TOTAL_OUTPUT,
-    TOTAL_REJECTED,
-    TOTAL_ERRORS,
-    TOTAL_READS,
-    TOTAL_WRITES,
-    TOTAL_COUNT
-};
-
-#define ERROR_CODE_COUNT 16u
-
-/* Only its loop writes them, and all read them. */
-struct stats {
-    _Atomic uint64_t totals[TOTAL_COUNT], rates[TOTAL_COUNT]; /* the latter in the last second */
-    uint64_t swept[TOTAL_COUNT];
-    _Atomic uint64_t errors[ERROR_CODE_COUNT];
-    struct {
-        _Atomic uint64_t calls, ns, rejected, failed;
-    } commands[COMMAND_COUNT];
-};
-
-static inline void counter_add(_Atomic uint64_t *counter, uint64_t n)
-{
-    atomic_store_explicit(counter, atomic_load_explicit(counter, memory_order_relaxed) + n,
-                          memory_order_relaxed);
-}
 
 struct hub {
     struct resp *resp;
@@ -688,6 +658,7 @@ void tracking_begin(struct conn *c, uint32_t options, struct kvs_slice prefixes,
 /* The subcommands of CLIENT. */
 void client_tracking(const struct local *l);
 void client_caching(const struct local *l);
+int64_t redirect_of(const struct tracking *t); /* as CLIENT GETREDIR replies */
 void client_getredir(const struct local *l);
 void client_trackinginfo(const struct local *l);
 
@@ -698,7 +669,7 @@ void monitor_end(struct conn *c);
 /* Shows these commands of a connection to the monitors, if there are any. */
 void monitor_show(struct conn *c, uint32_t database, struct kvs_slice commands);
 
-/* ---- local.c, about.c, clients.c ------------------------------------------------------------- */
+/* ---- local.c, clients.c ---------------------------------------------------------------------- */
 
 struct local {
     struct conn *conn;
@@ -719,29 +690,6 @@ void client_list(const struct local *l);
 void client_kill(const struct local *l);
 void client_redirect(const struct local *l, int64_t id, uint32_t options,
                      struct kvs_slice prefixes);
-void about_command(const struct local *l);
-void about_cluster(const struct local *l);
-/* The facts for INFO; see frame.h. */
-void about_server(const struct conn *c, struct kvs_buf *b);
-
-/* ---- stats.c, slowlog.c ---------------------------------------------------------------------- */
-
-void stats_command(struct conn *c, const struct command *command, uint64_t ns);
-/* The same for a series of commands. Returns their number. */
-uint32_t stats_commands(struct conn *c, struct kvs_slice commands, uint64_t ns_each);
-/* `command` may be NULL. `error` begins with its code. */
-void stats_error(struct conn *c, const struct command *command, struct kvs_slice error,
-                 int was_executed);
-void stats_note(struct conn *c, struct kvs_slice body); /* of a NOTE_ERROR */
-void stats_sweep(struct stats *s);                      /* once a second */
-void stats_write(const struct resp *r, struct kvs_buf *b);
-
-struct slowlog *slowlog_new(const struct kvs_host *host);
-void slowlog_free(const struct kvs_host *host, struct slowlog *log);
-/* Lists the request of the connection's job. */
-void slowlog_add(struct conn *c, struct kvs_slice commands, uint32_t count, uint64_t ns);
-void slowlog_command(const struct local *l);
-void latency_command(const struct local *l);
 
 static inline int local_is(const struct local *l, uint32_t i, const char *word)
 {

@@ -320,11 +320,14 @@ void client_caching(const struct local *l)
     }
 }
 
+int64_t redirect_of(const struct tracking *t)
+{
+    return t->options == 0 ? -1 : t->redirect == NULL ? 0 : (int64_t)t->redirect->id;
+}
+
 void client_getredir(const struct local *l)
 {
-    const struct tracking *t = &l->conn->tracking;
-
-    reply_int(l->out, t->options == 0 ? -1 : t->redirect == NULL ? 0 : (int64_t)t->redirect->id);
+    reply_int(l->out, redirect_of(&l->conn->tracking));
 }
 
 void client_trackinginfo(const struct local *l)

@@ -19,7 +19,7 @@ LIBRARY = "#!lua name=l\nredis.register_function{function_name = 'f', callback =
 SETUP = [["FLUSHALL"], ["SET", "a", "text", "EX", 1000], ["GET"], ["LPOP", "a"], ["XADD", "x", 1, "f", "v"], ["XGROUP", "CREATE", "x", "g", 0],
          ["XREADGROUP", "GROUP", "g", "c", "STREAMS", "x", ">"], ["FUNCTION", "LOAD", "REPLACE", LIBRARY], ["PUBLISH", "c", 1]]
 SAME_SHAPE = """XINFO STREAM x; XINFO STREAM x FULL; XINFO GROUPS x; XINFO CONSUMERS x g; XPENDING x g; XPENDING x g - + 1; FUNCTION LIST WITHCODE
-    FUNCTION STATS; ROLE; TIME; LASTSAVE; OBJECT IDLETIME a; OBJECT REFCOUNT a; OBJECT ENCODING a; MEMORY USAGE a; CONFIG GET maxmemory; CLIENT ID
+    FUNCTION STATS; ROLE; TIME; LASTSAVE; OBJECT IDLETIME a; OBJECT REFCOUNT a; OBJECT ENCODING a; MEMORY USAGE a; CONFIG GET maxmemory; CLIENT ID; CLIENT TRACKINGINFO
     COMMAND COUNT; COMMAND INFO none; SLOWLOG LEN; LATENCY LATEST; PUBSUB NUMSUB c; PUBSUB NUMPAT; SCRIPT EXISTS a; WAIT 0 0; HELLO"""
 KEYS = """GET a; MSET a 1 b 2; BLPOP a b 0; BITOP AND a b c; OBJECT ENCODING a; XGROUP CREATE a g 0; ZUNIONSTORE a 2 b c WEIGHTS 1 2; ZDIFF 2 a b
     BLMPOP 0 2 a b LEFT; EVAL s 0; EVAL s 2 a b c; FCALL_RO f 1 a; XREAD COUNT 1 STREAMS a b 0 0; XREADGROUP GROUP streams streams STREAMS a >
@@ -48,6 +48,8 @@ def replies_have_the_same_shapes():
     for command in commands(SAME_SHAPE):
         got, expected = shape(ours(*command)), shape(theirs(*command))
         check(got == expected, f"{command}:\n  kvs:   {got}\n  Redis: {expected}")
+    got, expected = (re.findall(rb"(\S+)=", client("CLIENT", "INFO")) for client in (ours, theirs))
+    check(got == expected, f"CLIENT INFO has the fields {got}")
     settings = ours("CONFIG", "GET", "*")
     for name in [pair[0] for pair in settings[1]] if isinstance(settings, tuple) else settings[::2]:
         check(shape(ours("CONFIG", "GET", name)) == shape(theirs("CONFIG", "GET", name)), f"Redis has no setting {name}")
