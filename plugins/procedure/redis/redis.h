@@ -197,6 +197,8 @@ uint64_t indexes_cover(int64_t start, int64_t stop, uint64_t len, uint64_t *ret_
 
 /* A command has ended that has made request.changes. */
 void changes_name(struct call *c);
+/* A further event of a stream, which follows those of the changes so far. */
+void changes_add(struct call *c, const char *event, struct kvs_slice key);
 /* A command that only reads has looked for this key. */
 void changes_read(struct call *c, struct kvs_slice key, int is_found);
 

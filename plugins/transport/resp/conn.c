@@ -141,6 +141,7 @@ void conn_close(struct conn *c)
     kvs_timer_end(r->host, &c->pause);
     socket_close(c);
     conn_state_set(c, CONN_DEAD);
+    atomic_store_explicit(&c->is_gone, 1, memory_order_relaxed);
     LIST_REMOVE(c, others);
     parts_end(c);
     kvs_buf_fini(&c->output);

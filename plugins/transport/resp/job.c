@@ -65,7 +65,7 @@ static struct call *job_begin(struct conn *c, enum job_kind job, enum frame_kind
     if ((flags & NEEDS_NAMES) != 0 && !is_plain(c)) {
         frame_add_names(call);
     }
-    if (job == JOB_PIPELINE || job == JOB_EXEC || job == JOB_TRACK) {
+    if (job == JOB_PIPELINE || job == JOB_EXEC || job == JOB_RETRY || job == JOB_TRACK) {
         tracking_add(c, call);
     }
     if ((flags & ASKS) != 0) {

@@ -387,11 +387,12 @@ struct conn {
     gnutls_session_t tls; /* or NULL */
     uint32_t has_unsent;  /* GnuTLS has kept bytes of the last send */
     struct kvs_watch *watch;
-    uint32_t events;    /* that the watch waits for */
-    uint32_t holds;     /* reasons why it must not be freed: calls, tasks, functions that use it */
-    uint32_t has_ended; /* the client has sent everything */
-    struct kvs_task wake; /* pumps at the end of the round */
-    struct turn turn;     /* pumps in a later one */
+    uint32_t events; /* that the watch waits for */
+    uint32_t holds;  /* reasons why it must not be freed: calls, tasks, functions that use it */
+    _Atomic uint32_t is_gone; /* it is DEAD; for the loops that redirect to it */
+    uint32_t has_ended;       /* the client has sent everything */
+    struct kvs_task wake;     /* pumps at the end of the round */
+    struct turn turn;         /* pumps in a later one */
     uint32_t is_woken, needs_pump;
     STAILQ_HEAD(, call) answered;
     uint64_t id, opened_ms;

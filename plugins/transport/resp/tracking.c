@@ -52,6 +52,30 @@ static void on_redirected(struct hub *hub, struct conn *c, struct kvs_slice push
     }
 }
 
+static int is_broken(const struct tracking *t)
+{
+    return t->redirect != NULL && atomic_load_explicit(&t->redirect->is_gone, memory_order_relaxed);
+}
+
+static void redirect_send(struct conn *c, struct kvs_slice push)
+{
+    struct conn *to = c->tracking.redirect;
+    struct kvs_buf broken;
+    struct out o = {.buf = &broken, .protocol = 3};
+
+    if (!is_broken(&c->tracking)) {
+        letter_post(to->hub, to, push, on_redirected);
+    } else if (c->out.protocol == 3) {
+        conn_buf_init(c, &broken);
+        reply_head(&o, AS_PUSH, 2);
+        reply_text(&o, "tracking-redir-broken");
+        reply_count(&o, to->id);
+        c->output.failed |= broken.failed;
+        gaps_append(c, kvs_buf_slice(&broken));
+        kvs_buf_fini(&broken);
+    }
+}
+
 static void redirect_set(struct tracking *t, struct conn *take_to)
 {
     letter_release(t->redirect);
@@ -79,7 +103,8 @@ void tracking_end(struct conn *c)
 
 static int is_reading(const struct conn *c)
 {
-    return c->state == CONN_BUSY && (c->job.kind == JOB_PIPELINE || c->job.kind == JOB_EXEC) &&
+    return c->state == CONN_BUSY &&
+           (c->job.kind == JOB_PIPELINE || c->job.kind == JOB_EXEC || c->job.kind == JOB_RETRY) &&
            c->job.call->database != CHANNELS_DB;
 }
 
@@ -88,7 +113,7 @@ static void on_told(struct member *m, enum event_kind kind, struct kvs_slice bod
     struct conn *c = m->conn, *redirect = c->tracking.redirect;
 
     if (redirect != NULL) {
-        letter_post(redirect->hub, redirect, body, on_redirected);
+        redirect_send(c, body);
     }
     if (kind != EVENT_PUSH) {
         conn_refuse(c, NULL);
@@ -158,7 +183,7 @@ void tracking_replied(struct conn *c, int is_in_doubt)
         struct kvs_slice push = kvs_read_sized(&all);
 
         if (t->redirect != NULL) {
-            letter_post(t->redirect->hub, t->redirect, push, on_redirected);
+            redirect_send(c, push);
         } else if (c->out.protocol == 3) {
             gaps_append(c, push);
         }
@@ -338,7 +363,9 @@ void client_trackinginfo(const struct local *l)
     reply_head(o, AS_MAP, 3);
     reply_text(o, "flags");
     reply_head(o, AS_SET,
-               t->options == 0 ? 1 : (uint64_t)__builtin_popcount(t->options) + t->is_excepted);
+               t->options == 0 ? 1
+                               : (uint64_t)__builtin_popcount(t->options) + t->is_excepted +
+                                     (uint64_t)is_broken(t));
     if (t->options == 0) {
         reply_text(o, "off");
     }
@@ -349,6 +376,9 @@ void client_trackinginfo(const struct local *l)
         if (t->is_excepted && (t->options & 1u << i & (TRACKING_OPTIN | TRACKING_OPTOUT)) != 0) {
             reply_text(o, 1u << i == TRACKING_OPTIN ? "caching-yes" : "caching-no");
         }
+    }
+    if (is_broken(t)) {
+        reply_text(o, "broken_redirect");
     }
     reply_text(o, "redirect");
     client_getredir(l);

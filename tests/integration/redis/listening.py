@@ -39,7 +39,9 @@ ZMPOP 1 z MAX                      | zpopmax z
 ZREMRANGEBYRANK z 0 -1             | zremrangebyrank z, del z
 XADD x 1-1 f v                     | new x, xadd x
 XGROUP CREATE x g 0                | xgroup-create x
-XDEL x 1-1                         | xdel x
+XREADGROUP GROUP g c STREAMS x >   | xgroup-createconsumer x
+XADD x MAXLEN 1 2-1 f v            | xadd x, xtrim x
+XDEL x 2-1                         | xdel x
 EVAL "redis.call('del', 'x') redis.call('incr', 'n') redis.call('del', 'n')" 0 | del x, new n, incrby n, del n
 """
 
@@ -110,6 +112,12 @@ def what_was_read_is_invalidated_once(connect):
     is_invalidated(r, b"brief")
     check(r.pipeline([["GET", "own"], ["SET", "own", 1]]) == [None, "OK"], "its own change")
     is_invalidated(r, b"own")
+    other("FLUSHDB")
+    check(r.read() == [b"invalidate", None], "FLUSHDB does not empty the cache")
+    r.gives("OK", "CLIENT", "TRACKING", "ON", "NOLOOP")
+    r.pipeline([["SET", "own", 2], ["GET", "own"]])
+    other("SET", "own", 3)
+    is_invalidated(r, b"own")
     r.gives("OK", "CLIENT", "TRACKING", "OFF")
     r.gives(-1, "CLIENT", "GETREDIR")
 
@@ -121,7 +129,8 @@ def options_choose_the_keys(connect):
     wide.gives("OK", "SET", "a:own", 1)
     other("MSET", "a:1", 1, "a:2", 1, "c:0", 1, "b:3", 1, "b:4", 1, "c:5", 1)
     is_invalidated(chooser, b"a:2", b"b:3", b"c:5")
-    is_invalidated(wide, b"a:1", b"a:2", b"b:3", b"b:4")
+    pushes = [wide.read()[1], wide.read()[1]]
+    check(pushes == [[b"a:1", b"a:2"], [b"b:3", b"b:4"]], f"the keys of each prefix share a message: {pushes}")
     wide.refuses("overlaps", "CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", "a")
     wide.refuses("switch BCAST", "CLIENT", "TRACKING", "ON")
     chooser.refuses("only valid", "CLIENT", "CACHING", "NO")
@@ -139,8 +148,12 @@ def invalidations_may_be_redirected(connect):
             r("GET", "far")
             writer("INCR", "far")
             check(listener.read() == [b"message", b"__redis__:invalidate", [b"far"]], "the invalidation is missing")
+        r("HELLO", 3)
+        r("GET", "far")
+        other("CLIENT", "KILL", "ID", r("CLIENT", "GETREDIR"))
+        other("INCR", "far")
+        check(r.read()[0] == b"tracking-redir-broken", "it does not learn that nobody listens")
         r.close()
-        listener.close()
 
 
 def no_cache_stays_stale(connect):

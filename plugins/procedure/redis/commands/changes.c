@@ -104,22 +104,36 @@ int effect_next(struct kvs_reader *r, struct effect *ret)
     return !r->failed;
 }
 
-static void effect_apply(struct database *db, struct effect e)
+static void effects_apply(struct database *db, const struct kvs_buf *effects)
 {
-    if (e.kind == EFFECT_INVALIDATION) {
-        tracking_invalidate(db, e.key);
-    } else {
-        outbox_add(db, e);
+    struct kvs_reader all = kvs_read_begin(kvs_buf_slice(effects));
+    struct effect e;
+
+    if (effects->failed) {
+        outbox_lose(db);
+        tracking_lose(db);
+        return;
+    }
+    tracking_invalidate(db, all);
+    while (effect_next(&all, &e)) {
+        if (e.kind < EFFECT_GAP) {
+            outbox_add(db, e);
+        }
     }
 }
 
 static void effect_add(struct database *db, struct effect e)
 {
+    struct kvs_buf one;
+
     if (db->request != NULL) {
         effect_put(&db->request->effects, e);
-    } else {
-        effect_apply(db, e);
+        return;
     }
+    buf_init(&one, db);
+    effect_put(&one, e);
+    effects_apply(db, &one);
+    kvs_buf_fini(&one);
 }
 
 static void invalidate(struct database *db, struct kvs_slice key)
@@ -141,17 +155,9 @@ static void notify(struct database *db, uint32_t class, const char *event, struc
 
 void changes_release(struct request *r)
 {
-    struct kvs_reader all = kvs_read_begin(kvs_buf_slice(&r->effects));
-    struct effect e;
-
-    if (r->effects.failed || r->changes.failed) {
-        outbox_lose(r->db);
-        r->tracker = NULL;
-        tracking_lose(r->db);
-        return;
-    }
-    while (effect_next(&all, &e)) {
-        effect_apply(r->db, e);
+    r->effects.failed |= r->changes.failed;
+    if (r->effects.len > 0 || r->effects.failed) {
+        effects_apply(r->db, &r->effects);
     }
 }
 
@@ -278,7 +284,10 @@ void changes_name(struct call *c)
     struct rule rule = RULES[c->command->id];
 
     rule.event = rule.kind == RULE_NONE ? NULL : event_of(c);
-    while (change_next(&all, &change)) {
+    if (call_is(c, CMD_flushdb)) {
+        effect_add(r->db, (struct effect){EFFECT_FLUSH, kvs_slice_str(""), kvs_slice_str("")});
+    }
+    while (!call_is(c, CMD_flushdb) && change_next(&all, &change)) {
         invalidate(r->db, change.key);
         if (rule.kind != RULE_NONE && (change.flags & (EXISTED | EXISTS)) != 0) {
             announce(r->db, rule, change);
@@ -293,6 +302,14 @@ void changes_name(struct call *c)
     r->changes.len = 0;
 }
 
+void changes_add(struct call *c, const char *event, struct kvs_slice key)
+{
+    if (c->request->db->notifies != 0) {
+        changes_name(c);
+        notify(c->request->db, NOTIFY_STREAM, event, key);
+    }
+}
+
 /* ---- from storage ---------------------------------------------------------------------------- */
 
 /* What a request over HTTP has done, in the words of Redis. */
@@ -302,7 +319,7 @@ static struct rule rule_of(const struct kvs_txn_item *before, const struct kvs_t
         kvs_slice_eq(before->value, after->value)) {
         return RULES[CMD_expire];
     }
-    return after == NULL || type_of(after) == TYPE_STRING
+    return after == NULL || is_string(type_of(after))
                ? (struct rule){RULE_SETS, NOTIFY_STRING, "set"}
                : (struct rule){RULE_WRITES, NOTIFY_GENERIC, "restore"};
 }

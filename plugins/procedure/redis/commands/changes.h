@@ -44,7 +44,13 @@ struct effect {
     struct kvs_slice event, key;
 };
 
-enum { EFFECT_KEYSPACE = 1, EFFECT_KEYEVENT = 2, EFFECT_INVALIDATION = 4, EFFECT_GAP = 8 };
+enum {
+    EFFECT_KEYSPACE = 1,
+    EFFECT_KEYEVENT = 2,
+    EFFECT_GAP = 4, /* notifications may have been missed */
+    EFFECT_INVALIDATION = 8,
+    EFFECT_FLUSH = 16, /* an invalidation of all keys */
+};
 
 void effect_put(struct kvs_buf *b, struct effect e);
 int effect_next(struct kvs_reader *r, struct effect *ret);
@@ -84,7 +90,7 @@ int tracking_is_used(const struct database *db);
 void tracking_begin(struct request *r);
 void tracking_end(struct request *r);
 void tracking_read(struct request *r, struct kvs_slice key);
-void tracking_invalidate(struct database *db, struct kvs_slice key);
+void tracking_invalidate(struct database *db, struct kvs_reader effects);
 void tracking_lose(struct database *db); /* all its clients */
 
 #endif

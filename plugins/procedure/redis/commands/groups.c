@@ -161,6 +161,9 @@ void group_enter(struct group *g, struct kvs_slice name)
         g->own = (struct consumer){.name = name, .number = number_new(g->stream), .is_changed = 1};
         g->consumer_count++;
         g->is_changed = 1;
+        if (!call_is(c, CMD_xgroup)) {
+            changes_add(c, "xgroup-createconsumer", redis_key(g->stream->key));
+        }
     }
     g->own.is_changed |= ms_since(c, g->own.seen_ms) >= SEEN_STEP_MS;
     g->own.seen_ms = c->txn->now_ms;

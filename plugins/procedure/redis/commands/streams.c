@@ -350,9 +350,14 @@ void cmd_xadd(struct call *c)
     if (t.must_exist && !k.exists) {
         reply_null(c->out);
     } else if (id_choose(c, field_id(&k, LAST), &w)) {
+        uint64_t trimmed;
+
         entry_add(&k, w.id, i + 1);
-        (void)trim(&k, &t);
+        trimmed = trim(&k, &t);
         collection_save(&k);
+        if (trimmed > 0) {
+            changes_add(c, "xtrim", c->argv[1]);
+        }
         reply_id(c->out, w.id);
     }
 }

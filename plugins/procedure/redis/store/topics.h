@@ -29,6 +29,7 @@ enum topic_kind {
     TOPIC_WAIT,   /* a key for which blocked commands wait */
     TOPIC_KEY,    /* that clients have read and cached */
     TOPIC_PREFIX, /* of the keys that clients cache */
+    TOPIC_CACHE,  /* one without a name, for all clients that cache */
     TOPIC_KIND_COUNT
 };
 
