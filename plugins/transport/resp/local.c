@@ -297,6 +297,7 @@ void local_execute(const struct local *l)
         [CMD_flushall] = flushall,
         [CMD_function] = function,
         [CMD_hello] = hello,
+        [CMD_latency] = latency_command,
         [CMD_monitor] = monitor_begin,
         [CMD_multi] = multi_begin,
         [CMD_ping] = ping,
@@ -306,6 +307,7 @@ void local_execute(const struct local *l)
         [CMD_reset] = reset,
         [CMD_role] = role,
         [CMD_select] = select_database,
+        [CMD_slowlog] = slowlog_command,
         [CMD_unwatch] = multi_unwatch,
     };
 

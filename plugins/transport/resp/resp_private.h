@@ -16,7 +16,7 @@
  *   clearance.c   what a unit needs before it may publish
  *   rounds.c      shares the time of a loop
  *   survey.c      the questions of a unit to other databases
- *   local.c       commands about the connection;  about.c  and about the server
+ *   local.c       commands about the connection;  about.h  and about the server
  *   clients.c     CLIENT LIST and KILL, which visit all loops;  letters.c  and other tasks for them
  *   tracking.c    CLIENT TRACKING;  monitor.c  MONITOR
  *   inherit.c     gives a new database the settings of database 0
@@ -31,6 +31,7 @@
 #include <sys/types.h>
 
 #include "../tls_files.h"
+#include "about.h"
 #include "kvs/transport.h"
 #include "protocol/commands.h"
 #include "protocol/frame.h"
@@ -42,7 +43,7 @@
 #define POLL_MS        8000u /* the longest wait of one request */
 #define MEMBER_BUCKETS 4096u
 #define UNKNOWN_LOGGED 64u
-#define NEEDS_FACTS    (1u << 31) /* in addition to the flags of commands: one of them is INFO */
+#define NEEDS_FACTS    (1u << 31) /* in addition to the flags of commands: one is INFO or CONFIG */
 #define IS_MIXED       (1u << 30) /* and: they need a FRAME_MIXED */
 #define NEEDS_NAMES    (1u << 28) /* and: one of them is CONFIG */
 #define MAY_PUBLISH    (1u << 29) /* and: one of them is PUBLISH, or may run a script */
@@ -101,6 +102,7 @@ struct hub {
     uint32_t last_number;           /* of a member */
     uint32_t paused_count;          /* of calls */
     _Atomic size_t largest_backlog; /* of its connections, or somewhat more */
+    struct stats stats;
     char scratch[READ_SIZE];
     uint32_t unknown_logged[UNKNOWN_LOGGED]; /* checksums of names that were logged */
 };
@@ -116,6 +118,8 @@ struct resp {
     uint32_t hub_count;
     char endpoints[LISTENER_MAX][ADDRESS_SIZE + 16];
     uint64_t started_ms;
+    unsigned char run_id[20];
+    struct slowlog *slowlog;
     struct kvs_metric_ref *connections, *executed, *unknown;
     _Atomic uint32_t endpoint_count, is_draining, monitor_count;
     _Atomic uint32_t listing_count; /* tasks on their way between loops */
@@ -211,6 +215,8 @@ struct identity {
 /* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. `ret`
  * may be NULL. */
 const char *token_refusal(struct conn *c, struct identity *ret);
+/* Appends the patterns of the tables that it covers, for kvs_table_in. */
+void token_tables(struct conn *c, struct kvs_buf *b);
 
 /* Whether the connection's token may read this table. */
 int token_may_read(struct conn *c, uint32_t database);
@@ -286,11 +292,11 @@ enum job_kind {
 /* What a BUSY connection does. */
 struct job {
     enum job_kind kind;
-    struct call *call; /* kept for the next job; or NULL */
-    size_t len;        /* bytes of commands in the frame */
-    uint32_t count;    /* their number */
-    uint32_t
-        count_max; /* for the next frame, if the leader has had no time for a whole one; or 0 */
+    struct call *call;        /* kept for the next job; or NULL */
+    size_t len;               /* bytes of commands in the frame */
+    uint32_t count;           /* their number */
+    uint64_t began_ns;        /* when they were sent */
+    uint32_t count_max;       /* for the next frame, if the last one was cut short; or 0 */
     struct kvs_buf publishes; /* commands that are still to follow the units of the frame */
     struct kvs_buf yield;     /* the body of a NOTE_YIELD that is still to be followed */
     uint64_t intent;          /* that the last of `publishes` closes, or 0 */
@@ -513,7 +519,8 @@ static inline uint32_t flags_of(const struct command *command)
 {
     int may_publish = command_is(command, FREES) && (command->flags & (NO_SCRIPT | CHANNELS)) != 0;
 
-    return command->flags | (command->id == CMD_info ? NEEDS_FACTS : 0) |
+    return command->flags |
+           (command->id == CMD_info || command->id == CMD_config ? NEEDS_FACTS : 0) |
            (command->id == CMD_config ? NEEDS_NAMES : 0) | (may_publish ? MAY_PUBLISH : 0);
 }
 
@@ -654,6 +661,7 @@ void tracking_begin(struct conn *c, uint32_t options, struct kvs_slice prefixes,
 /* The subcommands of CLIENT. */
 void client_tracking(const struct local *l);
 void client_caching(const struct local *l);
+int64_t redirect_of(const struct tracking *t); /* as CLIENT GETREDIR replies */
 void client_getredir(const struct local *l);
 void client_trackinginfo(const struct local *l);
 
@@ -664,7 +672,7 @@ void monitor_end(struct conn *c);
 /* Shows these commands of a connection to the monitors, if there are any. */
 void monitor_show(struct conn *c, uint32_t database, struct kvs_slice commands);
 
-/* ---- local.c, about.c, clients.c ------------------------------------------------------------- */
+/* ---- local.c, clients.c ---------------------------------------------------------------------- */
 
 struct local {
     struct conn *conn;
@@ -685,10 +693,6 @@ void client_list(const struct local *l);
 void client_kill(const struct local *l);
 void client_redirect(const struct local *l, int64_t id, uint32_t options,
                      struct kvs_slice prefixes);
-void about_command(const struct local *l);
-void about_cluster(const struct local *l);
-/* The facts for INFO; see frame.h. */
-void about_server(const struct conn *c, struct kvs_buf *b);
 
 static inline int local_is(const struct local *l, uint32_t i, const char *word)
 {

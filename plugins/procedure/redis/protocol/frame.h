@@ -146,6 +146,7 @@ enum note_kind {
     NOTE_ASK = 11,
     NOTE_PUSH = 12,      /* an invalidation for this connection, which follows the replies */
     NOTE_QUESTIONS = 16, /* that the next unit needs answered */
+    NOTE_ERROR = 17, /* for statistics: the sized name of a command; the beginning of its error */
 };
 
 /* Reads the next note. Returns 0 at the end. */
