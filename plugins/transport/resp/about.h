@@ -66,6 +66,8 @@ void stats_note(struct conn *c, struct kvs_slice body); /* of a NOTE_ERROR */
 void stats_sweep(struct stats *s);                      /* once a second */
 void stats_write(const struct resp *r, struct kvs_buf *b);
 
+/* Appends the patterns of the tables that its token covers, for kvs_table_in. In call.c. */
+void token_tables(struct conn *c, struct kvs_buf *b);
 struct slowlog *slowlog_new(const struct kvs_host *host);
 void slowlog_free(const struct kvs_host *host, struct slowlog *log);
 /* Lists the request of the connection's job. */

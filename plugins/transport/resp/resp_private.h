@@ -215,9 +215,6 @@ struct identity {
 /* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. `ret`
  * may be NULL. */
 const char *token_refusal(struct conn *c, struct identity *ret);
-/* Appends the patterns of the tables that it covers, for kvs_table_in. */
-void token_tables(struct conn *c, struct kvs_buf *b);
-
 /* Whether the connection's token may read this table. */
 int token_may_read(struct conn *c, uint32_t database);
 

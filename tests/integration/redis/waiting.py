@@ -59,7 +59,8 @@ def consumers_of_a_group_take_turns(connect):
 
     r = connect()
     for ending, error in ((["XGROUP", "DESTROY", "events", "g"], "NOGROUP"), (["DEL", "events"], "NOGROUP"),
-                          (["RENAME", "events", "old"], "NOGROUP"), (["SET", "events", 1], "WRONGTYPE")):
+                          (["RENAME", "events", "old"], "NOGROUP"), (["SET", "events", 1], "WRONGTYPE"),
+                          (["PEXPIRE", "events", 1], "NOGROUP")):
         r.pipeline([["DEL", "events"], *(["XGROUP", "CREATE", "events", group, 0, "MKSTREAM"] for group in "gh")])
         waiters = block(r, connect, read("g", "a"), read("h", "a"), read("g", "b"), read("g", "c"), read("g", "d"))
         r.pipeline([["MULTI"], ["XADD", "events", 1, "f", "v"], ["XDEL", "events", 1], ["EXEC"]])
@@ -69,6 +70,15 @@ def consumers_of_a_group_take_turns(connect):
         r(*ending)
         replies = [waiter.read() for waiter in waiters[3:]]
         check(all(str(reply).startswith(error) for reply in replies), f"after {ending}: {replies}")
+
+
+def a_reader_outwaits_another_type(connect):
+    r = connect()
+    waiter, = block(r, connect, ["XREAD", "BLOCK", 0, "STREAMS", "feed", 0])
+    r.pipeline([["MULTI"], ["XADD", "feed", 1, "f", "v"], ["SET", "feed", 1], ["EXEC"]])
+    r.gives(None, "BLPOP", "none", 0.05)
+    r.pipeline([["DEL", "feed"], ["XADD", "feed", 2, "f", "v"]])
+    check(waiter.read() == [[b"feed", [[b"2-0", [b"f", b"v"]]]]], "the reader gets the entry of the next stream")
 
 
 def a_group_may_have_a_long_name(connect):
@@ -232,7 +242,7 @@ def check_all(connect):
     connect().gives("OK", "FLUSHDB")
     for test in (pops_wait, a_push_has_served_the_oldest, a_client_that_has_gone_takes_nothing, each_job_is_taken_once,
                  watch_sees_every_change, messages_arrive_in_order, a_transaction_may_use_its_connection,
-                 consumers_of_a_group_take_turns, a_group_may_have_a_long_name,
+                 consumers_of_a_group_take_turns, a_group_may_have_a_long_name, a_reader_outwaits_another_type,
                  a_script_counts_its_receivers, a_pipeline_may_hold_anything,
                  replies_may_be_turned_off, a_skipped_command_may_take_several_requests,
                  a_skipped_command_may_ask_or_block):

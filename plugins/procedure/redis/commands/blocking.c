@@ -271,10 +271,8 @@ void blocked_notice(struct database *db, const struct kvs_change *change)
 {
     const struct kvs_txn_item *item = change->after != NULL ? change->after : change->before;
 
-    if (change->after != NULL) {
-        waiters_note(db, item->key, type_of(item));
-    }
     if (item != NULL) {
+        waiters_note(db, item->key, change->after != NULL ? type_of(item) : TYPE_NONE);
         members_wake(db, item->key, change->after != NULL && type_of(item) == TYPE_STREAM);
     }
 }

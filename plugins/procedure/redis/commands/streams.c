@@ -592,6 +592,19 @@ void reply_streams_at(struct out *o, size_t at, uint64_t count)
     reply_head_at(o, at, o->protocol == 2 ? AS_ARRAY : AS_MAP, count);
 }
 
+/* A reader that is already blocked goes on waiting if its key has got another type. */
+static int reader_open(struct call *c, uint32_t i, struct collection *ret)
+{
+    int is_blocked = c->request->kind == FRAME_PIPELINE && c->request->context.len > 0;
+    struct value v;
+
+    if (is_blocked && value_find(c, c->argv[i], &v) && v.type != TYPE_STREAM) {
+        collection_new(c, v.item.key, TYPE_STREAM, ret);
+        return 1;
+    }
+    return stream_open(c, i, ret);
+}
+
 /* Replaces the ids in argv by numbers, so that $ means the same when the command is tried again. */
 static int ids_resolve(struct call *c, uint32_t key_count, struct kvs_slice *argv)
 {
@@ -601,7 +614,7 @@ static int ids_resolve(struct call *c, uint32_t key_count, struct kvs_slice *arg
         struct walk w;
         struct id id;
 
-        if (text == NULL || !stream_open(c, i - key_count, &k)) {
+        if (text == NULL || !reader_open(c, i - key_count, &k)) {
             return 0;
         }
         id = field_id(&k, LAST);
@@ -623,7 +636,7 @@ static int reply_news(struct call *c, uint32_t i, struct kvs_slice after, uint64
     struct walk w;
     struct id id;
 
-    if (!stream_open(c, i, &k) || !id_parse(after, 0, &id) || !id_step(&id, 1) ||
+    if (!reader_open(c, i, &k) || !id_parse(after, 0, &id) || !id_step(&id, 1) ||
         !stream_from(&w, &k, id, 0)) {
         return 0;
     }
