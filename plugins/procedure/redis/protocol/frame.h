@@ -30,9 +30,9 @@
  *
  *   channel  u8 1 for a shard channel; sized name; u32 receivers
  *
- * Questions. A unit may need what other databases have: a script, a function, their numbers of keys.
- * Then it ends with a NOTE_QUESTIONS. The transport sends these commands to the others, and the unit
- * again with their replies, in RESP2.
+ * Questions. A unit may need what other databases have: a script, a function, or their numbers of
+ * keys. Then it ends with a NOTE_QUESTIONS. The transport sends these commands to the others, and
+ * the unit again with their replies, in RESP2.
  *
  *   question  u8 of enum audience; sized command
  *   answer    sized command; sized replies, each after the u32 number of its database and sized
