@@ -139,7 +139,7 @@ void cmd_fcall(struct call *c)
     char name[FUNCTION_NAME_MAX], other[FUNCTION_NAME_MAX];
     struct script s = {.is_library = 1};
     struct declaration d;
-    struct kvs_slice value = {NULL, 0};
+    struct kvs_slice value = kvs_slice("", 0);
     struct library l;
     int is_found = 0;
 
@@ -159,7 +159,7 @@ void cmd_fcall(struct call *c)
     s.may_write = (d.flags & NO_WRITES) == 0;
     if (s.may_write && !command_is(c->command, FREES)) {
         (void)refuse(c, "ERR Can not execute a script with write flag using *_ro command.");
-    } else if (shebang_parse(c, &s, &value) && interpreter_compile(c, &s)) {
+    } else if (shebang_parse(c, &s) && interpreter_compile(c, &s)) {
         interpreter_run(c, &s);
     }
 }
@@ -222,9 +222,10 @@ static void function_load(struct call *c)
         }
     }
     sha_text(s.text, s.sha);
-    if (!scripts_are_enabled(c) || !shebang_parse(c, &s, &name)) {
+    if (!scripts_are_enabled(c) || !shebang_parse(c, &s)) {
         return;
     }
+    name = s.library;
     if (c->argc == 3 && library_find(c, name, &former)) {
         reply_error(c->out, "ERR Library '%.*s' already exists", (int)name.len, name.ptr);
         return;
@@ -365,7 +366,7 @@ static void function_stats(struct call *c)
 
 void cmd_function(struct call *c)
 {
-    struct kvs_slice value;
+    struct kvs_slice value = {NULL, 0};
 
     if (c->request->database != 0) {
         (void)refuse(c, "ERR FUNCTION works in a transaction only in database 0, which holds the "

@@ -61,6 +61,7 @@ struct script {
     uint32_t may_write;
     uint32_t key_count;
     uint32_t is_library;
+    struct kvs_slice library;     /* its name, from the shebang */
     struct kvs_slice function;    /* of it, to run; in lower case */
     struct kvs_buf *declarations; /* unless NULL, it is loaded anew and they are appended */
 };
@@ -90,7 +91,7 @@ int scripts_are_enabled(struct call *c);
 int key_count_parse(struct call *c, uint32_t *ret);
 /* Reads a first line such as "#!lua flags=no-writes", and removes it but for its line break. That
  * of a library has a name instead of flags. */
-int shebang_parse(struct call *c, struct script *s, struct kvs_slice *ret_name);
+int shebang_parse(struct call *c, struct script *s);
 /* The number of scripts, libraries or functions. */
 uint64_t stored_count(struct call *c, const char *prefix);
 int name_is_valid(struct kvs_slice name);

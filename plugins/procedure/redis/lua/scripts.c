@@ -193,7 +193,7 @@ static int options_parse(struct call *c, struct kvs_slice line, struct script *s
     return 1;
 }
 
-int shebang_parse(struct call *c, struct script *s, struct kvs_slice *ret_name)
+int shebang_parse(struct call *c, struct script *s)
 {
     const char *end = memchr(s->text.ptr, '\n', s->text.len);
     struct kvs_slice line, word;
@@ -216,7 +216,7 @@ int shebang_parse(struct call *c, struct script *s, struct kvs_slice *ret_name)
         return 0;
     }
     line.len -= line.len > 0 && line.ptr[line.len - 1] == '\r';
-    return s->is_library ? library_name_parse(c, line, ret_name) : options_parse(c, line, s);
+    return s->is_library ? library_name_parse(c, line, &s->library) : options_parse(c, line, s);
 }
 
 int scripts_are_enabled(struct call *c)
@@ -232,7 +232,7 @@ static int script_load(struct call *c, struct kvs_slice text, uint64_t time_ms, 
 
     sha_text(text, whole.sha);
     *ret = whole;
-    if (!shebang_parse(c, ret, NULL) || !interpreter_compile(c, ret)) {
+    if (!shebang_parse(c, ret) || !interpreter_compile(c, ret)) {
         return 0;
     }
     if (time_ms == 0 || (c->txn->flags & KVS_TXN_READ_ONLY) == 0) {
@@ -266,7 +266,7 @@ static int script_prepare(struct call *c, struct script *ret)
     }
     switch (script_by_sha(c, c->argv[1], ret)) {
     case SCRIPT_HERE:
-        return shebang_parse(c, ret, NULL) && interpreter_compile(c, ret);
+        return shebang_parse(c, ret) && interpreter_compile(c, ret);
     case SCRIPT_ELSEWHERE:
         return script_load(c, ret->text, c->txn->now_ms, ret);
     case SCRIPT_MISSING:
