@@ -100,8 +100,10 @@ static void on_accept(void *arg, uint32_t events)
             (uint64_t)r->conf->connections_max) {
             (void)send(fd, TOO_MANY, r->tls.files == NULL ? sizeof TOO_MANY - 1 : 0, MSG_NOSIGNAL);
             (void)close(fd);
+            counter_add(&l->hub->stats.totals[TOTAL_REJECTED], 1);
             continue;
         }
+        counter_add(&l->hub->stats.totals[TOTAL_ACCEPTED], 1);
         address_text((const struct sockaddr *)&at, len, peer, sizeof peer);
         conn_new(l->hub, fd, peer);
     }
@@ -124,6 +126,7 @@ static void on_sweep(void *arg)
         }
     }
     hub->swept_ms += SWEEP_MS;
+    stats_sweep(&hub->stats);
     conns_sweep(hub);
     backlogs_sweep(hub);
     lines_sweep(hub);
@@ -219,6 +222,7 @@ static void resp_fini(void *self)
     if (r->priority != NULL) {
         gnutls_priority_deinit(r->priority);
     }
+    slowlog_free(r->host, r->slowlog);
     kvs_free(r->host, &resp_memory, r, sizeof *r);
 }
 
@@ -250,6 +254,8 @@ static int resp_init(const struct kvs_host *host, const void *conf, void **ret_s
     r->conf = conf;
     r->files = files_of(conf);
     r->started_ms = kvs_now_ms(host);
+    r->slowlog = slowlog_new(host);
+    host->random(host->ctx, r->run_id, sizeof r->run_id);
     /* A client behind a load balancer must not mistake a connection of another server for its own,
      * in CLIENT KILL or as the target of its invalidations. Some keep ids in 32 bits. */
     host->random(host->ctx, &first_id, sizeof first_id);

@@ -76,7 +76,7 @@ def polling_in_vain_rarely_writes():
 
 
 def many_may_be_pending():
-    count = 20_000
+    count = 100_000
     fill("s", count)
     r("XGROUP", "CREATE", "s", "g", 0)
     check(len(read("s", "slow", 0)) == count, "one read takes all")
@@ -94,7 +94,7 @@ def a_full_table_is_worked_off():
     r("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")
     for size in (10_000, 1):
         until(lambda: isinstance(r.pipeline([["XADD", "s", "*", "f", "v" * size]] * 100)[-1], str), "the table is full")
-    r.refuses("OOM", "XGROUP", "CREATE", "t", "g", 0, "MKSTREAM")
+    r.refuses("OOM", "XGROUP", "CREATE", "t", "g" * 500, 0, "MKSTREAM")
     names = read("s", "me", 0)
     r.gives(len(names) - 1, "XACK", "s", "g", *names[1:])
     r.gives("OK", "XGROUP", "SETID", "s", "g", 0)

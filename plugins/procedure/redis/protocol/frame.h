@@ -30,9 +30,9 @@
  *
  *   channel  u8 1 for a shard channel; sized name; u32 receivers
  *
- * Questions. A unit may need what other databases have: a script, a function, their numbers of keys.
- * Then it ends with a NOTE_QUESTIONS. The transport sends these commands to the others, and the unit
- * again with their replies, in RESP2.
+ * Questions. A unit may need what other databases have: a script, a function, or their numbers of
+ * keys. Then it ends with a NOTE_QUESTIONS. The transport sends these commands to the others, and
+ * the unit again with their replies, in RESP2.
  *
  *   question  u8 of enum audience; sized command
  *   answer    sized command; sized replies, each after the u32 number of its database and sized
@@ -146,6 +146,7 @@ enum note_kind {
     NOTE_ASK = 11,
     NOTE_PUSH = 12,      /* an invalidation for this connection, which follows the replies */
     NOTE_QUESTIONS = 16, /* that the next unit needs answered */
+    NOTE_ERROR = 17, /* for statistics: the sized name of a command; the beginning of its error */
 };
 
 /* Reads the next note. Returns 0 at the end. */

@@ -17,6 +17,9 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.size = sizeof t->txn;
     t->txn.now_ms = kvs_now_ms(p->host);
     t->txn.feature_level = p->conf.limits.feature_level;
+    t->txn.max_bytes = p->conf.limits.max_bytes;
+    t->txn.used_bytes = p->key_bytes + p->value_bytes;
+    t->txn.expirations = p->expirations;
     t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
     t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;
     t->txn.pace = txn_pace;
