@@ -29,7 +29,7 @@ static void warm_up(struct slabs *s, size_t size)
         void *block = slabs_alloc(s, size);
 
         if (block != NULL) {
-            slabs_free(s, block);
+            slabs_free(s, block, size);
         }
     }
 }
@@ -55,7 +55,7 @@ static void test_slab__any_size__costs_little(void **state)
         assert_true(cost <= size + 8 + size / 8);
         assert_true(size != 140 || cost <= 143); /* key of 16 bytes, value of 100 */
         for (uint32_t i = 0; i < 1000; i++) {
-            slabs_free(s, blocks[i]);
+            slabs_free(s, blocks[i], size);
         }
         assert_int_equal(held(m), empty);
         slabs_end(s);
@@ -77,6 +77,7 @@ static void test_slab__random_order__nothing_overlaps(void **state)
     uint64_t empty = held(m);
 
     (void)state;
+    slabs_widen(s);
     for (uint32_t i = 0; i < 200000; i++) {
         uint32_t r[2], k;
 
@@ -86,10 +87,10 @@ static void test_slab__random_order__nothing_overlaps(void **state)
             for (size_t n = 0; n < live[k].size; n++) {
                 assert_int_equal(live[k].at[n], k % 251);
             }
-            slabs_free(s, live[k].at);
+            slabs_free(s, live[k].at, live[k].size);
             live[k].at = NULL;
         } else {
-            live[k].size = 24 + r[1] % (SLAB_BLOCK_MAX - 23);
+            live[k].size = 24 + r[1] % (i % 16 == 0 ? 9000 : SLAB_BLOCK_MAX - 23);
             live[k].at = slabs_alloc(s, live[k].size);
             if (live[k].at != NULL) {
                 memset(live[k].at, (int)(k % 251), live[k].size);
@@ -98,7 +99,7 @@ static void test_slab__random_order__nothing_overlaps(void **state)
     }
     for (uint32_t k = 0; k < LIVE; k++) {
         if (live[k].at != NULL) {
-            slabs_free(s, live[k].at);
+            slabs_free(s, live[k].at, live[k].size);
         }
     }
     assert_int_equal(held(m), empty);
