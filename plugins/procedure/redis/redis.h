@@ -2,7 +2,8 @@
  *
  * procedure-redis executes the commands of Redis in a partition. README.md has the design.
  *
- *   redis.c    the plugin; frames and their units
+ *   redis.c    the plugin; units
+ *   frames.c   the input of a request
  *   call.c     executes one command; reads its arguments
  *   questions.c  what a command asks other databases
  *   store/     how keys, strings and collections are kept in items, and who waits for them
@@ -149,6 +150,16 @@ struct call {
     void function(struct call *c);
 PROCEDURE_COMMANDS(COMMAND_FUNCTION)
 #undef COMMAND_FUNCTION
+
+/* ---- redis.c, frames.c ----------------------------------------------------------------------- */
+
+/* Both remove the commands that they have executed, and return 0 or KVS_EINVAL. The first executes
+ * as many units as there is time for; for the second, all commands are one unit. */
+int run_pipeline(struct request *r, struct kvs_slice *commands);
+int run_unit(struct request *r, struct kvs_slice *commands);
+/* kvs_procedure_ops.run */
+int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct kvs_buf *output,
+              struct kvs_error *err);
 
 /* ---- call.c ---------------------------------------------------------------------------------- */
 

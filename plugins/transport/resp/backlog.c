@@ -2,9 +2,9 @@
  *
  * Messages that clients have not read yet; see resp_private.h.
  *
- * A line cannot wait for one of its members. So messages pile up in the output of a client that does
- * not read. All such backlogs together get half of buffers_size_max, which leaves room for other
- * clients. Beyond that, those that hold the most are disconnected. */
+ * A line cannot wait for one of its members. So messages pile up in the output of a client that
+ * does not read. All such backlogs together get half of buffers_size_max, which leaves room for
+ * other clients. Beyond that, those that hold the most are disconnected. */
 #include "resp_private.h"
 
 #define LARGE_SIZE (32u << 20) /* the limit of Redis */

@@ -3,8 +3,8 @@
  * A connection: its states and buffers; see resp_private.h.
  *
  * Large replies go from the response straight to the socket. When that is full, the connection
- * pauses, so that its output stays small. But some clients send a whole pipeline before they read any
- * reply. So if nothing is read for a moment, it goes on executing while its output grows, up to
+ * pauses, so that its output stays small. But some clients send a whole pipeline before they read
+ * any reply. So if nothing is read for a moment, it goes on executing while its output grows, up to
  * OUTPUT_MAX, or less if all connections together have too much. */
 #include <errno.h>
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * CONFIG SET reaches only the databases that have a table. So a call that has created one copies the
- * setting of database 0 before it goes on; see resp_private.h. */
+ * CONFIG SET reaches only the databases that have a table. So a call that has created one copies
+ * the setting of database 0 before it goes on; see resp_private.h. */
 #include "resp_private.h"
 
 #define SETTING "$22\r\nnotify-keyspace-events\r\n"

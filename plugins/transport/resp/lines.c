@@ -237,7 +237,8 @@ static struct call *line_call(struct line *line, enum frame_kind kind)
     return call;
 }
 
-/* Connections send what they were given before the line has its turn, so it does not outrun them. */
+/* Connections send what they were given before the line has its turn, so it does not outrun
+ * them. */
 static void on_turn(struct turn *turn)
 {
     struct line *line = KVS_CONTAINER_OF(turn, struct line, turn);

@@ -6,8 +6,8 @@
  * commands in their order.
  *
  * A leader of 0.3 has no lines. Then the connection polls for its messages itself, beside its job.
- * Before it changes subscriptions, it abandons the poll: the response to that change begins with the
- * messages so far. */
+ * Before it changes subscriptions, it abandons the poll: the response to that change begins with
+ * the messages so far. */
 #include "resp_private.h"
 
 #define CONTEXT_SIZE 17u

@@ -38,8 +38,8 @@
  *        plugins, `partner` of services. host->alloc_or_abort; timer_start no longer fails.
  *        The kind `procedure`. kvs_request.usage.
  *   1.3  `levels` and `age_ms` of consensus plugins, `commit_ns` and `is_full` of persistence
- *        plugins, kvs_txn.feature_level, `observes` and `changed` of procedures. host->suspend and host->wake. A completed request stays
- *        valid until the running callback has returned. */
+ *        plugins, kvs_txn.feature_level, `observes` and `changed` of procedures. host->suspend and
+ *        host->wake. A completed request stays valid until the running callback has returned. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

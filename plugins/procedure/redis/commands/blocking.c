@@ -267,7 +267,7 @@ void blocked_wait(struct request *r)
 }
 
 /* Pops look at their keys with the next request or upkeep. */
-void blocked_notice(struct database *db, const struct kvs_change *change)
+void blocked_notice(struct database *db, const struct kvs_txn_change *change)
 {
     const struct kvs_txn_item *item = change->after != NULL ? change->after : change->before;
 

@@ -334,14 +334,14 @@ static int key_find(const struct kvs_txn_item *item, struct kvs_slice *ret)
            (key.len >= PREFIX_SIZE && memcmp(key.ptr, ESCAPED_PREFIX, PREFIX_SIZE) == 0);
 }
 
-void changes_notice(struct database *db, const struct kvs_change *told)
+void changes_notice(struct database *db, const struct kvs_txn_change *told)
 {
     const struct kvs_txn_item *before = told->before, *after = told->after;
     uint64_t now_ms = db->request != NULL ? db->request->txn->now_ms : kvs_now_ms(db->host);
     uint64_t until_ms = after == NULL ? 0 : after->expires_at_ms;
     struct change change;
 
-    if (told->cause == KVS_CHANGE_UNDONE) {
+    if (told->cause == KVS_CAUSE_UNDONE) {
         outbox_lose(db); /* it may have events that never happened */
         return;
     }
@@ -352,7 +352,7 @@ void changes_notice(struct database *db, const struct kvs_change *told)
     if (before != NULL && before->expires_at_ms != 0 && before->expires_at_ms <= now_ms) {
         notify(db, NOTIFY_EXPIRED, "expired", change.key);
         before = NULL;
-    } else if (told->cause == KVS_CHANGE_REMOVED) {
+    } else if (told->cause == KVS_CAUSE_REMOVED) {
         notify(db, NOTIFY_EVICTED, "evicted", change.key);
         before = NULL;
     }

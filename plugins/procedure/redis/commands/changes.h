@@ -57,7 +57,7 @@ int effect_next(struct kvs_reader *r, struct effect *ret);
 
 /* ---- changes.c ------------------------------------------------------------------------------- */
 
-void changes_notice(struct database *db, const struct kvs_change *change);
+void changes_notice(struct database *db, const struct kvs_txn_change *change);
 /* At the end of a request whose units stay. */
 void changes_release(struct request *r);
 

@@ -65,7 +65,7 @@ struct kvs_slice pop_find(struct call *c, struct pop *pop, enum type type, struc
  * Where commands cannot block, replies that there is nothing. */
 void block_on(struct call *c, const struct pop *pop, enum type type, const struct kvs_slice *argv);
 void blocked_wait(struct request *r); /* FRAME_WAIT */
-void blocked_notice(struct database *db, const struct kvs_change *change);
+void blocked_notice(struct database *db, const struct kvs_txn_change *change);
 /* Before and after the commands of a request. */
 void blocked_resume(struct request *r);
 void blocked_serve(struct request *r);

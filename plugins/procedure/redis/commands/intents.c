@@ -5,7 +5,8 @@
 #include "commands.h"
 #include "store/topics.h"
 
-#define INTENT_NS      UINT64_C(6000000000) /* if it is not renewed for so long, its server has failed */
+/* If it is not renewed for so long, its server has failed. */
+#define INTENT_NS      UINT64_C(6000000000)
 #define INTENTS_MAX    (1u << 20)
 #define INTENT_BUCKETS 1024u
 #define LOOKS_PER_STEP 16u

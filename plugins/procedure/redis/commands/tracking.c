@@ -41,7 +41,8 @@ void tracking_read(struct request *r, struct kvs_slice key)
     }
 }
 
-/* A count of 0 stands for all keys. A client learns of its own change with the reply, so that it cannot miss it in its next read. */
+/* A count of 0 stands for all keys. A client learns of its own change with the reply, so that it
+ * cannot miss it in its next read. */
 static void topic_invalidate(struct database *db, const struct topic *t, struct kvs_buf *take_keys,
                              uint64_t count)
 {

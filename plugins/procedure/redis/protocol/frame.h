@@ -12,27 +12,27 @@
  *
  * How it grows. Notes of an unknown kind are skipped. In each format after 2, the context is
  * followed by sized additions, which have the form of notes, and the receiver skips those that it
- * does not know. What a receiver must not skip needs a new kind of frame. A frame of an unknown kind
- * is refused before anything is executed, and so is any later format by 0.3.0; so a sender can fall
- * back. Without additions it sends format 2.
+ * does not know. What a receiver must not skip needs a new kind of frame. A frame of an unknown
+ * kind is refused before anything is executed, and so is any later format by 0.3.0; so a sender can
+ * fall back. Without additions it sends format 2.
  *
  * Lines. What a leader has to tell waiting connections goes through a line: a queue of events that
  * one request polls for all its members. The transport chooses the id of a line and the numbers of
- * its members. The leader creates it with the first ADDED_MEMBER, and gives it a random incarnation.
- * If that changes, events have been lost.
+ * its members. The leader creates it with the first ADDED_MEMBER, and gives it a random
+ * incarnation. If that changes, events have been lost.
  *
  *   event    u8 kind; sized body; u32 count; so many u32 numbers of the members that get it
  *
- * Intents. What a unit publishes is passed on after its commit, and that may fail. So the unit first
- * ends with a NOTE_ASK, and the transport opens an intent with the leader of the channels. That also
- * checks the token and counts the receivers. If the intent is not closed, subscribers may have
- * missed messages and are disconnected.
+ * Intents. What a unit publishes is passed on after its commit, and that may fail. So the unit
+ * first ends with a NOTE_ASK, and the transport opens an intent with the leader of the channels.
+ * That also checks the token and counts the receivers. If the intent is not closed, subscribers may
+ * have missed messages and are disconnected.
  *
  *   channel  u8 1 for a shard channel; sized name; u32 receivers
  *
- * Questions. A unit may need what other databases have: a script, a function, their numbers of keys.
- * Then it ends with a NOTE_QUESTIONS. The transport sends these commands to the others, and the unit
- * again with their replies, in RESP2.
+ * Questions. A unit may need what other databases have: a script, a function, their numbers of
+ * keys. Then it ends with a NOTE_QUESTIONS. The transport sends these commands to the others, and
+ * the unit again with their replies, in RESP2.
  *
  *   question  u8 of enum audience; sized command
  *   answer    sized command; sized replies, each after the u32 number of its database and sized
@@ -56,8 +56,8 @@ enum frame_kind {
     /* Has no commands. With the context of a NOTE_BLOCK, it waits until that command is worth
      * another try, and only then has a reply. With that of a NOTE_YIELD, it only waits. */
     FRAME_WAIT = 3,
-    /* Like a pipeline, but for the table of the channels. The context may be the u64 id of an intent,
-     * which is closed when all commands are executed. */
+    /* Like a pipeline, but for the table of the channels. The context may be the u64 id of an
+     * intent, which is closed when all commands are executed. */
     FRAME_PUBLISH = 4,
     /* For the same table. The context is a u64 id of the connection, a u64 number of the bytes of
      * messages that it has received, and a u8 that is 1 if it has subscriptions. The replies begin
@@ -70,13 +70,13 @@ enum frame_kind {
      * SELECT of its own database. The context is that of a FRAME_EXEC. The offset of a NOTE_GAP
      * counts from the beginning of the replies. 0.3 refuses it. */
     FRAME_MIXED = 8,
-    /* The context is the u64 id of a line, its u64 incarnation, and the u64 number of its bytes that
-     * were received. The replies are the events that follow, and it waits for some. */
+    /* The context is the u64 id of a line, its u64 incarnation, and the u64 number of its bytes
+     * that were received. The replies are the events that follow, and it waits for some. */
     FRAME_LINE = 9,
     FRAME_LINE_LEAVE =
         10, /* the same context; instead of commands, the numbers of members that left */
-    /* For the table of the channels. Opens the intent whose u64 id is the context. Instead of commands
-     * it has channels, and the replies are the same with their receivers. */
+    /* For the table of the channels. Opens the intent whose u64 id is the context. Instead of
+     * commands it has channels, and the replies are the same with their receivers. */
     FRAME_INTENT = 11,
     /* The units of this intent may have been committed, but their messages are lost. */
     FRAME_DOUBT = 12,
@@ -88,8 +88,8 @@ enum frame_kind {
 };
 
 enum addition_kind {
-    /* u64 id of a line; u32 number of the connection in it; u32 number of this frame, so that it can
-     * be repeated. A FRAME_WAIT does not wait then, but has an EVENT_WAKE sent later. */
+    /* u64 id of a line; u32 number of the connection in it; u32 number of this frame, so that it
+     * can be repeated. A FRAME_WAIT does not wait then, but has an EVENT_WAKE sent later. */
     ADDED_MEMBER = 1,
     ADDED_CLEARANCE = 2, /* u8 of enum clearance; the rest as it says */
     /* With an ADDED_MEMBER: u8 of enum tracking_flag; then sized prefixes, if it tracks those. */
@@ -119,8 +119,8 @@ enum clearance_kind {
 enum event_kind {
     EVENT_LOST = 1, /* the leader has forgotten the member */
     EVENT_PUSH = 2, /* a push message of RESP3 */
-    /* u32 number of the frame; u32 bytes of its commands that were executed; u32 counts of the three
-     * kinds of subscriptions; the replies. */
+    /* u32 number of the frame; u32 bytes of its commands that were executed; u32 counts of the
+     * three kinds of subscriptions; the replies. */
     EVENT_REPLIES = 3,
     EVENT_WAKE = 4, /* u8: 1 if the command is worth another try, 0 if it has to wait anew */
 };

@@ -102,6 +102,13 @@ struct kvs_slice lines_next_woken(struct database *db)
     return wait_key(line);
 }
 
+void lines_wake(struct database *db, struct kvs_txn *txn)
+{
+    for (struct kvs_slice key; (key = lines_next_woken(db)).len > 0;) {
+        txn->wake(txn, key);
+    }
+}
+
 void line_lose(struct database *db, struct line *line)
 {
     line->is_lost = 1;

@@ -6,8 +6,8 @@
  *
  * A subscriber is a connection of some server. What it is told goes into the queue of its line,
  * which the transport polls; see protocol/frame.h. A poll tells how many bytes it has received, so
- * it may be lost or repeated. A line that is too slow or silent is forgotten with its subscribers, as
- * all are after a failover. Its next poll learns that.
+ * it may be lost or repeated. A line that is too slow or silent is forgotten with its subscribers,
+ * as all are after a failover. Its next poll learns that.
  *
  * A transport of 0.3 knows no events. Each of its subscribers has a private line, whose queue holds
  * only finished messages. */
@@ -146,6 +146,7 @@ uint64_t topic_tell(struct database *db, const struct topic *t, const struct sub
                     enum event_kind kind, struct kvs_slice body);
 /* Returns the key to wake for the next line that has new events; its len is 0 at the end. */
 struct kvs_slice lines_next_woken(struct database *db);
+void lines_wake(struct database *db, struct kvs_txn *txn); /* all of them */
 void lines_upkeep(struct database *db);
 
 #endif

@@ -20,7 +20,8 @@
 #include "store.h"
 
 /* Puts the command of this call into the queues of these keys, unless it is there already. It wants
- * up to `count` members. A stream has a queue for each group. Returns its id, or 0 if the unit has failed. */
+ * up to `count` members. A stream has a queue for each group. Returns its id, or 0 if the unit has
+ * failed. */
 uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key_count,
                       enum type type, struct kvs_slice group, uint64_t count);
 /* How many members of a collection a blocking pop may take now. */

@@ -82,7 +82,7 @@ int item_remove(struct partition *p, struct batch *b, const struct item *it)
     b->expires = 1;
     if (p->procedures != NULL) {
         procedures_tell_removed(p, it);
-        procedures_tell_change(p, KVS_CHANGE_REMOVED, it, NULL);
+        procedures_tell_change(p, KVS_CAUSE_REMOVED, it, NULL);
     }
     p->written++;
     return 0;

@@ -310,7 +310,7 @@ static uint32_t op_tell(struct partition *p, uint32_t result)
     if (p->procedures != NULL && op_changed(result)) {
         const struct pending *last = pending_at(p, p->leo - 1);
 
-        procedures_tell_change(p, KVS_CHANGE_WRITTEN, last->previous, last->item);
+        procedures_tell_change(p, KVS_CAUSE_WRITTEN, last->previous, last->item);
     }
     return result;
 }

@@ -53,11 +53,11 @@ void procedures_wake(struct partition *p)
 }
 
 struct change {
-    struct kvs_change told; /* must be first */
+    struct kvs_txn_change told; /* must be first */
     struct partition *p;
 };
 
-static void change_wake(const struct kvs_change *told, struct kvs_slice key)
+static void change_wake(const struct kvs_txn_change *told, struct kvs_slice key)
 {
     if (key.len > 0 && key.len <= KVS_KEY_SIZE_MAX) {
         watches_wake(((const struct change *)told)->p, key);
@@ -78,7 +78,7 @@ static const struct kvs_txn_item *version_tell(const struct partition *p, const 
     return kvs_slice_eq_str(parts.content_type, KVS_PART_TYPE) ? NULL : ret;
 }
 
-void procedures_tell_change(struct partition *p, enum kvs_change_cause cause,
+void procedures_tell_change(struct partition *p, enum kvs_txn_cause cause,
                             const struct item *before, const struct item *after)
 {
     for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
@@ -92,7 +92,7 @@ void procedures_tell_change(struct partition *p, enum kvs_change_cause cause,
         }
         c.told.before = version_tell(p, before, &items[0], rooms[0]);
         c.told.after = version_tell(p, after, &items[1], rooms[1]);
-        if (c.told.before != NULL || c.told.after != NULL || cause == KVS_CHANGE_UNDONE) {
+        if (c.told.before != NULL || c.told.after != NULL || cause == KVS_CAUSE_UNDONE) {
             s->ops->changed(s->state, &c.told);
         }
     }

@@ -1,0 +1,187 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Reads the input of a request, and acts on each kind of frame; see protocol/frame.h. */
+#include "commands/changes.h"
+#include "store/topics.h"
+
+static int run_commands(struct request *r, struct kvs_slice *commands)
+{
+    size_t len = commands->len;
+    int rc;
+
+    switch (r->kind) {
+    case FRAME_UNBLOCK:
+        blocked_resume(r); /* this request does not block, so blocked_serve removes the waiter */
+        return 0;
+    case FRAME_PIPELINE:
+        blocked_resume(r);
+        return run_pipeline(r, commands);
+    case FRAME_PUBLISH:
+        rc = run_pipeline(r, commands);
+        if (commands->len == 0 && !r->is_canceled) {
+            intent_close(r);
+        }
+        return rc;
+    case FRAME_MIXED:
+        return run_pipeline(r, commands);
+    case FRAME_EXEC:
+        if (watches_hold(r)) {
+            return run_unit(r, commands);
+        }
+        commands->len = 0;
+        return 0;
+    case FRAME_WAIT:
+        blocked_wait(r);
+        return 0;
+    case FRAME_SUBSCRIBER:
+        if (!subscriber_begin(r, commands->len == 0)) {
+            return 0;
+        }
+        rc = run_pipeline(r, commands);
+        subscriber_end(r, len - commands->len);
+        return rc;
+    case FRAME_LEAVE:
+        subscriber_leave(r);
+        return 0;
+    case FRAME_LINE:
+        line_poll(r);
+        return 0;
+    case FRAME_LINE_LEAVE:
+        line_leave(r, *commands);
+        commands->len = 0;
+        return 0;
+    case FRAME_INTENT:
+        return intent_open(r, *commands);
+    case FRAME_OUTBOX:
+        outbox_fetch(r);
+        return 0;
+    case FRAME_NOTIFICATIONS:
+        return outbox_publish(r, commands);
+    case FRAME_RENEWAL:
+        intent_renew(r);
+        return 0;
+    case FRAME_DOUBT:
+        intent_doubt(r);
+        return 0;
+    default:
+        return KVS_EINVAL;
+    }
+}
+
+static void additions_read(struct request *r, struct kvs_slice additions)
+{
+    struct kvs_reader all = kvs_read_begin(additions);
+
+    while (all.rest.len > 0) {
+        uint32_t kind = kvs_read_u8(&all);
+        struct kvs_reader body = kvs_read_begin(kvs_read_sized(&all));
+
+        if (kind == ADDED_MEMBER) {
+            r->member = body.rest;
+        } else if (kind == ADDED_CLEARANCE) {
+            r->clearance.kind = (enum clearance_kind)kvs_read_u8(&body);
+            r->clearance.rest = body.rest;
+        } else if (kind == ADDED_TRACKING) {
+            r->tracking = body.rest;
+        } else if (kind == ADDED_NAMES) {
+            r->names = body.rest;
+        } else if (kind == ADDED_ANSWERS) {
+            r->database = kvs_read_u32(&body);
+            r->answers = body.rest;
+        }
+    }
+}
+
+/* What follows the commands of a request. */
+static void request_end(struct request *r, int rc)
+{
+    if (r->db->notify_setting == SETTING_CHANGED) {
+        notifications_load(r->db, r->txn);
+    }
+    if (rc == 0 && !r->is_canceled && !r->out.buf->failed && !r->notes.failed) {
+        changes_release(r);
+    }
+    tracking_end(r);
+    blocked_serve(r);
+}
+
+static int run_frame(struct request *r, struct kvs_slice input)
+{
+    struct kvs_reader in = kvs_read_begin(kvs_slice(input.ptr + 1, input.len - 1));
+    uint32_t format = kvs_read_u8(&in);
+    struct kvs_slice commands;
+    int rc;
+
+    r->kind = kvs_read_u8(&in);
+    r->out.protocol = kvs_read_u8(&in) == 3 ? 3 : 2;
+    r->facts = kvs_read_sized(&in);
+    r->context = kvs_read_sized(&in);
+    if (format > FRAME_FORMAT) {
+        additions_read(r, kvs_read_sized(&in));
+    }
+    commands = in.rest;
+    if (r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED || r->kind == FRAME_EXEC) {
+        tracking_begin(r);
+    }
+    rc = in.failed || format < FRAME_FORMAT ? KVS_EINVAL : run_commands(r, &commands);
+    request_end(r, rc);
+    kvs_buf_append(r->out.buf, r->notes.ptr, r->notes.len);
+    kvs_buf_u32(r->out.buf, (uint32_t)r->notes.len);
+    kvs_buf_u32(r->out.buf, (uint32_t)(in.rest.len - commands.len));
+    return rc;
+}
+
+static int run_plain(struct request *r, struct kvs_slice input)
+{
+    struct kvs_buf arrays;
+    int rc = 0;
+
+    if (input.len > 0 && input.ptr[0] == '*') {
+        return run_unit(r, &input);
+    }
+    buf_init(&arrays, r->db);
+    while (input.len > 0 && rc == 0) {
+        rc = command_of_line(&arrays, kvs_list_next(&input, '\n'));
+    }
+    input = kvs_buf_slice(&arrays);
+    if (rc == 0) {
+        rc = arrays.failed ? KVS_ENOMEM : run_unit(r, &input);
+    }
+    kvs_buf_fini(&arrays);
+    return rc;
+}
+
+int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct kvs_buf *output,
+              struct kvs_error *err)
+{
+    struct request r = {.db = state, .txn = txn, .out = {.buf = output, .protocol = 2}};
+    int rc;
+
+    if ((txn->flags & KVS_TXN_ORDERED) == 0) {
+        return kvs_err(err, KVS_EINVAL, "the table of a Redis database needs the index btree");
+    }
+    r.db->request = &r;
+    buf_init(&r.changes, r.db);
+    buf_init(&r.effects, r.db);
+    buf_init(&r.notes, r.db);
+    buf_init(&r.questions, r.db);
+    buf_init(&r.clearance.channels, r.db);
+    if (input.len > 0 && input.ptr[0] == '\0') {
+        rc = run_frame(&r, input);
+    } else {
+        rc = run_plain(&r, input);
+        request_end(&r, rc);
+    }
+    output->failed |= r.notes.failed;
+    r.db->request = NULL;
+    kvs_buf_fini(&r.changes);
+    kvs_buf_fini(&r.effects);
+    kvs_buf_fini(&r.notes);
+    kvs_buf_fini(&r.questions);
+    kvs_buf_fini(&r.clearance.channels);
+    lines_wake(r.db, txn);
+    if (rc == KVS_EINVAL) {
+        return kvs_err(err, rc, "send Redis commands, as arrays of RESP or as lines of words");
+    }
+    return rc;
+}
