@@ -159,7 +159,9 @@ void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head
     kvs_buf_append(&additions, rest.ptr, rest.len);
     frame->ptr[1] = FRAME_FORMAT_ADDED;
     frame->len = call->head_len;
-    kvs_buf_sized(frame, kvs_buf_slice(&additions));
+    if (additions.ptr != NULL) {
+        kvs_buf_sized(frame, kvs_buf_slice(&additions));
+    }
     frame->failed |= additions.failed;
     kvs_buf_fini(&additions);
 }

@@ -149,9 +149,12 @@ static void command_show(struct conn *c, uint32_t database, const struct kvs_sli
         word_put(&line, i < shown ? argv[i] : kvs_slice_str("(redacted)"));
     }
     kvs_buf_append_str(&line, "\r\n");
-    kvs_buf_u32(all, command_is(command, CHANNELS) || command_is(command, SUBSCRIBES) ? CHANNELS_DB
-                                                                                      : database);
-    kvs_buf_sized(all, kvs_buf_slice(&line));
+    if (line.ptr != NULL) {
+        int is_for_channels = command_is(command, CHANNELS) || command_is(command, SUBSCRIBES);
+
+        kvs_buf_u32(all, is_for_channels ? CHANNELS_DB : database);
+        kvs_buf_sized(all, kvs_buf_slice(&line));
+    }
     all->failed |= line.failed;
     kvs_buf_fini(&line);
 }

@@ -210,7 +210,7 @@ void tracking_begin(struct conn *c, uint32_t options, struct kvs_slice prefixes,
 static int prefix_add(const struct local *l, struct kvs_buf *all, struct kvs_slice prefix)
 {
     for (struct kvs_reader r = kvs_read_begin(kvs_buf_slice(all));
-         r.rest.len > 0 && !all->failed;) {
+         all->ptr != NULL && r.rest.len > 0;) {
         struct kvs_slice other = kvs_read_sized(&r);
         size_t len = other.len < prefix.len ? other.len : prefix.len;
 

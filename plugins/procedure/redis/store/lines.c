@@ -263,14 +263,15 @@ void line_poll(struct request *r)
 {
     struct kvs_reader context = kvs_read_begin(r->context);
     struct line *line = line_find(r->db, kvs_read_u64(&context));
+    int is_meant = line != NULL && line->incarnation == kvs_read_u64(&context);
 
-    if (line == NULL || line->incarnation != kvs_read_u64(&context)) {
-        note_lost(r);
-    } else if (line->is_lost) {
+    if (is_meant && line->is_lost) {
         line_free(r->db, line);
+        is_meant = 0;
+    }
+    /* A position that has passed is of a poll that its transport has given up and sent again. */
+    if (!is_meant || !line_advance(r->db, line, kvs_read_u64(&context))) {
         note_lost(r);
-    } else if (!line_advance(r->db, line, kvs_read_u64(&context))) {
-        note_lost(r); /* its transport has given this poll up, and has sent another since */
     } else if (line->queue.len == 0) {
         line_wait(r, line);
     } else {
