@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "redis.h"
+#include "store/store.h"
 
 #define DELIVERY_NS     2000000u /* see request.delivered_ns */
 #define ARENA_SIZE      4096u
@@ -27,6 +27,7 @@ void call_execute(struct call *c)
     c->txn = c->request->txn;
     c->variant = ROWS[c->command->id].variant;
     kvs_arena_init(&c->arena, c->request->db->host, first, sizeof first);
+    uses_note(c);
     ROWS[c->command->id].function(c);
     if (KVS_UNLIKELY(c->request->changes.len > 0)) {
         changes_name(c);

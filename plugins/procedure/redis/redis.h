@@ -2,7 +2,8 @@
  *
  * procedure-redis executes the commands of Redis in a partition. README.md has the design.
  *
- *   redis.c    the plugin; frames and their units
+ *   redis.c    the plugin; units
+ *   frames.c   the input of a request
  *   call.c     executes one command; reads its arguments
  *   questions.c  what a command asks other databases
  *   store/     how keys, strings and collections are kept in items, and who waits for them
@@ -65,6 +66,8 @@ struct database {
     uint64_t id;           /* random: another leader has another one */
     uint32_t has_advised;  /* the log has told of split_above_bytes */
     uint64_t stream_block; /* CONFIG SET stream-node-max-entries */
+    uint64_t peak_bytes;   /* of its memory */
+    struct uses *uses;
     size_t output_size; /* of the last pipeline if that was cut for its size: its rest comes next */
     struct cleaner *cleaner;
     struct scans *scans;
@@ -110,6 +113,7 @@ struct request {
     struct kvs_slice answers; /* ptr is NULL if its units must not ask */
     struct kvs_buf questions; /* of the current unit */
     struct out out;
+    const struct command *command; /* the last one, not counting those of scripts */
     struct kvs_buf notes;
     /* When it began to deliver messages, or 0. They cannot be taken back, so it must not be stopped
      * and run again as a long call. */
@@ -146,6 +150,16 @@ struct call {
     void function(struct call *c);
 PROCEDURE_COMMANDS(COMMAND_FUNCTION)
 #undef COMMAND_FUNCTION
+
+/* ---- redis.c, frames.c ----------------------------------------------------------------------- */
+
+/* Both remove the commands that they have executed, and return 0 or KVS_EINVAL. The first executes
+ * as many units as there is time for; for the second, all commands are one unit. */
+int run_pipeline(struct request *r, struct kvs_slice *commands);
+int run_unit(struct request *r, struct kvs_slice *commands);
+/* kvs_procedure_ops.run */
+int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct kvs_buf *output,
+              struct kvs_error *err);
 
 /* ---- call.c ---------------------------------------------------------------------------------- */
 
@@ -197,6 +211,8 @@ uint64_t indexes_cover(int64_t start, int64_t stop, uint64_t len, uint64_t *ret_
 
 /* A command has ended that has made request.changes. */
 void changes_name(struct call *c);
+/* A further event of a stream, which follows those of the changes so far. */
+void changes_add(struct call *c, const char *event, struct kvs_slice key);
 /* A command that only reads has looked for this key. */
 void changes_read(struct call *c, struct kvs_slice key, int is_found);
 

@@ -159,7 +159,9 @@ void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head
     kvs_buf_append(&additions, rest.ptr, rest.len);
     frame->ptr[1] = FRAME_FORMAT_ADDED;
     frame->len = call->head_len;
-    kvs_buf_sized(frame, kvs_buf_slice(&additions));
+    if (additions.ptr != NULL) {
+        kvs_buf_sized(frame, kvs_buf_slice(&additions));
+    }
     frame->failed |= additions.failed;
     kvs_buf_fini(&additions);
 }
@@ -291,6 +293,19 @@ const char *token_refusal(struct conn *c, struct identity *ret)
         return "ERR this server has no storage service: connect to a storage server";
     }
     return call.req.response.status == 401 ? NOT_AUTHORIZED : NULL;
+}
+
+void token_tables(struct conn *c, struct kvs_buf *b)
+{
+    struct call call = {.hub = c->hub, .conn = c, .database = c->database};
+    struct remains remains;
+    int is_admitted;
+
+    table_name(&call);
+    is_admitted = request_route(&call, "procedures.read") == 0;
+    kvs_buf_append_str(b, call.req.tables != NULL ? call.req.tables : is_admitted ? "*" : "");
+    remains = remains_of(&call.req);
+    remains_free(&remains);
 }
 
 int token_may_read(struct conn *c, uint32_t database)

@@ -16,7 +16,7 @@
  *   clearance.c   what a unit needs before it may publish
  *   rounds.c      shares the time of a loop
  *   survey.c      the questions of a unit to other databases
- *   local.c       commands about the connection;  about.c  and about the server
+ *   local.c       commands about the connection;  about.h  and about the server
  *   clients.c     CLIENT LIST and KILL, which visit all loops;  letters.c  and other tasks for them
  *   tracking.c    CLIENT TRACKING;  monitor.c  MONITOR
  *   inherit.c     gives a new database the settings of database 0
@@ -31,6 +31,8 @@
 #include <sys/types.h>
 
 #include "../tls_files.h"
+#include "about.h"
+#include "call.h"
 #include "kvs/transport.h"
 #include "protocol/commands.h"
 #include "protocol/frame.h"
@@ -42,7 +44,7 @@
 #define POLL_MS        8000u /* the longest wait of one request */
 #define MEMBER_BUCKETS 4096u
 #define UNKNOWN_LOGGED 64u
-#define NEEDS_FACTS    (1u << 31) /* in addition to the flags of commands: one of them is INFO */
+#define NEEDS_FACTS    (1u << 31) /* in addition to the flags of commands: one is INFO or CONFIG */
 #define IS_MIXED       (1u << 30) /* and: they need a FRAME_MIXED */
 #define NEEDS_NAMES    (1u << 28) /* and: one of them is CONFIG */
 #define MAY_PUBLISH    (1u << 29) /* and: one of them is PUBLISH, or may run a script */
@@ -101,6 +103,7 @@ struct hub {
     uint32_t last_number;           /* of a member */
     uint32_t paused_count;          /* of calls */
     _Atomic size_t largest_backlog; /* of its connections, or somewhat more */
+    struct stats stats;
     char scratch[READ_SIZE];
     uint32_t unknown_logged[UNKNOWN_LOGGED]; /* checksums of names that were logged */
 };
@@ -116,104 +119,14 @@ struct resp {
     uint32_t hub_count;
     char endpoints[LISTENER_MAX][ADDRESS_SIZE + 16];
     uint64_t started_ms;
+    unsigned char run_id[20];
+    struct slowlog *slowlog;
     struct kvs_metric_ref *connections, *executed, *unknown;
     _Atomic uint32_t endpoint_count, is_draining, monitor_count;
     _Atomic uint32_t listing_count; /* tasks on their way between loops */
     _Atomic uint64_t conn_count, blocked_count, last_id, buffer_bytes;
     _Atomic uint64_t backlog_bytes; /* the part of buffer_bytes that is pushed to clients */
 };
-
-/* ---- call.c ---------------------------------------------------------------------------------- */
-
-#define CHANNELS_DB UINT32_MAX /* stands for the table of the channels */
-
-/* A frame on its way to the leader of a table and back. If it has certainly had no effect, it is
- * sent again for retry_timeout. A missing table is created.
- *
- *   IDLE -> SENT -> IDLE, and `done` is called
- *            ^ |
- *            | v
- *           PAUSED, or CREATING the table
- *
- * A response only puts the call into conn.answered. It goes on in calls_collect, or without a
- * connection at the end of the round. So `done` never runs within the function that has sent or
- * canceled it. */
-struct call {
-    struct kvs_request req; /* must be first */
-    struct hub *hub;
-    struct conn *conn; /* NULL if it belongs to a line; then it has the next three */
-    struct line *line;
-    struct kvs_buf authorization;
-    struct kvs_task collection;
-    enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_INHERITING, CALL_PAUSED } state;
-    uint32_t is_answered;
-    struct call *heir; /* that waits for this one; see inherit.c */
-    STAILQ_ENTRY(call) answered;
-    /* Set by the caller, with frame_begin: */
-    struct kvs_buf frame;
-    size_t head_len; /* of the frame without its additions */
-    enum frame_kind kind;
-    uint64_t intent; /* that the frame needs closed, or 0 */
-    uint32_t database, may_write, may_create;
-    uint64_t wait_ms;
-    uint32_t is_delayed; /* it is sent after a short pause, so that a series cannot hold the loop */
-    /* `error` is NULL if `output` is valid; otherwise it is the text of an error reply. */
-    void (*done)(struct call *call, struct kvs_slice output, const char *error);
-    uint32_t status;       /* of the last response; valid in `done` */
-    uint32_t is_in_doubt;  /* the error says that the outcome is unknown */
-    uint32_t is_abandoned; /* `done` will not be called, and the call frees itself */
-    uint32_t has_created;  /* it has had to create its table */
-    uint64_t first_ns;     /* when it first failed; 0: it has not */
-    struct kvs_timer *timer;
-    char table[KVS_TABLE_NAME_SIZE_MAX + 1], wait_text[24];
-};
-
-/* The parts of a frame's output. */
-struct output {
-    struct kvs_slice replies;
-    struct kvs_reader notes;
-    size_t taken;
-};
-
-struct call *call_new(struct conn *c);
-struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice authorization);
-/* Frees a call, now or when its request has ended. Accepts NULL. */
-void call_abandon(struct call *call);
-/* To be called when the client may have left: its write then no longer waits for a leader. */
-void call_doubt(struct call *call);
-/* Starts call->frame for the connection's database, without the right to write. */
-void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct kvs_slice context);
-/* Adds to the head of a frame, before its commands are appended. The body has two parts. */
-void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head,
-               struct kvs_slice rest);
-void frame_add_names(struct call *call); /* for its database */
-/* Whether it has failed because its leader runs 0.3, which has not executed it. */
-int call_is_too_new(const struct call *call);
-void call_send(struct call *call);
-/* Copies the settings of database 0 to the table that a call has created, as far as its token may.
- * Then calls call_resume. */
-void inherit_begin(struct call *call);
-void call_resume(struct call *call);
-/* Lets the calls of this connection go on that have their responses. Only conn.c calls it. */
-void calls_collect(struct conn *c);
-/* Sends a frame whose result nobody needs. The call frees itself. */
-void call_send_last(struct call *call);
-/* The `done` of such a call. It sends the commands for which the procedure has had no time. */
-void call_last_done(struct call *call, struct kvs_slice output, const char *error);
-/* Returns 0 if the output is malformed. */
-int output_read(struct kvs_slice bytes, struct output *ret);
-
-struct identity {
-    uint32_t has_token; /* 0: the server has admitted it without looking at one */
-    uint32_t is_admin;
-};
-
-/* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. `ret`
- * may be NULL. */
-const char *token_refusal(struct conn *c, struct identity *ret);
-
-/* Whether the connection's token may read this table. */
-int token_may_read(struct conn *c, uint32_t database);
 
 /* ---- letters.c ------------------------------------------------------------------------------- */
 
@@ -286,11 +199,11 @@ enum job_kind {
 /* What a BUSY connection does. */
 struct job {
     enum job_kind kind;
-    struct call *call; /* kept for the next job; or NULL */
-    size_t len;        /* bytes of commands in the frame */
-    uint32_t count;    /* their number */
-    uint32_t
-        count_max; /* for the next frame, if the leader has had no time for a whole one; or 0 */
+    struct call *call;        /* kept for the next job; or NULL */
+    size_t len;               /* bytes of commands in the frame */
+    uint32_t count;           /* their number */
+    uint64_t began_ns;        /* when they were sent */
+    uint32_t count_max;       /* for the next frame, if the last one was cut short; or 0 */
     struct kvs_buf publishes; /* commands that are still to follow the units of the frame */
     struct kvs_buf yield;     /* the body of a NOTE_YIELD that is still to be followed */
     uint64_t intent;          /* that the last of `publishes` closes, or 0 */
@@ -389,11 +302,12 @@ struct conn {
     gnutls_session_t tls; /* or NULL */
     uint32_t has_unsent;  /* GnuTLS has kept bytes of the last send */
     struct kvs_watch *watch;
-    uint32_t events;    /* that the watch waits for */
-    uint32_t holds;     /* reasons why it must not be freed: calls, tasks, functions that use it */
-    uint32_t has_ended; /* the client has sent everything */
-    struct kvs_task wake; /* pumps at the end of the round */
-    struct turn turn;     /* pumps in a later one */
+    uint32_t events; /* that the watch waits for */
+    uint32_t holds;  /* reasons why it must not be freed: calls, tasks, functions that use it */
+    _Atomic uint32_t is_gone; /* it is DEAD; for the loops that redirect to it */
+    uint32_t has_ended;       /* the client has sent everything */
+    struct kvs_task wake;     /* pumps at the end of the round */
+    struct turn turn;         /* pumps in a later one */
     uint32_t is_woken, needs_pump;
     STAILQ_HEAD(, call) answered;
     uint64_t id, opened_ms;
@@ -512,7 +426,8 @@ static inline uint32_t flags_of(const struct command *command)
 {
     int may_publish = command_is(command, FREES) && (command->flags & (NO_SCRIPT | CHANNELS)) != 0;
 
-    return command->flags | (command->id == CMD_info ? NEEDS_FACTS : 0) |
+    return command->flags |
+           (command->id == CMD_info || command->id == CMD_config ? NEEDS_FACTS : 0) |
            (command->id == CMD_config ? NEEDS_NAMES : 0) | (may_publish ? MAY_PUBLISH : 0);
 }
 
@@ -530,8 +445,8 @@ void job_track(struct conn *c); /* tells the leader of CLIENT TRACKING, and repl
 /* The steps of a blocked command, whose context comes from the leader. */
 void job_wait(struct conn *c, enum job_kind kind, struct kvs_slice context, uint64_t ms);
 void job_retry(struct conn *c, struct kvs_slice context, struct kvs_slice command, int is_delayed);
-/* For a job that an event or a timer ends. The first gives up its request, if it has one; the second
- * starts what follows, or makes the connection READY. */
+/* For a job that an event or a timer ends. The first gives up its request, if it has one; the
+ * second starts what follows, or makes the connection READY. */
 void job_interrupt(struct conn *c);
 void job_go_on(struct conn *c);
 /* Takes the result of the commands of a subscriber. */
@@ -653,6 +568,7 @@ void tracking_begin(struct conn *c, uint32_t options, struct kvs_slice prefixes,
 /* The subcommands of CLIENT. */
 void client_tracking(const struct local *l);
 void client_caching(const struct local *l);
+int64_t redirect_of(const struct tracking *t); /* as CLIENT GETREDIR replies */
 void client_getredir(const struct local *l);
 void client_trackinginfo(const struct local *l);
 
@@ -663,7 +579,7 @@ void monitor_end(struct conn *c);
 /* Shows these commands of a connection to the monitors, if there are any. */
 void monitor_show(struct conn *c, uint32_t database, struct kvs_slice commands);
 
-/* ---- local.c, about.c, clients.c ------------------------------------------------------------- */
+/* ---- local.c, clients.c ---------------------------------------------------------------------- */
 
 struct local {
     struct conn *conn;
@@ -684,10 +600,6 @@ void client_list(const struct local *l);
 void client_kill(const struct local *l);
 void client_redirect(const struct local *l, int64_t id, uint32_t options,
                      struct kvs_slice prefixes);
-void about_command(const struct local *l);
-void about_cluster(const struct local *l);
-/* The facts for INFO; see frame.h. */
-void about_server(const struct conn *c, struct kvs_buf *b);
 
 static inline int local_is(const struct local *l, uint32_t i, const char *word)
 {

@@ -40,7 +40,8 @@ struct position {
     uint64_t count;
 };
 
-/* Returns whether the reply is no error. An error ends the work, unless the key has just changed. */
+/* Returns whether the reply is no error. An error ends the work, unless the key has just
+ * changed. */
 static int is_value(struct reader *r, struct reply reply, const struct key *key)
 {
     if (reply.type == '-' && !reply_says(reply, "WRONGTYPE") && !reply_says(reply, "no such key") &&
@@ -154,7 +155,7 @@ static struct position first_position(const struct reader *r)
 static int has_pages(const struct reader *r, const struct key *key)
 {
     if (key->kind == KIND_STRING) {
-        return !r->move->is_sampling && key->size <= KVS_VALUE_SIZE_MAX;
+        return !r->move->is_sampling && !is_long_string(key);
     }
     return KINDS[key->kind].page != NULL;
 }
@@ -182,6 +183,11 @@ static void take_entry(struct reader *r, struct reply entry, struct position *p)
         kvs_buf_append(&r->words, &word, sizeof word);
     }
     r->sink->part(r->sink, PART_MEMBER, (const void *)r->words.ptr, r->words.len / sizeof word);
+}
+
+static int may_have_deadlines(const struct reader *r, const struct key *key)
+{
+    return key->kind == KIND_HASH && r->side->may_have_field_deadlines;
 }
 
 /* No command tells whether a hash has any such field, so those of each page are asked for. */
@@ -242,7 +248,7 @@ static void page_take(struct reader *r, const struct key *key, struct reply page
     }
     p->count = 1 + count * PAGE_BYTES / (members.text.len + 1);
     p->count = count == 0 || p->count > PAGE_COUNT_MAX ? PAGE_COUNT_MAX : p->count;
-    if (key->kind == KIND_HASH && count > 0 && r->side->may_have_field_deadlines) {
+    if (count > 0 && may_have_deadlines(r, key)) {
         look_for_deadlines(r, key, members);
     }
 }
@@ -261,7 +267,7 @@ static void read_collection(struct reader *r, const struct key *key, struct repl
         } else {
             return;
         }
-        if (p.at[0] == '\0' || r->move->is_sampling) {
+        if (p.at[0] == '\0' || (r->move->is_sampling && !may_have_deadlines(r, key))) {
             return;
         }
         follow_note(r->move, key, 0);
@@ -273,6 +279,22 @@ static void read_collection(struct reader *r, const struct key *key, struct repl
 }
 
 /* ---- keys ------------------------------------------------------------------------------------ */
+
+static void read_long_string(struct reader *r, const struct key *key)
+{
+    char from[ID_SIZE], to[ID_SIZE];
+    struct reply piece = {.number = PIECE_BYTES};
+
+    for (uint64_t at = 0; piece.number == PIECE_BYTES; at += PIECE_BYTES) {
+        follow_note(r->move, key, 0);
+        piece = side_ask(
+            r->side, key->db, "GETRANGE ? ? ?",
+            WORDS(key->name, number_word(at, from), number_word(at + PIECE_BYTES - 1, to)));
+        if (is_value(r, piece, key) && piece.number > 0) {
+            r->sink->part(r->sink, PART_MEMBER, &piece.text, 1);
+        }
+    }
+}
 
 static void read_key(struct reader *r, struct key *key, struct kvs_slice *first_pages)
 {
@@ -287,6 +309,9 @@ static void read_key(struct reader *r, struct key *key, struct kvs_slice *first_
         r->sink->part(r->sink, PART_MEMBER, &page.text, 1);
     } else if (is_paged && key->kind > KIND_STRING) {
         read_collection(r, key, page);
+    }
+    if (is_long_string(key) && !r->move->is_sampling) {
+        read_long_string(r, key);
     }
     if (key->kind == KIND_STREAM) {
         read_stream_state(r, key);
