@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "access/access.h"
+#include "kvs/transport.h"
 #include "obs/log.h"
 
 #define SECRET_LEN_MIN 16u
@@ -194,6 +195,14 @@ static int is_everywhere(const char *listen)
     return found;
 }
 
+/* Whether servers call each other over this transport. That of Redis is only for clients. */
+static int is_for_servers(const struct kvs_plugin *plugin)
+{
+    const struct kvs_transport_ops *ops = plugin->ops;
+
+    return plugin->kind != KVS_KIND_TRANSPORT || (KVS_HAS(ops, call) && ops->call != NULL);
+}
+
 /* Checks the addresses of a transport. Returns whether clients on other machines can connect
  * without a certificate. */
 static int check_listeners(struct kvs__conf *c, struct kvs__access *a,
@@ -204,7 +213,7 @@ static int check_listeners(struct kvs__conf *c, struct kvs__access *a,
     int tls = texts(i, "tls.certificate").count > 0, known = texts(i, "tls.client_ca").count > 0;
     const struct kvs__node *at = listen.count == 0 ? NULL : kvs__conf_opt_node(i->node, "listen");
     char path[120];
-    int reached = 0, told = advertise == NULL || advertise->count > 0;
+    int reached = 0, told = advertise == NULL || advertise->count > 0 || !is_for_servers(i->plugin);
 
     at = at != NULL && at->kind == KVS__NODE_LIST ? at->child : at;
     (void)snprintf(path, sizeof path, "%s.listen", i->conf_path);
