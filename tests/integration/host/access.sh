@@ -56,6 +56,9 @@ closed_by_default() {
     openssl rand -hex 32 >"$work/cluster"
     refused "other servers cannot reach this one at '*:1'" --set "$listen='*:1'" \
         --set node.access.insecure=true --set "node.access.cluster_secret_file=$work/cluster"
+    "$kvsd" -c "$config" --set "node.data_dir=$data" --print-config --set "plugins.transport.resp.listen='*:1'" \
+        --set 'plugins.procedure.redis={}' --set node.access.insecure=true \
+        --set "node.access.cluster_secret_file=$work/cluster" >/dev/null || fail "Redis needs no address for other servers"
     server_start --set "$listen=0.0.0.0:0" --set node.access.insecure=true
     grep -q 'event=insecure' "$work/log" || fail "an open server does not warn"
     url=http://127.0.0.1:${url##*:}
