@@ -176,8 +176,8 @@ void tracking_replied(struct conn *c, int is_in_doubt)
     if (is_in_doubt && t->options != 0) { /* those of its own changes were in the lost response */
         kvs_buf_sized(&t->held, kvs_slice_str(PUSH_HEAD ALL_KEYS));
     }
-    if (t->held.failed) {
-        return; /* the pump closes the connection */
+    if (t->held.failed || t->held.ptr == NULL) {
+        return; /* without memory, the pump closes the connection */
     }
     for (all = kvs_read_begin(kvs_buf_slice(&t->held)); all.rest.len > 0;) {
         struct kvs_slice push = kvs_read_sized(&all);
