@@ -82,6 +82,7 @@ static uint32_t file_read(struct move *m, FILE *file, const char *path, const ch
     }
     progress_begin(&m->progress, subject, "keys", m->progress.done);
     m->tally = (struct tally){0};
+    (void)json_object_clear(m->named);
     if (fseek(file, 0, SEEK_SET) != 0 || !rdb_read(&r)) {
         trouble_set(&m->trouble, REFUSED, "%s: %s%s", path, r.wrong,
                     m->sink == NULL ? ". Nothing was written" : "");
@@ -197,7 +198,7 @@ static void side_write(struct move *m, const char *path)
     struct counts before;
 
     check_sides(m);
-    if (file != NULL) {
+    if (path != NULL) {
         file_survey(m, file, path);
     } else {
         move_probe(m);
@@ -206,7 +207,7 @@ static void side_write(struct move *m, const char *path)
     m->sink = writer_new(m);
     if (option_set(m->ctl, "follow")) {
         follow(m);
-    } else if (file != NULL) {
+    } else if (path != NULL) {
         writer_prepare(m->sink);
         (void)file_read(m, file, path, path);
     } else {

@@ -30,7 +30,7 @@
  *
  *   channel  u8 1 for a shard channel; sized name; u32 receivers
  *
- * Questions. A unit may need what other databases have: a script, a function, their numbers of
+ * Questions. A unit may need what other databases have: a script, a function, or their numbers of
  * keys. Then it ends with a NOTE_QUESTIONS. The transport sends these commands to the others, and
  * the unit again with their replies, in RESP2.
  *
