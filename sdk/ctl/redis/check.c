@@ -55,7 +55,9 @@ static const char *const SUBCOMMANDS[] = {
     "function|list",   "function|load",   "function|stats",
     "memory|usage",    "object|encoding", "object|refcount",
     "script|exists",   "script|flush",    "script|kill",
-    "script|load",     "script|show",     NULL};
+    "script|load",     "script|show",     "cluster|keyslot",
+    "command|getkeys", "object|idletime", "slowlog|get",
+    "slowlog|len",     "slowlog|reset",   NULL};
 
 struct checker {
     struct sink sink; /* must be first */

@@ -145,12 +145,12 @@ def checks():
     samples.fill(redis, samples.small)
     found = kvs.ctl("check", redis.url)
     check(found["keys"] == redis.c("DBSIZE") and found["memory_bytes"] > 1000, kvs.said)
-    redis.c.pipeline([("GEOADD", "places", 1, 1, "a"), ("SORT", "set:16"), ("OBJECT", "IDLETIME", "places"), ("SAVE",), ("MULTI",), ("EXEC",),
+    redis.c.pipeline([("GEOADD", "places", 1, 1, "a"), ("SORT", "set:16"), ("OBJECT", "FREQ", "places"), ("SAVE",), ("MULTI",), ("EXEC",),
                       ("CONFIG", "SET", "notify-keyspace-events", "Ex"), ("CONFIG", "SET", "maxmemory", "1gb"), ("FLUSHDB",),
                       ("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), ("SADD", "huge", b"x" * (17 << 20))])
     connect(kvs.port)("SET", "stays", 1)
     found = kvs.ctl("check", redis.url, status=8, says=["notify-keyspace-events", "--when-full evict", "'huge'", "--lose large"])
-    check(sorted(c["command"] for c in found["lacking"]) == ["GEOADD", "OBJECT IDLETIME", "SORT"], kvs.said)
+    check(sorted(c["command"] for c in found["lacking"]) == ["GEOADD", "OBJECT FREQ", "SORT"], kvs.said)
     check(connect(kvs.port)("GET", "stays") == b"1", "the check has changed kvs")
     kvs.ctl("check", redis.url, "-o", "table", status=8, says=["kvs lacks 3 commands", "SAVE"])
 

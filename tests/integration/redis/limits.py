@@ -156,7 +156,8 @@ def no_command_holds_the_loop():
     """Without the limit, each of these would take many seconds."""
     hasty = Server("plugins.procedure.redis={scripts: {timeout: 100ms}, commands: {timeout: 100ms}}")
     c = hasty.client()
-    c.pipeline([["SADD", "s", *range(20000)], ["SETRANGE", "bits", 1 << 20, "x"], ["SET", "a", "a" * 2000], ["SET", "kept", 1],
+    c.pipeline([["SADD", "s", *range(first, first + 200)] for first in range(0, 20000, 200)])
+    c.pipeline([["SETRANGE", "bits", 1 << 20, "x"], ["SET", "a", "a" * 2000], ["SET", "kept", 1],
                 ["SET", "a" * (1 << 20), 1]])
     for command in (["KEYS", "*" + "a" * 100000 + "b"], ["SUNION", *["s"] * 100000],
                     ["SSCAN", "s", 0, "MATCH", "[" + "a" * (2 << 20) + "]", "COUNT", 20000],
