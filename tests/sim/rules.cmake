@@ -57,6 +57,8 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(r18_slow 1 storage replica/lead.c "node >= 0 && m->nodes[node].is_slow" "node < -1" --lasting)
   # A follower that does not hear its leader returns to the ISR again and again.
   broken_rule(r18_deaf 210 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
+  # A storage server always asks the first metadata server, also if that is silent.
+  broken_rule(first_metadata 11 storage reach/retry.c "atomic_load(&e->svc->metadata_at) + e->server" "e->server" --lasting)
   # The status calls a disk slow that is not.
   broken_rule(r18_status 1 metadata status/health.c "if (!is_sidelined && " "if (ms > 0 && " --lasting)
   # A replica that has restarted serves its last snapshot.

@@ -219,6 +219,7 @@ struct storage {
     _Atomic uint64_t paid_until_ns; /* new replicas may fetch again at this time (pace.c) */
     /* Strong reads of replicated partitions are allowed until this time (R14). */
     _Atomic uint64_t lease_until_ns;
+    _Atomic uint64_t metadata_at;  /* the metadata server that heartbeats go to; set on loop 0 */
     _Atomic uint32_t out_of_touch; /* the last request for a map reached no metadata server */
     /* This server hands over its leaderships: its disk is full, has failed or hangs. */
     _Atomic uint32_t resigning;
@@ -236,7 +237,7 @@ struct storage {
     /* These members are used only on loop 0. */
     struct map *newest;
     uint64_t incarnation, node_epoch;
-    uint64_t metadata_at, heartbeat_sent_ns, heartbeat_ms;
+    uint64_t heartbeat_sent_ns, heartbeat_ms;
     uint32_t registered, registering, register_refused, watching, refreshing, stopped, leaving;
     uint32_t removed;             /* an operator removed this server from the cluster */
     uint32_t whole;               /* request a complete map next time instead of the changes */

@@ -225,6 +225,16 @@ static uint64_t leaders_mark(const struct world *w)
     return sum;
 }
 
+/* A request for which a storage server has to find a metadata server. */
+static void probe_metadata(struct lasting *l, uint32_t node)
+{
+    struct probe *p = world_alloc(sizeof *p);
+
+    *p = (struct probe){l, l->world->now, "", {"table", TABLE, "procedure", "transfer", NULL}};
+    wire_ask(l->world, node, "procedures.prepare", p->params, NULL, NULL, on_probed, p);
+    l->waiting++;
+}
+
 static void judge_progress(struct lasting *l)
 {
     struct world *w = l->world;
@@ -237,6 +247,11 @@ static void judge_progress(struct lasting *l)
         world_run(w, PROBE_MS);
         if (leaders_mark(w) != mark) {
             fail(l, "leaders", "still change");
+        }
+    }
+    for (uint32_t i = w->conf->metadata_count; i < w->node_count; i++) {
+        if (!is_involved(l, &w->nodes[i])) {
+            probe_metadata(l, i);
         }
     }
     while (l->waiting > 0) {

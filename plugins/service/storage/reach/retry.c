@@ -67,10 +67,12 @@ static void ask(void *arg)
     struct retried_call *e = arg;
     const struct kvs_host *host = e->svc->host;
     const struct kvs_str_list *servers = &e->svc->conf->metadata;
+    /* Begin with the server that answers the heartbeats: another one may not answer at all. */
+    uint64_t at = atomic_load(&e->svc->metadata_at) + e->server;
     struct kvs_error err;
 
     e->call.peer =
-        e->to_metadata && servers->count > 0 ? servers->items[e->server % servers->count] : NULL;
+        e->to_metadata && servers->count > 0 ? servers->items[at % servers->count] : NULL;
     e->call.timeout_ms = CALL_MS;
     e->call.cb = on_answer;
     if (host->call(host->ctx, &e->call, &err) != 0) {
