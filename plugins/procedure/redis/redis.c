@@ -93,7 +93,7 @@ static void reply_failure(struct request *r)
     case KVS_ESTATE:
         reply_error(&r->out,
                     "ERR this needs a newer version of kvs on every server, so nothing was "
-                    "written: kvsctl nodes shows which are older");
+                    "written: see the versions with kvsctl nodes");
         break;
     case KVS_ETIMEDOUT:
         reply_error(&r->out,

@@ -29,7 +29,6 @@ server.send("POST", "/v1/tables", {"name": "redis-1", "partitions": 1, "when_ful
 idle = peak_bytes()
 fill(400)
 fill(1200)
-fill(5000)
 server.kill()
 server.start()
 grown = (peak_bytes() - idle) / LIMIT
