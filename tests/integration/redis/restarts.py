@@ -3,6 +3,7 @@
 from world import Server, check, until
 
 LIMIT = 96 << 20
+FIXED = 8 << 20  # buffers and partly filled slabs, which do not grow with the limit
 
 
 def peak_bytes():
@@ -29,10 +30,11 @@ server.send("POST", "/v1/tables", {"name": "redis-1", "partitions": 1, "when_ful
 idle = peak_bytes()
 fill(400)
 fill(1200)
+fill(5000)
 server.kill()
 server.start()
 grown = (peak_bytes() - idle) / LIMIT
 print(f"{grown:.2f} times the limit")
 until(lambda: server.metric("kvs_storage_memory_bytes") > LIMIT / 2, "the cache is full")
-check(grown <= 4 / 3, "it is within its memory")
+check(grown <= 4 / 3 + FIXED / LIMIT, "it is within its memory")
 server.stop()

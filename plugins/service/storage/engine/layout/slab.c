@@ -20,7 +20,9 @@
 #define WIDE_SIZE  (64u << 10)
 #define WIDE_ROOM  (WIDE_SIZE - sizeof(struct slab))
 #define LINK_SIZE  sizeof(uint32_t)
-#define KIND_COUNT (COUNT_MAX + 1 + WIDE_SIZE / SLAB_BLOCK_MAX)
+#define WIDE_MIN   512u
+#define STEPS      16u
+#define KIND_COUNT (COUNT_MAX + 1 + 4 * STEPS + 3) /* up to 9 KiB */
 
 struct slab {
     struct slab *next, *prev; /* list of slabs with the same count that have free blocks */
@@ -31,7 +33,7 @@ struct slab {
      * the next. */
     uint16_t free;
     uint16_t is_leaving; /* it is being emptied, and is in no list */
-    uint16_t kind;       /* its list: the count, plus COUNT_MAX if it is wide */
+    uint16_t kind;       /* its list: the count, or more than COUNT_MAX if it is wide */
     uint16_t reserved;
 };
 
@@ -45,6 +47,8 @@ struct slabs {
     struct slab *open[KIND_COUNT]; /* slabs with free blocks, by kind */
     /* Blocks allocated elsewhere so far; a slab is created when there are enough to fill one. */
     uint8_t asked[KIND_COUNT];
+    /* The free blocks in each list, less those that the blocks of leaving slabs will need. */
+    int32_t spare[KIND_COUNT];
 };
 
 struct slabs *slabs_new(const struct kvs_host *host, const struct kvs_mem_tag *tag)
@@ -88,25 +92,34 @@ static size_t size_of_kind(uint32_t kind)
     return kind > COUNT_MAX ? WIDE_SIZE : KVS_PAGE_SIZE;
 }
 
+/* The blocks of wide slabs have STEPS sizes between two powers of two. */
+static size_t block_of_kind(uint32_t kind)
+{
+    uint32_t n = kind - COUNT_MAX - 1;
+
+    return kind > COUNT_MAX ? (size_t)(STEPS + n % STEPS) * (WIDE_MIN / STEPS) << n / STEPS
+                            : ROOM / kind & ~(size_t)(SLAB_ALIGN - 1);
+}
+
 static uint32_t count_of_kind(uint32_t kind)
 {
-    return kind > COUNT_MAX ? kind - COUNT_MAX : kind;
+    return kind > COUNT_MAX ? (uint32_t)(WIDE_ROOM / block_of_kind(kind)) : kind;
 }
 
 /* 0: blocks of this size have no slabs. */
 static uint32_t kind_of(const struct slabs *s, size_t size)
 {
-    size_t aligned = (size + SLAB_ALIGN - 1) & ~(size_t)(SLAB_ALIGN - 1);
-    uint32_t count, step = 1;
+    size_t aligned = (size + SLAB_ALIGN - 1) & ~(size_t)(SLAB_ALIGN - 1), step = WIDE_MIN / STEPS;
+    size_t kind = COUNT_MAX + 1;
 
     if (size <= SLAB_BLOCK_MAX) {
         return ROOM / aligned > COUNT_MAX ? 0 : (uint32_t)(ROOM / aligned);
     }
-    count = (uint32_t)(WIDE_ROOM / (LINK_SIZE + aligned));
-    while (count / step >= 32) { /* few kinds, since each has a slab that is not full */
-        step *= 2;
+    for (size += LINK_SIZE; size > step * 2 * STEPS; step *= 2) {
+        kind += STEPS;
     }
-    return s->has_wide && count >= 7 ? COUNT_MAX + count / step * step : 0;
+    kind += (size + step - 1) / step - STEPS;
+    return s->has_wide && kind < KIND_COUNT ? (uint32_t)kind : 0;
 }
 
 static struct slab *slab_of(const void *block, size_t size)
@@ -126,12 +139,12 @@ static struct slab *slab_new(struct slabs *s, uint32_t kind)
 
     if (slab != NULL) {
         KVS_ASSERT(s->host, kind > COUNT_MAX || (uintptr_t)slab % KVS_PAGE_SIZE == 0);
-        *slab = (struct slab){
-            .count = (uint16_t)count,
-            .kind = (uint16_t)kind,
-            .size = (uint16_t)((size - sizeof *slab) / count & ~(size_t)(SLAB_ALIGN - 1))};
+        *slab = (struct slab){.count = (uint16_t)count,
+                              .kind = (uint16_t)kind,
+                              .size = (uint16_t)block_of_kind(kind)};
         ASAN_POISON_MEMORY_REGION(slab + 1, size - sizeof *slab);
         list_add(s, slab);
+        s->spare[kind] += (int32_t)count;
         s->size += size;
         s->waste += (uint64_t)slab->count * slab->size;
     }
@@ -179,6 +192,7 @@ void *slabs_alloc(struct slabs *s, size_t size)
         memcpy(&slab->free, block, sizeof slab->free);
     }
     s->waste -= slab->size;
+    s->spare[kind]--;
     if (++slab->used == slab->count) {
         list_remove(s, slab);
     }
@@ -193,11 +207,13 @@ void slabs_free(struct slabs *s, void *block, size_t size)
         list_add(s, slab);
     }
     s->waste += slab->size;
+    s->spare[slab->kind]++;
     if (--slab->used == 0) {
         size_t all = size_of_kind(slab->kind);
 
         if (!slab->is_leaving) {
             list_remove(s, slab);
+            s->spare[slab->kind] -= slab->count;
         }
         s->size -= all;
         s->waste -= (uint64_t)slab->count * slab->size;
@@ -214,9 +230,12 @@ int slabs_is_leaving(struct slabs *s, const void *block, size_t size)
 {
     struct slab *slab = slab_of(block, size);
 
-    /* The first slab of a list is the one that is being filled. */
-    if (!slab->is_leaving && slab->used * 8u < slab->count * 7u && slab->prev != NULL) {
+    /* The first slab of a list is the one that is being filled. The others must have room for the
+     * blocks: a slab is freed only with its last one, so new slabs would double the memory. */
+    if (!slab->is_leaving && slab->used * 8u < slab->count * 7u && slab->prev != NULL &&
+        s->spare[slab->kind] >= slab->count) {
         list_remove(s, slab);
+        s->spare[slab->kind] -= slab->count;
         slab->is_leaving = 1;
     }
     return slab->is_leaving;
