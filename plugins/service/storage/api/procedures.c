@@ -248,6 +248,8 @@ static void on_created(struct retried_call *e)
 
     if (e->call.status == 201 || retried_refused_as(e, "already_exists")) {
         req->response.status = 204;
+    } else if ((e->call.status == 0 || e->call.status == 504) && retried_again(e)) {
+        return; /* whatever has become of this attempt, another one does no harm */
     } else {
         if (!retried_had_no_effect(e)) {
             kvs_effect_possible(req);
