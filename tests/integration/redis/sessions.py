@@ -229,7 +229,9 @@ def main():
     endpoints = server.send("GET", "/v1/nodes")["nodes"][0]["endpoints"]
     check([url[:4] for url in endpoints] == ["http", "http", "grpc", "redi"], f"of five addresses, it registers {endpoints}")
     waiting.check_all(server.client)
-    a_unit_publishes_all_or_nothing(server)
+    # With ThreadSanitizer on a busy machine, 30 MiB may take longer than the leader of the channels waits for them.
+    if not server.build.rstrip("/").endswith("-tsan"):
+        a_unit_publishes_all_or_nothing(server)
     a_pipeline_shares_its_commits(server)
     large_replies_keep_their_order(server)
     the_list_has_the_clients_of_all_loops(server)
