@@ -106,6 +106,8 @@ export interface Table {
   max_items: number; // 0: no limit
   max_bytes: number;
   when_full?: 'evict'; // absent: it refuses writes
+  durability?: 'interval'; // absent: always
+  split_above_bytes?: number;
   unclean_recovery: 'manual' | 'balanced' | 'proactive';
   indexes: Index[];
   created_at: number;

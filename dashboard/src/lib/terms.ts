@@ -9,6 +9,7 @@ const LABELS: Record<string, string> = {
   max_items: 'Maximum number of items',
   max_bytes: 'Maximum size of all items',
   when_full: 'When full',
+  durability: 'Durability',
   ttl: 'Expires after',
   expires: 'Expires after',
   partition_key: 'Partition key',

@@ -105,8 +105,10 @@ test('a full table takes items again when its limit is raised, and gets an index
   await see(page, 'refuse writes');
   await page.getByRole('button', { name: 'Change' }).click();
   await page.getByLabel('When full').selectOption('evict');
+  await page.getByLabel('Durability').selectOption('interval');
   await page.getByRole('button', { name: 'Save' }).click();
   await page.locator('.settings-list').getByText('evict items that are rarely read').waitFor();
+  await page.locator('.settings-list').getByText('on disk shortly after the reply').waitFor();
 
   await page.goto(stage.address('items?table=small&by=by_size&eq=7'));
   await page.getByRole('link', { name: /^7 b/ }).waitFor();

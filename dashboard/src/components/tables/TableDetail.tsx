@@ -16,7 +16,7 @@ import { go, href } from '../../lib/route.ts';
 import { BackupButton } from './Backup.tsx';
 import { Confirm } from '../Confirm.tsx';
 import { Icon } from '../Icon.tsx';
-import { RECOVERIES, TableForm, WAITS, WHEN_FULL } from './TableForm.tsx';
+import { DURABILITIES, RECOVERIES, TableForm, WAITS, WHEN_FULL } from './TableForm.tsx';
 
 const Fact = ({ name, children }: { name: string; children: ComponentChildren }) => (
   <div>
@@ -106,8 +106,12 @@ function Facts({ table }: { table: Table }) {
         <Fact name="Items expire after">{table.ttl_ms ? table.ttl : 'never'}</Fact>
         <Fact name="When full">{WHEN_FULL[table.when_full ?? 'refuse']}</Fact>
         <Fact name="Writes wait for">{WAITS[table.acks]}</Fact>
+        <Fact name="Durability">{DURABILITIES[table.durability ?? 'always']}</Fact>
         <Fact name="If no replica is in sync">{RECOVERIES[table.unclean_recovery]}</Fact>
         <Fact name="At most">{limits(table)}</Fact>
+        {table.split_above_bytes ? (
+          <Fact name="Redis strings in pieces">above {bytes(table.split_above_bytes)}</Fact>
+        ) : null}
         <Fact name="Primary key index">{table.index}</Fact>
         {table.indexes.length > 0 && (
           <Fact name="Secondary indexes">

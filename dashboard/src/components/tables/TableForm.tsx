@@ -20,6 +20,10 @@ const LARGEST_VALUE = 1024 ** 2;
 
 export const WAITS = { all: 'all in-sync replicas', leader: 'the leader', none: 'nothing' };
 export const WHEN_FULL = { refuse: 'refuse writes', evict: 'evict items that are rarely read' };
+export const DURABILITIES = {
+  always: 'on disk before the reply',
+  interval: 'on disk shortly after the reply',
+};
 export const RECOVERIES = {
   manual: 'wait for one to return',
   balanced: 'elect the replica that was in sync last',
@@ -118,6 +122,7 @@ export function TableForm({ table, onDone }: Props) {
   async function save(fields: FormData): Promise<void> {
     const value = (name: string) => String(fields.get(name) ?? '').trim();
     const whenFull = value('when_full');
+    const durability = value('durability');
     const common = {
       min_in_sync_replicas: Number(value('needed')),
       acks: value('acks'),
@@ -125,8 +130,9 @@ export function TableForm({ table, onDone }: Props) {
       max_value_bytes: sizeOf(fields, 'max_value_bytes', 'the largest value'),
       max_items: value('max_items') ? sizeOf(fields, 'max_items', 'the number of items') : 0,
       max_bytes: value('max_bytes') ? sizeOf(fields, 'max_bytes', 'the size of the table') : 0,
-      // Only if it changes: a cluster that is being upgraded does not know this member yet.
+      // Only if it changes: a cluster that is being upgraded does not know these members yet.
       when_full: whenFull === (table?.when_full ?? 'refuse') ? undefined : whenFull,
+      durability: durability === (table?.durability ?? 'always') ? undefined : durability,
       unclean_recovery: value('unclean_recovery'),
     };
 
@@ -223,6 +229,12 @@ export function TableForm({ table, onDone }: Props) {
         label="Writes wait for"
         options={WAITS}
         value={draft.of('acks', table?.acks ?? 'all')}
+      />
+      <Choice
+        name="durability"
+        label="Durability"
+        options={DURABILITIES}
+        value={draft.of('durability', table?.durability ?? 'always')}
       />
       <Choice
         name="unclean_recovery"
