@@ -124,6 +124,9 @@ static int rewrite_option(struct kvs_arena *arena, json_t *option)
     if (fallback != NULL && !json_is_string(fallback)) {
         rc |= json_object_set_new(option, "default", json_string(scalar_text(arena, fallback)));
     }
+    if (is_text(option, "default", "1m")) { /* its only spelling that differs */
+        rc |= json_object_set_new(option, "default", json_string("60s"));
+    }
     if (!is_text(option, "value", "***")) {
         const char *text =
             json_is_array(value) ? list_text(arena, value) : scalar_text(arena, value);
