@@ -138,6 +138,7 @@ static void unit_undo(struct request *r, struct unit u)
 {
     r->is_canceled |= r->failure == KVS_ECANCELED;
     r->txn->undo(r->txn);
+    r->draft.command = NULL;
     r->out.buf->len = u.output_len;
     r->out.is_over = 0;
     r->notes.len = u.notes_len;
@@ -152,6 +153,9 @@ static void unit_end(struct request *r, struct unit u)
     size_t size = r->out.buf->len - u.output_len + r->notes.len - u.notes_len;
     struct clearance *has = &r->clearance;
 
+    if (KVS_UNLIKELY(r->draft.command != NULL)) {
+        draft_write(r);
+    }
     if (KVS_UNLIKELY(r->questions.len > 0 && !r->questions.failed)) {
         r->progress = UNIT_UNFINISHED; /* see unit_inquire */
         return;
@@ -326,9 +330,50 @@ static int run_transaction(struct request *r, struct kvs_slice *commands)
     return 1;
 }
 
+/* Whether a command can go on with the draft. */
+static int taken_continues(const struct request *r, const struct taken *t)
+{
+    const struct command *command = command_find(
+        &r->db->redis->commands, kvs_slice(t->bytes + t->scanner.name_at, t->scanner.name_len));
+    struct kvs_slice argv[2];
+
+    if (command == NULL || !draft_suits(command) || t->scanner.count < 2) {
+        return 0;
+    }
+    command_split(t->bytes, 2, argv);
+    return kvs_slice_eq(argv[1], redis_key(kvs_buf_slice(&r->draft.key)));
+}
+
+/* The command of a unit has left a draft. Adds the next commands that change the same string to the
+ * unit, so that it is written once. Returns 0 if the unit has failed since: then it is undone, and
+ * from now on each command is a unit, which gets its own reply. */
+static int series_extend(struct request *r, struct unit u, struct kvs_slice *commands)
+{
+    struct kvs_slice rest = *commands;
+    const char *first = rest.ptr;
+    struct taken t;
+
+    while (r->draft.command != NULL && r->failure == 0 && r->out.buf->len < OUTPUT_TURN &&
+           take(&rest, &t) && taken_continues(r, &t)) {
+        taken_execute(r, &t, 1);
+        *commands = rest;
+    }
+    if (r->draft.command != NULL) {
+        draft_write(r);
+    }
+    if (commands->ptr == first || (r->failure == 0 && !r->out.is_over)) {
+        return 1;
+    }
+    unit_undo(r, u);
+    r->failure = 0;
+    r->has_no_series = 1;
+    return 0;
+}
+
 /* Executes the first command or transaction, and removes it. Returns 0 if it is malformed. */
 static int run_next(struct request *r, struct kvs_slice *commands)
 {
+    struct kvs_slice all = *commands;
     struct taken t;
     struct unit u;
 
@@ -340,6 +385,11 @@ static int run_next(struct request *r, struct kvs_slice *commands)
     }
     u = unit_begin(r);
     taken_execute(r, &t, r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED);
+    if (KVS_UNLIKELY(r->draft.command != NULL) && !r->has_no_series &&
+        !series_extend(r, u, commands)) {
+        *commands = all;
+        return run_next(r, commands);
+    }
     unit_end(r, u);
     return 1;
 }

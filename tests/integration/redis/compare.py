@@ -277,6 +277,7 @@ def main():
     theirs, server = reference(), Server(PATIENT)
     ours = server.client()
     compare_large(ours, theirs)
+    compare(first * len(FAMILIES) + list(FAMILIES).index("pieces"), ours, theirs)  # while long strings are single items
     server.send("PATCH", "/v1/tables/redis-0", {"split_above_bytes": 2000})
     for seed in range(first, first + count):
         compare(seed, ours, theirs)

@@ -51,6 +51,24 @@ def pops_in_a_script_pass_what_they_have_deleted():
     r.gives([b"%d" % (COUNT - 1002), b"%d" % (COUNT - 1001)], "EVAL", script, 1, "board", COUNT - 1002, "zpopmin")
 
 
+def a_series_of_changes_writes_a_string_once():
+    size = 100_000
+    r("SET", "log", os.urandom(size), "EX", 1000)
+    script = "for i = 1, 50 do redis.call('append', 'log', 'x') end return redis.call('strlen', 'log')"
+    appends = [["APPEND", "log", "x"]] * 50
+    for commands in (appends, [["MULTI"], *appends, ["EXEC"]], [["EVAL", script, 0]]):
+        before, size = server.metric("kvs_wal_write_bytes_total"), size + 50
+        last = r.pipeline(commands)[-1]
+        check(last in (size, list(range(size - 49, size + 1))), f"{commands[0]}: {last}")
+        check(server.metric("kvs_wal_write_bytes_total") - before < 5 * size, f"{commands[0]} writes the string each time")
+    r.refuses("stop", "EVAL", "redis.call('append', 'log', 'y') return redis.error_reply('stop')", 0)
+    replies = r.pipeline([["APPEND", "log", "a"], ["SETBIT", "log", 0, 2], ["SETRANGE", "log", 1 << 30, "b"], ["APPEND", "log", "c"],
+                          ["GETRANGE", "log", -4, -1]])
+    check([Error if isinstance(reply, Error) else reply for reply in replies] == [size + 2, Error, Error, size + 3, b"xyac"],
+          f"a command of a series fails alone: {replies}")
+    check(0 < r("TTL", "log") <= 1000, "it keeps its deadline")
+
+
 def strings_stay_items_unless_the_table_splits_them():
     r.gives(0, "SETBIT", "map", 8 << 20, 1)
     check(server.ask("GET", TABLE + "/items/map").body == bytes(1 << 20) + b"\x80", "the string as an item")
@@ -124,6 +142,7 @@ def the_limit_names_its_setting():
 
 large_commands_succeed()
 pops_in_a_script_pass_what_they_have_deleted()
+a_series_of_changes_writes_a_string_once()
 strings_stay_items_unless_the_table_splits_them()
 r = restart()
 r.gives(101, "BITCOUNT", "map")

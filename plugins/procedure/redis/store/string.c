@@ -4,13 +4,17 @@
  *
  * A string in pieces is a collection. An ORDERED entry has the number of a piece and its bytes, and
  * the head has the length. What is missing of a piece, or a whole one, is zeros. So a change writes
- * one piece and the head, whatever the length. SET makes an ordinary item again. */
+ * one piece and the head, whatever the length. SET makes an ordinary item again.
+ *
+ * A long string that is one item has to be written whole. So it is changed in request.draft, which
+ * is written when the unit goes on to something else: a series of changes costs one write. */
 #include <inttypes.h>
 
 #include "store.h"
 
 #define STRING_SIZE_MAX (512u << 20)
 #define ADVISE_ABOVE    (256u << 10)
+#define DRAFT_ABOVE     2048u
 
 enum { LENGTH }; /* the field of the head */
 
@@ -25,6 +29,7 @@ static int string_of(struct call *c, struct string *s)
 {
     s->k.call = c;
     s->room = NULL;
+    s->is_draft = 0;
     s->len = s->v.item.value.len;
     if (s->v.type != TYPE_PIECES) {
         return 1;
@@ -33,8 +38,85 @@ static int string_of(struct call *c, struct string *s)
     return call_check(c, s->len > STRING_SIZE_MAX ? KVS_ECORRUPT : 0);
 }
 
+/* ---- the draft ------------------------------------------------------------------------------- */
+
+int draft_suits(const struct command *command)
+{
+    return command->id == CMD_append || command->id == CMD_setrange || command->id == CMD_setbit ||
+           command->id == CMD_bitfield;
+}
+
+static struct kvs_txn_item draft_item(const struct draft *d)
+{
+    return (struct kvs_txn_item){kvs_buf_slice(&d->key), kvs_buf_slice(&d->bytes), d->content_type,
+                                 d->expires_at_ms};
+}
+
+void draft_write(struct request *r)
+{
+    struct kvs_txn_item item = draft_item(&r->draft);
+    struct call c = {.request = r,
+                     .txn = r->txn,
+                     .out = &r->out,
+                     .command = r->draft.command,
+                     .place = r->draft.place};
+
+    r->draft.command = NULL;
+    kvs_arena_init(&c.arena, r->db->host, NULL, 0);
+    value_write(&c, &item);
+    if (r->changes.len > 0) {
+        changes_name(&c);
+    }
+    kvs_arena_fini(&c.arena);
+}
+
+/* With notifications, each command has to be seen as a change of its own. */
+static int needs_draft(const struct string *s)
+{
+    return s->is_draft ||
+           (s->v.item.value.len > DRAFT_ABOVE && s->k.call->request->db->notifies == 0);
+}
+
+/* Makes the string the draft, and returns room for its new length, or NULL. */
+static char *draft_room(struct string *s)
+{
+    struct call *c = s->k.call;
+    struct draft *d = &c->request->draft;
+
+    if (!s->is_draft) {
+        kvs_buf_clear(&d->key);
+        kvs_buf_append(&d->key, s->v.item.key.ptr, s->v.item.key.len);
+        kvs_buf_clear(&d->bytes);
+        (void)kvs_buf_reserve(&d->bytes, s->len);
+        kvs_buf_append(&d->bytes, s->v.item.value.ptr, s->v.item.value.len);
+        d->content_type = s->v.item.content_type;
+        d->expires_at_ms = s->v.item.expires_at_ms;
+    }
+    if (kvs_buf_reserve(&d->bytes, s->len - d->bytes.len) == NULL || d->key.failed) {
+        (void)call_check(c, KVS_ENOMEM);
+        return NULL;
+    }
+    d->bytes.len = s->len;
+    d->command = c->command;
+    d->place = c->place;
+    s->is_draft = 1;
+    return d->bytes.ptr;
+}
+
+/* ---- opening --------------------------------------------------------------------------------- */
+
 int string_open(struct call *c, struct kvs_slice key, struct string *ret)
 {
+    const struct draft *d = &c->request->draft;
+
+    if (d->command != NULL && kvs_slice_eq(item_key(c, key), kvs_buf_slice(&d->key))) {
+        ret->v = (struct value){TYPE_STRING, draft_item(d)};
+        ret->is_draft = (uint32_t)string_of(c, ret);
+        return (int)ret->is_draft;
+    }
+    if (d->command != NULL) {
+        draft_write(c->request);
+    }
     (void)value_find(c, key, &ret->v);
     return ret->v.type == TYPE_NONE || is_string(ret->v.type) ? string_of(c, ret)
                                                               : refuse(c, WRONG_TYPE);
@@ -173,6 +255,23 @@ static void advise_pieces(const struct string *s)
     }
 }
 
+/* Gives a string that stays one item a copy of its new length. */
+static void room_make(struct string *s)
+{
+    struct kvs_slice old = s->v.item.value;
+
+    s->room = needs_draft(s) ? draft_room(s) : call_alloc(s->k.call, s->len + 1);
+    if (s->room == NULL) {
+        return;
+    }
+    advise_pieces(s);
+    if (!s->is_draft && old.len > 0) {
+        memcpy(s->room, old.ptr, old.len);
+    }
+    memset(s->room + old.len, 0, s->len - old.len);
+    s->v.item.value = kvs_slice(s->room, s->len);
+}
+
 int string_grow(struct string *s, uint64_t len)
 {
     struct kvs_slice old = s->v.item.value;
@@ -188,23 +287,21 @@ int string_grow(struct string *s, uint64_t len)
         collection_new(c, s->v.item.key, TYPE_PIECES, &s->k);
         s->k.expires_at_ms = s->v.item.expires_at_ms;
         s->v.type = TYPE_PIECES;
+        c->request->draft.command = NULL; /* the pieces replace it */
         string_write(s, 0, old);
-    } else if (s->v.type != TYPE_PIECES && (s->room = call_alloc(c, s->len + 1)) != NULL) {
-        advise_pieces(s);
-        memcpy(s->room, old.len == 0 ? ZEROS : old.ptr, old.len);
-        memset(s->room + old.len, 0, s->len - old.len);
-        s->v.item.value = kvs_slice(s->room, s->len);
+    } else if (s->v.type != TYPE_PIECES) {
+        room_make(s);
     }
     return !call_has_failed(c);
 }
 
 void string_save(struct string *s)
 {
-    if (s->v.type != TYPE_PIECES) {
+    if (s->v.type == TYPE_PIECES) {
+        s->k.fields[LENGTH] = s->len;
+        s->k.is_changed = 1;
+        collection_save(&s->k);
+    } else if (!s->is_draft) {
         value_write(s->k.call, &s->v.item);
-        return;
     }
-    s->k.fields[LENGTH] = s->len;
-    s->k.is_changed = 1;
-    collection_save(&s->k);
 }
