@@ -227,6 +227,21 @@ char *file_of(struct ctl *ctl, int fd)
     return quoted(ctl, path);
 }
 
+char *quoted_argument(struct ctl *ctl, const struct command *c, const char *word)
+{
+    const char *mark = strstr(word, "://"), *at = strrchr(word, '@'), *colon;
+
+    if (c == NULL || c->noun == NULL || strcmp(c->noun, "redis") != 0 || mark == NULL ||
+        at == NULL || at < mark) {
+        return quoted(ctl, word);
+    }
+    colon = strchr(mark + 3, ':');
+    if (colon != NULL && colon < at) {
+        word = textf(ctl, "%.*s:PASSWORD%s", (int)(colon - word), word, at);
+    }
+    return quoted(ctl, word);
+}
+
 /* Whether `more`, such as " --name VALUE", sets the same option as this argument. */
 static int says_anew(const char *more, const char *arg)
 {
@@ -249,7 +264,7 @@ char *same(struct ctl *ctl, const char *more)
         if (says_anew(more, line->argv[i])) {
             i += strchr(line->argv[i], '=') == NULL; /* also skip its value */
         } else {
-            out = textf(ctl, "%s %s", out, quoted(ctl, line->argv[i]));
+            out = textf(ctl, "%s %s", out, quoted_argument(ctl, line->command, line->argv[i]));
         }
     }
     return textf(ctl, "%s%s", out, more);

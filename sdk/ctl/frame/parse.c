@@ -51,7 +51,7 @@ static enum outcome no_command(struct parser *p, int at, const char *first, cons
     }
     whole = textf(ctl, "kvsctl %s", name_of(ctl, c));
     for (int i = at + (int)used; i < p->line->argc; i++) {
-        whole = textf(ctl, "%s %s", whole, quoted(ctl, p->line->argv[i]));
+        whole = textf(ctl, "%s %s", whole, quoted_argument(ctl, c, p->line->argv[i]));
     }
     (void)fail(ctl, MISUSED, "there is no command '%s'. Did you mean '%s'?", typed,
                name_of(ctl, c));

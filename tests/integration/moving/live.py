@@ -47,6 +47,7 @@ def access():
     kvs.ctl("copy", redis.url, status=5, says="REDISCLI_AUTH")
     kvs.ctl("copy", redis.url.replace("//", "//:wrong-one@"), status=5, says="refused the password")
     check("wrong-one" not in kvs.said, "the password is printed")
+    kvs.ctl("cpy", redis.url.replace("//", "//:secret@"), status=2, says="copy redis://:PASSWORD@")
     url, tls = f"rediss://reader@127.0.0.1:{port}", ["--redis-ca", certificate, "--redis-cert", certificate, "--redis-key", key]
     kvs.ctl("copy", url, status=5, says="--redis-ca")
     kvs.ctl("copy", f"redis://127.0.0.1:{port}", status=6, says="rediss://")
