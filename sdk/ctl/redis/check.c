@@ -10,7 +10,7 @@
 #define PART_BYTES   20u /* the key of a part, besides its name */
 #define HEAD_MEMBERS 128u
 #define HEAD_BYTES   1024u
-#define SLOW_US      100000
+#define SLOW_US      1000000
 
 /* Of operators, replicas and monitoring, which programs do not need. */
 static const char *const OF_OPERATORS[] = {"acl",
@@ -196,11 +196,10 @@ static void check_settings(struct checker *c, struct kvs_slice info)
         struct reply entry = reply_next(&r.text);
 
         if (reply_at(entry, 2).number > SLOW_US) {
-            note(c,
-                 textf(m->ctl,
-                       "%s has taken %s. kvs stops a command after 1 s, and a script after 250 ms",
-                       key_text(m->ctl, reply_at(reply_at(entry, 3), 0).text),
-                       span_text(m->ctl, (uint64_t)reply_at(entry, 2).number / 1000)));
+            note(c, textf(m->ctl,
+                          "%s has taken %s. kvs stops a command after 10 s, and a script after 5 s",
+                          key_text(m->ctl, reply_at(reply_at(entry, 3), 0).text),
+                          span_text(m->ctl, (uint64_t)reply_at(entry, 2).number / 1000)));
             break;
         }
     }

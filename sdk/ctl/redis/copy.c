@@ -10,20 +10,24 @@
 
 #define PEEK_MS 10000u
 
-/* What the leaders of the tables of a move have counted. */
+/* What the leaders of the tables of a move have counted; of a server, only its evictions. */
 struct counts {
     uint64_t epochs, records, evictions;
 };
 
-static struct counts counts_of(struct move *m, const struct side *kvs)
+static struct counts counts_of(struct move *m, struct side *s)
 {
     char table[KVS_TABLE_NAME_SIZE_MAX + 1];
     struct counts sum = {0};
 
-    for (size_t i = 0; kvs->is_kvs && i < m->route_count && is_fine(&m->trouble); i++) {
+    if (!s->is_kvs) {
+        sum.evictions =
+            number_of(info_value(side_ask(s, DB_PROBE, "INFO stats", NULL).text, "evicted_keys"));
+    }
+    for (size_t i = 0; s->is_kvs && i < m->route_count && is_fine(&m->trouble); i++) {
         const char *path =
             path_of(m->ctl, "/v1/tables/%s/partitions",
-                    side_table(kvs, kvs == m->source ? m->routes[i].from : m->routes[i].to, table));
+                    side_table(s, s == m->source ? m->routes[i].from : m->routes[i].to, table));
         const json_t *p =
             json_array_get(json_object_get(ctl_peek(m->ctl, NULL, path, PEEK_MS), "partitions"), 0);
         const json_t *leader =
@@ -92,6 +96,9 @@ static uint32_t file_read(struct move *m, FILE *file, const char *path, const ch
                   "this is the base of an append-only log: the changes in its other files are not "
                   "copied");
     }
+    if (r.lacks_checksum && m->sink != NULL && is_fine(&m->trouble)) {
+        move_warn(m, NULL, "the file has no checksum, so damage within a value cannot be detected");
+    }
     for (size_t i = 0; i < LOSS_COUNT; i++) {
         losses |= m->tally.losses[i] > 0 ? 1u << i : 0;
     }
@@ -130,9 +137,9 @@ static void file_write(struct move *m, const char *path)
     char *temporary = textf(m->ctl, "%s.XXXXXX", path);
     struct counts before = counts_of(m, m->source), after;
     struct stat st;
-    int fd, error;
+    int exists = stat(path, &st) == 0, fd, error;
 
-    if (stat(path, &st) == 0 && (!S_ISREG(st.st_mode) || !option_set(m->ctl, "replace"))) {
+    if (exists && (!S_ISREG(st.st_mode) || !option_set(m->ctl, "replace"))) {
         trouble_set(&m->trouble, REFUSED, "%s already exists%s", path,
                     S_ISREG(st.st_mode) ? ". To overwrite it, add --replace"
                                         : ", and is not a regular file");
@@ -144,6 +151,9 @@ static void file_write(struct move *m, const char *path)
     if (fd < 0) {
         trouble_set(&m->trouble, REFUSED, "cannot write %s: %s", path, strerror(errno));
         return;
+    }
+    if (exists && fchown(fd, st.st_uid, st.st_gid) == 0) { /* its server must still read it */
+        (void)fchmod(fd, st.st_mode & 0777);
     }
     m->sink = rdb_writer_new(fd);
     move_probe(m);
@@ -192,6 +202,28 @@ static void check_sides(struct move *m)
     }
 }
 
+/* --replace empties no database that the source does not use: it may be another program's. It may
+ * also be left from an earlier copy, which only the user can know. */
+static void name_kept_databases(struct move *m)
+{
+    for (size_t i = 0; !m->has_fixed_routes && i < m->target->database_count; i++) {
+        const struct database *d = &m->target->databases[i];
+        int is_kept = d->key_count > 0;
+
+        for (size_t r = 0; r < m->route_count; r++) {
+            is_kept &= m->routes[r].to != d->number;
+        }
+        if (is_kept) {
+            move_warn(m, NULL,
+                      textf(m->ctl,
+                            "database %" PRIu32 " of %s keeps its %s, because the source has none "
+                            "there. To empty it too, list it with the others in --db",
+                            d->number, m->target->label,
+                            plural(m->ctl, d->key_count, "key", "keys")));
+        }
+    }
+}
+
 static void side_write(struct move *m, const char *path)
 {
     FILE *file = path == NULL ? NULL : file_open(&m->trouble, path);
@@ -202,6 +234,9 @@ static void side_write(struct move *m, const char *path)
         file_survey(m, file, path);
     } else {
         move_probe(m);
+    }
+    if (option_set(m->ctl, "replace") && is_fine(&m->trouble)) {
+        name_kept_databases(m);
     }
     before = counts_of(m, m->target);
     m->sink = writer_new(m);
@@ -218,9 +253,12 @@ static void side_write(struct move *m, const char *path)
     writer_flush(m->sink);
     writer_free(m->sink);
     if (counts_of(m, m->target).evictions > before.evictions) {
-        trouble_set(&m->trouble, REFUSED,
-                    "kvs has evicted keys during the copy: raise max_bytes of the table or "
-                    "memory_limit, and copy again with --replace");
+        trouble_set(&m->trouble, REFUSED, "%s has evicted keys during the copy: raise %s",
+                    m->target->label,
+                    m->target->is_kvs ? "max_bytes of the table or memory_limit" : "its maxmemory");
+    }
+    if (option_set(m->ctl, "follow")) {
+        follow_conclude(m);
     }
     if (file != NULL) {
         (void)fclose(file);
@@ -289,9 +327,10 @@ static enum outcome copy_run(struct ctl *ctl)
     if (how == DONE) {
         report(m, (mono_us() - begin_us) / 1000);
     } else if (m->has_written) {
-        explain(
-            ctl,
-            "The target has only a part of the keys. Do not use it; copy again with --replace.");
+        explain(ctl,
+                textf(ctl,
+                      "The target has only a part of the keys. Do not use it; copy again with %s.",
+                      option_set(ctl, "merge") ? "--merge" : "--replace"));
     }
     return how;
 }
@@ -299,7 +338,7 @@ static enum outcome copy_run(struct ctl *ctl)
 static const struct option_row COPY_OPTIONS[] = {
     {"to", "URL|FILE", "copy from kvs to this server or RDB file", OPTION_TEXT},
     {"follow", NULL, "then copy changes, until Enter or SIGUSR1", OPTION_FLAG},
-    {"replace", NULL, "first empty the databases of the target", OPTION_FLAG},
+    {"replace", NULL, "first empty the databases that are copied to", OPTION_FLAG},
     {"merge", NULL, "keep the other keys of the target", OPTION_FLAG},
     {"lose", "WHAT,..",
      "go on without what the target cannot keep: groups,\nfield-deadlines, producers, functions, "

@@ -7,6 +7,7 @@
  * changes may have been missed, a sweep copies all keys, and deletes those that the source no
  * longer has. */
 #include <poll.h>
+#include <termios.h>
 #include <unistd.h>
 
 #include "redis/move.h"
@@ -33,8 +34,9 @@ struct follower {
     uint64_t collected_us, key_begin_us;
     uint64_t slowest_us;            /* of the keys that rest */
     uint64_t round_us, round_count; /* of the last round */
-    int has_swept;
-    struct tally first; /* of the first sweep */
+    int has_swept;                  /* the target may have keys that the source has lost */
+    int has_copied;                 /* a sweep has reached its end */
+    struct tally first;             /* of that sweep */
 };
 
 static volatile sig_atomic_t is_switching;
@@ -50,6 +52,16 @@ static void say(struct move *m, const char *line)
     live(m->ctl, "");
     if (!m->ctl->quiet) {
         (void)fprintf(stderr, "%s\n", shown(m->ctl, line));
+    }
+}
+
+void follow_listen(struct move *m)
+{
+    struct follower *f = m->follower;
+
+    if (f != NULL && mono_us() - f->collected_us > COLLECT_US) {
+        marks_collect(&f->marks, 0);
+        f->collected_us = mono_us();
     }
 }
 
@@ -78,10 +90,7 @@ void follow_note(struct move *m, const struct key *key, int is_done)
                                            json_integer((json_int_t)now + 9 * (json_int_t)took));
     }
     f->key_begin_us = is_done ? 0 : f->key_begin_us;
-    if (now - f->collected_us > COLLECT_US) {
-        marks_collect(&f->marks, 0);
-        f->collected_us = mono_us();
-    }
+    follow_listen(m);
 }
 
 /* ---- rounds ---------------------------------------------------------------------------------- */
@@ -112,6 +121,7 @@ static void sweep(struct follower *f)
 
     f->marks.needs_sweep = f->marks.has_unnamed = 0;
     (void)json_object_clear(f->marks.names);
+    m->tally = f->has_copied ? m->tally : (struct tally){0};
     side_list_databases(m->source);
     move_add_routes(m, m->source);
     move_progress(m, m->source->label);
@@ -119,11 +129,13 @@ static void sweep(struct follower *f)
     read_all(m);
     writer_flush(m->sink);
     m->progress.subject = NULL;
-    f->first = f->has_swept ? f->first : m->tally;
+    f->first = f->has_copied ? f->first : m->tally;
     for (size_t i = 0; f->has_swept && i < m->route_count; i++) {
         read_extra_names(m, &m->routes[i], read_into_gate, m);
     }
     writer_flush(m->sink);
+    f->has_swept = 1;
+    f->has_copied |= is_fine(&m->trouble);
 }
 
 static void copy_names(struct move *m, const struct kvs_slice *names, size_t count)
@@ -176,6 +188,7 @@ static int run_round(struct follower *f, int is_all)
     if (m->source->is_kvs) {
         side_list_databases(m->source);
     }
+    side_keep_alive(m->target);
     marks_collect(&f->marks, is_all);
     now = count_unnamed(m->source);
     f->marks.needs_sweep |= now.swaps != f->unnamed.swaps || (is_all && f->marks.has_unnamed);
@@ -189,9 +202,7 @@ static int run_round(struct follower *f, int is_all)
         copy_marked(f, is_all);
         return m->tally.copied > copied;
     }
-    if (f->has_swept) {
-        say(m, "some changes came without the names of their keys; copying all keys again");
-    }
+    say(m, "some changes came without the names of their keys; copying all keys again");
     sweep(f);
     return 1;
 }
@@ -203,7 +214,8 @@ static int recover(struct follower *f)
     uint64_t end_us = mono_us() + RECONNECT_MS * UINT64_C(1000);
 
     if (m->trouble.is_passing) {
-        say(m, textf(m->ctl, "%s; reconnecting", m->trouble.why));
+        say(m, textf(m->ctl, "%s; retrying for up to %u minutes", m->trouble.why,
+                     RECONNECT_MS / 60000));
     }
     while (m->trouble.is_passing && !interrupted && mono_us() < end_us) {
         m->trouble = (struct trouble){.ctl = m->ctl};
@@ -212,18 +224,23 @@ static int recover(struct follower *f)
         side_reconnect(m->source);
         side_reconnect(m->target);
         marks_begin(&f->marks, m->source);
-        f->has_swept = 1; /* the target may have keys that the source has lost */
+        f->has_swept = 1;
     }
     return is_fine(&m->trouble);
 }
 
 /* ---- the switch ------------------------------------------------------------------------------ */
 
+static int has_keyboard(void)
+{
+    return tcgetpgrp(STDIN_FILENO) == getpgrp(); /* a terminal, and not in the background */
+}
+
 static void wait_for_enter(uint64_t ms)
 {
     char line[256];
 
-    if (tcgetpgrp(STDIN_FILENO) != getpgrp()) { /* no terminal, or in the background */
+    if (!has_keyboard()) {
         pause_ms(ms);
     } else if (poll(&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, (int)ms) > 0 &&
                read(STDIN_FILENO, line, sizeof line) > 0) {
@@ -237,6 +254,9 @@ static void follow_until_switch(struct follower *f)
     struct ctl *ctl = m->ctl;
     char line[200];
 
+    if (has_keyboard()) { /* an Enter from before the question does not answer it */
+        (void)tcflush(STDIN_FILENO, TCIFLUSH);
+    }
     say(m, textf(ctl, "copied %s, and following. Stop the programs that write to %s, then %s.",
                  plural(ctl, f->first.copied, "key", "keys"), m->source->label,
                  isatty(STDIN_FILENO) ? "press Enter"
@@ -256,11 +276,21 @@ static void complete_switch(struct follower *f)
 {
     struct move *m = f->move;
     uint64_t begin_us = mono_us(), written_us = begin_us, round_us = begin_us;
-    int has_warned = 0;
+    int has_warned = 0, was_orphan = 0;
 
     for (int is_first = 1; round_us - written_us < QUIET_MS * UINT64_C(1000) && recover(f);
          is_first = 0) {
+        int is_orphan = side_is_orphan(m->source);
+
         round_us = mono_us();
+        written_us = is_orphan ? round_us : written_us;
+        if (is_orphan && !was_orphan) {
+            say(m, textf(m->ctl,
+                         "%s may lack writes; waiting until its primary is back. To switch "
+                         "without them, send it REPLICAOF NO ONE",
+                         m->source->label));
+        }
+        was_orphan = is_orphan;
         if (run_round(f, 1) || !is_fine(&m->trouble)) {
             written_us = round_us;
             if (!is_first && !has_warned && round_us - begin_us > QUIET_MS * UINT64_C(1000)) {
@@ -278,7 +308,6 @@ static void complete_switch(struct follower *f)
 void follow(struct move *m)
 {
     struct follower f = {.move = m, .streams = json_object(), .resting = json_object()};
-    uint64_t compared = 0;
 
     (void)sigaction(SIGUSR1, &(struct sigaction){.sa_handler = on_switch, .sa_flags = SA_RESTART},
                     NULL);
@@ -286,11 +315,10 @@ void follow(struct move *m)
     marks_begin(&f.marks, m->source);
     f.unnamed = count_unnamed(m->source);
     f.unnamed.is_unknown = 0;
-    if (is_fine(&m->trouble)) {
+    while (!f.has_copied && recover(&f)) {
         sweep(&f);
-        f.has_swept = 1;
     }
-    if (recover(&f)) {
+    if (f.has_copied) {
         follow_until_switch(&f);
         complete_switch(&f);
     }
@@ -299,6 +327,15 @@ void follow(struct move *m)
     m->tally.copied = f.first.copied;
     m->tally.expired = f.first.expired;
     m->tally.refused = f.first.refused;
+    marks_end(&f.marks);
+    json_decref(f.streams);
+    json_decref(f.resting);
+}
+
+void follow_conclude(struct move *m)
+{
+    uint64_t compared = 0;
+
     if (is_fine(&m->trouble) && verify_sample(m, SAMPLE_COUNT, &compared) > 0) {
         trouble_set(
             &m->trouble, TROUBLE,
@@ -310,7 +347,4 @@ void follow(struct move *m)
                      "no changes for %u s; compared %s. Start the programs with the address of %s.",
                      QUIET_MS / 1000, plural(m->ctl, compared, "key", "keys"), m->target->label));
     }
-    marks_end(&f.marks);
-    json_decref(f.streams);
-    json_decref(f.resting);
 }

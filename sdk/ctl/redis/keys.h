@@ -27,6 +27,7 @@ struct key {
     struct kvs_slice name; /* valid until the end of the key */
     uint64_t expires_ms;   /* by the clock of the target; 0: never */
     uint64_t size;         /* only from a server: bytes of a string, or members of a collection */
+    uint64_t member_bytes; /* only from a server: the size that a member probably has */
 };
 
 #define PIECE_BYTES (8u << 20)
@@ -71,6 +72,14 @@ struct id {
 };
 
 #define ID_SIZE 48u
+
+static inline int id_compare(const void *a, const void *b)
+{
+    const struct id *x = a, *y = b;
+
+    return x->ms != y->ms ? (x->ms > y->ms) - (x->ms < y->ms)
+                          : (x->seq > y->seq) - (x->seq < y->seq);
+}
 
 static inline struct kvs_slice id_text(struct id id, char text[ID_SIZE])
 {

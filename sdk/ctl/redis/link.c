@@ -219,6 +219,10 @@ static void log_in(struct link *l, const struct address *a)
         trouble_set(l->trouble, DENIED,
                     "%s needs a password: set REDISCLI_AUTH, or add --password-file FILE",
                     l->label);
+    } else if (reply_says(r, "max number of clients") || reply_says(r, "protected mode")) {
+        l->trouble->is_passing = 1;
+        trouble_set(l->trouble, LATER, "%s refused the connection: %.*s", l->label, (int)r.text.len,
+                    r.text.ptr);
     } else if (r.type == '-' && a->password != NULL) {
         trouble_set(l->trouble, DENIED, "%s refused the password: %.*s", l->label, (int)r.text.len,
                     r.text.ptr);

@@ -37,6 +37,7 @@ static struct reply ask(struct marks *k, const char *form)
     commands_clear(&k->side->one);
     commands_add(&k->side->one, form, NULL);
     link_send(k->link, &k->side->one);
+    k->asked_us = mono_us();
     return take_messages(k, 1);
 }
 
@@ -132,7 +133,11 @@ void marks_collect(struct marks *k, int is_all)
 
     /* A server sends names at the end of its turn, so only the second reply follows them. */
     for (int i = 0; !s->is_kvs && i < (is_all ? 2 : 1) && is_fine(s->trouble); i++) {
-        (void)(is_all ? ask(k, "PING") : take_messages(k, 0));
+        (void)(is_all || mono_us() - k->asked_us > IDLE_US ? ask(k, "PING") : take_messages(k, 0));
+    }
+    if (json_object_size(k->cursors) > s->database_count) { /* a table was deleted */
+        (void)json_object_clear(k->cursors);
+        k->needs_sweep = 1;
     }
     for (size_t i = 0; s->is_kvs && i < s->database_count; i++) {
         (void)side_table(s, s->databases[i].number, table);

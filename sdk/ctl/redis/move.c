@@ -11,7 +11,7 @@ const char *const LOSS_NAMES[LOSS_COUNT + 1] = {
     "groups", "field-deadlines", "producers", "functions", "modules", "large", "databases", NULL};
 
 static const char *const LOSS_TEXTS[LOSS_COUNT] = {
-    "has consumer groups",
+    "has consumer groups, or entries that XNACK has released",
     "has fields with deadlines",
     "has idempotent producers",
     "has functions",
@@ -306,6 +306,13 @@ void move_progress(struct move *m, const char *subject)
     progress_begin(&m->progress, subject, "keys", total);
 }
 
+void move_keep_alive(struct move *m)
+{
+    side_keep_alive(m->source);
+    side_keep_alive(m->target);
+    follow_listen(m);
+}
+
 /* ---- life cycle ------------------------------------------------------------------------------ */
 
 static struct side *open_side(struct move *m, const char *address)
@@ -342,6 +349,11 @@ struct move *move_open(struct ctl *ctl, const char *source, const char *target)
     m->target = open_side(m, target);
     if (m->source != NULL) {
         move_add_routes(m, m->source);
+    }
+    if (m->source != NULL && side_is_orphan(m->source)) {
+        move_warn(m, NULL,
+                  textf(ctl, "%s is a replica without a link to its primary, so it may lack keys",
+                        m->source->label));
     }
     return m;
 }

@@ -85,6 +85,8 @@ int move_matches(const struct move *m, struct kvs_slice name);
 void move_lose(struct move *m, const struct key *key, enum loss loss);
 void move_warn(struct move *m, const struct key *key, const char *text); /* `key` may be NULL */
 void move_progress(struct move *m, const char *subject);
+/* Tends all connections during work that needs only some. It ends the replies of both sides. */
+void move_keep_alive(struct move *m);
 
 /* ---- read.c ---------------------------------------------------------------------------------- */
 
@@ -121,6 +123,7 @@ struct marks {
     int needs_sweep;   /* changes were missed, so all keys must be compared */
     int has_unnamed;   /* kvs: a key has changed whose name is too long to be listed */
     struct link *link; /* a server: the connection with client tracking */
+    uint64_t asked_us; /* when that last sent a command */
     json_t *cursors;   /* kvs: by table */
 };
 
@@ -133,6 +136,10 @@ void marks_collect(struct marks *k, int is_all);
 
 /* Copies all keys, and then their changes until the switch. */
 void follow(struct move *m);
+/* After that, compares a sample and tells the user whether to switch. */
+void follow_conclude(struct move *m);
+/* Takes the names of changed keys now and then, so that they do not pile up in the source. */
+void follow_listen(struct move *m);
 /* Called by read.c after each piece of a key, and with is_done after the last. */
 void follow_note(struct move *m, const struct key *key, int is_done);
 /* Compares up to `max` keys of each database, without their consumer groups. Returns the number of

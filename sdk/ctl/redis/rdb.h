@@ -60,6 +60,7 @@ struct rdb {
     uint64_t offset, crc;
     int is_valkey, is_in_key;
     int is_base; /* it belongs to an append-only log, and lacks the changes after it */
+    int lacks_checksum;
     struct kvs_buf name, first, second, packed, words;
     char
         wrong[240]; /* why the reading has ended early, or "". After that, all reads return zeros */

@@ -282,7 +282,8 @@ static void read_tail(struct rdb *r)
     char rest[MARK_SIZE + 2] = "";
     size_t len = fread(rest, 1, MARK_SIZE + 1, r->file);
 
-    if (stored != 0 && stored != crc) { /* zero: rdbchecksum is off */
+    r->lacks_checksum = stored == 0; /* rdbchecksum is off */
+    if (stored != 0 && stored != crc) {
         rdb_fail(r, "it is damaged: its checksum is wrong");
     }
     if (rest[0] == '*' || rest[0] == '#') {

@@ -98,14 +98,6 @@ static void read_node(struct rdb *r)
     }
 }
 
-static int by_id(const void *a, const void *b)
-{
-    const struct id *x = a, *y = b;
-
-    return x->ms != y->ms ? (x->ms > y->ms) - (x->ms < y->ms)
-                          : (x->seq > y->seq) - (x->seq < y->seq);
-}
-
 /* r->words has the pending entries of its group, in the order of their IDs. */
 static void read_consumer(struct rdb *r, unsigned level)
 {
@@ -119,7 +111,7 @@ static void read_consumer(struct rdb *r, unsigned level)
         const struct pending *p =
             r->words.len == 0
                 ? NULL
-                : bsearch(&id, r->words.ptr, r->words.len / sizeof *p, sizeof *p, by_id);
+                : bsearch(&id, r->words.ptr, r->words.len / sizeof *p, sizeof *p, id_compare);
 
         if (p == NULL) {
             rdb_damaged(r, "a consumer group");
@@ -152,7 +144,8 @@ static void read_group(struct rdb *r, unsigned level)
         kvs_buf_append(&r->words, &p, sizeof p);
     }
     if (r->words.len > 0) {
-        qsort(r->words.ptr, r->words.len / sizeof(struct pending), sizeof(struct pending), by_id);
+        qsort(r->words.ptr, r->words.len / sizeof(struct pending), sizeof(struct pending),
+              id_compare);
     }
     for (n = rdb_length(r); n > 0 && rdb_is_ok(r); n--) {
         read_consumer(r, level);

@@ -3,11 +3,14 @@
  * Reads keys from a side, with commands that are quick whatever the size of a key; see move.h.
  *
  * Many keys share three round trips: for their types and deadlines, their sizes, and their first
- * pages. A key that changes in between may be read torn. Its name is then marked again. */
+ * pages. A key that changes in between may be read torn. Its name is then marked again.
+ *
+ * Replies must stay small in bytes: a server counts them towards maxmemory, and would evict keys to
+ * make room for them. */
 #include "redis/move.h"
 
 #define GROUP_BYTES       (4u << 20) /* expected size of the replies with first pages */
-#define MEMBER_BYTES      256u       /* expected size of a member */
+#define MEMBER_BYTES      256u       /* expected size of a member, at least */
 #define PAGE_BYTES        (1u << 20)
 #define PAGE_COUNT_FIRST  64u
 #define PAGE_COUNT_SAMPLE 10u
@@ -94,6 +97,19 @@ static void read_pending(struct reader *r, const struct key *key, struct kvs_sli
     } while (page.number == 1000);
 }
 
+/* Whether XNACK has left pending entries without a consumer. One reply has all the counts. */
+static int has_released(struct reader *r, const struct key *key, struct kvs_slice group)
+{
+    struct reply summary = side_ask(r->side, key->db, "XPENDING ? ?", WORDS(key->name, group));
+    struct reply consumers = reply_at(summary, 3);
+    uint64_t owned = 0;
+
+    while (consumers.type == '*' && consumers.text.len > 0) {
+        owned += number_of(reply_at(reply_next(&consumers.text), 1).text);
+    }
+    return is_value(r, summary, key) && (uint64_t)reply_at(summary, 0).number > owned;
+}
+
 static void read_group(struct reader *r, const struct key *key, struct reply group)
 {
     struct kvs_slice name = reply_field(group, "name").text;
@@ -103,6 +119,10 @@ static void read_group(struct reader *r, const struct key *key, struct reply gro
                   WORDS(name, reply_field(group, "last-delivered-id").text,
                         read.type == ':' ? read.text : kvs_slice_str("-1")),
                   3);
+    if (!r->side->is_kvs && reply_field(group, "pending").number > 0 &&
+        has_released(r, key, name)) {
+        r->sink->lose(r->sink, LOSS_GROUPS);
+    }
     if (r->move->is_sampling) {
         return;
     }
@@ -147,9 +167,12 @@ static void read_stream_state(struct reader *r, const struct key *key)
 
 /* ---- pages ----------------------------------------------------------------------------------- */
 
-static struct position first_position(const struct reader *r)
+static struct position first_position(const struct reader *r, const struct key *key)
 {
-    return (struct position){"0", r->move->is_sampling ? PAGE_COUNT_SAMPLE : PAGE_COUNT_FIRST};
+    uint64_t max = r->move->is_sampling ? PAGE_COUNT_SAMPLE : PAGE_COUNT_FIRST;
+    uint64_t count = 1 + PAGE_BYTES / (key->member_bytes + 1);
+
+    return (struct position){"0", count < max ? count : max};
 }
 
 static int has_pages(const struct reader *r, const struct key *key)
@@ -255,7 +278,7 @@ static void page_take(struct reader *r, const struct key *key, struct reply page
 
 static void read_collection(struct reader *r, const struct key *key, struct reply page)
 {
-    struct position p = first_position(r);
+    struct position p = first_position(r, key);
 
     for (;;) {
         struct kvs_slice replies;
@@ -332,6 +355,11 @@ static uint64_t deadline_of(const struct reader *r, int64_t ms)
     return ms > 0 ? (uint64_t)ms : 1;
 }
 
+static int has_usage(const struct reader *r, const struct key *key)
+{
+    return !r->side->is_kvs && key->kind > KIND_STRING && key->kind < KIND_OTHER;
+}
+
 static void read_heads(struct reader *r, struct key *keys, size_t count)
 {
     struct kvs_slice replies;
@@ -354,17 +382,24 @@ static void read_heads(struct reader *r, struct key *keys, size_t count)
         if (KINDS[k->kind].size != NULL) {
             commands_add(&r->commands, KINDS[k->kind].size, &k->name);
         }
+        if (has_usage(r, k)) {
+            commands_add(&r->commands, "MEMORY USAGE ? SAMPLES 64", &k->name);
+        }
     }
     replies = side_run(r->side, keys->db, RUN_READ, &r->commands);
     for (struct key *k = keys; k < keys + count; k++) {
+        int64_t usage;
+
         k->size = KINDS[k->kind].size == NULL ? 0 : (uint64_t)reply_next(&replies).number;
+        usage = has_usage(r, k) ? reply_next(&replies).number : 0; /* 0 if it is refused */
+        k->member_bytes = usage > 0 && k->size > 0 ? (uint64_t)usage / k->size : 0;
+        k->member_bytes = k->member_bytes > MEMBER_BYTES ? k->member_bytes : MEMBER_BYTES;
     }
 }
 
 /* Reads as many of the keys as fit into one reply. Returns their number. */
 static size_t read_some(struct reader *r, struct key *keys, size_t max)
 {
-    const struct position p = first_position(r);
     struct kvs_slice pages;
     uint64_t bytes = 0;
     size_t count = 0;
@@ -372,12 +407,13 @@ static size_t read_some(struct reader *r, struct key *keys, size_t max)
     commands_clear(&r->commands);
     for (; count < max && bytes < GROUP_BYTES; count++) {
         const struct key *k = &keys[count];
+        const struct position p = first_position(r, k);
 
         if (has_pages(r, k)) {
             page_ask(r, k, &p);
             bytes += k->kind == KIND_STRING
                          ? k->size
-                         : (k->size < p.count ? k->size : p.count) * MEMBER_BYTES;
+                         : (k->size < p.count ? k->size : p.count) * k->member_bytes;
         }
     }
     pages = kept(&r->first_pages,
@@ -413,7 +449,7 @@ void read_keys(struct move *m, struct side *s, uint32_t db, const struct kvs_sli
         keys[i] = (struct key){.db = db, .name = names[i]};
     }
     keep_rate(m, s == m->source ? count : 0);
-    if (count > 0 && (!s->is_kvs || side_database(s, db) != NULL)) {
+    if (count > 0 && side_may_have(s, db)) {
         read_heads(&r, keys, count);
     }
     for (size_t i = 0; i < count && is_fine(&m->trouble);) {
@@ -434,7 +470,7 @@ void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void
     char cursor[ID_SIZE] = "0";
     struct kvs_buf page;
 
-    if (s->is_kvs && side_database(s, db) == NULL) {
+    if (!side_may_have(s, db)) {
         return;
     }
     buf_begin(&page);
@@ -455,6 +491,7 @@ void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void
                 count += move_matches(m, names[count]) != 0;
             }
             take(arg, db, names, count);
+            move_keep_alive(m);
         }
     } while (strcmp(cursor, "0") != 0 && is_fine(&m->trouble) && !m->has_enough);
     kvs_buf_fini(&page);
@@ -476,7 +513,7 @@ static void take_missing(void *extras, uint32_t db, const struct kvs_slice *name
 
     (void)db;
     commands_clear(&s->one);
-    for (size_t i = 0; i < count && (!s->is_kvs || side_database(s, e->db) != NULL); i++) {
+    for (size_t i = 0; i < count && side_may_have(s, e->db); i++) {
         commands_add(&s->one, "EXISTS ?", &names[i]);
     }
     replies = side_run(s, e->db, RUN_READ, &s->one);
@@ -489,21 +526,20 @@ static void take_missing(void *extras, uint32_t db, const struct kvs_slice *name
 
 void read_extra_names(struct move *m, const struct route *route, names_fn take, void *arg)
 {
-    if (route->to < m->target->database_limit) {
-        read_names(m, m->target, route->to, take_missing,
-                   &(struct extras){m, route->from, take, arg});
-    }
+    read_names(m, m->target, route->to, take_missing, &(struct extras){m, route->from, take, arg});
 }
 
 void read_libraries(struct move *m)
 {
     struct side *s = m->source;
+    struct kvs_buf list;
     struct reply all;
 
-    if (s->is_kvs && side_database(s, 0) == NULL) { /* that holds the libraries of all */
+    if (!side_may_have(s, 0)) { /* in kvs, that holds the libraries of all */
         return;
     }
-    all = side_ask(s, s->is_kvs ? 0 : DB_PROBE, "FUNCTION LIST WITHCODE", NULL);
+    buf_begin(&list);
+    all = kept(&list, side_ask(s, s->is_kvs ? 0 : DB_PROBE, "FUNCTION LIST WITHCODE", NULL));
     if (reply_says(all, "NOPERM")) {
         move_warn(m, NULL, "this user may not list functions, so none are copied");
     }
@@ -514,6 +550,7 @@ void read_libraries(struct move *m)
         m->gate.part(&m->gate, PART_MEMBER, &code, 1);
         (void)m->gate.end(&m->gate); /* it sets the trouble */
     }
+    kvs_buf_fini(&list);
 }
 
 void read_into_gate(void *move, uint32_t db, const struct kvs_slice *names, size_t count)

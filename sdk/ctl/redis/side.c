@@ -48,20 +48,33 @@ void key_describe(struct kvs_buf *b, const struct key *key)
     }
 }
 
+/* Whether a server refuses all commands for now. That is treated like a lost connection. */
+static int is_unavailable(struct side *s, struct reply r)
+{
+    if (r.type != '-' || !(has_prefix(r.text, "LOADING ") || has_prefix(r.text, "BUSY ") ||
+                           has_prefix(r.text, "MASTERDOWN "))) {
+        return 0;
+    }
+    s->trouble->is_passing |= s->trouble->how == DONE;
+    trouble_set(s->trouble, LATER, "%s is unavailable (%.*s)", s->label, (int)r.text.len,
+                r.text.ptr);
+    return 1;
+}
+
 void side_refused(struct side *s, struct reply r, const char *act, const struct key *key)
 {
     struct kvs_buf b;
 
+    if (is_unavailable(s, r)) {
+        return;
+    }
     buf_begin(&b);
     kvs_buf_printf(&b, "%s refused to %s%s", s->label, act, key == NULL ? "" : " ");
     if (key != NULL) {
         key_describe(&b, key);
     }
-    trouble_set(s->trouble,
-                reply_says(r, "NOPERM")    ? DENIED
-                : reply_says(r, "LOADING") ? LATER
-                                           : REFUSED,
-                "%.*s: %.*s", (int)b.len, b.ptr, (int)r.text.len, r.text.ptr);
+    trouble_set(s->trouble, reply_says(r, "NOPERM") ? DENIED : REFUSED, "%.*s: %.*s", (int)b.len,
+                b.ptr, (int)r.text.len, r.text.ptr);
     kvs_buf_fini(&b);
 }
 
@@ -207,6 +220,16 @@ static void open_kvs(struct side *s)
 
 /* ---- servers --------------------------------------------------------------------------------- */
 
+static struct kvs_slice exchange(struct side *s, const struct commands *c)
+{
+    struct kvs_slice replies, rest;
+
+    link_send(s->link, c);
+    rest = replies = link_receive(s->link, c->count, 1);
+    s->used_us = mono_us();
+    return is_unavailable(s, reply_next(&rest)) ? kvs_slice("", 0) : replies;
+}
+
 static struct reply select_database(struct side *s, uint32_t db)
 {
     struct commands c = {.count = 0};
@@ -215,9 +238,8 @@ static struct reply select_database(struct side *s, uint32_t db)
 
     buf_begin(&c.bytes);
     commands_add(&c, "SELECT ?", WORDS(number_word(db, text)));
-    link_send(s->link, &c);
+    replies = is_fine(s->trouble) ? exchange(s, &c) : kvs_slice("", 0);
     kvs_buf_fini(&c.bytes);
-    replies = link_receive(s->link, 1, 1);
     s->selected = has_prefix(replies, "+") ? db : s->selected;
     return reply_next(&replies);
 }
@@ -231,8 +253,7 @@ static struct kvs_slice run_in_server(struct side *s, uint32_t db, const struct 
             side_refused(s, r, textf(s->trouble->ctl, "select database %" PRIu32, db), NULL);
         }
     }
-    link_send(s->link, c);
-    return link_receive(s->link, c->count, 1);
+    return is_fine(s->trouble) ? exchange(s, c) : kvs_slice("", 0);
 }
 
 /* For users who may not call INFO. */
@@ -296,9 +317,37 @@ void side_reconnect(struct side *s)
         trouble_set(s->trouble, LATER, "%s is still loading its data", s->label);
         s->trouble->is_passing = 1;
     }
+    if (info_value(info, "sentinel_masters").len > 0) {
+        trouble_set(s->trouble, REFUSED,
+                    "%s is a Sentinel, which has no keys. Name the primary that it watches",
+                    s->label);
+    }
     s->is_cluster_node = kvs_slice_eq_str(info_value(info, "cluster_enabled"), "1");
     s->is_other_kvs = info_value(info, "kvs_version").len > 0;
     s->is_version_7 = side_knows(s, "PEXPIRETIME");
+}
+
+void side_keep_alive(struct side *s)
+{
+    if (s != NULL && !s->is_kvs && mono_us() - s->used_us > IDLE_US) {
+        (void)side_ask(s, DB_PROBE, "PING", NULL);
+    }
+}
+
+int side_is_orphan(struct side *s)
+{
+    return !s->is_kvs &&
+           kvs_slice_eq_str(info_value(side_ask(s, DB_PROBE, "INFO replication", NULL).text,
+                                       "master_link_status"),
+                            "down");
+}
+
+void side_try_database(struct side *s, uint32_t db)
+{
+    if (!s->is_kvs && db > 0 && db < s->database_limit &&
+        reply_says(select_database(s, db), "out of range")) {
+        s->database_limit = db;
+    }
 }
 
 /* ---- both ------------------------------------------------------------------------------------ */
@@ -339,6 +388,11 @@ const struct database *side_database(const struct side *s, uint32_t db)
         }
     }
     return NULL;
+}
+
+int side_may_have(const struct side *s, uint32_t db)
+{
+    return s->is_kvs ? side_database(s, db) != NULL : db < s->database_limit;
 }
 
 void side_list_databases(struct side *s)

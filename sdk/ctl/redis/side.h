@@ -11,13 +11,14 @@
 
 #include "redis/keys.h"
 
-#define DATABASES_MAX 1024u /* in use at a time */
+#define DATABASES_MAX 1024u   /* in use at a time */
+#define IDLE_US       500000u /* below the shortest `timeout` of a server */
 
 /* The first failure ends all work: afterwards, sides send nothing and return no replies. */
 struct trouble {
     struct ctl *ctl;
     enum outcome how;
-    int is_passing; /* a connection was lost */
+    int is_passing; /* a connection was lost, or a server cannot serve for now */
     char why[700];  /* "": it was printed already */
 };
 
@@ -111,15 +112,16 @@ struct side {
     struct address address;
     struct link *link;
     uint32_t selected;
+    uint64_t used_us;
     int is_cluster_node, is_other_kvs, may_have_field_deadlines;
     /* kvs. */
-    const char *prefix;      /* of its tables */
-    uint32_t database_limit; /* numbers from here on cannot be selected */
+    const char *prefix; /* of its tables */
     struct kvs_buf replies;
     int has_responded;
     /* Both. */
-    int is_version_7; /* it has PEXPIRETIME, PXAT and the newer options of streams */
-    int64_t clock_ms; /* how far its clock is ahead of this machine's */
+    uint32_t database_limit; /* numbers from here on are known not to exist */
+    int is_version_7;        /* it has PEXPIRETIME, PXAT and the newer options of streams */
+    int64_t clock_ms;        /* how far its clock is ahead of this machine's */
     struct database databases[DATABASES_MAX]; /* with keys, or in kvs with a table */
     size_t database_count;
 };
@@ -132,10 +134,18 @@ enum run { RUN_READ, RUN_WRITE };
 struct side *side_open(struct trouble *t, const char *url);
 void side_close(struct side *s); /* accepts NULL */
 void side_reconnect(struct side *s);
+/* Keeps a server from closing an idle connection. Accepts NULL. Like side_run, ends its replies. */
+void side_keep_alive(struct side *s);
+/* Whether it is a replica that is not in touch with its primary. */
+int side_is_orphan(struct side *s);
 /* Measures how far its clock is ahead. Returns 0 if that is less than a second, or unknown. */
 int64_t side_clock_ms(struct side *s);
 void side_list_databases(struct side *s);
 const struct database *side_database(const struct side *s, uint32_t db); /* or NULL */
+/* Lowers database_limit if a server has no database with this number. */
+void side_try_database(struct side *s, uint32_t db);
+/* Returns 0 for a database that cannot be read, because it does not exist. */
+int side_may_have(const struct side *s, uint32_t db);
 /* kvs: the name of the table, which side_create creates unless it exists. */
 const char *side_table(const struct side *s, uint32_t db, char name[KVS_TABLE_NAME_SIZE_MAX + 1]);
 void side_create(struct side *s, uint32_t db);

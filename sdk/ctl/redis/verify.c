@@ -15,9 +15,14 @@ struct digest {
     enum kind kind;
 };
 
+struct comparison;
+
 struct digester {
     struct sink sink; /* must be first */
+    const struct comparison *comparison;
     struct digest *at;
+    struct key key;
+    struct kvs_buf ids;       /* of the entries of that stream, in their order */
     uint64_t group, consumer; /* digests of their names */
 };
 
@@ -43,7 +48,17 @@ static uint64_t digest_of(uint64_t seed, const struct kvs_slice *words, size_t c
 
 static void on_begin(struct sink *s, const struct key *key)
 {
-    *((struct digester *)s)->at = (struct digest){.kind = key->kind, .expires_ms = key->expires_ms};
+    struct digester *d = (struct digester *)s;
+
+    *d->at = (struct digest){.kind = key->kind, .expires_ms = key->expires_ms};
+    d->key = *key;
+    kvs_buf_clear(&d->ids);
+}
+
+static int has_entry(const struct digester *d, struct id id)
+{
+    return d->ids.len > 0 &&
+           bsearch(&id, d->ids.ptr, d->ids.len / sizeof id, sizeof id, id_compare) != NULL;
 }
 
 /* Where the order is not defined, digests are added up. */
@@ -52,12 +67,19 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     struct digester *d = (struct digester *)s;
     struct digest *at = d->at;
 
+    if (part == PART_MEMBER && at->kind == KIND_STREAM && !d->comparison->is_sample) {
+        struct id id = id_of(words[0]);
+
+        kvs_buf_append(&d->ids, &id, sizeof id);
+    }
     if (part == PART_GROUP) {
         at->groups += d->group = digest_of(0, words, 2);
     } else if (part == PART_CONSUMER) {
         at->groups += d->consumer = digest_of(d->group, words, 1);
-    } else if (part == PART_PENDING) {
-        at->groups += digest_of(d->consumer, WORDS(words[0], words[2]), 2);
+    } else if (part == PART_PENDING) { /* no copy can make a deleted entry pending */
+        at->groups += has_entry(d, id_of(words[0]))
+                          ? digest_of(d->consumer, WORDS(words[0], words[2]), 2)
+                          : 0;
     } else if (at->kind == KIND_ZSET) {
         double score = score_of(words[0]) + 0.0; /* -0 is 0 */
 
@@ -72,7 +94,11 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
 
 static void on_lose(struct sink *s, enum loss loss)
 {
-    (void)s, (void)loss;
+    const struct digester *d = (struct digester *)s;
+
+    if (!d->comparison->is_sample && !d->comparison->is_final) {
+        move_lose(d->comparison->move, &d->key, loss);
+    }
 }
 
 static int on_end(struct sink *s)
@@ -81,13 +107,15 @@ static int on_end(struct sink *s)
     return 1;
 }
 
-static void read_digests(struct move *m, struct side *s, uint32_t db, const struct kvs_slice *names,
-                         size_t count, struct digest *ret)
+static void read_digests(const struct comparison *c, struct side *s, uint32_t db,
+                         const struct kvs_slice *names, size_t count, struct digest *ret)
 {
-    struct digester d = {.sink = {on_begin, on_part, on_lose, on_end}, .at = ret};
+    struct digester d = {.sink = {on_begin, on_part, on_lose, on_end}, .comparison = c, .at = ret};
 
     memset(ret, 0, count * sizeof *ret);
-    read_keys(m, s, db, names, count, &d.sink);
+    buf_begin(&d.ids);
+    read_keys(c->move, s, db, names, count, &d.sink);
+    kvs_buf_fini(&d.ids);
 }
 
 /* ---- comparing ------------------------------------------------------------------------------- */
@@ -147,8 +175,8 @@ static void compare(void *comparison, uint32_t db, const struct kvs_slice *names
     const struct route *route = move_route(m, db);
     char text[ID_SIZE];
 
-    read_digests(m, m->source, db, names, count, a);
-    read_digests(m, m->target, route == NULL ? db : route->to, names, count, b);
+    read_digests(c, m->source, db, names, count, a);
+    read_digests(c, m->target, route == NULL ? db : route->to, names, count, b);
     for (size_t i = 0; i < count && is_fine(&m->trouble); i++) {
         const char *what = difference(c, &a[i], &b[i]);
 
@@ -202,7 +230,7 @@ static void compare_all(struct comparison *c, uint64_t max)
         }
         c->left = max;
         read_names(m, m->source, m->routes[i].from, compare, c);
-        if (!m->has_enough) {
+        if (!m->has_enough && !m->source->is_cluster_node) { /* the rest is of other nodes */
             read_extra_names(m, &m->routes[i], compare, c);
         }
         m->has_enough = 0;
@@ -226,7 +254,13 @@ enum outcome verify_run(struct ctl *ctl)
     struct comparison c = {.move = m, .shown = for_people(ctl) ? NULL : json_array()};
     enum outcome how;
 
-    move_add_routes(m, m->target);
+    m->is_survey = 1;
+    for (size_t i = 0;
+         !m->has_fixed_routes && !m->source->is_cluster_node && i < m->target->database_count;
+         i++) {
+        side_try_database(m->source, m->target->databases[i].number);
+        (void)move_route(m, m->target->databases[i].number);
+    }
     move_probe(m);
     compare_all(&c, UINT64_MAX);
     how = move_close(m);

@@ -30,21 +30,25 @@ struct writer {
 
 /* ---- databases ------------------------------------------------------------------------------- */
 
-static void write_one(struct writer *w, uint32_t db, const char *form)
+/* Empties a database of a server. Returns 0 if FLUSHDB is disabled there. */
+static int flush_database(struct writer *w, uint32_t db)
 {
     struct side *s = w->side;
-    struct kvs_slice replies = {NULL, 0};
+    struct kvs_slice replies;
     struct reply r;
 
     commands_clear(&s->one);
-    commands_add(&s->one, form, NULL);
-    for (int i = 0; i < TRIES_MAX && replies.ptr == NULL; i++) {
-        replies = side_run(s, db, RUN_WRITE, &s->one);
-    }
+    commands_add(&s->one, "FLUSHDB ASYNC", NULL);
+    replies = side_run(s, db, RUN_WRITE, &s->one);
     r = reply_next(&replies);
+    if (reply_says(r, "unknown command") || reply_says(r, "NOPERM")) {
+        return 0;
+    }
     if (r.type == '-') {
         side_refused(s, r, textf(w->move->ctl, "empty database %" PRIu32, db), NULL);
     }
+    w->move->has_written |= r.type == '+';
+    return 1;
 }
 
 static uint64_t key_count(struct writer *w, uint32_t db)
@@ -82,10 +86,8 @@ static void prepare_database(struct writer *w, uint32_t db)
                     "database %" PRIu32
                     " of %s has %s. To delete them first, add --replace; to keep them, --merge",
                     db, w->side->label, plural(m->ctl, count, "key", "keys"));
-    } else if (w->side->is_kvs || m->pattern != NULL) {
+    } else if (w->side->is_kvs || m->pattern != NULL || !flush_database(w, db)) {
         read_names(m, w->side, db, delete_keys, w);
-    } else {
-        write_one(w, db, "FLUSHDB ASYNC");
     }
 }
 
@@ -97,6 +99,7 @@ void writer_prepare(struct sink *s)
     while (w->prepared < m->route_count && is_fine(&m->trouble)) {
         uint32_t db = m->routes[w->prepared].to;
 
+        side_try_database(w->side, db);
         if (db < w->side->database_limit) {
             writer_flush(s);
             side_create(w->side, db);
@@ -291,12 +294,15 @@ static void put_of_stream(struct writer *w, enum part part, const struct kvs_sli
 
     if (part == PART_LAST_ID) {
         uint64_t added = number_of(words[1]) > w->length ? number_of(words[1]) : w->length;
+        struct id last = id_of(words[0]), deleted = id_of(words[2]);
 
         if (w->length == 0) {
             commands_add(&w->batch, "XADD ? MAXLEN 0 0-1 a a", &name);
         }
+        /* Redis 7.0 lets XSETID go back below a deleted ID, but not if it is given both. */
         commands_add(&w->batch, is_7 ? "XSETID ? ? ENTRIESADDED ? MAXDELETEDID ?" : "XSETID ? ?",
-                     WORDS(name, words[0], number_word(added, text), words[2]));
+                     WORDS(name, words[0], number_word(added, text),
+                           words[id_compare(&deleted, &last) > 0 ? 0 : 2]));
     } else if (part == PART_GROUP) {
         remember(&w->group, words[0]);
         commands_add(&w->batch, is_7 ? "XGROUP CREATE ? ? ? ENTRIESREAD ?" : "XGROUP CREATE ? ? ?",

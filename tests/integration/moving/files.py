@@ -61,6 +61,9 @@ def exports_load():
     loaded = Redis("--sanitize-dump-payload", "yes", dump=out)
     same(everything(loaded), expected, "the export")
     check(loaded.c("FCALL", "one", 0) == 1, "the library is there")
+    os.chmod(out, 0o644)
+    kvs.ctl("copy", "--to", out, "--replace")
+    check(os.stat(out).st_mode & 0o777 == 0o644, "a replaced file keeps its mode")
     kvs.ctl("copy", out, status=1, says="add --replace")
     kvs.ctl("copy", out, "--replace")
     same(everything(kvs), expected, "the export, read again")
@@ -71,6 +74,7 @@ def choices():
     whole = saved(redis)
     kvs.ctl("copy", "-", "--db", "0=3,11=4", "--match", "s[a-t]?ing:*0", input=whole + b"0123456789" * 4)
     same(everything(kvs, (3, 4)), {({0: 3, 11: 4}[db], k): v for (db, k), v in expected.items() if k[:7] == b"string:" and k[-1:] == b"0"}, "--db")
+    kvs.ctl("copy", given(whole[:-8] + bytes(8)), "--db", "11=4", "--replace", says="has no checksum")
     kvs.ctl("copy", FILE, "--db", "0=1,2=1", status=2, says="at most once")
 
 

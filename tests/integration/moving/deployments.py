@@ -1,0 +1,182 @@
+# SPDX-License-Identifier: MIT
+"""Sources and targets that are set up as in production, rather than with their defaults.
+
+    deployments.py SOURCE_DIR BUILD_DIR [CASE..]"""
+import atexit
+import json
+import os
+import pty
+import signal
+import subprocess
+import sys
+import tempfile
+
+from world import WORK, Kvs, Redis, check, connect, free_port, until
+
+
+class Following:
+    def __init__(self, *words, terminal=None):
+        self.log = tempfile.mkstemp(dir=WORK)[1]
+        with open(self.log, "wb") as log:
+            self.process = subprocess.Popen((["setsid", "--ctty"] if terminal else []) + kvs.words("copy", *words, "--follow"),
+                                            stdin=terminal or subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log)
+        atexit.register(self.process.kill)
+
+    def said(self):
+        with open(self.log, encoding="utf-8") as log:
+            return log.read()
+
+    def wait_for(self, text):
+        until(lambda: self.process.poll() is not None or text in self.said(), f"it says '{text}'")
+        check(text in self.said(), self.said())
+        return self
+
+    def switch(self, status=0):
+        self.process.send_signal(signal.SIGUSR1)
+        out = self.process.communicate()[0]
+        check(self.process.returncode == status and ("Start the programs" in self.said()) == (status == 0), self.said())
+        return json.loads(out or "{}")
+
+
+def fill(c, count, size=1):
+    c.pipeline([("SET", i, b"x" * size) for i in range(count)])
+
+
+def full_source():
+    """Replies count towards maxmemory, so large ones would make the source evict keys."""
+    redis = Redis("--maxmemory-policy", "allkeys-lru")
+    for i in range(120):
+        redis.c("HSET", i, "data", b"x" * 200000)
+    used = int(redis.c("INFO", "memory").split(b"used_memory:")[1].split()[0])
+    redis.c("CONFIG", "SET", "maxmemory", used + (6 << 20))
+    kvs.ctl("check", redis.url, status=8)
+    check(redis.c("DBSIZE") == 120, "reading has evicted keys")
+
+
+def full_target():
+    fill(kvs.c, 1500, 2000)
+    redis = Redis("--maxmemory", "3mb", "--maxmemory-policy", "allkeys-lru")
+    kvs.ctl("copy", "--to", redis.url, "--merge", status=1, says=["has evicted keys", "again with --merge"])
+    Following("--to", redis.url, "--replace").wait_for("following").switch(status=1)
+
+
+def idle_timeouts():
+    source, target = Redis("--timeout", 1), Redis("--timeout", 1)
+    fill(source.c, 1)
+    copies = [Following(source.url).wait_for("following"), Following("--to", target.url).wait_for("following")]
+    for server in (source, target):
+        idle = connect(server.port)
+        name = b"id=%d " % idle("CLIENT", "ID")
+        until(lambda server=server, name=name: name not in connect(server.port)("CLIENT", "LIST"), "an idle client is disconnected")
+    connect(source.port)("SET", "late", 1)
+    until(lambda: connect(target.port)("GET", "late"), "both follow")
+    for copy in copies:
+        copy.process.kill()
+        check("lost the connection" not in copy.said(), copy.said())
+
+
+def outages():
+    redis = Redis("--lua-time-limit", 10)
+    fill(redis.c, 1500)
+    copy = Following(redis.url, "--rate", 1500)
+    until(lambda: b"cmdstat_get:" in redis.c("INFO", "commandstats"), "it has begun")
+    redis.c("CLIENT", "KILL", "TYPE", "normal")
+    copy.wait_for("copied 1,500 keys, and following")
+    with subprocess.Popen(["redis-cli", "-p", str(redis.port), "EVAL", "while true do end", "0"], stdout=subprocess.DEVNULL):
+        try:
+            copy.wait_for("is unavailable (BUSY")
+        finally:
+            redis.c("SCRIPT", "KILL")
+    check(copy.switch()["copied"] == 1500, "the summary is that of a whole copy")
+
+
+def early_enter():
+    """One that was typed during the first copy must not end the following."""
+    redis = Redis()
+    keyboard, terminal = pty.openpty()
+    os.write(keyboard, b"\n")
+    copy = Following(redis.url, terminal=terminal).wait_for("press Enter")
+    monitor = connect(redis.port)
+    monitor("MONITOR")
+    seen = [monitor.read() for _ in range(12)]
+    check(not any("replication" in line for line in seen), "the switch has begun")
+    os.write(keyboard, b"\n")
+    copy.wait_for("Start the programs")
+
+
+def replicas():
+    primary = Redis("--repl-diskless-sync-delay", 0)
+    fill(primary.c, 1)
+    replica = Redis("--replicaof", "127.0.0.1", primary.port)
+    until(lambda: replica.c("DBSIZE") == 1, "the replica has the key")
+    primary.stop()
+    until(lambda: b"master_link_status:down" in replica.c("INFO"), "the link is down")
+    copy = Following(replica.url).wait_for("without a link to its primary").wait_for("following")
+    copy.process.send_signal(signal.SIGUSR1)
+    copy.wait_for("REPLICAOF NO ONE")
+    replica.c("REPLICAOF", "NO", "ONE")
+    copy.switch()
+
+
+def other_databases():
+    redis = Redis("--databases", 1, "--rename-command", "FLUSHDB", "")
+    fill(redis.c, 3)
+    connect(kvs.port).pipeline([("SELECT", 3), ("SET", "old", 1)])
+    kvs.ctl("copy", redis.url, "--replace", says="database 3 of kvs keeps its 1 key")
+    check([k["key"] for k in kvs.ctl("verify", redis.url, status=8)["keys"]] == ["old"], kvs.said)
+    redis.c("SET", "stale", 1)
+    kvs.ctl("copy", "--to", redis.url, "--replace", status=1, says="--lose databases")
+    connect(kvs.port).pipeline([("SELECT", 3), ("DEL", "old")])
+    check(kvs.ctl("copy", "--to", redis.url, "--replace")["copied"] == redis.c("DBSIZE") == 3, kvs.said)
+
+
+def deleted_table():
+    redis = Redis()
+    connect(kvs.port).pipeline([("SELECT", 3), ("SET", "gone", 1)])
+    copy = Following("--to", redis.url).wait_for("copied 1 key")
+    kvs.ask("DELETE", "/v1/tables/redis-3")
+    until(lambda: copy.process.poll() is not None or b"db3" not in redis.c("INFO", "keyspace"), "its keys are deleted")
+    check(copy.process.poll() is None, copy.said())
+    copy.process.kill()
+
+
+def cluster_node():
+    node = Redis("--cluster-enabled", "yes", "--cluster-port", free_port())
+    node.c("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    until(lambda: b"state:ok" in node.c("CLUSTER", "INFO"), "the cluster is up")
+    fill(node.c, 3)
+    connect(kvs.port).pipeline([("SET", "of another node", 1), ("SELECT", 3), ("SET", "other", 1)])
+    kvs.ctl("copy", node.url, "--merge")
+    check(kvs.ctl("verify", node.url)["compared"] == 3, kvs.said)
+
+
+def streams():
+    redis = Redis()
+    redis.c.pipeline([*(("XADD", "s", i, "a", i) for i in (1, 2, 3)), ("XGROUP", "CREATE", "s", "g", 0),
+                      ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">"), ("XTRIM", "s", "MAXLEN", 2),
+                      ("XADD", "set back", 2, "a", 1), ("XDEL", "set back", 2), ("XSETID", "set back", 1)])
+    kvs.ctl("copy", redis.url, says="no longer pending")
+    kvs.ctl("verify", redis.url)
+    if redis.c("XNACK", "s", "g", "FAIL", "IDS", 1, 2) == 1:  # from Redis 8.8 on
+        kvs.ctl("copy", redis.url, "--replace", status=1, says="--lose groups")
+
+
+def wrong_servers():
+    kvs.ctl("copy", Redis("--maxclients", 1).url, status=6, says="max number of clients")
+    port = free_port()
+    with open(WORK + "/sentinel.conf", "w", encoding="utf-8") as f:
+        f.write(f"port {port}\nbind 127.0.0.1\n")
+    sentinel = subprocess.Popen(["redis-server", f.name, "--sentinel"], stdout=subprocess.DEVNULL)
+    atexit.register(sentinel.kill)
+    until(lambda: connect(port), "Sentinel listens")
+    kvs.ctl("copy", f"redis://127.0.0.1:{port}", status=1, says="is a Sentinel")
+
+
+kvs = Kvs()
+for case in (full_source, full_target, idle_timeouts, outages, early_enter, replicas, other_databases, deleted_table, cluster_node,
+             streams, wrong_servers):
+    if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
+        kvs.c("FLUSHALL")
+        case()
+kvs.stop()
+print("copies work with servers as people run them")
