@@ -167,12 +167,18 @@ static void read_stream_state(struct reader *r, const struct key *key)
 
 /* ---- pages ----------------------------------------------------------------------------------- */
 
-static struct position first_position(const struct reader *r, const struct key *key)
+/* The number of members that probably fit into a page, up to `max`. */
+static uint64_t page_count(const struct key *key, uint64_t max)
 {
-    uint64_t max = r->move->is_sampling ? PAGE_COUNT_SAMPLE : PAGE_COUNT_FIRST;
     uint64_t count = 1 + PAGE_BYTES / (key->member_bytes + 1);
 
-    return (struct position){"0", count < max ? count : max};
+    return count < max ? count : max;
+}
+
+static struct position first_position(const struct reader *r, const struct key *key)
+{
+    return (struct position){
+        "0", page_count(key, r->move->is_sampling ? PAGE_COUNT_SAMPLE : PAGE_COUNT_FIRST)};
 }
 
 static int has_pages(const struct reader *r, const struct key *key)
@@ -270,7 +276,7 @@ static void page_take(struct reader *r, const struct key *key, struct reply page
         p->at[0] = '\0';
     }
     p->count = 1 + count * PAGE_BYTES / (members.text.len + 1);
-    p->count = count == 0 || p->count > PAGE_COUNT_MAX ? PAGE_COUNT_MAX : p->count;
+    p->count = page_count(key, count == 0 || p->count > PAGE_COUNT_MAX ? PAGE_COUNT_MAX : p->count);
     if (count > 0 && may_have_deadlines(r, key)) {
         look_for_deadlines(r, key, members);
     }
@@ -294,6 +300,7 @@ static void read_collection(struct reader *r, const struct key *key, struct repl
             return;
         }
         follow_note(r->move, key, 0);
+        side_keep_alive(r->side == r->move->source ? r->move->target : r->move->source);
         commands_clear(&r->commands);
         page_ask(r, key, &p);
         replies = side_run(r->side, key->db, RUN_READ, &r->commands);

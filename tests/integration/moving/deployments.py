@@ -52,6 +52,10 @@ def full_source():
     kvs.ctl("check", redis.url, status=8)
     check(redis.c("DBSIZE") == 120, "reading has evicted keys")
 
+    redis = Redis("--client-output-buffer-limit", "normal 4mb 0 0")
+    redis.c("RPUSH", "small, then large", *range(100), *[b"x" * 100000] * 100)
+    kvs.ctl("copy", redis.url)
+
 
 def full_target():
     fill(kvs.c, 1500, 2000)
