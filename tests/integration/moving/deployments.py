@@ -166,7 +166,9 @@ def streams():
 
 
 def wrong_servers():
-    kvs.ctl("copy", Redis("--maxclients", 1).url, status=6, says="max number of clients")
+    redis = Redis()
+    redis.c("CONFIG", "SET", "maxclients", 1)
+    kvs.ctl("copy", redis.url, status=6, says="max number of clients")
     port = free_port()
     with open(WORK + "/sentinel.conf", "w", encoding="utf-8") as f:
         f.write(f"port {port}\nbind 127.0.0.1\n")
