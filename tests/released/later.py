@@ -109,12 +109,25 @@ def record(source: str, build: str, folder: str) -> Json:
     return kept
 
 
+def extend(client: redis_wire.Client) -> None:
+    """Old members and new ones, which get blocks, are one list or stream."""
+    old, new = client("LRANGE", "many1list", 0, -1)[1:], [f"${i}" for i in range(150)]
+    for push in ("LPUSH", "RPUSH"):
+        client(push, "many1list", *range(150))
+    same([client("LINDEX", "many1list", i) for i in range(len(old) + 300)], new[::-1] + old + new, "a list that has grown")
+    old = client("XRANGE", "many1stream", "-", "+")[1:]
+    added = [["*", client("XADD", "many1stream", "*", "field", i), ["*", "$field", f"${i}"]] for i in range(150)]
+    client("XTRIM", "many1stream", "MAXLEN", 300)
+    same(client("XRANGE", "many1stream", "-", "+")[1:], (old + added)[-300:], "a stream that has grown")
+
+
 def look(source: str, build: str, folder: str, kept: Json) -> None:
     with server_of(source, build, folder, kept["root"]) as server:
         same(shown(server, kept), kept["shown"], "opened")
         for table in ("orders", "redis-0"):
             same(restored(build, folder, server, table, "again-" + table), kept["shown"]["tables"][table], "restored " + table)
         same(restored(build, folder, server, "orders", "earlier", "--at", kept["moment"]), kept["then"], "restored at a moment")
+        extend(redis_wire.Client(server, server.token))
         for i in range(30):
             server.want(201, "PUT", f"/v1/tables/cache/items/new{i}", "cached")
         server.until(lambda: values(server, "cache")["count"] <= 20, "the cache evicts")

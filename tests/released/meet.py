@@ -127,6 +127,17 @@ def new_encodings(cluster: Cluster) -> list[object]:
             client("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() end)")]
 
 
+def makes_blocks(cluster: Cluster) -> bool:
+    """Whether a long list gets blocks, which 0.3 cannot read. Several databases have several leaders."""
+    client, are_small = redis_wire.Client(cluster.servers["storage-1"]), set()
+    for number in range(1, 4):
+        client("SELECT", number)
+        client("RPUSH", "long", *range(200))
+        are_small.add(int(client("MEMORY", "USAGE", "long")[1:]) < 200 * 30)
+        client("DEL", "long")
+    return True in are_small
+
+
 def upgrade(cluster: Cluster, old: Tree) -> int:
     """One server at a time. Keeps a copy of each old directory, and returns the feature level."""
     order = ["storage-1", "metadata-2", "metadata-1", "storage-3", "metadata-3", "storage-2"]
@@ -142,6 +153,7 @@ def upgrade(cluster: Cluster, old: Tree) -> int:
             Server.until(lambda: len({n.get("version") for n in cluster.get("/v1/nodes")["nodes"]} - {None}) == 2, "two versions show")
             if has_redis(old):
                 same(new_encodings(cluster), ["-ERR", ":0", "-ERR"], "below level 4")
+                same(makes_blocks(cluster), False, "blocks below level 4")
         cluster.servers[name].stop()
         shutil.copytree(f"{cluster.folder}/{name}", f"{cluster.folder}/{name}.old")
         cluster.start(NEW, name)
@@ -150,6 +162,7 @@ def upgrade(cluster: Cluster, old: Tree) -> int:
     Server.until(lambda: cluster.get("/v1/cluster").get("feature_level", 0) > 3, "the level rises")
     if has_redis(old):
         Server.until(lambda: new_encodings(cluster)[:2] == ["+OK", ":1"], "level 4 is used")
+        Server.until(lambda: makes_blocks(cluster), "lists get blocks")
     return cluster.get("/v1/cluster")["feature_level"]
 
 

@@ -134,6 +134,13 @@ def collections_have_their_sizes(w: World, rng: Random) -> None:
 
 
 @judge
+def backlog_is_whole(w: World, rng: Random) -> None:
+    if w.backlog:
+        (found,) = w.redis(0, ("LRANGE", "backlog", 0, -1))
+        check(found == w.backlog, f"the backlog has other jobs, {len(found)} in all")
+
+
+@judge
 def entries_stay_pending(w: World, rng: Random) -> None:
     if w.pending:
         (rows,) = w.redis(0, ("XPENDING", "events", "workers", "-", "+", 100_000))

@@ -144,6 +144,35 @@ def consume_stream(w: World, rng: Random) -> None:
 
 
 @step(cards=2)
+def edit_backlog(w: World, rng: Random) -> None:
+    """A long list changes at its ends and within."""
+    new = [f"{w.step}-{n}".encode() for n in range(rng.choice([63, 65, 5000]))]
+    jobs = (new[::-1] + w.backlog)[:10_000]
+    removed = rng.sample(jobs, 3)
+    jobs = [job for job in jobs if job not in removed][5:]
+    commands: list[Command] = [
+        ("LPUSH", "backlog", *new),
+        ("LTRIM", "backlog", 0, 9999),
+        *(("LREM", "backlog", 1, job) for job in removed),
+        ("LPOP", "backlog", 5),
+    ]
+
+    def edit() -> None:  # an attempt with an unknown outcome may have done it
+        server = w.anyone()
+        read = [("WATCH", "backlog"), ("LRANGE", "backlog", 0, -1)]
+        with closing(w.links.new_redis(server)) as link:
+            if link.ask(read)[1] != jobs:
+                done = link.ask([("MULTI",), *commands, ("EXEC",)])[-1]
+                soon(done is not None, "the transaction was aborted")
+
+    w.site.note(f"# the backlog gets {len(new)} jobs, and loses some")
+    w.patiently(edit)
+    w.backlog, at = jobs, rng.randrange(len(jobs))
+    (found,) = w.redis(0, ("LINDEX", "backlog", at))
+    check(found == jobs[at], f"job {at} of the backlog is {found}, not {jobs[at]!r}")
+
+
+@step(cards=2)
 def fill_cache(w: World, rng: Random) -> None:
     """Writes as much as the servers may hold, in requests of up to 8 MB."""
     size, is_redis = rng.choice([1000, 20_000, 1_000_000]), rng.random() < 0.5

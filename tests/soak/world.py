@@ -71,6 +71,7 @@ class World:
         self.trouble: Trouble | None = None
         self.tables: dict[str, Table] = {}
         self.collections: dict[str, int] = {}  # in redis-0, with their sizes
+        self.backlog: list[bytes] = []  # the list of that name
         self.pending: list[int] = []  # entries of the stream `events`
         self.moments: list[tuple[int, Table]] = []  # Unix milliseconds
         self.traffic = Traffic()

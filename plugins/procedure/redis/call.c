@@ -95,6 +95,14 @@ void *call_alloc(struct call *c, size_t size)
     return p;
 }
 
+struct kvs_slice call_copy(struct call *c, struct kvs_slice bytes)
+{
+    char *copy = bytes.len == 0 ? NULL : call_alloc(c, bytes.len);
+
+    return copy == NULL ? kvs_slice("", 0)
+                        : kvs_slice(memcpy(copy, bytes.ptr, bytes.len), bytes.len);
+}
+
 uint64_t call_random(struct call *c, uint64_t below)
 {
     return kvs_random_next(&c->request->db->random) % below;

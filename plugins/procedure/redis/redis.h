@@ -177,6 +177,8 @@ int call_has_time(struct call *c);
 int call_has_level(const struct call *c, uint32_t level);
 /* Returns NULL if out of memory; then the unit has failed. */
 void *call_alloc(struct call *c, size_t size);
+/* A copy in the arena. It is empty if the unit has failed for lack of memory. */
+struct kvs_slice call_copy(struct call *c, struct kvs_slice bytes);
 uint64_t call_random(struct call *c, uint64_t below);
 /* Adds a note for the transport; see frame.h. */
 void note_add(struct request *r, enum note_kind kind, struct kvs_buf *take_body);

@@ -75,6 +75,22 @@ FAMILIES = {
     "sketch": """
         PFADD sketch (element)+; PFADD sketch (element)+; PFADD sketch (element)+; PFADD sketch [member]; PFADD bits a
         PFCOUNT sketch; PFCOUNT sketch sketch sketch; PFMERGE sketch [sketch] [sketch]; PFCOUNT sketch bits""",
+    "long list": """
+        LPUSH|RPUSH key several; LPUSH|RPUSH key several; LPUSH|RPUSH key any; LPOP|RPOP key [length]; LPOP|RPOP key; LLEN key
+        LINDEX key deep; LINDEX key deep; LRANGE key deep deep; LSET key deep any; LREM key index|0 any; LREM key index|0 often
+        LTRIM key length -1; LTRIM key 0|deep deep; LINSERT key BEFORE|AFTER any|often any; LPOS key often RANK 1|-1 COUNT 0
+        LMOVE key key LEFT|RIGHT LEFT|RIGHT""",
+    "long stream": """
+        XADD key next f value n any; XADD key MAXLEN length|1000|1000 next f any; XRANGE|XREVRANGE key old|- old|+ COUNT length
+        XRANGE key old old; XDEL key old; XDEL key (old)+; XDEL key olds; XDEL key olds; XTRIM key MINID old; XLEN key
+        XGROUP CREATE key group old; XREADGROUP GROUP group consumer COUNT length STREAMS key >|0; XINFO STREAM key
+        XAUTOCLAIM key group consumer 0 old COUNT 20; XREAD COUNT 2 STREAMS key old""",
+    "stored": """
+        SADD set several; SREM set several; SUNIONSTORE set set set; SINTERSTORE|SDIFFSTORE set set set; SISMEMBER set any
+        SINTERCARD 2 set set; SMOVE set set any; SMEMBERS set; ZADD key (length any)+; ZUNIONSTORE key 2 key|set set WEIGHTS 1 weight
+        ZUNIONSTORE key 1 key; ZRANGESTORE key key small deep [REV]; ZINTERCARD 2 key set; ZRANK|ZREVRANK key any; ZSCORE key any
+        ZRANGE key deep deep [REV]; ZRANGE key length length BYSCORE [REV] LIMIT length 3 WITHSCORES; ZCOUNT key small length
+        ZINCRBY key finite any; ZREM key any; ZPOPMIN|ZPOPMAX key [small]; ZREMRANGEBYSCORE key length length""",
 }
 ANY = """DEL|UNLINK|EXISTS|TOUCH key [key]; TYPE key; RENAME|RENAMENX key key; COPY key key [REPLACE]; PERSIST key
     EXPIREAT key far|far|far|1 [NX|XX|GT|LT]; EXPIRETIME|PEXPIRETIME key; KEYS pattern; DBSIZE"""
@@ -82,9 +98,10 @@ ANY = """DEL|UNLINK|EXISTS|TOUCH key [key]; TYPE key; RENAME|RENAMENX key key; C
 OF_LARGE = """ZREVRANK z some; ZCOUNT z some +inf; ZRANGE z 500 510 REV; ZRANGEBYSCORE z 9 +inf LIMIT some 3; ZUNIONSTORE u 2 z s
     ZREMRANGEBYSCORE u 70 70000; ZRANK u 99999; ZREMRANGEBYRANK z 5 -6; ZRANGE z 0 -1 WITHSCORES; ZRANGE u 60 80 WITHSCORES
     SINTERCARD 2 s t; SDIFFSTORE d s t; SINTERCARD 2 d t; ZINTERCARD 2 u t; LREM l 1 some; LINDEX l some; LINDEX l last
-    LINSERT l BEFORE 50000 x; LTRIM l 20000 -30000; LRANGE l 29990 30010; LPOP l 40000; COPY h copy; HGET copy some; HLEN copy
+    LINSERT l BEFORE 50000 x; LTRIM l 20000 -30000; LRANGE l 29990 30010; LINDEX l 25000; LPOP l 40000; COPY h copy; HGET copy some; HLEN copy
     SETBIT map 4294967295 1; SETBIT map some 1; BITCOUNT map; BITPOS map 1 20000; STRLEN map; GETRANGE map -3 -1"""
 UNORDERED = {"HKEYS", "HVALS", "HRANDFIELD", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SRANDMEMBER", "SPOP", "KEYS"}
+LCS_LIMIT = "too long for LCS"  # a documented difference
 SCRIPT = "return {redis.pcall(unpack(ARGV))}"
 
 # Each is evaluated with a random text s, pattern p and number n.
@@ -143,6 +160,15 @@ class Generator:
             "consumer": lambda: r.choice(("alice", "bob", "", b"\0\xff", "c" * 600)),
             "sketch": lambda: r.choice(("h1", "h1", "h1", "h2", f"h{r.randrange(99)}")),
             "element": lambda: r.randbytes(r.randrange(20)),
+            # Around the 64 entries of a block.
+            "length": lambda: max(1, r.choice((0, 0, 64, 64, 128, r.randrange(200))) + r.randrange(-2, 3)),
+            "deep": lambda: r.choice((1, -1)) * r.choice((self.arguments["length"](), r.randrange(600))),
+            "any": lambda: r.choice(members) if r.random() < 0.03 else r.randrange(500),
+            "often": lambda: r.randrange(3),
+            "several": lambda: [self.arguments[r.choice(("any",) * 9 + ("often",))]() for _ in range(self.arguments["length"]())],
+            "set": lambda: r.choice(("s1", "s2", "s3")),
+            "old": lambda: f"{max(0, self.clock - r.randrange(300))}-{r.randrange(2)}",
+            "olds": self.neighbouring_ids,
             "next": self.next_id,
             "id": self.some_id,
             "edge": lambda: r.choice(("-", "+", self.some_id(), "(" + self.some_id())),
@@ -155,6 +181,10 @@ class Generator:
     def some_id(self):
         return str(max(0, self.clock - self.random.randrange(60))) + self.random.choice(("", "-0", "-1"))
 
+    def neighbouring_ids(self):
+        first = max(0, self.clock - self.random.randrange(300))
+        return [f"{first + i // 4}-{i % 4}" for i in range(self.arguments["length"]())]
+
     def expand(self, words):
         """Takes words up to the bracket that closes their group."""
         out = []
@@ -162,7 +192,8 @@ class Generator:
             word = words.pop(0)
             if word not in "[(":
                 word = self.random.choice(word.split("|"))
-                out.append(self.arguments[word]() if word in self.arguments else word)
+                word = self.arguments[word]() if word in self.arguments else word
+                out += word if isinstance(word, list) else [word]
                 continue
             again = list(words)
             once = self.expand(words)
@@ -189,6 +220,10 @@ class Generator:
     def step(self):
         """Some commands, and the name of the one that each reply belongs to."""
         chance, command = self.random.random(), self.command()
+        if self.family == "long stream" and chance > 0.96:
+            words = self.random.choice(("next f any", "next f any", "next f value n often", "next (any often)+")).replace("(", "( ").replace(")", " )")
+            key = self.arguments["key"]()
+            return [["XADD", key, *self.expand(words.split())] for _ in range(self.arguments["length"]())]
         if chance < 0.05:
             return [self.expression()]
         if chance < 0.12 and command[0] not in UNORDERED | {"HGETALL", "XGROUP", "XINFO", "XPENDING"}:
@@ -248,7 +283,7 @@ def compare(seed, ours, theirs):
     for first in range(0, len(commands), 200):
         batch = commands[first:first + 200]
         for i, (got, expected) in enumerate(zip(ours.pipeline(batch), theirs.pipeline(batch))):
-            check(comparable(batch[i], got) == comparable(batch[i], expected),
+            check(comparable(batch[i], got) == comparable(batch[i], expected) or LCS_LIMIT in str(got),
                   f"seed {seed}, command {first + i}: {str(batch[i - (batch[i] == ['EXEC'])])[-700:]}\n"
                   f"  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
 

@@ -85,7 +85,7 @@ def many_may_be_pending():
     r.gives([count, b"1-0", b"%d-0" % count, [[b"other", b"%d" % (count // 2)], [b"slow", b"%d" % (count // 2)]]], "XPENDING", "s", "g")
     r.gives(count // 2, "XGROUP", "DELCONSUMER", "s", "g", "slow")
     r.gives(1, "XGROUP", "DESTROY", "s", "g")
-    server.holds(count + 2)
+    server.holds(count // 64 + count % 64 + 2)
 
 
 def a_full_table_is_worked_off():

@@ -167,36 +167,6 @@ static void found_add(struct algebra *a, struct scored m)
     (void)call_check(a->call, a->found.failed ? KVS_ENOMEM : 0);
 }
 
-static int by_score(const struct scored *a, const struct scored *b)
-{
-    return a->score == b->score  ? kvs_slice_cmp(a->member, b->member)
-           : a->score < b->score ? -1
-                                 : 1;
-}
-
-/* A merge sort, because qsort cannot be stopped. */
-static void found_sort(struct algebra *a)
-{
-    struct scored *all = found_all(a), *left;
-    uint64_t count = found_count(a);
-
-    left = count < 2 || call_has_failed(a->call) ? NULL : call_alloc(a->call, a->found.len);
-    for (uint64_t run = 1; left != NULL && run < count; run *= 2) {
-        for (uint64_t first = 0; first + run < count; first += 2 * run) {
-            uint64_t end = first + 2 * run < count ? first + 2 * run : count;
-            uint64_t i = 0, j = first + run, to = first;
-
-            memcpy(left, all + first, run * sizeof *all);
-            while (i < run) {
-                if (!call_spend(a->call, 1 + left[i].member.len / STEP_SIZE)) {
-                    return;
-                }
-                all[to++] = j < end && by_score(&all[j], &left[i]) < 0 ? all[j++] : left[i++];
-            }
-        }
-    }
-}
-
 /* The slot that has this member, or the free one where it belongs. Without a member, a free one. */
 static struct slot *slot_of(const struct algebra *a, uint32_t hash, const struct kvs_slice *member)
 {
@@ -324,37 +294,55 @@ static void find_filtered(struct algebra *a)
 
 /* ---- results --------------------------------------------------------------------------------- */
 
+static void set_fill(struct collection *k, const struct scored *all, uint64_t count)
+{
+    struct pair *entries = call_alloc(k->call, count * sizeof *entries + 1);
+
+    if (entries != NULL) {
+        for (uint64_t i = 0; i < count; i++) {
+            entries[i] = (struct pair){all[i].member, {"", 0}};
+        }
+        entries_fill(k, NAMED, entries, count);
+        k->count = count;
+    }
+}
+
 static void store_found(const struct algebra *a)
 {
     struct call *c = a->call;
     struct collection k;
 
     collection_new(c, item_key(c, c->argv[1]), a->type, &k);
-    for (uint64_t i = 0; i < found_count(a) && !call_has_failed(c); i++) {
-        if (a->type == TYPE_ZSET) {
-            zset_add(&k, found_all(a)[i]);
-        } else {
-            entry_put(&k, NAMED, found_all(a)[i].member, kvs_slice("", 0));
-            k.count++;
-        }
-    }
+    (a->type == TYPE_ZSET ? zset_fill : set_fill)(&k, found_all(a), found_count(a));
     collection_save(&k);
 }
 
-static void reply_found(struct algebra *a)
+static void reply_set(const struct algebra *a)
 {
+    reply_head(a->call->out, AS_SET, found_count(a));
+    for (uint64_t i = 0; i < found_count(a) && !call_has_failed(a->call); i++) {
+        reply_bulk(a->call->out, found_all(a)[i].member);
+    }
+}
+
+static void reply_sorted(const struct algebra *a)
+{
+    uint64_t count = found_count(a);
+    struct sorted *all = call_alloc(a->call, count * sizeof *all + 1);
     struct out *o = a->call->out;
 
-    if (a->type == TYPE_ZSET) {
-        found_sort(a);
+    for (uint64_t i = 0; all != NULL && i < count; i++) {
+        all[i] = (struct sorted){score_ordinal(found_all(a)[i].score), &found_all(a)[i].member};
     }
-    reply_head(o, a->type == TYPE_ZSET ? AS_ARRAY : AS_SET,
-               found_count(a) * (a->with_scores ? elements_per_pair(o) : 1));
-    for (uint64_t i = 0; i < found_count(a) && !call_has_failed(a->call); i++) {
+    if (all == NULL || !names_sort(a->call, all, count)) {
+        return;
+    }
+    reply_array(o, count * (a->with_scores ? elements_per_pair(o) : 1));
+    for (uint64_t i = 0; i < count && !call_has_failed(a->call); i++) {
         if (a->with_scores) {
-            reply_scored(o, found_all(a)[i]);
+            reply_scored(o, *(const struct scored *)(const void *)all[i].name);
         } else {
-            reply_bulk(o, found_all(a)[i].member);
+            reply_bulk(o, *all[i].name);
         }
     }
 }
@@ -378,7 +366,7 @@ void cmd_algebra(struct call *c)
         store_found(&a);
     }
     if (result == REPLIED) {
-        reply_found(&a);
+        (a.type == TYPE_ZSET ? reply_sorted : reply_set)(&a);
     } else {
         reply_count(c->out, found_count(&a));
     }

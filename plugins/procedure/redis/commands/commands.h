@@ -85,7 +85,7 @@ double score_of(struct kvs_slice value);                       /* of a NAMED ent
 struct scored scored_of(struct kvs_slice name);                /* of an ORDERED entry */
 struct kvs_slice scored_name(struct call *c, struct scored m); /* the reverse, in the arena */
 uint64_t score_ordinal(double score);                          /* it sorts as the score does */
-void zset_add(struct collection *k, struct scored m);          /* it must not be a member yet */
+void zset_fill(struct collection *k, const struct scored *all, uint64_t count); /* a new one */
 void zset_remove(struct collection *k, struct scored m);
 /* Replies with a member and its score: as a pair in RESP3, otherwise as two elements. */
 void reply_scored(struct out *o, struct scored m);

@@ -3,9 +3,7 @@
  * Commands for keys of any type. */
 #include "commands.h"
 
-#define FLUSH_COUNT   2048u /* keys that FLUSHDB deletes at a time */
-#define ITEM_OVERHEAD 40u   /* bytes for an item besides its key and value */
-#define SAMPLES       64u
+#define FLUSH_COUNT 2048u /* keys that FLUSHDB deletes at a time */
 
 void cmd_exists(struct call *c)
 {
@@ -99,25 +97,14 @@ void cmd_object(struct call *c)
     }
 }
 
-/* An estimate, from the first entries of a spread collection. */
 static uint64_t memory_of(struct call *c, const struct value *v)
 {
-    uint64_t sampled = 0, count = 0;
     struct collection k;
-    struct walk w;
 
     if (v->type == TYPE_STRING || !collection_of(c, v, &k) || !k.is_spread) {
         return ITEM_OVERHEAD + v->item.key.len + v->item.value.len;
     }
-    for (enum space space = NAMED; space <= ORDERED; space++) {
-        uint64_t n = 0;
-
-        for (int more = walk_all(&w, &k, space, 0); more; more = ++n < SAMPLES && walk_next(&w)) {
-            sampled += ITEM_OVERHEAD + w.cursor.item.key.len + w.cursor.item.value.len;
-        }
-        count = n > count ? n : count;
-    }
-    return 2 * (ITEM_OVERHEAD + v->item.key.len) + (count == 0 ? 0 : sampled * k.count / count);
+    return 2 * (ITEM_OVERHEAD + v->item.key.len) + collection_memory(&k);
 }
 
 void cmd_memory(struct call *c)
@@ -172,24 +159,14 @@ void cmd_rename(struct call *c)
 static void copy_to(struct call *c, const struct value *from, struct kvs_slice key)
 {
     struct kvs_txn_item item = from->item;
-    struct collection k, copy;
-    struct walk w;
+    struct collection k;
 
     if (from->type == TYPE_STRING || !collection_of(c, from, &k) || !k.is_spread) {
         item.key = key;
         value_write(c, &item);
-        return;
+    } else {
+        collection_copy(&k, key);
     }
-    collection_new(c, key, k.type, &copy);
-    copy.count = k.count;
-    copy.expires_at_ms = k.expires_at_ms;
-    memcpy(copy.fields, k.fields, sizeof k.fields);
-    for (enum space space = NAMED; space <= ORDERED; space++) {
-        for (int more = walk_all(&w, &k, space, 0); more; more = walk_next(&w)) {
-            entry_put(&copy, space, w.name, w.value);
-        }
-    }
-    collection_save(&copy);
 }
 
 void cmd_copy(struct call *c)

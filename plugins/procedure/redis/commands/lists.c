@@ -10,8 +10,11 @@
 
 #define MIDDLE (UINT64_C(1) << 55)
 #define GAP    (UINT64_C(1) << 12)
+/* LREM writes a list again rather than dissolve more than a few, and such a part, of its blocks. */
+#define DISSOLVED_FEW  4u
+#define DISSOLVED_PART 16u
 
-enum { LOW, HIGH, IS_IRREGULAR }; /* the fields of the head; the first two also name the ends */
+#define IS_IRREGULAR 2 /* the field of the head behind the bounds, LOW and HIGH */
 
 static int list_open(struct call *c, uint32_t i, struct collection *ret)
 {
@@ -37,7 +40,7 @@ static void element_put(struct collection *k, uint64_t position, struct kvs_slic
     entry_put(k, ORDERED, name_of(position, room), element);
 }
 
-static int walk_inward(struct walk *w, struct collection *k, uint32_t end)
+static int walk_inward(struct walk *w, struct collection *k, enum end end)
 {
     char room[ORDINAL_SIZE_MAX];
 
@@ -56,29 +59,44 @@ static int walk_index(struct walk *w, struct collection *k, uint64_t index)
 
 /* ---- the ends -------------------------------------------------------------------------------- */
 
-static void push(struct collection *k, uint32_t end, struct kvs_slice element)
+static void push(struct packer *p, struct kvs_slice element)
 {
+    struct collection *k = p->to;
+    char room[ORDINAL_SIZE_MAX];
+
     if (k->count++ == 0) {
         k->fields[LOW] = k->fields[HIGH] = MIDDLE;
         k->fields[IS_IRREGULAR] = 0;
     } else {
-        k->fields[end] = end == HIGH ? k->fields[HIGH] + GAP : k->fields[LOW] - GAP;
+        k->fields[p->end] = p->end == HIGH ? k->fields[HIGH] + GAP : k->fields[LOW] - GAP;
     }
-    element_put(k, k->fields[end], element);
+    packer_add(p, name_of(k->fields[p->end], room), element);
 }
 
-/* Removes the element of a walk, which is at this end. */
-static void remove_outer(struct collection *k, uint32_t end, const struct walk *w)
+static void push_all(struct collection *k, enum end end, const struct kvs_slice *elements,
+                     uint32_t count)
 {
-    uint64_t step = k->fields[IS_IRREGULAR] ? 1 : GAP;
+    struct packer p;
+
+    packer_begin(&p, k, end);
+    for (uint32_t i = 0; i < count; i++) {
+        push(&p, elements[i]);
+    }
+    packer_end(&p);
+}
+
+/* Removes the element of a walk, which is at this end; see walk_drop. */
+static uint64_t remove_outer(struct collection *k, enum end end, struct walk *w, uint64_t most)
+{
+    uint64_t step = k->fields[IS_IRREGULAR] ? 1 : GAP, count = walk_drop(w, most);
 
     k->fields[end] = end == HIGH ? position_of(w) - step : position_of(w) + step;
-    k->count--;
-    entry_delete(k, ORDERED, w->name);
+    k->count -= count;
+    return count;
 }
 
 /* Replies with up to `count` elements, and returns their number. */
-static uint64_t pop(struct collection *k, uint32_t end, uint64_t count)
+static uint64_t pop(struct collection *k, enum end end, uint64_t count)
 {
     int takes_all = count >= k->count; /* then the cleaner deletes the entries */
     uint64_t n = 0;
@@ -88,7 +106,7 @@ static uint64_t pop(struct collection *k, uint32_t end, uint64_t count)
          more = ++n < count && walk_next(&w)) {
         reply_bulk(k->call->out, w.value);
         if (!takes_all) {
-            remove_outer(k, end, &w);
+            (void)remove_outer(k, end, &w, 1);
         }
     }
     if (takes_all) {
@@ -99,14 +117,14 @@ static uint64_t pop(struct collection *k, uint32_t end, uint64_t count)
     return n;
 }
 
-static void pop_one(struct collection *k, uint32_t end)
+static void pop_one(struct collection *k, enum end end)
 {
     if (pop(k, end, 1) == 0) {
         reply_null(k->call->out);
     }
 }
 
-static void pop_array(struct collection *k, uint32_t end, uint64_t count)
+static void pop_array(struct collection *k, enum end end, uint64_t count)
 {
     size_t at = k->call->out->buf->len;
 
@@ -115,16 +133,14 @@ static void pop_array(struct collection *k, uint32_t end, uint64_t count)
 
 void cmd_push(struct call *c)
 {
-    uint32_t end = call_has(c, FROM_END) ? HIGH : LOW;
+    enum end end = call_has(c, FROM_END) ? HIGH : LOW;
     struct collection k;
 
     if (!list_open(c, 1, &k)) {
         return;
     }
     if (k.exists || !call_has(c, ONLY_EXISTING)) {
-        for (uint32_t i = 2; i < c->argc; i++) {
-            push(&k, end, c->argv[i]);
-        }
+        push_all(&k, end, c->argv + 2, c->argc - 2);
         collection_save(&k);
     }
     reply_count(c->out, k.count);
@@ -132,7 +148,7 @@ void cmd_push(struct call *c)
 
 void cmd_pop(struct call *c)
 {
-    uint32_t end = call_has(c, FROM_END) ? HIGH : LOW;
+    enum end end = call_has(c, FROM_END) ? HIGH : LOW;
     struct collection k;
     int64_t count = 1;
 
@@ -176,13 +192,13 @@ void cmd_pop_any(struct call *c)
     }
 }
 
-static int arg_end(struct call *c, uint32_t i, uint32_t *ret)
+static int arg_end(struct call *c, uint32_t i, enum end *ret)
 {
     *ret = arg_is(c, i, "left") ? LOW : HIGH;
     return *ret == LOW || arg_is(c, i, "right") || refuse(c, SYNTAX_ERROR);
 }
 
-static void move(struct call *c, uint32_t from_end, uint32_t to_end)
+static void move(struct call *c, enum end from_end, enum end to_end)
 {
     struct pop p = {.keys = &c->argv[1], .key_count = 1, .count = 1};
     struct collection from, other, *to = &from;
@@ -206,8 +222,8 @@ static void move(struct call *c, uint32_t from_end, uint32_t to_end)
             return;
         }
     }
-    remove_outer(&from, from_end, &w);
-    push(to, to_end, w.value);
+    (void)remove_outer(&from, from_end, &w, 1);
+    push_all(to, to_end, &w.value, 1);
     collection_save(to);
     collection_save(&from);
     reply_bulk(c->out, w.value);
@@ -215,7 +231,7 @@ static void move(struct call *c, uint32_t from_end, uint32_t to_end)
 
 void cmd_lmove(struct call *c)
 {
-    uint32_t from_end, to_end;
+    enum end from_end, to_end;
 
     if (arg_end(c, 3, &from_end) && arg_end(c, 4, &to_end)) {
         move(c, from_end, to_end);
@@ -303,28 +319,46 @@ void cmd_lrange(struct call *c)
     reply_head_at(c->out, at, AS_ARRAY, n);
 }
 
-static void remove_some(struct collection *k, uint32_t end, uint64_t count)
+static void remove_some(struct collection *k, enum end end, uint64_t count)
 {
     struct walk w;
 
-    for (int more = count > 0 && walk_inward(&w, k, end); more;
-         more = --count > 0 && walk_next(&w)) {
-        remove_outer(k, end, &w);
+    for (int more = count > 0 && walk_inward(&w, k, end); more; more = count > 0 && walk_next(&w)) {
+        count -= remove_outer(k, end, &w, count);
     }
 }
 
-/* Replaces a list with some of its elements. */
-static void keep_some(struct collection *k, uint64_t first, uint64_t count)
+/* The elements with one value between two positions. */
+struct matches {
+    struct kvs_slice value;
+    uint64_t count, bounds[2];
+    uint64_t outer; /* so many of them follow each other at the end where the search began */
+};
+
+static int is_match(const struct matches *m, const struct walk *w)
+{
+    return m->count > 0 && kvs_slice_eq(w->value, m->value) && position_of(w) >= m->bounds[LOW] &&
+           position_of(w) <= m->bounds[HIGH];
+}
+
+/* Replaces a list with `count` of its elements, from an index on. */
+static void keep_some(struct collection *k, uint64_t first, uint64_t count,
+                      const struct matches *without)
 {
     struct collection kept;
+    struct packer p;
     struct walk w;
 
     collection_new(k->call, k->key, TYPE_LIST, &kept);
     kept.expires_at_ms = k->expires_at_ms;
+    packer_begin(&p, &kept, HIGH);
     for (int more = count > 0 && walk_index(&w, k, first); more;
          more = kept.count < count && walk_next(&w)) {
-        push(&kept, HIGH, w.value);
+        if (!is_match(without, &w)) {
+            push(&p, w.value);
+        }
     }
+    packer_end(&p);
     collection_save(&kept);
 }
 
@@ -336,8 +370,8 @@ void cmd_ltrim(struct call *c)
     if (!range_open(c, &k, &first, &count)) {
         return;
     }
-    if (count < k.count - count) { /* that takes fewer writes */
-        keep_some(&k, first, count);
+    if (count < items_for(&k, k.count - count)) { /* that takes fewer writes */
+        keep_some(&k, first, count, &(struct matches){0});
     } else if (k.exists) {
         remove_some(&k, HIGH, k.count - first - count);
         remove_some(&k, LOW, first);
@@ -348,43 +382,71 @@ void cmd_ltrim(struct call *c)
 
 /* ---- elements by value ----------------------------------------------------------------------- */
 
+/* A limit of 0 is none. */
+static struct matches matches_find(struct collection *k, enum end end, struct kvs_slice value,
+                                   uint64_t limit)
+{
+    struct matches m = {.value = value};
+    uint64_t seen = 0;
+    struct walk w;
+
+    for (int more = walk_inward(&w, k, end); more; more = walk_next(&w), seen++) {
+        if (kvs_slice_eq(w.value, value)) {
+            m.bounds[end] = m.count == 0 ? position_of(&w) : m.bounds[end];
+            m.bounds[end == LOW ? HIGH : LOW] = position_of(&w);
+            m.outer += m.count == seen;
+            if (++m.count == limit) {
+                break;
+            }
+        }
+    }
+    return m;
+}
+
+static void matches_remove(struct collection *k, enum end end, const struct matches *m)
+{
+    uint64_t left = m->count - m->outer;
+    char room[ORDINAL_SIZE_MAX];
+    struct walk w;
+
+    remove_some(k, end, m->outer);
+    for (int more = left > 0 && walk_from(&w, k, name_of(m->bounds[end], room),
+                                          end == HIGH ? KVS_WALK_BACKWARD : 0);
+         more; more = left > 0 && walk_next(&w)) {
+        if (is_match(m, &w)) {
+            entry_delete(k, ORDERED, w.name);
+            k->fields[IS_IRREGULAR] = 1;
+            k->count--;
+            left--;
+        }
+    }
+    collection_save(k);
+}
+
 void cmd_lrem(struct call *c)
 {
-    uint64_t removed = 0, limit;
     struct collection k;
-    int is_outer = 1;
-    struct walk w;
+    struct matches m;
     int64_t count;
-    uint32_t end;
+    enum end end;
 
     if (!arg_integer(c, 2, &count) || !list_open(c, 1, &k)) {
         return;
     }
     end = count < 0 ? HIGH : LOW;
-    limit = count < 0 ? 0 - (uint64_t)count : (uint64_t)count;
-    for (int more = walk_inward(&w, &k, end); more; more = walk_next(&w)) {
-        if (!kvs_slice_eq(w.value, c->argv[3])) {
-            is_outer = 0;
-            continue;
-        }
-        if (is_outer) {
-            remove_outer(&k, end, &w);
-        } else {
-            entry_delete(&k, ORDERED, w.name);
-            k.fields[IS_IRREGULAR] = 1;
-            k.count--;
-        }
-        if (++removed == limit) {
-            break;
-        }
+    m = matches_find(&k, end, c->argv[3], count < 0 ? 0 - (uint64_t)count : (uint64_t)count);
+    if (k.blocks.entries[ORDERED] > k.count / 2 &&
+        m.count - m.outer > DISSOLVED_FEW + k.blocks.count[ORDERED] / DISSOLVED_PART) {
+        keep_some(&k, 0, k.count - m.count, &m);
+    } else {
+        matches_remove(&k, end, &m);
     }
-    collection_save(&k);
-    reply_count(c->out, removed);
+    reply_count(c->out, m.count);
 }
 
 /* Inserts next to the element of a walk, on the side of `end`. Without a gap there, the elements up
  * to the next gap move on by one place. */
-static void insert(struct collection *k, const struct walk *pivot, uint32_t end,
+static void insert(struct collection *k, const struct walk *pivot, enum end end,
                    struct kvs_slice element)
 {
     uint64_t at = position_of(pivot);
@@ -405,12 +467,12 @@ static void insert(struct collection *k, const struct walk *pivot, uint32_t end,
         element = w.value;
         at = next;
     }
-    push(k, end, element);
+    push_all(k, end, &element, 1);
 }
 
 void cmd_linsert(struct call *c)
 {
-    uint32_t end = arg_is(c, 2, "before") ? LOW : HIGH;
+    enum end end = arg_is(c, 2, "before") ? LOW : HIGH;
     struct collection k;
     struct walk w;
 

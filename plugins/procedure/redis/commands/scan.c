@@ -131,12 +131,12 @@ void cmd_scan_members(struct call *c)
         return;
     }
     more = k.is_spread ? walk_hashed(&w, &k, s.cursor) : walk_all(&w, &k, NAMED, 0);
-    for (; more && (!k.is_spread || s.count > 0 || w.hash == last); more = walk_next(&w)) {
+    for (; more && (!k.is_spread || s.count > 0 || walk_hash(&w) == last); more = walk_next(&w)) {
         count += is_wanted(c, &s, w.name) ? reply_entry(c, &s, type, &w) : 0;
-        last = w.hash;
+        last = walk_hash(&w);
         s.count--;
     }
-    reply_page(c, at, count, more ? w.hash : 0);
+    reply_page(c, at, count, more ? walk_hash(&w) : 0);
 }
 
 /* ---- the positions of SCAN ------------------------------------------------------------------- */

@@ -92,21 +92,16 @@ int stream_get(struct collection *k, struct id id, struct kvs_slice *ret_fields)
     return entry_get(k, ORDERED, id_name(id, room), ret_fields);
 }
 
-static int is_entry(const struct walk *w)
-{
-    return w->name.len > 0 && (unsigned char)w->name.ptr[0] <= ORDINAL_SIZE_MAX;
-}
-
 int stream_from(struct walk *w, struct collection *k, struct id id, uint32_t how)
 {
     char room[ID_NAME_SIZE];
 
-    return walk_from(w, k, id_name(id, room), how) && is_entry(w);
+    return walk_from(w, k, id_name(id, room), how) && is_ordinal(w->name);
 }
 
 int stream_next(struct walk *w)
 {
-    return walk_next(w) && is_entry(w);
+    return walk_next(w) && is_ordinal(w->name);
 }
 
 struct id stream_first(struct collection *k)
@@ -184,6 +179,7 @@ static int trim_parse(struct call *c, uint32_t *i, struct trim *t)
 static uint64_t excess_of(struct collection *k, const struct trim *t)
 {
     uint64_t count = 0, limit = t->limit == 0 ? UINT64_MAX : (uint64_t)t->limit;
+    char room[ID_NAME_SIZE];
     struct walk w;
 
     if (t->by == TRIM_LENGTH && k->count > (uint64_t)t->len) {
@@ -192,7 +188,7 @@ static uint64_t excess_of(struct collection *k, const struct trim *t)
     for (int more = t->by == TRIM_ID && stream_from(&w, k, ID_MIN, 0);
          more && count < limit && id_compare(id_named(w.name), t->least) < 0;
          more = stream_next(&w)) {
-        count++;
+        count += 1 + walk_leap(&w, id_name(t->least, room));
     }
     return count < limit ? count : limit;
 }
@@ -218,17 +214,31 @@ static uint64_t whole_blocks(struct collection *k, uint64_t count)
 /* Replaces a stream by a copy of its groups and newest entries. The cleaner deletes the rest. */
 static void keep_only(struct collection *k, uint64_t kept)
 {
+    uint32_t how = kept == 0 ? KVS_WALK_AFTER : 0;
+    struct id first = ID_MAX;
+    char room[ID_NAME_SIZE];
     struct collection copy;
+    struct packer p;
     struct walk w;
+    int more;
 
     collection_save(k);
     collection_new(k->call, k->key, TYPE_STREAM, &copy);
     copy.expires_at_ms = k->expires_at_ms;
     memcpy(copy.fields, k->fields, sizeof k->fields);
-    for (int more = walk_all(&w, k, ORDERED, KVS_WALK_BACKWARD);
-         more && (copy.count < kept || !is_entry(&w)); more = walk_next(&w)) {
+    for (more = kept > 0 && stream_from(&w, k, ID_MAX, KVS_WALK_BACKWARD); more;
+         more = --kept > 0 && stream_next(&w)) {
+        first = id_named(w.name);
+    }
+    packer_begin(&p, &copy, HIGH);
+    for (more = walk_from(&w, k, id_name(first, room), how); more && is_ordinal(w.name);
+         more = walk_next(&w)) {
+        copy.count++;
+        packer_add(&p, w.name, w.value);
+    }
+    packer_end(&p);
+    for (; more; more = walk_next(&w)) {
         entry_put(&copy, ORDERED, w.name, w.value);
-        copy.count += (uint64_t)is_entry(&w);
     }
     *k = copy;
 }
@@ -236,17 +246,16 @@ static void keep_only(struct collection *k, uint64_t kept)
 static uint64_t trim(struct collection *k, const struct trim *t)
 {
     uint64_t count = t->is_approximate ? whole_blocks(k, excess_of(k, t)) : excess_of(k, t);
-    uint64_t kept = k->count - count;
+    uint64_t kept = k->count - count, items = items_for(k, count);
     struct walk w;
 
-    if (COPY_PART * kept < count && COPY_PART * (kept + groups_size(k)) < count) {
+    if (COPY_PART * kept < items && COPY_PART * (kept + groups_size(k)) < items) {
         keep_only(k, kept);
         return count;
     }
-    for (int more = count > 0 && walk_all(&w, k, ORDERED, 0); more && k->count > kept;
-         more = walk_next(&w)) {
-        entry_delete(k, ORDERED, w.name);
-        k->count--;
+    for (int more = count > 0 && walk_all(&w, k, ORDERED, 0); more;
+         more = k->count > kept && walk_next(&w)) {
+        k->count -= walk_drop(&w, k->count - kept);
     }
     return count;
 }
@@ -312,16 +321,19 @@ static void entry_add(struct collection *k, struct id id, uint32_t first_field)
     struct call *c = k->call;
     char name[ID_NAME_SIZE];
     struct kvs_buf fields;
+    struct packer p;
 
     buf_init(&fields, c->request->db);
     for (uint32_t i = first_field; i < c->argc; i++) {
         kvs_buf_sized(&fields, c->argv[i]);
     }
+    k->count++;
     if (call_check(c, fields.failed ? KVS_ENOMEM : 0)) {
-        entry_put(k, ORDERED, id_name(id, name), kvs_buf_slice(&fields));
+        packer_begin(&p, k, HIGH);
+        packer_add(&p, id_name(id, name), kvs_buf_slice(&fields));
+        packer_end(&p);
     }
     kvs_buf_fini(&fields);
-    k->count++;
     k->fields[ADDED]++;
     field_id_set(k, LAST, id);
 }
@@ -362,12 +374,39 @@ void cmd_xadd(struct call *c)
     }
 }
 
+/* Finds the entries that XDEL names, sorted and each once. Returns their number. */
+static uint64_t doomed_find(struct collection *k, struct sorted **ret)
+{
+    struct call *c = k->call;
+    struct kvs_slice *names = call_alloc(c, c->argc * sizeof *names), value;
+    uint64_t count = 0, different = 0;
+    char room[ID_NAME_SIZE];
+    struct id id;
+
+    *ret = call_alloc(c, c->argc * sizeof **ret);
+    if (names == NULL || *ret == NULL) {
+        return 0;
+    }
+    for (uint32_t i = 2; i < c->argc && call_spend(c, 1); i++) {
+        if (id_parse(c->argv[i], 0, &id) && stream_get(k, id, &value)) {
+            names[i] = call_copy(c, id_name(id, room));
+            (*ret)[count++] = (struct sorted){id.ms, &names[i]};
+        }
+    }
+    count = names_sort(c, *ret, count) ? count : 0;
+    for (uint64_t i = 0; i < count; i++) {
+        if (i == 0 || !kvs_slice_eq(*(*ret)[i].name, *(*ret)[different - 1].name)) {
+            (*ret)[different++] = (*ret)[i];
+        }
+    }
+    return different;
+}
+
 void cmd_xdel(struct call *c)
 {
-    char room[ID_NAME_SIZE];
-    struct kvs_slice value;
+    struct sorted *doomed;
     struct collection k;
-    uint64_t before;
+    uint64_t count;
     struct id id;
 
     if (!stream_open(c, 1, &k)) {
@@ -378,17 +417,16 @@ void cmd_xdel(struct call *c)
             return;
         }
     }
-    before = k.count;
-    for (uint32_t i = 2; i < c->argc; i++) {
-        if (id_parse(c->argv[i], 0, &id) && stream_get(&k, id, &value)) {
-            entry_delete(&k, ORDERED, id_name(id, room));
-            k.count--;
-            field_id_set(&k, DELETED,
-                         id_compare(id, field_id(&k, DELETED)) > 0 ? id : field_id(&k, DELETED));
-        }
+    count = doomed_find(&k, &doomed);
+    if (count > 0) {
+        id = id_named(*doomed[count - 1].name);
+        field_id_set(&k, DELETED,
+                     id_compare(id, field_id(&k, DELETED)) > 0 ? id : field_id(&k, DELETED));
+        entries_delete(&k, doomed, count);
+        k.count -= count;
+        collection_save(&k);
     }
-    collection_save(&k);
-    reply_count(c->out, before - k.count);
+    reply_count(c->out, count);
 }
 
 static int setid_option(struct call *c, uint32_t i, struct id last, int64_t *added,

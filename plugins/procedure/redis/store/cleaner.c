@@ -53,7 +53,7 @@ uint64_t cleaner_note(struct database *db, const struct kvs_txn_item *item)
         return 0;
     }
     note(db->cleaner, k.id);
-    return 1 + TYPES[k.type].entries_per_member * k.count;
+    return 1 + collection_items(&k);
 }
 
 /* A head that cannot be read may have a newer format, so its entries are kept. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * The two forms of entries, for collection.c and walk.c; see store.h.
+ * The two forms of entries; see store.h. Spread ones may also share an item; see blocks.h.
  *
  *   packed   varint 2 * length of the name + space; name; sized value
  *   spread   key: ENTRY_PREFIX, id, 'n' and five bytes of hash or 'o', name; value
@@ -36,13 +36,6 @@ static inline int packed_read(struct kvs_reader *r, struct packed_entry *ret)
     ret->name = kvs_read_bytes(r, first / 2);
     ret->value = kvs_read_sized(r);
     return !r->failed;
-}
-
-static inline void space_write(struct kvs_writer *w, const struct collection *k, enum space space)
-{
-    kvs_write_bytes(w, ENTRY_PREFIX, PREFIX_SIZE);
-    kvs_write_bytes(w, k->id, ID_SIZE);
-    kvs_write_u8(w, space == NAMED ? 'n' : 'o');
 }
 
 /* Writes the lowest 7 * count bits of a number, the highest first, in bytes of 128 and above. */
