@@ -2,7 +2,8 @@
  *
  * Streams and their consumer groups.
  *
- *   streams.c    entries: XADD, XRANGE, XREAD, trimming
+ *   streams.c    entries: XADD, XRANGE, trimming
+ *   xread.c      XREAD
  *   groups.c     the records of groups; XGROUP
  *   consumers.c  XREADGROUP, XACK, XPENDING, XCLAIM, XAUTOCLAIM
  *   xinfo.c      XINFO
@@ -45,10 +46,11 @@ static inline struct id field_id(const struct collection *k, uint32_t field)
     return (struct id){k->fields[field], k->fields[field + 1]};
 }
 
-/* ---- streams.c ------------------------------------------------------------------------------- */
+/* ---- streams.c, xread.c ---------------------------------------------------------------------- */
 
 struct kvs_slice id_name(struct id id, char room[ID_NAME_SIZE]);
 struct id id_named(struct kvs_slice name);
+struct kvs_slice id_text(struct id id, char text[ID_TEXT_SIZE]);
 /* Without a sequence number, the id gets this one. */
 int id_parse(struct kvs_slice text, uint64_t sequence, struct id *ret);
 /* Moves to the next id or, if step is -1, to the previous one. Returns 0 if there is none. */

@@ -18,6 +18,14 @@
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
+static void header_write(struct kvs_buf *to, const struct block *b, struct kvs_slice ends)
+{
+    kvs_buf_u8(to, (uint8_t)(ends.len / END_SIZE));
+    kvs_buf_sized(to, b->prefix);
+    kvs_buf_sized(to, b->pattern);
+    kvs_buf_append(to, ends.ptr, ends.len);
+}
+
 static struct kvs_slice prefix_of(struct kvs_slice first, struct kvs_slice last)
 {
     size_t len = 0;
@@ -60,10 +68,8 @@ int block_write(struct kvs_buf *to, enum type type, const struct pair entries[BL
         }
     }
     prefix = shares ? prefix_of(entries[0].name, entries[BLOCK_COUNT - 1].name) : prefix;
-    kvs_buf_u8(to, BLOCK_COUNT);
-    kvs_buf_sized(to, prefix);
-    kvs_buf_sized(to, pattern);
-    kvs_buf_append(to, ends, sizeof ends);
+    header_write(to, &(struct block){.prefix = prefix, .pattern = pattern},
+                 kvs_slice(ends, sizeof ends));
     begin = to->len;
     for (uint32_t i = 0; i < BLOCK_COUNT; i++) {
         struct pair e = entries[i];
@@ -109,10 +115,7 @@ void block_write_without(struct kvs_buf *to, const struct block *b, uint64_t gon
             kvs_put_u16(ends + count++ * END_SIZE, (uint16_t)size);
         }
     }
-    kvs_buf_u8(to, (uint8_t)count);
-    kvs_buf_sized(to, b->prefix);
-    kvs_buf_sized(to, b->pattern);
-    kvs_buf_append(to, ends, count * END_SIZE);
+    header_write(to, b, kvs_slice(ends, count * END_SIZE));
     for (uint32_t first = b->first, i = first; i <= b->end; i++) {
         if (i == b->end || (gone & bit_of(i)) != 0) {
             size_t begin = offset_of(b, first), end = offset_of(b, i);
@@ -121,6 +124,31 @@ void block_write_without(struct kvs_buf *to, const struct block *b, uint64_t gon
             first = i + 1;
         }
     }
+}
+
+/* An entry as it is stored. */
+static struct pair stored_at(const struct block *b, uint32_t index)
+{
+    struct kvs_reader r = kvs_read_begin(bytes_at(b, index));
+    struct kvs_slice key = kvs_read_sized(&r);
+
+    return (struct pair){key, r.rest};
+}
+
+void block_write_with(struct kvs_buf *to, const struct block *b, uint32_t index,
+                      struct kvs_slice value)
+{
+    size_t end = offset_of(b, index + 1), old_len = stored_at(b, index).value.len;
+    char ends[BLOCK_COUNT * END_SIZE];
+
+    for (uint32_t i = 0; i < b->count; i++) {
+        kvs_put_u16(ends + i * END_SIZE,
+                    (uint16_t)(offset_of(b, i + 1) + (i < index ? 0 : value.len - old_len)));
+    }
+    header_write(to, b, kvs_slice(ends, b->count * END_SIZE));
+    kvs_buf_append(to, b->entries.ptr, end - old_len);
+    kvs_buf_append(to, value.ptr, value.len);
+    kvs_buf_append(to, b->entries.ptr + end, b->entries.len - end);
 }
 
 /* ---- reading --------------------------------------------------------------------------------- */
@@ -138,15 +166,6 @@ int block_read(struct kvs_slice bytes, struct block *ret)
     return !r.failed && ret->count > 0 && ret->count <= BLOCK_COUNT &&
            ret->prefix.len <= SHORT_KEY_SIZE &&
            kvs_get_u16(ret->ends + (ret->count - 1) * END_SIZE) == r.rest.len;
-}
-
-/* An entry as it is stored. */
-static struct pair stored_at(const struct block *b, uint32_t index)
-{
-    struct kvs_reader r = kvs_read_begin(bytes_at(b, index));
-    struct kvs_slice key = kvs_read_sized(&r);
-
-    return (struct pair){key, r.rest};
 }
 
 struct kvs_slice block_key(const struct block *b, uint32_t index, char room[SHORT_KEY_SIZE])

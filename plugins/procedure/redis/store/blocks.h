@@ -40,6 +40,9 @@ static inline void space_write(struct kvs_writer *w, const struct collection *k,
 int block_write(struct kvs_buf *to, enum type type, const struct pair entries[BLOCK_COUNT]);
 /* Appends a copy of a block without what is cut off, and without the entries whose bits are set. */
 void block_write_without(struct kvs_buf *to, const struct block *b, uint64_t gone);
+/* Appends a copy of a block without a pattern, in which one entry has another value. */
+void block_write_with(struct kvs_buf *to, const struct block *b, uint32_t index,
+                      struct kvs_slice value);
 /* Returns 0 if it is damaged. */
 int block_read(struct kvs_slice bytes, struct block *ret);
 struct kvs_slice block_key(const struct block *b, uint32_t index, char room[SHORT_KEY_SIZE]);

@@ -7,7 +7,7 @@
  * its high end. */
 #include "blocks.h"
 
-#define REWRITE_SIZE_MAX 4096u /* a larger block of a stream is dissolved by a delete */
+#define REWRITE_SIZE_MAX 4096u /* a larger block is dissolved instead of being written again */
 
 struct kvs_slice spread_key(const struct collection *k, enum space space, enum holder holder,
                             struct kvs_slice key, char room[ENTRY_KEY_SIZE])
@@ -206,6 +206,28 @@ static void rewrite(struct collection *k, const struct block *b, uint64_t gone)
     kvs_buf_fini(&bytes);
 }
 
+/* Gives an element of a list another value. Returns 0 if its block would be too large. */
+static int replace(struct collection *k, const struct block *b, uint32_t index,
+                   struct kvs_slice value)
+{
+    char room[ENTRY_KEY_SIZE], last[SHORT_KEY_SIZE];
+    struct kvs_buf bytes;
+    int fits;
+
+    if (k->type != TYPE_LIST || b->entries.len + value.len > REWRITE_SIZE_MAX) {
+        return 0;
+    }
+    buf_init(&bytes, k->call->request->db);
+    block_write_with(&bytes, b, index, value);
+    fits = !bytes.failed && bytes.len <= k->call->txn->value_size_max;
+    if (fits) {
+        part_put(k->call, spread_key(k, ORDERED, BLOCK, last_key(b, last), room),
+                 kvs_buf_slice(&bytes));
+    }
+    kvs_buf_fini(&bytes);
+    return fits;
+}
+
 void spread_put(struct collection *k, enum space space, struct kvs_slice key,
                 struct kvs_slice value)
 {
@@ -213,6 +235,9 @@ void spread_put(struct collection *k, enum space space, struct kvs_slice key,
     uint32_t index;
     enum place place = place_of(k, space, key, &b, &index);
 
+    if (place == AT && replace(k, &b, index, value)) {
+        return;
+    }
     if (place != OUTSIDE) {
         dissolve(k, space, &b, place == AT ? bit_of(index) : 0);
     }
