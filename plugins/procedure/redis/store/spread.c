@@ -78,6 +78,7 @@ static int block_seek(const struct collection *k, enum space space, struct kvs_s
     struct kvs_txn_cursor at;
     struct kvs_slice from;
 
+    key.len = key.ptr == NULL ? 0 : key.len;
     /* The records of groups lie behind all entries of their stream, and are always loose. */
     if (k->blocks.count[space] == 0 || (k->type == TYPE_STREAM && key.len > 0 && !is_ordinal(key) &&
                                         (how & KVS_WALK_BACKWARD) == 0)) {
