@@ -37,7 +37,7 @@ struct id id_named(struct kvs_slice name)
     return id;
 }
 
-static struct kvs_slice id_text(struct id id, char text[ID_TEXT_SIZE])
+struct kvs_slice id_text(struct id id, char text[ID_TEXT_SIZE])
 {
     return kvs_slice(
         text, (size_t)snprintf(text, ID_TEXT_SIZE, "%" PRIu64 "-%" PRIu64, id.ms, id.sequence));
@@ -92,21 +92,16 @@ int stream_get(struct collection *k, struct id id, struct kvs_slice *ret_fields)
     return entry_get(k, ORDERED, id_name(id, room), ret_fields);
 }
 
-static int is_entry(const struct walk *w)
-{
-    return w->name.len > 0 && (unsigned char)w->name.ptr[0] <= ORDINAL_SIZE_MAX;
-}
-
 int stream_from(struct walk *w, struct collection *k, struct id id, uint32_t how)
 {
     char room[ID_NAME_SIZE];
 
-    return walk_from(w, k, id_name(id, room), how) && is_entry(w);
+    return walk_from(w, k, id_name(id, room), how) && is_ordinal(w->name);
 }
 
 int stream_next(struct walk *w)
 {
-    return walk_next(w) && is_entry(w);
+    return walk_next(w) && is_ordinal(w->name);
 }
 
 struct id stream_first(struct collection *k)
@@ -184,6 +179,7 @@ static int trim_parse(struct call *c, uint32_t *i, struct trim *t)
 static uint64_t excess_of(struct collection *k, const struct trim *t)
 {
     uint64_t count = 0, limit = t->limit == 0 ? UINT64_MAX : (uint64_t)t->limit;
+    char room[ID_NAME_SIZE];
     struct walk w;
 
     if (t->by == TRIM_LENGTH && k->count > (uint64_t)t->len) {
@@ -192,7 +188,7 @@ static uint64_t excess_of(struct collection *k, const struct trim *t)
     for (int more = t->by == TRIM_ID && stream_from(&w, k, ID_MIN, 0);
          more && count < limit && id_compare(id_named(w.name), t->least) < 0;
          more = stream_next(&w)) {
-        count++;
+        count += 1 + walk_leap(&w, id_name(t->least, room));
     }
     return count < limit ? count : limit;
 }
@@ -218,17 +214,31 @@ static uint64_t whole_blocks(struct collection *k, uint64_t count)
 /* Replaces a stream by a copy of its groups and newest entries. The cleaner deletes the rest. */
 static void keep_only(struct collection *k, uint64_t kept)
 {
+    uint32_t how = kept == 0 ? KVS_WALK_AFTER : 0;
+    struct id first = ID_MAX;
+    char room[ID_NAME_SIZE];
     struct collection copy;
+    struct packer p;
     struct walk w;
+    int more;
 
     collection_save(k);
     collection_new(k->call, k->key, TYPE_STREAM, &copy);
     copy.expires_at_ms = k->expires_at_ms;
     memcpy(copy.fields, k->fields, sizeof k->fields);
-    for (int more = walk_all(&w, k, ORDERED, KVS_WALK_BACKWARD);
-         more && (copy.count < kept || !is_entry(&w)); more = walk_next(&w)) {
+    for (more = kept > 0 && stream_from(&w, k, ID_MAX, KVS_WALK_BACKWARD); more;
+         more = --kept > 0 && stream_next(&w)) {
+        first = id_named(w.name);
+    }
+    packer_begin(&p, &copy, HIGH);
+    for (more = walk_from(&w, k, id_name(first, room), how); more && is_ordinal(w.name);
+         more = walk_next(&w)) {
+        copy.count++;
+        packer_add(&p, w.name, w.value);
+    }
+    packer_end(&p);
+    for (; more; more = walk_next(&w)) {
         entry_put(&copy, ORDERED, w.name, w.value);
-        copy.count += (uint64_t)is_entry(&w);
     }
     *k = copy;
 }
@@ -236,17 +246,16 @@ static void keep_only(struct collection *k, uint64_t kept)
 static uint64_t trim(struct collection *k, const struct trim *t)
 {
     uint64_t count = t->is_approximate ? whole_blocks(k, excess_of(k, t)) : excess_of(k, t);
-    uint64_t kept = k->count - count;
+    uint64_t kept = k->count - count, items = items_for(k, count);
     struct walk w;
 
-    if (COPY_PART * kept < count && COPY_PART * (kept + groups_size(k)) < count) {
+    if (COPY_PART * kept < items && COPY_PART * (kept + groups_size(k)) < items) {
         keep_only(k, kept);
         return count;
     }
-    for (int more = count > 0 && walk_all(&w, k, ORDERED, 0); more && k->count > kept;
-         more = walk_next(&w)) {
-        entry_delete(k, ORDERED, w.name);
-        k->count--;
+    for (int more = count > 0 && walk_all(&w, k, ORDERED, 0); more;
+         more = k->count > kept && walk_next(&w)) {
+        k->count -= walk_drop(&w, k->count - kept);
     }
     return count;
 }
@@ -312,16 +321,19 @@ static void entry_add(struct collection *k, struct id id, uint32_t first_field)
     struct call *c = k->call;
     char name[ID_NAME_SIZE];
     struct kvs_buf fields;
+    struct packer p;
 
     buf_init(&fields, c->request->db);
     for (uint32_t i = first_field; i < c->argc; i++) {
         kvs_buf_sized(&fields, c->argv[i]);
     }
+    k->count++;
     if (call_check(c, fields.failed ? KVS_ENOMEM : 0)) {
-        entry_put(k, ORDERED, id_name(id, name), kvs_buf_slice(&fields));
+        packer_begin(&p, k, HIGH);
+        packer_add(&p, id_name(id, name), kvs_buf_slice(&fields));
+        packer_end(&p);
     }
     kvs_buf_fini(&fields);
-    k->count++;
     k->fields[ADDED]++;
     field_id_set(k, LAST, id);
 }
@@ -362,12 +374,39 @@ void cmd_xadd(struct call *c)
     }
 }
 
+/* Finds the entries that XDEL names, sorted and each once. Returns their number. */
+static uint64_t doomed_find(struct collection *k, struct sorted **ret)
+{
+    struct call *c = k->call;
+    struct kvs_slice *names = call_alloc(c, c->argc * sizeof *names), value;
+    uint64_t count = 0, different = 0;
+    char room[ID_NAME_SIZE];
+    struct id id;
+
+    *ret = call_alloc(c, c->argc * sizeof **ret);
+    if (names == NULL || *ret == NULL) {
+        return 0;
+    }
+    for (uint32_t i = 2; i < c->argc && call_spend(c, 1); i++) {
+        if (id_parse(c->argv[i], 0, &id) && stream_get(k, id, &value)) {
+            names[i] = call_copy(c, id_name(id, room));
+            (*ret)[count++] = (struct sorted){id.ms, &names[i]};
+        }
+    }
+    count = names_sort(c, *ret, count) ? count : 0;
+    for (uint64_t i = 0; i < count; i++) {
+        if (i == 0 || !kvs_slice_eq(*(*ret)[i].name, *(*ret)[different - 1].name)) {
+            (*ret)[different++] = (*ret)[i];
+        }
+    }
+    return different;
+}
+
 void cmd_xdel(struct call *c)
 {
-    char room[ID_NAME_SIZE];
-    struct kvs_slice value;
+    struct sorted *doomed;
     struct collection k;
-    uint64_t before;
+    uint64_t count;
     struct id id;
 
     if (!stream_open(c, 1, &k)) {
@@ -378,17 +417,16 @@ void cmd_xdel(struct call *c)
             return;
         }
     }
-    before = k.count;
-    for (uint32_t i = 2; i < c->argc; i++) {
-        if (id_parse(c->argv[i], 0, &id) && stream_get(&k, id, &value)) {
-            entry_delete(&k, ORDERED, id_name(id, room));
-            k.count--;
-            field_id_set(&k, DELETED,
-                         id_compare(id, field_id(&k, DELETED)) > 0 ? id : field_id(&k, DELETED));
-        }
+    count = doomed_find(&k, &doomed);
+    if (count > 0) {
+        id = id_named(*doomed[count - 1].name);
+        field_id_set(&k, DELETED,
+                     id_compare(id, field_id(&k, DELETED)) > 0 ? id : field_id(&k, DELETED));
+        entries_delete(&k, doomed, count);
+        k.count -= count;
+        collection_save(&k);
     }
-    collection_save(&k);
-    reply_count(c->out, before - k.count);
+    reply_count(c->out, count);
 }
 
 static int setid_option(struct call *c, uint32_t i, struct id last, int64_t *added,
@@ -523,147 +561,5 @@ void cmd_xrange(struct call *c)
         reply_entries(&k, end, start, KVS_WALK_BACKWARD, (uint64_t)count);
     } else {
         reply_entries(&k, start, end, 0, (uint64_t)count);
-    }
-}
-
-static int arg_block(struct call *c, uint32_t i, uint64_t *ret_ms)
-{
-    int64_t ms;
-
-    if (!integer_parse(c->argv[i], &ms)) {
-        return refuse(c, "ERR timeout is not an integer or out of range");
-    }
-    if (ms < 0 || ms > INT64_MAX - (int64_t)c->txn->now_ms) {
-        return refuse(c, ms < 0 ? "ERR timeout is negative" : "ERR timeout is out of range");
-    }
-    *ret_ms = (uint64_t)ms;
-    return 1;
-}
-
-int reading_parse(struct call *c, struct reading *ret)
-{
-    int has_group = call_is(c, CMD_xreadgroup), is_valid = 1;
-    uint32_t i = 1;
-
-    *ret = (struct reading){0};
-    for (; is_valid && i + 1 < c->argc && !arg_is(c, i, "streams"); i++) {
-        if (arg_is(c, i, "count")) {
-            is_valid = arg_integer(c, ++i, &ret->pop.count);
-        } else if (arg_is(c, i, "block")) {
-            is_valid = arg_block(c, ++i, &ret->pop.timeout_ms);
-            ret->may_block = 1;
-        } else if (has_group && arg_is(c, i, "group") && i + 2 < c->argc) {
-            ret->group = c->argv[++i];
-            ret->consumer = c->argv[++i];
-        } else if (has_group && arg_is(c, i, "noack")) {
-            ret->needs_no_ack = 1;
-        } else {
-            return refuse(c, SYNTAX_ERROR);
-        }
-    }
-    if (!is_valid || i + 1 >= c->argc) {
-        return is_valid && refuse(c, SYNTAX_ERROR);
-    }
-    ret->first_key = i + 1;
-    ret->pop.keys = &c->argv[i + 1];
-    ret->pop.key_count = (c->argc - i - 1) / 2;
-    ret->pop.count = ret->pop.count < 0 ? 0 : ret->pop.count;
-    if ((c->argc - i - 1) % 2 != 0) {
-        reply_error(c->out,
-                    "ERR Unbalanced '%s' list of streams: for each stream key an ID or '%c' must "
-                    "be specified.",
-                    c->command->name, has_group ? '>' : '$');
-        return 0;
-    }
-    return !has_group || ret->group.ptr != NULL ||
-           refuse(c, "ERR Missing GROUP option for XREADGROUP");
-}
-
-void reply_stream_key(struct out *o, struct kvs_slice key)
-{
-    if (o->protocol == 2) {
-        reply_array(o, 2);
-    }
-    reply_bulk(o, key);
-}
-
-void reply_streams_at(struct out *o, size_t at, uint64_t count)
-{
-    reply_head_at(o, at, o->protocol == 2 ? AS_ARRAY : AS_MAP, count);
-}
-
-/* A reader that is already blocked goes on waiting if its key has got another type. */
-static int reader_open(struct call *c, uint32_t i, struct collection *ret)
-{
-    int is_blocked = c->request->kind == FRAME_PIPELINE && c->request->context.len > 0;
-    struct value v;
-
-    if (is_blocked && value_find(c, c->argv[i], &v) && v.type != TYPE_STREAM) {
-        collection_new(c, v.item.key, TYPE_STREAM, ret);
-        return 1;
-    }
-    return stream_open(c, i, ret);
-}
-
-/* Replaces the ids in argv by numbers, so that $ means the same when the command is tried again. */
-static int ids_resolve(struct call *c, uint32_t key_count, struct kvs_slice *argv)
-{
-    for (uint32_t i = c->argc - key_count; i < c->argc; i++) {
-        char *text = call_alloc(c, ID_TEXT_SIZE);
-        struct collection k;
-        struct walk w;
-        struct id id;
-
-        if (text == NULL || !reader_open(c, i - key_count, &k)) {
-            return 0;
-        }
-        id = field_id(&k, LAST);
-        if (arg_is(c, i, "+") && stream_from(&w, &k, ID_MAX, KVS_WALK_BACKWARD)) {
-            id = id_named(w.name);
-            (void)id_step(&id, -1);
-        } else if (!arg_is(c, i, "+") && !arg_is(c, i, "$") && !arg_id(c, i, &id)) {
-            return 0;
-        }
-        argv[i] = id_text(id, text);
-    }
-    return 1;
-}
-
-/* Replies with the key at i and its entries behind an id, if there are any. */
-static int reply_news(struct call *c, uint32_t i, struct kvs_slice after, uint64_t count)
-{
-    struct collection k;
-    struct walk w;
-    struct id id;
-
-    if (!reader_open(c, i, &k) || !id_parse(after, 0, &id) || !id_step(&id, 1) ||
-        !stream_from(&w, &k, id, 0)) {
-        return 0;
-    }
-    reply_stream_key(c->out, c->argv[i]);
-    reply_entries(&k, id, ID_MAX, 0, count);
-    return 1;
-}
-
-void cmd_xread(struct call *c)
-{
-    struct kvs_slice *argv = call_alloc(c, c->argc * sizeof *argv);
-    size_t at = c->out->buf->len;
-    uint64_t count = 0;
-    struct reading r;
-
-    if (argv == NULL || !reading_parse(c, &r) ||
-        !ids_resolve(c, r.pop.key_count, memcpy(argv, c->argv, c->argc * sizeof *argv))) {
-        return;
-    }
-    for (uint32_t i = r.first_key; i + r.pop.key_count < c->argc; i++) {
-        count += (uint64_t)reply_news(c, i, argv[i + r.pop.key_count], (uint64_t)r.pop.count);
-    }
-    if (count > 0) {
-        reply_streams_at(c->out, at, count);
-    } else if (r.may_block) {
-        block_on(c, &r.pop, TYPE_STREAM, argv);
-    } else {
-        reply_null_array(c->out);
     }
 }
