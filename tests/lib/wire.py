@@ -118,15 +118,15 @@ class Connection:
         return data
 
     def chunks(self):
-        body = b""
+        parts = []
         while True:
             while b"\r\n" not in self.rest:
                 check(self.more(), f"{self.asked}: the size of a chunk is missing")
             size, self.rest = self.rest.split(b"\r\n", 1)
             data = self.take(int(size, 16) + 2)
             if size == b"0":
-                return body
-            body += data[:-2]
+                return b"".join(parts)
+            parts.append(data[:-2])
 
     def answer(self, head=False):
         """The next response, or None if the server closed the connection before it."""

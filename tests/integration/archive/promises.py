@@ -230,7 +230,26 @@ def redis():
     server.stop()
 
 
-for case in (definitions, brief_definitions, lost_files, stopped, cloned, put_back, redis):
+def large_unit():
+    """Its changes take two pages, in two files. If the archive ends between them, nothing of it is restored."""
+    if not os.path.exists(sys.argv[2] + "/lib/kvs/plugins/procedure-redis.so"):
+        return
+    archive = Folder("unit")
+    server, model = with_orders(archive)
+    restart(server, (*server.sets, "plugins.procedure.redis={scripts: {timeout: 1m}}"))
+    server.archived("orders")
+    script = "EVAL \"for i = 1, 60 do redis.call('set', 'blob' .. i, string.rep(string.rep('x', 1000), 1000)) end return 60\" 0"
+    check(server.ask("POST", "/v1/tables/orders/procedures/redis/run", script).body == b":60\r\n", "the script has failed")
+    server.archived("orders")
+    server.restores(archive, "orders", None, server.items("orders"))
+    restart(server, NO_ARCHIVE)
+    for name in (archive.files("tables/orders.*/changes/*")[-1], *archive.files("clusters/*")):
+        os.unlink(os.path.join(archive.where, name))
+    server.restores(archive, "orders", None, model.items)
+    server.stop()
+
+
+for case in (definitions, brief_definitions, lost_files, stopped, cloned, put_back, redis, large_unit):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 print("the archive keeps its promises")
