@@ -72,7 +72,8 @@ void item_parts(const struct item *it, struct item_parts *ret, char room[KVS_KEY
 {
     const char *p = behind_name(it);
 
-    memset(ret, 0, sizeof *ret);
+    /* A memset of the whole would be half of the cost of this function. */
+    ret->partition_key = ret->indexes = ret->content_type = kvs_slice(NULL, 0);
     ret->key = name_key(item_name(it), it->partition_key_len, room);
     if (it->partition_key_len > 0) {
         ret->partition_key = kvs_slice(p - it->partition_key_len, it->partition_key_len);
