@@ -16,7 +16,10 @@
 #include "obs/panic.h"
 #include "sched/sched.h"
 
-#define SPARE_TIMERS 256u /* stopped timers kept for reuse, per loop */
+#define SPARE_TIMERS  256u    /* stopped timers kept for reuse, per loop */
+#define WAKE_DELAY_NS 250000u /* after this time, wake-ups no longer wait for the end of a round */
+
+KVS_STATIC_ASSERT(KVS__LOOP_MAX <= 64, "loop.to_wake has a bit for each");
 
 struct task_list {
     struct kvs_task *first, **tail;
@@ -25,20 +28,23 @@ struct task_list {
 struct loop {
     uv_loop_t uv;
     uv_poll_t wake;
-    int wake_fd; /* an eventfd */
     uv_prepare_t before_wait;
     uv_idle_t go_on;  /* active while there are tasks: the loop polls without waiting */
     uv_timer_t pulse; /* wakes an idle loop regularly, for the watchdog */
     pthread_t thread;
     uint32_t index;
     int stopping;
-    _Atomic(struct kvs_task *) mailbox; /* newest first */
-    atomic_int waiting;                 /* the loop waits, so a post must wake it */
     struct task_list deferred, after;
+    uint64_t to_wake;  /* bit i: this loop has posted to loop i, and has not woken it yet */
+    uint64_t wakes_ns; /* when that is due */
     struct kvs_timer *spare;
     uint32_t spare_count;
     uint64_t round_ns; /* start of the first callback of this round; 0: none yet */
     _Atomic uint64_t turned_ns;
+    /* What other threads use has a cache line of its own. */
+    _Alignas(64) _Atomic(struct kvs_task *) mailbox; /* newest first */
+    atomic_int waiting;                              /* the loop waits, and nobody has woken it */
+    int wake_fd;                                     /* an eventfd */
 };
 
 struct kvs_timer {
@@ -129,11 +135,31 @@ static void list_run_first(struct task_list *list)
     task->run(task);
 }
 
+static void loop_wake(struct loop *l)
+{
+    static const uint64_t ONE = 1;
+
+    if (atomic_load(&l->waiting) && atomic_load(&l->mailbox) != NULL &&
+        atomic_exchange(&l->waiting, 0)) {
+        (void)!write(l->wake_fd, &ONE, sizeof ONE);
+    }
+}
+
+static void others_wake(struct loop *l)
+{
+    for (; l->to_wake != 0; l->to_wake &= l->to_wake - 1) {
+        loop_wake(loops[__builtin_ctzll(l->to_wake)]);
+    }
+}
+
 /* Called after every task, timer and watch. */
 static void callback_returned(struct loop *l)
 {
     while (l->after.first != NULL) {
         list_run_first(&l->after);
+    }
+    if (l->to_wake != 0 && uv_hrtime() >= l->wakes_ns) {
+        others_wake(l);
     }
 }
 
@@ -185,16 +211,19 @@ static void on_before_wait(uv_prepare_t *handle)
     struct loop *l = handle->data;
 
     mailbox_run(l);
+    others_wake(l); /* so that they work while this loop writes to its sockets */
     while (l->deferred.first != NULL) {
         list_run_first(&l->deferred);
         callback_returned(l);
     }
+    others_wake(l);
     round_ends(l);
     /* First announce the wait, then check the mailbox again. A post does the same in reverse: it
      * pushes, then checks whether the loop waits. All four operations are sequentially consistent,
      * so at least one side sees the other. */
     atomic_store(&l->waiting, 1);
     if (atomic_load(&l->mailbox) != NULL) {
+        atomic_store_explicit(&l->waiting, 0, memory_order_relaxed);
         (void)uv_idle_start(&l->go_on, on_go_on);
     } else {
         (void)uv_idle_stop(&l->go_on);
@@ -208,9 +237,8 @@ static void on_pulse(uv_timer_t *handle)
 
 void kvs__loop_post(uint32_t loop, struct kvs_task *task)
 {
-    static const uint64_t ONE = 1;
+    struct loop *l, *from = here;
     struct kvs_task *head;
-    struct loop *l;
 
     KVS__ASSERT(loop < loop_n);
     l = loops[loop];
@@ -218,8 +246,11 @@ void kvs__loop_post(uint32_t loop, struct kvs_task *task)
     do {
         task->next = head;
     } while (!atomic_compare_exchange_weak(&l->mailbox, &head, task));
-    if (head == NULL && atomic_load(&l->waiting)) {
-        (void)!write(l->wake_fd, &ONE, sizeof ONE);
+    if (from == NULL) {
+        loop_wake(l);
+    } else if (from != l) {
+        from->wakes_ns = from->to_wake == 0 ? uv_hrtime() + WAKE_DELAY_NS : from->wakes_ns;
+        from->to_wake |= UINT64_C(1) << loop;
     }
 }
 
@@ -469,11 +500,12 @@ static void *loop_main(void *arg)
 
 static struct loop *loop_new(uint32_t index)
 {
-    struct loop *l = calloc(1, sizeof *l);
+    struct loop *l = aligned_alloc(_Alignof(struct loop), sizeof *l);
 
     if (l == NULL) {
         return NULL;
     }
+    memset(l, 0, sizeof *l);
     l->index = index;
     l->deferred.tail = &l->deferred.first;
     l->after.tail = &l->after.first;

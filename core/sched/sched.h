@@ -4,9 +4,12 @@
  *
  * A loop is libuv on its own thread plus a mailbox: a lock-free stack to which many threads push. A
  * round is one iteration of a loop: it handles the events that have occurred, then takes the whole
- * stack and runs its tasks in order, then runs the deferred tasks, and waits for the next events. A
- * push wakes the loop only if it is waiting, so pushing to a busy loop needs no system call. A
- * uv_async_t would be slower if both threads share a processor.
+ * stack and runs its tasks in order, then runs the deferred tasks, and waits for the next events.
+ *
+ * Waking a loop costs more than most tasks, so only a loop that is waiting is woken. Other threads
+ * do that at once, but a loop does it at the end of its round, once for all that it has posted. The
+ * push itself is never delayed: a task must not be overtaken by one that another thread posts
+ * later. A uv_async_t would be slower if both threads share a processor.
  *
  * A queue is a thread that runs blocking work in order and posts the results back to a loop.
  *

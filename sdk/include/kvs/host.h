@@ -215,8 +215,8 @@ struct kvs_host {
 
     /* The index of the loop that the calling thread runs, or KVS_LOOP_NONE. */
     uint32_t (*loop_current)(void *ctx);
-    /* Runs the task on the given loop soon. Tasks from the same thread run in order.
-     * Thread-safe. */
+    /* Runs the task on the given loop soon; if a loop posts it, perhaps only when its own round
+     * ends. Tasks from the same thread run in order. Thread-safe. */
     void (*post)(void *ctx, uint32_t loop, struct kvs_task *task);
     /* Runs the task on the calling thread's loop at the end of the current round, before it waits
      * for events again. This is useful to combine everything that happened in a round into one
