@@ -19,16 +19,35 @@ struct dispatch {
     int is_complete;
 };
 
+/* The requests of a loop that were dispatched, and those delivered for the last time. */
+struct tally {
+    _Alignas(64) _Atomic uint64_t begun;
+    _Atomic uint64_t ended;
+};
+
 static _Thread_local struct dispatch dispatching;
-static _Atomic int64_t in_flight; /* dispatched, and not yet delivered for the last time */
+static struct tally tallies[KVS__LOOP_MAX];
 
 static void deliver(struct kvs_request *req);
 
+static struct tally *tally_of(const struct kvs_request *req)
+{
+    return &tallies[req->loop % KVS__LOOP_MAX];
+}
+
+/* The ends are read first, so that a request cannot escape by starting another on a loop that has
+ * been counted already. */
 uint64_t kvs__requests_in_flight(void)
 {
-    int64_t n = atomic_load_explicit(&in_flight, memory_order_relaxed);
+    uint64_t begun = 0, ended = 0;
 
-    return n < 0 ? 0 : (uint64_t)n;
+    for (uint32_t i = 0; i < KVS__LOOP_MAX; i++) {
+        ended += atomic_load_explicit(&tallies[i].ended, memory_order_acquire);
+    }
+    for (uint32_t i = 0; i < KVS__LOOP_MAX; i++) {
+        begun += atomic_load_explicit(&tallies[i].begun, memory_order_relaxed);
+    }
+    return begun < ended ? 0 : begun - ended;
 }
 
 /* Reads the header KVS-Route, with which a client forbids forwarding to another server. Any value
@@ -58,7 +77,7 @@ static void handle(const struct kvs_host *host, struct kvs_request *req)
 
     KVS__ASSERT(r != NULL && (req->flags & KVS__REQUEST_DISPATCHED) == 0);
     req->flags |= KVS__REQUEST_DISPATCHED;
-    (void)atomic_fetch_add_explicit(&in_flight, 1, memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&tally_of(req)->begun, 1, memory_order_relaxed);
     /* Routing has already checked the access. Check it again, so that a faulty transport cannot
      * call the methods for peers. */
     if (r->method->access == KVS_ACCESS_PEER && req->access != KVS_ACCESS_PEER) {
@@ -107,7 +126,7 @@ static void deliver(struct kvs_request *req)
 
     kvs_on_cancel(req, NULL, NULL);
     if (next == NULL) {
-        (void)atomic_fetch_sub_explicit(&in_flight, 1, memory_order_relaxed);
+        (void)atomic_fetch_add_explicit(&tally_of(req)->ended, 1, memory_order_release);
     }
     if (KVS_LIKELY(!is_stopped) || (failed && next == NULL)) {
         req->done(req);

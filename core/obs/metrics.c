@@ -14,8 +14,9 @@
 #include "obs/log.h"
 #include "obs/metrics.h"
 
-#define BUCKETS    20u
-#define CELL_WORDS 24u /* count, sum, BUCKETS: rounded up to whole cache lines */
+#define BUCKETS      20u
+#define CELL_WORDS   24u /* count, sum, BUCKETS: rounded up to whole cache lines */
+#define SHARED_CELLS 4u  /* for threads that are no loops; they come first */
 
 KVS_STATIC_ASSERT(BUCKETS <= KVS_BUCKET_MAX, "method_stats returns all buckets");
 
@@ -32,23 +33,37 @@ struct cell {
 struct kvs_metric_ref {
     struct kvs_metric_ref *next;
     const struct kvs_metric *def;
-    struct cell cells[KVS__METRIC_SLOTS];
-    char labels[];
+    char *labels; /* after the cells */
+    uint32_t cell_count;
+    struct cell cells[];
 };
 
 /* Series with the same name are neighbours. */
 static struct kvs_metric_ref *series; /* guarded by: series_lock */
 static pthread_mutex_t series_lock = PTHREAD_MUTEX_INITIALIZER;
+static uint32_t loop_count; /* guarded by: series_lock */
 static atomic_uint next_slot;
 static _Thread_local uint32_t slot_plus_one;
 
-static uint32_t slot(void)
+void kvs__metrics_loops_set(uint32_t count)
+{
+    (void)pthread_mutex_lock(&series_lock);
+    loop_count = count;
+    (void)pthread_mutex_unlock(&series_lock);
+}
+
+void kvs__metrics_loop_enter(uint32_t loop)
+{
+    slot_plus_one = SHARED_CELLS + loop + 1;
+}
+
+static struct cell *cell_of(struct kvs_metric_ref *ref)
 {
     if (KVS_UNLIKELY(slot_plus_one == 0)) {
         slot_plus_one =
-            atomic_fetch_add_explicit(&next_slot, 1, memory_order_relaxed) % KVS__METRIC_SLOTS + 1;
+            atomic_fetch_add_explicit(&next_slot, 1, memory_order_relaxed) % SHARED_CELLS + 1;
     }
-    return slot_plus_one - 1;
+    return &ref->cells[slot_plus_one <= ref->cell_count ? slot_plus_one - 1 : 0];
 }
 
 static inline uint64_t bucket_limit(const struct kvs_metric *def, uint32_t i)
@@ -76,6 +91,7 @@ struct kvs_metric_ref *kvs__metric(const struct kvs_metric *def, const char *lab
     size_t size = sizeof *ref + strlen(labels) / 64 * 64 + 64; /* with the NUL */
 
     (void)pthread_mutex_lock(&series_lock);
+    size += (SHARED_CELLS + loop_count) * sizeof(struct cell);
     ref = series;
     while (ref != NULL && (ref->def != def || strcmp(ref->labels, labels) != 0)) {
         ref = ref->next;
@@ -85,6 +101,8 @@ struct kvs_metric_ref *kvs__metric(const struct kvs_metric *def, const char *lab
 
         memset(ref, 0, size);
         ref->def = def;
+        ref->cell_count = SHARED_CELLS + loop_count;
+        ref->labels = (char *)&ref->cells[ref->cell_count];
         memcpy(ref->labels, labels, strlen(labels) + 1);
         ref->next = *at;
         *at = ref;
@@ -95,7 +113,7 @@ struct kvs_metric_ref *kvs__metric(const struct kvs_metric *def, const char *lab
 
 static void word_add(struct kvs_metric_ref *ref, uint32_t word, int64_t delta)
 {
-    (void)atomic_fetch_add_explicit(&ref->cells[slot()].word[word], delta, memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&cell_of(ref)->word[word], delta, memory_order_relaxed);
 }
 
 void kvs__metric_add(struct kvs_metric_ref *ref, int64_t delta)
@@ -133,7 +151,7 @@ static int64_t sum_word(const struct kvs_metric_ref *ref, uint32_t word)
 {
     int64_t sum = 0;
 
-    for (uint32_t i = 0; i < KVS__METRIC_SLOTS; i++) {
+    for (uint32_t i = 0; i < ref->cell_count; i++) {
         sum += atomic_load_explicit(&ref->cells[i].word[word], memory_order_relaxed);
     }
     return sum;

@@ -2,8 +2,8 @@
  *
  * Metrics in Prometheus text format 0.0.4.
  *
- * A series has one cell per thread slot, each on its own cache lines, so threads rarely wait for
- * each other when they add. Histograms have fixed buckets: 1 us to 60 s for durations (observed in
+ * A series has a cell for each event loop and a few for all other threads, each on its own cache
+ * lines, so loops never wait for each other when they add. Histograms have fixed buckets: 1 us to 60 s for durations (observed in
  * ns) and 64 B to 64 MiB for sizes. */
 #ifndef KVS_CORE_METRICS_H
 #define KVS_CORE_METRICS_H
@@ -11,7 +11,10 @@
 #include "kvs/host.h"
 #include "kvs/support.h"
 
-#define KVS__METRIC_SLOTS 16u /* threads with cells of their own; further threads share them */
+/* Series that are created from now on get cells for this many loops. Main thread. */
+void kvs__metrics_loops_set(uint32_t count);
+/* The calling thread runs this loop. */
+void kvs__metrics_loop_enter(uint32_t loop);
 
 /* Creates a series, or returns the existing one with the same definition and labels. Returns NULL
  * if out of memory, which the functions below accept. */

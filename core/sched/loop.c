@@ -484,6 +484,7 @@ static void *loop_main(void *arg)
     struct loop *l = arg;
 
     here = l;
+    kvs__metrics_loop_enter(l->index);
     while (!l->stopping) {
         (void)uv_run(&l->uv, UV_RUN_ONCE);
     }
@@ -535,6 +536,7 @@ int kvs__loops_start(uint32_t count, struct kvs_error *err)
         "kvs_loop_round_seconds", HISTOGRAM, "seconds", "Duration of a round of an event loop.",
         "New requests can wait this long: rounds above 0.01 s delay them noticeably.");
 
+    kvs__metrics_loops_set(count);
     round_seconds = kvs__metric(&ROUND, "");
     KVS__ASSERT(loop_n == 0 && count > 0 && count <= KVS__LOOP_MAX);
     for (uint32_t i = 0; i < count; i++) {

@@ -30,6 +30,7 @@
 #include "../lengths.h"
 #include "../names.h"
 #include "../tls_files.h"
+#include "../total.h"
 #include "kvs/support.h"
 #include "kvs/transport.h"
 
@@ -268,6 +269,7 @@ struct hub {
     uint32_t round_due, in_round;
     uint32_t started, stopped;
     uint32_t open_count; /* for the shutdown: number of connections from clients still open */
+    uint64_t held;       /* its share of grpc->held */
     struct kvs_timer *sweep;
     char *scratch; /* SCRATCH_SIZE bytes, for reading and writing */
     struct binding bindings[BINDING_MAX];
@@ -279,7 +281,7 @@ struct grpc {
     const struct grpc_conf *conf;
     _Atomic uint32_t draining;
     _Atomic uint32_t link_count; /* on all loops */
-    _Atomic uint64_t held;       /* bytes of requests in memory, over all links */
+    _Atomic uint64_t held;       /* bytes of requests in memory, over all links; see total.h */
     uint32_t hub_count;
     struct hub *hubs[HUB_MAX];
     _Atomic uint32_t endpoint_count; /* other threads read it in grpc_endpoint */

@@ -176,7 +176,7 @@ void stream_closed(struct stream *st)
 void stream_hold(struct stream *st, size_t size)
 {
     st->link->held += size - st->held;
-    (void)atomic_fetch_add_explicit(&st->hub->grpc->held, size - st->held, memory_order_relaxed);
+    total_add(&st->hub->grpc->held, &st->hub->held, size - st->held);
     st->held = size;
 }
 

@@ -113,15 +113,12 @@ void body_take(struct exchange *x, const char *data, size_t n)
     if (x->state == EXCHANGE_BODY) {
         memcpy(x->body + x->body_len, data, n);
         x->body_len += n;
-        (void)atomic_fetch_add_explicit(&x->server->rest->bodies, n, memory_order_relaxed);
+        total_add(&x->server->rest->bodies, &x->server->bodies, n);
     }
 }
 
 void body_drop(struct exchange *x)
 {
-    if (x->body_len > 0) { /* otherwise leave the total alone, because all loops share it */
-        (void)atomic_fetch_sub_explicit(&x->server->rest->bodies, x->body_len,
-                                        memory_order_relaxed);
-        x->body_len = 0;
-    }
+    total_add(&x->server->rest->bodies, &x->server->bodies, 0 - (uint64_t)x->body_len);
+    x->body_len = 0;
 }

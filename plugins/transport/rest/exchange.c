@@ -549,7 +549,7 @@ void exchange_completed(void *arg, struct MHD_Connection *mhd, void **con_cls,
         exchange_settle(x);
         return;
     }
-    (void)atomic_fetch_sub_explicit(&x->server->rest->unsent, x->unsent, memory_order_relaxed);
+    total_add(&x->server->rest->unsent, &x->server->unsent, 0 - x->unsent);
     x->connection->look = LOOK_NONE;
     park_note(x->connection, x);
     exchange_put(x, PLACE_GONE);

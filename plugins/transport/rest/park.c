@@ -188,7 +188,7 @@ static void end(struct parked *p, int is_whole)
         host->watch_stop(host->ctx, p->watch);
     }
     release(p, is_whole);
-    (void)atomic_fetch_sub_explicit(&x->server->rest->unsent, x->unsent, memory_order_relaxed);
+    total_add(&x->server->rest->unsent, &x->server->unsent, 0 - x->unsent);
     LIST_REMOVE(p, others);
     parked_free(p);
     x->parked = NULL;

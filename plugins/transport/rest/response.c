@@ -168,11 +168,8 @@ static void maybe_gzip(struct exchange *x)
 
 void response_count(struct exchange *x)
 {
-    /* May be negative; the unsigned sum is still correct. */
-    uint64_t more = x->req.response.body.len - x->unsent;
-
-    (void)atomic_fetch_add_explicit(&x->server->rest->unsent, more, memory_order_relaxed);
-    x->unsent += more;
+    total_add(&x->server->rest->unsent, &x->server->unsent, x->req.response.body.len - x->unsent);
+    x->unsent = x->req.response.body.len;
 }
 
 /* Copies the next bytes of a response in pieces for libmicrohttpd. */

@@ -32,6 +32,7 @@
 #include "../listen.h"
 #include "../names.h"
 #include "../tls_files.h"
+#include "../total.h"
 #include "kvs/support.h"
 #include "kvs/transport.h"
 #include "library.h"
@@ -96,10 +97,11 @@ struct server {
     int stand_in;         /* a socket that replaces parked ones in libmicrohttpd */
     struct kvs_task kick; /* runs the daemon at the end of this round or in the next one */
     uint32_t kicked;
-    uint32_t in_place; /* number of requests that wait in place, at most IN_PLACE_MAX */
-    uint32_t progress; /* this run of the daemon did more than check waiting requests */
-    uint64_t now_ns;   /* when this run of the daemon began */
-    uint32_t settling; /* number of runs until resumed connections are watched again */
+    uint32_t in_place;       /* number of requests that wait in place, at most IN_PLACE_MAX */
+    uint32_t progress;       /* this run of the daemon did more than check waiting requests */
+    uint64_t now_ns;         /* when this run of the daemon began */
+    uint32_t settling;       /* number of runs until resumed connections are watched again */
+    uint64_t bodies, unsent; /* its shares of those in struct rest; see total.h */
     uint32_t spare_count, loop, address;
     const char *front;  /* method for all requests, such as "dashboard.front"; or NULL */
     uint32_t secure;    /* with TLS */
