@@ -15,6 +15,17 @@ bench_packages() {
         "${missing[@]}" >/dev/null
 }
 
+# Debian 12 has no Valkey: installs it from conda-forge to build/valkey, where the benchmarks look for it, unless REDIS
+# names a program. Without micromamba, they use Debian's Redis.
+bench_valkey() {
+    local dir=$PWD/build/valkey
+    if [ -z "${REDIS:-}" ] && [ ! -x "$dir/bin/valkey-server" ] && command -v micromamba >/dev/null; then
+        say "fetching Valkey"
+        micromamba create -y -p "$dir" -c conda-forge valkey-server >/dev/null ||
+            say "Valkey could not be installed: comparing with Redis"
+    fi
+}
+
 # etcd 3.5 is in the next release of Debian: downloads it from the same mirror to build/etcd, unless ETCD names a
 # program.
 bench_etcd() {
@@ -43,8 +54,8 @@ bench_publish() {
 bench_versus() {
     local table=build/bench-$1.md script
     build_release --target sdk/all core/all plugins/all load load_client load_etcd mhd_bare disk_and_wire
-    printf '| what | kvs | instructions | compared with | instructions | ratio | goal |\n' >"$table"
-    printf '|---|---|---|---|---|---|---|\n' >>"$table"
+    printf '| what | kvs | instructions | compared with | instructions | ratio |\n' >"$table"
+    printf '|---|---|---|---|---|---|\n' >>"$table"
     for script in "${@:2}"; do
         say "bench: $script"
         BUILD=$PWD/build DURATION=${DURATION:-1} bash "tests/bench/run_$script.sh" >>"$table"
@@ -59,6 +70,7 @@ verb_bench() {
     local script scripts=() all=0 table=build/bench.md
     install_for_tests
     bench_packages
+    bench_valkey
     bench_etcd
     [[ ! $* =~ ^(|speed)$ ]] || bench_versus speed speed replicas
     [[ ! $* =~ ^(|redis)$ ]] || bench_versus redis redis
@@ -74,7 +86,7 @@ verb_bench() {
         scripts+=("$script")
         [ "$script" != cluster ] || scripts+=(failover catchup)
     done
-    printf '| what | kvs | compared with | ratio | goal |\n|---|---|---|---|---|\n' >"$table"
+    printf '| what | kvs | compared with | ratio |\n|---|---|---|---|\n' >"$table"
     for script in "${scripts[@]}"; do
         say "bench: $script"
         BUILD=$PWD/build bash "tests/bench/run_$script.sh" | tee "build/bench-$script.out"

@@ -6,7 +6,8 @@
 work=$(mktemp -d "${KVS_BENCH_DIR:-/var/tmp}/kvs-bench.XXXXXX")
 # shellcheck source=tests/bench/measure.sh
 . "$(dirname "${BASH_SOURCE[0]}")/measure.sh"
-: "${REDIS:=redis-server}" # or valkey-server
+[ ! -x "$BUILD/valkey/bin/valkey-server" ] || : "${REDIS:=$BUILD/valkey/bin/valkey-server}" # see `packaging/dev bench`
+: "${REDIS:=redis-server}"
 : "${ETCD:=etcd}"
 redis=$("$REDIS" --version | sed 's/ server v=\([^ ]*\).*/ \1/') # "Redis 7.0.15"
 pids=()
@@ -56,14 +57,14 @@ stop() {
     pids=("${left[@]}")
 }
 
-# start_kvsd DIR [--set ..]: sets kvs_pid and kvs_port. Uses one event loop by default.
+# start_kvsd DIR [--set ..]: sets kvs_pid and kvs_port.
 start_kvsd() {
     local dir=$work/$1 url
     shift
     mkdir -p "$dir"
     rm -f "$dir/endpoints.json"
-    "${wrap[@]}" "$BUILD/bin/kvsd" -c etc/standalone.yaml --set "node.data_dir=$dir" --set node.threads=1 \
-        --set plugins.transport.rest.listen=127.0.0.1:0 "$@" >"$dir.log" 2>&1 &
+    "${wrap[@]}" "$BUILD/bin/kvsd" -c etc/standalone.yaml --set "node.data_dir=$dir" \
+        --set plugins.transport.rest.listen=127.0.0.1:0 ${wrap:+"${while_counted[@]}"} "$@" >"$dir.log" 2>&1 &
     kvs_pid=$!
     pids+=("$kvs_pid")
     wait_for 60 "$kvs_pid" "$dir.log" test -s "$dir/endpoints.json"

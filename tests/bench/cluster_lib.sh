@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash disable=SC2034,SC2154
 #
-# Shared by the benchmarks of a cluster: starts servers on loopback with tests/lib/cluster.sh (one event loop each,
-# no snapshots) and three members of etcd, and chooses the servers that the load generator uses.
+# Shared by the benchmarks of a cluster: starts servers on loopback with tests/lib/cluster.sh (no snapshots) and
+# three members of etcd, and chooses the servers that the load generator uses.
 
 : "${BUILD:=$PWD/build}"
 source_dir=$(dirname "${BASH_SOURCE[0]}")/../.. build_dir=$BUILD
@@ -11,8 +11,8 @@ export TMPDIR=${KVS_BENCH_DIR:-/var/tmp} KVS_NET=plain
 . "$source_dir/tests/lib/cluster.sh"
 # shellcheck source=tests/bench/measure.sh
 . "$source_dir/tests/bench/measure.sh"
-metadata_set=(--set node.threads=1)
-storage_set=(--set node.threads=1 --set plugins.persistence.wal.snapshot_interval=24h)
+metadata_set=()
+storage_set=(--set plugins.persistence.wal.snapshot_interval=24h)
 
 # cluster_begin [rest|grpc]: three metadata and three storage servers, which replicate with this transport
 cluster_begin() {

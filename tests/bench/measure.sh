@@ -2,7 +2,7 @@
 # shellcheck shell=bash disable=SC2154
 #
 # Shared by the benchmarks: runs the load generator, computes medians, prints table rows. The caller sets $work. A
-# benchmark prints rows "| what | kvs | compared with | ratio | goal |" on stdout and progress on stderr.
+# benchmark prints rows "| what | kvs | compared with | ratio |" on stdout and progress on stderr.
 
 : "${BUILD:=build}"
 : "${RUNS:=5}"    # number of runs; the median is reported
@@ -29,7 +29,7 @@ run_library() { load=$BUILD/tests/load_client run_load "$@"; }
 # run_redis NAME TEST REQUESTS [redis-benchmark options]: runs redis-benchmark once, with 64 connections by default, and
 # keeps the result in the same form; without TEST, the options end with a command
 run_redis() {
-    redis-benchmark -p "$redis_port" -c 64 -d 100 -r 100000 -n "$3" ${2:+-t "$2"} --csv "${@:4}" 2>/dev/null |
+    redis-benchmark -h 127.0.0.1 -p "$redis_port" -c 64 -d 100 -r 100000 -n "$3" ${2:+-t "$2"} --csv "${@:4}" 2>/dev/null |
         tail -n 1 | tr -d '"' |
         awk -F, '{ printf "%.0f %.0f %.0f 0 %.0f 0 0 0\n", $2, $5 * 1000, $7 * 1000, $8 * 1000 }' \
             >>"$work/$1.runs"
@@ -53,7 +53,31 @@ used_ns() { # PID..: processor time so far
     for pid in "$@"; do cat /proc/"$pid"/task/*/schedstat; done | awk '{ n += $1 } END { printf "%.0f\n", n }'
 }
 rss_kib() { awk '/^VmRSS/ { print $2 }' "/proc/$1/status"; }
-row() { printf '| %s | %s | %s | %s | %s |\n' "$@"; }
+row() { printf '| %s | %s | %s | %s |\n' "$@"; }
+
+# ---- processor time
+
+sleeps() { cat /proc/"$1"/task/*/status | awk '/^voluntary_ctxt_switches/ { n += $2 } END { print n }'; }
+
+# cost NAME PID REQUESTS COMMAND..: keeps the nanoseconds that the server needs for each request of the command, kernel
+# included, and how often its threads go to sleep for a thousand of them
+cost() {
+    local name=$1 server=$2 requests=$3 ns slept
+    shift 3
+    ns=$(used_ns "$server") slept=$(sleeps "$server")
+    "$@"
+    echo $((($(used_ns "$server") - ns) / requests)) $((($(sleeps "$server") - slept) * 1000 / requests)) \
+        >>"$work/$name.cost.runs"
+}
+
+# costs WHAT NAME OTHER: a row like those of `versus`, with two of these
+costs() {
+    local name cells=()
+    for name in "$2" "$3"; do
+        cells+=("$(ratio "$(of "$name.cost" 1)" 1000) us, $(ratio "$(of "$name.cost" 2)" 1000) sleeps")
+    done
+    printf '| processor time of a %s | %s | | %s | | %s |\n' "$1" "${cells[@]}" "$(over "$2.cost" "$3.cost" 1)"
+}
 
 # ---- instructions
 
@@ -61,6 +85,9 @@ row() { printf '| %s | %s | %s | %s | %s |\n' "$@"; }
 # shellcheck disable=SC2034
 callgrind=(env GLIBC_TUNABLES=glibc.cpu.x86_rep_stosb_threshold=1000000000:glibc.cpu.x86_rep_movsb_threshold=1000000000
     valgrind -q --tool=callgrind --instr-atstart=no "--callgrind-out-file=$work/callgrind.%p")
+# They are so slow then that their sessions would expire, and snapshots would count.
+# shellcheck disable=SC2034
+while_counted=(--set plugins.persistence.wal.snapshot_interval=24h --set plugins.service.metadata.session_timeout=60s)
 
 # count NAME 'PID..' OPERATIONS COMMAND..: keeps how many instructions these servers need together for each operation of
 # the command, outside the kernel
@@ -80,12 +107,12 @@ count() {
     rm "$work"/callgrind.*.*
 }
 
-# versus WHAT NAME OTHER GOAL [FIELD]: a row with two rates, or latencies, and the instructions that were counted
+# versus WHAT NAME OTHER [FIELD]: a row with two rates, or latencies, and the instructions that were counted
 versus() {
-    local field=${5:-1} name cells=()
+    local field=${4:-1} name cells=()
     for name in "$2" "$3"; do
         cells+=("$(of "$name" "$field")$([ "$field" = 1 ] && echo /s || echo ' us')"
             "$(cat "$work/$name.instructions" 2>/dev/null || true)")
     done
-    printf '| %s | %s | %s | %s | %s | %s | %s |\n' "$1" "${cells[@]}" "$(over "$2" "$3" "$field")" "$4"
+    printf '| %s | %s | %s | %s | %s | %s |\n' "$1" "${cells[@]}" "$(over "$2" "$3" "$field")"
 }

@@ -39,10 +39,10 @@ measure() { # killed|vanished leader|follower: what the server is in the metadat
     back "$victim"
 }
 
-report() { # NAME WHAT GOAL
+report() { # NAME WHAT
     row "$2: slowest write of the client library, median (worst); failed writes" \
         "$(of "$1" 1) ms ($(sort -n "$work/$1.runs" | awk 'END { print $1 }') ms); $(
-            awk '{ n += $2 } END { print n }' "$work/$1.runs")" "" "" "$3"
+            awk '{ n += $2 } END { print n }' "$work/$1.runs")" "" ""
 }
 
 cluster_joined 3
@@ -55,7 +55,7 @@ for i in $(seq "$RUNS"); do
         measure vanished $role
     done
 done
-report killed-follower "a server is killed" "under 1000 ms"
-report vanished-follower "its packets vanish" "under 1500 ms"
-report killed-leader "killed, and it also led the metadata service" "under 1500 ms"
-report vanished-leader "vanished, and it also led the metadata service" "under 2500 ms"
+report killed-follower "a server is killed"
+report vanished-follower "its packets vanish"
+report killed-leader "killed, and it also led the metadata service"
+report vanished-leader "vanished, and it also led the metadata service"

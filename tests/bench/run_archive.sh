@@ -32,8 +32,8 @@ for _ in $(seq "$RUNS"); do
     put_run with --set "plugins.service.backup.to=$work/archive"
     cat "$work/with.ages" >>"$work/ages"
 done
-row "changes missing from the archive under load, at most" "$(sort -n "$work/ages" | tail -n 1) ms" "" "" "at most 10 s"
-row "PUT with an archive, compared with none" "$(of with 1)/s" "$(of without 1)/s" "$(over with without 1)" "0.95"
+row "changes missing from the archive under load, at most" "$(sort -n "$work/ages" | tail -n 1) ms" "" ""
+row "PUT with an archive, compared with none" "$(of with 1)/s" "$(of without 1)/s" "$(over with without 1)"
 
 # Writes items per second and the peak memory in MiB to $work/restored. All items are changes, which is the harder case.
 restore_run() { # ITEMS
@@ -59,6 +59,5 @@ restore_run $((ITEMS / 4))
 read -r _ small <"$work/restored"
 restore_run "$ITEMS"
 read -r rate large <"$work/restored"
-row "restore of $ITEMS items from an archive, with its verification" "$rate/s" "" "" "200,000/s"
-row "memory of that restore, compared with a quarter of the items" "$large MiB" "$small MiB" "$(ratio "$large" "$small")" \
-    "about 1"
+row "restore of $ITEMS items from an archive, with its verification" "$rate/s" "" ""
+row "memory of that restore, compared with a quarter of the items" "$large MiB" "$small MiB" "$(ratio "$large" "$small")"

@@ -16,8 +16,8 @@ read -r ours theirs exact < <(
     /usr/bin/python3 "$(dirname "$0")/programs/hit_rate.py" "$kvs_port" hits "$redis_port" $items
 )
 row "cache with room for 5 % of the keys, Zipf 0.99: reads that find their item, compared with $redis allkeys-lru" \
-    "$ours %" "$theirs %" "$(ratio "$ours" "$theirs")" "1.0"
-row "the same, compared with an exact LRU" "$ours %" "$exact %" "$(ratio "$ours" "$exact")" ""
+    "$ours %" "$theirs %" "$(ratio "$ours" "$theirs")"
+row "the same, compared with an exact LRU" "$ours %" "$exact %" "$(ratio "$ours" "$exact")"
 
 create_table full '"max_items":100000,"when_full":"evict"'
 create_table roomy
@@ -29,7 +29,7 @@ for i in $(seq "$RUNS"); do
     done
 done
 row "PUT durable into a full cache, compared with a table that has room" "$(of full 1)/s" "$(of roomy 1)/s" \
-    "$(over full roomy 1)" "0.7"
+    "$(over full roomy 1)"
 
 limit=$((128 << 20)) resp_port=$(free_port)
 pressure() { /usr/bin/python3 "$(dirname "$0")/programs/cache_pressure.py" "$1" 1 "$2" $limit; } # PORT PID
@@ -44,11 +44,10 @@ start_redis bounded-redis --save '' --maxmemory $limit --maxmemory-policy allkey
 note "filling caches of 128 MiB"
 read -r refused ours < <(pressure "$resp_port" "$kvs_pid")
 read -r refused_there theirs < <(pressure "$redis_port" "$redis_pid")
-row "writes of up to 8 MB that a full cache of 128 MiB refuses, compared with $redis" "$refused" "$refused_there" "" "0"
+row "writes of up to 8 MB that a full cache of 128 MiB refuses, compared with $redis" "$refused" "$refused_there" ""
 row "its resident memory as a multiple of the limit, after values have grown" "$ours" "$theirs" \
-    "$(ratio "$ours" "$theirs")" "at most 1.33 times the limit"
+    "$(ratio "$ours" "$theirs")"
 kill -KILL "$kvs_pid"
 stop "$kvs_pid" 2>/dev/null
 start_kvsd bounded "${bounded[@]}"
-row "the same at its peak, during a restart after a crash" "$(ratio $(($(peak_kib) - idle_kib)) $((limit >> 10)))" "" "" \
-    "at most 1.33 times the limit"
+row "the same at its peak, during a restart after a crash" "$(ratio $(($(peak_kib) - idle_kib)) $((limit >> 10)))" "" ""

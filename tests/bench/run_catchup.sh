@@ -38,6 +38,6 @@ for i in $(seq "$RUNS"); do
 done
 rate=$(median <"$work/caught.rates")
 row "follower catches up after $items missed items, compared with the rate they were written at" "$rate/s" \
-    "$(of written 1)/s" "$(ratio "$rate" "$(of written 1)")" "3"
+    "$(of written 1)/s" "$(ratio "$rate" "$(of written 1)")"
 row "PUT p99 of 8 clients while it catches up compared with before" "$(of during 3) us" "$(of before 3) us" \
-    "$(over during before 3)" "at most 2"
+    "$(over during before 3)"

@@ -23,9 +23,9 @@ for _ in $(seq "$RUNS"); do
 done
 
 row "client library, one thread, 64 GETs in flight, compared with the generator of these benchmarks" \
-    "$(of library 1)/s" "$(of get 1)/s" "$(ratio "$(of library 1)" "$(of get 1)")" 0.8
+    "$(of library 1)/s" "$(of get 1)/s" "$(ratio "$(of library 1)" "$(of get 1)")"
 row "client library, one GET at a time, compared with libcurl alone" "$(figure client 'us, libkvs-client') us" \
-    "$(figure client 'us, libcurl alone') us" "" "at most 30 us more"
+    "$(figure client 'us, libcurl alone') us" ""
 row "client library, memory of an idle client, compared with libcurl alone" "$(figure client 'idle client, KiB') KiB" \
-    "$(figure client 'idle libcurl, KiB') KiB" "" "at most 1 MiB more"
-row "ring look-up, 1,000 servers" "$(figure hashing '1000 servers, ns') ns" "" "" "at most 60 ns"
+    "$(figure client 'idle libcurl, KiB') KiB" ""
+row "ring look-up, 1,000 servers" "$(figure hashing '1000 servers, ns') ns" "" ""

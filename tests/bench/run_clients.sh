@@ -16,10 +16,10 @@ compare() { # NAME WHAT HOW..: rows of `one`, `many`, `loop`
         [ -n "$kvs" ] && [ "${other%.*}" != 0 ] || continue # for Java, there is no Redis client to compare with
         kvs=${kvs%.*} other=${other%.*}
         case $what in
-            one) row "$name client, one GET at a time, compared with its bare HTTP client" "$kvs us" "$other us" "$(ratio "$kvs" "$other")" "at most 1.15" ;;
+            one) row "$name client, one GET at a time, compared with its bare HTTP client" "$kvs us" "$other us" "$(ratio "$kvs" "$other")" ;;
             many) row "$name client, 64 durable PUTs at once, compared with $redis" "$kvs/s" "$other/s" \
-                "$(ratio "$kvs" "$other")" "1.0" ;;
-            loop) row "$name client in an event loop, the same" "$kvs/s" "$other/s" "$(ratio "$kvs" "$other")" "1.0" ;;
+                "$(ratio "$kvs" "$other")" ;;
+            loop) row "$name client in an event loop, the same" "$kvs/s" "$other/s" "$(ratio "$kvs" "$other")" ;;
         esac
     done
 }

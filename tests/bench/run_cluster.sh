@@ -34,12 +34,12 @@ for _ in $(seq "$RUNS"); do
     run_load get_alone -e "$alone" -o get -u '/v1/tables/one/items/k{}' -k "$items"
 done
 
-# rate WHAT NAME OTHER GOAL; latency WHAT NAME OTHER FIELD GOAL
-rate() { row "$1" "$(of "$2" 1)/s" "$(of "$3" 1)/s" "$(over "$2" "$3" 1)" "$4"; }
-latency() { row "$1" "$(of "$2" "$4") us" "$(of "$3" "$4") us" "$(over "$2" "$3" "$4")" "$5"; }
+# rate WHAT NAME OTHER; latency WHAT NAME OTHER FIELD
+rate() { row "$1" "$(of "$2" 1)/s" "$(of "$3" 1)/s" "$(over "$2" "$3" 1)"; }
+latency() { row "$1" "$(of "$2" "$4") us" "$(of "$3" "$4") us" "$(over "$2" "$3" "$4")"; }
 what="PUT, three replicas"
-latency "$what, 64 at once, p50 compared with etcd $etcd_version over gRPC" put etcd 2 "at most 0.25"
-latency "$what, the same, p99" put etcd 3 "at most 0.25"
-rate "$what, compared with etcd over gRPC, 66 calls on three connections" put etcd_shared 3.5
-latency "$what, one client, p50 compared with etcd over gRPC" put_1 etcd_1 2 "at most 0.5"
-rate "GET, strong, of a leader compared with one server alone" get get_alone 0.9
+latency "$what, 64 at once, p50 compared with etcd $etcd_version over gRPC" put etcd 2
+latency "$what, the same, p99" put etcd 3
+rate "$what, compared with etcd over gRPC, 66 calls on three connections" put etcd_shared
+latency "$what, one client, p50 compared with etcd over gRPC" put_1 etcd_1 2
+rate "GET, strong, of a leader compared with one server alone" get get_alone

@@ -94,12 +94,12 @@ done
 ms() { echo $((($1 + 500) / 1000)); }
 worst() { sort -n -k"$2" "$work/$1.runs" | tail -n 1 | awk -v f="$2" '{ print $f }'; }
 row "leader killed: until writes resume, partition with $items items compared with one with 1000" \
-    "$(ms "$(of killed_many 6)") ms" "$(ms "$(of killed_few 6)") ms" "$(over killed_many killed_few 6)" "1"
+    "$(ms "$(of killed_many 6)") ms" "$(ms "$(of killed_few 6)") ms" "$(over killed_many killed_few 6)"
 row "metadata leader killed: longest pause of writes, worst, compared with none killed" \
-    "$(ms "$(worst metadata 6)") ms" "$(ms "$(worst calm 6)") ms" "" "none"
+    "$(ms "$(worst metadata 6)") ms" "$(ms "$(worst calm 6)") ms" ""
 row "metadata leader killed: until metadata can be changed, worst (median)" \
-    "$(sort -n "$work/change.ms" | tail -n 1) ms ($(median <"$work/change.ms") ms)" "" "" "at most 3000 ms"
+    "$(sort -n "$work/change.ms" | tail -n 1) ms ($(median <"$work/change.ms") ms)" "" ""
 row "node drained, undrained, preferred leaders elected: longest pause of writes, worst (median)" \
-    "$(ms "$(worst moved 6)") ms ($(ms "$(of moved 6)") ms)" "" "" "under 100 ms"
+    "$(ms "$(worst moved 6)") ms ($(ms "$(of moved 6)") ms)" "" ""
 row "the same: failed requests, redirects followed" "$(awk '{ n += $8 } END { print n }' "$work/moved.runs")" \
-    "$(awk '{ n += $7 } END { print n }' "$work/moved.runs")" "" "0"
+    "$(awk '{ n += $7 } END { print n }' "$work/moved.runs")" ""

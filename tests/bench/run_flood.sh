@@ -29,7 +29,7 @@ for _ in $(seq "$RUNS"); do
     quiet_run puts "$limited" put
     quiet_run unlimited "$unlimited" get
 done
-p99_row() { row "p99 of GET $2, compared with alone" "$(of "$1" 3) us" "$(of alone 3) us" "$(over "$1" alone 3)" "$3"; }
-p99_row gets "while another token floods with GET, limited to $RATE/s" "at most 2"
-p99_row puts "while another token floods with PUT, limited to $RATE/s" "at most 2"
-p99_row unlimited "while another token floods with GET, without a limit" ""
+p99_row() { row "p99 of GET $2, compared with alone" "$(of "$1" 3) us" "$(of alone 3) us" "$(over "$1" alone 3)"; }
+p99_row gets "while another token floods with GET, limited to $RATE/s"
+p99_row puts "while another token floods with PUT, limited to $RATE/s"
+p99_row unlimited "while another token floods with GET, without a limit"

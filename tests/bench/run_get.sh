@@ -17,4 +17,4 @@ for _ in $(seq "$RUNS"); do
     run_redis redis get $((DURATION * 80000))
 done
 
-row "GET p99 compared with $redis" "$(of kvs 3) us" "$(of redis 3) us" "$(over kvs redis 3)" ""
+row "GET p99 compared with $redis" "$(of kvs 3) us" "$(of redis 3) us" "$(over kvs redis 3)"

@@ -36,7 +36,7 @@ for _ in $(seq "$RUNS"); do
 done
 for op in get put; do
     row "cost of a $op, 10 M compared with 100 k items" "$(of $op-many 1)/s" "$(of $op-few 1)/s" \
-        "$(over $op-few $op-many 1)" "at most 1.5"
+        "$(over $op-few $op-many 1)"
     row "cost of a $op, 1,000 compared with 8 partitions, 1 M items" "$(of $op-p1000 1)/s" \
-        "$(of $op-p8 1)/s" "$(over $op-p8 $op-p1000 1)" "at most 1.2"
+        "$(of $op-p8 1)/s" "$(over $op-p8 $op-p1000 1)"
 done

@@ -44,9 +44,9 @@ done
 
 rows() { # WHAT SUFFIX
     row "GET 100 bytes over gRPC, $1, compared with nghttp2 alone" "$(of "kvs$2" 1)/s" "$(of "bare$2" 1)/s" \
-        "$(over "kvs$2" "bare$2" 1)" 0.8
+        "$(over "kvs$2" "bare$2" 1)"
     row "the same, calls for a second of the server's processor time" "$(of "kvs$2" 2)" "$(of "bare$2" 2)" \
-        "$(over "kvs$2" "bare$2" 2)" ""
+        "$(over "kvs$2" "bare$2" 2)"
 }
 rows "64 connections" ""
 rows "64 calls on one connection" -one

@@ -27,7 +27,7 @@ theirs=$(beyond $(($(rss_kib "$redis_pid") - before)))
 redis-cli -p "$redis_port" save >/dev/null
 stop "$redis_pid"
 row "memory per item in addition to key and value, 1 M items" "$ours bytes" "Redis: $theirs bytes" \
-    "$(ratio "$ours" "$theirs")" "at most 60 bytes"
+    "$(ratio "$ours" "$theirs")"
 
 # Waits until no further snapshot is due. The rest stays in the journal.
 start_kvsd kvs --set plugins.persistence.wal.snapshot_interval=1s
@@ -50,4 +50,4 @@ done
 ours=$(median <"$work/ours.ms")
 theirs=$(median <"$work/theirs.ms")
 row "recovery of 1 M items compared with Redis loading its RDB" "$ours ms" "$theirs ms" \
-    "$(ratio "$ours" "$theirs")" "at most 1.0"
+    "$(ratio "$ours" "$theirs")"

@@ -23,9 +23,9 @@ for c in 1 64; do
             -u '/v1/tables/t/items?limit=100&values=false&start=k{}'
     done
     row "list page of 100, p50 compared with a GET, $c connections" "$(of list$c 2) us" \
-        "$(of get$c 2) us" "$(over list$c get$c 2)" "under 3"
+        "$(of get$c 2) us" "$(over list$c get$c 2)"
     row "index query page of 100, p50 compared with a GET, $c connections" "$(of query$c 2) us" \
-        "$(of get$c 2) us" "$(over query$c get$c 2)" "under 3"
+        "$(of get$c 2) us" "$(over query$c get$c 2)"
     row "list page of 100 without values, p50 compared with a GET, $c connections" "$(of keys$c 2) us" \
-        "$(of get$c 2) us" "$(over keys$c get$c 2)" ""
+        "$(of get$c 2) us" "$(over keys$c get$c 2)"
 done

@@ -10,8 +10,8 @@ set -euo pipefail
 items=${ITEMS:-100000} requests=$((DURATION * 20000))
 counts=(8 16 32)
 
-# cost KIND OPERATION PARTITIONS: keeps the nanoseconds per operation of the servers of that kind
-cost() {
+# per_request KIND OPERATION PARTITIONS: keeps the nanoseconds per operation of the servers of that kind
+per_request() {
     local name pids=() before
     ask=(-e "$(node_address "$1-1"):9200" -u "/v1/tables/p$3/items/k{}")
     [ "$1" = standalone ] || asking "p$3"
@@ -24,11 +24,11 @@ cost() {
 compare() { # KIND OPERATION WHAT
     local n
     for _ in $(seq "$RUNS"); do
-        for n in $(shuf -e "${counts[@]}"); do cost "$1" "$2" "$n"; done
+        for n in $(shuf -e "${counts[@]}"); do per_request "$1" "$2" "$n"; done
     done
     for n in "${counts[@]:1}"; do
         row "processor time of $3, $n compared with 8 partitions" "$(ratio "$(of "$1-$2-$n" 1)" 1000) us" \
-            "$(ratio "$(of "$1-$2-8" 1)" 1000) us" "$(over "$1-$2-$n" "$1-$2-8" 1)" ""
+            "$(ratio "$(of "$1-$2-8" 1)" 1000) us" "$(over "$1-$2-$n" "$1-$2-8" 1)"
     done
 }
 

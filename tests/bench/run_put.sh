@@ -20,10 +20,9 @@ for _ in $(seq "$RUNS"); do
     run_load batch -p "$kvs_port" -o batch -u /v1/tables/t/batch -c 16
 done
 
-row "PUT durable p99 compared with $redis" "$(of put 3) us" "$(of redis 3) us" "$(over put redis 3)" \
-    "at most 1.0"
+row "PUT durable p99 compared with $redis" "$(of put 3) us" "$(of redis 3) us" "$(over put redis 3)"
 row "PUT durable compared with etcd's HTTP gateway" "$(of put 1)/s" "$(of etcd 1)/s" \
-    "$(over put etcd 1)" "6"
+    "$(over put etcd 1)"
 items=$(($(of batch 1) * 100))
 row "PUT in batches of 100, items compared with single PUT" "$items/s" "$(of put 1)/s" \
-    "$(ratio "$items" "$(of put 1)")" "300,000/s and 3"
+    "$(ratio "$items" "$(of put 1)")"

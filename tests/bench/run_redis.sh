@@ -1,30 +1,34 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# The Redis protocol beside Redis, with its own benchmark program, in turns: rates, instructions, and memory. kvs is
-# always durable; Redis is for writes. Then the leader is killed while a job queue runs, on kvs and on Redis with
-# Sentinel.
+# The Redis protocol beside Redis, with its own benchmark program, in turns: rates, instructions, and memory. kvs has its
+# default settings, or `durability: interval` beside `appendfsync everysec`. Then its processor time with 1, 2 and 8 event
+# loops. At the end the leader is killed while a job queue runs, on kvs and on Redis with Sentinel.
 set -euo pipefail
 # shellcheck source=tests/bench/bench_lib.sh
 . "$(dirname "$0")/bench_lib.sh"
 
 value=$(od -An -N50 -tx1 /dev/urandom | tr -d ' \n')
 declare -A port pid
-# For each load: the Redis that it is compared with, about how many commands take a second, and the options.
+script="return(redis.call('set',KEYS[1],ARGV[1]))"
+# For each load: the two servers that are compared, about how many commands take a second, and the options.
 declare -A loads=(
-    [get_piped]="volatile 600000 -c 1 -P 64 get key:__rand_int__"
-    [set_piped]="durable 200000 -c 16 -P 64 set key:__rand_int__ $value"
-    [get]="volatile 60000 -c 64 get key:__rand_int__"
-    [set]="durable 40000 -c 64 set key:__rand_int__ $value"
-    [hset]="durable 150000 -c 16 -P 64 hset hash field:__rand_int__ $value"
-    [lpush]="durable 150000 -c 16 -P 64 lpush list $value"
-    [zadd]="durable 100000 -c 16 -P 64 zadd ranks __rand_int__ member:__rand_int__")
+    [get_piped]="kvs volatile 600000 -c 1 -P 64 get key:__rand_int__"
+    [set_piped]="kvs durable 200000 -c 16 -P 64 set key:__rand_int__ $value"
+    [get]="kvs volatile 60000 -c 50 get key:__rand_int__"
+    [set]="kvs durable 40000 -c 50 set key:__rand_int__ $value"
+    [hset]="kvs durable 150000 -c 16 -P 64 hset hash field:__rand_int__ $value"
+    [lpush]="kvs durable 150000 -c 16 -P 64 lpush list $value"
+    [zadd]="kvs durable 100000 -c 16 -P 64 zadd ranks __rand_int__ member:__rand_int__"
+    [eval]="kvs durable 100000 -c 16 -P 64 eval $script 1 key:__rand_int__ $value"
+    [later_piped]="interval everysec 300000 -c 16 -P 64 set key:__rand_int__ $value"
+    [later]="interval everysec 50000 -c 50 set key:__rand_int__ $value"
+    [later_alone]="interval everysec 20000 -c 1 set key:__rand_int__ $value")
 
-kvs_start() {
-    port[kvs]=$(free_port)
-    start_kvsd kvs --set "plugins.transport.resp.listen=127.0.0.1:${port[kvs]}" --set 'plugins.procedure.redis={}' \
-        --set plugins.persistence.wal.snapshot_interval=24h --set plugins.service.metadata.session_timeout=60s
-    pid[kvs]=$kvs_pid
+kvs_start() { # NAME [--set ..]
+    port[$1]=$(free_port)
+    start_kvsd "$1" --set "plugins.transport.resp.listen=127.0.0.1:${port[$1]}" --set 'plugins.procedure.redis={}' "${@:2}"
+    pid[$1]=$kvs_pid
 }
 
 redis_start() { # NAME OPTIONS..
@@ -32,16 +36,20 @@ redis_start() { # NAME OPTIONS..
     port[$1]=$redis_port pid[$1]=$redis_pid
 }
 
-send() { # SERVER COUNT FORMAT: sends a command for each number below COUNT
-    seq -f %012.0f 0 $(($2 - 1)) | awk -v format="$3" '{ printf format "\r\n", $1 }' |
+send() { # SERVER COUNT FORMAT: sends a command for each number below COUNT, which it may contain twice
+    seq -f %012.0f 0 $(($2 - 1)) | awk -v format="$3" '{ printf format "\r\n", $1, $1 }' |
         redis-cli -h 127.0.0.1 -p "${port[$1]}" --pipe >/dev/null
 }
 
+servers_fill() { for name in "${!pid[@]}"; do send "$name" 100000 "set key:%s $value"; done; }
+
 servers_start() {
-    kvs_start
+    kvs_start kvs
+    kvs_start interval --set plugins.transport.resp.tables.durability=interval
     redis_start volatile --appendonly no
     redis_start durable --appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0
-    for name in kvs volatile durable; do send $name 100000 "set key:%s $value"; done
+    redis_start everysec --appendonly yes --appendfsync everysec --auto-aof-rewrite-percentage 0
+    servers_fill
 }
 
 servers_stop() {
@@ -52,15 +60,32 @@ servers_stop() {
     pid=()
 }
 
+load_read() { # LOAD: sets ours, theirs, requests and the array options
+    read -ra options <<<"${loads[$1]}"
+    ours=${options[0]} theirs=${options[1]} requests=$((DURATION * options[2])) options=("${options[@]:3}")
+}
+
+run() { redis_port=${port[$1]} run_redis "$1_$2" '' "$requests" "${options[@]}"; } # SERVER LOAD
+
 rates() {
     servers_start
     for _ in $(seq "$RUNS"); do
         for what in "${!loads[@]}"; do
-            read -r other per_second options <<<"${loads[$what]}"
-            # shellcheck disable=SC2086
-            for name in kvs "$other"; do
-                redis_port=${port[$name]} run_redis "${name}_$what" '' $((DURATION * per_second)) $options
-            done
+            load_read "$what"
+            run "$ours" "$what"
+            run "$theirs" "$what"
+        done
+    done
+    servers_stop
+}
+
+processor_times() {
+    for n in 1 2 8; do kvs_start loops$n --set node.threads=$n; done
+    servers_fill
+    for _ in $(seq "$RUNS"); do
+        for what in get set; do
+            load_read $what
+            for name in loops1 loops2 loops8; do cost ${name}_$what "${pid[$name]}" "$requests" run $name $what; done
         done
     done
     servers_stop
@@ -70,10 +95,10 @@ instructions() {
     wrap=("${callgrind[@]}")
     servers_start
     for what in "${!loads[@]}"; do
-        read -r other _ options <<<"${loads[$what]}"
-        # shellcheck disable=SC2086
-        for name in kvs "$other"; do
-            count "${name}_$what" "${pid[$name]}" 8192 redis-benchmark -p "${port[$name]}" -r 100000 -n 8192 $options
+        load_read "$what"
+        for name in "$ours" "$theirs"; do
+            count "${name}_$what" "${pid[$name]}" 8192 \
+                redis-benchmark -h 127.0.0.1 -p "${port[$name]}" -r 100000 -n 8192 "${options[@]}"
         done
     done
     kill -KILL "${pid[@]}"
@@ -81,9 +106,14 @@ instructions() {
     wrap=()
 }
 
+compare() { # WHAT LOAD
+    load_read "$2"
+    versus "$1" "${ours}_$2" "${theirs}_$2"
+}
+
 memory() { # WHAT FORMAT
     local -A bytes
-    kvs_start
+    kvs_start kvs
     redis_start volatile --appendonly no
     for name in kvs volatile; do
         send $name 1 "$2"
@@ -93,7 +123,7 @@ memory() { # WHAT FORMAT
         bytes[$name]=$((($(rss_kib "${pid[$name]}") - bytes[$name]) * 1024 / 1000000))
     done
     servers_stop
-    printf '| %s | %s bytes | | %s bytes | | %s | at most 1 |\n' "resident memory for each of a million $1" \
+    printf '| %s | %s bytes | | %s bytes | | %s |\n' "resident memory for each of a million $1" \
         "${bytes[kvs]}" "${bytes[volatile]}" "$(ratio "${bytes[kvs]}" "${bytes[volatile]}")"
 }
 
@@ -131,21 +161,33 @@ sentinel_queue() {
 }
 
 queue_row() { # WHAT MEMBER
-    printf '| a job queue whose leader is killed: %s | %s | | %s | | | |\n' "$1" \
+    printf '| a job queue whose leader is killed: %s | %s | | %s | | |\n' "$1" \
         "$(jq -r "$2" "$work/ours")" "$(jq -r "$2" "$work/theirs")"
 }
 
 rates
+processor_times
 instructions
-versus "GET, pipelines of 64, compared with $redis" kvs_get_piped volatile_get_piped 1.2
-versus "SET, pipelines of 64 on 16 connections, compared with appendfsync always" kvs_set_piped durable_set_piped 1.2
-versus "GET, 64 connections" kvs_get volatile_get 1.0
-versus "SET, 64 connections" kvs_set durable_set 1.0
+compare "GET, pipelines of 64, compared with $redis" get_piped
+compare "SET, pipelines of 64 on 16 connections, compared with appendfsync always" set_piped
+compare "GET, 50 connections" get
+compare "SET, 50 connections" set
 for what in hset lpush zadd; do
-    versus "${what^^} on one key, pipelines of 64 on 16 connections" "kvs_$what" "durable_$what" 0.8
+    compare "${what^^} on one key, pipelines of 64 on 16 connections" $what
+done
+compare "EVAL of a script with one SET, pipelines of 64 on 16 connections" eval
+compare "SET with durability: interval, compared with appendfsync everysec, pipelines of 64 on 16 connections" later_piped
+compare "the same, 50 connections" later
+compare "the same, one client" later_alone
+for what in get set; do
+    costs "${what^^}, 50 connections, two event loops and one" loops2_$what loops1_$what
+    costs "${what^^}, 50 connections, eight event loops and one" loops8_$what loops1_$what
 done
 memory "strings of 100 bytes" "set key:%s $value"
 memory "hashes of five fields" "hset user:%s name Ann-Example mail ann@example.org age 41 city Lisbon plan premium"
+memory "elements of 15 bytes in a list" "rpush list id:%s"
+memory "entries of a stream, with a value of 20 bytes" "xadd stream * field payload:%s"
+memory "members of 15 bytes in a sorted set" "zadd ranks %s id:%s"
 KILLS=1 bash tests/integration/redis/cluster.sh "$PWD" "$(realpath "$BUILD")" >"$work/ours"
 sentinel_queue
 queue_row "acknowledged jobs missing, compared with Sentinel" '"\(.missing) of \(.acknowledged)"'

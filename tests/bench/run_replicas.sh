@@ -8,6 +8,7 @@ set -euo pipefail
 # shellcheck source=tests/bench/cluster_lib.sh
 . "$(dirname "$0")/cluster_lib.sh"
 
+storage_set=()
 cluster_start 3 3
 table_begin t 8
 cluster_fill t 100000
@@ -27,6 +28,7 @@ done
 note "counting instructions"
 cluster_end
 metadata_set+=(--set plugins.service.metadata.session_timeout=60s)
+storage_set+=(--set plugins.persistence.wal.snapshot_interval=24h)
 for name in $(names_of storage); do
     node_wrap[$name]=${callgrind[*]}
 done
@@ -48,7 +50,7 @@ count lone "$servers" 500 "$BUILD/tests/load_client" "${library[@]}" -c 1 -n 500
 
 what="PUT, three replicas"
 versus "$what, client library, compared with etcd $("$ETCD" --version | awk '{ print $NF; exit }'), 64 connections" \
-    library etcd 6
-versus "$what, through one address, compared with etcd's HTTP gateway" one_address gateway 4
-versus "$what, one client, p50 compared with a round trip and two overlapped syncs" lone floor "at most 1.8" 2
-versus "the same, compared with three processes that only push, sync and respond" lone push '' 2
+    library etcd
+versus "$what, through one address, compared with etcd's HTTP gateway" one_address gateway
+versus "$what, one client, p50 compared with a round trip and two overlapped syncs" lone floor 2
+versus "the same, compared with three processes that only push, sync and respond" lone push 2

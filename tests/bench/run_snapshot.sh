@@ -54,10 +54,10 @@ done
 note "$written snapshots were seen"
 [ "$written" -gt 0 ] || fail "no snapshot was written"
 row "GET p99, snapshots running ($written written) compared with none" "$(of get_on 3) us" \
-    "$(of get_off 3) us" "$(ratio "$(of get_on 3)" "$(of get_off 3)")" "at most 1.5"
+    "$(of get_off 3) us" "$(ratio "$(of get_on 3)" "$(of get_off 3)")"
 row "PUT p99, snapshots running compared with none" "$(of put_on 3) us" "$(of put_off 3) us" \
-    "$(ratio "$(of put_on 3)" "$(of put_off 3)")" "at most 1.5"
+    "$(ratio "$(of put_on 3)" "$(of put_off 3)")"
 on=$(($(cat "$work/on.rss") / 1024))
 off=$(($(cat "$work/off.rss") / 1024))
 row "peak resident memory, snapshots running compared with none" "$on MiB" "$off MiB" \
-    "+$((on - off)) MiB" "at most +64 MiB"
+    "+$((on - off)) MiB"

@@ -2,8 +2,9 @@
 # SPDX-License-Identifier: MIT
 #
 # One server with 64 requests at once: GET and durable PUT, with the client library on one connection and over HTTP on
-# 64. They are compared with Redis and with libmicrohttpd alone, and then with themselves: with a token, with two event
-# loops, and with values of 16 KiB. At the end, all servers run once more to count their instructions.
+# 64. They are compared with Redis and with libmicrohttpd alone, and then with themselves: with a token, with values of
+# 16 KiB, and with 1, 2 and 8 event loops instead of the default. At the end, the servers run once more to count their
+# instructions.
 set -euo pipefail
 # shellcheck source=tests/bench/bench_lib.sh
 . "$(dirname "$0")/bench_lib.sh"
@@ -15,8 +16,7 @@ large_keys=2000 value=$(od -An -N50 -tx1 /dev/urandom | tr -d ' \n')
 
 # server NAME KEYS VALUE_BYTES [--set ..]
 server() {
-    start_kvsd "$1" --set plugins.persistence.wal.snapshot_interval=24h --set plugins.service.metadata.session_timeout=60s \
-        "${@:4}"
+    start_kvsd "$1" "${@:4}"
     port[$1]=$kvs_port pid[$1]=$kvs_pid
     create_table t '"partitions":8'
     fill t "$2" -v "$3"
@@ -27,7 +27,6 @@ servers_start() {
     auth=(-H "Authorization: Bearer $token")
     server token 100000 100 --set "node.access.tokens_file=$work/tokens"
     auth=()
-    server loops 100000 100 --set node.threads=2
     server large $large_keys 16384
     "${wrap[@]}" "$BUILD/tests/mhd_bare" >"$work/bare" &
     pids+=("$!") pid[bare]=$!
@@ -60,6 +59,15 @@ run() { # SERVER LOAD
     load=${command[0]} run_load "$1_$2" "${command[@]:1}"
 }
 
+# run_loops SERVER LOAD: the same for a fixed number of requests, to measure processor time
+run_loops() {
+    local -A per_second=([library_get]=300000 [library_put]=100000 [http_get]=50000 [http_put]=30000)
+    local n=$((DURATION * per_second[$2]))
+    command_of "$@"
+    [[ $2 = library_* ]] || command+=(-w 0)
+    load=${command[0]} cost "$1_$2" "${pid[$1]}" $n run_load "$1_$2" "${command[@]:1}" -n $n -s 600
+}
+
 # redis_load LOAD: sets what Redis does in its place. The keys are those of the load generator.
 redis_load() {
     case $1 in
@@ -75,13 +83,19 @@ redis_load() {
 }
 
 servers_start
+for n in 1 2 8; do
+    server loops$n 100000 100 --set node.threads=$n
+done
 for _ in $(seq "$RUNS"); do
     for what in "${loads[@]}"; do
         redis_load "$what"
         run_redis "redis_$what" '' $((DURATION * per_second)) "${words[@]}"
         [ "$what" != http_get ] || run bare http_get
-        for name in plain token loops; do
+        for name in plain token; do
             run $name "$what"
+        done
+        for n in 1 2 8; do
+            run_loops loops$n "$what"
         done
     done
 done
@@ -99,10 +113,11 @@ for name in "${!pid[@]}"; do
     stop "${pid[$name]}"
     rm -rf "${work:?}/$name"
 done
+pid=()
 wrap=("${callgrind[@]}")
 servers_start
 for what in "${loads[@]}"; do
-    for name in plain token loops large bare; do
+    for name in plain token large bare; do
         [ $name != bare ] || [ "$what" = http_get ] || continue
         n=2000
         [[ $what = http_* || $name = large ]] || n=12000
@@ -111,24 +126,29 @@ for what in "${loads[@]}"; do
     done
     cp "$work/plain_$what.instructions" "$work/small_$what.instructions"
     redis_load "$what"
-    count "redis_$what" "${pid[$redis_server]}" 6400 redis-benchmark -p "$redis_port" -r 100000 -n 6400 "${words[@]}"
+    count "redis_$what" "${pid[$redis_server]}" 6400 redis-benchmark -h 127.0.0.1 -p "$redis_port" -r 100000 -n 6400 \
+        "${words[@]}"
 done
 kill -KILL "${pid[@]}"
 wait 2>/dev/null
 
 declare -A title=([library_get]='GET, client library' [library_put]='durable PUT, client library'
     [http_get]='GET over HTTP' [http_put]='durable PUT over HTTP')
-versus "${title[library_get]}, compared with $redis, pipelines of 64" plain_library_get redis_library_get 0.7
-versus "${title[library_put]}, compared with the same and appendfsync always" plain_library_put redis_library_put 1.0
-versus "${title[http_get]}, compared with libmicrohttpd alone" plain_http_get bare_http_get 0.9
-versus "${title[http_get]}, compared with $redis, 64 connections" plain_http_get redis_http_get ''
-versus "${title[http_put]}, compared with the same and appendfsync always" plain_http_put redis_http_put 1.0
+versus "${title[library_get]}, compared with $redis, pipelines of 64" plain_library_get redis_library_get
+versus "${title[library_put]}, compared with the same and appendfsync always" plain_library_put redis_library_put
+versus "${title[http_get]}, compared with libmicrohttpd alone" plain_http_get bare_http_get
+versus "${title[http_get]}, compared with $redis, 64 connections" plain_http_get redis_http_get
+versus "${title[http_put]}, compared with the same and appendfsync always" plain_http_put redis_http_put
 for what in "${loads[@]}"; do
-    versus "${title[$what]}, with a token and without" "token_$what" "plain_$what" 0.97
+    versus "${title[$what]}, with a token and without" "token_$what" "plain_$what"
 done
 for what in "${loads[@]}"; do
-    versus "${title[$what]}, two event loops and one" "loops_$what" "plain_$what" ''
+    versus "${title[$what]}, two event loops and one" "loops2_$what" "loops1_$what"
 done
 for what in "${loads[@]}"; do
-    versus "${title[$what]}, 16 KiB and 100 bytes" "large_$what" "small_$what" ''
+    costs "${title[$what]}, two event loops and one" "loops2_$what" "loops1_$what"
+    costs "${title[$what]}, eight event loops and one" "loops8_$what" "loops1_$what"
+done
+for what in "${loads[@]}"; do
+    versus "${title[$what]}, 16 KiB and 100 bytes" "large_$what" "small_$what"
 done

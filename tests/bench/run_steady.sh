@@ -21,7 +21,7 @@ idle() { # WHAT
         echo $(($(used_ns "${node_pid[$name]}") - before[$name]))
     done | sort -n | tail -n 1)
     row "processor time of the busiest server of an idle cluster, $1" \
-        "$(ratio "$most" $((idle_seconds * 10000000))) % of a core" "" "" "under 2 %"
+        "$(ratio "$most" $((idle_seconds * 10000000))) % of a core" "" ""
 }
 
 (
@@ -50,4 +50,4 @@ for name in "${nodes[@]}"; do
 done
 wait $loading || true
 row "$((seconds / 60)) minutes of load beside four busy loops, with pauses of 2 s: servers fenced; failed requests" \
-    "$(cat "$work"/metadata-*/log | grep -c node_lost || true); $(jq .errors "$work/result")" "" "" "0; 0"
+    "$(cat "$work"/metadata-*/log | grep -c node_lost || true); $(jq .errors "$work/result")" "" ""
