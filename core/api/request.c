@@ -240,6 +240,9 @@ void kvs__request_complete(struct kvs_request *req)
     if (KVS_HAS(req, usage) && req->usage != NULL) {
         count_usage(req);
     }
+    if (KVS_HAS(req, best_loop_plus_one) && loop != KVS_LOOP_NONE) {
+        req->best_loop_plus_one = loop + 1;
+    }
     if (req->next == NULL) {
         count(req);
     }

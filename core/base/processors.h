@@ -14,5 +14,8 @@ uint32_t kvs__processors(void);
  *   groups  file that names the group, like /proc/self/cgroup
  *   root    where control groups are mounted (only version 2 is supported) */
 uint32_t kvs__processors_quota(const char *groups, const char *root);
+/* How long the processors in the affinity mask have been idle together, according to a file like
+ * /proc/stat; UINT64_MAX if that does not tell. */
+uint64_t kvs__processors_idle_ns(const char *stat);
 
 #endif

@@ -280,13 +280,23 @@ static void reload(const struct kvs__run_args *args, struct kvs__conf *c,
     }
 }
 
+/* Waits for a signal or an event, and measures the load of the loops meanwhile. */
+static void pause_for(int ms)
+{
+    struct pollfd fds[2] = {{signal_fd, POLLIN, 0}, {event_fd, POLLIN, 0}};
+    int step_ms = kvs__loop_count() > 1 ? KVS__LOAD_PERIOD_MS : ms;
+
+    do {
+        kvs__load_measure();
+    } while (poll(fds, 2, ms < step_ms ? ms : step_ms) == 0 && (ms -= step_ms) > 0);
+}
+
 static void run(const struct kvs__run_args *args, struct kvs__conf *c, struct kvs__node_conf *node)
 {
     uint64_t began = kvs__mono_ns(), watchdog_us = kvs__notify_watchdog_us(), drained;
     int announced = 0, was_ready = 0, notified = 0;
 
     for (;;) {
-        struct pollfd fds[2] = {{signal_fd, POLLIN, 0}, {event_fd, POLLIN, 0}};
         struct signalfd_siginfo info;
         int ready = kvs__ready(NULL);
 
@@ -302,9 +312,7 @@ static void run(const struct kvs__run_args *args, struct kvs__conf *c, struct kv
         if (!notified) { /* recovery may take longer than the service manager waits */
             kvs__notify("EXTEND_TIMEOUT_USEC=%d", START_EXTEND_US);
         }
-        (void)poll(fds, 2,
-                   watchdog_us == 0 || watchdog_us > 2000000 ? PULSE_MS
-                                                             : (int)(watchdog_us / 2000));
+        pause_for(watchdog_us == 0 || watchdog_us > 2000000 ? PULSE_MS : (int)(watchdog_us / 2000));
         if (read(event_fd, &drained, sizeof drained) < 0) {
             drained = 0; /* poll returned for another reason */
         }

@@ -62,6 +62,13 @@ static uint32_t table_loop_current(void *ctx)
     return kvs__loop_current();
 }
 
+static uint32_t table_loop_load(void *ctx, uint32_t loop)
+{
+    (void)ctx;
+    KVS__ASSERT(loop < kvs__loop_count());
+    return kvs__loop_load(loop);
+}
+
 static void table_post(void *ctx, uint32_t loop, struct kvs_task *task)
 {
     (void)ctx;
@@ -367,5 +374,6 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .suspend = table_suspend,
         .processor_ns = table_processor_ns,
         .wake = kvs_waits_wake,
+        .loop_load = table_loop_load,
     };
 }

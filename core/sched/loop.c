@@ -66,29 +66,28 @@ static uint32_t loop_n;
 static _Thread_local struct loop *here;
 static struct kvs_metric_ref *round_seconds;
 
+static uint64_t clock_ns(clockid_t clock)
+{
+    struct timespec t = {0};
+
+    (void)clock_gettime(clock, &t);
+    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
+}
+
 /* Leases depend on this clock, and CLOCK_MONOTONIC stands still while the machine is suspended. */
 uint64_t kvs__mono_ns(void)
 {
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_BOOTTIME, &t);
-    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
+    return clock_ns(CLOCK_BOOTTIME);
 }
 
 uint64_t kvs__processor_ns(void)
 {
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
+    return clock_ns(CLOCK_THREAD_CPUTIME_ID);
 }
 
 uint64_t kvs__now_ms(void)
 {
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000u + (uint64_t)t.tv_nsec / 1000000u;
+    return clock_ns(CLOCK_REALTIME) / 1000000u;
 }
 
 /* ---- rounds ---------------------------------------------------------------------------------- */
@@ -282,6 +281,13 @@ uint64_t kvs__loop_silence_ms(uint32_t loop)
     uint64_t now = uv_hrtime();
 
     return turned == 0 || turned > now ? 0 : (now - turned) / 1000000u;
+}
+
+uint64_t kvs__loop_processor_ns(uint32_t loop)
+{
+    clockid_t clock;
+
+    return pthread_getcpuclockid(loops[loop]->thread, &clock) == 0 ? clock_ns(clock) : 0;
 }
 
 /* ---- run_on ---------------------------------------------------------------------------------- */

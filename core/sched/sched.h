@@ -35,6 +35,17 @@ void kvs__loop_run_on(uint32_t loop, void (*fn)(void *arg), void *arg); /* main 
 void kvs__loop_after(struct kvs_task *task);
 /* Milliseconds since the loop last completed a round, for the watchdog. Thread-safe. */
 uint64_t kvs__loop_silence_ms(uint32_t loop);
+uint64_t kvs__loop_processor_ns(uint32_t loop); /* that its thread has used; main thread */
+
+#define KVS__LOAD_PERIOD_MS 250
+
+/* The main thread calls this once in a period; further calls do no harm. */
+void kvs__load_measure(void);
+/* An enum kvs_loop_load, from the last measurement. Thread-safe. */
+uint32_t kvs__loop_load(uint32_t loop);
+/* The same for a loop that uses so much of a processor. `available_percent` is what all loops use,
+ * plus the time in which the processors are idle. */
+uint32_t kvs__load_of(uint64_t used_percent, uint64_t available_percent);
 
 struct kvs_timer *kvs__timer_start(uint64_t delay_ms, uint64_t period_ms, void (*fn)(void *arg),
                                    void *arg);

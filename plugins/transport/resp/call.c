@@ -467,6 +467,7 @@ static void on_response(struct kvs_request *req)
         host_of(call)->defer(host_of(call)->ctx, &call->collection);
         return;
     }
+    affinity_note(call->conn, req);
     STAILQ_INSERT_TAIL(&call->conn->answered, call, answered);
     conn_wake(call->conn);
 }

@@ -4,7 +4,10 @@
  *
  * Only its own loop may look at a connection. So a list is a task that visits each loop in turn,
  * and ends on that of the client. Administrators reach all connections; others those that have
- * their token. */
+ * their token.
+ *
+ * A connection that moves meanwhile could be missed, or be seen twice. So none starts to move during
+ * a search, and a first lap looks at nothing: it only lets those arrive that are on their way. */
 #include <inttypes.h>
 #include <sys/socket.h>
 
@@ -19,6 +22,7 @@ struct listing {
     struct resp *resp;
     struct conn *conn; /* which is held */
     uint32_t home, loop;
+    uint32_t is_looking; /* the first lap is over */
     uint32_t sees_all;
     struct kvs_buf authorization;
     struct kvs_buf lines; /* or the prefixes of a redirection */
@@ -78,14 +82,16 @@ static void line_write(const struct conn *c, struct kvs_buf *b)
                    (c->hub->swept_ms - c->heard_ms) / 1000, flags_text(c, flags), c->database,
                    c->subscriber.counts[0], c->subscriber.counts[1], c->subscriber.counts[2],
                    is_queuing ? c->multi.count : INT64_C(-1));
-    kvs_buf_printf(
-        b,
-        " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=%zu rbs=%zu rbp=%zu obl=0 oll=0 "
-        "omem=%zu tot-mem=%zu events=%s%s cmd=%s user=default redir=%" PRId64 " resp=%u\n",
-        c->in.len - c->in_at, c->in.cap - c->in.len, c->multi.queued.len, c->output.cap,
-        c->output.len, c->output.len - c->sent, sizeof *c + c->counted,
-        (c->events & KVS_WATCH_READ) != 0 ? "r" : "", (c->events & KVS_WATCH_WRITE) != 0 ? "w" : "",
-        c->last == NULL ? "NULL" : c->last->name, redirect_of(&c->tracking), c->out.protocol);
+    kvs_buf_printf(b,
+                   " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=%zu rbs=%zu rbp=%zu obl=0 oll=0 "
+                   "omem=%zu tot-mem=%zu events=%s%s cmd=%s user=default redir=%" PRId64 " resp=%u "
+                   "io-thread=%u\n",
+                   c->in.len - c->in_at, c->in.cap - c->in.len, c->multi.queued.len, c->output.cap,
+                   c->output.len, c->output.len - c->sent, sizeof *c + c->counted,
+                   (c->events & KVS_WATCH_READ) != 0 ? "r" : "",
+                   (c->events & KVS_WATCH_WRITE) != 0 ? "w" : "",
+                   c->last == NULL ? "NULL" : c->last->name, redirect_of(&c->tracking),
+                   c->out.protocol, c->hub->loop);
 }
 
 static void reply_lines(struct out *o, struct kvs_buf *take_lines)
@@ -164,6 +170,7 @@ static void listing_end(struct listing *all)
     struct resp *r = all->resp;
     struct conn *c = all->conn;
 
+    (void)atomic_fetch_sub_explicit(&r->search_count, 1, memory_order_relaxed);
     if (c->state == CONN_BUSY) {
         listing_reply(all);
         conn_pump(c);
@@ -195,17 +202,18 @@ static void on_visit(struct kvs_task *task)
 {
     struct listing *all = KVS_CONTAINER_OF(task, struct listing, task);
 
-    for (struct conn *c = LIST_FIRST(&all->resp->hubs[all->loop]->conns), *next; c != NULL;
-         c = next) {
+    for (struct conn *c = LIST_FIRST(&all->resp->hubs[all->loop]->conns), *next;
+         c != NULL && all->is_looking; c = next) {
         next = LIST_NEXT(c, others);
         if (!all->lines.failed && is_listed(all, c)) {
             visit(all, c);
         }
     }
-    if (all->loop == all->home) {
+    if (all->loop == all->home && all->is_looking) {
         listing_end(all);
         return;
     }
+    all->is_looking |= all->loop == all->home;
     all->loop = (all->loop + 1) % all->resp->hub_count;
     kvs_post(all->resp->host, all->loop, task);
 }
@@ -245,6 +253,7 @@ static void listing_start(struct listing *take_all, const char *wrong)
     conn_state_set(c, CONN_BUSY);
     c->job.kind = JOB_LIST;
     (void)atomic_fetch_add_explicit(&take_all->resp->listing_count, 1, memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&take_all->resp->search_count, 1, memory_order_relaxed);
     kvs_post(c->hub->host, take_all->loop, &take_all->task);
 }
 

@@ -128,6 +128,15 @@ static void parts_end(struct conn *c)
     gaps_end(&c->gaps);
 }
 
+void conn_detach(struct conn *c)
+{
+    if (c->watch != NULL) {
+        c->hub->host->watch_stop(c->hub->host->ctx, c->watch);
+        c->watch = NULL;
+    }
+    LIST_REMOVE(c, others);
+}
+
 void conn_close(struct conn *c)
 {
     struct resp *r = c->hub->resp;
@@ -135,14 +144,11 @@ void conn_close(struct conn *c)
     if (c->state == CONN_DEAD) {
         return;
     }
-    if (c->watch != NULL) {
-        r->host->watch_stop(r->host->ctx, c->watch);
-    }
+    conn_detach(c);
     kvs_timer_end(r->host, &c->pause);
     socket_close(c);
     conn_state_set(c, CONN_DEAD);
     atomic_store_explicit(&c->is_gone, 1, memory_order_relaxed);
-    LIST_REMOVE(c, others);
     parts_end(c);
     kvs_buf_fini(&c->output);
     c->sent = 0;
@@ -304,7 +310,9 @@ static void on_wake(struct kvs_task *task)
     } else if (c->needs_pump) {
         await_turn(c);
     }
-    conn_release(c);
+    if (!conn_move(c)) {
+        conn_release(c);
+    }
 }
 
 void conn_wake(struct conn *c)
@@ -459,6 +467,15 @@ static void on_event(void *arg, uint32_t events)
     conn_release(c);
 }
 
+int conn_attach(struct conn *c, struct hub *hub)
+{
+    c->hub = hub;
+    c->events = KVS_WATCH_READ;
+    c->heard_ms = hub->swept_ms;
+    LIST_INSERT_HEAD(&hub->conns, c, others);
+    return hub->host->watch_start(hub->host->ctx, c->fd, c->events, on_event, c, &c->watch, NULL);
+}
+
 void conn_new(struct hub *hub, int fd, const char *peer)
 {
     const struct kvs_host *host = hub->host;
@@ -480,17 +497,13 @@ void conn_new(struct hub *hub, int fd, const char *peer)
     STAILQ_INIT(&c->answered);
     c->fd = fd;
     c->holds = 2; /* the socket, and this function */
-    c->events = KVS_WATCH_READ;
     c->out = (struct out){.buf = &c->output, .protocol = 2};
     c->id = 1 + atomic_fetch_add_explicit(&hub->resp->last_id, 1, memory_order_relaxed);
     c->opened_ms = kvs_now_ms(host);
-    c->heard_ms = hub->swept_ms;
     (void)snprintf(c->peer, sizeof c->peer, "%s", peer);
-    LIST_INSERT_HEAD(&hub->conns, c, others);
     (void)atomic_fetch_add_explicit(&hub->resp->conn_count, 1, memory_order_relaxed);
     host->metric_add(host->ctx, hub->resp->connections, 1);
-    if (socket_open(c) != 0 ||
-        host->watch_start(host->ctx, fd, c->events, on_event, c, &c->watch, NULL) != 0) {
+    if (conn_attach(c, hub) != 0 || socket_open(c) != 0) {
         conn_close(c);
     } else {
         handshake(c);

@@ -17,7 +17,8 @@
  *   rounds.c      shares the time of a loop
  *   survey.c      the questions of a unit to other databases
  *   local.c       commands about the connection;  about.h  and about the server
- *   clients.c     CLIENT LIST and KILL, which visit all loops;  letters.c  and other tasks for them
+ *   clients.c     CLIENT LIST and KILL, which visit all loops
+ *   loops.c       letters to other loops, and connections that move there
  *   tracking.c    CLIENT TRACKING;  monitor.c  MONITOR
  *   inherit.c     gives a new database the settings of database 0
  *
@@ -124,11 +125,12 @@ struct resp {
     struct kvs_metric_ref *connections, *executed, *unknown;
     _Atomic uint32_t endpoint_count, is_draining, monitor_count;
     _Atomic uint32_t listing_count; /* tasks on their way between loops */
+    _Atomic uint32_t search_count;  /* those that look for connections, which must not move then */
     _Atomic uint64_t conn_count, blocked_count, last_id, buffer_bytes;
     _Atomic uint64_t backlog_bytes; /* the part of buffer_bytes that is pushed to clients */
 };
 
-/* ---- letters.c ------------------------------------------------------------------------------- */
+/* ---- loops.c --------------------------------------------------------------------------------- */
 
 /* Calls `deliver` on the loop of a hub, with a copy of the bytes. Their ptr is NULL if there was no
  * memory for that. The caller must see to it that `conn`, which may be NULL, stays held. */
@@ -136,6 +138,17 @@ void letter_post(struct hub *to, struct conn *conn, struct kvs_slice bytes,
                  void (*deliver)(struct hub *hub, struct conn *conn, struct kvs_slice bytes));
 /* Releases a connection on its own loop. Accepts NULL. */
 void letter_release(struct conn *c);
+
+/* Where the frames of a connection are served. */
+struct affinity {
+    uint32_t loop, streak; /* so many in a row on this loop */
+    uint32_t has_helped;   /* it has left a loop that was saturated */
+};
+
+void affinity_note(struct conn *c, const struct kvs_request *req);
+/* Moves the connection to a better loop, if there is one and nothing ties it to this one. Returns 1
+ * if it is on its way; the hold of the caller has then gone with it. Only at the end of a round. */
+int conn_move(struct conn *c);
 
 /* ---- rounds.c -------------------------------------------------------------------------------- */
 
@@ -334,6 +347,7 @@ struct conn {
     /* Until then, by hub.swept_ms, it sends no FRAME_MIXED; and nothing else that 0.3 refuses. */
     uint64_t unmixed_until_ms, plain_until_ms;
 
+    struct affinity affinity;
     struct job job;
     struct multi multi;
     struct gaps gaps;
@@ -361,6 +375,9 @@ static inline void conn_buf_init(const struct conn *c, struct kvs_buf *b)
 }
 
 void conn_new(struct hub *hub, int fd, const char *peer);
+/* Adds it to a hub, on the loop of that. Returns 0, or a code if its socket cannot be watched. */
+int conn_attach(struct conn *c, struct hub *hub);
+void conn_detach(struct conn *c);
 void conn_state_set(struct conn *c, enum conn_state to);
 /* Executes what can be executed, sends the output, and waits for the next event. The connection may
  * be freed afterwards, unless it is held. Only for callbacks of the host: nothing that it calls may

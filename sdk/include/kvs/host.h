@@ -68,6 +68,13 @@ struct kvs_work {
 #define KVS_LOOP_NONE UINT32_MAX
 #define KVS_PAGE_SIZE 4096u /* size of a memory page; see alloc */
 
+/* For work that any loop can do. It is cheapest beside its data, unless that loop is too busy. */
+enum kvs_loop_load {
+    KVS_LOOP_TAKES_MORE = 0, /* it has time, or there is no processor for another loop */
+    KVS_LOOP_HAS_ENOUGH = 1,
+    KVS_LOOP_NEEDS_HELP = 2, /* it is saturated */
+};
+
 /* ---- log ------------------------------------------------------------------------------------- */
 
 enum kvs_log_level {
@@ -341,6 +348,8 @@ struct kvs_host {
     void (*wake)(void *ctx, struct kvs_wait *w);
     /* Processor time that the calling thread has used. May be NULL; see kvs_processor_ns. */
     uint64_t (*processor_ns)(void *ctx);
+    /* An enum kvs_loop_load, for the last fraction of a second. Thread-safe. May be NULL. */
+    uint32_t (*loop_load)(void *ctx, uint32_t loop);
     /* --- end of 1.3 --- */
 };
 

@@ -344,6 +344,11 @@ struct kvs_request {
      * which must outlive it. */
     struct kvs_usage *usage;
     /* --- end of 1.2 --- */
+
+    /* Set by the host before `done`: 1 + the loop on which the request would have cost least,
+     * because it was served there; or 0. A transport may move the connection to that loop. */
+    uint64_t best_loop_plus_one;
+    /* --- end of 1.3 --- */
 };
 
 /* ---- Support library (statically linked) ----------------------------------------------------- */

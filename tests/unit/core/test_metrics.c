@@ -13,7 +13,7 @@
 #include "obs/metrics.h"
 #include "prometheus.h"
 
-#define THREADS 24 /* more than there are slots, so some are shared */
+#define THREADS 24 /* more than there are cells, so some are shared */
 #define ADDS    2000
 
 static const struct kvs_metric COUNTER = {.name = "t_things_total",

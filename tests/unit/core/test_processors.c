@@ -126,6 +126,28 @@ static void test_processors__bound_to_one__is_one(void **state)
     assert_int_equal(sched_setaffinity(0, sizeof all, &all), 0);
 }
 
+/* Only the processors that this process may use count, and waiting for a disk is idle time. */
+static void test_processors__idle_time__is_that_of_the_allowed_ones(void **state)
+{
+    char text[160];
+    cpu_set_t all;
+    size_t cpu = 0;
+
+    (void)state;
+    assert_int_equal(sched_getaffinity(0, sizeof all, &all), 0);
+    while (!CPU_ISSET(cpu, &all)) {
+        cpu++;
+    }
+    (void)snprintf(text, sizeof text,
+                   "cpu  0 1 1 9999 9 0\ncpu%zu 1 2 3 %ld %ld 6\ncpu99999 1 1 1 7 7 0\nintr 5\n",
+                   cpu, 2 * sysconf(_SC_CLK_TCK), sysconf(_SC_CLK_TCK));
+    put("stat", text);
+    assert_int_equal(kvs__processors_idle_ns(path_of("stat")), 3000000000u);
+    put("stat", "cpu\ncpu0\n");
+    assert_int_equal(kvs__processors_idle_ns(path_of("stat")), UINT64_MAX);
+    assert_int_equal(kvs__processors_idle_ns("/nowhere/stat"), UINT64_MAX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -133,6 +155,7 @@ int main(void)
         cmocka_unit_test(test_processors__a_group_seen_as_the_root__is_found),
         cmocka_unit_test(test_processors__text_that_is_no_quota__is_none),
         cmocka_unit_test(test_processors__bound_to_one__is_one),
+        cmocka_unit_test(test_processors__idle_time__is_that_of_the_allowed_ones),
     };
 
     return cmocka_run_group_tests(tests, setup, teardown);

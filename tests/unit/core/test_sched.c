@@ -126,6 +126,65 @@ static void test_sched__post_to_an_idle_loop__wakes_it(void **state)
     await(1);
 }
 
+static struct kvs_task earlier, relay, later;
+static atomic_int has_run_earlier, was_overtaken;
+
+static void earlier_run(struct kvs_task *task)
+{
+    (void)task;
+    has_run_earlier = 1;
+}
+
+static void later_run(struct kvs_task *task)
+{
+    (void)task;
+    was_overtaken |= !has_run_earlier;
+    (void)sem_post(&happened);
+}
+
+static void relay_run(struct kvs_task *task)
+{
+    (void)task;
+    kvs__loop_post(2, &later);
+}
+
+static void post_both(void *arg)
+{
+    (void)arg;
+    kvs__loop_post(2, &earlier);
+    kvs__loop_post(1, &relay);
+}
+
+/* Services rely on this to free a request with its last task. */
+static void test_sched__post__is_not_overtaken_by_way_of_a_third_loop(void **state)
+{
+    (void)state;
+    earlier.run = earlier_run;
+    relay.run = relay_run;
+    later.run = later_run;
+    for (uint32_t i = 0; i < 500; i++) {
+        has_run_earlier = 0;
+        kvs__loop_run_on(0, post_both, NULL);
+        await(1);
+    }
+    assert_int_equal(was_overtaken, 0);
+}
+
+/* ---- load ------------------------------------------------------------------------------------ */
+
+/* A busy loop asks for help only if another one would get a processor. */
+static void test_sched__load__depends_on_free_processors(void **state)
+{
+    (void)state;
+    assert_int_equal(kvs__load_of(30, 800), KVS_LOOP_TAKES_MORE);
+    assert_int_equal(kvs__load_of(80, 800), KVS_LOOP_HAS_ENOUGH);
+    assert_int_equal(kvs__load_of(99, 190), KVS_LOOP_NEEDS_HELP);
+    assert_int_equal(kvs__load_of(99, 110), KVS_LOOP_TAKES_MORE);
+    kvs__load_measure();
+    assert_int_equal(kvs__loop_load(2), KVS_LOOP_TAKES_MORE);
+    assert_true(kvs__loop_processor_ns(0) > 0);
+}
+
 /* ---- one loop -------------------------------------------------------------------------------- */
 
 static uint32_t seen_loop;
@@ -541,6 +600,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_sched__tasks_of_many_threads__run_once_and_in_order),
         cmocka_unit_test(test_sched__post_to_an_idle_loop__wakes_it),
+        cmocka_unit_test(test_sched__post__is_not_overtaken_by_way_of_a_third_loop),
+        cmocka_unit_test(test_sched__load__depends_on_free_processors),
         cmocka_unit_test(test_sched__task_posting_itself__lets_timers_run),
         cmocka_unit_test(test_sched__stopped_timers__stay_silent),
         cmocka_unit_test(test_sched__run_on__runs_there_and_waits),
