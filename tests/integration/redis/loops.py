@@ -135,7 +135,7 @@ def each_connection_is_listed_once(connect, _):
     r, commuters = connect(), Commuters(connect, 6)
     while commuters.trips < 120:
         listed = [int(fields(line)["id"]) for line in r("CLIENT", "LIST", "ID", *commuters.ids).decode().splitlines()]
-        check(sorted(listed) == commuters.ids, f"{listed} are {commuters.ids}")
+        check(sorted(listed) == sorted(commuters.ids), f"{listed} are {commuters.ids}")
         check(all(thread.is_alive() for thread in commuters.threads), "no connection is lost")
         work(r, 3)  # nobody moves during a listing
     commuters.end()
