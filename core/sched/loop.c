@@ -16,7 +16,10 @@
 #include "obs/panic.h"
 #include "sched/sched.h"
 
-#define SPARE_TIMERS 256u /* stopped timers kept for reuse, per loop */
+#define SPARE_TIMERS  256u    /* stopped timers kept for reuse, per loop */
+#define WAKE_DELAY_NS 250000u /* after this time, wake-ups no longer wait for the end of a round */
+
+KVS_STATIC_ASSERT(KVS__LOOP_MAX <= 64, "loop.to_wake has a bit for each");
 
 struct task_list {
     struct kvs_task *first, **tail;
@@ -25,20 +28,23 @@ struct task_list {
 struct loop {
     uv_loop_t uv;
     uv_poll_t wake;
-    int wake_fd; /* an eventfd */
     uv_prepare_t before_wait;
     uv_idle_t go_on;  /* active while there are tasks: the loop polls without waiting */
     uv_timer_t pulse; /* wakes an idle loop regularly, for the watchdog */
     pthread_t thread;
     uint32_t index;
     int stopping;
-    _Atomic(struct kvs_task *) mailbox; /* newest first */
-    atomic_int waiting;                 /* the loop waits, so a post must wake it */
     struct task_list deferred, after;
+    uint64_t to_wake;  /* bit i: this loop has posted to loop i, and has not woken it yet */
+    uint64_t wakes_ns; /* when that is due */
     struct kvs_timer *spare;
     uint32_t spare_count;
     uint64_t round_ns; /* start of the first callback of this round; 0: none yet */
     _Atomic uint64_t turned_ns;
+    /* What other threads use has a cache line of its own. */
+    _Alignas(64) _Atomic(struct kvs_task *) mailbox; /* newest first */
+    atomic_int waiting;                              /* the loop waits, and nobody has woken it */
+    int wake_fd;                                     /* an eventfd */
 };
 
 struct kvs_timer {
@@ -60,29 +66,28 @@ static uint32_t loop_n;
 static _Thread_local struct loop *here;
 static struct kvs_metric_ref *round_seconds;
 
+static uint64_t clock_ns(clockid_t clock)
+{
+    struct timespec t = {0};
+
+    (void)clock_gettime(clock, &t);
+    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
+}
+
 /* Leases depend on this clock, and CLOCK_MONOTONIC stands still while the machine is suspended. */
 uint64_t kvs__mono_ns(void)
 {
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_BOOTTIME, &t);
-    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
+    return clock_ns(CLOCK_BOOTTIME);
 }
 
 uint64_t kvs__processor_ns(void)
 {
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
+    return clock_ns(CLOCK_THREAD_CPUTIME_ID);
 }
 
 uint64_t kvs__now_ms(void)
 {
-    struct timespec t;
-
-    (void)clock_gettime(CLOCK_REALTIME, &t);
-    return (uint64_t)t.tv_sec * 1000u + (uint64_t)t.tv_nsec / 1000000u;
+    return clock_ns(CLOCK_REALTIME) / 1000000u;
 }
 
 /* ---- rounds ---------------------------------------------------------------------------------- */
@@ -129,11 +134,31 @@ static void list_run_first(struct task_list *list)
     task->run(task);
 }
 
+static void loop_wake(struct loop *l)
+{
+    static const uint64_t ONE = 1;
+
+    if (atomic_load(&l->waiting) && atomic_load(&l->mailbox) != NULL &&
+        atomic_exchange(&l->waiting, 0)) {
+        (void)!write(l->wake_fd, &ONE, sizeof ONE);
+    }
+}
+
+static void others_wake(struct loop *l)
+{
+    for (; l->to_wake != 0; l->to_wake &= l->to_wake - 1) {
+        loop_wake(loops[__builtin_ctzll(l->to_wake)]);
+    }
+}
+
 /* Called after every task, timer and watch. */
 static void callback_returned(struct loop *l)
 {
     while (l->after.first != NULL) {
         list_run_first(&l->after);
+    }
+    if (l->to_wake != 0 && uv_hrtime() >= l->wakes_ns) {
+        others_wake(l);
     }
 }
 
@@ -185,16 +210,19 @@ static void on_before_wait(uv_prepare_t *handle)
     struct loop *l = handle->data;
 
     mailbox_run(l);
+    others_wake(l); /* so that they work while this loop writes to its sockets */
     while (l->deferred.first != NULL) {
         list_run_first(&l->deferred);
         callback_returned(l);
     }
+    others_wake(l);
     round_ends(l);
     /* First announce the wait, then check the mailbox again. A post does the same in reverse: it
      * pushes, then checks whether the loop waits. All four operations are sequentially consistent,
      * so at least one side sees the other. */
     atomic_store(&l->waiting, 1);
     if (atomic_load(&l->mailbox) != NULL) {
+        atomic_store_explicit(&l->waiting, 0, memory_order_relaxed);
         (void)uv_idle_start(&l->go_on, on_go_on);
     } else {
         (void)uv_idle_stop(&l->go_on);
@@ -208,9 +236,8 @@ static void on_pulse(uv_timer_t *handle)
 
 void kvs__loop_post(uint32_t loop, struct kvs_task *task)
 {
-    static const uint64_t ONE = 1;
+    struct loop *l, *from = here;
     struct kvs_task *head;
-    struct loop *l;
 
     KVS__ASSERT(loop < loop_n);
     l = loops[loop];
@@ -218,8 +245,11 @@ void kvs__loop_post(uint32_t loop, struct kvs_task *task)
     do {
         task->next = head;
     } while (!atomic_compare_exchange_weak(&l->mailbox, &head, task));
-    if (head == NULL && atomic_load(&l->waiting)) {
-        (void)!write(l->wake_fd, &ONE, sizeof ONE);
+    if (from == NULL) {
+        loop_wake(l);
+    } else if (from != l) {
+        from->wakes_ns = from->to_wake == 0 ? uv_hrtime() + WAKE_DELAY_NS : from->wakes_ns;
+        from->to_wake |= UINT64_C(1) << loop;
     }
 }
 
@@ -251,6 +281,13 @@ uint64_t kvs__loop_silence_ms(uint32_t loop)
     uint64_t now = uv_hrtime();
 
     return turned == 0 || turned > now ? 0 : (now - turned) / 1000000u;
+}
+
+uint64_t kvs__loop_processor_ns(uint32_t loop)
+{
+    clockid_t clock;
+
+    return pthread_getcpuclockid(loops[loop]->thread, &clock) == 0 ? clock_ns(clock) : 0;
 }
 
 /* ---- run_on ---------------------------------------------------------------------------------- */
@@ -453,6 +490,7 @@ static void *loop_main(void *arg)
     struct loop *l = arg;
 
     here = l;
+    kvs__metrics_loop_enter(l->index);
     while (!l->stopping) {
         (void)uv_run(&l->uv, UV_RUN_ONCE);
     }
@@ -469,11 +507,12 @@ static void *loop_main(void *arg)
 
 static struct loop *loop_new(uint32_t index)
 {
-    struct loop *l = calloc(1, sizeof *l);
+    struct loop *l = aligned_alloc(_Alignof(struct loop), sizeof *l);
 
     if (l == NULL) {
         return NULL;
     }
+    memset(l, 0, sizeof *l);
     l->index = index;
     l->deferred.tail = &l->deferred.first;
     l->after.tail = &l->after.first;
@@ -503,6 +542,7 @@ int kvs__loops_start(uint32_t count, struct kvs_error *err)
         "kvs_loop_round_seconds", HISTOGRAM, "seconds", "Duration of a round of an event loop.",
         "New requests can wait this long: rounds above 0.01 s delay them noticeably.");
 
+    kvs__metrics_loops_set(count);
     round_seconds = kvs__metric(&ROUND, "");
     KVS__ASSERT(loop_n == 0 && count > 0 && count <= KVS__LOOP_MAX);
     for (uint32_t i = 0; i < count; i++) {

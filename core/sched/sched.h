@@ -4,9 +4,12 @@
  *
  * A loop is libuv on its own thread plus a mailbox: a lock-free stack to which many threads push. A
  * round is one iteration of a loop: it handles the events that have occurred, then takes the whole
- * stack and runs its tasks in order, then runs the deferred tasks, and waits for the next events. A
- * push wakes the loop only if it is waiting, so pushing to a busy loop needs no system call. A
- * uv_async_t would be slower if both threads share a processor.
+ * stack and runs its tasks in order, then runs the deferred tasks, and waits for the next events.
+ *
+ * Waking a loop costs more than most tasks, so only a loop that is waiting is woken. Other threads
+ * do that at once, but a loop does it at the end of its round, once for all that it has posted. The
+ * push itself is never delayed: a task must not be overtaken by one that another thread posts
+ * later. A uv_async_t would be slower if both threads share a processor.
  *
  * A queue is a thread that runs blocking work in order and posts the results back to a loop.
  *
@@ -32,6 +35,17 @@ void kvs__loop_run_on(uint32_t loop, void (*fn)(void *arg), void *arg); /* main 
 void kvs__loop_after(struct kvs_task *task);
 /* Milliseconds since the loop last completed a round, for the watchdog. Thread-safe. */
 uint64_t kvs__loop_silence_ms(uint32_t loop);
+uint64_t kvs__loop_processor_ns(uint32_t loop); /* that its thread has used; main thread */
+
+#define KVS__LOAD_PERIOD_MS 250
+
+/* The main thread calls this once in a period; further calls do no harm. */
+void kvs__load_measure(void);
+/* An enum kvs_loop_load, from the last measurement. Thread-safe. */
+uint32_t kvs__loop_load(uint32_t loop);
+/* The same for a loop that uses so much of a processor. `available_percent` is what all loops use,
+ * plus the time in which the processors are idle. */
+uint32_t kvs__load_of(uint64_t used_percent, uint64_t available_percent);
 
 struct kvs_timer *kvs__timer_start(uint64_t delay_ms, uint64_t period_ms, void (*fn)(void *arg),
                                    void *arg);
