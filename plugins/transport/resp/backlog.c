@@ -34,10 +34,14 @@ void backlog_count(struct conn *c)
     }
 }
 
+uint64_t backlogs_share(const struct resp *r)
+{
+    return r->conf->buffers_size_max / 2;
+}
+
 static int backlogs_are_full(const struct resp *r)
 {
-    return atomic_load_explicit(&r->backlog_bytes, memory_order_relaxed) >
-           r->conf->buffers_size_max / 2;
+    return atomic_load_explicit(&r->backlog_bytes, memory_order_relaxed) > backlogs_share(r);
 }
 
 static void disconnect(struct conn *c)

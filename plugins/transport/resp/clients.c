@@ -87,7 +87,7 @@ static void line_write(const struct conn *c, struct kvs_buf *b)
                    "omem=%zu tot-mem=%zu events=%s%s cmd=%s user=default redir=%" PRId64 " resp=%u "
                    "io-thread=%u\n",
                    c->in.len - c->in_at, c->in.cap - c->in.len, c->multi.queued.len, c->output.cap,
-                   c->output.len, c->output.len - c->sent, sizeof *c + c->counted,
+                   c->output.len, c->output.len - c->sent, sizeof *c + c->counted + c->backlog,
                    (c->events & KVS_WATCH_READ) != 0 ? "r" : "",
                    (c->events & KVS_WATCH_WRITE) != 0 ? "w" : "",
                    c->last == NULL ? "NULL" : c->last->name, redirect_of(&c->tracking),

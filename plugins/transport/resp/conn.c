@@ -20,11 +20,6 @@
 #define PAUSE_MS        20u
 #define TURN_NS         2000000u
 
-static const struct resp_conf *conf_of(const struct conn *c)
-{
-    return c->hub->resp->conf;
-}
-
 void conn_state_set(struct conn *c, enum conn_state to)
 {
     static const uint32_t ALLOWED[] = {
@@ -58,6 +53,7 @@ int conn_weigh(struct conn *c)
     clearance_weigh(&c->clearance, &w);
     tracking_weigh(&c->tracking, &w);
     backlog_count(c);
+    w.size -= c->backlog;
     if (w.size != c->counted) {
         (void)atomic_fetch_add_explicit(&c->hub->resp->buffer_bytes, w.size - c->counted,
                                         memory_order_relaxed);
@@ -66,17 +62,22 @@ int conn_weigh(struct conn *c)
     return !w.failed;
 }
 
-static int buffers_are_full(const struct conn *c)
+/* Backlogs count up to backlog_max. */
+static int buffers_are_full(const struct conn *c, uint64_t backlog_max)
 {
-    return atomic_load_explicit(&c->hub->resp->buffer_bytes, memory_order_relaxed) >
-           conf_of(c)->buffers_size_max;
+    const struct resp *r = c->hub->resp;
+    uint64_t backlog = atomic_load_explicit(&r->backlog_bytes, memory_order_relaxed);
+
+    return atomic_load_explicit(&r->buffer_bytes, memory_order_relaxed) +
+               (backlog < backlog_max ? backlog : backlog_max) >
+           r->conf->buffers_size_max;
 }
 
 int conn_is_congested(const struct conn *c)
 {
     size_t waiting = c->output.len - c->sent;
 
-    return waiting > READ_SIZE && (waiting > OUTPUT_MAX || buffers_are_full(c));
+    return waiting > READ_SIZE && (waiting > OUTPUT_MAX || buffers_are_full(c, UINT64_MAX));
 }
 
 /* Removes the bytes before *used, unless that means moving more than it frees. */
@@ -394,8 +395,9 @@ static void pump(struct conn *c)
     if (c->state == CONN_BUSY && c->has_ended && c->job.call != NULL) {
         call_doubt(c->job.call);
     }
+    /* What backlogs have beyond their share is being freed, perhaps by another loop. */
     if (c->state == CONN_READY && !has_commands && c->in.len + c->multi.queued.len > READ_SIZE &&
-        buffers_are_full(c)) {
+        buffers_are_full(c, backlogs_share(c->hub->resp))) {
         conn_refuse(c, "OOM the buffers of this server are full: see buffers_size_max");
     }
     subscriber_poll(c);

@@ -127,7 +127,7 @@ struct resp {
     _Atomic uint32_t listing_count; /* tasks on their way between loops */
     _Atomic uint32_t search_count;  /* those that look for connections, which must not move then */
     _Atomic uint64_t conn_count, blocked_count, last_id, buffer_bytes;
-    _Atomic uint64_t backlog_bytes; /* the part of buffer_bytes that is pushed to clients */
+    _Atomic uint64_t backlog_bytes; /* what is pushed to clients; not in buffer_bytes */
 };
 
 /* ---- loops.c --------------------------------------------------------------------------------- */
@@ -420,6 +420,8 @@ void socket_close(struct conn *c);
  * one or others, so it must not be called within a pump. */
 void backlog_push(struct conn *c, struct kvs_slice push);
 void backlog_add(struct conn *c, struct kvs_slice head, struct kvs_slice rest); /* for any bytes */
+/* How much of buffers_size_max all backlogs together may have. */
+uint64_t backlogs_share(const struct resp *r);
 /* Updates its share of resp.backlog_bytes. */
 void backlog_count(struct conn *c);
 /* Whether it holds so much that it is disconnected if it stops reading. */

@@ -38,6 +38,7 @@ def those_that_do_not_read_are_disconnected(server):
     r, (reader, *stuck) = server.client(), subscribed(server, 5, "bulk")
     for _ in range(200):
         count = r("PUBLISH", "bulk", b"x" * 200000)
+        check(isinstance(count, int), f"the publisher pays for them: {count}")
         check(len(reader.read()[2]) == 200000, "the one that reads gets every message")
         r.gives("OK", "SET", "page", b"y" * 300000)
     check(count == 1 and "subscriber_too_slow" in server.log(), f"{count} subscribers are left")
