@@ -3,8 +3,8 @@
  * Metrics in Prometheus text format 0.0.4.
  *
  * A series has a cell for each event loop and a few for all other threads, each on its own cache
- * lines, so loops never wait for each other when they add. Histograms have fixed buckets: 1 us to 60 s for durations (observed in
- * ns) and 64 B to 64 MiB for sizes. */
+ * lines, so loops never wait for each other when they add. Histograms have fixed buckets: 1 us to
+ * 60 s for durations (observed in ns) and 64 B to 64 MiB for sizes. */
 #ifndef KVS_CORE_METRICS_H
 #define KVS_CORE_METRICS_H
 

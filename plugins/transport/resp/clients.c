@@ -6,8 +6,9 @@
  * and ends on that of the client. Administrators reach all connections; others those that have
  * their token.
  *
- * A connection that moves meanwhile could be missed, or be seen twice. So none starts to move during
- * a search, and a first lap looks at nothing: it only lets those arrive that are on their way. */
+ * A connection that moves meanwhile could be missed, or be seen twice. So none starts to move
+ * during a search, and a first lap looks at nothing: it only lets those arrive that are on their
+ * way. */
 #include <inttypes.h>
 #include <sys/socket.h>
 
