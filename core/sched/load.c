@@ -6,7 +6,8 @@
 #include "base/processors.h"
 #include "sched/sched.h"
 
-/* In percent of one processor. The gap between the first two keeps work from going to and fro. */
+/* In percent of one processor. The gap between the first two keeps work from going back and
+ * forth. */
 #define ENOUGH_PERCENT    70u
 #define SATURATED_PERCENT 90u
 #define SECOND_PERCENT    150u /* with less than this for all loops, a second one cannot help */

@@ -61,8 +61,8 @@ run() { # SERVER LOAD
 
 # run_loops SERVER LOAD: the same for a fixed number of requests, to measure processor time
 run_loops() {
-    local -A per_second=([library_get]=300000 [library_put]=100000 [http_get]=50000 [http_put]=30000)
-    local n=$((DURATION * per_second[$2]))
+    local -A rates=([library_get]=300000 [library_put]=100000 [http_get]=50000 [http_put]=30000)
+    local n=$((DURATION * rates[$2]))
     command_of "$@"
     [[ $2 = library_* ]] || command+=(-w 0)
     load=${command[0]} cost "$1_$2" "${pid[$1]}" $n run_load "$1_$2" "${command[@]:1}" -n $n -s 600
