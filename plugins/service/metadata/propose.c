@@ -55,7 +55,7 @@ static const char *limit_of(const struct kvs_request *req)
         {"tables.create", "the cluster has reached its limit; see GET /v1/configuration"},
         {"tokens.create", "the tokens of the cluster fill their 64 KiB: delete some"},
         {"nodes.register", "a cluster has at most 1,024 storage servers: remove some"},
-        {"quorum.endpoints", "a cluster has at most 16 metadata servers: remove some"},
+        {"quorum.endpoints", "the cluster knows too many metadata servers: remove some"},
         {"partitions.reassign",
          "a partition has at most 12 replicas during a move, and at most 256 "
          "jobs run at a time: move in two steps, or wait for running jobs"},
