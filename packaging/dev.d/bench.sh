@@ -45,7 +45,7 @@ bench_etcd() {
 
 # bench_publish NAME TABLE: puts a table between the marks of this name in the README
 bench_publish() {
-    local begin="^<!-- begin $1" readme=tests/bench/README.md
+    local begin="^<!-- begin $1:" readme=tests/bench/README.md
     sed -i -e "/$begin/,/^<!-- end/{/^<!--/!d}" -e "/$begin/r $2" "$readme"
     echo "written to $readme"
 }
@@ -64,35 +64,38 @@ bench_versus() {
     bench_publish "$1" "$table"
 }
 
-# bench [NAME..]: runs tests/bench/run_<NAME>.sh, or all of them and writes the tables into the README. `cluster`
-# includes failover and catchup. `speed` (with replicas) and `redis` run alone, and write tables of their own.
-verb_bench() {
-    local script scripts=() all=0 table=build/bench.md
-    install_for_tests
-    bench_packages
-    bench_valkey
-    bench_etcd
-    [[ ! $* =~ ^(|speed)$ ]] || bench_versus speed speed replicas
-    [[ ! $* =~ ^(|redis)$ ]] || bench_versus redis redis
-    [[ ! $* =~ ^(speed|redis)$ ]] || return 0
-    if [ $# -eq 0 ]; then
-        all=1
-        set -- get put cache memory snapshot pages growth partitions metadata cluster client clients grpc config \
-            watch archive flood
-    fi
-    build_release
-    build_javascript
-    for script in "$@"; do
-        scripts+=("$script")
-        [ "$script" != cluster ] || scripts+=(failover catchup)
-    done
+# bench_rows NAME SCRIPT..: runs scripts, and writes their rows to the table build/bench-NAME.md
+bench_rows() {
+    local table=build/bench-$1.md script
     printf '| what | kvs | compared with | ratio |\n|---|---|---|---|\n' >"$table"
-    for script in "${scripts[@]}"; do
+    for script in "${@:2}"; do
         say "bench: $script"
         BUILD=$PWD/build bash "tests/bench/run_$script.sh" | tee "build/bench-$script.out"
         grep '^|' "build/bench-$script.out" >>"$table" || true
     done
-    say "bench: the table"
-    cat "$table"
-    [ $all = 0 ] || bench_publish all "$table"
+}
+
+# bench [NAME..]: writes the tables of the README that have these names, or all of them. Any other NAME runs
+# tests/bench/run_<NAME>.sh and only prints its rows; `cluster` includes failover and catchup.
+verb_bench() {
+    local -A tables=([server]="get put cache memory snapshot pages growth archive flood"
+        [servers]="cluster failover catchup partitions metadata" [programs]="client clients grpc watch config")
+    local name scripts
+    install_for_tests
+    bench_packages
+    bench_valkey
+    bench_etcd
+    [ $# -gt 0 ] || set -- speed redis server servers programs
+    for name in "$@"; do
+        case $name in
+            speed) bench_versus speed speed replicas; continue ;;
+            redis) bench_versus redis redis; continue ;;
+            cluster) scripts=(cluster failover catchup) ;;
+            *) read -ra scripts <<<"${tables[$name]:-$name}" ;;
+        esac
+        build_release
+        build_javascript
+        bench_rows "$name" "${scripts[@]}"
+        [ -z "${tables[$name]:-}" ] || bench_publish "$name" "build/bench-$name.md"
+    done
 }

@@ -41,11 +41,8 @@ median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 # us), 7 redirects, 8 failures
 of() { awk -v f="$2" '{ print $f }' "$work/$1.runs" | median; }
 
-# over NAME OTHER FIELD: the median of the ratios of paired runs
-over() {
-    paste "$work/$1.runs" "$work/$2.runs" | awk -v f="$3" '{ print $f / $(f + NF / 2) }' | median |
-        awk '{ printf "%.2f", $1 }'
-}
+# over NAME OTHER FIELD: the quotient of their medians
+over() { ratio "$(of "$1" "$3")" "$(of "$2" "$3")"; }
 
 ratio() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.2f", a / b }'; }
 used_ns() { # PID..: processor time so far

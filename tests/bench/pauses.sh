@@ -39,10 +39,10 @@ measure() { # killed|vanished leader|follower: what the server is in the metadat
     back "$victim"
 }
 
-report() { # NAME WHAT
-    row "$2: slowest write of the client library, median (worst); failed writes" \
+report() { # NAME WHAT: not a row, because these figures stand in the manual
+    echo "$2: slowest write of the client library, median (worst); failed writes:" \
         "$(of "$1" 1) ms ($(sort -n "$work/$1.runs" | awk 'END { print $1 }') ms); $(
-            awk '{ n += $2 } END { print n }' "$work/$1.runs")" "" ""
+            awk '{ n += $2 } END { print n }' "$work/$1.runs")"
 }
 
 cluster_joined 3

@@ -94,7 +94,7 @@ done
 ms() { echo $((($1 + 500) / 1000)); }
 worst() { sort -n -k"$2" "$work/$1.runs" | tail -n 1 | awk -v f="$2" '{ print $f }'; }
 row "leader killed: until writes resume, partition with $items items compared with one with 1000" \
-    "$(ms "$(of killed_many 6)") ms" "$(ms "$(of killed_few 6)") ms" "$(over killed_many killed_few 6)"
+    "" "" "$(over killed_many killed_few 6)"
 row "metadata leader killed: longest pause of writes, worst, compared with none killed" \
     "$(ms "$(worst metadata 6)") ms" "$(ms "$(worst calm 6)") ms" ""
 row "metadata leader killed: until metadata can be changed, worst (median)" \

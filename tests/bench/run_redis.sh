@@ -24,6 +24,12 @@ declare -A loads=(
     [later_piped]="interval everysec 300000 -c 16 -P 64 set key:__rand_int__ $value"
     [later]="interval everysec 50000 -c 50 set key:__rand_int__ $value"
     [later_alone]="interval everysec 20000 -c 1 set key:__rand_int__ $value")
+# The same for large values and collections, of which only the processor time is measured.
+declare -A large=(
+    [setbit]="kvs durable 3200 -r 8000000 -c 1 -P 64 setbit bits __rand_int__ 1"
+    [sintercard]="kvs durable 3200 -c 1 -P 64 sintercard 2 left right"
+    [zunionstore]="kvs durable 640 -c 1 -P 64 zunionstore both 2 low high"
+    [get_large]="kvs durable 3200 -c 1 -P 64 get page")
 
 kvs_start() { # NAME [--set ..]
     port[$1]=$(free_port)
@@ -61,7 +67,7 @@ servers_stop() {
 }
 
 load_read() { # LOAD: sets ours, theirs, requests and the array options
-    read -ra options <<<"${loads[$1]}"
+    read -ra options <<<"${loads[$1]:-${large[$1]}}"
     ours=${options[0]} theirs=${options[1]} requests=$((DURATION * options[2])) options=("${options[@]:3}")
 }
 
@@ -86,6 +92,24 @@ processor_times() {
         for what in get set; do
             load_read $what
             for name in loops1 loops2 loops8; do cost ${name}_$what "${pid[$name]}" "$requests" run $name $what; done
+        done
+    done
+    servers_stop
+}
+
+large_times() {
+    kvs_start kvs
+    redis_start durable --appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0
+    for name in kvs durable; do
+        send $name 1 "setbit bits 8388607 1"
+        send $name 1 "setrange page 131071 x"
+        for key in left right; do send $name 1000 "sadd $key member:%s"; done
+        for key in low high; do send $name 1000 "zadd $key %s $key:%s"; done
+    done
+    for _ in $(seq "$RUNS"); do
+        for what in "${!large[@]}"; do
+            load_read "$what"
+            for name in kvs durable; do cost "${name}_$what" "${pid[$name]}" "$requests" run $name "$what"; done
         done
     done
     servers_stop
@@ -167,6 +191,7 @@ queue_row() { # WHAT MEMBER
 
 rates
 processor_times
+large_times
 instructions
 compare "GET, pipelines of 64, compared with $redis" get_piped
 compare "SET, pipelines of 64 on 16 connections, compared with appendfsync always" set_piped
@@ -183,6 +208,10 @@ for what in get set; do
     costs "${what^^}, 50 connections, two event loops and one" loops2_$what loops1_$what
     costs "${what^^}, 50 connections, eight event loops and one" loops8_$what loops1_$what
 done
+costs "SETBIT in 1 MiB, pipelines of 64" {kvs,durable}_setbit
+costs "SINTERCARD of two sets of 1,000, the same" {kvs,durable}_sintercard
+costs "ZUNIONSTORE of 2,000 members, the same" {kvs,durable}_zunionstore
+costs "GET of 128 KiB, the same" {kvs,durable}_get_large
 memory "strings of 100 bytes" "set key:%s $value"
 memory "hashes of five fields" "hset user:%s name Ann-Example mail ann@example.org age 41 city Lisbon plan premium"
 memory "elements of 15 bytes in a list" "rpush list id:%s"
@@ -192,4 +221,4 @@ KILLS=1 bash tests/integration/redis/cluster.sh "$PWD" "$(realpath "$BUILD")" >"
 sentinel_queue
 queue_row "acknowledged jobs missing, compared with Sentinel" '"\(.missing) of \(.acknowledged)"'
 queue_row "INCRs lost or counted twice" '.counts_lost + .counted_twice'
-queue_row "longest pause" '"\(.longest_pause_ms) ms"'
+note "its longest pause: $(jq .longest_pause_ms "$work/ours") ms; with Sentinel $(jq .longest_pause_ms "$work/theirs") ms"
