@@ -49,7 +49,7 @@ def replies_have_the_same_shapes():
         got, expected = shape(ours(*command)), shape(theirs(*command))
         check(got == expected, f"{command}:\n  kvs:   {got}\n  Redis: {expected}")
     got, expected = (re.findall(rb"(\S+)=", client("CLIENT", "INFO")) for client in (ours, theirs))
-    check(got == expected, f"CLIENT INFO has the fields {got}")
+    check(got == [*expected, b"io-thread"], f"CLIENT INFO has the fields {got}")  # the last is that of Redis 8
     settings = ours("CONFIG", "GET", "*")
     for name in [pair[0] for pair in settings[1]] if isinstance(settings, tuple) else settings[::2]:
         check(shape(ours("CONFIG", "GET", name)) == shape(theirs("CONFIG", "GET", name)), f"Redis has no setting {name}")
