@@ -28,11 +28,11 @@ void call_execute(struct call *c)
     c->variant = ROWS[c->command->id].variant;
     kvs_arena_init(&c->arena, c->request->db->host, first, sizeof first);
     uses_note(c);
-    if (KVS_UNLIKELY(c->request->draft.command != NULL) && !draft_suits(c->command)) {
+    if (KVS_UNLIKELY(c->request->draft.command != NULL) && !draft_suits(c->request, c->command)) {
         draft_write(c->request);
     }
     ROWS[c->command->id].function(c);
-    if (KVS_UNLIKELY(c->request->draft.command != NULL) && !draft_suits(c->command)) {
+    if (KVS_UNLIKELY(c->request->draft.command != NULL) && !draft_suits(c->request, c->command)) {
         draft_write(c->request); /* that of a script */
     }
     if (KVS_UNLIKELY(c->request->changes.len > 0)) {

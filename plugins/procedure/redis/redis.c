@@ -337,14 +337,14 @@ static int taken_continues(const struct request *r, const struct taken *t)
         &r->db->redis->commands, kvs_slice(t->bytes + t->scanner.name_at, t->scanner.name_len));
     struct kvs_slice argv[2];
 
-    if (command == NULL || !draft_suits(command) || t->scanner.count < 2) {
+    if (command == NULL || !draft_suits(r, command) || t->scanner.count < 2) {
         return 0;
     }
     command_split(t->bytes, 2, argv);
     return kvs_slice_eq(argv[1], redis_key(kvs_buf_slice(&r->draft.key)));
 }
 
-/* The command of a unit has left a draft. Adds the next commands that change the same string to the
+/* The command of a unit has left a draft. Adds the next commands for the same string to the
  * unit, so that it is written once. Returns 0 if the unit has failed since: then it is undone, and
  * from now on each command is a unit, which gets its own reply. */
 static int series_extend(struct request *r, struct unit u, struct kvs_slice *commands)

@@ -266,8 +266,8 @@ static inline int call_has_failed(const struct call *c)
     return c->request->failure != 0 || c->out->is_over;
 }
 
-/* For every loop whose length the size of the command does not limit. Returns whether it may go on.
- * Short units never look at the clock. */
+/* For every loop that may be long, also one over the arguments. Returns whether it may go on. Short
+ * units never look at the clock. */
 static inline int call_spend(struct call *c, uint64_t steps)
 {
     c->request->steps += steps;

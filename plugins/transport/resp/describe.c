@@ -4,6 +4,8 @@
  * where the keys are, and which commands only read. */
 #include "resp_private.h"
 
+#define NAMES_MAX 2000u /* of COMMAND INFO; the loop serves no other client meanwhile */
+
 /* The commands that take constant or logarithmic time, by the measure of Redis. */
 static const char *const FAST =
     "append,auth,bitfield_ro,bzpopmax,bzpopmin,dbsize,decr,decrby,delifeq,discard,echo,exists,"
@@ -216,7 +218,9 @@ void about_command(const struct local *l)
 {
     int is_info = local_is(l, 1, "info"), is_list = local_is(l, 1, "list") && l->argc == 2;
 
-    if (is_info && l->argc > 2) {
+    if (is_info && l->argc - 2 > NAMES_MAX) {
+        reply_error(l->out, "ERR COMMAND INFO takes at most %u names", NAMES_MAX);
+    } else if (is_info && l->argc > 2) {
         reply_array(l->out, l->argc - 2);
         for (uint32_t i = 2; i < l->argc; i++) {
             command_describe(l->out, command_find(&l->conn->hub->resp->commands, l->argv[i]));

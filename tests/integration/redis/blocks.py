@@ -72,6 +72,41 @@ def changes_write_little():
         check(each < 400, f"{commands[0][0]} writes {each} bytes")
 
 
+def inserts_in_one_place_move_few_elements():
+    new = [os.urandom(100) for _ in range(500)]
+    for side, pivot in (("AFTER", 100), ("BEFORE", 100), ("AFTER", 198), ("BEFORE", 1)):
+        r.pipeline([["DEL", "l"], ["RPUSH", "l", *range(200)]])
+        before = server.metric("kvs_wal_write_bytes_total")
+        r.pipeline([["LINSERT", "l", side, pivot, element] for element in new])
+        size = server.metric("kvs_wal_write_bytes_total") - before
+        check(size < len(new) * 3000, f"LINSERT {side} {pivot} writes {size} bytes")
+        at, between = (pivot + 1, new[::-1]) if side == "AFTER" else (pivot, new)
+        r.gives(words(range(at)) + between + words(range(at, 200)), "LRANGE", "l", 0, -1)
+
+
+def changes_by(database, *commands):
+    """Each caller has a database of its own, in which the cleaner has nothing to do so far."""
+    path = f"/v1/tables/redis-{database}/changes"
+    cursor = server.send("GET", path)["next"]
+    r.pipeline(commands)
+    return server.send("GET", f"{path}?after={cursor}")["changes"]
+
+
+def trims_copy_only_small_members():
+    large = [b"%d" % i * 4000 for i in range(10)]
+    r.pipeline([["SELECT", 4], ["RPUSH", "l", *range(50), *large], *(["XADD", "x", "*", "f", value] for value in large * 6)])
+    changes = changes_by(4, ["LTRIM", "l", -10, -1], ["XTRIM", "x", "MAXLEN", 10])
+    check(changes and all(len(str(change)) < 4000 for change in changes), "large members are copied")
+    r.gives(large, "LRANGE", "l", 0, -1)
+    r.gives(10, "XLEN", "x")
+    for database, command, low, high in ((5, "ZREMRANGEBYRANK", 5, 1094), (6, "ZREMRANGEBYSCORE", 0, 1090), (7, "ZREMRANGEBYSCORE", 9, 1099)):
+        r.pipeline([["SELECT", database], ["ZADD", "z", *(word for i in range(1100) for word in (i, i))], ["EXPIRE", "z", 1000]])
+        check(changes_by(database, [command, "z", low, high])[0].get("key") == "z", f"{command} deletes each member itself")
+        r.gives(words([*range(low), *range(high + 1, 1100)]), "ZRANGE", "z", 0, -1)
+        check(r("TTL", "z") > 0, "it keeps its deadline")
+    r("SELECT", 0)
+
+
 def every_index_is_found():
     """With cuts at both ends, and loose entries before, between and behind the blocks."""
     expected = words(range(1000))
@@ -139,7 +174,8 @@ def limits_of_tables_hold():
 
 
 for case in (the_format_is_that_of_the_manual, a_damaged_block_is_an_error, members_share_items, large_members_stay_loose,
-             changes_write_little, every_index_is_found, removing_many_keeps_the_blocks, stored_results_can_be_changed,
+             changes_write_little, inserts_in_one_place_move_few_elements, trims_copy_only_small_members,
+             every_index_is_found, removing_many_keeps_the_blocks, stored_results_can_be_changed,
              copies_are_independent_and_survive_a_kill, limits_of_tables_hold):
     case()
     r("FLUSHALL")

@@ -11,7 +11,7 @@ r.gives("OK", "SET", "kept", 1)
 
 
 def malformed_input_ends_the_connection():
-    for text in (b"*1\r\n$-5\r\n", b"*1\r\n:1\r\n", b"*1\r\n*1\r\n", b"*x\r\n", b"*2000000\r\n", b"*1\r\n$999999999999999\r\n",
+    for text in (b"*1\r\n$-5\r\n", b"*1\r\n:1\r\n", b"*1\r\n*1\r\n", b"*x\r\n", b"*3000000\r\n", b"*1\r\n$999999999999999\r\n",
                  b"*1\r\n$40000000\r\n", b"*1\r\n$1\r\nab\r\n", b'get "a\r\n', b"a" * 65536):
         c = server.client()
         c.sock.sendall(b"PING\r\n" + text)
@@ -60,6 +60,7 @@ def units_that_are_too_large_are_undone():
     replies = r.pipeline([["MULTI"], ["INCR", "kept"], ["MGET", *["large"] * 5], ["EXEC"]])
     check("would exceed" in replies[-1], f"a huge reply: {str(replies)[:200]}")
     r.refuses("out of range", "SRANDMEMBER", "s", -2 ** 62)
+    r.refuses("at most", "COMMAND", "INFO", *["get"] * 3000)
     r.gives([b"1", None], "MGET", "kept", "s")
 
 
@@ -179,4 +180,14 @@ def no_command_holds_the_loop():
     hasty.stop()
 
 
+def lookups_count_towards_the_time():
+    hasty = Server("plugins.procedure.redis={commands: {timeout: 1ms}}")
+    c = hasty.client()
+    c.gives(100, "SADD", "s", *range(100))
+    c.refuses("commands.timeout", "SREM", "s", *[b"a"] * 100_000)
+    c.refuses("commands.timeout", "EXISTS", *[b"k" * 1025] * 20_000, *[b"s"] * 200_000)
+    hasty.stop()
+
+
 no_command_holds_the_loop()
+lookups_count_towards_the_time()

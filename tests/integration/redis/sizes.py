@@ -55,8 +55,9 @@ def a_series_of_changes_writes_a_string_once():
     size = 100_000
     r("SET", "log", os.urandom(size), "EX", 1000)
     script = "for i = 1, 50 do redis.call('append', 'log', 'x') end return redis.call('strlen', 'log')"
+    reading = "for i = 1, 50 do redis.call('setrange', 'log', redis.call('strlen', 'log'), 'x') end return redis.call('strlen', 'log')"
     appends = [["APPEND", "log", "x"]] * 50
-    for commands in (appends, [["MULTI"], *appends, ["EXEC"]], [["EVAL", script, 0]]):
+    for commands in (appends, [["MULTI"], *appends, ["EXEC"]], [["EVAL", script, 0]], [["EVAL", reading, 0]]):
         before, size = server.metric("kvs_wal_write_bytes_total"), size + 50
         last = r.pipeline(commands)[-1]
         check(last in (size, list(range(size - 49, size + 1))), f"{commands[0]}: {last}")

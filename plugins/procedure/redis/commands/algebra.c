@@ -320,7 +320,7 @@ static void store_found(const struct algebra *a)
 static void reply_set(const struct algebra *a)
 {
     reply_head(a->call->out, AS_SET, found_count(a));
-    for (uint64_t i = 0; i < found_count(a) && !call_has_failed(a->call); i++) {
+    for (uint64_t i = 0; i < found_count(a) && call_spend(a->call, 1); i++) {
         reply_bulk(a->call->out, found_all(a)[i].member);
     }
 }
@@ -338,7 +338,7 @@ static void reply_sorted(const struct algebra *a)
         return;
     }
     reply_array(o, count * (a->with_scores ? elements_per_pair(o) : 1));
-    for (uint64_t i = 0; i < count && !call_has_failed(a->call); i++) {
+    for (uint64_t i = 0; i < count && call_spend(a->call, 1); i++) {
         if (a->with_scores) {
             reply_scored(o, *(const struct scored *)(const void *)all[i].name);
         } else {

@@ -96,7 +96,7 @@ static void stamps_put(struct call *c, struct kvs_buf *b, const struct kvs_slice
 {
     char room[LONG_KEY_SIZE];
 
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < count && call_spend(c, 1); i++) {
         struct kvs_slice key = stored_key(c, item_key(c, keys[i]), room);
 
         kvs_buf_sized(b, key);

@@ -364,13 +364,15 @@ static void keep_some(struct collection *k, uint64_t first, uint64_t count,
 
 void cmd_ltrim(struct call *c)
 {
-    uint64_t first, count;
+    uint64_t first, count, deletes;
     struct collection k;
+    struct walk w;
 
     if (!range_open(c, &k, &first, &count)) {
         return;
     }
-    if (count < items_for(&k, k.count - count)) { /* that takes fewer writes */
+    deletes = items_for(&k, k.count - count);
+    if (count < deletes && is_worth_copying(&w, walk_index(&w, &k, first), count, deletes)) {
         keep_some(&k, first, count, &(struct matches){0});
     } else if (k.exists) {
         remove_some(&k, HIGH, k.count - first - count);
@@ -444,30 +446,50 @@ void cmd_lrem(struct call *c)
     reply_count(c->out, m.count);
 }
 
-/* Inserts next to the element of a walk, on the side of `end`. Without a gap there, the elements up
- * to the next gap move on by one place. */
+/* The gap that `count` elements get between two positions, or 0 if they would be too close. More
+ * elements must get wider gaps, so that inserts in one place move only a few on average (Dietz and
+ * Sleator, Two Algorithms for Maintaining Order in a List). */
+static uint64_t gap_for(uint64_t count, uint64_t from, uint64_t to)
+{
+    uint64_t gap = (from < to ? to - from : from - to) / (count + 1);
+
+    return gap >= count || gap * gap >= count ? gap : 0;
+}
+
+/* Inserts next to the element of a walk, on the side of `end`. Without a gap there, it takes out
+ * the following elements until there is room, and puts all of them back with equal gaps. */
 static void insert(struct collection *k, const struct walk *pivot, enum end end,
                    struct kvs_slice element)
 {
-    uint64_t at = position_of(pivot);
+    uint32_t how = KVS_WALK_AFTER | (end == LOW ? KVS_WALK_BACKWARD : 0), count = 1;
+    uint64_t at = position_of(pivot), gap = 0;
+    struct kvs_buf taken;
     struct walk w;
 
-    for (int more =
-             walk_from(&w, k, pivot->name, KVS_WALK_AFTER | (end == LOW ? KVS_WALK_BACKWARD : 0));
-         more; more = walk_next(&w)) {
-        uint64_t next = position_of(&w);
-
+    buf_init(&taken, k->call->request->db);
+    kvs_buf_append(&taken, &element, sizeof element);
+    for (int more = walk_from(&w, k, pivot->name, how); more; more = walk_next(&w), count++) {
         k->fields[IS_IRREGULAR] = 1;
-        if ((end == LOW ? at - next : next - at) > 1) {
-            element_put(k, at / 2 + next / 2 + (at % 2 & next % 2), element);
-            k->count++;
-            return;
+        gap = gap_for(count, at, position_of(&w));
+        if (gap > 0) {
+            break;
         }
-        element_put(k, next, element);
-        element = w.value;
-        at = next;
+        kvs_buf_append(&taken, &w.value, sizeof w.value);
+        entry_delete(k, ORDERED, w.name);
+        k->count--;
     }
-    push_all(k, end, &element, 1);
+    if (call_check(k->call, taken.failed ? KVS_ENOMEM : 0)) {
+        const struct kvs_slice *elements = (const void *)taken.ptr;
+
+        if (gap == 0) {
+            push_all(k, end, elements, count);
+        }
+        for (uint32_t i = 0; gap > 0 && i < count; i++, k->count++) {
+            at = end == LOW ? at - gap : at + gap;
+            element_put(k, at, elements[i]);
+        }
+    }
+    kvs_buf_fini(&taken);
 }
 
 void cmd_linsert(struct call *c)

@@ -169,7 +169,7 @@ void cmd_random_members(struct call *c)
     } else if (count == 0) {
         reply_null(c->out);
     }
-    for (uint64_t i = 0; i < count; i++) {
+    for (uint64_t i = 0; i < count && call_spend(c, 1); i++) {
         reply_chosen(c->out, type, chosen[i], with_values);
     }
 }

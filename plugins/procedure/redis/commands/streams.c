@@ -249,7 +249,8 @@ static uint64_t trim(struct collection *k, const struct trim *t)
     uint64_t kept = k->count - count, items = items_for(k, count);
     struct walk w;
 
-    if (COPY_PART * kept < items && COPY_PART * (kept + groups_size(k)) < items) {
+    if (COPY_PART * kept < items && COPY_PART * (kept + groups_size(k)) < items &&
+        is_worth_copying(&w, stream_from(&w, k, ID_MAX, KVS_WALK_BACKWARD), kept, items)) {
         keep_only(k, kept);
         return count;
     }

@@ -98,7 +98,7 @@ enum scan_result command_scan(struct scanner *s, struct kvs_slice bytes)
         }
         result = length_scan(s, bytes, &s->len, &count);
         if (count > ARGUMENTS_MAX) {
-            return refuse(s, "invalid multibulk length");
+            return refuse(s, "invalid multibulk length: a command may have 2 million arguments");
         }
         s->count = count < 0 ? 0 : (uint32_t)count;
     }

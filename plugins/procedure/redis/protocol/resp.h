@@ -8,7 +8,7 @@
 #include "kvs/support.h"
 
 #define COMMAND_SIZE_MAX (32u << 20)
-#define ARGUMENTS_MAX    (1u << 20)
+#define ARGUMENTS_MAX    (1u << 21)
 #define INLINE_SIZE_MAX  (64u << 10) /* of a command that is sent as a line of words */
 #define NUMBER_TEXT_SIZE 32u
 

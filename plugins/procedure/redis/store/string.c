@@ -40,10 +40,22 @@ static int string_of(struct call *c, struct string *s)
 
 /* ---- the draft ------------------------------------------------------------------------------- */
 
-int draft_suits(const struct command *command)
+int draft_suits(const struct request *r, const struct command *command)
 {
-    return command->id == CMD_append || command->id == CMD_setrange || command->id == CMD_setbit ||
-           command->id == CMD_bitfield;
+    switch (command->id) {
+    case CMD_append:
+    case CMD_setrange:
+    case CMD_setbit:
+    case CMD_bitfield:
+        return 1;
+    case CMD_strlen:
+    case CMD_getrange:
+    case CMD_getbit:
+    case CMD_bitfield_ro:
+        return r->tracker == NULL; /* tracking sees only reads of the item */
+    default:
+        return 0;
+    }
 }
 
 static struct kvs_txn_item draft_item(const struct draft *d)

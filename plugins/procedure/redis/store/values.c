@@ -78,6 +78,10 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
     int is_found;
 
     key = item_key(c, key);
+    if (!call_spend(c, 1 + key.len / STEP_SIZE)) {
+        *ret = (struct value){.item.key = key};
+        return 0;
+    }
     is_found = read(c->txn, stored_key(c, key, room), &ret->item);
     if (KVS_UNLIKELY(c->request->tracker != NULL || c->request->db->notifies != 0) &&
         !command_is(c->command, FREES)) {
