@@ -5,7 +5,8 @@
  * Large replies go from the response straight to the socket. When that is full, the connection
  * pauses, so that its output stays small. But some clients send a whole pipeline before they read
  * any reply. So if nothing is read for a moment, it goes on executing while its output grows, up to
- * OUTPUT_MAX, or less if all connections together have too much. */
+ * OUTPUT_MAX, or less if all connections together have too much. Beyond OUTPUT_MAX it only takes
+ * the rest of the pipeline, so that the client can begin to read. */
 #include <errno.h>
 #include <stdio.h>
 
@@ -13,6 +14,7 @@
 
 #define OUTPUT_MAX      (256u << 20)
 #define READ_AHEAD_MAX  (1u << 20)   /* input that is read while earlier commands are not done */
+#define HELD_INPUT_MAX  (256u << 20) /* the same if they wait for the client to read */
 #define KEPT_SIZE_MAX   (256u << 10) /* a larger buffer is freed as soon as it is empty */
 #define STALL_MS        60000u       /* for a handshake, and for a client that must read */
 #define BACKLOG_MS      2000u        /* the same for a subscriber with a large backlog */
@@ -377,6 +379,12 @@ static int is_finished(const struct conn *c, int has_commands)
     return must_stop(c) || (c->has_ended && !has_commands);
 }
 
+static size_t read_ahead_max(const struct conn *c)
+{
+    return conn_is_congested(c) && !buffers_are_full(c, UINT64_MAX) ? HELD_INPUT_MAX
+                                                                    : READ_AHEAD_MAX;
+}
+
 static void pump(struct conn *c)
 {
     int has_commands = execute(c);
@@ -418,7 +426,7 @@ static void pump(struct conn *c)
         conn_close(c);
     }
     if (c->state != CONN_DEAD) {
-        int reads = !c->has_ended && (!has_commands || c->in.len - c->in_at < READ_AHEAD_MAX);
+        int reads = !c->has_ended && (!has_commands || c->in.len - c->in_at < read_ahead_max(c));
         int sends = c->output.len > 0 && !holds_back;
 
         events_set(c, (reads ? KVS_WATCH_READ : 0) | (sends ? KVS_WATCH_WRITE : 0));
