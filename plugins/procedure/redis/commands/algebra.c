@@ -208,7 +208,7 @@ static void find_union(struct algebra *a)
     uint64_t seed = call_random(a->call, UINT64_MAX);
     struct walk w;
 
-    for (struct source *s = a->sources; s < a->sources + a->count; s++) {
+    for (struct source *s = a->sources; s < a->sources + a->count && call_spend(a->call, 1); s++) {
         for (int more = walk_all(&w, &s->k, NAMED, 0); more; more = walk_next(&w)) {
             struct scored m = {w.name, weighted(s, w.value)};
             uint32_t hash = (uint32_t)XXH3_64bits_withSeed(w.name.ptr, w.name.len, seed);
