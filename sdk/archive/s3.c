@@ -21,13 +21,19 @@
 #include "archive/s3_private.h"
 
 #define CONNECT_S    10L
-#define STALL_S      30L /* a transfer without progress fails after this time */
+#define STALL_S      30L   /* a transfer without progress fails after this time */
+#define STALL_BYTES  1024L /* per second; less does not count as progress */
 #define TRIES        5
 #define AGAIN_MS     100 /* the pause before the second try; it then doubles */
+#define DOUBLES_MAX  5
 #define RENEW_MS_MIN 1000u
 #define SETTING_SIZE 1008u
 #define HEADER_SIZE  128u
 #define MD5_SIZE     16u
+
+#define REPLY_SIZE_MAX (16u << 20) /* of a response that is not a file */
+#define LIST_SIZE_MAX  (64u << 20) /* of the names in one list: millions of files */
+#define LIST_PAGES_MAX 10000u
 
 struct s3 {
     struct store store; /* must be first */
@@ -50,6 +56,7 @@ struct request {
     struct kvs_slice body;     /* for PUT and POST */
     const char *condition;     /* a header, or NULL */
     struct kvs_buf *out;
+    int is_for_file; /* the response is a file */
     int is_in_doubt; /* an earlier try may have had its effect */
 };
 
@@ -82,10 +89,23 @@ struct kvs_slice xml_text(const struct kvs_buf *document, const char *tag)
 
 static size_t on_bytes(char *bytes, size_t size, size_t count, void *arg)
 {
-    struct kvs_buf *out = arg;
+    const struct request *r = arg;
 
-    kvs_buf_append(out, bytes, size * count);
-    return out->failed || out->len > STORE_FILE_SIZE_MAX ? 0 : size * count;
+    if (r->out->len + size * count > (r->is_for_file ? STORE_FILE_SIZE_MAX : REPLY_SIZE_MAX)) {
+        return 0;
+    }
+    kvs_buf_append(r->out, bytes, size * count);
+    return r->out->failed ? 0 : size * count;
+}
+
+/* A response without a length ends with its connection, so only the XML shows that a list was cut.
+ */
+static int is_cut(const struct request *r)
+{
+    struct kvs_slice xml = kvs_buf_slice(r->out);
+
+    return !r->is_for_file && xml_next(&xml, "<ListBucketResult").ptr != NULL &&
+           xml_next(&xml, "</ListBucketResult>").ptr == NULL;
 }
 
 static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
@@ -146,7 +166,7 @@ static struct curl_slist *headers_of(const struct s3 *s, const struct request *r
     return list;
 }
 
-static CURLcode transfer(struct s3 *s, const struct request *r, long *ret_status)
+static CURLcode transfer(struct s3 *s, struct request *r, long *ret_status)
 {
     struct curl_slist *headers = r->url == NULL ? NULL : headers_of(s, r);
     CURL *c = s->curl;
@@ -162,10 +182,10 @@ static CURLcode transfer(struct s3 *s, const struct request *r, long *ret_status
     (void)curl_easy_setopt(c, CURLOPT_HTTPHEADER, headers);
     (void)curl_easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
     (void)curl_easy_setopt(c, CURLOPT_CONNECTTIMEOUT, CONNECT_S);
-    (void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_LIMIT, 1L);
+    (void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_LIMIT, STALL_BYTES);
     (void)curl_easy_setopt(c, CURLOPT_LOW_SPEED_TIME, STALL_S);
     (void)curl_easy_setopt(c, CURLOPT_WRITEFUNCTION, on_bytes);
-    (void)curl_easy_setopt(c, CURLOPT_WRITEDATA, r->out);
+    (void)curl_easy_setopt(c, CURLOPT_WRITEDATA, r);
     (void)curl_easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
     (void)curl_easy_setopt(c, CURLOPT_XFERINFODATA, s);
     (void)curl_easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
@@ -185,7 +205,7 @@ static CURLcode transfer(struct s3 *s, const struct request *r, long *ret_status
     code = code != CURLE_OK ? code : curl_easy_perform(c);
     (void)curl_easy_getinfo(c, CURLINFO_RESPONSE_CODE, ret_status);
     curl_slist_free_all(headers);
-    return code;
+    return code == CURLE_OK && is_cut(r) ? CURLE_PARTIAL_FILE : code;
 }
 
 static int says(const struct request *r, const char *code)
@@ -209,12 +229,11 @@ static int is_protected(const struct request *r, long status)
            (status == 403 || status == 409 || (status == 400 && !is_denied(r, status)));
 }
 
-/* Whether another try may succeed. A timeout has taken too long already. 409: a conditional write
- * has met another write. */
+/* Whether another try may succeed. 409: a conditional write has met another write. */
 static int is_passing(const struct request *r, CURLcode code, long status)
 {
     if (code != CURLE_OK) {
-        return code != CURLE_OPERATION_TIMEDOUT && code != CURLE_PEER_FAILED_VERIFICATION &&
+        return code != CURLE_WRITE_ERROR && code != CURLE_PEER_FAILED_VERIFICATION &&
                code != CURLE_SSL_CACERT_BADFILE;
     }
     return (status >= 500 && status != 501 && status != 507) || status == 429 ||
@@ -259,21 +278,42 @@ static int refused(const struct s3 *s, const struct request *r, long status, str
                    status, (int)code.len, code.ptr, why.len > 0 ? ": " : "", (int)why.len, why.ptr);
 }
 
+/* Pauses after the i-th try, which has ended with `code`. Returns whether another one follows. */
+static int pause_after(struct s3 *s, int i, CURLcode code, uint64_t first_failure_ms)
+{
+    int is_patient = kvs_now_ms(s->store.host) - first_failure_ms < s->store.patience_ms;
+
+    if (!is_patient && (i >= TRIES || code == CURLE_OPERATION_TIMEDOUT)) {
+        return 0;
+    }
+    for (int n = 1 << (i - 1 < DOUBLES_MAX ? i - 1 : DOUBLES_MAX); n > 0; n--) {
+        if (on_progress(s, 0, 0, 0, 0)) {
+            return 0;
+        }
+        (void)poll(NULL, 0, AGAIN_MS);
+    }
+    return 1;
+}
+
 /* Sends a request, and repeats it after passing failures. *ret_status is 0 without a response. */
 static int request_send(struct s3 *s, struct request *r, long *ret_status, struct kvs_error *err)
 {
     const char *server = r->is_for_keys ? s->sts : s->endpoint;
     long status = 0;
     CURLcode code = transfer(s, r, &status);
+    uint64_t first_ms = kvs_now_ms(s->store.host);
 
-    for (int i = 1; i < TRIES && !on_progress(s, 0, 0, 0, 0) && is_passing(r, code, status); i++) {
+    for (int i = 1; is_passing(r, code, status) && pause_after(s, i, code, first_ms); i++) {
         r->is_in_doubt = 1;
-        (void)poll(NULL, 0, AGAIN_MS << (i - 1));
         code = transfer(s, r, &status);
     }
     *ret_status = code == CURLE_OK ? status : 0;
     if (code == CURLE_ABORTED_BY_CALLBACK) {
         return kvs_err(err, KVS_ECANCELED, "canceled");
+    }
+    if (code == CURLE_WRITE_ERROR && !r->out->failed) {
+        return kvs_err(err, KVS_EIO, "cannot %s '%s': the response of %s is too large", r->action,
+                       r->name, server);
     }
     if (code == CURLE_OUT_OF_MEMORY || code == CURLE_WRITE_ERROR) {
         return kvs_err(err, KVS_ENOMEM, "cannot %s '%s': out of memory", r->action, r->name);
@@ -374,6 +414,7 @@ static int file_request(struct store *store, struct request *r, struct kvs_error
 {
     struct s3 *s = (struct s3 *)store;
 
+    r->is_for_file = r->out != NULL;
     r->out = r->out != NULL ? r->out : &s->reply;
     kvs_buf_clear(&s->url);
     kvs_buf_printf(&s->url, "%s/%s%s", s->base, s->prefix, r->name);
@@ -460,35 +501,65 @@ static void url_begin_list(struct s3 *s, struct kvs_slice token, const char *mor
     url_add_path(s, "prefix", folder, "");
 }
 
+static int list_is_endless(const struct s3 *s, const char *folder, struct kvs_error *err)
+{
+    return kvs_err(err, KVS_EIO, "cannot list '%s': the list that %s returns does not end", folder,
+                   s->endpoint);
+}
+
+/* Fetches the page at s->url into s->reply, and replaces its token with that of the next page. That
+ * is empty after the last one. */
+static int list_page(struct s3 *s, const char *folder, struct kvs_buf *token, struct kvs_error *err)
+{
+    struct request r = {.verb = "GET", .action = "list", .name = folder, .out = &s->reply};
+    struct kvs_slice next;
+    int rc = request_run(s, &r, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (kvs_slice_eq_str(xml_text(&s->reply, "<IsTruncated>"), "false")) {
+        kvs_buf_clear(token);
+        return 0;
+    }
+    next = xml_text(&s->reply, "<NextContinuationToken>");
+    if (next.len == 0) {
+        return kvs_err(err, KVS_EIO,
+                       "%s did not return a whole list: it must support ListObjectsV2",
+                       s->endpoint);
+    }
+    if (kvs_slice_cmp(next, kvs_buf_slice(token)) == 0) {
+        return list_is_endless(s, folder, err);
+    }
+    kvs_buf_clear(token);
+    kvs_buf_append(token, next.ptr, next.len);
+    return token->failed ? kvs_err(err, KVS_ENOMEM, "out of memory") : 0;
+}
+
 static int s3_list(struct store *store, const char *folder, const char *after, size_t max,
                    struct kvs_buf *out, struct kvs_error *err)
 {
     struct s3 *s = (struct s3 *)store;
-    struct request r = {.verb = "GET", .action = "list", .name = folder, .out = &s->reply};
-    size_t count = 0, skip = strlen(s->prefix) + strlen(folder) + 1;
-    struct kvs_slice token = {NULL, 0};
+    size_t count = 0, pages = 0, skip = strlen(s->prefix) + strlen(folder) + 1;
+    struct kvs_buf token;
+    int rc;
 
+    kvs_buf_init(&token, store->host, &store_memory);
     do {
-        int rc;
-
-        url_begin_list(s, token, "delimiter=%2F&", folder);
+        url_begin_list(s, kvs_buf_slice(&token), "delimiter=%2F&", folder);
         if (*after != '\0' && token.len == 0) {
             url_add_path(s, "start-after", folder, after);
         }
-        rc = request_run(s, &r, err);
-        if (rc != 0) {
-            return rc;
+        rc = ++pages > LIST_PAGES_MAX || out->len > LIST_SIZE_MAX
+                 ? list_is_endless(s, folder, err)
+                 : list_page(s, folder, &token, err);
+        if (rc == 0) {
+            count += take_names(kvs_buf_slice(&s->reply), "<Key>", skip, out);
+            count += take_names(kvs_buf_slice(&s->reply), "<Prefix>", skip, out);
         }
-        token = xml_text(&s->reply, "<NextContinuationToken>");
-        if (token.len == 0 && !kvs_slice_eq_str(xml_text(&s->reply, "<IsTruncated>"), "false")) {
-            return kvs_err(err, KVS_EIO,
-                           "%s did not return a whole list: it must support ListObjectsV2",
-                           s->endpoint);
-        }
-        count += take_names(kvs_buf_slice(&s->reply), "<Key>", skip, out);
-        count += take_names(kvs_buf_slice(&s->reply), "<Prefix>", skip, out);
-    } while (token.len > 0 && count < max);
-    return 0;
+    } while (rc == 0 && token.len > 0 && count < max);
+    kvs_buf_fini(&token);
+    return rc;
 }
 
 /* Counts one page of a list. The cursor is the token of the next. */
@@ -496,22 +567,18 @@ static int s3_measure(struct store *store, const char *folder, struct kvs_buf *c
                       uint64_t *bytes, struct kvs_error *err)
 {
     struct s3 *s = (struct s3 *)store;
-    struct request r = {.verb = "GET", .action = "list", .name = folder, .out = &s->reply};
     struct kvs_slice xml, text;
     uint64_t size;
     int rc;
 
     url_begin_list(s, kvs_buf_slice(cursor), "", folder);
-    rc = request_run(s, &r, err);
+    rc = list_page(s, folder, cursor, err);
     if (rc != 0) {
         return rc;
     }
     for (xml = kvs_buf_slice(&s->reply); (text = xml_next(&xml, "<Size>")).ptr != NULL;) {
         *bytes += kvs_u64_parse(text, &size) == 0 ? size : 0;
     }
-    text = xml_text(&s->reply, "<NextContinuationToken>");
-    kvs_buf_clear(cursor);
-    kvs_buf_append(cursor, text.ptr, text.len);
     return 0;
 }
 

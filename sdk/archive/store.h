@@ -32,6 +32,9 @@ struct store {
     const struct kvs_host *host;
     const char *where;
     const volatile int *stop; /* if it is not 0, transfers end with KVS_ECANCELED */
+    /* S3: requests that fail or time out are repeated for this long. 0: only a few times, for a
+     * caller that tries again by itself. */
+    uint64_t patience_ms;
 };
 
 extern const struct kvs_mem_tag store_memory;
