@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: MIT
  *
  * One turn of the archiver, on its queue. The changes of all tables come first, if they are due.
- * Audits, backups and the cleanup then get a slice of time each, and continue in the next turn. */
+ * Audits, backups and the cleanup then get a slice of time each, and continue in the next turn.
+ *
+ * The slices grow with the time that the changes take. Otherwise, with many busy tables and distant
+ * storage, no backup would be on time, and files would be written faster than they are deleted. */
 #include <stdlib.h>
 
 #include "backup.h"
 
-#define SLICE_MS     500u
+#define SLICE_MS     500u     /* the shortest slice */
 #define LOG_AGAIN_MS 60000u   /* a job that keeps failing is logged this often */
 #define PRUNE_MS_MAX 3600000u /* the longest time between cleanups, and between audits */
 
@@ -227,9 +230,9 @@ static struct table *next_to_audit(const struct archiver *a)
 }
 
 /* Audits all tables twice within late_after. */
-static void audit(struct archiver *a)
+static void audit(struct archiver *a, uint64_t slice_ms)
 {
-    uint64_t deadline_ns = ns_after(a, SLICE_MS), every_ms = a->conf->late_after_ms / 2;
+    uint64_t deadline_ns = ns_after(a, slice_ms), every_ms = a->conf->late_after_ms / 2;
     struct kvs_error err;
     struct table *t;
 
@@ -251,9 +254,9 @@ static void audit(struct archiver *a)
     }
 }
 
-static void take_backups(struct archiver *a)
+static void take_backups(struct archiver *a, uint64_t slice_ms)
 {
-    uint64_t deadline_ns = ns_after(a, SLICE_MS);
+    uint64_t deadline_ns = ns_after(a, slice_ms);
     struct kvs_error err;
     struct table *t;
 
@@ -285,9 +288,9 @@ static void note_protected(struct archiver *a, const struct kvs_error *err)
     }
 }
 
-static void prune(struct archiver *a)
+static void prune(struct archiver *a, uint64_t slice_ms)
 {
-    uint64_t deadline_ns = ns_after(a, SLICE_MS), every_ms = a->conf->keep_ms / 4;
+    uint64_t deadline_ns = ns_after(a, slice_ms), every_ms = a->conf->keep_ms / 4;
     struct kvs_error err;
 
     if (a->to_prune == NULL && kvs_mono_ns(a->host) < a->prune_due_ns) {
@@ -309,9 +312,19 @@ static void prune(struct archiver *a)
     } while (a->to_prune != NULL && can_work(a) && kvs_mono_ns(a->host) < deadline_ns);
 }
 
+/* The slice of a job other than the backups. It is short while a partition is being copied, because
+ * its server aborts a copy that is not read. */
+static uint64_t slice_beside_copy(const struct archiver *a, uint64_t slice_ms)
+{
+    const struct table *t = copy_choose(a);
+
+    return t != NULL && t->copy.cursor[0] != '\0' ? SLICE_MS : slice_ms;
+}
+
 static void run_jobs(struct archiver *a)
 {
-    int is_due = kvs_mono_ns(a->host) >= a->changes_due_ns, rc = 0;
+    uint64_t begin_ns = kvs_mono_ns(a->host), slice_ms;
+    int is_due = begin_ns >= a->changes_due_ns, rc = 0;
     struct kvs_error err;
 
     if (is_due) {
@@ -331,14 +344,15 @@ static void run_jobs(struct archiver *a)
     if (rc != 0) {
         note_failure(a, JOB_CHANGES, rc, &err);
     }
+    slice_ms = SLICE_MS + (kvs_mono_ns(a->host) - begin_ns) / 1000000;
     if (a->map != NULL && can_work(a)) {
-        audit(a);
+        audit(a, slice_beside_copy(a, slice_ms));
     }
     if (a->map != NULL && can_work(a)) {
-        take_backups(a);
+        take_backups(a, slice_ms);
     }
     if (a->map != NULL && can_work(a)) {
-        prune(a);
+        prune(a, slice_beside_copy(a, slice_ms));
     }
     if (a->map != NULL && can_work(a)) {
         size_step(a, ns_after(a, SLICE_MS));
