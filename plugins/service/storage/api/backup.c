@@ -22,6 +22,8 @@
 #include "api/api.h"
 
 #define PAGE_BYTES (256u << 10) /* approximate size of a page */
+/* If more lines have piled up, a page ends with the line that reaches this size. */
+#define PAGE_BYTES_MAX (4u << 20)
 /* Each partition may keep at least this many bytes of lines that wait to be fetched. */
 #define WAITING_MIN (512u << 10)
 #define WAITING_ALL (256u << 20) /* approximate limit for all backups together */
@@ -37,11 +39,12 @@
 static const struct kvs_mem_tag backup_memory = {"storage.backups"};
 
 struct backup {
-    uint64_t id, number; /* number: number of `page`, from 1; 0: no page was requested yet */
-    struct kvs_buf page, next;
+    uint64_t id, number; /* number: of the current page, from 1; 0: no page was requested yet */
+    struct kvs_buf lines, next;  /* pages are cut from `lines`; new ones are added to `next` */
+    size_t page_begin, page_end; /* of the current page in `lines` */
     uint64_t begun_ms;
     uint32_t yields;
-    uint32_t lost, ended; /* lost: an item was left out; ended: `page` is the last one */
+    uint32_t lost, ended; /* lost: an item was left out; ended: this page is the last one */
     /* Used only with `digest`, which summarizes this replica. */
     uint32_t digest, told;
     uint64_t begun_ns, items, sum, unindexed;
@@ -93,7 +96,7 @@ void backup_end(struct part *part)
         partition_copy_release(part->partition);
         part->backup = NULL;
         (void)atomic_fetch_sub_explicit(&part->svc->backups, 1, memory_order_relaxed);
-        kvs_buf_fini(&b->page);
+        kvs_buf_fini(&b->lines);
         kvs_buf_fini(&b->next);
         kvs_buf_fini(&b->indexes.after);
         kvs_free(part->svc->host, &backup_memory, b, sizeof *b);
@@ -182,7 +185,7 @@ static int backup_new(struct part *part, uint64_t offset, uint32_t digest, uint3
     b->begun_ns = kvs_mono_ns(host);
     b->digest = digest;
     b->yields = yields;
-    kvs_buf_init(&b->page, host, &backup_memory);
+    kvs_buf_init(&b->lines, host, &backup_memory);
     kvs_buf_init(&b->next, host, &backup_memory);
     kvs_buf_init(&b->indexes.after, host, &backup_memory);
     part->backup = b;
@@ -342,10 +345,10 @@ static int step(struct backup *b, const struct part *part)
     return 1;
 }
 
-/* Collects enough lines for a page and makes them the current page. */
-static void turn_page(struct backup *b, const struct part *part)
+/* Collects at least enough lines for a page, and makes them b->lines. */
+static void collect_lines(struct backup *b, const struct part *part)
 {
-    struct kvs_buf old = b->page;
+    struct kvs_buf old = b->lines;
 
     b->ended = 1;
     for (uint32_t i = 0; i < SLICES_MAX && b->next.len < PAGE_BYTES && !b->lost; i++) {
@@ -355,9 +358,28 @@ static void turn_page(struct backup *b, const struct part *part)
         }
     }
     b->ended = b->ended && b->next.len == 0;
+    if (old.len > PAGE_BYTES_MAX) {
+        kvs_buf_fini(&old);
+    }
     kvs_buf_clear(&old);
-    b->page = b->next;
+    b->lines = b->next;
     b->next = old;
+    b->page_end = 0;
+}
+
+static void turn_page(struct backup *b, const struct part *part)
+{
+    if (b->page_end == b->lines.len) {
+        collect_lines(b, part);
+    }
+    b->page_begin = b->page_end;
+    b->page_end = b->lines.len;
+    if (b->page_end - b->page_begin > PAGE_BYTES_MAX) {
+        size_t from = b->page_begin + PAGE_BYTES_MAX;
+        const char *eol = memchr(b->lines.ptr + from, '\n', b->lines.len - from);
+
+        b->page_end = eol == NULL ? b->lines.len : (size_t)(eol + 1 - b->lines.ptr);
+    }
     b->number++;
 }
 
@@ -367,7 +389,9 @@ static void answer_page(const struct route *r, const struct backup *b)
     struct kvs_buf copy;
 
     kvs_buf_init(&copy, r->svc->host, &backup_memory);
-    kvs_buf_append(&copy, b->page.ptr, b->page.len);
+    if (b->page_end > b->page_begin) {
+        kvs_buf_append(&copy, b->lines.ptr + b->page_begin, b->page_end - b->page_begin);
+    }
     kvs_respond_buf(r->req, 200, NDJSON, &copy);
     if (next != NULL) {
         kvs_response_header(r->req, "KVS-Next", next);
