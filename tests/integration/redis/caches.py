@@ -28,6 +28,15 @@ def large_writes_make_room():
     server.stop()
 
 
+def small_requests_that_write_much_make_room():
+    server = Server(f"plugins.service.storage.memory_limit={LIMIT}")
+    c = cache(server, durability="interval")
+    c.gives("OK", "SET", "page", b"x" * 500000)
+    for n in range(150):
+        c.gives(1, "COPY", "page" if n == 0 else n - 1, n)
+    server.stop()
+
+
 def parts_are_freed_without_a_client():
     server = Server(f"plugins.service.storage.memory_limit={LIMIT}")
     c = cache(server)
@@ -55,5 +64,6 @@ def a_large_collection_does_not_stop_eviction():
 
 
 large_writes_make_room()
+small_requests_that_write_much_make_room()
 parts_are_freed_without_a_client()
 a_large_collection_does_not_stop_eviction()

@@ -150,6 +150,9 @@ static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
         return;
     }
     kvs_buf_fini(&c->key_bytes);
+    if (rc == 0 && engine->written_bytes > engine->input.len) { /* only the input was counted */
+        (void)memory_admit(c->wait.route.svc, engine->written_bytes - engine->input.len);
+    }
     rc = rc != 0 ? rc : partition_answer(p, engine);
     if (rc != 0) {
         answer_failed(c, rc, 0);

@@ -33,6 +33,7 @@ struct procedure_call {
     void (*ran)(struct procedure_call *call, struct partition *p, int rc);
     /* Set by partition_run: what the procedure has returned, and why. */
     enum call_basis basis;
+    uint64_t written_bytes;   /* of its records */
     struct kvs_error refusal; /* its code is 0 if the output is valid */
 };
 

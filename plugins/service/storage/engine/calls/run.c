@@ -49,6 +49,7 @@ void transaction_run(struct transaction *t)
         undo_to(t, t->start);
     }
     refusal->code = rc;
+    call->written_bytes = t->size;
     rely_on(t, t->batch != NULL && p->leo > t->start.leo ? BASIS_WRITTEN : BASIS_NOTHING);
     /* What a long call has superseded is purged in many rounds. */
     p->written += t->slices == NULL ? p->work - work : 0;
