@@ -103,8 +103,13 @@ const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_fi
 
 /* ---- write.c --------------------------------------------------------------------------------- */
 
-/* Writes the lines of a file to a table. `saved` is their entry in the manifest. */
+/* Writes the lines of a file to a table. `saved` is their entry in the manifest.
+ *
+ * The markers of Redis collections are appended to `markers` instead. A server that finds a marker
+ * without the head of its collection deletes the members: those of a head that is yet to come, or
+ * leftovers that the backup has. So markers are written last, after the table was verified. */
 enum outcome items_write(struct ctl *ctl, const char *table, const json_t *saved,
-                         const struct file *file);
+                         const struct file *file, struct kvs_buf *markers);
+enum outcome markers_write(struct ctl *ctl, const char *table, struct kvs_slice markers);
 
 #endif

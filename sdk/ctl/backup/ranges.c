@@ -331,6 +331,30 @@ const struct range *range_choose(struct archive *a, const char *table, uint64_t 
     return check_history(a, r, at_ms) == DONE ? r : NULL;
 }
 
+/* Names the tables that the file of a cluster still promises, but of which no file is left. */
+static void warn_of_lost(const struct archive *a, const char *cluster)
+{
+    json_t *all = json_object_get(json_object_get(a->progress, cluster), "series"), *progress;
+    const char *name;
+    struct series s;
+
+    json_object_foreach(all, name, progress)
+    {
+        const struct range *r = a->ranges;
+
+        if (has(progress, "ended") || !series_parse(name, &s)) {
+            continue;
+        }
+        while (r < a->ranges + a->count && strcmp(r->series.table, s.table) != 0) {
+            r++;
+        }
+        if (r == a->ranges + a->count) {
+            archive_warn(a, textf(a->ctl, "%s is left out: '" ARCHIVE_TABLES "/%s' is missing",
+                                  s.table, name));
+        }
+    }
+}
+
 const json_t *archive_tables(struct archive *a, uint64_t at_ms, int is_whole)
 {
     struct ctl *ctl = a->ctl;
@@ -363,6 +387,9 @@ const json_t *archive_tables(struct archive *a, uint64_t at_ms, int is_whole)
         (void)fail(ctl, REFUSED, "%s has no table that can be restored%s%s", a->where,
                    at_ms == LATEST ? "" : " to ", at_ms == LATEST ? "" : moment_text(ctl, at_ms));
         return NULL;
+    }
+    if (is_whole) {
+        warn_of_lost(a, first->series.cluster);
     }
     return tables;
 }

@@ -14,7 +14,8 @@
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
 #define READ_BACK_MS      60000u
-#define FIRST_EPOCH_LEVEL 3u /* the feature level from which tables accept `first_epoch` */
+#define OUTAGE_MS         60000u /* an archive that has responded once may fail for this long */
+#define FIRST_EPOCH_LEVEL 3u     /* the feature level from which tables accept `first_epoch` */
 
 static const char *const SPEC[] = {
     "partitions",  "replication_factor", "min_in_sync_replicas", "acks",       "ttl", "index",
@@ -39,15 +40,19 @@ struct restore {
     struct file single; /* the items of a backup that is one file; else its path is NULL */
     struct target *targets;
     size_t count;
+    uint64_t active; /* storage servers */
 };
 
-/* The command that restores one table under a name, with the options of this one. */
-static const char *command_for(const struct restore *r, const char *from, const char *name)
+/* The command that restores these tables, with the options of this one. */
+static const char *command_for(const struct restore *r, const struct target *t, size_t count)
 {
     struct ctl *ctl = r->ctl;
-    const char *text = textf(ctl, "kvsctl restore %s %s", quoted(ctl, r->folder), from);
+    const char *text = textf(ctl, "kvsctl restore %s", quoted(ctl, r->folder));
 
-    text = strcmp(from, name) == 0 ? text : textf(ctl, "%s=%s", text, name);
+    for (; count > 0; count--, t++) {
+        text = strcmp(t->from, t->name) == 0 ? textf(ctl, "%s %s", text, t->from)
+                                             : textf(ctl, "%s %s=%s", text, t->from, t->name);
+    }
     for (const struct option_row *o = ctl->line.command->options; o->name != NULL; o++) {
         if (o->value != NULL && option_set(ctl, o->name)) {
             text = textf(ctl, "%s --%s %s", text, o->name, quoted(ctl, option_text(ctl, o->name)));
@@ -169,10 +174,12 @@ static enum outcome check_empty(struct restore *r, const struct target *t)
     }
     partitions_size(partitions, &items, &bytes);
     if (items > 0) {
+        const struct target other = {.from = t->from, .name = textf(ctl, "%s-restored", t->from)};
+
         (void)fail(ctl, REFUSED,
                    "%s already has %s. Restore into a new or empty table, for example:", t->name,
                    plural(ctl, items, "item", "items"));
-        return advise(ctl, "%s", command_for(r, t->from, textf(ctl, "%s-restored", t->from)));
+        return advise(ctl, "%s", command_for(r, &other, 1));
     }
     return same ? DONE
                 : fail(ctl, REFUSED, "%s is empty, but its indexes differ from those in the backup",
@@ -212,16 +219,49 @@ static enum outcome check_partitions(struct restore *r, const struct target *t)
                                  : "Restore it without --partitions");
 }
 
+/* Refuses a table that the cluster would not create. With too few servers for its replicas, the user
+ * gets a command that works. */
+static enum outcome check_new(struct restore *r, const struct target *t)
+{
+    struct ctl *ctl = r->ctl;
+    uint64_t active = r->active;
+    uint64_t partitions = option_number(ctl, "partitions", 1);
+    uint64_t replicas =
+        option_number(ctl, "replication-factor",
+                      u_of(json_object_get(t->saved, "definition"), "replication_factor"));
+
+    if (!is_table_name(t->name)) {
+        return fail(ctl, REFUSED,
+                    "'%s' is not a valid table name: use at most %u characters (a to z, 0 to 9, _ "
+                    "and -), starting with a letter",
+                    t->name, KVS_TABLE_NAME_SIZE_MAX);
+    }
+    if (partitions == 0 || partitions > KVS_PARTITION_COUNT_MAX) {
+        return fail(ctl, REFUSED, "--partitions must be from 1 to %u", KVS_PARTITION_COUNT_MAX);
+    }
+    if (replicas > active) {
+        (void)fail(ctl, REFUSED, "%s needs %s, but %s active. To restore it with fewer:", t->name,
+                   plural(ctl, replicas, "replica", "replicas"),
+                   active == 1 ? "one server is" : textf(ctl, "%" PRIu64 " servers are", active));
+        return advise(ctl, "%s", again(ctl, textf(ctl, " --replication-factor %" PRIu64, active)));
+    }
+    return DONE;
+}
+
 static enum outcome check_targets(struct restore *r)
 {
     const json_t *tables = json_object_get(ctl_get(r->ctl, "/v1/tables"), "tables");
-    enum outcome how = tables == NULL ? r->ctl->outcome : DONE;
+    const json_t *cluster = tables == NULL ? NULL : ctl_get(r->ctl, "/v1/cluster");
+    enum outcome how = cluster == NULL ? r->ctl->outcome : DONE;
 
+    r->active = u_of(json_object_get(cluster, "nodes"), "active");
     for (struct target *t = r->targets; t < r->targets + r->count && how == DONE; t++) {
         t->there = find_in(tables, "name", t->name);
         if (t->there != NULL) {
             how = table_check(r->ctl, t->there);
             how = how != DONE ? how : check_empty(r, t);
+        } else {
+            how = check_new(r, t);
         }
         how = how != DONE ? how : check_partitions(r, t);
     }
@@ -230,29 +270,16 @@ static enum outcome check_targets(struct restore *r)
 
 /* ---- the table ------------------------------------------------------------------------------- */
 
-/* Uses the number of replicas that the user gives, or else that of the saved table. The cluster
- * would refuse more replicas than there are servers, so in that case the user gets a command that
- * works. */
-static enum outcome choose_replicas(struct restore *r, const struct target *t, json_t *spec)
+/* Uses the number of replicas that the user gives, or else that of the saved table. */
+static void choose_replicas(struct restore *r, const struct target *t, json_t *spec)
 {
     struct ctl *ctl = r->ctl;
     uint64_t replicas = option_number(ctl, "replication-factor", u_of(spec, "replication_factor"));
-    const json_t *cluster = ctl_get(ctl, "/v1/cluster");
-    uint64_t active = u_of(json_object_get(cluster, "nodes"), "active");
 
-    if (cluster == NULL) {
-        return ctl->outcome;
-    }
-    if (replicas > active) {
-        (void)fail(ctl, REFUSED, "%s needs %s, but %s active. To restore it with fewer:", t->name,
-                   plural(ctl, replicas, "replica", "replicas"),
-                   active == 1 ? "one server is" : textf(ctl, "%" PRIu64 " servers are", active));
-        return advise(ctl, "%s", again(ctl, textf(ctl, " --replication-factor %" PRIu64, active)));
-    }
-    if (replicas == 1 && active > 1 && !option_set(ctl, "replication-factor")) {
+    if (replicas == 1 && r->active > 1 && !option_set(ctl, "replication-factor")) {
         tell(ctl, "%s gets one replica, as in the backup. For more:", t->name);
         suggest(ctl, "kvsctl tables change %s --replication-factor %d", t->name,
-                active < 3 ? 2 : 3);
+                r->active < 3 ? 2 : 3);
     }
     /* The saved min_in_sync_replicas only fits the saved number of replicas. For other numbers, the
      * table gets the default. */
@@ -260,7 +287,6 @@ static enum outcome choose_replicas(struct restore *r, const struct target *t, j
         (void)json_object_set_new(spec, "replication_factor", json_integer((json_int_t)replicas));
         (void)json_object_del(spec, "min_in_sync_replicas");
     }
-    return DONE;
 }
 
 /* Makes the versions of the restored table greater than all that the saved one had, so that no ETag
@@ -363,8 +389,8 @@ static enum outcome make_table(struct restore *r, struct target *t)
         (void)json_object_set_new(o, "partitions",
                                   json_integer((json_int_t)option_number(r->ctl, "partitions", 0)));
     }
-    how = choose_replicas(r, t, o);
-    how = how != DONE ? how : continue_versions(r, t, o);
+    choose_replicas(r, t, o);
+    how = continue_versions(r, t, o);
     if (how != DONE) {
         json_decref(o);
         return how;
@@ -384,7 +410,9 @@ static enum outcome make_table(struct restore *r, struct target *t)
 
 /* ---- reading back ---------------------------------------------------------------------------- */
 
-static enum outcome verify(struct restore *r, const struct target *t, uint64_t took_ms)
+/* `unwritten`: lines of the backup that the table does not have yet. */
+static enum outcome verify(struct restore *r, const struct target *t, uint64_t took_ms,
+                           struct kvs_slice unwritten)
 {
     struct ctl *ctl = r->ctl;
     struct sum saved = t->sum;
@@ -401,6 +429,7 @@ static enum outcome verify(struct restore *r, const struct target *t, uint64_t t
         some_expire ? file_check(ctl, &t->file, &t->sum, pull.after_ms, &saved) : NULL;
     enum outcome how = wrong != NULL ? fail(ctl, REFUSED, "%s", wrong) : pull_run(&pull);
 
+    sum_add(&table.sum, unwritten, pull.after_ms);
     if (how == DONE && (table.sum.items != saved.items || table.sum.digest != saved.digest)) {
         how = fail(ctl, TROUBLE,
                    "%s was written, but differs from the backup: %s read back, %s saved", t->name,
@@ -440,13 +469,17 @@ static enum outcome restore_table(struct restore *r, struct target *t)
     uint64_t begin = mono_us(), took_ms;
     int is_new = t->there == NULL;
     enum outcome how = is_new ? make_table(r, t) : adopt_table(r, t);
+    struct kvs_buf markers;
 
     if (how != DONE) {
         return how;
     }
-    how = items_write(ctl, t->name, t->saved, &t->file);
+    kvs_buf_init(&markers, &ctl_heap, &ctl_memory);
+    how = items_write(ctl, t->name, t->saved, &t->file, &markers);
     took_ms = (mono_us() - begin) / 1000;
-    how = how == DONE ? verify(r, t, took_ms) : how;
+    how = how == DONE ? verify(r, t, took_ms, kvs_buf_slice(&markers)) : how;
+    how = how == DONE ? markers_write(ctl, t->name, kvs_buf_slice(&markers)) : how;
+    kvs_buf_fini(&markers);
     if (how == DONE && is_new &&
         ctl_send(ctl, "PATCH", path_of(ctl, "/v1/tables/%s", t->name), settings_of(t, LIMITS)) ==
             NULL) {
@@ -457,11 +490,29 @@ static enum outcome restore_table(struct restore *r, struct target *t)
         explain(ctl, textf(ctl, "%s%s is incomplete. To start again:",
                            how == INTERRUPTED ? "Stopped. " : "", t->name));
         advise(ctl, "kvsctl tables delete %s --confirm %s", t->name, t->name);
-        advise(ctl, "%s", command_for(r, t->from, t->name));
+        advise(ctl, "%s", command_for(r, t, (size_t)(r->targets + r->count - t)));
         return how;
     }
     say_restored(ctl, t, took_ms);
     return DONE;
+}
+
+/* A cache evicts only once it is restored. If it does not fit, the other tables are safe by then. */
+static void put_caches_last(struct restore *r)
+{
+    struct target *sorted = kvs_arena_alloc(&r->ctl->arena, (r->count + 1) * sizeof *sorted);
+    size_t count = 0;
+
+    for (int evicts = 0; evicts <= 1; evicts++) {
+        for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
+            const char *when_full = s_of(json_object_get(t->saved, "definition"), "when_full");
+
+            if ((strcmp(when_full, "evict") == 0) == evicts) {
+                sorted[count++] = *t;
+            }
+        }
+    }
+    r->targets = sorted;
 }
 
 static enum outcome restore_all(struct restore *r)
@@ -474,6 +525,7 @@ static enum outcome restore_all(struct restore *r)
              plural(r->ctl, r->count, "table", "tables"));
         return DONE;
     }
+    put_caches_last(r);
     for (size_t i = 0; i < r->count && how == DONE; i++) {
         how = restore_table(r, &r->targets[i]);
     }
@@ -556,7 +608,10 @@ static enum outcome restore_run(struct ctl *ctl)
         return from_backup(&r);
     }
     how = archive_open(ctl, r.folder, &archive);
-    how = how == DONE ? from_archive(&r, &archive, at_ms) : how;
+    if (how == DONE) {
+        archive.store->patience_ms = OUTAGE_MS;
+        how = from_archive(&r, &archive, at_ms);
+    }
     archive_close(&archive);
     return how;
 }

@@ -5,6 +5,7 @@
 
 #include "backup/backup.h"
 #include "files/files.h"
+#include "kvs/procedure.h"
 
 #define PIECE_LINES 2000u
 #define PIECE_BYTES (4u << 20)
@@ -23,6 +24,7 @@ struct writing {
     struct ctl *ctl;
     const char *table, *path; /* path: for batch requests */
     const json_t *indexes;    /* of the table */
+    struct kvs_buf *markers;  /* NULL: they are written like other items */
     struct piece pieces[PIECES];
     size_t at; /* the piece being filled */
     struct progress progress;
@@ -272,6 +274,18 @@ static void write_large(struct writing *w, struct kvs_slice line)
 
 /* ---- a table --------------------------------------------------------------------------------- */
 
+/* A marker is a part whose key begins with the bytes FF 63; see store.h of procedure-redis. */
+static int is_marker(struct kvs_slice line)
+{
+    static const char KEY[] = "{\"key_base64\":\"/2";
+    static const char TYPE[] = ",\"content_type\":\"" KVS_PART_TYPE "\"";
+    size_t len = strlen(KEY);
+
+    return line.len > len && memcmp(line.ptr, KEY, len) == 0 && line.ptr[len] >= 'M' &&
+           line.ptr[len] <= 'P' &&
+           line_find(line.ptr, line.ptr + line.len, TYPE, strlen(TYPE)) != NULL;
+}
+
 static int write_lines(void *arg, struct kvs_slice lines)
 {
     struct writing *w = arg;
@@ -283,6 +297,9 @@ static int write_lines(void *arg, struct kvs_slice lines)
 
         if (line.len > LARGE_BYTES) {
             write_large(w, line);
+        } else if (w->markers != NULL && is_marker(line)) {
+            kvs_buf_append(w->markers, line.ptr, line.len);
+            kvs_buf_append_str(w->markers, "\n");
         } else {
             add_operation(w, "put", line);
         }
@@ -291,34 +308,58 @@ static int write_lines(void *arg, struct kvs_slice lines)
     return w->how != DONE ? ECANCELED : interrupted ? EINTR : 0;
 }
 
-enum outcome items_write(struct ctl *ctl, const char *table, const json_t *saved,
-                         const struct file *file)
+static void writing_begin(struct writing *w, struct ctl *ctl, const char *table)
 {
-    struct writing w = {.ctl = ctl,
-                        .table = table,
-                        .path = path_of(ctl, "/v1/tables/%s/batch", table),
-                        .indexes =
-                            json_object_get(json_object_get(saved, "definition"), "indexes")};
+    *w = (struct writing){
+        .ctl = ctl, .table = table, .path = path_of(ctl, "/v1/tables/%s/batch", table)};
+    for (size_t i = 0; i < PIECES; i++) {
+        kvs_buf_init(&w->pieces[i].body, &ctl_heap, &ctl_memory);
+    }
+}
+
+static enum outcome writing_end(struct writing *w)
+{
+    for (size_t i = 0; i < PIECES; i++) {
+        turn(w);
+    }
+    for (size_t i = 0; i < PIECES; i++) {
+        while (w->pieces[i].open > 0) {
+            (void)kvs_client_wait(w->ctl->client, 200);
+        }
+        kvs_result_free(w->pieces[i].result);
+        kvs_buf_fini(&w->pieces[i].body);
+    }
+    live(w->ctl, "");
+    return w->how != DONE ? w->how : interrupted ? INTERRUPTED : DONE;
+}
+
+enum outcome items_write(struct ctl *ctl, const char *table, const json_t *saved,
+                         const struct file *file, struct kvs_buf *markers)
+{
+    struct writing w;
+    enum outcome how;
     int rc;
 
+    writing_begin(&w, ctl, table);
+    w.indexes = json_object_get(json_object_get(saved, "definition"), "indexes");
+    w.markers = markers;
     progress_begin(&w.progress, table, "items", u_of(saved, "items"));
-    for (size_t i = 0; i < PIECES; i++) {
-        kvs_buf_init(&w.pieces[i].body, &ctl_heap, &ctl_memory);
-    }
     rc = file_read(file, write_lines, &w);
-    for (size_t i = 0; i < PIECES; i++) {
-        turn(&w);
+    how = writing_end(&w);
+    return how != DONE || rc == 0
+               ? how
+               : fail(ctl, REFUSED, "%s cannot be read: %s", file->path, strerror(rc));
+}
+
+enum outcome markers_write(struct ctl *ctl, const char *table, struct kvs_slice markers)
+{
+    struct writing w;
+
+    if (markers.len == 0) {
+        return DONE;
     }
-    for (size_t i = 0; i < PIECES; i++) {
-        while (w.pieces[i].open > 0) {
-            (void)kvs_client_wait(ctl->client, 200);
-        }
-        kvs_result_free(w.pieces[i].result);
-        kvs_buf_fini(&w.pieces[i].body);
-    }
-    live(ctl, "");
-    return w.how != DONE ? w.how
-           : interrupted ? INTERRUPTED
-           : rc != 0     ? fail(ctl, REFUSED, "%s cannot be read: %s", file->path, strerror(rc))
-                         : DONE;
+    writing_begin(&w, ctl, table);
+    progress_begin(&w.progress, table, "collections", 0);
+    (void)write_lines(&w, markers);
+    return writing_end(&w);
 }

@@ -205,13 +205,18 @@ struct kvs_result *ctl_item(struct ctl *ctl, const char *table, const struct kvs
     return p.result;
 }
 
-enum outcome table_check(struct ctl *ctl, const json_t *table)
+int is_table_name(const char *name)
 {
     static const char GOOD[] = "abcdefghijklmnopqrstuvwxyz0123456789_-";
-    const char *name = s_of(table, "name");
+
+    return *name >= 'a' && *name <= 'z' && name[strspn(name, GOOD)] == '\0' &&
+           strlen(name) <= KVS_TABLE_NAME_SIZE_MAX;
+}
+
+enum outcome table_check(struct ctl *ctl, const json_t *table)
+{
     uint64_t partitions = u_of(table, "partitions");
-    int good = *name >= 'a' && *name <= 'z' && name[strspn(name, GOOD)] == '\0' &&
-               strlen(name) <= KVS_TABLE_NAME_SIZE_MAX && partitions > 0 &&
+    int good = is_table_name(s_of(table, "name")) && partitions > 0 &&
                partitions <= KVS_PARTITION_COUNT_MAX;
 
     return good ? DONE

@@ -243,6 +243,7 @@ json_t *ctl_send_at(struct ctl *ctl, const char *server, const char *verb, const
 json_t *ctl_peek(struct ctl *ctl, const char *server, const char *path, uint64_t timeout_ms);
 /* Sends several requests at the same time. Returns 0 if one fails, after printing the reason. */
 int ctl_get_all(struct ctl *ctl, const char *const *paths, size_t count, json_t **ret_documents);
+int is_table_name(const char *name);
 /* Checks a table in a response, because kvsctl uses its name in file names and allocates memory for
  * its partitions. Returns DONE, or another outcome after printing the reason. */
 enum outcome table_check(struct ctl *ctl, const json_t *table);

@@ -263,7 +263,39 @@ def role():
     server.stop()
 
 
-for case in (uploads, expired_keys, far_away, private_ca, retention, virtual_host, role):
+def bad_day():
+    """A restore meets lists that are cut, endless or huge, an outage, and the loss of all files of a table."""
+    bucket = Bucket()
+    server, model = with_orders(bucket)
+    server.send("POST", "/v1/tables", {"name": "users", "partitions": 1}, 201)
+    server.archived("users")
+    server.archived("orders")
+    server.stop()
+    new, asked = Server(), collections.Counter()
+    restore = "restore", bucket.where, *bucket.options, "--dry-run"
+    token = b"<NextContinuationToken>x</NextContinuationToken>"
+
+    for page, complaint in ((b"<IsTruncated>true</IsTruncated>" + token, "does not end"), (b" " * (17 << 20), "too large")):
+        bucket.mood = lambda request, page=page: None if request.key else (200, page)
+        new.ctl(*restore, status=1, says=complaint)
+
+    def mood(request):
+        what = "list" if not request.key else "items" if "/items/" in request.key else "other"
+        asked[what] += 1
+        if what == "list" and asked[what] == 1:
+            return 200, b"<ListBucketResult><IsTruncated>false</IsTruncated>"
+        if what == "list":
+            return 200, request.serve()[1] + token  # some storage has one on the last page, too
+        return (503, "SlowDown") if what == "items" and asked[what] <= 5 else None
+    bucket.mood = mood
+    new.restores(bucket, "orders", None, model.items)
+
+    bucket.objects = {key: content for key, content in bucket.objects.items() if "/users." not in key}
+    new.ctl(*restore, says="users is left out")
+    new.stop()
+
+
+for case in (uploads, expired_keys, far_away, private_ca, retention, virtual_host, role, bad_day):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 print("moody storage is endured")

@@ -1,0 +1,72 @@
+# SPDX-License-Identifier: MIT
+"""Backups and restores beside what else a server does: it cleans up collections, overwrites items, and runs out of memory.
+
+    restores.py SOURCE_DIR BUILD_DIR"""
+import json
+import shlex
+
+from world import WORK, Folder, Server, bytes_of, check, until, wire
+
+
+def markers_come_last():
+    """A server that finds a marker before its head deletes the members. An archive has binary keys after the markers."""
+    archive = Folder("archive")
+    server = Server(archive)
+    server.send("POST", "/v1/tables", {"name": "redis-0", "partitions": 1}, 201)
+    marker = b"\xffc12345678"
+    for key, kind in (("%FFc12345678", "x.kvs-part"), ("%FFm12345678", "x.kvs-part"), ("%AC%ED", "x.redis-set")):
+        wire.expect(server.ask("PUT", "/v1/tables/redis-0/items/" + key, "v", (("Content-Type", "application/" + kind),)), 201)
+    server.archived("redis-0")
+    server.ctl("restore", archive.where, "redis-0=redis-1")
+    check(server.items("redis-1") == server.items("redis-0"), "the items differ")
+    lines = server.ask("POST", "/v1/tables/redis-1/backup", "").body.splitlines()[1:-1]
+    last = max(map(json.loads, lines), key=lambda item: int(item["version"].split("-")[1]))
+    check(bytes_of(last, "key") == marker, f"the last item that was written is {last}")
+
+    for says, *words in (("not a valid table name", "redis-0=Old"), ("one server is active", "redis-0=old", "--replication-factor", 3),
+                         ("--partitions must be", "redis-0=old", "--partitions", 5000)):
+        server.ctl("restore", archive.where, *words, "--dry-run", status=1, says=says)
+    server.stop()
+
+
+def pages_stay_small(server):
+    """Items that are overwritten during a backup pile up. The reader gets them in pages of ordinary size."""
+    server.send("POST", "/v1/tables", {"name": "cache", "partitions": 1, "when_full": "evict", "durability": "interval"}, 201)
+
+    def write(value):
+        for key in range(8):
+            check(server.ask("PUT", f"/v1/tables/cache/items/{key}", value * 1000000).status < 300, "a write is refused")
+    write("a")
+    cursor, items = server.send("POST", "/v1/tables/cache/backup?partition=0", status=201)["cursor"], []
+    write("b")
+    while cursor is not None:
+        page = wire.expect(server.ask("GET", "/v1/tables/cache/backup?partition=0&cursor=" + cursor), 200)
+        check(len(page.body) < 6 << 20, f"a page has {len(page.body)} bytes")
+        check(server.ask("GET", "/v1/tables/cache/backup?partition=0&cursor=" + cursor).body == page.body, "a repeated page differs")
+        items += map(json.loads, page.body.splitlines())
+        cursor = page.header("KVS-Next")
+    check(sorted((item["key"], item["value"]) for item in items) == [(str(key), "a" * 1000000) for key in range(8)], "the items differ")
+
+
+def caches_come_last(server):
+    """The cache does not fit. The advice names every table that is left."""
+    for table in ({"name": "pages", "when_full": "evict"}, {"name": "users"}):
+        server.send("POST", "/v1/tables", {"partitions": 1, **table}, 201)
+    server.ctl("backup", WORK + "/monday")
+    server.send("PATCH", "/v1/tables/cache", {"when_full": "refuse"})
+    server.stop()
+    server.start("plugins.service.storage.memory_limit=1MiB")
+    until(lambda: server.ask("PUT", "/v1/tables/users/items/k", "v").status == 507, "the server is full")
+    for name in ("pages", "users"):
+        server.send("DELETE", "/v1/tables/" + name, status=204)
+    server.ctl("restore", WORK + "/monday", "cache=again", "pages", "users", status=6, says="memory_limit")
+    check("users" in server.tables(), "the cache came before another table")
+    check(shlex.split(server.complaint.splitlines()[-1])[-2:] == ["cache=again", "pages"], server.complaint)
+
+
+markers_come_last()
+standalone = Server()
+pages_stay_small(standalone)
+caches_come_last(standalone)
+standalone.stop()
+print("restores are whole")
