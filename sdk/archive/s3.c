@@ -57,7 +57,6 @@ struct request {
     const char *condition;     /* a header, or NULL */
     struct kvs_buf *out;
     int is_for_file; /* the response is a file */
-    int is_in_doubt; /* an earlier try may have had its effect */
 };
 
 /* Returns the text of the next element with this tag, and moves `xml` past it. ptr is NULL if there
@@ -304,7 +303,6 @@ static int request_send(struct s3 *s, struct request *r, long *ret_status, struc
     uint64_t first_ms = kvs_now_ms(s->store.host);
 
     for (int i = 1; is_passing(r, code, status) && pause_after(s, i, code, first_ms); i++) {
-        r->is_in_doubt = 1;
         code = transfer(s, r, &status);
     }
     *ret_status = code == CURLE_OK ? status : 0;
@@ -438,9 +436,10 @@ static int s3_put(struct store *s, const char *name, struct kvs_slice bytes, enu
     int rc = file_request(s, &r, err);
     struct kvs_buf there;
 
-    /* The file may be that of an earlier try. The mark is the same for every writer, and
-     * archive_claim relies on the refusal. */
-    if (rc != KVS_EEXIST || !r.is_in_doubt || strchr(name, '/') == NULL) {
+    /* The file may be that of an earlier try, also of one that libcurl has repeated by itself
+     * because the connection was closed. The mark is the same for every writer, and archive_claim
+     * relies on the refusal. */
+    if (rc != KVS_EEXIST || strchr(name, '/') == NULL) {
         return rc;
     }
     kvs_buf_init(&there, s->host, &store_memory);

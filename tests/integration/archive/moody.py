@@ -33,6 +33,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         url = urllib.parse.urlsplit(self.path)
         self.key, self.query = url.path.removeprefix("/b").lstrip("/"), dict(urllib.parse.parse_qsl(url.query))
         status, text = self.server.mood(self) or self.serve()
+        if status is None:
+            self.close_connection = True
+            return
         body = text if isinstance(text, bytes) else f"<Error><Code>{text}</Code></Error>".encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
@@ -106,6 +109,22 @@ def uploads():
     server.archived("orders")
     check(list(tries.values()) == [4], f"the partition was started again: {tries}")
     server.restores(bucket, "orders", None, model.items)
+    server.stop()
+
+
+def closed_connection():
+    """An upload is stored, but the connection is closed before the response. libcurl sends it again by itself."""
+    names = []
+
+    def mood(request):
+        if request.command != "PUT" or "/items/" not in request.key or request.key in names:
+            return None
+        names.append(request.key)
+        request.serve()
+        return None, None
+    server, _ = with_orders(Bucket(mood))
+    server.archived("orders")
+    check(len(names) == 1, f"the backup was started again: {names}")
     server.stop()
 
 
@@ -295,7 +314,7 @@ def bad_day():
     new.stop()
 
 
-for case in (uploads, expired_keys, far_away, private_ca, retention, virtual_host, role, bad_day):
+for case in (uploads, closed_connection, expired_keys, far_away, private_ca, retention, virtual_host, role, bad_day):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 print("moody storage is endured")
