@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A database that evicts gives way to whatever needs its memory, and refuses no write."""
+import itertools
+
 from world import Server, check, until
 
 LIMIT = 32 << 20
@@ -37,6 +39,21 @@ def small_requests_that_write_much_make_room():
     server.stop()
 
 
+def a_new_cache_grows_beside_a_full_one():
+    server = Server("plugins.service.storage.memory_limit=8MiB")
+    old, new = cache(server, durability="interval"), server.client()
+    server.send("POST", "/v1/tables", {"name": "redis-0", "partitions": 1, "when_full": "evict", "durability": "interval"}, 201)
+    numbers = itertools.count()
+
+    def write(client):
+        client.gives("OK", "MSET", *[word for _ in range(10) for word in (next(numbers), b"x" * 10000)])
+        return client("DBSIZE")
+    for _ in range(80):
+        write(old)
+    until(lambda: write(new) > old("DBSIZE"), "the busy cache has more than the idle one")
+    server.stop()
+
+
 def parts_are_freed_without_a_client():
     server = Server(f"plugins.service.storage.memory_limit={LIMIT}")
     c = cache(server)
@@ -65,5 +82,6 @@ def a_large_collection_does_not_stop_eviction():
 
 large_writes_make_room()
 small_requests_that_write_much_make_room()
+a_new_cache_grows_beside_a_full_one()
 parts_are_freed_without_a_client()
 a_large_collection_does_not_stop_eviction()

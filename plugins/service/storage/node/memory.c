@@ -67,7 +67,8 @@ static int shrink_for(const struct storage *s, uint64_t staying)
     if (limit == 0 || staying <= mark || evictable == 0) {
         return SHRINK_NONE;
     }
-    percent = (staying - mark) * 100 / (evictable + limit / CACHE_PART);
+    /* Rounded up. If caches only held their sizes, a new one could never grow beside a full one. */
+    percent = (staying - mark) * 100 / (evictable + limit / CACHE_PART) + 1;
     return percent < (uint64_t)most ? (int)percent : most;
 }
 
