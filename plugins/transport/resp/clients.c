@@ -6,8 +6,9 @@
  * and ends on that of the client. Administrators reach all connections; others those that have
  * their token.
  *
- * A connection that moves meanwhile could be missed, or be seen twice. So none starts to move during
- * a search, and a first lap looks at nothing: it only lets those arrive that are on their way. */
+ * A connection that moves meanwhile could be missed, or be seen twice. So none starts to move
+ * during a search, and a first lap looks at nothing: it only lets those arrive that are on their
+ * way. */
 #include <inttypes.h>
 #include <sys/socket.h>
 
@@ -87,7 +88,7 @@ static void line_write(const struct conn *c, struct kvs_buf *b)
                    "omem=%zu tot-mem=%zu events=%s%s cmd=%s user=default redir=%" PRId64 " resp=%u "
                    "io-thread=%u\n",
                    c->in.len - c->in_at, c->in.cap - c->in.len, c->multi.queued.len, c->output.cap,
-                   c->output.len, c->output.len - c->sent, sizeof *c + c->counted,
+                   c->output.len, c->output.len - c->sent, sizeof *c + c->counted + c->backlog,
                    (c->events & KVS_WATCH_READ) != 0 ? "r" : "",
                    (c->events & KVS_WATCH_WRITE) != 0 ? "w" : "",
                    c->last == NULL ? "NULL" : c->last->name, redirect_of(&c->tracking),
