@@ -33,6 +33,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         url = urllib.parse.urlsplit(self.path)
         self.key, self.query = url.path.removeprefix("/b").lstrip("/"), dict(urllib.parse.parse_qsl(url.query))
         status, text = self.server.mood(self) or self.serve()
+        if status is None:
+            self.close_connection = True
+            return
         body = text if isinstance(text, bytes) else f"<Error><Code>{text}</Code></Error>".encode()
         self.send_response(status)
         self.send_header("Content-Length", str(len(body)))
@@ -106,6 +109,22 @@ def uploads():
     server.archived("orders")
     check(list(tries.values()) == [4], f"the partition was started again: {tries}")
     server.restores(bucket, "orders", None, model.items)
+    server.stop()
+
+
+def closed_connection():
+    """An upload is stored, but the connection is closed before the response. libcurl sends it again by itself."""
+    names = []
+
+    def mood(request):
+        if request.command != "PUT" or "/items/" not in request.key or request.key in names:
+            return None
+        names.append(request.key)
+        request.serve()
+        return None, None
+    server, _ = with_orders(Bucket(mood))
+    server.archived("orders")
+    check(len(names) == 1, f"the backup was started again: {names}")
     server.stop()
 
 
@@ -263,7 +282,39 @@ def role():
     server.stop()
 
 
-for case in (uploads, expired_keys, far_away, private_ca, retention, virtual_host, role):
+def bad_day():
+    """A restore meets lists that are cut, endless or huge, an outage, and the loss of all files of a table."""
+    bucket = Bucket()
+    server, model = with_orders(bucket)
+    server.send("POST", "/v1/tables", {"name": "users", "partitions": 1}, 201)
+    server.archived("users")
+    server.archived("orders")
+    server.stop()
+    new, asked = Server(), collections.Counter()
+    restore = "restore", bucket.where, *bucket.options, "--dry-run"
+    token = b"<NextContinuationToken>x</NextContinuationToken>"
+
+    for page, complaint in ((b"<IsTruncated>true</IsTruncated>" + token, "does not end"), (b" " * (17 << 20), "too large")):
+        bucket.mood = lambda request, page=page: None if request.key else (200, page)
+        new.ctl(*restore, status=1, says=complaint)
+
+    def mood(request):
+        what = "list" if not request.key else "items" if "/items/" in request.key else "other"
+        asked[what] += 1
+        if what == "list" and asked[what] == 1:
+            return 200, b"<ListBucketResult><IsTruncated>false</IsTruncated>"
+        if what == "list":
+            return 200, request.serve()[1] + token  # some storage has one on the last page, too
+        return (503, "SlowDown") if what == "items" and asked[what] <= 5 else None
+    bucket.mood = mood
+    new.restores(bucket, "orders", None, model.items)
+
+    bucket.objects = {key: content for key, content in bucket.objects.items() if "/users." not in key}
+    new.ctl(*restore, says="users is left out")
+    new.stop()
+
+
+for case in (uploads, closed_connection, expired_keys, far_away, private_ca, retention, virtual_host, role, bad_day):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 print("moody storage is endured")

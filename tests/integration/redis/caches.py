@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """A database that evicts gives way to whatever needs its memory, and refuses no write."""
+import itertools
+
 from world import Server, check, until
 
 LIMIT = 32 << 20
@@ -25,6 +27,30 @@ def large_writes_make_room():
     statuses = {put(server, "orders", n, 500000) for n in range(40)}
     check(statuses == {201}, f"another table takes the memory of the cache: {statuses}")
     until(lambda: server.metric("kvs_storage_memory_bytes") < LIMIT, "the limit holds again")
+    server.stop()
+
+
+def small_requests_that_write_much_make_room():
+    server = Server(f"plugins.service.storage.memory_limit={LIMIT}")
+    c = cache(server, durability="interval")
+    c.gives("OK", "SET", "page", b"x" * 500000)
+    for n in range(150):
+        c.gives(1, "COPY", "page" if n == 0 else n - 1, n)
+    server.stop()
+
+
+def a_new_cache_grows_beside_a_full_one():
+    server = Server("plugins.service.storage.memory_limit=8MiB")
+    old, new = cache(server, durability="interval"), server.client()
+    server.send("POST", "/v1/tables", {"name": "redis-0", "partitions": 1, "when_full": "evict", "durability": "interval"}, 201)
+    numbers = itertools.count()
+
+    def write(client):
+        client.gives("OK", "MSET", *[word for _ in range(10) for word in (next(numbers), b"x" * 10000)])
+        return client("DBSIZE")
+    for _ in range(80):
+        write(old)
+    until(lambda: write(new) > old("DBSIZE"), "the busy cache has more than the idle one")
     server.stop()
 
 
@@ -55,5 +81,7 @@ def a_large_collection_does_not_stop_eviction():
 
 
 large_writes_make_room()
+small_requests_that_write_much_make_room()
+a_new_cache_grows_beside_a_full_one()
 parts_are_freed_without_a_client()
 a_large_collection_does_not_stop_eviction()
