@@ -69,10 +69,17 @@ void answer_inert(struct kvs_request *req)
 
 int answer_without_map(struct storage *s, struct kvs_request *req)
 {
+    static const char *const WHY[] = {
+        [DATA_UNREAD] = "is waiting for the metadata service",
+        [DATA_READING] = "is still reading its data",
+        [DATA_UNUSABLE] = "cannot use its data",
+    };
+
     if (loop_here(s)->map != NULL) {
         return 0;
     }
-    kvs_postpone(req, 503, "not_ready", 500, "this server is still reading its data: see /readyz");
+    kvs_postpone(req, 503, "not_ready", 500, "this server %s: see /readyz",
+                 WHY[atomic_load_explicit(&s->data_state, memory_order_relaxed)]);
     kvs_complete(s->host, req);
     return 1;
 }

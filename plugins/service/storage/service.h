@@ -182,6 +182,9 @@ struct flow {
 
 struct map_wait;
 struct recovery;
+
+/* How far a server has come with its data, which it reads when it has its first map. */
+enum data_state { DATA_UNREAD, DATA_READING, DATA_UNUSABLE };
 struct fetch_share;
 struct feed_share;
 struct fetcher;
@@ -203,7 +206,8 @@ struct storage {
     void (*alter)(struct kvs_task *task);
     struct loop loops[STORAGE_LOOP_MAX];
     _Atomic uint32_t recovered, over_memory;
-    _Atomic uint32_t backups; /* backups in progress, counted per partition */
+    _Atomic uint32_t data_state; /* enum data_state */
+    _Atomic uint32_t backups;    /* backups in progress, counted per partition */
     _Atomic uint64_t memory[STORAGE_LOOP_MAX];
     _Atomic uint64_t flight_bytes; /* bytes being written to disk */
     _Atomic uint64_t full_at_ns;   /* see partition_conf */
@@ -245,6 +249,7 @@ struct storage {
     uint32_t may_leave;           /* the session has ended, and all other servers know it */
     uint64_t heard_ns;            /* time of the last response to a heartbeat */
     uint64_t leased_ns; /* when it last got a lease, or turned to another metadata server for one */
+    uint64_t unmapped_log_ns;   /* when to log that it has no first map; 0: no call has failed */
     const char *out_of_contact; /* why it cannot serve (contact.c), or NULL */
     struct disk disk_time;
     struct flow reads, writes;

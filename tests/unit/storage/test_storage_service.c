@@ -13,8 +13,25 @@ static void test_start__disk_full__waits_for_room(void **state)
     node_start(w);
     assert_non_null(strstr(kvs_mock_not_ready(w->mock, "data"), "no space left"));
     assert_int_equal(ask(w, "items.get", PARAMS("table", "t1", "key", "k1"), NULL), 503);
+    assert_true(said(w, "cannot use its data"));
     kvs_mock_disk_limit(w->mock, 0);
     (void)kvs_mock_run(w->mock, 6000);
+    fill(w, "t1", 201);
+    world_free(w);
+}
+
+static void test_start__no_metadata_service__says_so(void **state)
+{
+    struct world *w = world_new();
+
+    (void)state;
+    map_set(w, 1, "", BOTH_HERE);
+    w->silent = 1;
+    node_start(w);
+    assert_int_equal(ask(w, "items.get", PARAMS("table", "t1", "key", "k1"), NULL), 503);
+    assert_true(said(w, "is waiting for the metadata service"));
+    w->silent = 0;
+    (void)kvs_mock_run(w->mock, 1000);
     fill(w, "t1", 201);
     world_free(w);
 }
@@ -606,6 +623,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_snapshots__disk_full__tried_now_and_then),
         cmocka_unit_test(test_start__disk_full__waits_for_room),
+        cmocka_unit_test(test_start__no_metadata_service__says_so),
         cmocka_unit_test(test_table__needs_a_missing_plugin__others_work),
         cmocka_unit_test(test_session__refused__says_why),
         cmocka_unit_test(test_backup__slow_round__none_is_given_up),

@@ -145,6 +145,7 @@ static void recover_done(struct kvs_work *work)
     if (v->rc != 0) {
         KVS_LOG(s->host, KVS_LOG_ERROR, "recovery_failed",
                 "error='%s' effect='this server serves no data'", v->err.msg);
+        atomic_store_explicit(&s->data_state, DATA_UNUSABLE, memory_order_relaxed);
         s->host->ready_set(s->host->ctx, "data", 0, v->err.msg);
         map_parts_free(s, v->map);
         map_free(s, v->map);
@@ -178,6 +179,7 @@ void recover_begin(struct storage *s, struct map *m, void (*done)(struct storage
     v->work.done = recover_done;
     v->work.reply_loop = 0;
     s->recovery = v;
+    atomic_store_explicit(&s->data_state, DATA_READING, memory_order_relaxed);
     s->host->ready_set(s->host->ctx, "data", 0, "reading snapshots and journal");
     s->host->queue_submit(s->host->ctx, s->queue, &v->work);
 }

@@ -6,11 +6,16 @@
  * immutable struct map (map_read.c), creates the partitions that are new on this server, and posts
  * the map to every loop. The loop then removes partitions that are no longer in the map (leave.c)
  * and assigns roles to the others (roles.c). */
+#include <stdio.h>
+
 #include "node/node.h"
 
 #define WATCH_WAIT_MS 10000u
 /* How long requests wait for a map that is newer than the current one. */
 #define REFRESH_WAIT_MS 100u
+/* When a server logs that it has no first map, and how often. */
+#define UNMAPPED_QUIET_NS  UINT64_C(5000000000)
+#define UNMAPPED_REPEAT_NS UINT64_C(60000000000)
 
 static void watch(struct storage *s);
 
@@ -397,6 +402,29 @@ void map_registered(struct storage *s)
     watch(s);
 }
 
+/* Reports in /readyz and the log why another server has not sent the first map. The log waits a
+ * little, since servers are often started together. */
+static void tell_no_first_map(struct storage *s, const struct kvs_call *call, int rc)
+{
+    uint64_t now_ns = kvs_mono_ns(s->host);
+    struct kvs_problem_seen problem;
+    char why[384];
+
+    kvs_problem_read(rc == KVS_EFAILED ? call->reply : kvs_slice(NULL, 0), &problem);
+    (void)snprintf(why, sizeof why, "cannot use the metadata server %.100s: %.200s", call->peer,
+                   rc != KVS_EFAILED           ? "it does not respond. Start it, or check "
+                                                 "plugins.service.storage.metadata and tls.peer_ca"
+                   : problem.detail[0] == '\0' ? "it is no kvs server"
+                                               : problem.detail);
+    s->host->ready_set(s->host->ctx, "metadata", 0, why);
+    if (s->unmapped_log_ns == 0) {
+        s->unmapped_log_ns = now_ns + UNMAPPED_QUIET_NS;
+    } else if (now_ns >= s->unmapped_log_ns) {
+        s->unmapped_log_ns = now_ns + UNMAPPED_REPEAT_NS;
+        KVS_LOG(s->host, KVS_LOG_WARN, "no_metadata_service", "why='%s' retrying=true", why);
+    }
+}
+
 static void on_first_map(struct storage *s, struct ask *a, int rc)
 {
     struct map *m = rc == 0 ? map_read(s, a->call.reply) : NULL;
@@ -407,6 +435,9 @@ static void on_first_map(struct storage *s, struct ask *a, int rc)
             map_free(s, m);
         }
         return;
+    }
+    if (rc != 0 && a->call.peer != NULL) {
+        tell_no_first_map(s, &a->call, rc);
     }
     if (m == NULL || fill_parts(s, m) != 0) {
         if (m != NULL) {
