@@ -260,6 +260,9 @@ const char *kvs_nearest(struct kvs_slice given, const char *const *words)
     if (given.len == 0 || given.len > NEAREST_WORD_MAX) {
         return NULL;
     }
+    if (kvs_slice_eq_str(given, "everysec")) { /* as Redis calls it */
+        given = kvs_slice_str("interval");
+    }
     for (; *words != NULL; words++) {
         struct kvs_slice word = kvs_slice_str(*words);
         unsigned d, limit;

@@ -111,6 +111,21 @@ static int choice_index(const char *choices, const char *value)
     return -1;
 }
 
+/* Returns the end of a message that suggests one of the choices, or "". */
+static const char *choice_guess(struct ctl *ctl, const char *choices, const char *value,
+                                char guess[KVS_GUESS_SIZE])
+{
+    const char **words = kvs_arena_alloc(&ctl->arena, (strlen(choices) + 1) * sizeof *words);
+    struct kvs_slice left = kvs_slice_str(choices);
+    size_t count = 0;
+
+    while (left.len > 0) {
+        words[count++] = kvs_arena_strdup(&ctl->arena, kvs_list_next(&left, '|'));
+    }
+    words[count] = NULL;
+    return kvs_guess(kvs_slice_str(value), words, guess);
+}
+
 const char *dashes(const char *name)
 {
     return name[1] == '\0' ? "-" : "--";
@@ -134,7 +149,8 @@ static const char *ttl_fault(const char *value)
 static enum outcome check_value(struct ctl *ctl, const struct option_row *o, const char *value)
 {
     struct kvs_slice v = kvs_slice_str(value);
-    const char *want = NULL;
+    const char *want = NULL, *hint = "";
+    char guess[KVS_GUESS_SIZE];
     uint64_t n;
 
     switch (o->type) {
@@ -152,13 +168,14 @@ static enum outcome check_value(struct ctl *ctl, const struct option_row *o, con
         break;
     case OPTION_CHOICE:
         want = choice_index(o->value, value) < 0 ? o->value : NULL;
+        hint = choice_guess(ctl, o->value, value, guess);
         break;
     default:
         break;
     }
     return want == NULL ? DONE
-                        : fail(ctl, MISUSED, "%s%s takes %s, not '%s'", dashes(o->name), o->name,
-                               want, value);
+                        : fail(ctl, MISUSED, "%s%s takes %s, not '%s'%s", dashes(o->name), o->name,
+                               want, value, hint);
 }
 
 /* Names of options do not start with a digit or contain spaces: "-5" and "- milk" are words. */

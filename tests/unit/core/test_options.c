@@ -152,6 +152,9 @@ static void test_options__wrong_values__are_said_with_place_bounds_and_a_guess(v
         {"{id: x, timing: {mode: alway}}",
          "1:27: error: p.timing.mode: 'alway' is none of always, interval, os. Did you mean "
          "'always'?"},
+        {"{id: x, timing: {mode: everysec}}",
+         "1:27: error: p.timing.mode: 'everysec' is none of always, interval, os. Did you mean "
+         "'interval'?"},
         {"{id: ninechars}", "1:9: error: p.id: must be 1 to 8 bytes long"},
         {"{id: ''}", "1:10: error: p.id: must be 1 to 8 bytes long"},
         {"{id: ~}", "1:5: error: p.id: has no value"},

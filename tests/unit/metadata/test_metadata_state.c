@@ -310,6 +310,10 @@ static void test_spec__unknown_member__names_the_nearest(void **state)
     assert_string_equal(err.msg,
                         "unknown member 'replication_facto'. Did you mean 'replication_factor'?");
     json_decref(body);
+    body = json_pack("{s:s, s:s}", "name", "t", "durability", "everysec");
+    assert_int_equal(spec_parse(body, SPEC_CREATE, &spec, name, &next, &member, &err), KVS_EINVAL);
+    assert_non_null(strstr(err.msg, "Did you mean 'interval'?"));
+    json_decref(body);
 }
 
 /* An index keeps its id as long as it is unchanged, and an id is never given to another index. */

@@ -140,7 +140,7 @@ static int parse_word(const json_t *v, const char *name, const char *const *word
                       struct kvs_error *err)
 {
     const char *text = json_string_value(v);
-    char all[120] = "";
+    char all[120] = "", guess[KVS_GUESS_SIZE];
 
     for (uint32_t i = 0; words[i] != NULL; i++) {
         if (text != NULL && strcmp(words[i], text) == 0) {
@@ -150,9 +150,9 @@ static int parse_word(const json_t *v, const char *name, const char *const *word
         (void)snprintf(all + strlen(all), sizeof all - strlen(all), "%s'%s'", i == 0 ? "" : ", ",
                        words[i]);
     }
-    return text == NULL
-               ? kvs_err(err, KVS_EINVAL, "'%s' must be one of %s", name, all)
-               : kvs_err(err, KVS_EINVAL, "'%s' must be one of %s, not '%.32s'", name, all, text);
+    return text == NULL ? kvs_err(err, KVS_EINVAL, "'%s' must be one of %s", name, all)
+                        : kvs_err(err, KVS_EINVAL, "'%s' must be one of %s, not '%.32s'%s", name,
+                                  all, text, kvs_guess(kvs_slice_str(text), words, guess));
 }
 
 static int parse_plugin_name(const json_t *v, const char *member, char *dst, size_t size,
