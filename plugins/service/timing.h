@@ -13,6 +13,8 @@
  *      1 s   heartbeat wait a storage server tries another metadata server
  *      2 s   cut            a follower reports that its leader does not answer
  *      3 s   session_timeout
+ *      5 s   stall          a metadata server that has not stored an entry is reported
+ *      6 s   link           a server that one follower cannot reach is sidelined
  *      6 s   alone          a leader drops the last of its followers from the ISR
  *     15 s   calm           a sidelined server that is well again may lead */
 #ifndef KVS_SERVICE_TIMING_H
@@ -68,6 +70,17 @@ static inline uint64_t timing_cut_ms(struct timing t)
 static inline uint64_t timing_alone_ms(struct timing t)
 {
     return 2 * t.session_ms;
+}
+
+/* R18: by then, a follower that is cut off itself has missed other servers, too. */
+static inline uint64_t timing_link_ms(struct timing t)
+{
+    return 2 * t.session_ms;
+}
+
+static inline uint64_t timing_stall_ms(struct timing t)
+{
+    return timing_at_least(t.session_ms, 5000);
 }
 
 static inline uint64_t timing_slow_sync_ms(struct timing t)

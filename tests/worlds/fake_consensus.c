@@ -135,7 +135,7 @@ static void fake_status(void *self, struct kvs_consensus_status *st)
     memset(st, 0, sizeof *st);
     st->state = leads(m) ? KVS_CONSENSUS_LEADER : KVS_CONSENSUS_FOLLOWER;
     st->term = c->term;
-    st->applied_index = c->index;
+    st->applied_index = st->last_index = c->index;
     (void)snprintf(st->id, sizeof st->id, "%s", m->id);
     (void)snprintf(st->leader_id, sizeof st->leader_id, "%s",
                    c->leader < 0 ? "" : c->members[c->leader].id);
@@ -144,6 +144,7 @@ static void fake_status(void *self, struct kvs_consensus_status *st)
         (void)snprintf(st->members[i].id, sizeof st->members[i].id, "%s", c->members[i].id);
         st->members[i].role = KVS_ROLE_VOTER;
         st->members[i].online = !c->members[i].away;
+        st->members[i].match_index = c->members[i].stalled ? 0 : c->index;
     }
 }
 

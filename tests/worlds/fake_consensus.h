@@ -19,6 +19,7 @@ struct fake_member {
     char id[64];
     uint32_t started, barriers; /* barriers: number so far */
     uint32_t away;              /* disconnected from the others */
+    uint32_t stalled;           /* the status says that it has stored nothing */
     uint32_t lags;              /* it applies commands, but is not told that a batch has ended */
 };
 

@@ -194,8 +194,9 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
         metadata_problem(
             self, req, 409, "last_replica", 0,
             "server '%s' is down and has the last replica of table '%s', partition %u that is "
-            "known to be complete: start it first, or elect another replica yourself",
-            n->id, table, partition);
+            "known to be complete: start it first. If it is lost, run `kvsctl partitions recover "
+            "%s`",
+            n->id, table, partition, table);
     } else if (rc != 0) {
         metadata_problem(self, req, 409, "not_enough_nodes", 0,
                          "no other server is up to take the replica of table '%s', partition %u: "
@@ -376,7 +377,9 @@ static const char *unrecoverable(const struct meta_state *s, const struct meta_p
         for (uint32_t i = 0; i < p->replica_count; i++) {
             live += (uint32_t)is_live(&s->nodes[p->replicas[i]]);
         }
-        return live > 0 ? NULL : "no server with a replica is running: start one of them";
+        return live > 0 ? NULL
+                        : "no server with a replica is running: start one of them, even with "
+                          "an empty disk, or delete the table";
     }
     return n == NULL                                             ? "there is no such server"
            : !state_slot_in(p->replicas, p->replica_count, slot) ? "this server has no replica"

@@ -2,7 +2,8 @@
  *
  * What the leader knows about the metadata servers: the release of each, and the version of the
  * served configuration that it uses. It asks every metadata server, including itself. Storage
- * servers report both with heartbeats (traffic.c). */
+ * servers report both with heartbeats (traffic.c). It also notices voters whose disks hang: they
+ * keep responding, but their logs do not grow. */
 #include <stdio.h>
 
 #include "metadata.h"
@@ -79,4 +80,35 @@ const char *members_version(const struct metadata *self, const char *id)
         }
     }
     return NULL;
+}
+
+void members_measure(struct metadata *self, uint64_t now)
+{
+    struct kvs_consensus_status st = metadata_quorum(self);
+
+    for (uint32_t i = 0; i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        const struct kvs_member *m = &st.members[i];
+        struct member_goal *g = &self->goals[i];
+
+        if (i >= st.member_count || m->role != KVS_ROLE_VOTER || !m->online) {
+            *g = (struct member_goal){0};
+        } else if (strcmp(g->id, m->id) != 0 || g->term != st.term || m->match_index >= g->index) {
+            *g = (struct member_goal){.term = st.term, .index = st.last_index, .since_ns = now};
+            (void)snprintf(g->id, sizeof g->id, "%s", m->id);
+        }
+    }
+}
+
+int members_is_stalled(const struct metadata *self, const struct kvs_member *m)
+{
+    for (uint32_t i = 0; self->leading && self->view != NULL && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        const struct member_goal *g = &self->goals[i];
+
+        if (strcmp(g->id, m->id) == 0 && g->term == self->leader_term) {
+            return m->online && m->match_index < g->index &&
+                   kvs_mono_ns(self->host) - g->since_ns >=
+                       timing_stall_ms(metadata_timing(self)) * NS_PER_MS;
+        }
+    }
+    return 0;
 }

@@ -139,6 +139,12 @@ struct member_watch {
     char id[META_NODE_ID_SIZE], url[sizeof(struct meta_endpoint)], configuration[64], version[32];
 };
 
+/* A log entry that the leader waits for a voter to store; members.c. */
+struct member_goal {
+    char id[64];
+    uint64_t term, index, since_ns;
+};
+
 /* The feature level that a process of a storage server has reported; levels.c. */
 struct node_level {
     uint64_t incarnation;
@@ -179,6 +185,7 @@ struct metadata {
     struct kvs_metric_ref *traffic_metrics[2];
     struct reach *reach[META_NODE_MAX]; /* by slot; or NULL */
     struct member_watch members[META_MEMBER_MAX];
+    struct member_goal goals[KVS_CONSENSUS_MEMBER_MAX]; /* in the order of the quorum's members */
     struct claim claims[META_MEMBER_MAX];
     uint32_t is_claimed; /* another cluster counts this server as its member */
     struct node_level node_levels[META_NODE_MAX]; /* by slot */
@@ -408,6 +415,10 @@ void members_ask(struct metadata *self);
 const char *members_configuration(const struct metadata *self, uint32_t i);
 /* The release of a metadata server, or NULL if it is unknown. */
 const char *members_version(const struct metadata *self, const char *id);
+/* Whether this voter responds, but has not stored an entry of the log in time. Only the leader
+ * knows, from calling members_measure regularly. */
+int members_is_stalled(const struct metadata *self, const struct kvs_member *m);
+void members_measure(struct metadata *self, uint64_t now);
 /* health.c: a list of reasons (new reference). globs: see kvs_request.tables. */
 json_t *health_reasons(struct metadata *self, const char *globs);
 /* events.c */

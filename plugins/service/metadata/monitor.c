@@ -331,6 +331,7 @@ static void monitor_tick(void *arg)
     if (look_if_due(self, now)) {
         traffic_measure(self);
         members_ask(self);
+        members_measure(self, now);
         claim_lost(self);
         reach_ask(self);
     }

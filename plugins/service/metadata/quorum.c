@@ -19,11 +19,12 @@ static json_t *member_json(const struct metadata *self, const struct kvs_consens
     static const char *const ROLES[] = {"spare", "standby", "voter"};
     int known = st->state == KVS_CONSENSUS_LEADER || strcmp(m->id, st->id) == 0;
 
-    return json_pack("{s:s, s:s, s:s, s:o, s:o, s:s*}", "id", m->id, "address", m->address, "role",
-                     ROLES[m->role <= KVS_ROLE_VOTER ? m->role : 0], "online",
+    return json_pack("{s:s, s:s, s:s, s:o, s:o, s:s*, s:o*}", "id", m->id, "address", m->address,
+                     "role", ROLES[m->role <= KVS_ROLE_VOTER ? m->role : 0], "online",
                      known ? json_boolean(m->online) : json_null(), "match_index",
                      known ? json_integer((json_int_t)m->match_index) : json_null(), "version",
-                     members_version(self, m->id));
+                     members_version(self, m->id), "stalled",
+                     members_is_stalled(self, m) ? json_true() : NULL);
 }
 
 /* snapshot_index: that of a snapshot that was just taken and may be missing from the status;
@@ -114,6 +115,7 @@ struct quorum_op {
 static void refused(struct quorum_op *op, int rc)
 {
     struct metadata *self = op->self;
+    struct kvs_consensus_status st = metadata_quorum(self);
 
     switch (rc) {
     case KVS_EEXIST:
@@ -123,6 +125,9 @@ static void refused(struct quorum_op *op, int rc)
     case KVS_ENOTFOUND:
         if (op->change == CHANGE_TRANSFER && op->id[0] == '\0') {
             metadata_problem(self, op->req, 409, "quorum_at_risk", 0, "no other member can lead");
+        } else if (op->change == CHANGE_TRANSFER && quorum_member(&st, op->id) != NULL) {
+            metadata_problem(self, op->req, 409, "quorum_at_risk", 0,
+                             "'%s' cannot lead: only a voter that is up can", op->id);
         } else {
             metadata_problem(self, op->req, 404, "member_not_found", 0,
                              "'%s' does not belong to the quorum", op->id);

@@ -127,6 +127,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "{leader: string|null, term: integer, id?: string, state?: string, last_index?: integer, "
      "commit_index?: integer, applied_index?: integer, snapshot_index?: integer, members: [{id?: "
      "string, address?: string, role?: 'voter'|'standby'|'spare', online?: boolean|null (Null: "
-     "only the leader knows.), match_index?: integer|null, version?: string}]}"},
+     "only the leader knows.), match_index?: integer|null, version?: string, stalled?: boolean "
+     "(It responds, but does not store the log in time.)}]}"},
     {NULL, NULL},
 };

@@ -7,6 +7,8 @@
  *               as those of most other servers
  *   cut off     two followers of one of its partitions get no    a horizon
  *               answer from it
+ *   one link    a follower gets no answer from it, but from all  two sessions
+ *               others; a third server reaches it
  *
  * A sidelined server is drained: it leads only what no other server can lead. It keeps its session,
  * so wrong evidence costs a change of leaders and nothing else. It returns when it has been well
@@ -85,6 +87,22 @@ static uint32_t count_missing(const struct metadata *self, const struct meta_par
     return n;
 }
 
+/* Whether only the link from one follower to this server is broken, so that requests which the
+ * follower forwards fail. A third server does better as their leader. */
+static int has_broken_link(const struct metadata *self, uint32_t slot)
+{
+    int is_missed = 0, has_third = 0;
+
+    for (uint32_t i = 0; i < self->view->state.node_count; i++) {
+        if (sideline_misses(self, i, slot)) {
+            is_missed |= traffic_cut_count(self, i) == 1;
+        } else {
+            has_third |= i != slot && sideline_is_heard(self, i);
+        }
+    }
+    return is_missed && has_third;
+}
+
 /* One follower alone proves nothing: it may be the one that is cut off. */
 static int is_cut_off(const struct metadata *self, uint32_t slot, int is_sidelined)
 {
@@ -129,10 +147,11 @@ static void judge(struct metadata *self, uint32_t slot, int any_cut, uint64_t ca
     int slow = was_slow ^ has_held(&w->slow_differs_ns,
                                    is_heard && is_slow(self, slot, was_slow) != was_slow,
                                    was_slow ? calm_ms : t.session_ms, now);
-    int cut =
-        was_cut ^ has_held(&w->cut_differs_ns,
-                           is_heard && (any_cut && is_cut_off(self, slot, was_cut)) != was_cut,
-                           was_cut ? calm_ms : timing_horizon_ms(t), now);
+    int is_off = any_cut && is_cut_off(self, slot, was_cut);
+    int is_missed = is_off || (any_cut && has_broken_link(self, slot));
+    uint64_t cut_ms = is_off ? timing_horizon_ms(t) : timing_link_ms(t);
+    int cut = was_cut ^ has_held(&w->cut_differs_ns, is_heard && is_missed != was_cut,
+                                 was_cut ? calm_ms : cut_ms, now);
 
     w->has_bad_disk = (uint32_t)has_held(
         &w->bad_disk_ns, is_heard && traffic_sync_us(self, slot) / 1000 >= timing_bad_sync_ms(t),

@@ -5,6 +5,15 @@
 
 #define SHOWN_MAX 20u
 
+/* Whether the metadata servers hold items, too, as in a cluster that has grown from one server. */
+static int has_grown(struct ctl *ctl)
+{
+    const json_t *plugins = json_object_get(ctl_peek(ctl, NULL, "/v1/plugins", 1000), "plugins");
+
+    return find_in(plugins, "name", "storage") != NULL &&
+           find_in(plugins, "name", "metadata") != NULL;
+}
+
 /* Reports that there is no metadata leader: what still works, and which servers to start. */
 static enum outcome leaderless(struct ctl *ctl, const json_t *quorum)
 {
@@ -13,14 +22,21 @@ static enum outcome leaderless(struct ctl *ctl, const json_t *quorum)
     size_t i;
     const json_t *m;
 
+    quorum_count(quorum, &voters, &online);
+    if (voters == 0) {
+        return fail(ctl, TROUBLE, "%s has not joined a cluster: its log and /readyz say why",
+                    s_of(quorum, "id"));
+    }
     if (!for_people(ctl)) {
         return fail(ctl, TROUBLE, "the metadata servers have no leader");
     }
-    quorum_count(quorum, &voters, &online);
     json_array_foreach(json_object_get(quorum, "members"), i, m)
     {
         const char **list = json_is_true(json_object_get(m, "online")) ? &awake : &gone;
 
+        if (strcmp(s_of(m, "role"), "voter") != 0) {
+            continue;
+        }
         *list = textf(ctl, "%s%s%s", *list,
                       **list == '\0'  ? ""
                       : list == &gone ? " or "
@@ -29,16 +45,18 @@ static enum outcome leaderless(struct ctl *ctl, const json_t *quorum)
     }
     (void)printf("%s %s: the metadata servers have no leader.\n", painted(ctl, 'X'),
                  ctl->context == NULL ? "the cluster" : ctl->context);
-    (void)printf("  Writes continue. Consistent reads wait (--read any works), and no failover is "
-                 "possible.\n");
+    (void)printf("  No failover is possible: a partition works only while all its replicas do.\n");
     if (online <= voters / 2) {
-        (void)printf("  %s of %s must respond, but only %s %s. On %s:\n",
-                     number_text(ctl, voters / 2 + 1), number_text(ctl, voters), awake,
-                     online == 1 ? "does" : "do", gone);
-        suggest(ctl, "sudo systemctl start kvs@metadata");
+        (void)printf("  %s of %s must respond, but %s%s %s. On %s:\n",
+                     number_text(ctl, voters / 2 + 1), number_text(ctl, voters),
+                     online == 0 ? "none" : "only ", awake, online <= 1 ? "does" : "do", gone);
+        suggest(ctl, "sudo systemctl start %s",
+                has_grown(ctl) ? "kvs@join    # on the first server: kvs@standalone"
+                               : "kvs@metadata");
     } else {
-        (void)printf("  %s of %s respond and will elect a leader within seconds.\n",
-                     number_text(ctl, online), number_text(ctl, voters));
+        (void)printf(
+            "  %s of %s respond. If they elect none within seconds, check their links and disks.\n",
+            number_text(ctl, online), number_text(ctl, voters));
     }
     return TROUBLE;
 }
@@ -182,7 +200,8 @@ static void say_suggestions(struct ctl *ctl, const json_t *cluster)
 
 static enum outcome status_run(struct ctl *ctl)
 {
-    const json_t *quorum = quorum_look(ctl), *cluster, *map;
+    const char *server;
+    const json_t *quorum = quorum_look(ctl, &server), *cluster, *map;
     struct troubles t;
     int well;
 
@@ -192,8 +211,8 @@ static enum outcome status_run(struct ctl *ctl)
     if (!has(quorum, "leader")) {
         return leaderless(ctl, quorum);
     }
-    cluster = ctl_get(ctl, "/v1/cluster");
-    map = cluster == NULL ? NULL : ctl_get(ctl, "/v1/metadata");
+    cluster = ctl_send_at(ctl, server, "GET", "/v1/cluster", NULL);
+    map = cluster == NULL ? NULL : ctl_send_at(ctl, server, "GET", "/v1/metadata", NULL);
     if (map == NULL) {
         return ctl->outcome;
     }

@@ -42,8 +42,9 @@ int list_has(const json_t *list, const char *word);
 const char *count_word(struct ctl *ctl, uint64_t n);
 
 /* Returns the metadata servers as seen by their leader. Without a leader, `online` says which ones
- * respond to this program. Returns NULL after printing the reason if that fails. */
-const json_t *quorum_look(struct ctl *ctl);
+ * respond to this program. Returns NULL after printing the reason if that fails. *ret_server
+ * becomes the leader if the server that was asked does not know it, otherwise NULL. */
+const json_t *quorum_look(struct ctl *ctl, const char **ret_server);
 /* Returns the address of the metadata server with this ID, for ctl_send_at. Returns NULL if it does
  * not respond or its address is unknown. */
 const char *quorum_server(struct ctl *ctl, const char *id);

@@ -324,6 +324,78 @@ static enum outcome elect_run(struct ctl *ctl)
     return DONE;
 }
 
+/* Returns the partitions without a leader that the word names, or NULL. */
+static json_t *leaderless_of(struct ctl *ctl, const char *word, const char **ret_table)
+{
+    json_t *found = json_array(), *list, *p;
+    uint64_t n;
+    size_t i;
+
+    (void)json_array_append_new(ctl->documents, found);
+    *ret_table = word;
+    if (strchr(word, '/') != NULL) {
+        p = partition_get(ctl, word, ret_table, &n);
+        if (p != NULL && !has(p, "leader")) {
+            (void)json_array_append(found, p);
+        }
+        return p == NULL ? NULL : found;
+    }
+    list =
+        json_object_get(ctl_get(ctl, path_of(ctl, "/v1/tables/%s/partitions", word)), "partitions");
+    json_array_foreach(list, i, p)
+    {
+        if (!has(p, "leader")) {
+            (void)json_array_append(found, p);
+        }
+    }
+    return list == NULL ? NULL : found;
+}
+
+static enum outcome recover_run(struct ctl *ctl)
+{
+    const char *word = ctl->line.words[0], *table;
+    json_t *list = leaderless_of(ctl, word, &table), *p;
+    size_t i;
+
+    if (list == NULL) {
+        return ctl->outcome;
+    }
+    if (json_array_size(list) == 0) {
+        tell(ctl, "%s lacks no leader: there is nothing to recover", word);
+        return DONE;
+    }
+    if (!option_set(ctl, "accept-data-loss")) {
+        (void)fail(ctl, MISUSED,
+                   "%s of %s would permanently lose the writes that the running replicas lack. "
+                   "Stop the other servers that have them, if they are only cut off. To confirm:",
+                   plural(ctl, json_array_size(list), "partition", "partitions"), table);
+        return advise(ctl, "%s", again(ctl, " --accept-data-loss"));
+    }
+    json_array_foreach(list, i, p)
+    {
+        const char *name = textf(ctl, "%s/%" PRIu64, table, u_of(p, "id"));
+        const char *path = textf(ctl, "%s%" PRIu64 "/elect-unclean",
+                                 path_of(ctl, "/v1/tables/%s/partitions/", table), u_of(p, "id"));
+
+        ctl->act = textf(ctl, "%s was recovered", name);
+        p = ctl_send(ctl, "POST", path, json_pack("{s:b}", "accept_data_loss", 1));
+        if (p == NULL) {
+            return ctl->outcome;
+        }
+        if (for_people(ctl)) {
+            tell(ctl, "%s is led by %s", name, s_of(p, "leader"));
+        } else {
+            put_partition(ctl, table, p);
+        }
+    }
+    return DONE;
+}
+
+static const struct option_row RECOVER_OPTIONS[] = {
+    {"accept-data-loss", NULL, "confirm that acknowledged writes may be lost", OPTION_FLAG},
+    {NULL, NULL, NULL, 0},
+};
+
 static const struct option_row MOVE_OPTIONS[] = {
     {"no-wait", NULL, "return immediately; the job continues", OPTION_FLAG},
     {NULL, NULL, NULL, 0},
@@ -338,5 +410,7 @@ const struct command PARTITIONS_COMMANDS[] = {
      "kvsctl partitions move orders/17 storage-4 storage-3", move_run, 0, NULL},
     {"partitions", "elect", "[TABLE]", "return leadership to preferred servers", NULL,
      "kvsctl partitions elect\nkvsctl partitions elect orders", elect_run, 0, NULL},
+    {"partitions", "recover", "TABLE[/N]", "elect a replica that may lack writes", RECOVER_OPTIONS,
+     "kvsctl partitions recover orders/17 --accept-data-loss", recover_run, 0, NULL},
     {.noun = NULL},
 };

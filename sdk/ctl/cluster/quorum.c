@@ -18,6 +18,20 @@ static int answers(const json_t *quorum, const json_t *m)
            strcmp(s_of(m, "id"), s_of(quorum, "id")) == 0;
 }
 
+/* Takes the next URL from a list of endpoints. */
+static const char *endpoint_next(struct ctl *ctl, struct kvs_slice *left)
+{
+    struct kvs_slice one = kvs_list_next(left, ',');
+
+    return textf(ctl, "%s%.*s", memchr(one.ptr, '/', one.len) == NULL ? "http://" : "",
+                 (int)one.len, one.ptr);
+}
+
+static int is_stalled(const json_t *m)
+{
+    return json_is_true(json_object_get(m, "stalled"));
+}
+
 /* Returns what this member reports about itself, or NULL if it does not respond. Also tries the
  * endpoints that the user has given, because the cluster might not know the address of a new member
  * yet. *ret_server becomes the address that has responded. */
@@ -26,13 +40,10 @@ static const json_t *told_by(struct ctl *ctl, const char *id, const char **ret_s
     const json_t *o = ctl_peek(ctl, id, "/v1/quorum", LOOK_MS);
     const char *server = id;
 
-    for (const char *p = ctl->endpoints; o == NULL && *p != '\0'; p += *p == ',') {
-        size_t len = strcspn(p, ",");
-
-        server = textf(ctl, "%s%.*s", memchr(p, '/', len) == NULL ? "http://" : "", (int)len, p);
+    for (struct kvs_slice left = kvs_slice_str(ctl->endpoints); o == NULL && left.len > 0;) {
+        server = endpoint_next(ctl, &left);
         o = ctl_peek(ctl, server, "/v1/quorum", LOOK_MS);
         o = strcmp(s_of(o, "id"), id) == 0 ? o : NULL;
-        p += len;
     }
     if (ret_server != NULL) {
         *ret_server = server;
@@ -47,13 +58,35 @@ const char *quorum_server(struct ctl *ctl, const char *id)
     return told_by(ctl, id, &server) == NULL ? NULL : server;
 }
 
-const json_t *quorum_look(struct ctl *ctl)
+static int is_from_leader(const json_t *quorum)
+{
+    return has(quorum, "leader") && strcmp(s_of(quorum, "leader"), s_of(quorum, "id")) == 0;
+}
+
+/* Returns the report of the leader that one of the user's endpoints knows, or NULL. */
+static const json_t *told_by_any(struct ctl *ctl, const char **ret_server)
+{
+    struct kvs_slice left = kvs_slice_str(ctl->endpoints);
+
+    while (left.len > 0) {
+        const json_t *o = ctl_peek(ctl, endpoint_next(ctl, &left), "/v1/quorum", LOOK_MS);
+
+        o = has(o, "leader") ? told_by(ctl, s_of(o, "leader"), ret_server) : NULL;
+        if (is_from_leader(o)) {
+            return o;
+        }
+    }
+    return NULL;
+}
+
+const json_t *quorum_look(struct ctl *ctl, const char **ret_server)
 {
     json_t *quorum = ctl_get(ctl, "/v1/quorum"), *m;
     const char *leader = s_of(quorum, "leader");
     const json_t *better;
     size_t i;
 
+    *ret_server = NULL;
     if (quorum == NULL || strcmp(leader, s_of(quorum, "id")) == 0) {
         return quorum;
     }
@@ -61,14 +94,21 @@ const json_t *quorum_look(struct ctl *ctl)
     if (better != NULL) {
         return better;
     }
+    /* The others may have a leader: this server may be cut off, removed, or not admitted yet. */
     json_array_foreach(json_object_get(quorum, "members"), i, m)
     {
-        int here = strcmp(s_of(m, "id"), s_of(quorum, "id")) == 0 ||
-                   told_by(ctl, s_of(m, "id"), NULL) != NULL;
-
-        (void)json_object_set_new(m, "online", json_boolean(here));
+        better = strcmp(s_of(m, "id"), s_of(quorum, "id")) == 0
+                     ? quorum
+                     : told_by(ctl, s_of(m, "id"), ret_server);
+        if (is_from_leader(better)) {
+            return better;
+        }
+        (void)json_object_set_new(m, "online", json_boolean(better != NULL));
     }
-    return quorum;
+    better = json_array_size(json_object_get(quorum, "members")) > 0 ? NULL
+                                                                     : told_by_any(ctl, ret_server);
+    *ret_server = better != NULL ? *ret_server : NULL;
+    return better != NULL ? better : quorum;
 }
 
 void quorum_count(const json_t *quorum, uint64_t *ret_voters, uint64_t *ret_online)
@@ -81,7 +121,7 @@ void quorum_count(const json_t *quorum, uint64_t *ret_voters, uint64_t *ret_onli
     {
         if (strcmp(s_of(m, "role"), "voter") == 0) {
             ++*ret_voters;
-            *ret_online += (uint64_t)answers(quorum, m);
+            *ret_online += answers(quorum, m) && !is_stalled(m);
         }
     }
 }
@@ -108,7 +148,8 @@ static void put_sentence(struct ctl *ctl, const json_t *quorum, uint64_t voters,
 
 static enum outcome list_run(struct ctl *ctl)
 {
-    const json_t *quorum = quorum_look(ctl), *m;
+    const char *server;
+    const json_t *quorum = quorum_look(ctl, &server), *m;
     uint64_t voters, online, last = u_of(quorum, "last_index");
     struct table t;
     size_t i;
@@ -123,7 +164,10 @@ static enum outcome list_run(struct ctl *ctl)
         int here = answers(quorum, m), leads = strcmp(role, "leader") == 0;
         uint64_t at = leads ? last : u_of(m, "match_index");
 
-        TABLE_ROW(&t, here ? ' ' : '!', s_of(m, "id"), here ? role : "not responding",
+        TABLE_ROW(&t, here && !is_stalled(m) ? ' ' : '!', s_of(m, "id"),
+                  !here           ? "not responding"
+                  : is_stalled(m) ? "stalled"
+                                  : role,
                   number_text(ctl, u_of(quorum, "term")), number_text(ctl, at),
                   leads ? "" : number_text(ctl, last > at ? last - at : 0),
                   has(m, "version") ? s_of(m, "version") : NULL);
@@ -157,10 +201,19 @@ static enum outcome add_run(struct ctl *ctl)
 static enum outcome remove_run(struct ctl *ctl)
 {
     const char *id = ctl->line.words[0];
+    const json_t *node = ctl_peek(ctl, NULL, path_of(ctl, "/v1/nodes/%s", id), LOOK_MS);
+    const json_t *members = json_object_get(ctl_peek(ctl, NULL, "/v1/quorum", LOOK_MS), "members");
 
     ctl->act = textf(ctl, "%s was removed", id);
-    return changed(ctl, ctl_send(ctl, "DELETE", path_of(ctl, "/v1/quorum/members/%s", id), NULL),
-                   "removed", id);
+    if (changed(ctl, ctl_send(ctl, "DELETE", path_of(ctl, "/v1/quorum/members/%s", id), NULL),
+                "removed", id) == DONE &&
+        for_people(ctl) && u_of(node, "holds") > 0 && strcmp(s_of(node, "state"), "fenced") != 0) {
+        tell(ctl, "It cannot serve its %s now. To move them, or to take it back:",
+             plural(ctl, u_of(node, "holds"), "replica", "replicas"));
+        suggest(ctl, "kvsctl nodes remove %s", id);
+        suggest(ctl, "kvsctl quorum add %s %s", id, s_of(find_in(members, "id", id), "address"));
+    }
+    return ctl->outcome;
 }
 
 static enum outcome transfer_run(struct ctl *ctl)

@@ -143,6 +143,22 @@ static void from_map(struct ctl *ctl, struct troubles *t, const json_t *map)
 
 /* ---- from the cluster ------------------------------------------------------------------------ */
 
+/* A server with both roles is down in each of them. Once is enough to tell. */
+static int is_repeated(const json_t *reasons, const json_t *reason)
+{
+    size_t i;
+    const json_t *r;
+
+    json_array_foreach(strcmp(s_of(reason, "code"), "member_lost") == 0 ? reasons : NULL, i, r)
+    {
+        if (strcmp(s_of(r, "code"), "lost") == 0 &&
+            strcmp(s_of(r, "subject"), s_of(reason, "subject")) == 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 static void from_reasons(struct troubles *t, const json_t *reasons, char mark)
 {
     size_t i;
@@ -153,7 +169,7 @@ static void from_reasons(struct troubles *t, const json_t *reasons, char mark)
         char m = strcmp(s_of(r, "severity"), "bad") == 0 ? 'X' : '!';
 
         if (m == mark && strcmp(s_of(r, "severity"), "info") != 0 && !has(r, "part_of") &&
-            t->count < TROUBLES_MAX) {
+            !is_repeated(reasons, r) && t->count < TROUBLES_MAX) {
             t->list[t->count++] = (struct trouble){.mark = m,
                                                    .subject = s_of(r, "subject"),
                                                    .text = s_of(r, "text"),

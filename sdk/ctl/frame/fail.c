@@ -511,7 +511,8 @@ enum outcome fail_result(struct ctl *ctl, const struct kvs_result *r)
     if (how == REFUSED && r->status == 409 && json_is_true(json_object_get(problem, "retryable"))) {
         how = LATER;
     }
-    (void)fail(ctl, how, "%s%s", how == LATER ? "try again later: " : "", r->detail);
+    (void)fail(ctl, how, "%s%s%s", how == LATER ? "try again later: " : "", r->detail,
+               strcmp(r->problem, "not_here") == 0 ? ", but it does not respond" : "");
     if (r->status == 0) {
         ask_for_tls(ctl, r->detail, r->detail);
     }

@@ -26,7 +26,7 @@ static const char TOP[] =
     "Admin nodes           list show drain undrain remove      storage servers\n"
     "                      balance\n"
     "      quorum          list add remove transfer            metadata servers\n"
-    "      partitions      list show move elect                where the data is\n"
+    "      partitions      list show move elect recover        where the data is\n"
     "      jobs            list show cancel                    data being moved\n"
     "      settings        list change                         cluster-wide settings\n"
     "      tokens          list create limit delete            API tokens\n"

@@ -227,8 +227,8 @@ one_way() { # leader|follower leader|follower: cuts one direction
     node[follower]=$(names_of storage | grep -v "^${node[leader]}\$" | head -n 1)
     net_drop "${node[$1]}" "${node[$2]}"
     load_wait $LOAD
-    wait_for 60 "the ISR without the isolated server" says \
-        ".partitions[0].isr | length == 2" metadata /v1/tables/t/partitions
+    wait_for 60 "the ISR without the isolated server, or another leader" says \
+        ".partitions[0] | (.isr | length == 2) or .leader != \"${node[leader]}\"" metadata /v1/tables/t/partitions
     load_wait $LOAD
     net_heal
     end

@@ -481,6 +481,7 @@ static void status(void *self, struct kvs_consensus_status *ret)
         (void)snprintf(ret->members[i].id, sizeof ret->members[i].id, "%s", w->nodes[i].id);
         ret->members[i].role = KVS_ROLE_VOTER;
         ret->members[i].online = (uint32_t)hear_each_other(w, m->node->index, i);
+        ret->members[i].match_index = m->known;
     }
 }
 

@@ -7,6 +7,7 @@
  * faults began, for JUDGE_MS:
  *
  *   - the leader of every partition answers each write and default read, and mostly at once;
+ *   - if only a link between two storage servers is broken, no replica stays behind;
  *   - no leader changes;
  *   - the status names the faulty servers with the cause, and no other one;
  *   - the servers that are well are ready.
@@ -348,6 +349,9 @@ static void judge_status(struct lasting *l)
         if (!is_involved(l, &w->nodes[i]) && is_named(l, &w->nodes[i], NULL)) {
             fail(l, "the status blames a server that is well", json_dumps(l->status, JSON_COMPACT));
         }
+    }
+    if (l->faults[0].kind == FAULT_LINK && !all_in_sync(watch_truth(w))) {
+        fail(l, "one link is broken", "and a replica still follows across it");
     }
     if (is_healthy(l) && !all_in_sync(watch_truth(w))) {
         fail(l, "the status is healthy", "but replicas are not in sync");

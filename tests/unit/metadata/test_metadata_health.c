@@ -252,6 +252,32 @@ static void test_health__members_away__is_a_reason(void **state)
     world_free(w);
 }
 
+/* A voter whose disk hangs still responds. It is no spare, and without it nothing may commit. */
+static void test_health__member_stores_nothing__is_a_reason(void **state)
+{
+    struct world *w = world_new(3);
+    const char *id = w->c.members[1].id;
+    json_int_t epochs[3];
+
+    (void)state;
+    cluster_of(w, epochs, 3, TABLE(""));
+    w->c.members[1].stalled = 1;
+    run(w, 1000);
+    assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
+    assert_false(tells(w, "reasons", id, "code", "member_stalled"));
+    run(w, 6000);
+    assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
+    assert_true(tells(w, "reasons", id, "code", "member_stalled"));
+    assert_true(tells(w, "reasons", id, "severity", "warn"));
+    w->c.members[2].away = 1;
+    assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
+    assert_true(tells(w, "reasons", id, "severity", "bad"));
+    w->c.members[1].stalled = 0;
+    assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
+    assert_false(tells(w, "reasons", id, "code", "member_stalled"));
+    world_free(w);
+}
+
 /* Whether the answer names the table to a caller who may only see `tables`. */
 static int names_payroll(struct world *w, const char *method, const char *tables)
 {
@@ -351,6 +377,7 @@ int main(void)
         cmocka_unit_test(test_health__clock_is_off__names_the_server),
         cmocka_unit_test(test_health__requests_of_all_nodes__are_metrics),
         cmocka_unit_test(test_health__members_away__is_a_reason),
+        cmocka_unit_test(test_health__member_stores_nothing__is_a_reason),
         cmocka_unit_test(test_health__token_for_some_tables__hears_of_no_other),
         cmocka_unit_test(test_health__token_for_some_tables__is_answered_by_who_knows_them),
     };

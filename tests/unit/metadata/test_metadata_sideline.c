@@ -107,6 +107,25 @@ static void test_sideline__one_follower_misses_the_leader__only_that_is_reported
     assert_false(has_reason("a", "cut_off"));
 }
 
+static void test_sideline__one_link_stays_broken__the_third_server_leads(void **state)
+{
+    (void)state;
+    report(8000, "\"cut_from\":[\"b\"]", MISS_A, "");
+    assert_string_equal(leader(w, 0), "c");
+    report(20000, "\"cut_from\":[\"b\"]", MISS_A, "");
+    assert_true(is_sidelined("a") && is_sidelined("b"));
+    assert_false(has_reason("c", "cut_off"));
+    report(16000, "", "", "");
+    assert_false(is_sidelined("a") || is_sidelined("b"));
+}
+
+static void test_sideline__follower_misses_all_others__they_stay(void **state)
+{
+    (void)state;
+    report(8000, "", "\"cut_from\":[\"a\",\"c\"]", "");
+    assert_false(is_sidelined("a") || is_sidelined("c"));
+}
+
 static void test_sideline__both_followers_miss_the_leader__it_is_replaced(void **state)
 {
     (void)state;
@@ -169,6 +188,8 @@ int main(void)
         TEST(test_sideline__slow_for_a_session__hands_over_until_it_is_well),
         TEST(test_sideline__all_disks_slow__are_named_but_stay),
         TEST(test_sideline__one_follower_misses_the_leader__only_that_is_reported),
+        TEST(test_sideline__one_link_stays_broken__the_third_server_leads),
+        TEST(test_sideline__follower_misses_all_others__they_stay),
         TEST(test_sideline__both_followers_miss_the_leader__it_is_replaced),
         TEST(test_sideline__operator_elects_the_preferred__returns_if_it_is_well),
         TEST(test_sideline__leader_has_dropped_its_followers__one_is_recalled),

@@ -133,6 +133,21 @@ static void add_parts(struct look *l, const struct meta_table *t, enum refusal w
     }
 }
 
+/* Whether the partitions without a leader have no server left to wait for. */
+static int waits_in_vain(const struct meta_state *s, const struct meta_table *t)
+{
+    for (uint32_t i = 0; i < t->spec.partitions; i++) {
+        const struct meta_partition *p = &t->partitions[i];
+
+        for (uint8_t r = 0; p->leader < 0 && r < p->replica_count; r++) {
+            if (!state_is_live(&s->nodes[p->replicas[r]])) {
+                return 0;
+            }
+        }
+    }
+    return 1;
+}
+
 /* Adds the reason why partitions of a table refuse requests. The subject is the partition, or the
  * table if several partitions are affected. */
 static void add_refusal(struct look *l, const struct meta_table *t, enum refusal why,
@@ -140,6 +155,7 @@ static void add_refusal(struct look *l, const struct meta_table *t, enum refusal
 {
     const char *code = REFUSAL_CODES[why];
     char subject[KVS_TABLE_NAME_SIZE_MAX + 12], whose[48] = "", text[128];
+    char advice[128 + sizeof subject] = "start the servers that have its replicas";
 
     if (count == 1) {
         (void)snprintf(subject, sizeof subject, "%s/%u", t->name, first);
@@ -156,7 +172,13 @@ static void add_refusal(struct look *l, const struct meta_table *t, enum refusal
     l->shown++;
     if (why == NO_LEADER) {
         (void)snprintf(text, sizeof text, "has no leader%s: reads and writes fail", whose);
-        add(l, "bad", subject, code, text, "start the servers that have its replicas");
+        if (waits_in_vain(&l->self->view->state, t)) {
+            (void)snprintf(advice, sizeof advice,
+                           "no replica is known to be complete. Restore a backup, or continue with "
+                           "what is left: kvsctl partitions recover %s",
+                           subject);
+        }
+        add(l, "bad", subject, code, text, advice);
     } else {
         (void)snprintf(text, sizeof text, "refuses writes%s: it needs %u replicas in sync", whose,
                        t->spec.min_isr);
@@ -277,6 +299,21 @@ static void look_space(struct look *l, uint32_t slot, uint32_t leads)
     }
 }
 
+/* Whether writes to some partition wait for this server. */
+static int is_in_sync_anywhere(const struct meta_state *s, uint32_t slot)
+{
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
+            const struct meta_partition *p = &s->tables[k]->partitions[i];
+
+            if (state_slot_in(p->isr, p->isr_count, slot)) {
+                return 1;
+            }
+        }
+    }
+    return 0;
+}
+
 /* R18. Returns whether there is a reason. */
 static int look_disk(struct look *l, uint32_t slot)
 {
@@ -289,7 +326,8 @@ static int look_disk(struct look *l, uint32_t slot)
         return 0;
     }
     (void)snprintf(text, sizeof text, "has a slow disk, %s; a sync now takes %s",
-                   is_sidelined ? "so the others do without it" : "for which writes wait",
+                   is_in_sync_anywhere(&l->self->view->state, slot) ? "for which writes wait"
+                                                                    : "so the others do without it",
                    kvs_duration_text(ms < 10000 ? ms : ms / 1000 * 1000, duration));
     remember(l, l->now_ms, n->id, "slow_disk", 0);
     add(l, "warn", n->id, "slow_disk", text,
@@ -310,25 +348,47 @@ static int is_cause(const struct metadata *self, uint32_t other, uint32_t slot)
 static int look_links(struct look *l, uint32_t slot)
 {
     const struct meta_state *s = &l->self->view->state;
-    char text[96 + META_NODE_ID_SIZE] = "cannot be reached by other servers, so they do without it";
+    int is_sidelined = (s->nodes[slot].drain & DRAIN_CUT) != 0;
+    char text[96 + META_NODE_ID_SIZE] = "was cut off from other servers, and will soon lead again";
     uint32_t count = 0, first = 0;
 
-    for (uint32_t i = 0; traffic_cut_count(l->self, slot) > 0 && i < s->node_count; i++) {
-        if (sideline_misses(l->self, slot, i) && !is_cause(l->self, i, slot)) {
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        if (is_sidelined ? sideline_misses(l->self, i, slot)
+                         : sideline_misses(l->self, slot, i) && !is_cause(l->self, i, slot)) {
             first = count++ == 0 ? i : first;
         }
     }
-    if ((s->nodes[slot].drain & DRAIN_CUT) == 0) {
-        if (count == 0) {
-            return 0;
-        }
-        (void)snprintf(text, sizeof text, "gets no answer from %s%s, so its replicas fall behind",
-                       s->nodes[first].id, count > 1 ? " and others" : "");
+    if (count > 0) {
+        (void)snprintf(text, sizeof text, "%s %s%s, so %s",
+                       is_sidelined ? "cannot be reached by" : "gets no answer from",
+                       s->nodes[first].id, count > 1 ? " and others" : "",
+                       is_sidelined ? "it leads only what no other server can"
+                                    : "its replicas fall behind");
+    } else if (!is_sidelined) {
+        return 0;
     }
     remember(l, l->now_ms, s->nodes[slot].id, "cut_off", 0);
     add(l, "warn", s->nodes[slot].id, "cut_off", text,
         "check the firewalls and proxies between the storage servers");
     return 1;
+}
+
+/* A server stays drained until an operator ends that, unless it is stopping or being removed. */
+static void look_drain(struct look *l, uint32_t slot)
+{
+    const struct meta_state *s = &l->self->view->state;
+    const struct meta_node *n = &s->nodes[slot];
+    char advice[64 + META_NODE_ID_SIZE];
+
+    if (state_job_running(s, JOB_REMOVE, n->id) != NULL) {
+        add(l, "warn", n->id, "draining", "is being removed", "kvsctl jobs list");
+    } else if ((n->drain & DRAIN_OPERATOR) != 0 && state_job_running(s, JOB_DRAIN, n->id) == NULL) {
+        (void)snprintf(advice, sizeof advice, "to let it lead again: kvsctl nodes undrain %s",
+                       n->id);
+        add(l, "warn", n->id, "draining", "is drained", advice);
+    } else {
+        add(l, "warn", n->id, "draining", "is being drained", NULL);
+    }
 }
 
 static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t behind)
@@ -368,7 +428,7 @@ static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t be
             "change the node.id of one of them");
     }
     if (n->state == NODE_DRAINING && (n->drain & ~DRAIN_SIDELINED) != 0) {
-        add(l, "warn", n->id, "draining", "is being drained", NULL);
+        look_drain(l, slot);
     }
     look_space(l, slot, leads);
 }
@@ -417,6 +477,28 @@ static uint64_t lost_since(const struct look *l, const struct kvs_consensus_stat
     return st->leader_id[0] == '\0' ? outages_recorded(l->self, m->id, "member_lost") : 0;
 }
 
+/* Reports voters that respond, but do not store the log. */
+static void look_stalled(struct look *l, const struct kvs_consensus_status *st)
+{
+    uint32_t voters = 0, storing = 0;
+
+    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        const struct kvs_member *m = &st->members[i];
+
+        voters += m->role == KVS_ROLE_VOTER;
+        storing += m->role == KVS_ROLE_VOTER && m->online && !members_is_stalled(l->self, m);
+    }
+    for (uint32_t i = 0; i < st->member_count && i < KVS_CONSENSUS_MEMBER_MAX; i++) {
+        if (members_is_stalled(l->self, &st->members[i])) {
+            add(l, storing > voters / 2 ? "warn" : "bad", st->members[i].id, "member_stalled",
+                storing > voters / 2
+                    ? "does not store the metadata in time, so it cannot replace another voter"
+                    : "does not store the metadata in time: changes and failovers wait for it",
+                "look for a failing, full or throttled disk");
+        }
+    }
+}
+
 static void look_members(struct look *l)
 {
     struct kvs_consensus_status st = metadata_quorum(l->self);
@@ -444,6 +526,7 @@ static void look_members(struct look *l)
                 "check its log and start it");
         }
     }
+    look_stalled(l, &st);
 }
 
 static void look_archives(struct look *l)
