@@ -97,6 +97,7 @@ static enum outcome list_run(struct ctl *ctl)
 {
     const json_t *jobs = json_object_get(ctl_get(ctl, "/v1/jobs"), "jobs"), *j;
     uint64_t running = 0, done, total;
+    int is_counted;
     struct table t;
 
     if (put_response(ctl, jobs, "id")) {
@@ -106,10 +107,14 @@ static enum outcome list_run(struct ctl *ctl)
     for (size_t i = json_array_size(jobs); i > 0; i--) {
         j = json_array_get(jobs, i - 1);
         progress_of(j, &done, &total);
+        /* A job that has ended early has nothing left either. */
+        is_counted =
+            strcmp(s_of(j, "state"), "running") == 0 || strcmp(s_of(j, "state"), "done") == 0;
         running += strcmp(s_of(j, "state"), "running") == 0;
         TABLE_ROW(&t, strcmp(s_of(j, "state"), "failed") == 0 ? '!' : ' ',
-                  number_text(ctl, u_of(j, "id")), kind_of(j), subject_of(ctl, j), s_of(j, "state"),
-                  textf(ctl, "%" PRIu64 " of %" PRIu64, done, total),
+                  textf(ctl, "%" PRIu64, u_of(j, "id")), kind_of(j), subject_of(ctl, j),
+                  s_of(j, "state"),
+                  is_counted ? textf(ctl, "%" PRIu64 " of %" PRIu64, done, total) : "",
                   time_text(ctl, u_of(j, "created_at")));
     }
     (void)printf("%s: %s.\n", cluster_name(ctl),

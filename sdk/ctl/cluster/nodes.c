@@ -176,7 +176,7 @@ static enum outcome drain_run(struct ctl *ctl)
     uint64_t leads;
 
     if (how == DONE && for_people(ctl) && !option_set(ctl, "no-wait")) {
-        leads = standing_of(ctl_get(ctl, "/v1/metadata"), ctl->line.words[0]).leads;
+        leads = u_of(ctl_get(ctl, path_of(ctl, "/v1/nodes/%s", ctl->line.words[0])), "leads");
         if (leads > 0) {
             tell(ctl, "It still leads %s that no other server can take over.",
                  plural(ctl, leads, "partition", "partitions"));

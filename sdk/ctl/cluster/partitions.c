@@ -361,7 +361,7 @@ static enum outcome recover_run(struct ctl *ctl)
         return ctl->outcome;
     }
     if (json_array_size(list) == 0) {
-        tell(ctl, "%s lacks no leader: there is nothing to recover", word);
+        tell(ctl, "nothing to recover: no leader is missing in %s", word);
         return DONE;
     }
     if (!option_set(ctl, "accept-data-loss")) {

@@ -131,7 +131,7 @@ static enum outcome show_run(struct ctl *ctl)
 {
     const char *name = ctl->line.words[0];
     const json_t *table = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", name)), *partitions, *p;
-    uint64_t items, bytes, behind = 0, n, copies;
+    uint64_t items, bytes, behind = 0, n, copies = UINT64_MAX;
     size_t i;
 
     if (put_response(ctl, table, "name")) {
@@ -144,11 +144,12 @@ static enum outcome show_run(struct ctl *ctl)
     partitions_size(partitions, &items, &bytes);
     json_array_foreach(json_object_get(partitions, "partitions"), i, p)
     {
-        behind += json_array_size(json_object_get(p, "isr")) <
-                  json_array_size(json_object_get(p, "replicas"));
+        uint64_t in_sync = json_array_size(json_object_get(p, "isr"));
+
+        behind += in_sync < json_array_size(json_object_get(p, "replicas"));
+        copies = in_sync < copies ? in_sync : copies; /* below the factor while that is raised */
     }
     n = u_of(table, "partitions");
-    copies = u_of(table, "replication_factor");
     (void)printf("%s on %s %s. %s, %s.\n\n", name, cluster_name(ctl),
                  items == 0 ? "is empty"
                             : textf(ctl, "has %s, %s", plural(ctl, items, "item", "items"),
