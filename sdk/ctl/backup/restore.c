@@ -219,8 +219,8 @@ static enum outcome check_partitions(struct restore *r, const struct target *t)
                                  : "Restore it without --partitions");
 }
 
-/* Refuses a table that the cluster would not create. With too few servers for its replicas, the user
- * gets a command that works. */
+/* Refuses a table that the cluster would not create. With too few servers for its replicas, the
+ * user gets a command that works. */
 static enum outcome check_new(struct restore *r, const struct target *t)
 {
     struct ctl *ctl = r->ctl;
@@ -497,7 +497,8 @@ static enum outcome restore_table(struct restore *r, struct target *t)
     return DONE;
 }
 
-/* A cache evicts only once it is restored. If it does not fit, the other tables are safe by then. */
+/* A cache evicts only once it is restored. If it does not fit, the other tables are safe by
+ * then. */
 static void put_caches_last(struct restore *r)
 {
     struct target *sorted = kvs_arena_alloc(&r->ctl->arena, (r->count + 1) * sizeof *sorted);
