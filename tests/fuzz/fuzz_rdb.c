@@ -38,7 +38,9 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     if (w->kind != KIND_STREAM) {
         must(count == (w->kind == KIND_HASH || w->kind == KIND_ZSET ? 2 : 1));
     } else {
-        must(part == PART_CONSUMER ? count == 1 : count >= 3 && count % 2 == 1);
+        must(part == PART_CONSUMER  ? count == 1
+             : part == PART_PENDING ? count == 4
+                                    : count >= 3 && count % 2 == 1);
     }
     for (size_t i = 0; i < count; i++) {
         w->crc = rdb_crc(w->crc, words[i].ptr, words[i].len);

@@ -12,7 +12,7 @@
 
 /* What the leaders of the tables of a move have counted; of a server, only its evictions. */
 struct counts {
-    uint64_t epochs, records, evictions;
+    uint64_t records, evictions;
 };
 
 static struct counts counts_of(struct move *m, struct side *s)
@@ -33,7 +33,6 @@ static struct counts counts_of(struct move *m, struct side *s)
         const json_t *leader =
             find_in(json_object_get(p, "replica_status"), "node", s_of(p, "leader"));
 
-        sum.epochs += u_of(p, "leader_epoch");
         sum.records += u_of(leader, "leo");
         sum.evictions += u_of(leader, "evictions");
     }
@@ -161,10 +160,6 @@ static void file_write(struct move *m, const char *path)
     read_all(m);
     error = rdb_writer_end(m->sink);
     after = counts_of(m, m->source);
-    if (after.epochs != before.epochs) { /* its scans have begun again, and keys must not repeat */
-        trouble_set(&m->trouble, LATER,
-                    "a database has changed its leader meanwhile: run this again");
-    }
     if (error != 0 || (is_fine(&m->trouble) && rename(temporary, path) != 0)) {
         m->trouble.how = DONE;
         trouble_set(&m->trouble, REFUSED, "cannot write %s: %s", path,
@@ -173,8 +168,7 @@ static void file_write(struct move *m, const char *path)
     if (!is_fine(&m->trouble)) {
         (void)unlink(temporary);
     } else if (after.records != before.records) {
-        move_warn(m, NULL,
-                  "keys have changed or expired meanwhile, so the file is not of a single moment");
+        move_warn(m, NULL, "kvs has changed meanwhile, so the file may not be of a single moment");
     }
     (void)close(fd);
 }

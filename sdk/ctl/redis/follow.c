@@ -95,6 +95,20 @@ void follow_note(struct move *m, const struct key *key, int is_done)
 
 /* ---- rounds ---------------------------------------------------------------------------------- */
 
+/* `name` is that of a line of INFO commandstats. */
+static int changes_streams(struct kvs_slice name)
+{
+    static const char *const READING[] = {"cmdstat_xinfo",
+                                          "cmdstat_xlen",
+                                          "cmdstat_xpending",
+                                          "cmdstat_xrange",
+                                          "cmdstat_xread",
+                                          "cmdstat_xrevrange",
+                                          NULL};
+
+    return has_prefix(name, "cmdstat_x") && kvs_word_index(kvs_list_next(&name, '|'), READING) < 0;
+}
+
 static struct unnamed count_unnamed(struct side *s)
 {
     struct reply r =
@@ -106,11 +120,7 @@ static struct unnamed count_unnamed(struct side *s)
         struct kvs_slice name = info_next(&r.text, &value);
 
         u.swaps += kvs_slice_eq_str(name, "cmdstat_swapdb") ? info_number(value, "calls") : 0;
-        if (has_prefix(name, "cmdstat_x") && !has_prefix(name, "cmdstat_xinfo") &&
-            !kvs_slice_eq_str(name, "cmdstat_xrange") && !kvs_slice_eq_str(name, "cmdstat_xlen") &&
-            !kvs_slice_eq_str(name, "cmdstat_xpending")) {
-            u.of_streams += info_number(value, "calls");
-        }
+        u.of_streams += changes_streams(name) ? info_number(value, "calls") : 0;
     }
     return u;
 }
@@ -121,7 +131,9 @@ static void sweep(struct follower *f)
 
     f->marks.needs_sweep = f->marks.has_unnamed = 0;
     (void)json_object_clear(f->marks.names);
-    m->tally = f->has_copied ? m->tally : (struct tally){0};
+    if (!f->has_copied) {
+        m->tally.read = m->tally.copied = m->tally.expired = m->tally.refused = 0;
+    }
     side_list_databases(m->source);
     move_add_routes(m, m->source);
     move_progress(m, m->source->label);
@@ -198,7 +210,7 @@ static int run_round(struct follower *f, int is_all)
         (void)json_object_update(f->marks.names, f->streams);
         f->unnamed = now;
     }
-    if (!f->marks.needs_sweep) {
+    if (!f->marks.needs_sweep || !is_fine(&m->trouble)) {
         copy_marked(f, is_all);
         return m->tally.copied > copied;
     }
@@ -312,6 +324,7 @@ void follow(struct move *m)
     (void)sigaction(SIGUSR1, &(struct sigaction){.sa_handler = on_switch, .sa_flags = SA_RESTART},
                     NULL);
     m->follower = &f;
+    m->source->is_retried = m->target->is_retried = 1;
     marks_begin(&f.marks, m->source);
     f.unnamed = count_unnamed(m->source);
     f.unnamed.is_unknown = 0;
@@ -323,6 +336,7 @@ void follow(struct move *m)
         complete_switch(&f);
     }
     m->follower = NULL;
+    m->source->is_retried = m->target->is_retried = 0;
     m->tally.read = f.first.read;
     m->tally.copied = f.first.copied;
     m->tally.expired = f.first.expired;

@@ -41,10 +41,11 @@ static inline int is_long_string(const struct key *key)
 /* The pieces of a value, and their words. Numbers are text. */
 enum part {
     PART_MEMBER,   /* a value; field, value; score, member; or ID, then fields and values */
+    PART_RESET,    /* of a set, hash or sorted set: the members so far no longer count */
     PART_LAST_ID,  /* after the entries: the last ID, entries added, the highest deleted ID */
     PART_GROUP,    /* name, last delivered ID, entries read or -1 */
     PART_CONSUMER, /* of the last group: name */
-    PART_PENDING,  /* of the last consumer: ID, time of the delivery, number of deliveries */
+    PART_PENDING,  /* of the last group: ID, time and number of deliveries, consumer */
 };
 
 /* What a target may be unable to keep, in the order of LOSS_NAMES. From LOSS_MODULES on, that is

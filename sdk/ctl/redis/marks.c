@@ -99,7 +99,6 @@ static size_t take_page(struct marks *k, const char *table, struct kvs_slice bod
 
 static size_t read_changes(struct marks *k, const char *table)
 {
-    struct trouble *t = k->side->trouble;
     struct kvs_result *r;
     struct kvs_buf path;
     size_t count = 0;
@@ -117,7 +116,7 @@ static size_t read_changes(struct marks *k, const char *table)
         (void)json_object_del(k->cursors, table);
         count = 1; /* the next page begins anew */
     } else {
-        t->how = fail_result(t->ctl, r);
+        side_fail(k->side, r);
     }
     kvs_result_free(r);
     kvs_buf_fini(&path);

@@ -116,16 +116,19 @@ static void take_routes(struct move *m, struct kvs_slice list)
 
 /* ---- losses ---------------------------------------------------------------------------------- */
 
-void move_warn(struct move *m, const struct key *key, const char *text)
+/* Returns 0 if the warning was printed before. */
+static int warn_once(struct move *m, const struct key *key, const char *text)
 {
     struct kvs_buf b;
+    int is_new;
 
     buf_begin(&b);
     if (key != NULL) {
         key_describe(&b, key);
     }
     kvs_buf_printf(&b, "%s%s", key == NULL ? "" : " ", text);
-    if (json_object_getn(m->named, b.ptr, b.len) == NULL) {
+    is_new = json_object_getn(m->named, b.ptr, b.len) == NULL;
+    if (is_new) {
         if (m->follower == NULL) { /* no earlier key comes again */
             (void)json_object_clear(m->named);
         }
@@ -134,6 +137,12 @@ void move_warn(struct move *m, const struct key *key, const char *text)
         (void)json_object_setn_new_nocheck(m->named, b.ptr, b.len, json_null());
     }
     kvs_buf_fini(&b);
+    return is_new;
+}
+
+void move_warn(struct move *m, const struct key *key, const char *text)
+{
+    (void)warn_once(m, key, text);
 }
 
 void move_lose(struct move *m, const struct key *key, enum loss loss)
@@ -141,12 +150,13 @@ void move_lose(struct move *m, const struct key *key, enum loss loss)
     const char *target = m->target == NULL ? "the file" : m->target->label;
     char text[400];
 
-    m->tally.losses[loss]++;
     if (m->is_silent) {
+        m->tally.losses[loss]++;
         return;
     }
     (void)snprintf(text, sizeof text, "%s, which %s cannot keep", LOSS_TEXTS[loss], target);
-    move_warn(m, key, text);
+    /* A key that is followed comes again with each change. */
+    m->tally.losses[loss] += warn_once(m, key, text) || m->follower == NULL;
     if (!m->is_survey && (m->allowed & 1u << loss) == 0) {
         trouble_set(&m->trouble, REFUSED,
                     "the copy has stopped there. To go on without that, add --lose %s",
@@ -213,7 +223,7 @@ static void gate_begin(struct sink *gate, const struct key *key)
 
     m->key = *key;
     m->key_losses = 0;
-    m->has_begun = 0;
+    m->has_begun = m->has_members = 0;
     m->state = !is_library && (route == NULL || !move_matches(m, key->name)) ? KEY_IGNORED
                : key->kind == KIND_NONE || (key->expires_ms != 0 && key->expires_ms <= now)
                    ? KEY_EXPIRED
@@ -254,6 +264,7 @@ static void gate_part(struct sink *gate, enum part part, const struct kvs_slice 
 {
     struct move *m = (struct move *)gate;
 
+    m->has_members = part != PART_RESET;
     if (part >= PART_GROUP && (m->lacking & 1u << LOSS_GROUPS) != 0) {
         gate_lose(gate, LOSS_GROUPS);
         return;
@@ -278,6 +289,9 @@ static int gate_end(struct sink *gate)
     struct move *m = (struct move *)gate;
     int goes_on = !m->has_begun || m->sink->end(m->sink);
 
+    if (m->state == KEY_OPEN && !m->has_members) { /* it was deleted while it was read */
+        m->state = KEY_EXPIRED;
+    }
     if (m->state != KEY_IGNORED && m->key.kind != KIND_LIBRARY && is_fine(&m->trouble)) {
         m->tally.read++;
         m->tally.copied += m->state == KEY_OPEN;

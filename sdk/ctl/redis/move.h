@@ -2,7 +2,7 @@
  *
  * Shared by the files of kvsctl redis.
  *
- *   sources   read.c, rdb_read.c    a side or a file, as keys; see keys.h
+ *   sources   read.c, rdb_read.c    a side or a file, as keys; see keys.h. repeats.c lists each once
  *   the gate  move.c                chooses and counts them, and names what the target cannot keep
  *   sinks     write.c, rdb_write.c  a side or a file
  *   commands  copy.c, verify.c, check.c; follow.c copies the keys that marks.c names again
@@ -62,6 +62,7 @@ struct move {
     enum { KEY_OPEN, KEY_IGNORED, KEY_EXPIRED, KEY_REFUSED } state;
     uint32_t key_losses;
     int has_begun; /* the sink has it */
+    int has_members;
     json_t *named; /* warnings that must not be repeated */
 };
 
@@ -93,7 +94,7 @@ void move_keep_alive(struct move *m);
 /* Gets at most NAMES_MAX names at a time. */
 typedef void (*names_fn)(void *arg, uint32_t db, const struct kvs_slice *names, size_t count);
 
-/* Lists the keys of a database that match. One may be listed twice. */
+/* Lists the keys of a database that match, each once. */
 void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void *arg);
 /* Lists those of the target that the source lacks. `take` gets the database of the source. */
 void read_extra_names(struct move *m, const struct route *route, names_fn take, void *arg);
@@ -104,6 +105,19 @@ void read_libraries(struct move *m);
 /* Passes all keys of the source, or these, to the gate. */
 void read_all(struct move *m);
 void read_into_gate(void *move, uint32_t db, const struct kvs_slice *names, size_t count);
+
+/* ---- repeats.c ------------------------------------------------------------------------------- */
+
+/* What one scan has listed. It is zero at first. */
+struct repeats {
+    char last[KVS_KEY_SIZE_MAX]; /* kvs: the key of the last item */
+    size_t last_len;
+    json_t *newer, *older; /* a server: digests of the last names */
+};
+
+/* Notes the next name of the scan. Returns 0 if it was listed before. */
+int repeats_admit(struct repeats *r, const struct side *s, struct kvs_slice name);
+void repeats_fini(struct repeats *r);
 
 /* ---- write.c --------------------------------------------------------------------------------- */
 

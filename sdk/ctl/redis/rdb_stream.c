@@ -119,8 +119,8 @@ static void read_consumer(struct rdb *r, unsigned level)
         }
         rdb_part(r, PART_PENDING,
                  (struct kvs_slice[]){id_text(id, texts[0]), number_word(p->time_ms, texts[1]),
-                                      number_word(p->count, texts[2])},
-                 3);
+                                      number_word(p->count, texts[2]), name},
+                 4);
     }
 }
 

@@ -14,6 +14,12 @@
 #define NODE_ENTRIES 100u
 #define NODE_BYTES   4096u
 
+/* A pending entry, as its consumer lists it. */
+struct owned {
+    uint64_t consumer; /* its number within the group */
+    struct id id;
+};
+
 struct writer {
     struct sink sink; /* must be first */
     int fd, error, has_libraries;
@@ -29,9 +35,9 @@ struct writer {
     struct id base, last;
     uint64_t node_entries, node_items, length;
     int has_last_id, has_group;
-    struct kvs_buf pending, consumers; /* of the current group */
-    uint64_t pending_count, consumer_count, owned_count;
-    size_t owned_at; /* in `consumers`, where the last one has its count */
+    /* Its current group. */
+    struct kvs_buf pending, owned; /* the entries as in the file, and as struct owned */
+    json_t *consumers;             /* their numbers, by name */
 };
 
 static void put_byte(struct kvs_buf *b, unsigned byte)
@@ -95,6 +101,13 @@ static void flush(struct writer *w)
     write_at(w, w->flushed, w->out.ptr, w->out.len);
     w->flushed += w->out.len;
     kvs_buf_clear(&w->out);
+}
+
+/* Drops what was written from this offset on. */
+static void cut_back(struct writer *w, uint64_t at)
+{
+    w->out.len = at > w->flushed ? (size_t)(at - w->flushed) : 0;
+    w->flushed = at - w->out.len;
 }
 
 static void count_begin(struct writer *w)
@@ -198,6 +211,7 @@ static void put_entry(struct writer *w, const struct kvs_slice *words, size_t co
 
 static void put_last_id(struct writer *w, struct id last)
 {
+    last = w->length > 0 && id_compare(&w->last, &last) > 0 ? w->last : last; /* it was replaced */
     node_end(w);
     count_end(w);
     put_length(&w->out, w->length);
@@ -207,17 +221,62 @@ static void put_last_id(struct writer *w, struct id last)
     w->has_last_id = 1;
 }
 
+static int owned_compare(const void *a, const void *b)
+{
+    const struct owned *x = a, *y = b;
+
+    return x->consumer != y->consumer ? (x->consumer > y->consumer) - (x->consumer < y->consumer)
+                                      : id_compare(&x->id, &y->id);
+}
+
+/* Adds the consumer if it is new. */
+static uint64_t consumer_number(struct writer *w, struct kvs_slice name)
+{
+    const char *text = name.len == 0 ? "" : name.ptr;
+
+    if (json_object_getn(w->consumers, text, name.len) == NULL) {
+        json_t *number = json_integer((json_int_t)json_object_size(w->consumers));
+
+        need_memory(json_object_setn_new_nocheck(w->consumers, text, name.len, number) == 0);
+    }
+    return (uint64_t)json_integer_value(json_object_getn(w->consumers, text, name.len));
+}
+
+static void put_pending_and_consumers(struct writer *w)
+{
+    struct owned *owned = (void *)w->owned.ptr;
+    size_t count = w->owned.len / sizeof *owned, i = 0, end = 0;
+
+    if (count > 0) {
+        qsort(owned, count, sizeof *owned, owned_compare);
+    }
+    put_length(&w->out, count);
+    kvs_buf_append(&w->out, w->pending.ptr, w->pending.len);
+    put_length(&w->out, json_object_size(w->consumers));
+    for (void *at = json_object_iter(w->consumers); at != NULL; /* in the order of their numbers */
+         at = json_object_iter_next(w->consumers, at)) {
+        uint64_t number = (uint64_t)json_integer_value(json_object_iter_value(at));
+
+        while (end < count && owned[end].consumer == number) {
+            end++;
+        }
+        put_string(&w->out, kvs_slice(json_object_iter_key(at), json_object_iter_key_len(at)));
+        put_fixed(&w->out, now_ms(), 8);
+        put_length(&w->out, end - i);
+        for (; i < end; i++) {
+            put_id(&w->out, owned[i].id);
+        }
+    }
+}
+
 static void group_end(struct writer *w)
 {
     if (w->has_group) {
-        put_length(&w->out, w->pending_count);
-        kvs_buf_append(&w->out, w->pending.ptr, w->pending.len);
-        put_length(&w->out, w->consumer_count);
-        kvs_buf_append(&w->out, w->consumers.ptr, w->consumers.len);
+        put_pending_and_consumers(w);
+        (void)json_object_clear(w->consumers);
     }
     kvs_buf_clear(&w->pending);
-    kvs_buf_clear(&w->consumers);
-    w->pending_count = w->consumer_count = 0;
+    kvs_buf_clear(&w->owned);
     w->has_group = 0;
 }
 
@@ -231,19 +290,14 @@ static void put_of_group(struct writer *w, enum part part, const struct kvs_slic
         w->has_group = 1;
         w->count++;
     } else if (part == PART_CONSUMER) {
-        put_string(&w->consumers, words[0]);
-        put_fixed(&w->consumers, now_ms(), 8);
-        put_long_length(&w->consumers, 0);
-        w->owned_at = w->consumers.len - 4;
-        w->owned_count = 0;
-        w->consumer_count++;
+        (void)consumer_number(w, words[0]);
     } else {
-        put_id(&w->pending, id_of(words[0]));
+        struct owned owned = {consumer_number(w, words[3]), id_of(words[0])};
+
+        put_id(&w->pending, owned.id);
         put_fixed(&w->pending, number_of(words[1]), 8);
         put_length(&w->pending, number_of(words[2]));
-        put_id(&w->consumers, id_of(words[0]));
-        kvs_put_u32(w->consumers.ptr + w->owned_at, __builtin_bswap32((uint32_t)++w->owned_count));
-        w->pending_count++;
+        kvs_buf_append(&w->owned, &owned, sizeof owned);
     }
 }
 
@@ -286,7 +340,10 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
 {
     struct writer *w = (struct writer *)s;
 
-    if (part == PART_LAST_ID) {
+    if (part == PART_RESET) {
+        cut_back(w, w->count_at - 1);
+        count_begin(w);
+    } else if (part == PART_LAST_ID) {
         put_last_id(w, id_of(words[0]));
     } else if (part != PART_MEMBER) {
         put_of_group(w, part, words);
@@ -327,8 +384,7 @@ static int on_end(struct sink *s)
     node_end(w);
     group_end(w);
     if (w->is_lost || (w->key.kind == KIND_STREAM ? !w->has_last_id : w->count == 0)) {
-        w->out.len = w->key_at > w->flushed ? (size_t)(w->key_at - w->flushed) : 0;
-        w->flushed = w->key_at - w->out.len;
+        cut_back(w, w->key_at);
     } else if (is_long_string(&w->key) ||
                (w->key.kind != KIND_STRING && w->key.kind != KIND_LIBRARY)) {
         count_end(w);
@@ -345,7 +401,8 @@ struct sink *rdb_writer_new(int fd)
     buf_begin(&w->node);
     buf_begin(&w->names);
     buf_begin(&w->pending);
-    buf_begin(&w->consumers);
+    buf_begin(&w->owned);
+    w->consumers = json_object();
     kvs_buf_append_str(&w->out, "REDIS0000");
     return &w->sink;
 }
@@ -373,7 +430,8 @@ int rdb_writer_end(struct sink *take_sink)
     kvs_buf_fini(&w->node);
     kvs_buf_fini(&w->names);
     kvs_buf_fini(&w->pending);
-    kvs_buf_fini(&w->consumers);
+    kvs_buf_fini(&w->owned);
+    json_decref(w->consumers);
     kvs_free(&ctl_heap, &ctl_memory, w, sizeof *w);
     return error;
 }

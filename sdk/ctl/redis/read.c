@@ -73,25 +73,27 @@ static struct kvs_slice successor(struct kvs_slice text, char next[ID_SIZE])
 
 /* ---- streams --------------------------------------------------------------------------------- */
 
-static void read_pending(struct reader *r, const struct key *key, struct kvs_slice group,
-                         struct kvs_slice consumer)
+/* In the order of their IDs, so that one which moves to another consumer is still read once. */
+static void read_pending(struct reader *r, const struct key *key, struct kvs_slice group)
 {
     const struct side *target = r->move->target;
     char from[ID_SIZE] = "-", time[ID_SIZE], count[ID_SIZE];
     struct reply page;
 
     do {
-        page = side_ask(r->side, key->db, "XPENDING ? ? ? + 1000 ?",
-                        WORDS(key->name, group, kvs_slice_str(from), consumer));
+        page = side_ask(r->side, key->db, "XPENDING ? ? ? + 1000",
+                        WORDS(key->name, group, kvs_slice_str(from)));
         for (struct kvs_slice rest = page.text; is_value(r, page, key) && rest.len > 0;) {
-            struct reply p = reply_next(&rest);
+            struct reply p = reply_next(&rest), consumer = reply_at(p, 1), idle = reply_at(p, 2);
             uint64_t now = now_ms() + (uint64_t)(target == NULL ? 0 : target->clock_ms);
 
-            r->sink->part(r->sink, PART_PENDING,
-                          WORDS(reply_at(p, 0).text,
-                                number_word(now - (uint64_t)reply_at(p, 2).number, time),
-                                number_word((uint64_t)reply_at(p, 3).number, count)),
-                          3);
+            if (consumer.text.len > 0 || idle.number >= 0) { /* otherwise XNACK has released it */
+                r->sink->part(
+                    r->sink, PART_PENDING,
+                    WORDS(reply_at(p, 0).text, number_word(now - (uint64_t)idle.number, time),
+                          number_word((uint64_t)reply_at(p, 3).number, count), consumer.text),
+                    4);
+            }
             (void)successor(reply_at(p, 0).text, from);
         }
     } while (page.number == 1000);
@@ -132,9 +134,9 @@ static void read_group(struct reader *r, const struct key *key, struct reply gro
         struct reply consumer = reply_next(&consumers.text);
 
         r->sink->part(r->sink, PART_CONSUMER, WORDS(reply_field(consumer, "name").text), 1);
-        if (reply_field(consumer, "pending").number > 0) {
-            read_pending(r, key, name, reply_field(consumer, "name").text);
-        }
+    }
+    if (reply_field(group, "pending").number > 0) {
+        read_pending(r, key, name);
     }
 }
 
@@ -179,6 +181,11 @@ static struct position first_position(const struct reader *r, const struct key *
 {
     return (struct position){
         "0", page_count(key, r->move->is_sampling ? PAGE_COUNT_SAMPLE : PAGE_COUNT_FIRST)};
+}
+
+static int is_scanned(const struct key *key)
+{
+    return key->kind == KIND_SET || key->kind == KIND_HASH || key->kind == KIND_ZSET;
 }
 
 static int has_pages(const struct reader *r, const struct key *key)
@@ -249,7 +256,7 @@ static void look_for_deadlines(struct reader *r, const struct key *key, struct r
 static void page_take(struct reader *r, const struct key *key, struct reply page,
                       struct position *p)
 {
-    int is_scan = key->kind == KIND_SET || key->kind == KIND_HASH || key->kind == KIND_ZSET;
+    int is_scan = is_scanned(key);
     struct reply members = is_scan ? reply_at(page, 1) : page;
     uint64_t count = 0, index = number_of(kvs_slice_str(p->at));
     struct kvs_slice cursor = reply_at(page, 0).text;
@@ -282,13 +289,35 @@ static void page_take(struct reader *r, const struct key *key, struct reply page
     }
 }
 
+/* A scan of a collection that was replaced by a small one returns all of that, and so may repeat
+ * members, which a file must not have. kvs gives the size in the same step, which reveals it. */
+static struct reply read_next_page(struct reader *r, const struct key *key,
+                                   const struct position *p)
+{
+    int asks_size = r->side->is_kvs && is_scanned(key);
+    struct kvs_slice replies;
+    struct reply page, size;
+
+    commands_clear(&r->commands);
+    page_ask(r, key, p);
+    if (asks_size) {
+        commands_add(&r->commands, KINDS[key->kind].size, &key->name);
+    }
+    replies = side_run(r->side, key->db, RUN_READ, &r->commands);
+    page = reply_next(&replies);
+    size = reply_next(&replies);
+    if (page.type == '*' && size.type == ':' &&
+        reply_at(page, 1).number == size.number * (key->kind == KIND_SET ? 1 : 2)) {
+        r->sink->part(r->sink, PART_RESET, NULL, 0);
+    }
+    return page;
+}
+
 static void read_collection(struct reader *r, const struct key *key, struct reply page)
 {
     struct position p = first_position(r, key);
 
     for (;;) {
-        struct kvs_slice replies;
-
         if (reply_says(page, "reply would exceed") && p.count > 1) {
             p.count = 1;
         } else if (is_value(r, page, key)) {
@@ -301,10 +330,7 @@ static void read_collection(struct reader *r, const struct key *key, struct repl
         }
         follow_note(r->move, key, 0);
         side_keep_alive(r->side == r->move->source ? r->move->target : r->move->source);
-        commands_clear(&r->commands);
-        page_ask(r, key, &p);
-        replies = side_run(r->side, key->db, RUN_READ, &r->commands);
-        page = reply_next(&replies);
+        page = read_next_page(r, key, &p);
     }
 }
 
@@ -475,6 +501,7 @@ void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void
     size_t max = rate == 0 || rate / 10 >= NAMES_MAX ? NAMES_MAX : (size_t)rate / 10 + 1;
     struct kvs_slice names[NAMES_MAX];
     char cursor[ID_SIZE] = "0";
+    struct repeats repeats = {.last_len = 0};
     struct kvs_buf page;
 
     if (!side_may_have(s, db)) {
@@ -495,12 +522,13 @@ void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void
 
             while (rest.len > 0 && count < max) {
                 names[count] = reply_next(&rest).text;
-                count += move_matches(m, names[count]) != 0;
+                count += move_matches(m, names[count]) && repeats_admit(&repeats, s, names[count]);
             }
             take(arg, db, names, count);
             move_keep_alive(m);
         }
     } while (strcmp(cursor, "0") != 0 && is_fine(&m->trouble) && !m->has_enough);
+    repeats_fini(&repeats);
     kvs_buf_fini(&page);
 }
 

@@ -114,12 +114,24 @@ struct kvs_result *side_request(struct side *s, struct kvs_ask ask)
     }
 }
 
+void side_fail(struct side *s, const struct kvs_result *r)
+{
+    struct trouble *t = s->trouble;
+
+    if (is_fine(t) && s->is_retried && (outcome_of(r) == LATER || outcome_of(r) == UNKNOWN)) {
+        t->is_passing = 1;
+        trouble_set(t, LATER, "kvs is unavailable (%s)", r->detail);
+    } else if (is_fine(t)) {
+        live(t->ctl, "");
+        t->how = fail_result(t->ctl, r);
+    }
+}
+
 /* Appends the output to s->replies. Returns 0 if the outcome of a write is unknown. */
 static int call(struct side *s, uint32_t db, const char *verb, const char *route, enum run run,
                 struct kvs_slice body)
 {
     char table[KVS_TABLE_NAME_SIZE_MAX + 1], path[200];
-    struct ctl *ctl = s->trouble->ctl;
     struct kvs_result *r;
     int is_known;
 
@@ -133,9 +145,8 @@ static int call(struct side *s, uint32_t db, const char *verb, const char *route
     is_known = r->code == 0 || run == RUN_READ || r->fate != KVS_FATE_UNKNOWN;
     if (r->code == 0) {
         kvs_buf_append(&s->replies, r->body.ptr, r->body.len);
-    } else if (is_known && is_fine(s->trouble)) {
-        live(ctl, "");
-        s->trouble->how = fail_result(ctl, r);
+    } else if (is_known) {
+        side_fail(s, r);
     }
     kvs_result_free(r);
     return is_known;
@@ -186,7 +197,9 @@ static void list_tables(struct side *s)
     json_t *answer, *table;
     uint64_t db;
 
-    s->trouble->how = r->code == 0 ? DONE : fail_result(s->trouble->ctl, r);
+    if (r->code != 0) {
+        side_fail(s, r);
+    }
     answer = json_loadb(r->body.ptr, r->body.len, 0, NULL);
     json_array_foreach(json_object_get(answer, "tables"), i, table)
     {
@@ -307,6 +320,7 @@ void side_reconnect(struct side *s)
     struct kvs_slice info;
 
     if (s->is_kvs || !is_fine(s->trouble)) {
+        side_list_databases(s);
         return;
     }
     link_close(s->link);

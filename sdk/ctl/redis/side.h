@@ -118,6 +118,7 @@ struct side {
     const char *prefix; /* of its tables */
     struct kvs_buf replies;
     int has_responded;
+    int is_retried; /* an outage is a passing trouble, and is not printed */
     /* Both. */
     uint32_t database_limit; /* numbers from here on are known not to exist */
     int is_version_7;        /* it has PEXPIRETIME, PXAT and the newer options of streams */
@@ -132,8 +133,8 @@ enum run { RUN_READ, RUN_WRITE };
 
 /* `url`: NULL for kvs. The side lives in the arena. */
 struct side *side_open(struct trouble *t, const char *url);
-void side_close(struct side *s); /* accepts NULL */
-void side_reconnect(struct side *s);
+void side_close(struct side *s);     /* accepts NULL */
+void side_reconnect(struct side *s); /* kvs: checks that its databases respond */
 /* Keeps a server from closing an idle connection. Accepts NULL. Like side_run, ends its replies. */
 void side_keep_alive(struct side *s);
 /* Whether it is a replica that is not in touch with its primary. */
@@ -152,6 +153,8 @@ void side_create(struct side *s, uint32_t db);
 /* kvs: sends a request. Once kvs has responded, this also outlasts a restart of all its servers.
  * The caller frees the result, which is never NULL. */
 struct kvs_result *side_request(struct side *s, struct kvs_ask ask);
+/* kvs: ends the work because of this result. */
+void side_fail(struct side *s, const struct kvs_result *r);
 /* Returns a reply for each command, valid until the next call. Without a failure, ptr is NULL only
  * if kvs may or may not have executed writes. */
 struct kvs_slice side_run(struct side *s, uint32_t db, enum run run, const struct commands *c);

@@ -22,8 +22,8 @@ struct digester {
     const struct comparison *comparison;
     struct digest *at;
     struct key key;
-    struct kvs_buf ids;       /* of the entries of that stream, in their order */
-    uint64_t group, consumer; /* digests of their names */
+    struct kvs_buf ids; /* of the entries of that stream, in their order */
+    uint64_t group;     /* digest of its name */
 };
 
 struct comparison {
@@ -72,13 +72,15 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
 
         kvs_buf_append(&d->ids, &id, sizeof id);
     }
-    if (part == PART_GROUP) {
+    if (part == PART_RESET) {
+        at->value = 0;
+    } else if (part == PART_GROUP) {
         at->groups += d->group = digest_of(0, words, 2);
     } else if (part == PART_CONSUMER) {
-        at->groups += d->consumer = digest_of(d->group, words, 1);
+        at->groups += digest_of(d->group, words, 1);
     } else if (part == PART_PENDING) { /* no copy can make a deleted entry pending */
         at->groups += has_entry(d, id_of(words[0]))
-                          ? digest_of(d->consumer, WORDS(words[0], words[2]), 2)
+                          ? digest_of(d->group, WORDS(words[0], words[2], words[3]), 3)
                           : 0;
     } else if (at->kind == KIND_ZSET) {
         double score = score_of(words[0]) + 0.0; /* -0 is 0 */

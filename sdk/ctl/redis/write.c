@@ -25,7 +25,7 @@ struct writer {
     struct kvs_buf members; /* words for its next command */
     size_t word_count;
     uint64_t length; /* members so far, or bytes of a string in pieces */
-    struct kvs_buf group, consumer;
+    struct kvs_buf group;
 };
 
 /* ---- databases ------------------------------------------------------------------------------- */
@@ -159,6 +159,7 @@ static void send_batch(struct writer *w)
         replies = side_run(w->side, w->db, RUN_WRITE, &w->undo);
     }
     if (replies.ptr == NULL) {
+        w->move->trouble.is_passing |= w->move->trouble.how == DONE;
         trouble_set(&w->move->trouble, UNKNOWN,
                     "kvs does not confirm writes: see kvsctl cluster status");
     }
@@ -280,12 +281,6 @@ static void put_piece(struct writer *w, struct kvs_slice bytes)
     }
 }
 
-static void remember(struct kvs_buf *to, struct kvs_slice word)
-{
-    kvs_buf_clear(to);
-    kvs_buf_append(to, word.ptr, word.len);
-}
-
 static void put_of_stream(struct writer *w, enum part part, const struct kvs_slice *words)
 {
     struct kvs_slice name = w->key.name, group = kvs_buf_slice(&w->group);
@@ -304,16 +299,22 @@ static void put_of_stream(struct writer *w, enum part part, const struct kvs_sli
                      WORDS(name, words[0], number_word(added, text),
                            words[id_compare(&deleted, &last) > 0 ? 0 : 2]));
     } else if (part == PART_GROUP) {
-        remember(&w->group, words[0]);
+        kvs_buf_clear(&w->group);
+        kvs_buf_append(&w->group, words[0].ptr, words[0].len);
         commands_add(&w->batch, is_7 ? "XGROUP CREATE ? ? ? ENTRIESREAD ?" : "XGROUP CREATE ? ? ?",
                      WORDS(name, words[0], words[1], words[2]));
     } else if (part == PART_CONSUMER) {
-        remember(&w->consumer, words[0]);
         commands_add(&w->batch, "XGROUP CREATECONSUMER ? ? ?", WORDS(name, group, words[0]));
     } else {
         commands_add(&w->batch, "XCLAIM ? ? ? 0 ? TIME ? RETRYCOUNT ? FORCE JUSTID",
-                     WORDS(name, group, kvs_buf_slice(&w->consumer), words[0], words[1], words[2]));
+                     WORDS(name, group, words[3], words[0], words[1], words[2]));
     }
+}
+
+static void delete_key(struct writer *w)
+{
+    close_command(w);
+    commands_add(&w->batch, "DEL ?", &w->key.name);
 }
 
 static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
@@ -321,7 +322,9 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     struct writer *w = (struct writer *)s;
 
     make_room(w, words, count);
-    if (part != PART_MEMBER) {
+    if (part == PART_RESET) {
+        delete_key(w);
+    } else if (part != PART_MEMBER) {
         put_of_stream(w, part, words);
     } else if (is_long_string(&w->key) || (w->key.kind == KIND_STRING &&
                                            w->key.name.len + words[0].len > KVS_VALUE_SIZE_MAX)) {
@@ -345,11 +348,8 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
 
 static void on_lose(struct sink *s, enum loss loss)
 {
-    struct writer *w = (struct writer *)s;
-
     (void)loss;
-    close_command(w);
-    commands_add(&w->batch, "DEL ?", &w->key.name);
+    delete_key((struct writer *)s);
 }
 
 static int on_end(struct sink *s)
@@ -375,7 +375,6 @@ struct sink *writer_new(struct move *m)
     buf_begin(&w->undo.bytes);
     buf_begin(&w->members);
     buf_begin(&w->group);
-    buf_begin(&w->consumer);
     return &w->sink;
 }
 
@@ -387,5 +386,4 @@ void writer_free(struct sink *s)
     kvs_buf_fini(&w->undo.bytes);
     kvs_buf_fini(&w->members);
     kvs_buf_fini(&w->group);
-    kvs_buf_fini(&w->consumer);
 }

@@ -94,6 +94,41 @@ def outages():
     check(copy.switch()["copied"] == 1500, "the summary is that of a whole copy")
 
 
+def kvs_is_down():
+    """For longer than one request waits."""
+    source, target, copies = Redis(), Redis(), []
+
+    def starts(*words):  # on a busy machine, its first requests may time out
+        copy = Following(*words, "--replace", "--timeout", "1s")
+        until(lambda: copy.process.poll() is not None or "following" in copy.said(), "it follows or ends")
+        copies.append(copy)
+        return copy.process.poll() is None or not copies.pop()
+    until(lambda: starts(source.url), "the copy to kvs starts")
+    until(lambda: starts("--to", target.url), "the copy from kvs starts")
+    kvs.kill()
+    source.c("RPUSH", "late", 1)
+    for copy in copies:
+        copy.wait_for("retrying for up to")
+    kvs.start()
+    kvs.c = connect(kvs.port)
+    until(lambda: target.c("LLEN", "late") == 1, "both follow")
+    for copy in copies:
+        copy.process.kill()
+        copy.process.wait()
+
+
+def readers_and_losses():
+    """Readers of streams do not delay the switch, and a key with a loss counts once, however often it changes."""
+    redis = Redis("--databases", 32)
+    redis.c.pipeline([("XADD", "s", 1, "a", 1), ("SELECT", 20), ("SET", "far", 1)])
+    copy = Following(redis.url, "--lose", "databases").wait_for("following")
+    redis.c.pipeline([("INCR", "far"), ("SELECT", 0)])
+    copy.process.send_signal(signal.SIGUSR1)
+    until(lambda: redis.c.pipeline([("XREVRANGE", "s", "+", "-"), ("XREAD", "STREAMS", "s", 0)]) and copy.process.poll() is not None,
+          "the switch is complete")
+    check(copy.switch()["lost"] == {"databases": 1}, "the losses")
+
+
 def early_enter():
     """One that was typed during the first copy must not end the following."""
     redis = Redis()
@@ -179,8 +214,8 @@ def wrong_servers():
 
 
 kvs = Kvs()
-for case in (full_source, full_target, idle_timeouts, outages, early_enter, replicas, other_databases, deleted_table, cluster_node,
-             streams, wrong_servers):
+for case in (full_source, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, other_databases,
+             deleted_table, cluster_node, streams, wrong_servers):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Recognizes the keys that SCAN lists a second time, without remembering all; see move.h.
+ *
+ * kvs starts again at the beginning after a failover, but it lists keys in the order of their
+ * items, so the last one is enough. Redis repeats keys when its hash table shrinks: those of the
+ * buckets that were merged with the next one, which it has listed only just before. */
+#include <gnutls/crypto.h>
+#include <xxhash.h>
+
+#include "kvs/binary.h"
+#include "redis/move.h"
+
+#define RECENT_COUNT 10000u /* at least so many names of a server are remembered */
+#define SHA256_SIZE  32u
+
+/* The key of the item that holds a key of Redis; see "The data as items" in the manual. */
+static struct kvs_slice item_key(struct kvs_slice name, char room[KVS_KEY_SIZE_MAX])
+{
+    int is_escaped = name.len == 0 || name.ptr[0] == '\xff';
+    struct kvs_writer w = kvs_write_begin(room, KVS_KEY_SIZE_MAX);
+    gnutls_hash_hd_t hash;
+
+    if (name.len + (is_escaped ? 2 : 0) <= KVS_KEY_SIZE_MAX) {
+        kvs_write_bytes(&w, "\xff\x01", is_escaped ? 2 : 0);
+        kvs_write_bytes(&w, name.ptr, name.len);
+    } else {
+        kvs_write_bytes(&w, "\xff\x01\x01", 3);
+        need_memory(gnutls_hash_init(&hash, GNUTLS_DIG_SHA256) == 0 &&
+                    gnutls_hash(hash, "\xff\x01", is_escaped ? 2 : 0) == 0 &&
+                    gnutls_hash(hash, name.ptr, name.len) == 0);
+        gnutls_hash_deinit(hash, kvs_write_room(&w, SHA256_SIZE));
+    }
+    return kvs_slice(room, kvs_written(&w));
+}
+
+static int admit_in_order(struct repeats *r, struct kvs_slice name)
+{
+    char room[KVS_KEY_SIZE_MAX];
+    struct kvs_slice key = item_key(name, room);
+
+    if (kvs_slice_cmp(key, kvs_slice(r->last, r->last_len)) <= 0) {
+        return 0;
+    }
+    memcpy(r->last, key.ptr, key.len);
+    r->last_len = key.len;
+    return 1;
+}
+
+static int admit_unless_recent(struct repeats *r, struct kvs_slice name)
+{
+    XXH128_hash_t hash = XXH3_128bits(name.ptr, name.len);
+    const char *digest = (const char *)&hash;
+
+    if (json_object_getn(r->newer, digest, sizeof hash) != NULL ||
+        json_object_getn(r->older, digest, sizeof hash) != NULL) {
+        return 0;
+    }
+    if (r->newer == NULL || json_object_size(r->newer) == RECENT_COUNT) {
+        json_decref(r->older);
+        r->older = r->newer;
+        r->newer = json_object();
+    }
+    need_memory(json_object_setn_new_nocheck(r->newer, digest, sizeof hash, json_null()) == 0);
+    return 1;
+}
+
+int repeats_admit(struct repeats *r, const struct side *s, struct kvs_slice name)
+{
+    return s->is_kvs || s->is_other_kvs ? admit_in_order(r, name) : admit_unless_recent(r, name);
+}
+
+void repeats_fini(struct repeats *r)
+{
+    json_decref(r->newer);
+    json_decref(r->older);
+}

@@ -1,0 +1,109 @@
+# SPDX-License-Identifier: MIT
+"""Things that happen between two steps of a copy. A relay picks the step, so no case depends on time.
+
+    meanwhile.py SOURCE_DIR BUILD_DIR [CASE..]"""
+import contextlib
+import re
+import socket
+import sys
+import threading
+
+from world import WORK, Kvs, Redis, check, everything, same, until
+
+FILE = WORK + "/out.rdb"
+
+
+@contextlib.contextmanager
+def relay(port, pattern, number, act):
+    """Yields a port that leads to `port`. `act` gets the matching request with that number before the server does."""
+    listener, seen = socket.create_server(("127.0.0.1", 0)), []
+
+    def carry(source, sink, is_request):
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 20):
+                if is_request and re.search(pattern, data):
+                    seen.append(data)
+                    if len(seen) == number:
+                        act(data)
+                sink.sendall(data)
+            sink.shutdown(socket.SHUT_WR)
+
+    def serve():
+        with contextlib.suppress(OSError):
+            while True:
+                near, far = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
+                for way in ((near, far, True), (far, near, False)):
+                    way[1].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                    threading.Thread(target=carry, args=way, daemon=True).start()
+    threading.Thread(target=serve, daemon=True).start()
+    yield listener.getsockname()[1]
+    listener.shutdown(socket.SHUT_RDWR)
+    check(len(seen) >= number, f"only {len(seen)} requests have matched {pattern}")
+
+
+def export(pattern, number, act):
+    """Returns the summary, and a Redis that has loaded the file."""
+    port = kvs.rest_port
+    with relay(port, pattern, number, act) as kvs.rest_port:
+        summary = kvs.ctl("copy", "--to", FILE, "--replace")
+    kvs.rest_port = port
+    return summary, Redis(dump=FILE)
+
+
+def scan_starts_again():
+    """As after a failover, kvs no longer knows the cursor: another client has continued the scan."""
+    names = [b"", *(b"%s%d" % (start, i) for start in (b"", b"k" * 1022, b"\xff", b"\xff" * 1020) for i in range(250))]
+    kvs.c.pipeline([("SET", name, 1) for name in names])
+
+    def spoil(request):
+        cursor = re.search(rb"SCAN\r\n.*\n(\d+)", request)[1]
+        for _ in range(3):
+            cursor = kvs.c("SCAN", cursor, "COUNT", 1)[0]
+
+    for number in (2, 3):
+        summary, loaded = export(rb"\nSCAN\r\n", number, spoil)
+        check(summary["read"] == summary["copied"] == len(names), kvs.said)
+        same(everything(loaded), everything(kvs), "the export")
+
+
+def table_shrinks():
+    """Redis then lists keys again."""
+    redis = Redis()
+    redis.c("EVAL", "for i = 1, 16000 do redis.call('set', i, 1) end", 0)
+    first = redis.c("SCAN", 0, "COUNT", 480)
+
+    def shrink(_):
+        redis.c("DEL", *set(redis.c("KEYS", "*")) - set(first[1][-10:]))
+        until(lambda: set(first[1]) & set(redis.c("SCAN", first[0], "COUNT", 480)[1]), "it repeats keys")
+    with relay(redis.port, rb"\nSCAN\r\n", 2, shrink) as port:
+        check(kvs.ctl("copy", f"redis://127.0.0.1:{port}")["read"] == len(first[1]) == kvs.c("DBSIZE"), kvs.said)
+
+
+def collection_is_replaced():
+    for write, scan, width in (("SADD", b"SSCAN", 1), ("HSET", b"HSCAN", 2), ("ZADD", b"ZSCAN", 2)):
+        kvs.c("FLUSHALL")
+        kvs.c(write, "k", *range(200 * width))
+        kvs.c(write, "small", *range(30 * width))
+        loaded = export(scan, 2, lambda _: kvs.c("RENAME", "small", "k"))[1]
+        check(everything(loaded)[0, b"k"] == everything(kvs)[0, b"k"], f"the export after {write}")
+    kvs.c("SADD", "gone", *range(200))
+    summary, loaded = export(b"SSCAN", 2, lambda _: kvs.c("DEL", "gone"))
+    check((summary["copied"], summary["expired"]) == (1, 1) and loaded.c("KEYS", "*") == [b"k"], kvs.said)
+
+
+def pending_entries_move():
+    """Each is in the file once, whichever consumer has it."""
+    kvs.c.pipeline([*(("XADD", "s", i, "a", 1) for i in range(1, 1003)), ("XGROUP", "CREATE", "s", "g", 0),
+                    *(("XREADGROUP", "GROUP", "g", name, "COUNT", 501, "STREAMS", "s", ">") for name in "ab")])
+    claims = [("XCLAIM", "s", "g", name, 0, entry) for name, entry in (("b", 1), ("a", 1001), ("new", 1002))]
+    loaded = export(rb"XPENDING\r\n\$1\r\ns", 2, lambda _: kvs.c.pipeline(claims))[1]
+    check(loaded.c("XPENDING", "s", "g") == [1002, b"1-0", b"1002-0", [[b"a", b"502"], [b"b", b"499"], [b"new", b"1"]]], "the pending entries")
+
+
+kvs = Kvs()
+for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move):
+    if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
+        kvs.c("FLUSHALL")
+        case()
+kvs.stop()
+print("changes during a copy repeat nothing")
