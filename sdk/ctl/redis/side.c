@@ -121,6 +121,9 @@ void side_fail(struct side *s, const struct kvs_result *r)
     if (is_fine(t) && s->is_retried && (outcome_of(r) == LATER || outcome_of(r) == UNKNOWN)) {
         t->is_passing = 1;
         trouble_set(t, LATER, "kvs is unavailable (%s)", r->detail);
+    } else if (is_fine(t) && s->is_retried && strcmp(r->problem, "table_not_found") == 0) {
+        t->is_passing = 1; /* the next try lists the tables again */
+        trouble_set(t, LATER, "a database of kvs was deleted");
     } else if (is_fine(t)) {
         live(t->ctl, "");
         t->how = fail_result(t->ctl, r);

@@ -179,6 +179,16 @@ def deleted_table():
     copy.process.kill()
 
 
+def table_deleted_while_it_is_read():
+    redis = Redis()
+    connect(kvs.port).pipeline([("SELECT", 3), *(("SET", i, b"x" * 1000) for i in range(3000))])
+    copy = Following("--to", redis.url, "--rate", 500)
+    until(lambda: b"db3" in redis.c("INFO", "keyspace"), "it has begun")
+    kvs.ask("DELETE", "/v1/tables/redis-3")
+    until(lambda: copy.process.poll() is not None or b"db3" not in redis.c("INFO", "keyspace"), "its keys are deleted")
+    copy.wait_for("and following").switch()
+
+
 def cluster_node():
     node = Redis("--cluster-enabled", "yes", "--cluster-port", free_port())
     node.c("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
@@ -215,7 +225,7 @@ def wrong_servers():
 
 kvs = Kvs()
 for case in (full_source, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, other_databases,
-             deleted_table, cluster_node, streams, wrong_servers):
+             deleted_table, table_deleted_while_it_is_read, cluster_node, streams, wrong_servers):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()
