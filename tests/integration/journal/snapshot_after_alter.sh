@@ -26,9 +26,9 @@ expect 201
 for hours in 1 2; do
     request PATCH /v1/tables/t -H 'Content-Type: application/json' -d "{\"ttl\":\"${hours}h\"}"
     expect 200
+    touch "$work/since" # before the write: only a change causes a snapshot
     put t "k$hours" v
     expect 201
-    touch "$work/since"
     snapshot_newer_than "$work/since"
 done
 server_kill
