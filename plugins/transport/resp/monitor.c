@@ -152,6 +152,7 @@ static void command_show(struct conn *c, uint32_t database, const struct kvs_sli
     if (line.ptr != NULL) {
         int is_for_channels = command_is(command, CHANNELS) || command_is(command, SUBSCRIBES);
 
+        database = command_is(command, AT_HOME) ? 0 : database;
         kvs_buf_u32(all, is_for_channels ? CHANNELS_DB : database);
         kvs_buf_sized(all, kvs_buf_slice(&line));
     }

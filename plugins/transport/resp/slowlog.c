@@ -49,6 +49,19 @@ static size_t kept_len(size_t len)
     return len < WORD_SIZE_MAX ? len : WORD_SIZE_MAX;
 }
 
+/* A setting may be a password. And a transaction may begin with what the readers of its table must
+ * not see, such as AUTH or PUBLISH. */
+static uint32_t words_shown(const struct conn *c, struct kvs_slice name, uint32_t argc)
+{
+    const struct command *command = command_find(&c->hub->resp->commands, name);
+
+    if (command == NULL || (c->job.call->database != CHANNELS_DB &&
+                            (command_is(command, AFTER_UNIT) || command_is(command, CHANNELS)))) {
+        return 1;
+    }
+    return command->id == CMD_config && argc > 3 ? 3 : argc;
+}
+
 void slowlog_add(struct conn *c, struct kvs_slice commands, uint32_t count, uint64_t ns)
 {
     struct slowlog *log = c->hub->resp->slowlog;
@@ -64,9 +77,7 @@ void slowlog_add(struct conn *c, struct kvs_slice commands, uint32_t count, uint
                       .argc = scanner.count,
                       .command_count = count};
     command_split(commands.ptr, s.argc < WORDS_MAX ? s.argc : WORDS_MAX, argv);
-    if (is_word(argv[0], "config") && s.argc > 3) {
-        s.argc = 3; /* a value may be a password */
-    }
+    s.argc = words_shown(c, argv[0], s.argc);
     for (uint32_t i = 0; i < s.argc && i < WORDS_MAX; i++) {
         s.words[i].len = argv[i].len;
         memcpy(s.words[i].bytes, argv[i].ptr, kept_len(argv[i].len));

@@ -137,6 +137,20 @@ def a_shutdown_ends_waiting_clients(server):
     check(waiter.is_closed() and subscriber.is_closed() and r.is_closed(), "the connections are closed")
 
 
+def a_tenant_stays_in_its_database(tenant, admin, tokens):
+    tenant("HELLO", 3, "AUTH", "default", tokens["tenant"])
+    tenant.gives("OK", "SELECT", 1)
+    admin.gives("OK", "SELECT", 1)
+    for first in (["AUTH", tokens["admin"]], ["PUBLISH", "news", "secret"]):
+        admin.pipeline([["MULTI"], first, ["CLIENT", "ID"], ["EVAL", "for i = 1, 3000000 do end", 0], ["EXEC"]])
+        seen = str(tenant("SLOWLOG", "GET", -1))
+        check(first[-1] not in seen, f"SLOWLOG shows the arguments of {first[0]}")
+    tenant.gives("OK", "MONITOR")
+    admin.pipeline([["FUNCTION", "DELETE", "secret"], ["GET", "a"]])
+    check(tenant.read().endswith('"GET" "a"'), "a monitor sees the functions of database 0")
+    tenant.close()
+
+
 def tokens_and_tls(work):
     def kvsd(*words):
         return subprocess.run([sys.argv[2] + "/bin/kvsd", *words, "--file", work + "/tokens"], check=True, text=True,
@@ -148,6 +162,7 @@ def tokens_and_tls(work):
               for role in ("viewer", "writer", "operator")}
     tokens["admin"] = kvsd("token", "new", "--name", "admin", "--role", "admin")
     tokens["mute"] = kvsd("token", "new", "--name", "mute", "--role", "writer", "--tables", "redis-0")
+    tokens["tenant"] = kvsd("token", "new", "--name", "tenant", "--role", "writer", "--tables", "redis-1")
     tokens["slow"] = kvsd("token", "new", "--name", "slow", "--role", "writer", "--rate", "2")
     server = Server(f"node.access.tokens_file={work}/tokens",
                     f"plugins.transport.resp.tls={{certificate: {work}/server.pem, key: {work}/server.key}}")
@@ -199,6 +214,7 @@ def tokens_and_tls(work):
     seen = [mute.read().split("] ")[1] for _ in range(2)]
     check(seen == ['"SELECT" "0"', '"GET" "a"'], f"a monitor sees more than its token may read: {seen}")
     mute.close()
+    a_tenant_stays_in_its_database(server.client(context), admin, tokens)
 
     slow, count = server.client(context), 0
     slow.gives("OK", "AUTH", tokens["slow"])
