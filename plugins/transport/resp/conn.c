@@ -123,7 +123,7 @@ static void parts_end(struct conn *c)
     blocked_end(c, BLOCKED_GONE);
     job_end(c);
     subscriber_end(c);
-    tracking_end(c);
+    tracking_abort(c);
     monitor_end(c);
     clearance_end(c);
     survey_end(c);

@@ -442,17 +442,25 @@ static int flushed(struct conn *c, const struct output *o, const char *error)
     return 0;
 }
 
+/* Clients turn tracking on before they select their database, so the token need not reach this
+ * one. But BCAST would miss the changes of a table that somebody else creates later. */
 static void tracked(struct conn *c, const struct output *o, const char *error)
 {
-    if (error == NULL) {
+    const struct call *call = c->job.call;
+    int is_wide = (c->tracking.options & TRACKING_BCAST) != 0;
+
+    if (error == NULL || (call->status == 403 && !(is_wide && call->has_created))) {
         (void)notes_take(c, o->notes);
         reply_ok(&c->out);
         return;
     }
-    reply_error(&c->out, "%s",
-                call_is_too_new(c->job.call) ? "ERR client tracking needs kvs 0.4 on all servers"
-                                             : error);
-    tracking_end(c);
+    error = call_is_too_new(call) ? "ERR client tracking needs kvs 0.4 on all servers" : error;
+    if (c->last == &COMMANDS[CMD_select]) {
+        conn_refuse(c, error); /* its client would go on trusting its cache */
+    } else {
+        reply_error(&c->out, "%s", error);
+        tracking_end(c);
+    }
 }
 
 static void on_done(struct call *call, struct kvs_slice bytes, const char *error)

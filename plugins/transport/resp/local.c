@@ -36,6 +36,9 @@ static void select_database(const struct local *l)
         reply_error(l->out, "ERR value is not an integer or out of range");
     } else if (number < 0 || number >= l->conn->hub->resp->conf->database_count) {
         reply_error(l->out, "ERR DB index is out of range");
+    } else if (number != l->conn->database && (l->conn->tracking.options & TRACKING_BCAST) != 0) {
+        l->conn->database = (uint32_t)number;
+        job_track(l->conn); /* it may only listen, and never send a command to this database */
     } else {
         l->conn->database = (uint32_t)number;
         reply_ok(l->out);

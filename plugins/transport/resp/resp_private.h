@@ -460,7 +460,7 @@ void job_end(struct conn *c); /* the connection closes, or has nothing to do */
 void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags);
 void job_exec(struct conn *c);
 void job_flushall(struct conn *c);
-void job_track(struct conn *c); /* tells the leader of CLIENT TRACKING, and replies to that */
+void job_track(struct conn *c); /* tells the leader that the connection tracks, and replies OK */
 /* The steps of a blocked command, whose context comes from the leader. */
 void job_wait(struct conn *c, enum job_kind kind, struct kvs_slice context, uint64_t ms);
 void job_retry(struct conn *c, struct kvs_slice context, struct kvs_slice command, int is_delayed);
@@ -575,6 +575,8 @@ void subscriber_poll(struct conn *c);
 void tracking_init(struct conn *c);
 void tracking_weigh(const struct tracking *t, struct weight *w);
 void tracking_end(struct conn *c);
+/* The same when the connection closes. If it has redirected, that cache is told to empty itself. */
+void tracking_abort(struct conn *c);
 /* Adds to a frame for a database, if tracking is on. */
 void tracking_add(struct conn *c, struct call *call);
 /* Takes a NOTE_LINE or NOTE_PUSH of such a frame. */

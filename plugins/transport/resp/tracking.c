@@ -99,6 +99,14 @@ void tracking_end(struct conn *c)
     t->options = t->is_excepted = 0;
 }
 
+void tracking_abort(struct conn *c)
+{
+    if (c->tracking.redirect != NULL && !is_broken(&c->tracking)) {
+        redirect_send(c, kvs_slice_str(PUSH_HEAD ALL_KEYS));
+    }
+    tracking_end(c);
+}
+
 /* ---- invalidations --------------------------------------------------------------------------- */
 
 static int is_reading(const struct conn *c)
@@ -137,8 +145,11 @@ static struct tracker *tracker_find(const struct conn *c, uint32_t database)
 void tracking_add(struct conn *c, struct call *call)
 {
     struct tracking *t = &c->tracking;
-    int reads = (t->options & TRACKING_BCAST) == 0 &&
-                ((t->options & TRACKING_OPTIN) != 0) == (t->is_excepted != 0);
+    /* A CLIENT CACHING within a transaction is only executed after it, so it is assumed. */
+    int may_opt_in = call->kind == FRAME_EXEC && (c->multi.flags & LOCAL) == LOCAL;
+    int reads =
+        (t->options & TRACKING_BCAST) == 0 &&
+        ((t->options & TRACKING_OPTIN) != 0 ? t->is_excepted || may_opt_in : !t->is_excepted);
     char flags = (char)((reads ? TRACKS_READS : 0) |
                         ((t->options & TRACKING_NOLOOP) != 0 ? TRACKS_NO_LOOP : 0));
     struct tracker *tracker;
@@ -340,7 +351,7 @@ void client_caching(const struct local *l)
                     "ERR CLIENT CACHING %s is only valid when tracking is enabled in %s mode.",
                     is_yes ? "YES" : "NO", is_yes ? "OPTIN" : "OPTOUT");
     } else {
-        t->is_excepted = 1;
+        t->is_excepted = !l->conn->gaps.is_open; /* that of a transaction has ended with it */
         reply_ok(l->out);
     }
 }

@@ -137,6 +137,36 @@ def options_choose_the_keys(connect):
     wide.close()
 
 
+def caching_may_be_chosen_in_a_transaction(connect):
+    other = connect()
+    for mode, word, key in (("OPTIN", "YES", b"within"), ("OPTOUT", "NO", b"after")):
+        r = tracker(connect, mode)
+        r.pipeline([["MULTI"], ["CLIENT", "CACHING", word], ["GET", "within"], ["EXEC"], ["GET", "after"]])
+        other("SET", key, 1)
+        is_invalidated(r, key)
+        r.close()
+
+
+def a_broadcast_follows_select(connect):
+    other, wide = connect(), tracker(connect, "BCAST", "NOLOOP")
+    wide.gives("OK", "SELECT", 3)
+    other.pipeline([["SELECT", 3], ["SET", "selected", 1]])
+    is_invalidated(wide, b"selected")
+    wide.gives("OK", "FLUSHDB")
+    check(wide.read() == [b"invalidate", None], "NOLOOP hides its own FLUSHDB")
+    wide.close()
+
+
+def a_cache_is_emptied_when_its_reader_is_gone(connect):
+    r, listener = connect(), connect()
+    r.gives("OK", "CLIENT", "TRACKING", "ON", "REDIRECT", listener("CLIENT", "ID"))
+    listener("SUBSCRIBE", "__redis__:invalidate")
+    r("GET", "far")
+    r.close()
+    check(listener.read() == [b"message", b"__redis__:invalidate", None], "nobody tracks its keys any more, and it is not told")
+    listener.close()
+
+
 def invalidations_may_be_redirected(connect):
     other = connect()
     for _ in range(4):  # so that some pairs are on different loops
@@ -171,5 +201,6 @@ def no_cache_stays_stale(connect):
 
 def check_all(connect):
     for test in (commands_have_their_events, events_follow_their_commit, what_was_read_is_invalidated_once, options_choose_the_keys,
+                 caching_may_be_chosen_in_a_transaction, a_broadcast_follows_select, a_cache_is_emptied_when_its_reader_is_gone,
                  invalidations_may_be_redirected, no_cache_stays_stale):
         test(connect)

@@ -139,8 +139,11 @@ def a_shutdown_ends_waiting_clients(server):
 
 def a_tenant_stays_in_its_database(tenant, admin, tokens):
     tenant("HELLO", 3, "AUTH", "default", tokens["tenant"])
+    tenant.gives("OK", "CLIENT", "TRACKING", "ON")
     tenant.gives("OK", "SELECT", 1)
-    admin.gives("OK", "SELECT", 1)
+    tenant.gives(None, "GET", "cached")
+    admin.pipeline([["SELECT", 1], ["SET", "cached", 1]])
+    check(tenant.read() == [b"invalidate", [b"cached"]], "tracking needs database 0")
     for first in (["AUTH", tokens["admin"]], ["PUBLISH", "news", "secret"]):
         admin.pipeline([["MULTI"], first, ["CLIENT", "ID"], ["EVAL", "for i = 1, 3000000 do end", 0], ["EXEC"]])
         seen = str(tenant("SLOWLOG", "GET", -1))

@@ -63,7 +63,7 @@ static void topic_invalidate(struct database *db, const struct topic *t, struct 
     } else {
         (void)topic_tell(db, t, own, EVENT_PUSH, kvs_buf_slice(&push));
     }
-    if (own != NULL && (r->tracking_flags & TRACKS_NO_LOOP) == 0 &&
+    if (own != NULL && (count == 0 || (r->tracking_flags & TRACKS_NO_LOOP) == 0) &&
         subscription_find(t, own) != NULL) {
         note_add(r, NOTE_PUSH, &push);
     }
