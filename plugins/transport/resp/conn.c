@@ -19,6 +19,7 @@
 #define STALL_MS        60000u       /* for a handshake, and for a client that must read */
 #define BACKLOG_MS      2000u        /* the same for a subscriber with a large backlog */
 #define DIRECT_SIZE_MIN (32u << 10)
+#define LARGE_REPLY     (1u << 20)
 #define PAUSE_MS        20u
 #define TURN_NS         2000000u
 
@@ -80,6 +81,16 @@ int conn_is_congested(const struct conn *c)
     size_t waiting = c->output.len - c->sent;
 
     return waiting > READ_SIZE && (waiting > OUTPUT_MAX || buffers_are_full(c, UINT64_MAX));
+}
+
+/* Congestion stops only the next command of a connection, so each could still hold one reply. The
+ * limit is doubled because buffers double: clients that were stopped in time get no error. */
+int reply_is_too_much(const struct conn *c, size_t len)
+{
+    const struct resp *r = c->hub->resp;
+
+    return len > LARGE_REPLY && atomic_load_explicit(&r->buffer_bytes, memory_order_relaxed) / 2 >
+                                    r->conf->buffers_size_max;
 }
 
 /* Removes the bytes before *used, unless that means moving more than it frees. */
@@ -406,7 +417,7 @@ static void pump(struct conn *c)
     /* What backlogs have beyond their share is being freed, perhaps by another loop. */
     if (c->state == CONN_READY && !has_commands && c->in.len + c->multi.queued.len > READ_SIZE &&
         buffers_are_full(c, backlogs_share(c->hub->resp))) {
-        conn_refuse(c, "OOM the buffers of this server are full: see buffers_size_max");
+        conn_refuse(c, BUFFERS_FULL);
     }
     subscriber_poll(c);
     buffer_compact(&c->in, &c->in_at);

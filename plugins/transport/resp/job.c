@@ -463,6 +463,13 @@ static void tracked(struct conn *c, const struct output *o, const char *error)
     }
 }
 
+/* Whether the commands of this output have had no effect, so that they may still be refused. */
+static int has_only_read(const struct conn *c, const struct output *o)
+{
+    return (c->job.kind == JOB_PIPELINE || c->job.kind == JOB_EXEC) && !c->job.call->may_write &&
+           c->job.call->database != CHANNELS_DB && o->notes.rest.len == 0;
+}
+
 static void on_done(struct call *call, struct kvs_slice bytes, const char *error)
 {
     struct conn *c = call->conn;
@@ -473,6 +480,9 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
         o = (struct output){0};
         error = "ERR outcome unknown: the leader has sent a malformed response";
         call->is_in_doubt = 1;
+    } else if (reply_is_too_much(c, o.replies.len) && has_only_read(c, &o)) {
+        c->job.len = o.taken;
+        error = BUFFERS_FULL;
     }
     if (c->job.kind == JOB_FLUSHALL) {
         goes_on = flushed(c, &o, error);

@@ -49,7 +49,8 @@ static const struct kvs_opt options[] = {
      "Maximum number of open connections; further ones are refused."},
     {"buffers_size_max", KVS_OPT_BYTES, 0, "1GiB", 1 << 20, INT64_MAX, AT(buffers_size_max), NULL,
      "Memory for the commands and replies of all connections. Above it, large commands are "
-     "refused, and clients that do not read their replies have to wait. Unread messages get half "
+     "refused, and clients that do not read their replies have to wait. Above twice as much, "
+     "reads of more than 1MiB are refused, too. Unread messages get half "
      "of it; then the subscribers that hold the most are disconnected."},
     {"retry_timeout", KVS_OPT_DURATION, 0, "10s", 0, 600000, AT(retry_timeout_ms), NULL,
      "How long commands wait while their database has no leader, before they get an error."},

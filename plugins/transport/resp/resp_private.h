@@ -50,6 +50,8 @@
 #define NEEDS_NAMES    (1u << 28) /* and: one of them is CONFIG */
 #define MAY_PUBLISH    (1u << 29) /* and: one of them is PUBLISH, or may run a script */
 
+#define BUFFERS_FULL "OOM the buffers of this server are full: see buffers_size_max"
+
 extern const struct kvs_mem_tag resp_memory;
 
 enum cluster_commands { CLUSTER_NONE, CLUSTER_SLOTS, CLUSTER_ALL };
@@ -393,6 +395,8 @@ void conn_hold(struct conn *c);
 void conn_release(struct conn *c);
 /* Whether so much output waits that no more should be produced. */
 int conn_is_congested(const struct conn *c);
+/* Whether all connections together hold so much that this reply should be refused. */
+int reply_is_too_much(const struct conn *c, size_t len);
 /* Whether the client is still there, as far as its socket can tell right now. Otherwise closes the
  * connection. */
 int conn_is_present(struct conn *c);

@@ -148,6 +148,19 @@ for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces,
 server.stop()
 
 
+def single_replies_count_as_buffers():
+    small = Server("plugins.transport.resp.buffers_size_max=1MiB")
+    c, deaf, size = small.client(), small.client(), 2 << 20
+    c.gives(size, "SETRANGE", "large", size - 1, "x")
+    deaf.send("MGET", *["large"] * 10)
+    until(lambda: c("GET", "large")[:3] == "OOM", "large reads are refused")
+    replies = c.pipeline([["MULTI"], ["GET", "large"], ["EXEC"], ["STRLEN", "large"]])
+    check([replies[2][:3], replies[3]] == ["OOM", size], f"a transaction, and a small read after it: {str(replies)[:200]}")
+    check(len(c("GETDEL", "large")) == size, "the reply of a write is dropped")
+    check([len(value) for value in deaf.read()] == [size] * 10, "the client gets its reply when it reads")
+    small.stop()
+
+
 SHORT_COROUTINES = """local all, a, b = {}, ('a'):rep(2e6), ('a'):rep(2e6) .. 'b'
     local function work(i) for _ = 1, 12 do local _ = a < b end if i < 1e4 then all[2 * i](2 * i) all[2 * i + 1](2 * i + 1) end end
     for i = 1, 2e4 do all[i] = coroutine.wrap(work) end all[1](1)"""
@@ -189,5 +202,6 @@ def lookups_count_towards_the_time():
     hasty.stop()
 
 
+single_replies_count_as_buffers()
 no_command_holds_the_loop()
 lookups_count_towards_the_time()
