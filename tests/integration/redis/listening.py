@@ -147,16 +147,6 @@ def caching_may_be_chosen_in_a_transaction(connect):
         r.close()
 
 
-def a_broadcast_follows_select(connect):
-    other, wide = connect(), tracker(connect, "BCAST", "NOLOOP")
-    wide.gives("OK", "SELECT", 3)
-    other.pipeline([["SELECT", 3], ["SET", "selected", 1]])
-    is_invalidated(wide, b"selected")
-    wide.gives("OK", "FLUSHDB")
-    check(wide.read() == [b"invalidate", None], "NOLOOP hides its own FLUSHDB")
-    wide.close()
-
-
 def a_cache_is_emptied_when_its_reader_is_gone(connect):
     r, listener = connect(), connect()
     r.gives("OK", "CLIENT", "TRACKING", "ON", "REDIRECT", listener("CLIENT", "ID"))
@@ -201,6 +191,6 @@ def no_cache_stays_stale(connect):
 
 def check_all(connect):
     for test in (commands_have_their_events, events_follow_their_commit, what_was_read_is_invalidated_once, options_choose_the_keys,
-                 caching_may_be_chosen_in_a_transaction, a_broadcast_follows_select, a_cache_is_emptied_when_its_reader_is_gone,
+                 caching_may_be_chosen_in_a_transaction, a_cache_is_emptied_when_its_reader_is_gone,
                  invalidations_may_be_redirected, no_cache_stays_stale):
         test(connect)

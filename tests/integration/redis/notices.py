@@ -28,6 +28,16 @@ def the_setting_holds_for_all_databases(server):
     check(listener.read()[2] == b"__keyevent@1__:evicted", "an eviction has no event")
 
 
+def a_broadcast_follows_select(server):
+    other, wide = server.client(), listening.tracker(server.client, "BCAST", "NOLOOP")
+    wide.gives("OK", "SELECT", 3)
+    other.pipeline([["SELECT", 3], ["SET", "selected", 1]])
+    listening.is_invalidated(wide, b"selected")
+    wide.gives("OK", "FLUSHDB")
+    check(wide.read() == [b"invalidate", None], "NOLOOP hides its own FLUSHDB")
+    wide.close()
+
+
 def a_monitor_sees_commands(server):
     monitor, clients = server.client(), [server.client() for _ in range(4)]
     monitor.gives("OK", "MONITOR")
@@ -59,6 +69,7 @@ def main():
     listening.check_all(server.client)
     changes_need_no_client_of_redis(server)
     the_setting_holds_for_all_databases(server)
+    a_broadcast_follows_select(server)
     a_monitor_sees_commands(server)
     clients_may_be_killed(server)
     redirected = server.client()

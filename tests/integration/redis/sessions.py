@@ -150,7 +150,8 @@ def a_tenant_stays_in_its_database(tenant, admin, tokens):
         check(first[-1] not in seen, f"SLOWLOG shows the arguments of {first[0]}")
     tenant.gives("OK", "MONITOR")
     admin.pipeline([["FUNCTION", "DELETE", "secret"], ["GET", "a"]])
-    check(tenant.read().endswith('"GET" "a"'), "a monitor sees the functions of database 0")
+    while not (line := tenant.read()).endswith('"GET" "a"'):
+        check("FUNCTION" not in line, "a monitor sees the functions of database 0")
     tenant.close()
 
 
