@@ -28,6 +28,14 @@ def the_setting_holds_for_all_databases(server):
     check(listener.read()[2] == b"__keyevent@1__:evicted", "an eviction has no event")
 
 
+def a_copy_does_not_claim_to_notify(server):
+    r = server.client()
+    wire.expect(server.ask("POST", "/v1/restore?table=redis-4", server.ask("POST", "/v1/tables/redis-0/backup", "").body), 201)
+    for database, letters in ((0, b"geE"), (4, b"")):
+        r.gives("OK", "SELECT", database)
+        r.gives([b"notify-keyspace-events", letters], "CONFIG", "GET", "notify-keyspace-events")
+
+
 def a_broadcast_follows_select(server):
     other, wide = server.client(), listening.tracker(server.client, "BCAST", "NOLOOP")
     wide.gives("OK", "SELECT", 3)
@@ -69,6 +77,7 @@ def main():
     listening.check_all(server.client)
     changes_need_no_client_of_redis(server)
     the_setting_holds_for_all_databases(server)
+    a_copy_does_not_claim_to_notify(server)
     a_broadcast_follows_select(server)
     a_monitor_sees_commands(server)
     clients_may_be_killed(server)

@@ -66,7 +66,7 @@ void changes_release(struct request *r);
 #define NOTIFY_TEXT_SIZE 16u
 
 void notifications_load(struct database *db, struct kvs_txn *txn);
-struct kvs_slice notifications_text(const struct database *db, char text[NOTIFY_TEXT_SIZE]);
+struct kvs_slice notifications_text(const struct request *r, char text[NOTIFY_TEXT_SIZE]);
 /* For CONFIG SET; the value is at this index. Returns 0 if the command must end: it has been
  * refused, or is executed again. */
 int notifications_set(struct call *c, uint32_t i);

@@ -24,9 +24,24 @@ void notifications_load(struct database *db, struct kvs_txn *txn)
     db->notify_setting = SETTING_READ;
 }
 
-struct kvs_slice notifications_text(const struct database *db, char text[NOTIFY_TEXT_SIZE])
+/* A table that was restored under another name has the setting of another database. Its relay asks
+ * that one, and so never publishes anything. */
+static int is_foreign(const struct request *r)
 {
-    uint32_t flags = db->notifies;
+    struct kvs_txn_item item;
+    struct kvs_reader value;
+
+    if (r->names.len == 0 || !r->txn->peek(r->txn, kvs_slice_str(NOTIFY_KEY), &item)) {
+        return 0;
+    }
+    value = kvs_read_begin(item.value);
+    (void)kvs_read_u32(&value);
+    return !kvs_slice_eq(value.rest, r->names);
+}
+
+struct kvs_slice notifications_text(const struct request *r, char text[NOTIFY_TEXT_SIZE])
+{
+    uint32_t flags = is_foreign(r) ? 0 : r->db->notifies;
     size_t len = 0;
 
     if ((flags & NOTIFY_ALL) == NOTIFY_ALL) {

@@ -114,7 +114,7 @@ static struct kvs_slice setting_value(const struct call *c, size_t row, char tex
         }
     }
     if (strcmp(SETTINGS[row][0], NOTIFY_SETTING) == 0) {
-        return notifications_text(c->request->db, text);
+        return notifications_text(c->request, text);
     }
     return kvs_slice_str(SETTINGS[row][1] == NULL ? eviction_policy(c) : SETTINGS[row][1]);
 }
