@@ -442,17 +442,32 @@ static int flushed(struct conn *c, const struct output *o, const char *error)
     return 0;
 }
 
+/* Clients turn tracking on before they select their database, so the token need not reach this
+ * one. But BCAST would miss the changes of a table that somebody else creates later. */
 static void tracked(struct conn *c, const struct output *o, const char *error)
 {
-    if (error == NULL) {
+    const struct call *call = c->job.call;
+    int is_wide = (c->tracking.options & TRACKING_BCAST) != 0;
+
+    if (error == NULL || (call->status == 403 && !(is_wide && call->has_created))) {
         (void)notes_take(c, o->notes);
         reply_ok(&c->out);
         return;
     }
-    reply_error(&c->out, "%s",
-                call_is_too_new(c->job.call) ? "ERR client tracking needs kvs 0.4 on all servers"
-                                             : error);
-    tracking_end(c);
+    error = call_is_too_new(call) ? "ERR client tracking needs kvs 0.4 on all servers" : error;
+    if (c->last == &COMMANDS[CMD_select]) {
+        conn_refuse(c, error); /* its client would go on trusting its cache */
+    } else {
+        reply_error(&c->out, "%s", error);
+        tracking_end(c);
+    }
+}
+
+/* Whether the commands of this output have had no effect, so that they may still be refused. */
+static int has_only_read(const struct conn *c, const struct output *o)
+{
+    return (c->job.kind == JOB_PIPELINE || c->job.kind == JOB_EXEC) && !c->job.call->may_write &&
+           c->job.call->database != CHANNELS_DB && o->notes.rest.len == 0;
 }
 
 static void on_done(struct call *call, struct kvs_slice bytes, const char *error)
@@ -465,6 +480,9 @@ static void on_done(struct call *call, struct kvs_slice bytes, const char *error
         o = (struct output){0};
         error = "ERR outcome unknown: the leader has sent a malformed response";
         call->is_in_doubt = 1;
+    } else if (reply_is_too_much(c, o.replies.len) && has_only_read(c, &o)) {
+        c->job.len = o.taken;
+        error = BUFFERS_FULL;
     }
     if (c->job.kind == JOB_FLUSHALL) {
         goes_on = flushed(c, &o, error);

@@ -50,6 +50,8 @@
 #define NEEDS_NAMES    (1u << 28) /* and: one of them is CONFIG */
 #define MAY_PUBLISH    (1u << 29) /* and: one of them is PUBLISH, or may run a script */
 
+#define BUFFERS_FULL "OOM the buffers of this server are full: see buffers_size_max"
+
 extern const struct kvs_mem_tag resp_memory;
 
 enum cluster_commands { CLUSTER_NONE, CLUSTER_SLOTS, CLUSTER_ALL };
@@ -393,6 +395,8 @@ void conn_hold(struct conn *c);
 void conn_release(struct conn *c);
 /* Whether so much output waits that no more should be produced. */
 int conn_is_congested(const struct conn *c);
+/* Whether all connections together hold so much that this reply should be refused. */
+int reply_is_too_much(const struct conn *c, size_t len);
 /* Whether the client is still there, as far as its socket can tell right now. Otherwise closes the
  * connection. */
 int conn_is_present(struct conn *c);
@@ -460,7 +464,7 @@ void job_end(struct conn *c); /* the connection closes, or has nothing to do */
 void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags);
 void job_exec(struct conn *c);
 void job_flushall(struct conn *c);
-void job_track(struct conn *c); /* tells the leader of CLIENT TRACKING, and replies to that */
+void job_track(struct conn *c); /* tells the leader that the connection tracks, and replies OK */
 /* The steps of a blocked command, whose context comes from the leader. */
 void job_wait(struct conn *c, enum job_kind kind, struct kvs_slice context, uint64_t ms);
 void job_retry(struct conn *c, struct kvs_slice context, struct kvs_slice command, int is_delayed);
@@ -575,6 +579,8 @@ void subscriber_poll(struct conn *c);
 void tracking_init(struct conn *c);
 void tracking_weigh(const struct tracking *t, struct weight *w);
 void tracking_end(struct conn *c);
+/* The same when the connection closes. If it has redirected, that cache is told to empty itself. */
+void tracking_abort(struct conn *c);
 /* Adds to a frame for a database, if tracking is on. */
 void tracking_add(struct conn *c, struct call *call);
 /* Takes a NOTE_LINE or NOTE_PUSH of such a frame. */
