@@ -217,7 +217,9 @@ struct metadata {
     uint32_t leading, draining;
     /* Proposals of this server in progress: */
     uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording, shortening;
-    uint32_t confirming, sidelining;
+    uint32_t confirming, sidelining, abdicating;
+    /* The transfer of the leadership at shutdown. Its callback is set once it was tried. */
+    struct kvs_proposal abdication;
     uint32_t pending;        /* proposals and barriers in progress */
     struct kvs_call telling; /* the call in which a follower reports its address to the leader */
     char *telling_body;      /* NULL: no such call in progress */
@@ -502,7 +504,9 @@ void job_accepted(struct metadata *self, struct kvs_request *req, uint32_t kind,
 #define QUORUM_VOTERS_WANTED 3u /* servers that join later stay standbys */
 void join_tick(struct metadata *self, uint64_t now);
 void join_end(struct metadata *self);
-/* quorum.c */
+/* quorum.c: quorum_abdicate transfers the leadership because this server stops, and returns whether
+ * that is in progress. */
+int quorum_abdicate(struct metadata *self);
 kvs_handler_fn quorum_get, quorum_join, quorum_endpoints, quorum_add, quorum_remove,
     quorum_transfer, quorum_snapshot;
 

@@ -225,6 +225,10 @@ static int shutdown_step(struct metadata *self, struct kvs_request *req, const s
     struct node_watch *w = &self->nodes[slot];
     const char *op = NULL;
 
+    /* A process that stops accepts no requests, so it would miss the heartbeats of the others. */
+    if (!for_disk && strcmp(n->id, self->host->node_id) == 0 && quorum_abdicate(self)) {
+        return 0;
+    }
     if ((n->drain & DRAIN_SHUTDOWN) == 0) {
         op = "node.shutdown";
     } else if (state_leads_movable(&self->view->state, slot) > 0) {

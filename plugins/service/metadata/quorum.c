@@ -8,6 +8,7 @@
 
 #define CHANGE_TIMEOUT_MS 60000u /* a new member must catch up first */
 #define JOIN_TIMEOUT_MS   10000u /* a server that joins tries again */
+#define ABDICATION_MS     2000u
 #define CANDIDATE_NS      UINT64_C(2000000000)
 
 enum { ARG_ID = 0 };
@@ -398,6 +399,28 @@ static void transfer_on_leader(struct metadata *self, struct kvs_request *req)
         metadata_problem(self, req, 400, "invalid_body", 0, "'id' must be the id of a member");
     }
     json_decref(body);
+}
+
+static void abdicated(struct kvs_proposal *p, int rc)
+{
+    struct metadata *self = KVS_CONTAINER_OF(p, struct metadata, abdication);
+
+    (void)rc; /* without a successor, the shutdown continues under this leader */
+    self->pending--;
+    self->abdicating = 0;
+}
+
+/* It is tried only once, because the successor may be stopping, too. */
+int quorum_abdicate(struct metadata *self)
+{
+    struct kvs_proposal *p = &self->abdication;
+
+    if (p->cb == NULL && !self->draining && metadata_voters(self) > 1) {
+        *p = (struct kvs_proposal){.timeout_ms = ABDICATION_MS, .cb = abdicated};
+        self->abdicating = self->consensus->transfer(self->consensus_self, "", p) == 0;
+        self->pending += self->abdicating;
+    }
+    return self->abdicating != 0;
 }
 
 static void snapshot_on_view(struct metadata *self, struct kvs_request *req)

@@ -227,11 +227,10 @@ struct storage {
     _Atomic uint32_t out_of_touch; /* the last request for a map reached no metadata server */
     /* This server hands over its leaderships: its disk is full, has failed or hangs. */
     _Atomic uint32_t resigning;
-    _Atomic uint32_t leading; /* number of replicated partitions that this server leads */
-    uint32_t has_crashed;     /* R8: what was not synced may be lost; set by recovery */
-    uint32_t tried_count;     /* length of `tried`; set by recovery */
-    char disk[20];            /* id of the data directory, set by recovery */
-    char cluster_id[64];      /* set before the first map is published */
+    uint32_t has_crashed; /* R8: what was not synced may be lost; set by recovery */
+    uint32_t tried_count; /* length of `tried`; set by recovery */
+    char disk[20];        /* id of the data directory, set by recovery */
+    char cluster_id[64];  /* set before the first map is published */
     /* Last node epoch whose confirmed writes are all on this disk (R8); 0: unknown. */
     uint64_t clean_epoch;
     /* Incarnations of this server that have tried to register since `clean_epoch`. */

@@ -413,13 +413,28 @@ static void on_leave_tick(void *arg)
     drain_begin(s);
 }
 
+/* Whether this server has a replica of a partition that another one has, too. */
+static int shares_partition(const struct map *m)
+{
+    for (uint32_t i = 0; i < m->table_count; i++) {
+        for (uint32_t k = 0; k < m->tables[i]->partition_count; k++) {
+            const struct placement *pl = &m->tables[i]->placements[k];
+
+            if (pl->replica_count > 1 && placement_has(pl, m->me)) {
+                return 1;
+            }
+        }
+    }
+    return 0;
+}
+
 static void leave(struct kvs_task *task)
 {
     struct storage *s = KVS_CONTAINER_OF(task, struct storage, leave_task);
 
-    /* Only a server of a cluster has leaderships to hand over. Others stop immediately. */
-    if (s->registered && (s->conf->metadata.count > 0 ||
-                          atomic_load_explicit(&s->leading, memory_order_relaxed) > 0)) {
+    /* A server of a cluster has leaderships to hand over, or leaders that wait for it. Others stop
+     * immediately. */
+    if (s->registered && (s->conf->metadata.count > 0 || shares_partition(s->newest))) {
         s->leaving = 1;
         s->heard_ns = kvs_mono_ns(s->host);
         s->leave_until_ns = s->heard_ns + LEAVE_MS * UINT64_C(1000000);

@@ -223,6 +223,25 @@ static void test_fencing__older_servers__leases_stay_long(void **state)
     world_free(w);
 }
 
+/* R13: the leader of the quorum would not get the heartbeats that its own shutdown waits for. */
+static void test_fencing__leader_itself_stops__hands_the_quorum_over_first(void **state)
+{
+    struct world *w = world_new(3);
+    json_int_t own = register_node(w, "m1", 1), other = register_node(w, "m2", 2);
+
+    (void)state;
+    assert_int_equal(heartbeat(w, "m2", other, ",\"want_shutdown\":true"), 200);
+    assert_string_equal(w->c.changed, "");
+    w->c.change_rc = KVS_ENOTFOUND;
+    assert_int_equal(heartbeat(w, "m1", own, ",\"want_shutdown\":true"), 200);
+    assert_string_equal(w->c.changed, "transfer  ");
+    assert_string_equal(text(w, "state"), "active");
+    run(w, 50); /* there is no successor */
+    assert_int_equal(heartbeat(w, "m1", own, ",\"want_shutdown\":true"), 200);
+    assert_string_equal(text(w, "state"), "draining");
+    world_free(w);
+}
+
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -239,6 +258,7 @@ int main(void)
         CASE(test_fencing__new_leader_missed_a_long_lease__waits_for_it),
         CASE(test_fencing__heartbeats_set_by_hand__default_lease_follows),
         cmocka_unit_test(test_fencing__older_servers__leases_stay_long),
+        cmocka_unit_test(test_fencing__leader_itself_stops__hands_the_quorum_over_first),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

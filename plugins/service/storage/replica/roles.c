@@ -61,11 +61,6 @@ uint64_t part_lag_ns(const struct part *part)
     return now > fresh ? now - fresh : 0;
 }
 
-static void led_count(struct part *part, int sign)
-{
-    (void)atomic_fetch_add_explicit(&part->svc->leading, (uint32_t)sign, memory_order_relaxed);
-}
-
 static void role_enter(struct part *part, enum part_role role)
 {
     const struct kvs_host *host = part->svc->host;
@@ -80,7 +75,6 @@ static void role_enter(struct part *part, enum part_role role)
     if (!leads && part->lead != NULL) {
         kvs_free(host, &storage_service, part->lead, sizeof *part->lead);
         part->lead = NULL;
-        led_count(part, -1);
         part_progress(part); /* lets fetch.c answer the followers that wait */
     }
     if (role != ROLE_FOLLOWER) {
@@ -108,7 +102,6 @@ static void lead_try(struct loop *l, struct part *part)
     part->leader_epoch = part->epoch_wanted;
     if (part->lead == NULL) {
         part->lead = kvs_xcalloc(host, &storage_service, sizeof *part->lead);
-        led_count(part, 1);
     }
     role_enter(part, ROLE_LEADER);
     lead_begin(l, part, t);
