@@ -377,12 +377,14 @@ static void fetcher_free(struct fetcher *f)
 }
 
 /* Logs why the leader refuses requests, but only once until the next success: such a problem
- * persists until someone solves it. */
+ * persists until someone solves it. A leader that stops is no problem. */
 static void tell_refused(struct fetcher *f)
 {
     const struct kvs_call *call = &f->call;
+    struct kvs_problem_seen problem;
 
-    if (call->status != f->refused) {
+    kvs_problem_read(call->reply, &problem);
+    if (call->status != f->refused && strcmp(problem.code, "stopping") != 0) {
         f->refused = call->status;
         KVS_LOG(f->svc->host, KVS_LOG_ERROR, "fetch_refused",
                 "leader=%s endpoint=%s status=%u answer='%.*s' effect='out of sync' retrying=true",
