@@ -220,6 +220,7 @@ struct metadata {
     uint32_t confirming, sidelining, abdicating;
     /* The transfer of the leadership at shutdown. Its callback is set once it was tried. */
     struct kvs_proposal abdication;
+    uint32_t snapshots;      /* snapshots of the state that requests wait for */
     uint32_t pending;        /* proposals and barriers in progress */
     struct kvs_call telling; /* the call in which a follower reports its address to the leader */
     char *telling_body;      /* NULL: no such call in progress */

@@ -113,7 +113,8 @@ static void tell_leader(struct metadata *self, json_t *take_endpoints)
     }
 }
 
-/* Makes sure that the map lists this server with its current addresses. */
+/* Makes sure that the map lists this server with its current addresses. A follower also repeats
+ * them while it is to take a snapshot: that needs a new entry, and an idle cluster has none. */
 static void name_self(struct metadata *self, uint64_t now)
 {
     const struct meta_member *m;
@@ -127,7 +128,8 @@ static void name_self(struct metadata *self, uint64_t now)
     self->told_ns = now;
     list = own_endpoints(self);
     m = state_member(&self->view->state, self->host->node_id);
-    same = m != NULL && json_array_size(list) == m->endpoint_count && m->level == META_LEVEL;
+    same = m != NULL && json_array_size(list) == m->endpoint_count && m->level == META_LEVEL &&
+           (self->leading || self->snapshots == 0);
     for (size_t i = 0; same && i < json_array_size(list); i++) {
         const char *url = json_string_value(json_array_get(list, i));
 

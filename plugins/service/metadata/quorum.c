@@ -196,6 +196,7 @@ static void change_done(struct kvs_proposal *p, int rc)
     struct metadata *self = op->self;
 
     self->pending--;
+    self->snapshots -= op->change == CHANGE_SNAPSHOT;
     if (rc == KVS_EFAILED) { /* see kvs/consensus.h */
         kvs_effect_possible(op->req);
     }
@@ -252,6 +253,7 @@ static void change_begin(struct quorum_op *op)
         refused(op, rc);
     } else {
         self->pending++;
+        self->snapshots += op->change == CHANGE_SNAPSHOT;
     }
 }
 

@@ -83,6 +83,14 @@ timeout_is() { # NUMBER DURATION: as known to that server
     grep -q "\"$2\"" "$work/settings"
 }
 
+is_upgraded() { # NUMBER
+    [ "$(curl -s --max-time 5 "${url[$1]}/v1/cluster" | jq -c .feature_level_held_by)" = '[]' ]
+}
+
+takes_snapshot() { # NUMBER
+    curl -sf -o /dev/null --max-time 20 -X POST "${url[$1]}/v1/quorum/snapshot"
+}
+
 for i in 1 2 3; do start $i; done
 for i in 1 2 3; do await "metadata-$i is not ready" is_ready $i; done
 await 'the leader does not hear from all' leader_hears_all
@@ -92,6 +100,8 @@ curl -s "${url[$((leader % 3 + 1))]}/v1/quorum" >"$work/quorum"
 
 await 'the leader takes no change' set_timeout 7s
 for i in 1 2 3; do await "metadata-$i does not see the change" timeout_is "$i" 7s; done
+await 'the feature level does not rise' is_upgraded "$leader"
+for i in 1 2 3; do takes_snapshot "$i" || fail "metadata-$i takes no snapshot in an idle cluster"; done
 
 killed=$leader
 kill -KILL "${pid[$killed]}"
