@@ -7,6 +7,7 @@
  *   pull.c      reads the items of tables at one moment, from all leaders in parallel
  *   manifest.c  checksums, files, the manifest
  *   single.c    reads the single file that the API returns as the backup of a table
+ *   level.c     finds data that the cluster is too old for
  *   write.c     writes the items of a backup to a table
  *   backup.c, restore.c  the commands
  *
@@ -100,6 +101,14 @@ json_t *manifest_table(const json_t *definition, const struct sum *sum, const js
 /* Checks a file of POST /v1/tables/{table}/backup. Returns a list with its table, like
  * manifest_read, and sets *ret_file to its items. Returns NULL after printing the reason. */
 const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_file);
+
+/* ---- level.c --------------------------------------------------------------------------------- */
+
+#define REDIS_ENCODINGS_LEVEL 4u
+
+/* Whether these items have a type or an encoding of Redis that needs REDIS_ENCODINGS_LEVEL. */
+int lines_need_level(struct kvs_slice lines);
+int file_needs_level(const struct file *file);
 
 /* ---- write.c --------------------------------------------------------------------------------- */
 

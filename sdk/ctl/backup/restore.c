@@ -14,8 +14,9 @@
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
 #define READ_BACK_MS      60000u
-#define OUTAGE_MS         60000u /* an archive that has responded once may fail for this long */
-#define FIRST_EPOCH_LEVEL 3u     /* the feature level from which tables accept `first_epoch` */
+#define OUTAGE_MS         60000u    /* an archive that has responded once may fail for this long */
+#define RISE_US           10000000u /* for the feature level of a cluster that has just started */
+#define FIRST_EPOCH_LEVEL 3u        /* the feature level from which tables accept `first_epoch` */
 
 static const char *const SPEC[] = {
     "partitions",  "replication_factor", "min_in_sync_replicas", "acks",       "ttl", "index",
@@ -41,6 +42,7 @@ struct restore {
     struct target *targets;
     size_t count;
     uint64_t active; /* storage servers */
+    uint64_t level;  /* the feature level of the cluster */
 };
 
 /* The command that restores these tables, with the options of this one. */
@@ -255,6 +257,7 @@ static enum outcome check_targets(struct restore *r)
     enum outcome how = cluster == NULL ? r->ctl->outcome : DONE;
 
     r->active = u_of(json_object_get(cluster, "nodes"), "active");
+    r->level = u_of(cluster, "feature_level");
     for (struct target *t = r->targets; t < r->targets + r->count && how == DONE; t++) {
         t->there = find_in(tables, "name", t->name);
         if (t->there != NULL) {
@@ -266,6 +269,38 @@ static enum outcome check_targets(struct restore *r)
         how = how != DONE ? how : check_partitions(r, t);
     }
     return how;
+}
+
+/* Waits for the level only at a server that could have it. */
+static enum outcome check_level(struct restore *r, const struct target *t)
+{
+    struct ctl *ctl = r->ctl;
+    uint64_t until = mono_us() + RISE_US;
+    const json_t *cluster = ctl_get(ctl, "/v1/cluster");
+
+    while (u_of(cluster, "feature_level") < REDIS_ENCODINGS_LEVEL &&
+           has(cluster, "feature_level_held_by") && mono_us() < until && !interrupted) {
+        (void)nanosleep(&(struct timespec){.tv_nsec = 200000000}, NULL);
+        cluster = ctl_get(ctl, "/v1/cluster");
+    }
+    if (cluster == NULL || u_of(cluster, "feature_level") >= REDIS_ENCODINGS_LEVEL) {
+        return cluster == NULL ? ctl->outcome : DONE;
+    }
+    (void)fail(ctl, REFUSED, "%s has data of Redis that only kvs 0.4.0 or later can read", t->from);
+    explain(ctl, textf(ctl, "Nothing was written. Upgrade all servers, or restore %s.",
+                       t->range != NULL ? "a moment before the upgrade with --at"
+                                        : "a backup from before the upgrade"));
+    return REFUSED;
+}
+
+static enum outcome check_encodings(struct restore *r)
+{
+    for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
+        if (r->level < REDIS_ENCODINGS_LEVEL && file_needs_level(&t->file)) {
+            return check_level(r, t);
+        }
+    }
+    return interrupted ? INTERRUPTED : DONE;
 }
 
 /* ---- the table ------------------------------------------------------------------------------- */
@@ -521,6 +556,7 @@ static enum outcome restore_all(struct restore *r)
     enum outcome how = check_targets(r);
 
     how = how == DONE ? check_files(r) : how;
+    how = how == DONE ? check_encodings(r) : how;
     if (how == DONE && option_set(r->ctl, "dry-run")) {
         tell(r->ctl, "%s can be restored. Nothing was written.",
              plural(r->ctl, r->count, "table", "tables"));

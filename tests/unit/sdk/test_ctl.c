@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Parts of kvsctl: texts, keys, latencies of a load, synonyms, help. */
+#include "backup/backup.h"
 #include "bench/bench.h" /* before cmocka, which has a macro fail() */
 
 #include <math.h>
@@ -241,6 +242,38 @@ static void test_archive__addresses(void **state)
     assert_string_equal(url, "https://s3.r.amazonaws.com/b");
 }
 
+/* A restore recognizes blocks, strings in pieces and consumer groups, which 0.3.0 would misread. */
+static void test_restore__encodings_of_level_4(void **state)
+{
+    static const struct {
+        const char *key, *value, *type; /* the first two in base64 */
+        int is_new;
+    } ROWS[] = {
+        {"aw==", "AQI=", "text/plain", 0},
+        {"aw==", "AQABAmcBZw==", "application/x.redis-hash", 0},
+        {"aw==", "AQF/", "application/x.redis-list", 0},
+        {"aw==", "AQJ/", "application/x.redis-list", 1},
+        {"/wEBYWJj", "AgICAQE=", "application/x.redis-list", 0},
+        {"/wEBYWJj", "AmtrAQI=", "application/x.redis-list", 1},
+        {"aw==", "AQAB", "application/x.redis-pieces", 1},
+        {"aw==", "AQABAQEAAAEJAoECgQQBZwFn", "application/x.redis-stream", 0},
+        {"aw==", "AQAAAAAAAAAFZ2cA", "application/x.redis-stream", 1},
+        {"/20xMjM0NTY3OG8CgQ==", "Zw==", "application/x.kvs-part", 0},
+        {"/20xMjM0NTY3OG9nZw==", "Zw==", "application/x.kvs-part", 1},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(ROWS); i++) {
+        const char *lines = textf(&ctl,
+                                  "{\"key\":\"a\",\"value\":\"b\"}\n"
+                                  "{\"key_base64\":\"%s\",\"value_base64\":\"%s\","
+                                  "\"content_type\":\"%s\"}\n",
+                                  ROWS[i].key, ROWS[i].value, ROWS[i].type);
+
+        assert_int_equal(lines_need_level(kvs_slice_str(lines)), ROWS[i].is_new);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -253,6 +286,7 @@ int main(void)
         cmocka_unit_test(test_help__complete_and_narrow),
         cmocka_unit_test(test_commands__synonyms),
         cmocka_unit_test(test_archive__addresses),
+        cmocka_unit_test(test_restore__encodings_of_level_4),
     };
 
     return cmocka_run_group_tests(tests, begin, end);
