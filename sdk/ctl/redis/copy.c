@@ -2,6 +2,7 @@
  *
  * kvsctl redis copy, and the declarations of all commands for Redis; see move.h. */
 #include <errno.h>
+#include <limits.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -131,6 +132,24 @@ static void file_survey(struct move *m, FILE *file, const char *path)
 
 /* ---- to a file ------------------------------------------------------------------------------- */
 
+/* The file that a symbolic link leads to. That must be replaced, and not the link. */
+static const char *link_resolve(struct ctl *ctl, const char *path)
+{
+    char real[PATH_MAX];
+    struct stat st;
+
+    return lstat(path, &st) == 0 && S_ISLNK(st.st_mode) && realpath(path, real) != NULL
+               ? textf(ctl, "%s", real)
+               : path;
+}
+
+static int is_host_and_port(const char *word)
+{
+    const char *colon = strchr(word, ':');
+
+    return colon != NULL && strchr(word, '/') == NULL && number_of(kvs_slice_str(colon + 1)) > 0;
+}
+
 static void file_write(struct move *m, const char *path)
 {
     char *temporary = textf(m->ctl, "%s.XXXXXX", path);
@@ -175,6 +194,29 @@ static void file_write(struct move *m, const char *path)
 
 /* ---- to a side ------------------------------------------------------------------------------- */
 
+static const char *replication_id(struct side *s, uint32_t db)
+{
+    return kvs_arena_strdup(
+        &s->trouble->ctl->arena,
+        info_value(side_ask(s, db, "INFO replication", NULL).text, "master_replid"));
+}
+
+/* Whether a database would be copied onto itself, which would cut its collections short. */
+static int has_same_database(struct move *m)
+{
+    const struct side *kvs = m->target->is_kvs ? m->target : m->source;
+
+    for (const struct route *r = m->routes; r < m->routes + m->route_count; r++) {
+        const char *id =
+            r->from == r->to && side_may_have(kvs, r->to) ? replication_id(m->source, r->from) : "";
+
+        if (*id != '\0' && strcmp(id, replication_id(m->target, r->to)) == 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 static void check_sides(struct move *m)
 {
     const struct side *server = m->source != NULL && !m->source->is_kvs ? m->source : m->target;
@@ -184,6 +226,11 @@ static void check_sides(struct move *m)
             &m->trouble, REFUSED,
             "%s is kvs too, and may be this very cluster, so --replace could delete the source",
             server->label);
+    }
+    if (server->is_other_kvs && has_same_database(m)) {
+        trouble_set(&m->trouble, REFUSED,
+                    "%s belongs to this kvs cluster, so the source is also the target",
+                    server->label);
     }
     if (server->is_cluster_node && server == m->target) {
         trouble_set(&m->trouble, REFUSED,
@@ -310,10 +357,15 @@ static enum outcome copy_run(struct ctl *ctl)
     if (to != NULL && strcmp(to, "-") == 0) {
         return fail(ctl, MISUSED, "--to needs the name of a file: it cannot write to a pipe");
     }
+    if (to != NULL && is_host_and_port(to)) {
+        return fail(ctl, MISUSED,
+                    "for a server, write --to redis://HOST:PORT; for a file of that name, put ./ "
+                    "before it");
+    }
     m = to != NULL ? move_open(ctl, "", is_address(to) ? to : NULL)
                    : move_open(ctl, is_address(from) ? from : NULL, "");
     if (is_fine(&m->trouble) && m->target == NULL) {
-        file_write(m, other);
+        file_write(m, link_resolve(ctl, other));
     } else if (is_fine(&m->trouble)) {
         side_write(m, m->source == NULL ? other : NULL);
     }

@@ -364,6 +364,10 @@ struct move *move_open(struct ctl *ctl, const char *source, const char *target)
     if (m->source != NULL) {
         move_add_routes(m, m->source);
     }
+    for (size_t i = 0; i < m->route_count; i++) {
+        side_check_access(m->source, m->routes[i].from);
+        side_check_access(m->target, m->routes[i].to);
+    }
     if (m->source != NULL && side_is_orphan(m->source)) {
         move_warn(m, NULL,
                   textf(ctl, "%s is a replica without a link to its primary, so it may lack keys",

@@ -61,6 +61,7 @@ struct rdb {
     int is_valkey, is_in_key;
     int is_base; /* it belongs to an append-only log, and lacks the changes after it */
     int lacks_checksum;
+    struct id top; /* of the last entry of the current stream */
     struct kvs_buf name, first, second, packed, words;
     char
         wrong[240]; /* why the reading has ended early, or "". After that, all reads return zeros */

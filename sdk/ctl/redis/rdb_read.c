@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Reads the records of an RDB file; see rdb.h. */
+#include <math.h>
+
 #include "redis/rdb.h"
 
 #define HEAD_SIZE   9u
@@ -26,6 +28,9 @@ static void read_member(struct rdb *r, uint32_t code)
     if (code == RDB_ZSET) {
         bits = rdb_fixed(r, 8);
         memcpy(&score, &bits, sizeof score);
+        if (isnan(score)) {
+            rdb_damaged(r, "a score");
+        }
         words[1] = words[0];
         words[0] = kvs_slice(text, (size_t)snprintf(text, sizeof text, "%.17g", score));
     } else {
@@ -33,6 +38,14 @@ static void read_member(struct rdb *r, uint32_t code)
         (void)rdb_fixed(r, code == RDB_HASH_DEADLINES_VALKEY ? 8 : 0);
     }
     rdb_part(r, PART_MEMBER, words, 2);
+}
+
+static int is_score(struct kvs_slice word)
+{
+    char text[400], *end;
+
+    (void)snprintf(text, sizeof text, "%.*s", (int)word.len, word.ptr);
+    return !isnan(strtod(text, &end)) && word.len > 0 && (size_t)(end - text) == word.len;
 }
 
 /* `width`: the number of entries for each member. */
@@ -45,6 +58,9 @@ static void read_pack(struct rdb *r, enum kind kind, int is_ziplist, size_t widt
     while (pack_has_more(&p)) {
         for (size_t i = 0; i < width; i++) {
             words[kind == KIND_ZSET ? 1 - i : i] = pack_next(&p, texts[i]);
+        }
+        if (kind == KIND_ZSET && rdb_is_ok(r) && !is_score(words[0])) {
+            rdb_damaged(r, "a score");
         }
         rdb_part(r, PART_MEMBER, words, width == 1 ? 1 : 2);
     }

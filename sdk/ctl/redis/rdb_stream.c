@@ -66,6 +66,10 @@ static void read_entry(struct pack *p, struct id base, struct pack names, uint64
     }
     (void)pack_number(p); /* for walking backwards */
     if ((flags & ENTRY_DELETED) == 0) {
+        if (id_compare(&(struct id){ms, seq}, &r->top) <= 0) {
+            rdb_damaged(r, "a stream");
+        }
+        r->top = (struct id){ms, seq};
         rdb_part(r, PART_MEMBER, words, count);
     }
 }
@@ -113,7 +117,7 @@ static void read_consumer(struct rdb *r, unsigned level)
                 ? NULL
                 : bsearch(&id, r->words.ptr, r->words.len / sizeof *p, sizeof *p, id_compare);
 
-        if (p == NULL) {
+        if (p == NULL || p->time_ms > INT64_MAX || p->count > INT64_MAX) {
             rdb_damaged(r, "a consumer group");
             return;
         }
@@ -184,11 +188,15 @@ void rdb_read_stream(struct rdb *r, unsigned level)
     char texts[3][ID_SIZE];
     uint64_t added;
 
+    r->top = (struct id){0, 0};
     for (uint64_t n = rdb_length(r); n > 0 && rdb_is_ok(r); n--) {
         read_node(r);
     }
     added = rdb_length(r); /* the length, which is the best guess at level 1 */
     last = length_id(r);
+    if (id_compare(&last, &r->top) < 0) {
+        rdb_damaged(r, "a stream");
+    }
     if (level >= 2) {
         rdb_skip_lengths(r, 2); /* the first ID */
         deleted = length_id(r);

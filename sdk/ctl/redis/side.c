@@ -152,6 +152,22 @@ static int call(struct side *s, uint32_t db, const char *verb, const char *route
     return is_known;
 }
 
+void side_check_access(struct side *s, uint32_t db)
+{
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+    struct kvs_result *r;
+
+    if (s == NULL || !s->is_kvs || side_database(s, db) != NULL || !is_fine(s->trouble)) {
+        return;
+    }
+    r = side_request(s, (struct kvs_ask){.path = path_of(s->trouble->ctl, "/v1/tables/%s",
+                                                         side_table(s, db, table))});
+    if (outcome_of(r) == DENIED) {
+        trouble_set(s->trouble, DENIED, "this token does not cover the table %s", table);
+    }
+    kvs_result_free(r);
+}
+
 void side_create(struct side *s, uint32_t db)
 {
     if (s->is_kvs && is_fine(s->trouble) &&

@@ -163,6 +163,11 @@ static void send_batch(struct writer *w)
         trouble_set(&w->move->trouble, UNKNOWN,
                     "kvs does not confirm writes: see kvsctl cluster status");
     }
+    if (tries > 1 && is_fine(&w->move->trouble)) {
+        move_warn(w->move, NULL,
+                  "kvs did not confirm a write, so it was sent again. The first attempt may still "
+                  "arrive late: run kvsctl redis verify before you use the copy");
+    }
     commands = kvs_buf_slice(tries == 1 ? &w->batch.bytes : &w->undo.bytes);
     while (replies.len > 0 && is_fine(&w->move->trouble)) {
         struct reply reply = reply_next(&replies), command = reply_next(&commands);

@@ -24,6 +24,7 @@ def both_ways():
     same(everything(other), expected, "the way back")
     kvs.ctl("copy", "--to", other.url, status=1, says="add --replace")
     kvs.ctl("copy", f"redis://127.0.0.1:{kvs.port}", "--replace", status=1, says="is kvs too")
+    kvs.ctl("copy", "--to", f"redis://127.0.0.1:{kvs.port}", "--merge", status=1, says="the source is also the target")
 
     changes = [("APPEND", "string:1", "x"), ("LSET", "list:long", 4000, "x"), ("SREM", "set:large", 7), ("HSET", "hash:large", 0, "x"),
                ("ZADD", "zset:large", "0.10000000000000002", 5), ("XDEL", "stream:long", "2-1000"), ("PERSIST", "list:small"),
@@ -60,6 +61,16 @@ def access():
     followed(redis, kvs, [url.replace("reader", "reader:p%40ss"), *tls])
     redis.stop()
     kvs.ctl("verify", redis.url, status=6, says="cannot reach")
+
+
+def tokens():
+    """A table that the token does not cover must not pass for an empty database."""
+    with open(WORK + "/token", "wb") as f:
+        subprocess.run([sys.argv[2] + "/bin/kvsd", "token", "new", "--name", "a", "--role", "operator", "--tables", "redis-0", "--file",
+                        WORK + "/tokens"], stdout=f, check=True)
+    guarded = Kvs(f"node.access.tokens_file={WORK}/tokens")
+    guarded.ctl("copy", "--to", WORK + "/none.rdb", "--db", 1, "--token-file", f.name, status=5, says="does not cover the table redis-1")
+    guarded.stop()
 
 
 def churn(port, stop, chance):
@@ -165,7 +176,7 @@ def subcommands():
 
 
 kvs = Kvs()
-for case in (both_ways, access, following, crashes, unfit_targets, checks, subcommands):
+for case in (both_ways, access, tokens, following, crashes, unfit_targets, checks, subcommands):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 kvs.stop()
