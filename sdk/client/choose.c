@@ -52,6 +52,7 @@ void server_has_no_items(struct server *s, uint64_t now_ms)
 enum rank {
     RANK_UNFIT,   /* of another kind */
     RANK_AVOIDED, /* has failed recently */
+    RANK_FENCED,  /* a storage server that has stopped sending heartbeats, and may be frozen */
     RANK_LAST,    /* was asked in the previous attempt */
     RANK_UNTRIED, /* has never responded, while another one has failed */
     RANK_SPARE,
@@ -85,6 +86,9 @@ static enum rank rank_of(const struct server *s, const struct choice *ch)
     }
     if (server_is_avoided(s, ch->now_ms)) {
         return RANK_AVOIDED;
+    }
+    if (s->is_fenced && ch->kind == SERVER_STORAGE) {
+        return RANK_FENCED;
     }
     if (s == ch->last) {
         return RANK_LAST;

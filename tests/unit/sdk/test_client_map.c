@@ -69,6 +69,23 @@ static void test_map__whole__is_taken(void **state)
     assert_null(map_find(m, "s9"));
 }
 
+/* A request without a partition key goes to a fenced server only if the others have failed. */
+static void test_map__fenced__chosen_last(void **state)
+{
+    static struct kvs_client client;
+    struct call call = {.client = &client, .flags = CALL_ITEMS, .table = ""};
+    struct server *fenced = map_find(*state, "s1"), *active = map_find(*state, "s2");
+    int is_direct;
+
+    client.map = *(struct map *)*state;
+    fenced->is_fenced = 1;
+    for (uint32_t i = 0; i < client.map.server_count; i++) {
+        assert_ptr_equal(choose_server(&call, 1, &is_direct), active);
+    }
+    server_failed(active, 0, 1);
+    assert_ptr_equal(choose_server(&call, 1, &is_direct), fenced);
+}
+
 /* gRPC is only used if it is as secure as REST and on the same host. */
 static void test_map__grpc__only_beside_rest(void **state)
 {
@@ -300,6 +317,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(test_map__whole__is_taken),
         CASE(test_map__delta__changes_only_what_it_says),
+        CASE(test_map__fenced__chosen_last),
         CASE(test_map__grpc__only_beside_rest),
         CASE(test_map__delta_of_another_cluster__not_mixed),
         CASE(test_map__older__only_of_another_cluster),
