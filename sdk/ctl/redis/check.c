@@ -182,7 +182,13 @@ static void check_settings(struct checker *c, struct kvs_slice info)
         note(c, "this is one node of a Redis Cluster: check the other primaries too. All their "
                 "keys must fit on one server");
     }
-    if (limit > 0 && !kvs_slice_eq_str(policy, "noeviction")) {
+    if (limit > 0 && has_prefix(policy, "volatile-")) {
+        note(c, textf(m->ctl,
+                      "it evicts only keys with a deadline (%.*s), which kvs cannot do. A table "
+                      "with --when-full evict may lose any key, so use that only for a database "
+                      "that is a cache",
+                      (int)policy.len, policy.ptr));
+    } else if (limit > 0 && !kvs_slice_eq_str(policy, "noeviction")) {
         note(c,
              textf(m->ctl,
                    "it evicts keys (%.*s). For the same in kvs, first run: kvsctl tables create %s "

@@ -99,6 +99,9 @@ struct kvs_result *side_request(struct side *s, struct kvs_ask ask)
     struct kvs_result *r = NULL;
 
     ask.timeout_ms = option_number(ctl, "timeout", CALL_MS_DEFAULT);
+    if (ask.verb == NULL || (ask.flags & KVS_ASK_REPEATABLE) != 0) {
+        ask.try_timeout_ms = ask.timeout_ms / 2 + 1; /* leaves time for another server */
+    }
     for (;;) {
         (void)kvs_ask_run(ctl->client, &ask, &r);
         if (r == NULL) {

@@ -165,6 +165,8 @@ def checks():
     check(sorted(c["command"] for c in found["lacking"]) == ["GEOADD", "OBJECT FREQ", "SORT"], kvs.said)
     check(connect(kvs.port)("GET", "stays") == b"1", "the check has changed kvs")
     kvs.ctl("check", redis.url, "-o", "table", status=8, says=["kvs lacks 3 commands", "SAVE"])
+    redis.c("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+    kvs.ctl("check", redis.url, status=8, says="may lose any key")
 
 
 def subcommands():
