@@ -99,6 +99,9 @@ struct kvs_result *side_request(struct side *s, struct kvs_ask ask)
     struct kvs_result *r = NULL;
 
     ask.timeout_ms = option_number(ctl, "timeout", CALL_MS_DEFAULT);
+    if (ask.verb == NULL || (ask.flags & KVS_ASK_REPEATABLE) != 0) {
+        ask.try_timeout_ms = ask.timeout_ms / 2 + 1; /* leaves time for another server */
+    }
     for (;;) {
         (void)kvs_ask_run(ctl->client, &ask, &r);
         if (r == NULL) {
@@ -153,6 +156,22 @@ static int call(struct side *s, uint32_t db, const char *verb, const char *route
     }
     kvs_result_free(r);
     return is_known;
+}
+
+void side_check_access(struct side *s, uint32_t db)
+{
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+    struct kvs_result *r;
+
+    if (s == NULL || !s->is_kvs || side_database(s, db) != NULL || !is_fine(s->trouble)) {
+        return;
+    }
+    r = side_request(s, (struct kvs_ask){.path = path_of(s->trouble->ctl, "/v1/tables/%s",
+                                                         side_table(s, db, table))});
+    if (outcome_of(r) == DENIED) {
+        trouble_set(s->trouble, DENIED, "this token does not cover the table %s", table);
+    }
+    kvs_result_free(r);
 }
 
 void side_create(struct side *s, uint32_t db)
