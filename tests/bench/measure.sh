@@ -29,7 +29,7 @@ run_library() { load=$BUILD/tests/load_client run_load "$@"; }
 # run_redis NAME TEST REQUESTS [redis-benchmark options]: runs redis-benchmark once, with 64 connections by default, and
 # keeps the result in the same form; without TEST, the options end with a command
 run_redis() {
-    redis-benchmark -h 127.0.0.1 -p "$redis_port" -c 64 -d 100 -r 100000 -n "$3" ${2:+-t "$2"} --csv "${@:4}" 2>/dev/null |
+    redis-benchmark -h 127.0.0.1 -p "$redis_port" -c 64 -d 100 -r 100000 -n "$3" ${2:+-t "$2"} --csv "${@:4}" |
         tail -n 1 | tr -d '"' |
         awk -F, '{ printf "%.0f %.0f %.0f 0 %.0f 0 0 0\n", $2, $5 * 1000, $7 * 1000, $8 * 1000 }' \
             >>"$work/$1.runs"

@@ -26,7 +26,7 @@ declare -A loads=(
     [later_alone]="interval everysec 20000 -c 1 set key:__rand_int__ $value")
 # The same for large values and collections, of which only the processor time is measured.
 declare -A large=(
-    [setbit]="kvs durable 3200 -r 8000000 -c 1 -P 64 setbit bits __rand_int__ 1"
+    [bitfield]="kvs durable 3200 -c 1 -P 64 bitfield bits incrby u8 4000000 1"
     [sintercard]="kvs durable 3200 -c 1 -P 64 sintercard 2 left right"
     [zunionstore]="kvs durable 640 -c 1 -P 64 zunionstore both 2 low high"
     [get_large]="kvs durable 3200 -c 1 -P 64 get page")
@@ -208,7 +208,7 @@ for what in get set; do
     costs "${what^^}, 50 connections, two event loops and one" loops2_$what loops1_$what
     costs "${what^^}, 50 connections, eight event loops and one" loops8_$what loops1_$what
 done
-costs "SETBIT in 1 MiB, pipelines of 64" {kvs,durable}_setbit
+costs "BITFIELD that changes one byte of 1 MiB, pipelines of 64" {kvs,durable}_bitfield
 costs "SINTERCARD of two sets of 1,000, the same" {kvs,durable}_sintercard
 costs "ZUNIONSTORE of 2,000 members, the same" {kvs,durable}_zunionstore
 costs "GET of 128 KiB, the same" {kvs,durable}_get_large
