@@ -25,7 +25,7 @@ struct task_list {
     struct kvs_task *first, **tail;
 };
 
-struct loop {
+struct loop { /* NOLINT(clang-analyzer-optin.performance.Padding): see the cache line below */
     uv_loop_t uv;
     uv_poll_t wake;
     uv_prepare_t before_wait;
