@@ -2,7 +2,7 @@
  *
  * Shared by the files of kvsctl redis.
  *
- *   sources   read.c, rdb_read.c    a side or a file, as keys; see keys.h. repeats.c lists each once
+ *   sources   read.c, rdb_read.c    a side or a file, as keys; see keys.h and repeats.c
  *   the gate  move.c                chooses and counts them, and names what the target cannot keep
  *   sinks     write.c, rdb_write.c  a side or a file
  *   commands  copy.c, verify.c, check.c; follow.c copies the keys that marks.c names again

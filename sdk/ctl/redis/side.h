@@ -150,7 +150,8 @@ int side_may_have(const struct side *s, uint32_t db);
 /* kvs: the name of the table, which side_create creates unless it exists. */
 const char *side_table(const struct side *s, uint32_t db, char name[KVS_TABLE_NAME_SIZE_MAX + 1]);
 void side_create(struct side *s, uint32_t db);
-/* kvs: ends the work if the token does not cover the table, which would look like an empty database. Accepts NULL. */
+/* kvs: ends the work if the token does not cover the table, which would otherwise look like an
+ * empty database. Accepts NULL. */
 void side_check_access(struct side *s, uint32_t db);
 /* kvs: sends a request. Once kvs has responded, this also outlasts a restart of all its servers.
  * The caller frees the result, which is never NULL. */
