@@ -52,7 +52,7 @@ static int is_score(struct kvs_slice word)
 static void read_pack(struct rdb *r, enum kind kind, int is_ziplist, size_t width)
 {
     struct pack p = pack_read(r, is_ziplist);
-    struct kvs_slice words[3];
+    struct kvs_slice words[3] = {{"", 0}};
     char texts[3][ID_SIZE];
 
     while (pack_has_more(&p)) {
