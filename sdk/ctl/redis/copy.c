@@ -227,7 +227,7 @@ static void check_sides(struct move *m)
             "%s is kvs too, and may be this very cluster, so --replace could delete the source",
             server->label);
     }
-    if (server->is_other_kvs && has_same_database(m)) {
+    if (m->source != NULL && server->is_other_kvs && has_same_database(m)) {
         trouble_set(&m->trouble, REFUSED,
                     "%s belongs to this kvs cluster, so the source is also the target",
                     server->label);
