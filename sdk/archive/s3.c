@@ -527,7 +527,7 @@ static int list_page(struct s3 *s, const char *folder, struct kvs_buf *token, st
                        "%s did not return a whole list: it must support ListObjectsV2",
                        s->endpoint);
     }
-    if (kvs_slice_cmp(next, kvs_buf_slice(token)) == 0) {
+    if (kvs_slice_eq(next, kvs_buf_slice(token))) {
         return list_is_endless(s, folder, err);
     }
     kvs_buf_clear(token);
