@@ -293,7 +293,7 @@ class Servers:
         partitions = [
             {"table": 1, "partition": i, "leader": leader} for i in range(count)
         ]
-        if self.failed_over.is_set():
+        if self.failed_over.is_set() or self.situation.get("a_is_fenced"):
             servers[0]["state"] = "fenced"
         return {
             "json": {

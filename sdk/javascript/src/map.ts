@@ -154,7 +154,10 @@ export class ClusterMap {
     const isAvoided = (s: Server) => s.avoidUntil > now;
     const isUsable = (s: Server) => !isAvoided(s) && s !== last;
 
-    let choices = able.filter(isUsable);
+    const usable = able.filter(isUsable);
+    // A fenced server may be frozen.
+    const unfenced = usable.filter((s) => !forItems || !s.isFenced);
+    let choices = firstNonEmpty(unfenced, usable);
     if (able.some(isAvoided)) {
       const proven = choices.filter((s) => s.hasResponded);
       choices = firstNonEmpty(proven, spare.filter(isUsable), choices);

@@ -137,6 +137,8 @@ class ClusterMap:
             return [s for s in servers if s.avoid_until <= now and s is not last]
 
         choices = usable(able)
+        if for_items:  # a fenced server may be frozen
+            choices = [s for s in choices if not s.is_fenced] or choices
         if any(s.avoid_until > now for s in able):
             proven = [s for s in choices if s.has_responded]
             choices = proven or usable(spare) or choices

@@ -129,7 +129,10 @@ final class ClusterMap {
         List<Server> able = firstNonEmpty(listed, spare, every);
         Predicate<Server> isUsable = s -> s.avoidUntil <= now && s != last;
 
-        List<Server> choices = select(able, isUsable);
+        List<Server> usable = select(able, isUsable);
+        // A fenced server may be frozen.
+        List<Server> unfenced = select(usable, s -> !forItems || !s.isFenced);
+        List<Server> choices = unfenced.isEmpty() ? usable : unfenced;
         if (able.stream().anyMatch(s -> s.avoidUntil > now)) {
             List<Server> proven = select(choices, s -> s.hasResponded);
             choices = firstNonEmpty(proven, select(spare, isUsable), choices);
