@@ -21,6 +21,15 @@ static int is_standby(const struct kvs_consensus_status *st)
     return m != NULL && m->role != KVS_ROLE_VOTER;
 }
 
+/* Whether the admission of this server has not begun, or was interrupted. After a restart, a
+ * standby has no state until a leader contacts it, but must not ask: it may have been removed. */
+static int is_new(const struct kvs_consensus_status *st)
+{
+    const struct kvs_member *m = quorum_member(st, st->id);
+
+    return st->member_count == 0 || (m != NULL && m->role == KVS_ROLE_SPARE);
+}
+
 /* Reports why this server has not joined, in /readyz and once in the log; "": nothing is wrong. */
 static void tell_why(struct metadata *self, const char *why)
 {
@@ -117,7 +126,7 @@ void join_tick(struct metadata *self, uint64_t now)
         if (is_standby(&st) && metadata_voters(self) < QUORUM_VOTERS_WANTED) {
             ask(self, NULL, cluster_id);
         }
-    } else if (!j->admitted && (cluster_id[0] != '\0' || st.member_count == 0 || is_standby(&st))) {
+    } else if (!j->admitted && (cluster_id[0] != '\0' || is_new(&st))) {
         ask(self, urls->items[j->tries % urls->count], cluster_id);
     }
 }

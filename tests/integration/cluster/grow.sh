@@ -98,9 +98,14 @@ back_to_three() {
     ctl nodes remove standalone-4 --no-wait
     crash standalone-2
     wait_for 90 "the removal" no_job_runs
-    ctl quorum remove standalone-4
     node_kill standalone-4
+    ctl quorum remove standalone-4
     wait_healthy
+    node_start standalone-4 # it has missed its removal
+    wait_for 60 "it to look for its cluster" node_explains standalone-4 'no leader'
+    load_wait 100
+    quorum_is 'voter voter voter' || fail "the removed server is back"
+    node_kill standalone-4
 }
 
 mkdir "$work/etc"
@@ -120,7 +125,6 @@ load_wait 100
 to_four
 load_wait 100
 back_to_three
-load_wait 100
 load_end
 ask storage /v1/tables/t/items/old -X PUT -d second -H "If-Match: $tag" || fail "the version has changed"
 says '.changes[0].value == "second"' storage "/v1/tables/t/changes?prefix=old&wait=30s&after=$cursor" ||
