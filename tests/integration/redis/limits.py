@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Bad input of the Redis protocol: malformed, too large, endless. Each gets an error, and nothing is lost."""
+import re
 import socket
 
 from world import Error, Server, check, encode, until
@@ -79,7 +80,8 @@ def a_long_pipeline_needs_no_reader():
 def buffers_are_limited():
     deaf = server.client()
     deaf.sock.sendall(encode(["GET", "large"]) * 100)
-    until(lambda: server.metric('kvs_memory_bytes{tag="transport.resp"') > 80 << 20, "the buffers are full")
+    # Not the metric: that rises when a buffer grows, a moment before it counts towards the limit.
+    until(lambda: any(int(size) > 81 << 20 for size in re.findall(rb"tot-mem=(\d+)", r("CLIENT", "LIST"))), "the buffers are full")
     greedy = server.client()
     try:
         greedy.send("SET", "more", b"x" * (1 << 20))
