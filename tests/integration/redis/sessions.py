@@ -203,12 +203,12 @@ def tokens_and_tls(work):
 
     admin("SELECT", 1)
     hidden = admin("SCRIPT", "LOAD", "for i = 1, 3000000 do end return redis.call('set', 'hidden', 1)")
-    admin.gives("OK", "EVALSHA", hidden, 0)
+    admin.gives("OK", "EVALSHA", hidden, 0, "unseen")
     mute.refuses("NOSCRIPT", "EVALSHA", hidden, 0)
     mute.refuses("NOPERM", "SLOWLOG", "RESET")
     mute.gives("OK", "SCRIPT", "FLUSH")
     admin("SELECT", 0)
-    seen = [[hidden.decode() in str(c("SLOWLOG", "GET", -1)), b"db1:" in c("INFO")] for c in (mute, admin)]
+    seen = [["unseen" in str(c("SLOWLOG", "GET", -1)), b"db1:" in c("INFO")] for c in (mute, admin)]
     check(seen == [[False, False], [True, True]], f"SLOWLOG and INFO show a token only its tables: {seen}")
     admin.gives([1], "SCRIPT", "EXISTS", hidden)
     mute.gives(0, "CLIENT", "KILL", "TYPE", "normal")
