@@ -144,7 +144,7 @@ def a_tenant_stays_in_its_database(tenant, admin, tokens):
     tenant.gives(None, "GET", "cached")
     admin.pipeline([["SELECT", 1], ["SET", "cached", 1]])
     check(tenant.read() == [b"invalidate", [b"cached"]], "tracking needs database 0")
-    for first in (["AUTH", tokens["admin"]], ["PUBLISH", "news", "secret"]):
+    for first in (["AUTH", tokens["admin"]], ["PUBLISH", "news", "confidential"]):
         admin.pipeline([["MULTI"], first, ["CLIENT", "ID"], ["EVAL", "for i = 1, 3000000 do end", 0], ["EXEC"]])
         seen = str(tenant("SLOWLOG", "GET", -1))
         check(first[-1] not in seen, f"SLOWLOG shows the arguments of {first[0]}")
