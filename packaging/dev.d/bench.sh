@@ -78,14 +78,14 @@ bench_rows() {
 # bench [NAME..]: writes the tables of the README that have these names, or all of them. Any other NAME runs
 # tests/bench/run_<NAME>.sh and only prints its rows; `cluster` includes failover and catchup.
 verb_bench() {
-    local -A tables=([server]="get put cache memory snapshot pages growth archive flood"
-        [servers]="cluster failover catchup partitions metadata" [programs]="client clients grpc watch config")
+    local -A tables=([server]="get put cache memory snapshot pages growth"
+        [servers]="cluster failover catchup partitions metadata")
     local name scripts
     install_for_tests
     bench_packages
     bench_valkey
     bench_etcd
-    [ $# -gt 0 ] || set -- speed redis server servers programs
+    [ $# -gt 0 ] || set -- speed redis server servers
     for name in "$@"; do
         case $name in
             speed) bench_versus speed speed replicas; continue ;;

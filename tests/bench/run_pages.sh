@@ -22,10 +22,10 @@ for c in 1 64; do
         run_load keys$c -p "$kvs_port" -o get -k $((items - 200)) -c $c \
             -u '/v1/tables/t/items?limit=100&values=false&start=k{}'
     done
-    row "list page of 100, p50 compared with a GET, $c connections" "$(of list$c 2) us" \
+    row "list page of 100, p50 compared with a GET, $c at once" "$(of list$c 2) us" \
         "$(of get$c 2) us" "$(over list$c get$c 2)"
-    row "index query page of 100, p50 compared with a GET, $c connections" "$(of query$c 2) us" \
+    row "index query page of 100, p50 compared with a GET, $c at once" "$(of query$c 2) us" \
         "$(of get$c 2) us" "$(over query$c get$c 2)"
-    row "list page of 100 without values, p50 compared with a GET, $c connections" "$(of keys$c 2) us" \
+    row "list page of 100 without values, p50 compared with a GET, $c at once" "$(of keys$c 2) us" \
         "$(of get$c 2) us" "$(over keys$c get$c 2)"
 done

@@ -217,7 +217,7 @@ memory "hashes of five fields" "hset user:%s name Ann-Example mail ann@example.o
 memory "elements of 15 bytes in a list" "rpush list id:%s"
 memory "entries of a stream, with a value of 20 bytes" "xadd stream * field payload:%s"
 memory "members of 15 bytes in a sorted set" "zadd ranks %s id:%s"
-KILLS=1 bash tests/integration/redis/cluster.sh "$PWD" "$(realpath "$BUILD")" >"$work/ours"
+KILLS=1 bash tests/integration/redis/cluster.sh "$PWD" "$(realpath "$BUILD")" | jq -s first >"$work/ours" # that of the list
 sentinel_queue
 queue_row "acknowledged jobs missing, compared with Sentinel" '"\(.missing) of \(.acknowledged)"'
 queue_row "INCRs lost or counted twice" '.counts_lost + .counted_twice'

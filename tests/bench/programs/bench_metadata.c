@@ -44,13 +44,11 @@ static int by_value(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-static void row(const struct bench *b, const char *what, double *took, const char *unit,
-                const char *goal)
+static void row(const struct bench *b, const char *what, double *took, const char *unit)
 {
     qsort(took, RUNS, sizeof *took, by_value);
-    (void)printf("| metadata, %" PRIu64 " partitions on %" PRIu64
-                 " nodes: %s | %.2f %s | | | %s |\n",
-                 b->tables * 100, b->nodes, what, took[RUNS / 2], unit, goal);
+    (void)printf("| metadata, %" PRIu64 " partitions on %" PRIu64 " nodes: %s | %.2f %s | | |\n",
+                 b->tables * 100, b->nodes, what, took[RUNS / 2], unit);
 }
 
 static void ask(struct bench *b, const char *method, const char *body, const char *const *params,
@@ -136,7 +134,7 @@ static void read_version(struct bench *b, char *text, size_t size)
 }
 
 /* A change, from the request to the answer for one watcher per node. */
-static void bench_change(struct bench *b, const char *delta, const char *what, const char *goal)
+static void bench_change(struct bench *b, const char *delta, const char *what)
 {
     double took[RUNS];
     char body[64], after[24];
@@ -157,7 +155,7 @@ static void bench_change(struct bench *b, const char *delta, const char *what, c
         took[r] = now_ms() - t;
     }
     (void)snprintf(body, sizeof body, "%s (%" PRIu64 " KiB each)", what, bytes >> 10);
-    row(b, body, took, "ms", goal);
+    row(b, body, took, "ms");
 }
 
 /* A partition of a large table starts to move: until every node has the changes. */
@@ -187,7 +185,7 @@ static void bench_move(struct bench *b)
     }
     (void)snprintf(text, sizeof text,
                    "one of a table's 2000 partitions moves (%" PRIu64 " KiB each)", bytes >> 10);
-    row(b, text, took, "ms", "");
+    row(b, text, took, "ms");
 }
 
 static void bench_heartbeats(struct bench *b)
@@ -206,7 +204,7 @@ static void bench_heartbeats(struct bench *b)
         }
         took[r] = now_ms() - t;
     }
-    row(b, "a heartbeat", took, "us", "");
+    row(b, "a heartbeat", took, "us");
 }
 
 static void bench_fence(struct bench *b)
@@ -226,7 +224,7 @@ static void bench_fence(struct bench *b)
         ask(b, "nodes.heartbeat", body, NULL, 409);
         took[r] = now_ms() - t;
     }
-    row(b, "a node is fenced, all its partitions have new leaders", took, "ms", "");
+    row(b, "a node is fenced, all its partitions have new leaders", took, "ms");
 }
 
 static void bench_snapshot(struct bench *b)
@@ -252,8 +250,8 @@ static void bench_snapshot(struct bench *b)
         loaded[r] = now_ms() - t;
         release(arg);
     }
-    row(b, "a snapshot is written to memory", saved, "ms", "");
-    row(b, "a snapshot is loaded", loaded, "ms", "");
+    row(b, "a snapshot is written to memory", saved, "ms");
+    row(b, "a snapshot is loaded", loaded, "ms");
 }
 
 int main(int argc, char **argv)
@@ -270,8 +268,8 @@ int main(int argc, char **argv)
         return 2;
     }
     setup(&b);
-    bench_change(&b, "true", "a change, deltas for all nodes", "under 50 ms");
-    bench_change(&b, "false", "a change, whole maps for all nodes", "");
+    bench_change(&b, "true", "a change, deltas for all nodes");
+    bench_change(&b, "false", "a change, whole maps for all nodes");
     bench_heartbeats(&b);
     bench_fence(&b);
     bench_snapshot(&b);
