@@ -29,10 +29,11 @@ KVS_EXPORT const char *argp_program_version =
     "kvsd " KVS_VERSION " (plugin ABI " TEXT_OF(KVS_ABI_MAJOR) "." TEXT_OF(KVS_ABI_MINOR) ")";
 
 /* jemalloc reads its options from this symbol. They make it return unused memory to the system
- * after a second. Larger slabs (64 KiB) waste less space for items of a typical size. */
+ * at once, until kvs__mem_delay_returns is called. Larger slabs (64 KiB) waste less space for items
+ * of a typical size. */
 KVS_EXPORT const char *malloc_conf;
 const char *malloc_conf =
-    "background_thread:true,dirty_decay_ms:1000,muzzy_decay_ms:0,slab_sizes:65-512:16";
+    "background_thread:true,dirty_decay_ms:0,muzzy_decay_ms:0,slab_sizes:65-512:16";
 
 static const struct argp_option OPTIONS[] = {
     {"config", 'c', "FILE", 0,

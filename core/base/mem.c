@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/types.h>
 
 #include "base/mem.h"
 
@@ -22,6 +23,29 @@ static _Atomic(const struct kvs_mem_tag *) tags[TAG_MAX];
 static _Atomic(struct counts *) all_counts;
 static _Thread_local struct counts *mine;
 static _Atomic int64_t fault_countdown;
+
+/* NULL without jemalloc, as under a sanitizer. */
+int mallctl(const char *name, void *old, size_t *old_size, void *value, size_t size)
+    __attribute__((weak));
+
+void kvs__mem_delay_returns(void)
+{
+    const char *chosen = getenv("MALLOC_CONF");
+    ssize_t delay_ms = 1000;
+    unsigned count = 0;
+    size_t size = sizeof count;
+    char name[48];
+
+    if (mallctl == NULL || (chosen != NULL && strstr(chosen, "dirty_decay_ms") != NULL)) {
+        return;
+    }
+    (void)mallctl("arenas.dirty_decay_ms", NULL, NULL, &delay_ms, sizeof delay_ms); /* new ones */
+    (void)mallctl("opt.narenas", &count, &size, NULL, 0);
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(name, sizeof name, "arena.%u.dirty_decay_ms", i);
+        (void)mallctl(name, NULL, NULL, &delay_ms, sizeof delay_ms);
+    }
+}
 
 int64_t kvs__mem_fail(int64_t nth)
 {

@@ -301,6 +301,7 @@ static void run(const struct kvs__run_args *args, struct kvs__conf *c, struct kv
         int ready = kvs__ready(NULL);
 
         if (ready && !was_ready) {
+            kvs__mem_delay_returns();
             announce(node, "ready", !announced);
             kvs__notify("READY=1");
             announced = notified = 1;

@@ -24,8 +24,7 @@ def fill(size):
     c.close()
 
 
-# How many freed pages the allocator still holds depends on the speed of the machine, not on the limit.
-server, popular = Server(f"plugins.service.storage.memory_limit={LIMIT}", env={"MALLOC_CONF": "dirty_decay_ms:0"}), []
+server, popular = Server(f"plugins.service.storage.memory_limit={LIMIT}"), []
 server.send("POST", "/v1/tables", {"name": "redis-1", "partitions": 1, "when_full": "evict"}, 201)
 idle = peak_bytes()
 fill(400)
