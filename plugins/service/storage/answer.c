@@ -3,6 +3,8 @@
  * Helpers for the responses of all folders; see answer.h. */
 #include "answer.h"
 
+#include "redis_level.h"
+
 /* Writes v in decimal so that the last digit is just before `end`. Returns the position of the
  * first digit. */
 static char *digits_before(char *end, uint64_t v)
@@ -53,6 +55,21 @@ void answer_unreadable(struct storage *s, struct kvs_request *req, int rc, const
     }
     kvs_no_memory(req);
     kvs_complete(s->host, req);
+}
+
+int answer_too_new(struct storage *s, struct kvs_request *req, const struct table *t,
+                   const struct write_op *op)
+{
+    if (t->limits.feature_level >= REDIS_ENCODINGS_LEVEL || op->kind != WRITE_PUT ||
+        !redis_needs_level(op->key, op->content_type, op->value)) {
+        return 0;
+    }
+    kvs_refuse(req, 409, "upgrade_unfinished",
+               "an item has data of Redis that needs feature level %u: upgrade the servers that "
+               "GET /v1/cluster names in feature_level_held_by",
+               REDIS_ENCODINGS_LEVEL);
+    kvs_complete(s->host, req);
+    return 1;
 }
 
 void answer_headers(struct storage *s, struct kvs_request *req, uint32_t partition)

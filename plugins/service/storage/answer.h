@@ -14,6 +14,10 @@ void answer_malformed(struct storage *s, struct kvs_request *req, const char *de
 /* Refuses a request that could not be read, and completes it. If rc is KVS_ENOMEM, the response
  * says that the server is out of memory, otherwise that the request is malformed. */
 void answer_unreadable(struct storage *s, struct kvs_request *req, int rc, const char *detail);
+/* Refuses and completes a request with a write that servers of an earlier release would misread, as
+ * long as the cluster may have any. Returns 0 if the write may be executed. */
+int answer_too_new(struct storage *s, struct kvs_request *req, const struct table *t,
+                   const struct write_op *op);
 void answer_headers(struct storage *s, struct kvs_request *req, uint32_t partition);
 /* Keeps browsers from interpreting stored bytes as a page or script of this server. */
 void answer_inert(struct kvs_request *req);

@@ -16,6 +16,7 @@
 #define CTL_BACKUP_H
 
 #include "frame/ctl.h"
+#include "redis_level.h"
 
 #define MANIFEST_NAME   "manifest.json"
 #define MANIFEST_FORMAT "kvs-backup-1"
@@ -104,11 +105,12 @@ const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_fi
 
 /* ---- level.c --------------------------------------------------------------------------------- */
 
-#define REDIS_ENCODINGS_LEVEL 4u
-
 /* Whether these items have a type or an encoding of Redis that needs REDIS_ENCODINGS_LEVEL. */
+int item_needs_level(const struct kvs_op *op);
 int lines_need_level(struct kvs_slice lines);
 int file_needs_level(const struct file *file);
+/* Fails unless the cluster has that level, or soon reaches it. `subject` has the items. */
+enum outcome level_require(struct ctl *ctl, const char *subject);
 
 /* ---- write.c --------------------------------------------------------------------------------- */
 

@@ -1,68 +1,18 @@
 /* SPDX-License-Identifier: MIT
  *
- * Finds data of Redis that servers below feature level 4 would misread; see backup.h. The format is
- * that of "The data as items" in the manual on the Redis protocol. */
+ * Keeps data of Redis out of a cluster whose servers would misread it; see backup.h. */
 #include <errno.h>
+#include <time.h>
 
 #include "backup/backup.h"
 #include "files/files.h"
-#include "kvs/binary.h"
-#include "kvs/procedure.h"
 
-#define HEAD_TYPE      "application/x.redis-"
-#define LONG_PREFIX    "\377\001\001"
-#define ENTRY_PREFIX   "\377m"
-#define ENTRY_SPACE_AT 10u /* after the prefix and the id of the collection */
-#define STREAM_NUMBERS 6u  /* in a head: the number of members, and the fields */
-#define GROUP          'g' /* the first byte of the name of a consumer group's entry */
+#define RISE_US 10000000u /* for the feature level of a cluster that has just started */
 
-enum layout { PACKED = 0, WITH_BLOCKS = 2 };
-
-static int begins(struct kvs_slice s, const char *prefix)
+int item_needs_level(const struct kvs_op *op)
 {
-    return s.len >= strlen(prefix) && memcmp(s.ptr, prefix, strlen(prefix)) == 0;
-}
-
-static int packs_group(struct kvs_reader *r)
-{
-    for (uint32_t i = 0; i < STREAM_NUMBERS; i++) {
-        (void)kvs_read_varint(r);
-    }
-    while (r->rest.len > 0 && !r->failed) {
-        struct kvs_slice name = kvs_read_bytes(r, kvs_read_varint(r) / 2);
-
-        if (name.len > 0 && name.ptr[0] == GROUP) {
-            return 1;
-        }
-        (void)kvs_read_sized(r);
-    }
-    return 0;
-}
-
-static int is_new_head(const struct kvs_op *op, struct kvs_slice type)
-{
-    struct kvs_reader r = kvs_read_begin(op->value);
-    uint8_t layout;
-
-    if (begins(op->key, LONG_PREFIX)) {
-        (void)kvs_read_sized(&r);
-    }
-    (void)kvs_read_u8(&r);
-    layout = kvs_read_u8(&r);
-    return begins(type, HEAD_TYPE "pieces") || layout == WITH_BLOCKS ||
-           (layout == PACKED && begins(type, HEAD_TYPE "stream") && packs_group(&r));
-}
-
-static int is_new_item(const struct kvs_op *op)
-{
-    struct kvs_slice type = kvs_slice_str(op->content_type), key = op->key;
-
-    if (begins(type, HEAD_TYPE)) {
-        return is_new_head(op, type);
-    }
-    return begins(type, KVS_PART_TYPE) && begins(key, ENTRY_PREFIX) &&
-           key.len > ENTRY_SPACE_AT + 1 && key.ptr[ENTRY_SPACE_AT] == 'o' &&
-           key.ptr[ENTRY_SPACE_AT + 1] == GROUP;
+    return op->content_type != NULL &&
+           redis_needs_level(op->key, kvs_slice_str(op->content_type), op->value);
 }
 
 int lines_need_level(struct kvs_slice lines)
@@ -79,7 +29,7 @@ int lines_need_level(struct kvs_slice lines)
         if (line_find(at, eol, TYPE, strlen(TYPE)) != NULL) {
             kvs_arena_init(&arena, &ctl_heap, NULL, 0);
             is_new = item_of_line(&arena, kvs_slice(at, (size_t)(eol - at)), &op) == NULL &&
-                     is_new_item(&op);
+                     item_needs_level(&op);
             kvs_arena_fini(&arena);
         }
     }
@@ -100,4 +50,23 @@ int file_needs_level(const struct file *file)
 
     (void)file_read(file, stop_at_new, &is_new); /* the restore reports a file that is unreadable */
     return is_new;
+}
+
+/* Waits only at a server that could have the level. */
+enum outcome level_require(struct ctl *ctl, const char *subject)
+{
+    uint64_t until = mono_us() + RISE_US;
+    const json_t *cluster = ctl_get(ctl, "/v1/cluster");
+
+    while (u_of(cluster, "feature_level") < REDIS_ENCODINGS_LEVEL &&
+           has(cluster, "feature_level_held_by") && mono_us() < until && !interrupted) {
+        (void)nanosleep(&(struct timespec){.tv_nsec = 200000000}, NULL);
+        cluster = ctl_get(ctl, "/v1/cluster");
+    }
+    if (cluster == NULL || u_of(cluster, "feature_level") >= REDIS_ENCODINGS_LEVEL) {
+        return cluster == NULL ? ctl->outcome : DONE;
+    }
+    return fail(ctl, REFUSED,
+                "%s has data of Redis that only kvs 0.4.0 or later can read: upgrade all servers",
+                subject);
 }

@@ -14,9 +14,8 @@
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
 #define READ_BACK_MS      60000u
-#define OUTAGE_MS         60000u    /* an archive that has responded once may fail for this long */
-#define RISE_US           10000000u /* for the feature level of a cluster that has just started */
-#define FIRST_EPOCH_LEVEL 3u        /* the feature level from which tables accept `first_epoch` */
+#define OUTAGE_MS         60000u /* an archive that has responded once may fail for this long */
+#define FIRST_EPOCH_LEVEL 3u     /* the feature level from which tables accept `first_epoch` */
 
 static const char *const SPEC[] = {
     "partitions",  "replication_factor", "min_in_sync_replicas", "acks",       "ttl", "index",
@@ -271,26 +270,17 @@ static enum outcome check_targets(struct restore *r)
     return how;
 }
 
-/* Waits for the level only at a server that could have it. */
 static enum outcome check_level(struct restore *r, const struct target *t)
 {
     struct ctl *ctl = r->ctl;
-    uint64_t until = mono_us() + RISE_US;
-    const json_t *cluster = ctl_get(ctl, "/v1/cluster");
+    enum outcome how = level_require(ctl, t->from);
 
-    while (u_of(cluster, "feature_level") < REDIS_ENCODINGS_LEVEL &&
-           has(cluster, "feature_level_held_by") && mono_us() < until && !interrupted) {
-        (void)nanosleep(&(struct timespec){.tv_nsec = 200000000}, NULL);
-        cluster = ctl_get(ctl, "/v1/cluster");
+    if (how == REFUSED) {
+        explain(ctl, textf(ctl, "Nothing was written. Without upgrading, you can restore %s.",
+                           t->range != NULL ? "a moment before the upgrade with --at"
+                                            : "a backup from before the upgrade"));
     }
-    if (cluster == NULL || u_of(cluster, "feature_level") >= REDIS_ENCODINGS_LEVEL) {
-        return cluster == NULL ? ctl->outcome : DONE;
-    }
-    (void)fail(ctl, REFUSED, "%s has data of Redis that only kvs 0.4.0 or later can read", t->from);
-    explain(ctl, textf(ctl, "Nothing was written. Upgrade all servers, or restore %s.",
-                       t->range != NULL ? "a moment before the upgrade with --at"
-                                        : "a backup from before the upgrade"));
-    return REFUSED;
+    return how;
 }
 
 static enum outcome check_encodings(struct restore *r)

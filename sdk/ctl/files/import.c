@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/backup.h"
 #include "files/import.h"
 
 #define PIECE_LINES 2000u
@@ -35,6 +36,7 @@ struct import {
     const char *table;
     uint64_t value_bytes_max;
     uint32_t flags;
+    int has_level; /* the cluster is known to read all encodings of Redis */
     struct source source;
     struct reading reading;
     struct tally tally;
@@ -247,6 +249,17 @@ static void on_done(void *arg, struct kvs_result *result)
     p->open = 0;
 }
 
+static enum outcome check_encodings(struct import *im, const struct piece *p)
+{
+    for (size_t i = 0; !im->has_level && i < p->count + (size_t)p->has_single; i++) {
+        if (item_needs_level(&p->ops[i])) {
+            im->has_level = 1; /* or the import ends */
+            return level_require(im->ctl, "the input");
+        }
+    }
+    return DONE;
+}
+
 static void start(struct import *im, struct piece *p)
 {
     if (im->tally.dry) {
@@ -297,6 +310,10 @@ static enum outcome copy(struct import *im)
     for (size_t n = 0; how == DONE && more && !interrupted; n++) {
         struct piece *now = &pieces[n % 2];
 
+        how = check_encodings(im, now);
+        if (how != DONE) {
+            break;
+        }
         start(im, now);
         more = fill(im, &pieces[(n + 1) % 2], now);
         how = settle(im, now);

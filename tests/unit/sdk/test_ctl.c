@@ -260,6 +260,7 @@ static void test_restore__encodings_of_level_4(void **state)
         {"aw==", "AQAAAAAAAAAFZ2cA", "application/x.redis-stream", 1},
         {"/20xMjM0NTY3OG8CgQ==", "Zw==", "application/x.kvs-part", 0},
         {"/20xMjM0NTY3OG9nZw==", "Zw==", "application/x.kvs-part", 1},
+        {"/20xMjM0NTY3OE8CgQ==", "Zw==", "application/x.kvs-part", 1},
     };
 
     (void)state;

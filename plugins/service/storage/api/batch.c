@@ -528,6 +528,11 @@ static void begin(struct batch_request *b, const struct table *t)
         kvs_complete(b->svc->host, b->req);
         return;
     }
+    for (uint32_t i = 0; i < b->count; i++) {
+        if (b->ops[i].wrong == NULL && answer_too_new(b->svc, b->req, t, &b->ops[i].op)) {
+            return;
+        }
+    }
     identify(b);
     if (!place_groups(b, t)) { /* returns 1 if the whole request was forwarded */
         batch_go(b, t);

@@ -335,7 +335,9 @@ void items_put(void *self, struct kvs_request *req)
         answer_unreadable(s, req, rc, "KVS-Index must be name=value, both percent-encoded");
         return;
     }
-    write_go(w, t);
+    if (!answer_too_new(s, req, t, &w->op)) {
+        write_go(w, t);
+    }
 }
 
 void items_delete(void *self, struct kvs_request *req)

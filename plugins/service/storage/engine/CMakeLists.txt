@@ -6,5 +6,5 @@ add_library(storage-engine STATIC layout/name.c layout/item.c layout/slab.c layo
   commit.c seal.c purge.c unit.c
   pack.c watch.c changes.c snapshot.c copy.c cursor.c check.c idempotency.c replay.c former.c replica.c)
 target_include_directories(storage-engine PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(storage-engine PUBLIC kvs::sdk
+target_link_libraries(storage-engine PUBLIC kvs::sdk kvs-encodings
   PRIVATE kvs-flags PkgConfig::XXHASH)

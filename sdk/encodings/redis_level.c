@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * See redis_level.h. The format is that of "The data as items" in the manual on the Redis
+ * protocol. */
+#include "redis_level.h"
+
+#include "kvs/binary.h"
+#include "kvs/procedure.h"
+
+#define HEAD_TYPE      "application/x.redis-"
+#define LONG_PREFIX    "\377\001\001"
+#define ENTRY_PREFIX   "\377m"
+#define ID_SIZE        8u  /* of a collection */
+#define STREAM_NUMBERS 6u  /* in a head: the number of members, and the fields */
+#define GROUP          'g' /* the first byte of the name of a consumer group's entry */
+
+enum layout { PACKED = 0, WITH_BLOCKS = 2 };
+enum space { ORDERED = 'o', NAMED_BLOCK = 'N', ORDERED_BLOCK = 'O' };
+
+static int read_literal(struct kvs_reader *r, const char *text)
+{
+    return kvs_slice_eq_str(kvs_read_bytes(r, strlen(text)), text);
+}
+
+static int packs_group(struct kvs_reader *r)
+{
+    for (uint32_t i = 0; i < STREAM_NUMBERS; i++) {
+        (void)kvs_read_varint(r);
+    }
+    while (r->rest.len > 0 && !r->failed) {
+        struct kvs_slice name = kvs_read_bytes(r, kvs_read_varint(r) / 2);
+
+        if (name.len > 0 && name.ptr[0] == GROUP) {
+            return 1;
+        }
+        (void)kvs_read_sized(r);
+    }
+    return 0;
+}
+
+static int is_new_head(struct kvs_reader *key, struct kvs_slice type, struct kvs_slice value)
+{
+    struct kvs_reader r = kvs_read_begin(value);
+    uint8_t layout;
+
+    if (read_literal(key, LONG_PREFIX)) {
+        (void)kvs_read_sized(&r);
+    }
+    (void)kvs_read_u8(&r);
+    layout = kvs_read_u8(&r);
+    return kvs_slice_eq_str(type, "pieces") || layout == WITH_BLOCKS ||
+           (layout == PACKED && kvs_slice_eq_str(type, "stream") && packs_group(&r));
+}
+
+static int is_new_part(struct kvs_reader *key)
+{
+    uint8_t space;
+
+    if (!read_literal(key, ENTRY_PREFIX)) {
+        return 0;
+    }
+    (void)kvs_read_bytes(key, ID_SIZE);
+    space = kvs_read_u8(key);
+    return space == NAMED_BLOCK || space == ORDERED_BLOCK ||
+           (space == ORDERED && kvs_read_u8(key) == GROUP);
+}
+
+int redis_needs_level(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value)
+{
+    struct kvs_reader name = kvs_read_begin(key), type = kvs_read_begin(content_type);
+
+    if (read_literal(&type, HEAD_TYPE)) {
+        return is_new_head(&name, type.rest, value);
+    }
+    return kvs_slice_eq_str(content_type, KVS_PART_TYPE) && is_new_part(&name);
+}

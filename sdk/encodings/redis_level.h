@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Recognizes items of Redis that older servers would misread. procedure-redis does not create them
+ * below their feature level, but a restore or an import can bring them from another cluster.
+ *
+ * service-storage refuses them. kvsctl checks, too, because it may write to an older server. */
+#ifndef ENCODINGS_REDIS_LEVEL_H
+#define ENCODINGS_REDIS_LEVEL_H
+
+#include "kvs/base.h"
+
+#define REDIS_ENCODINGS_LEVEL 4u
+
+/* Whether the item has a type or an encoding that needs REDIS_ENCODINGS_LEVEL. */
+int redis_needs_level(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value);
+
+#endif
