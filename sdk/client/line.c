@@ -6,6 +6,9 @@
 
 #include "client_private.h"
 
+/* Beside a longer value, the rest of a line may not fit into a batch. */
+#define VALUE_TEXT_MAX (KVS_BATCH_BODY_SIZE_MAX - (1u << 20))
+
 static void put_text(struct kvs_buf *b, const char *name, const char *value)
 {
     if (value != NULL) {
@@ -39,6 +42,21 @@ static void put_indexes(struct kvs_buf *b, const struct kvs_op *op, struct kvs_s
     kvs_buf_append_str(b, "}");
 }
 
+/* Control characters take six bytes each as text, so a sparse bitmap may fit only in base64. */
+static void put_value(struct kvs_buf *b, struct kvs_slice value)
+{
+    size_t before = b->len;
+
+    kvs_buf_append_str(b, ",");
+    kvs_json_bytes_member(b, "value", value);
+    if (b->len - before > VALUE_TEXT_MAX && b->len - before > 2 * value.len) {
+        b->len = before;
+        kvs_buf_append_str(b, ",\"value_base64\":\"");
+        kvs_base64(b, value);
+        kvs_buf_append_str(b, "\"");
+    }
+}
+
 void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kept_indexes)
 {
     static const char *const NAMES[] = {"", "get", "put", "delete", "touch", "add"};
@@ -51,8 +69,7 @@ void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kep
         kvs_json_bytes_member(b, "partition_key", op->partition_key);
     }
     if (op->kind == KVS_OP_PUT) {
-        kvs_buf_append_str(b, ",");
-        kvs_json_bytes_member(b, "value", op->value);
+        put_value(b, op->value);
         put_text(b, "content_type",
                  op->content_type == NULL ? "application/octet-stream" : op->content_type);
         put_indexes(b, op, kept_indexes);

@@ -48,6 +48,20 @@ def pages_stay_small(server):
     check(sorted((item["key"], item["value"]) for item in items) == [(str(key), "a" * 1000000) for key in range(8)], "the items differ")
 
 
+def bitmaps_fit(server):
+    """As JSON text, zeros take six times their size. Such a line is longer than a batch may be."""
+    bitmap = b"\0" * 5600000
+    for name in ("bitmaps", "imported"):
+        server.send("POST", "/v1/tables", {"name": name, "partitions": 1, "max_value_bytes": "16MiB"}, 201)
+    wire.expect(server.ask("PUT", "/v1/tables/bitmaps/items/k", bitmap), 201)
+    wire.expect(server.ask("POST", "/v1/restore?table=restored", server.ask("POST", "/v1/tables/bitmaps/backup", "").body), 201)
+    check(server.ask("GET", "/v1/tables/restored/items/k").body == bitmap, "the restored bitmap differs")
+    server.ctl("import", "imported", text=json.dumps({"key": "k", "value_base64": "AAAA" * 1000000}))
+    check(server.ask("GET", "/v1/tables/imported/items/k").body == bitmap[:3000000], "the imported bitmap differs")
+    for name in ("bitmaps", "imported", "restored"):
+        server.send("DELETE", "/v1/tables/" + name, status=204)
+
+
 def caches_come_last(server):
     """The cache does not fit. The advice names every table that is left."""
     for table in ({"name": "pages", "when_full": "evict"}, {"name": "users"}):
@@ -66,6 +80,7 @@ def caches_come_last(server):
 
 markers_come_last()
 standalone = Server()
+bitmaps_fit(standalone)
 pages_stay_small(standalone)
 caches_come_last(standalone)
 standalone.stop()

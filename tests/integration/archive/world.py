@@ -74,10 +74,10 @@ class Server(wire.Server):
         answer = self.ask(verb, path, None if body is None else json.dumps(body), () if body is None else wire.JSON)
         return wire.expect(answer, status).json() if status != 204 else wire.expect(answer, status)
 
-    def ctl(self, *words, status=0, says="", env=None):
-        """Runs kvsctl, and returns what it printed on its standard output. The status None accepts any."""
+    def ctl(self, *words, status=0, says="", env=None, text=None):
+        """Runs kvsctl with the text as its input, and returns what it printed on its standard output. The status None accepts any."""
         done = subprocess.run([self.build + "/bin/kvsctl", *map(str, words), "--endpoint", "http://%s:%d" % self.address],
-                              capture_output=True, text=True, check=False, env={**os.environ, **(env or {})})
+                              input=text, capture_output=True, text=True, check=False, env={**os.environ, **(env or {})})
         check(status in (None, done.returncode) and says in done.stdout + done.stderr,
               f"kvsctl {words}: expected {status} and '{says}', got {done.returncode}: {done.stdout}{done.stderr}")
         self.complaint = done.stderr

@@ -15,7 +15,8 @@
 #define BATCH_BYTES (1u << 20)
 #define HEAD_MAX    (1u << 20)
 /* The longest value, with every byte escaped. */
-#define LINE_MAX (6 * KVS_VALUE_SIZE_MAX + (1u << 20))
+#define LINE_MAX      (6 * KVS_VALUE_SIZE_MAX + (1u << 20))
+#define TEXT_LINE_MAX (2 * (size_t)KVS_VALUE_SIZE_MAX) /* longer ones shrink in base64 */
 
 static const struct kvs_mem_tag load_memory = {"storage.restore"};
 
@@ -327,6 +328,35 @@ static int is_end(const char *at, size_t len)
     return len >= sizeof END && memcmp(at, END, sizeof END - 1) == 0;
 }
 
+/* As text, a value of control characters can be too long to be forwarded to its leader. So a long
+ * one is written in base64. The batch reports a line that is not JSON. */
+static void put_members(struct load *l, struct kvs_slice line)
+{
+    const char *copied = line.ptr + 1;
+    struct kvs_json_reader r;
+    struct kvs_json_value v;
+    struct kvs_arena arena;
+    struct kvs_slice name;
+    uint32_t n = 0;
+    int rc;
+
+    kvs_arena_init(&arena, l->e.svc->host, NULL, 0);
+    kvs_json_begin(&r, line, &arena);
+    rc = line.len > TEXT_LINE_MAX ? kvs_json_read(&r, &v) : -1;
+    for (const char *at = r.at; rc == 0 && kvs_json_member(&r, &n, &name) > 0; at = r.at) {
+        rc = kvs_json_read(&r, &v) != 0 ? -1 : kvs_json_skip(&r, &v);
+        if (rc == 0 && n > 1 && v.type == KVS_JSON_STRING && kvs_slice_eq_str(name, "value")) {
+            kvs_buf_append(&l->batch, copied, (size_t)(at - copied));
+            kvs_buf_append_str(&l->batch, ",\"value_base64\":\"");
+            kvs_base64(&l->batch, v.text);
+            kvs_buf_append_str(&l->batch, "\"");
+            copied = r.at;
+        }
+    }
+    kvs_buf_append(&l->batch, copied, (size_t)(line.ptr + line.len - copied));
+    kvs_arena_fini(&arena);
+}
+
 static const char *take_line(struct load *l, struct kvs_slice line)
 {
     if (l->ended) {
@@ -341,7 +371,7 @@ static const char *take_line(struct load *l, struct kvs_slice line)
     l->crc = kvs_crc32c(l->crc, line.ptr, line.len);
     l->items++;
     kvs_buf_append_str(&l->batch, "{\"op\":\"put\",");
-    kvs_buf_append(&l->batch, line.ptr + 1, line.len - 1);
+    put_members(l, line);
     return NULL;
 }
 
