@@ -34,11 +34,15 @@ class Folder:
 
 
 class Bucket(Folder):
-    """Of the writes, the share `failing` gets a 500, before or after it took effect."""
+    """Of the writes, the share `failing` gets a 500, before or after it took effect.
+    While it `hangs_up`, the first upload of each file is stored but gets no response.
+    """
 
     def __init__(self, work: Path, seed: int) -> None:
         super().__init__(work)
         self.failing, self.luck, self.lock = 0.0, random.Random(seed), threading.Lock()
+        self.hangs_up = False
+        self.unanswered: list[Path] = []
         self.key, self.key_file = "", work / "s3.keys"
         self.renew_key()
         self.server = BucketServer(("127.0.0.1", 0), Handler)
@@ -90,6 +94,9 @@ class Bucket(Folder):
             return problem(412, "PreconditionFailed")
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_bytes(body)
+        if self.hangs_up and if_absent:
+            self.unanswered.append(file)
+            raise ConnectionError("the response is lost")
         return problem(500, "InternalError") if luck < self.failing else (200, b"")
 
     def remove(self, file: Path) -> tuple[int, bytes]:

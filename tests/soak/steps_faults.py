@@ -6,10 +6,11 @@ import signal
 import time
 from random import Random
 
-from archives import promises
+from archives import promises, wait_for_archive
 from bucket import Bucket
 from registry import all_well, can_spare_one, step
 from steps_servers import pick
+from steps_tables import create_notes, notes
 from verdict import soon
 from world import Trouble, World
 
@@ -92,6 +93,29 @@ def let_s3_fail(w: World, rng: Random) -> None:
     assert isinstance(w.archive, Bucket)
     w.archive.failing = rng.choice([0, 0.02, 0.1])
     w.site.note(f"# from now on, S3 fails {w.archive.failing:.0%} of the writes")
+
+
+@step(all_well, has_bucket, notes)
+def send_uploads_twice(w: World, rng: Random) -> None:
+    """A new table is archived only if its backup outlasts that."""
+    assert isinstance(w.archive, Bucket)
+    w.site.note(
+        "# S3 stores each new file, but closes the connection without a response"
+    )
+    w.archive.hangs_up, before = True, len(w.archive.unanswered)
+    name = rng.choice(notes(w)).name
+    create_notes(w, rng, name)
+    table_id = w.get(f"tables/{name}")["id"]
+
+    def has_backup() -> None:
+        assert isinstance(w.archive, Bucket)
+        folders = [file.parent for file in w.archive.unanswered[before:]]
+        own = [f.name for f in folders if f.match(f"{name}.*.{table_id}.*/*")]
+        soon("backups" in own, f"no backup of {name} ends, after {len(own)} uploads")
+
+    w.patiently(has_backup)
+    wait_for_archive(w, name, w.record_moment())
+    w.archive.hangs_up = False
 
 
 @step(has_bucket)

@@ -2,10 +2,14 @@
 """What operators do with tables. Clients use the first ones; notes-* come and go."""
 from __future__ import annotations
 
+import itertools
 import json
 import shutil
+import time
 from random import Random
 
+from archives import wait_for_archive
+from machines import MEMORY_LIMIT_BYTES
 from registry import all_well, can_spare_one, step
 from verdict import check, soon
 from world import Table, World
@@ -166,6 +170,60 @@ def go_back_to_backup(w: World, rng: Random) -> None:
     delete(w, table.name)
     restore(w, "monday", table.name, table.name, "--partitions", rng.choice([1, 5]))
     w.tables[table.name] = table
+
+
+@step(all_well)
+def restore_members(w: World, rng: Random) -> None:
+    """Binary keys follow the markers of their collections in an archive. One collection
+    is deleted just before the moment, which may leave some of its members behind."""
+    keys = [b"\xac\xed%d" % n for n in range(20)]
+    members = [b"%d" % n for n in range(rng.choice([200, 2000]))]
+    w.site.note(f"# {len(keys)} sets and lists of {len(members)}, with binary keys")
+    sets, lists = keys[::2], keys[1::2]
+    fill = [("SADD" if key in sets else "RPUSH", key, *members) for key in keys]
+    w.redis(0, ("MULTI",), ("DEL", *keys), *fill, ("EXEC",))
+    w.redis(0, ("DEL", sets.pop()))
+    moment = time.time_ns() // 1_000_000 + 1
+    archive = wait_for_archive(w, "redis-0", moment)
+    restore(w, archive, "redis-0", "redis-2", *w.archive.options)
+    for key in sets + lists:
+        (found,) = w.redis(
+            2, ("SMEMBERS", key) if key in sets else ("LRANGE", key, 0, -1)
+        )
+        is_whole = sorted(found) == sorted(members) if key in sets else found == members
+        check(is_whole, f"the restored {key!r} has other members, {len(found)} in all")
+    delete(w, "redis-2")
+    w.redis(0, ("DEL", *keys))
+
+
+@step(all_well)
+def start_cache(w: World, rng: Random) -> None:
+    """A new cache that is written takes memory from a full one that is idle."""
+    value, numbers = "v" * 100_000, itertools.count()
+
+    def write(table: str) -> None:
+        keys = [f"{w.step}-{next(numbers)}" for _ in range(40)]
+        puts = [{"op": "put", "key": key, "value": value} for key in keys]
+        w.patiently(lambda: w.batch_at(w.anyone(), table, puts))
+
+    def grow() -> None:
+        write("previews")
+        partitions = w.get("tables/previews/partitions")["partitions"]
+        replicas = (partition["replica_status"] for partition in partitions)
+        counts = (max((r.get("items", 0) for r in rs), default=0) for rs in replicas)
+        size = len(value) * sum(counts)
+        soon(size > MEMORY_LIMIT_BYTES // 8, f"a busy cache has only {size} bytes")
+
+    w.site.note(
+        "# fill pages, then write to previews until it has an eighth of the memory"
+    )
+    for _ in range(MEMORY_LIMIT_BYTES // (40 * len(value))):
+        write("pages")
+    factor = w.tables["pages"].factor
+    options = ("--partitions", 2, "--replication-factor", factor, *EVICT)
+    create(w, Table("previews", factor), *options)
+    w.patiently(grow)
+    delete(w, "previews")
 
 
 @step(can_spare_one)
