@@ -2,7 +2,6 @@
 """What operators do with tables. Clients use the first ones; notes-* come and go."""
 from __future__ import annotations
 
-import itertools
 import json
 import shutil
 import time
@@ -174,55 +173,46 @@ def go_back_to_backup(w: World, rng: Random) -> None:
 
 @step(all_well)
 def restore_members(w: World, rng: Random) -> None:
-    """Binary keys follow the markers of their collections in an archive. One collection
-    is deleted just before the moment, which may leave some of its members behind."""
+    """In an archive, binary keys follow the markers of their collections. The strings come
+    in between, so that the server has time to look for collections without a head."""
     keys = [b"\xac\xed%d" % n for n in range(20)]
+    strings = [b"\x80%d" % n for n in range(50_000)]
     members = [b"%d" % n for n in range(rng.choice([200, 2000]))]
     w.site.note(f"# {len(keys)} sets and lists of {len(members)}, with binary keys")
     sets, lists = keys[::2], keys[1::2]
     fill = [("SADD" if key in sets else "RPUSH", key, *members) for key in keys]
     w.redis(0, ("MULTI",), ("DEL", *keys), *fill, ("EXEC",))
-    w.redis(0, ("DEL", sets.pop()))
-    moment = time.time_ns() // 1_000_000 + 1
-    archive = wait_for_archive(w, "redis-0", moment)
+    w.redis(0, ("MSET", *(word for key in strings for word in (key, 1))))
+    archive = wait_for_archive(w, "redis-0", time.time_ns() // 1_000_000)
     restore(w, archive, "redis-0", "redis-2", *w.archive.options)
-    for key in sets + lists:
-        (found,) = w.redis(
-            2, ("SMEMBERS", key) if key in sets else ("LRANGE", key, 0, -1)
-        )
-        is_whole = sorted(found) == sorted(members) if key in sets else found == members
-        check(is_whole, f"the restored {key!r} has other members, {len(found)} in all")
+    for key in keys:
+        read = ("LRANGE", key, 0, -1) if key in lists else ("SMEMBERS", key)
+        (found,) = w.redis(2, read)
+        found = found if key in lists else sorted(found, key=int)
+        check(found == members, f"the restored {key!r} differs: it has {len(found)}")
     delete(w, "redis-2")
-    w.redis(0, ("DEL", *keys))
+    w.redis(0, ("DEL", *keys, *strings))
 
 
 @step(all_well)
 def start_cache(w: World, rng: Random) -> None:
     """A new cache that is written takes memory from a full one that is idle."""
-    value, numbers = "v" * 100_000, itertools.count()
+    value, at_once = "v" * 20_000, 50
 
-    def write(table: str) -> None:
-        keys = [f"{w.step}-{next(numbers)}" for _ in range(40)]
-        puts = [{"op": "put", "key": key, "value": value} for key in keys]
-        w.patiently(lambda: w.batch_at(w.anyone(), table, puts))
+    def fill(table: str) -> None:
+        w.site.note(f"# put as much into {table} as a server may hold")
+        for first in range(0, MEMORY_LIMIT_BYTES // len(value), at_once):
+            keys = (f"{w.step}-{n}" for n in range(first, first + at_once))
+            puts = [{"op": "put", "key": key, "value": value} for key in keys]
+            w.patiently(lambda: w.batch_at(w.anyone(), table, puts))
 
-    def grow() -> None:
-        write("previews")
-        partitions = w.get("tables/previews/partitions")["partitions"]
-        replicas = (partition["replica_status"] for partition in partitions)
-        counts = (max((r.get("items", 0) for r in rs), default=0) for rs in replicas)
-        size = len(value) * sum(counts)
-        soon(size > MEMORY_LIMIT_BYTES // 8, f"a busy cache has only {size} bytes")
-
-    w.site.note(
-        "# fill pages, then write to previews until it has an eighth of the memory"
-    )
-    for _ in range(MEMORY_LIMIT_BYTES // (40 * len(value))):
-        write("pages")
     factor = w.tables["pages"].factor
     options = ("--partitions", 2, "--replication-factor", factor, *EVICT)
+    fill("pages")
     create(w, Table("previews", factor), *options)
-    w.patiently(grow)
+    fill("previews")
+    size = len(value) * len(w.items("previews"))
+    check(size > MEMORY_LIMIT_BYTES // 8, f"a busy cache has only {size} bytes")
     delete(w, "previews")
 
 
