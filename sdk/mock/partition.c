@@ -203,6 +203,12 @@ static void txn_count(struct kvs_txn *txn, struct kvs_txn_counts *ret)
     }
 }
 
+static int txn_confirm(struct kvs_txn *txn)
+{
+    (void)txn;
+    return 1;
+}
+
 /* Each look takes a microsecond, so that a procedure reaches its time limits. */
 static uint64_t txn_pace(struct kvs_txn *txn)
 {
@@ -233,6 +239,7 @@ struct kvs_mock_partition *kvs_mock_partition_new(struct kvs_mock *m)
                               .wake = txn_wake,
                               .count = txn_count,
                               .pace = txn_pace,
+                              .confirm = txn_confirm,
                               .writes_max = KVS_UNIT_WRITES_MAX,
                               .size_max = KVS_UNIT_SIZE_MAX,
                               .value_size_max = KVS_VALUE_SIZE_MAX};

@@ -104,7 +104,7 @@ def is_disconnected(link: Redis) -> bool:
 def subscriber_misses_nothing(w: World, rng: Random) -> None:
     """It gets the news of every job, or is disconnected."""
     link, heard, end = w.subscriber, set[str](), f"end of {w.step}"
-    if link is not None and not w.traffic.may_lose_messages:
+    if link is not None:
         w.redis(0, ("PUBLISH", "news", end))
         try:
             while end not in heard and link.name in (s.name for s in w.well()):

@@ -60,7 +60,7 @@ def cut_off(w: World, rng: Random) -> None:
             each.tell_proxies("heal")
 
     server = pick(w, rng)
-    w.trouble, w.traffic.may_lose_messages = Trouble(server, "cut off", heal), True
+    w.trouble = Trouble(server, "cut off", heal)
     for other in w.well():
         server.tell_proxies("stall", "both", sender=other)
         other.tell_proxies("stall", "both", sender=server)

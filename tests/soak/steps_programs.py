@@ -16,7 +16,7 @@ from protocols import Redis, reaching
 from registry import all_well, step
 from resp import Command
 from steps_tables import delete, restore
-from verdict import Failure, NotYet, check, soon
+from verdict import Failure, NotYet, Refused, check, soon
 from world import World
 
 COLLECTIONS_MAX = 2  # they must fit in memory
@@ -223,6 +223,22 @@ def gather_subscribers(w: World, rng: Random) -> None:
             ) from None
 
     w.patiently(gather)
+
+
+@step(lambda w: w.trouble and w.trouble.kind in ("cut off", "unreachable"), cards=3)
+def publish_in_trouble(w: World, rng: Random) -> None:
+    """That server may refuse a message. If it takes one, no subscriber may miss it."""
+    assert w.trouble is not None
+    w.site.note(f"# a client of {w.trouble.server.name} publishes")
+    with ExitStack() as stack:
+        (link,) = w.patiently(lambda: subscribe(w, stack, 1, "trouble"))
+        try:
+            w.links.redis(w.trouble.server, 0, [("PUBLISH", "trouble", "hello")])
+            check(link.read()[2] == b"hello", "another message arrives")
+        except TimeoutError:
+            raise Failure(f"a subscriber of {link.name} hears nothing") from None
+        except (NotYet, Refused, OSError):
+            pass
 
 
 @step()

@@ -49,7 +49,6 @@ class Traffic:
 
     history: list[str] = field(default_factory=list)  # see tests/history/history_file.h
     jobs: list[str] = field(default_factory=list)
-    may_lose_messages: bool = False
 
 
 @dataclass

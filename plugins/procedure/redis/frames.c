@@ -4,11 +4,24 @@
 #include "commands/changes.h"
 #include "store/topics.h"
 
+/* A leader of the channels that was replaced would give messages to nobody, while the subscribers
+ * of its successor stay connected. */
+static int may_deliver(struct request *r, struct kvs_slice commands)
+{
+    int delivers = r->kind == FRAME_INTENT || r->kind == FRAME_NOTIFICATIONS ||
+                   r->kind == FRAME_DOUBT || (r->kind == FRAME_PUBLISH && commands.len > 0);
+
+    return !delivers || !KVS_HAS(r->txn, confirm) || r->txn->confirm(r->txn);
+}
+
 static int run_commands(struct request *r, struct kvs_slice *commands)
 {
     size_t len = commands->len;
     int rc;
 
+    if (!may_deliver(r, *commands)) {
+        return KVS_ECANCELED;
+    }
     switch (r->kind) {
     case FRAME_UNBLOCK:
         blocked_resume(r); /* this request does not block, so blocked_serve removes the waiter */

@@ -11,6 +11,10 @@ KVS_NET=plain
 # shellcheck source=tests/lib/cluster.sh
 . "$source_dir/tests/lib/cluster.sh"
 metadata_set=(--set plugins.service.metadata.session_timeout=10m)
+[ ! -e "$build_dir/lib/kvs/plugins/procedure-redis.so" ] || storage_set=(--set 'plugins.procedure.redis={}')
+# A FRAME_PUBLISH reads nothing, but a leader that was replaced would give its message to nobody.
+# shellcheck disable=SC2016 # lengths of RESP
+printf '\0\2\4\2\0\0*3\r\n$7\r\nPUBLISH\r\n$1\r\na\r\n$1\r\nb\r\n' >"$work/frame"
 
 answers() { # STATUS PATH [CURL ARGUMENTS]: of the leader itself; the body is in $work/body
     [ "$(curl -s --max-time 60 -o "$work/body" -w '%{http_code}' -H 'KVS-Route: direct' "${@:3}" \
@@ -25,6 +29,7 @@ each_read() {
     "$@" "a list" 200 /items
     "$@" "a batch of gets" 200 '/batch?atomic=true' -H 'Content-Type: application/x-ndjson' -d '{"op":"get","key":"a"}'
     "$@" "a backup" 201 "/backup?partition=0" -X POST
+    [ ${#storage_set[@]} -eq 0 ] || "$@" "a PUBLISH" 200 /procedures/redis/run --data-binary "@$work/frame"
 }
 
 works() { wait_for 60 "$1" answers "${@:2}"; }

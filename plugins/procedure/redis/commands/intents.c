@@ -142,15 +142,11 @@ int intent_open(struct request *r, struct kvs_slice channels)
 {
     struct call c = call_of_frame(r);
     struct kvs_reader asked = kvs_read_begin(channels);
-    struct kvs_txn_item any;
     struct channel channel;
 
     if (!may_publish(r)) {
         return KVS_EACCES;
     }
-    /* Only a call that has read something needs a confirmed leader. One that was replaced would
-     * let the unit commit, and give its messages to nobody. */
-    (void)r->txn->peek(r->txn, kvs_slice_str(NOTIFY_KEY), &any);
     if (r->db->intents != NULL && r->db->intents->count == INTENTS_MAX) {
         return KVS_ENOMEM;
     }

@@ -15,6 +15,7 @@ struct call {
     struct wait_key *spare_keys; /* of former runs */
     struct kvs_buf key_bytes;    /* of wait.keys, newest last */
     uint64_t limit_ms;
+    struct kvs_task repetition; /* after a confirmation */
 };
 
 /* Finds the plugin that the request names. Otherwise sets the response and returns 0. */
@@ -141,6 +142,33 @@ static void wait_for_keys(struct call *c, struct partition *p)
 
 /* ---- calls ----------------------------------------------------------------------------------- */
 
+static void repeat(struct kvs_task *task)
+{
+    route_resume(&KVS_CONTAINER_OF(task, struct call, repetition)->wait.route);
+}
+
+static void on_confirmed(void *call, int rc)
+{
+    struct call *c = call;
+    const struct kvs_host *host = c->wait.route.svc->host;
+
+    if (rc != 0) {
+        answer_no_leader(c->wait.route.svc, c->wait.route.req, UNCONFIRMED);
+        return;
+    }
+    c->engine.is_confirmed = 1;
+    c->repetition.run = repeat;
+    host->defer(host->ctx, &c->repetition); /* it must not write in the middle of a commit */
+}
+
+static void confirm_and_repeat(struct call *c, struct partition *p)
+{
+    kvs_buf_fini(&c->engine.output);
+    if (!partition_may_confirm(p) || partition_confirm(p, on_confirmed, c) != 0) {
+        answer_unread(c->wait.route.svc, c->wait.route.req, partition_too_few(p), UNCONFIRMED);
+    }
+}
+
 static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
 {
     struct call *c = KVS_CONTAINER_OF(engine, struct call, engine);
@@ -150,6 +178,10 @@ static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
         return;
     }
     kvs_buf_fini(&c->key_bytes);
+    if (rc == CALL_IS_UNCONFIRMED) {
+        confirm_and_repeat(c, p);
+        return;
+    }
     if (rc == 0 && engine->written_bytes > engine->input.len) { /* only the input was counted */
         (void)memory_admit(c->wait.route.svc, engine->written_bytes - engine->input.len);
     }

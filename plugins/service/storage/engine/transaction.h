@@ -26,6 +26,7 @@ struct procedure_call {
     struct kvs_slice input;
     struct kvs_buf output;
     uint32_t is_read_only;
+    uint32_t is_confirmed; /* this replica has still led after the request arrived (R14) */
     /* Implements kvs_txn.wait. */
     void (*wait)(struct procedure_call *call, struct kvs_slice key, uint64_t limit_ms);
     /* Called when a long call has ended, with what partition_run returns for others. NULL: the call
@@ -37,7 +38,8 @@ struct procedure_call {
     struct kvs_error refusal; /* its code is 0 if the output is valid */
 };
 
-#define CALL_IS_LONG 1
+#define CALL_IS_LONG        1
+#define CALL_IS_UNCONFIRMED 2
 
 /* Must be called before partition_run and partition_write. Returns 1 if the request has to wait
  * for its turn: then `task` is run later, on this loop, and looks for the partition again. */
@@ -45,7 +47,8 @@ int partition_defer(struct partition *p, struct kvs_task *task);
 /* Runs the procedure. If this returns 0, call partition_answer in the same round of the loop,
  * unless nothing was written and the response is not needed. Otherwise nothing was written; the
  * codes are those of partition_write. CALL_IS_LONG means that it runs again from its beginning, in
- * later rounds, and call->ran gets the result. */
+ * later rounds, and call->ran gets the result. CALL_IS_UNCONFIRMED means that it has to be run
+ * again after partition_confirm. */
 int partition_run(struct partition *p, struct procedure_call *call);
 /* Has call->wb.cb called, now or later, once the result may be told. Returns 0, or a code without
  * calling it. */

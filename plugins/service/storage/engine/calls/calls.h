@@ -34,7 +34,7 @@ struct transaction {
     uint64_t begun_ns;
     struct long_call *slices; /* NULL unless it is a long call */
     uint32_t is_paced;        /* the procedure has called `pace`, so it can be run as a long call */
-    int canceled;             /* why the call must be refused as a whole, or CALL_IS_LONG, or 0 */
+    int canceled;             /* why the call must be refused as a whole, or a CALL_IS_*, or 0 */
     /* The last look-up, because a write usually follows it. Valid if has_last is set. */
     uint32_t has_last;
     struct item *last;

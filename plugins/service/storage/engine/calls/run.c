@@ -8,6 +8,18 @@
 
 /* ---- calls ----------------------------------------------------------------------------------- */
 
+static int txn_confirm(struct kvs_txn *txn)
+{
+    struct transaction *t = transaction_of(txn);
+
+    if (t->call->is_confirmed || partition_may_read(t->p, READ_COMMITTED)) {
+        t->call->is_confirmed = 1;
+        return 1;
+    }
+    (void)cancel(t, CALL_IS_UNCONFIRMED);
+    return 0;
+}
+
 void transaction_begin(struct transaction *t, struct partition *p, struct procedure_call *call)
 {
     memset(t, 0, offsetof(struct transaction, last_key));
@@ -23,6 +35,7 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
     t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;
     t->txn.pace = txn_pace;
+    t->txn.confirm = txn_confirm;
     reads_offer(t);
     writes_offer(t);
     call->basis = BASIS_NOTHING;
