@@ -396,6 +396,20 @@ static size_t read_ahead_max(const struct conn *c)
                                                                     : READ_AHEAD_MAX;
 }
 
+/* Most clients read only when they have sent their whole command. If the socket were closed before
+ * that, they would see a reset instead of the error, and try again. */
+static void finish(struct conn *c)
+{
+    if (c->is_interrupted && !c->has_ended && !must_stop(c)) {
+        kvs_buf_fini(&c->in);
+        c->in_at = 0;
+        (void)conn_weigh(c);
+        socket_shut(c);
+    } else {
+        conn_close(c);
+    }
+}
+
 static void pump(struct conn *c)
 {
     int has_commands = execute(c);
@@ -417,6 +431,7 @@ static void pump(struct conn *c)
     /* What backlogs have beyond their share is being freed, perhaps by another loop. */
     if (c->state == CONN_READY && !has_commands && c->in.len + c->multi.queued.len > READ_SIZE &&
         buffers_are_full(c, backlogs_share(c->hub->resp))) {
+        c->is_interrupted = 1;
         conn_refuse(c, BUFFERS_FULL);
     }
     subscriber_poll(c);
@@ -434,7 +449,7 @@ static void pump(struct conn *c)
         }
     }
     if (c->state == CONN_CLOSING && c->output.len == 0) {
-        conn_close(c);
+        finish(c);
     }
     if (c->state != CONN_DEAD) {
         int reads = !c->has_ended && (!has_commands || c->in.len - c->in_at < read_ahead_max(c));

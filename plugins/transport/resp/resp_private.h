@@ -321,6 +321,8 @@ struct conn {
     uint32_t holds;  /* reasons why it must not be freed: calls, tasks, functions that use it */
     _Atomic uint32_t is_gone; /* it is DEAD; for the loops that redirect to it */
     uint32_t has_ended;       /* the client has sent everything */
+    uint32_t is_interrupted;  /* it was refused in the middle of a command */
+    uint32_t is_shut;         /* the server has sent everything */
     struct kvs_task wake;     /* pumps at the end of the round */
     struct turn turn;         /* pumps in a later one */
     uint32_t is_woken, needs_pump;
@@ -416,6 +418,8 @@ ssize_t socket_recv(struct conn *c, void *buf, size_t size);
 ssize_t socket_send(struct conn *c, const void *buf, size_t len);
 /* Whether the client has closed its side, though input may be unread. */
 int socket_has_ended(const struct conn *c);
+/* Tells the client that nothing more is sent. */
+void socket_shut(struct conn *c);
 void socket_close(struct conn *c);
 
 /* ---- backlog.c ------------------------------------------------------------------------------- */

@@ -21,12 +21,6 @@ static struct kvs_slice input_at(const struct conn *c, size_t at)
     return kvs_slice(c->in.ptr + at, c->in.len - at);
 }
 
-static void protocol_error(struct conn *c, const char *why)
-{
-    reply_error(&c->out, "ERR Protocol error: %s", why);
-    conn_refuse(c, NULL);
-}
-
 /* Returns NULL, or the error reply. */
 static const char *admit(struct conn *c)
 {
@@ -34,6 +28,13 @@ static const char *admit(struct conn *c)
 
     c->is_admitted = refusal == NULL;
     return refusal;
+}
+
+static void protocol_error(struct conn *c, const char *why)
+{
+    reply_error(&c->out, "ERR Protocol error: %s", why);
+    c->is_interrupted = admit(c) == NULL; /* a stranger is not waited for */
+    conn_refuse(c, NULL);
 }
 
 void unknown_count(struct conn *c, struct kvs_slice name)

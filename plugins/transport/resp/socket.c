@@ -114,11 +114,23 @@ int socket_has_ended(const struct conn *c)
     return poll(&p, 1, 0) > 0;
 }
 
+void socket_shut(struct conn *c)
+{
+    if (c->is_shut) {
+        return;
+    }
+    c->is_shut = 1;
+    if (c->tls != NULL) {
+        (void)gnutls_bye(c->tls, GNUTLS_SHUT_WR); /* sends only what the socket accepts now */
+    }
+    (void)shutdown(c->fd, SHUT_WR);
+}
+
 void socket_close(struct conn *c)
 {
     if (c->tls != NULL) {
         if (c->state == CONN_CLOSING) {
-            (void)gnutls_bye(c->tls, GNUTLS_SHUT_WR); /* sends only what the socket accepts now */
+            socket_shut(c);
         }
         gnutls_deinit(c->tls);
         c->tls = NULL;

@@ -20,6 +20,13 @@ def malformed_input_ends_the_connection():
         check(replies[0] == "PONG" and "Protocol error" in replies[1] and c.is_closed(), f"{text[:30]}: {replies}")
 
 
+def a_client_that_sends_too_much_learns_why():
+    c = server.client()
+    c.refuses("a command may have 32 MiB", "SET", "kept", b"x" * (40 << 20))
+    check(c.is_closed(), "the connection stays open")
+    c.close()
+
+
 def commands_may_arrive_in_pieces():
     c = server.client()
     for byte in b"*0\r\n\r\n" + encode(["SET", "a", "b\r\n"]) + b"get  'a'\n":
@@ -143,7 +150,7 @@ def scripts_stay_in_their_box():
 
 for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces, a_web_page_gets_nothing_done,
              unknown_commands_are_counted, units_that_are_too_large_are_undone, a_long_pipeline_needs_no_reader,
-             a_long_key_is_waited_for, lines_of_words_share_commits,
+             a_long_key_is_waited_for, lines_of_words_share_commits, a_client_that_sends_too_much_learns_why,
              buffers_are_limited, scripts_stay_in_their_box):
     test()
     r.gives(b"1", "GET", "kept")
