@@ -101,7 +101,7 @@ OF_LARGE = """ZREVRANK z some; ZCOUNT z some +inf; ZRANGE z 500 510 REV; ZRANGEB
     LINSERT l BEFORE 50000 x; LTRIM l 20000 -30000; LRANGE l 29990 30010; LINDEX l 25000; LPOP l 40000; COPY h copy; HGET copy some; HLEN copy
     SETBIT map 4294967295 1; SETBIT map some 1; BITCOUNT map; BITPOS map 1 20000; STRLEN map; GETRANGE map -3 -1"""
 UNORDERED = {"HKEYS", "HVALS", "HRANDFIELD", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SRANDMEMBER", "SPOP", "KEYS"}
-LCS_LIMIT = "too long for LCS"  # a documented difference
+LCS_LIMIT = "too long for LCS"  # Redis refuses these in other words
 SCRIPT = "return {redis.pcall(unpack(ARGV))}"
 
 # Each is evaluated with a random text s, pattern p and number n.

@@ -44,6 +44,13 @@ def lines_of_words_share_commits():
     r.gives(None, "GET", "n")
 
 
+def long_strings_are_compared():
+    r.gives("OK", "MSET", "left", "ab" * 1500, "right", "ba" * 1500, "longer", "a" * 50000)
+    r.gives(2999, "LCS", "left", "right", "LEN")
+    r.refuses("too long for LCS", "LCS", "left", "longer")
+    r.gives(3, "DEL", "left", "right", "longer")
+
+
 def a_web_page_gets_nothing_done():
     for start in (b"POST / HTTP/1.1\r\nHost: localhost\r\n", b"PUT / HTTP/1.1\r\nHost: localhost\r\n"):
         c = server.client()
@@ -151,7 +158,7 @@ def scripts_stay_in_their_box():
 for test in (malformed_input_ends_the_connection, commands_may_arrive_in_pieces, a_web_page_gets_nothing_done,
              unknown_commands_are_counted, units_that_are_too_large_are_undone, a_long_pipeline_needs_no_reader,
              a_long_key_is_waited_for, lines_of_words_share_commits, a_client_that_sends_too_much_learns_why,
-             buffers_are_limited, scripts_stay_in_their_box):
+             long_strings_are_compared, buffers_are_limited, scripts_stay_in_their_box):
     test()
     r.gives(b"1", "GET", "kept")
 server.stop()

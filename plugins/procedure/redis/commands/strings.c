@@ -3,7 +3,8 @@
  * Commands for strings. */
 #include "commands.h"
 
-#define LCS_CELLS_MAX (4u << 20) /* the product of the lengths */
+#define LCS_CELLS_MAX (128u << 20) /* the product of the lengths, as in Redis */
+#define LCS_STEP      64u          /* cells that count as one step, for the time limit */
 
 void string_change(struct call *c, const struct value *v, struct kvs_slice bytes)
 {
@@ -394,14 +395,19 @@ void cmd_incrbyfloat(struct call *c)
 
 struct lcs {
     struct kvs_slice a, b;
-    uint16_t *lengths; /* [a.len + 1][b.len + 1]: for the beginnings of a and b */
+    /* A bit for each pair of a byte of a and one of b: whether the beginnings that end there have
+     * more in common without that of a than without that of b. */
+    unsigned char *drops_a;
+    size_t len; /* of the subsequence */
     uint32_t wants_len, wants_indexes, wants_match_len;
     int64_t match_len_min;
 };
 
-static uint16_t *lcs_at(const struct lcs *l, size_t i, size_t j)
+static int lcs_drops_a(const struct lcs *l, size_t i, size_t j)
 {
-    return &l->lengths[i * (l->b.len + 1) + j];
+    size_t cell = i * l->b.len + j;
+
+    return (l->drops_a[cell / 8] >> cell % 8 & 1) != 0;
 }
 
 static int lcs_parse(struct call *c, struct lcs *l)
@@ -434,24 +440,38 @@ static int lcs_parse(struct call *c, struct lcs *l)
     if (l->wants_len && l->wants_indexes) {
         return refuse(c, "ERR If you want both the length and indexes, please just use IDX.");
     }
-    return (l->a.len + 1) * (l->b.len + 1) <= LCS_CELLS_MAX ||
-           refuse(c, "ERR the strings are too long for LCS: the limit is about 2,000 bytes each");
+    return (uint64_t)l->a.len * l->b.len <= LCS_CELLS_MAX ||
+           refuse(c, "ERR the strings are too long for LCS: the limit is about 11,500 bytes each");
 }
 
-static void lcs_fill(const struct lcs *l)
+static int lcs_fill(struct call *c, struct lcs *l)
 {
-    memset(l->lengths, 0, (l->a.len + 1) * (l->b.len + 1) * sizeof *l->lengths);
-    for (size_t i = 1; i <= l->a.len; i++) {
-        for (size_t j = 1; j <= l->b.len; j++) {
-            uint16_t up = *lcs_at(l, i - 1, j), left = *lcs_at(l, i, j - 1);
+    size_t size = l->a.len * l->b.len / 8 + 1, cell = 0;
+    size_t row_size = (l->a.len == 0 ? 1 : l->b.len + 1) * sizeof(uint16_t);
+    uint16_t *lengths = call_alloc(c, row_size); /* for each beginning of b, and a up to i */
 
-            if (l->a.ptr[i - 1] == l->b.ptr[j - 1]) {
-                *lcs_at(l, i, j) = (uint16_t)(*lcs_at(l, i - 1, j - 1) + 1);
-            } else {
-                *lcs_at(l, i, j) = up > left ? up : left;
-            }
-        }
+    l->drops_a = call_alloc(c, size);
+    if (lengths == NULL || l->drops_a == NULL) {
+        return 0;
     }
+    memset(lengths, 0, row_size);
+    memset(l->drops_a, 0, size);
+    for (size_t i = 0; i < l->a.len; i++) {
+        uint16_t without_both = 0, len = 0;
+
+        for (size_t j = 0; j < l->b.len; j++, cell++) {
+            uint16_t without_a = lengths[j], most = without_a > len ? without_a : len;
+
+            if (cell % LCS_STEP == 0 && !call_spend(c, 1)) {
+                return 0;
+            }
+            l->drops_a[cell / 8] |= (unsigned char)((without_a > len) << cell % 8);
+            len = lengths[j] = l->a.ptr[i] == l->b.ptr[j] ? (uint16_t)(without_both + 1) : most;
+            without_both = without_a;
+        }
+        l->len = len;
+    }
+    return 1;
 }
 
 static void reply_match(struct out *o, const struct lcs *l, size_t i, size_t j, size_t len)
@@ -472,7 +492,7 @@ static void reply_match(struct out *o, const struct lcs *l, size_t i, size_t j, 
  * wanted, and returns their number. */
 static uint64_t lcs_follow(struct out *o, const struct lcs *l, char *text)
 {
-    size_t i = l->a.len, j = l->b.len;
+    size_t i = l->a.len, j = l->b.len, at = l->len;
     uint64_t count = 0;
 
     while (i > 0 && j > 0) {
@@ -481,9 +501,9 @@ static uint64_t lcs_follow(struct out *o, const struct lcs *l, char *text)
         for (; i > 0 && j > 0 && l->a.ptr[i - 1] == l->b.ptr[j - 1]; len++) {
             i--;
             j--;
-            text[*lcs_at(l, i, j)] = l->a.ptr[i];
+            text[--at] = l->a.ptr[i];
         }
-        if (len == 0 && *lcs_at(l, i - 1, j) > *lcs_at(l, i, j - 1)) {
+        if (len == 0 && lcs_drops_a(l, i - 1, j - 1)) {
             i--;
         } else if (len == 0) {
             j--;
@@ -498,30 +518,23 @@ static uint64_t lcs_follow(struct out *o, const struct lcs *l, char *text)
 void cmd_lcs(struct call *c)
 {
     struct lcs l;
-    size_t len, at;
+    size_t at;
     char *text;
 
-    if (!lcs_parse(c, &l)) {
+    if (!lcs_parse(c, &l) || !lcs_fill(c, &l) || (text = call_alloc(c, l.len + 1)) == NULL) {
         return;
     }
-    l.lengths = call_alloc(c, (l.a.len + 1) * (l.b.len + 1) * sizeof *l.lengths);
-    text = call_alloc(c, l.a.len + 1);
-    if (l.lengths == NULL || text == NULL) {
-        return;
-    }
-    lcs_fill(&l);
-    len = *lcs_at(&l, l.a.len, l.b.len);
     if (l.wants_len) {
-        reply_count(c->out, len);
+        reply_count(c->out, l.len);
     } else if (!l.wants_indexes) {
         (void)lcs_follow(c->out, &l, text);
-        reply_bulk(c->out, kvs_slice(text, len));
+        reply_bulk(c->out, kvs_slice(text, l.len));
     } else {
         reply_head(c->out, AS_MAP, 2);
         reply_text(c->out, "matches");
         at = c->out->buf->len;
         reply_head_at(c->out, at, AS_ARRAY, lcs_follow(c->out, &l, text));
         reply_text(c->out, "len");
-        reply_count(c->out, len);
+        reply_count(c->out, l.len);
     }
 }
