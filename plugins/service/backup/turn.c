@@ -195,7 +195,7 @@ static void note_failure(struct archiver *a, enum job job, int rc, const struct 
         KVS_LOG(a->host, rc == KVS_EPEER ? KVS_LOG_WARN : KVS_LOG_ERROR, "archive_failed",
                 "to='%s' error='%s' next=retrying", a->conf->store.where, err->msg);
     }
-    if (rc == KVS_EUNREACHABLE || rc == KVS_EACCES) {
+    if (rc == KVS_EUNREACHABLE || rc == KVS_EACCES || rc == KVS_EFORMAT) {
         drop_store(a);
     }
 }

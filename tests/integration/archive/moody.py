@@ -128,6 +128,18 @@ def closed_connection():
     server.stop()
 
 
+def login_page():
+    """A proxy begins to answer everything with 200. The archive becomes late, although its uploads seem to succeed."""
+    bucket = Bucket()
+    server, model = with_orders(bucket, late_after="500ms")
+    server.archived("orders")
+    until(lambda: server.report().get("late") is False, "the archive is on time")
+    bucket.mood = lambda request: (200, b"<html>Please log in</html>")
+    model.change()
+    until(lambda: server.report()["late"], "the archive is late")
+    server.stop()
+
+
 def expired_keys():
     valid = ["first"]
     bucket = Bucket(lambda request: None if request.headers["x-amz-security-token"] in valid else (400, "ExpiredToken"))
@@ -314,7 +326,7 @@ def bad_day():
     new.stop()
 
 
-for case in (uploads, closed_connection, expired_keys, far_away, private_ca, retention, virtual_host, role, bad_day):
+for case in (uploads, closed_connection, login_page, expired_keys, far_away, private_ca, retention, virtual_host, role, bad_day):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 print("moody storage is endured")
