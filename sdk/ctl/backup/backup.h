@@ -106,11 +106,8 @@ const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_fi
 /* ---- level.c --------------------------------------------------------------------------------- */
 
 /* Whether these items have a type or an encoding of Redis that needs REDIS_ENCODINGS_LEVEL. */
-int item_needs_level(const struct kvs_op *op);
 int lines_need_level(struct kvs_slice lines);
 int file_needs_level(const struct file *file);
-/* Fails unless the cluster has that level, or soon reaches it. `subject` has the items. */
-enum outcome level_require(struct ctl *ctl, const char *subject);
 
 /* ---- write.c --------------------------------------------------------------------------------- */
 

@@ -1,19 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * Keeps data of Redis out of a cluster whose servers would misread it; see backup.h. */
+ * Finds data of Redis in a backup that older servers would misread; see backup.h. */
 #include <errno.h>
-#include <time.h>
 
 #include "backup/backup.h"
 #include "files/files.h"
-
-#define RISE_US 10000000u /* for the feature level of a cluster that has just started */
-
-int item_needs_level(const struct kvs_op *op)
-{
-    return op->content_type != NULL &&
-           redis_needs_level(op->key, kvs_slice_str(op->content_type), op->value);
-}
 
 int lines_need_level(struct kvs_slice lines)
 {
@@ -50,23 +41,4 @@ int file_needs_level(const struct file *file)
 
     (void)file_read(file, stop_at_new, &is_new); /* the restore reports a file that is unreadable */
     return is_new;
-}
-
-/* Waits only at a server that could have the level. */
-enum outcome level_require(struct ctl *ctl, const char *subject)
-{
-    uint64_t until = mono_us() + RISE_US;
-    const json_t *cluster = ctl_get(ctl, "/v1/cluster");
-
-    while (u_of(cluster, "feature_level") < REDIS_ENCODINGS_LEVEL &&
-           has(cluster, "feature_level_held_by") && mono_us() < until && !interrupted) {
-        (void)nanosleep(&(struct timespec){.tv_nsec = 200000000}, NULL);
-        cluster = ctl_get(ctl, "/v1/cluster");
-    }
-    if (cluster == NULL || u_of(cluster, "feature_level") >= REDIS_ENCODINGS_LEVEL) {
-        return cluster == NULL ? ctl->outcome : DONE;
-    }
-    return fail(ctl, REFUSED,
-                "%s has data of Redis that only kvs 0.4.0 or later can read: upgrade all servers",
-                subject);
 }

@@ -62,4 +62,11 @@ struct kvs_slice item_bytes(struct kvs_arena *arena, const json_t *o, const char
  * are left out. Returns what is wrong, or NULL. */
 const char *item_of_line(struct kvs_arena *arena, struct kvs_slice line, struct kvs_op *op);
 
+/* ---- encodings.c ----------------------------------------------------------------------------- */
+
+/* Whether the item has a type or an encoding of Redis that needs REDIS_ENCODINGS_LEVEL. */
+int item_needs_level(const struct kvs_op *op);
+/* Fails unless the cluster has that level, or soon reaches it. `subject` has the items. */
+enum outcome level_require(struct ctl *ctl, const char *subject);
+
 #endif

@@ -10,7 +10,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "backup/backup.h"
 #include "files/import.h"
 
 #define PIECE_LINES 2000u
