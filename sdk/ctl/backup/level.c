@@ -8,11 +8,8 @@
 #include "files/files.h"
 #include "kvs/binary.h"
 #include "kvs/procedure.h"
+#include "protocol/items.h"
 
-#define HEAD_TYPE      "application/x.redis-"
-#define LONG_PREFIX    "\377\001\001"
-#define ENTRY_PREFIX   "\377m"
-#define ENTRY_SPACE_AT 10u /* after the prefix and the id of the collection */
 #define STREAM_NUMBERS 6u  /* in a head: the number of members, and the fields */
 #define GROUP          'g' /* the first byte of the name of a consumer group's entry */
 
@@ -49,15 +46,15 @@ static int is_new_head(const struct kvs_op *op, struct kvs_slice type)
     }
     (void)kvs_read_u8(&r);
     layout = kvs_read_u8(&r);
-    return begins(type, HEAD_TYPE "pieces") || layout == WITH_BLOCKS ||
-           (layout == PACKED && begins(type, HEAD_TYPE "stream") && packs_group(&r));
+    return begins(type, HEAD_PREFIX "pieces") || layout == WITH_BLOCKS ||
+           (layout == PACKED && begins(type, HEAD_PREFIX "stream") && packs_group(&r));
 }
 
 static int is_new_item(const struct kvs_op *op)
 {
     struct kvs_slice type = kvs_slice_str(op->content_type), key = op->key;
 
-    if (begins(type, HEAD_TYPE)) {
+    if (begins(type, HEAD_PREFIX)) {
         return is_new_head(op, type);
     }
     return begins(type, KVS_PART_TYPE) && begins(key, ENTRY_PREFIX) &&

@@ -6,6 +6,7 @@
 #include "backup/backup.h"
 #include "files/files.h"
 #include "kvs/procedure.h"
+#include "protocol/items.h"
 
 #define PIECE_LINES 2000u
 #define PIECE_BYTES (4u << 20)
@@ -274,15 +275,17 @@ static void write_large(struct writing *w, struct kvs_slice line)
 
 /* ---- a table --------------------------------------------------------------------------------- */
 
-/* A marker is a part whose key begins with the bytes FF 63; see store.h of procedure-redis. */
+/* Only the first four digits of the key are decoded. */
 static int is_marker(struct kvs_slice line)
 {
-    static const char KEY[] = "{\"key_base64\":\"/2";
+    static const char KEY[] = "{\"key_base64\":\"";
     static const char TYPE[] = ",\"content_type\":\"" KVS_PART_TYPE "\"";
     size_t len = strlen(KEY);
+    char start[4];
 
-    return line.len > len && memcmp(line.ptr, KEY, len) == 0 && line.ptr[len] >= 'M' &&
-           line.ptr[len] <= 'P' &&
+    return line.len > len + 4 && memcmp(line.ptr, KEY, len) == 0 &&
+           kvs_base64_decode(kvs_slice(line.ptr + len, 4), start, sizeof start, &len) == 0 &&
+           len >= PREFIX_SIZE && memcmp(start, MARKER_PREFIX, PREFIX_SIZE) == 0 &&
            line_find(line.ptr, line.ptr + line.len, TYPE, strlen(TYPE)) != NULL;
 }
 

@@ -3,6 +3,7 @@
  * Collects the names of changed keys; see move.h. A server sends them to a connection with client
  * tracking, which needs no setting and no right to replicate. kvs has them in the changes of its
  * tables, because every change of a collection rewrites its head. */
+#include "protocol/items.h"
 #include "redis/move.h"
 
 #define PAGES_MAX 8u /* at a time, unless all are needed */
@@ -62,15 +63,14 @@ static void begin_tracking(struct marks *k)
 
 /* ---- kvs ------------------------------------------------------------------------------------- */
 
-/* Keys of items that begin with FF are parts, or with FF 01 escaped names; see the manual. */
 static void mark_item(struct marks *k, struct kvs_slice key)
 {
-    if (!has_prefix(key, "\xff")) {
+    if (!has_prefix(key, RESERVED_PREFIX)) {
         mark(k, key);
-    } else if (has_prefix(key, "\xff\x01\x01")) {
+    } else if (has_prefix(key, LONG_PREFIX)) {
         k->has_unnamed = 1;
-    } else if (has_prefix(key, "\xff\x01")) {
-        mark(k, kvs_slice(key.ptr + 2, key.len - 2));
+    } else if (has_prefix(key, ESCAPED_PREFIX)) {
+        mark(k, kvs_slice(key.ptr + PREFIX_SIZE, key.len - PREFIX_SIZE));
     }
 }
 

@@ -9,27 +9,27 @@
 #include <xxhash.h>
 
 #include "kvs/binary.h"
+#include "protocol/items.h"
 #include "redis/move.h"
 
 #define RECENT_COUNT 10000u /* at least so many names of a server are remembered */
-#define SHA256_SIZE  32u
 
-/* The key of the item that holds a key of Redis; see "The data as items" in the manual. */
+/* The key of the item that holds a key of Redis. */
 static struct kvs_slice item_key(struct kvs_slice name, char room[KVS_KEY_SIZE_MAX])
 {
-    int is_escaped = name.len == 0 || name.ptr[0] == '\xff';
+    size_t escape_len = name.len == 0 || has_prefix(name, RESERVED_PREFIX) ? PREFIX_SIZE : 0;
     struct kvs_writer w = kvs_write_begin(room, KVS_KEY_SIZE_MAX);
     gnutls_hash_hd_t hash;
 
-    if (name.len + (is_escaped ? 2 : 0) <= KVS_KEY_SIZE_MAX) {
-        kvs_write_bytes(&w, "\xff\x01", is_escaped ? 2 : 0);
+    if (name.len + escape_len <= KVS_KEY_SIZE_MAX) {
+        kvs_write_bytes(&w, ESCAPED_PREFIX, escape_len);
         kvs_write_bytes(&w, name.ptr, name.len);
     } else {
-        kvs_write_bytes(&w, "\xff\x01\x01", 3);
+        kvs_write_bytes(&w, LONG_PREFIX, strlen(LONG_PREFIX));
         need_memory(gnutls_hash_init(&hash, GNUTLS_DIG_SHA256) == 0 &&
-                    gnutls_hash(hash, "\xff\x01", is_escaped ? 2 : 0) == 0 &&
+                    gnutls_hash(hash, ESCAPED_PREFIX, escape_len) == 0 &&
                     gnutls_hash(hash, name.ptr, name.len) == 0);
-        gnutls_hash_deinit(hash, kvs_write_room(&w, SHA256_SIZE));
+        gnutls_hash_deinit(hash, kvs_write_room(&w, LONG_KEY_SIZE - strlen(LONG_PREFIX)));
     }
     return kvs_slice(room, kvs_written(&w));
 }

@@ -3,8 +3,6 @@
  * The types of keys, one row each; see store.h. */
 #include "store.h"
 
-#define HEAD_PREFIX "application/x.redis-"
-
 /* The name is part of the content type of a head, so it must never change. */
 #define COLLECTION(name_, packed_, spread_, ...)                                                   \
     {                                                                                              \
