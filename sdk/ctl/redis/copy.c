@@ -11,7 +11,7 @@
 
 #define PEEK_MS 10000u
 
-/* What the leaders of the tables of a move have counted; of a server, only its evictions. */
+/* What the leaders of the tables of a move have counted, or a server. */
 struct counts {
     uint64_t records, evictions;
 };
@@ -22,8 +22,10 @@ static struct counts counts_of(struct move *m, struct side *s)
     struct counts sum = {0};
 
     if (!s->is_kvs) {
-        sum.evictions =
-            number_of(info_value(side_ask(s, DB_PROBE, "INFO stats", NULL).text, "evicted_keys"));
+        struct kvs_slice info = side_ask(s, DB_PROBE, "INFO", NULL).text;
+
+        sum.records = number_of(info_value(info, "rdb_changes_since_last_save"));
+        sum.evictions = number_of(info_value(info, "evicted_keys"));
     }
     for (size_t i = 0; s->is_kvs && i < m->route_count && is_fine(&m->trouble); i++) {
         const char *path =
@@ -38,6 +40,23 @@ static struct counts counts_of(struct move *m, struct side *s)
         sum.evictions += u_of(leader, "evictions");
     }
     return sum;
+}
+
+/* Without --follow, nothing else reveals a program that still writes to the source. */
+static void read_once(struct move *m, const char *subject)
+{
+    uint64_t before = counts_of(m, m->source).records, after;
+
+    move_progress(m, subject);
+    read_all(m);
+    after = counts_of(m, m->source).records; /* a snapshot of a server resets it */
+    if (after != before && after > 0 && is_fine(&m->trouble)) {
+        move_warn(m, NULL,
+                  textf(m->ctl, "%s has changed meanwhile, so the %s", m->source->label,
+                        m->target == NULL ? "file may not be of a single moment"
+                                          : "copy may differ from it. Stop the programs that write "
+                                            "to it, or use --follow"));
+    }
 }
 
 /* ---- from a file ----------------------------------------------------------------------------- */
@@ -153,7 +172,6 @@ static int is_host_and_port(const char *word)
 static void file_write(struct move *m, const char *path)
 {
     char *temporary = textf(m->ctl, "%s.XXXXXX", path);
-    struct counts before = counts_of(m, m->source), after;
     struct stat st;
     int exists = stat(path, &st) == 0, fd, error;
 
@@ -175,10 +193,8 @@ static void file_write(struct move *m, const char *path)
     }
     m->sink = rdb_writer_new(fd);
     move_probe(m);
-    move_progress(m, path);
-    read_all(m);
+    read_once(m, path);
     error = rdb_writer_end(m->sink);
-    after = counts_of(m, m->source);
     if (error != 0 || (is_fine(&m->trouble) && rename(temporary, path) != 0)) {
         m->trouble.how = DONE;
         trouble_set(&m->trouble, REFUSED, "cannot write %s: %s", path,
@@ -186,8 +202,6 @@ static void file_write(struct move *m, const char *path)
     }
     if (!is_fine(&m->trouble)) {
         (void)unlink(temporary);
-    } else if (after.records != before.records) {
-        move_warn(m, NULL, "kvs has changed meanwhile, so the file may not be of a single moment");
     }
     (void)close(fd);
 }
@@ -288,8 +302,7 @@ static void side_write(struct move *m, const char *path)
         (void)file_read(m, file, path, path);
     } else {
         writer_prepare(m->sink);
-        move_progress(m, m->source->label);
-        read_all(m);
+        read_once(m, m->source->label);
     }
     writer_flush(m->sink);
     writer_free(m->sink);

@@ -238,6 +238,15 @@ static int recover(struct follower *f)
         marks_begin(&f->marks, m->source);
         f->has_swept = 1;
     }
+    if (m->target->is_in_doubt && is_fine(&m->trouble)) {
+        move_warn(
+            m, NULL,
+            textf(m->ctl,
+                  "%s does not allow CLIENT INFO and CLIENT KILL, so a write may still arrive "
+                  "on the lost connection: run kvsctl redis verify before you use the copy",
+                  m->target->label));
+        m->target->is_in_doubt = 0;
+    }
     return is_fine(&m->trouble);
 }
 

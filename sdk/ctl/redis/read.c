@@ -3,7 +3,8 @@
  * Reads keys from a side, with commands that are quick whatever the size of a key; see move.h.
  *
  * Many keys share three round trips: for their types and deadlines, their sizes, and their first
- * pages. A key that changes in between may be read torn. Its name is then marked again.
+ * pages. A key that changes in between may be read torn. With --follow, its name is then marked
+ * again. Otherwise, what is read by position from kvs is read again at once.
  *
  * Replies must stay small in bytes: a server counts them towards maxmemory, and would evict keys to
  * make room for them. */
@@ -15,6 +16,7 @@
 #define PAGE_COUNT_FIRST  64u
 #define PAGE_COUNT_SAMPLE 10u
 #define PAGE_COUNT_MAX    1000u
+#define READS_MAX         3u /* of a key that keeps changing */
 
 static const struct {
     const char *type, *size, *page;
@@ -352,6 +354,80 @@ static void read_long_string(struct reader *r, const struct key *key)
     }
 }
 
+/* Whether the key is read by position in several steps, and nothing else notices a change. */
+static int must_hold_still(const struct reader *r, const struct key *key, struct reply page)
+{
+    return r->side->is_kvs && r->sink == &r->move->gate && r->move->follower == NULL &&
+           r->move->state == KEY_OPEN &&
+           (is_long_string(key) ||
+            (key->kind == KIND_LIST &&
+             (page.type != '*' || (uint64_t)page.number >= first_position(r, key).count)));
+}
+
+/* Reads a list or a string in one step. Returns 0 if it is too large for that. */
+static int read_at_once(struct reader *r, const struct key *key)
+{
+    int is_list = key->kind == KIND_LIST;
+    struct reply all = side_ask(r->side, key->db, is_list ? "LRANGE ? 0 -1" : "GET ?", &key->name);
+
+    if (all.type == '*') {
+        page_take(r, key, all, &(struct position){"0", 1});
+    } else if (all.type == '$' && all.number >= 0) {
+        r->sink->part(r->sink, PART_MEMBER, &all.text, 1);
+    }
+    return all.type != '-' || reply_says(all, "WRONGTYPE");
+}
+
+/* Reads it in pages. Returns 0 if it has changed meanwhile. */
+static int read_watched(struct reader *r, const struct key *key)
+{
+    struct position p = first_position(r, key);
+    struct kvs_buf before, after;
+    int is_same;
+
+    buf_begin(&before);
+    buf_begin(&after);
+    side_watch(r->side, key->db, key->name, &before);
+    if (key->kind == KIND_LIST) {
+        read_collection(r, key, read_next_page(r, key, &p));
+    } else {
+        read_long_string(r, key);
+    }
+    side_watch(r->side, key->db, key->name, &after);
+    is_same = kvs_slice_eq(kvs_buf_slice(&before), kvs_buf_slice(&after));
+    kvs_buf_fini(&before);
+    kvs_buf_fini(&after);
+    return is_same;
+}
+
+/* One large step holds up the other clients of the database, so pages are tried first. */
+static void read_unchanged(struct reader *r, const struct key *key, struct reply page)
+{
+    int is_one_page = page.type == '*' && key->size <= PAGE_COUNT_MAX &&
+                      key->size * page.text.len <= PAGE_BYTES * (uint64_t)page.number;
+    struct kvs_buf name;
+
+    if (is_one_page && read_at_once(r, key)) {
+        return;
+    }
+    for (unsigned i = 0; i < READS_MAX; i++) {
+        if (read_watched(r, key)) {
+            return;
+        }
+        r->sink->part(r->sink, PART_RESET, NULL, 0);
+        if (i == 0 && read_at_once(r, key)) {
+            return;
+        }
+    }
+    buf_begin(&name);
+    key_describe(&name, key);
+    trouble_set(&r->move->trouble, REFUSED,
+                "%.*s keeps changing, and is too large to be read in one step. Stop the programs "
+                "that write to it, and copy again",
+                (int)name.len, name.ptr);
+    kvs_buf_fini(&name);
+}
+
 static void read_key(struct reader *r, struct key *key, struct kvs_slice *first_pages)
 {
     int is_paged = has_pages(r, key);
@@ -361,12 +437,13 @@ static void read_key(struct reader *r, struct key *key, struct kvs_slice *first_
         key->kind = KIND_NONE;
     }
     r->sink->begin(r->sink, key);
-    if (is_paged && key->kind == KIND_STRING && is_value(r, page, key)) {
+    if (must_hold_still(r, key, page)) {
+        read_unchanged(r, key, page);
+    } else if (is_paged && key->kind == KIND_STRING && is_value(r, page, key)) {
         r->sink->part(r->sink, PART_MEMBER, &page.text, 1);
     } else if (is_paged && key->kind > KIND_STRING) {
         read_collection(r, key, page);
-    }
-    if (is_long_string(key) && !r->move->is_sampling) {
+    } else if (is_long_string(key) && !r->move->is_sampling) {
         read_long_string(r, key);
     }
     if (key->kind == KIND_STREAM) {

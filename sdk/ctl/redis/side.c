@@ -133,9 +133,8 @@ void side_fail(struct side *s, const struct kvs_result *r)
     }
 }
 
-/* Appends the output to s->replies. Returns 0 if the outcome of a write is unknown. */
 static int call(struct side *s, uint32_t db, const char *verb, const char *route, enum run run,
-                struct kvs_slice body)
+                struct kvs_slice body, struct kvs_buf *to)
 {
     char table[KVS_TABLE_NAME_SIZE_MAX + 1], path[200];
     struct kvs_result *r;
@@ -147,15 +146,26 @@ static int call(struct side *s, uint32_t db, const char *verb, const char *route
                                          .path = path,
                                          .body = body,
                                          .content_type = "application/octet-stream",
-                                         .flags = run == RUN_READ ? KVS_ASK_REPEATABLE : 0});
+                                         .flags = run == RUN_WRITE ? 0 : KVS_ASK_REPEATABLE});
     is_known = r->code == 0 || run == RUN_READ || r->fate != KVS_FATE_UNKNOWN;
     if (r->code == 0) {
-        kvs_buf_append(&s->replies, r->body.ptr, r->body.len);
+        kvs_buf_append(to, r->body.ptr, r->body.len);
     } else if (is_known) {
         side_fail(s, r);
     }
     kvs_result_free(r);
     return is_known;
+}
+
+void side_unconfirmed(struct side *s)
+{
+    s->trouble->is_passing |= s->trouble->how == DONE;
+    trouble_set(s->trouble, UNKNOWN, "kvs does not confirm writes: see kvsctl cluster status");
+}
+
+int side_call(struct side *s, uint32_t db, enum run run, struct kvs_slice input, struct kvs_buf *to)
+{
+    return call(s, db, "POST", run == RUN_READ ? "/read" : "/run", run, input, to);
 }
 
 void side_check_access(struct side *s, uint32_t db)
@@ -178,11 +188,17 @@ void side_create(struct side *s, uint32_t db)
 {
     if (s->is_kvs && is_fine(s->trouble) &&
         (db == DB_PROBE ? s->database_count == 0 : side_database(s, db) == NULL)) {
-        (void)call(s, db, "PUT", "", RUN_READ, kvs_slice(NULL, 0));
+        (void)call(s, db, "PUT", "", RUN_READ, kvs_slice(NULL, 0), &s->output);
         if (db != DB_PROBE && s->database_count < DATABASES_MAX) {
             s->databases[s->database_count++] = (struct database){db, 0};
         }
     }
+}
+
+static int run_unit(struct side *s, uint32_t db, enum run run, struct kvs_slice commands)
+{
+    return run == RUN_WRITE ? side_write_fenced(s, db, commands, &s->replies)
+                            : side_call(s, db, run, commands, &s->replies);
 }
 
 /* The commands are one unit. If that is undone, a single error is its whole output; then each
@@ -190,21 +206,19 @@ void side_create(struct side *s, uint32_t db)
 static struct kvs_slice run_in_kvs(struct side *s, uint32_t db, enum run run,
                                    const struct commands *c)
 {
-    const char *route = run == RUN_READ ? "/read" : "/run";
     struct kvs_slice rest = kvs_buf_slice(&c->bytes);
     struct framing f = {.missing = c->count};
     int is_known;
 
     kvs_buf_clear(&s->replies);
-    is_known = call(s, db, "POST", route, run, rest);
+    is_known = run_unit(s, db, run, rest);
     if (is_known && framing_advance(&f, kvs_buf_slice(&s->replies)) != 1) {
         kvs_buf_clear(&s->replies);
         while (rest.len > 0 && is_known && is_fine(s->trouble)) {
             const char *begin = rest.ptr;
 
             (void)reply_next(&rest);
-            is_known =
-                call(s, db, "POST", route, run, kvs_slice(begin, (size_t)(rest.ptr - begin)));
+            is_known = run_unit(s, db, run, kvs_slice(begin, (size_t)(rest.ptr - begin)));
         }
     }
     return !is_known                                   ? kvs_slice(NULL, 0)
@@ -251,6 +265,10 @@ static void open_kvs(struct side *s)
     s->prefix =
         options == NULL ? "redis-" : s_of(find_in(options, "name", "table_prefix"), "value");
     s->database_limit = limit == 0 || limit > DATABASES_MAX ? DATABASES_DEFAULT : (uint32_t)limit;
+    s->fences = kvs_arena_calloc(&s->trouble->ctl->arena, s->database_limit * sizeof *s->fences);
+    for (uint32_t db = 0; db < s->database_limit; db++) {
+        buf_begin(&s->fences[db].stamp);
+    }
 }
 
 /* ---- servers --------------------------------------------------------------------------------- */
@@ -265,21 +283,60 @@ static struct kvs_slice exchange(struct side *s, const struct commands *c)
     return is_unavailable(s, reply_next(&rest)) ? kvs_slice("", 0) : replies;
 }
 
-static struct reply select_database(struct side *s, uint32_t db)
+/* Unlike side_ask, it leaves s->one alone. */
+static struct reply ask_between(struct side *s, const char *form, const struct kvs_slice *words)
 {
     struct commands c = {.count = 0};
     struct kvs_slice replies;
-    char text[ID_SIZE];
 
     buf_begin(&c.bytes);
-    commands_add(&c, "SELECT ?", WORDS(number_word(db, text)));
+    commands_add(&c, form, words);
     replies = is_fine(s->trouble) ? exchange(s, &c) : kvs_slice("", 0);
     kvs_buf_fini(&c.bytes);
-    s->selected = has_prefix(replies, "+") ? db : s->selected;
     return reply_next(&replies);
 }
 
-static struct kvs_slice run_in_server(struct side *s, uint32_t db, const struct commands *c)
+static struct reply select_database(struct side *s, uint32_t db)
+{
+    char text[ID_SIZE];
+    struct reply r = ask_between(s, "SELECT ?", WORDS(number_word(db, text)));
+
+    s->selected = r.type == '+' ? db : s->selected;
+    return r;
+}
+
+static struct kvs_slice write_to_server(struct side *s, const struct commands *c)
+{
+    struct kvs_slice replies = kvs_slice("", 0);
+
+    if (s->client == NULL && s->is_retried) {
+        struct reply r = ask_between(s, "CLIENT INFO", NULL);
+
+        s->client = r.type == '$' ? kvs_arena_strdup(&s->trouble->ctl->arena, r.text) : "";
+    }
+    if (is_fine(s->trouble)) {
+        replies = exchange(s, c);
+        s->is_in_doubt |= replies.len == 0;
+    }
+    return replies;
+}
+
+/* The server may not have noticed that the connection is lost, and still execute what arrives on
+ * it. The ID alone could be another client's after a restart. */
+static void end_former_client(struct side *s)
+{
+    struct kvs_slice rest = kvs_slice_str(s->client == NULL ? "" : s->client);
+    struct kvs_slice id = kvs_list_next(&rest, ' '), address = kvs_list_next(&rest, ' ');
+
+    if (s->is_in_doubt && kvs_slice_eq_str(kvs_list_next(&id, '='), "id") &&
+        kvs_slice_eq_str(kvs_list_next(&address, '='), "addr")) {
+        s->is_in_doubt = ask_between(s, "CLIENT KILL ID ? ADDR ?", WORDS(id, address)).type != ':';
+    }
+    s->client = is_fine(s->trouble) ? NULL : s->client;
+}
+
+static struct kvs_slice run_in_server(struct side *s, uint32_t db, enum run run,
+                                      const struct commands *c)
 {
     if (db != DB_PROBE && db != s->selected) {
         struct reply r = select_database(s, db);
@@ -288,7 +345,9 @@ static struct kvs_slice run_in_server(struct side *s, uint32_t db, const struct 
             side_refused(s, r, textf(s->trouble->ctl, "select database %" PRIu32, db), NULL);
         }
     }
-    return is_fine(s->trouble) ? exchange(s, c) : kvs_slice("", 0);
+    return run == RUN_WRITE      ? write_to_server(s, c)
+           : is_fine(s->trouble) ? exchange(s, c)
+                                 : kvs_slice("", 0);
 }
 
 /* For users who may not call INFO. */
@@ -343,6 +402,13 @@ void side_reconnect(struct side *s)
 
     if (s->is_kvs || !is_fine(s->trouble)) {
         side_list_databases(s);
+        for (size_t i = 0; s->is_kvs && i < s->database_count; i++) {
+            uint32_t db = s->databases[i].number;
+
+            if (s->fences[db].is_in_doubt && !side_raise_fence(s, db)) {
+                side_unconfirmed(s);
+            }
+        }
         return;
     }
     link_close(s->link);
@@ -361,6 +427,7 @@ void side_reconnect(struct side *s)
     s->is_cluster_node = kvs_slice_eq_str(info_value(info, "cluster_enabled"), "1");
     s->is_other_kvs = info_value(info, "kvs_version").len > 0;
     s->is_version_7 = side_knows(s, "PEXPIRETIME");
+    end_former_client(s);
 }
 
 void side_keep_alive(struct side *s)
@@ -393,7 +460,7 @@ struct kvs_slice side_run(struct side *s, uint32_t db, enum run run, const struc
     if (c->count == 0 || !is_fine(s->trouble)) {
         return kvs_slice("", 0);
     }
-    return s->is_kvs ? run_in_kvs(s, db, run, c) : run_in_server(s, db, c);
+    return s->is_kvs ? run_in_kvs(s, db, run, c) : run_in_server(s, db, run, c);
 }
 
 struct reply side_ask(struct side *s, uint32_t db, const char *form, const struct kvs_slice *words)
@@ -447,6 +514,7 @@ struct side *side_open(struct trouble *t, const char *url)
     s->database_limit = UINT32_MAX;
     buf_begin(&s->one.bytes);
     buf_begin(&s->replies);
+    buf_begin(&s->output);
     if (url != NULL) {
         address_parse(t, url, &s->address);
         s->label = s->address.label;
@@ -477,5 +545,9 @@ void side_close(struct side *s)
         link_close(s->link);
         kvs_buf_fini(&s->one.bytes);
         kvs_buf_fini(&s->replies);
+        kvs_buf_fini(&s->output);
+        for (uint32_t db = 0; s->fences != NULL && db < s->database_limit; db++) {
+            kvs_buf_fini(&s->fences[db].stamp);
+        }
     }
 }

@@ -3,9 +3,10 @@
  * One side of a copy, which executes commands of Redis: a server at a redis:// address, or the kvs
  * cluster. That is reached through its procedure, so it needs no second address or token.
  *
- *   wire.c  commands and replies as bytes
- *   link.c  a connection, with or without TLS
- *   side.c  both kinds of sides, and what they can do */
+ *   wire.c   commands and replies as bytes
+ *   link.c   a connection, with or without TLS
+ *   side.c   both kinds of sides, and what they can do
+ *   watch.c  changes of a key in kvs, and the fence against writes that arrive late */
 #ifndef CTL_REDIS_SIDE_H
 #define CTL_REDIS_SIDE_H
 
@@ -103,6 +104,11 @@ struct database {
     uint64_t key_count;
 };
 
+struct fence {
+    struct kvs_buf stamp; /* empty if it is not watched */
+    int is_in_doubt;      /* a write that was sent with this stamp may still arrive */
+};
+
 struct side {
     struct trouble *trouble;
     const char *label; /* "kvs", or host:port */
@@ -114,9 +120,12 @@ struct side {
     uint32_t selected;
     uint64_t used_us;
     int is_cluster_node, is_other_kvs, may_have_field_deadlines;
+    const char *client; /* CLIENT INFO of the connection that writes; "": unknown; or NULL */
+    int is_in_doubt;    /* that was lost during a write, which may still arrive */
     /* kvs. */
     const char *prefix; /* of its tables */
-    struct kvs_buf replies;
+    struct kvs_buf replies, output;
+    struct fence *fences; /* [database_limit] */
     int has_responded;
     int is_retried; /* an outage is a passing trouble, and is not printed */
     /* Both. */
@@ -129,12 +138,14 @@ struct side {
 
 #define DB_PROBE UINT32_MAX /* any database that suits questions about commands */
 
-enum run { RUN_READ, RUN_WRITE };
+enum run { RUN_READ, RUN_WRITE, RUN_REPEATABLE /* a write that may arrive twice, or late */ };
 
 /* `url`: NULL for kvs. The side lives in the arena. */
 struct side *side_open(struct trouble *t, const char *url);
-void side_close(struct side *s);     /* accepts NULL */
-void side_reconnect(struct side *s); /* kvs: checks that its databases respond */
+void side_close(struct side *s); /* accepts NULL */
+/* kvs: checks that its databases respond. Afterwards no earlier write can arrive, unless a server
+ * is still in doubt. */
+void side_reconnect(struct side *s);
 /* Keeps a server from closing an idle connection. Accepts NULL. Like side_run, ends its replies. */
 void side_keep_alive(struct side *s);
 /* Whether it is a replica that is not in touch with its primary. */
@@ -158,6 +169,12 @@ void side_check_access(struct side *s, uint32_t db);
 struct kvs_result *side_request(struct side *s, struct kvs_ask ask);
 /* kvs: ends the work because of this result. */
 void side_fail(struct side *s, const struct kvs_result *r);
+/* kvs: ends the work because the outcome of writes stays unknown. */
+void side_unconfirmed(struct side *s);
+/* kvs: calls its procedure, and appends the output. Returns 0 if the outcome of a write is
+ * unknown. */
+int side_call(struct side *s, uint32_t db, enum run run, struct kvs_slice input,
+              struct kvs_buf *to);
 /* Returns a reply for each command, valid until the next call. Without a failure, ptr is NULL only
  * if kvs may or may not have executed writes. */
 struct kvs_slice side_run(struct side *s, uint32_t db, enum run run, const struct commands *c);
@@ -169,5 +186,15 @@ int side_knows(struct side *s, const char *form);
 void side_refused(struct side *s, struct reply r, const char *act, const struct key *key);
 /* Appends "key 'fox' in database 3". */
 void key_describe(struct kvs_buf *b, const struct key *key);
+
+/* ---- watch.c --------------------------------------------------------------------------------- */
+
+/* kvs: replaces `stamp` with bytes that are different after any change of the key. */
+void side_watch(struct side *s, uint32_t db, struct kvs_slice name, struct kvs_buf *stamp);
+/* Makes kvs refuse the writes that any copy has sent to this database so far. Returns
+ * like side_call. */
+int side_raise_fence(struct side *s, uint32_t db);
+/* Like side_call, but the commands never take effect after those of a later call. */
+int side_write_fenced(struct side *s, uint32_t db, struct kvs_slice commands, struct kvs_buf *to);
 
 #endif

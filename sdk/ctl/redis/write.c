@@ -2,7 +2,7 @@
  *
  * Writes keys to a side, in batches of commands; see move.h.
  *
- * A batch whose outcome is unknown is sent again. Each key begins with SET or DEL, so only the one
+ * A batch whose outcome is unknown is sent again, behind a fence (watch.c). Each key begins with SET or DEL, so only the one
  * that an earlier batch has begun needs care: a list is first cut back to its earlier length, and
  * a stream refuses the entries that it already has. */
 #include "redis/move.h"
@@ -77,16 +77,16 @@ static void prepare_database(struct writer *w, uint32_t db)
 {
     struct move *m = w->move;
     uint64_t count = key_count(w, db);
+    int is_replaced = count > 0 && option_set(m->ctl, "replace");
 
-    if (count == 0 || option_set(m->ctl, "merge")) {
-        return;
-    }
-    if (!option_set(m->ctl, "replace")) {
+    if (count > 0 && !is_replaced && !option_set(m->ctl, "merge")) {
         trouble_set(&m->trouble, REFUSED,
                     "database %" PRIu32
                     " of %s has %s. To delete them first, add --replace; to keep them, --merge",
                     db, w->side->label, plural(m->ctl, count, "key", "keys"));
-    } else if (w->side->is_kvs || m->pattern != NULL || !flush_database(w, db)) {
+    }
+    (void)side_raise_fence(w->side, db); /* or the first write does */
+    if (is_replaced && (w->side->is_kvs || m->pattern != NULL || !flush_database(w, db))) {
         read_names(m, w->side, db, delete_keys, w);
     }
 }
@@ -159,14 +159,7 @@ static void send_batch(struct writer *w)
         replies = side_run(w->side, w->db, RUN_WRITE, &w->undo);
     }
     if (replies.ptr == NULL) {
-        w->move->trouble.is_passing |= w->move->trouble.how == DONE;
-        trouble_set(&w->move->trouble, UNKNOWN,
-                    "kvs does not confirm writes: see kvsctl cluster status");
-    }
-    if (tries > 1 && is_fine(&w->move->trouble)) {
-        move_warn(w->move, NULL,
-                  "kvs did not confirm a write, so it was sent again. The first attempt may still "
-                  "arrive late: run kvsctl redis verify before you use the copy");
+        side_unconfirmed(w->side);
     }
     commands = kvs_buf_slice(tries == 1 ? &w->batch.bytes : &w->undo.bytes);
     while (replies.len > 0 && is_fine(&w->move->trouble)) {
@@ -329,6 +322,7 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     make_room(w, words, count);
     if (part == PART_RESET) {
         delete_key(w);
+        w->length = 0;
     } else if (part != PART_MEMBER) {
         put_of_stream(w, part, words);
     } else if (is_long_string(&w->key) || (w->key.kind == KIND_STRING &&

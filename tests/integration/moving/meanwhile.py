@@ -4,7 +4,9 @@
     meanwhile.py SOURCE_DIR BUILD_DIR [CASE..]"""
 import contextlib
 import re
+import signal
 import socket
+import subprocess
 import sys
 import threading
 
@@ -13,18 +15,35 @@ from world import WORK, Kvs, Redis, check, everything, same, until
 FILE = WORK + "/out.rdb"
 
 
+class Delay:
+    """As the `act` of a relay, it cuts the client off, and holds its request back until `deliver`."""
+
+    def __call__(self, _):
+        return self
+
+    def hold(self, client, server, request, responses):
+        self.server, self.request, self.responses = server, request, responses
+        client.shutdown(socket.SHUT_RDWR)
+
+    def deliver(self):
+        with contextlib.suppress(OSError):
+            self.server.sendall(self.request)
+        self.responses.join()
+
+
 @contextlib.contextmanager
 def relay(port, pattern, number, act):
-    """Yields a port that leads to `port`. `act` gets the matching request with that number before the server does."""
+    """Yields a port that leads to `port`. `act` gets the matching request with that number (0: each) before the server does."""
     listener, seen = socket.create_server(("127.0.0.1", 0)), []
 
-    def carry(source, sink, is_request):
+    def carry(source, sink, responses):
         with contextlib.suppress(OSError):
             while data := source.recv(1 << 20):
-                if is_request and re.search(pattern, data):
+                if responses and re.search(pattern, data):
                     seen.append(data)
-                    if len(seen) == number:
-                        act(data)
+                    if number in (0, len(seen)) and act(data) is act:
+                        act.hold(source, sink, data, responses)
+                        return
                 sink.sendall(data)
             sink.shutdown(socket.SHUT_WR)
 
@@ -32,22 +51,28 @@ def relay(port, pattern, number, act):
         with contextlib.suppress(OSError):
             while True:
                 near, far = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
-                for way in ((near, far, True), (far, near, False)):
-                    way[1].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                    threading.Thread(target=carry, args=way, daemon=True).start()
+                responses = None
+                for source, sink in ((far, near), (near, far)):
+                    sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                    responses = threading.Thread(target=carry, args=(source, sink, responses), daemon=True)
+                    responses.start()
     threading.Thread(target=serve, daemon=True).start()
     yield listener.getsockname()[1]
     listener.shutdown(socket.SHUT_RDWR)
-    check(len(seen) >= number, f"only {len(seen)} requests have matched {pattern}")
+    check(len(seen) >= max(number, 1), f"only {len(seen)} requests have matched {pattern}")
+
+
+def relayed_copy(pattern, number, act, *words, **expected):
+    port = kvs.rest_port
+    with relay(port, pattern, number, act) as kvs.rest_port:
+        summary = kvs.ctl("copy", *words, **expected)
+    kvs.rest_port = port
+    return summary
 
 
 def export(pattern, number, act):
     """Returns the summary, and a Redis that has loaded the file."""
-    port = kvs.rest_port
-    with relay(port, pattern, number, act) as kvs.rest_port:
-        summary = kvs.ctl("copy", "--to", FILE, "--replace")
-    kvs.rest_port = port
-    return summary, Redis(dump=FILE)
+    return relayed_copy(pattern, number, act, "--to", FILE, "--replace"), Redis(dump=FILE)
 
 
 def scan_starts_again():
@@ -100,8 +125,49 @@ def pending_entries_move():
     check(loaded.c("XPENDING", "s", "g") == [1002, b"1-0", b"1002-0", [[b"a", b"502"], [b"b", b"499"], [b"new", b"1"]]], "the pending entries")
 
 
+def list_moves():
+    """Each change shifts the elements, but keeps their number."""
+    for size, number in ((300, 2), (3000, 3), (3000, 0)):
+        kvs.c.pipeline([("DEL", "k"), ("RPUSH", "k", *range(size))])
+        loaded = export(b"LRANGE", number, lambda _: kvs.c("LMOVE", "k", "k", "LEFT", "RIGHT"))[1]
+        same(everything(loaded), everything(kvs), "the export")
+        check("has changed meanwhile" in kvs.said, kvs.said)
+
+
+def source_changes():
+    redis = Redis()
+    redis.c("RPUSH", "k", *range(300))
+    with relay(redis.port, b"LRANGE", 2, lambda _: redis.c("LPOP", "k")) as port:
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}", says="has changed meanwhile")
+    kvs.ctl("copy", redis.url, "--replace")
+    check("warning" not in kvs.said, kvs.said)
+
+
+def write_to_kvs_is_late():
+    redis, delay = Redis(), Delay()
+    redis.c("RPUSH", "k", "copied")
+    relayed_copy(b"RPUSH", 1, delay, redis.url)
+    kvs.c("RPUSH", "k", "newer")
+    delay.deliver()
+    check(everything(kvs) == {(0, b"k"): ("list", -1, [b"copied", b"newer"])}, everything(kvs))
+
+
+def write_to_redis_is_late():
+    redis, delay = Redis(), Delay()
+    kvs.c("RPUSH", "k", "copied")
+    with relay(redis.port, b"RPUSH", 1, delay) as port:
+        copy = subprocess.Popen(kvs.words("copy", "--to", f"redis://127.0.0.1:{port}", "--follow"), stdin=subprocess.DEVNULL)
+        until(lambda: redis.c("EXISTS", "k"), "it is written again")
+        copy.send_signal(signal.SIGUSR1)
+        check(copy.wait() == 0, "the copy has failed")
+    redis.c("RPUSH", "k", "newer")
+    delay.deliver()
+    check(redis.c("LRANGE", "k", 0, -1) == [b"copied", b"newer"], everything(redis))
+
+
 kvs = Kvs()
-for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move):
+for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, write_to_kvs_is_late,
+             write_to_redis_is_late):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()

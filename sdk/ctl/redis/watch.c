@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * WATCH and EXEC in kvs, through the frames of its procedure; see side.h.
+ *
+ * A write without a response may still be on its way, and could overwrite a later one. So each
+ * write is a transaction that watches the fence, a key that never exists between two requests.
+ * Raising the fence creates and deletes it. After that, kvs refuses every write that was sent
+ * before, also those of an earlier run of kvsctl. */
+#include "protocol/frame.h"
+#include "redis/side.h"
+
+#define FENCE     "\377kvsctl redis copy: fence"
+#define TRIES_MAX 100u /* each failure needs a failover, or another copy that raises the fence */
+
+struct frame_output {
+    struct kvs_slice replies, notes; /* valid until the next call */
+};
+
+/* Returns like side_call. The output is empty after a failure. */
+static int frame_call(struct side *s, uint32_t db, enum frame_kind kind, struct kvs_slice context,
+                      struct kvs_slice commands, struct frame_output *ret)
+{
+    const char head[] = {0, FRAME_FORMAT, (char)kind, 2};
+    enum run run = kind == FRAME_EXEC ? RUN_WRITE : RUN_READ;
+    struct kvs_buf input;
+    size_t len, notes_len;
+    int is_known;
+
+    buf_begin(&input);
+    kvs_buf_append(&input, head, sizeof head);
+    kvs_buf_sized(&input, kvs_slice("", 0));
+    kvs_buf_sized(&input, context);
+    kvs_buf_append(&input, commands.ptr, commands.len);
+    kvs_buf_clear(&s->output);
+    is_known = side_call(s, db, run, kvs_buf_slice(&input), &s->output);
+    kvs_buf_fini(&input);
+    *ret = (struct frame_output){{"", 0}, {"", 0}};
+    if (s->output.len >= FRAME_TRAILER_SIZE) {
+        len = s->output.len - FRAME_TRAILER_SIZE;
+        notes_len = kvs_get_u32(s->output.ptr + len);
+        len -= notes_len = notes_len < len ? notes_len : len;
+        *ret = (struct frame_output){{s->output.ptr, len}, {s->output.ptr + len, notes_len}};
+    }
+    return is_known;
+}
+
+void side_watch(struct side *s, uint32_t db, struct kvs_slice name, struct kvs_buf *stamp)
+{
+    struct commands watch = {.count = 0};
+    struct kvs_reader notes;
+    struct kvs_slice body;
+    struct frame_output output;
+    enum note_kind kind;
+
+    kvs_buf_clear(stamp);
+    if (!is_fine(s->trouble)) {
+        return;
+    }
+    buf_begin(&watch.bytes);
+    commands_add(&watch, "WATCH ?", &name);
+    (void)frame_call(s, db, FRAME_PIPELINE, kvs_slice("", 0), kvs_buf_slice(&watch.bytes), &output);
+    kvs_buf_fini(&watch.bytes);
+    for (notes = kvs_read_begin(output.notes); note_next(&notes, &kind, &body);) {
+        kvs_buf_append(stamp, body.ptr, kind == NOTE_WATCH ? body.len : 0);
+    }
+    if (stamp->len == 0) {
+        side_refused(s, reply_next(&output.replies), "watch a key", NULL);
+    }
+}
+
+/* A full table refuses this. That ends the work only if a write of this run is in doubt. */
+int side_raise_fence(struct side *s, uint32_t db)
+{
+    struct commands raise = {.count = 0};
+    struct kvs_slice replies;
+    int is_known;
+
+    if (!s->is_kvs || !is_fine(s->trouble)) {
+        return 1;
+    }
+    buf_begin(&raise.bytes);
+    commands_add(&raise, "SET ? 1", WORDS(kvs_slice_str(FENCE)));
+    commands_add(&raise, "DEL ?", WORDS(kvs_slice_str(FENCE)));
+    kvs_buf_clear(&s->output);
+    is_known = side_call(s, db, RUN_REPEATABLE, kvs_buf_slice(&raise.bytes), &s->output);
+    kvs_buf_fini(&raise.bytes);
+    replies = kvs_buf_slice(&s->output);
+    if (!is_known || has_prefix(replies, "+")) {
+        s->fences[db].is_in_doubt = !is_known;
+    } else if (s->fences[db].is_in_doubt) {
+        side_refused(s, reply_next(&replies), "write", NULL);
+    }
+    kvs_buf_clear(&s->fences[db].stamp);
+    return is_known;
+}
+
+int side_write_fenced(struct side *s, uint32_t db, struct kvs_slice commands, struct kvs_buf *to)
+{
+    struct fence *f = &s->fences[db];
+
+    if (f->is_in_doubt && !side_raise_fence(s, db)) {
+        return 0;
+    }
+    for (unsigned tries = 0; tries < TRIES_MAX; tries++) {
+        struct frame_output output;
+        struct kvs_slice rest;
+        struct reply r;
+
+        if (f->stamp.len == 0) {
+            side_watch(s, db, kvs_slice_str(FENCE), &f->stamp);
+        }
+        if (!is_fine(s->trouble)) {
+            return 1;
+        }
+        if (!frame_call(s, db, FRAME_EXEC, kvs_buf_slice(&f->stamp), commands, &output)) {
+            f->is_in_doubt = 1;
+            return 0;
+        }
+        rest = output.replies;
+        r = reply_next(&rest);
+        if (r.number >= 0 && !reply_says(r, "EXECABORT")) {
+            rest = r.type == '*' ? r.text : output.replies;
+            kvs_buf_append(to, rest.ptr, rest.len);
+            return 1;
+        }
+        kvs_buf_clear(&f->stamp);
+    }
+    trouble_set(s->trouble, LATER, "kvs keeps discarding writes: see kvsctl cluster status");
+    return 1;
+}
