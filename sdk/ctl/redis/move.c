@@ -193,6 +193,14 @@ void move_probe(struct move *m)
     }
 }
 
+void move_keep_rate(struct move *m, size_t count)
+{
+    while (m->rate_due_us > mono_us() && is_fine(&m->trouble)) {
+        pause_ms(1 + (m->rate_due_us - mono_us()) / 2000 % 100);
+    }
+    m->rate_due_us = m->rate == 0 ? 0 : mono_us() + count * 1000000 / m->rate;
+}
+
 /* ---- the gate -------------------------------------------------------------------------------- */
 
 static void gate_lose(struct sink *gate, enum loss loss)
@@ -298,6 +306,10 @@ static int gate_end(struct sink *gate)
         m->tally.expired += m->state == KEY_EXPIRED;
         m->tally.refused += m->state == KEY_REFUSED;
     }
+    if (m->source == NULL && m->has_begun && ++m->unpaced_count > m->rate / 10) {
+        move_keep_rate(m, m->unpaced_count); /* of a file; read.c does it for a side */
+        m->unpaced_count = 0;
+    }
     if (m->progress.subject != NULL) {
         m->progress.done++;
         progress_show(m->ctl, &m->progress);
@@ -352,6 +364,7 @@ struct move *move_open(struct ctl *ctl, const char *source, const char *target)
     m->trouble.ctl = m->ctl = ctl;
     m->named = json_object();
     m->pattern = option_text(ctl, "match");
+    m->rate = option_number(ctl, "rate", 0);
     for (size_t at = 0; (text = option_next(ctl, "db", &at)) != NULL;) {
         take_routes(m, kvs_slice_str(text));
     }

@@ -54,6 +54,8 @@ struct move {
     struct tally tally;
     int has_written;
     struct progress progress;
+    uint64_t rate;             /* keys per second, or 0 */
+    size_t unpaced_count;      /* keys of a file since move_keep_rate */
     uint64_t rate_due_us;      /* --rate allows the next keys then */
     int has_enough;            /* read_names should end */
     struct follower *follower; /* or NULL */
@@ -85,6 +87,8 @@ int move_matches(const struct move *m, struct kvs_slice name);
 /* Counts and prints a loss. Ends the work unless it is allowed. */
 void move_lose(struct move *m, const struct key *key, enum loss loss);
 void move_warn(struct move *m, const struct key *key, const char *text); /* `key` may be NULL */
+/* Waits until --rate allows more keys, and counts these. */
+void move_keep_rate(struct move *m, size_t count);
 void move_progress(struct move *m, const char *subject);
 /* Tends all connections during work that needs only some. It ends the replies of both sides. */
 void move_keep_alive(struct move *m);

@@ -535,16 +535,6 @@ static size_t read_some(struct reader *r, struct key *keys, size_t max)
     return count;
 }
 
-static void keep_rate(struct move *m, size_t count)
-{
-    uint64_t rate = option_number(m->ctl, "rate", 0);
-
-    while (m->rate_due_us > mono_us() && is_fine(&m->trouble)) {
-        pause_ms(1 + (m->rate_due_us - mono_us()) / 2000 % 100);
-    }
-    m->rate_due_us = rate == 0 ? 0 : mono_us() + count * 1000000 / rate;
-}
-
 void read_keys(struct move *m, struct side *s, uint32_t db, const struct kvs_slice *names,
                size_t count, struct sink *sink)
 {
@@ -558,7 +548,7 @@ void read_keys(struct move *m, struct side *s, uint32_t db, const struct kvs_sli
     for (size_t i = 0; i < count; i++) {
         keys[i] = (struct key){.db = db, .name = names[i]};
     }
-    keep_rate(m, s == m->source ? count : 0);
+    move_keep_rate(m, s == m->source ? count : 0);
     if (count > 0 && side_may_have(s, db)) {
         read_heads(&r, keys, count);
     }
@@ -574,8 +564,7 @@ void read_keys(struct move *m, struct side *s, uint32_t db, const struct kvs_sli
 
 void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void *arg)
 {
-    uint64_t rate = option_number(m->ctl, "rate", 0);
-    size_t max = rate == 0 || rate / 10 >= NAMES_MAX ? NAMES_MAX : (size_t)rate / 10 + 1;
+    size_t max = m->rate == 0 || m->rate / 10 >= NAMES_MAX ? NAMES_MAX : (size_t)m->rate / 10 + 1;
     struct kvs_slice names[NAMES_MAX];
     char cursor[ID_SIZE] = "0";
     struct repeats repeats = {.last_len = 0};

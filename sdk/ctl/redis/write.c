@@ -116,6 +116,7 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
     struct kvs_slice name = reply_at(command, 0).text;
     int is_group = kvs_slice_eq_str(name, "XGROUP"),
         is_library = kvs_slice_eq_str(name, "FUNCTION");
+    int is_torn = kvs_slice_eq_str(name, "XSETID") && reply_says(reply, "smaller");
     struct key key = {.db = w->db,
                       .kind = is_library ? KIND_LIBRARY : KIND_STRING,
                       .name = reply_at(command, is_library ? 3
@@ -132,13 +133,19 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
         }
     } else if ((is_repeated &&
                 (reply_says(reply, "equal or smaller") || reply_says(reply, "BUSYGROUP"))) ||
-               (w->move->follower != NULL && kvs_slice_eq_str(name, "XSETID") &&
-                reply_says(reply, "smaller")) || /* it was read torn */
-               reply_says(reply, "NOGROUP") ||
+               (is_torn && w->move->follower != NULL) || reply_says(reply, "NOGROUP") ||
                (is_group && reply_says(reply, "requires the key"))) {
         return;
     } else if ((is_group || is_library) && reply_says(reply, "ERR")) {
+        if (is_library) {
+            move_warn(w->move, &key,
+                      textf(w->move->ctl, "was refused: %s", key_text(w->move->ctl, reply.text)));
+        }
         move_lose(w->move, &key, is_library ? LOSS_FUNCTIONS : LOSS_GROUPS);
+    } else if (is_torn && w->move->source != NULL) {
+        move_warn(w->move, &key, "was replaced while it was read");
+        trouble_set(&w->move->trouble, REFUSED,
+                    "stop the programs that write to %s, or use --follow", w->move->source->label);
     } else {
         side_refused(w->side, reply, "write", &key);
     }

@@ -141,6 +141,17 @@ def source_changes():
         kvs.ctl("copy", f"redis://127.0.0.1:{port}", says="has changed meanwhile")
     kvs.ctl("copy", redis.url, "--replace")
     check("warning" not in kvs.said, kvs.said)
+    redis.c.pipeline([("XADD", "s", 5, "a", 1), ("XADD", "other", 1, "a", 1)])
+    with relay(redis.port, b"XINFO", 1, lambda _: redis.c("RENAME", "other", "s")) as port:
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--replace", "--match", "s", status=1, says="was replaced while it was read")
+
+
+def library_is_renamed():
+    redis, code = Redis(), "\nredis.register_function('f', function() end)"
+    kvs.c("FUNCTION", "LOAD", "#!lua name=before" + code)
+    if redis.c("FUNCTION", "LOAD", "#!lua name=after" + code) == b"after":  # from version 7 on
+        kvs.ctl("copy", redis.url, status=1, says="f already exists")
+    kvs.c("FUNCTION", "FLUSH")
 
 
 def write_to_kvs_is_late():
@@ -166,8 +177,8 @@ def write_to_redis_is_late():
 
 
 kvs = Kvs()
-for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, write_to_kvs_is_late,
-             write_to_redis_is_late):
+for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
+             write_to_kvs_is_late, write_to_redis_is_late):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()
