@@ -2,9 +2,9 @@
  *
  * Writes keys to a side, in batches of commands; see move.h.
  *
- * A batch whose outcome is unknown is sent again, behind a fence (watch.c). Each key begins with SET or DEL, so only the one
- * that an earlier batch has begun needs care: a list is first cut back to its earlier length, and
- * a stream refuses the entries that it already has. */
+ * A batch whose outcome is unknown is sent again, behind a fence (watch.c). Each key begins with
+ * SET or DEL, so only the one that an earlier batch has begun needs care: a list is first cut back
+ * to its earlier length, and a stream refuses the entries that it already has. */
 #include "redis/move.h"
 
 #define BATCH_BYTES   (1u << 20)
