@@ -6,10 +6,8 @@
 
 #include "kvs/binary.h"
 #include "kvs/procedure.h"
+#include "protocol/items.h"
 
-#define HEAD_TYPE      "application/x.redis-"
-#define LONG_PREFIX    "\377\001\001"
-#define ENTRY_PREFIX   "\377m"
 #define ID_SIZE        8u  /* of a collection */
 #define STREAM_NUMBERS 6u  /* in a head: the number of members, and the fields */
 #define GROUP          'g' /* the first byte of the name of a consumer group's entry */
@@ -69,7 +67,7 @@ int redis_needs_level(struct kvs_slice key, struct kvs_slice content_type, struc
 {
     struct kvs_reader name = kvs_read_begin(key), type = kvs_read_begin(content_type);
 
-    if (read_literal(&type, HEAD_TYPE)) {
+    if (read_literal(&type, HEAD_PREFIX)) {
         return is_new_head(&name, type.rest, value);
     }
     return kvs_slice_eq_str(content_type, KVS_PART_TYPE) && is_new_part(&name);
