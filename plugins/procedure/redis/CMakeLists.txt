@@ -14,7 +14,7 @@ kvs_plugin(KIND procedure NAME redis
     commands/hashes.c commands/keys.c commands/lists.c commands/ranges.c commands/scan.c commands/server.c
     commands/sets.c commands/streams.c commands/strings.c commands/zsets.c
     commands/consumers.c commands/groups.c commands/hyperloglog.c commands/xinfo.c commands/xread.c
-    questions.c commands/info.c store/uses.c lua/functions.c lua/register.c
+    questions.c commands/info.c store/drafts.c store/uses.c lua/functions.c lua/register.c
     commands/intents.c commands/changes.c commands/notifications.c commands/outbox.c commands/tracking.c
     lua/calls.c lua/interpreter.c lua/msgpack.c lua/patterns.c lua/sandbox.c lua/scripts.c lua/struct.c
   LIBS redis-protocol PkgConfig::LUA PkgConfig::GNUTLS PkgConfig::XXHASH m)

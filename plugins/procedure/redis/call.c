@@ -28,12 +28,12 @@ void call_execute(struct call *c)
     c->variant = ROWS[c->command->id].variant;
     kvs_arena_init(&c->arena, c->request->db->host, first, sizeof first);
     uses_note(c);
-    if (KVS_UNLIKELY(c->request->draft.command != NULL) && !draft_suits(c->request, c->command)) {
-        draft_write(c->request);
+    if (has_drafts(c->request)) {
+        drafts_yield(c);
     }
     ROWS[c->command->id].function(c);
-    if (KVS_UNLIKELY(c->request->draft.command != NULL) && !draft_suits(c->request, c->command)) {
-        draft_write(c->request); /* that of a script */
+    if (has_drafts(c->request) && c->command->first_key == 0) {
+        drafts_write(c->request); /* those of a script */
     }
     if (KVS_UNLIKELY(c->request->changes.len > 0)) {
         changes_name(c);

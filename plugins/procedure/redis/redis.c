@@ -138,7 +138,7 @@ static void unit_undo(struct request *r, struct unit u)
 {
     r->is_canceled |= r->failure == KVS_ECANCELED;
     r->txn->undo(r->txn);
-    r->draft.command = NULL;
+    drafts_drop(r);
     r->out.buf->len = u.output_len;
     r->out.is_over = 0;
     r->notes.len = u.notes_len;
@@ -153,8 +153,8 @@ static void unit_end(struct request *r, struct unit u)
     size_t size = r->out.buf->len - u.output_len + r->notes.len - u.notes_len;
     struct clearance *has = &r->clearance;
 
-    if (KVS_UNLIKELY(r->draft.command != NULL)) {
-        draft_write(r);
+    if (has_drafts(r)) {
+        drafts_write(r);
     }
     if (KVS_UNLIKELY(r->questions.len > 0 && !r->questions.failed)) {
         r->progress = UNIT_UNFINISHED; /* see unit_inquire */
@@ -341,7 +341,7 @@ static int taken_continues(const struct request *r, const struct taken *t)
         return 0;
     }
     command_split(t->bytes, 2, argv);
-    return kvs_slice_eq(argv[1], redis_key(kvs_buf_slice(&r->draft.key)));
+    return draft_named(r, argv[1]) != NULL;
 }
 
 /* The command of a unit has left a draft. Adds the next commands for the same string to the
@@ -353,13 +353,13 @@ static int series_extend(struct request *r, struct unit u, struct kvs_slice *com
     const char *first = rest.ptr;
     struct taken t;
 
-    while (r->draft.command != NULL && r->failure == 0 && r->out.buf->len < OUTPUT_TURN &&
-           take(&rest, &t) && taken_continues(r, &t)) {
+    while (has_drafts(r) && r->failure == 0 && r->out.buf->len < OUTPUT_TURN && take(&rest, &t) &&
+           taken_continues(r, &t)) {
         taken_execute(r, &t, 1);
         *commands = rest;
     }
-    if (r->draft.command != NULL) {
-        draft_write(r);
+    if (has_drafts(r)) {
+        drafts_write(r);
     }
     if (commands->ptr == first || (r->failure == 0 && !r->out.is_over)) {
         return 1;
@@ -385,8 +385,7 @@ static int run_next(struct request *r, struct kvs_slice *commands)
     }
     u = unit_begin(r);
     taken_execute(r, &t, r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED);
-    if (KVS_UNLIKELY(r->draft.command != NULL) && !r->has_no_series &&
-        !series_extend(r, u, commands)) {
+    if (has_drafts(r) && !r->has_no_series && !series_extend(r, u, commands)) {
         *commands = all;
         return run_next(r, commands);
     }

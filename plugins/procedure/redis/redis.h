@@ -95,15 +95,6 @@ struct clearance {
     struct kvs_buf channels; /* to which the scripts of that have published */
 };
 
-/* A long string whose changes have not been written yet; see store/string.c. */
-struct draft {
-    const struct command *command; /* the last one that has changed it; NULL: there is no draft */
-    uint32_t place;                /* of that command */
-    struct kvs_buf key, bytes;
-    struct kvs_slice content_type;
-    uint64_t expires_at_ms;
-};
-
 /* One run of the procedure. */
 struct request {
     struct database *db;
@@ -124,7 +115,7 @@ struct request {
     struct out out;
     const struct command *command; /* the last one, not counting those of scripts */
     struct kvs_buf notes;
-    struct draft draft;
+    struct kvs_buf drafts;  /* an array; see store/drafts.c */
     uint32_t has_no_series; /* see series_extend */
     /* When it began to deliver messages, or 0. They cannot be taken back, so it must not be stopped
      * and run again as a long call. */

@@ -70,6 +70,20 @@ def a_series_of_changes_writes_a_string_once():
     check(0 < r("TTL", "log") <= 1000, "it keeps its deadline")
 
 
+def a_unit_writes_each_string_once():
+    size, keys = 100_000, ["day", "week", b"\xffmonth"]
+    r.pipeline([["SET", key, os.urandom(size)] for key in keys])
+    steps = [c for key in keys for c in (["APPEND", key, "x"], ["EXPIRE", key, 1000], ["HINCRBY", "appends", key, 1])]
+    before = server.metric("kvs_wal_write_bytes_total")
+    check(r.pipeline([["MULTI"], *steps * 50, ["EXEC"]])[-1][-3:] == [size + 50, 1, 50], "the replies")
+    check(server.metric("kvs_wal_write_bytes_total") - before < 10 * size, "the strings are written each time")
+    check(all(r("STRLEN", key) == size + 50 and r("TTL", key) > 0 for key in keys), "their lengths and deadlines")
+    appends = [["APPEND", key, "y"] for key in keys]
+    others = [["EXPIRE", keys[0], -1], ["RENAME", keys[1], "year"], ["SET", keys[2], 1], ["GETRANGE", "year", -2, -1]]
+    check(r.pipeline([["MULTI"], *appends, *others, ["EXEC"]])[-1][-1] == b"xy", "a command sees the changes before it")
+    r.gives([None, None, b"1"], "MGET", *keys)
+
+
 def strings_stay_items_unless_the_table_splits_them():
     r.gives(0, "SETBIT", "map", 8 << 20, 1)
     check(server.ask("GET", TABLE + "/items/map").body == bytes(1 << 20) + b"\x80", "the string as an item")
@@ -144,6 +158,7 @@ def the_limit_names_its_setting():
 large_commands_succeed()
 pops_in_a_script_pass_what_they_have_deleted()
 a_series_of_changes_writes_a_string_once()
+a_unit_writes_each_string_once()
 strings_stay_items_unless_the_table_splits_them()
 r = restart()
 r.gives(101, "BITCOUNT", "map")

@@ -6,8 +6,7 @@
  * the head has the length. What is missing of a piece, or a whole one, is zeros. So a change writes
  * one piece and the head, whatever the length. SET makes an ordinary item again.
  *
- * A long string that is one item has to be written whole. So it is changed in request.draft, which
- * is written when the unit goes on to something else: a series of changes costs one write. */
+ * A long string that is one item has to be written whole. So it is changed in a draft. */
 #include <inttypes.h>
 
 #include "store.h"
@@ -40,48 +39,6 @@ static int string_of(struct call *c, struct string *s)
 
 /* ---- the draft ------------------------------------------------------------------------------- */
 
-int draft_suits(const struct request *r, const struct command *command)
-{
-    switch (command->id) {
-    case CMD_append:
-    case CMD_setrange:
-    case CMD_setbit:
-    case CMD_bitfield:
-        return 1;
-    case CMD_strlen:
-    case CMD_getrange:
-    case CMD_getbit:
-    case CMD_bitfield_ro:
-        return r->tracker == NULL; /* tracking sees only reads of the item */
-    default:
-        return 0;
-    }
-}
-
-static struct kvs_txn_item draft_item(const struct draft *d)
-{
-    return (struct kvs_txn_item){kvs_buf_slice(&d->key), kvs_buf_slice(&d->bytes), d->content_type,
-                                 d->expires_at_ms};
-}
-
-void draft_write(struct request *r)
-{
-    struct kvs_txn_item item = draft_item(&r->draft);
-    struct call c = {.request = r,
-                     .txn = r->txn,
-                     .out = &r->out,
-                     .command = r->draft.command,
-                     .place = r->draft.place};
-
-    r->draft.command = NULL;
-    kvs_arena_init(&c.arena, r->db->host, NULL, 0);
-    value_write(&c, &item);
-    if (r->changes.len > 0) {
-        changes_name(&c);
-    }
-    kvs_arena_fini(&c.arena);
-}
-
 /* With notifications, each command has to be seen as a change of its own. */
 static int needs_draft(const struct string *s)
 {
@@ -93,24 +50,14 @@ static int needs_draft(const struct string *s)
 static char *draft_room(struct string *s)
 {
     struct call *c = s->k.call;
-    struct draft *d = &c->request->draft;
+    struct draft *d =
+        s->is_draft ? draft_named(c->request, redis_key(s->v.item.key)) : draft_new(c, &s->v.item);
 
-    if (!s->is_draft) {
-        kvs_buf_clear(&d->key);
-        kvs_buf_append(&d->key, s->v.item.key.ptr, s->v.item.key.len);
-        kvs_buf_clear(&d->bytes);
-        (void)kvs_buf_reserve(&d->bytes, s->len);
-        kvs_buf_append(&d->bytes, s->v.item.value.ptr, s->v.item.value.len);
-        d->content_type = s->v.item.content_type;
-        d->expires_at_ms = s->v.item.expires_at_ms;
-    }
-    if (kvs_buf_reserve(&d->bytes, s->len - d->bytes.len) == NULL || d->key.failed) {
+    if (d == NULL || kvs_buf_reserve(&d->bytes, s->len - d->bytes.len) == NULL) {
         (void)call_check(c, KVS_ENOMEM);
         return NULL;
     }
     d->bytes.len = s->len;
-    d->command = c->command;
-    d->place = c->place;
     s->is_draft = 1;
     return d->bytes.ptr;
 }
@@ -119,15 +66,13 @@ static char *draft_room(struct string *s)
 
 int string_open(struct call *c, struct kvs_slice key, struct string *ret)
 {
-    const struct draft *d = &c->request->draft;
+    const struct draft *d = draft_named(c->request, key);
 
-    if (d->command != NULL && kvs_slice_eq(item_key(c, key), kvs_buf_slice(&d->key))) {
+    if (d != NULL) {
         ret->v = (struct value){TYPE_STRING, draft_item(d)};
+        ret->v.item.key = item_key(c, key); /* it outlives the draft */
         ret->is_draft = (uint32_t)string_of(c, ret);
         return (int)ret->is_draft;
-    }
-    if (d->command != NULL) {
-        draft_write(c->request);
     }
     (void)value_find(c, key, &ret->v);
     return ret->v.type == TYPE_NONE || is_string(ret->v.type) ? string_of(c, ret)
@@ -299,8 +244,8 @@ int string_grow(struct string *s, uint64_t len)
         collection_new(c, s->v.item.key, TYPE_PIECES, &s->k);
         s->k.expires_at_ms = s->v.item.expires_at_ms;
         s->v.type = TYPE_PIECES;
-        c->request->draft.command = NULL; /* the pieces replace it */
         string_write(s, 0, old);
+        draft_drop(c->request, draft_named(c->request, redis_key(s->v.item.key)));
     } else if (s->v.type != TYPE_PIECES) {
         room_make(s);
     }

@@ -200,9 +200,14 @@ void value_write(struct call *c, const struct kvs_txn_item *item)
 
 void value_expire(struct call *c, const struct value *v, uint64_t expires_at_ms)
 {
+    struct draft *d = draft_named(c->request, redis_key(v->item.key));
     char room[LONG_KEY_SIZE];
 
+    if (d != NULL) {
+        d->expires_at_ms = expires_at_ms;
+    }
     if (has_passed(c, expires_at_ms)) {
+        draft_drop(c->request, d);
         value_delete(c, v->item.key);
     } else if (c->request->failure == 0) {
         note_write(c, c->txn->touch(c->txn, stored_key(c, v->item.key, room), expires_at_ms), 0);
