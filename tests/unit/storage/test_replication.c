@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "replica/wire.h"
 #include "replica_world.h"
 
 static struct replica_world w;
@@ -588,9 +589,29 @@ static void test_replication__r4_fast_restart__leads_not_by_an_old_map(void **st
 
 #define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static void test_replication__compressed_batches__count_as_more(void **state)
+{
+    enum { SIZE = 100, COUNT = 4 };
+    static const uint32_t CASES[][2] = {{SIZE, COUNT}, {200 * FETCH_EXPANSION, 2}, {1 << 20, 1}};
+    char log[COUNT * SIZE] = {0};
+
+    (void)state;
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(CASES); i++) {
+        struct kvs_batch_header h = {.total_size = SIZE, .count = 1, .raw_size = CASES[i][0]};
+        struct kvs_slice batches = kvs_slice(log, sizeof log);
+
+        for (size_t at = 0; at < sizeof log; at += SIZE) {
+            kvs_batch_seal(log + at, &h);
+        }
+        assert_true(fetch_batches_limit(&batches, sizeof log) >= sizeof log);
+        assert_int_equal(batches.len, CASES[i][1] * SIZE);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_replication__compressed_batches__count_as_more),
         CASE(test_replication__r1_member_being_added__is_waited_for),
         CASE(test_replication__r5_refused__is_given_up),
         CASE(test_replication__r5_slow_refusal__loses_nothing),

@@ -115,7 +115,10 @@ static void on_read(struct kvs_journal_read *jr, int rc)
                       : rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT ? FETCH_TOO_OLD
                                                                   : FETCH_FAILED;
     if (rc == 0) {
-        kvs_buf_append(&sh->out, jr->bytes.ptr, jr->bytes.len);
+        struct kvs_slice batches = jr->bytes;
+
+        (void)fetch_batches_limit(&batches, sh->each);
+        kvs_buf_append(&sh->out, batches.ptr, batches.len);
         jr->free(jr);
     }
     put_entry(sh, &r->entry, at);
@@ -197,7 +200,12 @@ static int give(struct fetch_share *sh, struct partition *p, const struct fetch_
         return 0;
     }
     rc = partition_fetch(p, at->offset, sh->each, &sh->out);
-    sh->given += sh->out.len - begun;
+    if (sh->out.len > begun) {
+        struct kvs_slice batches = kvs_slice(sh->out.ptr + begun, sh->out.len - begun);
+
+        sh->given += fetch_batches_limit(&batches, sh->each);
+        sh->out.len = begun + batches.len;
+    }
     if (rc != KVS_ENOTFOUND) {
         return 0;
     }
