@@ -251,7 +251,7 @@ def of_groups(command, reply):
     exists as soon as it has asked."""
     def fields(items):
         pairs = items[1] if isinstance(items, tuple) else zip(items[::2], items[1::2])
-        return {k: v for k, v in pairs if k not in (b"idle", b"lag", b"entries-read", b"consumers") and b"radix" not in k}
+        return {k: v for k, v in pairs if k not in (b"idle", b"inactive", b"lag", b"entries-read", b"consumers") and b"radix" not in k}
 
     if command[0] == "XPENDING":
         return [row[:2] + row[3:] for row in reply] if len(command) > 3 else reply

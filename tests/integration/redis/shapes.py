@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
-"""What kvs says about itself has the shape that it has in redis-server, and is true."""
+"""What kvs says about itself has the shape that it has in redis-server, and is true.
+
+kvs poses as Redis 7.0. A later redis-server has more fields, so then only those that kvs has are compared."""
 import fnmatch
 import re
 
@@ -21,6 +23,8 @@ SETUP = [["FLUSHALL"], ["SET", "a", "text", "EX", 1000], ["GET"], ["LPOP", "a"],
 SAME_SHAPE = """XINFO STREAM x; XINFO STREAM x FULL; XINFO GROUPS x; XINFO CONSUMERS x g; XPENDING x g; XPENDING x g - + 1; FUNCTION LIST WITHCODE
     FUNCTION STATS; ROLE; TIME; LASTSAVE; OBJECT IDLETIME a; OBJECT REFCOUNT a; OBJECT ENCODING a; MEMORY USAGE a; CONFIG GET maxmemory; CLIENT ID; CLIENT TRACKINGINFO
     COMMAND COUNT; COMMAND INFO none; SLOWLOG LEN; LATENCY LATEST; PUBSUB NUMSUB c; PUBSUB NUMPAT; SCRIPT EXISTS a; WAIT 0 0; HELLO"""
+GROWN = "XINFO STREAM x FULL; XINFO CONSUMERS x g; HELLO"  # since Redis 7.0
+LATER_BLOCKING = b"wait"
 KEYS = """GET a; MSET a 1 b 2; BLPOP a b 0; BITOP AND a b c; OBJECT ENCODING a; XGROUP CREATE a g 0; ZUNIONSTORE a 2 b c WEIGHTS 1 2; ZDIFF 2 a b
     BLMPOP 0 2 a b LEFT; EVAL s 0; EVAL s 2 a b c; FCALL_RO f 1 a; XREAD COUNT 1 STREAMS a b 0 0; XREADGROUP GROUP streams streams STREAMS a >
     ZUNION 3 a b; PING x; GET a b; NONE a; SPUBLISH a b"""
@@ -47,8 +51,9 @@ def sections(client, *words):
 def replies_have_the_same_shapes():
     for command in commands(SAME_SHAPE):
         got, expected = shape(ours(*command)), shape(theirs(*command))
-        check(got == expected, f"{command}:\n  kvs:   {got}\n  Redis: {expected}")
+        check(got == expected or is_later and command in commands(GROWN), f"{command}:\n  kvs:   {got}\n  Redis: {expected}")
     got, expected = (re.findall(rb"(\S+)=", client("CLIENT", "INFO")) for client in (ours, theirs))
+    expected = [name for name in expected if name != b"io-thread" and (name in got or not is_later)]
     check(got == [*expected, b"io-thread"], f"CLIENT INFO has the fields {got}")  # the last is that of Redis 8
     settings = ours("CONFIG", "GET", "*")
     for name in [pair[0] for pair in settings[1]] if isinstance(settings, tuple) else settings[::2]:
@@ -61,11 +66,15 @@ def info_has_the_same_fields():
 
     for words in ([], ["all"], ["default"], ["CPU", "keyspace", "none"]):
         got, expected = sections(ours, *words), sections(theirs, *words)
+        if is_later:
+            expected = {title: {name: value for name, value in fields.items() if name in got[title]}
+                        for title, fields in expected.items() if title in got}
         check(list(got) == list(expected), f"INFO {words} has the sections {list(got)}")
         for title, name, value in ((title, *field) for title, fields in expected.items() for field in fields.items()):
             if name not in got[title]:
                 check(any(fnmatch.fnmatch(name, pattern) for pattern in LEFT_OUT), f"{title} lacks {name}")
             elif name not in ("redis_build_id", "os"):
+                value = re.sub(",subexpiry=.*", "", value)
                 check(form(got[title][name]) == form(value), f"{name} is {got[title][name]}, in Redis {value}")
 
 
@@ -79,6 +88,8 @@ def commands_are_described_alike():
 
     for got in ours("COMMAND"):
         expected, = theirs("COMMAND", "INFO", got[0])
+        if is_later and got[0] == LATER_BLOCKING:
+            continue
         if expected is not None and not members(expected[9]):  # kvs describes a command with subcommands as a whole
             check(essence(got) == essence(expected), f"{got[0]}:\n  kvs:   {essence(got)}\n  Redis: {essence(expected)}")
             searches = [[members(spec)[-2:] if isinstance(spec, tuple) else spec[-4:] for spec in members(row[8])] for row in (got, expected)]
@@ -136,6 +147,7 @@ def a_key_is_idle_until_it_is_used():
 
 
 theirs = reference()
+is_later = not theirs.info("redis_version").startswith("7.0.")
 server = Server(PATIENT, "plugins.transport.resp.databases=12")
 ours = server.client()
 for protocol in (2, 3):
