@@ -225,12 +225,11 @@ test('writes that wait for others go together', async () => {
   assert.ok(after - before <= 12, `${after - before} requests`);
 });
 
-test('writes that shared a request are repeated one by one, and count once', async () => {
-  let lost = true;
+test('writes that shared a request are repeated one by one, and count once', async (t) => {
   const proxy = http.createServer((req, res) => {
     const { method, headers } = req;
     const to = http.request(url + req.url, { method, headers }, (answer) => {
-      if (lost && req.url.includes('/batch')) {
+      if (req.url.includes('/batch')) {
         answer.destroy(); // otherwise the connection keeps this process alive
         return req.socket.destroy();
       }
@@ -243,6 +242,10 @@ test('writes that shared a request are repeated one by one, and count once', asy
   const own = kvs.connect(`http://127.0.0.1:${proxy.address().port}`, {
     timeout: '4s',
   });
+  t.after(() => {
+    own.close();
+    proxy.close();
+  });
   const counters = own.table('javascript');
   await table.delete('twice');
   const writes = [];
@@ -254,16 +257,13 @@ test('writes that shared a request are repeated one by one, and count once', asy
     await new Promise((go) => setImmediate(go)); // the next ones share another request
   }
   const first = (await Promise.all(writes)).flat();
-  lost = false;
   for (const [i, { reason }] of first.entries()) {
     assert.ok(reason instanceof kvs.OutcomeUnknown, String(reason));
-    await counters.add('twice', (i % 2) + 1, {
+    await table.add('twice', (i % 2) + 1, {
       idempotencyKey: reason.idempotencyKey,
     });
   }
-  assert.equal(await counters.add('twice', 0), 300);
-  own.close();
-  proxy.close();
+  assert.equal(await table.add('twice', 0), 300);
 });
 
 test('a program ends though the client is open; a closed client says so', async () => {
