@@ -8,8 +8,9 @@ from random import Random
 
 from archives import promises
 from bucket import Bucket
+from machines import Server
 from registry import all_well, can_spare_one, step
-from steps_servers import pick
+from steps_servers import pick, quorum_leader, replicate_all
 from verdict import soon
 from world import Trouble, World
 
@@ -64,6 +65,30 @@ def cut_off(w: World, rng: Random) -> None:
     for other in w.well():
         server.tell_proxies("stall", "both", sender=other)
         other.tell_proxies("stall", "both", sender=server)
+
+
+@step(can_spare_one)
+def break_link(w: World, rng: Random) -> None:
+    """Between a leader and one of its followers; both reach all other servers."""
+
+    def heal() -> None:
+        for end in ends:
+            end.tell_proxies("heal")
+
+    def choose_ends() -> list[Server]:
+        partition = rng.choice(w.get("tables/registers/partitions")["partitions"])
+        leader, in_sync = partition.get("leader"), partition["isr"]
+        soon(leader and len(in_sync) == 3, f"all servers are well, but {partition}")
+        names = leader, rng.choice([name for name in in_sync if name != leader])
+        return [server for server in w.servers if server.name in names]
+
+    replicate_all(w)
+    ends, leader = w.patiently(choose_ends), quorum_leader(w)
+    server = rng.choice([end for end in ends if end is not leader])
+    w.trouble = Trouble(server, "cut off from one server", heal)
+    w.traffic.may_lose_messages = True
+    for end, other in ends, ends[::-1]:
+        end.tell_proxies("stall", "both", sender=other)
 
 
 @step(can_spare_one)

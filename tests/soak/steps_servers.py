@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import signal
+import time
 from random import Random
 
 from machines import Server, Version
 from registry import all_well, can_spare_one, step
 from steps_tables import create_first_tables, set_factor
-from verdict import soon
+from verdict import check, soon
 from world import World
 
 ARCHIVE = {"tables": ["orders", "notes-*", "redis-0"], "every": "40s", "keep": "3m"}
 ARCHIVE |= {"changes_every": "500ms", "late_after": "20s"}
+JOIN_S = 3  # enough for a server to ask for admission several times
 # Instead of time limits that a busy machine would reach.
 PATIENT = {
     "procedure": {
@@ -40,17 +42,20 @@ def start_new(w: World, version: Version) -> None:
     w.servers = [*w.servers, server]
 
 
-def pick(w: World, rng: Random) -> Server:
-    """Any server; the leader of the metadata more often than the others."""
-
+def quorum_leader(w: World) -> Server:
     def leader() -> Server:
         name = w.get("quorum")["leader"]
         found = [server for server in w.servers if server.name == name]
         soon(found, f"the metadata has the leader {name}")
         return found[0]
 
+    return w.patiently(leader)
+
+
+def pick(w: World, rng: Random) -> Server:
+    """Any server; the leader of the metadata more often than the others."""
     anyone = rng.choice(w.servers)
-    return w.patiently(leader) if rng.random() < 0.3 else anyone
+    return quorum_leader(w) if rng.random() < 0.3 else anyone
 
 
 def wait_for_voters(w: World) -> None:
@@ -128,6 +133,33 @@ def remove(w: World, rng: Random) -> None:
     server.close()
 
 
+@step(all_well, lambda w: len(w.servers) > 3, cards=2)
+def remove_standby_while_down(w: World, rng: Random) -> None:
+    """It misses its removal, and boots once more."""
+
+    def roles() -> dict[str, str]:
+        members = w.links.http(quorum_leader(w), "GET /v1/quorum").json()["members"]
+        return {member["id"]: member["role"] for member in members}
+
+    def misses_its_cluster() -> None:
+        answer = w.links.http(server, "GET /readyz", also=[503])
+        text = f"{server.name} was removed, and reports {answer.body!r}"
+        soon(answer.status == 503 and b"no leader" in answer.body, text)
+
+    replicate_all(w)
+    before = w.patiently(roles)
+    server = rng.choice([s for s in w.servers if before[s.name] != "voter"])
+    w.servers = [other for other in w.servers if other is not server]
+    server.kill()
+    take_out(w, server)
+    server.start()
+    w.patiently(misses_its_cluster)
+    time.sleep(JOIN_S)
+    check(server.name not in w.patiently(roles), f"{server.name} has joined again")
+    server.stop()
+    server.close()
+
+
 @step(can_spare_one)
 def replace_lost_server(w: World, rng: Random) -> None:
     replicate_all(w)
@@ -168,6 +200,20 @@ def rebuild_with_empty_disk(w: World, rng: Random) -> None:
 @step(all_well, before_upgrade=True)
 def restart_one(w: World, rng: Random) -> None:
     restart(w, pick(w, rng))
+
+
+@step(can_spare_one)
+def restart_quorum_leader(w: World, rng: Random) -> None:
+    """It hands over both roles, so no other server loses its session."""
+
+    def losses() -> set[tuple[str, int]]:
+        lost = (o for o in w.get("outages")["outages"] if o["code"] == "lost")
+        return {(outage["subject"], outage["began_at"]) for outage in lost}
+
+    server, before = quorum_leader(w), losses()
+    restart(w, server)
+    others = {name for name, _ in losses() - before} - {server.name}
+    check(not others, f"stopping {server.name} has fenced {sorted(others)}")
 
 
 @step(can_spare_one)
