@@ -72,10 +72,17 @@ static int is_too_old(const struct raft_plugin *self, const char *id, uint32_t l
     if (level >= least) {
         return 0;
     }
-    (void)snprintf(text, RAFT_REFUSAL_SIZE,
-                   "'%s' is too old for this cluster, which needs feature level %" PRIu32
-                   ": upgrade it to kvs %.20s",
-                   id, least, self->host->version);
+    if (is_new) {
+        (void)snprintf(text, RAFT_REFUSAL_SIZE,
+                       "'%s' is too old for this cluster, whose leader adds no older member: "
+                       "upgrade it to kvs %.20s",
+                       id, self->host->version);
+    } else {
+        (void)snprintf(text, RAFT_REFUSAL_SIZE,
+                       "'%s' is too old for this cluster, which needs feature level %" PRIu32
+                       ": upgrade it to kvs %.20s",
+                       id, least, self->host->version);
+    }
     return 1;
 }
 
