@@ -327,12 +327,13 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
     if (rc == KVS_ESTATE) {
         lose(part, "committed records differ from the leader's");
     }
-    if (rc != 0) {
-        f->fruitless = 1;
+    f->fruitless |= rc != 0;
+    if (rc != 0 && rc != part->logged_rc) {
         KVS_LOG(f->svc->host, KVS_LOG_WARN, "not_replicated",
                 "stream=%016" PRIx64 " error='%s' retrying=true", part->stream,
                 err.msg[0] != '\0' ? err.msg : kvs_code_text(rc));
     }
+    part->logged_rc = rc;
 }
 
 /* Applies a response. Returns KVS_EPEER if it is malformed. */

@@ -82,6 +82,7 @@ struct part {
     /* When the fetch in progress was sent to the leader; 0: there is none, or its response had new
      * records for this partition. */
     uint64_t asked_ns;
+    int logged_rc; /* why it could not take the last response; logged only when that changes */
     uint32_t asked_epoch; /* epoch of the leader that was last asked */
     uint64_t fresh_ns;    /* it had every committed record at this time */
     uint64_t heard_ns;    /* when the last request that got a response was sent */
