@@ -200,6 +200,12 @@ class Server:
         with open(self.home / "shim", "r+") as file:
             file.write(f"--{ms:06}")
 
+    def fill_disk(self, is_full: bool) -> None:
+        flags = "-e" if is_full else "--"
+        self.site.note(f"printf %s {flags} | dd of={self.name}/shim conv=notrunc")
+        with open(self.home / "shim", "r+") as file:
+            file.write(flags)
+
     def tell_proxies(self, *words: str, sender: Server | None = None) -> None:
         """With a sender, the command concerns only its connections to this server."""
         proxy, shown, only = self.site.tools.build / "tests/proxy", "", []

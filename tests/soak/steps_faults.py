@@ -11,7 +11,7 @@ from bucket import Bucket
 from machines import Server
 from registry import all_well, can_spare_one, step
 from steps_servers import pick, quorum_leader, replicate_all
-from verdict import soon
+from verdict import NotYet, Refused, soon
 from world import Trouble, World
 
 
@@ -52,6 +52,20 @@ def slow_disk(w: World, rng: Random) -> None:
     server = pick(w, rng)
     w.trouble = Trouble(server, "slow", lambda: server.delay_disk(0))
     server.delay_disk(rng.choice([700, 1500, 5000]))
+
+
+@step(can_spare_one)
+def full_disk(w: World, rng: Random) -> None:
+    """Writes get 507 until it is sidelined, so only a lasting refusal is a failure."""
+
+    def free() -> None:
+        server.fill_disk(False)
+        w.patiently.passing = passing
+
+    server, passing = pick(w, rng), w.patiently.passing
+    w.trouble = Trouble(server, "full", free)
+    w.patiently.passing = (NotYet, Refused)
+    server.fill_disk(True)
 
 
 @step(can_spare_one)

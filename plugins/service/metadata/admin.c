@@ -198,10 +198,11 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
             "%s`",
             n->id, table, partition, table);
     } else if (rc != 0) {
-        metadata_problem(self, req, 409, "not_enough_nodes", 0,
-                         "no other server is up to take the replica of table '%s', partition %u: "
-                         "add a server first",
-                         table, partition);
+        metadata_problem(
+            self, req, 409, "not_enough_nodes", 0,
+            "no other server is up to take the replica of table '%s', partition %u: "
+            "add a server first, or return one that is drained or sidelined to service",
+            table, partition);
     } else {
         propose_for_node(self, req, "node.remove", remove_accepted);
     }

@@ -13,10 +13,11 @@ static const char *const NODE_STATES[] = {"active", "fenced", "draining", "remov
 
 json_t *node_view(const struct meta_node *n)
 {
-    json_t *sidelined = (n->drain & DRAIN_SIDELINED) == 0
-                            ? NULL
-                            : json_pack("{s:b, s:b}", "slow_disk", (n->drain & DRAIN_SLOW) != 0,
-                                        "cut_off", (n->drain & DRAIN_CUT) != 0);
+    json_t *sidelined =
+        (n->drain & DRAIN_SIDELINED) == 0
+            ? NULL
+            : json_pack("{s:b, s:b, s:b}", "slow_disk", (n->drain & DRAIN_SLOW) != 0, "cut_off",
+                        (n->drain & DRAIN_CUT) != 0, "disk_full", (n->drain & DRAIN_FULL) != 0);
 
     return json_pack(
         "{s:s, s:s, s:s, s:I, s:o, s:I, s:o, s:o*}", "id", n->id, "state", NODE_STATES[n->state],

@@ -122,8 +122,9 @@ struct node_watch {
     uint64_t claimed_ns, claimed_last_ns;
     /* R18: since when the evidence contradicts the state, and since when its disk is too slow by
      * any measure; 0: that is not so. has_bad_disk: it has been so for a session. */
-    uint64_t slow_differs_ns, cut_differs_ns, bad_disk_ns;
+    uint64_t slow_differs_ns, cut_differs_ns, full_differs_ns, bad_disk_ns;
     uint32_t has_bad_disk;
+    uint64_t failed_epoch; /* the node epoch in which it reported a failed journal */
 };
 
 /* A call that tells a lost member of its cluster; claim.c. */

@@ -277,6 +277,9 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
         stale(self, req);
         return;
     }
+    if (flag_of(body, "failed")) {
+        self->nodes[slot].failed_epoch = n->node_epoch;
+    }
     if (n->state == NODE_FENCED) {
         if (leaving) {
             heartbeat_reply(self, req, n, 1);

@@ -5,6 +5,8 @@
  *   cause       evidence in heartbeats                           for as long as
  *   slow disk   its syncs are slow, and take five times as long  a session
  *               as those of most other servers
+ *   full disk   its disk refuses writes that the other replicas  a horizon
+ *               of some partition could take without it
  *   cut off     two followers of one of its partitions get no    a horizon
  *               answer from it
  *   one link    a follower gets no answer from it, but from all  two sessions
@@ -67,6 +69,36 @@ static int is_slow(const struct metadata *self, uint32_t slot, int is_sidelined)
     others_ms = others_sync_ms(self, slot);
     return is_sidelined ? ms >= TIMES_SLOWER_STAY * others_ms
                         : others_ms > 0 && ms >= TIMES_SLOWER * others_ms;
+}
+
+/* ---- full disks ------------------------------------------------------------------------------ */
+
+static uint32_t count_roomy(const struct metadata *self, const struct meta_partition *p)
+{
+    uint32_t n = 0;
+
+    for (uint8_t i = 0; i < p->replica_count; i++) {
+        n += traffic_full(self, p->replicas[i]) == 0 && sideline_is_heard(self, p->replicas[i]);
+    }
+    return n;
+}
+
+/* If too few others have space, it stays: they need it to commit deletes. */
+static int is_full_and_dispensable(const struct metadata *self, uint32_t slot)
+{
+    const struct meta_state *s = &self->view->state;
+
+    for (uint32_t k = 0; traffic_full(self, slot) > 0 && k < s->table_count; k++) {
+        for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
+            const struct meta_partition *p = &s->tables[k]->partitions[i];
+
+            if (state_slot_in(p->replicas, p->replica_count, slot) &&
+                count_roomy(self, p) >= s->tables[k]->spec.min_isr) {
+                return 1;
+            }
+        }
+    }
+    return 0;
 }
 
 /* ---- links ----------------------------------------------------------------------------------- */
@@ -152,23 +184,32 @@ static void judge(struct metadata *self, uint32_t slot, int any_cut, uint64_t ca
     uint64_t cut_ms = is_off ? timing_horizon_ms(t) : timing_link_ms(t);
     int cut = was_cut ^ has_held(&w->cut_differs_ns, is_heard && is_missed != was_cut,
                                  was_cut ? calm_ms : cut_ms, now);
+    int was_full = (n->drain & DRAIN_FULL) != 0;
+    /* Free space is not a matter of degree, so a session is calm enough. */
+    int full =
+        was_full ^
+        has_held(&w->full_differs_ns, is_heard && is_full_and_dispensable(self, slot) != was_full,
+                 was_full ? timing_at_most(calm_ms, t.session_ms) : timing_horizon_ms(t), now);
 
     w->has_bad_disk = (uint32_t)has_held(
         &w->bad_disk_ns, is_heard && traffic_sync_us(self, slot) / 1000 >= timing_bad_sync_ms(t),
         t.session_ms, now);
-    if ((slow == was_slow && cut == was_cut) || (self->sidelining && calm_ms > 0) ||
+    if ((slow == was_slow && cut == was_cut && full == was_full) ||
+        (self->sidelining && calm_ms > 0) ||
         self->view->state.level < state_op_level("node.sideline")) {
         return;
     }
     w->slow_differs_ns = slow != was_slow ? 0 : w->slow_differs_ns;
     w->cut_differs_ns = cut != was_cut ? 0 : w->cut_differs_ns;
-    KVS_LOG(self->host, slow || cut ? KVS_LOG_WARN : KVS_LOG_INFO, "node_sidelined",
-            "node=%s slow_disk=%s cut_off=%s sync_us=%" PRIu64, n->id, slow ? "true" : "false",
-            cut ? "true" : "false", traffic_sync_us(self, slot));
+    w->full_differs_ns = full != was_full ? 0 : w->full_differs_ns;
+    KVS_LOG(self->host, slow || cut || full ? KVS_LOG_WARN : KVS_LOG_INFO, "node_sidelined",
+            "node=%s slow_disk=%s cut_off=%s disk_full=%s sync_us=%" PRIu64, n->id,
+            slow ? "true" : "false", cut ? "true" : "false", full ? "true" : "false",
+            traffic_sync_us(self, slot));
     metadata_propose_own(self,
-                         json_pack("{s:s, s:s, s:I, s:i, s:i}", "op", "node.sideline", "id", n->id,
-                                   "node_epoch", (json_int_t)n->node_epoch, "slow", slow, "cut",
-                                   cut),
+                         json_pack("{s:s, s:s, s:I, s:i, s:i, s:i}", "op", "node.sideline", "id",
+                                   n->id, "node_epoch", (json_int_t)n->node_epoch, "slow", slow,
+                                   "cut", cut, "full", full),
                          &self->sidelining);
 }
 

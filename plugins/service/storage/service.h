@@ -161,6 +161,8 @@ struct disk {
     uint64_t sync_us; /* 0: unknown */
     uint64_t samples_us[DISK_SAMPLES], count;
     uint64_t appended_bytes; /* of the journal, at the last sample */
+    uint64_t looked_ns;
+    _Atomic uint64_t wrote_ns; /* the journal has stored something since this time */
     struct kvs_work probe;
     uint64_t probe_ns;          /* when the probe in progress began; 0: there is none */
     _Atomic uint64_t probed_ns; /* when it ended, until loop 0 has seen that */

@@ -15,7 +15,7 @@
 #include "kvs/transport.h"
 #include "transaction.h"
 
-/* For this long after the disk was full, heartbeats and metrics still report it. */
+/* A full disk is reported for this long, unless a write succeeds. */
 #define FULL_TOLD_NS UINT64_C(60000000000)
 #define WORK_MAX     200u /* maximum number of items to delete or index at a time */
 /* How long handing over leaderships may take during a shutdown (R13). */
@@ -172,10 +172,13 @@ struct totals {
     struct memory_use memory;
 };
 
-static int was_full(const struct partition_stats *st, uint64_t now_ns)
+/* A later write of any partition ends that. If it needed the reserve, journal_is_full says so. */
+static int was_full(const struct storage *s, const struct partition_stats *st, uint64_t now_ns)
 {
+    uint64_t wrote_ns = atomic_load_explicit(&s->disk_time.wrote_ns, memory_order_relaxed);
+
     return st->failed == KVS_ENOSPC ||
-           (st->full_until_ns != 0 && now_ns < st->full_until_ns + FULL_TOLD_NS);
+           (st->full_until_ns > wrote_ns && now_ns < st->full_until_ns + FULL_TOLD_NS);
 }
 
 static void forget_full(struct storage *s)
@@ -213,7 +216,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     sum->has_waiters |= st.has_waiters;
     sum->items += st.item_count;
     sum->bytes += st.key_bytes + st.value_bytes;
-    sum->full += was_full(&st, now_ns) || journal_is_full(s);
+    sum->full += was_full(s, &st, now_ns) || journal_is_full(s);
     sum->behind += part->lead == NULL && part->leader_hw > st.leo ? part->leader_hw - st.leo : 0;
     snapshots_look(l, part, &st, now_ms);
 }

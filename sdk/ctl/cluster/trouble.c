@@ -334,9 +334,11 @@ const char *node_state(struct ctl *ctl, const json_t *node, const struct standin
         return "not responding";
     }
     if (has(node, "sidelined")) {
-        return json_is_true(json_object_get(json_object_get(node, "sidelined"), "slow_disk"))
-                   ? "sidelined: slow disk"
-                   : "sidelined: cut off";
+        const json_t *why = json_object_get(node, "sidelined");
+
+        return json_is_true(json_object_get(why, "disk_full"))   ? "sidelined: full disk"
+               : json_is_true(json_object_get(why, "slow_disk")) ? "sidelined: slow disk"
+                                                                 : "sidelined: cut off";
     }
     if (strcmp(state, "draining") == 0) {
         return s->leads > 0 ? "draining" : "drained";

@@ -87,6 +87,20 @@ static void test_health__hands_over_for_its_disk__was_not_stopped(void **state)
     world_free(w);
 }
 
+static void test_health__journal_has_failed__names_the_disk(void **state)
+{
+    struct world *w = world_new(1);
+    json_int_t epochs[3];
+
+    (void)state;
+    cluster_of(w, epochs, 3, TABLE(""));
+    assert_int_equal(heartbeat(w, "a", epochs[0], ",\"failed\":true"), 409);
+    assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
+    assert_true(
+        tells(w, "reasons", "a", "text", "is out of service: a write to its disk has failed"));
+    world_free(w);
+}
+
 static void test_health__returned_node__says_how_far_it_is_behind(void **state)
 {
     struct world *w = world_new(1);
@@ -371,6 +385,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_health__lost_node__is_a_reason_and_an_event),
         cmocka_unit_test(test_health__hands_over_for_its_disk__was_not_stopped),
+        cmocka_unit_test(test_health__journal_has_failed__names_the_disk),
         cmocka_unit_test(test_health__returned_node__says_how_far_it_is_behind),
         cmocka_unit_test(test_health__most_nodes_lost__names_them_before_tables),
         cmocka_unit_test(test_health__two_servers_with_one_id__are_named),

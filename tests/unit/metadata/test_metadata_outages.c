@@ -79,31 +79,52 @@ static void test_outages__servers_come_back__are_recorded(void **state)
     world_free(w);
 }
 
-/* If another replica has space, the server hands over, and nothing is refused. */
+static const json_t *full_disk_of(struct world *w, const char *id)
+{
+    const json_t *reason, *found = NULL;
+    size_t i;
+
+    assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
+    json_array_foreach(json_object_get(w->body, "reasons"), i, reason)
+    {
+        if (strcmp(json_string_value(json_object_get(reason, "subject")), id) == 0 &&
+            strcmp(json_string_value(json_object_get(reason, "code")), "disk_full") == 0) {
+            found = reason;
+        }
+    }
+    assert_non_null(found);
+    return found;
+}
+
+/* If another replica has space, the server hands over, and then nothing is refused. */
 static void test_outages__full_disk__refuses_only_without_another_replica(void **state)
 {
     static const char *const ONE[3] = {FULL, "", ""}, *const EACH[3] = {FULL, FULL, FULL};
     static const char *const NONE[3] = {SPACE, SPACE, SPACE};
     struct world *w = world_new(1);
     json_int_t epochs[3];
-    const json_t *o;
+    const json_t *o, *outages;
 
     (void)state;
     cluster_of(w, epochs, 3, TABLE(""));
     pass(w, epochs, 10, ONE);
-    assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
-    o = json_array_get(json_object_get(w->body, "reasons"), 0);
+    o = full_disk_of(w, "a");
     assert_string_equal(json_string_value(json_object_get(o, "severity")), "warn");
     pass(w, epochs, 1, EACH);
-    assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
-    o = json_array_get(json_object_get(w->body, "reasons"), 0);
+    assert_string_equal(leader(w, 0), "b");
+    o = full_disk_of(w, "b");
     assert_string_equal(json_string_value(json_object_get(o, "severity")), "bad");
     assert_string_equal(json_string_value(json_object_get(o, "text")),
                         "has a full disk: 1 partition refuses writes");
     pass(w, epochs, 10, NONE);
-    o = outage(w, "disk_full"); /* those of the others were too short */
-    assert_string_equal(json_string_value(json_object_get(o, "subject")), "a");
-    assert_int_equal(json_integer_value(json_object_get(o, "partitions")), 1);
+    assert_int_equal(ask(w, 0, "outages.list", NULL, NULL), 200);
+    outages = json_object_get(w->body, "outages");
+    assert_int_equal(json_array_size(outages), 2); /* that of c was short and harmless */
+    for (size_t i = 0; i < 2; i++) {
+        o = json_array_get(outages, i);
+        assert_string_not_equal(json_string_value(json_object_get(o, "subject")), "c");
+        assert_int_equal(json_integer_value(json_object_get(o, "partitions")), 1);
+    }
     world_free(w);
 }
 

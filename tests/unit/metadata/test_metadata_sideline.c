@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * R18: servers that send heartbeats, but have a slow disk or cannot be reached. */
+ * R18: servers that send heartbeats, but have a slow or full disk, or cannot be reached. */
 #include "metadata_members.h"
 
 static const char *const IDS[] = {"a", "b", "c"};
@@ -66,6 +66,8 @@ static int has_reason(const char *subject, const char *code_)
 #define FAST   "\"sync_us\":2000"
 #define EDGE   "\"sync_us\":150000"
 #define SLOW   "\"sync_us\":700000"
+#define FULL   "\"full_partitions\":1"
+#define ROOMY  "\"full_partitions\":0"
 #define MISS_A "\"cut_from\":[\"a\"]"
 
 static void test_sideline__slow_for_a_session__hands_over_until_it_is_well(void **state)
@@ -96,6 +98,29 @@ static void test_sideline__all_disks_slow__are_named_but_stay(void **state)
         assert_false(is_sidelined(IDS[i]));
         assert_true(has_reason(IDS[i], "slow_disk"));
     }
+}
+
+static void test_sideline__one_disk_full__hands_over_until_it_has_space(void **state)
+{
+    (void)state;
+    report(4000, FULL, ROOMY, ROOMY);
+    assert_string_not_equal(leader(w, 0), "a");
+    report(20000, FULL, ROOMY, ROOMY);
+    report(1000, ROOMY, ROOMY, ROOMY);
+    assert_true(is_sidelined("a"));
+    assert_true(has_reason("a", "disk_full"));
+    assert_false(has_reason("a", "slow_disk"));
+    report(3000, ROOMY, ROOMY, ROOMY);
+    assert_false(is_sidelined("a"));
+    assert_false(has_reason("a", "disk_full"));
+}
+
+static void test_sideline__too_few_others_have_space__it_stays(void **state)
+{
+    (void)state;
+    report(5000, FULL, FULL, ROOMY);
+    assert_false(is_sidelined("a") || is_sidelined("b"));
+    assert_true(has_reason("a", "disk_full"));
 }
 
 static void test_sideline__one_follower_misses_the_leader__only_that_is_reported(void **state)
@@ -187,6 +212,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_sideline__slow_for_a_session__hands_over_until_it_is_well),
         TEST(test_sideline__all_disks_slow__are_named_but_stay),
+        TEST(test_sideline__one_disk_full__hands_over_until_it_has_space),
+        TEST(test_sideline__too_few_others_have_space__it_stays),
         TEST(test_sideline__one_follower_misses_the_leader__only_that_is_reported),
         TEST(test_sideline__one_link_stays_broken__the_third_server_leads),
         TEST(test_sideline__follower_misses_all_others__they_stay),

@@ -172,6 +172,9 @@ export function standing(n: Node, load: Load | undefined): Standing {
       text: heard === null ? 'Down' : `Down for ${span(heard)}`,
     };
   }
+  if (n.sidelined?.disk_full) {
+    return { severity: 'warn', text: 'Disk full' };
+  }
   if (n.sidelined) {
     return { severity: 'warn', text: n.sidelined.slow_disk ? 'Slow disk' : 'Cut off' };
   }

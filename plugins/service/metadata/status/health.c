@@ -244,8 +244,8 @@ static void look_clock(struct look *l, const char *id, int64_t off)
     }
 }
 
-/* Counts the partitions that refuse writes because of this server's full disk: too few of their
- * replicas in sync have space. If the leader has none either, they count only for that. */
+/* Counts the partitions that refuse writes because of this server's full disk: it leads them, or
+ * too few of their replicas in sync have space. With a full leader, they count only for that. */
 static uint32_t stuck(const struct look *l, uint32_t slot)
 {
     const struct meta_state *s = &l->self->view->state;
@@ -262,13 +262,19 @@ static uint32_t stuck(const struct look *l, uint32_t slot)
             for (uint8_t r = 0; r < p->isr_count; r++) {
                 roomy += traffic_full(l->self, p->isr[r]) == 0;
             }
-            n += roomy < s->tables[k]->spec.min_isr &&
-                 (traffic_full(l->self, (uint32_t)p->leader) > 0
-                      ? p->leader == (int32_t)slot
-                      : state_slot_in(p->isr, p->isr_count, slot));
+            n += traffic_full(l->self, (uint32_t)p->leader) > 0
+                     ? p->leader == (int32_t)slot
+                     : roomy < s->tables[k]->spec.min_isr &&
+                           state_slot_in(p->isr, p->isr_count, slot);
         }
     }
     return n;
+}
+
+static int has_full_disk(const struct look *l, uint32_t slot)
+{
+    return traffic_full(l->self, slot) > 0 ||
+           (l->self->view->state.nodes[slot].drain & DRAIN_FULL) != 0;
 }
 
 /* Reports a server that lacks memory or disk space. Without memory, it continues to lead its
@@ -288,7 +294,7 @@ static void look_space(struct look *l, uint32_t slot, uint32_t leads)
         add(l, memory >= 100 ? "bad" : "warn", id, "memory", text,
             "delete items, add a server, or raise memory_limit");
     }
-    if (traffic_full(l->self, slot) > 0) {
+    if (has_full_disk(l, slot)) {
         refused = stuck(l, slot);
         remember(l, l->now_ms, id, "disk_full", refused);
         (void)snprintf(text, sizeof text, "has a full disk: %u partition%s refuse%s writes",
@@ -402,10 +408,16 @@ static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t be
         return;
     }
     if (n->state == NODE_FENCED) {
+        int has_failed = l->self->nodes[slot].failed_epoch == n->node_epoch;
+
         remember(l, lease_silent_since_ms(l->self, slot), n->id, "lost", 0);
         add(l, l->refused ? "bad" : "warn", n->id, "lost",
-            "is down, or cannot reach the metadata servers", "check its log and start it");
-    } else if (look_disk(l, slot) + look_links(l, slot) == 0 && behind > 0) {
+            has_failed ? "is out of service: a write to its disk has failed"
+                       : "is down, or cannot reach the metadata servers",
+            has_failed ? "check its log and its disk, then restart it"
+                       : "check its log and start it");
+    } else if (look_disk(l, slot) + look_links(l, slot) == 0 && behind > 0 &&
+               !has_full_disk(l, slot)) {
         uint64_t lag = traffic_lag(l->self, slot);
 
         (void)snprintf(text, sizeof text, "is catching up: %" PRIu64 " record%s behind", lag,

@@ -181,14 +181,15 @@ static int read_nodes(struct storage *s, struct map *m, const json_t *list)
     }
     m->node_count = (uint32_t)n;
     for (size_t i = 0; i < n; i++) {
-        const json_t *o = json_array_get(list, i);
+        const json_t *o = json_array_get(list, i), *sidelined = json_object_get(o, "sidelined");
         struct map_node *node = &m->nodes[i];
 
         (void)snprintf(node->id, sizeof node->id, "%s", text_at(o, "id"));
         node->node_epoch = number_at(o, "node_epoch");
         node->active = strcmp(text_at(o, "state"), "fenced") != 0;
         node->draining = strcmp(text_at(o, "state"), "draining") == 0;
-        node->is_slow = json_is_true(json_object_get(json_object_get(o, "sidelined"), "slow_disk"));
+        node->is_slow = json_is_true(json_object_get(sidelined, "slow_disk")) ||
+                        json_is_true(json_object_get(sidelined, "disk_full"));
         m->slow_count += node->is_slow;
         read_endpoints(s, node, json_object_get(o, "endpoints"));
     }
