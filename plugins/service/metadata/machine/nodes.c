@@ -312,8 +312,8 @@ int node_shutdown(struct meta_work *w, const json_t *cmd)
     return 0;
 }
 
-/* R18: {"op":"node.sideline","id","node_epoch","slow":0|1,"cut":0|1,"full":0|1}: sets or clears these causes
- * for draining the node. */
+/* R18: {"op":"node.sideline","id","node_epoch","slow":0|1,"cut":0|1,"full":0|1}: sets or clears
+ * these causes for draining the node. */
 int node_sideline(struct meta_work *w, const json_t *cmd)
 {
     struct meta_node *n;
