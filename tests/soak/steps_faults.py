@@ -100,7 +100,6 @@ def break_link(w: World, rng: Random) -> None:
     ends, leader = w.patiently(choose_ends), quorum_leader(w)
     server = rng.choice([end for end in ends if end is not leader])
     w.trouble = Trouble(server, "cut off from one server", heal)
-    w.traffic.may_lose_messages = True
     for end, other in ends, ends[::-1]:
         end.tell_proxies("stall", "both", sender=other)
 
