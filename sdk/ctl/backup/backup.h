@@ -16,6 +16,7 @@
 #define CTL_BACKUP_H
 
 #include "frame/ctl.h"
+#include "redis_level.h"
 
 #define MANIFEST_NAME   "manifest.json"
 #define MANIFEST_FORMAT "kvs-backup-1"
@@ -103,8 +104,6 @@ json_t *manifest_table(const json_t *definition, const struct sum *sum, const js
 const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_file);
 
 /* ---- level.c --------------------------------------------------------------------------------- */
-
-#define REDIS_ENCODINGS_LEVEL 4u
 
 /* Whether these items have a type or an encoding of Redis that needs REDIS_ENCODINGS_LEVEL. */
 int lines_need_level(struct kvs_slice lines);

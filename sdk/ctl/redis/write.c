@@ -2,9 +2,9 @@
  *
  * Writes keys to a side, in batches of commands; see move.h.
  *
- * A batch whose outcome is unknown is sent again. Each key begins with SET or DEL, so only the one
- * that an earlier batch has begun needs care: a list is first cut back to its earlier length, and
- * a stream refuses the entries that it already has. */
+ * A batch whose outcome is unknown is sent again, behind a fence (watch.c). Each key begins with
+ * SET or DEL, so only the one that an earlier batch has begun needs care: a list is first cut back
+ * to its earlier length, and a stream refuses the entries that it already has. */
 #include "redis/move.h"
 
 #define BATCH_BYTES   (1u << 20)
@@ -77,16 +77,16 @@ static void prepare_database(struct writer *w, uint32_t db)
 {
     struct move *m = w->move;
     uint64_t count = key_count(w, db);
+    int is_replaced = count > 0 && option_set(m->ctl, "replace");
 
-    if (count == 0 || option_set(m->ctl, "merge")) {
-        return;
-    }
-    if (!option_set(m->ctl, "replace")) {
+    if (count > 0 && !is_replaced && !option_set(m->ctl, "merge")) {
         trouble_set(&m->trouble, REFUSED,
                     "database %" PRIu32
                     " of %s has %s. To delete them first, add --replace; to keep them, --merge",
                     db, w->side->label, plural(m->ctl, count, "key", "keys"));
-    } else if (w->side->is_kvs || m->pattern != NULL || !flush_database(w, db)) {
+    }
+    (void)side_raise_fence(w->side, db); /* or the first write does */
+    if (is_replaced && (w->side->is_kvs || m->pattern != NULL || !flush_database(w, db))) {
         read_names(m, w->side, db, delete_keys, w);
     }
 }
@@ -116,6 +116,7 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
     struct kvs_slice name = reply_at(command, 0).text;
     int is_group = kvs_slice_eq_str(name, "XGROUP"),
         is_library = kvs_slice_eq_str(name, "FUNCTION");
+    int is_torn = kvs_slice_eq_str(name, "XSETID") && reply_says(reply, "smaller");
     struct key key = {.db = w->db,
                       .kind = is_library ? KIND_LIBRARY : KIND_STRING,
                       .name = reply_at(command, is_library ? 3
@@ -132,13 +133,19 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
         }
     } else if ((is_repeated &&
                 (reply_says(reply, "equal or smaller") || reply_says(reply, "BUSYGROUP"))) ||
-               (w->move->follower != NULL && kvs_slice_eq_str(name, "XSETID") &&
-                reply_says(reply, "smaller")) || /* it was read torn */
-               reply_says(reply, "NOGROUP") ||
+               (is_torn && w->move->follower != NULL) || reply_says(reply, "NOGROUP") ||
                (is_group && reply_says(reply, "requires the key"))) {
         return;
     } else if ((is_group || is_library) && reply_says(reply, "ERR")) {
+        if (is_library) {
+            move_warn(w->move, &key,
+                      textf(w->move->ctl, "was refused: %s", key_text(w->move->ctl, reply.text)));
+        }
         move_lose(w->move, &key, is_library ? LOSS_FUNCTIONS : LOSS_GROUPS);
+    } else if (is_torn && w->move->source != NULL) {
+        move_warn(w->move, &key, "was replaced while it was read");
+        trouble_set(&w->move->trouble, REFUSED,
+                    "stop the programs that write to %s, or use --follow", w->move->source->label);
     } else {
         side_refused(w->side, reply, "write", &key);
     }
@@ -159,14 +166,7 @@ static void send_batch(struct writer *w)
         replies = side_run(w->side, w->db, RUN_WRITE, &w->undo);
     }
     if (replies.ptr == NULL) {
-        w->move->trouble.is_passing |= w->move->trouble.how == DONE;
-        trouble_set(&w->move->trouble, UNKNOWN,
-                    "kvs does not confirm writes: see kvsctl cluster status");
-    }
-    if (tries > 1 && is_fine(&w->move->trouble)) {
-        move_warn(w->move, NULL,
-                  "kvs did not confirm a write, so it was sent again. The first attempt may still "
-                  "arrive late: run kvsctl redis verify before you use the copy");
+        side_unconfirmed(w->side);
     }
     commands = kvs_buf_slice(tries == 1 ? &w->batch.bytes : &w->undo.bytes);
     while (replies.len > 0 && is_fine(&w->move->trouble)) {
@@ -329,6 +329,7 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     make_room(w, words, count);
     if (part == PART_RESET) {
         delete_key(w);
+        w->length = 0;
     } else if (part != PART_MEMBER) {
         put_of_stream(w, part, words);
     } else if (is_long_string(&w->key) || (w->key.kind == KIND_STRING &&
