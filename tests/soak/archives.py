@@ -16,10 +16,12 @@ class Promise:
 
 
 def promises(w: World) -> list[Promise]:
+    """A server with a full disk goes on archiving, if it leads the quorum."""
+    servers = w.servers if w.trouble and w.trouble.kind == "full" else w.well()
     return [
         Promise(report["to"], table["name"], range(table["from"], table["until"] + 1))
         for report in w.get("cluster/archives")["archives"]
-        if any(report["server"] == server.name for server in w.well())
+        if any(report["server"] == server.name for server in servers)
         for table in report["tables"]
         if table.get("from") and table.get("until")
     ]
