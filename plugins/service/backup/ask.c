@@ -125,11 +125,12 @@ int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, co
     }
     a->ask.call = (struct kvs_call){
         .method = method, .args = all, .arg_count = count, .timeout_ms = CALL_MS, .cb = on_reply};
-    /* A server that hangs costs one timeout in a turn, not one for each of its partitions. */
-    rc = json_object_get(a->silent, leader) != NULL ? KVS_ETIMEDOUT : call_server(a, leader);
+    /* A server that hangs or is cut off costs one wait in a turn, not one for each partition. */
+    rc = (int)json_integer_value(json_object_get(a->silent, leader));
+    rc = rc != 0 ? rc : call_server(a, leader);
     a->ask.call.args = NULL;
-    if (rc == KVS_ETIMEDOUT) {
-        (void)json_object_set_new(a->silent, leader, json_true());
+    if (rc == KVS_ETIMEDOUT || rc == KVS_EUNREACHABLE) {
+        (void)json_object_set_new(a->silent, leader, json_integer(rc));
     }
     if (rc != 0) {
         return kvs_err(err, KVS_EPEER, "%s did not respond: %s", leader, kvs_code_text(rc));
