@@ -226,10 +226,11 @@ test('writes that wait for others go together', async () => {
 });
 
 test('writes that shared a request are repeated one by one, and count once', async (t) => {
+  let lost = true;
   const proxy = http.createServer((req, res) => {
     const { method, headers } = req;
     const to = http.request(url + req.url, { method, headers }, (answer) => {
-      if (req.url.includes('/batch')) {
+      if (lost && req.url.includes('/batch')) {
         answer.destroy(); // otherwise the connection keeps this process alive
         return req.socket.destroy();
       }
@@ -257,13 +258,14 @@ test('writes that shared a request are repeated one by one, and count once', asy
     await new Promise((go) => setImmediate(go)); // the next ones share another request
   }
   const first = (await Promise.all(writes)).flat();
+  lost = false;
   for (const [i, { reason }] of first.entries()) {
     assert.ok(reason instanceof kvs.OutcomeUnknown, String(reason));
-    await table.add('twice', (i % 2) + 1, {
+    await counters.add('twice', (i % 2) + 1, {
       idempotencyKey: reason.idempotencyKey,
     });
   }
-  assert.equal(await table.add('twice', 0), 300);
+  assert.equal(await counters.add('twice', 0), 300);
 });
 
 test('a program ends though the client is open; a closed client says so', async () => {
