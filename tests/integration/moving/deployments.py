@@ -11,7 +11,7 @@ import subprocess
 import sys
 import tempfile
 
-from world import WORK, Kvs, Redis, check, connect, free_port, until
+from world import WORK, Kvs, Redis, check, connect, reserve, until
 
 
 class Following:
@@ -190,7 +190,7 @@ def table_deleted_while_it_is_read():
 
 
 def cluster_node():
-    node = Redis("--cluster-enabled", "yes", "--cluster-port", free_port())
+    node = Redis("--cluster-enabled", "yes", "--cluster-port", reserve())
     node.c("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     until(lambda: b"state:ok" in node.c("CLUSTER", "INFO"), "the cluster is up")
     fill(node.c, 3)
@@ -214,7 +214,7 @@ def wrong_servers():
     redis = Redis()
     redis.c("CONFIG", "SET", "maxclients", 1)
     kvs.ctl("copy", redis.url, status=6, says="max number of clients")
-    port = free_port()
+    port = reserve()
     with open(WORK + "/sentinel.conf", "w", encoding="utf-8") as f:
         f.write(f"port {port}\nbind 127.0.0.1\n")
     sentinel = subprocess.Popen(["redis-server", f.name, "--sentinel"], stdout=subprocess.DEVNULL)

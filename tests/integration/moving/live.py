@@ -10,7 +10,7 @@ import sys
 import threading
 
 import samples
-from world import WORK, Kvs, Redis, check, connect, everything, free_port, same, until
+from world import WORK, Kvs, Redis, check, connect, everything, reserve, same, until
 
 
 def both_ways():
@@ -36,7 +36,7 @@ def both_ways():
 
 
 def access():
-    certificate, key, port = WORK + "/redis.pem", WORK + "/redis.key", free_port()
+    certificate, key, port = WORK + "/redis.pem", WORK + "/redis.key", reserve()
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=redis",
                     "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate], capture_output=True, check=True)
     redis = Redis("--tls-port", port, "--tls-cert-file", certificate, "--tls-key-file", key, "--tls-ca-cert-file", certificate)

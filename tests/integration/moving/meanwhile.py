@@ -177,6 +177,8 @@ def write_to_redis_is_late():
 
 
 kvs = Kvs()
+# Until the map shows that the cluster is one process, clients go to its advertised address, past the relay.
+until(lambda: kvs.ask("GET", "/v1/metadata").json()["members"], "the map has the metadata server")
 for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
              write_to_kvs_is_late, write_to_redis_is_late):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:

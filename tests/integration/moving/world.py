@@ -4,7 +4,6 @@ import atexit
 import json
 import os
 import shutil
-import socket
 import subprocess
 import sys
 import tempfile
@@ -12,6 +11,7 @@ import tempfile
 sys.path.insert(0, os.path.join(sys.argv[1], "tests", "lib"))
 import resp
 import wire
+from ports import reserve
 from wire import check, until
 
 WORK = tempfile.mkdtemp(prefix="kvs-moving-")
@@ -19,11 +19,6 @@ atexit.register(shutil.rmtree, WORK, ignore_errors=True)
 for variable in ("KVS_CONTEXT", "KVS_TOKEN", "XDG_CONFIG_HOME", "REDISCLI_AUTH"):
     os.environ.pop(variable, None)
 os.environ.update(HOME=WORK, TMPDIR=WORK)
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as s:
-        return s.getsockname()[1]
 
 
 def connect(port):
@@ -37,7 +32,7 @@ class Redis:
     """A real server, which starts with the file `dump` if one is given."""
 
     def __init__(self, *options, dump=None, program=None):
-        self.folder, self.port = tempfile.mkdtemp(dir=WORK), free_port()
+        self.folder, self.port = tempfile.mkdtemp(dir=WORK), reserve()
         self.url, self.dump = f"redis://127.0.0.1:{self.port}", self.folder + "/dump.rdb"
         self.command = [program or os.environ.get("REDIS", "redis-server"), "--port", str(self.port), "--bind", "127.0.0.1", "--dir",
                         self.folder, "--save", "", "--logfile", "log", *map(str, options)]
@@ -61,7 +56,7 @@ class Redis:
 
 class Kvs(wire.Server):
     def __init__(self, *sets):
-        self.port, self.rest_port = free_port(), free_port()
+        self.port, self.rest_port = reserve(), reserve()
         super().__init__(sys.argv, "node.threads=2", f"plugins.transport.resp.listen=127.0.0.1:{self.port}",
                          f"plugins.transport.rest.listen=127.0.0.1:{self.rest_port}", "plugins.procedure.redis={commands: {timeout: 1m}}", *sets)
         self.c = connect(self.port)
