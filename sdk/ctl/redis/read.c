@@ -4,7 +4,7 @@
  *
  * Many keys share three round trips: for their types and deadlines, their sizes, and their first
  * pages. A key that changes in between may be read torn. With --follow, its name is then marked
- * again. Otherwise, what is read by position from kvs is read again at once.
+ * again. Otherwise, a key of kvs is read again at once, unless it is a stream.
  *
  * Replies must stay small in bytes: a server counts them towards maxmemory, and would evict keys to
  * make room for them. */
@@ -19,16 +19,16 @@
 #define READS_MAX         3u /* of a key that keeps changing */
 
 static const struct {
-    const char *type, *size, *page;
+    const char *type, *size, *page, *all;
 } KINDS[] = {
-    [KIND_NONE] = {"none", NULL, NULL},
-    [KIND_STRING] = {"string", "STRLEN ?", "GET ?"},
-    [KIND_LIST] = {"list", "LLEN ?", "LRANGE ? ? ?"},
-    [KIND_SET] = {"set", "SCARD ?", "SSCAN ? ? COUNT ?"},
-    [KIND_HASH] = {"hash", "HLEN ?", "HSCAN ? ? COUNT ?"},
-    [KIND_ZSET] = {"zset", "ZCARD ?", "ZSCAN ? ? COUNT ?"},
-    [KIND_STREAM] = {"stream", "XLEN ?", "XRANGE ? ? + COUNT ?"},
-    [KIND_OTHER] = {"", NULL, NULL},
+    [KIND_NONE] = {"none", NULL, NULL, NULL},
+    [KIND_STRING] = {"string", "STRLEN ?", "GET ?", "GET ?"},
+    [KIND_LIST] = {"list", "LLEN ?", "LRANGE ? ? ?", "LRANGE ? 0 -1"},
+    [KIND_SET] = {"set", "SCARD ?", "SSCAN ? ? COUNT ?", "SMEMBERS ?"},
+    [KIND_HASH] = {"hash", "HLEN ?", "HSCAN ? ? COUNT ?", "HGETALL ?"},
+    [KIND_ZSET] = {"zset", "ZCARD ?", "ZSCAN ? ? COUNT ?", "ZRANGE ? 0 -1 WITHSCORES"},
+    [KIND_STREAM] = {"stream", "XLEN ?", "XRANGE ? ? + COUNT ?", NULL},
+    [KIND_OTHER] = {"", NULL, NULL, NULL},
 };
 
 struct reader {
@@ -254,14 +254,11 @@ static void look_for_deadlines(struct reader *r, const struct key *key, struct r
     }
 }
 
-/* Passes on the members of a page, and moves the position past it. */
-static void page_take(struct reader *r, const struct key *key, struct reply page,
-                      struct position *p)
+/* Passes on the members, and returns their number. Those of a stream move the position. */
+static uint64_t members_take(struct reader *r, const struct key *key, struct reply members,
+                             struct position *p)
 {
-    int is_scan = is_scanned(key);
-    struct reply members = is_scan ? reply_at(page, 1) : page;
-    uint64_t count = 0, index = number_of(kvs_slice_str(p->at));
-    struct kvs_slice cursor = reply_at(page, 0).text;
+    uint64_t count = 0;
 
     for (struct kvs_slice rest = members.text; rest.len > 0; count++) {
         struct reply first = reply_next(&rest);
@@ -276,6 +273,18 @@ static void page_take(struct reader *r, const struct key *key, struct reply page
             r->sink->part(r->sink, PART_MEMBER, &first.text, 1);
         }
     }
+    return count;
+}
+
+/* Passes on the members of a page, and moves the position past it. */
+static void page_take(struct reader *r, const struct key *key, struct reply page,
+                      struct position *p)
+{
+    int is_scan = is_scanned(key);
+    struct reply members = is_scan ? reply_at(page, 1) : page;
+    uint64_t index = number_of(kvs_slice_str(p->at)), count = members_take(r, key, members, p);
+    struct kvs_slice cursor = reply_at(page, 0).text;
+
     if (is_scan) {
         (void)snprintf(p->at, sizeof p->at, "%.*s", (int)cursor.len, cursor.ptr);
     } else if (key->kind == KIND_LIST) {
@@ -354,24 +363,24 @@ static void read_long_string(struct reader *r, const struct key *key)
     }
 }
 
-/* Whether the key is read by position in several steps, and nothing else notices a change. */
+/* Whether the key is read in several steps, and nothing else notices a change. */
 static int must_hold_still(const struct reader *r, const struct key *key, struct reply page)
 {
     return r->side->is_kvs && r->sink == &r->move->gate && r->move->follower == NULL &&
            r->move->state == KEY_OPEN &&
            (is_long_string(key) ||
+            (is_scanned(key) && !kvs_slice_eq_str(reply_at(page, 0).text, "0")) ||
             (key->kind == KIND_LIST &&
              (page.type != '*' || (uint64_t)page.number >= first_position(r, key).count)));
 }
 
-/* Reads a list or a string in one step. Returns 0 if it is too large for that. */
+/* Reads the key in one step. Returns 0 if it is too large for that. */
 static int read_at_once(struct reader *r, const struct key *key)
 {
-    int is_list = key->kind == KIND_LIST;
-    struct reply all = side_ask(r->side, key->db, is_list ? "LRANGE ? 0 -1" : "GET ?", &key->name);
+    struct reply all = side_ask(r->side, key->db, KINDS[key->kind].all, &key->name);
 
     if (all.type == '*') {
-        page_take(r, key, all, &(struct position){"0", 1});
+        (void)members_take(r, key, all, &(struct position){"0", 1});
     } else if (all.type == '$' && all.number >= 0) {
         r->sink->part(r->sink, PART_MEMBER, &all.text, 1);
     }
@@ -388,7 +397,7 @@ static int read_watched(struct reader *r, const struct key *key)
     buf_begin(&before);
     buf_begin(&after);
     side_watch(r->side, key->db, key->name, &before);
-    if (key->kind == KIND_LIST) {
+    if (key->kind != KIND_STRING) {
         read_collection(r, key, read_next_page(r, key, &p));
     } else {
         read_long_string(r, key);
@@ -403,8 +412,10 @@ static int read_watched(struct reader *r, const struct key *key)
 /* One large step holds up the other clients of the database, so pages are tried first. */
 static void read_unchanged(struct reader *r, const struct key *key, struct reply page)
 {
-    int is_one_page = page.type == '*' && key->size <= PAGE_COUNT_MAX &&
-                      key->size * page.text.len <= PAGE_BYTES * (uint64_t)page.number;
+    struct reply first = is_scanned(key) ? reply_at(page, 1) : page;
+    uint64_t words = key->size * (key->kind == KIND_HASH || key->kind == KIND_ZSET ? 2 : 1);
+    int is_one_page = first.type == '*' && key->size <= PAGE_COUNT_MAX &&
+                      words * first.text.len <= PAGE_BYTES * (uint64_t)first.number;
     struct kvs_buf name;
 
     if (is_one_page && read_at_once(r, key)) {
@@ -412,6 +423,12 @@ static void read_unchanged(struct reader *r, const struct key *key, struct reply
     }
     for (unsigned i = 0; i < READS_MAX; i++) {
         if (read_watched(r, key)) {
+            return;
+        }
+        if (i > 0 && is_scanned(key)) { /* a scan has every member that was there throughout */
+            move_warn(r->move, key,
+                      "keeps changing, and is too large to be read in one step, so its members "
+                      "are of different moments");
             return;
         }
         r->sink->part(r->sink, PART_RESET, NULL, 0);

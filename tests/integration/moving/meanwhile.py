@@ -106,13 +106,14 @@ def table_shrinks():
 
 def collection_is_replaced():
     for write, scan, width in (("SADD", b"SSCAN", 1), ("HSET", b"HSCAN", 2), ("ZADD", b"ZSCAN", 2)):
-        kvs.c("FLUSHALL")
-        kvs.c(write, "k", *range(200 * width))
-        kvs.c(write, "small", *range(30 * width))
-        loaded = export(scan, 2, lambda _: kvs.c("RENAME", "small", "k"))[1]
-        check(everything(loaded)[0, b"k"] == everything(kvs)[0, b"k"], f"the export after {write}")
-    kvs.c("SADD", "gone", *range(200))
-    summary, loaded = export(b"SSCAN", 2, lambda _: kvs.c("DEL", "gone"))
+        for size in (30, 1100):
+            kvs.c("FLUSHALL")
+            kvs.c(write, "k", *range(1100 * width))
+            kvs.c(write, "other", *range(-size * width, 0))
+            loaded = export(scan + rb"\r\n\$1\r\nk", 3, lambda _: kvs.c("RENAME", "other", "k"))[1]
+            check(everything(loaded)[0, b"k"] == everything(kvs)[0, b"k"], f"the export after {write}")
+    kvs.c("SADD", "gone", *range(1100))
+    summary, loaded = export(rb"SSCAN\r\n\$4\r\ngone", 3, lambda _: kvs.c("DEL", "gone"))
     check((summary["copied"], summary["expired"]) == (1, 1) and loaded.c("KEYS", "*") == [b"k"], kvs.said)
 
 
