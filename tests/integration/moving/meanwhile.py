@@ -106,13 +106,14 @@ def table_shrinks():
 
 def collection_is_replaced():
     for write, scan, width in (("SADD", b"SSCAN", 1), ("HSET", b"HSCAN", 2), ("ZADD", b"ZSCAN", 2)):
-        kvs.c("FLUSHALL")
-        kvs.c(write, "k", *range(200 * width))
-        kvs.c(write, "small", *range(30 * width))
-        loaded = export(scan, 2, lambda _: kvs.c("RENAME", "small", "k"))[1]
-        check(everything(loaded)[0, b"k"] == everything(kvs)[0, b"k"], f"the export after {write}")
-    kvs.c("SADD", "gone", *range(200))
-    summary, loaded = export(b"SSCAN", 2, lambda _: kvs.c("DEL", "gone"))
+        for size in (30, 1100):
+            kvs.c("FLUSHALL")
+            kvs.c(write, "k", *range(1100 * width))
+            kvs.c(write, "other", *range(-size * width, 0))
+            loaded = export(scan + rb"\r\n\$1\r\nk", 3, lambda _: kvs.c("RENAME", "other", "k"))[1]
+            check(everything(loaded)[0, b"k"] == everything(kvs)[0, b"k"], f"the export after {write}")
+    kvs.c("SADD", "gone", *range(1100))
+    summary, loaded = export(rb"SSCAN\r\n\$4\r\ngone", 3, lambda _: kvs.c("DEL", "gone"))
     check((summary["copied"], summary["expired"]) == (1, 1) and loaded.c("KEYS", "*") == [b"k"], kvs.said)
 
 
@@ -177,6 +178,8 @@ def write_to_redis_is_late():
 
 
 kvs = Kvs()
+# Until the map shows that the cluster is one process, clients go to its advertised address, past the relay.
+until(lambda: kvs.ask("GET", "/v1/metadata").json()["members"], "the map has the metadata server")
 for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
              write_to_kvs_is_late, write_to_redis_is_late):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
