@@ -225,7 +225,7 @@ test('writes that wait for others go together', async () => {
   assert.ok(after - before <= 12, `${after - before} requests`);
 });
 
-test('writes that shared a request are repeated one by one, and count once', async () => {
+test('writes that shared a request are repeated one by one, and count once', async (t) => {
   let lost = true;
   const proxy = http.createServer((req, res) => {
     const { method, headers } = req;
@@ -242,6 +242,10 @@ test('writes that shared a request are repeated one by one, and count once', asy
   await new Promise((go) => proxy.listen(0, '127.0.0.1', go));
   const own = kvs.connect(`http://127.0.0.1:${proxy.address().port}`, {
     timeout: '4s',
+  });
+  t.after(() => {
+    own.close();
+    proxy.close();
   });
   const counters = own.table('javascript');
   await table.delete('twice');
@@ -262,8 +266,6 @@ test('writes that shared a request are repeated one by one, and count once', asy
     });
   }
   assert.equal(await counters.add('twice', 0), 300);
-  own.close();
-  proxy.close();
 });
 
 test('a program ends though the client is open; a closed client says so', async () => {
