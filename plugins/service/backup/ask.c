@@ -102,6 +102,7 @@ static int refused(struct archiver *a, const char *leader, struct kvs_error *err
     /* Changes that are damaged on disk are lost, too, but they did happen. */
     a->ask.has_diverged =
         strcmp(archive_text(problem, "reason"), "lost") == 0 && strstr(detail, "damaged") == NULL;
+    a->ask.is_missing = strcmp(archive_text(problem, "code"), "table_not_found") == 0;
     json_decref(problem);
     return rc;
 }
@@ -116,6 +117,7 @@ int ask_leader(struct archiver *a, const struct table *t, uint32_t partition, co
     uint64_t count = 1;
     int rc;
 
+    a->ask.is_missing = 0;
     if (*leader == '\0') {
         return kvs_err(err, KVS_EPEER, "partition %" PRIu32 " has no leader", partition);
     }

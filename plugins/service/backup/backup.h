@@ -59,6 +59,7 @@ struct table {
     uint64_t safe_ms; /* the latest moment that can be restored, or when the table was first seen */
     struct copy copy;
     uint64_t copy_again_ns; /* after a failure, the backup pauses until then */
+    uint64_t missed_ns;     /* since when a server does not know the table; or 0 */
     uint64_t read_ms[];     /* [partition_count]; all changes before this time were read */
 };
 
@@ -92,6 +93,7 @@ struct ask {
     struct kvs_buf reply;
     char next[72];         /* the header KVS-Next, or "" */
     uint32_t has_diverged; /* the cursor was refused because the table has another history */
+    uint32_t is_missing;   /* the server does not know the table */
 };
 
 struct archiver {

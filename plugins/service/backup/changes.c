@@ -233,6 +233,7 @@ static int collect(struct archiver *a, struct table *t, struct kvs_error *err)
     if (unread != 0 && unread != KVS_EPEER) {
         return unread;
     }
+    t->missed_ns = unread == 0 ? 0 : t->missed_ns;
     for (uint32_t i = 0; i < t->partition_count; i++) {
         until_ms = t->read_ms[i] < until_ms ? t->read_ms[i] : until_ms;
     }

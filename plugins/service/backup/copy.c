@@ -127,12 +127,31 @@ static void abandon_partition(struct archiver *a, struct table *t)
 
 /* ---- the table ------------------------------------------------------------------------------- */
 
+/* Reads the manifest back, because storage may acknowledge writes and drop them. Each new backup
+ * would then make the archive look current until the next audit. */
+static int write_manifest(struct archiver *a, struct table *t, struct kvs_error *err)
+{
+    char path[STORE_NAME_SIZE];
+    json_t *stored = NULL;
+    int rc = archive_put(
+        a->store, series_manifest(&t->series, &t->copy.name, path),
+        json_pack("{s:O, s:O}", "table", t->definition, "partitions", t->copy.partitions),
+        kvs_slice(NULL, 0), STORE_CREATE, err);
+
+    rc = rc != 0 ? rc : archive_get(a->store, path, &stored, NULL, err);
+    json_decref(stored);
+    if (rc == KVS_ENOTFOUND || rc == KVS_ECORRUPT) {
+        copy_clear(&t->copy); /* its items may be lost, too */
+        return kvs_err(err, rc, "the storage has accepted '%s', but has not kept it", path);
+    }
+    return rc;
+}
+
 /* Writes the manifest, unless another server has completed a backup meanwhile: its cleanup may then
  * have deleted files that this one needs. */
 static int finish(struct archiver *a, struct table *t, struct kvs_error *err)
 {
     struct copy *c = &t->copy;
-    char path[STORE_NAME_SIZE];
     json_t *backups = NULL;
     int rc = audit_mark(a, err);
 
@@ -144,10 +163,7 @@ static int finish(struct archiver *a, struct table *t, struct kvs_error *err)
     json_decref(backups);
     if (t->newest.finished_ms <= c->name.begun_ms) {
         c->name.finished_ms = kvs_now_ms(a->host);
-        rc = archive_put(
-            a->store, series_manifest(&t->series, &c->name, path),
-            json_pack("{s:O, s:O}", "table", t->definition, "partitions", c->partitions),
-            kvs_slice(NULL, 0), STORE_CREATE, err);
+        rc = write_manifest(a, t, err);
         if (rc != 0) {
             return rc;
         }

@@ -200,6 +200,17 @@ static void note_failure(struct archiver *a, enum job job, int rc, const struct 
     }
 }
 
+/* Whether a step failed only because its table was deleted after the map was read. If later maps
+ * still have the table, it is a failure after all. */
+static int was_deleted(const struct archiver *a, struct table *t, int rc)
+{
+    if (rc != KVS_EPEER || !a->ask.is_missing) {
+        return 0;
+    }
+    t->missed_ns = t->missed_ns != 0 ? t->missed_ns : kvs_mono_ns(a->host);
+    return kvs_mono_ns(a->host) - t->missed_ns < CALL_MS * UINT64_C(1000000);
+}
+
 static int can_work(const struct archiver *a)
 {
     return a->store != NULL && !is_stopped(a);
@@ -212,7 +223,7 @@ static void collect_changes(struct archiver *a, int is_due)
     for (struct table *t = a->tables; t != NULL && can_work(a); t = t->next) {
         int rc = is_due || t->is_behind ? changes_collect(a, t, &err) : 0;
 
-        if (rc != 0) {
+        if (rc != 0 && !was_deleted(a, t, rc)) {
             (void)kvs_err_wrap(&err, "changes of %s", t->series.table);
             note_failure(a, JOB_CHANGES, rc, &err);
         }
@@ -263,7 +274,7 @@ static void take_backups(struct archiver *a, uint64_t slice_ms)
     while (can_work(a) && kvs_mono_ns(a->host) < deadline_ns && (t = copy_choose(a)) != NULL) {
         int rc = copy_step(a, t, &err);
 
-        if (rc != 0) {
+        if (rc != 0 && !was_deleted(a, t, rc)) {
             (void)kvs_err_wrap(&err, "backup of %s", t->series.table);
             note_failure(a, JOB_COPY, rc, &err);
         }

@@ -104,11 +104,13 @@ static enum outcome status_of_files(struct ctl *ctl, const char *where)
 
     for (size_t i = 0; i < a.count && how == DONE; i++) {
         how = range_survey(&a, &a.ranges[i]);
-        (void)json_array_append_new(tables, range_json(&a.ranges[i]));
+        if (!range_is_void(&a.ranges[i])) {
+            (void)json_array_append_new(tables, range_json(&a.ranges[i]));
+        }
     }
     if (how == DONE && for_people(ctl)) {
         (void)printf("%s has %s.\n", shown(ctl, where),
-                     a.count == 0 ? "no tables" : "these moments");
+                     json_array_size(tables) == 0 ? "no tables" : "these moments");
         put_tables(ctl, tables);
     } else if (how == DONE) {
         put_list(ctl, tables, "name");

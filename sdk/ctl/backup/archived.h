@@ -38,6 +38,12 @@ struct range {
     int has_ended;
 };
 
+/* Whether a surveyed series is only a name. A bucket with versions may list a pruned one. */
+static inline int range_is_void(const struct range *r)
+{
+    return r->file_count == 0 && json_array_size(r->backups) == 0;
+}
+
 #define AHEAD_COUNT 16u /* files that are fetched at the same time */
 
 struct archive {

@@ -290,6 +290,17 @@ static enum outcome find(struct archive *a, const char *table, uint64_t at_ms,
     return DONE;
 }
 
+/* Whether all series of a surveyed table are only names. */
+static int is_pruned(const struct archive *a, const char *table)
+{
+    for (const struct range *r = a->ranges; r < a->ranges + a->count; r++) {
+        if (strcmp(r->series.table, table) == 0 && !range_is_void(r)) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
 /* Says which moments the archive has of a table. */
 static const char *ranges_text(const struct archive *a, const char *table)
 {
@@ -371,6 +382,9 @@ const json_t *archive_tables(struct archive *a, uint64_t at_ms, int is_whole)
         }
         if (is_whole && find(a, table, at_ms, &r) != DONE) {
             return NULL;
+        }
+        if (is_whole && is_pruned(a, table)) {
+            continue;
         }
         if (is_whole && (r == NULL || (at_ms == LATEST && r->has_ended))) {
             archive_warn(a, textf(ctl, "%s is left out: %s", table, ranges_text(a, table)));

@@ -140,6 +140,47 @@ def login_page():
     server.stop()
 
 
+def dropped_writes():
+    """The storage begins to acknowledge new files without keeping them."""
+    bucket = Bucket()
+    server, model = with_orders(bucket, late_after="500ms")
+    server.archived("orders")
+    bucket.mood = lambda request: (200, b"") if request.command == "PUT" and request.key not in bucket.objects else None
+    model.change()
+    until(lambda: (r := server.report())["late"] and "has not kept it" in r.get("error", ""), "the archive is late")
+    check("until" not in server.range_of("orders"), "a backup that was dropped is promised")
+    bucket.mood = lambda request: None
+    server.archived("orders")
+    server.stop()
+
+
+def deleted_table():
+    """A table is deleted in the middle of a turn, and later pruned. A bucket with versions goes on listing its name."""
+    bucket, doomed = Bucket(), threading.Event()
+    server, model = with_orders(bucket, keep="200ms")
+    server.send("POST", "/v1/tables", {"name": "users", "partitions": 1}, 201)
+    server.archived("users")
+    folder = next(k for k in list(bucket.objects) if "/users." in k).rsplit("/", 2)[0]
+
+    def mood(request):
+        if request.command == "PUT" and "/orders." in request.key and "/changes/" in request.key and not doomed.is_set():
+            doomed.set()
+            server.send("DELETE", "/v1/tables/users", status=204)
+        if request.query.get("prefix") == "p/tables/":
+            return 200, request.serve()[1] + f"<CommonPrefixes><Prefix>{folder}/</Prefix></CommonPrefixes>".encode()
+        return None
+    bucket.mood = mood
+    model.change()
+    until(lambda: not any("/users." in k for k in list(bucket.objects)), "the table is pruned")
+    check("no table 'users'" not in server.log(), "deleting a table counts as a failure")
+    until(lambda: [r["name"] for r in server.ranges(bucket)] == ["orders"], "the table is no longer listed")
+    server.stop()
+    new = Server()
+    new.ctl("restore", bucket.where, *bucket.options, "--dry-run")
+    check("users" not in new.complaint, new.complaint)
+    new.stop()
+
+
 def expired_keys():
     valid = ["first"]
     bucket = Bucket(lambda request: None if request.headers["x-amz-security-token"] in valid else (400, "ExpiredToken"))
@@ -326,7 +367,8 @@ def bad_day():
     new.stop()
 
 
-for case in (uploads, closed_connection, login_page, expired_keys, far_away, private_ca, retention, virtual_host, role, bad_day):
+for case in (uploads, closed_connection, login_page, dropped_writes, deleted_table, expired_keys, far_away, private_ca, retention,
+             virtual_host, role, bad_day):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 print("moody storage is endured")
