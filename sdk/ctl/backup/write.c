@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Writes the lines of a backup to a table, in batches; see backup.h. */
+ * Writes the lines of a backup to a table, in batches; see backup.h. Whatever the table's `acks`,
+ * each write waits for its commit: otherwise it could not be read back yet, and could be lost. */
 #include <errno.h>
 
 #include "backup/backup.h"
@@ -230,7 +231,7 @@ static enum outcome put_large(struct writing *w, const struct kvs_op *op,
     struct ctl *ctl = w->ctl;
     const struct kvs_ask ask = {
         .verb = "PUT",
-        .path = textf(ctl, "/v1/tables/%s/items/%s?ttl=none&partition_key=%s", w->table,
+        .path = textf(ctl, "/v1/tables/%s/items/%s?acks=all&ttl=none&partition_key=%s", w->table,
                       encoded(ctl, op->key), encoded(ctl, op->partition_key)),
         .body = op->value,
         .content_type = op->content_type,
@@ -314,7 +315,7 @@ static int write_lines(void *arg, struct kvs_slice lines)
 static void writing_begin(struct writing *w, struct ctl *ctl, const char *table)
 {
     *w = (struct writing){
-        .ctl = ctl, .table = table, .path = path_of(ctl, "/v1/tables/%s/batch", table)};
+        .ctl = ctl, .table = table, .path = path_of(ctl, "/v1/tables/%s/batch?acks=all", table)};
     for (size_t i = 0; i < PIECES; i++) {
         kvs_buf_init(&w->pieces[i].body, &ctl_heap, &ctl_memory);
     }

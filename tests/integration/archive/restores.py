@@ -3,7 +3,9 @@
 
     restores.py SOURCE_DIR BUILD_DIR"""
 import json
+import os
 import shlex
+import sys
 
 from world import WORK, Folder, Server, bytes_of, check, until, wire
 
@@ -62,6 +64,23 @@ def bitmaps_fit(server):
         server.send("DELETE", "/v1/tables/" + name, status=204)
 
 
+def restores_are_committed():
+    """With acks=none and a slow disk, a write is acknowledged long before it can be read. A restore waits for that."""
+    with open(WORK + "/disk", "wb", buffering=0) as disk:
+        disk.write(b"--000000+00000000000-")
+        server = Server(env={"LD_PRELOAD": sys.argv[2] + "/tests/shim.so", "KVS_SHIM": disk.name,
+                             "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"})
+        server.send("POST", "/v1/tables", {"name": "pages", "partitions": 1, "acks": "none"}, 201)
+        wire.expect(server.ask("PUT", "/v1/tables/pages/items/k?acks=all", "v"), 201)
+        server.ctl("backup", WORK + "/pages")
+        os.pwrite(disk.fileno(), b"000050", 2)
+    server.ctl("restore", WORK + "/pages", "pages=by-kvsctl")
+    wire.expect(server.ask("POST", "/v1/restore?table=by-http", server.ask("POST", "/v1/tables/pages/backup", "").body), 201)
+    for name in ("by-http", "by-kvsctl"):
+        check(server.items(name) == server.items("pages") and server.tables()[name]["acks"] == "none", f"{name} differs")
+    server.kill()
+
+
 def caches_come_last(server):
     """The cache does not fit. The advice names every table that is left."""
     for table in ({"name": "pages", "when_full": "evict"}, {"name": "users"}):
@@ -79,6 +98,7 @@ def caches_come_last(server):
 
 
 markers_come_last()
+restores_are_committed()
 standalone = Server()
 bitmaps_fit(standalone)
 pages_stay_small(standalone)
