@@ -12,6 +12,7 @@
 #define ARCHIVE_TABLES       "tables"
 #define ARCHIVE_CLUSTER_SIZE 40u
 #define ARCHIVE_SERIES_SIZE  136u
+#define ARCHIVE_SKEW_MS      60000u /* if the time goes back by more, a clock was wrong */
 
 /* A member that is a number; 0 if it is missing or negative. */
 static inline uint64_t archive_number(const json_t *o, const char *name)

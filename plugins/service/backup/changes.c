@@ -213,15 +213,35 @@ static int write_file(struct archiver *a, struct table *t, uint64_t until_ms, st
     return rc;
 }
 
+/* Records the moments that occur twice, because the clock was set back from `until`. */
+static void note_set_back(const struct archiver *a, json_t *entry, uint64_t now_ms)
+{
+    uint64_t from_ms = archive_number(entry, "twice_from");
+    uint64_t until_ms = archive_number(entry, "twice_until");
+
+    if (until_ms + a->conf->keep_ms < now_ms || now_ms < from_ms) {
+        (void)json_object_set_new(entry, "twice_from", json_integer((json_int_t)now_ms));
+    }
+    (void)json_object_set(entry, "twice_until", json_object_get(entry, "until"));
+}
+
 static void note_progress(struct archiver *a, struct table *t, uint64_t until_ms)
 {
     char name[ARCHIVE_SERIES_SIZE];
+    json_t *before = json_object_get(a->progress, series_name(&t->series, name));
+    uint64_t now_ms = kvs_now_ms(a->host);
 
     t->until_ms = until_ms;
-    (void)json_object_set_new(a->progress, series_name(&t->series, name),
-                              json_pack("{s:I, s:I, s:I}", "next", (json_int_t)t->file_count,
-                                        "until", (json_int_t)until_ms, "history",
-                                        (json_int_t)t->history));
+    if (archive_number(before, "until") > now_ms + ARCHIVE_SKEW_MS) {
+        note_set_back(a, before, now_ms);
+    } else {
+        (void)json_object_set_new(a->progress, name,
+                                  json_pack("{s:I, s:I, s:I, s:O*, s:O*}", "next",
+                                            (json_int_t)t->file_count, "until",
+                                            (json_int_t)until_ms, "history", (json_int_t)t->history,
+                                            "twice_from", json_object_get(before, "twice_from"),
+                                            "twice_until", json_object_get(before, "twice_until")));
+    }
     a->has_progress_changed = 1;
 }
 

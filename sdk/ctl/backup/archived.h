@@ -31,10 +31,11 @@
 /* A series, and the moments to which it can be restored. */
 struct range {
     struct series series;
-    const json_t *backups;      /* names; NULL until range_survey */
-    uint64_t file_count;        /* the number after that of its last file of changes */
-    uint64_t from_ms, until_ms; /* from_ms is 0 if it cannot be restored yet */
-    uint64_t history;           /* see README.md */
+    const json_t *backups;                  /* names; NULL until range_survey */
+    uint64_t file_count;                    /* the number after that of its last file of changes */
+    uint64_t from_ms, until_ms;             /* from_ms is 0 if it cannot be restored yet */
+    uint64_t history;                       /* see README.md */
+    uint64_t twice_from_ms, twice_until_ms; /* a clock was set back over these moments; or 0 */
     int has_ended;
 };
 

@@ -183,6 +183,8 @@ enum outcome range_survey(struct archive *a, struct range *r)
     r->backups = backups;
     r->history = archive_history(head != NULL ? head : progress);
     r->has_ended = has(progress, "ended");
+    r->twice_from_ms = u_of(progress, "twice_from");
+    r->twice_until_ms = u_of(progress, "twice_until");
     r->until_ms = u_of(head, "until") > u_of(progress, "until") ? u_of(head, "until")
                                                                 : u_of(progress, "until");
     r->from_ms = series_backup_at(backups, 0).finished_ms;

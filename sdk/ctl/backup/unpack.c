@@ -13,7 +13,7 @@
 
 struct part {
     uint64_t epoch, offset; /* of its copy in the backup */
-    int has_passed;         /* a change after the moment was seen */
+    uint64_t passed_ms;     /* the time of its first change after the moment; 0 if none was seen */
     struct kvs_buf held;    /* pages that end within a unit, until the one with its end comes */
 };
 
@@ -25,6 +25,7 @@ struct unpack {
     struct fold *fold;
     json_t *definition;
     int has_next_definition; /* one from after the moment was seen */
+    int is_ambiguous;        /* the clock of a leader was set back over the moment */
     struct part *parts;      /* [part_count] */
     uint64_t part_count, passed_count;
     uint64_t epoch, change_count; /* epoch: the highest that was seen */
@@ -128,12 +129,14 @@ static int take_change(struct unpack *u, const struct entry *e)
     }
     p = &u->parts[e->partition];
     u->epoch = epoch > u->epoch ? epoch : u->epoch;
+    u->is_ambiguous |=
+        e->written_at_ms <= u->at_ms && e->written_at_ms + ARCHIVE_SKEW_MS < p->passed_ms;
     /* After an unclean election, a later epoch may use offsets again that the copy has seen. */
-    if (p->has_passed || (offset < p->offset && epoch <= p->epoch)) {
+    if (p->passed_ms != 0 || (offset < p->offset && epoch <= p->epoch)) {
         return 0;
     }
     if (e->written_at_ms > u->at_ms) {
-        p->has_passed = 1;
+        p->passed_ms = e->written_at_ms;
         u->passed_count++;
         return 0;
     }
@@ -406,6 +409,19 @@ static const json_t *finish(struct unpack *u, struct file *ret_file, struct sum 
     return saved;
 }
 
+static void warn_of_clock(const struct unpack *u)
+{
+    const struct range *r = u->range;
+
+    if (u->is_ambiguous || (r->twice_from_ms <= u->at_ms && u->at_ms <= r->twice_until_ms)) {
+        archive_warn(
+            u->a, textf(u->a->ctl,
+                        "the clock of a server was set back, so %s occurred twice. %s may be as it "
+                        "was the first time: check it, or leave out --at for the latest state",
+                        moment_text(u->a->ctl, u->at_ms), r->series.table));
+    }
+}
+
 static void report(const struct unpack *u, int rc)
 {
     struct ctl *ctl = u->a->ctl;
@@ -441,6 +457,7 @@ const json_t *range_unpack(struct archive *a, const struct range *r, uint64_t at
     kvs_buf_fini(&u.lines);
     live(ctl, "");
     if (rc == 0) {
+        warn_of_clock(&u);
         saved = finish(&u, ret_file, ret_sum);
     } else if (rc != STOPPED) {
         report(&u, rc);

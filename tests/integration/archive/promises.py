@@ -116,6 +116,33 @@ def lost_files():
     server.stop()
 
 
+def clock_set_back():
+    """The clock is an hour ahead for a while. Whether or not the archiver saw that, a restore of a later moment warns."""
+    for is_seen in (True, False):
+        archive = Folder(f"clock-{is_seen}")
+        server, model = with_orders(archive)
+        sets, before = server.sets, model.mark()
+        with open(archive.steps + "/clock", "wb") as f:
+            f.write(b"--000000+00000003600-")
+        env, server.env = server.env, {**server.env, "LD_PRELOAD": server.build + "/tests/shim.so", "KVS_SHIM": f.name,
+                                       "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+        restart(server, sets if is_seen else NO_ARCHIVE)
+        model.change()
+        if is_seen:
+            until(lambda: server.range_of("orders").get("until", 0) > before + 3600000, "the archive is ahead")
+        server.env = env
+        restart(server, sets)
+        until(lambda: 0 < server.range_of("orders").get("until", 0) < before + 3600000, "the archive has the right time")
+        after = model.change()
+        server.archived("orders")
+        server.ctl("restore", archive.where, "orders=copy", "--at", after, "--dry-run", says="occurred twice")
+        for moment, items in ((before, model.moments[before]), (None, model.items)):
+            server.ctl("restore", archive.where, "orders=copy", "--dry-run", *(["--at", moment] if moment else []))
+            check(not server.complaint, server.complaint)
+            server.restores(archive, "orders", moment, items)
+        server.stop()
+
+
 def reasons(server):
     return [r["code"] for r in server.send("GET", "/v1/cluster")["reasons"]]
 
@@ -249,7 +276,7 @@ def large_unit():
     server.stop()
 
 
-for case in (definitions, brief_definitions, lost_files, stopped, cloned, put_back, redis, large_unit):
+for case in (definitions, brief_definitions, lost_files, clock_set_back, stopped, cloned, put_back, redis, large_unit):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         case()
 print("the archive keeps its promises")
