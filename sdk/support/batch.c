@@ -43,6 +43,16 @@ void kvs_batch_seal(void *buf, const struct kvs_batch_header *h)
     kvs_put_u32(p + AT_CRC, kvs_crc32c(0, p + AT_TOTAL, h->total_size - AT_TOTAL));
 }
 
+uint32_t kvs_batch_size(const void *header)
+{
+    return kvs_get_u32((const uint8_t *)header + AT_TOTAL);
+}
+
+uint32_t kvs_batch_raw_size(const void *header)
+{
+    return kvs_get_u32((const uint8_t *)header + AT_RAW);
+}
+
 static int batch_bounds(const struct kvs_batch_header *h, struct kvs_error *err)
 {
     if (h->count == 0 || h->count > KVS_BATCH_RECORD_MAX) {

@@ -120,8 +120,7 @@ static int batch_at(struct scan *k, uint64_t at, uint64_t end, const char **ret_
     if (rc != 0) {
         return rc;
     }
-    /* NOLINTNEXTLINE(clang-analyzer-core.UndefinedBinaryOperatorResult) */
-    size = kvs_get_u32(p + 8);
+    size = kvs_batch_size(p);
     if (size < KVS_BATCH_HEADER_SIZE || size > end - at) {
         return broken(k, at, "a batch has the wrong size", err);
     }

@@ -178,7 +178,7 @@ static int append_begin(struct wal *w, struct kvs_append *append, int is_synced)
     }
     /* Check the batch's header: if its size were wrong, nothing after this batch could be read. */
     KVS_ASSERT(host, kvs_get_u32(append->batch.ptr) == KVS_BATCH_MAGIC);
-    KVS_ASSERT(host, kvs_get_u32(append->batch.ptr + 8) == append->batch.len);
+    KVS_ASSERT(host, kvs_batch_size(append->batch.ptr) == append->batch.len);
     append->loop = loop;
     append->rc = is_synced ? 0 : APPEND_UNSYNCED;
     w->loops[loop].has_unsynced |= !is_synced;

@@ -73,6 +73,10 @@ void kvs_batch_seal(void *buf, const struct kvs_batch_header *h);
 int kvs_batch_open(struct kvs_slice bytes, struct kvs_batch_header *ret_h,
                    struct kvs_slice *ret_payload, struct kvs_error *err);
 
+/* Read total_size and raw_size from a whole header, without verifying anything. */
+uint32_t kvs_batch_size(const void *header);
+uint32_t kvs_batch_raw_size(const void *header);
+
 /* CRC-32C (Castagnoli), with SSE4.2 if available. Start with seed 0; to continue with more data,
  * pass the last result as seed. */
 uint32_t kvs_crc32c(uint32_t seed, const void *data, size_t len);

@@ -102,9 +102,7 @@ static inline void fetch_entry_get(struct kvs_reader *in, struct fetch_entry *e)
     e->end = kvs_read_u64(in);
 }
 
-#define BATCH_TOTAL_SIZE_AT 8u
-#define BATCH_RAW_SIZE_AT   48u
-#define FETCH_EXPANSION     8u
+#define FETCH_EXPANSION 8u
 
 /* A follower applies a whole response before it frees or evicts anything. So a batch counts as at
  * least a share of its decompressed size. Shortens batches from the leader's own log to those that
@@ -115,8 +113,8 @@ static inline uint64_t fetch_batches_limit(struct kvs_slice *batches, uint64_t m
     size_t len = 0;
 
     while (len + KVS_BATCH_HEADER_SIZE <= batches->len) {
-        uint32_t size = kvs_get_u32(batches->ptr + len + BATCH_TOTAL_SIZE_AT);
-        uint32_t share = kvs_get_u32(batches->ptr + len + BATCH_RAW_SIZE_AT) / FETCH_EXPANSION;
+        uint32_t size = kvs_batch_size(batches->ptr + len);
+        uint32_t share = kvs_batch_raw_size(batches->ptr + len) / FETCH_EXPANSION;
         uint32_t weight = size > share ? size : share;
 
         if (len > 0 && sum + weight > max_bytes) {
