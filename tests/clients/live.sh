@@ -19,7 +19,8 @@ for name in "${clients[@]}"; do
         continue
     fi
     for table in t orders orders-copy; do request DELETE "/v1/tables/$table"; done
-    create_table '{"name": "t", "partitions": 4, "indexes": [{"name": "customer", "type": "string", "path": "/customer"},
+    create_table '{"name": "t", "partitions": 4, "max_value_bytes": "4MiB",
+        "indexes": [{"name": "customer", "type": "string", "path": "/customer"},
         {"name": "total", "type": "number", "path": "/total"}, {"name": "tag", "type": "string"}]}'
     python3 "$here/suite.py" "${suite[@]}" --live "$url" "${adapter[@]}" >"$work/said" 2>&1 ||
         fail "$name: $(grep -v '^ok' "$work/said")"

@@ -22,6 +22,7 @@ from servers import Json, Request, Servers
 TIMEOUT = 20000  # ms; for calls that should end earlier
 STUCK = 120  # seconds until an adapter that does not answer is given up
 LARGE = "x" * (12 << 20)  # for "$large"; more than the system buffers
+SPARSE = "\\u0001" * (3 << 20)  # for "$sparse", in JSON; as text it fits into no batch
 
 Ask = Callable[[Json], Awaitable[Any]]
 
@@ -110,7 +111,7 @@ async def play(situation: Json, answers: Json, ask: Ask) -> list[str]:
 
 
 async def play_live(situation: Json, url: str, ask: Ask) -> list[str]:
-    calls = situation["calls"]
+    calls = with_text(situation["calls"], "$sparse", SPARSE)
     got = await ask({"endpoints": [url], "timeout": TIMEOUT, "calls": calls})
     return list(differences(situation["gives"], got))
 

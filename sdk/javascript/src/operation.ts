@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
+import { toUtf8 } from './text.js';
 import {
   fromJson,
   Item,
   keyBytes,
+  putBase64,
   putBytes,
   toJson,
   type Data,
@@ -10,6 +12,12 @@ import {
 } from './values.js';
 
 export type Kind = 'get' | 'put' | 'delete' | 'touch' | 'add';
+
+/** Servers refuse a larger batch. */
+const LINE_MAX = 16 << 20;
+
+const fits = (line: string): boolean =>
+  line.length * 3 <= LINE_MAX || toUtf8(line).length <= LINE_MAX;
 
 /** An operation on an item, on its own or in a batch. */
 export class Operation {
@@ -40,13 +48,19 @@ export class Operation {
 
   get line(): string {
     if (this.encoded) return this.encoded;
+    // As text, a control character takes six bytes: a bitmap may fit only in
+    // base64.
+    const line = this.encode(putBytes);
+    return (this.encoded = fits(line) ? line : this.encode(putBase64));
+  }
+
+  private encode(putValue: typeof putBytes): string {
     const line: Record<string, unknown> = { op: this.kind, ...this.members };
     putBytes(line, 'key', this.key);
     if (this.partitionKey) putBytes(line, 'partition_key', this.partitionKey);
-    if (this.value !== undefined) putBytes(line, 'value', this.value);
+    if (this.value !== undefined) putValue(line, 'value', this.value);
     const mayHaveBigint = this.kind === 'add' || this.members.indexes;
-    this.encoded = `${mayHaveBigint ? toJson(line) : JSON.stringify(line)}\n`;
-    return this.encoded;
+    return `${mayHaveBigint ? toJson(line) : JSON.stringify(line)}\n`;
   }
 
   /** Returns the result that a line of the response contains. */

@@ -94,11 +94,17 @@ export function putBytes(
     return;
   }
   const text = fromValidUtf8(data);
-  if (text !== undefined) {
-    o[name] = text;
-    return;
-  }
-  const letters = Array.from(data, (byte) => String.fromCharCode(byte));
+  if (text === undefined) putBase64(o, name, data);
+  else o[name] = text;
+}
+
+export function putBase64(
+  o: Record<string, unknown>,
+  name: string,
+  data: Data,
+): void {
+  const bytes = typeof data === 'string' ? toUtf8(data) : data;
+  const letters = Array.from(bytes, (byte) => String.fromCharCode(byte));
   o[`${name}_base64`] = btoa(letters.join(''));
 }
 

@@ -3,10 +3,12 @@
 
 from __future__ import annotations
 
-from typing import Any, Dict, Optional
+from typing import Any, Callable, Dict, Optional
 
 from . import _errors
-from ._values import Item, Key, key_bytes, put_bytes, to_json
+from ._values import Item, Key, key_bytes, put_base64, put_bytes, to_json
+
+_LINE_MAX = 16 << 20  # servers refuse a larger batch
 
 
 class Operation:
@@ -42,15 +44,21 @@ class Operation:
     @property
     def line(self) -> bytes:
         if not self._line:
-            line: Dict[str, Any] = {"op": self.kind}
-            members = dict(self.members, key=self.key, partition_key=self.partition_key)
-            for name, value in members.items():
-                if isinstance(value, bytes):
-                    put_bytes(line, name, value)
-                elif value is not None:
-                    line[name] = value
-            self._line = to_json(line).encode() + b"\n"
+            self._line = self._encode(put_bytes)
+            # As text, a control character takes six bytes: a bitmap may fit only in base64.
+            if len(self._line) > _LINE_MAX:
+                self._line = self._encode(put_base64)
         return self._line
+
+    def _encode(self, put: Callable[[Dict[str, Any], str, bytes], None]) -> bytes:
+        line: Dict[str, Any] = {"op": self.kind}
+        members = dict(self.members, key=self.key, partition_key=self.partition_key)
+        for name, value in members.items():
+            if isinstance(value, bytes):
+                put(line, name, value)
+            elif value is not None:
+                line[name] = value
+        return to_json(line).encode() + b"\n"
 
     def parse_success(self, line: Dict[str, Any]) -> Any:
         """Returns the result that a line of the response contains."""

@@ -87,7 +87,11 @@ def put_bytes(o: Dict[str, Any], name: str, data: bytes) -> None:
     try:
         o[name] = data.decode()
     except UnicodeDecodeError:
-        o[name + "_base64"] = base64.b64encode(data).decode()
+        put_base64(o, name, data)
+
+
+def put_base64(o: Dict[str, Any], name: str, data: bytes) -> None:
+    o[name + "_base64"] = base64.b64encode(data).decode()
 
 
 def encode(value: Any, content_type: Optional[str]) -> Tuple[bytes, str]:

@@ -43,6 +43,8 @@ final class Operation {
         }
     }
 
+    private static final int LINE_MAX = 16 << 20; // servers refuse a larger batch
+
     final Kind kind;
     final String key;
     final byte[] keyBytes;
@@ -87,9 +89,19 @@ final class Operation {
     /** Returns the operation as a line of a batch. */
     byte[] line() {
         if (line == null) {
-            line = (Json.write(members()) + "\n").getBytes(UTF_8);
+            Map<String, Object> members = members();
+            line = encode(members);
+            // As text, a control character takes six bytes: a bitmap may fit only in base64.
+            if (line.length > LINE_MAX && members.remove("value") != null) {
+                Values.putBase64(members, "value", value.data());
+                line = encode(members);
+            }
         }
         return line;
+    }
+
+    private static byte[] encode(Map<String, Object> members) {
+        return (Json.write(members) + "\n").getBytes(UTF_8);
     }
 
     /**

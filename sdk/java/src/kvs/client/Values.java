@@ -139,8 +139,12 @@ public final class Values {
         if (isExact(text, data)) {
             json.put(name, text);
         } else {
-            json.put(name + "_base64", Base64.getEncoder().encodeToString(data));
+            putBase64(json, name, data);
         }
+    }
+
+    static void putBase64(Map<String, Object> json, String name, byte[] data) {
+        json.put(name + "_base64", Base64.getEncoder().encodeToString(data));
     }
 
     /** Percent-encodes. */
