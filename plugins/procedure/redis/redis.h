@@ -215,6 +215,8 @@ uint64_t indexes_cover(int64_t start, int64_t stop, uint64_t len, uint64_t *ret_
 
 /* A command has ended that has made request.changes. */
 void changes_name(struct call *c);
+/* The current command has changed a key that existed and still does; storage has not seen that. */
+void changes_note(struct request *r, struct kvs_slice key);
 /* A further event of a stream, which follows those of the changes so far. */
 void changes_add(struct call *c, const char *event, struct kvs_slice key);
 /* A command that only reads has looked for this key. */

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """What clients of one server are told: notifications and invalidations of all changes, and the commands of others."""
+import os
+
 import listening
 from world import Server, check, wire
 
@@ -15,6 +17,21 @@ def changes_need_no_client_of_redis(server):
         listening.is_invalidated(cache, b"web")
     wire.expect(server.ask("POST", "/v1/tables/redis-0/procedures/redis/run", "RPUSH web 1"), 200)
     check(listener.read()[2] == b"__keyevent@0__:rpush", "a command over HTTP has no event")
+
+
+def each_change_of_a_long_string_has_its_event(server):
+    r, listener, cache, size = server.client(), server.client(), listening.tracker(server.client), 100_000
+    r.gives("OK", "SET", "long", os.urandom(size))
+    cache("STRLEN", "long")
+    listener("PSUBSCRIBE", "__keyevent@0__:*")
+    steps = [["APPEND", "long", "x"], ["SET", "short", 1], ["SETBIT", "long", 1, 1], ["GETBIT", "long", 1], ["EXPIRE", "long", 99]]
+    before = server.metric("kvs_wal_write_bytes_total")
+    r.pipeline([["MULTI"], *steps * 20, ["RENAME", "long", "longer"], ["EXEC"], ["DEL", "longer"]])
+    check(server.metric("kvs_wal_write_bytes_total") - before < 10 * size, "the string is written each time")
+    want = [b"append", b"set", b"setbit", b"expire"] * 20 + [b"rename_from", b"rename_to", b"del"]
+    got = [listener.read()[2].split(b":")[1] for _ in want]
+    check(got == want, f"the events are {got}")
+    listening.is_invalidated(cache, b"long")
 
 
 def the_setting_holds_for_all_databases(server):
@@ -76,6 +93,7 @@ def main():
     server = Server()
     listening.check_all(server.client)
     changes_need_no_client_of_redis(server)
+    each_change_of_a_long_string_has_its_event(server)
     the_setting_holds_for_all_databases(server)
     a_copy_does_not_claim_to_notify(server)
     a_broadcast_follows_select(server)

@@ -302,6 +302,17 @@ void changes_name(struct call *c)
     r->changes.len = 0;
 }
 
+static void change_put(struct request *r, struct change change)
+{
+    kvs_buf_u8(&r->changes, (uint8_t)change.flags);
+    kvs_buf_sized(&r->changes, change.key);
+}
+
+void changes_note(struct request *r, struct kvs_slice key)
+{
+    change_put(r, (struct change){EXISTED | EXISTS, key});
+}
+
 void changes_add(struct call *c, const char *event, struct kvs_slice key)
 {
     if (c->request->db->notifies != 0) {
@@ -360,8 +371,7 @@ void changes_notice(struct database *db, const struct kvs_txn_change *told)
                    (until_ms != 0 ? EXPIRES : 0) |
                    (before == NULL || before->expires_at_ms != until_ms ? IS_RESCHEDULED : 0);
     if (db->request != NULL) {
-        kvs_buf_u8(&db->request->changes, (uint8_t)change.flags);
-        kvs_buf_sized(&db->request->changes, change.key);
+        change_put(db->request, change);
         return;
     }
     invalidate(db, change.key);

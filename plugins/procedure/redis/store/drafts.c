@@ -85,12 +85,11 @@ static void draft_write(struct request *r, struct draft *d)
     struct kvs_txn_item item = draft_item(d);
     struct call c = {
         .request = r, .txn = r->txn, .out = &r->out, .command = d->command, .place = d->place};
+    size_t told = r->changes.len;
 
     kvs_arena_init(&c.arena, r->db->host, NULL, 0);
     value_write(&c, &item);
-    if (r->changes.len > 0) {
-        changes_name(&c);
-    }
+    r->changes.len = told; /* each command has noted its own change */
     kvs_arena_fini(&c.arena);
     draft_drop(r, d);
 }

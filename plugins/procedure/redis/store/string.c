@@ -39,11 +39,9 @@ static int string_of(struct call *c, struct string *s)
 
 /* ---- the draft ------------------------------------------------------------------------------- */
 
-/* With notifications, each command has to be seen as a change of its own. */
 static int needs_draft(const struct string *s)
 {
-    return s->is_draft ||
-           (s->v.item.value.len > DRAFT_ABOVE && s->k.call->request->db->notifies == 0);
+    return s->is_draft || s->v.item.value.len > DRAFT_ABOVE;
 }
 
 /* Makes the string the draft, and returns room for its new length, or NULL. */
@@ -258,7 +256,9 @@ void string_save(struct string *s)
         s->k.fields[LENGTH] = s->len;
         s->k.is_changed = 1;
         collection_save(&s->k);
-    } else if (!s->is_draft) {
+    } else if (s->is_draft) {
+        changes_note(s->k.call->request, redis_key(s->v.item.key));
+    } else {
         value_write(s->k.call, &s->v.item);
     }
 }
