@@ -178,7 +178,6 @@ int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct k
     buf_init(&r.effects, r.db);
     buf_init(&r.notes, r.db);
     buf_init(&r.questions, r.db);
-    buf_init(&r.drafts, r.db);
     buf_init(&r.clearance.channels, r.db);
     if (input.len > 0 && input.ptr[0] == '\0') {
         rc = run_frame(&r, input);
@@ -193,7 +192,6 @@ int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct k
     kvs_buf_fini(&r.notes);
     kvs_buf_fini(&r.questions);
     drafts_drop(&r);
-    kvs_buf_fini(&r.drafts);
     kvs_buf_fini(&r.clearance.channels);
     lines_wake(r.db, txn);
     if (rc == KVS_EINVAL) {

@@ -115,7 +115,7 @@ struct request {
     struct out out;
     const struct command *command; /* the last one, not counting those of scripts */
     struct kvs_buf notes;
-    struct kvs_buf drafts;  /* an array; see store/drafts.c */
+    struct drafts *drafts;  /* see store/drafts.c */
     uint32_t has_no_series; /* see series_extend */
     /* When it began to deliver messages, or 0. They cannot be taken back, so it must not be stopped
      * and run again as a long call. */

@@ -74,6 +74,7 @@ def a_unit_writes_each_string_once():
     size, keys = 100_000, ["day", "week", b"\xffmonth"]
     r.pipeline([["SET", key, os.urandom(size)] for key in keys])
     steps = [c for key in keys for c in (["APPEND", key, "x"], ["EXPIRE", key, 1000], ["HINCRBY", "appends", key, 1])]
+    steps[:0] = [[name, keys[0]] for name in ("TTL", "EXISTS", "TYPE", "BITCOUNT")]
     before = server.metric("kvs_wal_write_bytes_total")
     check(r.pipeline([["MULTI"], *steps * 50, ["EXEC"]])[-1][-3:] == [size + 50, 1, 50], "the replies")
     check(server.metric("kvs_wal_write_bytes_total") - before < 10 * size, "the strings are written each time")
@@ -82,6 +83,30 @@ def a_unit_writes_each_string_once():
     others = [["EXPIRE", keys[0], -1], ["RENAME", keys[1], "year"], ["SET", keys[2], 1], ["GETRANGE", "year", -2, -1]]
     check(r.pipeline([["MULTI"], *appends, *others, ["EXEC"]])[-1][-1] == b"xy", "a command sees the changes before it")
     r.gives([None, None, b"1"], "MGET", *keys)
+
+
+def a_unit_writes_many_strings_once():
+    count, size = 300, 3000
+    r.pipeline([["SET", f"day{i}", os.urandom(size)] for i in range(count)])
+    before = server.metric("kvs_wal_write_bytes_total")
+    r.pipeline([["MULTI"], *[["APPEND", f"day{i % count}", "x"] for i in range(5 * count)], ["EXEC"]])
+    check(server.metric("kvs_wal_write_bytes_total") - before < 2 * count * size, "the strings are written each time")
+    check(r.pipeline([["STRLEN", f"day{i}"] for i in range(count)]) == [size + 5] * count, "their lengths")
+
+
+def a_unit_writes_a_hyperloglog_once():
+    r.pipeline([["PFADD", key, *range(20_000)] for key in ("visitors", "expected")])
+    more = range(20_000, 22_000)
+    r.gives(1, "PFADD", "expected", *more)
+    before = server.metric("kvs_wal_write_bytes_total")
+    steps = [c for i in more for c in [["PFADD", "visitors", i]] + [["PFCOUNT", "visitors"]] * (i % 100 == 99)]
+    check(r.pipeline([["MULTI"], *steps, ["EXEC"]])[-1][-1] == r("PFCOUNT", "expected"), "PFCOUNT sees the elements before it")
+    check(server.metric("kvs_wal_write_bytes_total") - before < 50_000, "it is written each time")
+    r.gives(r("GET", "expected"), "GET", "visitors")
+    r.pipeline([["PFADD", key, *range(1300)] for key in ("sparse", "twin")])
+    check(2048 < r("STRLEN", "sparse") < 3000, "it is not sparse, or too short for a draft")
+    r.pipeline([["MULTI"], ["SETRANGE", "sparse", 0, "H"], ["PFADD", "sparse", *more], ["EXEC"], ["PFADD", "twin", *more]])
+    r.gives(r("GET", "twin"), "GET", "sparse")
 
 
 def strings_stay_items_unless_the_table_splits_them():
@@ -159,6 +184,8 @@ large_commands_succeed()
 pops_in_a_script_pass_what_they_have_deleted()
 a_series_of_changes_writes_a_string_once()
 a_unit_writes_each_string_once()
+a_unit_writes_many_strings_once()
+a_unit_writes_a_hyperloglog_once()
 strings_stay_items_unless_the_table_splits_them()
 r = restart()
 r.gives(101, "BITCOUNT", "map")

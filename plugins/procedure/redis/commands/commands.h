@@ -37,11 +37,6 @@ int arg_deadline(struct call *c, uint32_t i, uint32_t how, int may_be_past, int6
 
 void scans_free(struct database *db);
 
-/* ---- strings.c ------------------------------------------------------------------------------- */
-
-/* Gives a string another value, with the same expiry and content type. */
-void string_change(struct call *c, const struct value *v, struct kvs_slice bytes);
-
 /* ---- blocking.c ------------------------------------------------------------------------------ */
 
 /* The arguments of a command that takes from the first of several keys that has members. */

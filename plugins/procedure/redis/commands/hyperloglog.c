@@ -118,32 +118,40 @@ static int sparse_read(struct sketch *s, struct kvs_reader runs)
 }
 
 /* Finds the key at argument i, which may be missing, and checks its header. */
-static int sketch_open(struct call *c, uint32_t i, struct value *ret)
+static int sketch_open(struct call *c, uint32_t i, struct string *ret)
 {
-    struct kvs_slice bytes;
+    char header[HEADER_SIZE];
 
-    if (!value_open(c, c->argv[i], TYPE_STRING, ret)) {
+    if (!string_open(c, c->argv[i], ret)) {
         return 0;
     }
-    bytes = ret->item.value;
-    return ret->type == TYPE_NONE ||
-           (bytes.len >= HEADER_SIZE && memcmp(bytes.ptr, MAGIC, strlen(MAGIC)) == 0 &&
-            (bytes.ptr[ENCODING_AT] == SPARSE ||
-             (bytes.ptr[ENCODING_AT] == DENSE && bytes.len == DENSE_SIZE))) ||
+    string_read(ret, 0, header, sizeof header);
+    return ret->v.type == TYPE_NONE ||
+           (ret->len >= HEADER_SIZE && memcmp(header, MAGIC, strlen(MAGIC)) == 0 &&
+            (header[ENCODING_AT] == SPARSE ||
+             (header[ENCODING_AT] == DENSE && ret->len == DENSE_SIZE))) ||
            refuse(c, "WRONGTYPE Key is not a valid HyperLogLog string value.");
 }
 
-static int sketch_read(struct call *c, const struct value *v, struct sketch *s)
+static int is_dense(struct string *stored)
 {
-    struct kvs_reader r = kvs_read_begin(v->item.value);
-    struct kvs_slice header = kvs_read_bytes(&r, HEADER_SIZE);
+    return stored->len > 0 && string_at(stored, ENCODING_AT, 1).ptr[0] == DENSE;
+}
 
-    if (v->type == TYPE_NONE) {
+static int sketch_read(struct call *c, struct string *stored, struct sketch *s)
+{
+    struct kvs_slice body;
+
+    if (stored->v.type == TYPE_NONE) {
         return 1;
     }
-    if (header.ptr[ENCODING_AT] == DENSE) {
-        dense_read(s, (const unsigned char *)r.rest.ptr);
-    } else if (!sparse_read(s, r)) {
+    body = string_range(stored, HEADER_SIZE, stored->len - HEADER_SIZE);
+    if (call_has_failed(c)) {
+        return 0;
+    }
+    if (is_dense(stored)) {
+        dense_read(s, (const unsigned char *)body.ptr);
+    } else if (!sparse_read(s, kvs_read_begin(body))) {
         return refuse(c, "INVALIDOBJ Corrupted HLL object detected");
     }
     return call_spend(c, SKETCH_STEPS);
@@ -152,10 +160,10 @@ static int sketch_read(struct call *c, const struct value *v, struct sketch *s)
 /* Reads the keys from argument `first` on. */
 static int sketches_read(struct call *c, uint32_t first, struct sketch *s)
 {
-    struct value v;
+    struct string stored;
 
     for (uint32_t i = first; i < c->argc; i++) {
-        if (!sketch_open(c, i, &v) || !sketch_read(c, &v, s)) {
+        if (!sketch_open(c, i, &stored) || !sketch_read(c, &stored, s)) {
             return 0;
         }
     }
@@ -209,9 +217,9 @@ static int sparse_write(const struct sketch *s, struct kvs_writer *w)
     return 1;
 }
 
-static struct kvs_writer header_write(char bytes[DENSE_SIZE], enum encoding encoding)
+static struct kvs_writer header_write(char *bytes, size_t size, enum encoding encoding)
 {
-    struct kvs_writer w = kvs_write_begin(bytes, DENSE_SIZE);
+    struct kvs_writer w = kvs_write_begin(bytes, size);
 
     kvs_write_bytes(&w, MAGIC, strlen(MAGIC));
     kvs_write_u32(&w, encoding);
@@ -219,16 +227,16 @@ static struct kvs_writer header_write(char bytes[DENSE_SIZE], enum encoding enco
     return w;
 }
 
-static void sketch_write(struct call *c, const struct value *v, const struct sketch *s)
+static void sketch_write(const struct string *stored, const struct sketch *s)
 {
     char bytes[DENSE_SIZE];
-    struct kvs_writer w = header_write(bytes, SPARSE);
+    struct kvs_writer w = header_write(bytes, sizeof bytes, SPARSE);
 
     if (s->is_dense || !sparse_write(s, &w)) {
-        w = header_write(bytes, DENSE);
+        w = header_write(bytes, sizeof bytes, DENSE);
         dense_write(s, &w);
     }
-    string_change(c, v, kvs_slice(bytes, kvs_written(&w)));
+    string_replace(stored, kvs_slice(bytes, kvs_written(&w)));
 }
 
 /* ---- the estimate ---------------------------------------------------------------------------- */
@@ -282,38 +290,37 @@ static uint64_t estimate(const struct sketch *s)
 /* ---- commands -------------------------------------------------------------------------------- */
 
 /* Most elements of a large set change nothing, so this reads only their registers. */
-static void dense_add(struct call *c, const struct value *v)
+static void dense_add(struct call *c, struct string *stored)
 {
-    const unsigned char *old = (const unsigned char *)v->item.value.ptr;
-    unsigned char copy[DENSE_SIZE];
+    char four[sizeof(uint32_t)] = {0}, header[HEADER_SIZE];
+    int is_changed = 0;
 
-    for (uint32_t i = 2; i < c->argc; i++) {
+    for (uint32_t i = 2; i < c->argc && !call_has_failed(c); i++) {
         struct mark m = mark_of(c->argv[i]);
-        uint32_t at = HEADER_SIZE + m.index / 4 * 3, shift = m.index % 4 * 6;
-        uint32_t four = old[at] | (uint32_t)old[at + 1] << 8 | (uint32_t)old[at + 2] << 16;
-        uint32_t value = (four >> shift) % REGISTER_VALUES;
+        uint32_t at = HEADER_SIZE + m.index / 4 * 3, shift = m.index % 4 * 6, value;
 
-        if (m.value > value) {
-            old = old == copy ? copy : memcpy(copy, old, sizeof copy);
-            four += (m.value - value) << shift;
-            for (uint32_t k = 0; k < 3; k++) {
-                copy[at + k] = (unsigned char)(four >> 8 * k);
-            }
+        string_read(stored, at, four, 3);
+        value = (kvs_get_u32(four) >> shift) % REGISTER_VALUES;
+        if (m.value > value && (is_changed || string_grow(stored, DENSE_SIZE))) {
+            is_changed = 1;
+            kvs_put_u32(four, kvs_get_u32(four) + ((m.value - value) << shift));
+            string_write(stored, at, kvs_slice(four, 3));
         }
     }
-    if (old == copy) {
-        (void)header_write((char *)copy, DENSE);
-        string_change(c, v, kvs_slice(copy, sizeof copy));
+    if (is_changed) {
+        (void)header_write(header, sizeof header, DENSE);
+        string_write(stored, 0, kvs_slice(header, sizeof header));
+        string_save(stored);
     }
-    reply_int(c->out, old == copy);
+    reply_int(c->out, is_changed);
 }
 
-static void sparse_add(struct call *c, const struct value *v)
+static void sparse_add(struct call *c, struct string *stored)
 {
-    int is_changed = v->type == TYPE_NONE;
+    int is_changed = stored->v.type == TYPE_NONE;
     struct sketch s = {0};
 
-    if (!sketch_read(c, v, &s)) {
+    if (!sketch_read(c, stored, &s)) {
         return;
     }
     for (uint32_t i = 2; i < c->argc; i++) {
@@ -322,38 +329,38 @@ static void sparse_add(struct call *c, const struct value *v)
         is_changed |= register_raise(&s, m.index, m.value);
     }
     if (is_changed) {
-        sketch_write(c, v, &s);
+        sketch_write(stored, &s);
     }
     reply_int(c->out, is_changed);
 }
 
 void cmd_pfadd(struct call *c)
 {
-    struct value v;
+    struct string stored;
 
-    if (!sketch_open(c, 1, &v)) {
+    if (!sketch_open(c, 1, &stored)) {
         return;
     }
-    if (v.type != TYPE_NONE && v.item.value.ptr[ENCODING_AT] == DENSE) {
-        dense_add(c, &v);
+    if (is_dense(&stored)) {
+        dense_add(c, &stored);
     } else {
-        sparse_add(c, &v);
+        sparse_add(c, &stored);
     }
 }
 
 void cmd_pfcount(struct call *c)
 {
+    char last[sizeof(uint64_t)];
     struct sketch s = {0};
-    uint64_t stored;
-    struct value v;
+    struct string stored;
 
-    if (!sketch_open(c, 1, &v)) {
+    if (!sketch_open(c, 1, &stored)) {
         return;
     }
-    stored = v.type == TYPE_NONE ? 0 : kvs_get_u64(v.item.value.ptr + ESTIMATE_AT);
-    if (c->argc == 2 && stored < OUT_OF_DATE) {
-        reply_count(c->out, stored);
-    } else if (sketch_read(c, &v, &s) && sketches_read(c, 2, &s)) {
+    string_read(&stored, ESTIMATE_AT, last, sizeof last);
+    if (c->argc == 2 && kvs_get_u64(last) < OUT_OF_DATE) {
+        reply_count(c->out, kvs_get_u64(last));
+    } else if (sketch_read(c, &stored, &s) && sketches_read(c, 2, &s)) {
         reply_count(c->out, estimate(&s));
     }
 }
@@ -361,10 +368,10 @@ void cmd_pfcount(struct call *c)
 void cmd_pfmerge(struct call *c)
 {
     struct sketch s = {0};
-    struct value v;
+    struct string stored;
 
-    if (sketch_open(c, 1, &v) && sketch_read(c, &v, &s) && sketches_read(c, 2, &s)) {
-        sketch_write(c, &v, &s);
+    if (sketch_open(c, 1, &stored) && sketch_read(c, &stored, &s) && sketches_read(c, 2, &s)) {
+        sketch_write(&stored, &s);
         reply_ok(c->out);
     }
 }

@@ -6,7 +6,8 @@
 #define LCS_CELLS_MAX (128u << 20) /* the product of the lengths, as in Redis */
 #define LCS_STEP      64u          /* cells that count as one step, for the time limit */
 
-void string_change(struct call *c, const struct value *v, struct kvs_slice bytes)
+/* Gives a string another value, with the same expiry and content type. */
+static void string_change(struct call *c, const struct value *v, struct kvs_slice bytes)
 {
     struct kvs_txn_item item = v->item;
 

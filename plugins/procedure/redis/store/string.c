@@ -50,14 +50,15 @@ static char *draft_room(struct string *s)
     struct call *c = s->k.call;
     struct draft *d =
         s->is_draft ? draft_named(c->request, redis_key(s->v.item.key)) : draft_new(c, &s->v.item);
+    char *room = d == NULL ? NULL : draft_grow(c->request, d, s->len);
 
-    if (d == NULL || kvs_buf_reserve(&d->bytes, s->len - d->bytes.len) == NULL) {
+    if (room == NULL) {
         (void)call_check(c, KVS_ENOMEM);
         return NULL;
     }
-    d->bytes.len = s->len;
+    (void)call_spend(c, s->is_draft ? 0 : s->len / STEP_SIZE);
     s->is_draft = 1;
-    return d->bytes.ptr;
+    return room;
 }
 
 /* ---- opening --------------------------------------------------------------------------------- */
@@ -261,4 +262,18 @@ void string_save(struct string *s)
     } else {
         value_write(s->k.call, &s->v.item);
     }
+}
+
+void string_replace(const struct string *s, struct kvs_slice bytes)
+{
+    struct request *r = s->k.call->request;
+    struct kvs_txn_item item = s->v.item;
+    struct draft *d = draft_named(r, redis_key(item.key));
+
+    item.value = bytes;
+    if (s->v.type == TYPE_PIECES) {
+        item.content_type = kvs_slice("", 0);
+    }
+    value_write(s->k.call, &item);
+    draft_drop(r, d);
 }
