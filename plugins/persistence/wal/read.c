@@ -113,7 +113,7 @@ static int batch_at(struct scan *k, uint64_t at, uint64_t end, const char **ret_
                     struct kvs_batch_header *ret_h, struct kvs_error *err)
 {
     struct kvs_slice payload;
-    const char *p;
+    const char *p = NULL;
     uint32_t size;
     int rc = bytes_at(k, at, KVS_BATCH_HEADER_SIZE, end, &p, err);
 

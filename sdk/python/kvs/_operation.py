@@ -45,7 +45,7 @@ class Operation:
     def line(self) -> bytes:
         if not self._line:
             self._line = self._encode(put_bytes)
-            # As text, a control character takes six bytes: a bitmap may fit only in base64.
+            # A zero takes six bytes as text, so a bitmap may fit only in base64.
             if len(self._line) > _LINE_MAX:
                 self._line = self._encode(put_base64)
         return self._line
