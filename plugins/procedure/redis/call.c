@@ -32,8 +32,8 @@ void call_execute(struct call *c)
         drafts_yield(c);
     }
     ROWS[c->command->id].function(c);
-    if (has_drafts(c->request) && c->command->first_key == 0) {
-        drafts_write(c->request); /* those of a script */
+    if (has_drafts(c->request) && c->place == CALL_ALONE && c->command->first_key == 0) {
+        drafts_write(c->request); /* a script does not begin a series; see series_extend */
     }
     if (KVS_UNLIKELY(c->request->changes.len > 0)) {
         changes_name(c);

@@ -337,7 +337,7 @@ static int taken_continues(const struct request *r, const struct taken *t)
         &r->db->redis->commands, kvs_slice(t->bytes + t->scanner.name_at, t->scanner.name_len));
     struct kvs_slice argv[2];
 
-    if (command == NULL || !draft_suits(r, command) || t->scanner.count < 2) {
+    if (command == NULL || !draft_suits(command) || t->scanner.count < 2) {
         return 0;
     }
     command_split(t->bytes, 2, argv);

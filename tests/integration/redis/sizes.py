@@ -85,6 +85,20 @@ def a_unit_writes_each_string_once():
     r.gives([None, None, b"1"], "MGET", *keys)
 
 
+def scripts_and_other_commands_share_that_write():
+    size, tracker = 100_000, server.client()
+    tracker.pipeline([["HELLO", 3], ["CLIENT", "TRACKING", "ON", "NOLOOP"], ["SET", "log", os.urandom(size)]])
+    script = "redis.call('time') return redis.call('append', KEYS[1], 'x')"
+    steps = [["EVAL", script, 1, "log"], ["PUBLISH", "logs", "x"], ["SET", "log", "", "NX"], ["SETNX", "log", ""], ["PERSIST", "log"], ["STRLEN", "log"]]
+    before = server.metric("kvs_wal_write_bytes_total")
+    check(tracker.pipeline([["MULTI"], *steps * 50, ["EXEC"]])[-1][-6:] == [size + 50, 0, None, 0, 0, size + 50], "the replies")
+    check(server.metric("kvs_wal_write_bytes_total") - before < 3 * size, "the string is written each time")
+    for replace in ["SET", "log", "new"], ["MSETEX", 1, "log", "new"], ["EVAL", "redis.call('set', 'log', 'new')", 0]:
+        r.pipeline([["SET", "log", bytes(size)], ["MULTI"], steps[0], replace, ["EXEC"]])
+        r.gives(b"new", "GET", "log")
+    check(tracker.read() == [b"invalidate", [b"log"]], "the read of a draft is tracked")
+
+
 def a_unit_writes_many_strings_once():
     count, size = 300, 3000
     r.pipeline([["SET", f"day{i}", os.urandom(size)] for i in range(count)])
@@ -184,6 +198,7 @@ large_commands_succeed()
 pops_in_a_script_pass_what_they_have_deleted()
 a_series_of_changes_writes_a_string_once()
 a_unit_writes_each_string_once()
+scripts_and_other_commands_share_that_write()
 a_unit_writes_many_strings_once()
 a_unit_writes_a_hyperloglog_once()
 strings_stay_items_unless_the_table_splits_them()

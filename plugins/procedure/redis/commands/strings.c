@@ -160,6 +160,9 @@ void cmd_set(struct call *c)
     if (!set_options_parse(c, 3, &o) || !deadline_of(c, &o, &at_ms)) {
         return;
     }
+    if (o.when != IF_MISSING || o.returns_old) {
+        draft_write_named(c->request, c->argv[1]);
+    }
     if ((o.returns_old || o.when == IF_EQUAL) && !value_open(c, c->argv[1], TYPE_STRING, &old)) {
         return;
     }

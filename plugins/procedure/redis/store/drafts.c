@@ -143,7 +143,16 @@ void drafts_write(struct request *r)
     }
 }
 
-int draft_suits(const struct request *r, const struct command *command)
+void draft_write_named(struct request *r, struct kvs_slice name)
+{
+    struct draft *d = draft_named(r, name);
+
+    if (d != NULL) {
+        draft_write(r, d);
+    }
+}
+
+int draft_suits(const struct command *command)
 {
     switch (command->id) {
     case CMD_append:
@@ -151,15 +160,6 @@ int draft_suits(const struct request *r, const struct command *command)
     case CMD_setbit:
     case CMD_bitfield:
     case CMD_pfadd:
-    case CMD_expire:
-    case CMD_expireat:
-    case CMD_pexpire:
-    case CMD_pexpireat:
-    case CMD_ttl:
-    case CMD_pttl:
-    case CMD_exists:
-    case CMD_type:
-        return 1;
     case CMD_strlen:
     case CMD_getrange:
     case CMD_getbit:
@@ -167,10 +167,30 @@ int draft_suits(const struct request *r, const struct command *command)
     case CMD_bitcount:
     case CMD_bitpos:
     case CMD_pfcount:
-        return r->tracker == NULL; /* tracking sees only reads of the item */
+    case CMD_expire:
+    case CMD_expireat:
+    case CMD_pexpire:
+    case CMD_pexpireat:
+    case CMD_persist:
+    case CMD_ttl:
+    case CMD_pttl:
+    case CMD_expiretime:
+    case CMD_pexpiretime:
+    case CMD_exists:
+    case CMD_touch:
+    case CMD_type:
+    case CMD_set:
+    case CMD_setnx:
+        return 1;
     default:
         return 0;
     }
+}
+
+/* The commands of a script come to drafts_yield one by one. */
+static int runs_script(const struct call *c)
+{
+    return command_is(c->command, NO_SCRIPT) && keys_move(c->command);
 }
 
 void drafts_yield(const struct call *c)
@@ -178,16 +198,15 @@ void drafts_yield(const struct call *c)
     struct request *r = c->request;
     struct keys keys;
 
-    if (r->drafts->size > DRAFTS_SIZE_MAX || c->command->first_key == 0) {
+    if (r->drafts->size > DRAFTS_SIZE_MAX || call_is(c, CMD_flushdb)) {
         drafts_write(r);
-    } else if (!draft_suits(r, c->command)) {
-        key_indexes_begin(&keys, c->command, c->argv, c->argc);
-        for (uint32_t i; has_drafts(r) && (i = key_index_next(&keys)) != 0;) {
-            struct draft *d = draft_named(r, c->argv[i]);
-
-            if (d != NULL) {
-                draft_write(r, d);
-            }
-        }
+        return;
+    }
+    if (draft_suits(c->command) || runs_script(c)) {
+        return;
+    }
+    key_indexes_begin(&keys, c->command, c->argv, c->argc);
+    for (uint32_t i; has_drafts(r) && (i = key_index_next(&keys)) != 0;) {
+        draft_write_named(r, c->argv[i]);
     }
 }

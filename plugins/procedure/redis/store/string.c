@@ -67,13 +67,13 @@ int string_open(struct call *c, struct kvs_slice key, struct string *ret)
 {
     const struct draft *d = draft_named(c->request, key);
 
+    (void)value_find(c, key, &ret->v); /* also with a draft: tracking must see the read */
     if (d != NULL) {
         ret->v = (struct value){TYPE_STRING, draft_item(d)};
         ret->v.item.key = item_key(c, key); /* it outlives the draft */
         ret->is_draft = (uint32_t)string_of(c, ret);
         return (int)ret->is_draft;
     }
-    (void)value_find(c, key, &ret->v);
     return ret->v.type == TYPE_NONE || is_string(ret->v.type) ? string_of(c, ret)
                                                               : refuse(c, WRONG_TYPE);
 }
