@@ -69,7 +69,7 @@ int call_has_time(struct call *c)
     uint64_t *penalty_ends_ns = &r->db->penalty_ends_ns[c->command->id], now_ns;
 
     r->steps = 0;
-    if (r->failure != 0 || c->place == CALL_IN_SCRIPT) {
+    if (r->failure != 0 || r->script_deadline_ns != 0) {
         return call_check(c, used_ns > r->script_deadline_ns ? KVS_ETIMEDOUT : 0);
     }
     used_ns -= r->scripts_ns; /* they have their own limit */

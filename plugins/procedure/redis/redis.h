@@ -128,7 +128,7 @@ struct request {
     int failure;
     uint32_t has_written;
     uint64_t scripts_ns;               /* that its scripts have taken */
-    uint64_t script_deadline_ns;       /* of the one that runs */
+    uint64_t script_deadline_ns;       /* of the one that runs, or 0 */
     uint64_t steps, began_ns;          /* see call_spend */
     uint32_t has_looked, is_penalized; /* at the clock, and what it has found then */
     size_t published_size;

@@ -99,6 +99,12 @@ def scripts_and_other_commands_share_that_write():
     check(tracker.read() == [b"invalidate", [b"log"]], "the read of a draft is tracked")
 
 
+def the_time_of_a_script_counts_once():
+    script = "for i = 1, 300000 do end redis.call('append', 'log', 'x') return #redis.call('get', 'log')"
+    replies = r.pipeline([["SET", "log", bytes(600_000)], ["MULTI"], ["EVAL", script, 0], ["BITCOUNT", "log"], ["EXEC"]])
+    check(replies[-1] == [600_001, 4], f"a short transaction gets {replies[-1]}")
+
+
 def a_unit_writes_many_strings_once():
     count, size = 300, 3000
     r.pipeline([["SET", f"day{i}", os.urandom(size)] for i in range(count)])
@@ -199,6 +205,7 @@ pops_in_a_script_pass_what_they_have_deleted()
 a_series_of_changes_writes_a_string_once()
 a_unit_writes_each_string_once()
 scripts_and_other_commands_share_that_write()
+the_time_of_a_script_counts_once()
 a_unit_writes_many_strings_once()
 a_unit_writes_a_hyperloglog_once()
 strings_stay_items_unless_the_table_splits_them()

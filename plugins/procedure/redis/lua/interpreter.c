@@ -186,6 +186,7 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
         kvs_buf_fini(&it->scratch);
         kvs_buf_fini(&it->argv);
     }
+    c->request->script_deadline_ns = 0;
     return job.is_valid && !call_has_failed(c);
 }
 
