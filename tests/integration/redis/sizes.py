@@ -200,8 +200,7 @@ def the_limit_names_its_setting():
     c.gives(5000, "EVAL", "for i = 1, 4999 do redis.call('incr', 'n') end return redis.call('incr', 'n')", 0)
 
 
-large_commands_succeed()
-pops_in_a_script_pass_what_they_have_deleted()
+# These count the bytes of the journal, so they come before any garbage that is deleted in the background.
 a_series_of_changes_writes_a_string_once()
 a_unit_writes_each_string_once()
 scripts_and_other_commands_share_that_write()
@@ -209,6 +208,8 @@ the_time_of_a_script_counts_once()
 a_unit_writes_many_strings_once()
 a_unit_writes_a_hyperloglog_once()
 strings_stay_items_unless_the_table_splits_them()
+large_commands_succeed()
+pops_in_a_script_pass_what_they_have_deleted()
 r = restart()
 r.gives(101, "BITCOUNT", "map")
 r.gives(COUNT, "ZCOUNT", "sum", "-inf", "+inf")
