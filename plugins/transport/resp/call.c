@@ -181,19 +181,6 @@ int call_is_too_new(const struct call *call)
            (call->kind >= FRAME_MIXED || call->frame.ptr[1] != FRAME_FORMAT);
 }
 
-int output_read(struct kvs_slice bytes, struct output *ret)
-{
-    size_t len = bytes.len - FRAME_TRAILER_SIZE, notes_len;
-
-    if (bytes.len < FRAME_TRAILER_SIZE || (notes_len = kvs_get_u32(bytes.ptr + len)) > len) {
-        return 0;
-    }
-    ret->replies = kvs_slice(bytes.ptr, len - notes_len);
-    ret->notes = kvs_read_begin(kvs_slice(bytes.ptr + ret->replies.len, notes_len));
-    ret->taken = kvs_get_u32(bytes.ptr + len + 4);
-    return 1;
-}
-
 /* ---- requests -------------------------------------------------------------------------------- */
 
 static struct kvs_slice header_of(struct kvs_request *req, const char *name, uint32_t nth)

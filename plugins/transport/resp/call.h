@@ -56,13 +56,6 @@ struct call {
     char table[KVS_TABLE_NAME_SIZE_MAX + 1], wait_text[24];
 };
 
-/* The parts of a frame's output. */
-struct output {
-    struct kvs_slice replies;
-    struct kvs_reader notes;
-    size_t taken;
-};
-
 struct call *call_new(struct conn *c);
 struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice authorization);
 /* Frees a call, now or when its request has ended. Accepts NULL. */
@@ -88,8 +81,6 @@ void calls_collect(struct conn *c);
 void call_send_last(struct call *call);
 /* The `done` of such a call. It sends the commands for which the procedure has had no time. */
 void call_last_done(struct call *call, struct kvs_slice output, const char *error);
-/* Returns 0 if the output is malformed. */
-int output_read(struct kvs_slice bytes, struct output *ret);
 
 struct identity {
     uint32_t has_token; /* 0: the server has admitted it without looking at one */

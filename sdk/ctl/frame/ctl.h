@@ -138,7 +138,7 @@ enum outcome complete_run(struct ctl *ctl);
 
 /* ---- the program ----------------------------------------------------------------------------- */
 
-enum output { OUTPUT_TABLE, OUTPUT_JSON, OUTPUT_NAME }; /* in the order of the choices of -o */
+enum output_form { OUTPUT_TABLE, OUTPUT_JSON, OUTPUT_NAME }; /* in the order of the choices of -o */
 
 #define FAILURES_MAX 16u
 
@@ -152,7 +152,7 @@ struct ctl {
     struct kvs_arena arena;
     json_t *documents; /* responses, kept until the program ends */
 
-    enum output output;
+    enum output_form output;
     int output_given; /* set with -o, not derived from the terminal */
     int quiet, verbose;
     int out_tty, err_tty, utf8;

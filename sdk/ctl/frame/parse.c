@@ -390,7 +390,7 @@ static void take_common(struct ctl *ctl)
     uint64_t color = option_number(ctl, "color", 0); /* auto, always, never */
 
     ctl->output_given = option_set(ctl, "o");
-    ctl->output = (enum output)option_number(ctl, "o", ctl->output);
+    ctl->output = (enum output_form)option_number(ctl, "o", ctl->output);
     if (color != 0) {
         ctl->out_color = ctl->err_color = color == 1;
     }
@@ -417,7 +417,7 @@ enum outcome line_parse(struct ctl *ctl, int argc, char **argv)
 {
     struct parser p = {.ctl = ctl, .line = &ctl->line, .at = 1};
     enum outcome how = DONE;
-    enum output guessed = ctl->output;
+    enum output_form guessed = ctl->output;
 
     ctl->output_given = asks_for_json(argc, argv);
     ctl->output = ctl->output_given ? OUTPUT_JSON : guessed;

@@ -12,18 +12,13 @@
 #define FENCE     "\377kvsctl redis copy: fence"
 #define TRIES_MAX 100u /* each failure needs a failover, or another copy that raises the fence */
 
-struct frame_output {
-    struct kvs_slice replies, notes; /* valid until the next call */
-};
-
-/* Returns like side_call. The output is empty after a failure. */
+/* Returns like side_call. The output is valid until the next call, and empty after a failure. */
 static int frame_call(struct side *s, uint32_t db, enum frame_kind kind, struct kvs_slice context,
-                      struct kvs_slice commands, struct frame_output *ret)
+                      struct kvs_slice commands, struct output *ret)
 {
     const char head[] = {0, FRAME_FORMAT, (char)kind, 2};
     enum run run = kind == FRAME_EXEC ? RUN_WRITE : RUN_READ;
     struct kvs_buf input;
-    size_t len, notes_len;
     int is_known;
 
     buf_begin(&input);
@@ -34,12 +29,8 @@ static int frame_call(struct side *s, uint32_t db, enum frame_kind kind, struct 
     kvs_buf_clear(&s->output);
     is_known = side_call(s, db, run, kvs_buf_slice(&input), &s->output);
     kvs_buf_fini(&input);
-    *ret = (struct frame_output){{"", 0}, {"", 0}};
-    if (s->output.len >= FRAME_TRAILER_SIZE) {
-        len = s->output.len - FRAME_TRAILER_SIZE;
-        notes_len = kvs_get_u32(s->output.ptr + len);
-        len -= notes_len = notes_len < len ? notes_len : len;
-        *ret = (struct frame_output){{s->output.ptr, len}, {s->output.ptr + len, notes_len}};
+    if (!output_read(kvs_buf_slice(&s->output), ret)) {
+        *ret = (struct output){.replies = {"", 0}, .notes = kvs_read_begin(kvs_slice("", 0))};
     }
     return is_known;
 }
@@ -47,9 +38,8 @@ static int frame_call(struct side *s, uint32_t db, enum frame_kind kind, struct 
 void side_watch(struct side *s, uint32_t db, struct kvs_slice name, struct kvs_buf *stamp)
 {
     struct commands watch = {.count = 0};
-    struct kvs_reader notes;
     struct kvs_slice body;
-    struct frame_output output;
+    struct output output;
     enum note_kind kind;
 
     kvs_buf_clear(stamp);
@@ -60,7 +50,7 @@ void side_watch(struct side *s, uint32_t db, struct kvs_slice name, struct kvs_b
     commands_add(&watch, "WATCH ?", &name);
     (void)frame_call(s, db, FRAME_PIPELINE, kvs_slice("", 0), kvs_buf_slice(&watch.bytes), &output);
     kvs_buf_fini(&watch.bytes);
-    for (notes = kvs_read_begin(output.notes); note_next(&notes, &kind, &body);) {
+    while (note_next(&output.notes, &kind, &body)) {
         kvs_buf_append(stamp, body.ptr, kind == NOTE_WATCH ? body.len : 0);
     }
     if (stamp->len == 0) {
@@ -102,7 +92,7 @@ int side_write_fenced(struct side *s, uint32_t db, struct kvs_slice commands, st
         return 0;
     }
     for (unsigned tries = 0; tries < TRIES_MAX; tries++) {
-        struct frame_output output;
+        struct output output;
         struct kvs_slice rest;
         struct reply r;
 

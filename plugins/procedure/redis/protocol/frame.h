@@ -149,6 +149,27 @@ enum note_kind {
     NOTE_ERROR = 17, /* for statistics: the sized name of a command; the beginning of its error */
 };
 
+/* The parts of a frame's output. */
+struct output {
+    struct kvs_slice replies;
+    struct kvs_reader notes;
+    size_t taken;
+};
+
+/* Returns 0 if the output is malformed. */
+static inline int output_read(struct kvs_slice bytes, struct output *ret)
+{
+    size_t len = bytes.len - FRAME_TRAILER_SIZE, notes_len;
+
+    if (bytes.len < FRAME_TRAILER_SIZE || (notes_len = kvs_get_u32(bytes.ptr + len)) > len) {
+        return 0;
+    }
+    ret->replies = kvs_slice(bytes.ptr, len - notes_len);
+    ret->notes = kvs_read_begin(kvs_slice(bytes.ptr + ret->replies.len, notes_len));
+    ret->taken = kvs_get_u32(bytes.ptr + len + 4);
+    return 1;
+}
+
 /* Reads the next note. Returns 0 at the end. */
 static inline int note_next(struct kvs_reader *notes, enum note_kind *ret_kind,
                             struct kvs_slice *ret_body)
