@@ -185,7 +185,7 @@ static inline void need_memory(int ok)
         out_of_memory();
     }
 }
-/* Set by SIGINT and SIGTERM after catch_interrupt(). */
+/* Set by SIGINT, SIGTERM and SIGHUP after catch_interrupt(). */
 extern volatile int interrupted;
 void catch_interrupt(void);
 /* Called after a failed write to fd. If it is a pipe that is no longer read, as with `| head`, the

@@ -26,10 +26,14 @@ static void on_signal(int n)
 
 void catch_interrupt(void)
 {
-    struct sigaction act = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
+    struct sigaction act = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND}, hangup;
 
     (void)sigaction(SIGINT, &act, NULL); /* the second signal ends the program immediately */
     (void)sigaction(SIGTERM, &act, NULL);
+    if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) { /* not nohup */
+        act.sa_flags = 0; /* a terminal that closes sends it twice */
+        (void)sigaction(SIGHUP, &act, NULL);
+    }
 }
 
 void end_if_unread(int fd)

@@ -64,8 +64,9 @@ enum loss {
 struct sink {
     void (*begin)(struct sink *s, const struct key *key);
     void (*part)(struct sink *s, enum part part, const struct kvs_slice *words, size_t count);
-    void (*lose)(struct sink *s, enum loss loss); /* the source has something that has no part */
-    int (*end)(struct sink *s);                   /* returns 0 if the source should stop */
+    /* The source has something that has no part. Behind the gate: the whole key is left out. */
+    void (*lose)(struct sink *s, enum loss loss);
+    int (*end)(struct sink *s); /* returns 0 if the source should stop */
 };
 
 struct id {

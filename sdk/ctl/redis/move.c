@@ -292,6 +292,19 @@ static void gate_part(struct sink *gate, enum part part, const struct kvs_slice 
     }
 }
 
+void move_retract(struct move *m)
+{
+    if (m->has_begun) {
+        m->sink->lose(m->sink, LOSS_COUNT);
+        (void)m->sink->end(m->sink); /* a sink that has stopped says so at the next end too */
+    }
+    for (size_t i = 0; i < LOSS_COUNT; i++) {
+        m->tally.losses[i] -= m->key_losses >> i & 1;
+    }
+    m->has_begun = m->has_members = 0;
+    m->key_losses = 0;
+}
+
 static int gate_end(struct sink *gate)
 {
     struct move *m = (struct move *)gate;

@@ -2,7 +2,8 @@
  *
  * Shared by the files of kvsctl redis.
  *
- *   sources   read.c, rdb_read.c    a side or a file, as keys (keys.h); repeats.c lists each once
+ *   sources   read.c, rdb_read.c    a side or a file, as keys (keys.h)
+ *             scan.c, repeats.c     list the keys of a side, each once
  *   the gate  move.c                chooses and counts them, and names what the target cannot keep
  *   sinks     write.c, rdb_write.c  a side or a file
  *   commands  copy.c, verify.c, check.c; follow.c copies the keys that marks.c names again
@@ -86,6 +87,8 @@ void move_probe(struct move *m);
 int move_matches(const struct move *m, struct kvs_slice name);
 /* Counts and prints a loss. Ends the work unless it is allowed. */
 void move_lose(struct move *m, const struct key *key, enum loss loss);
+/* Takes the key in the gate back from the sink, uncounted, so that it can begin again. */
+void move_retract(struct move *m);
 void move_warn(struct move *m, const struct key *key, const char *text); /* `key` may be NULL */
 /* Waits until --rate allows more keys, and counts these. */
 void move_keep_rate(struct move *m, size_t count);
@@ -95,6 +98,12 @@ void move_keep_alive(struct move *m);
 
 /* ---- read.c ---------------------------------------------------------------------------------- */
 
+/* Passes these keys to the sink in their order, also those that do not exist. */
+void read_keys(struct move *m, struct side *s, uint32_t db, const struct kvs_slice *names,
+               size_t count, struct sink *sink);
+
+/* ---- scan.c ---------------------------------------------------------------------------------- */
+
 /* Gets at most NAMES_MAX names at a time. */
 typedef void (*names_fn)(void *arg, uint32_t db, const struct kvs_slice *names, size_t count);
 
@@ -102,9 +111,6 @@ typedef void (*names_fn)(void *arg, uint32_t db, const struct kvs_slice *names, 
 void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void *arg);
 /* Lists those of the target that the source lacks. `take` gets the database of the source. */
 void read_extra_names(struct move *m, const struct route *route, names_fn take, void *arg);
-/* Passes these keys to the sink in their order, also those that do not exist. */
-void read_keys(struct move *m, struct side *s, uint32_t db, const struct kvs_slice *names,
-               size_t count, struct sink *sink);
 void read_libraries(struct move *m);
 /* Passes all keys of the source, or these, to the gate. */
 void read_all(struct move *m);

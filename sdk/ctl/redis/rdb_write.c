@@ -211,7 +211,6 @@ static void put_entry(struct writer *w, const struct kvs_slice *words, size_t co
 
 static void put_last_id(struct writer *w, struct id last)
 {
-    last = w->length > 0 && id_compare(&w->last, &last) > 0 ? w->last : last; /* it was replaced */
     node_end(w);
     count_end(w);
     put_length(&w->out, w->length);

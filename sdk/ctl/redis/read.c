@@ -2,9 +2,10 @@
  *
  * Reads keys from a side, with commands that are quick whatever the size of a key; see move.h.
  *
- * Many keys share three round trips: for their types and deadlines, their sizes, and their first
- * pages. A key that changes in between may be read torn. With --follow, its name is then marked
- * again. Otherwise, a key of kvs is read again at once, unless it is a stream.
+ * Many keys share three round trips: for their types, their sizes, and their deadlines with their
+ * first pages. A key that changes in between may be read torn. With --follow, its name is then
+ * marked again. Otherwise it is read again at once: in kvs after any change, and in a server if a
+ * reply reveals that it was replaced.
  *
  * Replies must stay small in bytes: a server counts them towards maxmemory, and would evict keys to
  * make room for them. */
@@ -37,6 +38,9 @@ struct reader {
     struct sink *sink;
     struct commands commands;
     struct kvs_buf first_pages, page, words;
+    /* Of the current key. */
+    int is_torn;         /* a reply does not fit the earlier ones */
+    struct id last_read; /* of a stream */
 };
 
 /* Where the next page of a key begins. */
@@ -49,20 +53,12 @@ struct position {
  * changed. */
 static int is_value(struct reader *r, struct reply reply, const struct key *key)
 {
-    if (reply.type == '-' && !reply_says(reply, "WRONGTYPE") && !reply_says(reply, "no such key") &&
-        !reply_says(reply, "NOGROUP")) {
+    if (reply_says(reply, "WRONGTYPE") || reply_says(reply, "no such key")) {
+        r->is_torn = 1;
+    } else if (reply.type == '-' && !reply_says(reply, "NOGROUP")) {
         side_refused(r->side, reply, "read", key);
     }
     return reply.type != '-' && reply.type != 0;
-}
-
-/* Copies a reply, so that it outlives the next command. */
-static struct reply kept(struct kvs_buf *to, struct reply reply)
-{
-    kvs_buf_clear(to);
-    kvs_buf_append(to, reply.text.ptr, reply.text.len);
-    reply.text = to->len == 0 ? kvs_slice("", 0) : kvs_buf_slice(to);
-    return reply;
 }
 
 static struct kvs_slice successor(struct kvs_slice text, char next[ID_SIZE])
@@ -130,8 +126,8 @@ static void read_group(struct reader *r, const struct key *key, struct reply gro
     if (r->move->is_sampling) {
         return;
     }
-    consumers =
-        kept(&r->words, side_ask(r->side, key->db, "XINFO CONSUMERS ? ?", WORDS(key->name, name)));
+    consumers = reply_keep(
+        &r->words, side_ask(r->side, key->db, "XINFO CONSUMERS ? ?", WORDS(key->name, name)));
     while (is_value(r, consumers, key) && consumers.text.len > 0) {
         struct reply consumer = reply_next(&consumers.text);
 
@@ -147,13 +143,15 @@ static void read_stream_state(struct reader *r, const struct key *key)
     struct reply info = side_ask(r->side, key->db, "XINFO STREAM ?", &key->name);
     struct reply added = reply_field(info, "entries-added"),
                  deleted = reply_field(info, "max-deleted-entry-id");
+    struct kvs_slice last = reply_field(info, "last-generated-id").text;
+    struct id last_id = id_of(last);
 
-    if (!is_value(r, info, key)) {
+    r->is_torn |= id_compare(&r->last_read, &last_id) > 0;
+    if (!is_value(r, info, key) || r->is_torn) {
         return;
     }
     r->sink->part(r->sink, PART_LAST_ID,
-                  WORDS(reply_field(info, "last-generated-id").text,
-                        (added.type != 0 ? added : reply_field(info, "length")).text,
+                  WORDS(last, (added.type != 0 ? added : reply_field(info, "length")).text,
                         deleted.type != 0 ? deleted.text : kvs_slice_str("0-0")),
                   3);
     if (reply_field(info, "pids-tracked").number > 0) {
@@ -161,7 +159,7 @@ static void read_stream_state(struct reader *r, const struct key *key)
     }
     if (reply_field(info, "groups").number > 0) {
         struct reply groups =
-            kept(&r->page, side_ask(r->side, key->db, "XINFO GROUPS ?", &key->name));
+            reply_keep(&r->page, side_ask(r->side, key->db, "XINFO GROUPS ?", &key->name));
 
         while (is_value(r, groups, key) && groups.text.len > 0) {
             read_group(r, key, reply_next(&groups.text));
@@ -213,6 +211,7 @@ static void take_entry(struct reader *r, struct reply entry, struct position *p)
 {
     struct kvs_slice word = reply_at(entry, 0).text, rest = reply_at(entry, 1).text;
 
+    r->last_read = id_of(word);
     (void)successor(word, p->at);
     kvs_buf_clear(&r->words);
     kvs_buf_append(&r->words, &word, sizeof word);
@@ -363,113 +362,6 @@ static void read_long_string(struct reader *r, const struct key *key)
     }
 }
 
-/* Whether the key is read in several steps, and nothing else notices a change. */
-static int must_hold_still(const struct reader *r, const struct key *key, struct reply page)
-{
-    return r->side->is_kvs && r->sink == &r->move->gate && r->move->follower == NULL &&
-           r->move->state == KEY_OPEN &&
-           (is_long_string(key) ||
-            (is_scanned(key) && !kvs_slice_eq_str(reply_at(page, 0).text, "0")) ||
-            (key->kind == KIND_LIST &&
-             (page.type != '*' || (uint64_t)page.number >= first_position(r, key).count)));
-}
-
-/* Reads the key in one step. Returns 0 if it is too large for that. */
-static int read_at_once(struct reader *r, const struct key *key)
-{
-    struct reply all = side_ask(r->side, key->db, KINDS[key->kind].all, &key->name);
-
-    if (all.type == '*') {
-        (void)members_take(r, key, all, &(struct position){"0", 1});
-    } else if (all.type == '$' && all.number >= 0) {
-        r->sink->part(r->sink, PART_MEMBER, &all.text, 1);
-    }
-    return all.type != '-' || reply_says(all, "WRONGTYPE");
-}
-
-/* Reads it in pages. Returns 0 if it has changed meanwhile. */
-static int read_watched(struct reader *r, const struct key *key)
-{
-    struct position p = first_position(r, key);
-    struct kvs_buf before, after;
-    int is_same;
-
-    buf_begin(&before);
-    buf_begin(&after);
-    side_watch(r->side, key->db, key->name, &before);
-    if (key->kind != KIND_STRING) {
-        read_collection(r, key, read_next_page(r, key, &p));
-    } else {
-        read_long_string(r, key);
-    }
-    side_watch(r->side, key->db, key->name, &after);
-    is_same = kvs_slice_eq(kvs_buf_slice(&before), kvs_buf_slice(&after));
-    kvs_buf_fini(&before);
-    kvs_buf_fini(&after);
-    return is_same;
-}
-
-/* One large step holds up the other clients of the database, so pages are tried first. */
-static void read_unchanged(struct reader *r, const struct key *key, struct reply page)
-{
-    struct reply first = is_scanned(key) ? reply_at(page, 1) : page;
-    uint64_t words = key->size * (key->kind == KIND_HASH || key->kind == KIND_ZSET ? 2 : 1);
-    int is_one_page = first.type == '*' && key->size <= PAGE_COUNT_MAX &&
-                      words * first.text.len <= PAGE_BYTES * (uint64_t)first.number;
-    struct kvs_buf name;
-
-    if (is_one_page && read_at_once(r, key)) {
-        return;
-    }
-    for (unsigned i = 0; i < READS_MAX; i++) {
-        if (read_watched(r, key)) {
-            return;
-        }
-        if (i > 0 && is_scanned(key)) { /* a scan has every member that was there throughout */
-            move_warn(r->move, key,
-                      "keeps changing, and is too large to be read in one step, so its members "
-                      "are of different moments");
-            return;
-        }
-        r->sink->part(r->sink, PART_RESET, NULL, 0);
-        if (i == 0 && read_at_once(r, key)) {
-            return;
-        }
-    }
-    buf_begin(&name);
-    key_describe(&name, key);
-    trouble_set(&r->move->trouble, REFUSED,
-                "%.*s keeps changing, and is too large to be read in one step. Stop the programs "
-                "that write to it, and copy again",
-                (int)name.len, name.ptr);
-    kvs_buf_fini(&name);
-}
-
-static void read_key(struct reader *r, struct key *key, struct kvs_slice *first_pages)
-{
-    int is_paged = has_pages(r, key);
-    struct reply page = is_paged ? reply_next(first_pages) : (struct reply){.type = 0};
-
-    if (is_paged && (page.number < 0 || reply_says(page, "WRONGTYPE"))) {
-        key->kind = KIND_NONE;
-    }
-    r->sink->begin(r->sink, key);
-    if (must_hold_still(r, key, page)) {
-        read_unchanged(r, key, page);
-    } else if (is_paged && key->kind == KIND_STRING && is_value(r, page, key)) {
-        r->sink->part(r->sink, PART_MEMBER, &page.text, 1);
-    } else if (is_paged && key->kind > KIND_STRING) {
-        read_collection(r, key, page);
-    } else if (is_long_string(key) && !r->move->is_sampling) {
-        read_long_string(r, key);
-    }
-    if (key->kind == KIND_STREAM) {
-        read_stream_state(r, key);
-    }
-    (void)r->sink->end(r->sink); /* a sink that stops sets the trouble */
-    follow_note(r->move, key, 1);
-}
-
 static uint64_t deadline_of(const struct reader *r, int64_t ms)
 {
     const struct side *target = r->move->target;
@@ -482,6 +374,25 @@ static uint64_t deadline_of(const struct reader *r, int64_t ms)
     return ms > 0 ? (uint64_t)ms : 1;
 }
 
+static void deadline_ask(struct reader *r, const struct key *key)
+{
+    commands_add(&r->commands, r->side->is_version_7 ? "PEXPIRETIME ?" : "PTTL ?", &key->name);
+}
+
+/* Takes the deadline from the replies, and returns the first page, which follows if `is_paged`. */
+static struct reply start_take(struct reader *r, struct key *key, int is_paged,
+                               struct kvs_slice *replies)
+{
+    struct reply time = reply_next(replies);
+    struct reply page = is_paged ? reply_next(replies) : (struct reply){.type = 0};
+
+    key->expires_ms = deadline_of(r, time.number);
+    if (!is_value(r, time, key) || time.number == -2 || (page.type != '-' && page.number < 0)) {
+        key->kind = KIND_NONE;
+    }
+    return page;
+}
+
 static int has_usage(const struct reader *r, const struct key *key)
 {
     return !r->side->is_kvs && key->kind > KIND_STRING && key->kind < KIND_OTHER;
@@ -491,21 +402,20 @@ static void read_heads(struct reader *r, struct key *keys, size_t count)
 {
     struct kvs_slice replies;
 
+    commands_clear(&r->commands);
     for (size_t i = 0; i < count; i++) {
         commands_add(&r->commands, "TYPE ?", &keys[i].name);
-        commands_add(&r->commands, r->side->is_version_7 ? "PEXPIRETIME ?" : "PTTL ?",
-                     &keys[i].name);
     }
     replies = side_run(r->side, keys->db, RUN_READ, &r->commands);
     commands_clear(&r->commands);
     for (struct key *k = keys; k < keys + count; k++) {
-        struct reply type = reply_next(&replies), time = reply_next(&replies);
+        struct reply type = reply_next(&replies);
 
-        while (is_value(r, type, k) && is_value(r, time, k) && time.number != -2 &&
-               k->kind < KIND_OTHER && !kvs_slice_eq_str(type.text, KINDS[k->kind].type)) {
+        k->kind = KIND_NONE;
+        while (is_value(r, type, k) && k->kind < KIND_OTHER &&
+               !kvs_slice_eq_str(type.text, KINDS[k->kind].type)) {
             k->kind++;
         }
-        k->expires_ms = deadline_of(r, time.number);
         if (KINDS[k->kind].size != NULL) {
             commands_add(&r->commands, KINDS[k->kind].size, &k->name);
         }
@@ -515,19 +425,172 @@ static void read_heads(struct reader *r, struct key *keys, size_t count)
     }
     replies = side_run(r->side, keys->db, RUN_READ, &r->commands);
     for (struct key *k = keys; k < keys + count; k++) {
-        int64_t usage;
+        int64_t size = KINDS[k->kind].size == NULL ? 0 : reply_next(&replies).number, usage;
 
-        k->size = KINDS[k->kind].size == NULL ? 0 : (uint64_t)reply_next(&replies).number;
+        k->size = size > 0 ? (uint64_t)size : 0;
         usage = has_usage(r, k) ? reply_next(&replies).number : 0; /* 0 if it is refused */
         k->member_bytes = usage > 0 && k->size > 0 ? (uint64_t)usage / k->size : 0;
         k->member_bytes = k->member_bytes > MEMBER_BYTES ? k->member_bytes : MEMBER_BYTES;
     }
 }
 
+/* Passes on the key, but not its end. */
+static void read_value(struct reader *r, const struct key *key, struct reply page)
+{
+    r->is_torn = 0;
+    r->last_read = (struct id){0, 0};
+    r->sink->begin(r->sink, key);
+    if (has_pages(r, key) && key->kind != KIND_STRING) {
+        read_collection(r, key, page);
+    } else if (has_pages(r, key) && is_value(r, page, key)) {
+        r->sink->part(r->sink, PART_MEMBER, &page.text, 1);
+    } else if (is_long_string(key) && !r->move->is_sampling) {
+        read_long_string(r, key);
+    }
+    if (key->kind == KIND_STREAM) {
+        read_stream_state(r, key);
+    }
+}
+
+/* ---- keys that change ------------------------------------------------------------------------ */
+
+/* Whether nothing else would notice that a key has changed while it was read. */
+static int is_only_reading(const struct reader *r)
+{
+    return r->sink == &r->move->gate && r->move->follower == NULL;
+}
+
+/* Whether the key is one of kvs that is read in several steps. */
+static int needs_watch(const struct reader *r, const struct key *key, struct reply page)
+{
+    return r->side->is_kvs &&
+           (is_long_string(key) || key->kind == KIND_STREAM ||
+            (is_scanned(key) && !kvs_slice_eq_str(reply_at(page, 0).text, "0")) ||
+            (key->kind == KIND_LIST &&
+             (page.type != '*' || (uint64_t)page.number >= first_position(r, key).count)));
+}
+
+/* Reads the key in one step. Returns 0 if it is too large for that, or has another type now. */
+static int read_at_once(struct reader *r, struct key *key)
+{
+    struct kvs_slice replies;
+    struct reply all;
+
+    commands_clear(&r->commands);
+    deadline_ask(r, key);
+    commands_add(&r->commands, KINDS[key->kind].all, &key->name);
+    replies = side_run(r->side, key->db, RUN_READ, &r->commands);
+    all = start_take(r, key, 1, &replies);
+    if (all.type == '-') {
+        return 0;
+    }
+    r->sink->begin(r->sink, key);
+    if (key->kind == KIND_STRING) {
+        r->sink->part(r->sink, PART_MEMBER, &all.text, 1);
+    } else if (key->kind != KIND_NONE) {
+        (void)members_take(r, key, all, &(struct position){"0", 1});
+    }
+    return 1;
+}
+
+/* Reads it in pages. Returns 0 if it has changed meanwhile. */
+static int read_watched(struct reader *r, struct key *key)
+{
+    struct kvs_buf before, after;
+    struct kvs_slice replies;
+    struct position p;
+    struct reply page;
+    int is_watched, is_same = 1;
+
+    buf_begin(&before);
+    buf_begin(&after);
+    if (r->side->is_kvs) {
+        side_watch(r->side, key->db, key->name, &before);
+    }
+    if (r->is_torn || key->kind == KIND_STRING) { /* the size of a string decides how it is read */
+        read_heads(r, key, 1);
+    }
+    p = first_position(r, key);
+    commands_clear(&r->commands);
+    deadline_ask(r, key);
+    if (has_pages(r, key)) {
+        page_ask(r, key, &p);
+    }
+    replies = side_run(r->side, key->db, RUN_READ, &r->commands);
+    page = start_take(r, key, has_pages(r, key), &replies);
+    is_watched = needs_watch(r, key, page);
+    read_value(r, key, page);
+    if (is_watched) {
+        side_watch(r->side, key->db, key->name, &after);
+        is_same = kvs_slice_eq(kvs_buf_slice(&before), kvs_buf_slice(&after));
+    }
+    kvs_buf_fini(&before);
+    kvs_buf_fini(&after);
+    return (is_same && !r->is_torn) || r->move->state != KEY_OPEN;
+}
+
+/* One large step holds up the other clients of the database, so pages are tried first. */
+static void read_unchanged(struct reader *r, struct key *key)
+{
+    struct kvs_buf name;
+
+    for (unsigned i = 0; i < READS_MAX; i++) {
+        if (read_watched(r, key)) {
+            return;
+        }
+        if (i > 0 && !r->is_torn && (is_scanned(key) || key->kind == KIND_STREAM)) {
+            move_warn(r->move, key, /* it has every member that was there throughout */
+                      "keeps changing, and cannot be read in one step, so its members are of "
+                      "different moments");
+            return;
+        }
+        move_retract(r->move);
+        if (i == 0 && !r->is_torn && KINDS[key->kind].all != NULL && read_at_once(r, key)) {
+            return;
+        }
+    }
+    buf_begin(&name);
+    key_describe(&name, key);
+    trouble_set(&r->move->trouble, REFUSED,
+                "%.*s keeps changing, and cannot be read in one step. Stop the programs that "
+                "write to it, and copy again",
+                (int)name.len, name.ptr);
+    kvs_buf_fini(&name);
+}
+
+/* Judging by its first page. */
+static int fits_into_page(const struct key *key, struct reply page)
+{
+    struct reply first = is_scanned(key) ? reply_at(page, 1) : page;
+    uint64_t words = key->size * (key->kind == KIND_HASH || key->kind == KIND_ZSET ? 2 : 1);
+
+    return KINDS[key->kind].all != NULL && first.type == '*' && key->size <= PAGE_COUNT_MAX &&
+           words * first.text.len <= PAGE_BYTES * (uint64_t)first.number;
+}
+
+static void read_key(struct reader *r, struct key *key, struct reply page)
+{
+    r->is_torn = 0;
+    if (!is_only_reading(r) || !needs_watch(r, key, page)) {
+        read_value(r, key, page);
+        if (is_only_reading(r) && r->is_torn && r->move->state == KEY_OPEN) {
+            move_retract(r->move);
+            read_unchanged(r, key);
+        }
+    } else if (!fits_into_page(key, page) || !read_at_once(r, key)) {
+        read_unchanged(r, key);
+    }
+    (void)r->sink->end(r->sink); /* a sink that stops sets the trouble */
+    follow_note(r->move, key, 1);
+}
+
+/* ---- groups of keys -------------------------------------------------------------------------- */
+
 /* Reads as many of the keys as fit into one reply. Returns their number. */
 static size_t read_some(struct reader *r, struct key *keys, size_t max)
 {
-    struct kvs_slice pages;
+    struct reply pages[NAMES_MAX];
+    struct kvs_slice replies;
     uint64_t bytes = 0;
     size_t count = 0;
 
@@ -536,6 +599,9 @@ static size_t read_some(struct reader *r, struct key *keys, size_t max)
         const struct key *k = &keys[count];
         const struct position p = first_position(r, k);
 
+        if (k->kind != KIND_NONE) {
+            deadline_ask(r, k);
+        }
         if (has_pages(r, k)) {
             page_ask(r, k, &p);
             bytes += k->kind == KIND_STRING
@@ -543,11 +609,17 @@ static size_t read_some(struct reader *r, struct key *keys, size_t max)
                          : (k->size < p.count ? k->size : p.count) * k->member_bytes;
         }
     }
-    pages = kept(&r->first_pages,
-                 (struct reply){.text = side_run(r->side, keys->db, RUN_READ, &r->commands)})
-                .text;
+    replies =
+        reply_keep(&r->first_pages,
+                   (struct reply){.text = side_run(r->side, keys->db, RUN_READ, &r->commands)})
+            .text;
+    for (size_t i = 0; i < count; i++) { /* first, because a time to live counts from now */
+        pages[i] = keys[i].kind == KIND_NONE
+                       ? (struct reply){.type = 0}
+                       : start_take(r, &keys[i], has_pages(r, &keys[i]), &replies);
+    }
     for (size_t i = 0; i < count && is_fine(&r->move->trouble); i++) {
-        read_key(r, &keys[i], &pages);
+        read_key(r, &keys[i], pages[i]);
     }
     return count;
 }
@@ -574,114 +646,5 @@ void read_keys(struct move *m, struct side *s, uint32_t db, const struct kvs_sli
     }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(buffers); i++) {
         kvs_buf_fini(buffers[i]);
-    }
-}
-
-/* ---- databases ------------------------------------------------------------------------------- */
-
-void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void *arg)
-{
-    size_t max = m->rate == 0 || m->rate / 10 >= NAMES_MAX ? NAMES_MAX : (size_t)m->rate / 10 + 1;
-    struct kvs_slice names[NAMES_MAX];
-    char cursor[ID_SIZE] = "0";
-    struct repeats repeats = {.last_len = 0};
-    struct kvs_buf page;
-
-    if (!side_may_have(s, db)) {
-        return;
-    }
-    buf_begin(&page);
-    do {
-        struct reply r =
-            kept(&page, side_ask(s, db, "SCAN ? COUNT 480", WORDS(kvs_slice_str(cursor))));
-        struct kvs_slice next = reply_at(r, 0).text, rest = reply_at(r, 1).text;
-
-        if (r.type == '-') {
-            side_refused(s, r, "list its keys", NULL);
-        }
-        (void)snprintf(cursor, sizeof cursor, "%.*s", (int)next.len, next.ptr);
-        while (rest.len > 0 && is_fine(&m->trouble) && !m->has_enough) {
-            size_t count = 0;
-
-            while (rest.len > 0 && count < max) {
-                names[count] = reply_next(&rest).text;
-                count += move_matches(m, names[count]) && repeats_admit(&repeats, s, names[count]);
-            }
-            take(arg, db, names, count);
-            move_keep_alive(m);
-        }
-    } while (strcmp(cursor, "0") != 0 && is_fine(&m->trouble) && !m->has_enough);
-    repeats_fini(&repeats);
-    kvs_buf_fini(&page);
-}
-
-struct extras {
-    struct move *move;
-    uint32_t db; /* of the source */
-    names_fn take;
-    void *arg;
-};
-
-static void take_missing(void *extras, uint32_t db, const struct kvs_slice *names, size_t count)
-{
-    const struct extras *e = extras;
-    struct side *s = e->move->source;
-    struct kvs_slice missing[NAMES_MAX], replies;
-    size_t missing_count = 0;
-
-    (void)db;
-    commands_clear(&s->one);
-    for (size_t i = 0; i < count && side_may_have(s, e->db); i++) {
-        commands_add(&s->one, "EXISTS ?", &names[i]);
-    }
-    replies = side_run(s, e->db, RUN_READ, &s->one);
-    for (size_t i = 0; i < count; i++) {
-        missing[missing_count] = names[i];
-        missing_count += reply_next(&replies).number == 0;
-    }
-    e->take(e->arg, e->db, missing, missing_count);
-}
-
-void read_extra_names(struct move *m, const struct route *route, names_fn take, void *arg)
-{
-    read_names(m, m->target, route->to, take_missing, &(struct extras){m, route->from, take, arg});
-}
-
-void read_libraries(struct move *m)
-{
-    struct side *s = m->source;
-    struct kvs_buf list;
-    struct reply all;
-
-    if (!side_may_have(s, 0)) { /* in kvs, that holds the libraries of all */
-        return;
-    }
-    buf_begin(&list);
-    all = kept(&list, side_ask(s, s->is_kvs ? 0 : DB_PROBE, "FUNCTION LIST WITHCODE", NULL));
-    if (reply_says(all, "NOPERM")) {
-        move_warn(m, NULL, "this user may not list functions, so none are copied");
-    }
-    while (all.type == '*' && all.text.len > 0) {
-        struct kvs_slice code = reply_field(reply_next(&all.text), "library_code").text;
-
-        m->gate.begin(&m->gate, &(struct key){.kind = KIND_LIBRARY, .name = library_title(code)});
-        m->gate.part(&m->gate, PART_MEMBER, &code, 1);
-        (void)m->gate.end(&m->gate); /* it sets the trouble */
-    }
-    kvs_buf_fini(&list);
-}
-
-void read_into_gate(void *move, uint32_t db, const struct kvs_slice *names, size_t count)
-{
-    struct move *m = move;
-
-    read_keys(m, m->source, db, names, count, &m->gate);
-}
-
-void read_all(struct move *m)
-{
-    read_libraries(m);
-    for (size_t i = 0; i < m->route_count; i++) {
-        read_names(m, m->source, m->routes[i].from, read_into_gate, m);
     }
 }

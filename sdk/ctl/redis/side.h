@@ -65,6 +65,8 @@ struct framing {
 int framing_advance(struct framing *f, struct kvs_slice bytes);
 /* Removes the first reply from complete ones. It also reads commands, which are arrays. */
 struct reply reply_next(struct kvs_slice *rest);
+/* Copies a reply, so that it outlives the next command. */
+struct reply reply_keep(struct kvs_buf *to, struct reply reply);
 struct reply reply_at(struct reply array, size_t index);
 /* The value after this name in an array of names and values. */
 struct reply reply_field(struct reply array, const char *name);

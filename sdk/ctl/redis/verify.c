@@ -9,6 +9,7 @@
 #define DEADLINE_SLACK_MS 2000u
 #define SUSPECTS_MAX      10000u /* further keys that differ get no second look */
 #define SHOWN_MAX         20u
+#define HLL_HEADER_SIZE   16u
 
 struct digest {
     uint64_t expires_ms, value, groups;
@@ -61,6 +62,14 @@ static int has_entry(const struct digester *d, struct id id)
            bsearch(&id, d->ids.ptr, d->ids.len / sizeof id, sizeof id, id_compare) != NULL;
 }
 
+/* PFCOUNT stores its result in the second half of the header, although it counts as a read. */
+static int is_hyperloglog(const struct key *key, struct kvs_slice value)
+{
+    return key->kind == KIND_STRING && !is_long_string(key) && value.len > HLL_HEADER_SIZE &&
+           (memcmp(value.ptr, "HYLL\0\0\0", HLL_HEADER_SIZE / 2) == 0 ||
+            memcmp(value.ptr, "HYLL\1\0\0", HLL_HEADER_SIZE / 2) == 0);
+}
+
 /* Where the order is not defined, digests are added up. */
 static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
 {
@@ -89,6 +98,12 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
             digest_of(0, WORDS(kvs_slice((const char *)&score, sizeof score), words[1]), 2);
     } else if (at->kind == KIND_SET || at->kind == KIND_HASH) {
         at->value += digest_of(0, words, count);
+    } else if (is_hyperloglog(&d->key, words[0])) {
+        at->value = digest_of(
+            0,
+            WORDS(kvs_slice(words[0].ptr, HLL_HEADER_SIZE / 2),
+                  kvs_slice(words[0].ptr + HLL_HEADER_SIZE, words[0].len - HLL_HEADER_SIZE)),
+            2);
     } else {
         at->value = digest_of(at->value, words, part == PART_LAST_ID ? 1 : count);
     }

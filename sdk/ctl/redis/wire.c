@@ -125,6 +125,14 @@ struct reply reply_next(struct kvs_slice *rest)
     return r;
 }
 
+struct reply reply_keep(struct kvs_buf *to, struct reply reply)
+{
+    kvs_buf_clear(to);
+    kvs_buf_append(to, reply.text.ptr, reply.text.len);
+    reply.text = to->len == 0 ? kvs_slice("", 0) : kvs_buf_slice(to);
+    return reply;
+}
+
 struct reply reply_at(struct reply array, size_t index)
 {
     struct kvs_slice rest = element_count(array) > index ? array.text : kvs_slice("", 0);

@@ -116,7 +116,6 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
     struct kvs_slice name = reply_at(command, 0).text;
     int is_group = kvs_slice_eq_str(name, "XGROUP"),
         is_library = kvs_slice_eq_str(name, "FUNCTION");
-    int is_torn = kvs_slice_eq_str(name, "XSETID") && reply_says(reply, "smaller");
     struct key key = {.db = w->db,
                       .kind = is_library ? KIND_LIBRARY : KIND_STRING,
                       .name = reply_at(command, is_library ? 3
@@ -133,7 +132,7 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
         }
     } else if ((is_repeated &&
                 (reply_says(reply, "equal or smaller") || reply_says(reply, "BUSYGROUP"))) ||
-               (is_torn && w->move->follower != NULL) || reply_says(reply, "NOGROUP") ||
+               reply_says(reply, "NOGROUP") ||
                (is_group && reply_says(reply, "requires the key"))) {
         return;
     } else if ((is_group || is_library) && reply_says(reply, "ERR")) {
@@ -142,10 +141,6 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
                       textf(w->move->ctl, "was refused: %s", key_text(w->move->ctl, reply.text)));
         }
         move_lose(w->move, &key, is_library ? LOSS_FUNCTIONS : LOSS_GROUPS);
-    } else if (is_torn && w->move->source != NULL) {
-        move_warn(w->move, &key, "was replaced while it was read");
-        trouble_set(&w->move->trouble, REFUSED,
-                    "stop the programs that write to %s, or use --follow", w->move->source->label);
     } else {
         side_refused(w->side, reply, "write", &key);
     }
@@ -356,6 +351,7 @@ static void on_lose(struct sink *s, enum loss loss)
 {
     (void)loss;
     delete_key((struct writer *)s);
+    writer_flush(s); /* the key may come again with another type, which `undo` would not fit */
 }
 
 static int on_end(struct sink *s)

@@ -3,6 +3,8 @@
 
     meanwhile.py SOURCE_DIR BUILD_DIR [CASE..]"""
 import contextlib
+import glob
+import queue
 import re
 import signal
 import socket
@@ -122,8 +124,10 @@ def pending_entries_move():
     kvs.c.pipeline([*(("XADD", "s", i, "a", 1) for i in range(1, 1003)), ("XGROUP", "CREATE", "s", "g", 0),
                     *(("XREADGROUP", "GROUP", "g", name, "COUNT", 501, "STREAMS", "s", ">") for name in "ab")])
     claims = [("XCLAIM", "s", "g", name, 0, entry) for name, entry in (("b", 1), ("a", 1001), ("new", 1002))]
-    loaded = export(rb"XPENDING\r\n\$1\r\ns", 2, lambda _: kvs.c.pipeline(claims))[1]
+    steps = iter([[("XADD", "s", "*", "a", 1)], [], [], claims])  # two pages, and both again
+    loaded = export(rb"XPENDING\r\n\$1\r\ns", 0, lambda _: kvs.c.pipeline(next(steps)))[1]
     check(loaded.c("XPENDING", "s", "g") == [1002, b"1-0", b"1002-0", [[b"a", b"502"], [b"b", b"499"], [b"new", b"1"]]], "the pending entries")
+    check("key 's' in database 0 keeps changing" in kvs.said, kvs.said)
 
 
 def list_moves():
@@ -144,7 +148,51 @@ def source_changes():
     check("warning" not in kvs.said, kvs.said)
     redis.c.pipeline([("XADD", "s", 5, "a", 1), ("XADD", "other", 1, "a", 1)])
     with relay(redis.port, b"XINFO", 1, lambda _: redis.c("RENAME", "other", "s")) as port:
-        kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--replace", "--match", "s", status=1, says="was replaced while it was read")
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--replace", "--match", "s")
+    check(everything(kvs)[0, b"s"] == everything(redis)[0, b"s"], "the stream that was replaced")
+    redis.c("SET", "t", 1)
+    with relay(redis.port, rb"\nGET\r", 1, lambda _: redis.c("RENAME", "k", "t")) as port:
+        kvs.ctl("copy", f"redis://127.0.0.1:{port}", "--replace", "--match", "t")
+    check(everything(kvs)[0, b"t"] == everything(redis)[0, b"t"], "the string that became a list")
+
+
+def key_is_replaced():
+    """By one with another deadline, and perhaps of another type. A file and a server get the new one."""
+    redis, entries = Redis(), lambda key, ids: [("XADD", key, i, key, 1) for i in ids]
+    string, items = lambda key: [("SET", key, key)], lambda key, size=1100: [("RPUSH", key, key, *range(size))]
+    stream = [*entries("k", range(1, 100)), ("XGROUP", "CREATE", "k", "g", 0)]
+    for old, new, pattern, number in ((stream, entries("new", range(50, 150)), b"XRANGE", 3),
+                                      (stream, entries("new", [1]), b"XINFO", 1),
+                                      (stream, items("new"), b"XINFO", 2),
+                                      (string("k"), string("new"), rb"\nGET\r", 1),
+                                      (string("k"), items("new"), rb"\nGET\r", 1),
+                                      (items("k", 100), items("new"), b"LRANGE", 2),
+                                      (items("k"), items("new"), b"LRANGE", 3),
+                                      (items("k"), string("new"), b"LRANGE", 3)):
+        for target in (FILE, redis.url):
+            kvs.c.pipeline([("DEL", "k"), *old, ("EXPIRE", "k", 9000), *new, ("EXPIRE", "new", 5000)])
+            summary = relayed_copy(pattern, number, lambda _: kvs.c("RENAME", "new", "k"), "--to", target, "--replace", "--match", "k")
+            check(summary["read"] == summary["copied"] == 1, kvs.said)
+            same(everything(Redis(dump=FILE) if target == FILE else redis), everything(kvs), f"{target} after {pattern}")
+
+
+def estimate_is_stored():
+    """PFCOUNT changes the bytes of a HyperLogLog, but not its members."""
+    redis = Redis()
+    redis.c.pipeline([("PFADD", "sparse", 1, 2), ("PFADD", "dense", *range(5000))])
+    kvs.ctl("copy", redis.url)
+    check(redis.c("PFCOUNT", "sparse") == 2 and redis.c("PFCOUNT", "dense") > 0, "the estimates")
+    kvs.ctl("verify", redis.url)
+
+
+def terminal_closes():
+    kvs.c("SET", "k", 1)
+    port, started = kvs.rest_port, queue.Queue()
+    with relay(port, rb"\nSCAN\r\n", 1, lambda _: started.get().send_signal(signal.SIGHUP)) as kvs.rest_port:
+        copy = subprocess.Popen(kvs.words("copy", "--to", WORK + "/hangup.rdb"), preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL))
+        started.put(copy)
+        check(copy.wait() == 130 and not glob.glob(WORK + "/hangup*"), f"{copy.returncode}, {glob.glob(WORK + '/hangup*')}")
+    kvs.rest_port = port
 
 
 def library_is_renamed():
@@ -181,7 +229,7 @@ kvs = Kvs()
 # Until the map shows that the cluster is one process, clients go to its advertised address, past the relay.
 until(lambda: kvs.ask("GET", "/v1/metadata").json()["members"], "the map has the metadata server")
 for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
-             write_to_kvs_is_late, write_to_redis_is_late):
+             key_is_replaced, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()
