@@ -34,6 +34,7 @@ struct follower {
     uint64_t collected_us, key_begin_us;
     uint64_t slowest_us;            /* of the keys that rest */
     uint64_t round_us, round_count; /* of the last round */
+    uint64_t replica_count;         /* of the source, at first */
     int has_swept;                  /* the target may have keys that the source has lost */
     int has_copied;                 /* a sweep has reached its end */
     struct tally first;             /* of that sweep */
@@ -252,6 +253,27 @@ static int recover(struct follower *f)
 
 /* ---- the switch ------------------------------------------------------------------------------ */
 
+static struct kvs_slice replication_of(struct side *s)
+{
+    return s->is_kvs ? kvs_slice("", 0) : side_ask(s, DB_PROBE, "INFO replication", NULL).text;
+}
+
+/* After a failover, the former primary does not know for a while that it was replaced. */
+static void check_replicas(struct follower *f)
+{
+    struct move *m = f->move;
+    struct kvs_slice info = replication_of(m->source);
+
+    if (kvs_slice_eq_str(info_value(info, "role"), "master") &&
+        number_of(info_value(info, "connected_slaves")) < f->replica_count) {
+        move_warn(m, NULL,
+                  textf(m->ctl,
+                        "%s has lost a replica. If that is the primary now, the copy lacks its "
+                        "writes: copy again from there, with --replace",
+                        m->source->label));
+    }
+}
+
 static int has_keyboard(void)
 {
     return tcgetpgrp(STDIN_FILENO) == getpgrp(); /* a terminal, and not in the background */
@@ -324,6 +346,7 @@ static void complete_switch(struct follower *f)
     }
     read_libraries(m);
     writer_flush(m->sink);
+    check_replicas(f);
 }
 
 void follow(struct move *m)
@@ -337,6 +360,7 @@ void follow(struct move *m)
     marks_begin(&f.marks, m->source);
     f.unnamed = count_unnamed(m->source);
     f.unnamed.is_unknown = 0;
+    f.replica_count = number_of(info_value(replication_of(m->source), "connected_slaves"));
     while (!f.has_copied && recover(&f)) {
         sweep(&f);
     }

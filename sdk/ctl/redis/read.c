@@ -17,7 +17,8 @@
 #define PAGE_COUNT_FIRST  64u
 #define PAGE_COUNT_SAMPLE 10u
 #define PAGE_COUNT_MAX    1000u
-#define READS_MAX         3u /* of a key that keeps changing */
+#define READS_MAX         3u  /* of a key that keeps changing */
+#define TORN_READS_MAX    10u /* and besides, of one that keeps being replaced */
 
 static const struct {
     const char *type, *size, *page, *all;
@@ -28,7 +29,7 @@ static const struct {
     [KIND_SET] = {"set", "SCARD ?", "SSCAN ? ? COUNT ?", "SMEMBERS ?"},
     [KIND_HASH] = {"hash", "HLEN ?", "HSCAN ? ? COUNT ?", "HGETALL ?"},
     [KIND_ZSET] = {"zset", "ZCARD ?", "ZSCAN ? ? COUNT ?", "ZRANGE ? 0 -1 WITHSCORES"},
-    [KIND_STREAM] = {"stream", "XLEN ?", "XRANGE ? ? + COUNT ?", NULL},
+    [KIND_STREAM] = {"stream", "XLEN ?", "XRANGE ? ? + COUNT ?", "XRANGE ? - +"},
     [KIND_OTHER] = {"", NULL, NULL, NULL},
 };
 
@@ -138,9 +139,8 @@ static void read_group(struct reader *r, const struct key *key, struct reply gro
     }
 }
 
-static void read_stream_state(struct reader *r, const struct key *key)
+static void read_stream_state(struct reader *r, const struct key *key, struct reply info)
 {
-    struct reply info = side_ask(r->side, key->db, "XINFO STREAM ?", &key->name);
     struct reply added = reply_field(info, "entries-added"),
                  deleted = reply_field(info, "max-deleted-entry-id");
     struct kvs_slice last = reply_field(info, "last-generated-id").text;
@@ -434,12 +434,17 @@ static void read_heads(struct reader *r, struct key *keys, size_t count)
     }
 }
 
-/* Passes on the key, but not its end. */
-static void read_value(struct reader *r, const struct key *key, struct reply page)
+static void key_begin(struct reader *r, const struct key *key)
 {
     r->is_torn = 0;
     r->last_read = (struct id){0, 0};
     r->sink->begin(r->sink, key);
+}
+
+/* Passes on the key, but not its end. */
+static void read_value(struct reader *r, const struct key *key, struct reply page)
+{
+    key_begin(r, key);
     if (has_pages(r, key) && key->kind != KIND_STRING) {
         read_collection(r, key, page);
     } else if (has_pages(r, key) && is_value(r, page, key)) {
@@ -448,7 +453,7 @@ static void read_value(struct reader *r, const struct key *key, struct reply pag
         read_long_string(r, key);
     }
     if (key->kind == KIND_STREAM) {
-        read_stream_state(r, key);
+        read_stream_state(r, key, side_ask(r->side, key->db, "XINFO STREAM ?", &key->name));
     }
 }
 
@@ -470,25 +475,33 @@ static int needs_watch(const struct reader *r, const struct key *key, struct rep
              (page.type != '*' || (uint64_t)page.number >= first_position(r, key).count)));
 }
 
-/* Reads the key in one step. Returns 0 if it is too large for that, or has another type now. */
+/* Reads the key in one step. Returns 0 if it is too large for that, has consumer groups, or has another type now. */
 static int read_at_once(struct reader *r, struct key *key)
 {
     struct kvs_slice replies;
-    struct reply all;
+    struct reply all, info;
 
     commands_clear(&r->commands);
     deadline_ask(r, key);
     commands_add(&r->commands, KINDS[key->kind].all, &key->name);
+    if (key->kind == KIND_STREAM) {
+        commands_add(&r->commands, "XINFO STREAM ?", &key->name);
+    }
     replies = side_run(r->side, key->db, RUN_READ, &r->commands);
     all = start_take(r, key, 1, &replies);
-    if (all.type == '-') {
+    info = reply_next(&replies);
+    if (all.type == '-' || reply_field(info, "groups").number > 0) {
+        r->is_torn = reply_says(all, "WRONGTYPE");
         return 0;
     }
-    r->sink->begin(r->sink, key);
+    key_begin(r, key);
     if (key->kind == KIND_STRING) {
         r->sink->part(r->sink, PART_MEMBER, &all.text, 1);
     } else if (key->kind != KIND_NONE) {
         (void)members_take(r, key, all, &(struct position){"0", 1});
+    }
+    if (key->kind == KIND_STREAM) {
+        read_stream_state(r, key, info);
     }
     return 1;
 }
@@ -533,21 +546,27 @@ static int read_watched(struct reader *r, struct key *key)
 static void read_unchanged(struct reader *r, struct key *key)
 {
     struct kvs_buf name;
+    int is_large = 0;
 
-    for (unsigned i = 0; i < READS_MAX; i++) {
+    for (unsigned changed = 0, torn = 0; changed < READS_MAX && torn < TORN_READS_MAX;) {
         if (read_watched(r, key)) {
             return;
         }
-        if (i > 0 && !r->is_torn && (is_scanned(key) || key->kind == KIND_STREAM)) {
+        if (!r->is_torn && (key->kind == KIND_STREAM ? changed > 0 : is_scanned(key) && is_large)) {
             move_warn(r->move, key, /* it has every member that was there throughout */
                       "keeps changing, and cannot be read in one step, so its members are of "
                       "different moments");
             return;
         }
         move_retract(r->move);
-        if (i == 0 && !r->is_torn && KINDS[key->kind].all != NULL && read_at_once(r, key)) {
-            return;
+        if (!is_large && !r->is_torn && key->kind != KIND_STREAM) {
+            if (read_at_once(r, key)) {
+                return;
+            }
+            is_large = !r->is_torn;
         }
+        torn += r->is_torn != 0;
+        changed += r->is_torn == 0;
     }
     buf_begin(&name);
     key_describe(&name, key);
@@ -564,7 +583,7 @@ static int fits_into_page(const struct key *key, struct reply page)
     struct reply first = is_scanned(key) ? reply_at(page, 1) : page;
     uint64_t words = key->size * (key->kind == KIND_HASH || key->kind == KIND_ZSET ? 2 : 1);
 
-    return KINDS[key->kind].all != NULL && first.type == '*' && key->size <= PAGE_COUNT_MAX &&
+    return first.type == '*' && key->size <= PAGE_COUNT_MAX &&
            words * first.text.len <= PAGE_BYTES * (uint64_t)first.number;
 }
 

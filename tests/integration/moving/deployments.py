@@ -157,6 +157,18 @@ def replicas():
     copy.switch()
 
 
+def failover():
+    """The former primary does not know of it yet."""
+    primary = Redis("--repl-diskless-sync-delay", 0)
+    replica = Redis("--replicaof", "127.0.0.1", primary.port)
+    until(lambda: b"master_link_status:up" in replica.c("INFO"), "the link is up")
+    copy = Following(primary.url).wait_for("following")
+    replica.c("REPLICAOF", "NO", "ONE")
+    until(lambda: b"connected_slaves:0" in primary.c("INFO"), "the replica has left")
+    copy.switch()
+    check("has lost a replica" in copy.said(), copy.said())
+
+
 def other_databases():
     redis = Redis("--databases", 1, "--rename-command", "FLUSHDB", "")
     fill(redis.c, 3)
@@ -224,7 +236,7 @@ def wrong_servers():
 
 
 kvs = Kvs()
-for case in (full_source, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, other_databases,
+for case in (full_source, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, failover, other_databases,
              deleted_table, table_deleted_while_it_is_read, cluster_node, streams, wrong_servers):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")

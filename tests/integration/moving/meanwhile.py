@@ -137,6 +137,10 @@ def list_moves():
         loaded = export(b"LRANGE", number, lambda _: kvs.c("LMOVE", "k", "k", "LEFT", "RIGHT"))[1]
         same(everything(loaded), everything(kvs), "the export")
         check("has changed meanwhile" in kvs.said, kvs.said)
+    kvs.c.pipeline([("RENAME", "k", "list"), ("SADD", "k", *range(1100))])
+    steps = iter([("PING",), ("RENAME", "list", "k")])
+    relayed_copy(b"SSCAN|LRANGE", 0, lambda _: kvs.c(*next(steps, ("LMOVE", "k", "k", "LEFT", "RIGHT"))), "--to", FILE, "--replace", "--match", "k")
+    same(everything(Redis(dump=FILE)), everything(kvs), "a set that became such a list")
 
 
 def source_changes():
@@ -161,9 +165,10 @@ def key_is_replaced():
     redis, entries = Redis(), lambda key, ids: [("XADD", key, i, key, 1) for i in ids]
     string, items = lambda key: [("SET", key, key)], lambda key, size=1100: [("RPUSH", key, key, *range(size))]
     stream = [*entries("k", range(1, 100)), ("XGROUP", "CREATE", "k", "g", 0)]
-    for old, new, pattern, number in ((stream, entries("new", range(50, 150)), b"XRANGE", 3),
+    for old, new, pattern, number in ((stream, entries("new", range(50, 150)), b"XRANGE", 4),
                                       (stream, entries("new", [1]), b"XINFO", 1),
-                                      (stream, items("new"), b"XINFO", 2),
+                                      (stream, entries("new", [1]), b"XINFO", 2),
+                                      (stream, items("new"), b"XINFO", 3),
                                       (string("k"), string("new"), rb"\nGET\r", 1),
                                       (string("k"), items("new"), rb"\nGET\r", 1),
                                       (items("k", 100), items("new"), b"LRANGE", 2),
