@@ -170,14 +170,10 @@ static void check_settings(struct checker *c, struct kvs_slice info)
     struct kvs_slice policy = info_value(info, "maxmemory_policy");
     uint64_t limit = number_of(info_value(info, "maxmemory"));
     char table[KVS_TABLE_NAME_SIZE_MAX + 1];
-    struct reply r = side_ask(m->source, DB_PROBE, "CONFIG GET notify-keyspace-events", NULL);
+    uint32_t db = m->route_count == 0 ? 0 : m->routes[0].to;
+    int has_table = side_database(m->target, db) != NULL;
+    struct reply r;
 
-    if (reply_at(r, 1).text.len > 0) {
-        note(c, textf(m->ctl,
-                      "it sends keyspace notifications, and settings are not copied. Send this to "
-                      "kvs: CONFIG SET notify-keyspace-events %s",
-                      key_text(m->ctl, reply_at(r, 1).text)));
-    }
     if (m->source->is_cluster_node) {
         note(c, "this is one node of a Redis Cluster: check the other primaries too. All their "
                 "keys must fit on one server");
@@ -191,11 +187,19 @@ static void check_settings(struct checker *c, struct kvs_slice info)
     } else if (limit > 0 && !kvs_slice_eq_str(policy, "noeviction")) {
         note(c,
              textf(m->ctl,
-                   "it evicts keys (%.*s). For the same in kvs, first run: kvsctl tables create %s "
-                   "--partitions 1 --max-value-bytes 16MiB --max-bytes %" PRIu64
-                   " --when-full evict",
-                   (int)policy.len, policy.ptr,
-                   side_table(m->target, m->route_count == 0 ? 0 : m->routes[0].to, table), limit));
+                   "it evicts keys (%.*s). For the same in kvs, first run: kvsctl tables %s %s%s "
+                   "--max-bytes %" PRIu64 " --when-full evict",
+                   (int)policy.len, policy.ptr, has_table ? "change" : "create",
+                   side_table(m->target, db, table),
+                   has_table ? "" : " --partitions 1 --max-value-bytes 16MiB", limit));
+    }
+    /* This advice comes second, because following it creates a table. */
+    r = side_ask(m->source, DB_PROBE, "CONFIG GET notify-keyspace-events", NULL);
+    if (reply_at(r, 1).text.len > 0) {
+        note(c, textf(m->ctl,
+                      "it sends keyspace notifications, and settings are not copied. Send this to "
+                      "kvs: CONFIG SET notify-keyspace-events %s",
+                      key_text(m->ctl, reply_at(r, 1).text)));
     }
     for (r = side_ask(m->source, DB_PROBE, "SLOWLOG GET 128", NULL);
          r.type == '*' && r.text.len > 0;) {

@@ -183,6 +183,7 @@ static void file_write(struct move *m, const char *path)
     if (!is_fine(&m->trouble)) {
         return;
     }
+    (void)signal(SIGXFSZ, SIG_IGN); /* a limit on the size of files is an error like others */
     fd = mkstemp(temporary);
     if (fd < 0) {
         trouble_set(&m->trouble, REFUSED, "cannot write %s: %s", path, strerror(errno));

@@ -6,6 +6,7 @@ import glob
 import gzip
 import os
 import random
+import resource
 import time
 
 import samples
@@ -75,6 +76,8 @@ def exports_load():
     kvs.ctl("copy", out, "--replace")
     same(everything(kvs), expected, "the export, read again")
     kvs.ctl("copy", "--to", WORK + "/none/out.rdb", status=1, says="cannot write")
+    kvs.ctl("copy", "--to", WORK + "/limited.rdb", status=1, says="cannot write", preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (9, 9)))
+    check(not glob.glob(WORK + "/limited*"), "a file is left")
 
 
 def choices():
