@@ -325,6 +325,7 @@ static void complete_switch(struct follower *f)
          is_first = 0) {
         int is_orphan = side_is_orphan(m->source);
 
+        m->evictions = side_evictions(m->source);
         round_us = mono_us();
         written_us = is_orphan ? round_us : written_us;
         if (is_orphan && !was_orphan) {

@@ -190,7 +190,13 @@ void move_probe(struct move *m)
     }
     if (m->source != NULL) {
         m->source->clock_ms = side_clock_ms(m->source);
+        m->evictions = side_evictions(m->source);
     }
+}
+
+int move_has_evicted(struct move *m)
+{
+    return m->source != NULL && side_evictions(m->source) > m->evictions;
 }
 
 void move_keep_rate(struct move *m, size_t count)
@@ -404,6 +410,14 @@ struct move *move_open(struct ctl *ctl, const char *source, const char *target)
 
 enum outcome move_close(struct move *m)
 {
+    if (!m->is_sampling && move_has_evicted(m)) {
+        move_warn(
+            m, NULL,
+            textf(
+                m->ctl,
+                "%s is full, and has evicted keys while it was read. The copy may still have them",
+                m->source->label));
+    }
     side_close(m->source);
     side_close(m->target);
     json_decref(m->named);

@@ -54,6 +54,7 @@ struct move {
     int is_sampling; /* only the first members of each collection are read, and no strings */
     struct tally tally;
     int has_written;
+    uint64_t evictions; /* of the source, before those that the target does not reflect */
     struct progress progress;
     uint64_t rate;             /* keys per second, or 0 */
     size_t unpaced_count;      /* keys of a file since move_keep_rate */
@@ -92,6 +93,8 @@ void move_retract(struct move *m);
 void move_warn(struct move *m, const struct key *key, const char *text); /* `key` may be NULL */
 /* Waits until --rate allows more keys, and counts these. */
 void move_keep_rate(struct move *m, size_t count);
+/* Whether the source has evicted keys since `evictions`. If it is full, reading causes that. */
+int move_has_evicted(struct move *m);
 void move_progress(struct move *m, const char *subject);
 /* Tends all connections during work that needs only some. It ends the replies of both sides. */
 void move_keep_alive(struct move *m);

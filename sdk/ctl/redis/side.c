@@ -445,6 +445,13 @@ int side_is_orphan(struct side *s)
                             "down");
 }
 
+uint64_t side_evictions(struct side *s)
+{
+    return s->is_kvs ? 0
+                     : number_of(info_value(side_ask(s, DB_PROBE, "INFO stats", NULL).text,
+                                            "evicted_keys"));
+}
+
 void side_try_database(struct side *s, uint32_t db)
 {
     if (!s->is_kvs && db > 0 && db < s->database_limit &&

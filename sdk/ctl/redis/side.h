@@ -152,6 +152,8 @@ void side_reconnect(struct side *s);
 void side_keep_alive(struct side *s);
 /* Whether it is a replica that is not in touch with its primary. */
 int side_is_orphan(struct side *s);
+/* The number of keys that a server has evicted. Returns 0 for kvs, or if it is unknown. */
+uint64_t side_evictions(struct side *s);
 /* Measures how far its clock is ahead. Returns 0 if that is less than a second, or unknown. */
 int64_t side_clock_ms(struct side *s);
 void side_list_databases(struct side *s);

@@ -34,6 +34,7 @@ struct comparison {
     uint64_t compared, different;
     struct commands suspects; /* database and name of each */
     int is_final;
+    int has_evicted; /* the source, during a sample */
     json_t *shown;
 };
 
@@ -146,8 +147,9 @@ static const char *difference(const struct comparison *c, const struct digest *a
     const struct move *m = c->move;
 
     if (a->kind != b->kind) {
-        int may_be_lost = b->kind == KIND_NONE && c->is_sample &&
-                          m->tally.losses[LOSS_MODULES] + m->tally.losses[LOSS_LARGE] > 0;
+        int may_be_lost = (a->kind == KIND_NONE && c->has_evicted) ||
+                          (b->kind == KIND_NONE && c->is_sample &&
+                           m->tally.losses[LOSS_MODULES] + m->tally.losses[LOSS_LARGE] > 0);
 
         return may_be_lost            ? NULL
                : a->kind == KIND_NONE ? "is only in the copy"
@@ -194,6 +196,7 @@ static void compare(void *comparison, uint32_t db, const struct kvs_slice *names
 
     read_digests(c, m->source, db, names, count, a);
     read_digests(c, m->target, route == NULL ? db : route->to, names, count, b);
+    c->has_evicted = c->has_evicted || (c->is_sample && move_has_evicted(m));
     for (size_t i = 0; i < count && is_fine(&m->trouble); i++) {
         const char *what = difference(c, &a[i], &b[i]);
 

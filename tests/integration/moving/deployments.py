@@ -57,6 +57,16 @@ def full_source():
     kvs.ctl("copy", redis.url)
 
 
+def source_evicts_at_the_switch():
+    """It has no room for the replies of the last comparison."""
+    redis = Redis("--maxmemory-policy", "allkeys-random")
+    fill(redis.c, 400, 8000)
+    copy = Following(redis.url).wait_for("following")
+    redis.c("CONFIG", "SET", "maxmemory", int(redis.c("INFO", "memory").split(b"used_memory:")[1].split()[0]) + 200000)
+    copy.switch()
+    check("has evicted keys" in copy.said() and kvs.c("DBSIZE") > redis.c("DBSIZE"), copy.said())
+
+
 def full_target():
     fill(kvs.c, 1500, 2000)
     redis = Redis("--maxmemory", "3mb", "--maxmemory-policy", "allkeys-lru")
@@ -236,7 +246,7 @@ def wrong_servers():
 
 
 kvs = Kvs()
-for case in (full_source, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, failover, other_databases,
+for case in (full_source, source_evicts_at_the_switch, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, failover, other_databases,
              deleted_table, table_deleted_while_it_is_read, cluster_node, streams, wrong_servers):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
