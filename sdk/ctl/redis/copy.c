@@ -3,13 +3,15 @@
  * kvsctl redis copy, and the declarations of all commands for Redis; see move.h. */
 #include <errno.h>
 #include <limits.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "redis/move.h"
 #include "redis/rdb.h"
 
-#define PEEK_MS 10000u
+#define PEEK_MS      10000u
+#define PIPE_WAIT_MS 200
 
 /* What the leaders of the tables of a move have counted, or a server. */
 struct counts {
@@ -61,6 +63,18 @@ static void read_once(struct move *m, const char *subject)
 
 /* ---- from a file ----------------------------------------------------------------------------- */
 
+/* Returns 0 at the end, or after an interrupt. A failure makes the file look cut off. */
+static size_t pipe_read(int fd, char *to, size_t size)
+{
+    ssize_t n;
+
+    while (!interrupted &&
+           poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, PIPE_WAIT_MS) == 0) {
+    }
+    n = interrupted ? 0 : read(fd, to, size);
+    return n > 0 ? (size_t)n : 0;
+}
+
 /* A file is read more than once, so a pipe is copied into a temporary one. */
 static FILE *file_open(struct trouble *t, const char *path)
 {
@@ -83,7 +97,7 @@ static FILE *file_open(struct trouble *t, const char *path)
     }
     copy = fdopen(temporary_open(), "w+");
     need_memory(copy != NULL);
-    while ((n = fread(chunk, 1, sizeof chunk, in)) > 0 && fwrite(chunk, 1, n, copy) == n) {
+    while ((n = pipe_read(fileno(in), chunk, sizeof chunk)) > 0 && fwrite(chunk, 1, n, copy) == n) {
     }
     if (n > 0 || fflush(copy) != 0) {
         trouble_set(t, REFUSED,

@@ -38,7 +38,7 @@ static int byte_matches(const unsigned char **p, unsigned char c)
         unsigned char low = *(at += *at == '\\' && at[1] != '\0');
 
         at += at[1] == '-' && at[2] != '\0' && at[2] != ']' ? 2 : 0;
-        is_found |= c >= low && c <= *at;
+        is_found |= (c >= low && c <= *at) || (c <= low && c >= *at);
     }
     *p = at + (*at == ']');
     return is_found != is_negated;

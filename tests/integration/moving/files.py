@@ -2,15 +2,18 @@
 """RDB files, in both directions.
 
     files.py SOURCE_DIR BUILD_DIR"""
+import fcntl
 import glob
 import gzip
 import os
 import random
 import resource
+import subprocess
+import termios
 import time
 
 import samples
-from world import WORK, Kvs, Redis, check, everything, same
+from world import WORK, Kvs, Redis, check, everything, same, until
 
 FILE = WORK + "/given.rdb"
 
@@ -82,10 +85,18 @@ def exports_load():
 
 def choices():
     whole = saved(redis)
-    kvs.ctl("copy", "-", "--db", "0=3,11=4", "--match", "s[a-t]?ing:*0", input=whole + b"0123456789" * 4)
+    kvs.ctl("copy", "-", "--db", "0=3,11=4", "--match", "s[t-a]?ing:*0", input=whole + b"0123456789" * 4)
     same(everything(kvs, (3, 4)), {({0: 3, 11: 4}[db], k): v for (db, k), v in expected.items() if k[:7] == b"string:" and k[-1:] == b"0"}, "--db")
     kvs.ctl("copy", given(whole[:-8] + bytes(8)), "--db", "11=4", "--replace", says="has no checksum")
     kvs.ctl("copy", FILE, "--db", "0=1,2=1", status=2, says="at most once")
+
+
+def stalled_pipe():
+    with subprocess.Popen(kvs.words("copy", "-"), stdin=subprocess.PIPE, bufsize=0) as copy:
+        copy.stdin.write(b"REDIS0009")
+        until(lambda: fcntl.ioctl(copy.stdin, termios.FIONREAD, bytes(4)) == bytes(4), "it has read the beginning")
+        copy.terminate()
+        until(lambda: copy.poll() is not None, "it ends")
 
 
 def long_strings():
@@ -126,6 +137,7 @@ expected = everything(redis)
 dumps_of_all_versions()
 exports_load()
 choices()
+stalled_pipe()
 long_strings()
 what_cannot_be_kept()
 kvs.stop()
