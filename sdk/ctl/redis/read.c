@@ -475,7 +475,7 @@ static int needs_watch(const struct reader *r, const struct key *key, struct rep
              (page.type != '*' || (uint64_t)page.number >= first_position(r, key).count)));
 }
 
-/* Reads the key in one step. Returns 0 if it is too large for that, has consumer groups, or has another type now. */
+/* Reads the key in one step. Returns 0 if it is too large, has groups, or has another type now. */
 static int read_at_once(struct reader *r, struct key *key)
 {
     struct kvs_slice replies;
