@@ -164,7 +164,7 @@ def checks():
     found = kvs.ctl("check", redis.url, status=8, says=["notify-keyspace-events", "--when-full evict", "'huge'", "--lose large"])
     check(sorted(c["command"] for c in found["lacking"]) == ["GEOADD", "OBJECT FREQ", "SORT"], kvs.said)
     check("tables change redis-0" in found["notes"][0], kvs.said)
-    kvs.ctl("check", redis.url, "--db", "0=15", status=8, says="tables create redis-15")
+    kvs.ctl("check", redis.url, "--db", "0=99", status=8, says="tables create redis-99")
     check(connect(kvs.port)("GET", "stays") == b"1", "the check has changed kvs")
     kvs.ctl("check", redis.url, "-o", "table", status=8, says=["kvs lacks 3 commands", "SAVE"])
     redis.c("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
