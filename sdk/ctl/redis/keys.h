@@ -30,7 +30,8 @@ struct key {
     uint64_t member_bytes; /* only from a server: the size that a member probably has */
 };
 
-#define PIECE_BYTES (8u << 20)
+#define PIECE_BYTES      (8u << 20)
+#define STRING_BYTES_MAX (512u << 20)
 
 /* A server's string above the size of an item comes as several members, which follow each other. */
 static inline int is_long_string(const struct key *key)

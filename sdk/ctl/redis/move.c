@@ -4,7 +4,6 @@
 #include "redis/move.h"
 
 #define COMMAND_BYTES_MAX (KVS_VALUE_SIZE_MAX + (512u << 10)) /* fits into a request */
-#define STRING_BYTES_MAX  (512u << 20)
 #define ODD_TEXT_SIZE     16378u /* in a stream; vendors disagree about its encoding */
 
 const char *const LOSS_NAMES[LOSS_COUNT + 1] = {
@@ -16,7 +15,7 @@ static const char *const LOSS_TEXTS[LOSS_COUNT] = {
     "has idempotent producers",
     "has functions",
     "has the type of a module, or an unknown one",
-    "has a member above 16 MiB, or a string above 512 MiB (in a file: 64 MiB)",
+    "has a member above 16 MiB, or a string above 512 MiB",
     "is in a database above the setting `databases` (see --db)"};
 
 /* ---- which keys ------------------------------------------------------------------------------ */

@@ -16,7 +16,7 @@
 
 #include "redis/keys.h"
 
-#define RDB_STRING_MAX (64u << 20) /* a larger one is skipped, and costs its key */
+#define RDB_STRING_MAX (64u << 20) /* of a name, a member or a pack */
 
 enum rdb_code {
     RDB_STRING = 0,
@@ -99,7 +99,12 @@ uint64_t rdb_fixed(struct rdb *r, size_t len); /* little-endian, of up to 8 byte
 uint64_t rdb_length(struct rdb *r);
 void rdb_skip_lengths(struct rdb *r, unsigned count);
 /* Replaces the contents of `to`. ptr is NULL if the string was too large; the sink knows that. */
-struct kvs_slice rdb_string(struct rdb *r, struct kvs_buf *to);
+struct kvs_slice rdb_string_up_to(struct rdb *r, struct kvs_buf *to, uint32_t max);
+
+static inline struct kvs_slice rdb_string(struct rdb *r, struct kvs_buf *to)
+{
+    return rdb_string_up_to(r, to, RDB_STRING_MAX);
+}
 
 /* The entries of a listpack or ziplist. */
 struct pack {

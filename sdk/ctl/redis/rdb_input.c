@@ -157,7 +157,7 @@ static int unpack(struct kvs_slice packed, struct kvs_buf *to, uint64_t size)
     return to->len == size;
 }
 
-struct kvs_slice rdb_string(struct rdb *r, struct kvs_buf *to)
+struct kvs_slice rdb_string_up_to(struct rdb *r, struct kvs_buf *to, uint32_t max)
 {
     uint64_t first = rdb_fixed(r, 1), size = 0;
 
@@ -170,20 +170,19 @@ struct kvs_slice rdb_string(struct rdb *r, struct kvs_buf *to)
         uint64_t packed_size = rdb_length(r);
 
         size = rdb_length(r);
-        read_into(r, &r->packed, packed_size,
-                  size > RDB_STRING_MAX || packed_size > RDB_STRING_MAX);
-        if (size <= RDB_STRING_MAX && !unpack(kvs_buf_slice(&r->packed), to, size)) {
+        read_into(r, &r->packed, packed_size, size > max || packed_size > max);
+        if (size <= max && !unpack(kvs_buf_slice(&r->packed), to, size)) {
             rdb_damaged(r, "a compressed string");
         }
     } else {
         size = length_after(r, first);
-        read_into(r, to, size, size > RDB_STRING_MAX);
+        read_into(r, to, size, size > max);
     }
-    if (size <= RDB_STRING_MAX) {
+    if (size <= max) {
         return to->len == 0 ? kvs_slice("", 0) : kvs_buf_slice(to);
     }
     if (!r->is_in_key) {
-        rdb_fail(r, "it has a name of more than %u MiB, or is damaged", RDB_STRING_MAX >> 20);
+        rdb_fail(r, "it has a name of more than %u MiB, or is damaged", max >> 20);
     } else if (rdb_is_ok(r)) {
         r->sink->lose(r->sink, LOSS_LARGE);
     }

@@ -20,7 +20,8 @@ static void read_member(struct rdb *r, uint32_t code)
     double score;
 
     rdb_skip_lengths(r, code == RDB_HASH_DEADLINES);
-    words[0] = rdb_string(r, &r->first);
+    words[0] =
+        rdb_string_up_to(r, &r->first, code == RDB_STRING ? STRING_BYTES_MAX : RDB_STRING_MAX);
     if (code == RDB_STRING || code == RDB_LIST || code == RDB_SET) {
         rdb_part(r, PART_MEMBER, words, 1);
         return;

@@ -73,8 +73,11 @@ void side_refused(struct side *s, struct reply r, const char *act, const struct 
     if (key != NULL) {
         key_describe(&b, key);
     }
-    trouble_set(s->trouble, reply_says(r, "NOPERM") ? DENIED : REFUSED, "%.*s: %.*s", (int)b.len,
-                b.ptr, (int)r.text.len, r.text.ptr);
+    kvs_buf_printf(&b, ": %.*s", (int)r.text.len, r.text.ptr);
+    if (has_prefix(r.text, "MOVED ") || has_prefix(r.text, "ASK ")) {
+        kvs_buf_append_str(&b, ". Slots are being moved between the nodes: try again after that");
+    }
+    trouble_set(s->trouble, reply_says(r, "NOPERM") ? DENIED : REFUSED, "%.*s", (int)b.len, b.ptr);
     kvs_buf_fini(&b);
 }
 
@@ -425,6 +428,9 @@ void side_reconnect(struct side *s)
                     s->label);
     }
     s->is_cluster_node = kvs_slice_eq_str(info_value(info, "cluster_enabled"), "1");
+    if (s->is_cluster_node) {
+        (void)side_ask(s, DB_PROBE, "READONLY", NULL); /* or a replica redirects every read */
+    }
     s->is_other_kvs = info_value(info, "kvs_version").len > 0;
     s->is_version_7 = side_knows(s, "PEXPIRETIME");
     end_former_client(s);

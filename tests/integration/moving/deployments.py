@@ -212,13 +212,18 @@ def table_deleted_while_it_is_read():
 
 
 def cluster_node():
-    node = Redis("--cluster-enabled", "yes", "--cluster-port", reserve())
+    bus = reserve()
+    node, replica = (Redis("--cluster-enabled", "yes", "--cluster-port", port, "--repl-diskless-sync-delay", 0) for port in (bus, reserve()))
+    replica.c("CLUSTER", "MEET", "127.0.0.1", node.port, bus)
     node.c("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     until(lambda: b"state:ok" in node.c("CLUSTER", "INFO"), "the cluster is up")
     fill(node.c, 3)
     connect(kvs.port).pipeline([("SET", "of another node", 1), ("SELECT", 3), ("SET", "other", 1)])
     kvs.ctl("copy", node.url, "--merge")
     check(kvs.ctl("verify", node.url)["compared"] == 3, kvs.said)
+    until(lambda: replica.c("CLUSTER", "REPLICATE", node.c("CLUSTER", "MYID")) == "OK", "the nodes have met")
+    until(lambda: replica.c("DBSIZE") == 3 and b"state:ok" in replica.c("CLUSTER", "INFO"), "the replica has the keys")
+    check(kvs.ctl("verify", replica.url)["compared"] == 3, kvs.said)
 
 
 def streams():

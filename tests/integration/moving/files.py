@@ -13,7 +13,7 @@ import termios
 import time
 
 import samples
-from world import WORK, Kvs, Redis, check, everything, same, until
+from world import WORK, Kvs, Redis, check, connect, everything, same, until
 
 FILE = WORK + "/given.rdb"
 
@@ -109,6 +109,9 @@ def long_strings():
     kvs.ctl("verify", other.url, "--db", "0=9")
     kvs.ctl("copy", "--to", out, "--db", "9=0")
     check(everything(Redis(dump=out)) == everything(other), "a long string in the export")
+    other.c.pipeline([("DEL", "bits"), ("SETRANGE", "bits", 65 << 20, "end"), ("SAVE",)])
+    kvs.ctl("copy", other.dump, "--db", "0=9", "--replace")
+    check(connect(kvs.port).pipeline([("SELECT", 9), ("GETRANGE", "bits", 65 << 20, -1)])[1] == b"end", "a string above 64 MiB")
 
 
 def what_cannot_be_kept():
