@@ -54,7 +54,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A leader that its followers cannot reach keeps its partitions.
   broken_rule(r18_cut 1 metadata sideline.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
   # A replica with a slow disk stays in the ISR.
-  broken_rule(r18_slow 1 storage replica/lead.c "node >= 0 && m->nodes[node].is_slow" "node < -1" --lasting)
+  broken_rule(r18_slow 1 storage replica/lead.c "node >= 0 && m->nodes[node].has_bad_disk" "node < -1" --lasting)
   # A follower that does not hear its leader returns to the ISR again and again.
   broken_rule(r18_deaf 210 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
   # A storage server always asks the first metadata server, also if that is silent.

@@ -23,8 +23,8 @@ struct replica {
     uint64_t refused_epoch;
     uint64_t refused_ns; /* when it was refused; it is proposed again after a while */
     uint32_t in_isr, adding, removing;
-    uint32_t is_full; /* its last fetch had FETCH_DISK_FULL */
-    uint32_t is_slow; /* R18: it belongs in the ISR only if min ISR needs it */
+    uint32_t is_full;      /* its last fetch had FETCH_DISK_FULL */
+    uint32_t has_bad_disk; /* R18: it belongs in the ISR only if min ISR needs it */
     uint32_t upkeeps; /* calls of lead_upkeep since its last fetch; few if this loop was paused */
     /* This leader has already asked it to follow from the oldest batch of the journal
      * (lead_gives_history). */
