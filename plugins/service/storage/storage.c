@@ -237,7 +237,7 @@ static void upkeep(void *arg)
             }
         }
     }
-    leave_upkeep(l, kvs_mono_ns(s->host));
+    sum.full += leave_upkeep(l, kvs_mono_ns(s->host));
     follow_upkeep(l);
     if (l->map != NULL && !sum.has_waiters) {
         atomic_store_explicit(&l->settled_version, l->map->version, memory_order_relaxed);

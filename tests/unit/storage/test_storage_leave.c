@@ -128,8 +128,11 @@ static void test_leave__back_too_soon__waits(void **state)
             assert_true(said(w, "\"retryable\":true"));
         }
     }
+    (void)kvs_mock_run(w->mock, 1000);
+    assert_true(kvs_mock_metric(w->mock, "kvs_storage_full_partitions") > 0);
     kvs_mock_disk_limit(w->mock, 0);
     (void)kvs_mock_run(w->mock, 3000);
+    assert_int_equal(kvs_mock_metric(w->mock, "kvs_storage_full_partitions"), 0);
     assert_int_equal(answered(w, "t1", 200), kept);
     assert_int_equal(answered(w, "t1", 404), 20 - kept);
     assert_int_equal(ask(w, "items.put", PARAMS("table", "t1", "key", "fresh"), "v"), 201);

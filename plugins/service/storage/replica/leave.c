@@ -107,6 +107,12 @@ static void forget_failed(struct part *part, const char *why)
     part->forget_ns = kvs_mono_ns(host) + AGAIN_NS;
 }
 
+static void forget_refused(struct part *part, int rc)
+{
+    part->lacks_space = rc == KVS_ENOSPC;
+    forget_failed(part, kvs_code_text(rc));
+}
+
 static void on_forgotten(struct kvs_snapshot_step *step, int rc)
 {
     struct part *part = KVS_CONTAINER_OF(step, struct part, drop);
@@ -117,7 +123,7 @@ static void on_forgotten(struct kvs_snapshot_step *step, int rc)
                 part->stream);
         part_gone(part);
     } else if (rc != KVS_ECANCELED) { /* if cancelled, the next start deletes the stream */
-        forget_failed(part, kvs_code_text(rc));
+        forget_refused(part, rc);
     }
 }
 
@@ -148,7 +154,7 @@ static void forget(struct part *part)
     }
     part->forgetting = rc == 0;
     if (rc != 0) {
-        forget_failed(part, kvs_code_text(rc));
+        forget_refused(part, rc);
     }
 }
 
@@ -318,16 +324,19 @@ void orphans_free(struct storage *s)
     s->orphans = NULL;
 }
 
-void leave_upkeep(struct loop *l, uint64_t now_ns)
+uint32_t leave_upkeep(struct loop *l, uint64_t now_ns)
 {
     struct part *part = l->leaving, *next;
+    uint32_t full = 0;
 
     for (; part != NULL; part = next) {
         next = part->next_leaving;
+        full += part->lacks_space;
         if (part->partition == NULL && !part->forgetting && now_ns >= part->forget_ns) {
             forget(part);
         }
     }
+    return full;
 }
 
 void leave_fini(struct loop *l)

@@ -109,7 +109,8 @@ struct part {
     uint32_t waits, forgetting;
     void (*at_rest)(void *part); /* called when the partition has been closed */
     struct part *next_leaving;
-    uint64_t forget_ns; /* when to try again */
+    uint64_t forget_ns;   /* when to try again */
+    uint32_t lacks_space; /* the last attempt to forget it failed on a full disk */
 };
 
 /* A change of an ISR on its way to the metadata service and back (node/alter.c). */
@@ -270,7 +271,8 @@ int leave_note(struct storage *s, uint64_t stream);
 void orphans_free(struct storage *s);
 /* Whether a former replica with the same stream is still being removed. */
 int leave_pending(const struct loop *l, uint64_t stream);
-void leave_upkeep(struct loop *l, uint64_t now_ns);
+/* Returns how many former replicas cannot be removed because the disk is full. */
+uint32_t leave_upkeep(struct loop *l, uint64_t now_ns);
 /* Frees the parts that are still in the list. Called when no other thread is running. */
 void leave_fini(struct loop *l);
 
