@@ -21,6 +21,7 @@ json_t *job_view(const struct meta_state *s, const struct meta_job *job)
 {
     static const char *const KINDS[] = {"drain", "remove", "reassign", "replicate", "balance"};
     static const char *const STATES[] = {"running", "done", "failed", "canceled"};
+    const struct meta_node *holdup = state_job_holdup(s, job);
     uint32_t left = state_job_left(s, job);
     json_t *o = json_pack("{s:I, s:s, s:s, s:I, s:o, s:{s:I, s:I}}", "id", (json_int_t)job->id,
                           "kind", KINDS[job->kind], "state", STATES[job->state], "created_at",
@@ -30,6 +31,11 @@ json_t *job_view(const struct meta_state *s, const struct meta_job *job)
                           "progress", "total", (json_int_t)(left > job->total ? left : job->total),
                           "left", (json_int_t)left);
 
+    if (holdup != NULL) {
+        (void)json_object_set_new(o, "waits_for",
+                                  json_pack("{s:s, s:s}", "node", holdup->id, "cause",
+                                            holdup->state == NODE_FENCED ? "lost" : "disk_full"));
+    }
     if (job->table != 0) {
         const struct meta_table *t = state_table_by_id(s, job->table);
 
@@ -197,6 +203,12 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
             "known to be complete: start it first. If it is lost, run `kvsctl partitions recover "
             "%s`",
             n->id, table, partition, table);
+    } else if (rc != 0 &&
+               state_table(&self->view->state, table)->partitions[partition].adding_count > 0) {
+        metadata_problem(self, req, 409, "not_enough_nodes", 0,
+                         "table '%s', partition %u is being moved, and no other server is up to "
+                         "take its replica: wait for that job or cancel it; see `kvsctl jobs list`",
+                         table, partition);
     } else if (rc != 0) {
         metadata_problem(
             self, req, 409, "not_enough_nodes", 0,

@@ -65,7 +65,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
             "'running'|'done'|'failed'|'canceled', created_at?: integer, finished_at?: "
             "integer|null, progress: {total?: integer, left?: integer}, node?: string, table?: "
             "string|null, partition?: integer, replicas?: [string], min_in_sync_replicas?: integer "
-            "(Of the table when the job is done.)}"},
+            "(Of the table when the job is done.), waits_for?: {node: string, cause: "
+            "'lost'|'disk_full'} (A server that cannot take its new replicas.)}"},
     {"Balance", "{partitions: integer (How many would change.), copies: integer (Replicas that "
                 "would be copied.), nodes: [{id: string, holds: integer, holds_after: integer, "
                 "leads: integer, leads_after: integer}]}"},

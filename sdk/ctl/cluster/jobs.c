@@ -9,6 +9,9 @@
 
 static const char *subject_of(struct ctl *ctl, const json_t *job)
 {
+    if (json_is_null(json_object_get(job, "table"))) {
+        return "a deleted table";
+    }
     if (has(job, "partition")) {
         return textf(ctl, "%s/%" PRIu64, s_of(job, "table"), u_of(job, "partition"));
     }
@@ -28,6 +31,30 @@ static void progress_of(const json_t *job, uint64_t *ret_done, uint64_t *ret_tot
 
     *ret_total = u_of(p, "total");
     *ret_done = *ret_total - u_of(p, "left");
+}
+
+/* "storage-4, which has a full disk", or "" if the job does not wait for a server. */
+static const char *holdup_of(struct ctl *ctl, const json_t *job)
+{
+    const json_t *holdup = json_object_get(job, "waits_for");
+
+    return holdup == NULL
+               ? ""
+               : textf(ctl, "%s, which %s", s_of(holdup, "node"),
+                       strcmp(s_of(holdup, "cause"), "lost") == 0 ? "is down" : "has a full disk");
+}
+
+/* Says for which server the job waits, unless that was said last. Returns what holds now. */
+static const char *show_holdup(struct ctl *ctl, const json_t *job, const char *said)
+{
+    const char *holdup = holdup_of(ctl, job);
+
+    if (*holdup != '\0' && strcmp(holdup, said) != 0 && !ctl->quiet && !fails_as_json(ctl)) {
+        live(ctl, "");
+        explain(ctl, textf(ctl, "The job is waiting for %s. Fix that, or cancel the job:", holdup));
+        advise(ctl, "kvsctl jobs cancel %" PRIu64, u_of(job, "id"));
+    }
+    return holdup;
 }
 
 /* storage-6  ███░░░░  42 %   15 of 36 replicas   3 min left */
@@ -59,11 +86,12 @@ static enum outcome left_running(struct ctl *ctl, uint64_t id)
 enum outcome job_follow(struct ctl *ctl, const json_t *job, const char *subject, const char *done)
 {
     uint64_t id = u_of(job, "id"), begin = mono_us();
-    const char *path = textf(ctl, "/v1/jobs/%" PRIu64, id), *state;
+    const char *path = textf(ctl, "/v1/jobs/%" PRIu64, id), *state, *holdup = "";
     const struct timespec pause = {0, LOOK_MS * 1000000L};
 
     catch_interrupt();
     while (!option_set(ctl, "no-wait") && strcmp(s_of(job, "state"), "running") == 0) {
+        holdup = show_holdup(ctl, job, holdup);
         show_progress(ctl, job, subject, begin);
         (void)nanosleep(&pause, NULL);
         if (interrupted) {
@@ -111,9 +139,10 @@ static enum outcome list_run(struct ctl *ctl)
         is_counted =
             strcmp(s_of(j, "state"), "running") == 0 || strcmp(s_of(j, "state"), "done") == 0;
         running += strcmp(s_of(j, "state"), "running") == 0;
-        TABLE_ROW(&t, strcmp(s_of(j, "state"), "failed") == 0 ? '!' : ' ',
+        TABLE_ROW(&t, strcmp(s_of(j, "state"), "failed") == 0 || has(j, "waits_for") ? '!' : ' ',
                   textf(ctl, "%" PRIu64, u_of(j, "id")), kind_of(j), subject_of(ctl, j),
-                  s_of(j, "state"),
+                  has(j, "waits_for") ? textf(ctl, "waiting for %s", holdup_of(ctl, j))
+                                      : s_of(j, "state"),
                   is_counted ? textf(ctl, "%" PRIu64 " of %" PRIu64, done, total) : "",
                   time_text(ctl, u_of(j, "created_at")));
     }

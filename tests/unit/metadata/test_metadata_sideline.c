@@ -115,6 +115,44 @@ static void test_sideline__one_disk_full__hands_over_until_it_has_space(void **s
     assert_false(has_reason("a", "disk_full"));
 }
 
+static const char *holdup_of(const char *job)
+{
+    json_t *cause;
+
+    assert_int_equal(ask(w, 0, "jobs.get", NULL, PARAMS("id", job)), 200);
+    cause = json_object_get(json_object_get(w->body, "waits_for"), "cause");
+    return cause == NULL ? "" : json_string_value(cause);
+}
+
+static void move(const char *table, char job[24])
+{
+    assert_int_equal(ask(w, 0, "partitions.reassign", "{\"replicas\":[\"a\",\"b\",\"c\"]}",
+                         PARAMS("table", table, "partition", "0")),
+                     202);
+    (void)snprintf(job, 24, "%" JSON_INTEGER_FORMAT, number(w, "id"));
+}
+
+static void test_sideline__move_to_a_full_or_lost_server__says_why_it_waits(void **state)
+{
+    char job[24];
+
+    (void)state;
+    assert_int_equal(ask(w, 0, "tables.create",
+                         "{\"name\":\"u\",\"partitions\":1,\"replication_factor\":2}", NULL),
+                     201);
+    move("u", job);
+    assert_string_equal(holdup_of(job), "");
+    report(4000, ROOMY, ROOMY, FULL);
+    assert_string_equal(holdup_of(job), "disk_full");
+    assert_true(has_reason("c", "job_waits"));
+    report(4000, ROOMY, ROOMY, ROOMY);
+    assert_false(has_reason("c", "job_waits"));
+    report(6000, ROOMY, ROOMY, NULL);
+    assert_string_equal(holdup_of(job), "lost");
+    assert_int_equal(ask(w, 0, "jobs.cancel", NULL, PARAMS("id", job)), 200);
+    assert_false(has_reason("c", "job_waits"));
+}
+
 static void test_sideline__too_few_others_have_space__it_stays(void **state)
 {
     (void)state;
@@ -213,6 +251,7 @@ int main(void)
         TEST(test_sideline__slow_for_a_session__hands_over_until_it_is_well),
         TEST(test_sideline__all_disks_slow__are_named_but_stay),
         TEST(test_sideline__one_disk_full__hands_over_until_it_has_space),
+        TEST(test_sideline__move_to_a_full_or_lost_server__says_why_it_waits),
         TEST(test_sideline__too_few_others_have_space__it_stays),
         TEST(test_sideline__one_follower_misses_the_leader__only_that_is_reported),
         TEST(test_sideline__one_link_stays_broken__the_third_server_leads),

@@ -81,6 +81,11 @@ void job_end(struct meta_work *w, struct meta_job *job, uint32_t state)
     w->s->jobs_running--;
 }
 
+void job_end_tableless(struct meta_work *w, struct meta_job *job)
+{
+    job_end(w, job, w->level >= META_LEVEL_TOUGH ? JOB_CANCELED : JOB_FAILED);
+}
+
 static uint32_t replicas_on(const struct meta_state *s, uint32_t slot)
 {
     uint32_t n = 0;
@@ -112,6 +117,58 @@ uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job)
         return 0;
     }
     return job->kind == JOB_DRAIN ? state_leads_movable(s, slot) : replicas_on(s, slot);
+}
+
+/* The new replica of a move that cannot catch up, because its node is down or has a full disk. */
+static const struct meta_node *move_holdup(const struct meta_state *s,
+                                           const struct meta_partition *p)
+{
+    for (uint8_t i = (uint8_t)(p->replica_count - p->adding_count); i < p->replica_count; i++) {
+        const struct meta_node *n = &s->nodes[p->replicas[i]];
+
+        if ((n->state == NODE_FENCED || (n->drain & DRAIN_FULL) != 0) &&
+            state_slot_in(p->target, p->target_count, p->replicas[i]) &&
+            !state_slot_in(p->isr, p->isr_count, p->replicas[i])) {
+            return n;
+        }
+    }
+    return NULL;
+}
+
+/* Whether the job cannot end while this partition is being moved. */
+static int job_needs(const struct meta_state *s, const struct meta_job *job,
+                     const struct meta_table *t, uint32_t partition)
+{
+    const struct meta_partition *p = &t->partitions[partition];
+    uint32_t slot;
+
+    if (job->kind == JOB_REMOVE) {
+        return state_node(s, job->node, &slot) != NULL &&
+               state_slot_in(p->replicas, p->replica_count, slot);
+    }
+    if (job->kind == JOB_REASSIGN) {
+        return job->table == t->id && job->partition == partition;
+    }
+    return job->kind == JOB_BALANCE || job->table == t->id;
+}
+
+const struct meta_node *state_job_holdup(const struct meta_state *s, const struct meta_job *job)
+{
+    uint64_t room = setting_get(s, SETTING_REPLICA_MOVES_MAX), held = 0;
+
+    if (job->state != JOB_RUNNING || job->kind == JOB_DRAIN) {
+        return NULL;
+    }
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
+            const struct meta_node *n = move_holdup(s, &s->tables[k]->partitions[i]);
+
+            if (n != NULL && (job_needs(s, job, s->tables[k], i) || ++held >= room)) {
+                return n;
+            }
+        }
+    }
+    return NULL;
 }
 
 /* ---- advancing jobs -------------------------------------------------------------------------- */
@@ -224,7 +281,7 @@ static int reassign_step(struct meta_work *w, struct meta_job *job)
     int possible;
 
     if (p == NULL) {
-        job_end(w, job, JOB_FAILED); /* the table was dropped */
+        job_end_tableless(w, job);
         return 1;
     }
     if (job->begun) {

@@ -332,6 +332,9 @@ int state_removable(const struct meta_state *s, uint32_t slot, const char **ret_
 int state_move_waits(const struct meta_table *t, const struct meta_partition *p);
 /* How much a running job still has to move. */
 uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job);
+/* A node that keeps the job from ending, or NULL. It is down or has a full disk, and should get a
+ * replica: in a move that the job needs, or in so many others that the job cannot start any. */
+const struct meta_node *state_job_holdup(const struct meta_state *s, const struct meta_job *job);
 int state_slot_in(const uint16_t *list, uint8_t count, uint32_t slot);
 
 /* ---- plans (spread.c, growth.c) -------------------------------------------------------------- */

@@ -541,6 +541,30 @@ static void look_members(struct look *l)
     look_stalled(l, &st);
 }
 
+/* Reports each server that holds up jobs, with the oldest of them. Another reason has the cause. */
+static void look_jobs(struct look *l)
+{
+    const struct meta_state *s = &l->self->view->state;
+    uint8_t is_named[META_NODE_MAX] = {0};
+    char text[96], advice[128];
+
+    for (uint32_t i = 0; i < s->job_count; i++) {
+        const struct meta_job *job = &s->jobs[i];
+        const struct meta_node *n = state_job_holdup(s, job);
+
+        if (n == NULL || is_named[n - s->nodes]) {
+            continue;
+        }
+        is_named[n - s->nodes] = 1;
+        (void)snprintf(text, sizeof text, "cannot take new replicas, so job %" PRIu64 " is waiting",
+                       job->id);
+        (void)snprintf(advice, sizeof advice, "%s, or cancel the job: kvsctl jobs cancel %" PRIu64,
+                       n->state == NODE_FENCED ? "bring the server back" : "free space there",
+                       job->id);
+        add(l, "warn", n->id, "job_waits", text, advice);
+    }
+}
+
 static void look_archives(struct look *l)
 {
     json_t *archives = archives_current(l->self), *report;
@@ -578,6 +602,7 @@ json_t *health_reasons(struct metadata *self, const char *globs)
     for (uint32_t i = 0; i < s->node_count; i++) {
         look_node(&l, i, shares[i].leads, shares[i].behind);
     }
+    look_jobs(&l);
     look_clocks(&l);
     look_archives(&l);
     for (uint32_t k = 0; k < s->table_count; k++) {
