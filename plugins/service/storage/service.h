@@ -161,8 +161,6 @@ struct disk {
     uint64_t sync_us; /* 0: unknown */
     uint64_t samples_us[DISK_SAMPLES], count;
     uint64_t appended_bytes; /* of the journal, at the last sample */
-    uint64_t looked_ns;
-    _Atomic uint64_t wrote_ns; /* the journal has stored something since this time */
     struct kvs_work probe;
     uint64_t probe_ns;          /* when the probe in progress began; 0: there is none */
     _Atomic uint64_t probed_ns; /* when it ended, until loop 0 has seen that */
@@ -213,6 +211,7 @@ struct storage {
     _Atomic uint64_t memory[STORAGE_LOOP_MAX];
     _Atomic uint64_t flight_bytes; /* bytes being written to disk */
     _Atomic uint64_t full_at_ns;   /* see partition_conf */
+    _Atomic uint64_t stored_at_ns; /* see partition_conf */
     _Atomic int64_t gets_room;     /* what is left of GETS_SIZE_MAX */
     /* Requests that wait for a change. [0]: from clients; [1]: forwarded by other servers. */
     _Atomic uint32_t waiting[2];

@@ -172,13 +172,11 @@ struct totals {
     struct memory_use memory;
 };
 
-/* A later write of any partition ends that. If it needed the reserve, journal_is_full says so. */
-static int was_full(const struct storage *s, const struct partition_stats *st, uint64_t now_ns)
+/* A later put of any partition ends that. If it needed the reserve, journal_is_full says so. */
+static int was_full(const struct partition_stats *st, uint64_t now_ns)
 {
-    uint64_t wrote_ns = atomic_load_explicit(&s->disk_time.wrote_ns, memory_order_relaxed);
-
     return st->failed == KVS_ENOSPC ||
-           (st->full_until_ns > wrote_ns && now_ns < st->full_until_ns + FULL_TOLD_NS);
+           (st->full_until_ns != 0 && now_ns < st->full_until_ns + FULL_TOLD_NS);
 }
 
 static void forget_full(struct storage *s)
@@ -216,7 +214,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     sum->has_waiters |= st.has_waiters;
     sum->items += st.item_count;
     sum->bytes += st.key_bytes + st.value_bytes;
-    sum->full += was_full(s, &st, now_ns) || journal_is_full(s);
+    sum->full += was_full(&st, now_ns) || journal_is_full(s);
     sum->behind += part->lead == NULL && part->leader_hw > st.leo ? part->leader_hw - st.leo : 0;
     snapshots_look(l, part, &st, now_ms);
 }

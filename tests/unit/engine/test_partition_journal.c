@@ -82,6 +82,44 @@ static void test_journal__disk_full__puts_wait_a_moment_and_deletes_pass(void **
     world_close(&w);
 }
 
+static uint64_t full_until_of(const struct world *w)
+{
+    struct partition_stats st;
+
+    partition_stats(w->p, &st);
+    return st.full_until_ns;
+}
+
+/* A follower may have caught up within a moment of its last refusal, and then stay idle. */
+static void test_journal__disk_stores_right_after_a_refusal__is_not_full_for_long(void **state)
+{
+    _Atomic uint64_t full_at_ns = 0, stored_at_ns = 0;
+    struct write_op op = op_put("a", "2");
+    struct request r = {0};
+    struct world w;
+
+    (void)state;
+    world_open(&w, 1, 0, 0);
+    partition_free(w.p);
+    w.conf.full_at_ns = &full_at_ns;
+    w.conf.stored_at_ns = &stored_at_ns;
+    assert_int_equal(world_start(&w), 0);
+    (void)world_do(&w, op_put("a", "1"));
+    assert_int_equal(world_submit(&w, &r, &op, 1, 0, 2), 0);
+    world_round(&w);
+    journal_fail(&w.journal, KVS_ENOSPC);
+    world_settle(&w);
+    request_fini(&r);
+    (void)kvs_mock_run(w.mock, 300);
+    assert_int_equal(world_do(&w, op_of(WRITE_DELETE, "a")).result, WRITE_DELETED);
+    assert_true(full_until_of(&w) != 0);
+    stored_at_ns = full_at_ns + 1; /* by another partition */
+    assert_true(full_until_of(&w) == 0);
+    (void)world_do(&w, op_put("a", "3"));
+    assert_true(stored_at_ns > full_at_ns + 1);
+    world_close(&w);
+}
+
 static void test_journal__put_over_committed_delete_is_undone__tombstone_goes(void **state)
 {
     /* A delete was committed while a newer version hid it. When that version is undone, the item is
@@ -312,6 +350,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_journal__disk_full__tail_is_rolled_back_and_no_version_comes_again),
+        cmocka_unit_test(test_journal__disk_stores_right_after_a_refusal__is_not_full_for_long),
         cmocka_unit_test(test_journal__disk_full__puts_wait_a_moment_and_deletes_pass),
         cmocka_unit_test(test_journal__put_over_committed_delete_is_undone__tombstone_goes),
         cmocka_unit_test(test_journal__refuses_at_once__what_is_under_way_is_still_answered),

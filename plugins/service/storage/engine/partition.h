@@ -135,6 +135,8 @@ struct partition_conf {
     /* When the disk last refused an append of any partition of this server. Its owner sets it to 0
      * after a while; see partition_sealed. May be NULL. */
     _Atomic uint64_t *full_at_ns;
+    /* When it last stored added data; kept only while full_at_ns is not 0. NULL if that is. */
+    _Atomic uint64_t *stored_at_ns;
     struct purger *purger; /* shared by the partitions of a loop and freed after them */
     struct sealer *sealer; /* shared like purger; NULL: batches are sealed in every round */
     /* Set if there are several replicas. Then partition_hw_set sets the high watermark; otherwise,
@@ -599,7 +601,8 @@ struct partition_stats {
     /* The part of memory_bytes that remembered responses use, and the time of the oldest one. */
     uint64_t remembered_bytes, remembered_since_ms;
     uint64_t journaled_bytes; /* since the newest snapshot */
-    /* The disk was full, so puts are refused until this time; 0: they are accepted. */
+    /* The disk was full, so puts are refused until this time. 0: it was not, or that time has
+     * passed and it has stored added data of any partition since the refusal. */
     uint64_t full_until_ns;
     int32_t failed;
     uint32_t leader_epoch;

@@ -66,10 +66,6 @@ void disk_look(struct storage *s, uint64_t now_ns)
         sample_add(d, (probed_ns - d->probe_ns) / 2000); /* a file and its folder: two syncs */
         d->probe_ns = 0;
     }
-    if (st.appended_bytes != d->appended_bytes) {
-        atomic_store_explicit(&d->wrote_ns, d->looked_ns, memory_order_relaxed);
-    }
-    d->looked_ns = now_ns;
     if (st.appended_bytes != d->appended_bytes || st.waited_ms > 0) {
         uint64_t last_us = journal->commit_ns(s->persistence_self) / 1000;
 

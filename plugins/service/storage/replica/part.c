@@ -79,6 +79,7 @@ static int conf_fill(struct storage *s, const struct table *t, struct partition_
     conf->cache_bytes = CACHE_BYTES;
     conf->flight_bytes = &s->flight_bytes;
     conf->full_at_ns = &s->full_at_ns;
+    conf->stored_at_ns = &s->stored_at_ns;
     conf->on_progress = part_progress;
     conf->lease = part_lease;
     rc = host->find(host->ctx, KVS_KIND_INDEX, t->index, &ops, &conf->index_self, err);
