@@ -186,6 +186,7 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
 {
     uint32_t slot, partition = 0;
     const struct meta_node *n = nodes_wanted(self, req, &slot);
+    const struct meta_partition *p;
     const char *table = "";
     int rc;
 
@@ -196,15 +197,16 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
     rc = state_job_running(&self->view->state, JOB_REMOVE, n->id) != NULL
              ? 0
              : state_removable(&self->view->state, slot, &table, &partition);
+    p = rc == 0 ? NULL : &state_table(&self->view->state, table)->partitions[partition];
     if (rc == KVS_ECONFLICT) {
         metadata_problem(
             self, req, 409, "last_replica", 0,
             "server '%s' is down and has the last replica of table '%s', partition %u that is "
-            "known to be complete: start it first. If it is lost, run `kvsctl partitions recover "
+            "known to be complete: start it first. If it is lost, %srun `kvsctl partitions recover "
             "%s`",
-            n->id, table, partition, table);
-    } else if (rc != 0 &&
-               state_table(&self->view->state, table)->partitions[partition].adding_count > 0) {
+            n->id, table, partition,
+            p->replica_count == 1 ? "start it with an empty disk, then " : "", table);
+    } else if (rc != 0 && p->adding_count > 0) {
         metadata_problem(self, req, 409, "not_enough_nodes", 0,
                          "table '%s', partition %u is being moved, and no other server is up to "
                          "take its replica: wait for that job or cancel it; see `kvsctl jobs list`",

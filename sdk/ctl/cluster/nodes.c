@@ -232,16 +232,36 @@ static enum outcome balance_show(struct ctl *ctl)
     return DONE;
 }
 
+/* A balance evens out only the servers that are active when it ends. */
+static void tell_left_out(struct ctl *ctl)
+{
+    const json_t *nodes = json_object_get(ctl_get(ctl, "/v1/nodes"), "nodes"), *n;
+    size_t i;
+
+    json_array_foreach(nodes, i, n)
+    {
+        if (strcmp(s_of(n, "state"), "active") != 0 && strcmp(s_of(n, "state"), "removed") != 0) {
+            tell(ctl, "%s was left out because it is not active. Balance again when it is.",
+                 s_of(n, "id"));
+        }
+    }
+}
+
 static enum outcome balance_run(struct ctl *ctl)
 {
     const json_t *job;
+    enum outcome how;
 
     if (option_set(ctl, "dry-run")) {
         return balance_show(ctl);
     }
     ctl->act = "the servers were balanced";
     job = ctl_send(ctl, "POST", "/v1/cluster/balance", NULL);
-    return job == NULL ? ctl->outcome : job_follow(ctl, job, "cluster", "the servers are balanced");
+    how = job == NULL ? ctl->outcome : job_follow(ctl, job, "cluster", "the servers are balanced");
+    if (how == DONE && for_people(ctl) && !option_set(ctl, "no-wait")) {
+        tell_left_out(ctl);
+    }
+    return how;
 }
 
 static const struct option_row BALANCE_OPTIONS[] = {

@@ -89,6 +89,9 @@ to_four() {
     ctl nodes balance --no-wait
     crash standalone-1
     wait_for 90 "the end of the job" no_job_runs
+    ctl nodes drain standalone-4
+    prints 'standalone-4 was left out' nodes balance || fail "a balance without a drained server"
+    ctl nodes undrain standalone-4
     ctl nodes balance
     says 'all(.nodes[]; .holds == 3)' metadata /v1/nodes || fail "uneven: $(ctl nodes)"
     wait_for 60 "a fourth server that does not vote" quorum_is 'standby voter voter voter'
