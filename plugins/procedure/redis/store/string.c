@@ -39,11 +39,9 @@ static int string_of(struct call *c, struct string *s)
 
 /* ---- the draft ------------------------------------------------------------------------------- */
 
-/* With notifications, each command has to be seen as a change of its own. */
 static int needs_draft(const struct string *s)
 {
-    return s->is_draft ||
-           (s->v.item.value.len > DRAFT_ABOVE && s->k.call->request->db->notifies == 0);
+    return s->is_draft || s->v.item.value.len > DRAFT_ABOVE;
 }
 
 /* Makes the string the draft, and returns room for its new length, or NULL. */
@@ -52,14 +50,15 @@ static char *draft_room(struct string *s)
     struct call *c = s->k.call;
     struct draft *d =
         s->is_draft ? draft_named(c->request, redis_key(s->v.item.key)) : draft_new(c, &s->v.item);
+    char *room = d == NULL ? NULL : draft_grow(c->request, d, s->len);
 
-    if (d == NULL || kvs_buf_reserve(&d->bytes, s->len - d->bytes.len) == NULL) {
+    if (room == NULL) {
         (void)call_check(c, KVS_ENOMEM);
         return NULL;
     }
-    d->bytes.len = s->len;
+    (void)call_spend(c, s->is_draft ? 0 : s->len / STEP_SIZE);
     s->is_draft = 1;
-    return d->bytes.ptr;
+    return room;
 }
 
 /* ---- opening --------------------------------------------------------------------------------- */
@@ -258,7 +257,23 @@ void string_save(struct string *s)
         s->k.fields[LENGTH] = s->len;
         s->k.is_changed = 1;
         collection_save(&s->k);
-    } else if (!s->is_draft) {
+    } else if (s->is_draft) {
+        changes_note(s->k.call->request, redis_key(s->v.item.key));
+    } else {
         value_write(s->k.call, &s->v.item);
     }
+}
+
+void string_replace(const struct string *s, struct kvs_slice bytes)
+{
+    struct request *r = s->k.call->request;
+    struct kvs_txn_item item = s->v.item;
+    struct draft *d = draft_named(r, redis_key(item.key));
+
+    item.value = bytes;
+    if (s->v.type == TYPE_PIECES) {
+        item.content_type = kvs_slice("", 0);
+    }
+    value_write(s->k.call, &item);
+    draft_drop(r, d);
 }
