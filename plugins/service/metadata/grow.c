@@ -82,10 +82,11 @@ int grow_may_replicate(struct metadata *self, struct kvs_request *req, const str
         return 0;
     }
     if (factor > t->spec.replication_factor && factor > state_active_nodes(s)) {
-        metadata_problem(self, req, 409, "not_enough_nodes", 0,
-                         "%u replicas need as many active storage servers, but there are %u: add "
-                         "servers first",
-                         factor, state_active_nodes(s));
+        metadata_problem(
+            self, req, 409, "not_enough_nodes", 0,
+            "%u replicas need as many active storage servers, but there are %u: add "
+            "servers first, or return those that are down, drained or sidelined to service",
+            factor, state_active_nodes(s));
         return 0;
     }
     state_plan(s, t->id, factor, preview_change, &v);

@@ -212,6 +212,7 @@ struct storage {
     _Atomic uint64_t flight_bytes; /* bytes being written to disk */
     _Atomic uint64_t full_at_ns;   /* see partition_conf */
     _Atomic uint64_t stored_at_ns; /* see partition_conf */
+    int journal_was_full;          /* at the last upkeep of loop 0 */
     _Atomic int64_t gets_room;     /* what is left of GETS_SIZE_MAX */
     /* Requests that wait for a change. [0]: from clients; [1]: forwarded by other servers. */
     _Atomic uint32_t waiting[2];

@@ -182,7 +182,12 @@ static int was_full(const struct partition_stats *st, uint64_t now_ns)
 static void forget_full(struct storage *s)
 {
     uint64_t at_ns = atomic_load_explicit(&s->full_at_ns, memory_order_relaxed);
+    int is_full = journal_is_full(s);
 
+    if (s->journal_was_full && !is_full) { /* it has found room, also if no put follows */
+        atomic_store_explicit(&s->stored_at_ns, kvs_mono_ns(s->host), memory_order_relaxed);
+    }
+    s->journal_was_full = is_full;
     if (at_ns != 0 && kvs_mono_ns(s->host) > at_ns + FULL_TOLD_NS) {
         (void)atomic_compare_exchange_strong(&s->full_at_ns, &at_ns, 0);
     }

@@ -20,6 +20,39 @@ static void test_start__disk_full__waits_for_room(void **state)
     world_free(w);
 }
 
+static void test_full__only_deletes_since__ends_when_there_is_room(void **state)
+{
+    static char value[2000];
+    struct world *w = world_new();
+    uint32_t seed = 1, status;
+
+    (void)state;
+    map_set(w, 1, "", BOTH_HERE);
+    node_start(w);
+    fill(w, "t1", 201);
+    kvs_mock_disk_limit(w->mock, 1);
+    do {
+        for (size_t i = 0; i + 1 < sizeof value; i++) { /* not compressible */
+            seed = seed * 1103515245u + 12345u;
+            value[i] = (char)('0' + (seed >> 16) % 64);
+        }
+        status = (uint32_t)ask(w, "items.put", PARAMS("table", "t1", "key", "k1"), value);
+    } while (status == 204);
+    assert_int_equal(status, 507);
+    for (int i = 0; i < 20; i++) {
+        char key[16];
+
+        (void)snprintf(key, sizeof key, "k%d", i);
+        assert_int_equal(ask(w, "items.delete", PARAMS("table", "t1", "key", key), NULL), 204);
+    }
+    (void)kvs_mock_run(w->mock, 3000);
+    assert_true(kvs_mock_metric(w->mock, "kvs_storage_full_partitions") > 0);
+    kvs_mock_disk_limit(w->mock, 0);
+    (void)kvs_mock_run(w->mock, 3000);
+    assert_int_equal(kvs_mock_metric(w->mock, "kvs_storage_full_partitions"), 0);
+    world_free(w);
+}
+
 static void test_start__no_metadata_service__says_so(void **state)
 {
     struct world *w = world_new();
@@ -623,6 +656,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_snapshots__disk_full__tried_now_and_then),
         cmocka_unit_test(test_start__disk_full__waits_for_room),
+        cmocka_unit_test(test_full__only_deletes_since__ends_when_there_is_room),
         cmocka_unit_test(test_start__no_metadata_service__says_so),
         cmocka_unit_test(test_table__needs_a_missing_plugin__others_work),
         cmocka_unit_test(test_session__refused__says_why),

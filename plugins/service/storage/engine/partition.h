@@ -135,7 +135,7 @@ struct partition_conf {
     /* When the disk last refused an append of any partition of this server. Its owner sets it to 0
      * after a while; see partition_sealed. May be NULL. */
     _Atomic uint64_t *full_at_ns;
-    /* When it last stored added data; kept only while full_at_ns is not 0. NULL if that is. */
+    /* When it last had room for added data; set only while full_at_ns is not 0. NULL if that is. */
     _Atomic uint64_t *stored_at_ns;
     struct purger *purger; /* shared by the partitions of a loop and freed after them */
     struct sealer *sealer; /* shared like purger; NULL: batches are sealed in every round */
