@@ -172,19 +172,22 @@ struct totals {
     struct memory_use memory;
 };
 
-/* A later write of any partition ends that. If it needed the reserve, journal_is_full says so. */
-static int was_full(const struct storage *s, const struct partition_stats *st, uint64_t now_ns)
+/* A later put of any partition ends that. If it needed the reserve, journal_is_full says so. */
+static int was_full(const struct partition_stats *st, uint64_t now_ns)
 {
-    uint64_t wrote_ns = atomic_load_explicit(&s->disk_time.wrote_ns, memory_order_relaxed);
-
     return st->failed == KVS_ENOSPC ||
-           (st->full_until_ns > wrote_ns && now_ns < st->full_until_ns + FULL_TOLD_NS);
+           (st->full_until_ns != 0 && now_ns < st->full_until_ns + FULL_TOLD_NS);
 }
 
 static void forget_full(struct storage *s)
 {
     uint64_t at_ns = atomic_load_explicit(&s->full_at_ns, memory_order_relaxed);
+    int is_full = journal_is_full(s);
 
+    if (s->journal_was_full && !is_full) { /* it has found room, also if no put follows */
+        atomic_store_explicit(&s->stored_at_ns, kvs_mono_ns(s->host), memory_order_relaxed);
+    }
+    s->journal_was_full = is_full;
     if (at_ns != 0 && kvs_mono_ns(s->host) > at_ns + FULL_TOLD_NS) {
         (void)atomic_compare_exchange_strong(&s->full_at_ns, &at_ns, 0);
     }
@@ -216,7 +219,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     sum->has_waiters |= st.has_waiters;
     sum->items += st.item_count;
     sum->bytes += st.key_bytes + st.value_bytes;
-    sum->full += was_full(s, &st, now_ns) || journal_is_full(s);
+    sum->full += was_full(&st, now_ns) || journal_is_full(s);
     sum->behind += part->lead == NULL && part->leader_hw > st.leo ? part->leader_hw - st.leo : 0;
     snapshots_look(l, part, &st, now_ms);
 }
@@ -237,7 +240,7 @@ static void upkeep(void *arg)
             }
         }
     }
-    leave_upkeep(l, kvs_mono_ns(s->host));
+    sum.full += leave_upkeep(l, kvs_mono_ns(s->host));
     follow_upkeep(l);
     if (l->map != NULL && !sum.has_waiters) {
         atomic_store_explicit(&l->settled_version, l->map->version, memory_order_relaxed);
