@@ -139,6 +139,9 @@ void marks_collect(struct marks *k, int is_all)
         k->needs_sweep = 1;
     }
     for (size_t i = 0; s->is_kvs && i < s->database_count; i++) {
+        if (is_all) { /* the changes have only what is committed */
+            side_await_commit(k->side, &s->databases[i]);
+        }
         (void)side_table(s, s->databases[i].number, table);
         for (size_t n = 0;
              (is_all || n < PAGES_MAX) && is_fine(s->trouble) && read_changes(k, table) > 0; n++) {

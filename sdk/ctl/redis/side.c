@@ -168,7 +168,17 @@ void side_unconfirmed(struct side *s)
 
 int side_call(struct side *s, uint32_t db, enum run run, struct kvs_slice input, struct kvs_buf *to)
 {
-    return call(s, db, "POST", run == RUN_READ ? "/read" : "/run", run, input, to);
+    return call(s, db, "POST", run == RUN_READ ? "/read" : "/run?acks=all", run, input, to);
+}
+
+/* The count depends on all writes so far, so its response waits for them. */
+void side_await_commit(struct side *s, const struct database *d)
+{
+    if (d->acks_early && is_fine(s->trouble) &&
+        !side_call(s, d->number, RUN_REPEATABLE, kvs_slice_str("DBSIZE\r\n"), &s->output)) {
+        side_unconfirmed(s);
+    }
+    kvs_buf_clear(&s->output);
 }
 
 void side_check_access(struct side *s, uint32_t db)
@@ -193,7 +203,7 @@ void side_create(struct side *s, uint32_t db)
         (db == DB_PROBE ? s->database_count == 0 : side_database(s, db) == NULL)) {
         (void)call(s, db, "PUT", "", RUN_READ, kvs_slice(NULL, 0), &s->output);
         if (db != DB_PROBE && s->database_count < DATABASES_MAX) {
-            s->databases[s->database_count++] = (struct database){db, 0};
+            s->databases[s->database_count++] = (struct database){.number = db};
         }
     }
 }
@@ -247,7 +257,8 @@ static void list_tables(struct side *s)
         if (strncmp(name, s->prefix, len) == 0 &&
             kvs_u64_parse(kvs_slice_str(name + len), &db) == 0 && db < s->database_limit &&
             (name[len] != '0' || name[len + 1] == '\0')) {
-            s->databases[s->database_count++] = (struct database){(uint32_t)db, 0};
+            s->databases[s->database_count++] = (struct database){
+                .number = (uint32_t)db, .acks_early = strcmp(s_of(table, "acks"), "all") != 0};
         }
     }
     json_decref(answer);
@@ -368,7 +379,8 @@ static void list_by_trying(struct side *s)
         }
         r = side_ask(s, db, "DBSIZE", NULL);
         if (r.type == '-' || r.number > 0) {
-            s->databases[s->database_count++] = (struct database){db, (uint64_t)r.number};
+            s->databases[s->database_count++] =
+                (struct database){.number = db, .key_count = (uint64_t)r.number};
         }
     }
 }
@@ -389,9 +401,9 @@ static void list_keyspace(struct side *s)
             trouble_set(s->trouble, REFUSED, "%s has keys in more than %u databases", s->label,
                         DATABASES_MAX);
         } else if (has_prefix(name, "db")) {
-            s->databases[s->database_count++] =
-                (struct database){(uint32_t)number_of(kvs_slice(name.ptr + 2, name.len - 2)),
-                                  info_number(value, "keys")};
+            s->databases[s->database_count++] = (struct database){
+                .number = (uint32_t)number_of(kvs_slice(name.ptr + 2, name.len - 2)),
+                .key_count = info_number(value, "keys")};
             s->may_have_field_deadlines |=
                 info_number(value, "subexpiry") + info_number(value, "keys_with_volatile_items") >
                 0;

@@ -104,6 +104,7 @@ struct kvs_slice link_receive(struct link *l, size_t count, int waits);
 struct database {
     uint32_t number;
     uint64_t key_count;
+    int acks_early; /* kvs: it acknowledges writes before they are committed */
 };
 
 struct fence {
@@ -175,8 +176,10 @@ struct kvs_result *side_request(struct side *s, struct kvs_ask ask);
 void side_fail(struct side *s, const struct kvs_result *r);
 /* kvs: ends the work because the outcome of writes stays unknown. */
 void side_unconfirmed(struct side *s);
-/* kvs: calls its procedure, and appends the output. Returns 0 if the outcome of a write is
- * unknown. */
+/* kvs: waits until every write that the database has acknowledged is committed. */
+void side_await_commit(struct side *s, const struct database *d);
+/* kvs: calls its procedure, and appends the output. A write waits for its commit, whatever the
+ * `acks` of the table. Returns 0 if its outcome is unknown. */
 int side_call(struct side *s, uint32_t db, enum run run, struct kvs_slice input,
               struct kvs_buf *to);
 /* Returns a reply for each command, valid until the next call. Without a failure, ptr is NULL only

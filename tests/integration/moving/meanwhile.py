@@ -230,11 +230,27 @@ def write_to_redis_is_late():
     check(redis.c("LRANGE", "k", 0, -1) == [b"copied", b"newer"], everything(redis))
 
 
+def table_acknowledges_early():
+    """With acks=none, a restart must not undo a part of a copy, and the way back must wait for writes that are not committed yet."""
+    redis, back, port, requests = Redis(), Redis(), kvs.rest_port, []
+    redis.c("SET", "k", "copied")
+    kvs.ask("POST", "/v1/tables", b'{"name": "redis-5", "partitions": 1, "acks": "none"}', [("Content-Type", "application/json")])
+    check("redis-5" in kvs.tables(), "the table was not created")
+    relayed_copy(b"/run", 0, requests.append, redis.url, "--db", "0=5")
+    check(all(b"/run?acks=all" in r for r in requests), requests)
+    with relay(port, rb"redis-5/procedures/redis/run\?acks=all", 0, requests.append) as kvs.rest_port:
+        copy = subprocess.Popen(kvs.words("copy", "--to", back.url, "--db", "5=0", "--follow"), stdin=subprocess.DEVNULL)
+        until(lambda: back.c("EXISTS", "k"), "it follows")
+        copy.send_signal(signal.SIGUSR1)
+        check(copy.wait() == 0, "the copy has failed")
+    kvs.rest_port = port
+
+
 kvs = Kvs()
 # Until the map shows that the cluster is one process, clients go to its advertised address, past the relay.
 until(lambda: kvs.ask("GET", "/v1/metadata").json()["members"], "the map has the metadata server")
 for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
-             key_is_replaced, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late):
+             key_is_replaced, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late, table_acknowledges_early):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()
