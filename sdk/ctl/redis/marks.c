@@ -155,6 +155,9 @@ void marks_begin(struct marks *k, struct side *s)
     k->names = k->names != NULL ? k->names : json_object();
     k->cursors = k->cursors != NULL ? k->cursors : json_object();
     if (s->is_kvs) {
+        for (size_t i = 0; i < s->database_count; i++) {
+            side_await_commit(s, &s->databases[i]); /* a refusal must not wait for the switch */
+        }
         marks_collect(k, 0);
     } else if (is_fine(s->trouble)) {
         begin_tracking(k);

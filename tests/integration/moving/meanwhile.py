@@ -238,7 +238,7 @@ def table_acknowledges_early():
     check("redis-5" in kvs.tables(), "the table was not created")
     relayed_copy(b"/run", 0, requests.append, redis.url, "--db", "0=5")
     check(all(b"/run?acks=all" in r for r in requests), requests)
-    with relay(port, rb"redis-5/procedures/redis/run\?acks=all", 0, requests.append) as kvs.rest_port:
+    with relay(port, rb"redis-5/procedures/redis/run\?acks=all", 2, requests.append) as kvs.rest_port:  # at the start, and at the switch
         copy = subprocess.Popen(kvs.words("copy", "--to", back.url, "--db", "5=0", "--follow"), stdin=subprocess.DEVNULL)
         until(lambda: back.c("EXISTS", "k"), "it follows")
         copy.send_signal(signal.SIGUSR1)
