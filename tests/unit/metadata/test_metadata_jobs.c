@@ -365,17 +365,16 @@ static void test_metadata__jobs__oldest_finished_makes_room(void **state)
     assert_null(state_job(&w->s, 2));
 }
 
-/* If a table is dropped, the job that moves its partition is canceled. */
-static void test_metadata__jobs__table_dropped__job_is_canceled(void **state)
+/* If a table is dropped, the job that moves its partition fails. */
+static void test_metadata__jobs__table_dropped__job_fails(void **state)
 {
     struct metadata_world *w = *state;
 
     metadata_nodes(w, 4);
     metadata_table(w, 3, 2, NULL);
     assert_int_equal(reassign(w, "\"b\",\"c\",\"d\""), 0);
-    w->rules = META_LEVEL_TOUGH;
     assert_int_equal(metadata_run(w, "{\"op\":\"table.drop\",\"name\":\"t\",\"now\":44}"), 0);
-    assert_int_equal(w->s.jobs[0].state, JOB_CANCELED);
+    assert_int_equal(w->s.jobs[0].state, JOB_FAILED);
     assert_int_equal(w->s.jobs[0].finished_at, 44);
 }
 
@@ -462,7 +461,7 @@ int main(void)
         CASE(test_metadata__remove__refused_when_data_would_go),
         CASE(test_metadata__remove_cancelled__node_is_active_again),
         CASE(test_metadata__jobs__oldest_finished_makes_room),
-        CASE(test_metadata__jobs__table_dropped__job_is_canceled),
+        CASE(test_metadata__jobs__table_dropped__job_fails),
         CASE(test_metadata__member_endpoints__are_kept),
         CASE(test_metadata__format_1__loads),
     };

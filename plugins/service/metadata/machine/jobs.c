@@ -81,11 +81,6 @@ void job_end(struct meta_work *w, struct meta_job *job, uint32_t state)
     w->s->jobs_running--;
 }
 
-void job_end_tableless(struct meta_work *w, struct meta_job *job)
-{
-    job_end(w, job, w->level >= META_LEVEL_TOUGH ? JOB_CANCELED : JOB_FAILED);
-}
-
 static uint32_t replicas_on(const struct meta_state *s, uint32_t slot)
 {
     uint32_t n = 0;
@@ -281,7 +276,7 @@ static int reassign_step(struct meta_work *w, struct meta_job *job)
     int possible;
 
     if (p == NULL) {
-        job_end_tableless(w, job);
+        job_end(w, job, JOB_FAILED); /* the table was dropped */
         return 1;
     }
     if (job->begun) {

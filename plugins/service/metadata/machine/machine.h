@@ -130,8 +130,6 @@ void jobs_step(struct meta_work *w);
 /* Adds a job. If the list is full, the oldest finished one is removed; NULL: all are running. */
 struct meta_job *job_new(struct meta_work *w, uint32_t kind);
 void job_end(struct meta_work *w, struct meta_job *job, uint32_t state);
-/* Ends a job whose table was dropped. */
-void job_end_tableless(struct meta_work *w, struct meta_job *job);
 /* growth.c */
 int job_balance(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
 /* Starts the job for "replicate":{"factor":n,"min_isr":n} of table.alter, and updates *spec, which
