@@ -138,7 +138,7 @@ enum outcome complete_run(struct ctl *ctl);
 
 /* ---- the program ----------------------------------------------------------------------------- */
 
-enum output { OUTPUT_TABLE, OUTPUT_JSON, OUTPUT_NAME }; /* in the order of the choices of -o */
+enum output_form { OUTPUT_TABLE, OUTPUT_JSON, OUTPUT_NAME }; /* in the order of the choices of -o */
 
 #define FAILURES_MAX 16u
 
@@ -152,7 +152,7 @@ struct ctl {
     struct kvs_arena arena;
     json_t *documents; /* responses, kept until the program ends */
 
-    enum output output;
+    enum output_form output;
     int output_given; /* set with -o, not derived from the terminal */
     int quiet, verbose;
     int out_tty, err_tty, utf8;
@@ -185,7 +185,7 @@ static inline void need_memory(int ok)
         out_of_memory();
     }
 }
-/* Set by SIGINT and SIGTERM after catch_interrupt(). */
+/* Set by SIGINT, SIGTERM and SIGHUP after catch_interrupt(). */
 extern volatile int interrupted;
 void catch_interrupt(void);
 /* Called after a failed write to fd. If it is a pipe that is no longer read, as with `| head`, the

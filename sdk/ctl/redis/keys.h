@@ -30,7 +30,8 @@ struct key {
     uint64_t member_bytes; /* only from a server: the size that a member probably has */
 };
 
-#define PIECE_BYTES (8u << 20)
+#define PIECE_BYTES      (8u << 20)
+#define STRING_BYTES_MAX (512u << 20)
 
 /* A server's string above the size of an item comes as several members, which follow each other. */
 static inline int is_long_string(const struct key *key)
@@ -64,8 +65,9 @@ enum loss {
 struct sink {
     void (*begin)(struct sink *s, const struct key *key);
     void (*part)(struct sink *s, enum part part, const struct kvs_slice *words, size_t count);
-    void (*lose)(struct sink *s, enum loss loss); /* the source has something that has no part */
-    int (*end)(struct sink *s);                   /* returns 0 if the source should stop */
+    /* The source has something that has no part. Behind the gate: the whole key is left out. */
+    void (*lose)(struct sink *s, enum loss loss);
+    int (*end)(struct sink *s); /* returns 0 if the source should stop */
 };
 
 struct id {

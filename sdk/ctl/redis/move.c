@@ -4,7 +4,6 @@
 #include "redis/move.h"
 
 #define COMMAND_BYTES_MAX (KVS_VALUE_SIZE_MAX + (512u << 10)) /* fits into a request */
-#define STRING_BYTES_MAX  (512u << 20)
 #define ODD_TEXT_SIZE     16378u /* in a stream; vendors disagree about its encoding */
 
 const char *const LOSS_NAMES[LOSS_COUNT + 1] = {
@@ -16,7 +15,7 @@ static const char *const LOSS_TEXTS[LOSS_COUNT] = {
     "has idempotent producers",
     "has functions",
     "has the type of a module, or an unknown one",
-    "has a member above 16 MiB, or a string above 512 MiB (in a file: 64 MiB)",
+    "has a member above 16 MiB, or a string above 512 MiB",
     "is in a database above the setting `databases` (see --db)"};
 
 /* ---- which keys ------------------------------------------------------------------------------ */
@@ -38,7 +37,7 @@ static int byte_matches(const unsigned char **p, unsigned char c)
         unsigned char low = *(at += *at == '\\' && at[1] != '\0');
 
         at += at[1] == '-' && at[2] != '\0' && at[2] != ']' ? 2 : 0;
-        is_found |= c >= low && c <= *at;
+        is_found |= (c >= low && c <= *at) || (c <= low && c >= *at);
     }
     *p = at + (*at == ']');
     return is_found != is_negated;
@@ -190,7 +189,13 @@ void move_probe(struct move *m)
     }
     if (m->source != NULL) {
         m->source->clock_ms = side_clock_ms(m->source);
+        m->evictions = side_evictions(m->source);
     }
+}
+
+int move_has_evicted(struct move *m)
+{
+    return m->source != NULL && side_evictions(m->source) > m->evictions;
 }
 
 void move_keep_rate(struct move *m, size_t count)
@@ -292,6 +297,19 @@ static void gate_part(struct sink *gate, enum part part, const struct kvs_slice 
     }
 }
 
+void move_retract(struct move *m)
+{
+    if (m->has_begun) {
+        m->sink->lose(m->sink, LOSS_COUNT);
+        (void)m->sink->end(m->sink); /* a sink that has stopped says so at the next end too */
+    }
+    for (size_t i = 0; i < LOSS_COUNT; i++) {
+        m->tally.losses[i] -= m->key_losses >> i & 1;
+    }
+    m->has_begun = m->has_members = 0;
+    m->key_losses = 0;
+}
+
 static int gate_end(struct sink *gate)
 {
     struct move *m = (struct move *)gate;
@@ -391,6 +409,14 @@ struct move *move_open(struct ctl *ctl, const char *source, const char *target)
 
 enum outcome move_close(struct move *m)
 {
+    if (!m->is_sampling && move_has_evicted(m)) {
+        move_warn(
+            m, NULL,
+            textf(
+                m->ctl,
+                "%s is full, and has evicted keys while it was read. The copy may still have them",
+                m->source->label));
+    }
     side_close(m->source);
     side_close(m->target);
     json_decref(m->named);

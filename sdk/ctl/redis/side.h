@@ -65,6 +65,8 @@ struct framing {
 int framing_advance(struct framing *f, struct kvs_slice bytes);
 /* Removes the first reply from complete ones. It also reads commands, which are arrays. */
 struct reply reply_next(struct kvs_slice *rest);
+/* Copies a reply, so that it outlives the next command. */
+struct reply reply_keep(struct kvs_buf *to, struct reply reply);
 struct reply reply_at(struct reply array, size_t index);
 /* The value after this name in an array of names and values. */
 struct reply reply_field(struct reply array, const char *name);
@@ -102,6 +104,7 @@ struct kvs_slice link_receive(struct link *l, size_t count, int waits);
 struct database {
     uint32_t number;
     uint64_t key_count;
+    int acks_early; /* kvs: it acknowledges writes before they are committed */
 };
 
 struct fence {
@@ -150,6 +153,8 @@ void side_reconnect(struct side *s);
 void side_keep_alive(struct side *s);
 /* Whether it is a replica that is not in touch with its primary. */
 int side_is_orphan(struct side *s);
+/* The number of keys that a server has evicted. Returns 0 for kvs, or if it is unknown. */
+uint64_t side_evictions(struct side *s);
 /* Measures how far its clock is ahead. Returns 0 if that is less than a second, or unknown. */
 int64_t side_clock_ms(struct side *s);
 void side_list_databases(struct side *s);
@@ -171,8 +176,10 @@ struct kvs_result *side_request(struct side *s, struct kvs_ask ask);
 void side_fail(struct side *s, const struct kvs_result *r);
 /* kvs: ends the work because the outcome of writes stays unknown. */
 void side_unconfirmed(struct side *s);
-/* kvs: calls its procedure, and appends the output. Returns 0 if the outcome of a write is
- * unknown. */
+/* kvs: waits until every write that the database has acknowledged is committed. */
+void side_await_commit(struct side *s, const struct database *d);
+/* kvs: calls its procedure, and appends the output. A write waits for its commit, whatever the
+ * `acks` of the table. Returns 0 if its outcome is unknown. */
 int side_call(struct side *s, uint32_t db, enum run run, struct kvs_slice input,
               struct kvs_buf *to);
 /* Returns a reply for each command, valid until the next call. Without a failure, ptr is NULL only

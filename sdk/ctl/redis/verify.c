@@ -9,6 +9,7 @@
 #define DEADLINE_SLACK_MS 2000u
 #define SUSPECTS_MAX      10000u /* further keys that differ get no second look */
 #define SHOWN_MAX         20u
+#define HLL_HEADER_SIZE   16u
 
 struct digest {
     uint64_t expires_ms, value, groups;
@@ -33,6 +34,7 @@ struct comparison {
     uint64_t compared, different;
     struct commands suspects; /* database and name of each */
     int is_final;
+    int has_evicted; /* the source, during a sample */
     json_t *shown;
 };
 
@@ -59,6 +61,14 @@ static int has_entry(const struct digester *d, struct id id)
 {
     return d->ids.len > 0 &&
            bsearch(&id, d->ids.ptr, d->ids.len / sizeof id, sizeof id, id_compare) != NULL;
+}
+
+/* PFCOUNT stores its result in the second half of the header, although it counts as a read. */
+static int is_hyperloglog(const struct key *key, struct kvs_slice value)
+{
+    return key->kind == KIND_STRING && !is_long_string(key) && value.len > HLL_HEADER_SIZE &&
+           (memcmp(value.ptr, "HYLL\0\0\0", HLL_HEADER_SIZE / 2) == 0 ||
+            memcmp(value.ptr, "HYLL\1\0\0", HLL_HEADER_SIZE / 2) == 0);
 }
 
 /* Where the order is not defined, digests are added up. */
@@ -89,6 +99,12 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
             digest_of(0, WORDS(kvs_slice((const char *)&score, sizeof score), words[1]), 2);
     } else if (at->kind == KIND_SET || at->kind == KIND_HASH) {
         at->value += digest_of(0, words, count);
+    } else if (is_hyperloglog(&d->key, words[0])) {
+        at->value = digest_of(
+            0,
+            WORDS(kvs_slice(words[0].ptr, HLL_HEADER_SIZE / 2),
+                  kvs_slice(words[0].ptr + HLL_HEADER_SIZE, words[0].len - HLL_HEADER_SIZE)),
+            2);
     } else {
         at->value = digest_of(at->value, words, part == PART_LAST_ID ? 1 : count);
     }
@@ -131,8 +147,9 @@ static const char *difference(const struct comparison *c, const struct digest *a
     const struct move *m = c->move;
 
     if (a->kind != b->kind) {
-        int may_be_lost = b->kind == KIND_NONE && c->is_sample &&
-                          m->tally.losses[LOSS_MODULES] + m->tally.losses[LOSS_LARGE] > 0;
+        int may_be_lost = (a->kind == KIND_NONE && c->has_evicted) ||
+                          (b->kind == KIND_NONE && c->is_sample &&
+                           m->tally.losses[LOSS_MODULES] + m->tally.losses[LOSS_LARGE] > 0);
 
         return may_be_lost            ? NULL
                : a->kind == KIND_NONE ? "is only in the copy"
@@ -179,6 +196,7 @@ static void compare(void *comparison, uint32_t db, const struct kvs_slice *names
 
     read_digests(c, m->source, db, names, count, a);
     read_digests(c, m->target, route == NULL ? db : route->to, names, count, b);
+    c->has_evicted = c->has_evicted || (c->is_sample && move_has_evicted(m));
     for (size_t i = 0; i < count && is_fine(&m->trouble); i++) {
         const char *what = difference(c, &a[i], &b[i]);
 

@@ -57,6 +57,16 @@ def full_source():
     kvs.ctl("copy", redis.url)
 
 
+def source_evicts_at_the_switch():
+    """It has no room for the replies of the last comparison."""
+    redis = Redis("--maxmemory-policy", "allkeys-random")
+    fill(redis.c, 400, 8000)
+    copy = Following(redis.url).wait_for("following")
+    redis.c("CONFIG", "SET", "maxmemory", int(redis.c("INFO", "memory").split(b"used_memory:")[1].split()[0]) + 200000)
+    copy.switch()
+    check("has evicted keys" in copy.said() and kvs.c("DBSIZE") > redis.c("DBSIZE"), copy.said())
+
+
 def full_target():
     fill(kvs.c, 1500, 2000)
     redis = Redis("--maxmemory", "3mb", "--maxmemory-policy", "allkeys-lru")
@@ -157,6 +167,18 @@ def replicas():
     copy.switch()
 
 
+def failover():
+    """The former primary does not know of it yet."""
+    primary = Redis("--repl-diskless-sync-delay", 0)
+    replica = Redis("--replicaof", "127.0.0.1", primary.port)
+    until(lambda: b"master_link_status:up" in replica.c("INFO"), "the link is up")
+    copy = Following(primary.url).wait_for("following")
+    replica.c("REPLICAOF", "NO", "ONE")
+    until(lambda: b"connected_slaves:0" in primary.c("INFO"), "the replica has left")
+    copy.switch()
+    check("has lost a replica" in copy.said(), copy.said())
+
+
 def other_databases():
     redis = Redis("--databases", 1, "--rename-command", "FLUSHDB", "")
     fill(redis.c, 3)
@@ -190,13 +212,18 @@ def table_deleted_while_it_is_read():
 
 
 def cluster_node():
-    node = Redis("--cluster-enabled", "yes", "--cluster-port", reserve())
+    bus = reserve()
+    node, replica = (Redis("--cluster-enabled", "yes", "--cluster-port", port, "--repl-diskless-sync-delay", 0) for port in (bus, reserve()))
+    replica.c("CLUSTER", "MEET", "127.0.0.1", node.port, bus)
     node.c("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     until(lambda: b"state:ok" in node.c("CLUSTER", "INFO"), "the cluster is up")
     fill(node.c, 3)
     connect(kvs.port).pipeline([("SET", "of another node", 1), ("SELECT", 3), ("SET", "other", 1)])
     kvs.ctl("copy", node.url, "--merge")
     check(kvs.ctl("verify", node.url)["compared"] == 3, kvs.said)
+    until(lambda: replica.c("CLUSTER", "REPLICATE", node.c("CLUSTER", "MYID")) == "OK", "the nodes have met")
+    until(lambda: replica.c("DBSIZE") == 3 and b"state:ok" in replica.c("CLUSTER", "INFO"), "the replica has the keys")
+    check(kvs.ctl("verify", replica.url)["compared"] == 3, kvs.said)
 
 
 def streams():
@@ -224,7 +251,7 @@ def wrong_servers():
 
 
 kvs = Kvs()
-for case in (full_source, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, other_databases,
+for case in (full_source, source_evicts_at_the_switch, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, failover, other_databases,
              deleted_table, table_deleted_while_it_is_read, cluster_node, streams, wrong_servers):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")

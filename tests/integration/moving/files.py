@@ -2,14 +2,18 @@
 """RDB files, in both directions.
 
     files.py SOURCE_DIR BUILD_DIR"""
+import fcntl
 import glob
 import gzip
 import os
 import random
+import resource
+import subprocess
+import termios
 import time
 
 import samples
-from world import WORK, Kvs, Redis, check, everything, same
+from world import WORK, Kvs, Redis, check, connect, everything, same, until
 
 FILE = WORK + "/given.rdb"
 
@@ -75,14 +79,24 @@ def exports_load():
     kvs.ctl("copy", out, "--replace")
     same(everything(kvs), expected, "the export, read again")
     kvs.ctl("copy", "--to", WORK + "/none/out.rdb", status=1, says="cannot write")
+    kvs.ctl("copy", "--to", WORK + "/limited.rdb", status=1, says="cannot write", preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (9, 9)))
+    check(not glob.glob(WORK + "/limited*"), "a file is left")
 
 
 def choices():
     whole = saved(redis)
-    kvs.ctl("copy", "-", "--db", "0=3,11=4", "--match", "s[a-t]?ing:*0", input=whole + b"0123456789" * 4)
+    kvs.ctl("copy", "-", "--db", "0=3,11=4", "--match", "s[t-a]?ing:*0", input=whole + b"0123456789" * 4)
     same(everything(kvs, (3, 4)), {({0: 3, 11: 4}[db], k): v for (db, k), v in expected.items() if k[:7] == b"string:" and k[-1:] == b"0"}, "--db")
     kvs.ctl("copy", given(whole[:-8] + bytes(8)), "--db", "11=4", "--replace", says="has no checksum")
     kvs.ctl("copy", FILE, "--db", "0=1,2=1", status=2, says="at most once")
+
+
+def stalled_pipe():
+    with subprocess.Popen(kvs.words("copy", "-"), stdin=subprocess.PIPE, bufsize=0) as copy:
+        copy.stdin.write(b"REDIS0009")
+        until(lambda: fcntl.ioctl(copy.stdin, termios.FIONREAD, bytes(4)) == bytes(4), "it has read the beginning")
+        copy.terminate()
+        until(lambda: copy.poll() is not None, "it ends")
 
 
 def long_strings():
@@ -95,6 +109,9 @@ def long_strings():
     kvs.ctl("verify", other.url, "--db", "0=9")
     kvs.ctl("copy", "--to", out, "--db", "9=0")
     check(everything(Redis(dump=out)) == everything(other), "a long string in the export")
+    other.c.pipeline([("DEL", "bits"), ("SETRANGE", "bits", 65 << 20, "end"), ("SAVE",)])
+    kvs.ctl("copy", other.dump, "--db", "0=9", "--replace")
+    check(connect(kvs.port).pipeline([("SELECT", 9), ("GETRANGE", "bits", 65 << 20, -1)])[1] == b"end", "a string above 64 MiB")
 
 
 def what_cannot_be_kept():
@@ -123,6 +140,7 @@ expected = everything(redis)
 dumps_of_all_versions()
 exports_load()
 choices()
+stalled_pipe()
 long_strings()
 what_cannot_be_kept()
 kvs.stop()
