@@ -440,10 +440,10 @@ void side_reconnect(struct side *s)
                     s->label);
     }
     s->is_cluster_node = kvs_slice_eq_str(info_value(info, "cluster_enabled"), "1");
+    s->is_other_kvs = info_value(info, "kvs_version").len > 0;
     if (s->is_cluster_node) {
         (void)side_ask(s, DB_PROBE, "READONLY", NULL); /* or a replica redirects every read */
     }
-    s->is_other_kvs = info_value(info, "kvs_version").len > 0;
     s->is_version_7 = side_knows(s, "PEXPIRETIME");
     end_former_client(s);
 }
