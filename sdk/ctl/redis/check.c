@@ -6,11 +6,15 @@
 
 #include "redis/move.h"
 
-#define ITEM_BYTES   46u /* what kvs needs for an item, besides its key and value */
-#define PART_BYTES   20u /* the key of a part, besides its name */
-#define HEAD_MEMBERS 128u
-#define HEAD_BYTES   1024u
-#define SLOW_US      1000000
+#define ITEM_BYTES    46u /* what kvs needs for an item, besides its key and value */
+#define PART_BYTES    20u /* the key of a part, besides its name */
+#define HEAD_MEMBERS  128u
+#define HEAD_BYTES    1024u
+#define BLOCK_MEMBERS 64u /* of a list or stream share an item, if that saves a quarter */
+#define BLOCK_BYTES   (48u << 10)
+#define PACKED_BYTES  4u /* of a member in a block, besides its value */
+#define PATTERN_WORDS 64u
+#define SLOW_US       1000000
 
 /* Of operators, replicas and monitoring, which programs do not need. */
 static const char *const OF_OPERATORS[] = {"acl",
@@ -65,6 +69,8 @@ struct checker {
     json_t *lacking, *of_operators, *notes;
     struct key key;
     uint64_t sampled, sampled_bytes; /* members of that key */
+    uint64_t pattern[PATTERN_WORDS]; /* digests of the words of a stream's first entry */
+    uint64_t repeated_bytes;         /* of the later entries, which a block has only once */
     uint64_t memory_bytes;
 };
 
@@ -75,7 +81,7 @@ static void on_begin(struct sink *s, const struct key *key)
     struct checker *c = (struct checker *)s;
 
     c->key = *key;
-    c->sampled = c->sampled_bytes = 0;
+    c->sampled = c->sampled_bytes = c->repeated_bytes = 0;
 }
 
 static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
@@ -85,6 +91,17 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     c->sampled += part == PART_MEMBER;
     for (size_t i = 0; part == PART_MEMBER && i < count; i++) {
         c->sampled_bytes += words[i].len + 1;
+        if (c->key.kind == KIND_STREAM && i < PATTERN_WORDS) {
+            uint64_t digest = digest_of(0, &words[i], 1);
+
+            if (c->sampled == 1) {
+                c->pattern[i] = digest;
+            } else if (i == 0) { /* IDs share their beginning */
+                c->repeated_bytes += words[i].len / 2;
+            } else if (c->pattern[i] == digest) {
+                c->repeated_bytes += words[i].len;
+            }
+        }
     }
 }
 
@@ -94,21 +111,30 @@ static void on_lose(struct sink *s, enum loss loss)
     ((struct checker *)s)->key.size = 0;
 }
 
+static uint64_t collection_bytes(const struct checker *c)
+{
+    const struct key *k = &c->key;
+    uint64_t count = k->size * (k->kind == KIND_ZSET ? 2 : 1), each = c->sampled_bytes / c->sampled;
+    uint64_t loose = each + ITEM_BYTES + PART_BYTES;
+    uint64_t repeated = least(each, c->sampled > 1 ? c->repeated_bytes / (c->sampled - 1) : 0);
+    uint64_t block = loose + BLOCK_MEMBERS * (each - repeated + PACKED_BYTES);
+
+    if (count <= HEAD_MEMBERS && count * each <= HEAD_BYTES) {
+        return count * each;
+    }
+    if ((k->kind == KIND_LIST || k->kind == KIND_STREAM) && each * BLOCK_MEMBERS <= BLOCK_BYTES &&
+        block <= BLOCK_MEMBERS * loose / 4 * 3) {
+        return count / BLOCK_MEMBERS * block + count % BLOCK_MEMBERS * loose;
+    }
+    return count * loose;
+}
+
 static int on_end(struct sink *s)
 {
     struct checker *c = (struct checker *)s;
-    const struct key *k = &c->key;
-    uint64_t copies = k->kind == KIND_ZSET ? 2 : 1;
-    uint64_t bytes = k->kind == KIND_STRING || c->sampled == 0
-                         ? k->size
-                         : copies * k->size * c->sampled_bytes / c->sampled;
 
-    if (k->kind != KIND_STRING) {
-        bytes += copies * k->size > HEAD_MEMBERS || bytes > HEAD_BYTES
-                     ? copies * k->size * (ITEM_BYTES + PART_BYTES)
-                     : 0;
-    }
-    c->memory_bytes += ITEM_BYTES + k->name.len + bytes;
+    c->memory_bytes +=
+        ITEM_BYTES + c->key.name.len + (c->sampled == 0 ? c->key.size : collection_bytes(c));
     return 1;
 }
 
@@ -174,6 +200,13 @@ static void check_settings(struct checker *c, struct kvs_slice info)
     int has_table = side_database(m->target, db) != NULL;
     struct reply r;
 
+    if (kvs_slice_eq_str(info_value(info, "role"), "slave")) {
+        note(c, textf(m->ctl,
+                      "this is a replica, which does not count the commands that programs send to "
+                      "its primary. Check that too: %s:%s",
+                      key_text(m->ctl, info_value(info, "master_host")),
+                      key_text(m->ctl, info_value(info, "master_port"))));
+    }
     if (m->source->is_cluster_node) {
         note(c, "this is one node of a Redis Cluster: check the other primaries too. All their "
                 "keys must fit on one server");

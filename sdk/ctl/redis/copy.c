@@ -10,55 +10,27 @@
 #include "redis/move.h"
 #include "redis/rdb.h"
 
-#define PEEK_MS      10000u
 #define PIPE_WAIT_MS 200
-
-/* What the leaders of the tables of a move have counted, or a server. */
-struct counts {
-    uint64_t records, evictions;
-};
 
 static struct counts counts_of(struct move *m, struct side *s)
 {
-    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
-    struct counts sum = {0};
+    uint32_t dbs[DATABASES_MAX];
 
-    if (!s->is_kvs) {
-        struct kvs_slice info = side_ask(s, DB_PROBE, "INFO", NULL).text;
-
-        sum.records = number_of(info_value(info, "rdb_changes_since_last_save"));
-        sum.evictions = number_of(info_value(info, "evicted_keys"));
+    for (size_t i = 0; i < m->route_count; i++) {
+        dbs[i] = s == m->source ? m->routes[i].from : m->routes[i].to;
     }
-    for (size_t i = 0; s->is_kvs && i < m->route_count && is_fine(&m->trouble); i++) {
-        const char *path =
-            path_of(m->ctl, "/v1/tables/%s/partitions",
-                    side_table(s, s == m->source ? m->routes[i].from : m->routes[i].to, table));
-        const json_t *p =
-            json_array_get(json_object_get(ctl_peek(m->ctl, NULL, path, PEEK_MS), "partitions"), 0);
-        const json_t *leader =
-            find_in(json_object_get(p, "replica_status"), "node", s_of(p, "leader"));
-
-        sum.records += u_of(leader, "leo");
-        sum.evictions += u_of(leader, "evictions");
-    }
-    return sum;
+    return s->kind->counts(s, dbs, m->route_count);
 }
 
-/* Without --follow, nothing else reveals a program that still writes to the source. */
-static void read_once(struct move *m, const char *subject)
+/* Copies all keys. Returns whether any program has written to the source meanwhile. */
+static int read_once(struct move *m, const char *subject)
 {
     uint64_t before = counts_of(m, m->source).records, after;
 
     move_progress(m, subject);
     read_all(m);
     after = counts_of(m, m->source).records; /* a snapshot of a server resets it */
-    if (after != before && after > 0 && is_fine(&m->trouble)) {
-        move_warn(m, NULL,
-                  textf(m->ctl, "%s has changed meanwhile, so the %s", m->source->label,
-                        m->target == NULL ? "file may not be of a single moment"
-                                          : "copy may differ from it. Stop the programs that write "
-                                            "to it, or use --follow"));
-    }
+    return after != before && after > 0 && is_fine(&m->trouble);
 }
 
 /* ---- from a file ----------------------------------------------------------------------------- */
@@ -122,15 +94,15 @@ static uint32_t file_read(struct move *m, FILE *file, const char *path, const ch
     (void)json_object_clear(m->named);
     if (fseek(file, 0, SEEK_SET) != 0 || !rdb_read(&r)) {
         trouble_set(&m->trouble, REFUSED, "%s: %s%s", path, r.wrong,
-                    m->sink == NULL ? ". Nothing was written" : "");
+                    !m->has_written ? ". Nothing was written" : "");
     }
-    if (r.is_base && m->sink != NULL) {
+    if (r.is_base && !m->is_survey) {
         move_warn(m, NULL,
                   "this is the base of an append-only log: the changes in its other files are not "
                   "copied");
     }
-    if (r.lacks_checksum && m->sink != NULL && is_fine(&m->trouble)) {
-        move_warn(m, NULL, "the file has no checksum, so damage within a value cannot be detected");
+    if (r.lacks_checksum && !m->is_survey && is_fine(&m->trouble)) {
+        move_note(m, NULL, "the file has no checksum, so damage within a value cannot be detected");
     }
     for (size_t i = 0; i < LOSS_COUNT; i++) {
         losses |= m->tally.losses[i] > 0 ? 1u << i : 0;
@@ -194,7 +166,10 @@ static void file_write(struct move *m, const char *path)
                     S_ISREG(st.st_mode) ? ". To overwrite it, add --replace"
                                         : ", and is not a regular file");
     }
-    if (!is_fine(&m->trouble)) {
+    if (exists && is_fine(&m->trouble)) {
+        plan_file(m, path, (uint64_t)st.st_size);
+    }
+    if (!is_fine(&m->trouble) || option_set(m->ctl, "dry-run")) {
         return;
     }
     (void)signal(SIGXFSZ, SIG_IGN); /* a limit on the size of files is an error like others */
@@ -206,9 +181,12 @@ static void file_write(struct move *m, const char *path)
     if (exists && fchown(fd, st.st_uid, st.st_gid) == 0) { /* its server must still read it */
         (void)fchmod(fd, st.st_mode & 0777);
     }
-    m->sink = rdb_writer_new(fd);
+    m->sink = rdb_writer_new(fd, option_set(m->ctl, "new-streams"));
     move_probe(m);
-    read_once(m, path);
+    if (read_once(m, path)) {
+        (m->pattern == NULL ? move_warn : move_note)(
+            m, NULL, "kvs has changed meanwhile, so the file may not be of a single moment");
+    }
     error = rdb_writer_end(m->sink);
     if (error != 0 || (is_fine(&m->trouble) && rename(temporary, path) != 0)) {
         m->trouble.how = DONE;
@@ -233,11 +211,11 @@ static const char *replication_id(struct side *s, uint32_t db)
 /* Whether a database would be copied onto itself, which would cut its collections short. */
 static int has_same_database(struct move *m)
 {
-    const struct side *kvs = m->target->is_kvs ? m->target : m->source;
-
     for (const struct route *r = m->routes; r < m->routes + m->route_count; r++) {
         const char *id =
-            r->from == r->to && side_may_have(kvs, r->to) ? replication_id(m->source, r->from) : "";
+            r->from == r->to && side_may_have(m->source, r->from) && side_may_have(m->target, r->to)
+                ? replication_id(m->source, r->from)
+                : "";
 
         if (*id != '\0' && strcmp(id, replication_id(m->target, r->to)) == 0) {
             return 1;
@@ -248,7 +226,8 @@ static int has_same_database(struct move *m)
 
 static void check_sides(struct move *m)
 {
-    const struct side *server = m->source != NULL && !m->source->is_kvs ? m->source : m->target;
+    const struct side *server =
+        m->source != NULL && !option_set(m->ctl, "to") ? m->source : m->target;
 
     if (server->is_other_kvs && option_set(m->ctl, "replace")) {
         trouble_set(
@@ -272,43 +251,36 @@ static void check_sides(struct move *m)
     }
 }
 
-/* --replace empties no database that the source does not use: it may be another program's. It may
- * also be left from an earlier copy, which only the user can know. */
-static void name_kept_databases(struct move *m)
+static void make_plan(struct move *m, FILE *file, const char *path)
 {
-    for (size_t i = 0; !m->has_fixed_routes && i < m->target->database_count; i++) {
-        const struct database *d = &m->target->databases[i];
-        int is_kept = d->key_count > 0;
+    m->is_survey = m->is_silent = 1;
+    if (plan_begin(m) && path != NULL) {
+        (void)file_read(m, file, path, "checking");
+    }
+    plan_end(m);
+    m->is_survey = m->is_silent = 0;
+    m->tally = (struct tally){0};
+}
 
-        for (size_t r = 0; r < m->route_count; r++) {
-            is_kept &= m->routes[r].to != d->number;
-        }
-        if (is_kept) {
-            move_warn(m, NULL,
-                      textf(m->ctl,
-                            "database %" PRIu32 " of %s keeps its %s, because the source has none "
-                            "there. To empty it too, list it with the others in --db",
-                            d->number, m->target->label,
-                            plural(m->ctl, d->key_count, "key", "keys")));
-        }
+static void copy_once(struct move *m)
+{
+    int has_changed = read_once(m, m->source->label);
+    int is_shared = m->has_fixed_routes || m->pattern != NULL; /* with other programs */
+
+    writer_flush(m->sink);
+    if (has_changed && (!is_shared || verify_any_differs(m))) {
+        move_warn(m, NULL,
+                  textf(m->ctl,
+                        "%s has changed meanwhile, so the copy may differ from it. Stop the "
+                        "programs that write to it, or use --follow",
+                        m->source->label));
     }
 }
 
-static void side_write(struct move *m, const char *path)
+static void carry_out(struct move *m, FILE *file, const char *path)
 {
-    FILE *file = path == NULL ? NULL : file_open(&m->trouble, path);
-    struct counts before;
+    struct counts before = counts_of(m, m->target);
 
-    check_sides(m);
-    if (path != NULL) {
-        file_survey(m, file, path);
-    } else {
-        move_probe(m);
-    }
-    if (option_set(m->ctl, "replace") && is_fine(&m->trouble)) {
-        name_kept_databases(m);
-    }
-    before = counts_of(m, m->target);
     m->sink = writer_new(m);
     if (option_set(m->ctl, "follow")) {
         follow(m);
@@ -317,17 +289,32 @@ static void side_write(struct move *m, const char *path)
         (void)file_read(m, file, path, path);
     } else {
         writer_prepare(m->sink);
-        read_once(m, m->source->label);
+        copy_once(m);
     }
     writer_flush(m->sink);
     writer_free(m->sink);
     if (counts_of(m, m->target).evictions > before.evictions) {
         trouble_set(&m->trouble, REFUSED, "%s has evicted keys during the copy: raise %s",
-                    m->target->label,
-                    m->target->is_kvs ? "max_bytes of the table or memory_limit" : "its maxmemory");
+                    m->target->label, m->target->kind->memory_setting);
     }
     if (option_set(m->ctl, "follow")) {
         follow_conclude(m);
+    }
+}
+
+static void side_write(struct move *m, const char *path)
+{
+    FILE *file = path == NULL ? NULL : file_open(&m->trouble, path);
+
+    check_sides(m);
+    if (path != NULL) {
+        file_survey(m, file, path);
+    } else {
+        move_probe(m);
+    }
+    make_plan(m, file, path);
+    if (is_fine(&m->trouble) && !option_set(m->ctl, "dry-run")) {
+        carry_out(m, file, path);
     }
     if (file != NULL) {
         (void)fclose(file);
@@ -398,7 +385,11 @@ static enum outcome copy_run(struct ctl *ctl)
         side_write(m, m->source == NULL ? other : NULL);
     }
     how = move_close(m);
-    if (how == DONE) {
+    if (how == DONE && option_set(ctl, "dry-run")) {
+        if (!m->has_announced) {
+            tell(ctl, "would delete and replace nothing");
+        }
+    } else if (how == DONE) {
         report(m, (mono_us() - begin_us) / 1000);
     } else if (m->has_written) {
         explain(ctl,
@@ -413,7 +404,9 @@ static const struct option_row COPY_OPTIONS[] = {
     {"to", "URL|FILE", "copy from kvs to this server or RDB file", OPTION_TEXT},
     {"follow", NULL, "then copy changes, until Enter or SIGUSR1", OPTION_FLAG},
     {"replace", NULL, "first empty the databases that are copied to", OPTION_FLAG},
-    {"merge", NULL, "keep the other keys of the target", OPTION_FLAG},
+    {"merge", NULL, "replace only the keys that both sides have", OPTION_FLAG},
+    {"dry-run", NULL, "only print what would be deleted or replaced", OPTION_FLAG},
+    {"new-streams", NULL, "write a file for Valkey 9.1, Redis 8.8 or later", OPTION_FLAG},
     {"lose", "WHAT,..",
      "go on without what the target cannot keep: groups,\nfield-deadlines, producers, functions, "
      "modules,\nlarge, databases; or all",

@@ -5,7 +5,10 @@
  * The names of changed keys are collected from before the first copy. Each round takes the names
  * first and then reads those keys, so a key that changes while it is read is named again. If
  * changes may have been missed, a sweep copies all keys, and deletes those that the source no
- * longer has. */
+ * longer has.
+ *
+ * The switch waits until the chosen keys stop changing. A name alone does not prove a change: it
+ * may be of another database, or the key may have expired. So those keys are compared first. */
 #include <poll.h>
 #include <termios.h>
 #include <unistd.h>
@@ -17,22 +20,18 @@
 #define QUIET_MS     2000u  /* the switch is complete after this time without a write */
 #define RECONNECT_MS 120000u
 #define SLOW_US      100000u /* a key that takes longer is copied at most a tenth of the time */
-#define SAMPLE_COUNT 10000u
-
-/* Commands that change keys without naming them. */
-struct unnamed {
-    uint64_t swaps, of_streams;
-    int is_unknown; /* the server does not count them for this user */
-};
+#define REST_FACTOR  9u
 
 struct follower {
     struct move *move;
     struct marks marks;
-    json_t *streams; /* the names of all that were read */
-    json_t *resting; /* slow keys: by name, when each may be copied again */
     struct unnamed unnamed;
-    uint64_t collected_us, key_begin_us;
-    uint64_t slowest_us;            /* of the keys that rest */
+    json_t *resting; /* slow keys, by name: when each was copied, and how long that took */
+    uint64_t collected_us;
+    uint64_t resting_us;               /* to copy the changed keys that rest */
+    uint64_t search_us, search_due_us; /* of unnamed_search */
+    uint64_t sample_us;
+    int is_quiet; /* in this round of the switch, no chosen key has changed so far */
     uint64_t round_us, round_count; /* of the last round */
     uint64_t replica_count;         /* of the source, at first */
     int has_swept;                  /* the target may have keys that the source has lost */
@@ -48,14 +47,6 @@ static void on_switch(int signal)
     is_switching = 1;
 }
 
-static void say(struct move *m, const char *line)
-{
-    live(m->ctl, "");
-    if (!m->ctl->quiet) {
-        (void)fprintf(stderr, "%s\n", shown(m->ctl, line));
-    }
-}
-
 void follow_listen(struct move *m)
 {
     struct follower *f = m->follower;
@@ -66,64 +57,75 @@ void follow_listen(struct move *m)
     }
 }
 
-void follow_note(struct move *m, const struct key *key, int is_done)
+static const char *text_of(struct kvs_slice name)
+{
+    return name.len == 0 ? "" : name.ptr;
+}
+
+void follow_note(struct move *m, const struct key *key, uint64_t state_digest, uint64_t took_us)
 {
     struct follower *f = m->follower;
-    const char *name = key->name.len == 0 ? "" : key->name.ptr;
-    uint64_t now = f == NULL ? 0 : mono_us(), took;
+    const char *name = text_of(key->name);
 
     if (f == NULL) {
         return;
     }
-    f->key_begin_us = f->key_begin_us == 0 ? now : f->key_begin_us; /* after its first page */
-    took = now - f->key_begin_us;
-    if (is_done && key->kind == KIND_STREAM) {
-        (void)json_object_setn_new_nocheck(f->streams, name, key->name.len, json_null());
-    }
-    if (is_done && took > SLOW_US) {
-        if (json_object_getn(f->resting, name, key->name.len) != NULL) {
-            move_warn(m, key,
+    unnamed_note(&f->unnamed, key, state_digest);
+    if (took_us > SLOW_US) {
+        if (json_object_getn(f->resting, name, key->name.len) != NULL && m->state == KEY_OPEN) {
+            move_note(m, key,
                       "is large and keeps changing. It is copied only now and then, and once more "
                       "at the switch");
-            f->slowest_us = took > f->slowest_us ? took : f->slowest_us;
         }
         (void)json_object_setn_new_nocheck(f->resting, name, key->name.len,
-                                           json_integer((json_int_t)now + 9 * (json_int_t)took));
+                                           json_pack("{s:I, s:I}", "at_us", (json_int_t)mono_us(),
+                                                     "took_us", (json_int_t)took_us));
     }
-    f->key_begin_us = is_done ? 0 : f->key_begin_us;
     follow_listen(m);
+}
+
+int follow_has_seen(struct move *m, const struct key *key)
+{
+    if (m->follower == NULL) {
+        return 0;
+    }
+    marks_collect(&m->follower->marks, 1);
+    return json_object_getn(m->follower->marks.names, text_of(key->name), key->name.len) != NULL;
+}
+
+void follow_postpone(struct move *m, const struct key *key)
+{
+    move_note(m, key,
+              "is too large to be read in one step, so it is copied only when it stops changing");
+    marks_add(&m->follower->marks, key->name);
+    m->follower->is_quiet = 0;
 }
 
 /* ---- rounds ---------------------------------------------------------------------------------- */
 
-/* `name` is that of a line of INFO commandstats. */
-static int changes_streams(struct kvs_slice name)
+static void copy_keys(void *follower, uint32_t db, const struct kvs_slice *names, size_t count)
 {
-    static const char *const READING[] = {"cmdstat_xinfo",
-                                          "cmdstat_xlen",
-                                          "cmdstat_xpending",
-                                          "cmdstat_xrange",
-                                          "cmdstat_xread",
-                                          "cmdstat_xrevrange",
-                                          NULL};
+    struct follower *f = follower;
+    struct move *m = f->move;
 
-    return has_prefix(name, "cmdstat_x") && kvs_word_index(kvs_list_next(&name, '|'), READING) < 0;
+    if (f->is_quiet && count > 0 && move_route(m, db)->to < m->target->database_limit) {
+        f->is_quiet = !verify_keys_differ(m, db, names, count);
+    }
+    read_into_gate(m, db, names, count);
 }
 
-static struct unnamed count_unnamed(struct side *s)
+static void delete_extra_keys(struct follower *f, const struct route *route)
 {
-    struct reply r =
-        s->is_kvs ? (struct reply){.type = 0} : side_ask(s, DB_PROBE, "INFO commandstats", NULL);
-    struct unnamed u = {.is_unknown = r.type == '-'};
-    struct kvs_slice value;
+    struct move *m = f->move;
+    uint64_t count = 0;
 
-    while (r.text.len > 0) {
-        struct kvs_slice name = info_next(&r.text, &value);
-
-        u.swaps += kvs_slice_eq_str(name, "cmdstat_swapdb") ? info_number(value, "calls") : 0;
-        u.of_streams += changes_streams(name) ? info_number(value, "calls") : 0;
+    read_extra_names(m, route, count_names, &count);
+    if (count > 0 && is_fine(&m->trouble)) {
+        move_say(m, textf(m->ctl, "deleting %s in database %" PRIu32 " of %s that %s no longer has",
+                          plural(m->ctl, count, "key", "keys"), route->to, m->target->label,
+                          m->source->label));
+        read_extra_names(m, route, copy_keys, f);
     }
-    return u;
 }
 
 static void sweep(struct follower *f)
@@ -139,22 +141,25 @@ static void sweep(struct follower *f)
     move_add_routes(m, m->source);
     move_progress(m, m->source->label);
     writer_prepare(m->sink);
-    read_all(m);
+    read_libraries(m);
+    for (size_t i = 0; i < m->route_count; i++) {
+        read_names(m, m->source, m->routes[i].from, copy_keys, f);
+    }
     writer_flush(m->sink);
     m->progress.subject = NULL;
     f->first = f->has_copied ? f->first : m->tally;
     for (size_t i = 0; f->has_swept && i < m->route_count; i++) {
-        read_extra_names(m, &m->routes[i], read_into_gate, m);
+        delete_extra_keys(f, &m->routes[i]);
     }
     writer_flush(m->sink);
     f->has_swept = 1;
     f->has_copied |= is_fine(&m->trouble);
 }
 
-static void copy_names(struct move *m, const struct kvs_slice *names, size_t count)
+static void copy_names(struct follower *f, const struct kvs_slice *names, size_t count)
 {
-    for (size_t i = 0; i < m->route_count; i++) { /* a name comes without its database */
-        read_into_gate(m, m->routes[i].from, names, count);
+    for (size_t i = 0; i < f->move->route_count; i++) { /* a name comes without its database */
+        copy_keys(f, f->move->routes[i].from, names, count);
     }
 }
 
@@ -163,61 +168,68 @@ static void copy_marked(struct follower *f, int is_all)
     struct move *m = f->move;
     json_t *taken = f->marks.names;
     struct kvs_slice names[NAMES_MAX];
-    uint64_t begin_us = mono_us();
+    uint64_t begin_us = mono_us(), copied = m->tally.copied;
     size_t count = 0;
 
     f->marks.names = json_object();
     side_list_databases(m->source); /* after the names, so that it has their databases */
     move_add_routes(m, m->source);
+    writer_prepare(m->sink);
+    f->resting_us = 0;
     for (void *at = json_object_iter(taken); at != NULL; at = json_object_iter_next(taken, at)) {
         struct kvs_slice name = kvs_slice(json_object_iter_key(at), json_object_iter_key_len(at));
+        const json_t *rest = json_object_getn(f->resting, name.ptr, name.len);
 
-        if (!is_all && (uint64_t)json_integer_value(
-                           json_object_getn(f->resting, name.ptr, name.len)) > begin_us) {
-            (void)json_object_setn_new_nocheck(f->marks.names, name.ptr, name.len, json_null());
-        } else if (move_matches(m, name)) {
+        if (!is_all && u_of(rest, "at_us") + REST_FACTOR * u_of(rest, "took_us") > begin_us) {
+            marks_add(&f->marks, name);
+            f->resting_us += u_of(rest, "took_us");
+        } else {
             names[count++] = name;
         }
         if (count == NAMES_MAX) {
-            copy_names(m, names, count);
+            copy_names(f, names, count);
             count = 0;
         }
     }
-    copy_names(m, names, count);
+    copy_names(f, names, count);
     writer_flush(m->sink);
+    if (!m->has_fixed_routes || m->source->kind->tracker->knows_databases) {
+        f->is_quiet &= m->tally.copied == copied; /* also if a key got the value that it had */
+    }
     f->round_count = json_object_size(taken);
     f->round_us = mono_us() - begin_us;
     json_decref(taken);
 }
 
-/* With is_all, the target then has every change from before the call. Returns whether it has
- * written a key; those that were deleted may just have expired. */
-static int run_round(struct follower *f, int is_all)
+static void search(struct follower *f)
+{
+    uint64_t begin_us = mono_us();
+
+    if (unnamed_search(&f->unnamed, copy_keys, f)) {
+        f->is_quiet = 0;
+    }
+    f->search_us = mono_us() - begin_us;
+    f->search_due_us = mono_us() + REST_FACTOR * f->search_us;
+}
+
+/* With is_all, the target then has every change from before the call. */
+static void run_round(struct follower *f, int is_all)
 {
     struct move *m = f->move;
-    uint64_t copied = m->tally.copied;
-    struct unnamed now;
 
-    if (m->source->is_kvs) {
-        side_list_databases(m->source);
-    }
+    side_list_databases(m->source);
     side_keep_alive(m->target);
     marks_collect(&f->marks, is_all);
-    now = count_unnamed(m->source);
-    f->marks.needs_sweep |= now.swaps != f->unnamed.swaps || (is_all && f->marks.has_unnamed);
-    f->unnamed.swaps = now.swaps;
-    if (is_all &&
-        (now.of_streams != f->unnamed.of_streams || now.is_unknown > f->unnamed.is_unknown)) {
-        (void)json_object_update(f->marks.names, f->streams);
-        f->unnamed = now;
+    unnamed_count(&f->unnamed);
+    if (f->marks.has_unnamed && (is_all || mono_us() > f->search_due_us)) {
+        search(f);
     }
-    if (!f->marks.needs_sweep || !is_fine(&m->trouble)) {
+    if (f->marks.needs_sweep && is_fine(&m->trouble)) {
+        move_say(m, "some changes came without the names of their keys; copying all keys again");
+        sweep(f);
+    } else {
         copy_marked(f, is_all);
-        return m->tally.copied > copied;
     }
-    say(m, "some changes came without the names of their keys; copying all keys again");
-    sweep(f);
-    return 1;
 }
 
 /* Returns whether the work can continue. */
@@ -227,16 +239,16 @@ static int recover(struct follower *f)
     uint64_t end_us = mono_us() + RECONNECT_MS * UINT64_C(1000);
 
     if (m->trouble.is_passing) {
-        say(m, textf(m->ctl, "%s; retrying for up to %u minutes", m->trouble.why,
-                     RECONNECT_MS / 60000));
+        move_say(m, textf(m->ctl, "%s; retrying for up to %u minutes", m->trouble.why,
+                          RECONNECT_MS / 60000));
     }
     while (m->trouble.is_passing && !interrupted && mono_us() < end_us) {
         m->trouble = (struct trouble){.ctl = m->ctl};
         pause_ms(500);
+        m->source->kind->reconnect(m->source);
+        m->target->kind->reconnect(m->target);
         writer_forget(m->sink);
-        side_reconnect(m->source);
-        side_reconnect(m->target);
-        marks_begin(&f->marks, m->source);
+        marks_begin(&f->marks, m);
         f->has_swept = 1;
     }
     if (m->target->is_in_doubt && is_fine(&m->trouble)) {
@@ -255,7 +267,7 @@ static int recover(struct follower *f)
 
 static struct kvs_slice replication_of(struct side *s)
 {
-    return s->is_kvs ? kvs_slice("", 0) : side_ask(s, DB_PROBE, "INFO replication", NULL).text;
+    return s->kind->info(s, "replication").text;
 }
 
 /* After a failover, the former primary does not know for a while that it was replaced. */
@@ -297,19 +309,22 @@ static void follow_until_switch(struct follower *f)
     struct ctl *ctl = m->ctl;
     char line[200];
 
+    f->sample_us = ctl->err_tty ? verify_sample_us(m) : 0;
     if (has_keyboard()) { /* an Enter from before the question does not answer it */
         (void)tcflush(STDIN_FILENO, TCIFLUSH);
     }
-    say(m, textf(ctl, "copied %s, and following. Stop the programs that write to %s, then %s.",
-                 plural(ctl, f->first.copied, "key", "keys"), m->source->label,
-                 isatty(STDIN_FILENO) ? "press Enter"
-                                      : textf(ctl, "run: kill -USR1 %ld", (long)getpid())));
+    move_say(m, textf(ctl, "copied %s, and following. Stop the programs that write to %s, then %s.",
+                      plural(ctl, f->first.copied, "key", "keys"), m->source->label,
+                      isatty(STDIN_FILENO) ? "press Enter"
+                                           : textf(ctl, "run: kill -USR1 %ld", (long)getpid())));
     while (!is_switching && recover(f)) {
-        (void)run_round(f, 0);
-        (void)snprintf(
-            line, sizeof line,
-            "following: %" PRIu64 " keys behind; a switch would take about %" PRIu64 " s",
-            f->round_count, (f->round_us + f->slowest_us) / 1000000 + QUIET_MS / 1000 + 1);
+        run_round(f, 0);
+        (void)snprintf(line, sizeof line,
+                       "following: %" PRIu64 " keys behind; a switch would take about %" PRIu64
+                       " s",
+                       f->round_count,
+                       (f->round_us + f->resting_us + f->search_us + f->sample_us) / 1000000 +
+                           QUIET_MS / 1000 + 1);
         live(ctl, line);
         wait_for_enter(ROUND_MS);
     }
@@ -324,22 +339,25 @@ static void complete_switch(struct follower *f)
     for (int is_first = 1; round_us - written_us < QUIET_MS * UINT64_C(1000) && recover(f);
          is_first = 0) {
         int is_orphan = side_is_orphan(m->source);
+        uint64_t evictions = side_evictions(m->source);
 
-        m->evictions = side_evictions(m->source);
         round_us = mono_us();
         written_us = is_orphan ? round_us : written_us;
         if (is_orphan && !was_orphan) {
-            say(m, textf(m->ctl,
-                         "%s may lack writes; waiting until its primary is back. To switch "
-                         "without them, send it REPLICAOF NO ONE",
-                         m->source->label));
+            move_say(m, textf(m->ctl,
+                              "%s may lack writes; waiting until its primary is back. To switch "
+                              "without them, send it REPLICAOF NO ONE",
+                              m->source->label));
         }
         was_orphan = is_orphan;
-        if (run_round(f, 1) || !is_fine(&m->trouble)) {
+        f->is_quiet = !is_first;
+        run_round(f, 1);
+        m->evictions = evictions;
+        if (!f->is_quiet || !is_fine(&m->trouble)) {
             written_us = round_us;
             if (!is_first && !has_warned && round_us - begin_us > QUIET_MS * UINT64_C(1000)) {
-                say(m, textf(m->ctl, "%s is still being written to; waiting until that stops",
-                             m->source->label));
+                move_say(m, textf(m->ctl, "%s is still being written to; waiting until that stops",
+                                  m->source->label));
                 has_warned = 1;
             }
         }
@@ -352,15 +370,14 @@ static void complete_switch(struct follower *f)
 
 void follow(struct move *m)
 {
-    struct follower f = {.move = m, .streams = json_object(), .resting = json_object()};
+    struct follower f = {.move = m, .resting = json_object()};
 
     (void)sigaction(SIGUSR1, &(struct sigaction){.sa_handler = on_switch, .sa_flags = SA_RESTART},
                     NULL);
     m->follower = &f;
     m->source->is_retried = m->target->is_retried = 1;
-    marks_begin(&f.marks, m->source);
-    f.unnamed = count_unnamed(m->source);
-    f.unnamed.is_unknown = 0;
+    marks_begin(&f.marks, m);
+    unnamed_begin(&f.unnamed, &f.marks);
     f.replica_count = number_of(info_value(replication_of(m->source), "connected_slaves"));
     while (!f.has_copied && recover(&f)) {
         sweep(&f);
@@ -376,7 +393,7 @@ void follow(struct move *m)
     m->tally.expired = f.first.expired;
     m->tally.refused = f.first.refused;
     marks_end(&f.marks);
-    json_decref(f.streams);
+    unnamed_end(&f.unnamed);
     json_decref(f.resting);
 }
 
@@ -384,14 +401,15 @@ void follow_conclude(struct move *m)
 {
     uint64_t compared = 0;
 
-    if (is_fine(&m->trouble) && verify_sample(m, SAMPLE_COUNT, &compared) > 0) {
+    if (is_fine(&m->trouble) && verify_sample(m, &compared) > 0) {
         trouble_set(
             &m->trouble, TROUBLE,
             "the copy differs from %s, so do not switch. Has a program written to either side?",
             m->source->label);
     }
     if (is_fine(&m->trouble)) {
-        say(m, textf(m->ctl,
+        move_say(
+            m, textf(m->ctl,
                      "no changes for %u s; compared %s. Start the programs with the address of %s.",
                      QUIET_MS / 1000, plural(m->ctl, compared, "key", "keys"), m->target->label));
     }

@@ -6,6 +6,7 @@
 #define CTL_REDIS_KEYS_H
 
 #include <stdlib.h>
+#include <xxhash.h>
 
 #include "frame/ctl.h"
 
@@ -28,6 +29,7 @@ struct key {
     uint64_t expires_ms;   /* by the clock of the target; 0: never */
     uint64_t size;         /* only from a server: bytes of a string, or members of a collection */
     uint64_t member_bytes; /* only from a server: the size that a member probably has */
+    int is_outline;        /* it comes without its members, to save time */
 };
 
 #define PIECE_BYTES      (8u << 20)
@@ -65,7 +67,8 @@ enum loss {
 struct sink {
     void (*begin)(struct sink *s, const struct key *key);
     void (*part)(struct sink *s, enum part part, const struct kvs_slice *words, size_t count);
-    /* The source has something that has no part. Behind the gate: the whole key is left out. */
+    /* The source has something that has no part. Behind the gate: the whole key is left out;
+     * or, with LOSS_COUNT, it is taken back as if it had not begun. */
     void (*lose)(struct sink *s, enum loss loss);
     int (*end)(struct sink *s); /* returns 0 if the source should stop */
 };
@@ -114,6 +117,19 @@ static inline double score_of(struct kvs_slice word)
 
     (void)snprintf(text, sizeof text, "%.*s", (int)word.len, word.ptr);
     return strtod(text, NULL);
+}
+
+static inline uint64_t digest_of(uint64_t seed, const struct kvs_slice *words, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        seed = XXH3_64bits_withSeed(words[i].ptr, words[i].len, seed + words[i].len);
+    }
+    return seed;
+}
+
+static inline uint64_t least(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
 }
 
 static inline void buf_begin(struct kvs_buf *b)

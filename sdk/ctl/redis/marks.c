@@ -8,10 +8,12 @@
 
 #define PAGES_MAX 8u /* at a time, unless all are needed */
 
-static void mark(struct marks *k, struct kvs_slice name)
+void marks_add(struct marks *k, struct kvs_slice name)
 {
-    need_memory(json_object_setn_new_nocheck(k->names, name.len == 0 ? "" : name.ptr, name.len,
-                                             json_null()) == 0);
+    if (move_matches(k->move, name)) {
+        need_memory(json_object_setn_new_nocheck(k->names, name.len == 0 ? "" : name.ptr, name.len,
+                                                 json_null()) == 0);
+    }
 }
 
 /* ---- a server -------------------------------------------------------------------------------- */
@@ -28,7 +30,7 @@ static struct reply take_messages(struct marks *k, int waits)
         }
         k->needs_sweep |= names.number < 0; /* a flush */
         while (names.type == '*' && names.text.len > 0) {
-            mark(k, reply_next(&names.text).text);
+            marks_add(k, reply_next(&names.text).text);
         }
     }
 }
@@ -61,16 +63,26 @@ static void begin_tracking(struct marks *k)
     }
 }
 
+/* A server sends names at the end of its turn, so only the second reply follows them. */
+static void collect_messages(struct marks *k, int is_all)
+{
+    for (int i = 0; i < (is_all ? 2 : 1) && is_fine(k->side->trouble); i++) {
+        (void)(is_all || mono_us() - k->asked_us > IDLE_US ? ask(k, "PING") : take_messages(k, 0));
+    }
+}
+
+const struct tracker CLIENT_TRACKER = {begin_tracking, collect_messages, .misses_groups = 1};
+
 /* ---- kvs ------------------------------------------------------------------------------------- */
 
 static void mark_item(struct marks *k, struct kvs_slice key)
 {
     if (!has_prefix(key, RESERVED_PREFIX)) {
-        mark(k, key);
+        marks_add(k, key);
     } else if (has_prefix(key, LONG_PREFIX)) {
         k->has_unnamed = 1;
     } else if (has_prefix(key, ESCAPED_PREFIX)) {
-        mark(k, kvs_slice(key.ptr + PREFIX_SIZE, key.len - PREFIX_SIZE));
+        marks_add(k, kvs_slice(key.ptr + PREFIX_SIZE, key.len - PREFIX_SIZE));
     }
 }
 
@@ -123,44 +135,61 @@ static size_t read_changes(struct marks *k, const char *table)
     return count;
 }
 
-/* ---- both ------------------------------------------------------------------------------------ */
-
-void marks_collect(struct marks *k, int is_all)
+static int is_chosen(const struct marks *k, const struct database *d)
 {
-    const struct side *s = k->side;
-    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+    return !k->move->has_fixed_routes || move_route(k->move, d->number) != NULL;
+}
 
-    /* A server sends names at the end of its turn, so only the second reply follows them. */
-    for (int i = 0; !s->is_kvs && i < (is_all ? 2 : 1) && is_fine(s->trouble); i++) {
-        (void)(is_all || mono_us() - k->asked_us > IDLE_US ? ask(k, "PING") : take_messages(k, 0));
+static void collect_changes(struct marks *k, int is_all)
+{
+    struct side *s = k->side;
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+    size_t count = 0;
+
+    for (size_t i = 0; i < s->database_count; i++) {
+        count += is_chosen(k, &s->databases[i]) != 0;
     }
-    if (json_object_size(k->cursors) > s->database_count) { /* a table was deleted */
+    if (json_object_size(k->cursors) > count) { /* a table was deleted */
         (void)json_object_clear(k->cursors);
         k->needs_sweep = 1;
     }
-    for (size_t i = 0; s->is_kvs && i < s->database_count; i++) {
+    for (size_t i = 0; i < s->database_count; i++) {
+        if (!is_chosen(k, &s->databases[i])) {
+            continue;
+        }
         if (is_all) { /* the changes have only what is committed */
-            side_await_commit(k->side, &s->databases[i]);
+            side_await_commit(s, &s->databases[i]);
         }
         (void)side_table(s, s->databases[i].number, table);
         for (size_t n = 0;
-             (is_all || n < PAGES_MAX) && is_fine(s->trouble) && read_changes(k, table) > 0; n++) {
+             (is_all || n < PAGES_MAX) && is_fine(s->trouble) && read_changes(k, table); n++) {
         }
     }
 }
 
-void marks_begin(struct marks *k, struct side *s)
+static void begin_changes(struct marks *k)
 {
-    k->side = s;
+    (void)json_object_clear(k->cursors);
+    collect_changes(k, 1); /* a refusal to await commits must not wait for the switch */
+}
+
+const struct tracker CHANGES_TRACKER = {begin_changes, collect_changes, .knows_databases = 1};
+
+/* ---- both ------------------------------------------------------------------------------------ */
+
+void marks_collect(struct marks *k, int is_all)
+{
+    k->side->kind->tracker->collect(k, is_all);
+}
+
+void marks_begin(struct marks *k, struct move *m)
+{
+    k->move = m;
+    k->side = m->source;
     k->names = k->names != NULL ? k->names : json_object();
     k->cursors = k->cursors != NULL ? k->cursors : json_object();
-    if (s->is_kvs) {
-        for (size_t i = 0; i < s->database_count; i++) {
-            side_await_commit(s, &s->databases[i]); /* a refusal must not wait for the switch */
-        }
-        marks_collect(k, 0);
-    } else if (is_fine(s->trouble)) {
-        begin_tracking(k);
+    if (is_fine(&m->trouble)) {
+        k->side->kind->tracker->begin(k);
     }
     k->needs_sweep = 1;
 }

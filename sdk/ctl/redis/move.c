@@ -2,9 +2,9 @@
  *
  * The gate between a source and a sink; see move.h. */
 #include "redis/move.h"
+#include "redis/rdb.h"
 
-#define COMMAND_BYTES_MAX (KVS_VALUE_SIZE_MAX + (512u << 10)) /* fits into a request */
-#define ODD_TEXT_SIZE     16378u /* in a stream; vendors disagree about its encoding */
+#define COMMAND_SLACK_BYTES (512u << 10) /* a request fits this besides the largest member */
 
 const char *const LOSS_NAMES[LOSS_COUNT + 1] = {
     "groups", "field-deadlines", "producers", "functions", "modules", "large", "databases", NULL};
@@ -43,7 +43,7 @@ static int byte_matches(const unsigned char **p, unsigned char c)
     return is_found != is_negated;
 }
 
-int move_matches(const struct move *m, struct kvs_slice name)
+static int pattern_matches(const struct move *m, struct kvs_slice name)
 {
     const unsigned char *p = (const unsigned char *)m->pattern, *after_star = NULL;
     size_t i = 0, again = 0;
@@ -64,7 +64,23 @@ int move_matches(const struct move *m, struct kvs_slice name)
     return 1;
 }
 
-const struct route *move_route(struct move *m, uint32_t db)
+struct kvs_slice without_aside(struct kvs_slice name)
+{
+    size_t len = strlen(ASIDE_SUFFIX);
+
+    name.len -=
+        name.len >= len && memcmp(name.ptr + name.len - len, ASIDE_SUFFIX, len) == 0 ? len : 0;
+    return name;
+}
+
+int move_matches(const struct move *m, struct kvs_slice name)
+{
+    struct kvs_slice own = without_aside(name);
+
+    return (own.len == name.len || m->lists_asides) && pattern_matches(m, own);
+}
+
+struct route *move_route(struct move *m, uint32_t db)
 {
     for (size_t i = 0; i < m->route_count; i++) {
         if (m->routes[i].from == db) {
@@ -79,14 +95,16 @@ const struct route *move_route(struct move *m, uint32_t db)
                     DATABASES_MAX);
         return NULL;
     }
-    m->routes[m->route_count] = (struct route){db, db};
+    m->routes[m->route_count] = (struct route){.from = db, .to = db};
     return &m->routes[m->route_count++];
 }
 
 void move_add_routes(struct move *m, const struct side *s)
 {
     for (size_t i = 0; i < s->database_count; i++) {
-        (void)move_route(m, s->databases[i].number);
+        if (s->databases[i].key_count > 0) {
+            (void)move_route(m, s->databases[i].number);
+        }
     }
 }
 
@@ -94,10 +112,11 @@ static void take_routes(struct move *m, struct kvs_slice list)
 {
     m->has_fixed_routes = 1;
     do {
-        struct kvs_slice to = kvs_list_next(&list, ','), from = kvs_list_next(&to, '=');
+        struct kvs_slice both = kvs_list_next(&list, ','), to = both,
+                         from = kvs_list_next(&to, '=');
         uint64_t a = 0, b = 0;
         int is_ok = kvs_u64_parse(from, &a) == 0 &&
-                    kvs_u64_parse(to.len > 0 ? to : from, &b) == 0 && a < INT32_MAX &&
+                    kvs_u64_parse(from.len < both.len ? to : from, &b) == 0 && a < INT32_MAX &&
                     b < INT32_MAX && m->route_count < DATABASES_MAX;
 
         for (size_t i = 0; i < m->route_count; i++) {
@@ -109,30 +128,34 @@ static void take_routes(struct move *m, struct kvs_slice list)
                 "--db takes numbers of databases, each at most once on each side, as in 0,2=5");
             return;
         }
-        m->routes[m->route_count++] = (struct route){(uint32_t)a, (uint32_t)b};
+        m->routes[m->route_count++] = (struct route){.from = (uint32_t)a, .to = (uint32_t)b};
     } while (list.len > 0);
 }
 
 /* ---- losses ---------------------------------------------------------------------------------- */
 
-/* Returns 0 if the warning was printed before. */
-static int warn_once(struct move *m, const struct key *key, const char *text)
+/* Returns 0 if the line was printed before. */
+static int print_once(struct move *m, const char *label, const struct key *key, const char *text)
 {
     struct kvs_buf b;
-    int is_new;
+    int is_new, len;
 
     buf_begin(&b);
     if (key != NULL) {
         key_describe(&b, key);
     }
     kvs_buf_printf(&b, "%s%s", key == NULL ? "" : " ", text);
+    len = (int)b.len;
+    if (key != NULL) { /* the line has only the beginning of a long name */
+        kvs_buf_append(&b, key->name.ptr, key->name.len);
+    }
     is_new = json_object_getn(m->named, b.ptr, b.len) == NULL;
     if (is_new) {
         if (m->follower == NULL) { /* no earlier key comes again */
             (void)json_object_clear(m->named);
         }
         live(m->ctl, "");
-        (void)fprintf(stderr, "warning: %.*s\n", (int)b.len, b.ptr);
+        (void)fprintf(stderr, "%s: %.*s\n", label, len, b.ptr);
         (void)json_object_setn_new_nocheck(m->named, b.ptr, b.len, json_null());
     }
     kvs_buf_fini(&b);
@@ -141,7 +164,20 @@ static int warn_once(struct move *m, const struct key *key, const char *text)
 
 void move_warn(struct move *m, const struct key *key, const char *text)
 {
-    (void)warn_once(m, key, text);
+    (void)print_once(m, "warning", key, text);
+}
+
+void move_note(struct move *m, const struct key *key, const char *text)
+{
+    (void)print_once(m, "note", key, text);
+}
+
+void move_say(struct move *m, const char *line)
+{
+    live(m->ctl, "");
+    if (!m->ctl->quiet) {
+        (void)fprintf(stderr, "%s\n", shown(m->ctl, line));
+    }
 }
 
 void move_lose(struct move *m, const struct key *key, enum loss loss)
@@ -155,7 +191,7 @@ void move_lose(struct move *m, const struct key *key, enum loss loss)
     }
     (void)snprintf(text, sizeof text, "%s, which %s cannot keep", LOSS_TEXTS[loss], target);
     /* A key that is followed comes again with each change. */
-    m->tally.losses[loss] += warn_once(m, key, text) || m->follower == NULL;
+    m->tally.losses[loss] += print_once(m, "warning", key, text) || m->follower == NULL;
     if (!m->is_survey && (m->allowed & 1u << loss) == 0) {
         trouble_set(&m->trouble, REFUSED,
                     "the copy has stopped there. To go on without that, add --lose %s",
@@ -182,8 +218,12 @@ void move_probe(struct move *m)
 {
     struct side *t = m->target;
 
+    if (option_set(m->ctl, "dry-run")) { /* a question to kvs may create a table */
+        m->lacking = 0;
+        return;
+    }
     if (t != NULL) {
-        m->lacking = (side_knows(t, "XPENDING") ? 0 : 1u << LOSS_GROUPS) |
+        m->lacking = (side_knows(t, "XGROUP") && side_knows(t, "XCLAIM") ? 0 : 1u << LOSS_GROUPS) |
                      (side_knows(t, "FCALL") ? 0 : 1u << LOSS_FUNCTIONS);
         t->clock_ms = side_clock_ms(t);
     }
@@ -259,17 +299,18 @@ static void gate_begin(struct sink *gate, const struct key *key)
     }
 }
 
-static int fits_into_kvs(const struct key *key, const struct kvs_slice *words, size_t count)
+static int fits_into(const struct side *s, const struct key *key, const struct kvs_slice *words,
+                     size_t count)
 {
     size_t total = key->name.len;
 
     for (size_t i = 0; key->kind != KIND_STRING && i < count; i++) {
-        if (words[i].len > KVS_VALUE_SIZE_MAX) {
+        if (words[i].len > s->kind->member_bytes_max) {
             return 0;
         }
         total += words[i].len + 16;
     }
-    return total <= COMMAND_BYTES_MAX;
+    return total <= s->kind->member_bytes_max + COMMAND_SLACK_BYTES;
 }
 
 static void gate_part(struct sink *gate, enum part part, const struct kvs_slice *words,
@@ -282,14 +323,15 @@ static void gate_part(struct sink *gate, enum part part, const struct kvs_slice 
         gate_lose(gate, LOSS_GROUPS);
         return;
     }
-    if (m->target != NULL && m->target->is_kvs && !fits_into_kvs(&m->key, words, count)) {
+    if (m->target != NULL && !fits_into(m->target, &m->key, words, count)) {
         gate_lose(gate, LOSS_LARGE);
     }
     for (size_t i = 0; m->target == NULL && m->key.kind == KIND_STREAM && i < count; i++) {
-        if (words[i].len == ODD_TEXT_SIZE) {
-            move_warn(m, &m->key,
-                      "has a text of 16,378 bytes, with which Redis 8.8 and later do not load the "
-                      "file. Copy to them directly");
+        if (rdb_is_disputed(words[i].len) && !option_set(m->ctl, "new-streams")) {
+            move_warn(
+                m, &m->key,
+                "has a text whose length Valkey 9.1 and Redis 8.8 encode differently, so they "
+                "cannot load this file. For them and later versions, add --new-streams");
         }
     }
     if (m->state == KEY_OPEN && m->has_begun) {
@@ -303,11 +345,12 @@ void move_retract(struct move *m)
         m->sink->lose(m->sink, LOSS_COUNT);
         (void)m->sink->end(m->sink); /* a sink that has stopped says so at the next end too */
     }
-    for (size_t i = 0; i < LOSS_COUNT; i++) {
+    for (size_t i = 0; i < LOSS_COUNT && m->follower == NULL; i++) { /* see move_lose */
         m->tally.losses[i] -= m->key_losses >> i & 1;
     }
     m->has_begun = m->has_members = 0;
     m->key_losses = 0;
+    m->state = KEY_IGNORED;
 }
 
 static int gate_end(struct sink *gate)
@@ -324,7 +367,7 @@ static int gate_end(struct sink *gate)
         m->tally.expired += m->state == KEY_EXPIRED;
         m->tally.refused += m->state == KEY_REFUSED;
     }
-    if (m->source == NULL && m->has_begun && ++m->unpaced_count > m->rate / 10) {
+    if (m->source == NULL && m->has_begun && !m->is_survey && ++m->unpaced_count > m->rate / 10) {
         move_keep_rate(m, m->unpaced_count); /* of a file; read.c does it for a side */
         m->unpaced_count = 0;
     }
@@ -396,8 +439,9 @@ struct move *move_open(struct ctl *ctl, const char *source, const char *target)
         move_add_routes(m, m->source);
     }
     for (size_t i = 0; i < m->route_count; i++) {
-        side_check_access(m->source, m->routes[i].from);
-        side_check_access(m->target, m->routes[i].to);
+        struct side *kvs = source != NULL && *source == '\0' ? m->source : m->target;
+
+        KVS_SIDE.try_database(kvs, kvs == m->source ? m->routes[i].from : m->routes[i].to);
     }
     if (m->source != NULL && side_is_orphan(m->source)) {
         move_warn(m, NULL,

@@ -6,16 +6,20 @@
  *             scan.c, repeats.c     list the keys of a side, each once
  *   the gate  move.c                chooses and counts them, and names what the target cannot keep
  *   sinks     write.c, rdb_write.c  a side or a file
- *   commands  copy.c, verify.c, check.c; follow.c copies the keys that marks.c names again
+ *   commands  copy.c, verify.c, check.c
+ *             plan.c                says what a copy will delete or replace
+ *             follow.c              copies the keys again that marks.c and unnamed.c name
  *
  * read = copied + expired + refused. A source is only read, and in small pieces. Every write sets
- * the state of a whole key, so a key may be copied any number of times. */
+ * the state of a whole key, so a key may be copied any number of times. The rules that users
+ * rely on are in manual/migrating.md; tests/integration/moving/model.py checks them. */
 #ifndef CTL_REDIS_MOVE_H
 #define CTL_REDIS_MOVE_H
 
 #include "redis/side.h"
 
-#define NAMES_MAX 500u /* keys that are read together */
+#define NAMES_MAX    500u                 /* keys that are read together */
+#define ASIDE_SUFFIX ":kvsctl-incomplete" /* of a key that is being built; see write.c */
 
 /* clang-format off */
 #define OPTIONS_OF_KEYS \
@@ -30,6 +34,10 @@
 
 struct route {
     uint32_t from, to; /* databases */
+    /* What plan.c has found in the target. */
+    int is_planned, is_merged;
+    uint64_t deleted_count, replaced_count;
+    const char *example; /* a key that is replaced, or NULL */
 };
 
 struct tally {
@@ -53,8 +61,10 @@ struct move {
     int is_survey;   /* no loss ends the work */
     int is_sampling; /* only the first members of each collection are read, and no strings */
     struct tally tally;
-    int has_written;
-    uint64_t evictions; /* of the source, before those that the target does not reflect */
+    int has_announced, has_written;
+    int lists_asides;       /* keys with ASIDE_SUFFIX match too */
+    size_t listed_size_min; /* read_names leaves out shorter names */
+    uint64_t evictions;     /* of the source, before those that the target does not reflect */
     struct progress progress;
     uint64_t rate;             /* keys per second, or 0 */
     size_t unpaced_count;      /* keys of a file since move_keep_rate */
@@ -79,18 +89,22 @@ extern const char *const LOSS_NAMES[LOSS_COUNT + 1];
 struct move *move_open(struct ctl *ctl, const char *source, const char *target);
 /* Returns the exit code, after printing a failure. */
 enum outcome move_close(struct move *m);
-/* Adds routes for the databases of a side, unless they are fixed. */
+/* Adds routes for the databases in which a side has keys, unless they are fixed. */
 void move_add_routes(struct move *m, const struct side *s);
 /* The route of a database of the source, which is added if possible; or NULL. */
-const struct route *move_route(struct move *m, uint32_t db);
+struct route *move_route(struct move *m, uint32_t db);
 /* Asks the target what it can keep, and both sides for their time. */
 void move_probe(struct move *m);
+struct kvs_slice without_aside(struct kvs_slice name);
 int move_matches(const struct move *m, struct kvs_slice name);
 /* Counts and prints a loss. Ends the work unless it is allowed. */
 void move_lose(struct move *m, const struct key *key, enum loss loss);
 /* Takes the key in the gate back from the sink, uncounted, so that it can begin again. */
 void move_retract(struct move *m);
-void move_warn(struct move *m, const struct key *key, const char *text); /* `key` may be NULL */
+/* A warning is about a loss, and a note about anything else. `key` may be NULL. */
+void move_warn(struct move *m, const struct key *key, const char *text);
+void move_note(struct move *m, const struct key *key, const char *text);
+void move_say(struct move *m, const char *line); /* unless -q was given */
 /* Waits until --rate allows more keys, and counts these. */
 void move_keep_rate(struct move *m, size_t count);
 /* Whether the source has evicted keys since `evictions`. If it is full, reading causes that. */
@@ -104,12 +118,16 @@ void move_keep_alive(struct move *m);
 /* Passes these keys to the sink in their order, also those that do not exist. */
 void read_keys(struct move *m, struct side *s, uint32_t db, const struct kvs_slice *names,
                size_t count, struct sink *sink);
+/* A digest of the last ID and the groups of a stream of the source; 0 if there is none. */
+uint64_t read_stream_digest(struct move *m, const struct key *key);
 
 /* ---- scan.c ---------------------------------------------------------------------------------- */
 
 /* Gets at most NAMES_MAX names at a time. */
 typedef void (*names_fn)(void *arg, uint32_t db, const struct kvs_slice *names, size_t count);
 
+/* A names_fn that adds to a uint64_t. */
+void count_names(void *sum, uint32_t db, const struct kvs_slice *names, size_t count);
 /* Lists the keys of a database that match, each once. */
 void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void *arg);
 /* Lists those of the target that the source lacks. `take` gets the database of the source. */
@@ -132,32 +150,61 @@ struct repeats {
 int repeats_admit(struct repeats *r, const struct side *s, struct kvs_slice name);
 void repeats_fini(struct repeats *r);
 
+/* ---- plan.c ---------------------------------------------------------------------------------- */
+
+/* Looks at the target, and becomes the sink. Returns whether it needs the keys of a file. */
+int plan_begin(struct move *m);
+void plan_end(struct move *m); /* prints it */
+/* Ends the work if a route that was added later leads to a database with keys. */
+void plan_add(struct move *m, const struct route *route);
+void plan_file(struct move *m, const char *path, uint64_t size); /* the target, which exists */
+
 /* ---- write.c --------------------------------------------------------------------------------- */
 
 struct sink *writer_new(struct move *m);
 void writer_free(struct sink *s);
-/* Checks that the databases of new routes are empty, or empties them. Writes do so too. */
+/* Creates the databases of new routes, or empties them as planned. Writes do so too. */
 void writer_prepare(struct sink *s);
 void writer_flush(struct sink *s);
 void writer_forget(struct sink *s); /* drops what was not sent yet */
 
 /* ---- marks.c --------------------------------------------------------------------------------- */
 
-/* The names of the keys that have changed in a side, without their databases. */
+/* The names of the chosen keys that have changed in the source, without their databases. */
 struct marks {
+    struct move *move;
     struct side *side;
     json_t *names;     /* an object; its values are null */
     int needs_sweep;   /* changes were missed, so all keys must be compared */
-    int has_unnamed;   /* kvs: a key has changed whose name is too long to be listed */
+    int has_unnamed;   /* there may be changes that only unnamed_search finds */
     struct link *link; /* a server: the connection with client tracking */
     uint64_t asked_us; /* when that last sent a command */
     json_t *cursors;   /* kvs: by table */
 };
 
-void marks_begin(struct marks *k, struct side *s); /* also after a failure; `k` is zero at first */
+void marks_begin(struct marks *k, struct move *m); /* also after a failure; `k` is zero at first */
+void marks_add(struct marks *k, struct kvs_slice name);
 void marks_end(struct marks *k);
 /* Takes the names that have arrived. With `is_all`, those of all changes before this call. */
 void marks_collect(struct marks *k, int is_all);
+
+/* ---- unnamed.c ------------------------------------------------------------------------------- */
+
+struct unnamed {
+    struct marks *marks;
+    uint64_t swaps, of_streams; /* commands that the source has counted */
+    json_t *streams;            /* their digests when they were copied, by database and name */
+    struct kvs_buf id;          /* room for a key of `streams` */
+};
+
+void unnamed_begin(struct unnamed *u, struct marks *k);
+void unnamed_end(struct unnamed *u);
+void unnamed_note(struct unnamed *u, const struct key *key, uint64_t state_digest);
+/* Sets needs_sweep or has_unnamed of the marks if the counters have moved. */
+void unnamed_count(struct unnamed *u);
+/* Marks the keys that have changed, and returns whether there are any. `take` gets those that may
+ * have. */
+int unnamed_search(struct unnamed *u, names_fn take, void *arg);
 
 /* ---- follow.c, verify.c ---------------------------------------------------------------------- */
 
@@ -167,11 +214,19 @@ void follow(struct move *m);
 void follow_conclude(struct move *m);
 /* Takes the names of changed keys now and then, so that they do not pile up in the source. */
 void follow_listen(struct move *m);
-/* Called by read.c after each piece of a key, and with is_done after the last. */
-void follow_note(struct move *m, const struct key *key, int is_done);
-/* Compares up to `max` keys of each database, without their consumer groups. Returns the number of
- * keys that differ, and prints them. */
-uint64_t verify_sample(struct move *m, uint64_t max, uint64_t *ret_compared);
+/* Called by read.c after each key. */
+void follow_note(struct move *m, const struct key *key, uint64_t state_digest, uint64_t took_us);
+/* Whether a key of this name has changed during the round. Returns 0 without --follow. */
+int follow_has_seen(struct move *m, const struct key *key);
+/* Leaves a key for a later round. */
+void follow_postpone(struct move *m, const struct key *key);
+/* Compares some keys of each database, without their consumer groups. Returns the number of keys
+ * that differ, and prints them. */
+uint64_t verify_sample(struct move *m, uint64_t *ret_compared);
+uint64_t verify_sample_us(struct move *m); /* measures how long that takes */
+/* These print nothing, and accept keys that have expired or were evicted. */
+int verify_keys_differ(struct move *m, uint32_t db, const struct kvs_slice *names, size_t count);
+int verify_any_differs(struct move *m);
 enum outcome verify_run(struct ctl *ctl);
 enum outcome check_redis_run(struct ctl *ctl);
 

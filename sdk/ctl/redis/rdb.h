@@ -22,9 +22,12 @@ enum rdb_code {
     RDB_STRING = 0,
     RDB_LIST = 1,
     RDB_SET = 2,
+    RDB_ZSET_TEXT = 3,
     RDB_HASH = 4,
     RDB_ZSET = 5,
     RDB_MODULE = 7,
+    RDB_HASH_ZIPMAP = 9,
+    RDB_LIST_ZIPLIST = 10,
     RDB_INTSET = 11,
     RDB_ZSET_ZIPLIST = 12,
     RDB_HASH_ZIPLIST = 13,
@@ -61,7 +64,8 @@ struct rdb {
     int is_valkey, is_in_key;
     int is_base; /* it belongs to an append-only log, and lacks the changes after it */
     int lacks_checksum;
-    struct id top; /* of the last entry of the current stream */
+    uint64_t earliest_ms; /* of the deadlines in the current hash */
+    struct id top;        /* of the last entry of the current stream */
     struct kvs_buf name, first, second, packed, words;
     char
         wrong[240]; /* why the reading has ended early, or "". After that, all reads return zeros */
@@ -72,8 +76,15 @@ struct rdb {
 int rdb_read(struct rdb *r);
 uint64_t rdb_crc(uint64_t crc, const void *bytes, size_t len);
 
+/* In a listpack, older servers take a byte more than newer ones for the size of such a text. No
+ * form suits both. */
+static inline int rdb_is_disputed(size_t len)
+{
+    return len + 5 == (1u << 14) - 1 || len + 5 == (1u << 21) - 1;
+}
+
 /* Writes to an empty regular file, which must be open for reading too. */
-struct sink *rdb_writer_new(int fd);
+struct sink *rdb_writer_new(int fd, int is_for_newer);
 /* Completes the file, and frees the sink. Returns 0 or an errno. */
 int rdb_writer_end(struct sink *take_sink);
 

@@ -5,21 +5,56 @@
 
 #include "redis/rdb.h"
 
-#define HEAD_SIZE   9u
-#define VERSION_MIN 5u  /* the first with a checksum */
-#define MARK_SIZE   40u /* follows a file that redis-cli --rdb has written to a pipe */
-#define NODE_PLAIN  1u  /* a node of a list that is a single element */
+#define HEAD_SIZE        9u
+#define CHECKSUM_VERSION 5u  /* the first that has one */
+#define MARK_SIZE        40u /* follows a file that redis-cli --rdb has written to a pipe */
+#define NODE_PLAIN       1u  /* a node of a list that is a single element */
 
 /* ---- values ---------------------------------------------------------------------------------- */
+
+static int is_score(struct kvs_slice word)
+{
+    char text[400], *end;
+
+    (void)snprintf(text, sizeof text, "%.*s", (int)word.len, word.ptr);
+    return !isnan(strtod(text, &end)) && word.len > 0 && (size_t)(end - text) == word.len;
+}
+
+/* A score as text after its length. The three highest lengths are scores themselves. */
+static struct kvs_slice read_text_score(struct rdb *r)
+{
+    static const char *const SPECIAL[] = {"nan", "inf", "-inf"};
+    size_t len = (size_t)rdb_fixed(r, 1);
+    char *text = buf_room(&r->second, UINT8_MAX);
+    struct kvs_slice word = len >= 253 ? kvs_slice_str(SPECIAL[len - 253]) : kvs_slice(text, len);
+
+    rdb_bytes(r, text, len >= 253 ? 0 : len);
+    if (rdb_is_ok(r) && !is_score(word)) {
+        rdb_damaged(r, "a score");
+    }
+    return word;
+}
+
+/* Passes on a member of two words, unless its deadline has passed. 0 and -1 stand for none. */
+static void take_pair(struct rdb *r, const struct kvs_slice words[2], uint64_t expires_ms)
+{
+    if (expires_ms != 0 && expires_ms != UINT64_MAX && rdb_is_ok(r)) {
+        if (expires_ms <= now_ms()) {
+            return;
+        }
+        r->sink->lose(r->sink, LOSS_FIELD_DEADLINES);
+    }
+    rdb_part(r, PART_MEMBER, words, 2);
+}
 
 static void read_member(struct rdb *r, uint32_t code)
 {
     struct kvs_slice words[2];
     char text[ID_SIZE];
-    uint64_t bits;
+    uint64_t bits, expires_ms = code == RDB_HASH_DEADLINES ? rdb_length(r) : 0;
     double score;
 
-    rdb_skip_lengths(r, code == RDB_HASH_DEADLINES);
+    expires_ms += expires_ms == 0 ? 0 : r->earliest_ms - 1;
     words[0] =
         rdb_string_up_to(r, &r->first, code == RDB_STRING ? STRING_BYTES_MAX : RDB_STRING_MAX);
     if (code == RDB_STRING || code == RDB_LIST || code == RDB_SET) {
@@ -34,19 +69,14 @@ static void read_member(struct rdb *r, uint32_t code)
         }
         words[1] = words[0];
         words[0] = kvs_slice(text, (size_t)snprintf(text, sizeof text, "%.17g", score));
+    } else if (code == RDB_ZSET_TEXT) {
+        words[1] = words[0];
+        words[0] = read_text_score(r);
     } else {
         words[1] = rdb_string(r, &r->second);
-        (void)rdb_fixed(r, code == RDB_HASH_DEADLINES_VALKEY ? 8 : 0);
+        expires_ms = code == RDB_HASH_DEADLINES_VALKEY ? rdb_fixed(r, 8) : expires_ms;
     }
-    rdb_part(r, PART_MEMBER, words, 2);
-}
-
-static int is_score(struct kvs_slice word)
-{
-    char text[400], *end;
-
-    (void)snprintf(text, sizeof text, "%.*s", (int)word.len, word.ptr);
-    return !isnan(strtod(text, &end)) && word.len > 0 && (size_t)(end - text) == word.len;
+    take_pair(r, words, expires_ms);
 }
 
 /* `width`: the number of entries for each member. */
@@ -63,7 +93,11 @@ static void read_pack(struct rdb *r, enum kind kind, int is_ziplist, size_t widt
         if (kind == KIND_ZSET && rdb_is_ok(r) && !is_score(words[0])) {
             rdb_damaged(r, "a score");
         }
-        rdb_part(r, PART_MEMBER, words, width == 1 ? 1 : 2);
+        if (width == 3) {
+            take_pair(r, words, number_of(words[2]));
+        } else {
+            rdb_part(r, PART_MEMBER, words, width);
+        }
     }
 }
 
@@ -134,9 +168,11 @@ static const struct type {
     [RDB_STRING] = {KIND_STRING, FORM_ONE, 0},
     [RDB_LIST] = {KIND_LIST, FORM_MEMBERS, 0},
     [RDB_SET] = {KIND_SET, FORM_MEMBERS, 0},
+    [RDB_ZSET_TEXT] = {KIND_ZSET, FORM_MEMBERS, 0},
     [RDB_HASH] = {KIND_HASH, FORM_MEMBERS, 0},
     [RDB_ZSET] = {KIND_ZSET, FORM_MEMBERS, 0},
     [RDB_MODULE] = {KIND_OTHER, FORM_MODULE, 0},
+    [RDB_LIST_ZIPLIST] = {KIND_LIST, FORM_ZIPLIST, 1},
     [RDB_INTSET] = {KIND_SET, FORM_INTSET, 0},
     [RDB_ZSET_ZIPLIST] = {KIND_ZSET, FORM_ZIPLIST, 2},
     [RDB_HASH_ZIPLIST] = {KIND_HASH, FORM_ZIPLIST, 2},
@@ -167,8 +203,7 @@ static void read_value(struct rdb *r, uint32_t code)
     const struct type *t = &TYPES[code];
 
     if (t->kind == KIND_HASH && code >= RDB_HASH_DEADLINES_VALKEY) {
-        r->sink->lose(r->sink, LOSS_FIELD_DEADLINES);
-        (void)rdb_fixed(r, r->is_valkey ? 0 : 8); /* the earliest */
+        r->earliest_ms = rdb_fixed(r, r->is_valkey ? 0 : 8);
     }
     switch (t->form) {
     case FORM_ONE:
@@ -248,6 +283,10 @@ static void read_record(struct rdb *r, uint32_t code, struct key *key)
     case RDB_SLOT:
         rdb_skip_lengths(r, code == RDB_IDLE ? 1 : code == RDB_SIZES ? 2 : 3);
         break;
+    case RDB_HASH_ZIPMAP:
+        rdb_fail(r, "it has a hash of a version before Redis 2.6, which is too old. Start a newer "
+                    "server on the file, and copy from redis://HOST:PORT");
+        break;
     case RDB_FREQUENCY:
         (void)rdb_fixed(r, 1);
         break;
@@ -283,23 +322,23 @@ static void read_head(struct rdb *r)
     r->crc = rdb_crc(0, head, len);
     r->is_valkey = strncmp(head, "VALKEY", 6) == 0;
     name_len = r->is_valkey ? 6 : strncmp(head, "REDIS", 5) == 0 ? 5 : 0;
+    r->lacks_checksum = number_of(kvs_slice_str(head + name_len)) < CHECKSUM_VERSION;
     if (head[0] == '*' || strncmp(head, "file ", 5) == 0 || strncmp(head, "#TS:", 4) == 0) {
         refuse_log(r);
     } else if (memcmp(head, "\x1f\x8b", 2) == 0) {
         rdb_fail(r, "it is compressed. Unpack it, as in: zcat FILE | kvsctl redis copy -");
-    } else if (name_len == 0 || len < HEAD_SIZE ||
-               number_of(kvs_slice_str(head + name_len)) < VERSION_MIN) {
+    } else if (name_len == 0 || len < HEAD_SIZE || number_of(kvs_slice_str(head + name_len)) == 0) {
         rdb_fail(r, "this is not an RDB file of Redis or Valkey");
     }
 }
 
 static void read_tail(struct rdb *r)
 {
-    uint64_t crc = r->crc, stored = rdb_fixed(r, 8);
+    uint64_t crc = r->crc, stored = rdb_fixed(r, r->lacks_checksum ? 0 : 8);
     char rest[MARK_SIZE + 2] = "";
     size_t len = fread(rest, 1, MARK_SIZE + 1, r->file);
 
-    r->lacks_checksum = stored == 0; /* rdbchecksum is off */
+    r->lacks_checksum = stored == 0; /* also if rdbchecksum is off */
     if (stored != 0 && stored != crc) {
         rdb_fail(r, "it is damaged: its checksum is wrong");
     }

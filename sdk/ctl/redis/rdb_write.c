@@ -23,6 +23,7 @@ struct owned {
 struct writer {
     struct sink sink; /* must be first */
     int fd, error, has_libraries;
+    int is_for_newer;   /* see rdb_is_disputed */
     struct kvs_buf out; /* what follows the first `flushed` bytes */
     uint64_t flushed;
     uint32_t db; /* UINT32_MAX before the first key */
@@ -132,10 +133,13 @@ static void count_end(struct writer *w)
 /* ---- streams --------------------------------------------------------------------------------- */
 
 /* Appends the size of an entry of a listpack, in groups of seven bits. */
-static void pack_end(struct kvs_buf *b, size_t size)
+static void pack_end(struct kvs_buf *b, size_t size, int is_padded)
 {
-    unsigned groups = size <= 127 ? 1 : size < 16383 ? 2 : size < 2097151 ? 3 : 4;
+    unsigned groups = is_padded ? 2 : 1;
 
+    for (size_t rest = size >> 7; rest > 0; rest >>= 7) {
+        groups++;
+    }
     for (unsigned i = groups; i-- > 0;) {
         put_byte(b, (unsigned)((size >> (7 * i)) & 127) | (i + 1 < groups ? 128 : 0));
     }
@@ -145,15 +149,15 @@ static void pack_number(struct kvs_buf *b, uint64_t n)
 {
     put_byte(b, n < 128 ? (unsigned)n : 0xf4);
     put_fixed(b, n, n < 128 ? 0 : 8);
-    pack_end(b, n < 128 ? 1 : 9);
+    pack_end(b, n < 128 ? 1 : 9, 0);
 }
 
-static void pack_text(struct kvs_buf *b, struct kvs_slice s)
+static void pack_text(const struct writer *w, struct kvs_buf *b, struct kvs_slice s)
 {
     put_byte(b, s.len < 64 ? 0x80 | (unsigned)s.len : 0xf0);
     put_fixed(b, s.len, s.len < 64 ? 0 : 4);
     kvs_buf_append(b, s.ptr, s.len);
-    pack_end(b, s.len + (s.len < 64 ? 1 : 5));
+    pack_end(b, s.len + (s.len < 64 ? 1 : 5), rdb_is_disputed(s.len) && !w->is_for_newer);
 }
 
 static void node_end(struct writer *w)
@@ -183,7 +187,7 @@ static void put_entry(struct writer *w, const struct kvs_slice *words, size_t co
     size_t before = w->names.len;
 
     for (size_t i = 1; i < count; i += 2) {
-        pack_text(&w->names, words[i]);
+        pack_text(w, &w->names, words[i]);
     }
     if (w->node_entries == NODE_ENTRIES || w->node.len > NODE_BYTES || w->names.len != 2 * before ||
         memcmp(w->names.ptr, w->names.ptr + before, before) != 0) {
@@ -202,7 +206,7 @@ static void put_entry(struct writer *w, const struct kvs_slice *words, size_t co
     pack_number(&w->node, w->last.ms - w->base.ms);
     pack_number(&w->node, w->last.seq - w->base.seq);
     for (size_t i = 2; i < count; i += 2) {
-        pack_text(&w->node, words[i]);
+        pack_text(w, &w->node, words[i]);
     }
     pack_number(&w->node, count / 2 + 3);
     w->node_items += count / 2 + 4;
@@ -391,11 +395,14 @@ static int on_end(struct sink *s)
     return w->error == 0;
 }
 
-struct sink *rdb_writer_new(int fd)
+struct sink *rdb_writer_new(int fd, int is_for_newer)
 {
     struct writer *w = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *w);
 
-    *w = (struct writer){.sink = {on_begin, on_part, on_lose, on_end}, .fd = fd, .db = UINT32_MAX};
+    *w = (struct writer){.sink = {on_begin, on_part, on_lose, on_end},
+                         .fd = fd,
+                         .is_for_newer = is_for_newer,
+                         .db = UINT32_MAX};
     buf_begin(&w->out);
     buf_begin(&w->node);
     buf_begin(&w->names);

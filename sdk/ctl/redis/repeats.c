@@ -67,7 +67,7 @@ static int admit_unless_recent(struct repeats *r, struct kvs_slice name)
 
 int repeats_admit(struct repeats *r, const struct side *s, struct kvs_slice name)
 {
-    return s->is_kvs || s->is_other_kvs ? admit_in_order(r, name) : admit_unless_recent(r, name);
+    return s->lists_in_order ? admit_in_order(r, name) : admit_unless_recent(r, name);
 }
 
 void repeats_fini(struct repeats *r)

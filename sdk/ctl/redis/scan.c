@@ -29,7 +29,8 @@ void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void
 
             while (rest.len > 0 && count < max) {
                 names[count] = reply_next(&rest).text;
-                count += move_matches(m, names[count]) && repeats_admit(&repeats, s, names[count]);
+                count += names[count].len >= m->listed_size_min && move_matches(m, names[count]) &&
+                         repeats_admit(&repeats, s, names[count]);
             }
             take(arg, db, names, count);
             move_keep_alive(m);
@@ -37,6 +38,13 @@ void read_names(struct move *m, struct side *s, uint32_t db, names_fn take, void
     } while (strcmp(cursor, "0") != 0 && is_fine(&m->trouble) && !m->has_enough);
     repeats_fini(&repeats);
     kvs_buf_fini(&page);
+}
+
+void count_names(void *sum, uint32_t db, const struct kvs_slice *names, size_t count)
+{
+    (void)db;
+    (void)names;
+    *(uint64_t *)sum += count;
 }
 
 struct extras {
@@ -73,16 +81,12 @@ void read_extra_names(struct move *m, const struct route *route, names_fn take, 
 
 void read_libraries(struct move *m)
 {
-    struct side *s = m->source;
     struct kvs_buf list;
     struct reply all;
 
-    if (!side_may_have(s, 0)) { /* in kvs, that holds the libraries of all */
-        return;
-    }
     buf_begin(&list);
-    all = reply_keep(&list, side_ask(s, s->is_kvs ? 0 : DB_PROBE, "FUNCTION LIST WITHCODE", NULL));
-    if (reply_says(all, "NOPERM")) {
+    all = side_libraries(m->source, &list);
+    if (reply_says(all, "NOPERM") && !m->is_silent) {
         move_warn(m, NULL, "this user may not list functions, so none are copied");
     }
     while (all.type == '*' && all.text.len > 0) {

@@ -3,10 +3,12 @@
  * One side of a copy, which executes commands of Redis: a server at a redis:// address, or the kvs
  * cluster. That is reached through its procedure, so it needs no second address or token.
  *
- *   wire.c   commands and replies as bytes
- *   link.c   a connection, with or without TLS
- *   side.c   both kinds of sides, and what they can do
- *   watch.c  changes of a key in kvs, and the fence against writes that arrive late */
+ *   wire.c         commands and replies as bytes
+ *   link.c         a connection, with or without TLS
+ *   side.c         what both kinds of sides share
+ *   side_server.c  a server
+ *   side_kvs.c     kvs
+ *   watch.c        changes of a key in kvs, and the fence against writes that arrive late */
 #ifndef CTL_REDIS_SIDE_H
 #define CTL_REDIS_SIDE_H
 
@@ -63,6 +65,8 @@ struct framing {
 
 /* Returns 1 when nothing is missing, 0 if more bytes are needed, and -1 if they are not RESP. */
 int framing_advance(struct framing *f, struct kvs_slice bytes);
+/* Whether a single error answers several commands, none of which has taken effect. */
+int is_undone(struct kvs_slice replies, size_t command_count);
 /* Removes the first reply from complete ones. It also reads commands, which are arrays. */
 struct reply reply_next(struct kvs_slice *rest);
 /* Copies a reply, so that it outlives the next command. */
@@ -104,7 +108,8 @@ struct kvs_slice link_receive(struct link *l, size_t count, int waits);
 struct database {
     uint32_t number;
     uint64_t key_count;
-    int acks_early; /* kvs: it acknowledges writes before they are committed */
+    uint64_t expiring_count; /* a server: at most so many of them have a deadline */
+    int acks_early;          /* kvs: it acknowledges writes before they are committed */
 };
 
 struct fence {
@@ -113,42 +118,92 @@ struct fence {
 };
 
 struct side {
+    const struct side_kind *kind;
     struct trouble *trouble;
-    const char *label; /* "kvs", or host:port */
-    int is_kvs;
+    const char *label;   /* "kvs", or host:port */
     struct commands one; /* of side_ask */
     /* A server. */
     struct address address;
     struct link *link;
     uint32_t selected;
     uint64_t used_us;
-    int is_cluster_node, is_other_kvs, may_have_field_deadlines;
+    int is_cluster_node, is_other_kvs, may_have_field_deadlines, has_transactions;
     const char *client; /* CLIENT INFO of the connection that writes; "": unknown; or NULL */
     int is_in_doubt;    /* that was lost during a write, which may still arrive */
     /* kvs. */
     const char *prefix; /* of its tables */
-    struct kvs_buf replies, output;
+    struct kvs_buf replies, output, stamp;
     struct fence *fences; /* [database_limit] */
     int has_responded;
     int is_retried; /* an outage is a passing trouble, and is not printed */
     /* Both. */
-    uint32_t database_limit; /* numbers from here on are known not to exist */
-    int is_version_7;        /* it has PEXPIRETIME, PXAT and the newer options of streams */
-    int64_t clock_ms;        /* how far its clock is ahead of this machine's */
+    uint64_t replies_bytes_max;  /* of those that are asked for together */
+    uint64_t whole_bytes_max;    /* of a key that is read in one step */
+    uint64_t inspect_bytes_left; /* for large keys in a comparison; others come as outlines */
+    int lists_in_order;          /* SCAN, by the keys of items */
+    uint32_t database_limit;     /* numbers from here on are known not to exist */
+    int is_version_7;            /* it has PEXPIRETIME, PXAT and the newer options of streams */
+    int64_t clock_ms;            /* how far its clock is ahead of this machine's */
     struct database databases[DATABASES_MAX]; /* with keys, or in kvs with a table */
     size_t database_count;
 };
 
 #define DB_PROBE UINT32_MAX /* any database that suits questions about commands */
 
-enum run { RUN_READ, RUN_WRITE, RUN_REPEATABLE /* a write that may arrive twice, or late */ };
+enum run {
+    RUN_READ,
+    RUN_PAGES,      /* reads whose replies may be large */
+    RUN_AT_ONCE,    /* the same, all of one moment */
+    RUN_WRITE,      /* in one step; see is_undone */
+    RUN_REPEATABLE, /* only for side_call: a write that may arrive twice, or late */
+};
+
+struct counts {
+    uint64_t records, evictions;
+};
+
+/* All that differs between kvs and a server. */
+struct side_kind {
+    void (*open)(struct side *s, const char *url);
+    /* Afterwards no earlier write can arrive, unless the side is still in doubt. */
+    void (*reconnect)(struct side *s);
+    struct kvs_slice (*run)(struct side *s, uint32_t db, enum run run, const struct commands *c);
+    struct reply (*info)(struct side *s, const char *section); /* empty for kvs */
+    /* Of these databases; a server counts only for all of them together. */
+    struct counts (*counts)(struct side *s, const uint32_t *dbs, size_t count);
+    void (*list_databases)(struct side *s);
+    int (*may_have)(const struct side *s, uint32_t db);
+    /* Lowers database_limit if there is no such database, or ends the work if it is forbidden. */
+    void (*try_database)(struct side *s, uint32_t db);
+    void (*create)(struct side *s, uint32_t db); /* unless it exists */
+    void (*begin_writing)(struct side *s, uint32_t db);
+    /* Watches one key, until watch_end or RUN_AT_ONCE. Returns 0 if the user may not. */
+    int (*watch_begin)(struct side *s, const struct key *key);
+    int (*watch_end)(struct side *s, const struct key *key); /* returns 0 if it has changed */
+    const struct tracker *tracker;
+    const char *delete_form;
+    const char *flush_form, *usage_form; /* NULL if that would take too long */
+    uint32_t library_db;                 /* has the functions of all databases */
+    uint64_t member_bytes_max;
+    const char *memory_setting; /* what to raise if it evicts keys */
+};
+
+struct marks;
+
+/* How a side reports the names of changed keys; see marks.c. */
+struct tracker {
+    void (*begin)(struct marks *k);
+    void (*collect)(struct marks *k, int is_all);
+    int knows_databases; /* it leaves out those that are not chosen */
+    int misses_groups;   /* of streams */
+};
+
+extern const struct side_kind KVS_SIDE, SERVER_SIDE;
+extern const struct tracker CHANGES_TRACKER, CLIENT_TRACKER;
 
 /* `url`: NULL for kvs. The side lives in the arena. */
 struct side *side_open(struct trouble *t, const char *url);
 void side_close(struct side *s); /* accepts NULL */
-/* kvs: checks that its databases respond. Afterwards no earlier write can arrive, unless a server
- * is still in doubt. */
-void side_reconnect(struct side *s);
 /* Keeps a server from closing an idle connection. Accepts NULL. Like side_run, ends its replies. */
 void side_keep_alive(struct side *s);
 /* Whether it is a replica that is not in touch with its primary. */
@@ -159,29 +214,8 @@ uint64_t side_evictions(struct side *s);
 int64_t side_clock_ms(struct side *s);
 void side_list_databases(struct side *s);
 const struct database *side_database(const struct side *s, uint32_t db); /* or NULL */
-/* Lowers database_limit if a server has no database with this number. */
-void side_try_database(struct side *s, uint32_t db);
 /* Returns 0 for a database that cannot be read, because it does not exist. */
 int side_may_have(const struct side *s, uint32_t db);
-/* kvs: the name of the table, which side_create creates unless it exists. */
-const char *side_table(const struct side *s, uint32_t db, char name[KVS_TABLE_NAME_SIZE_MAX + 1]);
-void side_create(struct side *s, uint32_t db);
-/* kvs: ends the work if the token does not cover the table, which would look like an empty
- * database. Accepts NULL. */
-void side_check_access(struct side *s, uint32_t db);
-/* kvs: sends a request. Once kvs has responded, this also outlasts a restart of all its servers.
- * The caller frees the result, which is never NULL. */
-struct kvs_result *side_request(struct side *s, struct kvs_ask ask);
-/* kvs: ends the work because of this result. */
-void side_fail(struct side *s, const struct kvs_result *r);
-/* kvs: ends the work because the outcome of writes stays unknown. */
-void side_unconfirmed(struct side *s);
-/* kvs: waits until every write that the database has acknowledged is committed. */
-void side_await_commit(struct side *s, const struct database *d);
-/* kvs: calls its procedure, and appends the output. A write waits for its commit, whatever the
- * `acks` of the table. Returns 0 if its outcome is unknown. */
-int side_call(struct side *s, uint32_t db, enum run run, struct kvs_slice input,
-              struct kvs_buf *to);
 /* Returns a reply for each command, valid until the next call. Without a failure, ptr is NULL only
  * if kvs may or may not have executed writes. */
 struct kvs_slice side_run(struct side *s, uint32_t db, enum run run, const struct commands *c);
@@ -189,10 +223,31 @@ struct kvs_slice side_run(struct side *s, uint32_t db, enum run run, const struc
 struct reply side_ask(struct side *s, uint32_t db, const char *form, const struct kvs_slice *words);
 /* Whether it knows the command. Nothing is changed. */
 int side_knows(struct side *s, const char *form);
+/* The reply to FUNCTION LIST, kept in `to`. */
+struct reply side_libraries(struct side *s, struct kvs_buf *to);
+/* Whether a server refuses all commands for now. That is treated like a lost connection. */
+int side_is_unavailable(struct side *s, struct reply r);
 /* Ends the work because of this reply. `key` may be NULL. */
 void side_refused(struct side *s, struct reply r, const char *act, const struct key *key);
 /* Appends "key 'fox' in database 3". */
 void key_describe(struct kvs_buf *b, const struct key *key);
+
+/* ---- side_kvs.c ------------------------------------------------------------------------------ */
+
+const char *side_table(const struct side *s, uint32_t db, char name[KVS_TABLE_NAME_SIZE_MAX + 1]);
+/* Sends a request. Once kvs has responded, this also outlasts a restart of all its servers.
+ * The caller frees the result, which is never NULL. */
+struct kvs_result *side_request(struct side *s, struct kvs_ask ask);
+/* Ends the work because of this result. */
+void side_fail(struct side *s, const struct kvs_result *r);
+/* Ends the work because the outcome of writes stays unknown. */
+void side_unconfirmed(struct side *s);
+/* Waits until every write that the database has acknowledged is committed. */
+void side_await_commit(struct side *s, const struct database *d);
+/* Calls its procedure, and appends the output. A write waits for its commit, whatever the
+ * `acks` of the table. Returns 0 if its outcome is unknown. */
+int side_call(struct side *s, uint32_t db, enum run run, struct kvs_slice input,
+              struct kvs_buf *to);
 
 /* ---- watch.c --------------------------------------------------------------------------------- */
 

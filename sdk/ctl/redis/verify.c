@@ -2,18 +2,20 @@
  *
  * kvsctl redis verify: compares the keys of both sides by digests; see move.h. A key that differs
  * is compared again a little later, because it may have expired, or a copy may be following. */
-#include <xxhash.h>
-
 #include "redis/move.h"
 
 #define DEADLINE_SLACK_MS 2000u
-#define SUSPECTS_MAX      10000u /* further keys that differ get no second look */
+#define SUSPECTS_MAX      10000u      /* further keys that differ get no second look */
+#define TTL_SLACK_MS      200u        /* of a server that cannot give a deadline itself */
+#define SAMPLE_COUNT      10000u      /* keys of each database */
+#define SAMPLE_BYTES      (32u << 20) /* of large keys; others are compared by their sizes */
 #define SHOWN_MAX         20u
 #define HLL_HEADER_SIZE   16u
 
 struct digest {
-    uint64_t expires_ms, value, groups;
+    uint64_t expires_ms, size, value, groups;
     enum kind kind;
+    int is_outline;
 };
 
 struct comparison;
@@ -29,7 +31,8 @@ struct digester {
 
 struct comparison {
     struct move *move;
-    int is_sample;
+    int is_sample; /* what --lose allows is no difference, and groups are left out */
+    int is_glance; /* differences are only counted, and get no second look */
     uint64_t left; /* keys that may still be compared */
     uint64_t compared, different;
     struct commands suspects; /* database and name of each */
@@ -40,19 +43,14 @@ struct comparison {
 
 /* ---- digests --------------------------------------------------------------------------------- */
 
-static uint64_t digest_of(uint64_t seed, const struct kvs_slice *words, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        seed = XXH3_64bits_withSeed(words[i].ptr, words[i].len, seed + words[i].len);
-    }
-    return seed;
-}
-
 static void on_begin(struct sink *s, const struct key *key)
 {
     struct digester *d = (struct digester *)s;
 
-    *d->at = (struct digest){.kind = key->kind, .expires_ms = key->expires_ms};
+    *d->at = (struct digest){.kind = key->kind,
+                             .expires_ms = key->expires_ms,
+                             .size = key->size,
+                             .is_outline = key->is_outline};
     d->key = *key;
     kvs_buf_clear(&d->ids);
 }
@@ -145,7 +143,15 @@ static const char *difference(const struct comparison *c, const struct digest *a
     uint64_t apart = a->expires_ms > b->expires_ms ? a->expires_ms - b->expires_ms
                                                    : b->expires_ms - a->expires_ms;
     const struct move *m = c->move;
+    uint64_t slack_ms = DEADLINE_SLACK_MS;
 
+    if (c->is_glance) {
+        slack_ms = m->source->is_version_7 && m->target->is_version_7 ? 0 : TTL_SLACK_MS;
+    }
+    if (c->is_glance && a->kind == KIND_NONE && b->expires_ms != 0 &&
+        b->expires_ms < now_ms() + (uint64_t)m->target->clock_ms + DEADLINE_SLACK_MS) {
+        return NULL; /* it has expired */
+    }
     if (a->kind != b->kind) {
         int may_be_lost = (a->kind == KIND_NONE && c->has_evicted) ||
                           (b->kind == KIND_NONE && c->is_sample &&
@@ -156,10 +162,10 @@ static const char *difference(const struct comparison *c, const struct digest *a
                : b->kind == KIND_NONE ? "is missing in the copy"
                                       : "has another type";
     }
-    if (a->value != b->value) {
+    if (a->is_outline || b->is_outline ? a->size != b->size : a->value != b->value) {
         return "has another value";
     }
-    if (a->kind != KIND_NONE && apart > DEADLINE_SLACK_MS) {
+    if (a->kind != KIND_NONE && apart > slack_ms) {
         return "has another deadline";
     }
     return a->groups != b->groups && !c->is_sample ? "has other consumer groups" : NULL;
@@ -200,7 +206,9 @@ static void compare(void *comparison, uint32_t db, const struct kvs_slice *names
     for (size_t i = 0; i < count && is_fine(&m->trouble); i++) {
         const char *what = difference(c, &a[i], &b[i]);
 
-        if (what != NULL && !c->is_final && c->suspects.count < SUSPECTS_MAX) {
+        if (c->is_glance) {
+            c->different += what != NULL;
+        } else if (what != NULL && !c->is_final && c->suspects.count < SUSPECTS_MAX) {
             commands_add(&c->suspects, "? ?", WORDS(number_word(db, text), names[i]));
         } else if (what != NULL) {
             report(c, &(struct key){.db = db, .name = names[i]}, what);
@@ -238,9 +246,26 @@ static void compare_suspects(struct comparison *c)
     }
 }
 
+/* Whether the numbers of keys prove a difference, which a sample could miss. */
+static int counts_differ(const struct move *m, const struct route *route)
+{
+    static const struct database EMPTY = {0};
+    const struct database *a = side_database(m->source, route->from),
+                          *b = side_database(m->target, route->to);
+    uint64_t slack;
+
+    a = a != NULL ? a : &EMPTY;
+    b = b != NULL ? b : &EMPTY;
+    slack = a->expiring_count + b->expiring_count + m->tally.losses[LOSS_MODULES] +
+            m->tally.losses[LOSS_LARGE];
+    return m->pattern == NULL &&
+           (a->key_count > b->key_count + slack || b->key_count > a->key_count + slack);
+}
+
 static void compare_all(struct comparison *c, uint64_t max)
 {
     struct move *m = c->move;
+    int has_other_keys = m->source->is_cluster_node || option_set(m->ctl, "merge");
 
     buf_begin(&c->suspects.bytes);
     move_progress(m, "comparing");
@@ -248,24 +273,60 @@ static void compare_all(struct comparison *c, uint64_t max)
         if (c->is_sample && m->routes[i].to >= m->target->database_limit) {
             continue;
         }
-        c->left = max;
+        c->left = !c->is_glance && counts_differ(m, &m->routes[i]) ? UINT64_MAX : max;
         read_names(m, m->source, m->routes[i].from, compare, c);
-        if (!m->has_enough && !m->source->is_cluster_node) { /* the rest is of other nodes */
+        if (!m->has_enough && !has_other_keys) {
             read_extra_names(m, &m->routes[i], compare, c);
         }
         m->has_enough = 0;
     }
     compare_suspects(c);
+    m->progress.subject = NULL;
     kvs_buf_fini(&c->suspects.bytes);
 }
 
-uint64_t verify_sample(struct move *m, uint64_t max, uint64_t *ret_compared)
+static void compare_sample(struct comparison *c)
+{
+    struct move *m = c->move;
+
+    side_list_databases(m->source);
+    side_list_databases(m->target);
+    m->source->inspect_bytes_left = m->target->inspect_bytes_left = SAMPLE_BYTES;
+    compare_all(c, SAMPLE_COUNT);
+    m->source->inspect_bytes_left = m->target->inspect_bytes_left = UINT64_MAX;
+}
+
+uint64_t verify_sample(struct move *m, uint64_t *ret_compared)
 {
     struct comparison c = {.move = m, .is_sample = 1};
 
-    compare_all(&c, max);
+    compare_sample(&c);
     *ret_compared = c.compared;
     return c.different;
+}
+
+uint64_t verify_sample_us(struct move *m)
+{
+    uint64_t begin_us = mono_us();
+
+    compare_sample(&(struct comparison){.move = m, .is_sample = 1, .is_glance = 1});
+    return mono_us() - begin_us;
+}
+
+int verify_keys_differ(struct move *m, uint32_t db, const struct kvs_slice *names, size_t count)
+{
+    struct comparison c = {.move = m, .is_sample = 1, .is_glance = 1, .is_final = 1};
+
+    compare(&c, db, names, count);
+    return c.different > 0;
+}
+
+int verify_any_differs(struct move *m)
+{
+    struct comparison c = {.move = m, .is_sample = 1, .is_glance = 1};
+
+    compare_all(&c, UINT64_MAX);
+    return c.different > 0;
 }
 
 enum outcome verify_run(struct ctl *ctl)
@@ -278,7 +339,7 @@ enum outcome verify_run(struct ctl *ctl)
     for (size_t i = 0;
          !m->has_fixed_routes && !m->source->is_cluster_node && i < m->target->database_count;
          i++) {
-        side_try_database(m->source, m->target->databases[i].number);
+        m->source->kind->try_database(m->source, m->target->databases[i].number);
         (void)move_route(m, m->target->databases[i].number);
     }
     move_probe(m);

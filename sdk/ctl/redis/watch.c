@@ -65,7 +65,7 @@ int side_raise_fence(struct side *s, uint32_t db)
     struct kvs_slice replies;
     int is_known;
 
-    if (!s->is_kvs || !is_fine(s->trouble)) {
+    if (!is_fine(s->trouble)) {
         return 1;
     }
     buf_begin(&raise.bytes);

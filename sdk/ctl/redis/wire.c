@@ -105,6 +105,11 @@ int framing_advance(struct framing *f, struct kvs_slice bytes)
     return 1;
 }
 
+int is_undone(struct kvs_slice replies, size_t command_count)
+{
+    return reply_next(&replies).type == '-' && replies.len == 0 && command_count > 1;
+}
+
 struct reply reply_next(struct kvs_slice *rest)
 {
     struct framing f = {0};

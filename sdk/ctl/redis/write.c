@@ -2,136 +2,81 @@
  *
  * Writes keys to a side, in batches of commands; see move.h.
  *
- * A batch whose outcome is unknown is sent again, behind a fence (watch.c). Each key begins with
- * SET or DEL, so only the one that an earlier batch has begun needs care: a list is first cut back
- * to its earlier length, and a stream refuses the entries that it already has. */
+ * A batch takes effect in one step, and has only whole keys. A key that is too large for that is
+ * built aside, under a name with ASIDE_SUFFIX, and then renamed. It has a deadline until then, so
+ * that a copy which is killed leaves nothing behind.
+ *
+ * Commands whose outcome is unknown are sent again, behind a fence (watch.c). Each key begins with
+ * SET or DEL, so only its later pieces need care: a list is first cut back to its earlier length,
+ * and a stream refuses the entries that it already has. */
 #include "redis/move.h"
 
 #define BATCH_BYTES   (1u << 20)
 #define BATCH_MEMBERS 2000u
 #define TRIES_MAX     5
+#define ASIDE_SECONDS "600"
+
+/* Where the commands of a key end in the batch. */
+struct key_end {
+    size_t len, count;
+};
 
 struct writer {
     struct sink sink; /* must be first */
     struct move *move;
     struct side *side;
     size_t prepared; /* number of routes */
+    uint32_t db;     /* of the batch */
     struct commands batch;
-    uint32_t db; /* of the batch */
-    size_t member_count;
-    struct commands undo; /* precedes the batch if that is repeated */
+    struct kvs_buf ends; /* of struct key_end */
+    size_t batch_members;
+    struct commands part; /* one key of the batch, or a piece under the name `aside` */
     /* The current key. */
     struct key key;
+    struct commands draft; /* what was not sent yet, under its own name */
+    size_t draft_members;
+    struct kvs_buf aside;   /* empty unless the target may have a key of this name */
     struct kvs_buf members; /* words for its next command */
     size_t word_count;
     uint64_t length; /* members so far, or bytes of a string in pieces */
     struct kvs_buf group;
 };
 
-/* ---- databases ------------------------------------------------------------------------------- */
-
-/* Empties a database of a server. Returns 0 if FLUSHDB is disabled there. */
-static int flush_database(struct writer *w, uint32_t db)
-{
-    struct side *s = w->side;
-    struct kvs_slice replies;
-    struct reply r;
-
-    commands_clear(&s->one);
-    commands_add(&s->one, "FLUSHDB ASYNC", NULL);
-    replies = side_run(s, db, RUN_WRITE, &s->one);
-    r = reply_next(&replies);
-    if (reply_says(r, "unknown command") || reply_says(r, "NOPERM")) {
-        return 0;
-    }
-    if (r.type == '-') {
-        side_refused(s, r, textf(w->move->ctl, "empty database %" PRIu32, db), NULL);
-    }
-    w->move->has_written |= r.type == '+';
-    return 1;
-}
-
-static uint64_t key_count(struct writer *w, uint32_t db)
-{
-    struct reply r = side_ask(w->side, db, "DBSIZE", NULL);
-
-    if (r.type == '-') {
-        side_refused(w->side, r, "count its keys", NULL);
-    }
-    return (uint64_t)r.number;
-}
-
-/* In kvs, FLUSHDB is too long for one unit, so the keys are deleted in batches. */
-static void delete_keys(void *writer, uint32_t db, const struct kvs_slice *names, size_t count)
-{
-    struct writer *w = writer;
-
-    w->db = db;
-    for (size_t i = 0; i < count; i++) {
-        commands_add(&w->batch, "DEL ?", &names[i]);
-    }
-    writer_flush(&w->sink);
-}
-
-static void prepare_database(struct writer *w, uint32_t db)
-{
-    struct move *m = w->move;
-    uint64_t count = key_count(w, db);
-    int is_replaced = count > 0 && option_set(m->ctl, "replace");
-
-    if (count > 0 && !is_replaced && !option_set(m->ctl, "merge")) {
-        trouble_set(&m->trouble, REFUSED,
-                    "database %" PRIu32
-                    " of %s has %s. To delete them first, add --replace; to keep them, --merge",
-                    db, w->side->label, plural(m->ctl, count, "key", "keys"));
-    }
-    (void)side_raise_fence(w->side, db); /* or the first write does */
-    if (is_replaced && (w->side->is_kvs || m->pattern != NULL || !flush_database(w, db))) {
-        read_names(m, w->side, db, delete_keys, w);
-    }
-}
-
-void writer_prepare(struct sink *s)
-{
-    struct writer *w = (struct writer *)s;
-    struct move *m = w->move;
-
-    while (w->prepared < m->route_count && is_fine(&m->trouble)) {
-        uint32_t db = m->routes[w->prepared].to;
-
-        side_try_database(w->side, db);
-        if (db < w->side->database_limit) {
-            writer_flush(s);
-            side_create(w->side, db);
-            prepare_database(w, db);
-        }
-        w->prepared += is_fine(&m->trouble) != 0;
-    }
-}
-
 /* ---- batches --------------------------------------------------------------------------------- */
 
+static size_t key_index(struct reply command)
+{
+    return kvs_slice_eq_str(reply_at(command, 0).text, "XGROUP") ? 2 : 1;
+}
+
+static struct key key_of(const struct writer *w, struct reply command)
+{
+    if (kvs_slice_eq_str(reply_at(command, 0).text, "FUNCTION")) {
+        return (struct key){.kind = KIND_LIBRARY, .name = library_title(reply_at(command, 3).text)};
+    }
+    return (struct key){.db = w->db,
+                        .name = without_aside(reply_at(command, key_index(command)).text)};
+}
+
+/* The reply is an error, an empty array or 0. */
 static void judge(struct writer *w, struct reply command, struct reply reply, int is_repeated)
 {
     struct kvs_slice name = reply_at(command, 0).text;
-    int is_group = kvs_slice_eq_str(name, "XGROUP"),
-        is_library = kvs_slice_eq_str(name, "FUNCTION");
-    struct key key = {.db = w->db,
-                      .kind = is_library ? KIND_LIBRARY : KIND_STRING,
-                      .name = reply_at(command, is_library ? 3
-                                                : is_group ? 2
-                                                           : 1)
-                                  .text};
+    struct key key = key_of(w, command);
+    int is_group = kvs_slice_eq_str(name, "XGROUP"), is_library = key.kind == KIND_LIBRARY;
 
-    key.name = is_library ? library_title(key.name) : key.name;
     if (reply.type != '-') {
         if (kvs_slice_eq_str(name, "XCLAIM")) {
             move_warn(w->move, &key,
                       "has a pending entry that was deleted from the stream, and is no longer "
                       "pending in the copy");
+        } else if (kvs_slice_eq_str(name, "EXISTS")) {
+            reply.text = kvs_slice_str("its first part was evicted or deleted");
+            side_refused(w->side, reply, "keep", &key);
         }
     } else if ((is_repeated &&
-                (reply_says(reply, "equal or smaller") || reply_says(reply, "BUSYGROUP"))) ||
+                (reply_says(reply, "equal or smaller") || reply_says(reply, "BUSYGROUP") ||
+                 reply_says(reply, "no such key"))) ||
                reply_says(reply, "NOGROUP") ||
                (is_group && reply_says(reply, "requires the key"))) {
         return;
@@ -146,35 +91,74 @@ static void judge(struct writer *w, struct reply command, struct reply reply, in
     }
 }
 
-static void send_batch(struct writer *w)
+/* Returns the error if the commands were undone as a whole. */
+static struct reply send_commands(struct writer *w, const struct commands *c)
 {
-    struct kvs_slice replies = side_run(w->side, w->db, RUN_WRITE, &w->batch), commands;
+    struct kvs_slice replies, commands = kvs_buf_slice(&c->bytes);
     int tries = 1;
 
-    w->move->has_written |= w->batch.count > 0;
-    if (replies.ptr == NULL) {
-        kvs_buf_append(&w->undo.bytes, w->batch.bytes.ptr, w->batch.bytes.len);
-        w->undo.count += w->batch.count;
-    }
+    w->move->has_written |= c->count > 0 && is_fine(&w->move->trouble);
+    replies = side_run(w->side, w->db, RUN_WRITE, c);
     for (; replies.ptr == NULL && tries < TRIES_MAX; tries++) {
         pause_ms(200);
-        replies = side_run(w->side, w->db, RUN_WRITE, &w->undo);
+        replies = side_run(w->side, w->db, RUN_WRITE, c);
     }
     if (replies.ptr == NULL) {
         side_unconfirmed(w->side);
+    } else if (is_undone(replies, c->count)) {
+        return reply_next(&replies);
     }
-    commands = kvs_buf_slice(tries == 1 ? &w->batch.bytes : &w->undo.bytes);
     while (replies.len > 0 && is_fine(&w->move->trouble)) {
         struct reply reply = reply_next(&replies), command = reply_next(&commands);
 
-        if (reply.type == '-' || (reply.type == '*' && reply.number == 0)) {
+        if (reply.type != '+' && reply.number == 0) {
             judge(w, command, reply, tries > 1);
         }
     }
-    commands_clear(&w->batch);
-    commands_clear(&w->undo);
-    w->member_count = 0;
+    return (struct reply){.type = 0};
 }
+
+static void send_part(struct writer *w)
+{
+    struct reply error = send_commands(w, &w->part);
+    struct kvs_slice commands = kvs_buf_slice(&w->part.bytes);
+
+    if (error.type != 0) {
+        struct key key = key_of(w, reply_next(&commands));
+
+        side_refused(w->side, error, "write", &key);
+    }
+    commands_clear(&w->part);
+}
+
+static void clear_batch(struct writer *w)
+{
+    commands_clear(&w->batch);
+    kvs_buf_clear(&w->ends);
+    w->batch_members = 0;
+}
+
+/* If the batch is undone, each key is sent alone, to find the one that causes it. */
+static void send_batch(struct writer *w)
+{
+    const struct key_end *ends = (const void *)w->ends.ptr;
+    size_t count = send_commands(w, &w->batch).type == 0 ? 0 : w->ends.len / sizeof *ends;
+    struct key_end at = {0, 0};
+
+    for (size_t i = 0; i < count && is_fine(&w->move->trouble); at = ends[i++]) {
+        kvs_buf_append(&w->part.bytes, w->batch.bytes.ptr + at.len, ends[i].len - at.len);
+        w->part.count = ends[i].count - at.count;
+        send_part(w);
+    }
+    clear_batch(w);
+}
+
+void writer_flush(struct sink *s)
+{
+    send_batch((struct writer *)s);
+}
+
+/* ---- drafts ---------------------------------------------------------------------------------- */
 
 static void close_command(struct writer *w)
 {
@@ -185,48 +169,173 @@ static void close_command(struct writer *w)
                                         [KIND_STREAM] = "XADD"};
 
     if (w->word_count > 0) {
-        commands_begin(&w->batch, 2 + w->word_count);
-        word_add(&w->batch.bytes, kvs_slice_str(NAMES[w->key.kind]));
-        word_add(&w->batch.bytes, w->key.name);
-        kvs_buf_append(&w->batch.bytes, w->members.ptr, w->members.len);
+        commands_begin(&w->draft, 2 + w->word_count);
+        word_add(&w->draft.bytes, kvs_slice_str(NAMES[w->key.kind]));
+        word_add(&w->draft.bytes, w->key.name);
+        kvs_buf_append(&w->draft.bytes, w->members.ptr, w->members.len);
     }
     kvs_buf_clear(&w->members);
     w->word_count = 0;
 }
 
-/* Sends the batch if these words would make it too large. */
+static void clear_draft(struct writer *w)
+{
+    commands_clear(&w->draft);
+    kvs_buf_clear(&w->members);
+    w->word_count = w->draft_members = 0;
+}
+
+static void add_to_batch(struct writer *w)
+{
+    if (w->batch.bytes.len + w->draft.bytes.len > BATCH_BYTES ||
+        w->batch_members + w->draft_members > BATCH_MEMBERS) {
+        send_batch(w);
+    }
+    kvs_buf_append(&w->batch.bytes, w->draft.bytes.ptr, w->draft.bytes.len);
+    w->batch.count += w->draft.count;
+    w->batch_members += 1 + w->draft_members;
+    kvs_buf_append(&w->ends, &(struct key_end){w->batch.bytes.len, w->batch.count},
+                   sizeof(struct key_end));
+    clear_draft(w);
+}
+
+static void send_aside(struct writer *w)
+{
+    close_command(w);
+    if (w->aside.len == 0) {
+        kvs_buf_append(&w->aside, w->key.name.ptr, w->key.name.len);
+        kvs_buf_append_str(&w->aside, ASIDE_SUFFIX);
+    }
+    commands_add(&w->draft, "EXPIRE ? " ASIDE_SECONDS, &w->key.name);
+    for (struct kvs_slice rest = kvs_buf_slice(&w->draft.bytes); rest.len > 0;) {
+        struct reply command = reply_next(&rest);
+
+        commands_begin(&w->part, (size_t)command.number);
+        for (size_t before = key_index(command); before > 0; before--) {
+            word_add(&w->part.bytes, reply_next(&command.text).text);
+        }
+        (void)reply_next(&command.text);
+        word_add(&w->part.bytes, kvs_buf_slice(&w->aside));
+        kvs_buf_append(&w->part.bytes, command.text.ptr, command.text.len);
+    }
+    send_part(w);
+    clear_draft(w);
+}
+
+/* Sends the draft if these words would make it too large. */
 static void make_room(struct writer *w, const struct kvs_slice *words, size_t count)
 {
-    size_t bytes = w->batch.bytes.len + w->members.len;
+    size_t bytes = w->draft.bytes.len + w->members.len;
     char text[ID_SIZE];
 
     for (size_t i = 0; i < count; i++) {
         bytes += words[i].len;
     }
-    if (bytes > BATCH_BYTES || w->member_count >= BATCH_MEMBERS) {
-        close_command(w);
-        send_batch(w);
+    if (w->draft_members >= (bytes > BATCH_BYTES ? 1 : BATCH_MEMBERS)) {
+        send_aside(w);
+        commands_add(&w->draft, "EXISTS ?", &w->key.name);
         if (w->key.kind == KIND_LIST) {
-            commands_add(&w->undo, w->length == 0 ? "DEL ?" : "LTRIM ? 0 ?",
+            commands_add(&w->draft, "LTRIM ? 0 ?",
                          WORDS(w->key.name, number_word(w->length - 1, text)));
         }
     }
-    w->member_count++;
+    w->draft_members++;
 }
 
-void writer_flush(struct sink *s)
+/* The key keeps its earlier value. After a failure, the next call deletes what was built aside. */
+static void drop_key(struct writer *w)
 {
-    send_batch((struct writer *)s);
+    clear_draft(w);
+    w->length = 0;
+    if (w->aside.len > 0) {
+        commands_add(&w->part, w->side->kind->delete_form, WORDS(kvs_buf_slice(&w->aside)));
+        send_part(w);
+    }
+    if (is_fine(&w->move->trouble)) {
+        kvs_buf_clear(&w->aside);
+    }
 }
 
 void writer_forget(struct sink *s)
 {
-    struct writer *w = (struct writer *)s;
+    clear_batch((struct writer *)s);
+    drop_key((struct writer *)s);
+}
 
-    commands_clear(&w->batch);
-    commands_clear(&w->undo);
-    kvs_buf_clear(&w->members);
-    w->word_count = w->member_count = 0;
+static void use_database(struct writer *w, uint32_t db)
+{
+    if (db != w->db && is_fine(&w->move->trouble)) {
+        send_batch(w);
+        w->db = db;
+    }
+}
+
+/* ---- databases ------------------------------------------------------------------------------- */
+
+/* Returns 0 if the target cannot do that with one command. */
+static int flush_database(struct writer *w, uint32_t db)
+{
+    struct side *s = w->side;
+    struct kvs_slice replies;
+    struct reply r;
+
+    if (s->kind->flush_form == NULL) {
+        return 0;
+    }
+    commands_clear(&s->one);
+    commands_add(&s->one, s->kind->flush_form, NULL);
+    replies = side_run(s, db, RUN_WRITE, &s->one);
+    r = reply_next(&replies);
+    if (reply_says(r, "unknown command") || reply_says(r, "NOPERM")) {
+        return 0;
+    }
+    if (r.type == '-') {
+        side_refused(s, r, textf(w->move->ctl, "empty database %" PRIu32, db), NULL);
+    }
+    w->move->has_written |= r.type == '+';
+    return 1;
+}
+
+static void delete_keys(void *writer, uint32_t db, const struct kvs_slice *names, size_t count)
+{
+    struct writer *w = writer;
+
+    use_database(w, db);
+    for (size_t i = 0; i < count; i++) {
+        commands_add(&w->draft, "DEL ?", &names[i]);
+        add_to_batch(w);
+    }
+    send_batch(w);
+}
+
+static void prepare_database(struct writer *w, const struct route *route)
+{
+    struct move *m = w->move;
+
+    w->side->kind->begin_writing(w->side, route->to);
+    if (route->deleted_count > 0 && (m->pattern != NULL || !flush_database(w, route->to))) {
+        m->lists_asides = 1;
+        read_names(m, w->side, route->to, delete_keys, w);
+        m->lists_asides = 0;
+    }
+}
+
+void writer_prepare(struct sink *s)
+{
+    struct writer *w = (struct writer *)s;
+    struct move *m = w->move;
+
+    while (w->prepared < m->route_count && is_fine(&m->trouble)) {
+        const struct route *route = &m->routes[w->prepared];
+
+        if (!route->is_planned) {
+            plan_add(m, route);
+        }
+        if (route->to < w->side->database_limit) {
+            prepare_database(w, route);
+        }
+        w->prepared += is_fine(&m->trouble) != 0;
+    }
 }
 
 /* ---- keys ------------------------------------------------------------------------------------ */
@@ -235,17 +344,12 @@ static void on_begin(struct sink *s, const struct key *key)
 {
     struct writer *w = (struct writer *)s;
 
-    w->key.kind = KIND_NONE;
     writer_prepare(s);
-    if (key->db != w->db) {
-        send_batch(w);
-        w->db = key->db;
-    }
-    make_room(w, &key->name, 1);
+    use_database(w, key->db);
     w->key = *key;
     w->length = 0;
     if (key->kind != KIND_STRING && key->kind != KIND_LIBRARY) {
-        commands_add(&w->batch, w->side->is_kvs ? "DEL ?" : "UNLINK ?", &key->name);
+        commands_add(&w->draft, w->side->kind->delete_form, &key->name);
     }
 }
 
@@ -255,7 +359,7 @@ static void set_string(struct writer *w, struct kvs_slice value)
     int has_deadline = w->key.expires_ms != 0 && w->side->is_version_7;
 
     commands_add(
-        &w->batch, has_deadline ? "SET ? ? PXAT ?" : "SET ? ?",
+        &w->draft, has_deadline ? "SET ? ? PXAT ?" : "SET ? ?",
         WORDS(w->key.name, value, number_word(has_deadline ? w->key.expires_ms : 0, text)));
     w->key.expires_ms = has_deadline ? 0 : w->key.expires_ms;
 }
@@ -271,9 +375,9 @@ static void put_piece(struct writer *w, struct kvs_slice bytes)
 
         make_room(w, &piece, 1);
         if (w->length == 0) {
-            commands_add(&w->batch, "SET ? ?", WORDS(w->key.name, piece));
+            commands_add(&w->draft, "SET ? ?", WORDS(w->key.name, piece));
         } else {
-            commands_add(&w->batch, "SETRANGE ? ? ?",
+            commands_add(&w->draft, "SETRANGE ? ? ?",
                          WORDS(w->key.name, number_word(w->length, text), piece));
         }
         w->length += piece.len;
@@ -292,49 +396,47 @@ static void put_of_stream(struct writer *w, enum part part, const struct kvs_sli
         struct id last = id_of(words[0]), deleted = id_of(words[2]);
 
         if (w->length == 0) {
-            commands_add(&w->batch, "XADD ? MAXLEN 0 0-1 a a", &name);
+            commands_add(&w->draft, "XADD ? MAXLEN 0 0-1 a a", &name);
         }
         /* Redis 7.0 lets XSETID go back below a deleted ID, but not if it is given both. */
-        commands_add(&w->batch, is_7 ? "XSETID ? ? ENTRIESADDED ? MAXDELETEDID ?" : "XSETID ? ?",
+        commands_add(&w->draft, is_7 ? "XSETID ? ? ENTRIESADDED ? MAXDELETEDID ?" : "XSETID ? ?",
                      WORDS(name, words[0], number_word(added, text),
                            words[id_compare(&deleted, &last) > 0 ? 0 : 2]));
     } else if (part == PART_GROUP) {
         kvs_buf_clear(&w->group);
         kvs_buf_append(&w->group, words[0].ptr, words[0].len);
-        commands_add(&w->batch, is_7 ? "XGROUP CREATE ? ? ? ENTRIESREAD ?" : "XGROUP CREATE ? ? ?",
+        commands_add(&w->draft, is_7 ? "XGROUP CREATE ? ? ? ENTRIESREAD ?" : "XGROUP CREATE ? ? ?",
                      WORDS(name, words[0], words[1], words[2]));
     } else if (part == PART_CONSUMER) {
-        commands_add(&w->batch, "XGROUP CREATECONSUMER ? ? ?", WORDS(name, group, words[0]));
+        commands_add(&w->draft, "XGROUP CREATECONSUMER ? ? ?", WORDS(name, group, words[0]));
     } else {
-        commands_add(&w->batch, "XCLAIM ? ? ? 0 ? TIME ? RETRYCOUNT ? FORCE JUSTID",
+        commands_add(&w->draft, "XCLAIM ? ? ? 0 ? TIME ? RETRYCOUNT ? FORCE JUSTID",
                      WORDS(name, group, words[3], words[0], words[1], words[2]));
     }
-}
-
-static void delete_key(struct writer *w)
-{
-    close_command(w);
-    commands_add(&w->batch, "DEL ?", &w->key.name);
 }
 
 static void on_part(struct sink *s, enum part part, const struct kvs_slice *words, size_t count)
 {
     struct writer *w = (struct writer *)s;
 
-    make_room(w, words, count);
     if (part == PART_RESET) {
-        delete_key(w);
-        w->length = 0;
-    } else if (part != PART_MEMBER) {
-        put_of_stream(w, part, words);
-    } else if (is_long_string(&w->key) || (w->key.kind == KIND_STRING &&
-                                           w->key.name.len + words[0].len > KVS_VALUE_SIZE_MAX)) {
+        drop_key(w);
+        commands_add(&w->draft, w->side->kind->delete_form, &w->key.name);
+        return;
+    }
+    if (is_long_string(&w->key) ||
+        (w->key.kind == KIND_STRING && w->key.name.len + words[0].len > KVS_VALUE_SIZE_MAX)) {
         put_piece(w, words[0]);
+        return;
+    }
+    make_room(w, words, count);
+    if (part != PART_MEMBER) {
+        put_of_stream(w, part, words);
     } else if (w->key.kind == KIND_STRING) {
         set_string(w, words[0]);
     } else if (w->key.kind == KIND_LIBRARY) {
-        side_create(w->side, w->db);
-        commands_add(&w->batch, "FUNCTION LOAD REPLACE ?", words);
+        w->side->kind->create(w->side, w->db);
+        commands_add(&w->draft, "FUNCTION LOAD REPLACE ?", words);
     } else {
         for (size_t i = 0; i < count; i++) {
             word_add(&w->members, words[i]);
@@ -349,9 +451,13 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
 
 static void on_lose(struct sink *s, enum loss loss)
 {
-    (void)loss;
-    delete_key((struct writer *)s);
-    writer_flush(s); /* the key may come again with another type, which `undo` would not fit */
+    struct writer *w = (struct writer *)s;
+
+    drop_key(w);
+    if (loss != LOSS_COUNT) {
+        commands_add(&w->draft, w->side->kind->delete_form, &w->key.name);
+    }
+    w->key.kind = KIND_NONE;
 }
 
 static int on_end(struct sink *s)
@@ -359,12 +465,37 @@ static int on_end(struct sink *s)
     struct writer *w = (struct writer *)s;
     char text[ID_SIZE];
 
+    if (w->draft_members == 0 &&
+        w->move->follower == NULL) { /* --merge keeps what the target has */
+        clear_draft(w);
+        return 1;
+    }
     close_command(w);
+    if (w->aside.len > 0) {
+        send_aside(w);
+        commands_add(&w->draft, "RENAME ? ?", WORDS(kvs_buf_slice(&w->aside), w->key.name));
+        commands_add(&w->draft, "PERSIST ?", &w->key.name);
+    }
     if (w->key.expires_ms != 0 && w->key.kind != KIND_NONE) {
-        commands_add(&w->batch, "PEXPIREAT ? ?",
+        commands_add(&w->draft, "PEXPIREAT ? ?",
                      WORDS(w->key.name, number_word(w->key.expires_ms, text)));
     }
+    add_to_batch(w);
+    if (w->aside.len > 0) {
+        send_batch(w);
+        w->aside.len = is_fine(&w->move->trouble) ? 0 : w->aside.len;
+    }
     return 1;
+}
+
+static void each_buffer(struct writer *w, void (*apply)(struct kvs_buf *b))
+{
+    struct kvs_buf *const all[] = {&w->batch.bytes, &w->ends,    &w->part.bytes, &w->draft.bytes,
+                                   &w->aside,       &w->members, &w->group};
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(all); i++) {
+        apply(all[i]);
+    }
 }
 
 struct sink *writer_new(struct move *m)
@@ -373,19 +504,11 @@ struct sink *writer_new(struct move *m)
 
     *w =
         (struct writer){.sink = {on_begin, on_part, on_lose, on_end}, .move = m, .side = m->target};
-    buf_begin(&w->batch.bytes);
-    buf_begin(&w->undo.bytes);
-    buf_begin(&w->members);
-    buf_begin(&w->group);
+    each_buffer(w, buf_begin);
     return &w->sink;
 }
 
 void writer_free(struct sink *s)
 {
-    struct writer *w = (struct writer *)s;
-
-    kvs_buf_fini(&w->batch.bytes);
-    kvs_buf_fini(&w->undo.bytes);
-    kvs_buf_fini(&w->members);
-    kvs_buf_fini(&w->group);
+    each_buffer((struct writer *)s, kvs_buf_fini);
 }

@@ -54,12 +54,14 @@ def full_source():
 
     redis = Redis("--client-output-buffer-limit", "normal 4mb 0 0")
     redis.c("RPUSH", "small, then large", *range(100), *[b"x" * 100000] * 100)
+    fill(redis.c, 400, 12000)
     kvs.ctl("copy", redis.url)
 
 
 def source_evicts_at_the_switch():
     """It has no room for the replies of the last comparison."""
     redis = Redis("--maxmemory-policy", "allkeys-random")
+    redis.c("ACL", "SETUSER", "default", "-@transaction")  # it evicts nothing within one
     fill(redis.c, 400, 8000)
     copy = Following(redis.url).wait_for("following")
     redis.c("CONFIG", "SET", "maxmemory", int(redis.c("INFO", "memory").split(b"used_memory:")[1].split()[0]) + 200000)
@@ -160,6 +162,7 @@ def replicas():
     until(lambda: replica.c("DBSIZE") == 1, "the replica has the key")
     primary.stop()
     until(lambda: b"master_link_status:down" in replica.c("INFO"), "the link is down")
+    kvs.ctl("check", replica.url, status=8, says=f"Check that too: 127.0.0.1:{primary.port}")
     copy = Following(replica.url).wait_for("without a link to its primary").wait_for("following")
     copy.process.send_signal(signal.SIGUSR1)
     copy.wait_for("REPLICAOF NO ONE")
@@ -189,6 +192,16 @@ def other_databases():
     kvs.ctl("copy", "--to", redis.url, "--replace", status=1, says="--lose databases")
     connect(kvs.port).pipeline([("SELECT", 3), ("DEL", "old")])
     check(kvs.ctl("copy", "--to", redis.url, "--replace")["copied"] == redis.c("DBSIZE") == 3, kvs.said)
+
+
+def database_appears():
+    """--replace has not announced it, so it must not be emptied."""
+    redis = Redis()
+    redis.c.pipeline([("SELECT", 3), ("SET", "theirs", 1)])
+    copy = Following("--to", redis.url, "--replace").wait_for("following")
+    connect(kvs.port).pipeline([("SELECT", 3), ("SET", "ours", 1)])
+    copy.wait_for("--db").switch(status=1)
+    check(redis.c("KEYS", "*") == [b"theirs"], copy.said())
 
 
 def deleted_table():
@@ -252,7 +265,7 @@ def wrong_servers():
 
 kvs = Kvs()
 for case in (full_source, source_evicts_at_the_switch, full_target, idle_timeouts, outages, kvs_is_down, readers_and_losses, early_enter, replicas, failover, other_databases,
-             deleted_table, table_deleted_while_it_is_read, cluster_node, streams, wrong_servers):
+             database_appears, deleted_table, table_deleted_while_it_is_read, cluster_node, streams, wrong_servers):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()

@@ -91,6 +91,23 @@ def choices():
     kvs.ctl("copy", FILE, "--db", "0=1,2=1", status=2, says="at most once")
 
 
+def rare_forms():
+    """Files from before checksums; hash fields that have expired, in the forms of both vendors; lengths for newer servers."""
+    def ms(n):
+        return n.to_bytes(8, "little", signed=True)
+    living = ("hash", -1, {b"b": b"2"})
+    for data, value in ((b"REDIS0002\x03\x01k\x02\x01a\x031.5\x01b\xfe\xff", ("zset", -1, {b"a": 1.5, b"b": float("inf")})),
+                        (b"VALKEY080\x16\x01k\x02\x01a\x011" + ms(5) + b"\x01b\x012" + ms(-1) + b"\xff" + ms(0), living),
+                        (b"REDIS0012\x18\x01k" + ms(5) + b"\x02\x01\x01a\x011\x00\x01b\x012\xff" + ms(0), living)):
+        kvs.ctl("copy", given(data), "--db", "0=4", "--replace")
+        same(everything(kvs, [4]), {(4, b"k"): value}, data[:9])
+    kvs.c("XADD", "odd", 1, "a", samples.TEXTS[10])
+    for words, length in (((), b"\x00\xff\xff"), (("--new-streams",), b"\x7f\xff")):
+        kvs.ctl("copy", "--to", FILE, "--replace", "--match", "odd", *words)
+        with open(FILE, "rb") as f:
+            check(samples.TEXTS[10] + length in f.read() and ("Valkey" in kvs.said) != bool(words), kvs.said)
+
+
 def stalled_pipe():
     with subprocess.Popen(kvs.words("copy", "-"), stdin=subprocess.PIPE, bufsize=0) as copy:
         copy.stdin.write(b"REDIS0009")
@@ -140,6 +157,7 @@ expected = everything(redis)
 dumps_of_all_versions()
 exports_load()
 choices()
+rare_forms()
 stalled_pipe()
 long_strings()
 what_cannot_be_kept()

@@ -56,7 +56,7 @@ def access():
     same(everything(kvs), expected, "with TLS")
     kvs.ctl("verify", redis.url.replace("//", "//reader:p%40ss@"))
     kvs.ctl("copy", url, *tls, "--replace", "--follow", env={"REDISCLI_AUTH": "p@ss"}, status=1, says="without --follow")
-    redis.c("ACL", "SETUSER", "reader", "+@connection", "+info", "+time", "+function|list")  # as in the manual
+    redis.c("ACL", "SETUSER", "reader", "+@connection", "+info", "+time", "+function|list")  # the least for --follow
     redis.c("CONFIG", "SET", "requirepass", "")
     followed(redis, kvs, [url.replace("reader", "reader:p%40ss"), *tls])
     redis.stop()
@@ -132,9 +132,9 @@ def crashes():
         redis.c.pipeline([("SELECT", db), ("EVAL", f"for i = 1, 60000 do redis.call({command}) end", 0)])
     kvs.ctl("copy", Redis().url, "--db", "0,11", "--replace")
     copy = subprocess.Popen(kvs.words("copy", redis.url), stdout=subprocess.DEVNULL)
-    for db, length in ((0, "LLEN"), (11, "XLEN")):
+    for db in (0, 11):
         c = connect(kvs.port)
-        until(lambda c=c, db=db, length=length: copy.poll() is not None or c.pipeline([("SELECT", db), (length, "k")])[1], "it has begun")
+        until(lambda c=c, db=db: copy.poll() is not None or c.pipeline([("SELECT", db), ("DBSIZE",)])[1], "it has begun")
         kvs.kill()
         kvs.start()
     check(copy.wait() == 0, "the copy has failed")

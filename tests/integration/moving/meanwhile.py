@@ -2,66 +2,17 @@
 """Things that happen between two steps of a copy. A relay picks the step, so no case depends on time.
 
     meanwhile.py SOURCE_DIR BUILD_DIR [CASE..]"""
-import contextlib
 import glob
 import queue
 import re
 import signal
-import socket
 import subprocess
 import sys
-import threading
 
+from relays import Delay, relay
 from world import WORK, Kvs, Redis, check, everything, same, until
 
 FILE = WORK + "/out.rdb"
-
-
-class Delay:
-    """As the `act` of a relay, it cuts the client off, and holds its request back until `deliver`."""
-
-    def __call__(self, _):
-        return self
-
-    def hold(self, client, server, request, responses):
-        self.server, self.request, self.responses = server, request, responses
-        client.shutdown(socket.SHUT_RDWR)
-
-    def deliver(self):
-        with contextlib.suppress(OSError):
-            self.server.sendall(self.request)
-        self.responses.join()
-
-
-@contextlib.contextmanager
-def relay(port, pattern, number, act):
-    """Yields a port that leads to `port`. `act` gets the matching request with that number (0: each) before the server does."""
-    listener, seen = socket.create_server(("127.0.0.1", 0)), []
-
-    def carry(source, sink, responses):
-        with contextlib.suppress(OSError):
-            while data := source.recv(1 << 20):
-                if responses and re.search(pattern, data):
-                    seen.append(data)
-                    if number in (0, len(seen)) and act(data) is act:
-                        act.hold(source, sink, data, responses)
-                        return
-                sink.sendall(data)
-            sink.shutdown(socket.SHUT_WR)
-
-    def serve():
-        with contextlib.suppress(OSError):
-            while True:
-                near, far = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
-                responses = None
-                for source, sink in ((far, near), (near, far)):
-                    sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                    responses = threading.Thread(target=carry, args=(source, sink, responses), daemon=True)
-                    responses.start()
-    threading.Thread(target=serve, daemon=True).start()
-    yield listener.getsockname()[1]
-    listener.shutdown(socket.SHUT_RDWR)
-    check(len(seen) >= max(number, 1), f"only {len(seen)} requests have matched {pattern}")
 
 
 def relayed_copy(pattern, number, act, *words, **expected):
@@ -124,10 +75,8 @@ def pending_entries_move():
     kvs.c.pipeline([*(("XADD", "s", i, "a", 1) for i in range(1, 1003)), ("XGROUP", "CREATE", "s", "g", 0),
                     *(("XREADGROUP", "GROUP", "g", name, "COUNT", 501, "STREAMS", "s", ">") for name in "ab")])
     claims = [("XCLAIM", "s", "g", name, 0, entry) for name, entry in (("b", 1), ("a", 1001), ("new", 1002))]
-    steps = iter([[("XADD", "s", "*", "a", 1)], [], [], claims])  # two pages, and both again
-    loaded = export(rb"XPENDING\r\n\$1\r\ns", 0, lambda _: kvs.c.pipeline(next(steps)))[1]
-    check(loaded.c("XPENDING", "s", "g") == [1002, b"1-0", b"1002-0", [[b"a", b"502"], [b"b", b"499"], [b"new", b"1"]]], "the pending entries")
-    check("key 's' in database 0 keeps changing" in kvs.said, kvs.said)
+    loaded = export(rb"XPENDING\r\n\$1\r\ns", 2, lambda _: kvs.c.pipeline(claims))[1]
+    same(everything(loaded), everything(kvs), "the export")
 
 
 def list_moves():
@@ -164,7 +113,7 @@ def key_is_replaced():
     """By one with another deadline, and perhaps of another type. A file and a server get the new one."""
     redis, entries = Redis(), lambda key, ids: [("XADD", key, i, key, 1) for i in ids]
     string, items = lambda key: [("SET", key, key)], lambda key, size=1100: [("RPUSH", key, key, *range(size))]
-    stream = [*entries("k", range(1, 100)), ("XGROUP", "CREATE", "k", "g", 0)]
+    stream = [*entries("k", range(1, 1100)), ("XGROUP", "CREATE", "k", "g", 0)]
     for old, new, pattern, number in ((stream, entries("new", range(50, 150)), b"XRANGE", 4),
                                       (stream, entries("new", [1]), b"XINFO", 1),
                                       (stream, entries("new", [1]), b"XINFO", 2),
@@ -179,6 +128,26 @@ def key_is_replaced():
             summary = relayed_copy(pattern, number, lambda _: kvs.c("RENAME", "new", "k"), "--to", target, "--replace", "--match", "k")
             check(summary["read"] == summary["copied"] == 1, kvs.said)
             same(everything(Redis(dump=FILE) if target == FILE else redis), everything(kvs), f"{target} after {pattern}")
+
+
+def key_is_too_large_for_one_step():
+    """While it changes, the target keeps its last whole value, also if the user may not send WATCH."""
+    redis = Redis("--client-output-buffer-limit", "normal 1mb 0 0")
+    redis.c("ACL", "SETUSER", "default", "-@transaction")
+    redis.c("RPUSH", "k", *range(3000))
+    seen = []
+
+    def rotate(_):
+        if len(seen) < 20:
+            redis.c("LMOVE", "k", "k", "LEFT", "RIGHT")
+            seen.append(kvs.c("EXISTS", "k"))
+    with relay(redis.port, b"LRANGE", 0, rotate) as port:
+        copy = subprocess.Popen(kvs.words("copy", f"redis://127.0.0.1:{port}", "--follow"), stdin=subprocess.DEVNULL, stderr=subprocess.PIPE)
+        until(lambda: seen, "it has begun")
+        copy.send_signal(signal.SIGUSR1)
+        said = copy.communicate()[1]
+    check(copy.returncode == 0 and b"when it stops changing" in said and seen == [0] * 20, (said, seen))
+    same(everything(kvs), everything(redis), "after the switch")
 
 
 def estimate_is_stored():
@@ -250,7 +219,7 @@ kvs = Kvs()
 # Until the map shows that the cluster is one process, clients go to its advertised address, past the relay.
 until(lambda: kvs.ask("GET", "/v1/metadata").json()["members"], "the map has the metadata server")
 for case in (scan_starts_again, table_shrinks, collection_is_replaced, pending_entries_move, list_moves, source_changes, library_is_renamed,
-             key_is_replaced, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late, table_acknowledges_early):
+             key_is_replaced, key_is_too_large_for_one_step, estimate_is_stored, terminal_closes, write_to_kvs_is_late, write_to_redis_is_late, table_acknowledges_early):
     if case.__name__ in sys.argv[3:] or not sys.argv[3:]:
         kvs.c("FLUSHALL")
         case()

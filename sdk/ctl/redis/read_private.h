@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Shared by read.c and read_stream.c. */
+#ifndef CTL_REDIS_READ_PRIVATE_H
+#define CTL_REDIS_READ_PRIVATE_H
+
+#include "redis/move.h"
+
+struct reader {
+    struct move *move;
+    struct side *side;
+    struct sink *sink;
+    struct commands commands;
+    struct kvs_buf first_pages, page, words;
+    /* Of the current key. */
+    int is_torn;           /* a reply does not fit the earlier ones */
+    struct id last_read;   /* of a stream */
+    uint64_t state_digest; /* of a stream: its last ID and its groups */
+};
+
+/* Returns whether the reply is no error. An error ends the work, unless the key has just
+ * changed. */
+static inline int is_value(struct reader *r, struct reply reply, const struct key *key)
+{
+    if (reply_says(reply, "WRONGTYPE") || reply_says(reply, "no such key")) {
+        r->is_torn = 1;
+    } else if (reply.type == '-' && !reply_says(reply, "NOGROUP")) {
+        side_refused(r->side, reply, "read", key);
+    }
+    return reply.type != '-' && reply.type != 0;
+}
+
+/* Passes on an entry, and sets the ID that follows it. */
+void stream_take_entry(struct reader *r, struct reply entry, char next[ID_SIZE]);
+/* Reads what follows the entries, in small steps. */
+void stream_read_state(struct reader *r, const struct key *key);
+/* Passes on the reply to XINFO STREAM FULL. */
+void stream_take_whole(struct reader *r, struct reply full);
+
+#endif

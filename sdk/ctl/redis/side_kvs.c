@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The kvs cluster as a side of a copy; see side.h. */
+#include "redis/side.h"
+
+#define CALL_MS_DEFAULT   30000u
+#define PEEK_MS           10000u
+#define AGAIN_MS          200u
+#define DATABASES_DEFAULT 16u
+
+const char *side_table(const struct side *s, uint32_t db, char name[KVS_TABLE_NAME_SIZE_MAX + 1])
+{
+    /* The table of the channels stays empty, so creating it takes no choice from the user. */
+    if (db == DB_PROBE && s->database_count == 0) {
+        (void)snprintf(name, KVS_TABLE_NAME_SIZE_MAX + 1, "%schannels", s->prefix);
+    } else {
+        (void)snprintf(name, KVS_TABLE_NAME_SIZE_MAX + 1, "%s%" PRIu32, s->prefix,
+                       db == DB_PROBE ? s->databases[0].number : db);
+    }
+    return name;
+}
+
+struct kvs_result *side_request(struct side *s, struct kvs_ask ask)
+{
+    struct ctl *ctl = s->trouble->ctl;
+    uint64_t begin_us = mono_us();
+    struct kvs_result *r = NULL;
+
+    ask.timeout_ms = option_number(ctl, "timeout", CALL_MS_DEFAULT);
+    if (ask.verb == NULL || (ask.flags & KVS_ASK_REPEATABLE) != 0) {
+        ask.try_timeout_ms = ask.timeout_ms / 2 + 1; /* leaves time for another server */
+    }
+    for (;;) {
+        (void)kvs_ask_run(ctl->client, &ask, &r);
+        if (r == NULL) {
+            out_of_memory();
+        }
+        if (outcome_of(r) != LATER || !s->has_responded || interrupted ||
+            mono_us() - begin_us > ask.timeout_ms * 1000) {
+            s->has_responded |= r->code == 0;
+            return r;
+        }
+        kvs_result_free(r);
+        pause_ms(AGAIN_MS);
+    }
+}
+
+void side_fail(struct side *s, const struct kvs_result *r)
+{
+    struct trouble *t = s->trouble;
+
+    if (is_fine(t) && s->is_retried && (outcome_of(r) == LATER || outcome_of(r) == UNKNOWN)) {
+        t->is_passing = 1;
+        trouble_set(t, LATER, "kvs is unavailable (%s)", r->detail);
+    } else if (is_fine(t) && s->is_retried && strcmp(r->problem, "table_not_found") == 0) {
+        t->is_passing = 1; /* the next try lists the tables again */
+        trouble_set(t, LATER, "a database of kvs was deleted");
+    } else if (is_fine(t)) {
+        live(t->ctl, "");
+        t->how = fail_result(t->ctl, r);
+    }
+}
+
+static int call(struct side *s, uint32_t db, const char *verb, const char *route, enum run run,
+                struct kvs_slice body, struct kvs_buf *to)
+{
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1], path[200];
+    struct kvs_result *r;
+    int is_known;
+
+    (void)snprintf(path, sizeof path, "/v1/tables/%s/procedures/redis%s", side_table(s, db, table),
+                   route);
+    r = side_request(s, (struct kvs_ask){.verb = verb,
+                                         .path = path,
+                                         .body = body,
+                                         .content_type = "application/octet-stream",
+                                         .flags = run == RUN_WRITE ? 0 : KVS_ASK_REPEATABLE});
+    is_known = r->code == 0 || run == RUN_READ || r->fate != KVS_FATE_UNKNOWN;
+    if (r->code == 0) {
+        kvs_buf_append(to, r->body.ptr, r->body.len);
+    } else if (is_known) {
+        side_fail(s, r);
+    }
+    kvs_result_free(r);
+    return is_known;
+}
+
+void side_unconfirmed(struct side *s)
+{
+    s->trouble->is_passing |= s->trouble->how == DONE;
+    trouble_set(s->trouble, UNKNOWN, "kvs does not confirm writes: see kvsctl cluster status");
+}
+
+int side_call(struct side *s, uint32_t db, enum run run, struct kvs_slice input, struct kvs_buf *to)
+{
+    return call(s, db, "POST", run == RUN_READ ? "/read" : "/run?acks=all", run, input, to);
+}
+
+/* The count depends on all writes so far, so its response waits for them. */
+void side_await_commit(struct side *s, const struct database *d)
+{
+    if (d->acks_early && is_fine(s->trouble) &&
+        !side_call(s, d->number, RUN_REPEATABLE, kvs_slice_str("DBSIZE\r\n"), &s->output)) {
+        side_unconfirmed(s);
+    }
+    kvs_buf_clear(&s->output);
+}
+
+/* A table that the token does not cover would look like an empty database. */
+static void check_access(struct side *s, uint32_t db)
+{
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+    struct kvs_result *r;
+
+    if (side_database(s, db) != NULL || !is_fine(s->trouble)) {
+        return;
+    }
+    r = side_request(s, (struct kvs_ask){.path = path_of(s->trouble->ctl, "/v1/tables/%s",
+                                                         side_table(s, db, table))});
+    if (outcome_of(r) == DENIED) {
+        trouble_set(s->trouble, DENIED, "this token does not cover the table %s", table);
+    }
+    kvs_result_free(r);
+}
+
+static void create_table(struct side *s, uint32_t db)
+{
+    if (is_fine(s->trouble) &&
+        (db == DB_PROBE ? s->database_count == 0 : side_database(s, db) == NULL)) {
+        (void)call(s, db, "PUT", "", RUN_READ, kvs_slice(NULL, 0), &s->output);
+        if (db != DB_PROBE && s->database_count < DATABASES_MAX) {
+            s->databases[s->database_count++] = (struct database){.number = db};
+        }
+    }
+}
+
+static int run_unit(struct side *s, uint32_t db, enum run run, struct kvs_slice commands)
+{
+    return run == RUN_WRITE ? side_write_fenced(s, db, commands, &s->replies)
+                            : side_call(s, db, RUN_READ, commands, &s->replies);
+}
+
+/* The commands are one unit. If that is undone, a single error is its whole output; then each
+ * read is sent alone, to find the one that causes it. */
+static struct kvs_slice run_in_kvs(struct side *s, uint32_t db, enum run run,
+                                   const struct commands *c)
+{
+    struct kvs_slice rest = kvs_buf_slice(&c->bytes);
+    struct framing f = {.missing = c->count};
+    int is_known;
+
+    kvs_buf_clear(&s->replies);
+    is_known = run_unit(s, db, run, rest);
+    if (run != RUN_WRITE && framing_advance(&f, kvs_buf_slice(&s->replies)) != 1) {
+        kvs_buf_clear(&s->replies);
+        while (rest.len > 0 && is_known && is_fine(s->trouble)) {
+            const char *begin = rest.ptr;
+
+            (void)reply_next(&rest);
+            is_known = run_unit(s, db, run, kvs_slice(begin, (size_t)(rest.ptr - begin)));
+        }
+    }
+    return !is_known                                   ? kvs_slice(NULL, 0)
+           : is_fine(s->trouble) && s->replies.len > 0 ? kvs_buf_slice(&s->replies)
+                                                       : kvs_slice("", 0);
+}
+
+static void list_tables(struct side *s)
+{
+    struct kvs_result *r = side_request(s, (struct kvs_ask){.path = "/v1/tables"});
+    size_t i, len = strlen(s->prefix);
+    json_t *answer, *table;
+    uint64_t db;
+
+    if (r->code != 0) {
+        side_fail(s, r);
+    }
+    answer = json_loadb(r->body.ptr, r->body.len, 0, NULL);
+    json_array_foreach(json_object_get(answer, "tables"), i, table)
+    {
+        const char *name = s_of(table, "name");
+
+        if (strncmp(name, s->prefix, len) == 0 &&
+            kvs_u64_parse(kvs_slice_str(name + len), &db) == 0 && db < s->database_limit &&
+            (name[len] != '0' || name[len + 1] == '\0')) {
+            s->databases[s->database_count++] = (struct database){
+                .number = (uint32_t)db, .acks_early = strcmp(s_of(table, "acks"), "all") != 0};
+        }
+    }
+    json_decref(answer);
+    kvs_result_free(r);
+    for (i = 0; i < s->database_count; i++) {
+        s->databases[i].key_count =
+            (uint64_t)side_ask(s, s->databases[i].number, "DBSIZE", NULL).number;
+    }
+}
+
+static void open_kvs(struct side *s, const char *url)
+{
+    const json_t *options = is_fine(s->trouble) ? redis_options(s->trouble->ctl) : NULL;
+    uint64_t limit = u_of(find_in(options, "name", "databases"), "value");
+
+    (void)url;
+    s->label = "kvs";
+    s->lists_in_order = s->is_version_7 = 1;
+    s->prefix =
+        options == NULL ? "redis-" : s_of(find_in(options, "name", "table_prefix"), "value");
+    s->database_limit = limit == 0 || limit > DATABASES_MAX ? DATABASES_DEFAULT : (uint32_t)limit;
+    s->fences = kvs_arena_calloc(&s->trouble->ctl->arena, s->database_limit * sizeof *s->fences);
+    for (uint32_t db = 0; db < s->database_limit; db++) {
+        buf_begin(&s->fences[db].stamp);
+    }
+}
+
+static void reconnect(struct side *s)
+{
+    side_list_databases(s);
+    for (size_t i = 0; i < s->database_count; i++) {
+        uint32_t db = s->databases[i].number;
+
+        if (s->fences[db].is_in_doubt && !side_raise_fence(s, db)) {
+            side_unconfirmed(s);
+        }
+    }
+}
+
+static int has_table(const struct side *s, uint32_t db)
+{
+    return side_database(s, db) != NULL;
+}
+
+static struct reply no_info(struct side *s, const char *section)
+{
+    (void)s;
+    (void)section;
+    return (struct reply){.text = {"", 0}};
+}
+
+static struct counts counts_of_leader(struct side *s, uint32_t db)
+{
+    struct ctl *ctl = s->trouble->ctl;
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1];
+    const char *path = path_of(ctl, "/v1/tables/%s/partitions", side_table(s, db, table));
+    const json_t *p =
+        json_array_get(json_object_get(ctl_peek(ctl, NULL, path, PEEK_MS), "partitions"), 0);
+    const json_t *leader = find_in(json_object_get(p, "replica_status"), "node", s_of(p, "leader"));
+
+    return (struct counts){u_of(leader, "leo"), u_of(leader, "evictions")};
+}
+
+static struct counts counts_of(struct side *s, const uint32_t *dbs, size_t count)
+{
+    struct counts sum = {0};
+
+    for (size_t i = 0; i < count && is_fine(s->trouble); i++) {
+        struct counts one = counts_of_leader(s, dbs[i]);
+
+        sum.records += one.records;
+        sum.evictions += one.evictions;
+    }
+    return sum;
+}
+
+static void begin_writing(struct side *s, uint32_t db)
+{
+    create_table(s, db);
+    (void)side_raise_fence(s, db); /* or the first write does */
+}
+
+static int watch_begin(struct side *s, const struct key *key)
+{
+    side_watch(s, key->db, key->name, &s->stamp);
+    return 1;
+}
+
+static int watch_end(struct side *s, const struct key *key)
+{
+    side_watch(s, key->db, key->name, &s->replies);
+    return kvs_slice_eq(kvs_buf_slice(&s->stamp), kvs_buf_slice(&s->replies));
+}
+
+const struct side_kind KVS_SIDE = {
+    .open = open_kvs,
+    .reconnect = reconnect,
+    .run = run_in_kvs,
+    .info = no_info,
+    .counts = counts_of,
+    .list_databases = list_tables,
+    .may_have = has_table,
+    .try_database = check_access,
+    .create = create_table,
+    .begin_writing = begin_writing,
+    .watch_begin = watch_begin,
+    .watch_end = watch_end,
+    .tracker = &CHANGES_TRACKER,
+    .delete_form = "DEL ?",
+    .library_db = 0,
+    .member_bytes_max = KVS_VALUE_SIZE_MAX,
+    .memory_setting = "max_bytes of the table or memory_limit",
+};
