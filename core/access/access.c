@@ -491,6 +491,23 @@ static int check_role(struct kvs_request *req, const struct who *who, uint32_t n
                                            : "the caller lacks permission: see `role` and `needs`");
 }
 
+/* Whether the handler checks the request instead; see KVS_METHOD_SIGNED. */
+static int is_webhook(const struct kvs__access *a, struct kvs_request *req)
+{
+    static const char *const OTHERS[] = {"X-Hub-Signature", "X-Gitlab-Token", NULL};
+    int has_other = 0;
+
+    for (uint32_t i = 0; i < req->method->param_count; i++) {
+        const char *name = req->method->params[i].name;
+
+        has_other |= kvs_word_index(kvs_slice_str(name), OTHERS) >= 0 &&
+                     req->header(req, name, 0).ptr != NULL;
+    }
+    return req->header(req, "X-Hub-Signature-256", 0).ptr != NULL ||
+           (has_other && req->header(req, "Authorization", 0).ptr == NULL &&
+            (a->has_tokens || from_elsewhere(a, req)));
+}
+
 int kvs__access_check(struct kvs_request *req, int rc)
 {
     const struct kvs__access *a = now();
@@ -498,8 +515,8 @@ int kvs__access_check(struct kvs_request *req, int rc)
     struct who who = {0};
     int refused;
 
-    if (needs == KVS_ACCESS_NONE || ((req->method->flags & KVS_METHOD_SIGNED) != 0 &&
-                                     req->header(req, "X-Hub-Signature-256", 0).ptr != NULL)) {
+    if (needs == KVS_ACCESS_NONE ||
+        ((req->method->flags & KVS_METHOD_SIGNED) != 0 && is_webhook(a, req))) {
         return rc;
     }
     refused = identify(a, req, &who) != 0 || lower(req, &who) != 0 ||

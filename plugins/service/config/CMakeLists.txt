@@ -4,13 +4,13 @@ if(NOT GIT2_FOUND)
 endif()
 include_directories(${CMAKE_CURRENT_SOURCE_DIR})
 kvs_plugin(KIND service NAME config
-  SOURCES config.c sync.c check.c hints.c source.c directory.c process.c mirror.c validate.c
+  SOURCES config.c sync.c check.c hints.c source.c directory.c process.c mirror.c guard.c validate.c
     model/document.c model/yaml.c model/yaml_parse.c model/yaml_survey.c model/properties.c
     model/profiles.c model/words.c model/members.c model/tree.c model/values.c
     model/render.c model/emit.c
     compose.c search.c composition.c keys.c crypt.c
     ask.c make.c applications.c spring.c methods.c handlers.c spring_handlers.c monitor.c
-  LIBS PkgConfig::GIT2 PkgConfig::FYAML PkgConfig::SODIUM PkgConfig::GNUTLS m)
+  LIBS PkgConfig::GIT2 PkgConfig::FYAML PkgConfig::SODIUM PkgConfig::GNUTLS PkgConfig::ZLIB m)
 # For tests, which link the objects.
 if(TARGET service-config-objects)
   target_include_directories(service-config-objects INTERFACE ${CMAKE_CURRENT_SOURCE_DIR})

@@ -9,7 +9,8 @@
  *
  * Waiting requests are checked again whenever a new view arrives. Right after startup, all requests
  * wait a few seconds for the first view, because some clients interpret a 503 as "nothing is
- * configured". */
+ * configured". For the same reason, a request for an unknown label, or one that finds the mirror
+ * damaged, waits for a fetch and is then tried once more. */
 #include <stdatomic.h>
 #include <stdio.h>
 
@@ -18,6 +19,7 @@
 
 #define ETAG_SIZE     (CONFIG_COMMIT_SIZE + 12) /* "COMMIT-12345678" with quotes */
 #define FIRST_LOOK_NS 5000000000u               /* how long requests wait for the first view */
+#define FETCH_WAIT_NS 5000000000u               /* and for a fetch that they have asked for */
 
 /* A cached response, shared by the requests that get it. */
 struct config_answer {
@@ -209,7 +211,7 @@ static void on_resume(struct kvs_wait *w, uint32_t why)
     struct config_ask *a = KVS_CONTAINER_OF(w, struct config_ask, wait);
 
     LIST_REMOVE(a, others);
-    if (why == KVS_WAKE_READY) {
+    if (why == KVS_WAKE_READY || (why != KVS_WAKE_CANCELED && a->fetch == FETCH_AWAITED)) {
         ask_step(a);
     } else if (why == KVS_WAKE_CANCELED) {
         kvs_no_client(a->req);
@@ -219,18 +221,26 @@ static void on_resume(struct kvs_wait *w, uint32_t why)
     }
 }
 
-static void wait_begin(struct config_ask *a, uint64_t until_ns)
+/* Returns 0 if that time has passed. */
+static int wait_for_view(struct config_ask *a, uint64_t until_ns)
 {
     const struct kvs_host *host = a->loop->self->host;
     uint64_t now = kvs_mono_ns(host);
 
     if (now >= until_ns) {
-        answer_nothing(a);
-        return;
+        return 0;
     }
     LIST_INSERT_HEAD(&a->loop->waiting, a, others);
     a->wait.resume = on_resume;
     kvs_suspend(host, a->req, &a->wait, (until_ns - now + 999999) / 1000000);
+    return 1;
+}
+
+static void wait_begin(struct config_ask *a, uint64_t until_ns)
+{
+    if (!wait_for_view(a, until_ns)) {
+        answer_nothing(a);
+    }
 }
 
 void ask_view_changed(struct config_loop *loop, struct config_view *take_view)
@@ -320,10 +330,11 @@ static void work(struct kvs_work *w)
     struct config_ask *a = KVS_CONTAINER_OF(w, struct config_ask, work);
     git_repository *repo = NULL;
     struct kvs_error err = {0};
-    int rc = mirror_open(a->loop->self->mirror, &repo, &err);
+    int rc = mirror_open(a->loop->self, a->loop->self->mirror, &repo, &err), is_unknown = 0;
 
     if (rc == 0 && !a->is_served) {
         rc = mirror_resolve(repo, a->who.label, a->commit, &err);
+        is_unknown = rc == KVS_ENOTFOUND;
         memcpy(a->content, a->commit, sizeof a->content);
         memcpy(a->version, a->commit, sizeof a->version);
         a->unchanged = rc == 0 && kvs_slice_eq_str(a->after, a->commit) ? 1 : 0;
@@ -331,7 +342,14 @@ static void work(struct kvs_work *w)
     if (rc == 0 && !a->unchanged) {
         rc = make(a, repo, &err);
     }
-    if (rc != 0) {
+    if (rc == KVS_ECORRUPT || rc == KVS_EIO) {
+        a->loop->self->is_suspect = 1;
+    }
+    if (a->fetch == FETCH_NONE && (is_unknown || rc == KVS_ECORRUPT)) {
+        a->fetch = FETCH_AWAITED;
+    } else if (is_unknown && a->loop->self->is_damaged) {
+        refuse(a->req, KVS_ECORRUPT, CONFIG_DAMAGED);
+    } else if (rc != 0) {
         refuse(a->req, rc, err.msg);
     }
     git_repository_free(repo);
@@ -351,6 +369,9 @@ static void finish(struct kvs_work *w)
     }
     if (a->answer != NULL) {
         respond(a, a->answer);
+    } else if (a->fetch == FETCH_AWAITED) {
+        a->fetch_ns = config_sync_demand(a->loop->self);
+        ask_step(a);
     } else if (!a->unchanged) {
         complete(a);
     } else if (a->loop->view != NULL && a->loop->view->serial != a->serial) {
@@ -400,6 +421,12 @@ static void ask_step(struct config_ask *a)
     if (view == NULL || view->version[0] == '\0') {
         wait_begin(a, view == NULL || view->is_first_look ? a->req->start_ns + FIRST_LOOK_NS : 0);
         return;
+    }
+    if (a->fetch == FETCH_AWAITED) {
+        if (view->looked_ns < a->fetch_ns && wait_for_view(a, a->fetch_ns + FETCH_WAIT_NS)) {
+            return;
+        }
+        a->fetch = FETCH_DONE;
     }
     if (a->is_served && step_served(a)) {
         return;
@@ -504,15 +531,38 @@ static void on_refreshed(struct config_sync *sync)
     kvs_complete(sync->self->host, req);
 }
 
-/* The host lets requests without a token pass if they have a signature, which is checked here. */
-void ask_refresh(struct config *self, struct kvs_request *req, struct kvs_slice signature,
-                 const char *answer)
+/* The host lets webhooks pass without a token, so they are checked here. Returns 1 for a valid one,
+ * -1 for an invalid one, and 0 for a request that the host has admitted itself. */
+static int check_webhook(const struct config_keys *keys, struct kvs_request *req,
+                         unsigned char ret_signature[CONFIG_SIGNATURE_SIZE])
+{
+    struct kvs_slice github = req->header(req, "X-Hub-Signature-256", 0),
+                     bitbucket = req->header(req, "X-Hub-Signature", 0),
+                     gitlab = req->header(req, "X-Gitlab-Token", 0);
+
+    if (github.ptr != NULL) {
+        return keys_signed(keys, github, req->body, ret_signature) ? 1 : -1;
+    }
+    if ((bitbucket.ptr == NULL && gitlab.ptr == NULL) ||
+        req->header(req, "Authorization", 0).ptr != NULL ||
+        (req->access == KVS_ACCESS_ADMIN && !keys->has_webhook)) {
+        return 0;
+    }
+    return keys_signed(keys, bitbucket, req->body, ret_signature) ||
+                   keys_is_secret(keys, gitlab, req->body, ret_signature)
+               ? 1
+               : -1;
+}
+
+void ask_refresh(struct config *self, struct kvs_request *req, const char *answer)
 {
     unsigned char bytes[CONFIG_SIGNATURE_SIZE];
+    int hook = check_webhook(&self->keys, req, bytes);
 
-    if (signature.ptr != NULL && !keys_signed(&self->keys, signature, req->body, bytes)) {
+    if (hook < 0) {
         kvs_refuse(req, 403, "forbidden",
-                   self->keys.has_webhook ? "the signature does not match the body"
+                   self->keys.has_webhook ? "the signature does not match the body: give the "
+                                            "webhook the secret in webhook_secret_file"
                                           : "webhooks are disabled: set webhook_secret_file");
         kvs_complete(self->host, req);
         return;
@@ -520,7 +570,7 @@ void ask_refresh(struct config *self, struct kvs_request *req, struct kvs_slice 
     if (answer != NULL) {
         kvs_respond(req, 200, "application/json", kvs_slice_str(answer));
     }
-    config_sync_submit(self, signature.ptr == NULL ? NULL : bytes, on_refreshed, req);
+    config_sync_submit(self, hook == 0 ? NULL : bytes, on_refreshed, req);
 }
 
 void ask_seal(struct config *self, struct kvs_request *req)

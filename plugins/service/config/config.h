@@ -10,6 +10,7 @@
  *   directory.c  makes a commit of a plain directory, following the links within it
  *   process.c    runs a program that must make progress
  *   mirror.c     the bare mirror: labels, files                  (libgit2)
+ *   guard.c      finds files of the mirror that are cut off
  *   model/       the contents of files: documents, values, and output formats
  *   compose.c    selects the documents of an application
  *   composition.c  lets kvsd check configurations that are meant for kvsd
@@ -45,6 +46,7 @@
 #include "model/model.h"
 
 #define CONFIG_COMMIT_SIZE      41u        /* 40 hexadecimal digits and a NUL */
+#define CONFIG_PATH_SIZE        4200u      /* for a mirror, or a folder in it */
 #define CONFIG_TEXT_MAX         (4u << 20) /* maximum size of a file with documents */
 #define CONFIG_FILE_MAX         (4u << 20) /* maximum size of a plain file */
 #define CONFIG_REPOSITORY_MAX   2000u      /* maximum length of the repository's address */
@@ -58,6 +60,8 @@
 #define CONFIG_PARENT_MAX       32u         /* parents of a content commit; see check.c */
 #define CONFIG_REPLAY_MAX       256u        /* number of webhook signatures remembered */
 #define CONFIG_OVERRIDES        "overrides" /* name of the document created from the settings */
+
+#define CONFIG_DAMAGED "the mirror is damaged, and cannot be fetched again"
 
 struct config_conf {
     const char *repository, *default_label, *label, *cipher_key_file, *encrypt_key_file;
@@ -77,6 +81,8 @@ enum config_backend { CONFIG_GIT = 0, CONFIG_DIRECTORY = 1 };
 struct config_view {
     _Atomic uint32_t refs;
     uint32_t is_first_look;           /* the source is still being read for the first time */
+    uint32_t is_stale;                /* the last check of the source has failed */
+    uint64_t looked_ns;               /* when that check began */
     uint64_t serial;                  /* number of the view */
     char version[CONFIG_COMMIT_SIZE]; /* the served commit; "" if there is none yet */
     char content[CONFIG_COMMIT_SIZE]; /* the commit from which documents are read; see check.c */
@@ -113,9 +119,12 @@ struct config {
     struct kvs_timer *timer;     /* used on loop 0 */
     _Atomic uint32_t stopping;
     _Atomic uint64_t sync_wanted; /* number of the latest request to check the source */
+    _Atomic uint64_t demanded_ns; /* see config_sync_demand */
+    _Atomic uint32_t is_suspect;  /* the next check of the source also verifies the mirror */
+    _Atomic uint32_t is_damaged;  /* and the repair has failed */
     /* Used by the sync queue, and by start before the queue has work. */
     uint64_t sync_covered; /* requests up to this number are done */
-    uint64_t serial;
+    uint64_t serial, looked_ns;
     char version[CONFIG_COMMIT_SIZE];
     char content[CONFIG_COMMIT_SIZE];
     uint32_t is_checked; /* whether the served commit was checked since the process started */
@@ -159,6 +168,9 @@ struct config_sync {
  * that of a webhook; it and `done` may be NULL. Must be called on an event loop. */
 void config_sync_submit(struct config *self, const unsigned char *signature,
                         void (*done)(struct config_sync *sync), void *arg);
+/* Like config_sync_submit, for any client, and so limited in rate. Returns the time of the last
+ * demand that was accepted. */
+uint64_t config_sync_demand(struct config *self);
 /* Reports the progress of the first fetch. Called on the sync queue. */
 void config_sync_progress(struct config *self, const char *line);
 /* Serves the commit that the previous process served, if there is one. */
@@ -190,6 +202,10 @@ int hints_find(const struct config *self, git_repository *repo, const char *comm
 
 /* Fetches new commits into the mirror. */
 int source_fetch(struct config *self, struct kvs_error *err);
+/* Reads all of the mirror. Returns 0 if it is damaged. */
+int source_verify(struct config *self, const char *mirror);
+/* Replaces the mirror with a new one. The damaged one is kept until that is complete. */
+int source_repair(struct config *self, struct kvs_error *err);
 int source_repository_ok(const struct config_conf *conf, struct kvs_error *err);
 /* Returns the address of the repository for display, without its password. */
 const char *source_shown(const struct config_conf *conf, char buf[CONFIG_REPOSITORY_MAX + 1]);
@@ -223,9 +239,10 @@ int process_run(const struct process *p, struct kvs_buf *out, struct kvs_error *
 /* Sets err to `what` and the last error of libgit2. */
 int mirror_problem(struct kvs_error *err, int code, const char *what);
 /* Opens the mirror and creates it if necessary. */
-int mirror_open(const char *path, git_repository **ret_repo, struct kvs_error *err);
+int mirror_open(const struct config *self, const char *path, git_repository **ret_repo,
+                struct kvs_error *err);
 /* Finds a branch, a tag, or a commit by its first 7 to 40 digits. "main" also finds "master".
- * Returns KVS_ENOTFOUND if there is none. */
+ * Returns KVS_ENOTFOUND if there is none, or KVS_ECORRUPT. */
 int mirror_resolve(git_repository *repo, const char *label, char ret_commit[CONFIG_COMMIT_SIZE],
                    struct kvs_error *err);
 /* Reads a regular file of a commit into the arena. Returns KVS_ENOTFOUND, KVS_EACCES (it is a link
@@ -258,8 +275,10 @@ int mirror_history(git_repository *repo, const char *commit, const char *path, u
 int mirror_ref_get(git_repository *repo, const char *ref, char ret_commit[CONFIG_COMMIT_SIZE]);
 int mirror_ref_set(git_repository *repo, const char *ref, const char *commit,
                    struct kvs_error *err);
-/* Returns whether the commits of all branches, tags and other refs can be read. */
-int mirror_sound(const char *path);
+/* Returns whether its refs and all objects that it has can be read. */
+int mirror_sound(const struct config *self, const char *path);
+/* Adds the objects that only the mirror at `path` has, as far as they can be read. */
+void mirror_salvage(const struct config *self, git_repository *repo, const char *path);
 void mirror_remove(const char *path);
 /* Removes what a killed git process or server left behind. No other process may write to the
  * mirror. */
@@ -274,6 +293,11 @@ int mirror_parent(git_repository *repo, const char *commit, uint32_t index,
                   char ret_parent[CONFIG_COMMIT_SIZE]);
 /* Replaces this mirror with a new one. What remains in `fresh` may then be deleted. */
 int mirror_replace(const char *path, const char *fresh, struct kvs_error *err);
+
+/* ---- guard.c --------------------------------------------------------------------------------- */
+
+/* Makes reads of damaged objects fail. Returns 0 or KVS_ENOMEM. */
+int guard_add(git_odb *odb, const struct kvs_fs *fs, const char *mirror);
 
 /* ---- compose.c ------------------------------------------------------------------------------- */
 
@@ -353,6 +377,8 @@ struct config_ask {
     uint64_t limit; /* maximum number of commits in a history */
     struct kvs_slice after;
     uint64_t wait_until_ns;
+    enum { FETCH_NONE, FETCH_AWAITED, FETCH_DONE } fetch;
+    uint64_t fetch_ns;  /* when that was demanded */
     uint64_t serial;    /* serial of the view when the work was queued */
     uint32_t is_served; /* the label is the one that this server serves and checks */
     uint32_t is_cached; /* the response should be cached */
@@ -377,10 +403,9 @@ uint32_t ask_words(char *list, size_t len, const char **words, uint32_t word_max
  * that the response depends on, except the commit and flags, and ends with NULL. */
 void ask_step_as(struct config_ask *a, const char *const *key);
 void ask_status(struct config *self, struct kvs_request *req);
-/* Checks the source for new commits, then answers the request. signature.ptr is NULL if there is no
- * signature. `answer` is JSON in the request's arena, or NULL for the status. */
-void ask_refresh(struct config *self, struct kvs_request *req, struct kvs_slice signature,
-                 const char *answer);
+/* Checks the source for new commits, then answers the request, which may be a webhook. `answer` is
+ * JSON in the request's arena, or NULL for the status. */
+void ask_refresh(struct config *self, struct kvs_request *req, const char *answer);
 void ask_seal(struct config *self, struct kvs_request *req);
 /* Takes over a new view and checks waiting requests again. Called on the loop. */
 void ask_view_changed(struct config_loop *loop, struct config_view *take_view);

@@ -113,7 +113,7 @@ void on_status(void *self, struct kvs_request *req)
 
 void on_refresh(void *self, struct kvs_request *req)
 {
-    ask_refresh(self, req, kvs_arg(req, 0), NULL);
+    ask_refresh(self, req, NULL);
 }
 
 void on_seal(void *self, struct kvs_request *req)

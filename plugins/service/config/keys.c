@@ -152,11 +152,32 @@ int keys_seal(const struct config_keys *keys, struct kvs_slice text, struct kvs_
     return b->failed ? KVS_ENOMEM : 0;
 }
 
+static void sign(crypto_auth_hmacsha256_state state, struct kvs_slice body,
+                 unsigned char ret[CONFIG_SIGNATURE_SIZE])
+{
+    (void)crypto_auth_hmacsha256_update(&state, (const unsigned char *)body.ptr, body.len);
+    (void)crypto_auth_hmacsha256_final(&state, ret);
+}
+
+int keys_is_secret(const struct config_keys *keys, struct kvs_slice secret, struct kvs_slice body,
+                   unsigned char ret_signature[CONFIG_SIGNATURE_SIZE])
+{
+    crypto_auth_hmacsha256_state theirs;
+    unsigned char ours[CONFIG_SIGNATURE_SIZE];
+
+    if (!keys->has_webhook || secret.len == 0) {
+        return 0;
+    }
+    (void)crypto_auth_hmacsha256_init(&theirs, (const unsigned char *)secret.ptr, secret.len);
+    sign(theirs, body, ret_signature);
+    sign(keys->webhook, body, ours);
+    return sodium_memcmp(ours, ret_signature, sizeof ours) == 0;
+}
+
 int keys_signed(const struct config_keys *keys, struct kvs_slice signature, struct kvs_slice body,
                 unsigned char ret_signature[CONFIG_SIGNATURE_SIZE])
 {
     static const char PREFIX[] = "sha256=";
-    crypto_auth_hmacsha256_state state = keys->webhook;
     unsigned char ours[CONFIG_SIGNATURE_SIZE];
     size_t n = 0, skip = sizeof PREFIX - 1;
 
@@ -167,7 +188,6 @@ int keys_signed(const struct config_keys *keys, struct kvs_slice signature, stru
         n != sizeof ours) {
         return 0;
     }
-    (void)crypto_auth_hmacsha256_update(&state, (const unsigned char *)body.ptr, body.len);
-    (void)crypto_auth_hmacsha256_final(&state, ours);
+    sign(keys->webhook, body, ours);
     return sodium_memcmp(ours, ret_signature, sizeof ours) == 0;
 }

@@ -58,6 +58,9 @@ int keys_seal(const struct config_keys *keys, struct kvs_slice text, struct kvs_
 /* Returns whether "sha256=HEX" is a valid signature of the body. */
 int keys_signed(const struct config_keys *keys, struct kvs_slice signature, struct kvs_slice body,
                 unsigned char ret_signature[CONFIG_SIGNATURE_SIZE]);
+/* Returns whether this is the secret itself. If so, signs the body with it. */
+int keys_is_secret(const struct config_keys *keys, struct kvs_slice secret, struct kvs_slice body,
+                   unsigned char ret_signature[CONFIG_SIGNATURE_SIZE]);
 
 /* crypt.c. Returns 0, KVS_EINVAL, KVS_EIO or KVS_ENOMEM. */
 int crypt_load(struct crypt_key *key, const char *path, struct kvs_slice text,

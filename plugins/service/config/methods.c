@@ -56,6 +56,9 @@ static const struct kvs_param REFRESH_PARAMS[] = {
     KVS_HEADER("X-Hub-Signature-256", STR, .max = 128,
                .help = "sha256= and the HMAC of the body with the key in webhook_secret_file; "
                        "replaces a token"),
+    KVS_HEADER("X-Hub-Signature", STR, .help = "the same, from Bitbucket"),
+    KVS_HEADER("X-Gitlab-Token", STR,
+               .help = "the secret in webhook_secret_file, from GitLab; replaces a token"),
 };
 
 static const struct kvs_answer GET_ANSWERS[] = {
@@ -265,7 +268,7 @@ static const struct kvs_schema SCHEMAS[] = {
      "{version?: string, problem_count?: integer, problems?: [object]}|null}"},
     {"SpringEnvironment", "{name: string, profiles: [string], label: string, version: string, "
                           "state: string, propertySources: [{name: string, source: object}]}"},
-    {"SpringStatus", "{status: string}"},
+    {"SpringStatus", "{status: string, description?: string}"},
     {NULL, NULL},
 };
 

@@ -22,18 +22,26 @@ int mirror_problem(struct kvs_error *err, int code, const char *what)
     return kvs_err(err, code, "%s: %s", what, e == NULL ? "unknown error" : e->message);
 }
 
-int mirror_open(const char *path, git_repository **ret_repo, struct kvs_error *err)
+int mirror_open(const struct config *self, const char *path, git_repository **ret_repo,
+                struct kvs_error *err)
 {
     git_repository_init_options options = {.version = GIT_REPOSITORY_INIT_OPTIONS_VERSION};
+    git_repository *repo = NULL;
+    git_odb *odb = NULL;
+    int is_open;
 
-    if (git_repository_open_bare(ret_repo, path) == 0) {
-        return 0;
-    }
     options.flags = GIT_REPOSITORY_INIT_BARE | GIT_REPOSITORY_INIT_MKDIR;
     options.mode = 0700; /* configurations may contain secrets */
-    return git_repository_init_ext(ret_repo, path, &options) == 0
-               ? 0
-               : mirror_problem(err, KVS_EIO, "cannot open the mirror");
+    is_open = (git_repository_open_bare(&repo, path) == 0 ||
+               git_repository_init_ext(&repo, path, &options) == 0) &&
+              git_repository_odb(&odb, repo) == 0 && guard_add(odb, self->host->fs, path) == 0;
+    git_odb_free(odb);
+    if (!is_open) {
+        git_repository_free(repo);
+        return mirror_problem(err, KVS_EIO, "cannot open the mirror");
+    }
+    *ret_repo = repo;
+    return 0;
 }
 
 static int remove_one(const char *path, const struct stat *st, int type, struct FTW *at)
@@ -50,29 +58,63 @@ void mirror_remove(const char *path)
     (void)nftw(path, remove_one, 16, FTW_DEPTH | FTW_PHYS);
 }
 
-static int is_left_behind(const char *name)
+static int remove_lock(const char *path, const struct stat *st, int type, struct FTW *at)
 {
-    size_t len = strlen(name);
+    const char *dot = strrchr(path + at->base, '.');
 
-    return strncmp(name, "tmp_", 4) == 0 || strncmp(name, "incoming-", 9) == 0 ||
-           (len > 5 && strcmp(name + len - 5, ".lock") == 0);
+    return dot != NULL && strcmp(dot, ".lock") == 0 ? remove_one(path, st, type, at) : 0;
 }
 
-static int tidy_one(const char *path, const struct stat *st, int type, struct FTW *at)
+static int remove_temporary(const char *path, const struct stat *st, int type, struct FTW *at)
 {
     (void)st;
-    if (is_left_behind(path + at->base)) {
-        if (type == FTW_DP) {
-            mirror_remove(path);
-        }
-        (void)remove(path);
+    (void)type;
+    if (strncmp(path + at->base, "tmp_", 4) == 0 || strncmp(path + at->base, "incoming-", 9) == 0) {
+        mirror_remove(path);
     }
     return 0;
 }
 
+/* Branches and tags may be named like temporary files, but not like locks. */
 void mirror_tidy(const char *path)
 {
-    (void)nftw(path, tidy_one, 16, FTW_DEPTH | FTW_PHYS);
+    char objects[CONFIG_PATH_SIZE];
+
+    (void)snprintf(objects, sizeof objects, "%s/objects", path);
+    (void)nftw(objects, remove_temporary, 16, FTW_DEPTH | FTW_PHYS);
+    (void)nftw(path, remove_lock, 16, FTW_DEPTH | FTW_PHYS);
+}
+
+struct salvage {
+    git_odb *from, *to;
+};
+
+static int salvage_object(const git_oid *id, void *arg)
+{
+    const struct salvage *s = arg;
+    git_odb_object *o = NULL;
+    git_oid same;
+
+    if (!git_odb_exists(s->to, id) && git_odb_read(&o, s->from, id) == 0) {
+        (void)git_odb_write(&same, s->to, git_odb_object_data(o), git_odb_object_size(o),
+                            git_odb_object_type(o));
+    }
+    git_odb_object_free(o);
+    return 0;
+}
+
+void mirror_salvage(const struct config *self, git_repository *repo, const char *path)
+{
+    char objects[CONFIG_PATH_SIZE];
+    struct salvage s = {NULL, NULL};
+
+    (void)snprintf(objects, sizeof objects, "%s/objects", path);
+    if (git_odb_open(&s.from, objects) == 0 && guard_add(s.from, self->host->fs, path) == 0 &&
+        git_repository_odb(&s.to, repo) == 0) {
+        (void)git_odb_foreach(s.from, salvage_object, &s); /* the caller verifies the result */
+    }
+    git_odb_free(s.to);
+    git_odb_free(s.from);
 }
 
 int mirror_replace(const char *path, const char *fresh, struct kvs_error *err)
@@ -86,38 +128,37 @@ int mirror_replace(const char *path, const char *fresh, struct kvs_error *err)
                : kvs_err_os(err, errno, "cannot move the new mirror into place");
 }
 
-static int commit_readable(git_repository *repo, const git_oid *id)
-{
-    git_object *object = NULL, *tree = NULL;
-    int rc = git_object_lookup(&object, repo, id, GIT_OBJECT_ANY);
+struct reading {
+    git_odb *odb;
+    const _Atomic uint32_t *stopping;
+};
 
-    rc = rc != 0 ? rc : git_object_peel(&tree, object, GIT_OBJECT_TREE);
-    git_object_free(tree);
-    git_object_free(object);
-    return rc == 0;
+static int read_object(const git_oid *id, void *arg)
+{
+    const struct reading *r = arg;
+    git_odb_object *o = NULL;
+    int rc = *r->stopping ? 1 : git_odb_read(&o, r->odb, id); /* this verifies its hash */
+
+    git_odb_object_free(o);
+    return rc;
 }
 
-int mirror_sound(const char *path)
+int mirror_sound(const struct config *self, const char *path)
 {
     git_repository *repo = NULL;
-    git_reference_iterator *all = NULL;
-    git_reference *ref = NULL;
-    /* git does not recognize a repository without a readable HEAD. */
-    int ok = git_repository_open_bare(&repo, path) == 0 &&
-             git_reference_lookup(&ref, repo, "HEAD") == 0 &&
-             git_reference_iterator_new(&all, repo) == 0;
+    git_reference *head = NULL;
+    git_strarray refs = {NULL, 0};
+    git_odb *odb = NULL;
+    int ok = mirror_open(self, path, &repo, NULL) == 0 &&
+             git_reference_lookup(&head, repo, "HEAD") == 0 &&
+             git_reference_list(&refs, repo) == 0 && git_repository_odb(&odb, repo) == 0 &&
+             git_odb_foreach(odb, read_object, &(struct reading){odb, &self->stopping}) == 0;
 
-    git_reference_free(ref);
-    ref = NULL;
-    while (ok && git_reference_next(&ref, all) == 0) {
-        const git_oid *id = git_reference_target(ref);
-
-        ok = id == NULL || commit_readable(repo, id);
-        git_reference_free(ref);
-    }
-    git_reference_iterator_free(all);
+    git_odb_free(odb);
+    git_strarray_dispose(&refs);
+    git_reference_free(head);
     git_repository_free(repo);
-    return ok;
+    return ok || self->stopping;
 }
 
 /* ---- commits --------------------------------------------------------------------------------- */
@@ -127,6 +168,7 @@ int mirror_ref_get(git_repository *repo, const char *ref, char ret_commit[CONFIG
     git_reference *found = NULL;
     git_object *commit = NULL;
     int rc = git_reference_lookup(&found, repo, ref);
+    int is_missing = rc == GIT_ENOTFOUND;
 
     rc = rc != 0 ? rc : git_reference_peel(&commit, found, GIT_OBJECT_COMMIT);
     if (rc == 0) {
@@ -134,7 +176,10 @@ int mirror_ref_get(git_repository *repo, const char *ref, char ret_commit[CONFIG
     }
     git_object_free(commit);
     git_reference_free(found);
-    return rc == 0 ? 0 : KVS_ENOTFOUND;
+    if (is_missing || rc == GIT_EINVALIDSPEC || rc == GIT_EPEEL) { /* or it names no commit */
+        return KVS_ENOTFOUND;
+    }
+    return rc == 0 ? 0 : KVS_ECORRUPT;
 }
 
 int mirror_commit(git_repository *repo, const git_oid *tree, char (*parents)[CONFIG_COMMIT_SIZE],
@@ -202,11 +247,17 @@ static int by_digits(git_repository *repo, const char *label, char ret_commit[CO
 {
     size_t len = strlen(label);
     git_commit *commit = NULL;
-    git_oid id;
+    git_odb *odb = NULL;
+    git_oid prefix, id;
+    /* A read by a prefix would bypass the guard. */
+    int is_found = len >= PREFIX_MIN && len < CONFIG_COMMIT_SIZE &&
+                   label[strspn(label, "0123456789abcdef")] == '\0' &&
+                   git_oid_fromstrp(&prefix, label) == 0 && git_repository_odb(&odb, repo) == 0 &&
+                   git_odb_exists_prefix(&id, odb, &prefix, len) == 0 &&
+                   git_commit_lookup(&commit, repo, &id) == 0;
 
-    if (len < PREFIX_MIN || len >= CONFIG_COMMIT_SIZE ||
-        label[strspn(label, "0123456789abcdef")] != '\0' || git_oid_fromstrp(&id, label) != 0 ||
-        git_commit_lookup_prefix(&commit, repo, &id, len) != 0) {
+    git_odb_free(odb);
+    if (!is_found) {
         return KVS_ENOTFOUND;
     }
     (void)git_oid_tostr(ret_commit, CONFIG_COMMIT_SIZE, git_commit_id(commit));
@@ -219,15 +270,17 @@ int mirror_resolve(git_repository *repo, const char *label, char ret_commit[CONF
 {
     static const char *const PLACES[] = {"refs/heads/", "refs/tags/", NULL};
     char ref[2 * CONFIG_NAME_MAX];
+    int rc = KVS_ENOTFOUND;
 
-    for (const char *const *p = PLACES; *p != NULL; p++) {
+    for (const char *const *p = PLACES; *p != NULL && rc == KVS_ENOTFOUND; p++) {
         (void)snprintf(ref, sizeof ref, "%s%s", *p, label);
-        if (mirror_ref_get(repo, ref, ret_commit) == 0) {
-            return 0;
-        }
+        rc = mirror_ref_get(repo, ref, ret_commit);
     }
-    if (strcmp(label, "main") == 0 && mirror_ref_get(repo, "refs/heads/master", ret_commit) == 0) {
-        return 0;
+    if (rc == KVS_ENOTFOUND && strcmp(label, "main") == 0) {
+        rc = mirror_ref_get(repo, "refs/heads/master", ret_commit);
+    }
+    if (rc != KVS_ENOTFOUND) {
+        return rc == 0 ? 0 : mirror_problem(err, rc, "cannot read the mirror");
     }
     if (by_digits(repo, label, ret_commit) == 0) {
         return 0;
@@ -290,6 +343,7 @@ static int read_blob(git_repository *repo, const git_oid *id, const char *path, 
     if (rc != 0 || git_blob_lookup(&blob, repo, id) != 0) {
         return mirror_problem(err, KVS_ECORRUPT, "cannot read the mirror");
     }
+    size = (size_t)git_blob_rawsize(blob); /* unlike the header, this was verified */
     copy = kvs_arena_strdup(arena, kvs_slice(git_blob_rawcontent(blob), size));
     git_blob_free(blob);
     if (copy == NULL) {
@@ -323,11 +377,25 @@ int mirror_path_tidy(char *path)
     return 1;
 }
 
+/* Returns 0, KVS_ENOTFOUND, or KVS_ECORRUPT if a folder on the way cannot be read. libgit2 has the
+ * same code for a name and for an object that is missing. */
+static int find_entry(const git_tree *tree, const char *path, git_tree_entry **ret_entry)
+{
+    int rc = git_tree_entry_bypath(ret_entry, tree, path);
+    const git_error *e = git_error_last();
+
+    if (rc == 0) {
+        return 0;
+    }
+    return rc == GIT_ENOTFOUND && e != NULL && e->klass == GIT_ERROR_TREE ? KVS_ENOTFOUND
+                                                                          : KVS_ECORRUPT;
+}
+
 int mirror_has(const git_tree *tree, const char *path)
 {
     git_tree_entry *entry = NULL;
     int found = strchr(path, '/') == NULL ? git_tree_entry_byname(tree, path) != NULL
-                                          : git_tree_entry_bypath(&entry, tree, path) == 0;
+                                          : find_entry(tree, path, &entry) != KVS_ENOTFOUND;
 
     git_tree_entry_free(entry);
     return found;
@@ -338,9 +406,12 @@ int mirror_file(git_repository *repo, const git_tree *tree, const char *path, co
                 struct kvs_error *err)
 {
     git_tree_entry *entry = NULL;
-    int rc;
+    int rc = path[0] == '\0' ? KVS_ENOTFOUND : find_entry(tree, path, &entry);
 
-    if (path[0] == '\0' || git_tree_entry_bypath(&entry, tree, path) != 0) {
+    if (rc == KVS_ECORRUPT) {
+        return mirror_problem(err, rc, "cannot read the mirror");
+    }
+    if (rc != 0) {
         return kvs_err(err, KVS_ENOTFOUND, "there is no '%.100s'", shown);
     }
     rc = refuse_kind(entry, shown, err);

@@ -144,7 +144,7 @@ void on_spring_monitor(void *arg, struct kvs_request *req)
     }
     kvs_buf_fini(&m.names);
     if (answer != NULL) {
-        ask_refresh(self, req, kvs_arg(req, 0), answer);
+        ask_refresh(self, req, answer);
         return;
     }
     if (rc == KVS_EINVAL) {

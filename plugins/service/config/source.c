@@ -239,6 +239,7 @@ static int fetch_git(struct config *self, const char *mirror, struct kvs_error *
     } else if (++self->fetch_count % TIDY_FETCHES == 0) {
         /* If this fails, there are only more files than necessary. */
         (void)run(self, tidy, LOCAL, NULL);
+        self->is_suspect = 1; /* to find damage before a client does */
     }
     return rc;
 }
@@ -250,7 +251,7 @@ static int commit_directory(struct config *self, const char *mirror, struct kvs_
                                QUIET, PLAIN_INDEX, "add", "--all",     ".",    NULL};
     char head[2 * CONFIG_NAME_MAX];
     git_repository *repo = NULL;
-    int rc = mirror_open(mirror, &repo, err);
+    int rc = mirror_open(self, mirror, &repo, err);
 
     (void)snprintf(head, sizeof head, "refs/heads/%s", self->label);
     if (rc == 0 && git_repository_set_head(repo, head) != 0) {
@@ -265,7 +266,7 @@ static int commit_directory(struct config *self, const char *mirror, struct kvs_
 static int fetch_into(struct config *self, const char *mirror, struct kvs_error *err)
 {
     git_repository *repo = NULL;
-    int rc = mirror_open(mirror, &repo, err);
+    int rc = mirror_open(self, mirror, &repo, err);
 
     git_repository_free(repo);
     return rc != 0                                   ? rc
@@ -273,36 +274,60 @@ static int fetch_into(struct config *self, const char *mirror, struct kvs_error 
                                                      : fetch_git(self, mirror, err);
 }
 
-/* Fetches everything into a new mirror. The damaged one is kept until that is complete, because
- * most of it may still be readable. */
-static int fetch_anew(struct config *self, struct kvs_error *err)
+int source_fetch(struct config *self, struct kvs_error *err)
+{
+    return fetch_into(self, self->mirror, err);
+}
+
+/* The walk finds missing objects. Unlike git fsck, it accepts odd commits, which a new mirror
+ * would have too. */
+int source_verify(struct config *self, const char *mirror)
+{
+    const char *const walk[] = {"git",       "--git-dir", mirror,
+                                "rev-list",  "--all",     "--indexed-objects",
+                                "--objects", "--quiet",   "--progress=Checking objects",
+                                NULL};
+
+    return run(self, walk, LOCAL, NULL) != KVS_EFAILED && mirror_sound(self, mirror);
+}
+
+/* Takes over what only the old mirror has: the last good versions of invalid files, and the history
+ * of a directory. Returns 0 if the damage has come with it. */
+static int salvage(struct config *self, const char *fresh)
+{
+    int is_directory = self->conf->backend == CONFIG_DIRECTORY;
+    char head[2 * CONFIG_NAME_MAX];
+    git_repository *repo = NULL;
+
+    if (self->version[0] == '\0' || mirror_open(self, fresh, &repo, NULL) != 0) {
+        return 1;
+    }
+    mirror_salvage(self, repo, self->mirror);
+    /* Each of these fails if its commit is lost. */
+    (void)mirror_ref_set(repo, self->served_ref, self->version, NULL);
+    (void)mirror_ref_set(repo, self->content_ref, self->content, NULL);
+    if (is_directory) {
+        (void)snprintf(head, sizeof head, "refs/heads/%s", self->label);
+        (void)mirror_ref_set(repo, head, self->version, NULL);
+    }
+    git_repository_free(repo);
+    return (!is_directory || fetch_into(self, fresh, NULL) == 0) && source_verify(self, fresh);
+}
+
+int source_repair(struct config *self, struct kvs_error *err)
 {
     char fresh[sizeof self->mirror + 4];
-    git_repository *repo = NULL;
     int rc;
 
     (void)snprintf(fresh, sizeof fresh, "%s.new", self->mirror);
     mirror_remove(fresh);
     rc = fetch_into(self, fresh, err);
-    if (rc == 0 && self->version[0] != '\0' && mirror_open(fresh, &repo, NULL) == 0) {
-        /* This fails if the repository no longer has the commit. */
-        (void)mirror_ref_set(repo, self->served_ref, self->version, NULL);
-        git_repository_free(repo);
+    if (rc == 0 && !salvage(self, fresh)) {
+        mirror_remove(fresh);
+        rc = fetch_into(self, fresh, err);
     }
     rc = rc != 0 ? rc : mirror_replace(self->mirror, fresh, err);
     mirror_remove(fresh);
-    self->is_checked = 0; /* check again: the content commit was in the old mirror */
-    return rc;
-}
-
-int source_fetch(struct config *self, struct kvs_error *err)
-{
-    int rc = fetch_into(self, self->mirror, err);
-
-    if ((rc == KVS_EFAILED || rc == KVS_EIO) && !mirror_sound(self->mirror)) {
-        KVS_LOG(self->host, KVS_LOG_WARN, "mirror_damaged", "error='%s' cloning_again=true",
-                err->msg);
-        rc = fetch_anew(self, err);
-    }
+    self->is_checked = 0; /* the content commit may be lost */
     return rc;
 }

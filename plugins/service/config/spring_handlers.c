@@ -324,10 +324,17 @@ void on_spring_health(void *arg, struct kvs_request *req)
 {
     const struct config *self = arg;
     const struct config_view *view = self->loops[req->loop].view;
-    int up = view != NULL && view->version[0] != '\0';
+    int is_serving = view != NULL && view->version[0] != '\0', is_damaged = self->is_damaged != 0;
+    const char *text = is_serving ? "{\"status\":\"UP\"}" : "{\"status\":\"DOWN\"}";
 
-    answer(self, req, up ? 200 : 503, "application/json",
-           kvs_slice_str(up ? "{\"status\":\"UP\"}" : "{\"status\":\"DOWN\"}"));
+    if (is_damaged) {
+        text = "{\"status\":\"DOWN\",\"description\":\"" CONFIG_DAMAGED "\"}";
+    } else if (is_serving && view->is_stale) {
+        text = "{\"status\":\"UP\",\"description\":\"new commits do not arrive: see kvsctl config "
+               "status\"}";
+    }
+    answer(self, req, is_serving && !is_damaged ? 200 : 503, "application/json",
+           kvs_slice_str(text));
 }
 
 static int has_key(const struct config_keys *keys)

@@ -8,6 +8,7 @@
 #include "config.h"
 
 #define PROGRESS_NS 1000000000u
+#define DEMAND_NS   3000000000u /* between fetches that clients cause */
 
 /* ---- the view -------------------------------------------------------------------------------- */
 
@@ -129,6 +130,8 @@ static void publish(struct config *self)
 
     v->refs = 1;
     v->is_first_look = self->version[0] == '\0' && self->error[0] == '\0';
+    v->is_stale = self->error[0] != '\0';
+    v->looked_ns = self->looked_ns;
     v->serial = ++self->serial;
     memcpy(v->version, self->version, sizeof v->version);
     memcpy(v->content, self->content, sizeof v->content);
@@ -191,7 +194,7 @@ static int look(struct config *self, struct kvs_error *err)
 {
     char tip[CONFIG_COMMIT_SIZE] = "", kept[CONFIG_COMMIT_SIZE];
     git_repository *repo = NULL;
-    int rc = mirror_open(self->mirror, &repo, err);
+    int rc = mirror_open(self, self->mirror, &repo, err);
 
     rc = rc != 0 ? rc : mirror_resolve(repo, self->label, tip, err);
     if (rc == 0 && (strcmp(tip, self->version) != 0 || !self->is_checked ||
@@ -217,20 +220,57 @@ void config_sync_progress(struct config *self, const char *line)
     publish(self);
 }
 
+/* `rc` is the result of a fetch. */
+static int look_after(struct config *self, int rc, struct kvs_error *err)
+{
+    self->reachable = rc == 0;
+    if (rc != 0) {
+        return rc;
+    }
+    self->synced_at_ms = kvs_now_ms(self->host);
+    return look(self, err);
+}
+
+static int repair(struct config *self, struct kvs_error *err)
+{
+    int rc;
+
+    if (!self->is_damaged) {
+        KVS_LOG(self->host, KVS_LOG_WARN, "mirror_damaged", "path='%s' cloning_again=true",
+                self->mirror);
+    }
+    rc = source_repair(self, err);
+    self->is_damaged = rc != 0;
+    return look_after(self, rc == 0 ? 0 : kvs_err_wrap(err, CONFIG_DAMAGED), err);
+}
+
+/* Verifying reads the whole mirror, so it is done only on suspicion, or after a new failure. */
+static int update(struct config *self, struct kvs_error *err)
+{
+    int is_suspect = atomic_exchange(&self->is_suspect, 0) || self->is_damaged, rc;
+
+    if (is_suspect && !source_verify(self, self->mirror)) {
+        return repair(self, err);
+    }
+    self->is_damaged = 0;
+    rc = look_after(self, source_fetch(self, err), err);
+    if (rc != 0 && strcmp(self->error, err->msg) != 0 && !source_verify(self, self->mirror)) {
+        return repair(self, err);
+    }
+    return rc;
+}
+
 static void look_now(struct config *self)
 {
+    uint64_t begin_ns = kvs_mono_ns(self->host);
     struct kvs_error err = {0};
-    int rc = source_fetch(self, &err);
+    int rc = update(self, &err);
 
     if (rc == KVS_ECANCELED) {
         return;
     }
-    self->reachable = rc == 0;
+    self->looked_ns = begin_ns;
     self->progress[0] = '\0';
-    if (rc == 0) {
-        self->synced_at_ms = kvs_now_ms(self->host);
-        rc = look(self, &err);
-    }
     if (rc != 0 && strcmp(self->error, err.msg) != 0) {
         KVS_LOG(self->host, KVS_LOG_WARN, "source_unusable", "error='%s' serving=%s retrying=true",
                 err.msg, self->version[0] == '\0' ? "nothing" : self->version);
@@ -243,7 +283,7 @@ static void look_now(struct config *self)
 void config_sync_resume(struct config *self)
 {
     git_repository *repo = NULL;
-    int rc = mirror_open(self->mirror, &repo, NULL);
+    int rc = mirror_open(self, self->mirror, &repo, NULL);
 
     rc = rc != 0 ? rc : mirror_ref_get(repo, self->served_ref, self->version);
     if (rc == KVS_ENOTFOUND) { /* an earlier release may have used another name */
@@ -255,6 +295,7 @@ void config_sync_resume(struct config *self)
     }
     config_name_refs(self, 0);
     git_repository_free(repo);
+    self->is_suspect = 1;
     if (rc == 0) {
         KVS_LOG(self->host, KVS_LOG_INFO, "resumed", "commit=%s", self->version);
     }
@@ -321,4 +362,16 @@ void config_sync_submit(struct config *self, const unsigned char *signature,
         memcpy(s->signature, signature, sizeof s->signature);
     }
     self->host->queue_submit(self->host->ctx, self->sync, &s->work);
+}
+
+uint64_t config_sync_demand(struct config *self)
+{
+    uint64_t last = self->demanded_ns, now = kvs_mono_ns(self->host);
+
+    if ((last != 0 && now - last < DEMAND_NS) || self->stopping ||
+        !atomic_compare_exchange_strong(&self->demanded_ns, &last, now)) {
+        return last;
+    }
+    config_sync_submit(self, NULL, NULL, NULL);
+    return now;
 }

@@ -146,7 +146,8 @@ struct kvs_schema {
 #define KVS_METHOD_LONG_POLL 16u
 #define KVS_METHOD_WRITE     32u /* problems of this method have the member `outcome` */
 /* Requests with the header X-Hub-Signature-256 need no token, because the handler checks the
- * signature. */
+ * signature. The same holds for X-Hub-Signature and X-Gitlab-Token, if the method declares that
+ * header and the request has no Authorization. */
 #define KVS_METHOD_SIGNED 64u
 /* The body may have any size. It comes in pieces if the transport supports that; see `next`. */
 #define KVS_METHOD_BODY_PIECES 128u
