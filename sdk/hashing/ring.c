@@ -37,7 +37,8 @@ _Static_assert(KVS_RING_SERVER_COUNT == UINT16_MAX + 1, "a server's index must f
 
 struct kvs_ring {
     uint64_t seed;
-    uint32_t points; /* number of points of a server with weight 1 */
+    uint32_t version; /* of the placement */
+    uint32_t points;  /* number of points of a server with weight 1 */
     uint32_t server_count, name_count;
     char **names;       /* [name_count]; NULL: the slot is free */
     struct point *all;  /* [point_count], sorted */
@@ -45,7 +46,7 @@ struct kvs_ring {
     uint32_t point_count, line_count;
 };
 
-int kvs_ring_new(uint32_t points, uint64_t seed, struct kvs_ring **ret_ring)
+static int ring_new(uint32_t version, uint32_t points, uint64_t seed, struct kvs_ring **ret_ring)
 {
     struct kvs_ring *r = calloc(1, sizeof *r);
 
@@ -54,8 +55,19 @@ int kvs_ring_new(uint32_t points, uint64_t seed, struct kvs_ring **ret_ring)
     }
     r->points = points == 0 ? KVS_RING_POINTS_DEFAULT : points;
     r->seed = seed;
+    r->version = version;
     *ret_ring = r;
     return 0;
+}
+
+int kvs_ring_new(uint32_t points, uint64_t seed, struct kvs_ring **ret_ring)
+{
+    return ring_new(KVS_RING_VERSION, points, seed, ret_ring);
+}
+
+int kvs_ring_new2(uint32_t points, uint64_t seed, struct kvs_ring **ret_ring)
+{
+    return ring_new(KVS_RING_VERSION2, points, seed, ret_ring);
 }
 
 void kvs_ring_free(struct kvs_ring *ring)
@@ -157,6 +169,22 @@ uint32_t kvs_ring_owners(const struct kvs_ring *ring, struct kvs_slice key, uint
 }
 
 /* ---- changes --------------------------------------------------------------------------------- */
+
+static uint32_t point_position(const struct kvs_ring *r, struct kvs_slice name, uint32_t number)
+{
+    uint64_t words[2];
+    char bytes[sizeof words];
+
+    if (r->version == KVS_RING_VERSION) {
+        return (uint32_t)(kvs_hash64(name, r->seed + 1 + number) >> 32);
+    }
+    words[0] = kvs_hash64(name, r->seed);
+    words[1] = number;
+    for (size_t i = 0; i < sizeof bytes; i++) {
+        bytes[i] = (char)(words[i / 8] >> (i % 8 * 8));
+    }
+    return position_of(r, kvs_slice(bytes, sizeof bytes));
+}
 
 static int compare_positions(const void *a, const void *b)
 {
@@ -283,7 +311,7 @@ static int merge(struct kvs_ring *r, uint32_t slot, uint32_t fresh_count)
 
     if (rc == 0) {
         for (uint32_t i = 0; i < fresh_count; i++) {
-            fresh[i].position = (uint32_t)(kvs_hash64(name, r->seed + 1 + i) >> 32);
+            fresh[i].position = point_position(r, name, i);
             fresh[i].server = slot;
         }
         qsort(fresh, fresh_count, sizeof *fresh, compare_positions);

@@ -27,11 +27,17 @@ def jump(number, count):
     return bucket
 
 
+def point(name, i, seed, version):
+    if version == 1:
+        return hash64(name, (seed + 1 + i) & WORD) >> 32
+    return hash64(hash64(name, seed).to_bytes(8, "little") + i.to_bytes(8, "little"), seed) >> 32
+
+
 class Ring:
-    def __init__(self, points, seed, servers):
+    def __init__(self, points, seed, servers, version=2):
         self.seed = seed
         self.points = sorted(
-            (hash64(name.encode(), (seed + 1 + i) & WORD) >> 32, name.encode())
+            (point(name.encode(), i, seed, version), name.encode())
             for name, weight in servers.items() for i in range(points * weight))
 
     def owners(self, key, count):
@@ -57,11 +63,11 @@ def main():
         "buckets": {"algorithm": "jump-xxh3-64", "version": 1, "vectors": [
             {"key_hex": k.hex(), "seed": str(s), "count": n, "bucket": jump(hash64(k, s), n)}
             for k in keys for s in seeds for n in (8, 24, 4096)]},
-        "rings": [{"algorithm": "ring-xxh3-64", "version": 1, "points": points, "seed": str(seed),
+        "rings": [{"algorithm": "ring-xxh3-64", "version": version, "points": points, "seed": str(seed),
                    "servers": servers, "vectors": [
                        {"key_hex": k.hex(), "owners": ring.owners(k, 3)} for k in keys]}
-                  for points, seed in ((1024, 0), (16, WORD))
-                  for ring in (Ring(points, seed, servers),)],
+                  for version in (1, 2) for points, seed in ((1024, 0), (16, WORD))
+                  for ring in (Ring(points, seed, servers, version),)],
     }
     print(json.dumps(out, indent=1))
 

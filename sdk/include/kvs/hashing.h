@@ -38,18 +38,19 @@ uint32_t kvs_hash_bucket(struct kvs_slice key, uint64_t seed, uint32_t count);
 /* ---- named servers --------------------------------------------------------------------------- */
 
 #define KVS_RING_ALGORITHM      "ring-xxh3-64"
-#define KVS_RING_VERSION        1u
+#define KVS_RING_VERSION        1u         /* of kvs_ring_new */
+#define KVS_RING_VERSION2       2u         /* of kvs_ring_new2 */
 #define KVS_RING_POINTS_DEFAULT 1024u      /* virtual nodes of a server with weight 1 */
 #define KVS_RING_WEIGHT_MAX     1000u      /* maximum weight of a server */
 #define KVS_RING_POINT_COUNT    (1u << 28) /* maximum number of virtual nodes in a ring */
 #define KVS_RING_SERVER_COUNT   (1u << 16) /* maximum number of servers in a ring */
 
-/* A ring of 2^32 positions. Server s has points * weight virtual nodes, number i at the high 32
- * bits of kvs_hash64(s, seed + 1 + i). A key belongs to the first virtual node at or after the high
- * 32 bits of kvs_hash64(key, seed); after the last position the search continues at 0. If several
- * virtual nodes have the same position, the server whose name is less (memcmp) gets the key. So two
- * rings with the same servers always agree, no matter in which order the servers were added and
- * removed.
+/* A ring of 2^32 positions. Server s has points * weight virtual nodes, number i at the position
+ * of a key of 16 bytes: kvs_hash64(s, seed) and i, both little-endian. A key belongs to the first
+ * virtual node at or after its position, the high 32 bits of kvs_hash64(key, seed); after the last
+ * position the search continues at 0. If several virtual nodes have the same position, the server
+ * whose name is less (memcmp) gets the key. So two rings with the same servers always agree, no
+ * matter in which order the servers were added and removed.
  *
  * Threads  Any number of threads may read at the same time, while no thread adds or removes
  *          servers.
@@ -58,6 +59,10 @@ struct kvs_ring;
 
 /* points is the number of virtual nodes of a server with weight 1; 0 means the default. Fewer take
  * less memory, but the keys are spread less evenly. Returns 0 or KVS_ENOMEM. */
+int kvs_ring_new2(uint32_t points, uint64_t seed, struct kvs_ring **ret_ring) KVS_MUST_CHECK;
+/* Only for data that was placed with it. Virtual node i is at the high 32 bits of
+ * kvs_hash64(s, seed + 1 + i). Short, similar names then share positions: of db1, db2 and db3, the
+ * first gets nearly all keys. */
 int kvs_ring_new(uint32_t points, uint64_t seed, struct kvs_ring **ret_ring) KVS_MUST_CHECK;
 void kvs_ring_free(struct kvs_ring *ring);
 

@@ -24,7 +24,7 @@ static struct kvs_ring *ring_of(uint32_t servers)
     struct kvs_ring *ring;
     char name[24];
 
-    if (kvs_ring_new(0, 1, &ring) != 0) {
+    if (kvs_ring_new2(0, 1, &ring) != 0) {
         abort();
     }
     for (uint32_t i = 0; i < servers; i++) {

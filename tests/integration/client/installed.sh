@@ -39,7 +39,7 @@ cat >"$work/ring.c" <<'C'
 int main(void)
 {
     struct kvs_ring *ring;
-    int code = kvs_ring_new(0, 0, &ring);
+    int code = kvs_ring_new2(0, 0, &ring);
     code = code != 0 ? code : kvs_ring_add(ring, "a", 1);
     return code != 0 || strcmp(kvs_ring_find(ring, kvs_slice_str("k")), "a") != 0;
 }

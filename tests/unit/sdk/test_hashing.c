@@ -88,7 +88,9 @@ static void check_ring(const json_t *of)
     size_t i;
 
     assert_string_equal(json_string_value(json_object_get(of, "algorithm")), KVS_RING_ALGORITHM);
-    assert_int_equal(kvs_ring_new(small(of, "points"), number(of, "seed"), &ring), 0);
+    assert_int_equal((small(of, "version") == 1 ? kvs_ring_new : kvs_ring_new2)(
+                         small(of, "points"), number(of, "seed"), &ring),
+                     0);
     json_object_foreach(json_object_get(of, "servers"), name, weight)
     {
         assert_int_equal(kvs_ring_add(ring, name, (uint32_t)json_integer_value(weight)), 0);
@@ -119,7 +121,7 @@ static void test_ring__vectors__agree(void **state)
     {
         check_ring(v);
     }
-    assert_int_equal(i, 2);
+    assert_int_equal(i, 4);
     json_decref(all);
 }
 
@@ -162,7 +164,7 @@ static void test_ring__server_leaves_and_returns__only_its_keys_move(void **stat
     uint32_t moved = 0;
 
     (void)state;
-    assert_int_equal(kvs_ring_new(64, 3, &ring), 0);
+    assert_int_equal(kvs_ring_new2(64, 3, &ring), 0);
     for (uint32_t i = 0; i < 9; i++) {
         (void)snprintf(name, sizeof name, "s%u", i);
         assert_int_equal(kvs_ring_add(ring, name, 1 + i % 2), 0);
@@ -259,6 +261,36 @@ static void test_jump__one_more_bucket__keys_move_only_there(void **state)
     assert_in_range(moved, 8000, 10200);
 }
 
+/* Names of any length that differ in a single byte get even shares, whatever the seed. */
+static void test_ring__similar_names__even_shares(void **state)
+{
+    enum { SERVERS = 4, SHARE = 2000 };
+
+    (void)state;
+    for (uint32_t round = 0; round < 300; round++) {
+        uint32_t len = round < 200 ? 1 + round % 10 : 3 * (round - 199), at = round / 10 % len;
+        uint32_t counts[SERVERS] = {0};
+        char name[304] = "", key[16];
+        struct kvs_ring *ring;
+
+        assert_int_equal(kvs_ring_new2(0, round < 100 ? 0 : UINT64_MAX / round, &ring), 0);
+        memset(name, 'a' + (int)(round % 26), len);
+        for (int i = 0; i < SERVERS; i++) {
+            name[at] = (char)('1' + i);
+            assert_int_equal(kvs_ring_add(ring, name, 1), 0);
+        }
+        for (uint32_t i = 0; i < SERVERS * SHARE; i++) {
+            counts[kvs_ring_find(ring,
+                                 kvs_slice(key, (size_t)snprintf(key, sizeof key, "%u", i)))[at] -
+                   '1']++;
+        }
+        for (int i = 0; i < SERVERS; i++) {
+            assert_in_range(counts[i], SHARE * 85 / 100, SHARE * 115 / 100);
+        }
+        kvs_ring_free(ring);
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -267,6 +299,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_ring__bad_calls__refused),
         cmocka_unit_test(test_ring__server_leaves_and_returns__only_its_keys_move),
         cmocka_unit_test(test_ring__any_key__owner_is_the_one_defined),
+        cmocka_unit_test(test_ring__similar_names__even_shares),
         cmocka_unit_test(test_jump__one_more_bucket__keys_move_only_there),
     };
 
