@@ -8,6 +8,9 @@
  *
  * An index of the table knows better. A column with a number index has numbers, whatever else it
  * has. In one with a string index, quotes and gaps always mean text. */
+#include <float.h>
+#include <stdlib.h>
+
 #include "files/import.h"
 
 #define DIGITS   "0123456789"
@@ -34,6 +37,20 @@ int cell_is_number(struct kvs_slice s)
         }
     }
     return !is_space(s.ptr[0]) && !is_space(s.ptr[s.len - 1]) && json_kind(s) == KVS_JSON_NUMBER;
+}
+
+int cell_loses_digits(struct kvs_arena *arena, struct kvs_slice number)
+{
+    const char *text = kvs_arena_strdup(arena, number), *point = strchr(text, '.');
+    int decimals = point == NULL ? 0 : (int)strlen(point + 1);
+    size_t zeros = strspn(text, "-0.");
+
+    if (strpbrk(text, "eE") != NULL) { /* a program has written it, from a double */
+        return 0;
+    }
+    return (decimals > 0 && text[number.len - 1] == '0') ||
+           number.len - zeros > DBL_DECIMAL_DIG + (size_t)(decimals > 0) ||
+           strcmp(text, kvs_arena_printf(arena, "%.*f", decimals, strtod(text, NULL))) != 0;
 }
 
 /* Whether people would take a cell for an amount: "7", 1,5, $12.50 or 7%, but not 007 or a date. */

@@ -203,9 +203,9 @@ static void put_empty(const struct csv *csv, struct row row, struct kvs_buf *b)
 }
 
 static const char *put_cell(const struct reading *rd, const struct column *c,
-                            struct kvs_slice whole, struct kvs_buf *b)
+                            const struct cell *cell, struct kvs_buf *b)
 {
-    struct kvs_slice text = trimmed(whole);
+    struct kvs_slice whole = cell->text, text = trimmed(whole);
 
     kvs_json_comma(b);
     kvs_json_str(b, kvs_slice_str(c->name));
@@ -223,6 +223,12 @@ static const char *put_cell(const struct reading *rd, const struct column *c,
     if (c->type == TYPE_NUMBER ? json_kind(text) != KVS_JSON_NUMBER : json_kind(text) < 0) {
         return kvs_arena_printf(rd->arena, "its '%s' is not %s", c->name,
                                 c->type == TYPE_NUMBER ? "a number such as -12.5" : "JSON");
+    }
+    if (c->is_inferred && cell->is_quoted && cell_loses_digits(rd->arena, text)) {
+        reading_warn(rd,
+                     "its '%s' becomes a number, and so loses digits or zeros when it is read. To "
+                     "keep them, add --types %s=text",
+                     c->name, c->name);
     }
     kvs_buf_append(b, text.ptr, text.len);
     return NULL;
@@ -252,7 +258,7 @@ static const char *put_row(struct csv *csv, const struct reading *rd, struct row
         if (c->is_inferred && c->type == TYPE_TEXT && !csv->has_items) {
             column_count_text(csv, c, &row.cells[i], rd->number);
         }
-        wrong = put_cell(rd, c, row.cells[i].text, b);
+        wrong = put_cell(rd, c, &row.cells[i], b);
     }
     kvs_buf_append_str(b, "}");
     return wrong;

@@ -196,12 +196,12 @@ static struct kvs_slice batch_line(struct piece *p, const struct kvs_op *op)
 /* Writes an item whose index entries the client library cannot send. */
 static enum outcome write_entries(struct import *im, struct piece *p)
 {
-    const struct kvs_ask ask = {.verb = "POST",
-                                .path =
-                                    kvs_arena_printf(&p->arena, "/v1/tables/%s/batch", im->table),
-                                .body = batch_line(p, &p->ops[p->count]),
-                                .content_type = "application/x-ndjson",
-                                .flags = KVS_ASK_REPEATABLE};
+    const struct kvs_ask ask = {
+        .verb = "POST",
+        .path = kvs_arena_printf(&p->arena, "/v1/tables/%s/batch?acks=all", im->table),
+        .body = batch_line(p, &p->ops[p->count]),
+        .content_type = "application/x-ndjson",
+        .flags = KVS_ASK_REPEATABLE};
     struct kvs_result *r, one;
     enum outcome how;
 
@@ -261,6 +261,9 @@ static enum outcome check_encodings(struct import *im, const struct piece *p)
 
 static void start(struct import *im, struct piece *p)
 {
+    for (size_t i = 0; i < p->count + (size_t)p->has_single; i++) {
+        p->ops[i].acks = KVS_ACKS_ALL; /* what is reported must be committed */
+    }
     if (im->tally.dry) {
         for (size_t i = 0; i < p->count + (size_t)p->has_single; i++) {
             count_unsent(im, p, i);

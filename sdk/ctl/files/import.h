@@ -327,6 +327,8 @@ int header_find(const struct csv *csv, struct kvs_slice name);
 
 /* columns.c. The text of a cell must not be empty. */
 int cell_is_number(struct kvs_slice text);
+/* Whether a program that reads the number as a double gets other digits, as with 1.10. */
+int cell_loses_digits(struct kvs_arena *arena, struct kvs_slice number);
 /* Called once the header is found, with the indexes of the table. */
 void columns_take_indexes(struct csv *csv, const json_t *indexes);
 void columns_survey(struct csv *csv, const struct cell *cells, size_t count);

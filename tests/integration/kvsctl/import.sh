@@ -51,6 +51,12 @@ printf 'id\tlegs\tprice\n9007199254740993\t4\t12.50\n008\t\t1,5\n' |
     takes 'a table with tabs' $'008 {"id":"008","price":"1,5"}\n9007199254740993 {"id":"9007199254740993","legs":4,"price":"12.50"}' \
         --key id
 value_is 9007199254740993 '{"id":"9007199254740993","legs":4,"price":"12.50"}'
+printf '%s\n' '"id","release","card","legs"' '"a","1.10","9007199254740993","0.1"' |
+    takes 'all cells in quotes' 'a {"id":"a","release":1.10,"card":9007199254740993,"legs":0.1}' --key id --verbose
+warned '--types release=text'
+warned '--types card=text'
+! grep -q legs said || fail "0.1 loses nothing: $(cat said)"
+warned '/batch?acks=all' # only what is committed is reported
 printf 'day,place,rain\n2026-12-23,north,3\n2026-12-23,south,4\n' |
     takes 'a key of two columns' $'2026-12-23/north {"day":"2026-12-23","place":"north","rain":3}
 2026-12-23/south {"day":"2026-12-23","place":"south","rain":4}' --key day,place
