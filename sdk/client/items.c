@@ -164,6 +164,16 @@ static const char *wrong_with(const char *table, const struct kvs_op *op)
     if (op->if_version != NULL && (strlen(op->if_version) > 64 || *op->if_version == '\0')) {
         return "a version must have the form 3-1042";
     }
+    if (op->idempotency_key != NULL && *op->idempotency_key == '\0' && op->kind != KVS_OP_GET) {
+        return "the idempotency key is empty";
+    }
+    if ((op->flags & KVS_OP_IF_ABSENT) != 0 && op->kind > KVS_OP_PUT) {
+        return "only a put can have the condition that the item is absent";
+    }
+    if ((op->flags & OP_ENVELOPE) != 0 && op->kind == KVS_OP_GET &&
+        (op->if_version != NULL || (op->flags & KVS_OP_IF_ABSENT) != 0)) {
+        return "an update takes no condition: check the item in its function";
+    }
     return NULL;
 }
 

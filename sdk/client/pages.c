@@ -37,6 +37,7 @@ static void page_path(struct call *call, const char *table, const struct kvs_que
         query_bytes(&b, "end", q->end);
     }
     query_bytes(&b, "partition_key", q->partition_key);
+    query_bytes(&b, "exact", kvs_slice_str(q->exact ? "true" : NULL));
     query_bytes(&b, "values", kvs_slice_str(q->without_values ? "false" : NULL));
     query_bytes(&b, "read", kvs_slice_str(read_name(q->read)));
     query_number(&b, "limit", q->page_items == 0 ? KVS_LIST_LIMIT_MAX : q->page_items);
@@ -72,6 +73,19 @@ static int read_page(struct call *call)
     return answer_page(call->record, kvs_buf_slice(&call->record->body));
 }
 
+/* A bound that does not apply must not select all items. */
+static int query_check(struct record *rec, const struct kvs_query *q)
+{
+    if (q->index == NULL ? q->eq.ptr == NULL && q->from.len + q->to.len == 0
+                         : q->prefix.len + q->start.len + q->end.len == 0) {
+        return 0;
+    }
+    rec->r.problem = "malformed";
+    record_fail(rec, KVS_EINVAL,
+                "use eq, from and to with an index, and prefix, start and end without one");
+    return KVS_EINVAL;
+}
+
 /* Starts the request of a page. *ret_call is valid until `done` is called. */
 static int page_start(struct kvs_client *c, const char *table, const struct kvs_query *q,
                       const char *cursor, int of_changes, kvs_done_fn done, void *arg,
@@ -94,7 +108,7 @@ static int page_start(struct kvs_client *c, const char *table, const struct kvs_
     call->read = read_page;
     (of_changes ? changes_path : page_path)(call, table, q, cursor);
     *ret_call = call;
-    call_start(call, 0);
+    call_start(call, query_check(call->record, q));
     return 0;
 }
 

@@ -128,7 +128,8 @@ static int run_round(struct update *u, kvs_update_fn change, void *arg,
                      struct kvs_result **ret_result)
 {
     const struct kvs_op get = {.kind = KVS_OP_GET,
-                               .flags = OP_ENVELOPE,
+                               .flags = OP_ENVELOPE | (u->op->flags & KVS_OP_IF_ABSENT),
+                               .if_version = u->op->if_version, /* op_check refuses both */
                                .key = u->op->key,
                                .partition_key = u->op->partition_key,
                                .timeout_ms = time_left_ms(u)};

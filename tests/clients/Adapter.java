@@ -53,6 +53,12 @@ final class Adapter {
             return index < operands.size() ? (Long) operands.get(index) : 1;
         }
 
+        Option[] moreWithTtl() {
+            Map<String, Object> all = new HashMap<>(options);
+            all.put("ttl", text(1));
+            return toOptions(all);
+        }
+
         Option[] more() {
             return toOptions(options);
         }
@@ -142,6 +148,8 @@ final class Adapter {
                 return Option.end(value);
             case "eq":
                 return Option.eq(value);
+            case "exact":
+                return Option.exact();
             case "idempotency_key":
                 return Option.idempotencyKey((String) value);
             case "as_put":
@@ -192,7 +200,7 @@ final class Adapter {
             case "delete":
                 return table.delete(call.text(0), call.more());
             case "touch":
-                return table.touch(call.text(0), Option.ttl(duration(call.text(1))));
+                return table.touch(call.text(0), call.moreWithTtl());
             case "add":
                 return table.add(call.text(0), call.number(1), call.more());
             case "update":
@@ -246,7 +254,7 @@ final class Adapter {
             case "delete":
                 return batch.delete(call.text(0), call.more());
             case "touch":
-                return batch.touch(call.text(0), Option.ttl(duration(call.text(1))));
+                return batch.touch(call.text(0), call.moreWithTtl());
             default:
                 return batch.add(call.text(0), call.number(1));
         }

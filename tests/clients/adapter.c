@@ -244,6 +244,8 @@ static json_t *list(struct kvs_client *c, const json_t *words, int by_index)
     *(by_index ? &q.from : &q.start) = start;
     *(by_index ? &q.to : &q.end) = end;
     q.eq = bound(more, "eq", numbers[2]);
+    q.partition_key = slice(json_object_get(more, "partition_key"));
+    q.exact = json_is_true(json_object_get(more, "exact"));
     q.descending = json_is_true(json_object_get(more, "descending"));
     q.index = by_index ? json_string_value(json_array_get(words, 1)) : NULL;
     q.prefix = by_index ? q.prefix : slice(json_array_get(words, 1));

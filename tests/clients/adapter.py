@@ -102,6 +102,8 @@ class Calls:
             )
         except kvs.Error as e:
             return e
+        except TypeError as e:  # how Python refuses an argument
+            return kvs.InvalidRequest(str(e))
 
     async def all(self, calls: list[Any]) -> list[Any]:
         return [await self.attempt(words) for words in calls]

@@ -15,8 +15,8 @@ adapter_of() { # NAME
     # Only the library for C makes idempotency keys for whole batches. It has no close(), and only it and Python can fork.
     suite=(--without 'keys of batches') why=''
     case $1 in
-        c) adapter=("$build_dir/tests/clients_adapter") suite=(--without close) ;;
-        cxx) adapter=("$build_dir/tests/clients_adapter_cxx") suite=(--without close) ;;
+        c) adapter=("$build_dir/tests/clients_adapter") suite=(--without close --without null) ;;
+        cxx) adapter=("$build_dir/tests/clients_adapter_cxx") suite=(--without close --without null) ;;
         python) adapter=(python3 "$here/adapter.py") ;;
         asyncio) adapter=(python3 "$here/adapter.py" --asyncio) ;;
         javascript) adapter=(node "$here/adapter.js") suite+=(--without fork) ;;

@@ -112,6 +112,7 @@ async def play(situation: Json, answers: Json, ask: Ask) -> list[str]:
 
 async def play_live(situation: Json, url: str, ask: Ask) -> list[str]:
     calls = with_text(situation["calls"], "$sparse", SPARSE)
+    calls = with_text(calls, '"$null"', "null")
     got = await ask({"endpoints": [url], "timeout": TIMEOUT, "calls": calls})
     return list(differences(situation["gives"], got))
 

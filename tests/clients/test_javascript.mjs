@@ -34,6 +34,36 @@ test('hashes as the servers do', () => {
   }
 });
 
+test('arguments in the wrong place are refused', async () => {
+  for (const mistake of [
+    () => table.query('tag', 'red'),
+    () => table.query('tag', { eq: undefined }),
+    () => table.query('tag', { from: 'a' }),
+    () => table.list({ prefix: 'a' }),
+    () => table.get('k', { partition_key: 'a' }),
+    () => table.put('k', 1, 60),
+    () => table.delete('k', '1-1'),
+    () => table.add('k', ''),
+    () => table.watch('a', 'start'),
+    () => table.batch(true),
+    () => table.batch().put('k', 1).run({ atomic: true }),
+    () => client.table(undefined),
+  ]) {
+    await assert.rejects(
+      async () => mistake(),
+      kvs.InvalidRequest,
+      `${mistake}`,
+    );
+  }
+});
+
+test('calls can share options, and an update can be async', async () => {
+  const options = { partitionKey: 'ann', ttl: '1h' };
+  await table.update('shared', async () => 7, options);
+  assert.equal((await table.get('shared', options)).value, 7);
+  assert.ok(await table.delete('shared', options));
+});
+
 test('values keep their type', async () => {
   const values = [
     '',

@@ -46,6 +46,10 @@ static enum outcome choose(struct ctl *ctl)
     int config = (ctl->line.command->flags & COMMAND_CONFIG) != 0, found = 1;
     enum outcome how = DONE;
 
+    if ((endpoint != NULL && *endpoint == '\0') || (context != NULL && *context == '\0')) {
+        return fail(ctl, MISUSED,
+                    "--endpoint or --context is empty. For the default cluster, leave it out");
+    }
     if (endpoint != NULL) {
         ctl->endpoints = endpoint;
     } else if (context == NULL && !config && env("KVS_ENDPOINTS") != NULL) {

@@ -337,7 +337,8 @@ struct kvs_query {
     uint32_t page_items;       /* 1 .. KVS_LIST_LIMIT_MAX; 0: the maximum */
     uint64_t page_bytes;       /* approximate; 0: 1 MiB */
     uint64_t timeout_ms;  /* time to wait for the next page that has items; default: the client's */
-    uint64_t reserved[4]; /* must be 0 */
+    uint64_t exact;       /* 1: only the items with this partition_key, not all of its partition */
+    uint64_t reserved[3]; /* must be 0 */
 };
 
 /* Iterates over items. The iterator requests the next page while you process the current one. A
@@ -478,7 +479,7 @@ typedef int (*kvs_update_fn)(void *arg, const struct kvs_item *item, struct kvs_
  * entries and deadline, unless `op` has them. A table with a ttl extends the deadline, as with
  * every write. With the flag KVS_OP_AS_PUT it keeps none of them. Returns 0, also if nothing was
  * written (the fate is then KVS_FATE_NONE), or KVS_EPRECONDITION if the item keeps changing, and
- * the codes of kvs_item_run. */
+ * the codes of kvs_item_run; KVS_EINVAL if `op` has a condition. */
 int kvs_item_update(struct kvs_client *c, const char *table, const struct kvs_op *op,
                     kvs_update_fn change, void *arg, struct kvs_result **ret_result);
 

@@ -4,6 +4,7 @@
 // not fit into one request, the next request is sent after the previous one has
 // succeeded.
 
+import { checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
 import {
   BatchFailed,
@@ -36,16 +37,6 @@ const CHARACTERS_MAX = 5 << 20;
 /** Versions that no item has. They record the form of a batch. */
 const DIVIDED = '4294967295-1';
 const WHOLE = '4294967295-0';
-const OPTION_NAMES = [
-  'ttl',
-  'ifAbsent',
-  'ifVersion',
-  'indexes',
-  'contentType',
-  'partitionKey',
-  'idempotencyKey',
-  'signal',
-];
 
 /** Any number of operations in one call. Those on the same partition take
  * effect in order, the others in any order. The methods are those of Table. */
@@ -85,10 +76,14 @@ export class Batch {
   }
 
   touch(key: Key, ttl?: Duration | 'none', options: Named = {}): this {
+    if (ttl === undefined) ttl = (options as TouchOptions).ttl;
     return this.append('touch', key, options, { ttl: ttlText(ttl) });
   }
 
   add(key: Key, by: number | bigint = 1, options: TouchOptions = {}): this {
+    if (by === null || String(by).trim() === '') {
+      throw new InvalidRequest('the amount is empty. To add 1, leave it out');
+    }
     const members = { by: BigInt(by), ttl: ttlText(options.ttl) };
     return this.append('add', key, options, members);
   }
@@ -100,6 +95,16 @@ export class Batch {
   async run(
     options: { idempotencyKey?: string } & CallOptions = {},
   ): Promise<any[]> {
+    // `atomic` belongs to `batch`, but may be repeated here.
+    checkOptions(
+      'run',
+      this.atomic && options instanceof Object
+        ? { ...options, atomic: undefined }
+        : options,
+    );
+    if (options.idempotencyKey === '') {
+      throw new InvalidRequest('the idempotencyKey is empty');
+    }
     if (this.length === 0) return [];
     const { idempotencyKey, signal } = options;
     const table = this.table.withSignal(signal);
@@ -123,12 +128,7 @@ export class Batch {
     members: Record<string, unknown>,
     value?: Data,
   ): this {
-    const unknown = Object.keys(options).find((n) => !OPTION_NAMES.includes(n));
-    if (unknown) {
-      throw new InvalidRequest(
-        `unknown option '${unknown}'. Known options: ${OPTION_NAMES.join(', ')}`,
-      );
-    }
+    checkOptions(kind, options);
     const { partitionKey } = options;
     this.operations.push(
       new Operation(kind, key, partitionKey, members, value),

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+import { checkOptions } from './arguments.js';
 import { AccessDenied, InvalidRequest, KvsError, NotFound } from './errors.js';
 import type {
   CallOptions,
@@ -36,6 +37,7 @@ export class Client {
   /** Returns a Table for reading and writing items. Does not check that it
    * exists. */
   table<T = any>(name: string, options: TableOptions = {}): Table<T> {
+    checkOptions('table', options);
     const { session } = this;
     const timeout = options.timeout
       ? milliseconds(options.timeout)
@@ -124,7 +126,7 @@ export class Client {
 }
 
 function checkTableName(name: string): string {
-  if (/^[a-z][a-z0-9_-]{0,63}$/.test(name)) return name;
+  if (/^[a-z][a-z0-9_-]{0,63}$/.test(name ?? '')) return name;
   const rule = 'use up to 64 of a-z, 0-9, _ and -, beginning with a letter';
   throw new InvalidRequest(`invalid table name '${name}': ${rule}`);
 }

@@ -94,6 +94,8 @@ export type UpdateOptions = Pick<
 };
 
 export interface ListOptions extends Named, CallOptions {
+  /** Only the items with this partitionKey, not their whole partition. */
+  exact?: boolean;
   /** First key, or first value of the index. */
   start?: Key | number | bigint;
   /** End of the range, exclusive. */

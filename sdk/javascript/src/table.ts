@@ -1,8 +1,15 @@
 // SPDX-License-Identifier: MIT
+import { checkBounds, checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
 import { Batch } from './batch.js';
 import type { Scope } from './cancel.js';
-import { ConditionFailed, KvsError, NotFound, Unavailable } from './errors.js';
+import {
+  ConditionFailed,
+  InvalidRequest,
+  KvsError,
+  NotFound,
+  Unavailable,
+} from './errors.js';
 import { Lock } from './lock.js';
 import { Operation } from './operation.js';
 import type {
@@ -82,6 +89,7 @@ export class Table<T = any> {
     key: Key,
     options: Named & CallOptions = {},
   ): Promise<Item<T> | null> {
+    checkOptions('get', options);
     const operation = new Operation('get', key, options.partitionKey);
     const reply = await this.withSignal(options.signal).sendAlone(operation);
     return makeItem(reply, operation);
@@ -91,6 +99,7 @@ export class Table<T = any> {
    * deleted. After that, or when the timeout is over, resolves to what `get`
    * resolves to. */
   async wait(key: Key, options: WaitOptions = {}): Promise<Item<T> | null> {
+    checkOptions('wait', options);
     const { version, timeout = '30s', partitionKey, signal } = options;
     const table = this.withSignal(signal);
     const operation = new Operation('get', key, partitionKey);
@@ -127,9 +136,11 @@ export class Table<T = any> {
    * write. */
   async update(
     key: Key,
-    change: (item: Item<T> | null) => T | null,
-    { asPut, ...options }: UpdateOptions & CallOptions = {},
+    change: (item: Item<T> | null) => T | null | Promise<T | null>,
+    given: UpdateOptions & CallOptions = {},
   ): Promise<T | null> {
+    checkOptions('update', given);
+    const { asPut, ...options } = given;
     const table = this.withSignal(options.signal);
     const read = new Operation('get', key, options.partitionKey);
     const giveUpAt = now() + (this.timeout * 2) / 3;
@@ -140,7 +151,7 @@ export class Table<T = any> {
         .sendAlone(read, { envelope: true });
       const old = reply ? new Item<T>(reply.value) : null;
       const began = now();
-      const value = change(old);
+      const value = await change(old);
       deadline += now() - began;
       if (value === null) return null;
       const [data, contentType] =
@@ -209,15 +220,18 @@ export class Table<T = any> {
   /** Combines operations into one call: `await table.batch().put('a',
    * 1).delete('b').run()`. With `atomic`, either all or none take effect; the
    * items must then have the same partition key. */
-  batch({ atomic = false } = {}): Batch {
-    return new Batch(this, atomic);
+  batch(options: { atomic?: boolean } = {}): Batch {
+    checkOptions('batch', options);
+    return new Batch(this, options.atomic ?? false);
   }
 
   /** Iterates over all items in the order of their keys, or over those whose
    * key begins with `prefix`. This is not a snapshot: items written or deleted
    * in the meantime may or may not be included. */
   list(prefix?: Key, options: ListOptions = {}): AsyncGenerator<Item<T>, void> {
+    checkOptions('list', options);
     const { start, end } = options;
+    checkBounds([prefix, start, end]);
     return this.iterate('/items', { prefix, start, end }, options);
   }
 
@@ -227,7 +241,13 @@ export class Table<T = any> {
     index: string,
     options: QueryOptions = {},
   ): AsyncGenerator<Item<T>, void> {
+    checkOptions('query', options);
     const { eq, start: from, end: to, descending } = options;
+    const hasRange = from !== undefined || to !== undefined;
+    if (eq === null || ('eq' in options && eq === undefined && !hasRange)) {
+      throw new InvalidRequest(`eq is ${eq}. To get all items, leave it out`);
+    }
+    checkBounds([from, to]);
     const bounds = { eq, from, to, order: descending ? 'desc' : undefined };
     return this.iterate(`/indexes/${escape(index)}/items`, bounds, options);
   }
@@ -236,7 +256,10 @@ export class Table<T = any> {
    * table.watch('eu:'))`. Rejects with ChangesGone if the changes after the
    * cursor have been discarded. */
   async watch(prefix?: Key, options: WatchOptions = {}): Promise<Watch<T>> {
+    checkOptions('watch', options);
     const { after = '', values = true, signal } = options;
+    if (prefix === undefined) prefix = (options as { prefix?: Key }).prefix;
+    checkBounds([prefix]);
     const path = `${this.path}/changes${query({ values, prefix })}`;
     const watch = new Watch<T>(this.withSignal(signal), path, after);
     if (!after) await watch.poll(0);
@@ -251,6 +274,7 @@ export class Table<T = any> {
     work: (lock: Lock) => R,
     options: LockOptions = {},
   ): Promise<Awaited<R>> {
+    checkOptions('lock', options);
     const lock = await Lock.acquire(this, key, options);
     let result: Awaited<R>;
     try {
@@ -370,12 +394,19 @@ export class Table<T = any> {
   private async *iterate(
     rest: string,
     bounds: Record<string, unknown>,
-    { partitionKey, values = true, pageSize = 1000, signal }: ListOptions,
+    {
+      partitionKey,
+      exact,
+      values = true,
+      pageSize = 1000,
+      signal,
+    }: ListOptions,
   ): AsyncGenerator<Item<T>, void> {
     const table = this.withSignal(signal);
     const parameters = query({
       ...bounds,
       partition_key: partitionKey,
+      exact: exact ? true : undefined,
       values: values ? undefined : false,
       limit: pageSize,
       read: this.options.read,

@@ -116,6 +116,8 @@ class Batch:
         ttl: Optional[Duration] = None,
         partition_key: Optional[Key] = None,
     ) -> B:
+        if by is None:
+            raise _errors.InvalidRequest("the amount is None. To add 1, leave it out")
         return self._append(
             Operation("add", key, partition_key, by=by, ttl=ttl_text(ttl))
         )
@@ -126,9 +128,11 @@ class Batch:
         Raises BatchFailed if any failed: `results` then contains an error in place of
         each failed one. To be able to repeat a batch whose outcome is unknown, pass an
         idempotency_key of your own."""
+        if idempotency_key is not None and not idempotency_key:
+            raise _errors.InvalidRequest("the idempotency_key is empty")
         if not self.operations:
             return []
-        run = _BatchRun(self.table, self._atomic, idempotency_key or None)
+        run = _BatchRun(self.table, self._atomic, idempotency_key)
         cause = await run.execute(self.operations)
         results = [operation.result for operation in self.operations]
         failed = [result for result in results if isinstance(result, Error)]

@@ -49,6 +49,7 @@ SHARED_SIZE_MAX = 64 << 10  # bytes; larger values are sent in a request of thei
 _TABLE_NAME = re.compile(r"[a-z][a-z0-9_-]{0,63}")
 _PATH = re.compile(r"/[!-~]*")
 _VERBS = {"get": "GET", "put": "PUT", "delete": "DELETE"}
+_ANY: Any = object()  # as the value in a query
 
 
 def connect(
@@ -217,6 +218,8 @@ class Table:
     ttl              seconds, "30m", a timedelta, or "none"; default: the table's
     partition_key    items with the same one are in the same partition; part of their
                      identity
+    exact            list or query only the items with this partition_key, and not their
+                     whole partition
     if_version       write only if the item still has this version, otherwise raise
                      ConditionFailed
     idempotency_key  from an OutcomeUnknown exception: repeats that write safely
@@ -412,6 +415,7 @@ class Table:
         start: Optional[Key] = None,
         end: Optional[Key] = None,
         partition_key: Optional[Key] = None,
+        exact: bool = False,
         values: bool = True,
         page_size: int = 1000,
     ) -> AsyncIterator[Item]:
@@ -419,26 +423,30 @@ class Table:
         `start` to `end`. This is not a snapshot: items written or deleted in the
         meantime may or may not be included."""
         bounds = {"prefix": prefix, "start": start, "end": end}
-        return self._iterate("/items", bounds, partition_key, values, page_size)
+        return self._iterate("/items", bounds, partition_key, exact, values, page_size)
 
     def query(
         self,
         index: str,
         *,
-        eq: Any = None,
+        eq: Any = _ANY,
         start: Any = None,
         end: Any = None,
         descending: bool = False,
         partition_key: Optional[Key] = None,
+        exact: bool = False,
         values: bool = True,
         page_size: int = 1000,
     ) -> AsyncIterator[Item]:
         """Iterates over the items with the value `eq`, or in the range from `start` to
         `end`, in the order of that value."""
+        if eq is None and start is None and end is None:
+            raise _errors.InvalidRequest("eq is None. To get all items, leave it out")
+        eq = None if eq is _ANY else eq
         order = "desc" if descending else None
         bounds = {"eq": eq, "from": start, "to": end, "order": order}
         path = f"/indexes/{quote(index, safe='')}/items"
-        return self._iterate(path, bounds, partition_key, values, page_size)
+        return self._iterate(path, bounds, partition_key, exact, values, page_size)
 
     async def watch(
         self,
@@ -571,12 +579,19 @@ class Table:
         rest: str,
         bounds: Dict[str, Any],
         partition_key: Optional[Key],
+        exact: bool,
         values: bool,
         limit: int,
     ) -> AsyncIterator[Item]:
+        for name, bound in dict(bounds, partition_key=partition_key).items():
+            if name != "eq" and isinstance(bound, (bool, dict, list, set, tuple)):
+                raise _errors.InvalidRequest(
+                    f"{bound!r} cannot select items: use str, bytes or a number"
+                )
         parameters = dict(
             bounds,
             partition_key=partition_key,
+            exact="true" if exact else None,
             read=self._read,
             limit=limit,
             values=None if values else "false",
@@ -592,7 +607,7 @@ class Table:
             request = Request(
                 "GET",
                 path,
-                routing_key=encoded.get("partition_key"),
+                routing_key=encoded.get("partition_key") or None,
                 parse=page_parser(Item, "items"),
             )
             reply = await self.calls.current().call(request, self.timeout, deadline)

@@ -175,7 +175,8 @@ enum {
     LIST_READ,
     LIST_MAX_LAG,
     LIST_ACCEPT,
-    LIST_MAP_VERSION
+    LIST_MAP_VERSION,
+    LIST_EXACT
 };
 enum {
     QUERY_TABLE,
@@ -192,7 +193,8 @@ enum {
     QUERY_READ,
     QUERY_MAX_LAG,
     QUERY_ACCEPT,
-    QUERY_MAP_VERSION
+    QUERY_MAP_VERSION,
+    QUERY_EXACT
 };
 enum {
     BATCH_TABLE,

@@ -7,6 +7,8 @@
  * their pages are merged into the response. */
 #include "api/list.h"
 
+#define EXACT_LEVEL 5u /* an older leader would ignore the parameter */
+
 const struct kvs_mem_tag list_memory = {"storage.lists"};
 
 /* ---- merging --------------------------------------------------------------------------------- */
@@ -308,6 +310,14 @@ static void begin(struct storage *s, struct kvs_request *req, const struct table
     if (q->single && owner_of(loop_here(s)->map, t, q->partition) != OWNER_HERE) {
         struct route r = {.svc = s, .req = req, .partition = q->partition};
 
+        if (q->owner.ptr != NULL && t->limits.feature_level < EXACT_LEVEL) {
+            kvs_refuse(req, 409, "upgrade_unfinished",
+                       "exact needs feature level %u: upgrade the servers that GET /v1/cluster "
+                       "names in feature_level_held_by",
+                       EXACT_LEVEL);
+            kvs_complete(s->host, req);
+            return;
+        }
         route_to_leader(&r, t, "the leader of this partition cannot be reached");
         return;
     }
@@ -376,12 +386,26 @@ static int take_cursor(struct storage *s, struct kvs_request *req, struct query 
     return 0;
 }
 
-static void take_partition(const struct table *t, struct query *q, struct kvs_slice partition_key)
+/* Returns 0, or KVS_EINVAL after answering the request. */
+static int take_partition(struct storage *s, struct kvs_request *req, const struct table *t,
+                          struct query *q)
 {
-    if (partition_key.ptr != NULL) {
-        q->single = 1;
-        q->partition = kvs_hash_bucket(partition_key, t->seed, t->partition_count);
+    int is_list = q->secondary_id == 0;
+    struct kvs_slice key = kvs_arg(req, is_list ? LIST_PARTITION_KEY : QUERY_PARTITION_KEY);
+
+    if (req->args[is_list ? LIST_EXACT : QUERY_EXACT].u != 0) {
+        if (key.ptr == NULL) {
+            answer_malformed(s, req, "exact needs a partition_key");
+            return KVS_EINVAL;
+        }
+        q->owner = key;
+        q->hash = mix(q->hash, key);
     }
+    if (key.ptr != NULL) {
+        q->single = 1;
+        q->partition = kvs_hash_bucket(key, t->seed, t->partition_count);
+    }
+    return 0;
 }
 
 /* Limits the size of a page, because it is written in one go and stays in memory until the client
@@ -420,8 +444,7 @@ void items_list(void *self, struct kvs_request *req)
     q.read = versions_read(req, LIST_READ);
     q.ndjson = (uint32_t)accepts_ndjson(kvs_arg(req, LIST_ACCEPT));
     q.now_ms = kvs_now_ms(s->host);
-    take_partition(t, &q, kvs_arg(req, LIST_PARTITION_KEY));
-    if (take_cursor(s, req, &q, LIST_CURSOR) == 0) {
+    if (take_partition(s, req, t, &q) == 0 && take_cursor(s, req, &q, LIST_CURSOR) == 0) {
         begin(s, req, t, &q);
     }
 }
@@ -545,8 +568,8 @@ void items_query(void *self, struct kvs_request *req)
     q.read = versions_read(req, QUERY_READ);
     q.ndjson = (uint32_t)accepts_ndjson(kvs_arg(req, QUERY_ACCEPT));
     q.now_ms = kvs_now_ms(s->host);
-    take_partition(t, &q, kvs_arg(req, QUERY_PARTITION_KEY));
-    if (take_bounds(s, req, def, &q) == 0 && take_cursor(s, req, &q, QUERY_CURSOR) == 0) {
+    if (take_partition(s, req, t, &q) == 0 && take_bounds(s, req, def, &q) == 0 &&
+        take_cursor(s, req, &q, QUERY_CURSOR) == 0) {
         begin(s, req, t, &q);
     }
 }

@@ -12,6 +12,7 @@ struct query {
     uint64_t limit, max_bytes, now_ms, hash;
     /* Bounds: keys for a list, positions for an index query; ptr is NULL if there is none. */
     struct kvs_slice prefix, low, high;
+    struct kvs_slice owner; /* the partition key that items must have; ptr is NULL for any */
     struct kvs_slice after; /* position from the cursor; ptr is NULL without a cursor */
     const uint8_t *only;    /* [partition_count]: 1 if the partition is read here; NULL: all are */
 };

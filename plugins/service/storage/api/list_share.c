@@ -5,7 +5,8 @@
 
 /* How often a cursor may stop after CURSOR_SKIP_MAX invisible entries before the loop does other
  * work. That is after about a millisecond. */
-#define RESTS_MAX 64u
+#define RESTS_MAX   64u
+#define SKIPPED_MAX 4096u /* the same for items with other partition keys */
 
 struct heap {
     struct partition_cursor **at; /* [count], ordered as a heap by position */
@@ -88,7 +89,7 @@ static int walk(struct share *sh, struct heap *h)
 {
     const struct query *q = &sh->list->q;
     uint64_t n = sh->rows.len / sizeof(struct row);
-    uint32_t rests = 0;
+    uint32_t skipped = 0;
 
     for (uint32_t i = h->count / 2; i > 0; i--) {
         sift(h, i - 1, h->at[i - 1]);
@@ -101,8 +102,9 @@ static int walk(struct share *sh, struct heap *h)
             sh->undecided = n == 0;
             return 0;
         }
-        if (c->rests) {
-            if (++rests > RESTS_MAX) {
+        if (c->rests || (q->owner.ptr != NULL && !kvs_slice_eq(c->item.partition_key, q->owner))) {
+            skipped += c->rests ? SKIPPED_MAX / RESTS_MAX : 1;
+            if (skipped > SKIPPED_MAX) {
                 kvs_buf_clear(&sh->after);
                 kvs_buf_append(&sh->after, c->position.ptr, c->position.len);
                 return !sh->after.failed;

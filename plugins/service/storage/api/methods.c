@@ -18,6 +18,9 @@
     KVS_QUERY("partition_key", BYTES, .min = 1, .max = KVS_KEY_SIZE_MAX, .help = (help_))
 #define ITEM_PARTITION_KEY       PARTITION_KEY("selects the partition; default: the key itself")
 #define LIST_PARTITION_KEY_PARAM PARTITION_KEY("read only the partition of this partition key")
+#define EXACT_PARAM                                                                                \
+    KVS_QUERY("exact", BOOL,                                                                       \
+              .help = "true: only the items with this partition_key, not all of its partition")
 #define ACKS_PARAM                                                                                 \
     KVS_QUERY("acks", ENUM, .choices = ACKS,                                                       \
               .help =                                                                              \
@@ -118,6 +121,7 @@ static const struct kvs_param LIST_PARAMS[] = {
     LIST_MAX_LAG_PARAM,
     ACCEPT_PARAM,
     MAP_VERSION,
+    EXACT_PARAM,
 };
 
 static const struct kvs_param QUERY_PARAMS[] = {
@@ -137,6 +141,7 @@ static const struct kvs_param QUERY_PARAMS[] = {
     LIST_MAX_LAG_PARAM,
     ACCEPT_PARAM,
     MAP_VERSION,
+    EXACT_PARAM,
 };
 
 static const struct kvs_param BATCH_PARAMS[] = {

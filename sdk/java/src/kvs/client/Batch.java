@@ -104,6 +104,9 @@ public final class Batch {
      */
     public List<Object> run(Option... more) {
         String key = Options.parse("run", more, Name.IDEMPOTENCY_KEY).idempotencyKey;
+        if ("".equals(key)) {
+            throw KvsException.invalid("the idempotencyKey is empty");
+        }
         List<Object> results = new ArrayList<>();
         if (operations.isEmpty()) {
             return results;

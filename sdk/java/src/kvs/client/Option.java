@@ -63,6 +63,15 @@ public record Option(String name, Object value) {
     }
 
     /**
+     * Lists or queries only the items with the {@link #partitionKey}, not their whole partition.
+     *
+     * @return the option
+     */
+    public static Option exact() {
+        return Name.EXACT.of(true);
+    }
+
+    /**
      * Repeats a write whose outcome is unknown, so that it takes effect once.
      *
      * @param key {@link KvsException#idempotencyKey} of the first call

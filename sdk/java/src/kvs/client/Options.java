@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
+import java.util.Collection;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
 import java.util.StringJoiner;
 import javax.net.ssl.SSLContext;
 
@@ -16,6 +18,7 @@ final class Options {
         CONTENT_TYPE("contentType"),
         END("end"),
         EQ("eq"),
+        EXACT("exact"),
         IDEMPOTENCY_KEY("idempotencyKey"),
         IF_ABSENT("ifAbsent"),
         IF_VERSION("ifVersion"),
@@ -63,6 +66,8 @@ final class Options {
 
     // Lists and queries
     Object eq;
+    boolean hasEq; // even if it is null
+    boolean exact;
     Object start;
     Object end;
     boolean descending;
@@ -111,6 +116,14 @@ final class Options {
                 method + " has no option " + option.name() + ". Its options: " + methods);
     }
 
+    private static Object bound(Object given) {
+        if (given instanceof Boolean || given instanceof Collection || given instanceof Map
+                || given instanceof Optional) {
+            throw KvsException.invalid(given + " cannot select items: use text, bytes or a number");
+        }
+        return given;
+    }
+
     private void set(Name name, Object given) {
         switch (name) {
             case ACKS:
@@ -126,10 +139,14 @@ final class Options {
                 contentType = (String) given;
                 break;
             case END:
-                end = given;
+                end = bound(given);
                 break;
             case EQ:
                 eq = given;
+                hasEq = true;
+                break;
+            case EXACT:
+                exact = true;
                 break;
             case IDEMPOTENCY_KEY:
                 idempotencyKey = (String) given;
@@ -165,7 +182,7 @@ final class Options {
                 retriesPerSecond = (double) given;
                 break;
             case START:
-                start = given;
+                start = bound(given);
                 break;
             case TIMEOUT:
                 timeout = (Long) given;

@@ -207,12 +207,12 @@ public final class Table {
      * Lists items in the order of their keys.
      *
      * @param prefix of the keys; "" for all
-     * @param more start, end, partitionKey, withoutValues, pageSize
+     * @param more start, end, partitionKey, exact, withoutValues, pageSize
      * @return the items
      */
     public Items list(String prefix, Option... more) {
-        Options options = Options.parse(
-                "list", more, Name.START, Name.END, Name.PARTITION_KEY, Name.VALUES, Name.LIMIT);
+        Options options = Options.parse("list", more, Name.START, Name.END, Name.PARTITION_KEY,
+                Name.EXACT, Name.VALUES, Name.LIMIT);
         Query query = new Query();
         query.add("prefix", prefix.isEmpty() ? null : prefix);
         query.add("start", options.start);
@@ -224,12 +224,15 @@ public final class Table {
      * Finds items by a secondary index, in the order of its values.
      *
      * @param index its name
-     * @param more eq, or start and end; descending, partitionKey, withoutValues, pageSize
+     * @param more eq, or start and end; descending, partitionKey, exact, withoutValues, pageSize
      * @return the items
      */
     public Items query(String index, Option... more) {
         Options options = Options.parse("query", more, Name.EQ, Name.START, Name.END, Name.ORDER,
-                Name.PARTITION_KEY, Name.VALUES, Name.LIMIT);
+                Name.PARTITION_KEY, Name.EXACT, Name.VALUES, Name.LIMIT);
+        if (options.hasEq && options.eq == null && options.start == null && options.end == null) {
+            throw KvsException.invalid("eq is null. To get all items, leave it out");
+        }
         Query query = new Query();
         query.add("eq", options.eq);
         query.add("from", options.start);
@@ -361,6 +364,7 @@ public final class Table {
     private Items items(String rest, Query query, Options options) {
         query.add("partition_key", options.partitionKey);
         query.add("values", options.withValues ? null : false);
+        query.add("exact", options.exact ? true : null);
         query.add("limit", options.pageSize);
         query.add("read", read);
         String first = path() + rest + query;
