@@ -138,6 +138,8 @@ struct kvs_mem_tag {
 /* Opening waits until no other process has the file or directory open with this flag. `kvsd user`
  * and `kvsd token` lock a directory in this way while they change a file in it. */
 #define KVS_FS_LOCK 16u
+/* Drop what the operating system has cached of the file, so that reads reach the disk. */
+#define KVS_FS_UNCACHED 32u
 
 /* Files below the node's data directory. Paths are relative to it, use '/' and must not contain
  * "..". For files named in options, absolute paths can also be listed and opened for reading. These

@@ -124,6 +124,19 @@ struct kvs_recover_ops {
     void (*progress)(void *arg, uint64_t done_bytes, uint64_t total_bytes);
 };
 
+/* What `salvage` needs beyond kvs_recover_ops. The callbacks get the same `arg`. */
+struct kvs_salvage {
+    /* [stream_count]: the streams that the service expects. If it is unknown what a damaged file
+     * contained, all of them count as damaged. */
+    const uint64_t *streams;
+    uint64_t stream_count;
+    /* What was passed for this stream so far is unusable. Batches from offset 0 on may follow. */
+    int (*forget)(void *arg, uint64_t stream, struct kvs_error *err);
+    /* Called at the end for each stream that lacks records. The service has got those before the
+     * first missing one. `why` names a file. */
+    int (*damaged)(void *arg, uint64_t stream, const char *why, struct kvs_error *err);
+};
+
 struct kvs_recover_report {
     uint64_t snapshot_count, batch_count, record_count, byte_count;
     uint64_t torn_bytes;     /* bytes of incomplete writes that were removed from the end */
@@ -235,6 +248,19 @@ struct kvs_persistence_ops {
     /* Like append, but cb may be called as soon as the batch survives the end of the process. It
      * becomes durable soon, at the latest with any later append or snapshot. May be NULL. */
     int (*append_unsynced)(void *self, struct kvs_append *append);
+    /* --- end of 1.3. The next three are all set or all NULL; they need truncate and reset. --- */
+    /* Takes the place of recover, for a service whose streams have no gaps. It also notices files
+     * that are missing or outdated, and goes on after damage. A damaged stream keeps its files, and
+     * is reported at each start, until they are restored or the stream is truncated, reset or
+     * dropped. It must get no appends or snapshots before that. */
+    int (*salvage)(void *self, const struct kvs_recover_ops *ops, const struct kvs_salvage *salvage,
+                   void *arg, struct kvs_recover_report *ret_report, struct kvs_error *err);
+    /* A number that rises when appends become durable, and falls only if durable ones are lost. 0:
+     * unknown. Thread-safe. */
+    uint64_t (*progress)(void *self);
+    /* Whether a file that this stream depends on was found damaged, so that a new snapshot has to
+     * replace it. Thread-safe, and cheap while there is no damage. */
+    uint32_t (*needs_snapshot)(void *self, uint64_t stream);
 };
 
 #endif

@@ -39,7 +39,8 @@
  *        The kind `procedure`. kvs_request.usage.
  *   1.3  `levels` and `age_ms` of consensus plugins, `commit_ns` and `is_full` of persistence
  *        plugins, kvs_txn.feature_level, `observes` and `changed` of procedures. host->suspend and
- *        host->wake. A completed request stays valid until the running callback has returned. */
+ *        host->wake. A completed request stays valid until the running callback has returned.
+ *   1.4  `salvage`, `progress` and `needs_snapshot` of persistence plugins. KVS_FS_UNCACHED. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -53,12 +54,12 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 3
+#define KVS_ABI_MINOR 4
 
 /* The feature level of this release. It rises with each release that stores or replicates something
- * that an earlier one would misread: ba76ec6 has 1, 0.2.0 has 2, and 0.3.0 has 3. A cluster has the
- * level that all its servers support. That never falls, and servers below it are refused. */
-#define KVS_FEATURE_LEVEL 4u
+ * that an earlier one would misread: ba76ec6 has 1, and 0.2.0 to 0.4.0 have 2 to 4. A cluster has
+ * the level that all its servers support. That never falls, and servers below it are refused. */
+#define KVS_FEATURE_LEVEL 5u
 
 /* Values are part of the ABI. */
 enum kvs_kind {
