@@ -182,7 +182,7 @@ struct side_kind {
     int (*watch_end)(struct side *s, const struct key *key); /* returns 0 if it has changed */
     const struct tracker *tracker;
     const char *delete_form;
-    const char *flush_form, *usage_form; /* NULL if that would take too long */
+    const char *flush_form, *usage_form; /* NULL: it is not used */
     uint32_t library_db;                 /* has the functions of all databases */
     uint64_t member_bytes_max;
     const char *memory_setting; /* what to raise if it evicts keys */

@@ -20,7 +20,7 @@ from model_keys import LARGE, MISSING, NAMES, Key, Store, Value, change, creatio
 from relays import relay
 from world import WORK, Kvs, Redis, check, until
 
-SEEDS = ["1-6"]
+SEEDS = ["2-3", "6", "8-10"]  # each mode and direction
 DATABASES = [0, 2, 5]
 FAR_DB = 20  # kvs has no such database
 ASIDE = b":kvsctl-incomplete"
