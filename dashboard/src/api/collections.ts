@@ -2,29 +2,36 @@
  *
  * Collections of the Redis protocol. The item under the key is only a head, and large ones have
  * further items as parts (sdk/manual/redis.md), so they are read through the procedure. */
-import { call, Problem } from './http.ts';
-import { itemName, keyBytes, type ItemName, type Page } from './items.ts';
-import { percent, readable } from '../lib/items/keys.ts';
-import { usePoll } from './poll.ts';
+import { itemName, type ItemName, type Page } from './items.ts';
+import { moment } from '../lib/format.ts';
+import { readable } from '../lib/items/keys.ts';
+import { isDigest, lineOf, quoted, read, readPath, type Reply } from './redis.ts';
 import type { Item } from './types.ts';
 
 const SHOWN = 50;
+const SEARCHED = 5000; // members in one request
+const EMPTY_PAGES_MAX = 200;
 const BYTES_SHOWN = 1000; // of one cell
-
-type Reply = Uint8Array | string | Reply[];
 
 export interface Kind {
   name: string;
   unit: [string, string];
   columns: string[];
-  commands: [string, string]; // for the count and the first members; KEY stands for the key
-  rows: (reply: Reply[]) => string[][];
+  length: string; // the command for it
+  searches?: boolean; // `page` takes a pattern
+  page: (at: string, match: string) => string; // a command; `at` is '' for the first page
+  rows: (reply: Reply[], at: string) => string[][];
+  next: (reply: Reply[], at: string, count: number) => string; // '' after the last page
 }
 
 export interface Collection {
   count: number;
   rows: string[][];
+  next: string;
+  groups: string[][]; // of a stream, with GROUP_COLUMNS
 }
+
+export const GROUP_COLUMNS = ['Group', 'Consumers', 'Lag', 'Pending'];
 
 function cell(reply: Reply): string {
   if (!(reply instanceof Uint8Array)) {
@@ -44,43 +51,64 @@ function pairs(flat: Reply | undefined): string[][] {
   return cells.flatMap((first, i) => (i % 2 === 0 ? [[first, cells[i + 1]!]] : []));
 }
 
+const scanned = (command: string) => ({
+  searches: true,
+  page: (at: string, match: string) =>
+    `${command} KEY ${at || 0} COUNT ${match ? `${SEARCHED} MATCH ${match}` : SHOWN}`,
+  next: ([cursor]: Reply[]) => cell(cursor!).replace(/^0$/, ''),
+});
+
+const ranked = (command: string, more = '') => ({
+  page: (at: string) => `${command} KEY ${+at} ${+at + SHOWN - 1}${more}`,
+  next: (_: Reply[], at: string, count: number) => (+at + SHOWN < count ? `${+at + SHOWN}` : ''),
+});
+
+/* An ID begins with a time, unless a program has chosen it. */
+const withTime = (id: string) => (/^\d{13}-/.test(id) ? `${moment(parseInt(id, 10))}\n${id}` : id);
+
 const KINDS: Record<string, Kind> = {
   'application/x.redis-hash': {
     name: 'hash',
     unit: ['field', 'fields'],
     columns: ['Field', 'Value'],
-    commands: ['HLEN KEY', `HSCAN KEY 0 COUNT ${SHOWN}`],
+    length: 'HLEN',
+    ...scanned('HSCAN'),
     rows: (reply) => pairs(reply[1]),
   },
   'application/x.redis-set': {
     name: 'set',
     unit: ['member', 'members'],
     columns: ['Member'],
-    commands: ['SCARD KEY', `SSCAN KEY 0 COUNT ${SHOWN}`],
+    length: 'SCARD',
+    ...scanned('SSCAN'),
     rows: (reply) => (reply[1] as Reply[]).map((member) => [cell(member)]),
   },
   'application/x.redis-list': {
     name: 'list',
     unit: ['element', 'elements'],
     columns: ['Index', 'Element'],
-    commands: ['LLEN KEY', `LRANGE KEY 0 ${SHOWN - 1}`],
-    rows: (reply) => reply.map((element, i) => [String(i), cell(element)]),
+    length: 'LLEN',
+    ...ranked('LRANGE'),
+    rows: (reply, at) => reply.map((element, i) => [String(+at + i), cell(element)]),
   },
   'application/x.redis-zset': {
     name: 'sorted set',
     unit: ['member', 'members'],
     columns: ['Score', 'Member'],
-    commands: ['ZCARD KEY', `ZRANGE KEY 0 ${SHOWN - 1} WITHSCORES`],
+    length: 'ZCARD',
+    ...ranked('ZRANGE', ' WITHSCORES'),
     rows: (reply) => pairs(reply).map((pair) => pair.reverse()),
   },
   'application/x.redis-stream': {
     name: 'stream',
     unit: ['entry', 'entries'],
-    columns: ['ID', 'Fields'],
-    commands: ['XLEN KEY', `XRANGE KEY - + COUNT ${SHOWN}`],
+    columns: ['Newest first', 'Fields'],
+    length: 'XLEN',
+    page: (at) => `XREVRANGE KEY ${at || '+'} - COUNT ${SHOWN + 1}`,
+    next: (reply) => cell((reply as Reply[][])[SHOWN]?.[0] ?? ''),
     rows: (reply) =>
-      (reply as Reply[][]).map(([id, fields]) => [
-        cell(id!),
+      (reply as Reply[][]).slice(0, SHOWN).map(([id, fields]) => [
+        withTime(cell(id!)),
         pairs(fields)
           .map((pair) => pair.join(': '))
           .join('\n'),
@@ -88,10 +116,8 @@ const KINDS: Record<string, Kind> = {
   },
 };
 
-/* A very long key is stored under a digest, by which no command finds it. */
 export const kindOf = (item: Item) =>
-  item.content_type?.startsWith('application/x.redis-') &&
-  !itemName(item).key.startsWith('%FF%01%01')
+  item.content_type?.startsWith('application/x.redis-') && !isDigest(itemName(item))
     ? KINDS[item.content_type]
     : undefined;
 
@@ -106,77 +132,39 @@ export function withoutParts(page: Page): Page {
   return { items: page.items.filter((item) => !isPart(item)), next: ends ? undefined : page.next };
 }
 
-/* Reads replies in RESP2. Throws if one is an error. */
-function replies(bytes: Uint8Array): Reply[] {
-  const all: Reply[] = [];
-  let at = 0;
+function groupRow(reply: Reply): string[] {
+  const group = Object.fromEntries(pairs(reply));
 
-  function next(): Reply {
-    const end = bytes.indexOf(13, at);
-    const line = new TextDecoder().decode(bytes.subarray(at, end));
-    const size = Math.max(0, Number(line.slice(1)));
-
-    if (end < 0 || line[0] === '-') {
-      throw new Problem({ status: 409, detail: end < 0 ? 'The reply is cut.' : line.slice(1) });
-    }
-    at = end + 2;
-    if (line[0] === '$' && line !== '$-1') {
-      at += size + 2;
-      return bytes.subarray(end + 2, at - 2);
-    }
-    return line[0] === '*' ? Array.from({ length: size }, next) : line.slice(1);
-  }
-
-  while (at < bytes.length) {
-    all.push(next());
-  }
-  return all;
+  return [group.name, group.consumers, group.lag === '-1' ? 'unknown' : group.lag, group.pending];
 }
 
-/* A command as a line, which also needs no further escapes within single quotes of a shell. */
-function lineOf(command: string, name: ItemName): string {
-  const key = percent(keyBytes(name))
-    .replace(/^%FF%01/, '')
-    .replaceAll('%3A', ':')
-    .replaceAll('%', '\\x');
-
-  return command.replace('KEY', `"${key}"`);
-}
-
-export const readPath = (table: string, name: ItemName) =>
-  `/v1/tables/${table}/procedures/redis/read` +
-  (name.partitionKey ? `?partition_key=${name.partitionKey}` : '');
-
+/* `part`: only the members whose names contain it. */
 export async function loadCollection(
   table: string,
   name: ItemName,
   kind: Kind,
+  at: string,
+  part: string,
 ): Promise<Collection> {
-  const body = kind.commands.map((command) => lineOf(command, name)).join('\n');
-  const answer = await call('POST', readPath(table, name), { body });
-  const [count, first] = replies(new Uint8Array(await answer.arrayBuffer()));
+  const match = part && quoted(new TextEncoder().encode(`*${part.replace(/[[?\\]/g, '\\$&')}*`));
+  const more = kind.name === 'stream' ? ['XINFO GROUPS KEY'] : [];
 
-  return { count: Number(count), rows: kind.rows(first as Reply[]).slice(0, SHOWN) };
-}
+  for (let i = 0; ; i++) {
+    const lines = [`${kind.length} KEY`, kind.page(at, match), ...more].map((c) => lineOf(c, name));
+    const [length, page, groups = []] = (await read(table, lines, name)) as Reply[][];
+    const [count, rows] = [Number(length), kind.rows(page!, at)];
 
-/* The number of keys of a database of Redis, whose items also include parts and scripts. It is
- * undefined for other tables, and where the servers lack the procedure. */
-export function useKeyCount(table: string | null): number | undefined {
-  const load = async () => {
-    const answer = await call('POST', `/v1/tables/${table}/procedures/redis/read`, {
-      body: 'DBSIZE',
-    });
-
-    return Number(replies(new Uint8Array(await answer.arrayBuffer()))[0]);
-  };
-
-  return usePoll(/^redis-\d+$/.test(table ?? '') ? `keys of ${table}` : null, 5000, load).data;
+    at = kind.next(page!, at, count);
+    if (rows.length > 0 || !at || i === EMPTY_PAGES_MAX) {
+      return { count, rows, next: at, groups: groups.map(groupRow) };
+    }
+  }
 }
 
 export function curlOfCollection(endpoint: string, table: string, name: ItemName, kind: Kind) {
   return [
     'curl -H "Authorization: Bearer $KVS_TOKEN"',
     `'${endpoint}${readPath(table, name)}'`,
-    `-d '${lineOf(kind.commands[1], name)}'`,
+    `-d '${lineOf(kind.page('', ''), name)}'`,
   ].join(' \\\n  ');
 }

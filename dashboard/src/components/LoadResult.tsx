@@ -107,7 +107,7 @@ function Latency({ run, other }: Props) {
         return (
           <div class="r" key={p}>
             <span>{name}</span>
-            <div class="dots">
+            <div class="dots" style={{ '--decade': place(10 * scale.low) }}>
               {both && (
                 <u
                   style={{

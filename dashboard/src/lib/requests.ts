@@ -19,6 +19,10 @@ const SHOWN = 15;
 const LEAST = 3; // fewer may be a coincidence
 export const HOT = 0.01; // share of all requests
 
+/* Whether the dashboard has made a request, for its charts or for a load test. */
+export const isOwn = (s: Told['slow'][number]) =>
+  ['host.history', 'host.requests'].includes(s.method) || s.table.startsWith('load-test-');
+
 /* Returns the keys with the most requests. Samples are converted to rates first: each server has
  * the same number of samples, which cover a shorter time if the server is busy. */
 export function hottest(servers: Told[], now = Date.now()): { of: Sampled; share: number }[] {

@@ -5,7 +5,7 @@
 import { useSignal, type Signal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { useChanges } from '../api/changes.ts';
-import { isPart, kindOf, useKeyCount, withoutParts } from '../api/collections.ts';
+import { isPart, kindOf, withoutParts } from '../api/collections.ts';
 import {
   itemBytes,
   itemName,
@@ -17,8 +17,10 @@ import {
   type Page,
 } from '../api/items.ts';
 import { refresh, usePoll } from '../api/poll.ts';
+import { isDatabase, useKeyCount } from '../api/redis.ts';
+import { loadLargest, loadSized, type SizedItem, type SizedPage } from '../api/sizes.ts';
 import { useFigures } from '../api/tables.ts';
-import type { Item, Table } from '../api/types.ts';
+import type { Table } from '../api/types.ts';
 import { Batch } from '../components/items/Batch.tsx';
 import { Beside } from '../components/Beside.tsx';
 import { DeleteForm, ExportForm } from '../components/items/Bulk.tsx';
@@ -30,7 +32,7 @@ import { Empty, Loaded } from '../components/State.tsx';
 import { isSorted } from '../lib/items/indexes.ts';
 import { may } from '../lib/access.ts';
 import { now } from '../lib/connection.ts';
-import { count, many, span } from '../lib/format.ts';
+import { bytes, count, many, span } from '../lib/format.ts';
 import { preview } from '../lib/items/json.ts';
 import { readable, unpercent } from '../lib/items/keys.ts';
 import { go, here, href, hrefRaw, route } from '../lib/route.ts';
@@ -47,13 +49,14 @@ const closeForm = (mode: ContentsProps['mode']) => (e: MouseEvent) => {
 const sameName = (a: ItemName, b: ItemName) => a.key === b.key && a.partitionKey === b.partitionKey;
 
 interface RowProps {
-  item: Item;
+  item: SizedItem;
+  sized: boolean;
   by: string; // the index that found it, or ''
   chosen: boolean;
   stop: boolean; // where the Tab key stops
 }
 
-function Row({ item, by, chosen, stop }: RowProps) {
+function Row({ item, sized, by, chosen, stop }: RowProps) {
   const name = itemName(item);
   const text = itemText(item);
   const left = item.expires_at ? item.expires_at - now.value : null;
@@ -75,7 +78,13 @@ function Row({ item, by, chosen, stop }: RowProps) {
     >
       {by && <span class="mono">{item.indexes?.[by]?.join(', ')}</span>}
       <span class="mono">{key}</span>
-      {kind ? (
+      {sized ? (
+        <>
+          <span class="faint">{kind?.name ?? (item.length === undefined ? '' : 'string')}</span>
+          <span class="num">{item.length !== undefined && count(item.length)}</span>
+          <span class="num">{item.memory !== undefined && bytes(item.memory)}</span>
+        </>
+      ) : kind ? (
         <span class="faint">{kind.name}</span>
       ) : (
         <span class="mono faint">{text === null ? value : preview(value)}</span>
@@ -88,7 +97,7 @@ function Row({ item, by, chosen, stop }: RowProps) {
 }
 
 interface ListProps {
-  page: Page;
+  page: SizedPage;
   chosen: ItemName;
   before: string[]; // cursors of the previous pages
 }
@@ -97,17 +106,36 @@ function List({ page: whole, chosen, before }: ListProps) {
   const raw = route.value.raw;
   const page = raw['parts'] ? whole : withoutParts(whole);
   const by = raw['by'] ?? '';
+  const sized = whole.items.some((item) => item.memory !== undefined);
+  const { among } = whole;
   const turn = (cursor: string | undefined) =>
     go(hrefRaw('items', { ...raw, cursor, key: '', pkey: '' }));
   const at = page.items.findIndex((item) => sameName(itemName(item), chosen));
 
   return (
     <div>
-      <div class={`item-list ${by ? 'by' : ''}`} onKeyDown={moveBetweenRows}>
+      {sized && (
+        <p class="quiet">
+          {among &&
+            `The largest of ${among.isAll ? '' : 'the first '}${many(among.count, 'key')}. `}
+          <a href={hrefRaw('items', { ...raw, cursor: '', largest: among ? '' : '1' })}>
+            {among ? 'Sort by key' : 'Show the largest keys'}
+          </a>
+        </p>
+      )}
+      <div class={`item-list ${by ? 'by' : sized ? 'sized' : ''}`} onKeyDown={moveBetweenRows}>
         <div class="item th">
           {by && <span>{by}</span>}
           <span>Key</span>
-          <span>Value</span>
+          {sized ? (
+            <>
+              <span>Type</span>
+              <span class="num">Length</span>
+              <span class="num">Memory</span>
+            </>
+          ) : (
+            <span>Value</span>
+          )}
           <span class="num">Expires</span>
         </div>
         {page.items.map((item, i) => {
@@ -117,6 +145,7 @@ function List({ page: whole, chosen, before }: ListProps) {
             <Row
               key={`${name.key} ${name.partitionKey}`}
               item={item}
+              sized={sized}
               by={by}
               chosen={i === at}
               stop={i === Math.max(0, at)}
@@ -230,10 +259,21 @@ function useOnly(page: Page | undefined): void {
   }, [page, search]);
 }
 
+/* Finding the largest keys reads all of them, so changes do not repeat it. */
+function usePage(table: string, listed: boolean) {
+  const { raw } = route.value;
+  const path = listed ? listPath(table, raw) : null;
+  const sized = listed && isDatabase(table) && !raw['by'];
+
+  return sized && raw['largest']
+    ? usePoll(`largest ${path}`, 600_000, () => loadLargest(table, raw['prefix'] ?? ''))
+    : usePoll<SizedPage>(path, 5000, sized ? () => loadSized(table, path!) : loadPage);
+}
+
 function Contents({ table, mode }: ContentsProps) {
   const raw = route.value.raw;
   const listed = isSorted(table) || raw['by'] !== undefined; // otherwise items are only found by their whole key
-  const answer = usePoll<Page>(listed ? listPath(table.name, raw) : null, 5000, loadPage);
+  const answer = usePage(table.name, listed);
   const before = useRef<string[]>([]);
   const chosen = { key: raw['key'] ?? '', partitionKey: raw['pkey'] ?? '' };
   /* The list already shows this error, so the detail does not. */
@@ -307,7 +347,8 @@ export function Items() {
   const table = wanted
     ? answer.data?.tables.find((t) => t.name === wanted)
     : answer.data?.tables[0];
-  const listed = table && (isSorted(table) || route.value.raw['by']);
+  /* Export and Delete concern all that match, which a list of the largest does not show. */
+  const listed = table && (isSorted(table) || route.value.raw['by']) && !route.value.raw['largest'];
   const act = (to: Mode, label: string, kind = '') => (
     <button class={`btn ${kind}`} onClick={() => (mode.value = to)}>
       {label}

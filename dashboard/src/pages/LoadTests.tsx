@@ -28,7 +28,7 @@ function Earlier({
           <tr>
             <th>All runs</th>
             <th>Load</th>
-            <th class="num">Operations per second</th>
+            <th class="num">Average per second</th>
             <th class="num">Reads p99</th>
             <th class="num">Writes p99</th>
             <th />
@@ -47,7 +47,7 @@ function Earlier({
                 {loadText(r.settings)}
                 <small>{dataText(r.settings)}</small>
               </td>
-              <td class="num" data-l="Operations per second">
+              <td class="num" data-l="Average per second">
                 {count(r.per_second)}
                 {missedRate(r) && <small>target missed</small>}
               </td>

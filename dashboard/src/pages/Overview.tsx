@@ -27,6 +27,7 @@ import {
   mean,
   requestsOf,
   sum,
+  type Figure,
   type Past,
 } from '../lib/charts/history.ts';
 import { incidentsOf, lasting, settledAt } from '../lib/cluster/outages.ts';
@@ -118,9 +119,28 @@ function errors(past: Past): Figures[] {
     : [];
 }
 
+const lag = (past: Past): Figures => ({
+  title: 'Replication lag of running servers, in records',
+  kind: 'lag',
+  lines: [
+    ['furthest behind', joined(linesOf(past, 'lag'), highest)],
+    ['average', joined(linesOf(past, 'lag'), mean)],
+  ],
+});
+
+function resources(past: Past): Figures[] {
+  const line = (figure: Figure) => joined(linesOf(past, figure), highest);
+
+  return [
+    { title: 'CPU, 100 % is one core', kind: 'cpu', lines: [['the server', line('cpu')]] },
+    { title: 'Disk writes per second', kind: 'bytes', lines: [['journal', line('disk')]] },
+    { title: 'Connections', kind: 'count', lines: [['open', line('connections')]] },
+  ];
+}
+
 /* Metadata servers count requests. Only storage servers know the other figures, which are left out
  * while none of these servers responds. */
-function figuresOf(past: Past): Figures[] {
+function figuresOf(past: Past, isAlone: boolean): Figures[] {
   const counts: Figures = {
     title: 'Requests per second',
     kind: 'count',
@@ -145,14 +165,7 @@ function figuresOf(past: Past): Figures[] {
       ],
     },
     memory(past),
-    {
-      title: 'Replication lag of running servers, in records',
-      kind: 'lag',
-      lines: [
-        ['furthest behind', joined(linesOf(past, 'lag'), highest)],
-        ['average', joined(linesOf(past, 'lag'), mean)],
-      ],
-    },
+    ...(isAlone ? resources(past) : [lag(past)]),
   ];
 }
 
@@ -189,7 +202,8 @@ export function Overview() {
   const cluster = usePoll<Cluster>('/v1/cluster');
   const map = usePoll<ClusterMap>('/v1/metadata').data;
   const past = useHistory(map).data;
-  const figures = useMemo(() => (past ? figuresOf(past) : []), [past]);
+  const isAlone = map?.nodes.length === 1;
+  const figures = useMemo(() => (past ? figuresOf(past, isAlone) : []), [past, isAlone]);
   const outages = useOutages(map, past);
   const incidents = useMemo(() => incidentsOf(outages), [outages]);
   const marks = useMemo(

@@ -11,7 +11,7 @@ import { Empty, Loaded } from '../components/State.tsx';
 import { now } from '../lib/connection.ts';
 import { latency, moment } from '../lib/format.ts';
 import { nameOf, readable, unpercent } from '../lib/items/keys.ts';
-import { HOT, hottest, type Sampled, type Told } from '../lib/requests.ts';
+import { HOT, hottest, isOwn, type Sampled, type Told } from '../lib/requests.ts';
 import { hrefRaw } from '../lib/route.ts';
 
 const SLOW_SHOWN = 30;
@@ -43,6 +43,7 @@ function Key({ of }: { of: Sampled }) {
 function Slow({ servers }: { servers: Map<string, Told> }) {
   const list = [...servers]
     .flatMap(([server, t]) => t.slow.map((s) => ({ server, ...s })))
+    .filter((s) => !isOwn(s))
     .sort((a, b) => b.ms - a.ms)
     .slice(0, SLOW_SHOWN);
   const named = list.some((s) => s.caller);

@@ -3,7 +3,7 @@
  * The list of tables with their size and requests, and the selected table next to it. */
 import type { ComponentChildren } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
-import { useKeyCount } from '../api/collections.ts';
+import { useKeyCount } from '../api/redis.ts';
 import { usePoll } from '../api/poll.ts';
 import { figureText, useAllFigures, useFigures } from '../api/tables.ts';
 import type { Archive, ClusterMap, Severity, Table } from '../api/types.ts';

@@ -4,6 +4,7 @@
 import { execSync } from 'node:child_process';
 import { beforeAll, expect, test } from 'vitest';
 import { startCluster, until } from './harness.ts';
+import { testLooks } from './look.ts';
 import { button, Stage } from './stage.ts';
 
 const stage = new Stage(() => startCluster(1, 1, ['plugins.procedure.redis={}']));
@@ -37,7 +38,7 @@ test('a viewer sees the members of every type, also with curl', async () => {
     ["it's", '1 member', '\\x00\\xfe'],
     ['ranks', '2 members', '2.5', 'fox'],
     ['log', '1 entry', '5-1', 'level: warn text: late'],
-    ['jobs', /^The first 50 of 3.000 elements$/, '49', 'job-49'],
+    ['jobs', /^50 of 3.000 elements$/, '49', 'job-49'],
   ] as const) {
     await page.locator('[data-row]', { hasText: key }).click();
     await page.getByText(says, { exact: true }).waitFor();
@@ -77,3 +78,83 @@ test('a database counts its keys, not the items that hold them', async () => {
   await page.goto(stage.address('tables'));
   await page.getByRole('link', { name: /^redis-0 .* 6 keys / }).waitFor();
 });
+
+test('an operator finds the long queue, and keys by a pattern', async () => {
+  const { page } = await stage.open('viewer', ITEMS);
+  const keys = () => page.locator('[data-row] > :first-child').allInnerTexts();
+
+  await run(`SET zebra ${'x'.repeat(200_000)}`, 'MSET session:1 a session:2 b');
+  await page.getByRole('link', { name: /^jobs list 3.001 [\d.]+.KiB/ }).waitFor();
+  await page.getByRole('link', { name: 'Show the largest keys' }).click();
+  await page.getByText('The largest of 9 keys.').waitFor();
+  expect((await keys()).slice(0, 2)).toEqual(['zebra', 'jobs']);
+  await page.getByLabel('Key or prefix').fill('session:*');
+  await button(page, 'Find').click();
+  await until('session:1,session:2', async () => String(await keys()));
+});
+
+test('collections have pages, and a stream shows its newest entries and its groups', async () => {
+  const numbers = Array.from({ length: 300 }, (_, i) => 1000 + i);
+
+  await run(
+    ...numbers.flatMap((n) => [`XADD orders * n ${n}`, `HSET stock item-${n} 1`]),
+    'XGROUP CREATE orders packers 0',
+    'XREADGROUP GROUP packers ann COUNT 20 STREAMS orders >',
+  );
+  const { page, errors } = await stage.open('viewer', `${ITEMS}&key=orders`);
+  const first = () => page.locator('.members .rows').last().locator('tbody tr').first().innerText();
+
+  await page.getByRole('row', { name: 'packers 1 280 20' }).waitFor();
+  for (const [key, unit, ...starts] of [
+    ['orders', 'entries', 'n: 1299', 'n: 1249', 'n: 1199', 'n: 1149'],
+    ['jobs', 'elements', 'urgent', 'job-49', 'job-99', 'job-149'],
+  ]) {
+    await page.locator('[data-row]', { hasText: key }).click();
+    for (const start of starts) {
+      await until(true, async () => (await first()).includes(start));
+      await button(page, `Next ${unit}`).click();
+    }
+    for (const start of starts.reverse()) {
+      await button(page, `Previous ${unit}`).click();
+      await until(true, async () => (await first()).includes(start));
+    }
+  }
+  await page.locator('[data-row]', { hasText: 'stock' }).click();
+  await page.getByText('of 300 fields').waitFor();
+  const before = await first();
+
+  await button(page, 'Next fields').click();
+  await until(true, async () => (await first()) !== before);
+  await page.getByLabel('Find a field').fill('1277');
+  await page.keyboard.press('Enter');
+  await page.getByText('1 of 300 fields').waitFor();
+  expect(errors).toEqual([]);
+});
+
+test('a single server shows its resources in place of replication', async () => {
+  const { page } = await stage.open('viewer', 'overview');
+
+  await page.getByText('One server, no replication.').waitFor();
+  await page.locator('.chart', { hasText: /Connections.*open \d/ }).waitFor();
+  expect(await page.getByText('Replication lag').count()).toBe(0);
+});
+
+test("slow requests leave out the dashboard's own", async () => {
+  const { page } = await stage.open('viewer', 'tables');
+  const slow = [
+    ['', 'host.history'],
+    ['load-test-1', 'items.put'],
+    ['orders', 'items.get'],
+  ].map(([table, method]) => ({ table, method, at: 1, status: 200, ms: 9 }));
+
+  await page.route('**/v1/nodes/*/requests', (route) => route.fulfill({ json: { slow, hot: [] } }));
+  await page.goto(stage.address('requests'));
+  await page.getByRole('cell', { name: 'items.get' }).waitFor();
+  expect(await page.locator('td[data-l="Took"]').count()).toBe(1);
+});
+
+testLooks('a queue', stage, [
+  [`${ITEMS}&key=stock`, 'text=of 300 fields'],
+  [`${ITEMS}&key=orders`, 'td:has-text("packers")'],
+  ['overview', 'text=Connections'],
+]);

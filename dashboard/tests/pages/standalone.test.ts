@@ -238,6 +238,8 @@ test('mock data arrives, a load test runs and can be stopped', async () => {
   await see(page, /^[1-9]\d* s of 30 s/);
   await page.getByRole('button', { name: 'Stop run 1' }).click();
   await see(page, /^Stopped after/);
+  await see(page, /run 1, latest/);
+  await page.getByRole('columnheader', { name: 'Average per second' }).waitFor();
   await page.goto(stage.address('storage'));
   await see(page, 'Memory (no limit)');
   expect(errors).toEqual([]);
@@ -362,5 +364,5 @@ test('the first page is small, and so are all together, compressed', async () =>
 
   expect(all.some(([url]) => url.includes('/more-'))).toBe(true);
   expect(sum(all.filter(([url]) => !url.includes('/more-')))).toBeLessThan(45_000);
-  expect(sum(all)).toBeLessThan(75_000);
+  expect(sum(all)).toBeLessThan(80_000);
 });

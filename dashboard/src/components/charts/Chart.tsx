@@ -259,7 +259,8 @@ export function Chart(props: Props) {
         {series.map((s, i) => (
           <span class="key" key={s.name}>
             <i class={i ? 'b' : ''} />
-            {s.name} <output>{value(s)}</output>
+            {s.name}
+            {elapsed && index === null && ', latest'} <output>{value(s)}</output>
           </span>
         ))}
       </figcaption>

@@ -3,6 +3,7 @@
  * Chooses items by key or by an index. In an ordered table, a key also finds the keys that
  * begin with it. */
 import { useEffect, useState } from 'preact/hooks';
+import { isDatabase } from '../../api/redis.ts';
 import type { Table } from '../../api/types.ts';
 import { isSorted } from '../../lib/items/indexes.ts';
 import { percent, readable, typed, unpercent } from '../../lib/items/keys.ts';
@@ -54,7 +55,8 @@ export function Query({ tables, table }: { tables: Table[]; table: Table }) {
       : isSorted(table)
         ? (['prefix'] as const)
         : (['key', 'pkey'] as const);
-    const values = used.map((n) => [n, percent(typed(fields[n]))]);
+    const prefix = isDatabase(table.name) ? fields.prefix.replace(/\*$/, '') : fields.prefix;
+    const values = used.map((n) => [n, percent(typed({ ...fields, prefix }[n]))]);
 
     go(
       hrefRaw('items', {

@@ -4,7 +4,7 @@
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { useKeyCount } from '../../api/collections.ts';
+import { useKeyCount } from '../../api/redis.ts';
 import { callJson } from '../../api/http.ts';
 import { refresh, usePoll } from '../../api/poll.ts';
 import { figureText, useFigures, type Figures } from '../../api/tables.ts';

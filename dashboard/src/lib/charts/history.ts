@@ -27,6 +27,7 @@ const failures = (methods: string[]) =>
   methods.map((m) => `kvs_request_failed_seconds{method="items.${m}"}:rate`);
 const READS = ['get', 'list', 'query'];
 const WRITES = ['put', 'delete', 'batch'];
+const CONNECTIONS = ['rest', 'grpc', 'redis'].map((name) => `kvs_${name}_connections`);
 
 /* How each figure is calculated from the metrics of a server. `quiet`: its value if the server is
  * up but has no such metric. */
@@ -47,12 +48,14 @@ const FIGURES = {
   lag: { metrics: ['kvs_storage_lag_records'], join: sum },
   sync_p99: { metrics: ['kvs_wal_fsync_seconds:p99'], join: highest, scale: 1000 },
   cpu: { metrics: ['process_cpu_seconds_total:rate'], join: sum, scale: 100 },
+  disk: { metrics: ['kvs_wal_write_bytes_total:rate'], join: sum, quiet: 0 },
+  connections: { metrics: CONNECTIONS, join: sum },
 } satisfies Record<string, { metrics: string[]; join: Join; scale?: number; quiet?: number }>;
 
 export type Figure = keyof typeof FIGURES;
 
 /* The beginnings of the names of the metrics to request. */
-export const METRICS = `kvs_request_seconds{method="items.,kvs_request_failed_seconds{method="items.,kvs_storage_,kvs_wal_fsync_seconds:p99,process_,kvs_metadata_`;
+export const METRICS = `kvs_request_seconds{method="items.,kvs_request_failed_seconds{method="items.,kvs_storage_,kvs_wal_fsync_seconds:p99,process_,kvs_metadata_,kvs_wal_write_bytes,${CONNECTIONS}`;
 
 export const timesOf = ({ from, step, count }: Past) =>
   Array.from({ length: count }, (_, i) => (from + i * step) / 1000);

@@ -205,7 +205,10 @@ function judge(c: Cluster, map: ClusterMap | undefined, members: string[]): Verd
       : {
           severity: 'info',
           title: 'The cluster is healthy',
-          text: `${many(p.total, 'partition')}, all replicas in sync. ${c.nodes.total === 1 ? 'The storage server is up.' : `All ${c.nodes.total} storage servers are up.`}`,
+          text:
+            c.nodes.total === 1
+              ? `One server, no replication. It has ${many(p.total, 'partition')}.`
+              : `${many(p.total, 'partition')}, all replicas in sync. All ${c.nodes.total} storage servers are up.`,
         })
   );
 }
