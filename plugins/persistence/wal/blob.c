@@ -24,7 +24,7 @@
 
 static void path_of(char out[PATH_SIZE], const char *dir, const char *name, const char *suffix)
 {
-    (void)snprintf(out, PATH_SIZE, "%s/%s%s", dir, name, suffix);
+    (void)snprintf(out, PATH_SIZE, "%s%s%s%s", dir, dir[0] == '\0' ? "" : "/", name, suffix);
 }
 
 int file_put(struct wal *w, const char *dir, const char *name, struct kvs_slice bytes,

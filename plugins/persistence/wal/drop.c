@@ -71,10 +71,10 @@ static void dropped_prune(struct wal *w)
     w->dropped_count = n;
 }
 
-static int dropped_write(struct wal *w, struct kvs_error *err)
+int dropped_write(struct wal *w, struct kvs_error *err)
 {
     size_t size = w->dropped_count * DROPPED_SIZE;
-    uint8_t *bytes = kvs_alloc(w->host, &wal_memory, size);
+    uint8_t *bytes = kvs_alloc(w->host, &wal_memory, size + 1);
     struct kvs_writer to;
     int rc;
 
@@ -87,7 +87,7 @@ static int dropped_write(struct wal *w, struct kvs_error *err)
         kvs_write_u64(&to, w->dropped[i].seq);
     }
     rc = file_put(w, "journal", "dropped", kvs_slice(bytes, size), err);
-    kvs_free(w->host, &wal_memory, bytes, size);
+    kvs_free(w->host, &wal_memory, bytes, size + 1);
     return rc;
 }
 

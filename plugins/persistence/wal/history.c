@@ -56,13 +56,15 @@ static int file_retire(struct wal *w, const struct segment *s, int removes, stru
     } else {
         segment_path(path, s->seq);
     }
-    if (removes || w->recyclable >= RECYCLE_MAX || s->size != w->conf->segment_size) {
-        return fs->remove(fs->ctx, path, err);
+    if (removes || w->recyclable >= RECYCLE_MAX || s->size != w->conf->segment_size ||
+        s->is_damaged) {
+        rc = fs->remove(fs->ctx, path, err);
+    } else {
+        free_path(to, w->recyclable);
+        rc = fs->rename(fs->ctx, path, to, err);
+        w->recyclable += rc == 0;
     }
-    free_path(to, w->recyclable);
-    rc = fs->rename(fs->ctx, path, to, err);
-    w->recyclable += rc == 0;
-    return rc;
+    return rc == KVS_ENOTFOUND ? 0 : rc;
 }
 
 /* Makes the new file names durable. */
@@ -146,6 +148,7 @@ static int become_old(struct wal *w, struct segment *s, struct kvs_error *err)
     segment_path(from, s->seq);
     old_path(to, s->seq);
     rc = fs->rename(fs->ctx, from, to, err);
+    rc = rc == KVS_ENOTFOUND ? 0 : rc; /* a lost file must not keep the later ones */
     if (rc == 0) {
         segment_count(w, s, -1);
         s->is_old = 1;
@@ -239,7 +242,7 @@ void segments_trim(struct wal *w)
     struct kvs_error err = {0};
     int changed = 0, rc;
 
-    rc = trim(w, &changed, &err);
+    rc = damage_remains(w) ? 0 : trim(w, &changed, &err);
     if (changed) {
         int dir_rc = names_sync(w, &err);
 

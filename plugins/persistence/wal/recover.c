@@ -12,7 +12,7 @@
  *     That frame was never synced; otherwise, the field `durable` of a later frame would show it;
  *   - after a clean shutdown, the number of the next frame is the one in the file journal/clean.
  *
- * Damage stops the recovery, and the error names file and offset. A torn tail is skipped: a new
+ * Damage is reported with file and offset; damage.c decides what follows from it. A torn tail is skipped: a new
  * segment starts with the number of the incomplete frame. If the disk has no room for a new
  * segment, the tail is erased, and the old segment is continued.
  *
@@ -46,6 +46,7 @@ static int deliver(struct recovery *v, struct segment *s, uint64_t pos,
 {
     struct run run = run_of(h, pos);
     uint64_t end = run.next;
+    int follows, rc;
 
     if (voids_hold(v->w, h->stream, v->w->next_number, end)) {
         runs_cut(&s->index, h->stream); /* needs no lock: no other thread is running yet */
@@ -57,8 +58,9 @@ static int deliver(struct recovery *v, struct segment *s, uint64_t pos,
         runs_note(v->w, &s->index, &run);
     }
     segment_note(v->w, s, h->stream, end);
-    if (end <= stream_map_get(&v->w->snapshots, h->stream)) {
-        return 0; /* a snapshot contains it, or the stream was dropped */
+    rc = damage_check_batch(v, s, &run, &follows, err);
+    if (rc != 0 || !follows) {
+        return rc;
     }
     v->report->batch_count++;
     v->report->record_count += h->count;
@@ -94,6 +96,14 @@ static int damaged(const struct reader *r, uint64_t offset, const char *what, st
 {
     return kvs_err(err, KVS_ECORRUPT, "'%s' is damaged at offset %" PRIu64 ": %s. " WAL_RESTORE,
                    r->path, offset, what);
+}
+
+static int segment_missing(uint64_t seq, struct kvs_error *err)
+{
+    char path[64];
+
+    segment_path(path, seq);
+    return kvs_err(err, KVS_ECORRUPT, "'%s' is missing. " WAL_RESTORE, path);
 }
 
 /* Examines what follows the last complete frame. `missing` is the number of the frame that should
@@ -158,8 +168,7 @@ static int tail(struct recovery *v, struct reader *r, struct segment *s, struct 
 
 /* ---- segments -------------------------------------------------------------------------------- */
 
-/* Checks the header of a segment and copies its fields to s. */
-static int head_read(struct reader *r, struct segment *s, struct kvs_error *err)
+int segment_head_read(struct reader *r, struct segment *s, struct kvs_error *err)
 {
     struct kvs_reader from;
     const uint8_t *p;
@@ -174,7 +183,7 @@ static int head_read(struct reader *r, struct segment *s, struct kvs_error *err)
         return damaged(r, 0, "the header of the segment is damaged", err);
     }
     s->format = kvs_read_u32(&from);
-    (void)kvs_read_u32(&from); /* reserved */
+    s->flags = kvs_read_u32(&from);
     if (s->format == 0 || s->format > SEGMENT_FORMAT) {
         return kvs_err(err, KVS_EFORMAT,
                        "'%s' is in journal format %" PRIu32
@@ -206,7 +215,7 @@ int segment_meet(struct recovery *v, uint64_t seq, uint32_t is_old, struct kvs_e
     s->seq = seq;
     s->is_old = s->is_unread = is_old;
     rc = reader_open(v->w, seq, KVS_FS_READ, &r, err);
-    rc = rc != 0 ? rc : head_read(&r, s, err);
+    rc = rc != 0 ? rc : segment_head_read(&r, s, err);
     reader_close(&r);
     if (rc != 0) {
         kvs_free(v->w->host, &wal_memory, s, sizeof *s);
@@ -257,6 +266,51 @@ static int rewrite(struct reader *r, uint64_t from, uint64_t to, struct kvs_erro
     return rc != 0 ? kvs_err_wrap(err, "cannot make '%s' durable", r->path) : 0;
 }
 
+/* Moves on to the next intact frame of a damaged segment. Sets *ret_found if there is one. */
+static int frames_skip(struct wal *w, struct reader *r, struct segment *s, uint64_t until,
+                       int *ret_found, struct kvs_error *err)
+{
+    uint64_t stream, end;
+
+    s->is_damaged = 1;
+    for (uint64_t i = 0; stream_map_next(&s->streams, &i, &stream, &end);) {
+        runs_cut(&s->index, stream); /* reads must not cross the damage */
+    }
+    for (uint64_t at = s->end; at < r->size; at += FRAME_ALIGN) {
+        const uint8_t *payload;
+        struct frame f;
+        int ok, rc = frame_at(r, s->salt, at, &ok, &f, &payload, err);
+
+        if (rc != 0) {
+            return rc;
+        }
+        if (ok && f.number > w->next_number && f.number < until) {
+            s->end = at;
+            w->next_number = f.number;
+            *ret_found = 1;
+            return 0;
+        }
+    }
+    return 0;
+}
+
+/* Called where the next frame should be, but is not. Sets *ret_goes_on if later ones follow. */
+static int frame_lacks(struct recovery *v, struct reader *r, struct segment *s, uint64_t until,
+                       int *ret_goes_on, struct kvs_error *err)
+{
+    uint64_t seq = s->next == NULL ? s->seq : s->next->seq - 1;
+    int rc = s->next == NULL ? tail(v, r, s, err)
+             : seq == s->seq ? damaged(r, s->end, "a frame is damaged or missing", err)
+                             : segment_missing(seq, err);
+
+    *ret_goes_on = 0;
+    if (rc != KVS_ECORRUPT) {
+        return rc;
+    }
+    rc = damage_in_segment(v, seq, rc, err);
+    return rc != 0 ? rc : frames_skip(v->w, r, s, until, ret_goes_on, err);
+}
+
 static int frames_read(struct recovery *v, struct reader *r, struct segment *s, struct unsure *u,
                        struct kvs_error *err)
 {
@@ -271,8 +325,11 @@ static int frames_read(struct recovery *v, struct reader *r, struct segment *s, 
             return rc;
         }
         if (!ok || f.number != v->w->next_number) {
-            return s->next == NULL ? tail(v, r, s, err)
-                                   : damaged(r, s->end, "a frame is damaged or missing", err);
+            rc = frame_lacks(v, r, s, until, &ok, err);
+            if (rc != 0 || !ok) {
+                return rc;
+            }
+            continue;
         }
         rc = take_frame(v, r, s, payload, f.size, err);
         if (rc != 0) {
@@ -295,10 +352,12 @@ static int segment_recover(struct recovery *v, struct segment *s, struct kvs_err
 
     if (rc == 0 && s->first_number != v->w->next_number) {
         rc = damaged(&r, 32, "frames between the previous segment and this one are missing", err);
+        rc = v->cause.code != 0 ? 0 : damage_in_segment(v, s->seq, rc, err);
+        v->w->next_number = s->first_number;
     }
     rc = rc != 0 ? rc : frames_read(v, &r, s, &u, err);
     if (rc == 0 && s->next == NULL) {
-        rc = rewrite(&r, u.from, s->end, err);
+        rc = rewrite(&r, u.from, s->end < r.size ? s->end : r.size, err);
     }
     reader_close(&r);
     before = v->report->byte_count - before;
@@ -339,10 +398,33 @@ static int dir_visit(void *arg, const char *name)
     return 0;
 }
 
+static uint64_t seq_at(const struct kvs_buf *seqs, size_t at)
+{
+    uint64_t seq;
+
+    memcpy(&seq, seqs->ptr + at, sizeof seq);
+    return seq;
+}
+
+/* Adds a segment that recovery needs. One with a damaged header counts as missing. */
+static int needed_meet(struct recovery *v, uint64_t seq, struct kvs_error *err)
+{
+    int rc = segment_meet(v, seq, 0, err);
+    char path[64];
+
+    v->w->next_seq = seq + 1;
+    if (rc == KVS_ECORRUPT && seq < v->manifest.next_seq) { /* the manifest keeps it in mind */
+        segment_path(path, seq);
+        damage_set_aside(v->w, path);
+    }
+    return damage_in_segment(v, seq, rc, err);
+}
+
 static int segments_meet(struct recovery *v, struct kvs_error *err)
 {
     const struct kvs_fs *fs = v->w->host->fs;
     struct listing l = {.w = v->w};
+    uint64_t first;
     int rc;
 
     kvs_buf_init(&l.seqs, v->w->host, &wal_memory);
@@ -353,17 +435,20 @@ static int segments_meet(struct recovery *v, struct kvs_error *err)
     if (l.seqs.failed || l.old.failed) {
         rc = kvs_err(err, KVS_ENOMEM, "cannot list the directory 'journal': out of memory");
     }
-    if (rc == 0 && l.seqs.len > 0) {
-        uint64_t first;
-
-        memcpy(&first, l.seqs.ptr, sizeof first);
-        rc = history_meet(v, &l.old, first, err);
-    }
+    first = l.seqs.len == 0 ? 0 : seq_at(&l.seqs, 0);
+    rc = rc != 0 ? rc : manifest_read(v, first, err);
+    rc = rc != 0 ? rc : history_meet(v, &l.old, first, err);
     for (size_t at = 0; at < l.seqs.len && rc == 0; at += sizeof(uint64_t)) {
-        uint64_t seq;
-
-        memcpy(&seq, l.seqs.ptr + at, sizeof seq);
-        rc = segment_meet(v, seq, 0, err);
+        rc = needed_meet(v, seq_at(&l.seqs, at), err);
+    }
+    if (rc == 0 && segments_needed(v->w) == NULL) { /* old segments are useless without them */
+        segments_free(v->w);
+        rc = history_meet(v, &l.old, 0, err);
+    }
+    if (rc == 0 && v->w->next_seq < v->manifest.next_seq) {
+        v->w->next_seq = v->manifest.next_seq;
+        rc =
+            damage_in_segment(v, v->w->next_seq - 1, segment_missing(v->w->next_seq - 1, err), err);
     }
     kvs_buf_fini(&l.seqs);
     kvs_buf_fini(&l.old);
@@ -380,7 +465,7 @@ int clean_write(struct wal *w, struct kvs_error *err)
     return file_put(w, "journal", CLEAN_NAME, kvs_slice(number, sizeof number), err);
 }
 
-static int clean_differs(const struct wal *w, uint64_t stopped_after, struct kvs_error *err)
+static int end_differs(const struct wal *w, uint64_t expected, struct kvs_error *err)
 {
     const struct segment *s = segment_newest(w);
     char path[64] = "journal";
@@ -389,14 +474,32 @@ static int clean_differs(const struct wal *w, uint64_t stopped_after, struct kvs
         segment_path(path, s->seq);
     }
     return kvs_err(err, KVS_ECORRUPT,
-                   "'%s' is damaged at offset %" PRIu64
-                   ": at the last clean shutdown the next frame was %" PRIu64
+                   "'%s' is damaged at offset %" PRIu64 ": the next frame was %" PRIu64
                    ", now it would be %" PRIu64 ". " WAL_RESTORE,
-                   path, s == NULL ? (uint64_t)0 : s->end, stopped_after, w->next_number);
+                   path, s == NULL ? (uint64_t)0 : s->end, expected, w->next_number);
 }
 
-/* Compares the journal with the marker of the last clean shutdown. Sets *ret_found if there is such
- * a marker. */
+/* Checks that the journal has the frames below `number`. If not, their numbers stay unused. */
+static int end_check(struct recovery *v, uint64_t number, struct kvs_error *err)
+{
+    struct wal *w = v->w;
+    struct segment *s = segment_newest(w);
+    int rc;
+
+    if (number <= w->next_number) {
+        return 0;
+    }
+    rc = damage_in_segment(v, number > v->manifest.number ? UINT64_MAX : w->next_seq - 1,
+                           end_differs(w, number, err), err);
+    w->next_number = number;
+    if (s != NULL) {
+        s->is_damaged = 1;
+    }
+    return rc;
+}
+
+/* Compares the journal with the marker of the last clean shutdown, if there is one. Sets *ret_found
+ * if so. */
 static int clean_compare(struct recovery *v, int *ret_found, struct kvs_error *err)
 {
     struct kvs_buf number;
@@ -404,14 +507,18 @@ static int clean_compare(struct recovery *v, int *ret_found, struct kvs_error *e
 
     kvs_buf_init(&number, v->w->host, &wal_memory);
     rc = file_get(v->w, "journal", CLEAN_NAME, CLEAN_BYTES, &number, err);
-    *ret_found = rc == 0 && number.len > 0;
-    if (*ret_found && number.len != CLEAN_BYTES) {
+    *ret_found = rc == KVS_ECORRUPT || number.len > 0;
+    if (number.len > 0 && number.len != CLEAN_BYTES) {
         rc = kvs_err(err, KVS_ECORRUPT, "'journal/clean' is damaged at offset 16: wrong size");
-    } else if (*ret_found && kvs_get_u64(number.ptr) != v->w->next_number) {
-        rc = clean_differs(v->w, kvs_get_u64(number.ptr), err);
+    } else if (number.len > 0 && kvs_get_u64(number.ptr) < v->w->next_number) {
+        rc = kvs_err(err, KVS_ECORRUPT,
+                     "'journal/clean' is damaged at offset 16: it is older than the journal");
+    } else if (number.len > 0) {
+        rc = end_check(v, kvs_get_u64(number.ptr), err);
+        v->report->clean_shutdown = rc == 0;
     }
     kvs_buf_fini(&number);
-    return rc;
+    return damage_in_file(v, rc, err);
 }
 
 /* Removes the marker, which is wrong as soon as frames are written. */
@@ -441,9 +548,9 @@ static int read_all(struct recovery *v, struct kvs_error *err)
 {
     struct wal *w = v->w;
     struct snapshot_file *snapshots = NULL;
-    int clean = 0, rc = dropped_read(w, err);
+    int clean = 0, rc = damage_in_file(v, dropped_read(w, err), err);
 
-    rc = rc != 0 ? rc : voids_read(w, err);
+    rc = rc != 0 ? rc : damage_in_file(v, voids_read(w, err), err);
     rc = rc != 0 ? rc : segments_meet(v, err);
     rc = rc != 0 ? rc : snapshots_find(v, &snapshots, err);
     rc = rc != 0 ? rc : snapshots_read(v, snapshots, err);
@@ -454,35 +561,49 @@ static int read_all(struct recovery *v, struct kvs_error *err)
     for (struct segment *s = segments_needed(w); s != NULL && rc == 0; s = s->next) {
         rc = segment_recover(v, s, err);
     }
+    rc = rc != 0 ? rc : end_check(v, v->manifest.number, err);
     rc = rc != 0 ? rc : clean_compare(v, &clean, err);
-    rc = rc != 0 ? rc : voids_check(w, err);
+    rc = rc != 0 ? rc : damage_in_segment(v, UINT64_MAX, voids_check(w, err), err);
+    rc = rc != 0 ? rc : damage_judge(v, err);
     if (rc == 0) {
         tidy(w);
     }
-    if (rc == 0 && clean) {
-        v->report->clean_shutdown = 1;
+    if (rc == 0 && clean && !w->is_loss_unknown) { /* else it may be the only sign of the loss */
         rc = clean_remove(w, err);
     }
     return rc;
 }
 
-int wal_recover(void *self, const struct kvs_recover_ops *ops, void *arg,
-                struct kvs_recover_report *ret_report, struct kvs_error *err)
+int wal_salvage(void *self, const struct kvs_recover_ops *ops, const struct kvs_salvage *salvage,
+                void *arg, struct kvs_recover_report *ret_report, struct kvs_error *err)
 {
     struct wal *w = self;
-    struct recovery v = {.w = w, .ops = ops, .arg = arg, .report = ret_report};
+    struct recovery v = {.w = w, .ops = ops, .salvage = salvage, .arg = arg, .report = ret_report};
+    struct kvs_error unwanted = {0};
     int rc;
 
     memset(ret_report, 0, sizeof *ret_report);
-    rc = read_all(&v, err);
+    w->keeps_manifest = salvage != NULL;
+    rc = read_all(&v, err == NULL ? &unwanted : err);
+    stream_map_free(w, &v.listed);
+    stream_map_free(w, &v.unreadable);
+    stream_map_free(w, &v.passed);
+    stream_map_free(w, &v.last);
     if (rc != 0) {
         return rc;
     }
     w->durable_number = w->next_number;
+    atomic_store(&w->progress, w->is_loss_unknown ? 0 : w->durable_number + 1);
     w->cut = w->segments != NULL;
     segments_trim(w);
     (void)pthread_mutex_lock(&w->streams_lock);
     atomic_store_explicit(&w->open, !w->stopping, memory_order_release);
     (void)pthread_mutex_unlock(&w->streams_lock);
     return 0;
+}
+
+int wal_recover(void *self, const struct kvs_recover_ops *ops, void *arg,
+                struct kvs_recover_report *ret_report, struct kvs_error *err)
+{
+    return wal_salvage(self, ops, NULL, arg, ret_report, err);
 }

@@ -6,7 +6,7 @@
  *        0    4  magic                "KVSG"
  *        4    4  crc32c               over bytes 8 .. 511
  *        8    4  format               2
- *       12    4  reserved             0
+ *       12    4  flags                SEGMENT_MANIFEST
  *       16    8  seq                  as in the file's name
  *       24    8  salt                 random, new each time the file is reused
  *       32    8  first_number         number of its first frame
@@ -97,6 +97,28 @@ uint64_t stream_map_get(const struct stream_map *m, uint64_t stream)
     return m->cap == 0 || stream == UINT64_MAX ? 0 : m->slots[slot_of(m, stream)][1];
 }
 
+void stream_map_lower(struct stream_map *m, uint64_t stream, uint64_t value)
+{
+    if (stream_map_get(m, stream) > value) {
+        m->slots[slot_of(m, stream)][1] = value;
+    }
+}
+
+int stream_map_next(const struct stream_map *m, uint64_t *at, uint64_t *ret_stream,
+                    uint64_t *ret_value)
+{
+    while (*at < m->cap) {
+        const uint64_t *slot = m->slots[(*at)++];
+
+        if (slot[1] != 0) {
+            *ret_stream = slot[0] - 1;
+            *ret_value = slot[1];
+            return 1;
+        }
+    }
+    return 0;
+}
+
 void stream_map_free(struct wal *w, struct stream_map *m)
 {
     kvs_free(w->host, &wal_memory, m->slots, m->cap * sizeof *m->slots);
@@ -184,7 +206,7 @@ static int header_write(struct wal *w, struct kvs_file *file, const struct segme
     struct kvs_slice bytes = {(const char *)h, sizeof h};
 
     kvs_write_u32(&to, SEGMENT_FORMAT);
-    kvs_write_u32(&to, 0);
+    kvs_write_u32(&to, s->flags);
     kvs_write_u64(&to, s->seq);
     kvs_write_u64(&to, s->salt);
     kvs_write_u64(&to, s->first_number);
@@ -260,7 +282,7 @@ static void segment_shorten(struct wal *w)
     int rc;
 
     w->cut = 0;
-    if (s == NULL || s->size <= s->end) {
+    if (s == NULL || s->size <= s->end || s->is_damaged) {
         return;
     }
     KVS_ASSERT(w->host, w->current->seq > s->seq);
@@ -294,6 +316,7 @@ int segment_roll(struct wal *w, uint64_t frame_size, struct kvs_error *err)
     s = kvs_xcalloc(w->host, &wal_memory, sizeof *s);
     s->seq = w->next_seq;
     s->format = SEGMENT_FORMAT;
+    s->flags = w->has_manifest ? SEGMENT_MANIFEST : 0;
     s->first_number = w->next_number;
     s->end = SEGMENT_HEADER_SIZE;
     s->size = SEGMENT_HEADER_SIZE + frame_size;
@@ -321,6 +344,7 @@ int segment_roll(struct wal *w, uint64_t frame_size, struct kvs_error *err)
     segment_add(w, s);
     KVS_LOG(w->host, KVS_LOG_DEBUG, "segment_begun", "seq=%" PRIu64 " first_frame=%" PRIu64, s->seq,
             s->first_number);
+    (void)manifest_write(w);
     segments_trim(w);
     return 0;
 }
@@ -354,7 +378,7 @@ int segment_resume(struct wal *w, struct kvs_error *err)
     char path[64];
     int rc;
 
-    if (s == NULL || s->format != SEGMENT_FORMAT) {
+    if (s == NULL || s->format != SEGMENT_FORMAT || s->is_damaged || s->seq + 1 != w->next_seq) {
         return KVS_ENOSPC; /* `err` already says that the disk is full */
     }
     segment_path(path, s->seq);
@@ -369,5 +393,6 @@ int segment_resume(struct wal *w, struct kvs_error *err)
     s->torn = 0;
     w->file = file;
     w->current = s;
+    (void)manifest_write(w); /* the segment is no longer closed */
     return 0;
 }

@@ -258,6 +258,27 @@ static int commit_file(struct kvs_snapshot *s, struct kvs_error *err)
     return rc;
 }
 
+/* Notes that the stream no longer depends on a damaged file, if this snapshot covers enough. */
+static void wish_fulfil(const struct kvs_snapshot *s)
+{
+    struct wal *w = s->wal;
+    uint64_t wanted;
+    int is_enough;
+
+    (void)pthread_mutex_lock(&w->streams_lock);
+    wanted = stream_map_get(&w->wanted, s->info.stream);
+    is_enough = wanted != 0 && wanted - 1 <= s->info.offset;
+    if (is_enough) {
+        stream_map_lower(&w->wanted, s->info.stream, 0);
+    }
+    (void)pthread_mutex_unlock(&w->streams_lock);
+    if (is_enough) {
+        KVS_LOG(w->host, KVS_LOG_INFO, "damage_repaired",
+                "stream=%016" PRIx64 " how='a new snapshot was written from memory'",
+                s->info.stream);
+    }
+}
+
 /* Removes the previous snapshot, and the journal segments that are no longer needed. */
 static void commit_tidy(struct kvs_snapshot *s, uint64_t former)
 {
@@ -268,6 +289,7 @@ static void commit_tidy(struct kvs_snapshot *s, uint64_t former)
     int rc = 0;
 
     snapshot_count(w, s->info.stream, s->end);
+    wish_fulfil(s);
     if (offset_raise(w, &w->snapshots, s) != 0) {
         return; /* out of memory: the next snapshot removes the segments */
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Reads snapshots at recovery.
+ * Reads snapshots: at recovery, and to check them.
  *
  *   offset size  field                 little-endian
  *        0    4  magic                 "KVSS"
@@ -130,8 +130,9 @@ static int read_head(struct file *f, struct kvs_snapshot_info *info, uint32_t *r
     return 0;
 }
 
-static int read_block(struct file *f, uint32_t index, const struct kvs_compression_ops *codec,
-                      void *codec_self, struct kvs_slice *ret_raw, struct kvs_error *err)
+/* Reads and verifies a block as it is stored. */
+static int read_stored(struct file *f, uint32_t index, struct kvs_slice *ret_stored,
+                       uint32_t *ret_raw_len, struct kvs_error *err)
 {
     uint64_t at = f->at;
     uint8_t h[SNAPSHOT_BLOCK_HEADER];
@@ -159,9 +160,23 @@ static int read_block(struct file *f, uint32_t index, const struct kvs_compressi
     if (block_crc(h, kvs_slice(f->stored, stored_len)) != crc) {
         return broken(f, at, "a block fails its checksum", err);
     }
-    *ret_raw = kvs_slice(f->stored, stored_len);
-    if (stored_len == raw_len) {
-        return 0;
+    if (raw_len == 0 && f->at != f->size) {
+        return broken(f, f->at, "data after the end", err);
+    }
+    *ret_stored = kvs_slice(f->stored, stored_len);
+    *ret_raw_len = raw_len;
+    return 0;
+}
+
+static int read_block(struct file *f, uint32_t index, const struct kvs_compression_ops *codec,
+                      void *codec_self, struct kvs_slice *ret_raw, struct kvs_error *err)
+{
+    uint64_t at = f->at;
+    uint32_t raw_len = 0;
+    int rc = read_stored(f, index, ret_raw, &raw_len, err);
+
+    if (rc != 0 || ret_raw->len == raw_len) {
+        return rc;
     }
     if (codec == NULL) {
         return kvs_err(err, KVS_ENOTFOUND,
@@ -202,9 +217,6 @@ static int read_file(struct file *f, const struct kvs_recover_ops *ops, void *ar
             (void)kvs_err_wrap(err, "'%s' is damaged at offset %" PRIu64, f->path, at);
         }
     }
-    if (rc == 0 && f->at != f->size) {
-        rc = broken(f, f->at, "data after the end", err);
-    }
     return rc != 0 ? rc : ops->snapshot_end(arg, info->stream, err);
 }
 
@@ -236,16 +248,39 @@ static int read_one(struct recovery *v, const struct snapshot_file *found, struc
     return rc;
 }
 
+static void file_fini(struct file *f)
+{
+    kvs_free(f->w->host, &wal_memory, f->stored, f->stored_cap);
+    kvs_free(f->w->host, &wal_memory, f->raw, f->raw_cap);
+}
+
 int snapshots_read(struct recovery *v, const struct snapshot_file *list, struct kvs_error *err)
 {
     struct file f = {.w = v->w};
     int rc = 0;
 
     for (; list != NULL && rc == 0; list = list->next) {
-        rc = read_one(v, list, &f, err);
+        rc = damage_in_snapshot(v, list->stream, list->offset, read_one(v, list, &f, err), err);
     }
-    kvs_free(v->w->host, &wal_memory, f.stored, f.stored_cap);
-    kvs_free(v->w->host, &wal_memory, f.raw, f.raw_cap);
+    file_fini(&f);
+    return rc;
+}
+
+int snapshot_check(struct reader *r, const struct kvs_snapshot_info *which, struct place *at,
+                   int *ret_done, struct kvs_error *err)
+{
+    struct file f = {.w = r->w, .file = r->file, .at = at->pos, .size = r->size};
+    struct kvs_snapshot_info info = *which;
+    struct kvs_slice stored;
+    uint32_t codec, raw_len = 1;
+    int rc;
+
+    snapshot_path(f.path, which->stream, which->offset, 0);
+    rc = at->pos == 0 ? read_head(&f, &info, &codec, err)
+                      : read_stored(&f, (uint32_t)at->number++, &stored, &raw_len, err);
+    at->pos = f.at;
+    *ret_done = raw_len == 0;
+    file_fini(&f);
     return rc;
 }
 

@@ -86,7 +86,8 @@ int reset_pending(struct wal *w, uint64_t stream)
 
     (void)pthread_mutex_lock(&w->read_lock);
     for (size_t i = 0; i < w->void_size; i++) {
-        found |= w->voids[i].stream == stream && (w->voids[i].flags & VOID_RESET) != 0;
+        found |= (w->voids[i].stream == stream || stream == UINT64_MAX) &&
+                 (w->voids[i].flags & VOID_RESET) != 0;
     }
     (void)pthread_mutex_unlock(&w->read_lock);
     return found;
@@ -129,6 +130,29 @@ static int list_write(struct wal *w, const struct voided *list, size_t count, in
     return rc;
 }
 
+int voids_write(struct wal *w, struct kvs_error *err)
+{
+    int named;
+
+    return list_write(w, w->voids, w->void_size, &named, err);
+}
+
+void voids_describe(const struct wal *w, struct manifest *m)
+{
+    m->void_number = m->voids_crc = 0;
+    for (size_t i = 0; i < w->void_size; i++) {
+        const struct voided *v = &w->voids[i];
+        uint8_t bytes[3 * sizeof(uint64_t)];
+        struct kvs_writer to = kvs_write_begin(bytes, sizeof bytes);
+
+        kvs_write_u64(&to, v->stream);
+        kvs_write_u64(&to, v->offset);
+        kvs_write_u64(&to, v->number);
+        m->voids_crc += kvs_crc32c(0, bytes, sizeof bytes); /* the order does not matter */
+        m->void_number = v->number > m->void_number ? v->number : m->void_number;
+    }
+}
+
 /* ---- at recovery ----------------------------------------------------------------------------- */
 
 static int by_stream(const void *a, const void *b)
@@ -168,7 +192,7 @@ static int list_read(struct wal *w, const struct kvs_buf *bytes, struct kvs_erro
 static int resets_finish(struct wal *w, struct kvs_error *err)
 {
     const struct kvs_fs *fs = w->host->fs;
-    int rc = 0, named, any = 0;
+    int rc = 0, any = 0;
 
     for (size_t i = 0; i < w->void_size && rc == 0; i++) {
         if ((w->voids[i].flags & VOID_RESET) != 0) {
@@ -180,7 +204,7 @@ static int resets_finish(struct wal *w, struct kvs_error *err)
             any = 1;
         }
     }
-    return rc != 0 || !any ? rc : list_write(w, w->voids, w->void_size, &named, err);
+    return rc != 0 || !any ? rc : voids_write(w, err);
 }
 
 int voids_read(struct wal *w, struct kvs_error *err)
@@ -198,6 +222,20 @@ int voids_read(struct wal *w, struct kvs_error *err)
     rc = rc != 0 ? rc : list_read(w, &bytes, err);
     kvs_buf_fini(&bytes);
     return rc != 0 ? rc : resets_finish(w, err);
+}
+
+void voids_apply_newer(struct recovery *v)
+{
+    struct wal *w = v->w;
+
+    for (size_t i = 0; i < w->void_size; i++) {
+        const struct voided *o = &w->voids[i];
+
+        if (o->number >= v->manifest.number) {
+            stream_map_lower(&w->ends, o->stream, o->offset);
+            stream_map_lower(&v->listed, o->stream, 0);
+        }
+    }
 }
 
 int voids_check(struct wal *w, struct kvs_error *err)
@@ -250,10 +288,26 @@ static void list_apply(struct wal *w, const struct void_ask *ask, struct voided 
 static void notes_lower(struct wal *w, uint64_t stream, uint64_t offset)
 {
     for (struct segment *s = w->segments; s != NULL; s = s->next) {
-        if (stream_map_get(&s->streams, stream) > offset) {
-            /* Cannot fail: the stream already has a value in the map. */
-            (void)stream_map_set(w, &s->streams, stream, offset);
-        }
+        stream_map_lower(&s->streams, stream, offset);
+    }
+    stream_map_lower(&w->ends, stream, offset);
+    (void)pthread_mutex_lock(&w->streams_lock);
+    stream_map_lower(&w->wanted, stream, offset + 1);
+    (void)pthread_mutex_unlock(&w->streams_lock);
+}
+
+/* A damaged stream is whole again once it has been truncated. The manifest has to record that: it
+ * may not name the damage yet, which the next start would then find anew. */
+static void damage_end(struct wal *w, struct kvs_task *first)
+{
+    uint64_t count = 0;
+
+    for (struct kvs_task *t = first; t != NULL; t = t->next) {
+        count += stream_map_get(&w->damaged, append_of(t)->stream);
+        stream_map_lower(&w->damaged, append_of(t)->stream, 0);
+    }
+    if (count > 0) {
+        (void)manifest_write(w);
     }
 }
 
@@ -313,6 +367,7 @@ int voids_commit(struct wal *w, struct kvs_task *first, struct kvs_error *err)
                            : list_write(w, list, count, &named, err);
     if (rc == 0) {
         voids_adopt(w, first, list, count, cap);
+        damage_end(w, first);
         return 0;
     }
     kvs_free(w->host, &wal_memory, list, cap * sizeof *list);
@@ -340,14 +395,11 @@ static void reset_run(struct kvs_work *work)
         return;
     }
     (void)pthread_mutex_lock(&w->streams_lock);
-    if (stream_map_get(&w->snapshots, stream) != 0 &&
-        stream_map_get(&w->snapshots, stream) != STREAM_DROPPED) {
-        /* Cannot fail: the stream already has a value in the map. */
-        (void)stream_map_set(w, &w->snapshots, stream, 0);
+    if (stream_map_get(&w->snapshots, stream) != STREAM_DROPPED) {
+        stream_map_lower(&w->snapshots, stream, 0);
     }
-    if (stream_map_get(&w->doubts, stream) != 0) {
-        (void)stream_map_set(w, &w->doubts, stream, 0);
-    }
+    stream_map_lower(&w->doubts, stream, 0);
+    stream_map_lower(&w->wanted, stream, 0);
     (void)pthread_mutex_unlock(&w->streams_lock);
     snapshot_count(w, stream, 0);
 }

@@ -39,6 +39,11 @@ static const struct kvs_opt options[] = {
      "first. 0: keep none."},
     {"keep_time", KVS_OPT_DURATION, 0, "24h", 0, INT64_C(1000) * 86400 * 3650, AT(keep_time_ms),
      NULL, "Maximum age of journal files that recovery no longer needs."},
+    {"scrub_rate", KVS_OPT_BYTES, 0, "2MiB", 0, 1 << 30, AT(scrub_rate), NULL,
+     "Bytes per second that are read in the background to find damaged files, which are then "
+     "written again from memory. 0: none."},
+    {"scrub_pause", KVS_OPT_DURATION, 0, "1m", 100, INT64_C(1000) * 86400 * 365, AT(scrub_pause_ms),
+     NULL, "Pause before each pass of that check."},
     KVS_OPTS_END,
 };
 
@@ -226,7 +231,11 @@ static void metrics_make(struct wal *w)
         "kvs_wal_kept_since_seconds", GAUGE, "seconds",
         "Unix time of the oldest change that can be read.",
         "If this is only minutes ago, clients that follow changes may miss some: raise keep_size.");
+    static const struct kvs_metric DAMAGED = KVS_METRIC(
+        "kvs_wal_damaged_files_total", COUNTER, "", "Files that were found damaged or missing.",
+        "The log names them. Check the disk, and replace it if this keeps growing.");
 
+    w->damaged_files = w->host->metric(w->host->ctx, &DAMAGED, "");
     w->sync_seconds = w->host->metric(w->host->ctx, &SYNC, "");
     w->write_bytes = w->host->metric(w->host->ctx, &BYTES, "");
     w->read_bytes = w->host->metric(w->host->ctx, &READ, "");
@@ -245,6 +254,10 @@ static void wal_free(struct wal *w)
     stream_map_free(w, &w->sizes);
     stream_map_free(w, &w->holds);
     stream_map_free(w, &w->doubts);
+    stream_map_free(w, &w->ends);
+    stream_map_free(w, &w->damaged);
+    stream_map_free(w, &w->wanted);
+    scrub_free(w);
     voids_free(w);
     details_free(w, 0);
     kvs_free(w->host, &wal_memory, w->scratch, w->scratch_size);
@@ -345,6 +358,7 @@ static void start_timers(void *arg)
 {
     struct wal *w = arg;
 
+    scrub_start(w);
     if (keeps(w)) {
         w->trim_timer = w->host->timer_start(w->host->ctx, TRIM_MS, TRIM_MS, on_trim_timer, w);
     }
@@ -355,6 +369,7 @@ static void stop_timers(void *arg)
     struct wal *w = arg;
 
     kvs_timer_end(w->host, &w->trim_timer);
+    scrub_stop(w);
 }
 
 /* Runs on every loop after `open` was set to 0. Passes the last appends to the journal thread; new
@@ -401,13 +416,16 @@ static void wal_stop(void *self)
      * submit work to the queue for snapshots. Because of `stopping`, nothing is submitted in the
      * opposite direction. */
     queues_free(w);
-    if (was_open && atomic_load(&w->failed) == 0) {
+    if (was_open && atomic_load(&w->failed) == 0 && !w->is_loss_unknown) {
         rc = writer_erase(w, &err);
         rc = rc != 0 ? rc : writer_sync(w, &err);
         rc = rc != 0 ? rc : clean_write(w, &err);
         if (rc != 0) {
             KVS_LOG(host, KVS_LOG_ERROR, "clean_stop_failed",
                     "error='%s' effect='the next start treats this as a crash'", err.msg);
+        } else {
+            w->current = NULL; /* so that the manifest accounts for all of it */
+            (void)manifest_write(w);
         }
     }
 }
@@ -428,6 +446,13 @@ static uint64_t wal_commit_ns(void *self)
     const struct wal *w = self;
 
     return atomic_load_explicit(&w->commit_ns, memory_order_relaxed);
+}
+
+static uint64_t wal_progress(void *self)
+{
+    const struct wal *w = self;
+
+    return atomic_load_explicit(&w->progress, memory_order_relaxed);
 }
 
 static uint32_t wal_is_full(void *self)
@@ -487,6 +512,9 @@ static const struct kvs_persistence_ops ops = {
     .hold = wal_hold,
     .truncate = wal_truncate,
     .reset = wal_reset,
+    .salvage = wal_salvage,
+    .progress = wal_progress,
+    .needs_snapshot = wal_needs_snapshot,
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_PERSISTENCE, .caps = KVS_PERSISTENCE_CAP_DURABLE, .name = "wal",

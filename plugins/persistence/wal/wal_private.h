@@ -14,6 +14,9 @@
  *                     index
  *   truncate.c        truncates and resets streams
  *   blob.c            small named files
+ *   manifest.c        how far each stream had got, so that recovery notices what is missing
+ *   damage.c          which streams lack records after damage
+ *   scrub.c           checks the files in the background
  *
  * Terms:
  *
@@ -51,7 +54,8 @@ struct wal_conf {
     uint64_t segment_size;
     uint64_t snapshot_interval_ms;
     uint64_t journal_size_max;
-    uint64_t keep_size, keep_time_ms; /* keep_size 0: keep no old segments */
+    uint64_t keep_size, keep_time_ms;    /* keep_size 0: keep no old segments */
+    uint64_t scrub_rate, scrub_pause_ms; /* scrub_rate 0: no scrubbing */
 };
 
 /* ---- formats (all little-endian) ------------------------------------------------------------- */
@@ -59,8 +63,9 @@ struct wal_conf {
 /* What to do about a damaged file; part of messages. */
 #define WAL_RESTORE "Restore this file, or restore this server's data from a backup or a replica"
 
-#define SEGMENT_MAGIC  0x4753564bu /* "KVSG" */
-#define SEGMENT_FORMAT 2u          /* format 1: same layout, but no file journal/voids */
+#define SEGMENT_MAGIC    0x4753564bu /* "KVSG" */
+#define SEGMENT_FORMAT   2u          /* format 1: same layout, but no file journal/voids */
+#define SEGMENT_MANIFEST 1u          /* a flag: the directory had a manifest when it was created */
 /* Headers and frames fill whole sectors, so that a power failure during a write damages no other
  * frame. */
 #define SEGMENT_HEADER_SIZE 512u
@@ -227,6 +232,11 @@ struct dropped {
 int stream_map_set(struct wal *w, struct stream_map *m, uint64_t stream, uint64_t value);
 int stream_map_raise(struct wal *w, struct stream_map *m, uint64_t stream, uint64_t value);
 uint64_t stream_map_get(const struct stream_map *m, uint64_t stream);
+/* Lowers the value of a stream, if it is higher. */
+void stream_map_lower(struct stream_map *m, uint64_t stream, uint64_t value);
+/* Finds the next entry; *at is 0 at first. Returns 0 after the last one. */
+int stream_map_next(const struct stream_map *m, uint64_t *at, uint64_t *ret_stream,
+                    uint64_t *ret_value);
 void stream_map_free(struct wal *w, struct stream_map *m);
 
 /* ---- the index of batches -------------------------------------------------------------------- */
@@ -294,7 +304,8 @@ struct segment {
     /* End offset of each stream in it. Empty for old segments that existed at startup. */
     struct stream_map streams;
     struct run_index index;
-    uint32_t format;
+    uint32_t format, flags;
+    uint32_t is_damaged; /* it lacks frames, and gets no more */
     /* `streams` is incomplete because memory ran out, so the segment must never be removed. */
     uint32_t keep;
     uint32_t is_old;    /* recovery no longer needs it (history.c) */
@@ -314,6 +325,15 @@ struct loop_state {
     uint32_t flush_armed;
     uint32_t has_unsynced;        /* `mine` has an append that waits for no sync */
     struct kvs_timer *sync_timer; /* runs from such an append until a sync is asked for */
+};
+
+/* The head of the manifest (manifest.c). */
+struct manifest {
+    uint64_t number;     /* of the next frame */
+    uint64_t closed_seq; /* it accounts for everything in the segments below this one */
+    uint64_t next_seq;
+    uint64_t void_number; /* the highest frame number in the list of truncations */
+    uint32_t voids_crc;
 };
 
 #define WAL_LOOP_MAX 64u
@@ -351,6 +371,17 @@ struct wal {
     struct segment *segments, *current; /* from the oldest to the newest; old ones come first */
     struct kvs_file *file;              /* file of `current` */
     uint64_t next_number, durable_number, next_seq;
+    _Atomic uint64_t progress; /* see kvs_persistence_ops; any thread reads it */
+    /* The end of each stream, except for appends to the segments from ends_seq on. For a damaged
+     * stream, it is the end that the stream should have. */
+    struct stream_map ends;
+    uint64_t ends_seq;
+    struct stream_map damaged; /* 1 for each stream that lacks records */
+    uint32_t keeps_manifest;   /* the journal was opened with `salvage` */
+    uint32_t has_manifest;
+    /* It is unknown what a damaged file contained, and the manifest does not say so yet. Until it
+     * does, restoring the file makes all streams whole again. */
+    uint32_t is_loss_unknown;
     uint32_t dirty; /* something was written that is not synced yet */
     /* The newest segment existed at startup; it is shortened once it has a successor. */
     uint32_t cut;
@@ -366,6 +397,9 @@ struct wal {
     struct stream_map doubts;
     /* Guarded by: streams_lock; 1 + offset that a follower needs, 0: none. */
     struct stream_map holds;
+    /* Guarded by: streams_lock; 1 + the offset that a snapshot needs to replace a damaged file. */
+    struct stream_map wanted;
+    _Atomic uint32_t has_wanted; /* `wanted` has ever had an entry */
     struct kvs_snapshot *active; /* guarded by: streams_lock */
     /* Guarded by: streams_lock; drops that wait. asked: for the journal thread; marked: for the
      * snapshot thread. */
@@ -376,6 +410,7 @@ struct wal {
     /* Used only by the snapshot thread and by recovery. */
     struct dropped *dropped; /* [dropped_cap] */
     size_t dropped_count, dropped_cap;
+    struct scrub *scrub; /* NULL: turned off */
 
     /* Protects the fields marked with it, the links in the list of segments, and their indexes.
      * Only the journal thread and recovery change the list. */
@@ -404,7 +439,7 @@ struct wal {
     _Atomic uint64_t appended_bytes, synced_batches, sync_count;
     _Atomic uint64_t commit_ns; /* see kvs_persistence_ops */
     struct kvs_metric_ref *sync_seconds, *write_bytes, *read_bytes, *group_size, *segment_gauge;
-    struct kvs_metric_ref *kept_bytes, *kept_since;
+    struct kvs_metric_ref *kept_bytes, *kept_since, *damaged_files;
 };
 
 extern const struct kvs_mem_tag wal_memory;
@@ -425,6 +460,8 @@ int writer_try(struct loop_state *l);
 void writer_sync_run(struct kvs_work *work);
 /* Makes everything that was written durable. A failure is permanent. */
 int writer_sync(struct wal *w, struct kvs_error *err);
+/* Begins a new segment. Any failure but a lack of space or memory is permanent. */
+int writer_roll(struct wal *w);
 /* Tries to begin a new segment while the disk is full. */
 void writer_room_run(struct kvs_work *work);
 /* Notes that appends wait for the disk, unless some do already. Returns since when. */
@@ -491,16 +528,65 @@ struct recovery {
     void *arg;
     struct kvs_recover_report *report;
     uint64_t total_bytes;
+    /* For damage.c. salvage NULL: the first damage ends the recovery. */
+    const struct kvs_salvage *salvage;
+    struct manifest manifest;     /* all 0: there is none */
+    struct stream_map listed;     /* the offset of each snapshot that the manifest names */
+    struct stream_map unreadable; /* 1 + offset of each damaged snapshot */
+    struct stream_map passed;     /* the end of the batches that the service has got */
+    struct stream_map last;       /* the end of the last batch in the journal */
+    struct kvs_error cause;       /* the first damage that was found */
 };
 
+/* Checks the header of a segment, and copies its fields to s. */
+int segment_head_read(struct reader *r, struct segment *s, struct kvs_error *err);
 /* Opens a segment file, reads its header and adds it to the list. */
 int segment_meet(struct recovery *v, uint64_t seq, uint32_t is_old, struct kvs_error *err);
 /* Counts n more bytes that were read and reports the progress. */
 void recovery_progress(struct recovery *v, uint64_t n);
 int wal_recover(void *self, const struct kvs_recover_ops *ops, void *arg,
                 struct kvs_recover_report *ret_report, struct kvs_error *err);
+int wal_salvage(void *self, const struct kvs_recover_ops *ops, const struct kvs_salvage *salvage,
+                void *arg, struct kvs_recover_report *ret_report, struct kvs_error *err);
 /* Writes the marker of a clean shutdown. */
 int clean_write(struct wal *w, struct kvs_error *err);
+
+/* manifest.c */
+#define MANIFEST_NAME "manifest"
+
+/* Fills v->manifest, v->listed and wal.ends, after voids_read. first_seq: of the oldest segment that recovery needs. */
+int manifest_read(struct recovery *v, uint64_t first_seq, struct kvs_error *err);
+/* Replaces the manifest, if the journal keeps one; all frames must be durable. A failure is logged,
+ * and leaves the former one valid. Returns whether it has succeeded. On the journal thread. */
+int manifest_write(struct wal *w);
+
+/* damage.c. Each function that takes a result `rc` returns 0 in place of KVS_ECORRUPT if the
+ * recovery goes on, after it has noted the damage that `err` describes. */
+int damage_in_file(struct recovery *v, int rc, const struct kvs_error *err);
+int damage_in_segment(struct recovery *v, uint64_t seq, int rc, const struct kvs_error *err);
+int damage_in_snapshot(struct recovery *v, uint64_t stream, uint64_t offset, int rc,
+                       struct kvs_error *err);
+/* Sets *ret_follows if the batch may be passed on: nothing of its stream is missing before it. */
+int damage_check_batch(struct recovery *v, const struct segment *s, const struct run *batch,
+                       int *ret_follows, struct kvs_error *err);
+/* Compares what was read with the manifest, and tells the service which streams are damaged. */
+int damage_judge(struct recovery *v, struct kvs_error *err);
+/* Logs and counts a damaged file. */
+void damage_tell(struct wal *w, const struct kvs_error *what, const char *effect);
+/* Renames a damaged file, so that recovery ignores it. */
+void damage_set_aside(struct wal *w, const char *path);
+/* Whether any stream is still damaged. On the journal thread. */
+int damage_remains(struct wal *w);
+
+/* scrub.c */
+struct scrub;
+
+void scrub_start(struct wal *w); /* these two on loop 0 */
+void scrub_stop(struct wal *w);
+void scrub_free(struct wal *w);
+/* Asks for the snapshots that make a damaged segment unnecessary. On the journal thread. */
+void scrub_replace(struct wal *w, const struct segment *damaged);
+uint32_t wal_needs_snapshot(void *self, uint64_t stream);
 
 /* snapshot.c */
 int wal_snapshot_begin(void *self, const struct kvs_snapshot_info *info, const char *codec,
@@ -537,6 +623,10 @@ int snapshots_find(struct recovery *v, struct snapshot_file **ret_list, struct k
 /* Passes the snapshots to the service. */
 int snapshots_read(struct recovery *v, const struct snapshot_file *list, struct kvs_error *err);
 void snapshots_forget(struct recovery *v, struct snapshot_file *take_list);
+/* Checks the block of an open snapshot file that is at at->pos, or its header if that is 0, and
+ * advances `at`. Sets *ret_done after the last block. */
+int snapshot_check(struct reader *r, const struct kvs_snapshot_info *which, struct place *at,
+                   int *ret_done, struct kvs_error *err);
 /* Removes obsolete snapshots, and with `temporary` also unfinished ones. The removal is durable. */
 int snapshots_tidy(struct wal *w, int temporary, struct kvs_error *err);
 /* Removes all complete snapshots of a stream. The removal is durable. */
@@ -546,6 +636,7 @@ int snapshots_remove(struct wal *w, uint64_t stream, struct kvs_error *err);
 int wal_stream_drop(void *self, uint64_t stream, struct kvs_snapshot_step *step);
 /* Reads the list of dropped streams that the journal may still contain. */
 int dropped_read(struct wal *w, struct kvs_error *err);
+int dropped_write(struct wal *w, struct kvs_error *err); /* on the snapshot thread */
 /* Notes that the snapshots of all dropped streams have been removed. */
 void dropped_tidied(struct wal *w);
 void dropped_free(struct wal *w);
@@ -613,7 +704,13 @@ int voids_check(struct wal *w, struct kvs_error *err);
 /* Whether a batch of the stream is void, given the number of its frame and the offset at which it
  * ends. */
 int voids_hold(const struct wal *w, uint64_t stream, uint64_t frame_number, uint64_t end);
-/* Whether the stream is being reset. Thread-safe. */
+/* Sets the members of the manifest that identify the list of truncations. */
+void voids_describe(const struct wal *w, struct manifest *m);
+/* Applies the truncations that are newer than the manifest to what was read from it. */
+void voids_apply_newer(struct recovery *v);
+/* Writes the list again, after its file was damaged. On the journal thread. */
+int voids_write(struct wal *w, struct kvs_error *err);
+/* Whether the stream is being reset; UINT64_MAX: any stream. Thread-safe. */
 int reset_pending(struct wal *w, uint64_t stream);
 void voids_free(struct wal *w);
 
@@ -621,8 +718,8 @@ void voids_free(struct wal *w);
 int wal_blob_put(void *self, const char *name, struct kvs_slice bytes, struct kvs_error *err);
 int wal_blob_get(void *self, const char *name, void *buf, size_t buf_size, size_t *ret_len,
                  struct kvs_error *err);
-/* Like wal_blob_put and wal_blob_get, for any path. ret_bytes must be initialized; it stays empty
- * if the file does not exist. */
+/* Like wal_blob_put and wal_blob_get, for any path; `dir` may be "". ret_bytes must be
+ * initialized; it stays empty if the file does not exist. */
 int file_put(struct wal *w, const char *dir, const char *name, struct kvs_slice bytes,
              struct kvs_error *err);
 /* Replaces a file. Sets *ret_named if the new file already has its name, even if an error is

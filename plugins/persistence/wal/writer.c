@@ -86,6 +86,7 @@ int writer_sync(struct wal *w, struct kvs_error *err)
     w->synced_ns = begin;
     atomic_store(&w->owes_sync, 0);
     w->durable_number = w->next_number;
+    atomic_store_explicit(&w->progress, w->durable_number + 1, memory_order_relaxed);
     (void)atomic_fetch_add_explicit(&w->sync_count, 1, memory_order_relaxed);
     host->metric_observe(host->ctx, w->sync_seconds, kvs_mono_ns(host) - begin);
     return 0;
@@ -273,21 +274,26 @@ static void say_room(struct wal *w)
     }
 }
 
+int writer_roll(struct wal *w)
+{
+    struct kvs_error err = {0};
+    int rc = writer_erase(w, &err);
+
+    rc = rc != 0 ? rc : segment_roll(w, 0, &err);
+    if (rc != 0 && rc != KVS_ENOSPC && rc != KVS_ENOMEM && rc != KVS_EFAILED) {
+        fail_for_good(w, &err);
+    }
+    return rc;
+}
+
 void writer_room_run(struct kvs_work *work)
 {
     struct wal *w = KVS_CONTAINER_OF(work, struct wal, room_work);
-    struct kvs_error err = {0};
-    int rc = KVS_ENOSPC;
 
     (void)pthread_mutex_lock(&w->turn);
-    if (atomic_load(&w->is_full) && atomic_load(&w->failed) == 0 && atomic_load(&w->open)) {
-        rc = writer_erase(w, &err);
-        rc = rc != 0 ? rc : segment_roll(w, 0, &err);
-    }
-    if (rc == 0) {
+    if (atomic_load(&w->is_full) && atomic_load(&w->failed) == 0 && atomic_load(&w->open) &&
+        writer_roll(w) == 0) {
         say_room(w);
-    } else if (rc != KVS_ENOSPC && rc != KVS_ENOMEM && rc != KVS_EFAILED) {
-        fail_for_good(w, &err);
     }
     (void)pthread_mutex_unlock(&w->turn);
     atomic_store(&w->room_busy, 0);
