@@ -481,6 +481,9 @@ static void conn_frame(struct raft_conn *c)
         on_welcome(c, body, len);
     } else if ((type == FRAME_ASK || type == FRAME_ANSWER) && c->inbound && c->state == CONN_UP) {
         on_round_frame(c, body, len);
+    } else if (type == FRAME_REPORT && c->inbound && c->state == CONN_UP &&
+               raft_report_decode(body, len, &c->report) == 0) {
+        raft_progress_take(c);
     } else if (type == FRAME_REFUSED && c->state != CONN_REFUSED) {
         on_refused(c, body, len);
     } else if (c->state != CONN_REFUSED) {

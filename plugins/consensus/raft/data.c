@@ -5,7 +5,11 @@
  *   consensus/identity    text: format, id of the server that owns the log, instance of this
  *                         directory, cluster, and whether the first start is complete
  *   consensus/peers       text: format, and "id instance" of each initial member it has met
+ *   consensus/progress    see progress.c
  *   consensus/log/        the library's segments, snapshots and term files
+ *
+ * Both texts end with a line that has their checksum, except those of 0.4 and before. No other
+ * member has them, so each has a copy beside it.
  *
  * The library needs files of its own, so all paths are below host->data_dir.
  *
@@ -19,6 +23,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "kvs/batch.h"
 #include "kvs/files.h"
 #include "raft_private.h"
 
@@ -30,6 +35,8 @@
 #define PEERS_PATH    "consensus/peers"
 #define PEERS_HEAD    "kvs-consensus-peers 1\n"
 #define TEXT_MAX      8192u
+#define CHECK_FORMAT  "#%08" PRIx32 "\n"
+#define CHECK_LEN     10u
 
 static int io_error(struct kvs_error *err, const char *what, const char *path)
 {
@@ -48,7 +55,7 @@ static const char *path_of(const struct raft_plugin *self, const char *name,
     return path;
 }
 
-static int text_read(struct raft_plugin *self, const char *name, char text[TEXT_MAX],
+static int file_read(struct raft_plugin *self, const char *name, char text[TEXT_MAX],
                      struct kvs_error *err)
 {
     char path[RAFT_PATH_SIZE];
@@ -68,7 +75,7 @@ static int text_read(struct raft_plugin *self, const char *name, char text[TEXT_
 }
 
 /* Replaces a file atomically, so that a power failure leaves either the old or the new one. */
-static int text_write(struct raft_plugin *self, const char *name, const char *text,
+static int file_write(struct raft_plugin *self, const char *name, const char *text,
                       struct kvs_error *err)
 {
     char path[RAFT_PATH_SIZE], final[RAFT_PATH_SIZE], draft[64];
@@ -79,6 +86,54 @@ static int text_write(struct raft_plugin *self, const char *name, const char *te
     fd = open(path_of(self, draft, path), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
     errno = kvs_file_publish(fd, path, final, kvs_slice_str(text), KVS_PUBLISH_REPLACE);
     return errno == 0 ? 0 : io_error(err, "write", path);
+}
+
+static int text_write(struct raft_plugin *self, const char *name, const char *text,
+                      struct kvs_error *err)
+{
+    char checked[TEXT_MAX + CHECK_LEN], copy[48];
+    int rc;
+
+    (void)snprintf(checked, sizeof checked, "%s" CHECK_FORMAT, text,
+                   kvs_crc32c(0, text, strlen(text)));
+    (void)snprintf(copy, sizeof copy, "%s.copy", name);
+    rc = file_write(self, name, checked, err);
+    return rc != 0 ? rc : file_write(self, copy, checked, err);
+}
+
+/* Removes the last line if it has the right checksum, and returns whether it has. */
+static int check_strip(char *text)
+{
+    size_t len = strlen(text) < CHECK_LEN ? 0 : strlen(text) - CHECK_LEN;
+    char line[CHECK_LEN + 1];
+
+    (void)snprintf(line, sizeof line, CHECK_FORMAT, kvs_crc32c(0, text, len));
+    if (strcmp(text + len, line) != 0) {
+        return 0;
+    }
+    text[len] = '\0';
+    return 1;
+}
+
+/* Reads a text or its copy, and repairs the other one. *ret_is_checked: it had a checksum. */
+static int text_read(struct raft_plugin *self, const char *name, char text[TEXT_MAX],
+                     int *ret_is_checked, struct kvs_error *err)
+{
+    char other[TEXT_MAX], copy[48];
+    int rc = file_read(self, name, text, err), is_good = rc == 0 && check_strip(text), has_copy;
+
+    (void)snprintf(copy, sizeof copy, "%s.copy", name);
+    has_copy = file_read(self, copy, other, NULL) == 0 && check_strip(other);
+    *ret_is_checked = is_good || has_copy;
+    if (!*ret_is_checked || (is_good && has_copy && strcmp(text, other) == 0)) {
+        return rc;
+    }
+    if (!is_good) {
+        memcpy(text, other, TEXT_MAX);
+    }
+    KVS_LOG(self->host, KVS_LOG_WARN, "file_damaged", "file=%s effect='it is written again'",
+            is_good ? copy : name);
+    return text_write(self, name, text, err);
 }
 
 /* ---- identity -------------------------------------------------------------------------------- */
@@ -138,7 +193,7 @@ static int peers_load(struct raft_plugin *self, struct kvs_error *err)
 {
     char text[TEXT_MAX];
     const char *at = text + sizeof PEERS_HEAD - 1;
-    int rc = text_read(self, PEERS_PATH, text, err), n;
+    int is_checked, rc = text_read(self, PEERS_PATH, text, &is_checked, err), n;
 
     self->peer_count = 0;
     if (rc == KVS_ENOTFOUND) {
@@ -158,7 +213,7 @@ static int peers_load(struct raft_plugin *self, struct kvs_error *err)
         at += n;
         self->peer_count++;
     }
-    return rc;
+    return rc != 0 || is_checked ? rc : text_write(self, PEERS_PATH, text, err);
 }
 
 static int peers_save(struct raft_plugin *self, struct kvs_error *err)
@@ -218,7 +273,7 @@ static int make_dir(struct raft_plugin *self, const char *name, struct kvs_error
 int raft_data_open(struct raft_plugin *self, struct kvs_error *err)
 {
     char text[TEXT_MAX];
-    int rc = make_dir(self, DIR_PATH, err);
+    int is_checked, rc = make_dir(self, DIR_PATH, err);
     int n = snprintf(self->dir, sizeof self->dir, "%s/" LOG_PATH, self->host->data_dir);
 
     if (n < 0 || (size_t)n >= sizeof self->dir) {
@@ -229,13 +284,13 @@ int raft_data_open(struct raft_plugin *self, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
-    rc = text_read(self, IDENTITY_PATH, text, err);
+    rc = text_read(self, IDENTITY_PATH, text, &is_checked, err);
     rc = rc != 0 ? rc : identity_parse(self, text, err);
     if (rc != 0 && rc != KVS_ENOTFOUND) {
         return rc;
     }
     if (self->identity.instance != 0) {
-        return 0;
+        return is_checked ? 0 : raft_data_save(self, err);
     }
     self->host->random(self->host->ctx, &self->identity, 2 * sizeof(uint64_t));
     self->identity.instance |= 1; /* never 0 */

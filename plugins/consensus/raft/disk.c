@@ -37,12 +37,20 @@ static void none_close(struct raft_uv_transport *t, raft_uv_transport_close_cb c
     cb(t);
 }
 
+/* Whether the library has found a file too short, which it reports as an error of I/O. */
+static int is_cut_off(const char *text)
+{
+    return strstr(text, "short read") != NULL || strstr(text, "has size") != NULL ||
+           strstr(text, "has only") != NULL;
+}
+
 int raft_error(int rv, const char *text, struct kvs_error *err)
 {
     int rc = rv == RAFT_NOMEM       ? KVS_ENOMEM
              : rv == RAFT_NOSPACE   ? KVS_ENOSPC
              : rv == RAFT_CORRUPT   ? KVS_ECORRUPT
              : rv == RAFT_MALFORMED ? KVS_ECORRUPT
+             : is_cut_off(text)     ? KVS_ECORRUPT
                                     : KVS_EIO;
 
     return kvs_err(err, rc, "consensus log: %s", text[0] != '\0' ? text : raft_strerror(rv));
@@ -63,6 +71,7 @@ int raft_disk_open(struct raft_plugin *self, struct kvs_error *err)
     self->io_inited = 1;
     self->io.version = 2; /* raft_uv resets it; version 2 is needed for asynchronous snapshots */
     raft_net_hook(self);
+    raft_repair_hook(self);
     raft_uv_set_segment_size(&self->io, SEGMENT_BYTES);
     raft_uv_set_auto_recovery(&self->io, false);
     /* Some distributions build the library without LZ4, and could not read such a snapshot. */

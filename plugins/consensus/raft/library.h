@@ -38,6 +38,17 @@
 /* Whether it keeps sending entries to a follower that does not respond. */
 #define RAFT_LIB_FLOODS (!RAFT_LIB_22)
 
+/* An entry of the log. Raft 5.4.1 orders logs by their last one. */
+struct raft_position {
+    raft_term term;
+    raft_index index;
+};
+
+static inline bool raft_position_before(struct raft_position a, struct raft_position b)
+{
+    return a.term < b.term || (a.term == b.term && a.index < b.index);
+}
+
 /* The entries that the library passed to the disk. 0.22 hides its log in memory, so the shim keeps
  * their descriptions; the bytes still belong to the library. Unused with 0.15. */
 struct raft_lib_log {

@@ -89,6 +89,8 @@ void raft_link_up(struct raft_link *l, const struct raft_hello *peer)
     l->level = peer->level;
     l->why[0] = l->told[0] = '\0';
     KVS_LOG(l->self->host, KVS_LOG_INFO, "peer_connected", "peer='%s'", l->address);
+    l->reported.seen_index = UINT64_MAX;
+    raft_link_report(l); /* rule 24: before any message about votes */
     while (l->pending != NULL) {
         struct raft_out *out = l->pending;
 
@@ -386,6 +388,24 @@ static struct raft_link *link_ready(struct raft_plugin *self, const struct raft_
     return l->state == LINK_IDLE || (l->state != LINK_UP && l->pending_count >= LINK_PENDING_MAX)
                ? NULL
                : l;
+}
+
+void raft_link_report(struct raft_link *l)
+{
+    struct raft_report report = raft_progress_report(l->self, l->instance);
+    struct raft_out *out;
+
+    if (l->state != LINK_UP || l->level < RAFT_LEVEL_REPORTS || l->queued > LINK_QUEUED_MAX ||
+        memcmp(&report, &l->reported, sizeof report) == 0) {
+        return;
+    }
+    out = raft_calloc(1, sizeof *out);
+    if (out == NULL || raft_report_encode(&report, &out->bytes, &out->len) != 0) {
+        raft_free(out);
+        return;
+    }
+    l->reported = report;
+    link_push(l, out);
 }
 
 void raft_link_round(struct raft_link *l, uint32_t type, const struct raft_round *round)

@@ -72,7 +72,9 @@ struct raft_conn {
     enum raft_conn_state state;
     uint32_t inbound, closing;
     uint64_t deadline_ns, heard_ns;
-    struct raft_hello peer; /* for incoming connections: the peer's hello */
+    struct raft_hello peer;    /* for incoming connections: the peer's hello */
+    struct raft_report report; /* its last one, if has_reported is set */
+    uint32_t has_reported;
     raft_id peer_id;
     uint8_t head[RAFT_FRAME_HEAD];
     size_t head_len;
@@ -96,8 +98,9 @@ struct raft_link {
     uint32_t attempts, refused;          /* refused: enum raft_refusal in the last response */
     uint32_t level;                      /* of the peer, while the link is up */
     uint64_t retry_ns, used_ns, instance;
-    uint64_t answered;   /* the last round of confirm.c that the peer has answered */
-    uint64_t resolve_ns; /* when the look-up started */
+    uint64_t answered;           /* the last round of confirm.c that the peer has answered */
+    struct raft_report reported; /* the last report that was sent over it */
+    uint64_t resolve_ns;         /* when the look-up started */
     /* reached: the last address that worked; its family is 0 if there is none */
     struct sockaddr_storage tried, reached;
     struct raft_conn *conn;
@@ -184,6 +187,8 @@ void raft_link_down(struct raft_link *l, uint32_t refused, const char *fmt, ...)
 void raft_link_sent(struct raft_link *l, const struct raft_out *out);
 /* Sends FRAME_ASK or FRAME_ANSWER over a link that is up. It may be lost like any message. */
 void raft_link_round(struct raft_link *l, uint32_t type, const struct raft_round *round);
+/* Sends a report if the link is up and the peer knows reports, unless it has got the same one. */
+void raft_link_report(struct raft_link *l);
 void raft_link_remove(struct raft_link *l);
 int raft_link_send(struct raft_io *io, struct raft_io_send *req, const struct raft_message *m,
                    raft_io_send_cb cb);

@@ -41,6 +41,19 @@ void raft_shim_forget_leader(struct raft *r)
     }
 }
 
+bool raft_shim_may_elect(const struct raft_shim *s, const struct raft_message *m)
+{
+    raft_index last = raft_shim_last_index(s->raft);
+    struct raft_position end = {raft_shim_log_term(s->raft, last), last};
+
+    if (m->type == RAFT_IO_REQUEST_VOTE) {
+        end = (struct raft_position){m->request_vote.last_log_term, m->request_vote.last_log_index};
+    } else if (m->type != RAFT_IO_REQUEST_VOTE_RESULT && m->type != RAFT_IO_TIMEOUT_NOW) {
+        return true;
+    }
+    return !s->abstains && !raft_position_before(end, s->least);
+}
+
 static void set_election_timeout(struct raft *r, unsigned ms)
 {
     r->election_timeout = ms;
