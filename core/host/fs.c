@@ -407,7 +407,8 @@ static int identify(const char *node_id, struct kvs_error *err)
         format = strncmp(text, "kvs ", 4) == 0 ? strtol(text + 4, &end, 10) : -1;
         if (format <= 0 || (*end != '\0' && *end != '\n')) {
             return kvs_err(err, KVS_EFORMAT,
-                           "'%s/format' contains '%.*s': this is not a kvs data directory",
+                           "'%s/format' contains '%.*s': this is not a kvs data directory. If it "
+                           "is one, and no newer version has used it, delete that file",
                            root_path, (int)strcspn(text, "\n"), text);
         }
     }
@@ -426,7 +427,8 @@ static int identify(const char *node_id, struct kvs_error *err)
     text[strcspn(text, "\n")] = '\0';
     if (text[0] != '\0' && strcmp(text, node_id) != 0) {
         return kvs_err(err, KVS_ECONFLICT,
-                       "data directory '%s' belongs to node '%.64s', but node.id is '%.64s'",
+                       "data directory '%s' belongs to node '%.64s', but node.id is '%.64s'. If "
+                       "its file 'node_id' is damaged, delete that",
                        root_path, text, node_id);
     }
     if (text[0] == '\0') {

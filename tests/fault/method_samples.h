@@ -96,6 +96,7 @@ static const struct sample SAMPLES[] = {
     {"cluster.archives", 200, {NULL}, NULL},
     {"cluster.forget_archives", 204, {NULL}, NULL},
     {"archive.report", 200, {NULL}, "{'server':'b','tables':[]}"},
+    {"cluster.recover", 409, {NULL}, "{\"accept_data_loss\":true}"},
     {"cluster.balance", 200, {"dry_run", "true"}, NULL},
     {"events.list", 200, {"limit", "2"}, NULL},
     {"outages.list", 200, {NULL}, NULL},

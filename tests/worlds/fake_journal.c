@@ -453,7 +453,14 @@ int journal_replay(const struct journal *j, const struct kvs_recover_ops *ops, v
     return rc;
 }
 
+static void status(void *self, struct kvs_persistence_status *ret_status)
+{
+    (void)self;
+    *ret_status = (struct kvs_persistence_status){.synced = 1};
+}
+
 const struct kvs_persistence_ops journal_ops = {
+    .status = status,
     .size = sizeof journal_ops,
     .append = journal_append,
     .read = journal_read,

@@ -402,6 +402,22 @@ static const char *unrecoverable(const struct meta_state *s, const struct meta_p
                          : NULL;
 }
 
+/* R22: whether a replica keeps committed records that the leader lacks. */
+static int has_diverged(const struct metadata *self, const struct meta_table *t, uint32_t partition)
+{
+    const struct meta_partition *p = &t->partitions[partition];
+    uint64_t stream;
+
+    for (uint8_t r = 0; r < p->replica_count; r++) {
+        for (uint32_t i = 0; (stream = traffic_diverged(self, p->replicas[r], i)) != 0; i++) {
+            if (stream >> 32 == t->id && (uint32_t)stream == partition) {
+                return 1;
+            }
+        }
+    }
+    return 0;
+}
+
 /* R7: manual unclean recovery. */
 static void elect_unclean_on_leader(struct metadata *self, struct kvs_request *req)
 {
@@ -410,17 +426,19 @@ static void elect_unclean_on_leader(struct metadata *self, struct kvs_request *r
     const struct meta_table *t = partition_wanted(self, req, &partition);
     json_t *body = t == NULL ? NULL : metadata_body_of(self, req, MEMBERS), *command, *node;
     const char *why;
+    int overrides;
 
     if (body == NULL) {
         return;
     }
     node = json_object_get(body, "node");
+    overrides = json_is_string(node) && has_diverged(self, t, partition);
     why = unrecoverable(&self->view->state, &t->partitions[partition], node);
     if (!json_is_true(json_object_get(body, "accept_data_loss"))) {
         metadata_problem(self, req, 400, "invalid_body", 0,
                          "the replica may lack acknowledged writes, which would be lost: to accept "
                          "that, set \"accept_data_loss\": true");
-    } else if (t->partitions[partition].leader >= 0) {
+    } else if (t->partitions[partition].leader >= 0 && !overrides) {
         metadata_problem(self, req, 409, "conflict", 0,
                          "the partition has a leader, '%s': there is nothing to recover",
                          self->view->state.nodes[t->partitions[partition].leader].id);
@@ -432,6 +450,9 @@ static void elect_unclean_on_leader(struct metadata *self, struct kvs_request *r
                             "partition", (json_int_t)partition);
         if (node != NULL && !json_is_null(node)) {
             (void)json_object_set(command, "node", node);
+        }
+        if (overrides) {
+            (void)json_object_set_new(command, "overrides", json_integer(1));
         }
         metadata_propose(self, req, command, subject(req, "the recovery of table", t->name),
                          recovered);

@@ -186,17 +186,24 @@ static int all_support(const struct metadata *self, uint32_t level)
 void levels_raise(struct metadata *self)
 {
     const struct meta_state *s = &self->view->state;
+    uint32_t level = META_LEVEL;
     uint64_t node_epoch = 0;
 
     if (!self->leading || self->draining || self->raising || s->level >= META_LEVEL ||
-        s->cluster_id[0] == '\0' || !all_support(self, META_LEVEL)) {
+        s->cluster_id[0] == '\0') {
+        return;
+    }
+    while (level >= META_LEVEL_TOUGH && !all_support(self, level)) {
+        level--;
+    }
+    if (level < META_LEVEL_TOUGH || level <= s->level) {
         return;
     }
     for (uint32_t i = 0; i < s->node_count; i++) {
         node_epoch = s->nodes[i].node_epoch > node_epoch ? s->nodes[i].node_epoch : node_epoch;
     }
     metadata_propose_own(self,
-                         json_pack("{s:s, s:i, s:I}", "op", "level.raise", "level", (int)META_LEVEL,
+                         json_pack("{s:s, s:i, s:I}", "op", "level.raise", "level", (int)level,
                                    "node_epoch", (json_int_t)node_epoch),
                          &self->raising);
 }

@@ -65,6 +65,15 @@ static void put_partition(struct kvs_buf *b, const struct meta_state *s,
     put_ids(b, ",\"removing\":[", s, removing, gone);
     kvs_buf_append_str(b, ",\"unclean_elections\":");
     kvs_json_u64(b, p->unclean);
+    if (p->unclean_epoch != 0) {
+        kvs_buf_printf(b, ",\"unclean_epoch\":%" PRIu32, p->unclean_epoch);
+    }
+    if (p->probation_epoch != 0) {
+        kvs_buf_printf(b, ",\"probation_epoch\":%" PRIu32, p->probation_epoch);
+    }
+    if (p->damaged_count > 0) {
+        put_ids(b, ",\"damaged\":[", s, p->damaged, p->damaged_count);
+    }
 }
 
 json_t *partition_view(const struct metadata *self, struct kvs_request *req,
@@ -184,6 +193,7 @@ static json_t *head_json(const struct metadata *self, int with_secret, uint64_t 
     if (root != NULL && with_secret) {
         (void)sodium_bin2hex(secret, sizeof secret, s->secret, sizeof s->secret);
         (void)json_object_set_new(root, "cluster_secret", json_string(secret));
+        history_save(s, root);
     }
     if (root != NULL && with_secret && (since == 0 || s->tokens_version > since)) {
         tokens_save(s, root);

@@ -13,7 +13,7 @@
  *
  * Terms. A node is a storage server, a member is a metadata server. The map is the part of the
  * state that clients and storage servers need: the servers, the tables, and the leader and replicas
- * of each partition. R1 to R19 are the rules of replication; see storage/replication.md.
+ * of each partition. R1 to R23 are the rules of replication; see storage/replication.md.
  *
  * Who answers. The leader handles changes, and requests for what only it knows, such as heartbeats;
  * followers forward both. Every server answers reads: the leader after a barrier (linearizable), a
@@ -22,7 +22,7 @@
  * Files: machine/ (the replicated state, which does not use the other files); metadata.c (life
  * cycle, consensus, waiting, proposals), lead.c (who answers), monitor.c (periodic work of the
  * leader), lease.c (leases and fencing), sideline.c (slow and cut-off nodes), claim.c (members
- * without data), members.c, reach.c, status/ (information for people), map.c (the map), guide.c
+ * without data), setback.c (disks that were set back), members.c, reach.c, status/ (information for people), map.c (the map), guide.c
  * (refers clients to storage servers), page.c (lists in pages), tables.c, replicas.c, cluster.c,
  * tokens.c, admin.c, quorum.c (requests of clients and operators), peers.c (requests of storage
  * servers), methods.c and schemas.c (the declarations of methods). */
@@ -124,7 +124,8 @@ struct node_watch {
      * any measure; 0: that is not so. has_bad_disk: it has been so for a session. */
     uint64_t slow_differs_ns, cut_differs_ns, full_differs_ns, bad_disk_ns;
     uint32_t has_bad_disk;
-    uint64_t failed_epoch; /* the node epoch in which it reported a failed journal */
+    uint64_t failed_epoch;             /* the node epoch in which it reported a failed journal */
+    uint64_t progress, progress_epoch; /* R20: of its journal, and the node epoch that told it */
 };
 
 /* A call that tells a lost member of its cluster; claim.c. */
@@ -213,12 +214,14 @@ struct metadata {
     uint64_t next_early_ns; /* no node is fenced early before then */
     /* R14: leases that were granted under former settings may last until then. */
     uint64_t former_leases_ns;
-    uint64_t moves_ns;   /* when moves began to wait for former leaders; 0: none do */
-    uint64_t started_ms; /* Unix time at which this process began */
+    uint64_t moves_ns;      /* when moves began to wait for former leaders; 0: none do */
+    uint64_t started_ms;    /* Unix time at which this process began */
+    uint64_t era, era_term; /* R23: of this leadership, and the term for which it was drawn */
+    uint64_t progress_ns;   /* R20: since when some progress is not in the log; 0: all is */
     uint32_t leading, draining;
     /* Proposals of this server in progress: */
     uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording, shortening;
-    uint32_t confirming, sidelining, abdicating;
+    uint32_t confirming, sidelining, abdicating, doubting;
     /* The transfer of the leadership at shutdown. Its callback is set once it was tried. */
     struct kvs_proposal abdication;
     uint32_t snapshots;      /* snapshots of the state that requests wait for */
@@ -347,6 +350,17 @@ void sideline_pardon(struct metadata *self);
 int sideline_is_heard(const struct metadata *self, uint32_t slot);
 /* Whether both nodes are heard, and the first one gets no answer from the other. */
 int sideline_misses(const struct metadata *self, uint32_t slot, uint32_t other);
+/* setback.c, on the leader. `body` is a registration or a heartbeat. setback_admit responds and
+ * returns 0 if the metadata is known to have been set back. */
+int setback_admit(struct metadata *self, struct kvs_request *req, const json_t *body);
+void setback_heard(struct metadata *self, uint32_t slot, const json_t *body);
+void setback_refuse(struct metadata *self, struct kvs_request *req);
+void setback_stamp(struct metadata *self, json_t *command); /* adds "era" and "heard" */
+void setback_tick(struct metadata *self, uint64_t now);
+kvs_handler_fn cluster_recover;
+#define SETBACK_ADVICE                                                                             \
+    "put the newer data directories of the metadata servers back, or continue without the later "  \
+    "changes: kvsctl cluster recover"
 /* claim.c: every member calls claim_lost once a second. */
 void claim_lost(struct metadata *self);
 int claim_allows_founding(const struct metadata *self);
@@ -373,6 +387,8 @@ uint64_t traffic_sync_us(const struct metadata *self, uint32_t slot); /* 0: unkn
 /* How many nodes do not answer this one, and whether `other` is among them. */
 uint32_t traffic_cut_count(const struct metadata *self, uint32_t slot);
 int traffic_is_cut_from(const struct metadata *self, uint32_t slot, uint32_t other);
+/* R22: the i-th stream in which the node refuses to follow its leader; 0: there are no more. */
+uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i);
 void traffic_measure(struct metadata *self); /* sets the metrics that are sums over all nodes */
 void traffic_fini(struct metadata *self);
 
@@ -409,7 +425,7 @@ int levels_admit(struct metadata *self, struct kvs_request *req, const char *id,
 void levels_heard(struct metadata *self, uint32_t slot, const json_t *body);
 /* Responds that this server is too old. */
 void levels_refuse(struct metadata *self, struct kvs_request *req, const char *id);
-/* On the leader, proposes the level of this release once all servers support it. */
+/* On the leader, proposes the highest level that all servers support. */
 void levels_raise(struct metadata *self);
 /* Called before the first view, and with each new one. */
 void levels_view(struct metadata *self);
@@ -519,7 +535,7 @@ kvs_handler_fn tokens_list, tokens_create, tokens_change, tokens_delete;
 void tokens_tell(struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 45
+#define METADATA_METHOD_COUNT 46
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

@@ -210,6 +210,12 @@ const struct kvs_method METADATA_METHODS[] = {
     KVS_METHOD("cluster.balance", POST, "/v1/cluster/balance", OPERATOR, cluster_balance,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(BALANCE_PARAMS), KVS_ANSWERS(BALANCE_ANSWERS),
                .summary = "Even out replicas and leaders between the storage servers"),
+    KVS_METHOD("cluster.recover", POST, "/v1/cluster/recover", ADMIN, cluster_recover,
+               .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(NO_PARAMS),
+               KVS_ANSWERS(OBJECT_ANSWER), .body_types = "application/json",
+               .body_schema = "Recovery", .body_size_max = BODY_MAX,
+               .summary =
+                   "Continue with metadata that is older than what the storage servers have seen"),
     KVS_METHOD("events.list", GET, "/v1/events", VIEWER, events_list, KVS_PARAMS(EVENT_PARAMS),
                KVS_ANSWERS(EVENTS_ANSWER),
                .summary = "List recent events of servers, tables, leaders and jobs, oldest first"),

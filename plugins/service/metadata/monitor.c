@@ -325,11 +325,14 @@ static void monitor_tick(void *arg)
         return;
     }
     tick(self, now);
-    lease_tick(self, now);
-    sideline_tick(self, now);
-    levels_raise(self);
-    finish_moves(self, now);
-    rebalance(self, now);
+    if (!state_is_set_back(&self->view->state)) {
+        lease_tick(self, now);
+        sideline_tick(self, now);
+        setback_tick(self, now);
+        levels_raise(self);
+        finish_moves(self, now);
+        rebalance(self, now);
+    }
     if (look_if_due(self, now)) {
         traffic_measure(self);
         members_ask(self);

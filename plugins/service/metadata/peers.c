@@ -57,9 +57,9 @@ static void registered(struct metadata *self, struct kvs_request *req)
     }
     json_decref(body);
     metadata_reply(self, req, 200,
-                   json_pack("{s:s, s:I, s:I, s:s}", "id", n->id, "node_epoch",
+                   json_pack("{s:s, s:I, s:I, s:s, s:b}", "id", n->id, "node_epoch",
                              (json_int_t)n->node_epoch, "version", (json_int_t)s->version,
-                             "cluster_id", s->cluster_id));
+                             "cluster_id", s->cluster_id, "set_back", (int)n->was_set_back));
 }
 
 /* Whether the request comes from the storage service in this process. If so, the former process of
@@ -102,7 +102,7 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
     json_t *body = metadata_body(self, req), *command;
     uint64_t wait_ms = tick_left_ms(self, body);
     const char *cluster = json_string_value(json_object_get(body, "cluster_id"));
-    static const char *const OPTIONAL[] = {"disk", "tried"};
+    static const char *const OPTIONAL[] = {"disk", "tried", "progress", "damaged"};
 
     if (body == NULL) {
         return;
@@ -115,7 +115,7 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
         json_decref(body);
         return;
     }
-    if (!levels_admit(self, req, id_of(body), body)) {
+    if (!levels_admit(self, req, id_of(body), body) || !setback_admit(self, req, body)) {
         json_decref(body);
         return;
     }
@@ -277,6 +277,7 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
         stale(self, req);
         return;
     }
+    setback_heard(self, slot, body);
     if (flag_of(body, "failed")) {
         self->nodes[slot].failed_epoch = n->node_epoch;
     }
@@ -306,10 +307,10 @@ static void heartbeat_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *body = metadata_body(self, req);
 
-    if (body != NULL) {
+    if (body != NULL && setback_admit(self, req, body)) {
         heartbeat(self, req, body);
-        json_decref(body);
     }
+    json_decref(body);
 }
 
 /* ---- changes of the ISR ---------------------------------------------------------------------- */
@@ -335,7 +336,7 @@ static enum alter_status became(const struct meta_state *s, uint32_t sender,
     enum alter_status status = alter_check(s, sender, c, ret_p);
 
     if (status == ALTER_STALE_PARTITION_EPOCH && (*ret_p)->partition_epoch > c->partition_epoch &&
-        same_set(*ret_p, c)) {
+        same_set(*ret_p, c) && (*ret_p)->probation_epoch == 0) {
         return ALTER_OK;
     }
     if (status == ALTER_OK && !same_set(*ret_p, c)) {

@@ -96,6 +96,9 @@ static void propose_rejected(struct metadata *self, struct kvs_request *req, int
     case KVS_EFORMAT: /* the level has risen during a registration */
         levels_refuse(self, req, what);
         break;
+    case KVS_EFAILED: /* R23 */
+        setback_refuse(self, req);
+        break;
     case KVS_EBUSY: /* R9 */
         metadata_problem(self, req, 409, "node_active", 1,
                          "another process with this node.id is active; its session must end first");
@@ -179,6 +182,7 @@ static int op_submit(struct op *op, json_t *command)
     if (level >= META_LEVEL_EDGES) {
         (void)json_object_set_new(command, "rules", json_integer(level));
     }
+    setback_stamp(self, command);
     op->entry = command == NULL ? NULL : json_dumps(command, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(command);
     if (op->entry == NULL) {

@@ -46,7 +46,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
               "this server, since it started.), errors: integer (429 and 5xx.), received_bytes: "
               "integer, sent_bytes: integer, hits: integer, misses: integer, evictions: integer}"},
     {"Partition", "{id?: integer, leader: string|null, leader_epoch: integer, partition_epoch?: "
-                  "integer, replicas: [string], isr: [string], elr?: [string], last_known_elr?: "
+                  "integer, replicas: [string], isr: [string], elr?: [string], damaged?: [string], "
+                  "probation_epoch?: integer, unclean_epoch?: integer, last_known_elr?: "
                   "[string], adding?: [string], removing?: [string], unclean_elections?: integer, "
                   "replica_status?: [ReplicaStatus]}"},
     {"ReplicaStatus",
@@ -60,6 +61,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "and how many of the items each has.)}"},
     {"Preferred", "{partitions: integer, led_by_preferred: integer}"},
     {"Reassignment", "{replicas: [string]}"},
+    {"Recovery", "{accept_data_loss: true}"},
     {"UncleanElection", "{node?: string|null, accept_data_loss: true}"},
     {"Job", "{id: integer, kind: 'drain'|'remove'|'reassign'|'replicate'|'balance', state: "
             "'running'|'done'|'failed'|'canceled', created_at?: integer, finished_at?: "

@@ -49,14 +49,24 @@ int map_has_session(const struct map *m, uint64_t node_epoch)
     return m->me >= 0 && node_epoch != 0 && m->nodes[m->me].node_epoch == node_epoch;
 }
 
-int placement_has(const struct placement *p, int node)
+static int is_among(const int16_t *nodes, uint8_t count, int node)
 {
-    for (uint32_t i = 0; i < p->replica_count; i++) {
-        if (p->replicas[i] == node) {
+    for (uint8_t i = 0; i < count; i++) {
+        if (nodes[i] == node) {
             return 1;
         }
     }
     return 0;
+}
+
+int placement_has(const struct placement *p, int node)
+{
+    return is_among(p->replicas, p->replica_count, node);
+}
+
+int placement_is_eligible(const struct placement *p, int node)
+{
+    return is_among(p->isr, p->isr_count, node) || is_among(p->elr, p->elr_count, node);
 }
 
 void table_free(struct storage *s, struct table *t)

@@ -9,6 +9,7 @@
 #ifndef STORAGE_MAP_H
 #define STORAGE_MAP_H
 
+#include "../history.h"
 #include "../timing.h"
 #include "kvs/service.h"
 #include "partition.h"
@@ -17,6 +18,7 @@
 #define STORAGE_FACTOR_MAX  9u /* a partition has more replicas only during a move */
 #define STORAGE_REPLICA_MAX 12u
 #define NODE_ID_SIZE        64u
+#define LEVEL_PROOF         5u /* the feature level from which R20 to R23 apply */
 
 struct storage;
 struct part;
@@ -34,9 +36,11 @@ struct map_node {
 /* The replicas of a partition. Servers are given as indexes into the map's nodes. */
 struct placement {
     uint32_t leader_epoch, partition_epoch;
-    int16_t leader; /* -1: the partition has no leader */
-    int16_t replicas[STORAGE_REPLICA_MAX], isr[STORAGE_REPLICA_MAX];
-    uint8_t replica_count, isr_count;
+    uint32_t probation_epoch; /* R21: since when its leaders are on probation; 0: they are not */
+    uint32_t unclean_epoch;   /* R22: no unclean election has begun a later epoch */
+    int16_t leader;           /* -1: the partition has no leader */
+    int16_t replicas[STORAGE_REPLICA_MAX], isr[STORAGE_REPLICA_MAX], elr[STORAGE_REPLICA_MAX];
+    uint8_t replica_count, isr_count, elr_count;
     uint8_t adding; /* this server is being added as a replica (R12) */
     uint8_t moving; /* replicas are being added or removed */
 };
@@ -54,7 +58,7 @@ struct cluster_settings {
 struct table {
     uint32_t id, partition_count, secondary_count, acks, ordered;
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
-    uint64_t seed, ttl_ms;
+    uint64_t seed, ttl_ms, created_at_ms;
     struct table_limits limits;
     char compression[16], index[33];
     struct secondary_def *secondaries; /* [secondary_count] */
@@ -78,6 +82,8 @@ struct map {
     struct table **by_id;  /* the same tables, sorted by id */
     struct map_node *nodes;
     struct cluster_settings settings;
+    struct history history;
+    uint32_t is_set_back;  /* R23: the metadata service knows that it lacks changes */
     _Atomic uint32_t refs; /* number of loops that use this map */
 };
 
@@ -92,6 +98,7 @@ void map_free(struct storage *s, struct map *m);
 /* R9: whether the map contains the registration of this server with this node epoch. */
 int map_has_session(const struct map *m, uint64_t node_epoch);
 int placement_has(const struct placement *p, int node);
+int placement_is_eligible(const struct placement *p, int node); /* it is in the ISR or the ELR */
 /* The address for the next call to a server, after `tries` failed calls. A server may have two
  * addresses of which only one is reachable, so they alternate. */
 const char *node_way(const struct map_node *n, uint32_t tries);

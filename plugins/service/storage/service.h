@@ -19,7 +19,7 @@
  *   stream       the log of one partition; the server's journal contains all its streams
  *   upkeep       what each loop does for its partitions ten times per second (storage.c)
  *   incarnation  the random id of a server process, new at each start
- *   R1 to R19    the rules in replication.md, which also explains ISR and node epoch
+ *   R1 to R23    the rules in replication.md, which also explains ISR and node epoch
  *
  * Threads. Partition i of a table belongs to loop (table id + i) % loops. Every loop has its own
  * pointer to the current map. A loop may only access the parts of its own partitions: other loops
@@ -120,6 +120,7 @@ struct loop {
     /* Runs at the end of a round if the log or the role of a partition has changed (roles.c). */
     struct kvs_task progress;
     uint32_t progress_armed, ending;
+    uint32_t has_repaired; /* a part has got its role without a new map, and may need a fetcher */
     struct part *dirty;
     struct fetch_share *fetches; /* fetches of followers that wait for new records */
     /* Requests that read many changes take turns: each round of the loop continues one of them
@@ -139,6 +140,7 @@ struct loop {
 #define SHRINK_MAX  5 /* percent in one upkeep, unless the limit is exceeded */
 
 #define CUT_FROM_MAX 8u
+#define DIVERGED_MAX 8u
 
 struct sums {
     _Atomic uint64_t items, bytes;
@@ -152,6 +154,7 @@ struct sums {
     _Atomic uint64_t alone; /* partitions that it leads, and whose followers are all silent */
     /* R18: the node_mark of leaders that do not answer its fetches, followed by zeros. */
     _Atomic uint64_t cut_from[CUT_FROM_MAX];
+    _Atomic uint64_t diverged[DIVERGED_MAX]; /* R22: streams, followed by zeros */
 };
 
 #define DISK_SAMPLES 20u
@@ -237,7 +240,11 @@ struct storage {
     uint64_t clean_epoch;
     /* Incarnations of this server that have tried to register since `clean_epoch`. */
     uint64_t tried[32];
-    struct orphans *orphans; /* [loop_count], each used only by its loop; or NULL */
+    json_t *damaged; /* R20: as in the registration; set by recovery */
+    /* R23: recovery reads it from the disk; afterwards it belongs to loop 0. */
+    struct seen_map seen;
+    _Atomic uint64_t seen_version; /* its version, for the thread that writes it */
+    struct orphans *orphans;       /* [loop_count], each used only by its loop; or NULL */
 
     /* These members are used only on loop 0. */
     struct map *newest;
@@ -258,6 +265,7 @@ struct storage {
     uint64_t flows_ns;      /* when the counters of `reads` and `writes` were last read */
     struct kvs_call about;  /* the current call to the host; cb is NULL if there is none */
     char configuration[64]; /* version of the settings from the config server, or "" */
+    uint32_t is_ahead;      /* R23: the log has said that the metadata is older */
     uint32_t register_tries;
     uint32_t secret_is_wrong; /* the metadata service has refused the last call for that reason */
     uint64_t forgetting_told_ns; /* when the log last said that responses are forgotten early */
@@ -325,6 +333,17 @@ static inline int journal_is_full(const struct storage *s)
 {
     return KVS_HAS(s->persistence, is_full) && s->persistence->is_full != NULL &&
            s->persistence->is_full(s->persistence_self);
+}
+
+/* Whether the journal can prove what it has (R20). */
+static inline int journal_proves(const struct storage *s)
+{
+    return KVS_HAS(s->persistence, needs_snapshot) && s->persistence->salvage != NULL;
+}
+
+static inline uint64_t journal_progress(const struct storage *s)
+{
+    return journal_proves(s) ? s->persistence->progress(s->persistence_self) : 0;
 }
 
 static inline uint32_t loop_of(const struct storage *s, uint32_t table_id, uint32_t partition)

@@ -97,7 +97,7 @@ static void part_work(struct part *part, uint64_t now_ms)
     }
 }
 
-/* Calls fn for each partition of this loop that is neither closed nor being rebuilt. */
+/* Calls fn for each partition of this loop that is not closed, being rebuilt or being repaired. */
 static void each_part(struct loop *l, void (*fn)(const struct table *, struct part *, void *arg),
                       void *arg)
 {
@@ -107,7 +107,8 @@ static void each_part(struct loop *l, void (*fn)(const struct table *, struct pa
         for (uint32_t k = 0; k < t->partition_count; k++) {
             struct part *part = loop_of(l->svc, t->id, k) == l->index ? t->parts[k] : NULL;
 
-            if (part != NULL && !part->closed && part->rebuild == NULL) {
+            if (part != NULL && !part->closed && part->rebuild == NULL &&
+                part->repair == REPAIR_NONE) {
                 fn(t, part, arg);
             }
         }
@@ -167,7 +168,8 @@ static void on_measure(struct kvs_task *task)
 
 /* Totals over the partitions of a loop. */
 struct totals {
-    uint32_t has_waiters;
+    uint32_t has_waiters, diverged_count;
+    uint64_t diverged[DIVERGED_MAX];
     uint64_t items, bytes, behind, full, alone;
     struct memory_use memory;
 };
@@ -205,8 +207,13 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     }
     lead_upkeep(part, now_ns);
     sum->alone += part->lead != NULL && part->lead->is_alone;
+    if (part->has_diverged && sum->diverged_count < DIVERGED_MAX) {
+        sum->diverged[sum->diverged_count++] = part->stream;
+    }
+    probation_upkeep(part, now_ns);
+    repair_look(part);
     rebuild_look(part);
-    if (part->rebuild != NULL) {
+    if (part->rebuild != NULL || part->repair != REPAIR_NONE) {
         return;
     }
     partition_give_up(part->partition);
@@ -250,6 +257,10 @@ static void upkeep(void *arg)
     atomic_store_explicit(&s->sums[l->index].behind, sum.behind, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].full, sum.full, memory_order_relaxed);
     atomic_store_explicit(&s->sums[l->index].alone, sum.alone, memory_order_relaxed);
+    for (uint32_t i = 0; i < DIVERGED_MAX; i++) {
+        atomic_store_explicit(&s->sums[l->index].diverged[i], sum.diverged[i],
+                              memory_order_relaxed);
+    }
     total = memory_judge(l, &sum.memory, now_ms);
     if (l->index == 0 && s->newest != NULL) {
         disk_look(s, kvs_mono_ns(s->host));
@@ -508,6 +519,7 @@ static void storage_fini(void *self)
     }
     map_release(s, s->newest);
     orphans_free(s);
+    json_decref(s->damaged);
     usage_fini(s);
     /* Frees the queue if the service was never started. */
     s->host->queue_free(s->host->ctx, s->queue);

@@ -233,10 +233,36 @@ static enum outcome status_run(struct ctl *ctl)
     return well ? DONE : TROUBLE;
 }
 
+static enum outcome recover_run(struct ctl *ctl)
+{
+    if (!option_set(ctl, "accept-data-loss")) {
+        (void)fail(
+            ctl, MISUSED,
+            "continuing with older metadata permanently deletes the tables that were created "
+            "since, and the replicas that were moved since. To confirm:");
+        return advise(ctl, "%s", again(ctl, " --accept-data-loss"));
+    }
+    ctl->act = "the older metadata was accepted";
+    if (ctl_send(ctl, "POST", "/v1/cluster/recover", json_pack("{s:b}", "accept_data_loss", 1)) ==
+        NULL) {
+        return ctl->outcome;
+    }
+    tell(ctl, "the cluster continues with this metadata: check its tables, settings and tokens");
+    return DONE;
+}
+
+static const struct option_row RECOVER_OPTIONS[] = {
+    {"accept-data-loss", NULL, "confirm that later tables and moved replicas are lost",
+     OPTION_FLAG},
+    {NULL, NULL, NULL, 0},
+};
+
 const struct command CLUSTER_COMMANDS[] = {
     {"cluster", "status", NULL, "show whether the cluster is healthy, and what to do if not", NULL,
      "kvsctl cluster status\n"
      "kvsctl cluster status > /dev/null || echo trouble",
      status_run, COMMAND_FIRST, NULL},
+    {"cluster", "recover", NULL, "continue with metadata that was set back", RECOVER_OPTIONS,
+     "kvsctl cluster recover --accept-data-loss", recover_run, 0, NULL},
     {.noun = NULL},
 };

@@ -335,7 +335,7 @@ static json_t *leaderless_of(struct ctl *ctl, const char *word, const char **ret
     *ret_table = word;
     if (strchr(word, '/') != NULL) {
         p = partition_get(ctl, word, ret_table, &n);
-        if (p != NULL && !has(p, "leader")) {
+        if (p != NULL && (!has(p, "leader") || option_text(ctl, "from") != NULL)) {
             (void)json_array_append(found, p);
         }
         return p == NULL ? NULL : found;
@@ -378,7 +378,9 @@ static enum outcome recover_run(struct ctl *ctl)
                                  path_of(ctl, "/v1/tables/%s/partitions/", table), u_of(p, "id"));
 
         ctl->act = textf(ctl, "%s was recovered", name);
-        p = ctl_send(ctl, "POST", path, json_pack("{s:b}", "accept_data_loss", 1));
+        p = ctl_send(
+            ctl, "POST", path,
+            json_pack("{s:b, s:s*}", "accept_data_loss", 1, "node", option_text(ctl, "from")));
         if (p == NULL) {
             return ctl->outcome;
         }
@@ -393,6 +395,7 @@ static enum outcome recover_run(struct ctl *ctl)
 
 static const struct option_row RECOVER_OPTIONS[] = {
     {"accept-data-loss", NULL, "confirm that acknowledged writes may be lost", OPTION_FLAG},
+    {"from", "SERVER", "continue with its replica; default: the fullest", OPTION_TEXT},
     {NULL, NULL, NULL, 0},
 };
 

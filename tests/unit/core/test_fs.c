@@ -187,7 +187,7 @@ static void write_format(const char *text)
 static void test_datadir__foreign_or_newer__is_refused(void **state)
 {
     static const char *const WRONG[] = {
-        "kvs 5\n",  "kvs 99\n0.9.0\n", "kvs 0\n", "kvs -1\n",
+        "kvs 99\n", "kvs 99\n0.9.0\n", "kvs 0\n", "kvs -1\n",
         "kvs 1x\n", "other 1\n",       "kvs\n",   "kvs 99999999999999999999\n"};
     struct kvs_error err;
 

@@ -253,6 +253,33 @@ static void test_rebuild__unclean_election_before_it_has_caught_up__begins_again
     heals(2);
 }
 
+/* R22: the leader returns empty, and no one has noticed. Only an unclean election lets its
+ * followers give up what is committed. */
+static void test_rebuild__leader_lacks_committed__only_after_unclean_election(void **state)
+{
+    (void)state;
+    replica_world_open(&w, 9, 0, 2);
+    replica_put_text(&w, "key", "kept");
+    assert_true(replica_heal(&w));
+    replica_crash(&w, 0);
+    replica_wipe(&w, 0);
+    assert_true(replica_restart(&w, 0));
+    w.node[1].map.feature_level = w.node[2].map.feature_level = LEVEL_PROOF;
+    replica_elect(&w, 0);
+    replica_maps(&w);
+    assert_false(replica_heal(&w));
+    for (uint32_t i = 1; i < REPLICAS; i++) {
+        assert_true(replica_part(&w, i)->has_diverged);
+        assert_true(replica_has(&w, i, "key", "kept"));
+        w.node[i].placement.unclean_epoch = w.leader_epoch + 1;
+    }
+    replica_elect(&w, 0);
+    replica_maps(&w);
+    assert_true(replica_heal(&w));
+    assert_true(replica_has(&w, 1, "key", NULL));
+    replica_world_close(&w);
+}
+
 /* Items of a new leader are not mixed with those of the former one. */
 static void test_rebuild__leader_changes__begins_again(void **state)
 {
@@ -463,6 +490,7 @@ int main(void)
         cmocka_unit_test(test_rebuild__crash_in_the_middle__begins_again),
         cmocka_unit_test(test_rebuild__crash_before_the_log_has_caught_up__follows),
         cmocka_unit_test(test_rebuild__unclean_election_before_it_has_caught_up__begins_again),
+        cmocka_unit_test(test_rebuild__leader_lacks_committed__only_after_unclean_election),
         cmocka_unit_test(test_rebuild__leader_changes__begins_again),
         cmocka_unit_test(test_rebuild__leader_changes_at_the_end__follows_the_new_one),
         cmocka_unit_test(test_rebuild__unordered__replicas_agree),

@@ -44,6 +44,7 @@ static int list_read(const struct meta_state *s, const json_t *list, struct alte
 int alter_read(const struct meta_state *s, const json_t *v, struct alter_change *ret_change)
 {
     uint64_t partition = UINT64_MAX, leader_epoch = UINT64_MAX, partition_epoch = UINT64_MAX;
+    uint64_t yields = 0;
 
     memset(ret_change, 0, sizeof *ret_change);
     ret_change->table = UINT64_MAX;
@@ -51,10 +52,12 @@ int alter_read(const struct meta_state *s, const json_t *v, struct alter_change 
         command_u64(v, "partition", UINT32_MAX, &partition) != 0 ||
         command_u64(v, "leader_epoch", UINT32_MAX, &leader_epoch) != 0 ||
         command_u64(v, "partition_epoch", UINT32_MAX, &partition_epoch) != 0 ||
+        command_u64(v, "yields", leader_epoch & UINT32_MAX, &yields) != 0 ||
         ret_change->table == UINT64_MAX || partition == UINT64_MAX || leader_epoch == UINT64_MAX ||
         partition_epoch == UINT64_MAX) {
         return KVS_EINVAL;
     }
+    ret_change->yields = (uint32_t)yields;
     ret_change->partition = (uint32_t)partition;
     ret_change->leader_epoch = (uint32_t)leader_epoch;
     ret_change->partition_epoch = (uint32_t)partition_epoch;
@@ -110,18 +113,19 @@ enum alter_status alter_check(const struct meta_state *s, uint32_t sender,
     if (p->partition_epoch != c->partition_epoch) {
         return ALTER_STALE_PARTITION_EPOCH;
     }
-    return check_members(s, p, c);
+    return c->yields != 0 ? ALTER_OK : check_members(s, p, c);
 }
 
 /* Replaces the ISR with the proposed one. R6: removed members were in sync until now, so they
  * become eligible if too few remain. R5: the partition epoch increases even if the ISR stays the
  * same. A leader can therefore abandon an earlier proposal by proposing the current ISR: the
- * earlier one is then rejected as stale. */
+ * earlier one is then rejected as stale. R21: any proposal ends a probation. */
 static void change_apply(struct meta_work *w, const struct alter_change *c)
 {
     struct meta_table *t = state_own(w->s, state_table_by_id(w->s, c->table));
     struct meta_partition *p = &t->partitions[c->partition], before = *p;
 
+    p->probation_epoch = 0;
     memset(p->isr, 0, sizeof p->isr);
     p->isr_count = 0;
     for (uint32_t i = 0; i < c->isr_count; i++) {
@@ -140,8 +144,24 @@ static void change_apply(struct meta_work *w, const struct alter_change *c)
     }
 }
 
+/* R21. If the successor has registered again, its log is unknown, and the leader starts over. */
+static void change_yield(struct meta_work *w, const struct alter_change *c)
+{
+    struct meta_table *t = state_own(w->s, state_table_by_id(w->s, c->table));
+    struct meta_partition *p = &t->partitions[c->partition], before = *p;
+    int32_t heir = c->isr[0];
+
+    p->probation_epoch = c->yields;
+    if (!c->unknown && w->s->nodes[heir].node_epoch == c->node_epochs[0] &&
+        state_slot_in(p->replicas, p->replica_count, c->isr[0])) {
+        partition_yield(p, heir == p->leader ? -1 : heir);
+    }
+    partition_leader_set(w, p, -1);
+    (void)partition_settle(w, t, p, &before);
+}
+
 /* {"op":"isr.alter","id","node_epoch","changes":[{"table","partition","leader_epoch",
- *  "partition_epoch","isr":[{"id","node_epoch"}..]}]}
+ *  "partition_epoch","isr":[{"id","node_epoch"}..],"yields":n?}]}
  *
  * Each change is accepted or rejected individually; the sender sees the result in the state.
  * KVS_ESTATE: the sender's own epoch has ended. */
@@ -169,7 +189,7 @@ int isr_alter(struct meta_work *w, const json_t *cmd)
 
         if (alter_read(w->s, v, &c) == 0 &&
             alter_check(w->s, (uint32_t)(n - w->s->nodes), &c, &p) == ALTER_OK) {
-            change_apply(w, &c);
+            (c.yields != 0 ? change_yield : change_apply)(w, &c);
             changed = 1;
         }
     }

@@ -145,6 +145,14 @@ static void isr_only(struct meta_partition *p, uint32_t slot)
     slots_remove(p->last_known, &p->last_known_count, slot);
 }
 
+/* R21: puts the leader that is being elected on probation, unless the former one still was. */
+static void probation_begin(const struct meta_work *w, struct meta_partition *p)
+{
+    if (w->level >= META_LEVEL_PROOF && p->probation_epoch == 0) {
+        p->probation_epoch = epoch_after(w, p->leader_epoch);
+    }
+}
+
 /* R7: makes a replica the leader although it may lack committed records. */
 static void lead_unclean(struct meta_work *w, struct meta_partition *p, int32_t slot)
 {
@@ -153,6 +161,8 @@ static void lead_unclean(struct meta_work *w, struct meta_partition *p, int32_t 
     slots_clear(p->last_known, &p->last_known_count);
     partition_leader_set(w, p, slot);
     p->unclean++;
+    p->unclean_epoch = w->level >= META_LEVEL_PROOF ? epoch_after(w, p->leader_epoch) : 0;
+    probation_begin(w, p);
     w->s->unclean_elections++;
 }
 
@@ -193,6 +203,9 @@ static void elect(struct meta_work *w, const struct meta_table *t, struct meta_p
         partition_isr_leave(p, p->isr[0], UINT32_MAX);
     }
     isr_only(p, (uint32_t)slot); /* R3 */
+    if (p->elr_restarted) {
+        probation_begin(w, p);
+    }
     partition_leader_set(w, p, slot);
 }
 
@@ -209,18 +222,15 @@ void partition_isr_leave(struct meta_partition *p, uint32_t slot, uint32_t min_i
     }
 }
 
-/* R8: removes a node from the ELR after a restart that may have lost data. The last node in ISR and
- * ELR stays, because no other replica can have more. A node whose disk was replaced has no data, so
- * it leaves all lists. */
-void partition_distrust(struct meta_partition *p, uint32_t slot, int disk_gone)
+void partition_yield(struct meta_partition *p, int32_t heir)
 {
-    if (disk_gone) {
-        slots_remove(p->isr, &p->isr_count, slot);
-        slots_remove(p->elr, &p->elr_count, slot);
-        slots_remove(p->last_known, &p->last_known_count, slot);
-    } else if (state_slot_in(p->elr, p->elr_count, slot) && p->isr_count + p->elr_count > 1) {
-        slots_remove(p->elr, &p->elr_count, slot);
-        slots_add(p->last_known, &p->last_known_count, slot);
+    while (p->isr_count > 0) {
+        slots_add(p->last_known, &p->last_known_count, p->isr[0]);
+        slots_remove(p->isr, &p->isr_count, p->isr[0]);
+    }
+    if (heir >= 0) {
+        slots_remove(p->last_known, &p->last_known_count, (uint32_t)heir);
+        slots_add(p->elr, &p->elr_count, (uint32_t)heir);
     }
 }
 
@@ -231,6 +241,7 @@ static void elr_settle(struct meta_partition *p, uint32_t min_isr)
     if (p->isr_count >= min_isr) {
         slots_clear(p->elr, &p->elr_count);
         slots_clear(p->last_known, &p->last_known_count);
+        p->elr_restarted = 0;
     }
 }
 
@@ -249,7 +260,7 @@ int move_ready(const struct meta_partition *p, uint32_t min_isr)
             return 0;
         }
     }
-    return p->target_count > 0 && in_sync >= min_isr;
+    return p->target_count > 0 && in_sync >= min_isr && p->probation_epoch == 0;
 }
 
 int state_move_waits(const struct meta_table *t, const struct meta_partition *p)
@@ -316,12 +327,12 @@ static void slots_order(const struct meta_partition *p, uint16_t *list, uint8_t 
 
 /* R18: a leader that is cut off may have dropped its followers from the ISR. One of the ELR returns
  * to it then, and takes over. The former leader stays in the ISR, so that nothing is committed
- * while it may have a lease (R14). */
+ * while it may have a lease (R14). That leaves no room for a probation (R21). */
 static void recall_heir(struct meta_work *w, struct meta_partition *p)
 {
     int32_t heir;
 
-    if (p->leader < 0 || (w->s->nodes[p->leader].drain & DRAIN_CUT) == 0 ||
+    if (p->leader < 0 || (w->s->nodes[p->leader].drain & DRAIN_CUT) == 0 || p->elr_restarted ||
         choose(w, p, p->isr, p->isr_count, NODE_ACTIVE) >= 0) {
         return;
     }
@@ -389,6 +400,11 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
     if (new_epoch) {
         p->leader_epoch = epoch_after(w, p->leader_epoch);
     }
+    slots_order(p, p->damaged, &p->damaged_count);
+    if (p->leader >= 0) { /* R20: they now give up what they cannot use */
+        slots_clear(p->damaged, &p->damaged_count);
+    }
+    p->probation_epoch = p->replica_count > 1 ? p->probation_epoch : 0;
     assert_settled(w, t, p, before);
     if (memcmp(p, before, sizeof *p) == 0) {
         return 0;
@@ -469,7 +485,7 @@ int leaders_prefer(struct meta_work *w, const json_t *cmd, uint64_t *ret_moved)
 
 /* R7: {"op":"partition.recover","table":name,"partition":n,"node":id?}: manual recovery of a
  * partition without a leader. Without "node", a member of the last known ELR becomes the leader,
- * else any live replica.
+ * else any live replica, and gives way to a fuller one (R21). "overrides":1 replaces a leader (R22).
  */
 int partition_recover(struct meta_work *w, const json_t *cmd)
 {
@@ -487,7 +503,8 @@ int partition_recover(struct meta_work *w, const json_t *cmd)
     }
     p = &t->partitions[at];
     before = *p;
-    if (p->leader >= 0) {
+    if (p->leader >= 0 &&
+        (w->level < META_LEVEL_PROOF || json_object_get(cmd, "overrides") == NULL)) {
         return KVS_ECONFLICT;
     }
     if (id != NULL) {
@@ -505,6 +522,7 @@ int partition_recover(struct meta_work *w, const json_t *cmd)
     t = state_own(w->s, t);
     p = &t->partitions[at];
     lead_unclean(w, p, chosen);
+    p->probation_epoch = id == NULL ? p->probation_epoch : 0;
     p->leader_epoch = epoch_after(w, p->leader_epoch);
     (void)partition_settle(w, t, p, &before);
     return 0;

@@ -415,7 +415,8 @@ int state_removable(const struct meta_state *s, uint32_t slot, const char **ret_
             const struct meta_partition *p = &s->tables[k]->partitions[i];
             int eligible = state_slot_in(p->isr, p->isr_count, slot) ||
                            state_slot_in(p->elr, p->elr_count, slot);
-            int known = eligible || state_slot_in(p->last_known, p->last_known_count, slot);
+            int known = eligible || state_slot_in(p->last_known, p->last_known_count, slot) ||
+                        state_slot_in(p->damaged, p->damaged_count, slot);
 
             *ret_table = s->tables[k]->name;
             *ret_partition = i;

@@ -77,6 +77,8 @@ static int load_node(const json_t *o, struct meta_node *n)
         load_hex(o, "incarnation", &n->incarnation) != 0 ||
         load_u64(o, "node_epoch", INT64_MAX, &n->node_epoch) != 0 ||
         load_u64(o, "registered_at", INT64_MAX, &n->registered_at) != 0 ||
+        load_optional(o, "progress", INT64_MAX, &n->progress) != 0 ||
+        load_optional(o, "progress_at", INT64_MAX, &n->progress_at) != 0 ||
         load_u64(o, "state", NODE_REMOVED, &state) != 0 ||
         (json_object_get(o, "drain") != NULL &&
          load_u64(o, "drain", DRAIN_OPERATOR | DRAIN_SHUTDOWN | DRAIN_DISK | DRAIN_SIDELINED,
@@ -86,6 +88,7 @@ static int load_node(const json_t *o, struct meta_node *n)
     }
     n->state = (uint32_t)state;
     n->drain = (uint32_t)drain;
+    n->was_set_back = json_object_get(o, "set_back") != NULL;
     return load_urls(json_object_get(o, "endpoints"), n->endpoints, &n->endpoint_count);
 }
 
@@ -126,7 +129,7 @@ static int partition_whole(const struct meta_partition *p)
            (p->target_count > 0 || (p->adding_count == 0 && !p->handed)) &&
            all_in(p->isr, p->isr_count, p) && all_in(p->elr, p->elr_count, p) &&
            all_in(p->last_known, p->last_known_count, p) && all_in(p->target, p->target_count, p) &&
-           (p->leader < 0 || all_in(&leader, 1, p));
+           all_in(p->damaged, p->damaged_count, p) && (p->leader < 0 || all_in(&leader, 1, p));
 }
 
 /* Reads the next number, which ends at a space or the end of the text. */
@@ -165,6 +168,23 @@ static int text_slots(const char **at, uint32_t node_count, uint16_t *slots, uin
     return 0;
 }
 
+/* Reads the numbers that feature level 5 has added to a partition. */
+static int load_text_proof(const char *at, uint32_t node_count, struct meta_partition *p)
+{
+    uint64_t unclean_epoch, probation_epoch, elr_restarted;
+
+    if (text_number(&at, UINT32_MAX, &unclean_epoch) != 0 ||
+        text_number(&at, UINT32_MAX, &probation_epoch) != 0 ||
+        text_number(&at, 1, &elr_restarted) != 0 ||
+        text_slots(&at, node_count, p->damaged, &p->damaged_count) != 0 || *at != '\0') {
+        return KVS_ECORRUPT;
+    }
+    p->unclean_epoch = (uint32_t)unclean_epoch;
+    p->probation_epoch = (uint32_t)probation_epoch;
+    p->elr_restarted = (uint8_t)elr_restarted;
+    return 0;
+}
+
 static int load_text_partition(const char *at, uint32_t node_count, struct meta_partition *p)
 {
     uint64_t leader, leader_epoch, partition_epoch, adding, handed, unclean;
@@ -178,7 +198,8 @@ static int load_text_partition(const char *at, uint32_t node_count, struct meta_
         text_slots(&at, node_count, p->isr, &p->isr_count) != 0 ||
         text_slots(&at, node_count, p->elr, &p->elr_count) != 0 ||
         text_slots(&at, node_count, p->last_known, &p->last_known_count) != 0 ||
-        text_slots(&at, node_count, p->target, &p->target_count) != 0 || *at != '\0') {
+        text_slots(&at, node_count, p->target, &p->target_count) != 0 ||
+        (*at != '\0' && load_text_proof(at, node_count, p) != 0)) {
         return KVS_ECORRUPT;
     }
     p->leader = (int32_t)leader - 1;
@@ -338,6 +359,7 @@ static int load_table(struct meta_state *s, const json_t *o, struct meta_table *
         load_u64(o, "created_at", INT64_MAX, &t->created_at) != 0 ||
         load_u64(o, "changed", INT64_MAX, &t->changed) != 0 || !json_is_object(spec) ||
         load_optional(o, "provisional_until", INT64_MAX, &t->provisional_until) != 0 ||
+        load_optional(o, "unsynced_until", INT64_MAX, &t->unsynced_until) != 0 ||
         load_optional(o, "alter_count", INT64_MAX, &t->alter_count) != 0 ||
         load_optional(o, "altered_at", INT64_MAX, &t->altered_at) != 0 ||
         load_optional(o, "min_isr_wanted", META_REPLICA_MAX, &min_isr_wanted) != 0) {
@@ -480,6 +502,8 @@ static int load_rest(struct meta_state *s, const json_t *root)
         rc = load_u64(root, "level", UINT32_MAX, &level);
         s->level = rc == 0 ? (uint32_t)level : 0;
     }
+    history_parse(json_object_get(root, "eras"), &s->history);
+    s->lost = seen_map_read(json_object_get(root, "lost"));
     s->short_leases = json_is_true(json_object_get(root, "short_leases"));
     rc = rc != 0 ? rc : load_members(s, json_object_get(root, "members"));
     rc = rc != 0 ? rc : load_jobs(s, json_object_get(root, "jobs"));

@@ -51,13 +51,12 @@ uint32_t epoch_after(const struct meta_work *w, uint32_t epoch);
 int move_ready(const struct meta_partition *p, uint32_t min_isr);
 /* R3, R6: the replica leaves the ISR. */
 void partition_isr_leave(struct meta_partition *p, uint32_t slot, uint32_t min_isr);
-/* R8: removes a replica that may have lost data from the ELR. disk_gone: it has lost everything, so
- * it also leaves the ISR. */
-void partition_distrust(struct meta_partition *p, uint32_t slot, int disk_gone);
 /* Applies the rules that follow from a change; `before` is a copy of the partition from before the
  * change. Returns whether the partition differs from it. */
 int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_partition *p,
                      const struct meta_partition *before);
+/* R21: the leader gives way to a replica with a fuller log; -1: to any eligible one. */
+void partition_yield(struct meta_partition *p, int32_t heir);
 /* R17: lets all partitions of a table continue in an epoch above `epoch`. */
 void table_epochs_raise(struct meta_work *w, struct meta_table *t, uint32_t epoch);
 /* R6, R7: updates all partitions after a change of the table, because a new min ISR or policy may
@@ -68,6 +67,33 @@ void table_settle(struct meta_work *w, struct meta_table *t);
 uint32_t table_prefer(struct meta_work *w, struct meta_table *shared, uint32_t max, int settled);
 int leaders_prefer(struct meta_work *w, const json_t *cmd, uint64_t *ret_moved);
 int partition_recover(struct meta_work *w, const json_t *cmd);
+
+/* ---- what a node may have lost (trust.c) ----------------------------------------------------- */
+
+/* R8, R20: in rising order. */
+enum loss {
+    LOSS_NONE,
+    LOSS_UNSYNCED, /* perhaps what it had not synced */
+    LOSS_POSSIBLE, /* perhaps anything */
+    LOSS_CERTAIN,  /* it was set back */
+    LOSS_ALL,      /* its disk was replaced */
+};
+
+/* What is known about the data of a node whose session has ended. */
+struct evidence {
+    enum loss loss;
+    uint32_t is_restart;
+    const json_t *damaged; /* true: all its replicas; or their streams in rising order; or NULL */
+};
+
+/* Updates whether the node's replica of partition i is eligible. */
+void trust_update(const struct meta_work *w, struct meta_table *t, uint32_t i, uint32_t slot,
+                  const struct evidence *e);
+/* Called before the durability of a table changes to that of `spec`. */
+void trust_durability(const struct meta_work *w, struct meta_table *t,
+                      const struct meta_spec *spec);
+/* Applies the member "heard" of any command. */
+void trust_heard(struct meta_work *w, const json_t *cmd);
 
 /* ---- moves (moves.c) ------------------------------------------------------------------------- */
 
@@ -111,6 +137,11 @@ int node_sideline(struct meta_work *w, const json_t *cmd);
 int level_raise(struct meta_work *w, const json_t *cmd);
 int member_endpoints(struct meta_work *w, const json_t *cmd);
 void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain);
+void node_session_end(struct meta_work *w, uint32_t slot, const struct evidence *e);
+/* eras.c: era_note is called after a command has made a new version. */
+void era_note(struct meta_work *w, const json_t *cmd);
+int history_doubt(struct meta_work *w, const json_t *cmd);
+int history_accept(struct meta_work *w, const json_t *cmd);
 /* lines.c */
 int token_create(struct meta_work *w, const json_t *cmd);
 int token_limit(struct meta_work *w, const json_t *cmd);

@@ -60,6 +60,7 @@ static void added_remove(struct meta_partition *p, uint32_t slot)
     slots_remove(p->isr, &p->isr_count, slot);
     slots_remove(p->elr, &p->elr_count, slot);
     slots_remove(p->last_known, &p->last_known_count, slot);
+    slots_remove(p->damaged, &p->damaged_count, slot);
     slots_remove(p->replicas, &p->replica_count, slot);
     p->adding_count--;
 }

@@ -30,13 +30,9 @@ static int endpoints_read(const json_t *list, struct meta_endpoint *ret_list, ui
     return 0;
 }
 
-/* R8: of which tables a node may have lost writes that it has confirmed. */
-enum doubt { DOUBT_NONE, DOUBT_UNSYNCED, DOUBT_ALL };
-
 /* Updates every partition that has a replica on the node, and applies the rules that follow.
- * `leave`: the session has ended; `doubt` and `disk_gone`: see R8. */
-static void node_settle(struct meta_work *w, uint32_t slot, int leave, enum doubt doubt,
-                        int disk_gone)
+ * `ended` is NULL unless the session has ended. */
+static void node_settle(struct meta_work *w, uint32_t slot, const struct evidence *ended)
 {
     struct meta_state *s = w->s;
 
@@ -52,7 +48,7 @@ static void node_settle(struct meta_work *w, uint32_t slot, int leave, enum doub
             t = state_own(s, t);
             p = &t->partitions[i];
             before = *p;
-            if (leave) {
+            if (ended != NULL) {
                 partition_isr_leave(p, slot, t->spec.min_isr); /* R3 */
                 if (p->leader == (int32_t)slot) {
                     partition_leader_set(w, p, -1);
@@ -60,18 +56,17 @@ static void node_settle(struct meta_work *w, uint32_t slot, int leave, enum doub
                     /* R17: an only replica accepts writes even if it is not elected. */
                     p->leader_epoch = epoch_after(w, p->leader_epoch);
                 }
-            }
-            if (doubt == DOUBT_ALL || (doubt == DOUBT_UNSYNCED && t->spec.syncs_later) ||
-                disk_gone) {
-                partition_distrust(p, slot, disk_gone);
-                /* R8: it can be elected only if no other replica can have more. */
-                KVS_ASSERT(s->host, !state_slot_in(p->isr, p->isr_count, slot));
-                KVS_ASSERT(s->host, !state_slot_in(p->elr, p->elr_count, slot) ||
-                                        p->isr_count + p->elr_count == 1);
+                trust_update(w, t, i, slot, ended);
             }
             (void)partition_settle(w, t, p, &before);
         }
     }
+}
+
+void node_session_end(struct meta_work *w, uint32_t slot, const struct evidence *e)
+{
+    w->s->nodes[slot].state = NODE_FENCED;
+    node_settle(w, slot, e);
 }
 
 /* ---- registration ---------------------------------------------------------------------------- */
@@ -100,6 +95,8 @@ static int registration_read(struct meta_work *w, const json_t *cmd, struct regi
         command_u64(cmd, "level", UINT32_MAX, &r->level) != 0 ||
         (w->level >= META_LEVEL_TOUGH && command_u64(cmd, "stays_out", 1, &r->stays_out) != 0) ||
         (w->level >= META_LEVEL_TOUGH && command_u64(cmd, "crashed", 1, &r->crashed) != 0) ||
+        (w->level >= META_LEVEL_PROOF &&
+         command_u64(cmd, "progress", INT64_MAX, &n->progress) != 0) ||
         endpoints_read(json_object_get(cmd, "endpoints"), n->endpoints, &n->endpoint_count) != 0) {
         return KVS_EINVAL;
     }
@@ -178,8 +175,29 @@ static int shows_all(const json_t *cmd, const struct meta_node *n, uint64_t clea
     return clean_epoch == n->node_epoch;
 }
 
+/* R8, R20: what the node `n` may have lost before it has restarted. */
+static enum loss loss_of(const json_t *cmd, const struct meta_node *n, const struct registration *r)
+{
+    const struct meta_node *fresh = &r->fresh;
+    int knows_session = shows_all(cmd, n, r->clean_epoch);
+
+    /* One that knows its session and its progress has lost only the file with the id. */
+    if (n->disk != 0 && fresh->disk != 0 && n->disk != fresh->disk &&
+        !(knows_session && fresh->progress != 0)) {
+        return LOSS_ALL;
+    }
+    if (fresh->progress != 0 && fresh->progress < n->progress) {
+        return LOSS_CERTAIN;
+    }
+    return r->plain         ? LOSS_NONE
+           : !knows_session ? LOSS_POSSIBLE
+           : r->crashed     ? LOSS_UNSYNCED
+                            : LOSS_NONE;
+}
+
 /* {"op":"node.register","id","rack","incarnation":hex,"endpoints":[..],"clean_epoch":n?,
- *  "tried":[hex..]?,"disk":hex?,"takeover":0|1?,"level":n?,"stays_out":0|1?,"crashed":0|1?}
+ *  "tried":[hex..]?,"disk":hex?,"takeover":0|1?,"level":n?,"stays_out":0|1?,"crashed":0|1?,
+ *  "progress":n?,"damaged":true|[stream..]?}
  *
  * R9: another process may take the place of the node only after the former one was fenced, unless
  * the former one is known to have ended (takeover). The same process may register again, and after
@@ -189,8 +207,8 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     struct meta_state *s = w->s;
     struct registration r;
     struct meta_node *n;
-    enum doubt doubt;
-    int restart, disk_gone, rc = registration_read(w, cmd, &r);
+    struct evidence e = {.is_restart = 1};
+    int restart, rc = registration_read(w, cmd, &r);
     uint32_t slot;
 
     if (rc != 0) {
@@ -214,11 +232,11 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     if (n->state != NODE_FENCED && !r.takeover && !r.plain) {
         return KVS_EBUSY;
     }
-    doubt = !restart || r.plain                 ? DOUBT_NONE
-            : !shows_all(cmd, n, r.clean_epoch) ? DOUBT_ALL
-            : r.crashed                         ? DOUBT_UNSYNCED
-                                                : DOUBT_NONE;
-    disk_gone = n->disk != 0 && r.fresh.disk != 0 && n->disk != r.fresh.disk;
+    e.loss = restart ? loss_of(cmd, n, &r) : LOSS_NONE;
+    e.damaged = w->level >= META_LEVEL_PROOF ? json_object_get(cmd, "damaged") : NULL;
+    r.fresh.was_set_back = e.loss == LOSS_CERTAIN;
+    r.fresh.progress = r.fresh.progress == 0 ? n->progress : r.fresh.progress;
+    r.fresh.progress_at = n->progress_at;
     if (r.fresh.disk == 0) {
         r.fresh.disk = n->disk;
     }
@@ -232,7 +250,7 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     if (restart && w->level >= META_LEVEL_EDGES) { /* R17: tables may be missing from this state */
         s->dropped_epoch = epoch_after(w, s->dropped_epoch) - 1;
     }
-    node_settle(w, slot, restart, doubt, disk_gone);
+    node_settle(w, slot, restart ? &e : NULL);
     *ret_epoch = n->node_epoch;
     return 0;
 }
@@ -272,8 +290,7 @@ int node_fence(struct meta_work *w, const json_t *cmd)
     if (n->state == NODE_FENCED) {
         return COMMAND_NO_EFFECT;
     }
-    n->state = NODE_FENCED;
-    node_settle(w, slot, 1, failed != 0 ? DOUBT_ALL : DOUBT_NONE, 0);
+    node_session_end(w, slot, &(struct evidence){.loss = failed != 0 ? LOSS_POSSIBLE : LOSS_NONE});
     return 0;
 }
 
@@ -284,7 +301,7 @@ void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain)
     n->drain = drain;
     if (n->state != NODE_FENCED) {
         n->state = drain != 0 ? NODE_DRAINING : NODE_ACTIVE;
-        node_settle(w, slot, 0, DOUBT_NONE, 0);
+        node_settle(w, slot, NULL);
     }
 }
 

@@ -6,22 +6,25 @@
  *    "dropped_epoch":N,"unclean_elections":N,"settings":{name: number},
  *    "members":[{"id","endpoints":[..],"level":N}],
  *    "nodes":[{"id","rack","incarnation":hex,"node_epoch","registered_at","state","drain",
- *              "disk":hex,"endpoints":[..]}],
+ *              "disk":hex,"endpoints":[..],
+ *              "progress":N,"progress_at":N,"set_back":1}],     each only if it is set
  *    "tables":[{"id","name","seed":hex,"created_at","changed","next_index_id","spec":{..},
  *               "partitions":["<numbers>",..],
  *               "provisional_until":N,"min_isr_wanted":N,       each only if it is set
- *               "alter_count":N,"altered_at":N}],               likewise
+ *               "alter_count":N,"altered_at":N,"unsynced_until":N}],      likewise
  *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target]]],
  *    "level":N,                                       only from level 3 on
  *    "short_leases":true,                             only if it is set
  *    "former_leases":N,"former_leases_until":N,       both only if they are set
  *    "tokens":"<lines>","tokens_version":N,           both only if there has been a token
  *    "outages":"<lines>","lasting":"<object>",        each only if there are any
+ *    "eras":[..],"lost":[..],                         likewise; see ../../history.h
  *    "archives":"<object>"}                           likewise
  *
  * A partition is a string of decimal numbers separated by spaces: leader slot + 1 (0: none), leader
  * epoch, partition epoch, adding_count, handed, number of unclean elections, then the lists
- * replicas, ISR, ELR, last known ELR and target, each preceded by its length. This has to be
+ * replicas, ISR, ELR, last known ELR and target, each preceded by its length. Unless all are 0,
+ * unclean_epoch, probation_epoch, elr_restarted and the list of damaged replicas follow. This has to be
  * compact and fast, because there may be 100,000 partitions, and the consensus thread waits until
  * the snapshot is complete.
  *
@@ -33,7 +36,7 @@
 #include "kvs/support.h"
 #include "state.h"
 
-#define PARTITION_TEXT_MAX (6u * 11u + 5u * (META_SLOT_MAX + 1u) * 6u)
+#define PARTITION_TEXT_MAX (9u * 11u + 6u * (META_SLOT_MAX + 1u) * 6u)
 
 static json_t *hex64(uint64_t v)
 {
@@ -60,13 +63,20 @@ json_t *endpoints_json(const struct meta_endpoint *list, uint32_t count)
     return urls;
 }
 
+static json_t *unless_zero(uint64_t v)
+{
+    return v == 0 ? NULL : json_integer((json_int_t)v);
+}
+
 static json_t *node_json(const struct meta_node *n)
 {
-    return json_pack("{s:s, s:s, s:o, s:I, s:I, s:i, s:i, s:o, s:o}", "id", n->id, "rack", n->rack,
-                     "incarnation", hex64(n->incarnation), "node_epoch", (json_int_t)n->node_epoch,
-                     "registered_at", (json_int_t)n->registered_at, "state", (int)n->state, "drain",
-                     (int)n->drain, "disk", hex64(n->disk), "endpoints",
-                     endpoints_json(n->endpoints, n->endpoint_count));
+    return json_pack("{s:s, s:s, s:o, s:I, s:I, s:i, s:i, s:o, s:o, s:o*, s:o*, s:o*}", "id", n->id,
+                     "rack", n->rack, "incarnation", hex64(n->incarnation), "node_epoch",
+                     (json_int_t)n->node_epoch, "registered_at", (json_int_t)n->registered_at,
+                     "state", (int)n->state, "drain", (int)n->drain, "disk", hex64(n->disk),
+                     "endpoints", endpoints_json(n->endpoints, n->endpoint_count), "progress",
+                     unless_zero(n->progress), "progress_at", unless_zero(n->progress_at),
+                     "set_back", unless_zero(n->was_set_back));
 }
 
 static json_t *job_json(const struct meta_job *j)
@@ -117,12 +127,13 @@ static json_t *partition_json(const struct meta_partition *p)
     at = put_slots(at, p->elr, p->elr_count);
     at = put_slots(at, p->last_known, p->last_known_count);
     at = put_slots(at, p->target, p->target_count);
+    if ((p->unclean_epoch | p->probation_epoch | p->elr_restarted | p->damaged_count) != 0) {
+        at = put_number(at, p->unclean_epoch);
+        at = put_number(at, p->probation_epoch);
+        at = put_number(at, p->elr_restarted);
+        at = put_slots(at, p->damaged, p->damaged_count);
+    }
     return json_stringn_nocheck(text, (size_t)(at - 1 - text));
-}
-
-static json_t *unless_zero(uint64_t v)
-{
-    return v == 0 ? NULL : json_integer((json_int_t)v);
 }
 
 static json_t *table_json(const struct meta_table *t)
@@ -132,13 +143,14 @@ static json_t *table_json(const struct meta_table *t)
     for (uint32_t i = 0; i < t->spec.partitions; i++) {
         (void)json_array_append_new(parts, partition_json(&t->partitions[i]));
     }
-    return json_pack("{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:o*, s:o*}", "id",
+    return json_pack("{s:I, s:s, s:o, s:I, s:I, s:I, s:o, s:o, s:o*, s:o*, s:o*, s:o*, s:o*}", "id",
                      (json_int_t)t->id, "name", t->name, "seed", hex64(t->seed), "created_at",
                      (json_int_t)t->created_at, "changed", (json_int_t)t->changed, "next_index_id",
                      (json_int_t)t->next_index_id, "spec", spec_json(&t->spec), "partitions", parts,
                      "provisional_until", unless_zero(t->provisional_until), "min_isr_wanted",
                      unless_zero(t->min_isr_wanted), "alter_count", unless_zero(t->alter_count),
-                     "altered_at", unless_zero(t->altered_at));
+                     "altered_at", unless_zero(t->altered_at), "unsynced_until",
+                     unless_zero(t->unsynced_until));
 }
 
 static json_t *settings_json(const struct meta_state *s)
@@ -209,6 +221,16 @@ void former_leases_save(const struct meta_state *s, json_t *o)
     }
 }
 
+void history_save(const struct meta_state *s, json_t *root)
+{
+    if (s->history.count > 0) {
+        (void)json_object_set_new(root, "eras", history_json(&s->history));
+    }
+    if (state_is_set_back(s)) {
+        (void)json_object_set_new(root, "lost", seen_map_json(&s->lost));
+    }
+}
+
 static void text_save(json_t *root, const char *name, const struct kvs_buf *text)
 {
     if (text->len > 0) {
@@ -242,6 +264,7 @@ char *state_save(const struct meta_state *s)
         (void)json_object_set_new(root, "short_leases", json_true());
     }
     former_leases_save(s, root);
+    history_save(s, root);
     text_save(root, "outages", &s->outages);
     text_save(root, "lasting", &s->lasting);
     text_save(root, "archives", &s->archives);

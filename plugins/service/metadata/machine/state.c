@@ -3,7 +3,7 @@
  * The state machine: look-ups and commands; see state.h. save.c writes the state, load.c reads it.
  *
  * Commands are JSON objects. Each contains "now", the Unix ms of the proposer, and may contain
- * "rules"; see META_LEVEL.
+ * "rules" (see META_LEVEL), "era" (eras.c) and "heard" (trust.c).
  *   {"op":"cluster.init","cluster_id":"..","secret":"<64 hex>"}                  once
  *   {"op":"table.create","body":{..},"seed":"<hex>","first_epoch":n?,"provisional":0|1?}
  *       returns its id
@@ -15,6 +15,7 @@
  *   member.endpoints level.raise                                                 nodes.c
  *   node.state                                         node.fence, as release f57b77b called it
  *   token.create token.limit token.delete outages.note archives.expect           lines.c
+ *   history.doubt history.accept                                                 eras.c
  *   isr.alter                                                                    alter.c
  *   leaders.prefer partition.recover                                             election.c
  *   node.drain node.undrain node.remove partition.reassign job.cancel            jobs.c
@@ -446,6 +447,7 @@ static int table_alter(struct meta_work *w, const json_t *cmd)
     if (rc == 0) {
         t = state_own(s, t);
         note_wishes(w, t, cmd);
+        trust_durability(w, t, &spec);
         t->spec = spec;
         t->next_index_id = next_id;
         if (w->level >= META_LEVEL_TOUGH) {
@@ -558,6 +560,8 @@ static const struct meta_op {
     {"level.raise", 4, level_raise, NULL},
     {"node.sideline", 4, node_sideline, NULL},
     {"archives.expect", 4, archives_expect, NULL},
+    {"history.doubt", 5, history_doubt, NULL},
+    {"history.accept", 5, history_accept, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)
@@ -577,6 +581,14 @@ uint32_t state_op_level(const char *op)
     return found == NULL ? 0 : found->level;
 }
 
+/* R23: the commands that give out no id, and assign no replica or role. */
+static int suits_set_back(const struct meta_op *op)
+{
+    return op->plain == no_effect || op->plain == member_endpoints || op->plain == outages_note ||
+           op->plain == archives_expect || op->plain == table_drop || op->plain == token_delete ||
+           op->plain == history_doubt || op->plain == history_accept;
+}
+
 static int command(struct meta_work *w, const json_t *cmd, uint64_t *ret_value)
 {
     const char *name = command_text(cmd, "op", 32);
@@ -586,6 +598,10 @@ static int command(struct meta_work *w, const json_t *cmd, uint64_t *ret_value)
         command_u64(cmd, "rules", UINT32_MAX, &w->level) != 0) {
         return KVS_EINVAL;
     }
+    if (state_is_set_back(w->s) && !suits_set_back(op)) {
+        return KVS_EFAILED;
+    }
+    trust_heard(w, cmd);
     return op->plain != NULL ? op->plain(w, cmd) : op->yields(w, cmd, ret_value);
 }
 
@@ -612,6 +628,7 @@ int state_apply(struct meta_state *s, uint64_t index, struct kvs_slice entry, ui
         s->level = w.level > s->level ? (uint32_t)w.level : s->level;
         jobs_step(&w);
         s->version++;
+        era_note(&w, cmd);
     }
     json_decref(cmd);
     return rc == COMMAND_NO_EFFECT ? 0 : rc;

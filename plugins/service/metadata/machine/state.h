@@ -13,7 +13,7 @@
  *
  * Terms. A node is a storage server, a member is a metadata server. ISR: the in-sync replicas of a
  * partition. ELR: the eligible leader replicas, which left the ISR but still have all committed
- * records (R6). R1 to R19 are the rules of replication; see storage/replication.md.
+ * records (R6). R1 to R23 are the rules of replication; see storage/replication.md.
  *
  * Tables and indexes have ids that are never reused. A partition refers to its replicas by node
  * slot, the index in `nodes`; a slot is not reused while a partition may refer to it.
@@ -25,6 +25,7 @@
 #include <jansson.h>
 #include <stdatomic.h>
 
+#include "../../history.h"
 #include "kvs/base.h"
 #include "kvs/error.h"
 #include "kvs/plugin.h"
@@ -63,6 +64,8 @@
 /* From this level on, the level counts storage servers, rises only by level.raise, and servers
  * below it are refused. */
 #define META_LEVEL_TOUGH 4u
+/* From this level on, servers compare how far they had got (R20 to R23). */
+#define META_LEVEL_PROOF 5u
 
 /* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since
  * 2026. In 2058, or with a clock that is far ahead, it stops, and leaves room for counting
@@ -97,7 +100,10 @@ struct meta_node {
     uint32_t state; /* enum meta_node_state */
     uint32_t drain; /* DRAIN_*; if nonzero and not fenced, state is NODE_DRAINING */
     uint32_t endpoint_count;
-    uint32_t reserved;
+    uint32_t was_set_back; /* R20: it has registered with less progress than it had */
+    /* R20: of its journal, and the Unix ms when that last rose. They change without a new version,
+     * so only the live state has them up to date. */
+    uint64_t progress, progress_at;
     struct meta_endpoint endpoints[META_ENDPOINT_MAX];
 };
 
@@ -147,18 +153,24 @@ struct meta_partition {
     int32_t leader; /* node slot, -1: none */
     uint32_t leader_epoch;
     uint32_t partition_epoch;
-    uint32_t unclean; /* number of unclean elections so far; each may have lost data */
+    uint32_t unclean;       /* number of unclean elections so far; each may have lost data */
+    uint32_t unclean_epoch; /* R22: the leader epoch that the last of them began; 0: unknown */
+    /* R21: the leader is on probation, and nothing of this epoch or a later one is committed; or 0. */
+    uint32_t probation_epoch;
     uint8_t replica_count, isr_count, elr_count, last_known_count, target_count, adding_count;
-    uint8_t handed; /* R14: a replica that is being removed may have led; see move_settle */
-    uint8_t reserved;
+    uint8_t handed;        /* R14: a replica that is being removed may have led; see move_settle */
+    uint8_t elr_restarted; /* R21: a member of the ELR has restarted since it was in sync */
+    uint8_t damaged_count, reserved[3];
     uint16_t replicas[META_SLOT_MAX]; /* in order; the first is the preferred leader */
     uint16_t isr[META_SLOT_MAX];      /* sorted as in replicas, like elr and last_known */
     uint16_t elr[META_SLOT_MAX];
     uint16_t last_known[META_SLOT_MAX]; /* R8: eligible until a restart put their data in doubt */
     uint16_t target[META_SLOT_MAX];
+    /* R20: they would be eligible if their files were restored. Empty while there is a leader. */
+    uint16_t damaged[META_SLOT_MAX];
 };
 
-KVS_STATIC_ASSERT(sizeof(struct meta_partition) == 144, "compared with memcmp: no padding");
+KVS_STATIC_ASSERT(sizeof(struct meta_partition) == 180, "compared with memcmp: no padding");
 
 /* The number of replicas after a running move. */
 static inline uint8_t state_final_count(const struct meta_partition *p)
@@ -212,6 +224,7 @@ struct meta_table {
     uint64_t changed; /* state version of the last change to the table or one of its partitions */
     /* Until this Unix time, it gets more replicas when new nodes register (growth.c); or 0. */
     uint64_t provisional_until;
+    uint64_t unsynced_until; /* R8: writes may be unsynced until this Unix time; or 0 */
     uint32_t min_isr_wanted; /* by a change of the factor that has not been completed; or 0 */
     struct meta_spec spec;
     struct meta_partition *partitions; /* [spec.partitions] */
@@ -255,7 +268,11 @@ struct meta_state {
     struct kvs_buf outages;  /* past outages: lines of JSON, oldest first; see outages.c */
     struct kvs_buf lasting;  /* current outages: a JSON object, by name; "": none */
     struct kvs_buf archives; /* expected archives: a JSON object, see archives.c; "": none */
-    uint64_t clock_ms;       /* Unix time of the last command; not part of the state */
+    struct history history;
+    /* R23: a storage server has seen this map, which the state lacks. Until an operator accepts
+     * that, most commands are rejected with KVS_EFAILED. All 0: there is none. */
+    struct seen_map lost;
+    uint64_t clock_ms; /* Unix time of the last command; not part of the state */
 };
 
 void state_init(struct meta_state *s, const struct kvs_host *host);
@@ -297,6 +314,7 @@ json_t *state_lasting(const struct meta_state *s);
 json_t *state_archives(const struct meta_state *s);
 /* Sets the members "tokens" and "tokens_version" of a snapshot or map. */
 void tokens_save(const struct meta_state *s, json_t *root);
+void history_save(const struct meta_state *s, json_t *root); /* the same for "eras" and "lost" */
 
 struct meta_table *state_table(const struct meta_state *s, const char *name);
 struct meta_table *state_table_by_id(const struct meta_state *s, uint64_t id);
@@ -357,6 +375,16 @@ void state_plan(const struct meta_state *s, uint32_t table, uint32_t factor, met
  * NULL. */
 struct meta_job *state_growth_running(const struct meta_state *s, uint32_t table);
 
+/* ---- metadata that was set back (eras.c) ----------------------------------------------------- */
+
+static inline int state_is_set_back(const struct meta_state *s)
+{
+    return s->lost.era != 0;
+}
+
+/* A table that has got the id of one that was lost, or NULL. */
+const struct meta_table *state_id_reused(const struct meta_state *s);
+
 /* ---- changes of the ISR (alter.c) ------------------------------------------------------------ */
 
 enum alter_status {
@@ -374,7 +402,10 @@ struct alter_change {
     uint64_t table;
     uint32_t partition, leader_epoch, partition_epoch;
     uint32_t unknown; /* the ISR names an unknown node */
-    uint32_t isr_count, reserved;
+    uint32_t isr_count;
+    /* R21: not 0: the leader has been on probation since this epoch, and gives way to the only node
+     * in `isr`. If that is the leader itself, it is incomplete and knows no successor. */
+    uint32_t yields;
     uint16_t isr[META_SLOT_MAX];
     uint64_t node_epochs[META_SLOT_MAX];
 };

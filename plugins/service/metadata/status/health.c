@@ -148,13 +148,26 @@ static int waits_in_vain(const struct meta_state *s, const struct meta_table *t)
     return 1;
 }
 
+/* R20: says why the replica that was eligible cannot lead, or nothing. */
+static void disk_cause(const struct meta_state *s, const struct meta_partition *p, char *text,
+                       size_t size)
+{
+    if (p->damaged_count > 0) {
+        (void)snprintf(text, size, "; its files on %s are damaged, see the log there",
+                       s->nodes[p->damaged[0]].id);
+    } else if (p->last_known_count > 0 && s->nodes[p->last_known[0]].was_set_back) {
+        (void)snprintf(text, size, "; the disk of %s has less than it had",
+                       s->nodes[p->last_known[0]].id);
+    }
+}
+
 /* Adds the reason why partitions of a table refuse requests. The subject is the partition, or the
  * table if several partitions are affected. */
 static void add_refusal(struct look *l, const struct meta_table *t, enum refusal why,
                         uint32_t first, uint32_t count)
 {
     const char *code = REFUSAL_CODES[why];
-    char subject[KVS_TABLE_NAME_SIZE_MAX + 12], whose[48] = "", text[128];
+    char subject[KVS_TABLE_NAME_SIZE_MAX + 12], whose[48] = "", cause[128] = "", text[256];
     char advice[128 + sizeof subject] = "start the servers that have its replicas";
 
     if (count == 1) {
@@ -171,7 +184,8 @@ static void add_refusal(struct look *l, const struct meta_table *t, enum refusal
     }
     l->shown++;
     if (why == NO_LEADER) {
-        (void)snprintf(text, sizeof text, "has no leader%s: reads and writes fail", whose);
+        disk_cause(&l->self->view->state, &t->partitions[first], cause, sizeof cause);
+        (void)snprintf(text, sizeof text, "has no leader%s: reads and writes fail%s", whose, cause);
         if (waits_in_vain(&l->self->view->state, t)) {
             (void)snprintf(advice, sizeof advice,
                            "no replica is known to be complete. Restore a backup, or continue with "
@@ -379,6 +393,30 @@ static int look_links(struct look *l, uint32_t slot)
     return 1;
 }
 
+/* R22 */
+static void look_diverged(struct look *l, uint32_t slot)
+{
+    const struct meta_state *s = &l->self->view->state;
+    char subject[KVS_TABLE_NAME_SIZE_MAX + 12], text[160], advice[256];
+    uint64_t stream;
+
+    for (uint32_t i = 0; (stream = traffic_diverged(l->self, slot, i)) != 0; i++) {
+        const struct meta_table *t = state_table_by_id(s, stream >> 32);
+
+        if (t == NULL || !table_is_in(t, l->globs)) {
+            continue;
+        }
+        (void)snprintf(subject, sizeof subject, "%s/%u", t->name, (uint32_t)stream);
+        (void)snprintf(text, sizeof text, "has acknowledged writes on %s that its leader lacks",
+                       s->nodes[slot].id);
+        (void)snprintf(advice, sizeof advice,
+                       "back the table up, then choose the copy that continues: kvsctl partitions "
+                       "recover %s --from SERVER",
+                       subject);
+        add(l, "bad", subject, "diverged", text, advice);
+    }
+}
+
 /* A server stays drained until an operator ends that, unless it is stopping or being removed. */
 static void look_drain(struct look *l, uint32_t slot)
 {
@@ -442,6 +480,7 @@ static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t be
     if (n->state == NODE_DRAINING && (n->drain & ~DRAIN_SIDELINED) != 0) {
         look_drain(l, slot);
     }
+    look_diverged(l, slot);
     look_space(l, slot, leads);
 }
 
@@ -521,6 +560,11 @@ static void look_members(struct look *l)
         add(l, "bad", st.id, "member_without_data",
             "is a second cluster: another one counts it as a member that has lost its data",
             "stop it, remove it from that quorum, and let it join with an empty data directory");
+    }
+    if (state_is_set_back(&l->self->view->state)) {
+        add(l, "bad", "cluster", "metadata_set_back",
+            "has older metadata than its storage servers have seen, so they do not follow it",
+            SETBACK_ADVICE);
     }
     if (leaderless) {
         add(l, "bad", "cluster", "no_quorum",

@@ -7,14 +7,16 @@
  *             "items","bytes","memory_bytes","memory_limit_bytes","full_partitions","behind",
  *             "reads_per_second","writes_per_second",
  *             "read_p50_us","read_p99_us","write_p50_us","write_p99_us","sync_us",
- *             "cut_from":[ids of the servers that do not answer its fetches]} */
+ *             "cut_from":[ids of the servers that do not answer its fetches],
+ *             "diverged":[streams in which it keeps committed records that the leader lacks]} */
 #include <stdio.h>
 
 #include "metadata.h"
 
-#define POINT_MS    5000u
-#define POINT_COUNT 60u
-#define CUT_MAX     16u /* further servers that a node cannot reach are ignored */
+#define POINT_MS     5000u
+#define POINT_COUNT  60u
+#define CUT_MAX      16u /* further servers that a node cannot reach are ignored */
+#define DIVERGED_MAX 16u /* further streams are named when these are resolved */
 
 static const struct kvs_mem_tag TAG = {"metadata.traffic"};
 
@@ -72,6 +74,7 @@ struct traffic {
     int64_t clock_off_ms;
     struct point points[POINT_COUNT]; /* a ring */
     uint32_t next, count;
+    uint64_t diverged[DIVERGED_MAX];
     uint16_t cut_from[CUT_MAX]; /* slots */
     uint8_t cut_count;
 };
@@ -119,6 +122,10 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
         t->value[i] = v < 0 ? 0 : (uint64_t)v;
     }
     take_cut_from(&self->view->state, json_object_get(stats, "cut_from"), t);
+    for (size_t i = 0; i < DIVERGED_MAX; i++) {
+        t->diverged[i] =
+            (uint64_t)json_integer_value(json_array_get(json_object_get(stats, "diverged"), i));
+    }
     t->clock_told = (uint64_t)json_integer_value(json_object_get(stats, "clock_ms"));
     t->clock_off_ms = (int64_t)(t->clock_told - now);
     last = &t->points[(t->next + POINT_COUNT - 1) % POINT_COUNT];
@@ -224,6 +231,15 @@ uint64_t traffic_sync_us(const struct metadata *self, uint32_t slot)
     const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
 
     return t == NULL ? 0 : t->value[FIGURE_SYNC];
+}
+
+uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i)
+{
+    const struct traffic *t = self->traffic[slot];
+
+    return t == NULL || i >= DIVERGED_MAX || !state_is_live(&self->view->state.nodes[slot])
+               ? 0
+               : t->diverged[i];
 }
 
 uint32_t traffic_cut_count(const struct metadata *self, uint32_t slot)

@@ -378,6 +378,10 @@ void partition_give_up(struct partition *p);
 void partition_slim(struct partition *p);
 /* R2: refuses writes with acks=all from now on, or accepts them again. */
 void partition_refuse_all(struct partition *p, uint32_t refuse);
+/* R21: while this is set, a leader does not assume that it has everything that is committed. */
+void partition_probation_set(struct partition *p, uint32_t is_on_probation);
+/* Whether this epoch is older than those that the log still lists. */
+int partition_forgot_epoch(const struct partition *p, uint32_t epoch);
 /* Refuses writes that add data, as on a full disk, from now on; or accepts them again. */
 void partition_followers_full(struct partition *p, uint32_t are_full);
 /* R14: whether enough other replicas are in sync that a commit shows that this one still leads. */

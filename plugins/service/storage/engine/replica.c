@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Leading and following; see the section "replication" in partition.h. The rules R1 to R19 are in
+ * Leading and following; see the section "replication" in partition.h. The rules R1 to R23 are in
  * replication.md.
  *
  * The log of a replica is a sequence of epochs, each started by one leader. If two logs have a
@@ -116,6 +116,11 @@ void partition_epoch_end(const struct partition *p, uint32_t epoch, uint32_t *re
     }
     *ret_epoch = n == 0 ? 0 : p->epochs[n - 1].epoch;
     *ret_end = n == 0 ? 0 : n == p->epoch_count ? p->leo : p->epochs[n].start;
+}
+
+int partition_forgot_epoch(const struct partition *p, uint32_t epoch)
+{
+    return p->epoch_count > 0 && p->epochs[0].start > 0 && p->epochs[0].epoch > epoch;
 }
 
 uint64_t partition_diverged(const struct partition *p, uint32_t epoch, uint64_t end)
@@ -243,7 +248,7 @@ void partition_replicated_set(struct partition *p, uint32_t replicated)
         long_call_stop(p, KVS_ENOTLEADER);
     }
     if (p->conf.replicated && !replicated) {
-        p->conf.replicated = p->refuse_all = 0;
+        p->conf.replicated = p->refuse_all = p->is_on_probation = 0;
         cache_cut(p, 0);
         /* The journal truncates before it stores later appends. So remove the truncated records
          * from memory now, before anything is appended. */
@@ -318,6 +323,11 @@ uint64_t partition_epoch_start(const struct partition *p)
 void partition_refuse_all(struct partition *p, uint32_t refuse)
 {
     p->refuse_all = refuse;
+}
+
+void partition_probation_set(struct partition *p, uint32_t is_on_probation)
+{
+    p->is_on_probation = is_on_probation;
 }
 
 void partition_hw_set(struct partition *p, uint64_t hw)

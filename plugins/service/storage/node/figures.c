@@ -197,6 +197,24 @@ static void ask_version(struct storage *s)
 
 /* ---- the heartbeat --------------------------------------------------------------------------- */
 
+/* R22; NULL: there are none. */
+static json_t *diverged_streams(const struct storage *s)
+{
+    json_t *list = NULL;
+
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        for (uint32_t k = 0; k < DIVERGED_MAX; k++) {
+            uint64_t stream = atomic_load_explicit(&s->sums[i].diverged[k], memory_order_relaxed);
+
+            if (stream != 0) {
+                list = list == NULL ? json_array() : list;
+                (void)json_array_append_new(list, json_integer((json_int_t)stream));
+            }
+        }
+    }
+    return list;
+}
+
 json_t *figures(struct storage *s)
 {
     const struct kvs_host *host = s->host;
@@ -217,7 +235,7 @@ json_t *figures(struct storage *s)
     }
     return json_pack(
         "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-        "s:I, s:o*}",
+        "s:I, s:o*, s:o*}",
         "version", host->version, "configuration", s->configuration, "clock_ms",
         (json_int_t)kvs_now_ms(host), "items", (json_int_t)items, "bytes", (json_int_t)bytes,
         "memory_bytes", (json_int_t)memory, "memory_limit_bytes", (json_int_t)s->conf->memory_limit,
@@ -226,5 +244,6 @@ json_t *figures(struct storage *s)
         (json_int_t)s->reads.per_second, "writes_per_second", (json_int_t)s->writes.per_second,
         "read_p50_us", (json_int_t)s->reads.p50_us, "read_p99_us", (json_int_t)s->reads.p99_us,
         "write_p50_us", (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us,
-        "sync_us", (json_int_t)s->disk_time.sync_us, "cut_from", contact_cut_from(s));
+        "sync_us", (json_int_t)s->disk_time.sync_us, "cut_from", contact_cut_from(s), "diverged",
+        diverged_streams(s));
 }

@@ -103,6 +103,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->partition_count = (uint32_t)number_at(o, "partitions");
     t->seed = strtoull(text_at(json_object_get(o, "hash"), "seed"), NULL, 0);
     t->ttl_ms = number_at(o, "ttl_ms");
+    t->created_at_ms = number_at(o, "created_at");
     t->acks = strcmp(acks, "none") == 0 ? 0 : strcmp(acks, "leader") == 0 ? 1 : 2;
     t->min_isr = (uint32_t)number_at(o, "min_in_sync_replicas");
     t->limits.max_value_bytes = number_at(o, "max_value_bytes");
@@ -235,6 +236,11 @@ static void read_placements(struct map *m, const json_t *list)
         p->partition_epoch = (uint32_t)number_at(o, "partition_epoch");
         p->replica_count = read_ids(m, json_object_get(o, "replicas"), p->replicas);
         p->isr_count = read_ids(m, json_object_get(o, "isr"), p->isr);
+        p->elr_count = read_ids(m, json_object_get(o, "elr"), p->elr);
+        p->probation_epoch = (uint32_t)number_at(o, "probation_epoch");
+        /* Earlier feature levels have not recorded when an unclean election was. */
+        p->unclean_epoch = (uint32_t)setting_at(
+            o, "unclean_epoch", number_at(o, "unclean_elections") == 0 ? 0 : p->leader_epoch);
         adding_count = read_ids(m, json_object_get(o, "adding"), adding);
         p->moving = adding_count + json_array_size(json_object_get(o, "removing")) > 0;
         for (uint32_t k = 0; k < adding_count; k++) {
@@ -287,6 +293,7 @@ static void placements_copy(struct table *t, const struct table *old, const int1
         p->leader = p->leader < 0 ? p->leader : translation[p->leader];
         places_translate(p->replicas, &p->replica_count, translation);
         places_translate(p->isr, &p->isr_count, translation);
+        places_translate(p->elr, &p->elr_count, translation);
     }
 }
 
@@ -419,7 +426,9 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     }
     m->version = number_at(root, "version");
     m->next_table_id = (uint32_t)number_at(root, "next_table_id");
-    is_read = read_nodes(s, m, json_object_get(root, "nodes")) == 0 &&
+    history_parse(json_object_get(root, "eras"), &m->history);
+    m->is_set_back = json_object_get(root, "lost") != NULL;
+    is_read = !seen_rules_out(s, m) && read_nodes(s, m, json_object_get(root, "nodes")) == 0 &&
               read_tables(s, m, root) == 0 && sort_tables(m) == 0;
     if (is_read) {
         read_placements(m, json_object_get(root, "partitions"));

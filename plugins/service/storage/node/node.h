@@ -36,12 +36,6 @@ void session_end(struct storage *s);
 void session_heartbeat_soon(struct storage *s);
 /* Sends a heartbeat now. On loop 0. */
 void session_heartbeat(struct storage *s);
-/* R8: reads clean_epoch and tried from the disk and records that this process will try to register.
- * Blocks. */
-void session_recall(struct storage *s, uint32_t clean_shutdown);
-/* Reads the ids of the cluster and of this data directory, which are recorded at the first start.
- * Returns KVS_ECONFLICT if the data belong to another cluster. Blocks. */
-int session_identify(struct storage *s, struct kvs_error *err);
 /* Calls a method of the metadata service. take_body may be NULL. If it returns an error, no call
  * was made and fn is not called. On loop 0. */
 int session_ask(struct storage *s, const char *method, json_t *take_body,
@@ -53,6 +47,32 @@ int session_watch(struct storage *s, uint64_t after, uint32_t wait_ms,
 /* Like session_ask, with an argument for fn (ask.arg). */
 int session_ask_with(struct storage *s, const char *method, json_t *take_body, void *arg,
                      void (*fn)(struct storage *s, struct ask *a, int rc));
+
+/* ---- notes.c --------------------------------------------------------------------------------- */
+
+/* R8: reads clean_epoch and tried from the disk and records that this process will try to register.
+ * Blocks. */
+void notes_recall(struct storage *s, uint32_t clean_shutdown);
+/* Reads the ids of the cluster and of this data directory, which are recorded at the first start.
+ * Returns KVS_ECONFLICT if the data belong to another cluster. Blocks. */
+int notes_identify(struct storage *s, struct kvs_error *err);
+/* R8: records the node epoch, in the background. On loop 0. */
+void notes_epoch(struct storage *s);
+/* Like blob_get of the persistence plugin, but a damaged blob is empty. Blocks. */
+int notes_get(struct storage *s, const char *name, void *buf, size_t size, size_t *ret_len,
+              struct kvs_error *err);
+
+/* ---- seen.c ---------------------------------------------------------------------------------- */
+
+/* Reads s->seen from the disk. Returns KVS_ESTATE if the first map does not follow from it.
+ * Blocks. */
+int seen_recall(struct storage *s, const struct map *first, struct kvs_error *err);
+/* After that: reports it, also to the metadata service. On loop 0, like the following ones. */
+void seen_tell(struct storage *s, const char *why);
+/* Whether a later map must not be used. Needs only its version and history. */
+int seen_rules_out(const struct storage *s, const struct map *m);
+/* Records the map that is being published, in the background. */
+void seen_note(struct storage *s, const struct map *m);
 
 /* ---- alter.c --------------------------------------------------------------------------------- */
 

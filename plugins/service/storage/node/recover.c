@@ -6,9 +6,12 @@
 #include <stdio.h>
 
 #include "engine/replay.h"
+#include "engine/salvage.h"
 #include "node/node.h"
 
-#define ROOM_MS 5000u /* how often to check whether a full disk has free space again */
+#define ROOM_MS   5000u /* how often to check whether a full disk has free space again */
+#define AHEAD_MS  500u  /* how often to check whether the metadata is still too old */
+#define NAMED_MAX 8192u /* damaged replicas that a registration names; beyond that, it means all */
 
 struct recovery {
     struct kvs_work work;
@@ -24,14 +27,19 @@ struct recovery {
     uint32_t reading;
 };
 
-static struct partition *stream_partition(struct recovery *v, uint64_t stream)
+static struct part *stream_part(struct recovery *v, uint64_t stream)
 {
     const struct table *t = map_table_by_id(v->map, (uint32_t)(stream >> 32));
     uint32_t number = (uint32_t)stream;
 
-    return t == NULL || number >= t->partition_count || t->parts[number] == NULL
-               ? NULL
-               : t->parts[number]->partition;
+    return t == NULL || number >= t->partition_count ? NULL : t->parts[number];
+}
+
+static struct partition *stream_partition(struct recovery *v, uint64_t stream)
+{
+    const struct part *part = stream_part(v, stream);
+
+    return part == NULL ? NULL : part->partition;
 }
 
 /* Remembers a stream whose replica was removed from this server, to delete it later. If the replica
@@ -110,28 +118,142 @@ static void on_progress(void *arg, uint64_t done_bytes, uint64_t total_bytes)
             done_bytes >> 20, total_bytes >> 20);
 }
 
-static void recover_run(struct kvs_work *work)
+/* ---- damage (R20) ---------------------------------------------------------------------------- */
+
+static int on_forget(void *arg, uint64_t stream, struct kvs_error *err)
+{
+    struct recovery *v = arg;
+    struct table *t = map_table_by_id(v->map, (uint32_t)(stream >> 32));
+    struct part *part = stream_part(v, stream);
+
+    if (part == NULL) {
+        return 0;
+    }
+    t->parts[part->number] = NULL;
+    part_free(v->svc, part);
+    return table_parts_new(v->svc, v->map, t, err);
+}
+
+static int on_damaged(void *arg, uint64_t stream, const char *why, struct kvs_error *err)
+{
+    struct recovery *v = arg;
+    const struct table *t = map_table_by_id(v->map, (uint32_t)(stream >> 32));
+    struct part *part = stream_part(v, stream);
+
+    if (part == NULL) {
+        return orphan(v, stream, err);
+    }
+    if (v->map->feature_level < LEVEL_PROOF) { /* the metadata service might still elect it */
+        return kvs_err(err, KVS_ECORRUPT, "%s", why);
+    }
+    KVS_LOG(v->svc->host, KVS_LOG_ERROR, "recovery_failed",
+            "partition=%s/%u error='%s' effect='%s'", t->name, part->number, why,
+            t->placements[part->number].replica_count > 1
+                ? "this replica is repaired from its leader"
+                : "the partition serves nothing; see kvsctl cluster status");
+    part->repair = REPAIR_CUT;
+    part->stale = 1;
+    partition_damage(part->partition);
+    return 0;
+}
+
+/* Completes the recovery of a replica, and lists it for the registration if it is damaged. */
+static int part_finish(struct recovery *v, struct part *part)
+{
+    struct storage *s = v->svc;
+    int rc = partition_recover_finish(part->partition, &v->err);
+
+    if (rc == KVS_ECORRUPT && journal_proves(s)) {
+        struct kvs_error why = v->err;
+
+        rc = on_damaged(v, part->stream, why.msg, &v->err);
+        rc = rc != 0 ? rc : partition_recover_finish(part->partition, &v->err);
+    }
+    if (part->repair != REPAIR_NONE) {
+        s->damaged = s->damaged == NULL ? json_array() : s->damaged;
+        if (json_array_size(s->damaged) == NAMED_MAX ||
+            json_array_append_new(s->damaged, json_integer((json_int_t)part->stream)) != 0) {
+            json_decref(s->damaged);
+            s->damaged = json_true();
+        }
+    }
+    return rc;
+}
+
+/* ---- the whole recovery ---------------------------------------------------------------------- */
+
+/* Lists the streams of this server's replicas, in rising order. */
+static int streams_list(struct recovery *v, struct kvs_buf *streams)
+{
+    for (uint32_t i = 0; i < v->map->table_count; i++) {
+        const struct table *t = v->map->by_id[i];
+
+        for (uint32_t k = 0; k < t->partition_count; k++) {
+            if (t->parts[k] != NULL) {
+                kvs_buf_append(streams, &t->parts[k]->stream, sizeof(uint64_t));
+            }
+        }
+    }
+    return streams->failed ? kvs_err(&v->err, KVS_ENOMEM, "recover: out of memory") : 0;
+}
+
+static int journal_read(struct recovery *v, const struct kvs_buf *streams)
 {
     static const struct kvs_recover_ops ops = {on_snapshot_begin, on_snapshot_block,
                                                on_snapshot_end, on_batch, on_progress};
-    struct recovery *v = KVS_CONTAINER_OF(work, struct recovery, work);
+    const struct kvs_salvage salvage = {(const void *)streams->ptr, streams->len / sizeof(uint64_t),
+                                        on_forget, on_damaged};
+    struct storage *s = v->svc;
+    int rc;
 
-    v->rc = session_identify(v->svc, &v->err);
-    if (v->rc != 0) {
+    v->reading = 1;
+    rc = journal_proves(s)
+             ? s->persistence->salvage(s->persistence_self, &ops, &salvage, v, &v->report, &v->err)
+             : s->persistence->recover(s->persistence_self, &ops, v, &v->report, &v->err);
+    if (rc == 0) {
+        notes_recall(s, v->report.clean_shutdown);
+    }
+    for (uint64_t i = 0; i < salvage.stream_count && rc == 0; i++) {
+        struct part *part = stream_part(v, salvage.streams[i]);
+
+        rc = part == NULL ? 0 : part_finish(v, part);
+    }
+    return rc;
+}
+
+static void recover_run(struct kvs_work *work)
+{
+    struct recovery *v = KVS_CONTAINER_OF(work, struct recovery, work);
+    struct kvs_buf streams;
+    int rc = notes_identify(v->svc, &v->err);
+
+    kvs_buf_init(&streams, v->svc->host, &storage_service);
+    rc = rc != 0 ? rc : seen_recall(v->svc, v->map, &v->err);
+    rc = rc != 0 ? rc : streams_list(v, &streams);
+    v->rc = rc != 0 ? rc : journal_read(v, &streams);
+    kvs_buf_fini(&streams);
+}
+
+static void recover_failed(struct recovery *v)
+{
+    struct storage *s = v->svc;
+
+    atomic_store_explicit(&s->data_state, DATA_UNUSABLE, memory_order_relaxed);
+    s->host->ready_set(s->host->ctx, "data", 0, v->err.msg);
+    map_parts_free(s, v->map);
+    map_free(s, v->map);
+    orphans_free(s);
+    if (v->rc == KVS_ESTATE && !v->reading) {
+        seen_tell(s, v->err.msg);
+        session_begin_soon(s, AHEAD_MS);
         return;
     }
-    v->reading = 1;
-    v->rc = v->svc->persistence->recover(v->svc->persistence_self, &ops, v, &v->report, &v->err);
-    if (v->rc == 0) {
-        session_recall(v->svc, v->report.clean_shutdown);
-    }
-    for (uint32_t i = 0; i < v->map->table_count; i++) {
-        const struct table *t = v->map->tables[i];
-
-        for (uint32_t k = 0; k < t->partition_count && v->rc == 0; k++) {
-            v->rc =
-                t->parts[k] == NULL ? 0 : partition_recover_finish(t->parts[k]->partition, &v->err);
-        }
+    KVS_LOG(s->host, KVS_LOG_ERROR, "recovery_failed",
+            "error='%s' effect='this server serves no data'", v->err.msg);
+    if (v->rc == KVS_ENOSPC && !v->reading) { /* the first start on a full disk: try again */
+        session_begin_soon(s, ROOM_MS);
+    } else {
+        s->stopped = 1; /* the server keeps running but does not join the cluster */
     }
 }
 
@@ -143,18 +265,7 @@ static void recover_done(struct kvs_work *work)
 
     s->recovery = NULL;
     if (v->rc != 0) {
-        KVS_LOG(s->host, KVS_LOG_ERROR, "recovery_failed",
-                "error='%s' effect='this server serves no data'", v->err.msg);
-        atomic_store_explicit(&s->data_state, DATA_UNUSABLE, memory_order_relaxed);
-        s->host->ready_set(s->host->ctx, "data", 0, v->err.msg);
-        map_parts_free(s, v->map);
-        map_free(s, v->map);
-        orphans_free(s);
-        if (v->rc == KVS_ENOSPC && !v->reading) { /* the first start on a full disk: try again */
-            session_begin_soon(s, ROOM_MS);
-        } else {
-            s->stopped = 1; /* the server keeps running but does not join the cluster */
-        }
+        recover_failed(v);
     } else {
         KVS_LOG(s->host, KVS_LOG_INFO, "recovered",
                 "snapshots=%" PRIu64 " batches=%" PRIu64 " records=%" PRIu64 " mib=%" PRIu64

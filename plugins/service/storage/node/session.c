@@ -29,9 +29,6 @@
 #define SOON_MS 2u
 /* So long before the limit of a shutdown, it no longer waits for the outcomes of writes. */
 #define UNSETTLED_NS UINT64_C(5000000000)
-/* Size of the note on disk that R8 needs, without `tried`: the node epoch (u64), and whether
- * confirmed writes survive a power failure (u8). */
-#define NOTE_SIZE 9u
 /* A watch may take this much longer than one and a half times the requested wait. */
 #define WATCH_MS     500u
 #define TRIES_LOGGED (10000u / STORAGE_RETRY_MS)
@@ -178,10 +175,22 @@ void session_end(struct storage *s)
 
 /* ---- heartbeats ------------------------------------------------------------------------------ */
 
+/* Adds to a heartbeat or registration how far this server has got (R20, R23). */
+static json_t *with_standing(const struct storage *s, json_t *take_body)
+{
+    if (json_object_update_new(take_body, json_pack("{s:s, s:I, s:o*}", "cluster_id", s->cluster_id,
+                                                    "progress", (json_int_t)journal_progress(s),
+                                                    "seen", seen_map_json(&s->seen))) != 0) {
+        json_decref(take_body);
+        return NULL;
+    }
+    return take_body;
+}
+
 /* The members of a response that this server uses. Missing ones are 0. */
 struct reply {
     json_int_t node_epoch, lease_ms, version;
-    int may_shutdown;
+    int may_shutdown, set_back;
 };
 
 static struct reply reply_read(struct kvs_slice text)
@@ -189,8 +198,9 @@ static struct reply reply_read(struct kvs_slice text)
     json_t *root = json_loadb(text.ptr, text.len, 0, NULL);
     struct reply r = {0};
 
-    (void)json_unpack(root, "{s?I, s?I, s?I, s?b}", "node_epoch", &r.node_epoch, "lease_ms",
-                      &r.lease_ms, "version", &r.version, "may_shutdown", &r.may_shutdown);
+    (void)json_unpack(root, "{s?I, s?I, s?I, s?b, s?b}", "node_epoch", &r.node_epoch, "lease_ms",
+                      &r.lease_ms, "version", &r.version, "may_shutdown", &r.may_shutdown,
+                      "set_back", &r.set_back);
     json_decref(root);
     r.lease_ms = r.lease_ms < 0 ? 0 : r.lease_ms;
     return r;
@@ -367,12 +377,13 @@ static void heartbeat(void *arg)
     }
     (void)snprintf(incarnation, sizeof incarnation, "%016" PRIx64, s->incarnation);
     if (ask_any(s, "nodes.heartbeat",
-                json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o, s:b, s:i}", "id",
-                          s->host->node_id, "node_epoch", (json_int_t)s->node_epoch, "incarnation",
-                          incarnation, "want_shutdown", s->leaving || resigns, "for_disk",
-                          resigns && !s->leaving, "failed", look_at_journal(s), "version",
-                          (json_int_t)map_reported(s), "stats", figures(s), "confirms_reads", 1,
-                          "level", (int)KVS_FEATURE_LEVEL),
+                with_standing(
+                    s, json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o, s:b, s:i}", "id",
+                                 s->host->node_id, "node_epoch", (json_int_t)s->node_epoch,
+                                 "incarnation", incarnation, "want_shutdown", s->leaving || resigns,
+                                 "for_disk", resigns && !s->leaving, "failed", look_at_journal(s),
+                                 "version", (json_int_t)map_reported(s), "stats", figures(s),
+                                 "confirms_reads", 1, "level", (int)KVS_FEATURE_LEVEL)),
                 0, UINT32_MAX, (uint32_t)timing_heartbeat_wait_ms(s->newest->settings.timing), NULL,
                 on_heartbeat) != 0) {
         s->heartbeat_busy = 0;
@@ -409,141 +420,6 @@ void session_heartbeat(struct storage *s)
 }
 
 /* ---- registering ----------------------------------------------------------------------------- */
-
-struct note {
-    struct kvs_work work;
-    struct storage *svc;
-    uint64_t node_epoch;
-};
-
-/* R8: records the epoch under which this process confirms writes, whether a power failure could
- * lose them, and which processes have tried to register since then. One of those may be registered
- * without knowing it. */
-static void note_put(struct storage *s, uint64_t node_epoch, const uint64_t *tried, uint32_t count)
-{
-    struct kvs_persistence_status st = {0};
-    struct kvs_error err = {0};
-    char bytes[NOTE_SIZE + sizeof s->tried];
-    struct kvs_writer w = kvs_write_begin(bytes, sizeof bytes);
-
-    s->persistence->status(s->persistence_self, &st);
-    kvs_write_u64(&w, node_epoch);
-    kvs_write_u8(&w, st.synced != 0);
-    for (uint32_t i = 0; i < count; i++) {
-        kvs_write_u64(&w, tried[i]);
-    }
-    if (s->persistence->blob_put(s->persistence_self, "session", kvs_slice(bytes, kvs_written(&w)),
-                                 &err) != 0) {
-        KVS_LOG(s->host, KVS_LOG_WARN, "session_not_noted",
-                "error='%s' effect='after the next start this server has to catch up before it can "
-                "lead'",
-                err.msg);
-    }
-}
-
-static void note_run(struct kvs_work *work)
-{
-    struct note *n = KVS_CONTAINER_OF(work, struct note, work);
-
-    note_put(n->svc, n->node_epoch, NULL, 0);
-    kvs_free(n->svc->host, &storage_service, n, sizeof *n);
-}
-
-static void note_epoch(struct storage *s)
-{
-    struct note *n = kvs_xcalloc(s->host, &storage_service, sizeof *n);
-
-    n->svc = s;
-    n->node_epoch = s->node_epoch;
-    n->work.reply_loop = KVS_LOOP_NONE;
-    n->work.run = note_run;
-    s->host->queue_submit(s->host->ctx, s->queue, &n->work);
-}
-
-/* Reads the id of this data directory, or creates one. If the directory was erased, it gets a new
- * id, so the cluster notices that the data is gone. */
-static int disk_name(struct storage *s, struct kvs_error *err)
-{
-    char bytes[8];
-    size_t len = 0;
-    int rc = s->persistence->blob_get(s->persistence_self, "disk", bytes, sizeof bytes, &len, err);
-
-    if (rc == 0 && len != sizeof bytes) {
-        s->host->random(s->host->ctx, bytes, sizeof bytes);
-        rc = s->persistence->blob_put(s->persistence_self, "disk", kvs_slice(bytes, sizeof bytes),
-                                      err);
-    }
-    if (rc == 0) {
-        (void)snprintf(s->disk, sizeof s->disk, "%016" PRIx64, kvs_get_u64(bytes));
-    }
-    return rc;
-}
-
-/* Reads the note that the previous process left. If it is missing or cannot be trusted, clean_epoch
- * stays 0 (unknown). */
-static void note_get(struct storage *s, uint32_t clean_shutdown)
-{
-    char bytes[NOTE_SIZE + sizeof s->tried];
-    struct kvs_reader in = kvs_read_begin(kvs_slice(bytes, 0));
-    struct kvs_error err;
-    uint64_t epoch;
-
-    if (s->persistence->blob_get(s->persistence_self, "session", bytes, sizeof bytes, &in.rest.len,
-                                 &err) != 0) {
-        return;
-    }
-    epoch = kvs_read_u64(&in);
-    if (kvs_read_u8(&in) == 0 && !clean_shutdown) { /* older versions wrote only the epoch */
-        return;
-    }
-    s->clean_epoch = epoch;
-    while (in.rest.len >= sizeof *s->tried) {
-        s->tried[s->tried_count++] = kvs_read_u64(&in);
-    }
-}
-
-/* Called on the recovery thread. */
-void session_recall(struct storage *s, uint32_t clean_shutdown)
-{
-    uint64_t tried[KVS_ARRAY_COUNT(s->tried)];
-    uint32_t first;
-
-    note_get(s, clean_shutdown);
-    s->has_crashed = !clean_shutdown || s->tried_count > 0;
-    first = s->tried_count == KVS_ARRAY_COUNT(s->tried); /* if the list is full, drop the oldest */
-    memcpy(tried, s->tried + first, (s->tried_count - first) * sizeof *tried);
-    tried[s->tried_count - first] = s->incarnation;
-    note_put(s, s->clean_epoch, tried, s->tried_count - first + 1);
-}
-
-/* Checks that the data on this server belongs to the cluster of the first map. The data of another
- * cluster would be deleted, since its tables are missing from that map. */
-static int cluster_check(struct storage *s, struct kvs_error *err)
-{
-    char id[sizeof s->cluster_id] = "";
-    size_t len = 0;
-    int rc = s->persistence->blob_get(s->persistence_self, "cluster", id, sizeof id - 1, &len, err);
-
-    if (rc == 0 && len == 0) {
-        return s->persistence->blob_put(s->persistence_self, "cluster",
-                                        kvs_slice_str(s->cluster_id), err);
-    }
-    if (rc == 0 && strcmp(id, s->cluster_id) != 0) {
-        rc = kvs_err(
-            err, KVS_ECONFLICT,
-            "the data on this server belongs to cluster '%s', but the metadata service to cluster "
-            "'%s': correct service.storage.metadata, or give this server an empty data directory",
-            id, s->cluster_id);
-    }
-    return rc;
-}
-
-int session_identify(struct storage *s, struct kvs_error *err)
-{
-    int rc = cluster_check(s, err);
-
-    return rc != 0 ? rc : disk_name(s, err);
-}
 
 /* Reports in /readyz and the log why the cluster refuses this server. */
 static void refused(struct storage *s, const struct ask *a)
@@ -596,7 +472,12 @@ static void on_registered(struct storage *s, struct ask *a, int rc)
     s->register_refused = 0;
     atomic_store_explicit(&s->resigning, 0, memory_order_relaxed);
     KVS_LOG(s->host, KVS_LOG_INFO, "registered", "node_epoch=%" PRIu64, s->node_epoch);
-    note_epoch(s);
+    if (reply_read(a->call.reply).set_back) {
+        KVS_LOG(s->host, KVS_LOG_ERROR, "data_set_back",
+                "reason='the data directory has less than it had' effect='its replicas do not lead "
+                "until they have caught up' hint='see kvsctl cluster status'");
+    }
+    notes_epoch(s);
     if (s->heartbeat == NULL) {
         heartbeats_start(s);
     } else {
@@ -660,14 +541,16 @@ static void enrol(struct storage *s)
     for (uint32_t i = 0; i < s->tried_count; i++) {
         (void)json_array_append_new(tried, hex(s->tried[i]));
     }
-    if (session_ask(s, "nodes.register",
-                    json_pack("{s:s, s:s, s:o, s:o, s:I, s:o, s:s, s:s, s:i, s:b, s:b}", "id",
-                              s->host->node_id, "rack", s->host->rack, "incarnation",
-                              hex(s->incarnation), "endpoints", list, "clean_epoch",
-                              (json_int_t)s->clean_epoch, "tried", tried, "disk", s->disk,
-                              "cluster_id", s->cluster_id, "level", (int)KVS_FEATURE_LEVEL,
-                              "rejoin", (int)s->conf->rejoin, "crashed", (int)s->has_crashed),
-                    on_registered) != 0) {
+    if (session_ask(
+            s, "nodes.register",
+            with_standing(s, json_pack("{s:s, s:s, s:o, s:o, s:I, s:o, s:s, s:O*, s:i, s:b, s:b}",
+                                       "id", s->host->node_id, "rack", s->host->rack, "incarnation",
+                                       hex(s->incarnation), "endpoints", list, "clean_epoch",
+                                       (json_int_t)s->clean_epoch, "tried", tried, "disk", s->disk,
+                                       "damaged", s->damaged, "level", (int)KVS_FEATURE_LEVEL,
+                                       "rejoin", (int)s->conf->rejoin, "crashed",
+                                       (int)s->has_crashed)),
+            on_registered) != 0) {
         s->registering = 0;
         session_begin_soon(s, STORAGE_RETRY_MS);
     }

@@ -234,6 +234,14 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
     }
     e.leader_epoch = part->leader_epoch;
     e.status = diverges(part->partition, at, &e) ? FETCH_DIVERGING : FETCH_OK;
+    if (e.status == FETCH_DIVERGING &&
+        probation_compare(part, sh->fetch->id, sh->fetch->node_epoch, at, &e)) {
+        put_not_leader(sh, at);
+        return;
+    }
+    if (e.status == FETCH_DIVERGING && partition_forgot_epoch(part->partition, at->last_epoch)) {
+        e.status = FETCH_TOO_OLD;
+    }
     if (e.status == FETCH_OK) {
         lead_fetched(part, sh->fetch->id, sh->fetch->node_epoch, at->offset, sh->fetch->is_full);
     }

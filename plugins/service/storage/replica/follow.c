@@ -74,7 +74,7 @@ static int is_cut(const struct fetcher *f)
 
 static int is_follower(const struct part *part)
 {
-    return !part->closed && !part->lost && part->role == ROLE_FOLLOWER &&
+    return !part->closed && !part->lost && !part->has_diverged && part->role == ROLE_FOLLOWER &&
            partition_role(part->partition) == PARTITION_FOLLOWER;
 }
 
@@ -285,6 +285,29 @@ static void lose(struct part *part, const char *why)
     }
 }
 
+/* R22: called if the leader lacks records that this replica knows to be committed. Returns whether
+ * it keeps them. It does unless their loss was accepted: by an unclean election, or by settings
+ * that do not wait for the disk. */
+static int keeps_committed(struct part *part)
+{
+    const struct storage *s = part->svc;
+    struct kvs_persistence_status st = {0};
+
+    s->persistence->status(s->persistence_self, &st);
+    if (s->loops[part->loop].map->feature_level < LEVEL_PROOF || !st.synced ||
+        part_table(part)->limits.syncs_later ||
+        partition_now(part->partition).epoch <= part_placement(part)->unclean_epoch) {
+        return 0;
+    }
+    part->has_diverged = part->stale = 1;
+    KVS_LOG(
+        s->host, KVS_LOG_ERROR, "replica_diverged",
+        "partition=%s/%u leader=%s reason='the leader lacks acknowledged writes' "
+        "effect='this replica keeps them, and does not follow' hint='see kvsctl cluster status'",
+        part_table(part)->name, part->number, part->leader);
+    return 1;
+}
+
 static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kvs_slice batches)
 {
     struct part *part =
@@ -314,6 +337,9 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
     case FETCH_DIVERGING:
         rc = partition_truncate(part->partition,
                                 partition_diverged(part->partition, e->epoch, e->end));
+        if (rc == KVS_ESTATE && keeps_committed(part)) {
+            return;
+        }
         if (rc == 0 && !partition_busy(part->partition)) {
             rc = KVS_EPEER; /* nothing had to be truncated, so the response is invalid */
         }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * What a leader knows about its replicas: their positions, which of them are in sync, and what is
- * committed. See replica.h; the rules are R1 to R5, R14 and R18 in replication.md.
+ * committed. See replica.h; the rules are R1 to R5, R14, R18 and R21 in replication.md.
  *
  * A change of the ISR is in progress until the leader learns of a higher partition epoch. Until
  * then, both the members being added and those being removed count for the high watermark. The
@@ -85,7 +85,10 @@ void lead_advance(struct part *part)
     /* A record that too few can store would never be committed, nor the deletes behind it. */
     partition_followers_full(part->partition, full > 0 && in_sync - full < lead->min_isr);
     partition_witnessed(part->partition, (uint32_t)is_witnessed(lead, in_sync));
-    if (in_sync >= lead->min_isr && hw > partition_hw(part->partition)) {
+    partition_probation_set(part->partition, lead->probation_epoch != 0);
+    /* R11: records of earlier epochs are committed together with the first one of this epoch. */
+    if (in_sync >= lead->min_isr && lead->probation_epoch == 0 &&
+        hw > partition_hw(part->partition) && hw > partition_epoch_start(part->partition)) {
         KVS_ASSERT(part->svc->host, holders(part, hw) >= lead->min_isr); /* R1 */
         partition_hw_set(part->partition, hw);
         fetch_hw_moved(&part->svc->loops[part->loop]);
@@ -170,6 +173,7 @@ static void replicas_read(struct loop *l, struct part *part, const struct table 
         lead->replicas[i].in_isr = (uint32_t)in_map_isr(l->map, pl, lead->replicas[i].id);
     }
     lead->partition_epoch = pl->partition_epoch;
+    lead->probation_epoch = pl->probation_epoch;
     lead->min_isr = t->min_isr;
     alter_end(lead);
 }
@@ -192,6 +196,7 @@ void lead_begin(struct loop *l, struct part *part, const struct table *t)
     replicas_read(l, part, t, 0);
     note_bad_disks(l->map, part, t);
     part->lead->is_alone = 0;
+    part->lead->able_ns = 0;
     lead_advance(part);
 }
 
@@ -277,6 +282,7 @@ static void alter_accepted(struct leader *lead, const struct alter *a)
         lead->replicas[i].in_isr = member_find(a, &lead->replicas[i]) != NULL;
     }
     lead->partition_epoch = a->ret_partition_epoch;
+    lead->probation_epoch = 0;
     /* If min_isr was raised, a leader that shrinks its ISR must not commit with the old value. */
     lead->min_isr = a->ret_min_isr != 0 ? a->ret_min_isr : lead->min_isr;
     alter_end(lead);
@@ -358,6 +364,14 @@ static int may_enter(const struct part *part, const struct replica *r, uint64_t 
            r->node_epoch == map_node_epoch(&part->svc->loops[part->loop], r->id);
 }
 
+/* R21: a replica that enters the ISR ends the probation. Its log must have a record of this epoch
+ * by then, so that it outranks those of earlier leaders on probation. */
+static int probation_allows(struct part *part, const struct replica *r, uint64_t now_ns)
+{
+    return part->lead->probation_epoch == 0 ||
+           (probation_may_end(part, now_ns) && r->match > partition_epoch_start(part->partition));
+}
+
 void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset,
                   uint32_t is_full)
 {
@@ -379,6 +393,7 @@ void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64
     r->node_epoch = node_epoch;
     r->match = offset;
     r->is_full = is_full;
+    r->is_compared = 1;
     if (offset >= partition_leo(part->partition)) {
         r->caught_up_ns = now;
     } else if (r->leo_seen != 0 && offset >= r->leo_seen && r->fetched_ns > r->caught_up_ns) {
@@ -386,7 +401,8 @@ void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64
     }
     r->leo_seen = partition_leo(part->partition);
     r->fetched_ns = now;
-    if (!r->in_isr && !part->lead->altering && may_enter(part, r, now)) {
+    if (!r->in_isr && !part->lead->altering && may_enter(part, r, now) &&
+        probation_allows(part, r, now)) {
         KVS_ASSERT(part->svc->host, offset >= partition_hw(part->partition)); /* R4 */
         r->adding = 1;
         alter_begin(part);
@@ -535,7 +551,11 @@ void lead_upkeep(struct part *part, uint64_t now_ns)
     if (partition_failed(part->partition)) {
         return; /* its journal has failed: the followers stay in the ISR, so one can take over */
     }
-    if (now_ns >= l->former_leases_ns && mark_leaving(part, &l->map->settings, now_ns) > 0) {
+    if (lead->probation_epoch != 0) {
+        if (in_sync_count(lead) >= lead->min_isr && probation_may_end(part, now_ns)) {
+            alter_begin(part);
+        }
+    } else if (now_ns >= l->former_leases_ns && mark_leaving(part, &l->map->settings, now_ns) > 0) {
         alter_begin(part);
     }
 }

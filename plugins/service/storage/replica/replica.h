@@ -29,6 +29,7 @@ struct replica {
     /* This leader has already asked it to follow from the oldest batch of the journal
      * (lead_gives_history). */
     uint32_t had_history;
+    uint32_t is_compared; /* R21: it has fetched in this epoch, and its log is not fuller */
 };
 
 /* What a leader knows about its partition, during one epoch (lead.c). */
@@ -36,11 +37,13 @@ struct leader {
     struct replica replicas[STORAGE_REPLICA_MAX]; /* [count], including this server */
     uint32_t count, min_isr;
     uint32_t partition_epoch;
-    uint32_t placed_epoch; /* partition epoch of the map from which `replicas` were read */
-    uint32_t altering;     /* a change of the ISR is in progress */
-    uint32_t giving_up;    /* the change was refused and is being withdrawn (R5) */
-    uint32_t is_asking;    /* it waits for the response to that change */
-    uint32_t is_alone;     /* the ISR has followers, and all of them are silent */
+    uint32_t placed_epoch;    /* partition epoch of the map from which `replicas` were read */
+    uint32_t altering;        /* a change of the ISR is in progress */
+    uint32_t giving_up;       /* the change was refused and is being withdrawn (R5) */
+    uint32_t is_asking;       /* it waits for the response to that change */
+    uint32_t is_alone;        /* the ISR has followers, and all of them are silent */
+    uint32_t probation_epoch; /* R21: as in struct placement */
+    uint64_t able_ns;         /* R21: since when it could commit but for its probation; or 0 */
     uint64_t altered_ns;
     int shrink; /* the most that followers have asked for since the last upkeep; see loop.shrink */
     uint64_t shrink_ns; /* when one last asked; 0: never */
@@ -58,6 +61,16 @@ struct leader {
  *
  * A replica that is incomplete (part_whole) is never ELECTED. */
 enum part_role { ROLE_NONE, ROLE_FOLLOWER, ROLE_ELECTED, ROLE_LEADER, ROLE_ALONE };
+
+/* R20: the next step for a replica whose files lack records (repair.c). */
+enum part_repair { REPAIR_NONE, REPAIR_CUT, REPAIR_SNAPSHOT };
+
+/* R21: a leadership that this replica has given up. */
+struct yield {
+    uint32_t leader_epoch, probation_epoch;
+    uint64_t sent_ns, node_epoch; /* node_epoch: of the successor */
+    char id[NODE_ID_SIZE];
+};
 
 /* The replica of a partition on this server. Only the loop of the partition may access it. */
 struct part {
@@ -89,6 +102,9 @@ struct part {
     /* dirty: it has made progress in this round and is in loop.dirty. lost: its log cannot be
      * continued with the leader's records, so it must be rebuilt. */
     uint32_t dirty, lost;
+    enum part_repair repair; /* it has no role until this is REPAIR_NONE */
+    uint32_t has_diverged; /* R22: it does not follow this leader, which lacks committed records */
+    struct yield yield;
     /* Leader epoch in which it could not lead, because it is incomplete; logged once. */
     uint32_t refused_epoch;
     uint32_t adding; /* a new replica being filled, at a limited rate (R12) */
@@ -119,6 +135,7 @@ struct alter {
     struct alter *next;
     struct storage *svc;
     uint32_t loop, table, partition, leader_epoch, partition_epoch, count;
+    uint32_t yields; /* R21: not 0: the probation epoch of a leader that gives way to isr[0] */
     uint32_t outcome, ret_partition_epoch, ret_min_isr;
     struct alter_member {
         char id[NODE_ID_SIZE];
@@ -154,10 +171,13 @@ void map_parts_free(struct storage *s, struct map *m);
 void roles_take(struct loop *l, const struct table *t, struct part *part);
 /* Ends the role of a partition. Waiting writes fail, and waiting followers get FETCH_NOT_LEADER. */
 void roles_leave(struct part *part);
+/* The table and the placement of a part in the map of its loop, which must have them. */
+const struct table *part_table(const struct part *part);
+const struct placement *part_placement(const struct part *part);
 /* Finds a part of this loop; NULL if there is none. */
 struct part *part_find(const struct loop *l, uint32_t table_id, uint32_t partition);
 /* Returns 0 if the replica is incomplete, and can neither lead nor serve reads: it is lost, is
- * being rebuilt, or partition_readable returns 0. */
+ * being rebuilt or repaired, or partition_readable returns 0. */
 int part_whole(const struct part *part);
 /* Whether this replica may answer a read with READ_COMMITTED, READ_UNCOMMITTED or READ_ANY.
  * READ_ANY allows any replica that is whole and not stale, up to its high watermark. Every path
@@ -204,6 +224,27 @@ int lead_gives_history(struct part *part, const char *id);
 int lead_lease(const struct part *part);
 /* Receives the result of a struct alter, on the partition's loop. */
 void lead_altered(struct kvs_task *task);
+
+/* ---- probation.c ----------------------------------------------------------------------------- */
+
+struct fetch_position;
+struct fetch_entry;
+
+/* Called when the log of a follower diverges from the leader's. Returns 1 if the leader gives way
+ * to it. Otherwise it may change in `e` where the follower has to truncate. */
+int probation_compare(struct part *part, const char *id, uint64_t node_epoch,
+                      const struct fetch_position *at, struct fetch_entry *e);
+/* Whether a leader on probation has waited long enough for the other replicas. */
+int probation_may_end(struct part *part, uint64_t now_ns);
+/* Gives up the leadership that the map assigns, for the replica `id`; its own id: for any. */
+void probation_yield(struct part *part, const char *id, uint64_t node_epoch);
+/* Repeats that until the map shows it. */
+void probation_upkeep(struct part *part, uint64_t now_ns);
+
+/* ---- repair.c -------------------------------------------------------------------------------- */
+
+/* Takes the next step with a damaged replica, if its partition has a leader. */
+void repair_look(struct part *part);
 
 /* ---- fetch.c --------------------------------------------------------------------------------- */
 

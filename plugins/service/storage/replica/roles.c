@@ -23,9 +23,20 @@ struct part *part_find(const struct loop *l, uint32_t table_id, uint32_t partiti
     return t == NULL || partition >= t->partition_count ? NULL : t->parts[partition];
 }
 
+const struct table *part_table(const struct part *part)
+{
+    return map_table_by_id(part->svc->loops[part->loop].map, (uint32_t)(part->stream >> 32));
+}
+
+const struct placement *part_placement(const struct part *part)
+{
+    return &part_table(part)->placements[part->number];
+}
+
 int part_whole(const struct part *part)
 {
-    return part->rebuild == NULL && !part->lost && partition_readable(part->partition);
+    return part->rebuild == NULL && !part->lost && part->repair == REPAIR_NONE &&
+           partition_readable(part->partition);
 }
 
 int part_may_read(const struct part *part, uint32_t read)
@@ -79,6 +90,7 @@ static void role_enter(struct part *part, enum part_role role)
     }
     if (role != ROLE_FOLLOWER) {
         part->leader[0] = '\0';
+        part->has_diverged = 0;
     }
     part->role = role;
 }
@@ -119,6 +131,7 @@ static void follow(struct loop *l, struct part *part, const struct placement *pl
     }
     part->leader_epoch = pl->leader_epoch;
     part->leader_hw = 0;
+    part->has_diverged = 0;
     part->asked_ns = 0;
     memcpy(part->leader, id, sizeof part->leader);
     if (part->rebuild == NULL) {
@@ -127,11 +140,20 @@ static void follow(struct loop *l, struct part *part, const struct placement *pl
     }
 }
 
-/* Logs that the metadata service has elected this replica although it is incomplete: records that
+/* The metadata service has elected this replica although it is incomplete: records that
  * its own snapshot or log once contained are lost. */
 static void cannot_lead(struct part *part, const struct placement *pl)
 {
-    if (part->refused_epoch != pl->leader_epoch) {
+    const struct storage *s = part->svc;
+    const struct loop *l = &s->loops[part->loop];
+    int is_forced = l->map->feature_level >= LEVEL_PROOF && pl->leader_epoch == pl->unclean_epoch;
+
+    if (is_forced && !part->lost) {
+        roles_leave(part);
+        part->repair = REPAIR_CUT; /* it leads with what it has */
+    } else if (!is_forced && pl->probation_epoch != 0) {
+        probation_yield(part, s->host->node_id, l->node_epoch);
+    } else if (part->refused_epoch != pl->leader_epoch) {
         part->refused_epoch = pl->leader_epoch;
         KVS_LOG(part->svc->host, KVS_LOG_ERROR, "cannot_lead",
                 "stream=%016" PRIx64 " leader_epoch=%u reason='this replica is incomplete' "
@@ -145,7 +167,8 @@ static void take_replicated(struct loop *l, const struct table *t, struct part *
 {
     int me = l->map->me;
 
-    if (!map_has_session(l->map, l->node_epoch) || pl->leader_epoch < part->leader_epoch) {
+    if (!map_has_session(l->map, l->node_epoch) || pl->leader_epoch < part->leader_epoch ||
+        (part->yield.probation_epoch != 0 && part->yield.leader_epoch == pl->leader_epoch)) {
         /* Ignore the map: it is older than the registration of this server, or than the current
          * role. */
         return;
@@ -183,19 +206,34 @@ static void lead_alone(const struct loop *l, struct part *part, const struct pla
     }
 }
 
+/* R20: whether an only replica may serve. Only its registration shows whether the disk was set
+ * back, except on a single server, which is set back together with its metadata. */
+static int is_trusted_alone(const struct loop *l, const struct placement *pl)
+{
+    return l->map->feature_level < LEVEL_PROOF || !journal_proves(l->svc) ||
+           (placement_is_eligible(pl, l->map->me) &&
+            (l->has_joined || (l->map->node_count == 1 && l->svc->conf->metadata.count == 0)));
+}
+
 void roles_take(struct loop *l, const struct table *t, struct part *part)
 {
     const struct placement *pl = placement_of(l, part);
 
-    if (pl == NULL || part->closed || part->waits) {
+    if (pl == NULL || part->closed || part->waits || part->repair != REPAIR_NONE) {
         return;
     }
     part->adding = pl->adding;
-    partition_replicated_set(part->partition, pl->replica_count > 1);
+    if (pl->replica_count == 1 && is_trusted_alone(l, pl)) {
+        partition_replicated_set(part->partition, 0);
+        lead_alone(l, part, pl);
+        return;
+    }
+    partition_replicated_set(part->partition, 1); /* then it serves nothing without a role */
     if (pl->replica_count > 1) {
         take_replicated(l, t, part, pl);
     } else {
-        lead_alone(l, part, pl);
+        part->stale = 1;
+        roles_leave(part);
     }
 }
 
@@ -232,6 +270,10 @@ static void on_round(struct kvs_task *task)
         } else if (partition_role(part->partition) == PARTITION_FOLLOWER) {
             partition_hw_set(part->partition, part->leader_hw);
         }
+    }
+    if (l->has_repaired && !l->ending) {
+        l->has_repaired = 0;
+        follow_all(l);
     }
     fetch_progress(l);
     follow_progress(l);

@@ -8,7 +8,8 @@
  *     than that costs less than a snapshot;
  *   - if the journal is longer than its `size_max` and this partition pins most of it, so that a
  *     table that is rarely changed does not pin the journal forever;
- *   - if a snapshot of everything was requested after its last one was started.
+ *   - if a snapshot of everything was requested after its last one was started;
+ *   - if the journal has found a damaged file that it would replace.
  *
  * Each loop writes one snapshot at a time, beginning with the partition that pins the most. */
 #include <inttypes.h>
@@ -20,6 +21,8 @@
 #define SEGMENTS_MIN 16u  /* a journal with at most this many files is never too long */
 /* After a failed snapshot, wait this long before a long journal triggers another one. */
 #define AGAIN_MS 5000u
+/* A snapshot has only what is committed, so replacing a damaged file may take several. */
+#define REPAIR_MS 1000u
 
 static void on_snapshot(void *arg, int rc)
 {
@@ -61,6 +64,14 @@ static int is_wanted(const struct loop *l, const struct part *part)
     return (int32_t)(l->wish - part->saved) > 0;
 }
 
+static int replaces_damage(const struct loop *l, const struct part *part, uint64_t now_ms)
+{
+    const struct storage *s = l->svc;
+
+    return journal_proves(s) && s->persistence->needs_snapshot(s->persistence_self, part->stream) &&
+           now_ms - l->failed_ms >= AGAIN_MS && now_ms - part->snapshot_ms >= REPAIR_MS;
+}
+
 static struct part *older(struct part *a, struct part *b)
 {
     return a == NULL || b->pinned_ms < a->pinned_ms ? b : a;
@@ -69,6 +80,10 @@ static struct part *older(struct part *a, struct part *b)
 void snapshots_look(struct loop *l, struct part *part, const struct partition_stats *st,
                     uint64_t now_ms)
 {
+    if (replaces_damage(l, part, now_ms) && !part->snapshot_busy &&
+        partition_readable(part->partition)) {
+        l->due = older(l->due, part);
+    }
     if (st->leo <= st->log_start) {
         part->pinned_ms = 0;
         return;

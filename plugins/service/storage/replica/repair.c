@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * R20: repairs a replica whose files lack records; see replica.h.
+ *
+ * Its registration has named it, so it is not eligible. While the partition has no leader, its
+ * files stay as they are, and an operator can restore them. A leader is either a whole replica, or
+ * was elected uncleanly. Then this one gives up what follows the gap, and is an ordinary replica
+ * with a short log. */
+#include <inttypes.h>
+
+#include "engine/salvage.h"
+#include "replica/replica.h"
+
+#define SLICE 256u /* items read between requests */
+
+static void repair_end(struct part *part)
+{
+    struct loop *l = &part->svc->loops[part->loop];
+
+    part->repair = REPAIR_NONE;
+    KVS_LOG(l->svc->host, KVS_LOG_WARN, "damage_removed",
+            "partition=%s/%u records_kept=%" PRIu64 " leader=%s", part_table(part)->name,
+            part->number, partition_leo(part->partition),
+            part_placement(part)->leader == l->map->me ? "this" : "another");
+    roles_take(l, part_table(part), part);
+    l->has_repaired = 1;
+    part_progress(part);
+}
+
+static void on_snapshot(void *arg, int rc)
+{
+    struct part *part = arg;
+
+    if (rc == 0 && !part->closed) {
+        repair_end(part);
+    }
+}
+
+/* Whether it has to lead although its log ends before the newest item of its snapshot. */
+static int must_skip(const struct part *part)
+{
+    const struct placement *pl = part_placement(part);
+
+    return pl->leader == part->svc->loops[part->loop].map->me &&
+           !partition_readable(part->partition);
+}
+
+void repair_look(struct part *part)
+{
+    const struct loop *l = &part->svc->loops[part->loop];
+
+    if (part->repair == REPAIR_CUT && map_has_session(l->map, l->node_epoch) &&
+        part_placement(part)->leader >= 0 && partition_salvage(part->partition)) {
+        if (!must_skip(part)) {
+            repair_end(part);
+        } else if (partition_skip_lost(part->partition, part_placement(part)->leader_epoch) == 0) {
+            part->repair = REPAIR_SNAPSHOT;
+        }
+    }
+    if (part->repair == REPAIR_SNAPSHOT) { /* refused while one is being written */
+        (void)partition_snapshot_begin(part->partition, SLICE, on_snapshot, part);
+    }
+}
