@@ -34,9 +34,9 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A follower enters the ISR before it has all committed records.
   broken_rule(r4 1 storage replica/lead.c "r->match >= partition_hw(p) && r->match >= partition_epoch_start(p)" "p")
   # A node that lost its disk may still become leader.
-  broken_rule(r8 556 metadata machine/nodes.c "slot, restart, doubt, disk_gone" "slot, restart, doubt > DOUBT_ALL, disk_gone < 0")
+  broken_rule(r8 556 metadata machine/nodes.c "restart ? loss_of" "restart < 0 ? loss_of")
   # So may one that has lost what it had not synced.
-  broken_rule(r8_interval 6 metadata machine/nodes.c "doubt == DOUBT_UNSYNCED && t->spec.syncs_later" "0" --interval)
+  broken_rule(r8_interval 6 metadata machine/trust.c "e->loss == LOSS_UNSYNCED &&" "0 &&" --interval)
   # A log that has diverged from the leader's is not truncated.
   broken_rule(r10 1 storage replica/fetch.c "diverges(part->partition, at, &e) ?" "diverges(part->partition, at, &e) > 1 ?")
   # A move ends before its new replicas have any data.

@@ -42,7 +42,7 @@ NEEDS = {
         POST /v1/cluster/balance, POST /v1/config/refresh, POST /v1/config/validate, POST /monitor""",
     "admin": """
         DELETE /v1/nodes/{id}, PATCH /v1/configuration, POST /v1/quorum/members, DELETE /v1/quorum/members/{id},
-        POST /v1/tables/{table}/partitions/{partition}/elect-unclean, POST /v1/quorum/transfer,
+        POST /v1/tables/{table}/partitions/{partition}/elect-unclean, POST /v1/cluster/recover, POST /v1/quorum/transfer,
         POST /v1/quorum/snapshot, GET /v1/tokens, POST /v1/tokens, PATCH /v1/tokens/{name},
         DELETE /v1/cluster/archives, DELETE /v1/tokens/{name}, POST /decrypt, POST /decrypt/{name}/{profiles}""",
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# Damaged files of a whole server: it reports file and offset and serves no items. A torn tail is removed and
+# Damaged files of a whole server: it reports file and offset and does not serve what is incomplete. A torn tail is removed and
 # reported.
 #
 #   damage.sh SOURCE_DIR BUILD_DIR
@@ -25,9 +25,9 @@ flip() { # FILE OFFSET
         dd of="$1" bs=1 seek="$2" count=1 conv=notrunc 2>/dev/null
 }
 
-# Starts a server with the damaged copy. It must exit or report that it is not ready, and print all words.
+# Starts a server with the damaged copy. It must exit or refuse to list the table, and print all words.
 expect_refusal() { # WORDS..
-    local word answer end=$((SECONDS + 30))
+    local word end=$((SECONDS + 30))
     : >"$work/log"
     rm -f "$data/endpoints.json"
     "$build_dir/bin/kvsd" -c "$config" --set "node.data_dir=$data" \
@@ -46,21 +46,25 @@ expect_refusal() { # WORDS..
     done
     if [ -s "$data/endpoints.json" ]; then
         url=$(jq -r '.endpoints.rest[0]' "$data/endpoints.json")
-        request GET /v1/tables/t/items/k1
-        expect_code 503 not_ready
-        request PUT /v1/tables/t/items/k1 -d other
-        expect_code 503 not_ready
-        request GET /v1/tables/t/items
-        expect_code 503 not_ready
-        request GET /readyz
-        expect 503
-        answer=$(jq -r '[.conditions[] | select(.ok | not) | .reason] | join(" ")' "$work/body")
-        for word in "$@"; do
-            grep -q -- "$word" <<<"$answer" || fail "/readyz does not say '$word'"
+        until request GET /v1/cluster && grep -q 'are damaged' "$work/body"; do
+            [ $SECONDS -lt $end ] || fail "the status does not name the damage: $*"
+            sleep 0.05
         done
+        request GET /v1/tables/t/items
+        expect_code 503 no_leader
         kill -TERM "$server"
     fi
     server_wait 30 || true
+}
+
+# Starts a server with the damaged copy. It must name the file, and have everything from other files.
+expect_repair() { # FILE
+    : >"$work/log"
+    start
+    grep -q "event=file_damaged.*$1" "$work/log" || fail "the log does not name $1"
+    request GET /v1/tables/t/items
+    [ "$(grep -o 'newer ' "$work/body" | wc -l)" = 24 ] || fail "items are missing after damage to $1"
+    server_stop
 }
 
 copy() {
@@ -117,7 +121,8 @@ server_stop
 
 # After a clean shutdown nothing may be torn, so the same state counts as damage.
 copy
-start
+server_start
+put t k1 last
 server_stop
 segment=$(cd "$data" && find journal -name '*.seg' | sort | tail -1)
 flip "$data/$segment" $(($(last_frame "$data/$segment") + 60))
@@ -138,16 +143,16 @@ size=$(stat -c %s "$whole/$snapshot")
 for at in 1 40 $((size / 2)) $((size - 1)); do
     copy
     flip "$data/$snapshot" "$at"
-    expect_refusal "$snapshot" offset
+    expect_repair "$snapshot"
 done
 copy
 truncate -s $((size - 1)) "$data/$snapshot"
-expect_refusal "$snapshot"
+expect_repair "$snapshot"
 log=$(cd "$whole" && find consensus/log -name '*-*' -o -name 'open-*' | sort | head -1)
 copy
 flip "$data/$log" 30
 expect_refusal "$(basename "$log")"
 copy
 flip "$data/consensus/identity" 0
-expect_refusal identity
+expect_repair identity
 echo "damage: $steps requests as expected"

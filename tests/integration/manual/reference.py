@@ -74,6 +74,7 @@ EXAMPLES = {
     "tokens.create": ("", """--json '{"name": "shop", "role": "writer"}'"""),
     "tokens.change": ("", """--json '{"rate": 5000}'"""),
     "partitions.reassign": ("", """--json '{"replicas": ["kvs-2"]}'"""),
+    "cluster.recover": ("", """--json '{"accept_data_loss": true}'"""),
     "partitions.elect_unclean": ("", """--json '{"accept_data_loss": true}'"""),
     "quorum.add": ("", """--json '{"id": "kvs-2", "address": "kvs-2:9310"}'"""),
     "quorum.transfer": ("", """--json '{"id": "kvs-2"}'"""),

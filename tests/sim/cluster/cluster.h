@@ -10,6 +10,7 @@
  *   trouble.c     what fails, and when: a list drawn before the run begins
  *   operator.c    actions of operators: tables, indexes, moves; entries of the same list
  *   lasting.c     faults that stay, in place of that list; the cluster must make progress
+ *   disks.c       disks that lose files, return older ones, or are set back
  *   client.c      clients, and the history of the responses they received
  *   batch.c       clients that send many operations at once
  *   pass.c        reading whole tables, page by page
@@ -51,6 +52,7 @@ struct conf {
     uint32_t interval;   /* tables have durability: interval; only one storage node loses power */
     uint32_t procedures; /* clients also run a procedure */
     uint32_t lasting;    /* faults stay (lasting.c) */
+    uint32_t disks;      /* a disk loses what was synced (disks.c) */
     uint32_t verbose;    /* 1: print events; 2: also every call */
     const char *storage_plugin, *metadata_plugin;
 };
@@ -78,6 +80,7 @@ struct node {
     uint32_t up, stopping, paused;
     uint32_t fuse;         /* steps until the power fails; 0: it does not */
     uint32_t disk_ms;      /* maximum duration of its disk operations */
+    uint32_t is_harmed;    /* disks.c has changed its files */
     uint32_t log_ms;       /* how long it takes to write an entry of the consensus log; or 0 */
     uint64_t clock_rate;   /* units that its clock advances in a million of the world's */
     uint64_t answer_until; /* stopping: earlier requests may be answered until then */
@@ -110,6 +113,7 @@ struct world {
     struct followers *followers;
     struct banks *banks;     /* only with conf.procedures */
     struct lasting *lasting; /* only with conf.lasting */
+    struct disks *disks;     /* only with conf.disks */
 };
 
 uint64_t world_random(struct world *w, uint64_t below);
@@ -257,6 +261,15 @@ void operator_end(struct trouble *t);
 void lasting_run(struct world *w);
 /* Without faults: the status must become healthy. */
 void lasting_judge(struct world *w);
+
+/* ---- disks.c --------------------------------------------------------------------------------- */
+
+/* Schedules times in which all storage servers are down, beside the other troubles. */
+void disks_begin(struct world *w);
+/* Called before a node starts. May harm its disk. */
+void disks_boot(struct node *n);
+/* At the very end: harms all copies. What is lost must not be served, and the status must say so. */
+void disks_judge(struct world *w);
 
 /* ---- client.c -------------------------------------------------------------------------------- */
 

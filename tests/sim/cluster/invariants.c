@@ -18,7 +18,7 @@
 struct seen {
     const struct partition *partition;
     uint64_t hw;
-    uint32_t leads, leader_epoch, serves;
+    uint32_t leads, leader_epoch, serves, is_trusted;
 };
 
 /* A process that has led a partition. */
@@ -81,6 +81,8 @@ static const char *shape(const struct meta_partition *p)
     put_slots(out, "isr", p->isr, p->isr_count);
     put_slots(out, "elr", p->elr, p->elr_count);
     put_slots(out, "last known", p->last_known, p->last_known_count);
+    put_slots(out, "damaged", p->damaged, p->damaged_count);
+    (void)fprintf(out, "; probation %u", p->probation_epoch);
     (void)fclose(out);
     return text;
 }
@@ -99,11 +101,27 @@ static void tell_changes(const struct world *w)
     }
 }
 
+/* R20, R23: nobody is taken for set back who was not. */
+static void check_accused(const struct world *w)
+{
+    const struct meta_state *truth = &w->watch->truth;
+
+    for (uint32_t i = 0; i < truth->node_count; i++) {
+        if (truth->nodes[i].was_set_back && !world_node(w, truth->nodes[i].id)->is_harmed) {
+            world_fail(w, "%s is taken for set back", truth->nodes[i].id);
+        }
+    }
+    if (state_is_set_back(truth)) {
+        world_fail(w, "the metadata is taken for set back");
+    }
+}
+
 void watch_agreed(struct world *w, uint64_t index, struct kvs_slice entry)
 {
     uint64_t value, before = w->watch->truth.version;
 
     (void)state_apply(&w->watch->truth, index, entry, &value); /* the entry may be refused */
+    check_accused(w);
     if (w->conf->verbose > 0 && w->watch->truth.version != before) {
         world_tell(w, "agreed: %.*s", entry.len > 600 ? 600 : (int)entry.len, entry.ptr);
         tell_changes(w);
@@ -128,7 +146,7 @@ static const struct part *replica_on(const struct node *n, uint64_t stream)
         const struct part *part = m->tables[i]->id == table ? m->tables[i]->parts[number] : NULL;
 
         if (part != NULL && !part->closed && !part->waits && !part->lost && part->rebuild == NULL &&
-            partition_readable(part->partition)) {
+            part->repair == REPAIR_NONE && partition_readable(part->partition)) {
             return part;
         }
     }
@@ -177,7 +195,7 @@ static void check_epoch(const struct node *n, struct log *log, const struct part
     }
 }
 
-/* Invariant 1: a leader has all committed records, unless another one was elected in the meantime:
+/* Invariant 1: a leader past its probation has all committed records, unless another one was elected in the meantime:
  * a node that was paused learns of its election late. */
 static void check_leader(const struct node *n, const struct log *log, const struct part *part)
 {
@@ -285,9 +303,11 @@ static void look(const struct node *n, const struct part *part)
     struct seen *seen = &log->seen[n->index];
     uint64_t hw = partition_hw(part->partition);
     uint32_t leads = partition_role(part->partition) == PARTITION_LEADER, serves = !part->stale;
+    uint32_t is_trusted = leads && (part->lead == NULL || part->lead->probation_epoch == 0);
 
     if (seen->partition == part->partition && seen->hw == hw && seen->leads == leads &&
-        seen->leader_epoch == part->leader_epoch && seen->serves == serves) {
+        seen->leader_epoch == part->leader_epoch && seen->serves == serves &&
+        seen->is_trusted == is_trusted) {
         return;
     }
     if (n->world->conf->verbose > 1) {
@@ -297,6 +317,8 @@ static void look(const struct node *n, const struct part *part)
     }
     if (leads && (!seen->leads || seen->leader_epoch != part->leader_epoch)) {
         check_epoch(n, log, part);
+    }
+    if (is_trusted && (!seen->is_trusted || seen->leader_epoch != part->leader_epoch)) {
         check_leader(n, log, part);
     }
     if (leads && hw > seen->hw) {
@@ -310,13 +332,16 @@ static void look(const struct node *n, const struct part *part)
         check_served(n, log, part);
     }
     check_digest(n, log, part);
-    *seen = (struct seen){part->partition, hw, leads, part->leader_epoch, serves};
+    *seen = (struct seen){part->partition, hw, leads, part->leader_epoch, serves, is_trusted};
 }
 
 void watch_step(struct node *n)
 {
-    const struct storage *s = storage_of(n);
+    const struct storage *s = n->instances[n->instance_count - 1].self;
 
+    if (s->damaged != NULL && !n->is_harmed) {
+        world_fail(n->world, "%s finds damage on a disk that has kept all that was synced", n->id);
+    }
     for (uint32_t k = 0; k < n->host->loop_count; k++) {
         const struct map *m = s->loops[k].map;
 

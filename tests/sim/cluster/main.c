@@ -24,6 +24,7 @@ static const char USAGE[] =
     "  --procedures   clients also move amounts between items, with a procedure\n"
     "  --interval     tables do not wait for the disks; only one storage server loses power\n"
     "  --lasting      faults stay, and the cluster must serve and report them meanwhile\n"
+    "  --disks        a disk loses files, returns older ones, or is set back\n"
     "  --twice        run each seed two times: the digests must be equal\n"
     "  --must-fail    succeed if a seed fails: for plugins that break a rule\n"
     "  --service-storage FILE, --service-metadata FILE    plugins to try instead\n"
@@ -66,6 +67,9 @@ static uint64_t run(uint64_t seed)
     if (conf.procedures) {
         banks_begin(w);
     }
+    if (conf.disks) {
+        disks_begin(w);
+    }
     if (conf.lasting) {
         lasting_run(w);
     } else {
@@ -95,6 +99,9 @@ static uint64_t run(uint64_t seed)
         banks_judge(w);
     }
     load_judge(w);
+    if (conf.disks) {
+        disks_judge(w);
+    }
     for (uint32_t i = 0; i < w->node_count; i++) { /* random numbers drawn by each host */
         uint64_t r;
 
@@ -244,6 +251,7 @@ enum {
     PROCEDURES,
     INTERVAL,
     LASTING,
+    DISKS,
     TWICE,
     MUST_FAIL,
     STORAGE_SO,
@@ -262,6 +270,7 @@ static const struct option OPTIONS[] = {
     {"interval", no_argument, NULL, INTERVAL},
     {"procedures", no_argument, NULL, PROCEDURES},
     {"lasting", no_argument, NULL, LASTING},
+    {"disks", no_argument, NULL, DISKS},
     {"twice", no_argument, NULL, TWICE},
     {"must-fail", no_argument, NULL, MUST_FAIL},
     {"service-storage", required_argument, NULL, STORAGE_SO},
@@ -304,6 +313,9 @@ int main(int argc, char **argv)
             break;
         case LASTING:
             conf.lasting = 1;
+            break;
+        case DISKS:
+            conf.disks = 1;
             break;
         case TWICE:
             twice = 1;

@@ -62,8 +62,9 @@ static void add_storage(struct node *n)
 {
     static const char *const NONE[] = {NULL};
     /* Small, so that files are rolled, recycled and deleted within seconds. */
-    static const char *const WAL[] = {
-        "segment_size", "64KiB", "snapshot_interval", "5s", "sync_interval", "2s", NULL};
+    static const char *const WAL[] = {"segment_size", "64KiB",         "snapshot_interval",
+                                      "5s",           "sync_interval", "2s",
+                                      "scrub_pause",  "10s",           NULL};
     char quorum[NODE_MAX * sizeof n->address] = "";
     /* In every second seed, each transfer is a long call with a batch for each record. */
     const char *const turn =
@@ -89,6 +90,7 @@ void node_boot(struct node *n)
     static const char *const NONE[] = {NULL};
     struct kvs_error err = {0};
 
+    disks_boot(n);
     n->up = 1;
     n->life++;
     n->fuse = n->instance_count = 0;

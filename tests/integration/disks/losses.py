@@ -1,0 +1,169 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""Losses that need an operator, with the steps of sdk/manual/disks.md, and damage to the files of a running server.
+
+    losses.py SOURCE_DIR BUILD_DIR [NAME..]"""
+import glob
+import os
+import shutil
+import signal
+import sys
+
+from servers import RAFT, WAL, Cluster, copy, until
+
+
+def filled(c, *tables, **more):
+    for table in tables:
+        c.create(table, **more)
+        c.write(table)
+    c.wait_whole()
+    return c.servers
+
+
+def kvsctl(server, *words):
+    """Repeats the command while the cluster is unavailable."""
+    until("kvsctl " + " ".join(words), lambda: server.ctl(*words)[0] == 0)
+
+
+def named(server, subject, code):
+    until(f"the status says {subject} {code}", lambda: (subject, code) in server.reasons())
+
+
+def kill(*servers):
+    for s in servers:
+        s.process.send_signal(signal.SIGSTOP)  # none of them sees another one end
+    for s in servers:
+        s.stop(signal.SIGKILL)
+
+
+def only_copy():
+    """One partition is lost. It serves nothing, also after restarts, until that is accepted; the others go on."""
+    with Cluster(1) as c:
+        s, = filled(c, "lost", "other")
+        kvsctl(s, "backup", c.folder + "/backup")
+        s.snapshot()
+        s.stop()
+        for path in glob.glob(s.data + "/journal/*.seg") + glob.glob(s.data + "/snapshots/00000001*"):
+            os.remove(path)
+        for _ in range(2):
+            s.start()
+            named(s, "lost/0", "no_leader")
+            c.write("other")
+            for method, path in ("GET", "items/1"), ("GET", "items?read=any"), ("PUT", "items/1"), ("GET", "changes"):
+                assert s.ask(method, "/v1/tables/lost/" + path, 1 if method == "PUT" else None)[0] == 503, path
+            kill(s)
+        s.start()
+        kvsctl(s, "partitions", "recover", "lost/0", "--accept-data-loss")
+        assert s.must("GET", "/v1/tables/lost/items")["items"] == []
+        s.must("DELETE", "/v1/tables/lost")
+        kvsctl(s, "restore", c.folder + "/backup", "lost")
+        kill(s)
+        s.start()
+        c.wait_whole()
+
+
+def scrub():
+    """Files that are damaged under a running server are replaced, so that a crash loses nothing."""
+    with Cluster(1, WAL + "scrub_pause=100ms", WAL + "keep_size=0") as c:
+        s, = filled(c, "t")
+        for pattern in "journal/*.seg", "snapshots/*.snap":
+            for spoil in os.remove, lambda path: os.truncate(path, 70):
+                c.write("t")
+                spoil(max(glob.glob(f"{s.data}/{pattern}")))
+                until("a repair", lambda: "event=damage_repaired" in s.log())
+                kill(s)
+                s.start()
+                c.wait_whole()
+        os.remove(s.data + "/manifest")
+        until("a new manifest", lambda: os.path.exists(s.data + "/manifest"))
+
+
+def older_metadata():
+    """Metadata that was set back deletes nothing, and gives out no id, until that is accepted."""
+    with Cluster(1) as c:
+        s, = filled(c, "early")
+        s.photograph(c.folder + "/older")
+        filled(c, "late")
+        for accepts in False, True:
+            s.stop()
+            copy(s.data + "/consensus", c.folder + "/newer")
+            copy(c.folder + "/older/consensus", s.data + "/consensus")
+            s.start()
+            named(s, "cluster", "metadata_set_back")
+            assert s.ask("POST", "/v1/tables", {"name": "new"})[0] == 503
+            assert s.ctl("cluster", "recover")[0] == 2
+            if accepts:
+                kvsctl(s, "cluster", "recover", "--accept-data-loss")
+                del c.items["late"]
+            else:
+                s.stop()
+                copy(c.folder + "/newer", s.data + "/consensus")
+                s.start()
+            c.wait_whole()
+        filled(c, "new")
+
+
+def two_of_three():
+    """Two voters lose their metadata for good, and the third has not seen the last changes."""
+    with Cluster(3) as c:
+        a, *lost = filled(c, "t")
+        a.stop()
+        c.write("t")
+        c.any().must("PATCH", "/v1/tables/t", {"max_items": 1000})
+        for s in lost:
+            s.stop()
+            shutil.rmtree(s.data + "/consensus")
+        a.start(RAFT + "new_quorum=first")
+        for s in lost:
+            s.start(RAFT + "members=[]", RAFT + "join=true", "plugins.service.metadata.join=" + a.url)
+        named(a, "cluster", "metadata_set_back")
+        kvsctl(a, "cluster", "recover", "--accept-data-loss")
+        for _ in range(2):  # the setting takes effect once
+            until("three voters", lambda: [m["role"] for m in a.must("GET", "/v1/quorum")["members"]] == ["voter"] * 3)
+            c.wait_whole()
+            a.stop()
+            a.start(RAFT + "new_quorum=first")
+
+
+def all_metadata():
+    """Without any copy of the metadata, the data stays untouched, and a backup fills a new cluster."""
+    with Cluster(1) as c:
+        s, = filled(c, "t")
+        kvsctl(s, "backup", c.folder + "/backup")
+        s.stop()
+        shutil.rmtree(s.data + "/consensus")
+        s.start()
+        until("a refusal", lambda: "belongs to cluster" in s.log())
+        s.stop()
+        assert glob.glob(s.data + "/journal/*.seg")
+        os.rename(s.data, s.data + ".former")
+        s.start()
+        s.must("GET", "/readyz")
+        kvsctl(s, "restore", c.folder + "/backup")
+        c.wait_whole()
+
+
+def only_replica_set_back():
+    """The metadata servers remember how far a server had got."""
+    with Cluster(3) as c:
+        filled(c, "t", replication_factor=1)
+        s = next(s for s in c.servers if s.name == c.partition("t")["leader"])
+        s.photograph(c.folder + "/older")
+        before = dict(c.items["t"])
+        filled(c, "shared")
+        c.write("t")
+        s.stop()
+        copy(c.folder + "/older", s.data)
+        s.start()
+        until("it is told", lambda: "event=data_set_back" in s.log())
+        named(s, "t/0", "no_leader")
+        assert not c.serves(s, "t")
+        kvsctl(s, "partitions", "recover", "t", "--accept-data-loss")
+        c.items["t"] = before
+        c.wait_whole()
+
+
+for test in only_copy, scrub, older_metadata, two_of_three, all_metadata, only_replica_set_back:
+    if test.__name__ in (sys.argv[3:] or [test.__name__]):
+        test()
+        print(test.__name__ + ": ok", flush=True)
