@@ -1,20 +1,6 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash
 
-# The programs that the benchmarks compare with; nothing else needs them.
-bench_packages() {
-    local missing=()
-    command -v redis-server >/dev/null || missing+=(redis-server redis-tools)
-    /usr/bin/python3 -c 'import redis' 2>/dev/null || missing+=(python3-redis)
-    command -v h2load >/dev/null || missing+=(nghttp2-client)
-    command -v valgrind >/dev/null || missing+=(valgrind)
-    [ ${#missing[@]} -eq 0 ] && return
-    say "installing ${missing[*]}"
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get update -q >/dev/null
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends \
-        "${missing[@]}" >/dev/null
-}
-
 # Debian 12 has no Valkey: installs it from conda-forge to build/valkey, where the benchmarks look for it, unless REDIS
 # names a program. Without micromamba, they use Debian's Redis.
 bench_valkey() {
@@ -82,7 +68,7 @@ verb_bench() {
         [servers]="cluster failover catchup partitions metadata")
     local name scripts
     install_for_tests
-    bench_packages
+    install_missing python3-redis nghttp2-client valgrind # what the benchmarks compare and measure with
     bench_valkey
     bench_etcd
     [ $# -gt 0 ] || set -- speed redis server servers

@@ -34,7 +34,7 @@ install_packages() {
     install_missing "${names[@]}"
 }
 
-install_for_tests() { install_packages packaging/packages/test.txt tests/clients/packages.txt "$@"; }
+install_for_tests() { install_packages packaging/packages/test{-quick,}.txt tests/clients/packages.txt "$@"; }
 install_for_lint() { install_for_tests packaging/packages/lint.txt; }
 
 # Without apt, names the programs that are missing. CMake does the same for the libraries.
@@ -45,6 +45,16 @@ say_missing_programs() {
     done
     [ ${#missing[@]} -eq 0 ] || die "install these programs first: ${missing[*]}"
     say "there is no apt, so nothing is installed; packaging/packages lists what Debian needs"
+}
+
+# disable_services PACKAGE.. Debian would start these servers at every boot. The tests only need their programs.
+disable_services() {
+    local name
+    for name in "$@"; do
+        [[ $name =~ ^(redis-server|nginx)$ ]] || continue
+        as_root update-rc.d "$name" disable
+        echo "the service $name is disabled, so that it does not take its port"
+    done
 }
 
 # install_missing PACKAGE.. A package may be part of another one, as npm is in some nodejs packages.
@@ -66,8 +76,10 @@ install_missing() {
     fi
     say "installing ${#missing[@]} packages: ${missing[*]}"
     as_root env DEBIAN_FRONTEND=noninteractive apt-get update -q >/dev/null
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends \
+    # With SYSTEMD_OFFLINE, systemctl ignores the requests of the packages to start their services.
+    as_root env DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 apt-get install -q -y --no-install-recommends \
         "${missing[@]}" >/dev/null
+    disable_services "${missing[@]}"
 }
 
 # configure DIR [cmake options]: runs cmake, whose output is only shown if it fails or leaves a part out.
@@ -110,7 +122,8 @@ build_release() {
 }
 
 # Builds everything except the tests, which are almost half of the work and not needed to try a server.
-build_programs() { build_release --target sdk/all core/all plugins/all packaging/all example-shop; }
+programs=(sdk/all core/all plugins/all packaging/all example-shop)
+build_programs() { build_release --target "${programs[@]}"; }
 
 # left_out TEXT: a server works without some parts, but CI must build them all.
 left_out() {

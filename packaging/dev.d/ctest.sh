@@ -29,6 +29,14 @@ machine_is_busy() {
         awk '{ user = $2 - user; all = $2 + $3 + $4 + $5 + $6 - all } END { exit !(3 * user > all) }'
 }
 
+# Prints a PATH that finds Python itself. A launcher such as pyenv takes ten times as long to start.
+path_without_launcher() {
+    local python
+    python=$(python3 -c 'import sys; print(sys.executable)')
+    [ "$python" -ef "$(command -v python3)" ] || printf %s: "${python%/*}"
+    echo "$PATH"
+}
+
 # ctest_in DIR [ctest options]. Most tests wait for disks and clocks, so three run for each processor; of those that
 # only compute, one. On a busy machine, half as many. Long tests begin first, by the times of earlier runs in any
 # checkout. A test that skips itself is named; in CI it is a failure.
@@ -46,7 +54,8 @@ ctest_in() {
     [ ! -e "$times" ] || cp "$times" "$notes/CTestCostData.txt"
     jq -n --argjson n "$processors" '{version: {major: 1, minor: 0}, local: [{processors: [{id: "all", slots: $n}]}]}' \
         >"$notes/processors.json"
-    ctest --test-dir "$dir" --output-on-failure --no-tests=error --no-label-summary -j $((3 * processors)) \
+    PATH=$(path_without_launcher) \
+        ctest --test-dir "$dir" --output-on-failure --no-tests=error --no-label-summary -j $((3 * processors)) \
         --resource-spec-file "$PWD/$notes/processors.json" "$@" || status=1
     [ ! -e "$notes/CTestCostData.txt" ] || cp "$notes/CTestCostData.txt" "$times"
     [ ! -e "$notes/LastTest.log" ] || say_slowest "$notes/LastTest.log"

@@ -1,20 +1,21 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash
 
-sanitize_build() {
+export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1:detect_stack_use_after_return=1
+export UBSAN_OPTIONS=print_stacktrace=1
+export TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1:suppressions=$PWD/tests/lint/tsan.supp
+
+sanitize_configure() { # asan|tsan
     configure "build-$1" -DCMAKE_BUILD_TYPE=Debug -DKVS_SANITIZE="$1" -DCMAKE_C_FLAGS_DEBUG="-O1 -g1"
-    build_in "build-$1"
 }
 
 verb_sanitize() { # asan|tsan [--build]
     [[ $* =~ ^[at]san( --build)?$ ]] || die "sanitize what? packaging/dev sanitize asan|tsan [--build]"
     install_for_tests
     stage "$1: build"
-    sanitize_build "$1"
+    sanitize_configure "$1"
+    build_in "build-$1"
     [ $# = 1 ] || return 0
     stage "$1: tests"
-    export ASAN_OPTIONS=detect_leaks=1:strict_string_checks=1:detect_stack_use_after_return=1
-    export UBSAN_OPTIONS=print_stacktrace=1
-    export TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1:suppressions=$PWD/tests/lint/tsan.supp
     ctest_in "build-$1" -L sanitized # tests/CMakeLists.txt chooses them
 }

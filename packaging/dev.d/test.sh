@@ -25,12 +25,42 @@ choose_tests() { # FOLDER..
     chosen=(-L "^($(printf '%s\n' "${guards[@]}" | sort -u | paste -sd '|'))")
 }
 
-# Builds once and runs the tests. With --all also the long ones, such as whole clusters under faults. .ci/run sets
-# KVS_ASAN_FOLLOWS, which leaves out the tests that it runs under AddressSanitizer.
+build_tests() { # [cmake --build options]
+    local hash seed
+    hash=$(git rev-parse HEAD 2>/dev/null) || hash=100000
+    seed=$((16#${hash:0:6}))
+    stage build "warnings are errors; the simulator seeds of this commit begin at $seed"
+    configure build -DCMAKE_BUILD_TYPE=Release -DKVS_WERROR=ON -DKVS_SEED=$seed
+    build_in build "$@"
+    build_pages
+    build_javascript
+}
+
+count_tests() { ctest --test-dir build -N "$@" 2>/dev/null | sed -n 's/^Total Tests: //p'; } # [ctest options]
+
+# Shows that every part of the product works. tests/quick.cmake chooses the tests.
+test_quickly() {
+    install_packages packaging/packages/test-quick.txt
+    build_tests --target "${programs[@]}" quick-tests
+    stage "the quick tests"
+    ctest_in build -L '^quick$'
+    stages_end
+    say "the quick tests passed in $(elapsed); $(count_tests -LE '^quick$') tests were left out"
+    cat <<'TEXT'
+  packaging/dev test .        adds the other end-to-end tests and simulator seeds, injected faults, fuzzing, earlier releases
+  packaging/dev test FOLDER   runs the part of them that guards a folder, such as plugins/transport/resp
+  packaging/dev test --all    also adds the long tests
+  .ci/run                     runs what CI runs, with linters and sanitizers
+TEXT
+}
+
 verb_test() { # [--all] [FOLDER..]
-    local lists=() chosen=() less=(-LE '^long$') which="all but the long tests" hash seed
-    [ -z "${KVS_ASAN_FOLLOWS:-}" ] || less=(-LE '^(long|asan)$') which+=" and those that run under AddressSanitizer"
-    if [ "${1:-}" = --all ]; then
+    local lists=() chosen=() less=(-LE '^long$') which="all but the long tests"
+    if [ $# = 0 ]; then
+        test_quickly
+        return
+    fi
+    if [ "$1" = --all ]; then
         lists=(packaging/packages/test-all.txt tests/clients/packages-all.txt) less=() which=all
         shift
     fi
@@ -39,22 +69,8 @@ verb_test() { # [--all] [FOLDER..]
         which+=" that guard $*"
     fi
     install_for_tests "${lists[@]}"
-    hash=$(git rev-parse HEAD 2>/dev/null) || hash=100000
-    seed=$((16#${hash:0:6}))
-
-    stage build "warnings are errors"
-    configure build -DCMAKE_BUILD_TYPE=Release -DKVS_WERROR=ON -DKVS_SEED=$seed
-    build_in build
-    stage "build: the dashboard and the client for JavaScript"
-    build_pages
-    build_javascript
-
-    if [[ ($# = 0 || " $*" = *' dashboard'*) && -e dashboard/node_modules/.installed ]]; then
-        stage "tests: the dashboard's pages, without a browser"
-        (cd dashboard && npm run --silent test)
-    fi
-
-    stage tests "$which; the simulator seeds of this commit begin at $seed"
+    build_tests
+    stage tests "$which"
     ctest_in build "${less[@]}" "${chosen[@]}"
     stages_end
     say "the tests passed in $(elapsed)"

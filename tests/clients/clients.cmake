@@ -30,13 +30,15 @@ if(JAVAC)
   add_custom_target(clients_java ALL DEPENDS ${out}/Adapter.class)
 endif()
 
-set(tests clients_live clients_restart clients_embedded clients_packages clients_secure)
-foreach(script live restart embedded packages secure)
+set(tests clients_restart clients_embedded clients_packages clients_secure)
+foreach(script restart embedded packages secure)
   add_test(NAME clients_${script}
     COMMAND bash ${KVS_AREA_DIR}/${script}.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 endforeach()
 foreach(client c cxx python asyncio javascript fetch java)
-  list(APPEND tests clients_${client})
+  list(APPEND tests clients_${client} clients_live_${client})
+  add_test(NAME clients_live_${client}
+    COMMAND bash ${KVS_AREA_DIR}/live.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} ${client})
   add_test(NAME clients_${client}
     COMMAND bash ${KVS_AREA_DIR}/suite.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} ${client})
   list(APPEND long_tests clients_${client}_long)

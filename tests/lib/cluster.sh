@@ -478,12 +478,14 @@ net_heal() {
 
 # ---- requests and waiting -------------------------------------------------------------------------
 
+# The pauses grow, because each attempt starts programs that take the processors from the servers.
 wait_for() { # SECONDS WHAT COMMAND ..
-    local until=$((SECONDS + $1)) what=$2
+    local until=$((SECONDS + $1)) what=$2 pause_ms=50
     shift 2
     until "$@"; do
         [ "$SECONDS" -lt "$until" ] || fail "timeout while waiting for $what"
-        sleep 0.05
+        sleep "${pause_ms}e-3"
+        [ "$pause_ms" -ge 300 ] || pause_ms=$((pause_ms + 50))
     done
 }
 

@@ -36,11 +36,11 @@ server_start() { # [ARGUMENTS]
     rm -f "$data/endpoints.json"
     "$build_dir/bin/kvsd" -c "$config" --set "node.data_dir=$data" \
         --set plugins.transport.rest.listen=127.0.0.1:0 "$@" 2>>"$work/log" &
-    server=$!
+    server=$! url=''
     for _ in $(seq 600); do
         kill -0 "$server" 2>/dev/null || fail "kvsd exited during the start"
         if [ -s "$data/endpoints.json" ]; then
-            url=$(jq -r '.endpoints.rest[0]' "$data/endpoints.json")
+            [ -n "$url" ] || url=$(jq -r '.endpoints.rest[0]' "$data/endpoints.json")
             ! curl -sf -o /dev/null "$url/readyz" || return 0
         fi
         sleep 0.05
@@ -83,8 +83,13 @@ request() { # METHOD PATH [CURL ARGUMENTS]
 }
 
 header() { # NAME: its value in the last response
-    tr -d '\r' <"$work/head" | awk -v name="$1" -F ': ' \
-        'tolower($1) == tolower(name) { sub(/^[^:]*: /, ""); print; exit }'
+    local line
+    while IFS= read -r line; do
+        [[ ${line,,} = "${1,,}: "* ]] || continue
+        line=${line%$'\r'}
+        printf '%s\n' "${line#*: }"
+        break
+    done <"$work/head"
 }
 
 expect() { # STATUS [HEADERS THAT MUST BE THERE]
@@ -99,10 +104,7 @@ expect() { # STATUS [HEADERS THAT MUST BE THERE]
 expect_code() { # STATUS CODE: a problem
     expect "$1"
     [ "$(header Content-Type)" = application/problem+json ] || fail "expected application/problem+json"
-    [ "$(jq -r .code "$work/body")" = "$2" ] || fail "expected the code $2"
-    jq -e '.type and .title and .status and .detail and .instance and has("retryable")' \
-        "$work/body" >/dev/null || fail "members of the problem are missing"
-    [ "$(jq -r .status "$work/body")" = "$1" ] || fail "the problem contains another status"
+    expect_json '[.code, .status, (.type and .title and .detail and .instance and has("retryable"))]' "[\"$2\",$1,true]"
 }
 
 expect_json() { # FILTER VALUE

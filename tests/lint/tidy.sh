@@ -102,6 +102,12 @@ while read -r folder; do
     [ -d "$folder" ] || complain "tests/guards.txt: there is no folder $folder"
 done < <(awk '!/^#/ && NF { print $1; for (i = 2; i <= NF; i++) print "tests/" $i }' tests/guards.txt | sort -u)
 
+# Each folder of tests guards something, except those that only test the tools of other tests.
+while read -r folder; do
+    grep -qE "^[^#].* $folder( |\$)" tests/guards.txt || complain "tests/guards.txt: no row names $folder"
+done < <(git ls-files 'tests/*/*.cmake' | sed -E 's,^tests/(((unit|integration)/)?[^/]+).*,\1,' | sort -u |
+    grep -vxE 'bench|history|lib|unit/lib|worlds')
+
 # The version is the same everywhere.
 version=$(sed -n 's/^project(kvs VERSION \([0-9.]*\).*/\1/p' CMakeLists.txt)
 for line in "version: $version" "appVersion: $version"; do

@@ -80,7 +80,9 @@ def main() -> None:
     if sys.argv[3] == "record":
         print(json.dumps(record(source, build, sys.argv[4])))
         return
-    for packed in sorted(Path(source).glob("tests/data/released/*/joined.tar.xz")):
+    recorded = sorted(Path(source).glob("tests/data/released/*/joined.tar.xz"))
+    same(bool(recorded), True, "whether any release has joined.tar.xz")
+    for packed in recorded:
         with tempfile.TemporaryDirectory() as folder, tarfile.open(packed) as tar:
             tar.extractall(folder)
             look(source, build, folder, json.loads((packed.parent / "shows.json").read_text(encoding="utf-8"))["joined"])

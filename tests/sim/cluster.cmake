@@ -19,22 +19,25 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
     target_compile_definitions(cluster_sim PRIVATE KVS_${name}_SO="$<TARGET_FILE:${plugin}>")
     add_dependencies(cluster_sim ${plugin})
   endforeach()
-  # Builds with sanitizers run only the tests labelled "short". All 250 seeds need less than a minute of
-  # processor time. `packaging/dev sim` runs more.
-  add_test(NAME cluster_sim_short COMMAND cluster_sim --seeds 1-10 --twice)
-  add_test(NAME cluster_sim COMMAND cluster_sim --seeds 11-130)
+  function(cluster_sim_test name labels)
+    add_test(NAME ${name} COMMAND cluster_sim ${ARGN})
+    set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT 1800
+      ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.hugetlb=1) # huge pages save a third of the time
+  endfunction()
+  # A few fixed seeds show that a mode works; more are a long test. New faults are found by the seeds of each commit, and by
+  # `packaging/dev sim`.
+  function(cluster_sim_mode name)
+    cluster_sim_test(${name} sim --seeds 1-6 ${ARGN})
+    cluster_sim_test(${name}_long "sim;long" --seeds 7-130 ${ARGN})
+  endfunction()
+  cluster_sim_test(cluster_sim_short "sim;short" --seeds 7-10 --twice) # also under AddressSanitizer
   math(EXPR last "${KVS_SEED} + 19")
-  add_test(NAME cluster_sim_commit COMMAND cluster_sim --seeds ${KVS_SEED}-${last})
-  add_test(NAME cluster_sim_small COMMAND cluster_sim --seeds 1-30 --metadata 1 --storage 2)
-  add_test(NAME cluster_sim_operators COMMAND cluster_sim --seeds 1-40 --operators)
-  add_test(NAME cluster_sim_changes COMMAND cluster_sim --seeds 1-40 --changes)
-  add_test(NAME cluster_sim_interval COMMAND cluster_sim --seeds 1-30 --interval)
-  add_test(NAME cluster_sim_procedures COMMAND cluster_sim --seeds 1-30 --procedures)
-  add_test(NAME cluster_sim_lasting COMMAND cluster_sim --seeds 1-40 --lasting)
-  set_tests_properties(cluster_sim_short PROPERTIES LABELS "sim;short" TIMEOUT 1800)
-  set_tests_properties(cluster_sim cluster_sim_commit cluster_sim_small cluster_sim_operators cluster_sim_changes
-    cluster_sim_interval cluster_sim_procedures cluster_sim_lasting PROPERTIES LABELS sim TIMEOUT 1800
-    ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.hugetlb=1) # huge pages save a third of the time
+  cluster_sim_test(cluster_sim_commit sim --seeds ${KVS_SEED}-${last})
+  cluster_sim_mode(cluster_sim)
+  cluster_sim_mode(cluster_sim_small --metadata 1 --storage 2)
+  foreach(mode operators changes interval procedures lasting)
+    cluster_sim_mode(cluster_sim_${mode} --${mode})
+  endforeach()
   file(STRINGS ${KVS_AREA_DIR}/seeds/cluster seeds REGEX "^[0-9]")
   foreach(line ${seeds})
     string(REGEX MATCH "^[0-9]+" seed "${line}")

@@ -28,7 +28,7 @@ class Patience:
 
     def __init__(self, is_great: bool) -> None:
         self.seconds = 180 if is_great else 60
-        self.passing = (NotYet, Refused) if is_great else (NotYet,)
+        self.passing: tuple[type[Failure], ...] = (NotYet,)
         self.is_over = threading.Event()
 
     def __call__(self, attempt: Callable[[], T]) -> T:

@@ -198,7 +198,7 @@ class World:
         def attempt() -> list[Any]:
             nonlocal was_in_doubt
             status, rows, said = self.try_kvsctl(*words)
-            was_in_doubt |= status in TRY_AGAIN or self.options.is_patient
+            was_in_doubt |= status in TRY_AGAIN
             if status == 0 or (was_in_doubt and is_done()):
                 return rows
             raise NotYet(said) if status in TRY_AGAIN else Refused(said)

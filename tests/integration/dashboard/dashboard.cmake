@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: MIT
+kvs_scripts(units.sh)
 if(TARGET service-dashboard AND TARGET service-storage AND TARGET transport-rest)
   kvs_scripts(pages.sh runs.sh LABELS short)
   if(TARGET consensus-raft)

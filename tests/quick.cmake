@@ -1,0 +1,19 @@
+# SPDX-License-Identifier: MIT
+#
+# The tests of `packaging/dev test`: units, contracts, a few seeds of the simulators, and one end-to-end test of each part
+# of the product. They need only the packages of packaging/packages/test-quick.txt, the programs, and the target
+# quick-tests.
+set(quick_labels "unit|contract")
+set(quick_also cluster_sim_short raft_sim_commit
+  tables_items cluster_failover client_failover redis_data config_client dashboard_pages dashboard_units
+  kvsctl_transcripts client_live clients_live_python clients_live_javascript)
+
+add_custom_target(quick-tests)
+
+function(is_quick test result)
+  get_test_property(${test} LABELS labels)
+  set(${result} OFF PARENT_SCOPE)
+  if(labels MATCHES "${quick_labels}" OR test IN_LIST quick_also)
+    set(${result} ON PARENT_SCOPE)
+  endif()
+endfunction()
