@@ -33,10 +33,14 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(r1 1 storage replica/lead.c "&& r->match < hw" "&& r->match > hw")
   # A follower enters the ISR before it has all committed records.
   broken_rule(r4 1 storage replica/lead.c "r->match >= partition_hw(p) && r->match >= partition_epoch_start(p)" "p")
-  # A node that lost its disk may still become leader.
-  broken_rule(r8 556 metadata machine/nodes.c "restart ? loss_of" "restart < 0 ? loss_of")
+  # A node that lost its disk may still become leader, and is not compared with the others.
+  broken_rule(r8 1 metadata machine/trust.c "if (e->loss == LOSS_ALL) {" "if (e->loss == LOSS_ALL) { return;" --storage 2)
   # So may one that has lost what it had not synced.
-  broken_rule(r8_interval 6 metadata machine/trust.c "e->loss == LOSS_UNSYNCED &&" "0 &&" --interval)
+  broken_rule(r8_interval 1 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (may_lack || !state_slot_in(p->elr," --interval)
+  # As up to level 4, a server that knows its last session is trusted, whatever its files have.
+  broken_rule(r20 1 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (!may_lack || !state_slot_in(p->elr," --disks)
+  # A leader that has restarted commits without comparing logs.
+  broken_rule(r21 1 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {" --disks)
   # A log that has diverged from the leader's is not truncated.
   broken_rule(r10 1 storage replica/fetch.c "diverges(part->partition, at, &e) ?" "diverges(part->partition, at, &e) > 1 ?")
   # A move ends before its new replicas have any data.
