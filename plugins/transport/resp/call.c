@@ -227,6 +227,7 @@ static int request_route(struct call *call, const char *method)
 {
     const struct kvs_host *host = host_of(call);
     struct kvs_request *req = &call->req;
+    int rc;
 
     *req = (struct kvs_request){.magic = KVS_REQUEST_MAGIC,
                                 .size = sizeof *req,
@@ -238,7 +239,11 @@ static int request_route(struct call *call, const char *method)
                                 .transport = "resp",
                                 .peer = call->conn != NULL ? call->conn->peer : ""};
     kvs_arena_init(&req->arena, host, NULL, 0);
-    return host->route(host->ctx, req);
+    rc = host->route(host->ctx, req);
+    if (rc != 0 && req->response.status == 429 && req->access == KVS_ACCESS_NONE) {
+        req->response.status = 401; /* one wrong token of many: waiting does not make it right */
+    }
+    return rc;
 }
 
 /* What has to be freed of a request. It is taken out, because the call may be used again first. */
@@ -261,25 +266,44 @@ static void remains_free(struct remains *r)
     kvs_arena_fini(&r->arena);
 }
 
+static int covers_all_databases(struct call *call)
+{
+    for (call->database = 0;
+         call->req.tables != NULL && call->database < call->hub->resp->conf->database_count;
+         call->database++) {
+        table_name(call);
+        if (!kvs_table_in(call->req.tables, kvs_slice_str(call->table))) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
 const char *token_refusal(struct conn *c, struct identity *ret)
 {
     struct call call = {.hub = c->hub, .conn = c, .database = c->database};
     struct remains remains;
+    int is_known;
 
     table_name(&call);
-    (void)request_route(&call, "procedures.read");
+    /* A valid token may be for other databases than the selected one. */
+    is_known = request_route(&call, "procedures.read") == 0 ||
+               (call.req.response.status == 403 && call.req.caller != NULL);
     if (ret != NULL) {
-        *ret = (struct identity){call.req.caller != NULL, call.req.access == KVS_ACCESS_ADMIN};
+        ret->has_token = call.req.caller != NULL;
+        ret->is_admin = call.req.access == KVS_ACCESS_ADMIN && covers_all_databases(&call);
     }
     remains = remains_of(&call.req);
     remains_free(&remains);
+    if (is_known) {
+        return NULL;
+    }
     if (call.req.response.status == 503) {
         return "LOADING this server does not know the tokens of its cluster yet";
     }
-    if (call.req.method == NULL) {
-        return "ERR this server has no storage service: connect to a storage server";
-    }
-    return call.req.response.status == 401 ? NOT_AUTHORIZED : NULL;
+    return call.req.method == NULL
+               ? "ERR this server has no storage service: connect to a storage server"
+               : NOT_AUTHORIZED;
 }
 
 void token_tables(struct conn *c, struct kvs_buf *b)

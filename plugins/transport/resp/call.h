@@ -84,7 +84,7 @@ void call_last_done(struct call *call, struct kvs_slice output, const char *erro
 
 struct identity {
     uint32_t has_token; /* 0: the server has admitted it without looking at one */
-    uint32_t is_admin;
+    uint32_t is_admin;  /* of all databases */
 };
 
 /* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. `ret`

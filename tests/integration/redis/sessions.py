@@ -165,7 +165,7 @@ def tokens_and_tls(work):
     tokens = {role: kvsd("token", "new", "--name", role, "--role", role, "--tables", "redis-0,redis-channels")
               for role in ("viewer", "writer", "operator")}
     tokens["admin"] = kvsd("token", "new", "--name", "admin", "--role", "admin")
-    tokens["mute"] = kvsd("token", "new", "--name", "mute", "--role", "writer", "--tables", "redis-0")
+    tokens["mute"] = kvsd("token", "new", "--name", "mute", "--role", "admin", "--tables", "redis-0")
     tokens["tenant"] = kvsd("token", "new", "--name", "tenant", "--role", "writer", "--tables", "redis-1")
     tokens["slow"] = kvsd("token", "new", "--name", "slow", "--role", "writer", "--rate", "2")
     server = Server(f"node.access.tokens_file={work}/tokens",
@@ -175,7 +175,10 @@ def tokens_and_tls(work):
 
     for command in (["GET", "a"], ["PING"], ["MULTI"], ["HELLO", 3], ["NONE"], ["SUBSCRIBE", "a"], ["FLUSHALL"], ["INFO"]):
         stranger.refuses("NOAUTH", *command)
-    stranger.refuses("WRONGPASS", "AUTH", "kvs_wrong")
+    for _ in range(20):  # also once the server slows this address down
+        stranger.refuses("WRONGPASS", "AUTH", "kvs_wrong")
+        stranger.refuses("WRONGPASS", "HELLO", 2, "AUTH", "default", "kvs_wrong")
+        stranger.refuses("NOAUTH", "PING")
     stranger.sock.sendall(b"*2\r\n$3\r\nGET\r\n$1000000\r\n" + b"x" * 17000)
     check("unauthenticated" in stranger.read() and stranger.is_closed(), "a stranger may send a large command")
 
