@@ -19,6 +19,18 @@ def changes_need_no_client_of_redis(server):
     check(listener.read()[2] == b"__keyevent@0__:rpush", "a command over HTTP has no event")
 
 
+def a_refused_batch_has_no_events(server: Server) -> None:
+    r, listener = server.client(), server.client()
+    r("MSET", "cart", 1, "seat", 1)
+    listener("PSUBSCRIBE", "__keyevent@0__:*")
+    server.ask("POST", "/v1/tables/redis-0/batch?atomic=true",
+               '[{"op": "delete", "key": "cart"}, {"op": "put", "key": "seat", "value": "2", "if_absent": true}]', wire.JSON)
+    r.gives(2, "DEL", "seat", "cart")
+    while (event := listener.read())[2].endswith(b":set"):
+        pass
+    check([event[3], listener.read()[3]] == [b"seat", b"cart"], f"a write that was rolled back has an event: {event}")
+
+
 def each_change_of_a_long_string_has_its_event(server):
     r, listener, cache, size = server.client(), server.client(), listening.tracker(server.client), 100_000
     r.gives("OK", "SET", "long", os.urandom(size))
@@ -93,6 +105,7 @@ def main():
     server = Server()
     listening.check_all(server.client)
     changes_need_no_client_of_redis(server)
+    a_refused_batch_has_no_events(server)
     each_change_of_a_long_string_has_its_event(server)
     the_setting_holds_for_all_databases(server)
     a_copy_does_not_claim_to_notify(server)

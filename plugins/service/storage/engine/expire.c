@@ -83,6 +83,7 @@ int item_remove(struct partition *p, struct batch *b, const struct item *it)
     if (p->procedures != NULL) {
         procedures_tell_removed(p, it);
         procedures_tell_change(p, KVS_CAUSE_REMOVED, it, NULL);
+        procedures_rely(p, p->leo - 1);
     }
     p->written++;
     return 0;

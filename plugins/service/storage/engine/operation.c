@@ -304,27 +304,16 @@ void partition_followers_full(struct partition *p, uint32_t are_full)
     p->followers_are_full = are_full;
 }
 
-/* Tells procedures of a write with this result, and returns that. */
-static uint32_t op_tell(struct partition *p, uint32_t result)
-{
-    if (p->procedures != NULL && op_changed(result)) {
-        const struct pending *last = pending_at(p, p->leo - 1);
-
-        procedures_tell_change(p, KVS_CAUSE_WRITTEN, last->previous, last->item);
-    }
-    return result;
-}
-
 uint32_t op_write(struct partition *p, struct batch *b, struct write_op *op, struct item *it,
                   struct kvs_arena *arena)
 {
     if (op->kind == WRITE_DELETE) {
-        return op_tell(p, op_delete(p, b, op));
+        return op_delete(p, b, op);
     }
     if (disk_is_full(p)) {
         return WRITE_NO_SPACE;
     }
-    return op_tell(p, op->kind == WRITE_PUT ? op_put(p, b, op, it, arena) : op_touch(p, b, op, it));
+    return op->kind == WRITE_PUT ? op_put(p, b, op, it, arena) : op_touch(p, b, op, it);
 }
 
 uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *wb,
@@ -343,7 +332,7 @@ uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *
         return WRITE_OVER_MEMORY;
     }
     if (op->kind == WRITE_ADD) {
-        return disk_is_full(p) ? WRITE_NO_SPACE : op_tell(p, op_add(p, b, op, it, wb->arena));
+        return disk_is_full(p) ? WRITE_NO_SPACE : op_add(p, b, op, it, wb->arena);
     }
     if (it == NULL && !adds) {
         return WRITE_NOT_FOUND;

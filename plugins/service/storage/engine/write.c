@@ -266,6 +266,10 @@ static int run_ops(struct partition *p, struct batch *b, struct write_batch *wb)
         undo(p, b, wb, leo, len, count);
         return KVS_ENOMEM;
     }
+    if (p->procedures != NULL) {
+        procedures_tell_writes(p, leo);
+        procedures_rely(p, leo);
+    }
     wb->is_read = p->leo == leo;
     return 0;
 }

@@ -46,7 +46,7 @@ void transaction_run(struct transaction *t)
     struct procedure_call *call = t->call;
     struct kvs_error *refusal = &call->refusal;
     struct partition *p = t->p;
-    uint64_t work = p->work;
+    uint64_t work = p->work, leo = p->leo;
     int rc;
 
     refusal->msg[0] = '\0';
@@ -61,6 +61,7 @@ void transaction_run(struct transaction *t)
     if (rc != 0 || t->canceled != 0) {
         undo_to(t, t->start);
     }
+    procedures_rely(p, leo);
     refusal->code = rc;
     call->written_bytes = t->size;
     rely_on(t, t->batch != NULL && p->leo > t->start.leo ? BASIS_WRITTEN : BASIS_NOTHING);
@@ -129,6 +130,9 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s)
     if (t.canceled != 0) {
         undo_to(&t, t.start);
         return 0;
+    }
+    if (t.batch != NULL) {
+        procedures_rely(p, t.start.leo);
     }
     parts = parts > p->part_count ? parts - p->part_count : 0;
     p->parts_leaving -= parts < p->parts_leaving ? parts : p->parts_leaving;

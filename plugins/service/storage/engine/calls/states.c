@@ -98,6 +98,20 @@ void procedures_tell_change(struct partition *p, enum kvs_txn_cause cause,
     }
 }
 
+void procedures_tell_writes(struct partition *p, uint64_t from)
+{
+    for (uint64_t offset = from; offset < p->leo; offset++) {
+        const struct pending *record = pending_at(p, offset);
+
+        procedures_tell_change(p, KVS_CAUSE_WRITTEN, record->previous, record->item);
+    }
+}
+
+void procedures_rely(struct partition *p, uint64_t from)
+{
+    p->announced = p->leo > from ? p->leo : p->announced;
+}
+
 void procedures_free(struct partition *p)
 {
     while (p->procedures != NULL) {
@@ -109,5 +123,5 @@ void procedures_free(struct partition *p)
     }
     kvs_free(p->host, &storage_other, p->deletes, sizeof *p->deletes);
     p->deletes = NULL;
-    p->parts_leaving = 0;
+    p->parts_leaving = p->announced = 0;
 }

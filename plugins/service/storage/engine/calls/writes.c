@@ -170,6 +170,9 @@ static int write_op(struct transaction *t, struct write_op *op, uint32_t flags)
     is_repeated = t->last != NULL && t->last->offset >= t->unit.leo && t->last->offset < p->leo;
     size = t->batch->buf.len;
     result = op_write(p, t->batch, op, it, t->call->wb.arena);
+    if (op_changed(result)) {
+        procedures_tell_writes(p, p->leo - 1);
+    }
     t->size += t->batch->buf.len - size;
     t->writes += op_changed(result) && !is_repeated;
     p->is_overdrawn = 0;
