@@ -23,6 +23,10 @@ struct kvs_mock_partition {
     struct version *newest, *unit; /* unit: the newest version when the unit began */
     uint64_t version_count;
     int refusal;
+    struct version *call;                     /* the newest version when the call began */
+    uint64_t paces_left;                      /* 0: the call is stopped */
+    const struct kvs_procedure_ops *observer; /* or NULL */
+    void *observer_state;
 };
 
 struct walk {
@@ -101,6 +105,30 @@ static struct kvs_slice copy(char **at, struct kvs_slice bytes)
     return kvs_slice(*at - bytes.len, bytes.len);
 }
 
+static void change_wake(const struct kvs_txn_change *change, struct kvs_slice key)
+{
+    (void)change;
+    (void)key;
+}
+
+static const struct kvs_txn_item *observed(const struct version *v)
+{
+    return v == NULL || v->item.value.ptr == NULL ||
+                   kvs_slice_eq_str(v->item.content_type, KVS_PART_TYPE)
+               ? NULL
+               : &v->item;
+}
+
+static void change_tell(struct kvs_mock_partition *p, const struct version *v)
+{
+    struct kvs_txn_change change = {sizeof change, KVS_CAUSE_WRITTEN,
+                                    observed(find(&p->txn, v->item.key)), observed(v), change_wake};
+
+    if (change.before != NULL || change.after != NULL) {
+        p->observer->changed(p->observer_state, &change);
+    }
+}
+
 static int add(struct kvs_txn *txn, struct kvs_txn_item item, int is_delete)
 {
     struct kvs_mock_partition *p = partition_of(txn);
@@ -126,6 +154,9 @@ static int add(struct kvs_txn *txn, struct kvs_txn_item item, int is_delete)
     v->item.content_type = copy(&at, item.content_type);
     v->item.expires_at_ms = item.expires_at_ms;
     v->number = ++p->version_count;
+    if (p->observer != NULL && p->observer->observes(p->observer_state)) {
+        change_tell(p, v);
+    }
     v->older = p->newest;
     p->newest = v;
     return 0;
@@ -156,7 +187,7 @@ static int txn_touch(struct kvs_txn *txn, struct kvs_slice key, uint64_t expires
 static int txn_begin(struct kvs_txn *txn)
 {
     partition_of(txn)->unit = partition_of(txn)->newest;
-    return 1;
+    return partition_of(txn)->paces_left > 0;
 }
 
 static void txn_undo(struct kvs_txn *txn)
@@ -212,7 +243,11 @@ static int txn_confirm(struct kvs_txn *txn)
 /* Each look takes a microsecond, so that a procedure reaches its time limits. */
 static uint64_t txn_pace(struct kvs_txn *txn)
 {
-    return ((struct kvs_mock_partition *)txn)->used_ns += 1000;
+    struct kvs_mock_partition *p = partition_of(txn);
+
+    p->paces_left -= p->paces_left > 0;
+    p->used_ns += 1000;
+    return p->paces_left == 0 ? KVS_PACE_STOP : p->used_ns;
 }
 
 struct kvs_mock_partition *kvs_mock_partition_new(struct kvs_mock *m)
@@ -258,6 +293,28 @@ struct kvs_txn *kvs_mock_txn_begin(struct kvs_mock_partition *p, uint32_t flags,
     p->txn.flags = flags | KVS_TXN_ORDERED;
     p->txn.now_ms = kvs_now_ms(p->host);
     p->refusal = refusal;
-    p->unit = p->newest;
+    p->unit = p->call = p->newest;
+    p->paces_left = UINT64_MAX;
     return &p->txn;
+}
+
+void kvs_mock_txn_stop_at(struct kvs_mock_partition *p, uint64_t nth)
+{
+    p->paces_left = nth;
+}
+
+int kvs_mock_txn_end(struct kvs_mock_partition *p)
+{
+    if (p->paces_left == 0) {
+        p->unit = p->call;
+        txn_undo(&p->txn);
+    }
+    return p->paces_left == 0;
+}
+
+void kvs_mock_partition_observe(struct kvs_mock_partition *p, const struct kvs_procedure_ops *ops,
+                                void *state)
+{
+    p->observer = ops;
+    p->observer_state = state;
 }

@@ -8,13 +8,27 @@ target_include_directories(redis-protocol PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(redis-protocol PUBLIC kvs::sdk PRIVATE kvs-flags)
 
 kvs_plugin(KIND procedure NAME redis
-  SOURCES redis.c frames.c call.c store/cleaner.c store/collection.c store/string.c store/types.c store/values.c
+  SOURCES redis.c frames.c pipeline.c unit.c failure.c call.c store/cleaner.c store/collection.c store/string.c store/types.c store/values.c
     store/waiters.c store/walk.c store/topics.c store/lines.c store/block.c store/packer.c store/sort.c store/spread.c store/popcount.c
-    commands/algebra.c commands/bits.c commands/blocking.c commands/channels.c commands/glob.c
+    commands/algebra.c commands/bits.c commands/blocking.c commands/channels.c commands/glob.c commands/messages.c
     commands/hashes.c commands/keys.c commands/lists.c commands/ranges.c commands/scan.c commands/server.c
     commands/sets.c commands/streams.c commands/strings.c commands/zsets.c
     commands/consumers.c commands/groups.c commands/hyperloglog.c commands/xinfo.c commands/xread.c
     questions.c commands/info.c store/drafts.c store/uses.c lua/functions.c lua/register.c
     commands/intents.c commands/changes.c commands/notifications.c commands/outbox.c commands/tracking.c
     lua/calls.c lua/interpreter.c lua/msgpack.c lua/patterns.c lua/sandbox.c lua/scripts.c lua/struct.c
+    lua/json.c lua/random.c
   LIBS redis-protocol PkgConfig::LUA PkgConfig::GNUTLS PkgConfig::XXHASH m)
+
+# See lua/intern.c. Without the static libraries, the plugin uses the shared ones as they are.
+find_library(LUA_ARCHIVE liblua5.1.a)
+find_library(LUA_CJSON_ARCHIVE liblua5.1-cjson.a)
+find_library(LUA_BITOP_ARCHIVE liblua5.1-bitop.a)
+if(TARGET procedure-redis AND LUA_ARCHIVE AND LUA_CJSON_ARCHIVE AND LUA_BITOP_ARCHIVE
+    AND "${LUA_lua5.1_VERSION}" STREQUAL "5.1.5")
+  target_sources(procedure-redis PRIVATE lua/intern.c)
+  set_source_files_properties(lua/intern.c PROPERTIES COMPILE_OPTIONS "-fno-lto;-fvisibility=hidden")
+  target_link_libraries(procedure-redis PRIVATE ${LUA_CJSON_ARCHIVE} ${LUA_BITOP_ARCHIVE} ${LUA_ARCHIVE} kvs-flags)
+  target_link_options(procedure-redis PRIVATE LINKER:--as-needed
+    LINKER:--wrap=luaS_newlstr,--wrap=stdin,--wrap=stdout,--wrap=stderr)
+endif()

@@ -10,7 +10,6 @@
 
 #include "store/store.h"
 
-#define DELIVERY_NS     2000000u /* see request.delivered_ns */
 #define ARENA_SIZE      4096u
 #define FLOAT_TEXT_SIZE 5120u /* enough for any long double with 17 decimals */
 
@@ -41,25 +40,11 @@ void call_execute(struct call *c)
     kvs_arena_fini(&c->arena);
 }
 
-int call_check(struct call *c, int rc)
-{
-    if (c->request->failure == 0) {
-        c->request->failure = rc;
-    }
-    return c->request->failure == 0;
-}
-
 uint64_t call_clock(struct call *c)
 {
-    struct request *r = c->request;
-    uint64_t used_ns;
+    uint64_t used_ns = c->request->txn->pace(c->request->txn);
 
-    if (r->delivered_ns != 0) { /* a slow command has to be the first of another frame */
-        used_ns = kvs_mono_ns(r->db->host) - r->delivered_ns;
-        return call_check(c, used_ns > DELIVERY_NS ? KVS_ESTATE : 0) ? used_ns : 0;
-    }
-    used_ns = r->txn->pace(r->txn);
-    return call_check(c, used_ns == KVS_PACE_STOP ? KVS_ECANCELED : 0) ? used_ns : 0;
+    return call_check(c, used_ns == KVS_PACE_STOP ? FAILURE_CANCELED : 0) ? used_ns : 0;
 }
 
 int call_has_time(struct call *c)
@@ -68,24 +53,25 @@ int call_has_time(struct call *c)
     uint64_t used_ns = call_clock(c), ns = r->db->redis->conf->command_timeout_ms * 1000000;
     uint64_t *penalty_ends_ns = &r->db->penalty_ends_ns[c->command->id], now_ns;
 
-    r->steps = 0;
-    if (r->failure != 0 || r->script_deadline_ns != 0) {
-        return call_check(c, used_ns > r->script_deadline_ns ? KVS_ETIMEDOUT : 0);
+    r->unit.budget.steps = 0;
+    if (r->unit.failure != 0 || r->unit.budget.script_deadline_ns != 0) {
+        return call_check(c, used_ns > r->unit.budget.script_deadline_ns ? FAILURE_SCRIPT_TIME : 0);
     }
-    used_ns -= r->scripts_ns; /* they have their own limit */
+    used_ns -= r->unit.budget.scripts_ns; /* they have their own limit */
     now_ns = kvs_mono_ns(r->db->host);
-    if (!r->has_looked) {
-        r->has_looked = 1;
-        r->is_penalized = now_ns < *penalty_ends_ns;
-        r->began_ns = used_ns;
+    if (!r->unit.budget.has_looked) {
+        r->unit.budget.has_looked = 1;
+        r->unit.budget.is_penalized = now_ns < *penalty_ends_ns;
+        r->unit.budget.began_ns = used_ns;
     }
-    if (used_ns - r->began_ns <= (r->is_penalized ? ns / PENALTY_PART : ns)) {
+    if (used_ns - r->unit.budget.began_ns <=
+        (r->unit.budget.is_penalized ? ns / PENALTY_PART : ns)) {
         return 1;
     }
-    if (!r->is_penalized) {
+    if (!r->unit.budget.is_penalized) {
         *penalty_ends_ns = now_ns + PENALTY_NS;
     }
-    return call_check(c, KVS_EBUSY);
+    return call_check(c, FAILURE_COMMAND_TIME);
 }
 
 int call_has_level(const struct call *c, uint32_t level)
@@ -97,7 +83,7 @@ void *call_alloc(struct call *c, size_t size)
 {
     void *p = kvs_arena_alloc(&c->arena, size);
 
-    (void)call_check(c, p == NULL ? KVS_ENOMEM : 0);
+    (void)call_check(c, p == NULL ? FAILURE_MEMORY : 0);
     return p;
 }
 

@@ -28,18 +28,18 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         return 0;
     case FRAME_PIPELINE:
         blocked_resume(r);
-        return run_pipeline(r, commands);
+        return pipeline_run(r, commands);
     case FRAME_PUBLISH:
-        rc = run_pipeline(r, commands);
-        if (commands->len == 0 && !r->is_canceled) {
+        rc = pipeline_run(r, commands);
+        if (rc == 0 && commands->len == 0) {
             intent_close(r);
         }
         return rc;
     case FRAME_MIXED:
-        return run_pipeline(r, commands);
+        return pipeline_run(r, commands);
     case FRAME_EXEC:
         if (watches_hold(r)) {
-            return run_unit(r, commands);
+            return pipeline_run(r, commands);
         }
         commands->len = 0;
         return 0;
@@ -50,7 +50,7 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
         if (!subscriber_begin(r, commands->len == 0)) {
             return 0;
         }
-        rc = run_pipeline(r, commands);
+        rc = pipeline_run(r, commands);
         subscriber_end(r, len - commands->len);
         return rc;
     case FRAME_LEAVE:
@@ -108,12 +108,7 @@ static void additions_read(struct request *r, struct kvs_slice additions)
 /* What follows the commands of a request. */
 static void request_end(struct request *r, int rc)
 {
-    if (r->db->notify_setting == SETTING_CHANGED) {
-        notifications_load(r->db, r->txn);
-    }
-    if (rc == 0 && !r->is_canceled && !r->out.buf->failed && !r->notes.failed) {
-        changes_release(r);
-    }
+    units_finish(r, rc);
     tracking_end(r);
     blocked_serve(r);
 }
@@ -150,7 +145,7 @@ static int run_plain(struct request *r, struct kvs_slice input)
     int rc = 0;
 
     if (input.len > 0 && input.ptr[0] == '*') {
-        return run_unit(r, &input);
+        return pipeline_run(r, &input);
     }
     buf_init(&arrays, r->db);
     while (input.len > 0 && rc == 0) {
@@ -158,7 +153,7 @@ static int run_plain(struct request *r, struct kvs_slice input)
     }
     input = kvs_buf_slice(&arrays);
     if (rc == 0) {
-        rc = arrays.failed ? KVS_ENOMEM : run_unit(r, &input);
+        rc = arrays.failed ? KVS_ENOMEM : pipeline_run(r, &input);
     }
     kvs_buf_fini(&arrays);
     return rc;
@@ -177,8 +172,7 @@ int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct k
     buf_init(&r.changes, r.db);
     buf_init(&r.effects, r.db);
     buf_init(&r.notes, r.db);
-    buf_init(&r.questions, r.db);
-    buf_init(&r.clearance.channels, r.db);
+    r.start = savepoint_of(&r);
     if (input.len > 0 && input.ptr[0] == '\0') {
         rc = run_frame(&r, input);
     } else {
@@ -190,9 +184,6 @@ int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct k
     kvs_buf_fini(&r.changes);
     kvs_buf_fini(&r.effects);
     kvs_buf_fini(&r.notes);
-    kvs_buf_fini(&r.questions);
-    drafts_drop(&r);
-    kvs_buf_fini(&r.clearance.channels);
     lines_wake(r.db, txn);
     if (rc == KVS_EINVAL) {
         return kvs_err(err, rc, "send Redis commands, as arrays of RESP or as lines of words");

@@ -20,9 +20,9 @@ static int answers_find(const struct request *r, struct kvs_slice question, uint
     return 0;
 }
 
-static int is_asked(const struct request *r, struct kvs_slice question, uint32_t *count)
+static int is_asked(const struct need *need, struct kvs_slice question, uint32_t *count)
 {
-    for (struct kvs_reader all = kvs_read_begin(kvs_buf_slice(&r->questions)); all.rest.len > 0;
+    for (struct kvs_reader all = kvs_read_begin(kvs_buf_slice(&need->body)); all.rest.len > 0;
          ++*count) {
         (void)kvs_read_u8(&all);
         if (kvs_slice_eq(kvs_read_sized(&all), question)) {
@@ -30,6 +30,25 @@ static int is_asked(const struct request *r, struct kvs_slice question, uint32_t
         }
     }
     return 0;
+}
+
+/* Returns 0 if the unit has too many. `count` have their answers. */
+static int question_add(struct need *need, enum audience whom, struct kvs_slice question,
+                        uint32_t *count)
+{
+    if (need->is_previewing || (need->kind == NOTE_QUESTIONS && is_asked(need, question, count))) {
+        return 1;
+    }
+    if (*count >= QUESTIONS_MAX && whom != TELL_ALL) {
+        return 0;
+    }
+    if (need->kind != NOTE_QUESTIONS) {
+        need->kind = NOTE_QUESTIONS;
+        kvs_buf_clear(&need->body);
+    }
+    kvs_buf_u8(&need->body, (uint8_t)whom);
+    kvs_buf_sized(&need->body, question);
+    return 1;
 }
 
 int question_ask(struct call *c, enum audience whom, const struct kvs_slice *argv, uint32_t argc,
@@ -46,18 +65,11 @@ int question_ask(struct call *c, enum audience whom, const struct kvs_slice *arg
     }
     buf_init(&question, r->db);
     reply_command(&(struct out){.buf = &question, .protocol = 2}, argv, argc);
-    is_settled = !call_check(c, question.failed ? KVS_ENOMEM : 0) ||
-                 answers_find(r, kvs_buf_slice(&question), &count, ret_answers);
-    if (!is_settled && !is_asked(r, kvs_buf_slice(&question), &count)) {
-        is_settled = count >= QUESTIONS_MAX && whom != TELL_ALL;
-        if (!is_settled) {
-            kvs_buf_u8(&r->questions, (uint8_t)whom);
-            kvs_buf_sized(&r->questions, kvs_buf_slice(&question));
-        }
-    }
+    is_settled = !call_check(c, question.failed ? FAILURE_MEMORY : 0) ||
+                 answers_find(r, kvs_buf_slice(&question), &count, ret_answers) ||
+                 !question_add(&r->unit.need, whom, kvs_buf_slice(&question), &count);
     kvs_buf_fini(&question);
-    return call_spend(c, count) && call_check(c, r->questions.failed ? KVS_ENOMEM : 0) &&
-           is_settled;
+    return call_spend(c, count) && is_settled;
 }
 
 int answer_next(struct kvs_reader *answers, struct answer *ret)

@@ -2,8 +2,9 @@
  *
  * procedure-redis executes the commands of Redis in a partition. README.md has the design.
  *
- *   redis.c    the plugin; units
- *   frames.c   the input of a request
+ *   redis.c    the plugin
+ *   frames.c   the input of a request;  pipeline.c  divides its commands into units
+ *   unit.c     keeps or drops a unit;  failure.c  the reply if it is refused
  *   call.c     executes one command; reads its arguments
  *   questions.c  what a command asks other databases
  *   store/     how keys, strings and collections are kept in items, and who waits for them
@@ -12,8 +13,8 @@
  *   protocol/  RESP, the table of commands, and frames: shared with transport-resp
  *
  * Errors. A command checks its arguments first, and replies with an error before it writes
- * anything. If a write is refused or memory runs out, `failure` of the request is set, and later
- * writes do nothing. The command need not notice: redis.c undoes its unit and replaces the
+ * anything. If a write is refused or memory runs out, `failure` of the unit is set, and later
+ * writes do nothing. The command need not notice: unit_end drops its unit and replaces the
  * reply. */
 #ifndef REDIS_H
 #define REDIS_H
@@ -22,6 +23,7 @@
 #include "kvs/procedure.h"
 #include "protocol/commands.h"
 #include "protocol/frame.h"
+#include "unit.h"
 
 #define REPLY_SIZE_MAX (64u << 20)
 #define UNIT_TIMEOUTS  4u /* all scripts of a unit together get so many times scripts.timeout */
@@ -80,6 +82,7 @@ struct database {
     struct outbox *outbox;
     struct sources *sources;
     struct interpreter *interpreter;
+    uint64_t library_uses; /* how often code of a library has begun to run */
     /* The last script that was stopped, and when. */
     char stopped_sha[48];
     uint64_t stopped_ns;
@@ -91,8 +94,6 @@ struct clearance {
     enum clearance_kind kind; /* 0: its transport does not know them */
     struct kvs_slice rest;
     size_t found_at;
-    uint32_t is_missing;     /* it does not cover the current unit */
-    struct kvs_buf channels; /* to which the scripts of that have published */
 };
 
 /* One run of the procedure. */
@@ -111,28 +112,14 @@ struct request {
     struct kvs_buf changes, effects;
     uint32_t database;        /* its number; 0 also if that is not known */
     struct kvs_slice answers; /* ptr is NULL if its units must not ask */
-    struct kvs_buf questions; /* of the current unit */
     struct out out;
     const struct command *command; /* the last one, not counting those of scripts */
     struct kvs_buf notes;
-    struct drafts *drafts;  /* see store/drafts.c */
-    uint32_t has_no_series; /* see series_extend */
-    /* When it began to deliver messages, or 0. They cannot be taken back, so it must not be stopped
-     * and run again as a long call. */
-    uint64_t delivered_ns;
-    uint32_t is_canceled;  /* all its units are undone */
-    size_t watches_at;     /* the watches in the notes before this have ended */
-    struct waiter *waiter; /* of its blocked pop, if that has one; see store/waiters.h */
-    /* Of the current unit: the code of its first failure, whether it has written, and whether it
-     * ends the request, because it is blocked or has to be executed again. */
-    int failure;
-    uint32_t has_written;
-    uint64_t scripts_ns;               /* that its scripts have taken */
-    uint64_t script_deadline_ns;       /* of the one that runs, or 0 */
-    uint64_t steps, began_ns;          /* see call_spend */
-    uint32_t has_looked, is_penalized; /* at the clock, and what it has found then */
-    size_t published_size;
-    enum { UNIT_DONE, UNIT_BLOCKED, UNIT_UNFINISHED } progress;
+    uint64_t delivery_steps; /* the work of delivering the messages in `effects` */
+    size_t watches_at;       /* the watches in the notes before this have ended */
+    struct waiter *waiter;   /* of its blocked pop, if that has one; see store/waiters.h */
+    struct savepoint start;
+    struct unit unit; /* the current one, or the last */
 };
 
 /* One command. */
@@ -145,6 +132,7 @@ struct call {
     uint32_t argc;
     uint32_t variant;                                        /* of its row: enum variant */
     enum { CALL_ALONE, CALL_IN_UNIT, CALL_IN_SCRIPT } place; /* only the first kind may block */
+    uint32_t only_frees;                                     /* although its row says ADDS */
     struct kvs_arena arena;                                  /* freed when the command ends */
 };
 
@@ -153,12 +141,11 @@ struct call {
 PROCEDURE_COMMANDS(COMMAND_FUNCTION)
 #undef COMMAND_FUNCTION
 
-/* ---- redis.c, frames.c ----------------------------------------------------------------------- */
+/* ---- pipeline.c, frames.c -------------------------------------------------------------------- */
 
-/* Both remove the commands that they have executed, and return 0 or KVS_EINVAL. The first executes
- * as many units as there is time for; for the second, all commands are one unit. */
-int run_pipeline(struct request *r, struct kvs_slice *commands);
-int run_unit(struct request *r, struct kvs_slice *commands);
+/* Executes as many units as there is time for, and removes their commands. Those of a FRAME_EXEC or
+ * of plain input are one unit. Returns 0, KVS_EINVAL or KVS_ECANCELED. */
+int pipeline_run(struct request *r, struct kvs_slice *commands);
 /* kvs_procedure_ops.run */
 int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct kvs_buf *output,
               struct kvs_error *err);
@@ -167,8 +154,6 @@ int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct k
 
 /* Executes a command whose arity is right. All members of c must be set, except txn and arena. */
 void call_execute(struct call *c);
-/* Makes the unit fail, unless rc is 0. Returns whether it has not failed so far. */
-int call_check(struct call *c, int rc);
 /* The processor time of the request so far. The loop may serve others meanwhile (kvs_txn.pace).
  * Returns 0 if the unit has failed. */
 uint64_t call_clock(struct call *c);
@@ -254,17 +239,41 @@ static inline uint32_t call_has(const struct call *c, uint32_t variant)
     return (c->variant & variant) != 0;
 }
 
+/* Whether it is refused when the memory is full. */
+static inline int call_adds(const struct call *c)
+{
+    return command_is(c->command, ADDS) && !c->only_frees;
+}
+
+/* Makes the unit fail, unless `failure` is 0. Returns whether it has not failed so far. */
+static inline int call_check(struct call *c, enum failure failure)
+{
+    struct unit *u = &c->request->unit;
+
+    if (u->failure == FAILURE_NONE || failure == FAILURE_CANCELED) {
+        u->failure = failure;
+    }
+    return u->failure == FAILURE_NONE;
+}
+
+/* The same for the code of a write. */
+static inline int call_wrote(struct call *c, int rc)
+{
+    return call_check(c, rc == 0 ? FAILURE_NONE : failure_of_write(rc));
+}
+
 static inline int call_has_failed(const struct call *c)
 {
-    return c->request->failure != 0 || c->out->is_over;
+    return c->request->unit.failure != 0 || c->out->is_over;
 }
 
 /* For every loop that may be long, also one over the arguments. Returns whether it may go on. Short
  * units never look at the clock. */
 static inline int call_spend(struct call *c, uint64_t steps)
 {
-    c->request->steps += steps;
-    return (c->request->steps < STEPS_PER_LOOK || call_has_time(c)) && !call_has_failed(c);
+    c->request->unit.budget.steps += steps;
+    return (c->request->unit.budget.steps < STEPS_PER_LOOK || call_has_time(c)) &&
+           !call_has_failed(c);
 }
 
 #endif

@@ -115,23 +115,20 @@ void call_doubt(struct call *call)
 void frame_begin(struct call *call, enum frame_kind kind, int with_facts, struct kvs_slice context)
 {
     const struct conn *c = call->conn;
-    const char head[] = {0, FRAME_FORMAT, (char)kind, (char)(c == NULL ? 2 : c->out.protocol)};
     struct kvs_buf facts;
 
     if (call->frame.cap > FRAME_KEPT_MAX) {
         kvs_buf_fini(&call->frame);
     }
     kvs_buf_clear(&call->frame);
-    kvs_buf_append(&call->frame, head, sizeof head);
     if (with_facts && c != NULL) {
         kvs_buf_init(&facts, c->hub->host, &resp_memory);
         about_server(c, &facts);
-        kvs_buf_sized(&call->frame, kvs_buf_slice(&facts));
+        frame_head(&call->frame, kind, c->out.protocol, kvs_buf_slice(&facts), context);
         kvs_buf_fini(&facts);
     } else {
-        kvs_buf_u8(&call->frame, 0);
+        frame_head(&call->frame, kind, c == NULL ? 2 : c->out.protocol, kvs_slice("", 0), context);
     }
-    kvs_buf_sized(&call->frame, context);
     call->head_len = call->frame.len;
     call->kind = kind;
     call->database = c == NULL || (1u << kind & FOR_CHANNELS) != 0 ? CHANNELS_DB : c->database;

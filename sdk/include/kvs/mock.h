@@ -184,6 +184,15 @@ struct kvs_mock_partition;
 struct kvs_mock_partition *kvs_mock_partition_new(struct kvs_mock *m);
 void kvs_mock_partition_free(struct kvs_mock_partition *p);
 struct kvs_txn *kvs_mock_txn_begin(struct kvs_mock_partition *p, uint32_t flags, int refusal);
+/* Has `pace` stop the current call, from the nth time that it is called. */
+void kvs_mock_txn_stop_at(struct kvs_mock_partition *p, uint64_t nth);
+/* Returns whether the call was stopped. Then all its writes are undone, and it should be
+ * repeated. */
+int kvs_mock_txn_end(struct kvs_mock_partition *p);
+/* From now on, `changed` of a procedure gets the writes, while it `observes`. */
+struct kvs_procedure_ops;
+void kvs_mock_partition_observe(struct kvs_mock_partition *p, const struct kvs_procedure_ops *ops,
+                                void *state);
 
 #ifdef __cplusplus
 }

@@ -87,6 +87,33 @@ def a_bad_library_changes_nothing():
     r.gives(1, "FCALL", "add", 1, "n", 1)
 
 
+def a_function_that_publishes_forgets_its_first_attempt() -> None:
+    r = client(0)
+    r("FUNCTION", "LOAD", "#!lua name=once\nlocal done redis.register_function('once', function() if not done then done = true "
+      "redis.call('incr', 'n') redis.call('publish', 'news', 1) end return redis.call('get', 'n') end)")
+    for _ in range(2):
+        r.gives(b"1", "FCALL", "once", 0)
+
+
+def scripts_are_independent() -> None:
+    r = client(0)
+    r.gives([745, 343], "EVAL", "math.randomseed(42) return {math.random(1000), math.random(1, 1000)}", 0)
+    draws = {r.pipeline([["EVAL", "math.randomseed(42)", 0], ["EVAL", "return math.random(1e9)", 0]])[1] for _ in range(4)}
+    check(len(draws) > 1, "a seed reaches the next script")
+    r.gives(20000, "EVAL", "local t, s = {}, string.rep('x', 500) for i = 1, 20000 do t[s .. i .. s] = i end return t[s .. 20000 .. s]", 0)
+    check(r("EVAL", "return collectgarbage('count')", 0) < 2000, "a script has left its garbage to the next")
+
+
+def json_is_decoded_as_by_cjson() -> None:
+    r, script = client(0), "return cjson.encode(cjson.decode(ARGV[1]))"
+    r.gives('[{"a":null},true,-15,16,"é😀\\n"]'.encode(), "EVAL", script, 0, r' [{"a": null}, true, -1.5e1, 0x10, "\u00e9\ud83d\ude00\n"] ')
+    for text, error in (("", "value but found T_END at character 1"), ("[1,]", "T_ARR_END at character 4"), ("{1", "object key string"),
+                        ('{"a" 1', "colon"), ("[1 2", "comma or array end"), ("1 1", "the end"), ('"a', "unexpected end of string"),
+                        (r'"\ud83d"', "invalid unicode"), ('"\\', "invalid escape"), ("-", "invalid number"), ("nul", "invalid token"),
+                        ("[" * 1001, "too many nested"), ("1\0", "UTF-16")):
+        r.refuses(error, "EVAL", script, 0, text)
+
+
 def copy_may_name_its_own_database():
     r = client(3)
     r("MSET", "a", 1, "c", 2)
@@ -96,6 +123,7 @@ def copy_may_name_its_own_database():
 
 for case in (a_script_runs_in_every_database, a_script_from_elsewhere_may_publish, another_table_cannot_forge_a_script,
              a_function_is_the_same_in_every_database, the_format_is_that_of_the_manual, a_bad_library_changes_nothing,
+             a_function_that_publishes_forgets_its_first_attempt, scripts_are_independent, json_is_decoded_as_by_cjson,
              copy_may_name_its_own_database):
     case()
     client(0).pipeline([["FLUSHALL"], ["SCRIPT", "FLUSH"], ["FUNCTION", "FLUSH"]])

@@ -164,7 +164,7 @@ static struct scored *found_all(const struct algebra *a)
 static void found_add(struct algebra *a, struct scored m)
 {
     kvs_buf_append(&a->found, &m, sizeof m);
-    (void)call_check(a->call, a->found.failed ? KVS_ENOMEM : 0);
+    (void)call_check(a->call, a->found.failed ? FAILURE_MEMORY : 0);
 }
 
 /* The slot that has this member, or the free one where it belongs. Without a member, a free one. */

@@ -197,7 +197,7 @@ void block_on(struct call *c, const struct pop *pop, enum type type, const struc
         return;
     }
     if (!call_check(c, command_is(c->command, FREES) && (c->txn->flags & KVS_TXN_READ_ONLY) != 0
-                           ? KVS_EACCES
+                           ? FAILURE_READ_ONLY
                            : 0)) {
         return;
     }
@@ -214,7 +214,7 @@ void block_on(struct call *c, const struct pop *pop, enum type type, const struc
     buf_nest(&note, &context);
     reply_command(&(struct out){.buf = &note, .protocol = 2}, argv, c->argc);
     note_add(c->request, NOTE_BLOCK, &note);
-    c->request->progress = UNIT_BLOCKED;
+    c->request->unit.outcome = UNIT_BLOCKED;
 }
 
 /* Returns whether one of the streams has changed, and otherwise waits for that. */

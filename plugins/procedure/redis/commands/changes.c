@@ -107,7 +107,7 @@ int effect_next(struct kvs_reader *r, struct effect *ret)
 static void effects_apply(struct database *db, const struct kvs_buf *effects)
 {
     struct kvs_reader all = kvs_read_begin(kvs_buf_slice(effects));
-    struct effect e;
+    struct effect e, message = {0};
 
     if (effects->failed) {
         outbox_lose(db);
@@ -118,6 +118,14 @@ static void effects_apply(struct database *db, const struct kvs_buf *effects)
     while (effect_next(&all, &e)) {
         if (e.kind < EFFECT_GAP) {
             outbox_add(db, e);
+        } else if (e.kind == EFFECT_MESSAGE) {
+            message = e;
+        } else if (e.kind == EFFECT_DELIVERY) {
+            message_deliver(db, message, e);
+        } else if (e.kind == EFFECT_DISCONNECT) {
+            struct kvs_reader number = kvs_read_begin(e.key);
+
+            listeners_disconnect(db, kvs_read_u32(&number));
         }
     }
 }

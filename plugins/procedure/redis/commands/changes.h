@@ -50,6 +50,10 @@ enum {
     EFFECT_GAP = 4, /* notifications may have been missed */
     EFFECT_INVALIDATION = 8,
     EFFECT_FLUSH = 16, /* an invalidation of all keys */
+    /* The next ones never leave the leader of the channels. */
+    EFFECT_MESSAGE = 32,     /* `event` is the channel, and `key` the message */
+    EFFECT_DELIVERY = 64,    /* of the last message: the u8 kind of a topic, and its name */
+    EFFECT_DISCONNECT = 128, /* `key` is the u32 number of a database whose listeners have a gap */
 };
 
 void effect_put(struct kvs_buf *b, struct effect e);
@@ -60,6 +64,10 @@ int effect_next(struct kvs_reader *r, struct effect *ret);
 void changes_notice(struct database *db, const struct kvs_txn_change *change);
 /* At the end of a request whose units stay. */
 void changes_release(struct request *r);
+
+/* ---- messages.c ------------------------------------------------------------------------------ */
+
+void message_deliver(struct database *db, struct effect message, struct effect delivery);
 
 /* ---- notifications.c ------------------------------------------------------------------------- */
 
@@ -78,6 +86,7 @@ void outbox_open(struct database *db, struct kvs_slice names);
 void outbox_add(struct database *db, struct effect e);
 /* Notifications may have been missed, so their subscribers must be disconnected. */
 void outbox_lose(struct database *db);
+void listeners_disconnect(struct database *db, uint32_t database); /* does so, at the channels */
 void outbox_upkeep(struct database *db);
 void outbox_free(struct database *db);
 void outbox_fetch(struct request *r);                             /* FRAME_OUTBOX */

@@ -192,74 +192,12 @@ void cmd_unsubscribe(struct call *c)
 
 /* ---- publishing ------------------------------------------------------------------------------ */
 
-uint64_t receivers_count(struct call *c, int is_shard, struct kvs_slice channel)
-{
-    struct database *db = c->request->db;
-    const struct topic *named = topic_find(db, is_shard ? TOPIC_SHARD : TOPIC_CHANNEL, channel);
-    uint64_t count = named == NULL ? 0 : named->count;
-
-    for (struct topic *t = is_shard ? NULL : topic_first(db, TOPIC_PATTERN); t != NULL;
-         t = TAILQ_NEXT(t, in_kind)) {
-        t->matches = (uint32_t)glob_matches(c, topic_name(t), channel);
-        count += t->matches ? t->count : 0;
-    }
-    return count;
-}
-
-static uint64_t deliver(struct database *db, struct topic *t, struct kvs_slice channel,
-                        struct kvs_slice message)
-{
-    static const char *const NAMES[] = {"message", "pmessage", "smessage"};
-    struct kvs_buf push;
-    struct out o = {.buf = &push, .protocol = 3};
-    uint64_t count = 0;
-
-    buf_init(&push, db);
-    reply_head(&o, AS_PUSH, t->kind == TOPIC_PATTERN ? 4 : 3);
-    reply_text(&o, NAMES[t->kind]);
-    if (t->kind == TOPIC_PATTERN) {
-        reply_bulk(&o, topic_name(t));
-    }
-    reply_bulk(&o, channel);
-    reply_bulk(&o, message);
-    if (push.failed) {
-        topic_cut(db, t);
-    } else {
-        count = topic_tell(db, t, NULL, EVENT_PUSH, kvs_buf_slice(&push));
-    }
-    kvs_buf_fini(&push);
-    return count;
-}
-
-uint64_t message_publish(struct call *c, int is_shard, struct kvs_slice channel,
-                         struct kvs_slice message)
-{
-    struct database *db = c->request->db;
-    uint64_t count = 0;
-    struct topic *t;
-
-    /* If the time is over, nothing is sent: a message could not be taken back. */
-    if (receivers_count(c, is_shard, channel) == 0 || call_has_failed(c)) {
-        return 0;
-    }
-    if (c->request->delivered_ns == 0) {
-        c->request->delivered_ns = kvs_mono_ns(db->host);
-    }
-    t = topic_find(db, is_shard ? TOPIC_SHARD : TOPIC_CHANNEL, channel);
-    count += t == NULL ? 0 : deliver(db, t, channel, message);
-    for (t = is_shard ? NULL : topic_first(db, TOPIC_PATTERN); t != NULL;
-         t = TAILQ_NEXT(t, in_kind)) {
-        count += t->matches ? deliver(db, t, channel, message) : 0;
-    }
-    return count;
-}
-
 void cmd_publish(struct call *c)
 {
     int is_shard = kind_of(c) == TOPIC_SHARD;
     struct kvs_buf note;
 
-    if (!call_check(c, (c->txn->flags & KVS_TXN_READ_ONLY) != 0 ? KVS_EACCES : 0)) {
+    if (!call_check(c, (c->txn->flags & KVS_TXN_READ_ONLY) != 0 ? FAILURE_READ_ONLY : 0)) {
         return;
     }
     if (c->request->kind == FRAME_PUBLISH) {
@@ -268,8 +206,9 @@ void cmd_publish(struct call *c)
     }
     buf_init(&note, c->request->db);
     reply_command(&(struct out){.buf = &note, .protocol = 2}, c->argv, c->argc);
-    c->request->published_size += note.len;
-    (void)call_check(c, c->request->published_size > PUBLISHED_SIZE_MAX ? KVS_ENOTSUP : 0);
+    c->request->unit.budget.published_size += note.len;
+    (void)call_check(
+        c, c->request->unit.budget.published_size > PUBLISHED_SIZE_MAX ? FAILURE_PUBLISH_LIMIT : 0);
     note_add(c->request, NOTE_PUBLISH, &note);
     if (c->place != CALL_ALONE) {
         clearance_need(c->request);

@@ -23,7 +23,16 @@ int glob_matches(struct call *c, struct kvs_slice pattern, struct kvs_slice text
 struct kvs_slice info_field(struct kvs_slice text, const char *name);
 void info_upkeep(struct database *db, struct kvs_txn *txn);
 /* Has the transport count the error reply that begins here. */
-void error_note(struct request *r, size_t reply_at);
+void error_count(struct request *r, size_t reply_at);
+
+/* The same for any reply, if it is an error. */
+static inline void error_note(struct request *r, size_t reply_at)
+{
+    if (KVS_UNLIKELY(r->out.buf->len > reply_at && r->out.buf->ptr[reply_at] == '-')) {
+        error_count(r, reply_at);
+    }
+}
+
 const char *eviction_policy(const struct call *c);
 uint64_t memory_limit(const struct call *c); /* of the table; 0: none */
 
@@ -106,6 +115,11 @@ static inline struct call call_of_frame(struct request *r)
                          .place = CALL_IN_UNIT};
 }
 
+/* ---- messages.c ------------------------------------------------------------------------------ */
+
+/* With so much work for its messages, a request takes no further unit. */
+#define DELIVERY_STEPS_MAX 32768u
+
 /* On the leader of the channels. Both return the number of receivers. */
 uint64_t receivers_count(struct call *c, int is_shard, struct kvs_slice channel);
 uint64_t message_publish(struct call *c, int is_shard, struct kvs_slice channel,
@@ -113,7 +127,7 @@ uint64_t message_publish(struct call *c, int is_shard, struct kvs_slice channel,
 
 /* ---- intents.c ------------------------------------------------------------------------------- */
 
-/* The current unit publishes. Both may set is_missing of the clearance. */
+/* The current unit publishes. Both may make it need a clearance. */
 void clearance_need(struct request *r);
 uint64_t clearance_receivers(struct call *c, int is_shard, struct kvs_slice name);
 int intent_open(struct request *r, struct kvs_slice channels); /* FRAME_INTENT */

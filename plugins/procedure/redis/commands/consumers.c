@@ -411,7 +411,8 @@ static void reply_autoclaim(struct call *c, size_t at, struct id next, struct kv
     size_t len = o->buf->len - at;
     char *claimed = call_alloc(c, len);
 
-    if (claimed != NULL && call_check(c, take_gone->failed || o->buf->failed ? KVS_ENOMEM : 0)) {
+    if (claimed != NULL &&
+        call_check(c, take_gone->failed || o->buf->failed ? FAILURE_MEMORY : 0)) {
         memcpy(claimed, o->buf->ptr + at, len);
         o->buf->len = at;
         reply_array(o, 3);

@@ -68,8 +68,8 @@ static void record_put(struct collection *k, struct kvs_slice name, const uint64
     if (text.ptr != NULL) {
         kvs_buf_sized(&value, text);
     }
-    if (call_check(k->call, call_has_level(k->call, GROUPS_LEVEL) ? 0 : KVS_ESTATE) &&
-        call_check(k->call, value.failed ? KVS_ENOMEM : 0)) {
+    if (call_check(k->call, call_has_level(k->call, GROUPS_LEVEL) ? 0 : FAILURE_OLD_SERVERS) &&
+        call_check(k->call, value.failed ? FAILURE_MEMORY : 0)) {
         entry_put(k, ORDERED, name, kvs_buf_slice(&value));
     }
     kvs_buf_fini(&value);
@@ -352,7 +352,7 @@ struct pending pending_at(const struct records *r, struct group *g)
         return pending_read(id, r->walk.value);
     }
     if (!pending_find(g, id, &p)) {
-        (void)call_check(g->stream->call, KVS_ECORRUPT);
+        (void)call_check(g->stream->call, FAILURE_DAMAGED);
         p.owner = kvs_slice("", 0);
     }
     return p;
@@ -370,7 +370,7 @@ static void pending_disown(struct group *g, const struct pending *p)
 
     if (!is_named(owner, p->owner)) {
         consumer_save(g, owner);
-        if (!call_check(g->stream->call, consumer_find(g, p->owner, owner) ? 0 : KVS_ECORRUPT)) {
+        if (!call_check(g->stream->call, consumer_find(g, p->owner, owner) ? 0 : FAILURE_DAMAGED)) {
             return;
         }
     }
@@ -560,8 +560,6 @@ void cmd_xgroup(struct call *c)
 {
     static const char *const WORDS[] = {"create",      "createconsumer", "setid",
                                         "delconsumer", "destroy",        NULL};
-    const struct command *row = c->command;
-    struct command freeing = *row;
     int action = arg_among(c, 1, WORDS);
 
     if (action < 0 ||
@@ -570,8 +568,6 @@ void cmd_xgroup(struct call *c)
         refuse_subcommand(c);
         return;
     }
-    freeing.flags = FREES; /* only the first two are refused when the memory is full */
-    c->command = action > CREATECONSUMER ? &freeing : row;
+    c->only_frees = action > CREATECONSUMER;
     xgroup(c, (enum action)action);
-    c->command = row;
 }

@@ -308,13 +308,13 @@ void cmd_info(struct call *c)
             }
         }
     }
-    if (call_check(c, i.text.failed ? KVS_ENOMEM : 0)) {
+    if (call_check(c, i.text.failed ? FAILURE_MEMORY : 0)) {
         reply_verbatim(c->out, kvs_buf_slice(&i.text));
     }
     kvs_buf_fini(&i.text);
 }
 
-void error_note(struct request *r, size_t reply_at)
+void error_count(struct request *r, size_t reply_at)
 {
     struct kvs_slice reply = {r->out.buf->ptr + reply_at, r->out.buf->len - reply_at};
     struct kvs_buf note;

@@ -35,8 +35,10 @@ static void channel_put(struct kvs_buf *b, struct channel channel)
 
 void clearance_need(struct request *r)
 {
-    r->clearance.is_missing |=
-        r->clearance.kind == CLEARANCE_NONE || r->clearance.kind == CLEARANCE_REFUSED;
+    if (r->unit.need.kind == 0 &&
+        (r->clearance.kind == CLEARANCE_NONE || r->clearance.kind == CLEARANCE_REFUSED)) {
+        r->unit.need.kind = NOTE_ASK;
+    }
 }
 
 /* Scripts mostly publish in the order in which they have asked, so the search goes on from the last
@@ -68,12 +70,15 @@ uint64_t clearance_receivers(struct call *c, int is_shard, struct kvs_slice name
 {
     struct clearance *has = &c->request->clearance;
     struct channel channel = {.is_shard = (uint32_t)is_shard, .name = name};
+    struct need *need = &c->request->unit.need;
 
-    if (has->kind == 0 || has->kind == CLEARANCE_REFUSED) {
+    if (has->kind == 0 || has->kind == CLEARANCE_REFUSED || need->kind == NOTE_QUESTIONS) {
         return 0;
     }
-    channel_put(&has->channels, channel);
-    has->is_missing |= !channel_find(c, &channel) && has->kind != CLEARANCE_FINAL;
+    channel_put(&need->body, channel);
+    if (!channel_find(c, &channel) && has->kind != CLEARANCE_FINAL) {
+        need->kind = NOTE_ASK;
+    }
     return channel.receivers;
 }
 
@@ -154,7 +159,7 @@ int intent_open(struct request *r, struct kvs_slice channels)
         channel.receivers = (uint32_t)receivers_count(&c, channel.is_shard != 0, channel.name);
         channel_put(r->out.buf, channel);
     }
-    if (r->failure != 0) {
+    if (r->unit.failure != 0) {
         return KVS_ETOOBIG;
     }
     if (intent_find(r) == NULL) {

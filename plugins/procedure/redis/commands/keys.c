@@ -59,7 +59,7 @@ void cmd_flushdb(struct call *c)
          more && kvs_slice_cmp(at.item.key, kvs_slice_str(KEYS_END)) < 0 && !call_has_failed(c);
          more = c->txn->next(c->txn, &at)) {
         if (c->place == CALL_ALONE && count++ == FLUSH_COUNT) {
-            c->request->progress = UNIT_UNFINISHED;
+            c->request->unit.outcome = UNIT_UNFINISHED;
             return;
         }
         value_delete(c, at.item.key);

@@ -478,7 +478,7 @@ static void insert(struct collection *k, const struct walk *pivot, enum end end,
         entry_delete(k, ORDERED, w.name);
         k->count--;
     }
-    if (call_check(k->call, taken.failed ? KVS_ENOMEM : 0)) {
+    if (call_check(k->call, taken.failed ? FAILURE_MEMORY : 0)) {
         const struct kvs_slice *elements = (const void *)taken.ptr;
 
         if (gap == 0) {

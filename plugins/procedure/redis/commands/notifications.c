@@ -102,7 +102,7 @@ int notifications_set(struct call *c, uint32_t i)
         return 0;
     }
     if ((c->txn->flags & KVS_TXN_READ_ONLY) != 0) {
-        return call_check(c, flags != r->db->notifies ? KVS_EACCES : 0);
+        return call_check(c, flags != r->db->notifies ? FAILURE_READ_ONLY : 0);
     }
     if (flags != 0 && !call_has_level(c, NOTIFY_LEVEL)) {
         return refuse(c, "ERR keyspace notifications need kvs 0.4 on all servers");
@@ -121,7 +121,7 @@ int notifications_set(struct call *c, uint32_t i)
     buf_init(&value, r->db);
     kvs_buf_u32(&value, flags);
     kvs_buf_append(&value, r->names.ptr, r->names.len);
-    if (call_check(c, value.failed ? KVS_ENOMEM : 0)) {
+    if (call_check(c, value.failed ? FAILURE_MEMORY : 0)) {
         part_put(c, kvs_slice_str(NOTIFY_KEY), kvs_buf_slice(&value));
     }
     kvs_buf_fini(&value);

@@ -39,13 +39,6 @@ struct outbox {
     uint64_t relay_id, heard_ns; /* the id is 0 if there is none */
 };
 
-static void head_put(struct kvs_buf *b, enum frame_kind kind, size_t context_len)
-{
-    const char head[] = {0, FRAME_FORMAT, (char)kind, 2, 0, (char)context_len};
-
-    kvs_buf_append(b, head, sizeof head);
-}
-
 /* ---- the relay ------------------------------------------------------------------------------- */
 
 struct relay {
@@ -106,28 +99,32 @@ static void on_published(struct kvs_call *call, int rc)
 static void on_fetched(struct kvs_call *call, int rc)
 {
     struct relay *relay = (struct relay *)call;
-    struct kvs_reader r;
+    struct kvs_reader r, context;
 
     if (rc != 0 || call->status != 200 || call->reply.len <= FRAME_TRAILER_SIZE) {
         relay_free(relay);
         return;
     }
     kvs_buf_clear(&relay->frame);
-    head_put(&relay->frame, FRAME_NOTIFICATIONS, NOTIFICATIONS_CONTEXT_SIZE);
     r = kvs_read_begin(kvs_slice(call->reply.ptr, call->reply.len - FRAME_TRAILER_SIZE));
+    context = kvs_read_begin(kvs_read_bytes(&r, NOTIFICATIONS_CONTEXT_SIZE));
+    frame_head(&relay->frame, FRAME_NOTIFICATIONS, 2, kvs_slice("", 0), context.rest);
     kvs_buf_append(&relay->frame, r.rest.ptr, r.rest.len);
-    (void)kvs_read_bytes(&r, NOTIFICATIONS_CONTEXT_SIZE - sizeof relay->position);
-    relay->position = kvs_read_u64(&r);
+    (void)kvs_read_bytes(&context, NOTIFICATIONS_CONTEXT_SIZE - sizeof relay->position);
+    relay->position = kvs_read_u64(&context);
     relay->len = r.rest.len;
     relay_send(relay, "procedures.run", relay->tables.channels, on_published);
 }
 
 static void relay_fetch(struct relay *relay)
 {
+    char context[sizeof relay->id + sizeof relay->position];
+
+    kvs_put_u64(context, relay->id);
+    kvs_put_u64(context + sizeof relay->id, relay->position);
     kvs_buf_clear(&relay->frame);
-    head_put(&relay->frame, FRAME_OUTBOX, sizeof relay->id + sizeof relay->position);
-    kvs_buf_u64(&relay->frame, relay->id);
-    kvs_buf_u64(&relay->frame, relay->position);
+    frame_head(&relay->frame, FRAME_OUTBOX, 2, kvs_slice("", 0),
+               kvs_slice(context, sizeof context));
     relay_send(relay, "procedures.read", relay->tables.own, on_fetched);
 }
 
@@ -293,7 +290,7 @@ static int may_match(const struct topic *t, struct kvs_slice prefix)
 }
 
 /* Losing a subscriber may free any topic, so they are only marked while the topics are walked. */
-static void subscribers_lose(struct database *db, uint32_t database)
+void listeners_disconnect(struct database *db, uint32_t database)
 {
     char space[CHANNEL_SIZE], event[CHANNEL_SIZE];
     struct kvs_slice prefixes[] = {prefix_of(EFFECT_KEYSPACE, database, space),
@@ -322,37 +319,30 @@ static void half_publish(struct call *c, uint32_t kind, uint32_t database, struc
     buf_init(&channel, c->request->db);
     kvs_buf_append(&channel, prefix.ptr, prefix.len);
     kvs_buf_append(&channel, name.ptr, name.len);
-    if (call_check(c, channel.failed ? KVS_ENOMEM : 0)) {
+    if (call_check(c, channel.failed ? FAILURE_MEMORY : 0)) {
         (void)message_publish(c, 0, kvs_buf_slice(&channel),
                               kind == EFFECT_KEYSPACE ? e.event : e.key);
     }
     kvs_buf_fini(&channel);
 }
 
-/* The position passes the two messages of an effect one by one, so that a frame can end between
- * them: the first counts as its first byte. Returns 0 if the frame has to end. */
-static int effect_publish(struct call *c, struct source *source, uint32_t database, struct effect e,
-                          uint64_t position)
+/* Returns 0 if the request is canceled. */
+static int effect_publish(struct call *c, uint32_t database, struct effect e)
 {
     struct request *r = c->request;
+    char number[sizeof database];
 
     for (uint32_t kind = EFFECT_KEYSPACE; kind <= EFFECT_KEYEVENT; kind++) {
-        if (source->position >= position + kind) {
-            continue;
-        }
         if ((e.kind & kind) != 0) {
             half_publish(c, kind, database, e);
         }
-        if (r->failure == KVS_ESTATE || r->failure == KVS_ECANCELED) {
-            return 0;
-        }
-        if (r->failure != 0 || (e.kind == EFFECT_GAP && kind == EFFECT_KEYSPACE)) {
-            subscribers_lose(r->db, database);
-            r->failure = 0;
-        }
-        source->position = position + kind;
     }
-    return 1;
+    if (r->unit.failure != FAILURE_NONE || e.kind == EFFECT_GAP) {
+        kvs_put_u32(number, database);
+        effect_put(&r->effects, (struct effect){EFFECT_DISCONNECT, kvs_slice_str(""),
+                                                kvs_slice(number, sizeof number)});
+    }
+    return r->unit.failure != FAILURE_CANCELED && !r->effects.failed;
 }
 
 int outbox_publish(struct request *r, struct kvs_slice *effects)
@@ -372,12 +362,17 @@ int outbox_publish(struct request *r, struct kvs_slice *effects)
     }
     source = &r->db->sources->of[database];
     *source = source->id == id ? *source : (struct source){id, 0};
-    while (effect_next(&all, &e) && effect_publish(&c, source, database, e, position)) {
+    while (effect_next(&all, &e)) {
+        if (position >= source->position && !effect_publish(&c, database, e)) {
+            return KVS_ECANCELED;
+        }
         position += effects->len - all.rest.len;
         *effects = all.rest;
-        if (!r->txn->begin(r->txn)) {
+        if (call_has_failed(&c) || r->delivery_steps > DELIVERY_STEPS_MAX ||
+            !r->txn->begin(r->txn)) {
             break;
         }
     }
+    source->position = position > source->position ? position : source->position;
     return 0;
 }

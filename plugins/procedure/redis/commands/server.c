@@ -180,7 +180,7 @@ static void config_set(struct call *c)
 
     for (uint32_t i = 2; i < c->argc; i += 2) {
         if (arg_is(c, i, STREAM_BLOCK_NAME)) {
-            if (!call_check(c, (c->txn->flags & KVS_TXN_READ_ONLY) != 0 ? KVS_EACCES : 0) ||
+            if (!call_check(c, (c->txn->flags & KVS_TXN_READ_ONLY) != 0 ? FAILURE_READ_ONLY : 0) ||
                 !arg_least(c, i + 1, 0, NOT_POSITIVE, &block)) {
                 return;
             }

@@ -329,7 +329,7 @@ static void entry_add(struct collection *k, struct id id, uint32_t first_field)
         kvs_buf_sized(&fields, c->argv[i]);
     }
     k->count++;
-    if (call_check(c, fields.failed ? KVS_ENOMEM : 0)) {
+    if (call_check(c, fields.failed ? FAILURE_MEMORY : 0)) {
         packer_begin(&p, k, HIGH);
         packer_add(&p, id_name(id, name), kvs_buf_slice(&fields));
         packer_end(&p);

@@ -211,7 +211,7 @@ static const char *arguments_take(lua_State *lua, struct call *c)
         arg = lua_slice(lua, i);
         kvs_buf_append(&it->argv, &arg, sizeof arg);
     }
-    if (!call_check(it->call, it->argv.failed ? KVS_ENOMEM : 0)) {
+    if (!call_check(it->call, it->argv.failed ? FAILURE_MEMORY : 0)) {
         return "ERR out of memory";
     }
     c->argv = (const struct kvs_slice *)(void *)it->argv.ptr;

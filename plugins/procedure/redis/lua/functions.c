@@ -151,7 +151,7 @@ void cmd_fcall(struct call *c)
     while (!is_found && declaration_next(&l.declarations, &d)) {
         is_found = kvs_slice_eq(name_lower(d.name, other), s.function);
     }
-    if (!call_check(c, is_found ? 0 : KVS_ECORRUPT)) {
+    if (!call_check(c, is_found ? 0 : FAILURE_DAMAGED)) {
         return;
     }
     memcpy(s.sha, l.sha.ptr, SHA_LEN);
@@ -193,12 +193,12 @@ static void library_store(struct call *c, struct kvs_slice name, struct kvs_slic
         return;
     }
     if (!names_are_free(c, name, l.declarations) ||
-        !call_check(c, call_has_level(c, FUNCTIONS_LEVEL) ? 0 : KVS_ESTATE)) {
+        !call_check(c, call_has_level(c, FUNCTIONS_LEVEL) ? 0 : FAILURE_OLD_SERVERS)) {
         return;
     }
     (void)library_delete(c, name);
     /* This write is refused when the memory is full; the others follow it. */
-    (void)call_check(c, c->txn->put(c->txn,
+    (void)call_wrote(c, c->txn->put(c->txn,
                                     &(struct kvs_txn_item){key_join(room, LIBRARY_PREFIX, name),
                                                            value, kvs_slice_str(KVS_PART_TYPE), 0},
                                     0));
@@ -233,7 +233,7 @@ static void function_load(struct call *c)
     buf_init(&value, c->request->db);
     kvs_buf_append(&value, s.sha, SHA_LEN);
     kvs_buf_sized(&value, c->argv[c->argc - 1]);
-    if (interpreter_compile(c, &s) && call_check(c, value.failed ? KVS_ENOMEM : 0)) {
+    if (interpreter_compile(c, &s) && call_check(c, value.failed ? FAILURE_MEMORY : 0)) {
         library_store(c, name, kvs_buf_slice(&value));
     }
     kvs_buf_fini(&value);

@@ -11,6 +11,8 @@
 #define LARGE_SIZE   (64u << 10)
 #define COMPILED_MAX 1000u /* then all are compiled anew */
 #define SOURCE_PIECE 1024u /* bytes that are compiled between two looks at the clock */
+#define GARBAGE_PART 32u   /* of scripts.memory_limit; a script that leaves more collects it */
+#define COLLECT_KIB  64    /* a step of that */
 
 struct job {
     struct interpreter *it;
@@ -30,9 +32,9 @@ struct interpreter *interpreter_of(lua_State *lua)
 
 static int must_stop(struct interpreter *it)
 {
-    uint64_t deadline_ns = it->call->request->script_deadline_ns;
+    uint64_t deadline_ns = it->call->request->unit.budget.script_deadline_ns;
 
-    (void)call_check(it->call, call_clock(it->call) > deadline_ns ? KVS_ETIMEDOUT : 0);
+    (void)call_check(it->call, call_clock(it->call) > deadline_ns ? FAILURE_SCRIPT_TIME : 0);
     return call_has_failed(it->call);
 }
 
@@ -51,7 +53,7 @@ void interpreter_tick(lua_State *lua)
     struct interpreter *it = interpreter_of(lua);
 
     if (it->scratch.len > it->db->redis->conf->script_memory_bytes || it->scratch.failed) {
-        (void)call_check(it->call, KVS_EFAILED);
+        (void)call_check(it->call, FAILURE_SCRIPT_MEMORY);
     }
     if (++it->ticks % TICK_COUNT == 0 || call_has_failed(it->call)) {
         on_hook(lua, NULL);
@@ -70,13 +72,14 @@ static void *allocate(void *arg, void *old, size_t old_size, size_t size)
     const struct kvs_host *host = it->db->host;
     void *fresh = NULL;
 
-    if (size > old_size &&
-        size - old_size > it->db->redis->conf->script_memory_bytes - it->memory) {
-        (void)call_check(it->call, KVS_EFAILED);
-        return NULL;
-    }
-    if (size > old_size && size > LARGE_SIZE && must_stop(it)) {
-        return NULL;
+    if (size > old_size && !it->is_collecting) {
+        if (size > it->memory_max || it->memory - old_size > it->memory_max - size) {
+            (void)call_check(it->call, FAILURE_SCRIPT_MEMORY);
+            return NULL;
+        }
+        if (size > LARGE_SIZE && must_stop(it)) {
+            return NULL;
+        }
     }
     if (size == 0) {
         kvs_free(host, &redis_memory, old, old_size);
@@ -84,7 +87,7 @@ static void *allocate(void *arg, void *old, size_t old_size, size_t size)
         fresh = old == NULL ? kvs_alloc(host, &redis_memory, size)
                             : host->realloc(host->ctx, &redis_memory, old, old_size, size);
         if (fresh == NULL) {
-            (void)call_check(it->call, KVS_ENOMEM);
+            (void)call_check(it->call, FAILURE_MEMORY);
             return NULL;
         }
     }
@@ -115,6 +118,8 @@ static void compiled_clear(lua_State *lua)
 {
     lua_newtable(lua);
     lua_rawseti(lua, LUA_REGISTRYINDEX, COMPILED);
+    lua_newtable(lua);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, LOADED);
     interpreter_of(lua)->compiled_count = 0;
 }
 
@@ -143,6 +148,107 @@ void interpreter_free(struct database *db)
     db->interpreter = NULL;
 }
 
+/* Both are for the table of a library on top of the stack. */
+static void use_note(lua_State *lua, int which)
+{
+    lua_pushnumber(lua, (double)++interpreter_of(lua)->db->library_uses);
+    lua_rawseti(lua, -2, which);
+}
+
+static uint64_t use_of(lua_State *lua, int which)
+{
+    uint64_t use;
+
+    lua_rawgeti(lua, -1, which);
+    use = (uint64_t)lua_tonumber(lua, -1);
+    lua_pop(lua, 1);
+    return use;
+}
+
+/* It allocates nothing, so Lua raises no error. */
+void libraries_unload(struct database *db, uint64_t since)
+{
+    struct interpreter *it = db->interpreter;
+
+    if (it == NULL || db->library_uses == since) {
+        return;
+    }
+    lua_rawgeti(it->lua, LUA_REGISTRYINDEX, LOADED);
+    for (lua_pushnil(it->lua); lua_next(it->lua, -2); lua_pop(it->lua, 1)) {
+        if (use_of(it->lua, LAST_USE) <= since) {
+            continue;
+        }
+        if (use_of(it->lua, FIRST_USE) <= it->collected_at) {
+            it->live_memory = 0; /* any part of it may be garbage now */
+        }
+        lua_pushvalue(it->lua, -2);
+        lua_pushnil(it->lua);
+        lua_rawset(it->lua, -5);
+    }
+    lua_pop(it->lua, 1);
+}
+
+/* Sets KEYS and ARGV to the two values on top of the stack, and pops them. */
+static void arguments_set(lua_State *lua)
+{
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, GLOBALS);
+    lua_insert(lua, -3);
+    lua_setfield(lua, -3, "ARGV");
+    lua_setfield(lua, -2, "KEYS");
+    lua_pop(lua, 1);
+}
+
+/* A library must not see those of the last script. */
+static void arguments_clear(lua_State *lua)
+{
+    lua_pushnil(lua);
+    lua_pushnil(lua);
+    arguments_set(lua);
+}
+
+/* What earlier scripts may have left behind. */
+static uint64_t garbage_of(const struct interpreter *it)
+{
+    return it->memory > it->live_memory ? it->memory - it->live_memory : 0;
+}
+
+/* The first cycle may have begun long ago, and each only halves the buffers of Lua. */
+static int collect(lua_State *lua)
+{
+    struct interpreter *it = interpreter_of(lua);
+
+    arguments_clear(lua);
+    for (uint32_t cycle = 0; cycle < 2 || it->memory + LARGE_SIZE < it->live_memory; cycle++) {
+        it->live_memory = it->memory;
+        while (!lua_gc(lua, LUA_GCSTEP, COLLECT_KIB)) {
+            (void)call_clock(it->call);
+            if (it->call->request->unit.failure == FAILURE_CANCELED) {
+                it->live_memory = 0; /* the next script finishes this */
+                return 0;
+            }
+        }
+    }
+    it->live_memory = it->memory;
+    it->collected_at = it->db->library_uses;
+    return 0;
+}
+
+/* Lua 5.1 does not collect when an allocation fails. So much garbage is collected between scripts,
+ * and a little is not counted against the next one. Returns 0, or the code of an error. */
+static int garbage_limit(struct interpreter *it)
+{
+    uint64_t limit = it->db->redis->conf->script_memory_bytes;
+    int rc = 0;
+
+    if (garbage_of(it) > limit / GARBAGE_PART + it->live_memory / 4) {
+        it->is_collecting = 1;
+        rc = lua_cpcall(it->lua, collect, NULL);
+        it->is_collecting = 0;
+    }
+    it->memory_max = limit + garbage_of(it);
+    return rc;
+}
+
 /* Runs a function of this file where Lua may raise errors. Returns 1 if it has come to its end. */
 static int protect(struct call *c, const struct script *s, lua_CFunction function)
 {
@@ -152,9 +258,10 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
     uint64_t now_ns = kvs_mono_ns(db->host), ns = db->redis->conf->script_timeout_ms * 1000000;
     int is_penalized = now_ns - db->stopped_ns < PENALTY_NS && strcmp(db->stopped_sha, s->sha) == 0;
     uint64_t began_ns = call_clock(c);
-    int rc = 0;
+    int rc;
 
-    if (!call_check(c, c->request->scripts_ns > UNIT_TIMEOUTS * ns ? KVS_ETIMEDOUT : 0)) {
+    if (!call_check(c, c->request->unit.budget.scripts_ns > UNIT_TIMEOUTS * ns ? FAILURE_SCRIPT_TIME
+                                                                               : 0)) {
         return 0;
     }
     if (it == NULL) {
@@ -164,7 +271,9 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
         buf_init(&it->argv, db);
     }
     it->call = c;
-    c->request->script_deadline_ns = began_ns + (is_penalized ? ns / PENALTY_PART : ns);
+    it->is_seeded = 0;
+    rc = garbage_limit(it);
+    c->request->unit.budget.script_deadline_ns = began_ns + (is_penalized ? ns / PENALTY_PART : ns);
     if (it->lua == NULL) {
         it->lua = lua_newstate(allocate, it);
         rc = it->lua == NULL ? LUA_ERRMEM : lua_cpcall(it->lua, prepare, NULL);
@@ -172,21 +281,25 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
     if (rc == 0) {
         rc = lua_cpcall(it->lua, function, &job);
     }
-    c->request->scripts_ns += call_clock(c) - began_ns; /* it matters only if nothing has failed */
-    if (c->request->failure == KVS_ETIMEDOUT && !is_penalized) {
+    if (rc == 0 && !call_has_failed(c)) {
+        rc = garbage_limit(it);
+    }
+    c->request->unit.budget.scripts_ns +=
+        call_clock(c) - began_ns; /* it matters only if nothing has failed */
+    if (c->request->unit.failure == FAILURE_SCRIPT_TIME && !is_penalized) {
         memcpy(db->stopped_sha, s->sha, sizeof s->sha);
         db->stopped_ns = kvs_mono_ns(db->host);
     }
-    (void)call_check(c, rc != 0 && !call_has_failed(c) ? KVS_EFAILED : 0);
-    if (rc != 0 || it->is_spoiled || c->request->failure == KVS_ETIMEDOUT ||
-        c->request->failure == KVS_EFAILED) {
+    (void)call_check(c, rc != 0 && !call_has_failed(c) ? FAILURE_SCRIPT_MEMORY : 0);
+    if (rc != 0 || it->is_spoiled || c->request->unit.failure == FAILURE_SCRIPT_TIME ||
+        c->request->unit.failure == FAILURE_SCRIPT_MEMORY) {
         interpreter_free(db);
     } else if (it->scratch.cap > LARGE_SIZE || it->argv.cap > LARGE_SIZE || it->scratch.failed ||
                it->argv.failed) {
         kvs_buf_fini(&it->scratch);
         kvs_buf_fini(&it->argv);
     }
-    c->request->script_deadline_ns = 0;
+    c->request->unit.budget.script_deadline_ns = 0;
     return job.is_valid && !call_has_failed(c);
 }
 
@@ -194,7 +307,7 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
 
 static void compiled_push(lua_State *lua, const struct script *s)
 {
-    lua_rawgeti(lua, LUA_REGISTRYINDEX, COMPILED);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, s->is_library ? LOADED : COMPILED);
     lua_getfield(lua, -1, s->sha);
 }
 
@@ -239,25 +352,7 @@ static int call_limited(lua_State *lua, int argument_count, int handler)
     return rc;
 }
 
-/* Sets KEYS and ARGV to the two values on top of the stack, and pops them. */
-static void arguments_set(lua_State *lua)
-{
-    lua_rawgeti(lua, LUA_REGISTRYINDEX, GLOBALS);
-    lua_insert(lua, -3);
-    lua_setfield(lua, -3, "ARGV");
-    lua_setfield(lua, -2, "KEYS");
-    lua_pop(lua, 1);
-}
-
-/* A library must not see those of the last script. */
-static void arguments_clear(lua_State *lua)
-{
-    lua_pushnil(lua);
-    lua_pushnil(lua);
-    arguments_set(lua);
-}
-
-/* Replaces the code of a library on top of the stack by the table of its functions. */
+/* Runs the code of a library on top of the stack, and keeps its functions. */
 static int library_load(lua_State *lua, const struct job *job)
 {
     int rc;
@@ -277,8 +372,36 @@ static int library_load(lua_State *lua, const struct job *job)
                     lua_isstring(lua, -1) ? lua_tostring(lua, -1) : "unknown error");
         return 0;
     }
-    lua_pop(lua, 1);
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, LOADED);
     lua_rawgeti(lua, LUA_REGISTRYINDEX, REGISTERED);
+    use_note(lua, FIRST_USE);
+    lua_setfield(lua, -2, job->script->sha);
+    lua_pushnil(lua);
+    lua_rawseti(lua, LUA_REGISTRYINDEX, REGISTERED);
+    return 1;
+}
+
+/* Pushes the compiled code, or replies with an error and returns 0. */
+static int code_push(lua_State *lua, const struct job *job)
+{
+    const struct script *s = job->script;
+
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, COMPILED);
+    lua_getfield(lua, -1, s->sha);
+    if (!lua_isnil(lua, -1)) {
+        return 1;
+    }
+    if (++job->it->compiled_count > COMPILED_MAX) {
+        compiled_clear(lua);
+    }
+    lua_rawgeti(lua, LUA_REGISTRYINDEX, COMPILED);
+    if (source_load(lua, s->text, chunk_name(s)) != 0) {
+        reply_error(job->it->call->out, "ERR Error compiling %s: %s",
+                    s->is_library ? "function" : "script (new function)", lua_tostring(lua, -1));
+        return 0;
+    }
+    lua_pushvalue(lua, -1);
+    lua_setfield(lua, -3, s->sha);
     return 1;
 }
 
@@ -287,25 +410,8 @@ static int compile(lua_State *lua)
     struct job *job = lua_touserdata(lua, 1);
 
     compiled_push(lua, job->script);
-    job->is_valid = !lua_isnil(lua, -1) && job->script->declarations == NULL;
-    if (job->is_valid) {
-        return 0;
-    }
-    if (++job->it->compiled_count > COMPILED_MAX) {
-        compiled_clear(lua);
-    }
-    lua_rawgeti(lua, LUA_REGISTRYINDEX, COMPILED);
-    if (source_load(lua, job->script->text, chunk_name(job->script)) != 0) {
-        reply_error(job->it->call->out, "ERR Error compiling %s: %s",
-                    job->script->is_library ? "function" : "script (new function)",
-                    lua_tostring(lua, -1));
-        return 0;
-    }
-    if (job->script->is_library && !library_load(lua, job)) {
-        return 0;
-    }
-    lua_setfield(lua, -2, job->script->sha);
-    job->is_valid = 1;
+    job->is_valid = (!lua_isnil(lua, -1) && job->script->declarations == NULL) ||
+                    (code_push(lua, job) && (!job->script->is_library || library_load(lua, job)));
     return 0;
 }
 
@@ -364,6 +470,7 @@ static int run(lua_State *lua)
     handler = lua_gettop(lua);
     compiled_push(lua, s);
     if (s->is_library) {
+        use_note(lua, LAST_USE);
         arguments_clear(lua);
         lua_pushlstring(lua, name.ptr, name.len);
         lua_gettable(lua, -2);

@@ -8,6 +8,7 @@
  *   sandbox.c      what a script can see: libraries that it cannot change
  *   calls.c        the library `redis`, and the conversions between replies and Lua values
  *   patterns.c     string.find and its relatives;  msgpack.c, struct.c  libraries of Redis
+ *   json.c         cjson.decode;  random.c  math.random;  intern.c  the hash of long strings
  *
  * A script blocks its loop, so it must be possible to stop it anywhere. Lua's hook covers its own
  * code. Every function in C that a script could keep busy calls interpreter_tick, or is replaced by
@@ -37,14 +38,20 @@
 #define NO_WRITES         1u
 extern const char *const SCRIPT_FLAGS[SCRIPT_FLAG_COUNT + 1];
 
-/* Places in the registry. COMPILED has a function for the SHA-1 of each script, and a table of
- * functions for that of each library. REGISTERED is the table of the library that is loading. */
-enum { GLOBALS = 1000, COMPILED, REGISTERED };
+/* Places in the registry. COMPILED has the code for the SHA-1 of each script or library. LOADED has
+ * a table of functions for that of each library whose code has run; under FIRST_USE and LAST_USE,
+ * that has values of database.library_uses. REGISTERED is the table of the library that is
+ * loading. */
+enum { GLOBALS = 1000, COMPILED, LOADED, REGISTERED };
+enum { FIRST_USE = 1, LAST_USE };
 
 struct interpreter {
     struct database *db;
     lua_State *lua;
-    uint64_t memory;
+    uint64_t memory, live_memory; /* now, and after the last full collection */
+    uint64_t memory_max;          /* for the script that runs */
+    uint64_t collected_at;        /* database.library_uses at that collection */
+    uint32_t is_collecting;
     uint32_t compiled_count, ticks;
     struct kvs_buf scratch, argv;
     /* Of the script that runs: */
@@ -52,6 +59,8 @@ struct interpreter {
     const struct script *loading; /* the library whose own code runs, or NULL */
     uint32_t protocol;            /* of the replies that it gets */
     uint32_t may_write;
+    uint32_t is_seeded;
+    uint64_t random;     /* the state of math.random */
     uint32_t is_spoiled; /* it has changed a setting, so the interpreter is replaced afterwards */
 };
 
@@ -75,6 +84,9 @@ void interpreter_run(struct call *c, const struct script *s);
 /* Like luaL_loadbuffer, but refuses bytecode, and raises an error if the script must stop. */
 int source_load(lua_State *lua, struct kvs_slice text, const char *name);
 void interpreter_free(struct database *db);
+/* Forgets the variables of the libraries that have run since database.library_uses had this
+ * value. */
+void libraries_unload(struct database *db, uint64_t since);
 struct interpreter *interpreter_of(lua_State *lua);
 /* Raise an error if the script must stop. The first is cheap enough for every step of a loop,
  * because it rarely looks at the clock. */
@@ -106,6 +118,9 @@ void reply_lua(lua_State *lua, struct out *o, int depth);
 void redis_library(lua_State *lua);
 void msgpack_library(lua_State *lua);
 void struct_library(lua_State *lua);
+int math_random(lua_State *lua);
+int math_randomseed(lua_State *lua);
+int json_open(lua_State *lua); /* like luaopen_cjson */
 extern const luaL_Reg PATTERN_FUNCTIONS[];
 
 static inline struct kvs_slice lua_slice(lua_State *lua, int at)

@@ -136,7 +136,7 @@ int register_function(lua_State *lua)
         if (!lua_isnil(lua, DESCRIPTION)) {
             kvs_buf_sized(b, lua_slice(lua, DESCRIPTION));
         }
-        (void)call_check(it->call, b->len > COMMAND_SIZE_MAX ? KVS_ETOOBIG : 0);
+        (void)call_check(it->call, b->len > COMMAND_SIZE_MAX ? FAILURE_VALUE_SIZE : 0);
         interpreter_tick(lua);
     }
     return 0;

@@ -10,9 +10,8 @@
 #include <lualib.h>
 
 #include "lua_private.h"
-/* These two need lua.h first. */
+/* This needs lua.h first. */
 #include <lua-bitop.h>
-#include <lua-cjson.h>
 
 #define READ_ONLY      "Attempt to modify a readonly table"
 #define JSON_SIZE_MAX  (32u << 20)
@@ -315,10 +314,10 @@ static const struct library LIBRARIES[] = {
      luaopen_table,
      "concat getn insert maxn remove sort",
      {{"insert", guard_insert}, {"sort", guard_sort}}},
-    {"math", luaopen_math, NULL, {{NULL, NULL}}},
+    {"math", luaopen_math, NULL, {{"random", math_random}, {"randomseed", math_randomseed}}},
     {"bit", luaopen_bit, NULL, {{"tohex", guard_tohex}}},
     {"cjson",
-     luaopen_cjson,
+     json_open,
      "decode decode_invalid_numbers decode_max_depth encode encode_invalid_numbers "
      "encode_keep_buffer encode_max_depth encode_number_precision null",
      {{"decode_invalid_numbers", guard_setting},

@@ -112,7 +112,7 @@ static void forget_oldest_eval(struct call *c)
 static void script_store(struct call *c, const struct script *s, uint64_t time_ms)
 {
     uint32_t flags = time_ms != 0 && s->text.len <= FREE_SIZE ? KVS_PUT_FREES : 0;
-    uint32_t has_written = c->request->has_written;
+    uint32_t has_written = c->request->unit.has_written;
     struct kvs_txn_item item;
     char room[KEY_SIZE], *value;
 
@@ -128,9 +128,9 @@ static void script_store(struct call *c, const struct script *s, uint64_t time_m
         memcpy(value + TIME_SIZE, s->text.ptr, s->text.len);
         item = (struct kvs_txn_item){key_of(s, room), kvs_slice(value, TIME_SIZE + s->text.len),
                                      kvs_slice_str(KVS_PART_TYPE), 0};
-        (void)call_check(c, c->txn->put(c->txn, &item, flags));
+        (void)call_wrote(c, c->txn->put(c->txn, &item, flags));
     }
-    c->request->has_written = has_written; /* the script itself has not begun to write */
+    c->request->unit.has_written = has_written; /* the script itself has not begun to write */
 }
 
 /* ---- commands -------------------------------------------------------------------------------- */

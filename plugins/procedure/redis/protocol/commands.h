@@ -15,19 +15,22 @@
 #define SLOWLOG_US    10000u /* a request that takes longer is listed */
 #define SLOWLOG_COUNT 128u
 
-#define READS      0u
-#define FREES      1u           /* it writes, and is allowed when the memory is full */
-#define ADDS       (FREES | 2u) /* it writes, and is refused then */
-#define BLOCKS     4u
-#define NO_SCRIPT  8u
-#define NO_MULTI   (NO_SCRIPT | 16u)
-#define CHANNELS   32u                 /* outside of a unit, it goes to the table of the channels */
-#define AFTER_UNIT (NO_SCRIPT | 512u)  /* in MULTI, it is executed after the commit */
-#define SUBSCRIBES (AFTER_UNIT | 64u)  /* it needs a FRAME_SUBSCRIBER */
-#define LOCAL      (AFTER_UNIT | 128u) /* the transport answers it */
-#define ANYONE     (LOCAL | 256u)      /* even without a token */
-#define ASKS       4096u /* it may need the number of its database, or the answers of others */
-#define AT_HOME    (ASKS | 8192u) /* outside of a unit, it goes to database 0 */
+#define READS       0u
+#define FREES       1u           /* it writes, and is allowed when the memory is full */
+#define ADDS        (FREES | 2u) /* it writes, and is refused then */
+#define BLOCKS      4u
+#define NO_SCRIPT   8u
+#define NO_MULTI    (NO_SCRIPT | 16u)
+#define CHANNELS    32u                /* outside of a unit, it goes to the table of the channels */
+#define AFTER_UNIT  (NO_SCRIPT | 512u) /* in MULTI, it is executed after the commit */
+#define SUBSCRIBES  (AFTER_UNIT | 64u) /* it needs a FRAME_SUBSCRIBER */
+#define LOCAL       (AFTER_UNIT | 128u) /* the transport answers it */
+#define ANYONE      (LOCAL | 256u)      /* even without a token */
+#define ASKS        4096u /* it may need the number of its database, or the answers of others */
+#define AT_HOME     (ASKS | 8192u) /* outside of a unit, it goes to database 0 */
+#define USES_DRAFT  1024u /* it sees the draft of its key, which need not be written first */
+#define NO_TOUCH    2048u /* it leaves the idle time of its keys alone */
+#define RUNS_SCRIPT 16384u
 
 /* How a command differs from the others that have its function. */
 enum variant {
@@ -62,36 +65,36 @@ enum variant {
     X(copy, -3, ADDS | ASKS, 1, 2, 1, cmd_copy, 0) \
     X(dbsize, 1, READS, 0, 0, 0, cmd_dbsize, 0) \
     X(del, -2, FREES, 1, -1, 1, cmd_del, 0) \
-    X(exists, -2, READS, 1, -1, 1, cmd_exists, 0) \
-    X(expire, -3, FREES, 1, 1, 1, cmd_expire, TIME_SECONDS | TIME_RELATIVE) \
-    X(expireat, -3, FREES, 1, 1, 1, cmd_expire, TIME_SECONDS) \
-    X(expiretime, 2, READS, 1, 1, 1, cmd_ttl, TIME_SECONDS) \
+    X(exists, -2, READS | USES_DRAFT | NO_TOUCH, 1, -1, 1, cmd_exists, 0) \
+    X(expire, -3, FREES | USES_DRAFT, 1, 1, 1, cmd_expire, TIME_SECONDS | TIME_RELATIVE) \
+    X(expireat, -3, FREES | USES_DRAFT, 1, 1, 1, cmd_expire, TIME_SECONDS) \
+    X(expiretime, 2, READS | USES_DRAFT | NO_TOUCH, 1, 1, 1, cmd_ttl, TIME_SECONDS) \
     X(flushdb, -1, FREES, 0, 0, 0, cmd_flushdb, 0) \
     X(keys, 2, READS, 0, 0, 0, cmd_keys, 0) \
-    X(object, -2, READS, 2, 2, 1, cmd_object, 0) \
-    X(persist, 2, FREES, 1, 1, 1, cmd_persist, 0) \
-    X(pexpire, -3, FREES, 1, 1, 1, cmd_expire, TIME_RELATIVE) \
-    X(pexpireat, -3, FREES, 1, 1, 1, cmd_expire, 0) \
-    X(pexpiretime, 2, READS, 1, 1, 1, cmd_ttl, 0) \
-    X(pttl, 2, READS, 1, 1, 1, cmd_ttl, TIME_RELATIVE) \
+    X(object, -2, READS | NO_TOUCH, 2, 2, 1, cmd_object, 0) \
+    X(persist, 2, FREES | USES_DRAFT, 1, 1, 1, cmd_persist, 0) \
+    X(pexpire, -3, FREES | USES_DRAFT, 1, 1, 1, cmd_expire, TIME_RELATIVE) \
+    X(pexpireat, -3, FREES | USES_DRAFT, 1, 1, 1, cmd_expire, 0) \
+    X(pexpiretime, 2, READS | USES_DRAFT | NO_TOUCH, 1, 1, 1, cmd_ttl, 0) \
+    X(pttl, 2, READS | USES_DRAFT | NO_TOUCH, 1, 1, 1, cmd_ttl, TIME_RELATIVE) \
     X(randomkey, 1, READS, 0, 0, 0, cmd_randomkey, 0) \
     X(rename, 3, FREES, 1, 2, 1, cmd_rename, 0) \
     X(renamenx, 3, FREES, 1, 2, 1, cmd_rename, ONLY_NEW) \
     X(scan, -2, READS, 0, 0, 0, cmd_scan, 0) \
-    X(touch, -2, READS, 1, -1, 1, cmd_exists, 0) \
-    X(ttl, 2, READS, 1, 1, 1, cmd_ttl, TIME_SECONDS | TIME_RELATIVE) \
-    X(type, 2, READS, 1, 1, 1, cmd_type, 0) \
+    X(touch, -2, READS | USES_DRAFT, 1, -1, 1, cmd_exists, 0) \
+    X(ttl, 2, READS | USES_DRAFT | NO_TOUCH, 1, 1, 1, cmd_ttl, TIME_SECONDS | TIME_RELATIVE) \
+    X(type, 2, READS | USES_DRAFT | NO_TOUCH, 1, 1, 1, cmd_type, 0) \
     X(unlink, -2, FREES, 1, -1, 1, cmd_del, 0) \
-    X(memory, -2, READS, 2, 2, 1, cmd_memory, 0)
+    X(memory, -2, READS | NO_TOUCH, 2, 2, 1, cmd_memory, 0)
 
 #define STRING_COMMANDS(X) \
-    X(append, 3, ADDS, 1, 1, 1, cmd_append, 0) \
+    X(append, 3, ADDS | USES_DRAFT, 1, 1, 1, cmd_append, 0) \
     X(decr, 2, ADDS, 1, 1, 1, cmd_incr, SUBTRACTS) \
     X(decrby, 3, ADDS, 1, 1, 1, cmd_decrby, 0) \
     X(get, 2, READS, 1, 1, 1, cmd_get, 0) \
     X(getdel, 2, FREES, 1, 1, 1, cmd_getdel, 0) \
     X(getex, -2, FREES, 1, 1, 1, cmd_getex, 0) \
-    X(getrange, 4, READS, 1, 1, 1, cmd_getrange, 0) \
+    X(getrange, 4, READS | USES_DRAFT, 1, 1, 1, cmd_getrange, 0) \
     X(getset, 3, ADDS, 1, 1, 1, cmd_getset, 0) \
     X(incr, 2, ADDS, 1, 1, 1, cmd_incr, 0) \
     X(incrby, 3, ADDS, 1, 1, 1, cmd_incrby, 0) \
@@ -101,21 +104,21 @@ enum variant {
     X(mset, -3, ADDS, 1, -1, 2, cmd_mset, 0) \
     X(msetnx, -3, ADDS, 1, -1, 2, cmd_mset, ONLY_NEW) \
     X(psetex, 4, ADDS, 1, 1, 1, cmd_setex, 0) \
-    X(set, -3, ADDS, 1, 1, 1, cmd_set, 0) \
+    X(set, -3, ADDS | USES_DRAFT, 1, 1, 1, cmd_set, 0) \
     X(setex, 4, ADDS, 1, 1, 1, cmd_setex, TIME_SECONDS) \
-    X(setnx, 3, ADDS, 1, 1, 1, cmd_mset, ONLY_NEW) \
-    X(setrange, 4, ADDS, 1, 1, 1, cmd_setrange, 0) \
-    X(strlen, 2, READS, 1, 1, 1, cmd_strlen, 0) \
+    X(setnx, 3, ADDS | USES_DRAFT, 1, 1, 1, cmd_mset, ONLY_NEW) \
+    X(setrange, 4, ADDS | USES_DRAFT, 1, 1, 1, cmd_setrange, 0) \
+    X(strlen, 2, READS | USES_DRAFT, 1, 1, 1, cmd_strlen, 0) \
     X(substr, 4, READS, 1, 1, 1, cmd_getrange, 0) \
-    X(bitcount, -2, READS, 1, 1, 1, cmd_bitcount, 0) \
-    X(bitfield, -2, ADDS, 1, 1, 1, cmd_bitfield, 0) \
-    X(bitfield_ro, -2, READS, 1, 1, 1, cmd_bitfield, 0) \
+    X(bitcount, -2, READS | USES_DRAFT, 1, 1, 1, cmd_bitcount, 0) \
+    X(bitfield, -2, ADDS | USES_DRAFT, 1, 1, 1, cmd_bitfield, 0) \
+    X(bitfield_ro, -2, READS | USES_DRAFT, 1, 1, 1, cmd_bitfield, 0) \
     X(bitop, -4, ADDS, 2, -1, 1, cmd_bitop, 0) \
-    X(bitpos, -3, READS, 1, 1, 1, cmd_bitpos, 0) \
-    X(getbit, 3, READS, 1, 1, 1, cmd_getbit, 0) \
-    X(setbit, 4, ADDS, 1, 1, 1, cmd_setbit, 0) \
-    X(pfadd, -2, ADDS, 1, 1, 1, cmd_pfadd, 0) \
-    X(pfcount, -2, READS, 1, -1, 1, cmd_pfcount, 0) \
+    X(bitpos, -3, READS | USES_DRAFT, 1, 1, 1, cmd_bitpos, 0) \
+    X(getbit, 3, READS | USES_DRAFT, 1, 1, 1, cmd_getbit, 0) \
+    X(setbit, 4, ADDS | USES_DRAFT, 1, 1, 1, cmd_setbit, 0) \
+    X(pfadd, -2, ADDS | USES_DRAFT, 1, 1, 1, cmd_pfadd, 0) \
+    X(pfcount, -2, READS | USES_DRAFT, 1, -1, 1, cmd_pfcount, 0) \
     X(pfmerge, -2, ADDS, 1, -1, 1, cmd_pfmerge, 0) \
     X(delifeq, 3, FREES, 1, 1, 1, cmd_delifeq, 0) \
     X(msetex, -4, ADDS, 0, 0, 0, cmd_msetex, 0)
@@ -241,20 +244,20 @@ enum variant {
     X(publish, 3, FREES | CHANNELS, 0, 0, 0, cmd_publish, 0) \
     X(pubsub, -2, CHANNELS | AFTER_UNIT, 0, 0, 0, cmd_pubsub, 0) \
     X(punsubscribe, -1, SUBSCRIBES, 0, 0, 0, cmd_unsubscribe, OF_PATTERNS) \
-    X(spublish, 3, FREES | CHANNELS, 1, 1, 1, cmd_publish, OF_SHARDS) \
-    X(ssubscribe, -2, SUBSCRIBES, 1, -1, 1, cmd_subscribe, OF_SHARDS) \
+    X(spublish, 3, FREES | CHANNELS | NO_TOUCH, 1, 1, 1, cmd_publish, OF_SHARDS) \
+    X(ssubscribe, -2, SUBSCRIBES | NO_TOUCH, 1, -1, 1, cmd_subscribe, OF_SHARDS) \
     X(subscribe, -2, SUBSCRIBES, 0, 0, 0, cmd_subscribe, 0) \
-    X(sunsubscribe, -1, SUBSCRIBES, 1, -1, 1, cmd_unsubscribe, OF_SHARDS) \
+    X(sunsubscribe, -1, SUBSCRIBES | NO_TOUCH, 1, -1, 1, cmd_unsubscribe, OF_SHARDS) \
     X(unsubscribe, -1, SUBSCRIBES, 0, 0, 0, cmd_unsubscribe, 0)
 
 #define SERVER_COMMANDS(X) \
-    X(eval, -3, FREES | NO_SCRIPT, 0, 0, 0, cmd_eval, 0) \
-    X(eval_ro, -3, NO_SCRIPT, 0, 0, 0, cmd_eval, 0) \
-    X(evalsha, -3, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_eval, BY_SHA) \
-    X(evalsha_ro, -3, NO_SCRIPT | ASKS, 0, 0, 0, cmd_eval, BY_SHA) \
+    X(eval, -3, FREES | NO_SCRIPT | RUNS_SCRIPT, 0, 0, 0, cmd_eval, 0) \
+    X(eval_ro, -3, NO_SCRIPT | RUNS_SCRIPT, 0, 0, 0, cmd_eval, 0) \
+    X(evalsha, -3, FREES | NO_SCRIPT | ASKS | RUNS_SCRIPT, 0, 0, 0, cmd_eval, BY_SHA) \
+    X(evalsha_ro, -3, NO_SCRIPT | ASKS | RUNS_SCRIPT, 0, 0, 0, cmd_eval, BY_SHA) \
     X(script, -2, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_script, 0) \
-    X(fcall, -3, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_fcall, 0) \
-    X(fcall_ro, -3, NO_SCRIPT | ASKS, 0, 0, 0, cmd_fcall, 0) \
+    X(fcall, -3, FREES | NO_SCRIPT | ASKS | RUNS_SCRIPT, 0, 0, 0, cmd_fcall, 0) \
+    X(fcall_ro, -3, NO_SCRIPT | ASKS | RUNS_SCRIPT, 0, 0, 0, cmd_fcall, 0) \
     X(function, -2, FREES | NO_SCRIPT | AT_HOME, 0, 0, 0, cmd_function, 0) \
     X(config, -2, FREES | NO_SCRIPT | ASKS, 0, 0, 0, cmd_config, 0) \
     X(echo, 2, READS, 0, 0, 0, cmd_echo, 0) \
@@ -264,7 +267,7 @@ enum variant {
     X(time, 1, READS, 0, 0, 0, cmd_time, 0) \
     X(unwatch, 1, NO_SCRIPT, 0, 0, 0, cmd_unwatch, 0) \
     X(wait, 3, READS, 0, 0, 0, cmd_wait, 0) \
-    X(watch, -2, NO_MULTI, 1, -1, 1, cmd_watch, 0)
+    X(watch, -2, NO_MULTI | NO_TOUCH, 1, -1, 1, cmd_watch, 0)
 
 /* Those that procedure-redis executes. */
 #define PROCEDURE_COMMANDS(X) \

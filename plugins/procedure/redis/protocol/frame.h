@@ -149,6 +149,19 @@ enum note_kind {
     NOTE_ERROR = 17, /* for statistics: the sized name of a command; the beginning of its error */
 };
 
+/* Appends the beginning of a frame without additions. Its commands follow. */
+static inline void frame_head(struct kvs_buf *b, enum frame_kind kind, uint32_t protocol,
+                              struct kvs_slice facts, struct kvs_slice context)
+{
+    const char head[] = {0, FRAME_FORMAT, (char)kind, (char)protocol, 0};
+
+    kvs_buf_append(b, head, sizeof head - (facts.len > 0));
+    if (facts.len > 0) {
+        kvs_buf_sized(b, facts);
+    }
+    kvs_buf_sized(b, context);
+}
+
 /* The parts of a frame's output. */
 struct output {
     struct kvs_slice replies;

@@ -206,7 +206,7 @@ struct kvs_slice block_value(struct call *c, const struct block *b, uint32_t ind
         kvs_write_varint(&w, string.len);
         kvs_write_bytes(&w, string.ptr, string.len);
     }
-    (void)call_check(c, own.failed ? KVS_ECORRUPT : 0);
+    (void)call_check(c, own.failed ? FAILURE_DAMAGED : 0);
     return kvs_slice(room, kvs_written(&w));
 }
 

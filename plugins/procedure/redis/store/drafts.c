@@ -29,18 +29,18 @@ static struct draft *draft_add(struct request *r, struct kvs_slice name)
 {
     struct draft *d = kvs_calloc(r->db->host, &redis_memory, sizeof *d);
 
-    if (d != NULL && r->drafts == NULL) {
-        r->drafts = kvs_calloc(r->db->host, &redis_memory, sizeof *r->drafts);
-        if (r->drafts != NULL) {
-            r->drafts->seed = kvs_random_next(&r->db->random);
+    if (d != NULL && r->unit.drafts == NULL) {
+        r->unit.drafts = kvs_calloc(r->db->host, &redis_memory, sizeof *r->unit.drafts);
+        if (r->unit.drafts != NULL) {
+            r->unit.drafts->seed = kvs_random_next(&r->db->random);
         }
     }
-    if (d == NULL || r->drafts == NULL) {
+    if (d == NULL || r->unit.drafts == NULL) {
         kvs_free(r->db->host, &redis_memory, d, sizeof *d);
         return NULL;
     }
-    LIST_INSERT_HEAD(&r->drafts->all, d, in_all);
-    LIST_INSERT_HEAD(&r->drafts->buckets[bucket_of(r->drafts, name)], d, in_bucket);
+    LIST_INSERT_HEAD(&r->unit.drafts->all, d, in_all);
+    LIST_INSERT_HEAD(&r->unit.drafts->buckets[bucket_of(r->unit.drafts, name)], d, in_bucket);
     return d;
 }
 
@@ -54,7 +54,7 @@ struct draft *draft_new(struct call *c, const struct kvs_txn_item *item)
     }
     d->command = c->command;
     /* What a script writes later must not get this past the limits of memory. */
-    d->place = r->has_written ? c->place : CALL_IN_UNIT;
+    d->place = r->unit.has_written ? c->place : CALL_IN_UNIT;
     d->expires_at_ms = item->expires_at_ms;
     buf_init(&d->key, r->db);
     buf_init(&d->bytes, r->db);
@@ -62,7 +62,7 @@ struct draft *draft_new(struct call *c, const struct kvs_txn_item *item)
     kvs_buf_append(&d->key, item->key.ptr, item->key.len);
     kvs_buf_append(&d->bytes, item->value.ptr, item->value.len);
     kvs_buf_append(&d->content_type, item->content_type.ptr, item->content_type.len);
-    r->drafts->size += d->bytes.len;
+    r->unit.drafts->size += d->bytes.len;
     if (d->key.failed || d->bytes.failed || d->content_type.failed) {
         draft_drop(r, d);
         return NULL;
@@ -75,15 +75,16 @@ char *draft_grow(struct request *r, struct draft *d, size_t len)
     if (kvs_buf_reserve(&d->bytes, len - d->bytes.len) == NULL) {
         return NULL;
     }
-    r->drafts->size += len - d->bytes.len;
+    r->unit.drafts->size += len - d->bytes.len;
     d->bytes.len = len;
     return d->bytes.ptr;
 }
 
 struct draft *draft_named(const struct request *r, struct kvs_slice name)
 {
-    struct draft *d =
-        has_drafts(r) ? LIST_FIRST(&r->drafts->buckets[bucket_of(r->drafts, name)]) : NULL;
+    struct draft *d = has_drafts(r)
+                          ? LIST_FIRST(&r->unit.drafts->buckets[bucket_of(r->unit.drafts, name)])
+                          : NULL;
 
     while (d != NULL && !kvs_slice_eq(name, redis_key(kvs_buf_slice(&d->key)))) {
         d = LIST_NEXT(d, in_bucket);
@@ -102,23 +103,23 @@ void draft_drop(struct request *r, struct draft *d)
     if (d == NULL) {
         return;
     }
-    r->drafts->size -= d->bytes.len;
+    r->unit.drafts->size -= d->bytes.len;
     LIST_REMOVE(d, in_all);
     LIST_REMOVE(d, in_bucket);
     kvs_buf_fini(&d->key);
     kvs_buf_fini(&d->bytes);
     kvs_buf_fini(&d->content_type);
     kvs_free(r->db->host, &redis_memory, d, sizeof *d);
-    if (LIST_EMPTY(&r->drafts->all)) {
-        kvs_free(r->db->host, &redis_memory, r->drafts, sizeof *r->drafts);
-        r->drafts = NULL;
+    if (LIST_EMPTY(&r->unit.drafts->all)) {
+        kvs_free(r->db->host, &redis_memory, r->unit.drafts, sizeof *r->unit.drafts);
+        r->unit.drafts = NULL;
     }
 }
 
 void drafts_drop(struct request *r)
 {
     while (has_drafts(r)) {
-        draft_drop(r, LIST_FIRST(&r->drafts->all));
+        draft_drop(r, LIST_FIRST(&r->unit.drafts->all));
     }
 }
 
@@ -139,7 +140,7 @@ static void draft_write(struct request *r, struct draft *d)
 void drafts_write(struct request *r)
 {
     while (has_drafts(r)) {
-        draft_write(r, LIST_FIRST(&r->drafts->all));
+        draft_write(r, LIST_FIRST(&r->unit.drafts->all));
     }
 }
 
@@ -152,58 +153,17 @@ void draft_write_named(struct request *r, struct kvs_slice name)
     }
 }
 
-int draft_suits(const struct command *command)
-{
-    switch (command->id) {
-    case CMD_append:
-    case CMD_setrange:
-    case CMD_setbit:
-    case CMD_bitfield:
-    case CMD_pfadd:
-    case CMD_strlen:
-    case CMD_getrange:
-    case CMD_getbit:
-    case CMD_bitfield_ro:
-    case CMD_bitcount:
-    case CMD_bitpos:
-    case CMD_pfcount:
-    case CMD_expire:
-    case CMD_expireat:
-    case CMD_pexpire:
-    case CMD_pexpireat:
-    case CMD_persist:
-    case CMD_ttl:
-    case CMD_pttl:
-    case CMD_expiretime:
-    case CMD_pexpiretime:
-    case CMD_exists:
-    case CMD_touch:
-    case CMD_type:
-    case CMD_set:
-    case CMD_setnx:
-        return 1;
-    default:
-        return 0;
-    }
-}
-
-/* The commands of a script come to drafts_yield one by one. */
-static int runs_script(const struct call *c)
-{
-    return command_is(c->command, NO_SCRIPT) && keys_move(c->command);
-}
-
 void drafts_yield(const struct call *c)
 {
     struct request *r = c->request;
     struct keys keys;
 
-    if (r->drafts->size > DRAFTS_SIZE_MAX || call_is(c, CMD_flushdb)) {
+    if (r->unit.drafts->size > DRAFTS_SIZE_MAX || call_is(c, CMD_flushdb)) {
         drafts_write(r);
         return;
     }
-    if (draft_suits(c->command) || runs_script(c)) {
-        return;
+    if ((c->command->flags & (USES_DRAFT | RUNS_SCRIPT)) != 0) {
+        return; /* the commands of a script come here one by one */
     }
     key_indexes_begin(&keys, c->command, c->argv, c->argc);
     for (uint32_t i; has_drafts(r) && (i = key_index_next(&keys)) != 0;) {

@@ -62,7 +62,7 @@ static int block_open(const struct collection *k, const struct kvs_txn_item *ite
 
     if (!block_read(item->value, ret) || low + high >= ret->count ||
         !kvs_slice_eq(key, last_key(ret, room))) {
-        return call_check(k->call, KVS_ECORRUPT);
+        return call_check(k->call, FAILURE_DAMAGED);
     }
     ret->first = low;
     ret->end = ret->count - high;
@@ -138,8 +138,8 @@ void block_put(struct collection *k, enum space space, const struct kvs_buf *byt
     char room[ENTRY_KEY_SIZE], last[SHORT_KEY_SIZE];
     struct block b;
 
-    if (call_check(k->call, bytes->failed ? KVS_ENOMEM : 0) &&
-        call_check(k->call, block_read(kvs_buf_slice(bytes), &b) ? 0 : KVS_ECORRUPT)) {
+    if (call_check(k->call, bytes->failed ? FAILURE_MEMORY : 0) &&
+        call_check(k->call, block_read(kvs_buf_slice(bytes), &b) ? 0 : FAILURE_DAMAGED)) {
         part_put(k->call, spread_key(k, space, BLOCK, last_key(&b, last), room),
                  kvs_buf_slice(bytes));
         k->blocks.count[space]++;
@@ -188,7 +188,7 @@ static void block_cut(struct collection *k, enum end end, struct block *b, uint3
     b->first += end == LOW ? count : 0;
     b->end -= end == HIGH ? count : 0;
     k->blocks.entries[ORDERED] -= count;
-    if (call_check(k->call, key.len <= SHORT_KEY_SIZE ? 0 : KVS_ECORRUPT)) {
+    if (call_check(k->call, key.len <= SHORT_KEY_SIZE ? 0 : FAILURE_DAMAGED)) {
         cut->count = (uint8_t)(end == LOW ? b->first : b->count - b->end);
         cut->len = (uint8_t)key.len;
         memcpy(cut->key, key.ptr, key.len);
@@ -460,7 +460,7 @@ static int blocks_search(struct walk *w, uint64_t rank, uint64_t loose_base, uin
 
         if (!txn->seek_rank(txn, &w->cursor, prefix, base + middle, 0) ||
             !block_open(k, &w->cursor.item, b)) {
-            (void)call_check(w->call, KVS_ECORRUPT);
+            (void)call_check(w->call, FAILURE_DAMAGED);
             break;
         }
         first = entries_in(k, middle) + item_rank(k, LOOSE, block_key(b, b->first, w->room)) -

@@ -34,7 +34,7 @@ static int string_of(struct call *c, struct string *s)
         return 1;
     }
     s->len = collection_of(c, &s->v, &s->k) ? s->k.fields[LENGTH] : 0;
-    return call_check(c, s->len > STRING_SIZE_MAX ? KVS_ECORRUPT : 0);
+    return call_check(c, s->len > STRING_SIZE_MAX ? FAILURE_DAMAGED : 0);
 }
 
 /* ---- the draft ------------------------------------------------------------------------------- */
@@ -53,7 +53,7 @@ static char *draft_room(struct string *s)
     char *room = d == NULL ? NULL : draft_grow(c->request, d, s->len);
 
     if (room == NULL) {
-        (void)call_check(c, KVS_ENOMEM);
+        (void)call_check(c, FAILURE_MEMORY);
         return NULL;
     }
     (void)call_spend(c, s->is_draft ? 0 : s->len / STEP_SIZE);
@@ -235,8 +235,9 @@ int string_grow(struct string *s, uint64_t len)
     uint64_t max = c->txn->value_size_max;
 
     s->len = len > s->len ? len : s->len;
-    if (!call_check(c, s->len > (max < KVS_VALUE_SIZE_MAX ? max : STRING_SIZE_MAX) ? KVS_ETOOBIG
-                                                                                   : 0)) {
+    if (!call_check(c, s->len > (max < KVS_VALUE_SIZE_MAX ? max : STRING_SIZE_MAX)
+                           ? FAILURE_VALUE_SIZE
+                           : 0)) {
         return 0;
     }
     if (s->v.type != TYPE_PIECES && needs_pieces(s)) {

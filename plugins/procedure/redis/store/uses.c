@@ -39,29 +39,11 @@ static uint64_t age_ms(struct call *c)
     return c->txn->now_ms > began_ms ? c->txn->now_ms - began_ms : 0;
 }
 
-static int only_looks(const struct call *c)
-{
-    switch (c->command->id) {
-    case CMD_exists:
-    case CMD_expiretime:
-    case CMD_memory:
-    case CMD_object:
-    case CMD_pexpiretime:
-    case CMD_pttl:
-    case CMD_ttl:
-    case CMD_type:
-    case CMD_watch:
-        return 1;
-    default:
-        return (c->command->flags & (CHANNELS | NO_SCRIPT)) != 0; /* channels; scripts' KEYS */
-    }
-}
-
 void uses_note(struct call *c)
 {
     struct keys keys;
 
-    if (only_looks(c)) {
+    if ((c->command->flags & (NO_TOUCH | RUNS_SCRIPT)) != 0) {
         return;
     }
     key_indexes_begin(&keys, c->command, c->argv, c->argc);

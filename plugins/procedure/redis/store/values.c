@@ -37,7 +37,7 @@ struct kvs_slice stored_key(struct call *c, struct kvs_slice key, char room[LONG
     w = kvs_write_begin(room, LONG_KEY_SIZE);
     kvs_write_bytes(&w, LONG_PREFIX, strlen(LONG_PREFIX));
     rc = gnutls_hash_fast(GNUTLS_DIG_SHA256, key.ptr, key.len, kvs_write_room(&w, SHA256_SIZE));
-    (void)call_check(c, rc == 0 ? 0 : KVS_ENOMEM);
+    (void)call_check(c, rc == 0 ? 0 : FAILURE_MEMORY);
     return kvs_slice(room, LONG_KEY_SIZE);
 }
 
@@ -73,7 +73,7 @@ int value_find(struct call *c, struct kvs_slice key, struct value *ret)
 {
     /* A command that adds data would otherwise count as a miss of the cache. */
     int (*read)(struct kvs_txn *, struct kvs_slice, struct kvs_txn_item *) =
-        command_is(c->command, ADDS) ? c->txn->peek : c->txn->get;
+        call_adds(c) ? c->txn->peek : c->txn->get;
     char room[LONG_KEY_SIZE];
     int is_found;
 
@@ -111,7 +111,7 @@ int value_open(struct call *c, struct kvs_slice key, enum type type, struct valu
 
 static void note_write(struct call *c, int rc, size_t size)
 {
-    c->request->has_written |= (uint32_t)call_check(c, rc);
+    c->request->unit.has_written |= (uint32_t)call_wrote(c, rc);
     (void)call_spend(c, WRITE_STEPS + size / STEP_SIZE);
 }
 
@@ -119,11 +119,10 @@ static void stored_put(struct call *c, const struct kvs_txn_item *item)
 {
     /* As in Redis, a script that has begun to write may go on. Otherwise workers could not finish
      * their jobs while the memory is full. */
-    int may_exceed =
-        !command_is(c->command, ADDS) || (c->place == CALL_IN_SCRIPT && c->request->has_written);
+    int may_exceed = !call_adds(c) || (c->place == CALL_IN_SCRIPT && c->request->unit.has_written);
     enum type type = type_of(item);
 
-    if (call_check(c, call_has_level(c, TYPES[type].level) ? 0 : KVS_ESTATE)) {
+    if (call_check(c, call_has_level(c, TYPES[type].level) ? 0 : FAILURE_OLD_SERVERS)) {
         note_write(c, c->txn->put(c->txn, item, may_exceed ? KVS_PUT_FREES : 0), item->value.len);
         waiters_note(c->request->db, item->key, type);
     }
@@ -141,7 +140,7 @@ void item_put(struct call *c, const struct kvs_txn_item *item)
     buf_init(&both, c->request->db);
     kvs_buf_sized(&both, item->key);
     kvs_buf_append(&both, item->value.ptr, item->value.len);
-    (void)call_check(c, both.failed ? KVS_ENOMEM : 0);
+    (void)call_check(c, both.failed ? FAILURE_MEMORY : 0);
     stored_put(c, &(struct kvs_txn_item){stored_key(c, item->key, room), kvs_buf_slice(&both),
                                          item->content_type, item->expires_at_ms});
     kvs_buf_fini(&both);
@@ -151,7 +150,7 @@ void item_delete(struct call *c, struct kvs_slice key)
 {
     char room[LONG_KEY_SIZE];
 
-    if (c->request->failure == 0) {
+    if (c->request->unit.failure == 0) {
         key = stored_key(c, key, room);
         waiters_note(c->request->db, key, TYPE_NONE);
         note_write(c, c->txn->del(c->txn, key), 0);
@@ -209,7 +208,7 @@ void value_expire(struct call *c, const struct value *v, uint64_t expires_at_ms)
     if (has_passed(c, expires_at_ms)) {
         draft_drop(c->request, d);
         value_delete(c, v->item.key);
-    } else if (c->request->failure == 0) {
+    } else if (c->request->unit.failure == 0) {
         note_write(c, c->txn->touch(c->txn, stored_key(c, v->item.key, room), expires_at_ms), 0);
     }
 }

@@ -256,7 +256,7 @@ uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key
     }
     w = c->request->waiter = kvs_calloc(db->host, &redis_memory, size);
     if (w == NULL) {
-        return (uint64_t)call_check(c, KVS_ENOMEM);
+        return (uint64_t)call_check(c, FAILURE_MEMORY);
     }
     w->id = id_new(db);
     w->wanted = count < WANTED_MAX ? count : WANTED_MAX;
@@ -266,7 +266,7 @@ uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key
     TAILQ_INSERT_TAIL(&all->waiting, w, by_age);
     for (uint32_t i = 0; i < key_count && call_spend(c, 1); i++) {
         queue_join(db, w, stored_key(c, item_key(c, keys[i]), room), type, group);
-        (void)call_check(c, all->memory > MEMORY_MAX ? KVS_ENOMEM : 0);
+        (void)call_check(c, all->memory > MEMORY_MAX ? FAILURE_MEMORY : 0);
     }
     if (call_has_failed(c)) {
         c->request->waiter = NULL;
@@ -366,7 +366,7 @@ uint64_t turns_give(struct request *r)
     struct waiter *w = r->waiter;
     uint64_t inherited = w == NULL ? 0 : w->cause, cause;
 
-    if (w != NULL && r->progress == UNIT_BLOCKED) {
+    if (w != NULL && r->unit.outcome == UNIT_BLOCKED) {
         waiter_set(r->db, r->txn, w, 0);
     } else if (w != NULL) { /* it has its reply, or was given up */
         waiter_forget(r->db, r->txn, w);

@@ -1,0 +1,275 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Divides the commands of a request into units, and executes them; see redis.h. */
+#include "commands/commands.h"
+
+#define ARGV_SMALL  16u
+#define OUTPUT_TURN (1u << 20) /* with so much output, the rest of a pipeline has to wait */
+/* The same if no commit is shared: the output stays in the cache. */
+#define READ_TURN    (512u << 10)
+#define PREVIEW_NS   2000000u /* for finding out to which channels later scripts publish */
+#define QUEUED_STEPS 64u      /* what a command of a transaction counts as, for the time limit */
+
+KVS_STATIC_ASSERT(OUTPUT_TURN + PUBLISHED_SIZE_MAX < KVS_PROCEDURE_INPUT_MAX, "they fit a frame");
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+/* Whether this frame may contain the command. The transport sends no others, but plain input can
+ * have anything. */
+static int belongs(const struct request *r, const struct command *command, int is_alone)
+{
+    if (command_is(command, LOCAL) || command_is(command, SUBSCRIBES)) {
+        return !command_is(command, LOCAL) && r->kind == FRAME_SUBSCRIBER;
+    }
+    if (r->kind == FRAME_PUBLISH) {
+        return command_is(command, CHANNELS);
+    }
+    return r->kind != FRAME_SUBSCRIBER && !command_is(command, AFTER_UNIT) &&
+           (r->kind == FRAME_EXEC || r->kind == FRAME_MIXED || !command_is(command, CHANNELS)) &&
+           (is_alone || !command_is(command, NO_MULTI));
+}
+
+static void execute(struct request *r, const struct kvs_slice *argv, uint32_t argc, int is_alone)
+{
+    struct call c = {.request = r,
+                     .out = &r->out,
+                     .command = command_find(&r->db->redis->commands, argv[0]),
+                     .argv = argv,
+                     .argc = argc,
+                     .place = is_alone ? CALL_ALONE : CALL_IN_UNIT};
+
+    if (c.command == NULL) {
+        reply_unknown_command(c.out, argv, argc);
+    } else if (!command_takes(c.command, argc)) {
+        reply_wrong_arity(c.out, c.command->name);
+    } else if (r->kind == FRAME_EXEC && command_is(c.command, AFTER_UNIT)) {
+        gap_leave(&c, 1);
+    } else if (r->kind == FRAME_MIXED && call_is(&c, CMD_select)) {
+        reply_ok(c.out);
+    } else if (!belongs(r, c.command, is_alone)) {
+        reply_error(c.out, "ERR '%s' needs a connection of the Redis protocol", c.command->name);
+    } else if (is_alone || call_spend(&c, QUEUED_STEPS)) {
+        size_t at = c.out->buf->len;
+
+        r->command = c.command;
+        call_execute(&c);
+        error_note(r, at);
+    }
+}
+
+/* A command that was taken from the input. */
+struct taken {
+    const char *bytes;
+    struct scanner scanner;
+};
+
+/* Removes the first command. Returns 0 if it is malformed. */
+static int take(struct kvs_slice *commands, struct taken *ret)
+{
+    *ret = (struct taken){.bytes = commands->ptr};
+    if (command_scan(&ret->scanner, *commands) != SCAN_DONE) {
+        return 0;
+    }
+    *commands = kvs_slice(commands->ptr + ret->scanner.len, commands->len - ret->scanner.len);
+    return 1;
+}
+
+static int taken_is(const struct taken *t, const char *name)
+{
+    return is_word(kvs_slice(t->bytes + t->scanner.name_at, t->scanner.name_len), name);
+}
+
+static void taken_execute(struct request *r, const struct taken *t, int is_alone)
+{
+    struct kvs_slice small[ARGV_SMALL], *argv = small;
+    uint32_t count = t->scanner.count;
+
+    if (count > ARGV_SMALL) {
+        argv = kvs_alloc(r->db->host, &redis_memory, count * sizeof *argv);
+    }
+    if (argv == NULL) {
+        r->unit.failure = FAILURE_MEMORY;
+    } else if (count > 0) {
+        command_split(t->bytes, count, argv);
+        execute(r, argv, count, is_alone);
+    }
+    if (argv != small) {
+        kvs_free(r->db->host, &redis_memory, argv, count * sizeof *argv);
+    }
+}
+
+/* ---- units ----------------------------------------------------------------------------------- */
+
+static int is_sound(const struct request *r)
+{
+    return r->unit.failure == FAILURE_NONE && !r->out.is_over;
+}
+
+/* Whether a command can go on with the draft. */
+static int taken_continues(const struct request *r, const struct taken *t)
+{
+    const struct command *command = command_find(
+        &r->db->redis->commands, kvs_slice(t->bytes + t->scanner.name_at, t->scanner.name_len));
+    struct kvs_slice argv[2];
+
+    if (command == NULL || !command_is(command, USES_DRAFT) || t->scanner.count < 2) {
+        return 0;
+    }
+    command_split(t->bytes, 2, argv);
+    return draft_named(r, argv[1]) != NULL;
+}
+
+/* A command has left a draft. The next commands for the same string join its unit, so that the
+ * string is written once. */
+static void series_extend(struct request *r, struct kvs_slice *commands)
+{
+    struct kvs_slice rest = *commands;
+    struct taken t;
+
+    while (has_drafts(r) && is_sound(r) && r->out.buf->len < OUTPUT_TURN && take(&rest, &t) &&
+           taken_continues(r, &t)) {
+        r->unit.is_series = 1;
+        taken_execute(r, &t, 1);
+        *commands = rest;
+    }
+}
+
+/* What the following functions have executed, and removed from the commands. */
+enum form { FORM_MALFORMED, FORM_COMMANDS, FORM_TRANSACTION };
+
+/* For the commands after a MULTI, up to their EXEC. */
+static enum form execute_transaction(struct request *r, struct kvs_slice *commands)
+{
+    struct kvs_slice queued = *commands;
+    uint64_t count = 0;
+    struct taken t;
+
+    reply_ok(&r->out);
+    for (;; count++) {
+        if (!take(commands, &t)) {
+            return FORM_MALFORMED;
+        }
+        if (taken_is(&t, "exec")) {
+            break;
+        }
+        reply_status(&r->out, "QUEUED");
+    }
+    r->unit.reply_at = r->out.buf->len;
+    r->out.len_max = r->unit.reply_at + REPLY_SIZE_MAX;
+    if (watches_hold(r)) {
+        reply_array(&r->out, count);
+        while (count-- > 0 && is_sound(r) && take(&queued, &t)) {
+            taken_execute(r, &t, 0);
+        }
+    }
+    return FORM_TRANSACTION;
+}
+
+static enum form execute_first(struct request *r, struct kvs_slice *commands, int may_join)
+{
+    struct taken t;
+
+    if (!take(commands, &t)) {
+        return FORM_MALFORMED;
+    }
+    if (r->kind == FRAME_MIXED && taken_is(&t, "multi")) {
+        return execute_transaction(r, commands);
+    }
+    taken_execute(r, &t, r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED);
+    if (has_drafts(r) && may_join) {
+        series_extend(r, commands);
+    }
+    return FORM_COMMANDS;
+}
+
+static enum form execute_all(struct request *r, struct kvs_slice *commands)
+{
+    uint64_t replies = 0;
+
+    while (commands->len > 0 && is_sound(r)) {
+        struct taken t;
+
+        if (!take(commands, &t)) {
+            return FORM_MALFORMED;
+        }
+        taken_execute(r, &t, 0);
+        replies += t.scanner.count > 0;
+    }
+    if (r->kind == FRAME_EXEC) {
+        reply_head_at(&r->out, r->unit.reply_at, AS_ARRAY, replies);
+    }
+    commands->len = 0;
+    return FORM_COMMANDS;
+}
+
+/* The unit has to ask for a clearance. It tries the scripts among the later commands, so that they
+ * need not ask again and can share its commit. */
+static void preview(struct request *r, struct kvs_slice later)
+{
+    uint64_t until_ns = kvs_mono_ns(r->db->host) + PREVIEW_NS;
+    struct taken t;
+
+    r->unit.need.is_previewing = 1;
+    while (is_sound(r) && kvs_mono_ns(r->db->host) < until_ns && take(&later, &t)) {
+        if (taken_is(&t, "evalsha") || taken_is(&t, "eval") || taken_is(&t, "fcall")) {
+            taken_execute(r, &t, 0);
+        }
+    }
+}
+
+static int units_run(struct request *r, struct kvs_slice *commands, size_t output_max)
+{
+    int is_one_unit = r->kind == 0 || r->kind == FRAME_EXEC, may_join = 1;
+
+    while (commands->len > 0 || is_one_unit) {
+        struct kvs_slice rest = *commands;
+        enum form form;
+
+        unit_begin(r);
+        form = is_one_unit ? execute_all(r, &rest) : execute_first(r, &rest, may_join);
+        if (form == FORM_MALFORMED) {
+            r->unit.failure = FAILURE_CANCELED;
+        }
+        if (r->unit.need.kind == NOTE_ASK && r->clearance.kind != CLEARANCE_REFUSED &&
+            is_sound(r)) {
+            preview(r, rest);
+        }
+        switch (unit_end(r)) {
+        case UNIT_CANCELED:
+            return form == FORM_MALFORMED ? KVS_EINVAL : KVS_ECANCELED;
+        case UNIT_NEEDS:
+        case UNIT_UNFINISHED:
+            return 0;
+        case UNIT_SPLIT:
+            may_join = 0;
+            continue;
+        case UNIT_BLOCKED:
+            *commands = rest;
+            return 0;
+        case UNIT_KEPT:
+        case UNIT_REFUSED:
+            *commands = rest;
+        }
+        if (form == FORM_TRANSACTION) {
+            watches_end(r);
+        }
+        if (rest.len == 0 || r->out.buf->len + r->notes.len > output_max ||
+            r->delivery_steps > DELIVERY_STEPS_MAX || !r->txn->begin(r->txn)) {
+            break;
+        }
+    }
+    return 0;
+}
+
+int pipeline_run(struct request *r, struct kvs_slice *commands)
+{
+    size_t turn = (r->txn->flags & KVS_TXN_READ_ONLY) != 0 ? READ_TURN : OUTPUT_TURN;
+    int rc;
+
+    if (r->db->output_size > 0) { /* growing would copy the first replies */
+        (void)kvs_buf_reserve(r->out.buf, r->db->output_size);
+    }
+    rc = units_run(r, commands, turn);
+    r->db->output_size = commands->len > 0 && r->out.buf->len / turn == 1 ? r->out.buf->len : 0;
+    return rc;
+}

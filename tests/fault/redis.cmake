@@ -1,0 +1,5 @@
+# SPDX-License-Identifier: MIT
+if(TARGET procedure-redis-objects)
+  kvs_test(NAME test_redis_attempts LABEL fault SOURCES ${KVS_AREA_DIR}/test_redis_attempts.c
+    LINK procedure-redis-objects)
+endif()
