@@ -60,6 +60,7 @@ while read -r folder rooms; do
 done <<'ROOMS'
 core host api access conf sched obs base
 plugins/service/storage api reach node replica engine .
+plugins/transport/resp session server waiting storage conn
 sdk/ctl redis backup items files cluster config bench frame
 ROOMS
 

@@ -4,7 +4,13 @@ if(NOT TARGET redis-protocol)
 endif()
 
 kvs_plugin(KIND transport NAME resp
-  SOURCES resp.c conn.c socket.c session.c call.c job.c multi.c gaps.c blocked.c subscriber.c
-    describe.c slowlog.c stats.c survey.c
-    lines.c clearance.c rounds.c backlog.c tracking.c loops.c monitor.c inherit.c local.c about.c clients.c ../listen.c ../tls_files.c
+  SOURCES resp.c ../listen.c ../tls_files.c
+    conn/conn.c conn/socket.c conn/gaps.c conn/backlog.c conn/rounds.c conn/letters.c
+    storage/call.c storage/inherit.c storage/job.c storage/need.c storage/clearance.c storage/survey.c storage/lines.c
+    waiting/blocked.c waiting/subscriber.c waiting/tracking.c
+    server/about.c server/describe.c server/monitor.c server/slowlog.c server/stats.c
+    session/pump.c session/moves.c session/session.c session/jobs.c session/multi.c session/local.c session/caching.c session/clients.c
   LIBS redis-protocol PkgConfig::GNUTLS)
+if(TARGET transport-resp-objects)
+  target_include_directories(transport-resp-objects PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
+endif()

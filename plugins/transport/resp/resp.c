@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
- * transport-resp: the plugin and its listeners; see resp_private.h. */
+ * transport-resp: the plugin and its listeners; see README.md. */
 #define _GNU_SOURCE /* accept4 */
 #include <errno.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "../listen.h"
-#include "resp_private.h"
+#include "session/session.h"
 
 #define ACCEPTS_PER_EVENT 64u
 #define ID_STARTS         1000u

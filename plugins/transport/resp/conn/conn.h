@@ -1,0 +1,352 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Connections and their loops: the lowest layer of transport-resp.
+ *
+ *   conn.c     states and buffers;  socket.c  the bytes, with or without TLS
+ *   gaps.c     a reply of which parts are still missing;  backlog.c  messages that are not read
+ *   rounds.c   shares the time of a loop;  letters.c  bytes for another loop
+ *
+ * Every loop has its own listeners and connections, in a hub. Nothing here is shared between loops
+ * but the counters in struct resp. */
+#ifndef RESP_CONN_H
+#define RESP_CONN_H
+
+#include <stdatomic.h>
+#include <sys/queue.h>
+#include <sys/types.h>
+
+#include "../../tls_files.h"
+#include "kvs/transport.h"
+#include "protocol/commands.h"
+#include "protocol/frame.h"
+
+#define HUB_MAX        64u
+#define LISTENER_MAX   8u
+#define ADDRESS_SIZE   96u
+#define READ_SIZE      (64u << 10)
+#define READ_AHEAD_MAX (1u << 20) /* input that is read while earlier commands are not done */
+#define POLL_MS        8000u      /* the longest wait of one request */
+#define MEMBER_BUCKETS 4096u
+#define UNKNOWN_LOGGED 64u
+
+#define BUFFERS_FULL "OOM the buffers of this server are full: see buffers_size_max"
+
+extern const struct kvs_mem_tag resp_memory;
+
+enum cluster_commands { CLUSTER_NONE, CLUSTER_SLOTS, CLUSTER_ALL };
+
+struct resp_conf {
+    struct kvs_str_list listen, advertise;
+    const char *table_prefix;
+    uint32_t syncs_later; /* tables.durability is interval */
+    uint64_t split_above_bytes;
+    uint32_t cluster_commands; /* enum cluster_commands */
+    int64_t database_count, connections_max;
+    uint64_t buffers_size_max, retry_timeout_ms, drain_timeout_ms;
+    struct tls_files tls;
+};
+
+enum total {
+    TOTAL_ACCEPTED,
+    TOTAL_COMMANDS,
+    TOTAL_INPUT,
+    TOTAL_OUTPUT,
+    TOTAL_REJECTED,
+    TOTAL_ERRORS,
+    TOTAL_READS,
+    TOTAL_WRITES,
+    TOTAL_COUNT
+};
+
+#define ERROR_CODE_COUNT 16u
+
+/* Only its loop writes them, and all read them. */
+struct stats {
+    _Atomic uint64_t totals[TOTAL_COUNT], rates[TOTAL_COUNT]; /* the latter in the last second */
+    uint64_t swept[TOTAL_COUNT];
+    _Atomic uint64_t errors[ERROR_CODE_COUNT];
+    struct {
+        _Atomic uint64_t calls, ns, rejected, failed;
+    } commands[COMMAND_COUNT];
+};
+
+static inline void counter_add(_Atomic uint64_t *counter, uint64_t n)
+{
+    atomic_store_explicit(counter, atomic_load_explicit(counter, memory_order_relaxed) + n,
+                          memory_order_relaxed);
+}
+
+struct listener {
+    struct hub *hub;
+    struct kvs_watch *watch; /* NULL while there are no free descriptors */
+    int fd, rc;
+    struct kvs_error err;
+};
+
+/* Work that waits for the time of its loop; see rounds.c. */
+struct turn {
+    TAILQ_ENTRY(turn) others;
+    uint32_t is_awaited;
+    void (*run)(struct turn *turn);
+};
+
+struct rounds {
+    TAILQ_HEAD(turns, turn) turns;
+    struct kvs_task next, end;
+    uint32_t is_posted;
+    uint64_t until_ns; /* 0: this round has done nothing yet */
+};
+
+struct hub {
+    struct resp *resp;
+    const struct kvs_host *host;
+    uint32_t loop, listener_count, is_stopped;
+    struct listener listeners[LISTENER_MAX];
+    struct kvs_timer *sweep;
+    uint64_t swept_ms; /* a coarse clock: it advances with each sweep */
+    LIST_HEAD(, conn) conns;
+    struct rounds rounds;
+    LIST_HEAD(, line) lines;
+    LIST_HEAD(, member) members[MEMBER_BUCKETS];
+    LIST_HEAD(, conn) monitors;
+    _Atomic uint32_t monitor_count;
+    struct kvs_buf monitored; /* the commands of this round; see monitor.c */
+    struct kvs_task monitored_end;
+    uint32_t last_number;           /* of a member */
+    uint32_t paused_count;          /* of calls */
+    _Atomic size_t largest_backlog; /* of its connections, or somewhat more */
+    struct stats stats;
+    char scratch[READ_SIZE];
+    uint32_t unknown_logged[UNKNOWN_LOGGED]; /* checksums of names that were logged */
+};
+
+struct resp {
+    const struct kvs_host *host;
+    const struct resp_conf *conf;
+    struct command_index commands;
+    struct tls_files files;
+    struct tls_store tls; /* its `files` are NULL without TLS */
+    gnutls_priority_t priority;
+    struct hub *hubs[HUB_MAX];
+    uint32_t hub_count;
+    char endpoints[LISTENER_MAX][ADDRESS_SIZE + 16];
+    uint64_t started_ms;
+    unsigned char run_id[20];
+    struct slowlog *slowlog;
+    struct kvs_metric_ref *connections, *executed, *unknown;
+    _Atomic uint32_t endpoint_count, is_draining, monitor_count;
+    _Atomic uint32_t listing_count; /* tasks on their way between loops */
+    _Atomic uint32_t search_count;  /* those that look for connections, which must not move then */
+    _Atomic uint64_t conn_count, blocked_count, last_id, buffer_bytes;
+    _Atomic uint64_t backlog_bytes; /* what is pushed to clients; not in buffer_bytes */
+};
+
+/* ---- letters.c ------------------------------------------------------------------------------- */
+
+/* Calls `deliver` on the loop of a hub, with a copy of the bytes. Their ptr is NULL if there was no
+ * memory for that. The caller must see to it that `conn`, which may be NULL, stays held. */
+void letter_post(struct hub *to, struct conn *conn, struct kvs_slice bytes,
+                 void (*deliver)(struct hub *hub, struct conn *conn, struct kvs_slice bytes));
+/* Releases a connection on its own loop. Accepts NULL. */
+void letter_release(struct conn *c);
+
+#define STREAK 16u /* frames that justify a move: it costs about as much as two crossings */
+
+/* Where the frames of a connection are served. */
+struct affinity {
+    uint32_t loop, streak; /* so many in a row on this loop */
+    uint32_t has_helped;   /* it has left a loop that was saturated */
+};
+
+/* ---- rounds.c -------------------------------------------------------------------------------- */
+
+/* Whether there is time for more work in this round, and no other work waits. */
+int round_has_time(struct hub *hub);
+/* Has turn->run called in a later round, after the turns that wait already. */
+void turn_await(struct hub *hub, struct turn *turn);
+void turn_cancel(struct hub *hub, struct turn *turn);
+void rounds_stop(struct hub *hub); /* runs the turns that wait */
+
+/* ---- the parts of a connection ---------------------------------------------------------------
+ *
+ * Each has its own file. Its `init` is called once, `weigh` adds up its buffers, and `end` is the
+ * only way out of it: that frees them, and leaves it as new. */
+
+struct weight {
+    size_t size;
+    uint32_t failed; /* one of the buffers has run out of memory */
+};
+
+static inline void weigh(struct weight *w, const struct kvs_buf *b)
+{
+    w->size += b->cap;
+    w->failed |= b->failed;
+}
+
+struct gaps {
+    uint32_t is_open; /* the reply of an EXEC is incomplete */
+    struct kvs_buf pieces, counts;
+    size_t pieces_at, counts_at; /* the bytes before these are used up */
+};
+
+/* ---- conn.c, socket.c ------------------------------------------------------------------------ */
+
+/*   HANDSHAKE -> READY <-> BUSY       BUSY: a job is in progress, and later commands wait
+ *                  |        |         CLOSING: the output is sent; the input is ignored
+ *                  v        v         DEAD: the socket is closed. Any state can lead here
+ *                   CLOSING -> DEAD */
+enum conn_state { CONN_HANDSHAKE, CONN_READY, CONN_BUSY, CONN_CLOSING, CONN_DEAD };
+
+/* CLIENT REPLY. SKIP becomes SKIPPING with the next command, and ON with the one after it. */
+enum reply_mode { REPLY_ON, REPLY_OFF, REPLY_SKIP, REPLY_SKIPPING };
+
+/* What a connection asks of the layers above it. */
+struct conn_ops {
+    void (*weigh)(const struct conn *c, struct weight *w); /* their buffers */
+    void (*resume)(struct conn *c);                        /* what it was BUSY with has ended */
+    void (*end)(struct conn *c);                           /* it executes no more commands */
+    void (*free)(struct conn *c);
+};
+
+struct conn {
+    const struct conn_ops *ops;
+    struct hub *hub;
+    LIST_ENTRY(conn) others;
+    enum conn_state state;
+    int fd;
+    gnutls_session_t tls; /* or NULL */
+    uint32_t has_unsent;  /* GnuTLS has kept bytes of the last send */
+    struct kvs_watch *watch;
+    uint32_t events; /* that the watch waits for */
+    uint32_t holds;  /* reasons why it must not be freed: calls, tasks, functions that use it */
+    _Atomic uint32_t is_gone; /* it is DEAD; for the loops that redirect to it */
+    uint32_t has_ended;       /* the client has sent everything */
+    uint32_t is_interrupted;  /* it was refused in the middle of a command */
+    uint32_t is_shut;         /* the server has sent everything */
+    struct kvs_task wake;     /* pumps at the end of the round */
+    struct turn turn;         /* pumps in a later one */
+    uint32_t is_woken, needs_pump;
+    STAILQ_HEAD(, call) answered;
+    uint64_t id, opened_ms;
+    uint64_t heard_ms;          /* by hub.swept_ms */
+    const struct command *last; /* or NULL */
+    uint64_t stalled_ms;        /* since when the server waits for the client; 0: it does not */
+    char peer[ADDRESS_SIZE];
+
+    struct kvs_buf in, output;
+    size_t in_at, sent;      /* the bytes before these are used up */
+    size_t counted;          /* its share of resp.buffer_bytes */
+    size_t backlog;          /* and of resp.backlog_bytes */
+    uint32_t is_pushed_to;   /* its output holds messages */
+    struct kvs_timer *pause; /* the socket is full, so it executes nothing for now */
+    uint32_t reads_late;     /* a pause has not helped */
+    struct scanner scanner;  /* of the command at in_at */
+    struct out out;          /* for replies: to `output`, or to `muted` */
+    struct kvs_buf muted;
+    enum reply_mode reply;
+
+    struct kvs_buf authorization, name; /* the header for requests; CLIENT SETNAME */
+    uint32_t is_admitted;
+    uint32_t subscriptions[3]; /* how many channels, patterns and shard channels it has */
+    uint32_t database;
+    /* Until then, by hub.swept_ms, it sends no FRAME_MIXED; and nothing else that 0.3 refuses. */
+    uint64_t unmixed_until_ms, plain_until_ms;
+
+    struct affinity affinity;
+    struct gaps gaps;
+    /* The parts of the layers above, which only they can see into. */
+    struct job *job;
+    struct clearance *clearance;
+    struct survey *survey;
+    struct blocked *blocked;
+    struct subscriber *subscriber;
+    struct tracking *tracking;
+    struct monitor *monitor;
+    struct multi *multi;
+};
+
+static inline int is_subscribed(const struct conn *c)
+{
+    return (c->subscriptions[0] | c->subscriptions[1] | c->subscriptions[2]) != 0;
+}
+
+static inline int is_plain(const struct conn *c)
+{
+    return c->hub->swept_ms < c->plain_until_ms;
+}
+
+static inline void conn_buf_init(const struct conn *c, struct kvs_buf *b)
+{
+    kvs_buf_init(b, c->hub->host, &resp_memory);
+}
+
+void conn_detach(struct conn *c);
+void conn_state_set(struct conn *c, enum conn_state to);
+/* Has it pumped soon, unless that happens earlier. */
+void conn_wake(struct conn *c);
+/* The caller must hold the connection. */
+void conn_close(struct conn *c);
+/* Closes the connection when its output is sent, after this error unless it is NULL. */
+void conn_refuse(struct conn *c, const char *error);
+void conn_hold(struct conn *c);
+void conn_release(struct conn *c);
+/* Whether so much output waits that no more should be produced. */
+int conn_is_congested(const struct conn *c);
+/* Whether all connections together hold so much that this reply should be refused. */
+int reply_is_too_much(const struct conn *c, size_t len);
+/* Whether the client is still there, as far as its socket can tell right now. Otherwise closes the
+ * connection. */
+int conn_is_present(struct conn *c);
+/* Adds the replies of a frame to the output, or sends them at once. */
+void conn_reply(struct conn *c, struct kvs_slice replies);
+/* Sends what the socket accepts, and counts the buffers. The caller must hold the connection. */
+void conn_flush(struct conn *c);
+void conn_receive(struct conn *c); /* what the socket has, up to READ_SIZE */
+/* Whether all connections together hold too much. Backlogs count up to backlog_max. */
+int buffers_are_full(const struct conn *c, uint64_t backlog_max);
+/* Removes the bytes before *used, unless that means moving more than it frees. */
+void buffer_compact(struct kvs_buf *b, size_t *used);
+/* Counts its buffers. Returns 0 if one has run out of memory. */
+int conn_weigh(struct conn *c);
+
+int socket_open(struct conn *c);
+/* Returns 0 when it is complete, KVS_EBUSY with the events to wait for, or another code. */
+int socket_handshake(struct conn *c, uint32_t *ret_events);
+/* Like recv and send. */
+ssize_t socket_recv(struct conn *c, void *buf, size_t size);
+ssize_t socket_send(struct conn *c, const void *buf, size_t len);
+/* Whether the client has closed its side, though input may be unread. */
+int socket_has_ended(const struct conn *c);
+/* Tells the client that nothing more is sent. */
+void socket_shut(struct conn *c);
+void socket_close(struct conn *c);
+
+/* ---- backlog.c ------------------------------------------------------------------------------- */
+
+/* Adds a push message of RESP3 to the output. Subscribers that hold too much are disconnected, this
+ * one or others, so it must not be called within a pump. */
+void backlog_push(struct conn *c, struct kvs_slice push);
+void backlog_add(struct conn *c, struct kvs_slice head, struct kvs_slice rest); /* for any bytes */
+/* How much of buffers_size_max all backlogs together may have. */
+uint64_t backlogs_share(const struct resp *r);
+/* Updates its share of resp.backlog_bytes. */
+void backlog_count(struct conn *c);
+/* Whether it holds so much that it is disconnected if it stops reading. */
+int backlog_is_large(const struct conn *c);
+void backlogs_sweep(struct hub *hub);
+
+/* ---- gaps.c ---------------------------------------------------------------------------------- */
+
+void gaps_init(struct conn *c);
+void gaps_weigh(const struct gaps *g, struct weight *w);
+void gaps_end(struct gaps *g);
+/* Takes the replies of an EXEC or a FRAME_MIXED. Returns 0, and leaves them, if none is missing. */
+int gaps_begin(struct conn *c, const struct output *o, enum frame_kind frame);
+/* Takes the replies to its messages, or the error that stands for them. */
+void gaps_published(struct gaps *g, struct kvs_slice replies, const char *error);
+/* Moves the next piece to the output. Returns a command to execute now, unless its len is 0. */
+struct kvs_slice gaps_next(struct conn *c);
+/* Adds messages to the output, behind the reply that has gaps. */
+void gaps_append(struct conn *c, struct kvs_slice bytes);
+
+#endif

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Commands about the server.
+ *
+ *   about.c     CLUSTER, and the facts for INFO;  stats.c  the counters among them
+ *   describe.c  COMMAND
+ *   slowlog.c   SLOWLOG and LATENCY
+ *   monitor.c   MONITOR */
+#ifndef RESP_SERVER_H
+#define RESP_SERVER_H
+
+#include "storage/storage.h"
+
+/* A command that the transport answers itself. */
+struct local {
+    struct conn *conn;
+    struct out *out;
+    const struct command *command;
+    const struct kvs_slice *argv;
+    uint32_t argc;
+};
+
+static inline int local_is(const struct local *l, uint32_t i, const char *word)
+{
+    return i < l->argc && is_word(l->argv[i], word);
+}
+
+/* ---- about.c, describe.c --------------------------------------------------------------------- */
+
+void about_command(const struct local *l);
+void about_cluster(const struct local *l);
+/* The facts for INFO; see frame.h. */
+void about_server(const struct conn *c, struct kvs_buf *b);
+
+/* ---- stats.c, slowlog.c ---------------------------------------------------------------------- */
+
+void stats_command(struct conn *c, const struct command *command, uint64_t ns);
+/* The same for a series of commands. Returns their number. */
+uint32_t stats_commands(struct conn *c, struct kvs_slice commands, uint64_t ns_each);
+/* `command` may be NULL. `error` begins with its code. */
+void stats_error(struct conn *c, const struct command *command, struct kvs_slice error,
+                 int was_executed);
+void stats_note(struct conn *c, struct kvs_slice body); /* of a NOTE_ERROR */
+void stats_sweep(struct stats *s);                      /* once a second */
+void stats_write(const struct resp *r, struct kvs_buf *b);
+
+void unknown_count(struct conn *c, struct kvs_slice name);
+/* Refuses and counts a subcommand. */
+void local_unknown(const struct local *l);
+
+struct slowlog *slowlog_new(const struct kvs_host *host);
+void slowlog_free(const struct kvs_host *host, struct slowlog *log);
+/* Lists the request of the connection's job. */
+void slowlog_add(struct conn *c, struct kvs_slice commands, uint32_t count, uint64_t ns);
+void slowlog_command(const struct local *l);
+void latency_command(const struct local *l);
+
+/* ---- monitor.c ------------------------------------------------------------------------------- */
+
+struct monitor {
+    LIST_ENTRY(conn) others;
+    uint32_t is_on;
+    uint64_t checked_ms;   /* by hub.swept_ms */
+    struct kvs_buf rights; /* a byte for each table: 0 if it is not known */
+};
+
+void monitor_begin(const struct local *l);
+void monitor_end(struct conn *c);
+/* Shows these commands of a connection to the monitors, if there are any. */
+void monitor_show(struct conn *c, uint32_t database, struct kvs_slice commands);
+
+#endif

@@ -1,0 +1,182 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What the clients of this server have done, for INFO; see server.h.
+ *
+ * Each loop counts in its hub, and INFO adds them up. The time of a command is what its client has
+ * waited, commit included; the commands of one frame share it equally. */
+#include <inttypes.h>
+
+#include "kvs/batch.h"
+#include "server.h"
+
+#define NAME_SHOWN 32u /* bytes of an unknown command in the log */
+
+/* Scripts can make up other codes, which may contain data. Those count only in the total. */
+static const char *const CODES[ERROR_CODE_COUNT + 1] = {
+    "BUSYGROUP", "ERR",     "EXECABORT", "INVALIDOBJ", "LOADING",    "MISCONF",
+    "NOAUTH",    "NOGROUP", "NOPERM",    "NOPROTO",    "NOREPLICAS", "NOSCRIPT",
+    "NOTBUSY",   "OOM",     "WRONGPASS", "WRONGTYPE",  NULL};
+
+static uint64_t value_of(const _Atomic uint64_t *counter)
+{
+    return atomic_load_explicit(counter, memory_order_relaxed);
+}
+
+/* Adds up a counter of all hubs. It is given as that of the first. */
+static uint64_t sum_of(const struct resp *r, const _Atomic uint64_t *first)
+{
+    size_t at = (uintptr_t)first - (uintptr_t)r->hubs[0];
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < r->hub_count; i++) {
+        sum += value_of((const _Atomic uint64_t *)(const void *)((const char *)r->hubs[i] + at));
+    }
+    return sum;
+}
+
+/* ---- counting -------------------------------------------------------------------------------- */
+
+void stats_command(struct conn *c, const struct command *command, uint64_t ns)
+{
+    struct stats *s = &c->hub->stats;
+
+    counter_add(&s->totals[TOTAL_COMMANDS], 1);
+    counter_add(&s->commands[command->id].calls, 1);
+    counter_add(&s->commands[command->id].ns, ns);
+}
+
+uint32_t stats_commands(struct conn *c, struct kvs_slice commands, uint64_t ns_each)
+{
+    uint32_t count = 0;
+
+    for (struct scanner s = {0}; commands.len > 0 && command_scan(&s, commands) == SCAN_DONE;
+         s = (struct scanner){0}, count++) {
+        const struct command *command =
+            command_find(&c->hub->resp->commands, kvs_slice(commands.ptr + s.name_at, s.name_len));
+
+        if (command != NULL) {
+            stats_command(c, command, ns_each);
+        }
+        commands = kvs_slice(commands.ptr + s.len, commands.len - s.len);
+    }
+    return count;
+}
+
+void stats_error(struct conn *c, const struct command *command, struct kvs_slice error,
+                 int was_executed)
+{
+    int code = kvs_word_index(kvs_list_next(&error, ' '), CODES);
+    struct stats *s = &c->hub->stats;
+
+    counter_add(&s->totals[TOTAL_ERRORS], 1);
+    if (code >= 0) {
+        counter_add(&s->errors[code], 1);
+    }
+    if (command != NULL) {
+        counter_add(was_executed ? &s->commands[command->id].failed
+                                 : &s->commands[command->id].rejected,
+                    1);
+    }
+}
+
+void stats_note(struct conn *c, struct kvs_slice body)
+{
+    struct kvs_reader r = kvs_read_begin(body);
+    struct kvs_slice name = kvs_read_sized(&r);
+
+    stats_error(c, command_find(&c->hub->resp->commands, name), r.rest, 1);
+}
+
+void stats_sweep(struct stats *s)
+{
+    for (uint32_t i = 0; i < TOTAL_COUNT; i++) {
+        uint64_t now = value_of(&s->totals[i]);
+
+        atomic_store_explicit(&s->rates[i], now - s->swept[i], memory_order_relaxed);
+        s->swept[i] = now;
+    }
+}
+
+/* ---- sections of INFO ------------------------------------------------------------------------ */
+
+static void totals_write(const struct resp *r, struct kvs_buf *b)
+{
+    static const char *const NAMES[TOTAL_COUNT] = {[TOTAL_ACCEPTED] = "total_connections_received",
+                                                   [TOTAL_COMMANDS] = "total_commands_processed",
+                                                   [TOTAL_INPUT] = "total_net_input_bytes",
+                                                   [TOTAL_OUTPUT] = "total_net_output_bytes",
+                                                   [TOTAL_REJECTED] = "rejected_connections",
+                                                   [TOTAL_ERRORS] = "total_error_replies",
+                                                   [TOTAL_READS] = "total_reads_processed",
+                                                   [TOTAL_WRITES] = "total_writes_processed"};
+    const struct stats *s = &r->hubs[0]->stats;
+
+    kvs_buf_append_str(b, "# Stats\r\n");
+    for (uint32_t i = 0; i < TOTAL_COUNT; i++) {
+        kvs_buf_printf(b, "%s:%" PRIu64 "\r\n", NAMES[i], sum_of(r, &s->totals[i]));
+    }
+    kvs_buf_printf(b,
+                   "instantaneous_ops_per_sec:%" PRIu64 "\r\ninstantaneous_input_kbps:%.2f\r\n"
+                   "instantaneous_output_kbps:%.2f\r\n",
+                   sum_of(r, &s->rates[TOTAL_COMMANDS]),
+                   (double)sum_of(r, &s->rates[TOTAL_INPUT]) / 1024,
+                   (double)sum_of(r, &s->rates[TOTAL_OUTPUT]) / 1024);
+}
+
+void stats_write(const struct resp *r, struct kvs_buf *b)
+{
+    const struct stats *s = &r->hubs[0]->stats;
+
+    totals_write(r, b);
+    kvs_buf_append_str(b, "# Commandstats\r\n");
+    for (uint32_t id = 0; id < COMMAND_COUNT; id++) {
+        uint64_t calls = sum_of(r, &s->commands[id].calls);
+        uint64_t rejected = sum_of(r, &s->commands[id].rejected);
+        uint64_t us = calls == 0 ? 0 : sum_of(r, &s->commands[id].ns) / 1000;
+
+        if (calls + rejected > 0) {
+            kvs_buf_printf(b,
+                           "cmdstat_%s:calls=%" PRIu64 ",usec=%" PRIu64 ",usec_per_call=%.2f,"
+                           "rejected_calls=%" PRIu64 ",failed_calls=%" PRIu64 "\r\n",
+                           COMMANDS[id].name, calls, us,
+                           calls == 0 ? 0 : (double)us / (double)calls, rejected,
+                           sum_of(r, &s->commands[id].failed));
+        }
+    }
+    kvs_buf_append_str(b, "# Errorstats\r\n");
+    for (uint32_t i = 0; i < ERROR_CODE_COUNT; i++) {
+        uint64_t count = sum_of(r, &s->errors[i]);
+
+        if (count > 0) {
+            kvs_buf_printf(b, "errorstat_%s:count=%" PRIu64 "\r\n", CODES[i], count);
+        }
+    }
+}
+
+void unknown_count(struct conn *c, struct kvs_slice name)
+{
+    const struct kvs_host *host = c->hub->host;
+    char shown[NAME_SHOWN + 1] = "";
+    uint32_t sum;
+
+    for (size_t i = 0; i < name.len && i < NAME_SHOWN; i++) {
+        shown[i] =
+            (char)(name.ptr[i] > ' ' && name.ptr[i] < 127 && name.ptr[i] != '\'' ? name.ptr[i]
+                                                                                 : '?');
+    }
+    sum = kvs_crc32c(0, shown, strlen(shown));
+    host->metric_add(host->ctx, c->hub->resp->unknown, 1);
+    if (c->hub->unknown_logged[sum % UNKNOWN_LOGGED] != sum) {
+        c->hub->unknown_logged[sum % UNKNOWN_LOGGED] = sum;
+        KVS_LOG(host, KVS_LOG_WARN, "unknown_command",
+                "name='%s' peer=%s effect='the client gets an error, which it may hide'", shown,
+                c->peer);
+    }
+}
+
+void local_unknown(const struct local *l)
+{
+    char name[SUBCOMMAND_SIZE];
+
+    unknown_count(l->conn, reply_unknown_subcommand(l->out, l->command, l->argv[1], name));
+}

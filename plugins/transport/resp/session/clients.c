@@ -1,0 +1,364 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * CLIENT INFO, LIST and KILL, and the search for the target of a redirection; see session.h.
+ *
+ * Only its own loop may look at a connection. So a list is a task that visits each loop in turn,
+ * and ends on that of the client. Administrators reach all connections; others those that have
+ * their token.
+ *
+ * A connection that moves meanwhile could be missed, or be seen twice. So none starts to move
+ * during a search, and a first lap looks at nothing: it only lets those arrive that are on their
+ * way. */
+#include <inttypes.h>
+#include <sys/socket.h>
+
+#include "../../listen.h"
+#include "session.h"
+
+#define IDS_MAX 1024u
+
+struct listing {
+    struct kvs_task task;
+    enum { TO_LIST, TO_KILL, TO_KILL_ONE, TO_REDIRECT } purpose;
+    struct resp *resp;
+    struct conn *conn; /* which is held */
+    uint32_t home, loop;
+    uint32_t is_looking; /* the first lap is over */
+    uint32_t sees_all;
+    struct kvs_buf authorization;
+    struct kvs_buf lines; /* or the prefixes of a redirection */
+    uint32_t options;     /* of that */
+    struct conn *target;  /* and what it has found, held */
+    uint64_t count;
+    /* What a connection must match. */
+    int type; /* in TYPES; -1: any */
+    uint32_t skips_own, matches_own;
+    uint64_t opened_ms; /* before this; 0: any */
+    char peer[ADDRESS_SIZE], local[ADDRESS_SIZE];
+    uint32_t id_count;
+    int64_t ids[IDS_MAX];
+};
+
+enum { TYPE_NORMAL, TYPE_PUBSUB };
+static const char *const TYPES[] = {"normal", "pubsub", "master", "primary", "replica", "slave"};
+
+static const char *local_address(const struct conn *c, char text[ADDRESS_SIZE])
+{
+    struct sockaddr_storage at;
+    socklen_t len = sizeof at;
+
+    text[0] = '\0';
+    if (getsockname(c->fd, (struct sockaddr *)&at, &len) == 0) {
+        address_text((const struct sockaddr *)&at, len, text, ADDRESS_SIZE);
+    }
+    return text;
+}
+
+static const char *flags_text(const struct conn *c, char text[8])
+{
+    const int has[] = {c->monitor->is_on != 0,        is_subscribed(c),
+                       c->multi->state != MULTI_NONE, c->blocked->is_on != 0,
+                       c->tracking->options != 0,     (c->tracking->options & TRACKING_BCAST) != 0};
+    size_t len = 0;
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(has); i++) {
+        text[len] = "OPxbtB"[i];
+        len += has[i] != 0;
+    }
+    text[len] = '\0';
+    return len == 0 ? "N" : text;
+}
+
+static void line_write(const struct conn *c, struct kvs_buf *b)
+{
+    uint64_t now_ms = kvs_now_ms(c->hub->host);
+    int is_queuing = c->multi->state != MULTI_NONE;
+    char flags[8], local[ADDRESS_SIZE];
+
+    kvs_buf_printf(b,
+                   "id=%" PRIu64 " addr=%s laddr=%s fd=%d name=%.*s age=%" PRIu64 " idle=%" PRIu64
+                   " flags=%s db=%u sub=%u psub=%u ssub=%u multi=%" PRId64,
+                   c->id, c->peer, local_address(c, local), c->fd, (int)c->name.len,
+                   c->name.len == 0 ? "" : c->name.ptr, (now_ms - c->opened_ms) / 1000,
+                   (c->hub->swept_ms - c->heard_ms) / 1000, flags_text(c, flags), c->database,
+                   c->subscriptions[0], c->subscriptions[1], c->subscriptions[2],
+                   is_queuing ? c->multi->count : INT64_C(-1));
+    kvs_buf_printf(b,
+                   " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=%zu rbs=%zu rbp=%zu obl=0 oll=0 "
+                   "omem=%zu tot-mem=%zu events=%s%s cmd=%s user=default redir=%" PRId64 " resp=%u "
+                   "io-thread=%u\n",
+                   c->in.len - c->in_at, c->in.cap - c->in.len, c->multi->queued.len, c->output.cap,
+                   c->output.len, c->output.len - c->sent, sizeof *c + c->counted + c->backlog,
+                   (c->events & KVS_WATCH_READ) != 0 ? "r" : "",
+                   (c->events & KVS_WATCH_WRITE) != 0 ? "w" : "",
+                   c->last == NULL ? "NULL" : c->last->name, redirect_of(c->tracking),
+                   c->out.protocol, c->hub->loop);
+}
+
+static void reply_lines(struct out *o, struct kvs_buf *take_lines)
+{
+    if (take_lines->failed) {
+        reply_error(o, "OOM the server is out of memory");
+    } else {
+        reply_verbatim(o, kvs_buf_slice(take_lines));
+    }
+    kvs_buf_fini(take_lines);
+}
+
+void client_info(const struct local *l)
+{
+    struct kvs_buf line;
+
+    kvs_buf_init(&line, l->conn->hub->host, &resp_memory);
+    line_write(l->conn, &line);
+    reply_lines(l->out, &line);
+}
+
+/* ---- visits ---------------------------------------------------------------------------------- */
+
+static int is_listed(const struct listing *all, const struct conn *c)
+{
+    char local[ADDRESS_SIZE];
+    uint32_t i = 0;
+
+    while (i < all->id_count && (uint64_t)all->ids[i] != c->id) {
+        i++;
+    }
+    return (all->id_count == 0 || i < all->id_count) && !(all->skips_own && c == all->conn) &&
+           (all->type < 0 || all->type == (is_subscribed(c) ? TYPE_PUBSUB : TYPE_NORMAL)) &&
+           (all->opened_ms == 0 || c->opened_ms < all->opened_ms) &&
+           (all->peer[0] == '\0' || strcmp(all->peer, c->peer) == 0) &&
+           (all->local[0] == '\0' || strcmp(all->local, local_address(c, local)) == 0) &&
+           (all->sees_all ||
+            kvs_slice_eq(kvs_buf_slice(&all->authorization), kvs_buf_slice(&c->authorization)));
+}
+
+static void listing_reply(struct listing *all)
+{
+    struct conn *c = all->conn;
+
+    if (all->lines.failed || all->purpose == TO_LIST) {
+        reply_lines(&c->out, &all->lines);
+    } else if (all->purpose == TO_KILL) {
+        reply_count(&c->out, all->count);
+    } else if (all->count == 0) {
+        reply_error(&c->out, all->purpose == TO_KILL_ONE
+                                 ? "ERR No such client"
+                                 : "ERR The client ID you want redirect to does not exist: it must "
+                                   "be connected to the same server, with the same token");
+    } else if (all->purpose == TO_KILL_ONE) {
+        reply_ok(&c->out);
+    } else {
+        tracking_begin(c, all->options, kvs_buf_slice(&all->lines), all->target);
+        all->target = NULL;
+        return;
+    }
+    conn_state_set(c, CONN_READY);
+    if (all->matches_own) {
+        conn_refuse(c, NULL);
+    }
+}
+
+static void listing_free(struct listing *all)
+{
+    kvs_buf_fini(&all->lines);
+    kvs_buf_fini(&all->authorization);
+    kvs_free(all->resp->host, &resp_memory, all, sizeof *all);
+}
+
+static void listing_end(struct listing *all)
+{
+    struct resp *r = all->resp;
+    struct conn *c = all->conn;
+
+    (void)atomic_fetch_sub_explicit(&r->search_count, 1, memory_order_relaxed);
+    if (c->state == CONN_BUSY) {
+        listing_reply(all);
+        conn_pump(c);
+    }
+    letter_release(all->target);
+    conn_release(c);
+    listing_free(all);
+    (void)atomic_fetch_sub_explicit(&r->listing_count, 1, memory_order_release);
+}
+
+static void visit(struct listing *all, struct conn *c)
+{
+    all->count++;
+    if (all->purpose == TO_LIST) {
+        line_write(c, &all->lines);
+    } else if (all->purpose == TO_REDIRECT) {
+        conn_hold(c);
+        all->target = c;
+    } else if (c == all->conn) {
+        all->matches_own = 1; /* it gets its reply first */
+    } else {
+        conn_hold(c);
+        conn_close(c);
+        conn_release(c);
+    }
+}
+
+static void on_visit(struct kvs_task *task)
+{
+    struct listing *all = KVS_CONTAINER_OF(task, struct listing, task);
+
+    for (struct conn *c = LIST_FIRST(&all->resp->hubs[all->loop]->conns), *next;
+         c != NULL && all->is_looking; c = next) {
+        next = LIST_NEXT(c, others);
+        if (!all->lines.failed && is_listed(all, c)) {
+            visit(all, c);
+        }
+    }
+    if (all->loop == all->home && all->is_looking) {
+        listing_end(all);
+        return;
+    }
+    all->is_looking |= all->loop == all->home;
+    all->loop = (all->loop + 1) % all->resp->hub_count;
+    kvs_post(all->resp->host, all->loop, task);
+}
+
+static struct listing *listing_new(struct conn *c)
+{
+    struct listing *all = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *all);
+
+    all->task.run = on_visit;
+    all->resp = c->hub->resp;
+    all->conn = c;
+    all->home = c->hub->loop;
+    all->loop = (all->home + 1) % all->resp->hub_count;
+    all->type = -1;
+    conn_buf_init(c, &all->lines);
+    conn_buf_init(c, &all->authorization);
+    kvs_buf_append(&all->authorization, c->authorization.ptr, c->authorization.len);
+    all->lines.failed |= all->authorization.failed;
+    return all;
+}
+
+/* `wrong` is NULL, or the error reply for its arguments. */
+static void listing_start(struct listing *take_all, const char *wrong)
+{
+    static const struct job_kind LISTING = {NULL, 0};
+    struct conn *c = take_all->conn;
+    struct identity who;
+    const char *refusal = token_refusal(c, &who);
+
+    if (refusal != NULL || wrong != NULL) {
+        reply_error(&c->out, "%s", refusal != NULL ? refusal : wrong);
+        listing_free(take_all);
+        return;
+    }
+    /* Invalidations name keys, and must not surprise a client that has not asked for them. */
+    take_all->sees_all = who.is_admin && (take_all->purpose != TO_REDIRECT || !who.has_token);
+    conn_hold(c);
+    job_begin(c, &LISTING);
+    (void)atomic_fetch_add_explicit(&take_all->resp->listing_count, 1, memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&take_all->resp->search_count, 1, memory_order_relaxed);
+    kvs_post(c->hub->host, take_all->loop, &take_all->task);
+}
+
+/* ---- commands -------------------------------------------------------------------------------- */
+
+/* The parsers return NULL, or the error reply. */
+static const char *type_parse(const struct local *l, uint32_t at, struct listing *all)
+{
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(TYPES); i++) {
+        if (local_is(l, at, TYPES[i])) {
+            all->type = (int)i;
+            return NULL;
+        }
+    }
+    return "ERR Unknown client type";
+}
+
+static const char *list_parse(const struct local *l, struct listing *all)
+{
+    if (l->argc == 4 && local_is(l, 2, "type")) {
+        return type_parse(l, 3, all);
+    }
+    if (l->argc > 3 && l->argc - 3 <= IDS_MAX && local_is(l, 2, "id")) {
+        for (; all->id_count < l->argc - 3; all->id_count++) {
+            if (!integer_parse(l->argv[3 + all->id_count], &all->ids[all->id_count])) {
+                return "ERR Invalid client ID";
+            }
+        }
+        return NULL;
+    }
+    return l->argc == 2 ? NULL : "ERR syntax error";
+}
+
+void client_list(const struct local *l)
+{
+    struct listing *all = listing_new(l->conn);
+
+    listing_start(all, list_parse(l, all));
+}
+
+/* What cannot be an address becomes one that no client has. */
+static const char *address_parse(struct kvs_slice given, char text[ADDRESS_SIZE])
+{
+    if (given.len == 0 || given.len >= ADDRESS_SIZE || memchr(given.ptr, 0, given.len) != NULL) {
+        given = kvs_slice_str("?");
+    }
+    memcpy(text, given.ptr, given.len);
+    text[given.len] = '\0';
+    return NULL;
+}
+
+static const char *filter_parse(const struct local *l, uint32_t i, struct listing *all)
+{
+    uint64_t now_ms = kvs_now_ms(all->resp->host);
+    struct kvs_slice value = l->argv[i + 1];
+    int64_t age_s;
+
+    if (local_is(l, i, "id")) {
+        all->id_count = 1;
+        return integer_parse(value, &all->ids[0]) && all->ids[0] > 0
+                   ? NULL
+                   : "ERR client-id should be greater than 0";
+    }
+    if (local_is(l, i, "type")) {
+        return type_parse(l, i + 1, all);
+    }
+    if (local_is(l, i, "addr") || local_is(l, i, "laddr")) {
+        return address_parse(value, local_is(l, i, "addr") ? all->peer : all->local);
+    }
+    if (local_is(l, i, "user")) {
+        return kvs_slice_eq_str(value, "default") ? NULL : "ERR No such user";
+    }
+    if (local_is(l, i, "maxage") && integer_parse(value, &age_s) && age_s > 0) {
+        all->opened_ms = (uint64_t)age_s < now_ms / 1000 ? now_ms - (uint64_t)age_s * 1000 : 1;
+        return NULL;
+    }
+    all->skips_own = (uint32_t)is_word(value, "yes");
+    return local_is(l, i, "skipme") && (all->skips_own || is_word(value, "no"))
+               ? NULL
+               : "ERR syntax error";
+}
+
+void client_kill(const struct local *l)
+{
+    struct listing *all = listing_new(l->conn);
+    const char *wrong = l->argc == 3       ? address_parse(l->argv[2], all->peer)
+                        : l->argc % 2 != 0 ? "ERR syntax error"
+                                           : NULL;
+
+    all->purpose = l->argc == 3 ? TO_KILL_ONE : TO_KILL;
+    all->skips_own = l->argc > 3;
+    for (uint32_t i = 2; i + 1 < l->argc && wrong == NULL; i += 2) {
+        wrong = filter_parse(l, i, all);
+    }
+    listing_start(all, wrong);
+}
+
+void client_redirect(const struct local *l, int64_t id, uint32_t options, struct kvs_slice prefixes)
+{
+    struct listing *all = listing_new(l->conn);
+
+    all->purpose = TO_REDIRECT;
+    all->options = options;
+    all->ids[all->id_count++] = id;
+    kvs_buf_append(&all->lines, prefixes.ptr, prefixes.len);
+    listing_start(all, NULL);
+}

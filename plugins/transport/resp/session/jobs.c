@@ -1,0 +1,563 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The kinds of jobs for the commands of a connection; see session.h.
+ *
+ *   PIPELINE or EXEC --> PUBLISH --> YIELD --> ASK --> READY    each step only if it is needed
+ *                           |
+ *                           v              PUBLISH  what a unit has published follows its commit
+ *                          WAIT            YIELD    blocked clients take what it has pushed
+ *                          ^  |            ASK      the next unit publishes: clearance.c
+ *                          |  v            WAIT     the last command is blocked: blocked.c
+ *                          RETRY --> READY, also when its time is over
+ *
+ * A SURVEY takes the place of ASK if the next unit has questions to other databases: survey.c.
+ *
+ * If a frame fails, each of its commands gets the error. The connection stays open: some clients
+ * would otherwise send the commands again, and an INCR could count twice. */
+#include "session.h"
+
+#define FLUSHDB  "*1\r\n$7\r\nflushdb\r\n"
+#define EXEC     "*1\r\n$4\r\nexec\r\n"
+#define PLAIN_MS 5000u /* see conn.plain_until_ms */
+
+typedef int done_fn(struct conn *c, const struct output *o, const char *error);
+static done_fn pipeline_done, subscribe_done, exec_done, publish_done, yield_done, wait_done,
+    retry_done, flushall_done, track_done;
+
+/* The replies to MULTI and its commands go with that to EXEC. The reply of a unit waits for its
+ * messages and for the clients that it has woken, which therefore precede whatever its client
+ * causes next. */
+static const struct job_kind JOB_PIPELINE = {pipeline_done, JOB_READS_KEYS};
+static const struct job_kind JOB_SUBSCRIBE = {subscribe_done, JOB_SUBSCRIBES};
+static const struct job_kind JOB_EXEC = {exec_done, JOB_READS_KEYS | JOB_HOLDS_REPLIES};
+static const struct job_kind JOB_PUBLISH = {publish_done, JOB_HOLDS_REPLIES};
+static const struct job_kind JOB_YIELD = {yield_done, JOB_HOLDS_REPLIES};
+static const struct job_kind JOB_WAIT = {wait_done, JOB_MAY_BE_LEFT};
+static const struct job_kind JOB_RETRY = {retry_done, JOB_READS_KEYS};
+static const struct job_kind JOB_FLUSHALL = {flushall_done, 0};
+static const struct job_kind JOB_TRACK = {track_done, 0};
+
+static void on_subscribed(struct conn *c, size_t taken, struct kvs_slice replies);
+
+void job_init(struct conn *c)
+{
+    conn_buf_init(c, &c->job->publishes);
+    conn_buf_init(c, &c->job->yield);
+}
+
+void job_weigh(const struct job *j, struct weight *w)
+{
+    w->size += j->call == NULL ? 0 : j->call->frame.cap; /* if that has failed, it is refused */
+    weigh(w, &j->publishes);
+    weigh(w, &j->yield);
+}
+
+/* Starts a job whose frame has commands of the client, with these flags. */
+static struct call *commands_begin(struct conn *c, const struct job_kind *job, enum frame_kind kind,
+                                   uint32_t flags, struct kvs_slice context)
+{
+    struct call *call = job_call(c, job);
+    struct kvs_buf facts;
+
+    if ((flags & NEEDS_FACTS) != 0) {
+        conn_buf_init(c, &facts);
+        about_server(c, &facts);
+        frame_begin_with_facts(call, kind, kvs_buf_slice(&facts), context);
+        kvs_buf_fini(&facts);
+    } else {
+        frame_begin(call, kind, context);
+    }
+    if (kind != FRAME_EXEC && (flags & AT_HOME) == AT_HOME) {
+        call->database = 0;
+    }
+    if ((flags & NEEDS_NAMES) != 0 && !is_plain(c)) {
+        frame_add_names(call);
+    }
+    if (c->tracking->options != 0) {
+        tracking_add(c, call, kind == FRAME_EXEC && (flags & LOCAL) == LOCAL);
+    }
+    need_add(c, call, (flags & ASKS) != 0, kind != FRAME_PUBLISH && (flags & MAY_PUBLISH) != 0);
+    return call;
+}
+
+static void job_send(struct conn *c, struct kvs_slice commands, uint32_t flags)
+{
+    c->job->len = commands.len;
+    c->job->began_ns = kvs_mono_ns(c->hub->host);
+    c->job->call->may_write = flags & FREES;
+    kvs_buf_append(&c->job->call->frame, commands.ptr, commands.len);
+    call_send(c->job->call);
+}
+
+/* ---- beginnings ------------------------------------------------------------------------------ */
+
+void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags)
+{
+    enum frame_kind kind = (flags & IS_MIXED) != 0              ? FRAME_MIXED
+                           : (flags & SUBSCRIBES) == SUBSCRIBES ? FRAME_SUBSCRIBER
+                           : (flags & CHANNELS) != 0            ? FRAME_PUBLISH
+                                                                : FRAME_PIPELINE;
+
+    if (kind == FRAME_SUBSCRIBER) {
+        c->subscriber->replied = on_subscribed;
+        subscriber_frame(c, job_call(c, &JOB_SUBSCRIBE));
+    } else {
+        (void)commands_begin(c, &JOB_PIPELINE, kind, flags,
+                             kind == FRAME_MIXED ? kvs_buf_slice(&c->multi->watches)
+                                                 : kvs_slice(NULL, 0));
+    }
+    c->job->call->frame.failed |= c->multi->watches.failed;
+    c->job->count = count;
+    job_send(c, kvs_slice(c->in.ptr + c->in_at, len), flags);
+}
+
+void job_exec(struct conn *c)
+{
+    const struct multi *m = c->multi;
+    struct call *call =
+        commands_begin(c, &JOB_EXEC, FRAME_EXEC, m->flags, kvs_buf_slice(&m->watches));
+
+    call->frame.failed |= m->queued.failed | m->watches.failed;
+    job_send(c, kvs_buf_slice(&m->queued), m->flags);
+}
+
+static void flush(struct conn *c, uint32_t database)
+{
+    struct call *call = job_call(c, &JOB_FLUSHALL);
+
+    frame_begin(call, FRAME_PIPELINE, kvs_slice(NULL, 0));
+    call->database = database;
+    call->may_create = 0;
+    call->is_delayed = 1;
+    job_send(c, kvs_slice_str(FLUSHDB), FREES);
+}
+
+void job_flushall(struct conn *c)
+{
+    flush(c, 0);
+}
+
+void job_track(struct conn *c)
+{
+    (void)commands_begin(c, &JOB_TRACK, FRAME_PIPELINE, 0, kvs_slice(NULL, 0));
+    job_send(c, kvs_slice(NULL, 0), 0);
+}
+
+static void job_wait(struct conn *c, const struct job_kind *kind, struct kvs_slice context,
+                     uint64_t ms)
+{
+    uint32_t is_again = job_was(c, kind) != 0; /* the last wait may have ended at once */
+    struct call *call = job_call(c, kind);
+
+    frame_begin(call, FRAME_WAIT, context);
+    call->is_delayed = is_again;
+    call->may_create = 0;
+    call->wait_ms = ms < POLL_MS ? ms : POLL_MS;
+    if (kind == &JOB_WAIT && !is_plain(c)) {
+        member_add(&c->blocked->member, call);
+    }
+    call_send(call);
+}
+
+static void job_retry(struct conn *c)
+{
+    struct block_note note = block_note_read(kvs_buf_slice(&c->blocked->note));
+    struct call *call = commands_begin(c, &JOB_RETRY, FRAME_PIPELINE, 0, note.context);
+
+    call->is_delayed = c->blocked->retry == RETRY_SOON;
+    c->blocked->retry = RETRY_NONE;
+    call->may_create = 0; /* the table was there, so somebody has deleted it */
+    job_send(c, note.command, FREES);
+}
+
+/* ---- ends ------------------------------------------------------------------------------------ */
+
+/* The client has left during a write. If that is committed, what it has published still follows. */
+static void on_orphan_done(struct call *call, struct kvs_slice bytes, const char *error)
+{
+    struct call *last = NULL;
+    struct kvs_slice body;
+    enum note_kind kind;
+    struct output o;
+
+    for (int is_valid = error == NULL && output_read(bytes, &o);
+         is_valid && note_next(&o.notes, &kind, &body);) {
+        if (kind == NOTE_PUBLISH && last == NULL) {
+            last = call_new(call->conn);
+            intent_frame(last, FRAME_PUBLISH, call->intent);
+            call->intent = 0;
+        }
+        if (kind == NOTE_PUBLISH) {
+            kvs_buf_append(&last->frame, body.ptr, body.len);
+        } else if (kind == NOTE_BLOCK) {
+            blocked_withdraw(call->conn, body);
+        }
+    }
+    if (last != NULL) {
+        call_send_last(last);
+    }
+    intent_end(call);
+    call_abandon(call);
+}
+
+void job_end(struct conn *c)
+{
+    struct call *call = c->job->call;
+    int is_publishing = job_was(c, &JOB_PUBLISH) && c->job->publishes.len > 0;
+
+    c->job->call = NULL;
+    kvs_buf_fini(&c->job->publishes);
+    kvs_buf_fini(&c->job->yield);
+    if (call == NULL) {
+        return;
+    }
+    if (is_publishing && call->state != CALL_IDLE) {
+        call->done = call_last_done; /* the messages of committed units still follow */
+    } else if (call->state == CALL_SENT && call->may_write) {
+        call->done = on_orphan_done;
+        call_doubt(call);
+    } else {
+        intent_end(call);
+        call_abandon(call);
+    }
+}
+
+void job_next(struct conn *c)
+{
+    uint64_t ms;
+
+    while (c->job->publishes.len == 0 && c->blocked->is_on && c->gaps.is_open) {
+        (void)gaps_next(c); /* the replies before a blocked command do not wait for it */
+    }
+    if (c->blocked->retry != RETRY_NONE) {
+        job_retry(c);
+    } else if (c->job->publishes.len > 0) {
+        intent_frame(job_call(c, &JOB_PUBLISH), FRAME_PUBLISH, c->job->intent);
+        job_send(c, kvs_buf_slice(&c->job->publishes), FREES);
+    } else if (c->job->yield.len > 0) {
+        struct block_note yield = block_note_read(kvs_buf_slice(&c->job->yield));
+
+        job_wait(c, &JOB_YIELD, yield.context, yield.timeout_ms);
+    } else if (need_fetch(c)) {
+        return;
+    } else if ((ms = blocked_time_left_ms(c)) > 0) {
+        job_wait(c, &JOB_WAIT, block_note_read(kvs_buf_slice(&c->blocked->note)).context, ms);
+    } else {
+        conn_state_set(c, CONN_READY);
+    }
+}
+
+/* ---- outputs and errors ---------------------------------------------------------------------- */
+
+/* Returns whether a command is blocked. */
+static int notes_take(struct conn *c, struct kvs_reader notes)
+{
+    struct kvs_slice body;
+    enum note_kind kind;
+    int is_blocked = 0;
+
+    while (note_next(&notes, &kind, &body)) {
+        if (kind == NOTE_WATCH) {
+            multi_watch(c, body);
+        } else if (kind == NOTE_UNWATCH) {
+            kvs_buf_fini(&c->multi->watches);
+        } else if (kind == NOTE_PUBLISH) {
+            kvs_buf_append(&c->job->publishes, body.ptr, body.len);
+        } else if (kind == NOTE_BLOCK) {
+            blocked_begin(c, body);
+            is_blocked = 1;
+        } else if (kind == NOTE_YIELD) {
+            kvs_buf_append(&c->job->yield, body.ptr, body.len);
+        } else if (kind == NOTE_ASK || kind == NOTE_QUESTIONS) {
+            need_note(c, kind, body);
+        } else if (kind == NOTE_ERROR) {
+            stats_note(c, body);
+        } else if (kind == NOTE_PUSH) {
+            tracking_note(c, body);
+        } else if (kind == NOTE_LINE && c->job->call != NULL && c->job->call->member != NULL) {
+            member_confirm(c->job->call->member, body);
+        } else if (kind == NOTE_UNKNOWN) {
+            unknown_count(c, body);
+        } else {
+            subscriber_note(c, kind, body);
+        }
+    }
+    return is_blocked;
+}
+
+/* Returns how long the frame with these commands has taken, and lists it if that was slow. */
+static uint64_t job_time(struct conn *c, struct kvs_slice commands, uint32_t count)
+{
+    uint64_t ns = kvs_mono_ns(c->hub->host) - c->job->began_ns;
+
+    if (KVS_UNLIKELY(ns / 1000 > SLOWLOG_US && c->job->call != NULL)) {
+        slowlog_add(c, commands, count, ns);
+    }
+    return ns;
+}
+
+static void commands_drop(struct conn *c, size_t len, int is_cut)
+{
+    struct kvs_slice commands = {c->in.ptr + c->in_at, len};
+    uint64_t ns = job_time(c, commands, c->job->count);
+    uint32_t count = stats_commands(c, commands, ns / c->job->count);
+
+    c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed, count);
+    /* The rest of a pipeline with large replies is not scanned and copied for each piece. */
+    c->job->count_max = is_cut ? 2 * count : 0;
+    monitor_show(c, c->database, kvs_slice(c->in.ptr + c->in_at, len));
+    c->in_at += len;
+    c->is_admitted = 1;
+    if (len == 0) {
+        session_repeat(c);
+    } else {
+        c->tracking->is_excepted = 0;
+    }
+}
+
+/* Takes all of an output but its replies. Returns 0 if the connection is closing. */
+static int output_take(struct conn *c, const struct output *o)
+{
+    struct call *call = c->job->call;
+
+    if (!notes_take(c, o->notes)) {
+        blocked_end(c, BLOCKED_SERVED);
+    }
+    if (c->state != CONN_BUSY) {
+        return 0;
+    }
+    need_used(c, o->taken > 0);
+    c->job->intent = call->intent;
+    call->intent = c->job->publishes.len > 0 ? 0 : call->intent;
+    intent_end(call);
+    return 1;
+}
+
+static void replies_take(struct conn *c, const struct output *o)
+{
+    enum frame_kind kind = c->job->call->kind;
+
+    if ((kind != FRAME_EXEC && kind != FRAME_MIXED) || !gaps_begin(c, o, kind)) {
+        if (c->job->publishes.len > 0 || c->job->yield.len > 0) { /* the next job holds them back */
+            kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
+        } else {
+            conn_reply(c, o->replies);
+        }
+    }
+    tracking_replied(c, 0);
+}
+
+/* Returns whether the commands should be sent again in other frames: the leader runs 0.3; or the
+ * token or the table is wrong, which does not concern all commands of a FRAME_MIXED. */
+static int falls_back(struct conn *c, const struct call *call)
+{
+    if (call_is_too_new(call) && !is_plain(c)) {
+        c->plain_until_ms = c->hub->swept_ms + PLAIN_MS;
+    } else if (call->kind != FRAME_MIXED || call->status < 400 || call->status > 404) {
+        return 0;
+    }
+    c->unmixed_until_ms = c->hub->swept_ms + PLAIN_MS;
+    return 1;
+}
+
+/* A frame has failed. `refuse` gives its commands the error, or has them sent again. */
+static void error_take(struct conn *c, const char *error,
+                       void (*refuse)(struct conn *c, const char *error, int may_repeat))
+{
+    struct call *call = c->job->call;
+    int is_repeated = falls_back(c, call), is_in_doubt = call->is_in_doubt != 0;
+
+    need_used(c, 1);
+    intent_end(call);
+    refuse(c, error, is_repeated);
+    c->tracking->is_excepted &= (uint32_t)is_repeated;
+    tracking_replied(c, is_in_doubt);
+    blocked_end(c, BLOCKED_FAILED);
+}
+
+/* Commands that have only read may still be refused if there is no room for their replies. */
+static int lacks_room(const struct conn *c, const struct output *o)
+{
+    return reply_is_too_much(c, o->replies.len) && !c->job->call->may_write &&
+           c->job->call->database != CHANNELS_DB && o->notes.rest.len == 0;
+}
+
+/* ---- the result of each kind ----------------------------------------------------------------- */
+
+static void pipeline_refuse(struct conn *c, const char *error, int may_repeat)
+{
+    may_repeat ? session_repeat(c) : session_refuse(c, c->job->len, error);
+}
+
+static int pipeline_done(struct conn *c, const struct output *o, const char *error)
+{
+    if (lacks_room(c, o)) {
+        c->job->len = o->taken;
+        error = BUFFERS_FULL;
+    }
+    if (error != NULL) {
+        error_take(c, error, pipeline_refuse);
+        return 0;
+    }
+    commands_drop(c, o->taken, o->taken < c->job->len && o->replies.len >= READ_SIZE);
+    if (output_take(c, o)) {
+        replies_take(c, o);
+    }
+    return 0;
+}
+
+/* The replies of a subscriber are never muted. */
+static void subscriber_reply(struct conn *c, struct kvs_slice replies)
+{
+    kvs_buf_append(c->gaps.is_open ? c->out.buf : &c->output, replies.ptr, replies.len);
+}
+
+static void on_subscribed(struct conn *c, size_t taken, struct kvs_slice replies)
+{
+    commands_drop(c, taken < c->job->len ? taken : c->job->len, 0);
+    subscriber_reply(c, replies);
+    job_finish(c);
+}
+
+static int subscribe_done(struct conn *c, const struct output *o, const char *error)
+{
+    uint64_t received = c->subscriber->received, len;
+
+    if (error != NULL) {
+        subscriber_fail(c, c->job->call, error);
+        if (c->state == CONN_BUSY) {
+            error_take(c, error, pipeline_refuse);
+        }
+        return 0;
+    }
+    if (c->subscriber->member.line != NULL) {
+        (void)notes_take(c, o->notes);
+        return 1; /* until the line brings its replies */
+    }
+    commands_drop(c, o->taken, 0);
+    if (output_take(c, o)) { /* its replies begin with messages */
+        len = c->subscriber->received - received;
+        len = len < o->replies.len ? len : o->replies.len;
+        gaps_append(c, kvs_slice(o->replies.ptr, len));
+        subscriber_reply(c, kvs_slice(o->replies.ptr + len, o->replies.len - len));
+    }
+    return 0;
+}
+
+static void exec_refuse(struct conn *c, const char *error, int may_repeat)
+{
+    if (may_repeat) {
+        session_insert(c, kvs_slice_str(EXEC));
+    } else {
+        reply_line(&c->out, '-', kvs_slice_str(error));
+        multi_end(c->multi);
+    }
+}
+
+static int exec_done(struct conn *c, const struct output *o, const char *error)
+{
+    if (error != NULL || lacks_room(c, o)) {
+        error_take(c, error != NULL ? error : BUFFERS_FULL, exec_refuse);
+        return 0;
+    }
+    if (!output_take(c, o)) {
+        return 0;
+    }
+    if (need_is_open(c)) {
+        session_insert(c, kvs_slice_str(EXEC));
+    } else {
+        stats_command(c, &COMMANDS[CMD_exec],
+                      job_time(c, kvs_buf_slice(&c->multi->queued), c->multi->count));
+        c->tracking->is_excepted = 0;
+        multi_end(c->multi);
+    }
+    replies_take(c, o);
+    return 0;
+}
+
+static int yield_done(struct conn *c, const struct output *o, const char *error)
+{
+    (void)o;
+    (void)error;
+    kvs_buf_fini(&c->job->yield);
+    return 0;
+}
+
+static int wait_done(struct conn *c, const struct output *o, const char *error)
+{
+    (void)falls_back(c, c->job->call);
+    (void)notes_take(c, o->notes);
+    return blocked_waited(c, o->replies.len > 0, error != NULL);
+}
+
+/* For a command that is no longer in the input. */
+static void command_refuse(struct conn *c, const char *error, int may_repeat)
+{
+    (void)may_repeat;
+    reply_line(&c->out, '-', kvs_slice_str(error));
+}
+
+static int retry_done(struct conn *c, const struct output *o, const char *error)
+{
+    if (error != NULL) {
+        error_take(c, error, command_refuse);
+    } else if (output_take(c, o)) {
+        replies_take(c, o);
+    }
+    return 0;
+}
+
+/* The unit is committed, so a failure can only replace the counts of an EXEC. Its intent stays
+ * open, which disconnects the subscribers. */
+static int publish_done(struct conn *c, const struct output *o, const char *error)
+{
+    if (error != NULL) {
+        KVS_LOG(c->hub->host, KVS_LOG_WARN, "publish_failed", "peer=%s error='%s'", c->peer, error);
+    }
+    gaps_published(&c->gaps, o->replies, error);
+    kvs_buf_drop(&c->job->publishes, error != NULL ? c->job->publishes.len : o->taken);
+    if (c->job->publishes.len == 0) {
+        kvs_buf_fini(&c->job->publishes);
+    }
+    return 0;
+}
+
+static int flushall_done(struct conn *c, const struct output *o, const char *error)
+{
+    int is_missing = c->job->call->status == 404;
+    uint32_t next = c->job->call->database + (is_missing || o->taken > 0);
+
+    if (error != NULL && !is_missing) {
+        error_take(c, error, command_refuse);
+    } else if (o->replies.len > 0 && o->replies.ptr[0] == '-') {
+        kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
+    } else if (next == c->hub->resp->conf->database_count) {
+        reply_ok(&c->out);
+    } else {
+        flush(c, next);
+        return 1;
+    }
+    return 0;
+}
+
+/* Clients turn tracking on before they select their database, so the token need not reach this
+ * one. But BCAST would miss the changes of a table that somebody else creates later. */
+static int track_done(struct conn *c, const struct output *o, const char *error)
+{
+    const struct call *call = c->job->call;
+    int is_wide = (c->tracking->options & TRACKING_BCAST) != 0;
+
+    if (error == NULL || (call->status == 403 && !(is_wide && call->has_created))) {
+        (void)notes_take(c, o->notes);
+        reply_ok(&c->out);
+        return 0;
+    }
+    error = call_is_too_new(call) ? "ERR client tracking needs kvs 0.4 on all servers" : error;
+    if (c->last == &COMMANDS[CMD_select]) {
+        conn_refuse(c, error); /* its client would go on trusting its cache */
+    } else {
+        reply_error(&c->out, "%s", error);
+        tracking_end(c);
+    }
+    return 0;
+}

@@ -1,0 +1,427 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Takes commands from the input of a connection; see session.h.
+ *
+ * Commands that follow each other and go to the same table form one frame. That of a database also
+ * takes whole transactions, PUBLISH and PING, so that they share its commit. The others are
+ * answered here, one at a time: those about the connection, those that MULTI queues, and wrong
+ * ones. */
+#include "session.h"
+
+#define FRAME_COUNT_MAX   1024u
+#define FRAME_SIZE_MAX    (256u << 10) /* unless one command is larger */
+#define STRANGER_SIZE_MAX (16u << 10)  /* of a command before the token is known */
+#define ARGV_SMALL        16u
+#define NO_WORDS          "*0\r\n"
+
+static struct kvs_slice input_at(const struct conn *c, size_t at)
+{
+    return kvs_slice(c->in.ptr + at, c->in.len - at);
+}
+
+/* Returns NULL, or the error reply. */
+static const char *admit(struct conn *c)
+{
+    const char *refusal = c->is_admitted ? NULL : token_refusal(c, NULL);
+
+    c->is_admitted = refusal == NULL;
+    return refusal;
+}
+
+static void protocol_error(struct conn *c, const char *why)
+{
+    reply_error(&c->out, "ERR Protocol error: %s", why);
+    c->is_interrupted = admit(c) == NULL; /* a stranger is not waited for */
+    conn_refuse(c, NULL);
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+/* Appends the line of words at the beginning of `input` as an array, unless it has none. Returns
+ * its length; or 0 if it is incomplete, or wrong, which *ret_wrong then explains. */
+static size_t line_take(struct kvs_buf *arrays, struct kvs_slice input, const char **ret_wrong)
+{
+    const char *end =
+        memchr(input.ptr, '\n', input.len < INLINE_SIZE_MAX ? input.len : INLINE_SIZE_MAX);
+    size_t begin = arrays->len, len = end == NULL ? 0 : (size_t)(end + 1 - input.ptr);
+
+    if (end == NULL) {
+        *ret_wrong = input.len >= INLINE_SIZE_MAX ? "too big inline request" : NULL;
+    } else if (command_of_line(arrays, kvs_slice(input.ptr, len)) != 0) {
+        *ret_wrong = "unbalanced quotes in request";
+        arrays->len = begin;
+        return 0;
+    } else if (arrays->len - begin == strlen(NO_WORDS)) {
+        arrays->len = begin;
+    }
+    return len;
+}
+
+/* Replaces the next `len` bytes of the input. */
+static void input_replace(struct conn *c, size_t len, struct kvs_slice with)
+{
+    size_t end = c->in_at + len, gap = with.len > end ? with.len - end : 0;
+
+    if (kvs_buf_reserve(&c->in, gap) == NULL) {
+        c->in.failed = 1;
+        return;
+    }
+    if (gap > 0) {
+        memmove(c->in.ptr + end + gap, c->in.ptr + end, c->in.len - end);
+        c->in.len += gap;
+    }
+    c->in_at = end + gap - with.len;
+    if (with.len > 0) {
+        memcpy(c->in.ptr + c->in_at, with.ptr, with.len);
+    }
+}
+
+void session_insert(struct conn *c, struct kvs_slice command)
+{
+    input_replace(c, 0, command);
+}
+
+/* Replaces lines of words at the beginning of the input by arrays: as many as fill a frame, so that
+ * they share a commit. Returns 0 if it has replaced none. */
+static int lines_convert(struct conn *c)
+{
+    const char *wrong = NULL;
+    struct kvs_buf arrays;
+    size_t at = c->in_at, len = 1;
+
+    kvs_buf_init(&arrays, c->hub->host, &resp_memory);
+    while (len > 0 && at < c->in.len && c->in.ptr[at] != '*' && arrays.len < FRAME_SIZE_MAX) {
+        len = line_take(&arrays, input_at(c, at), &wrong);
+        at += len;
+    }
+    len = at - c->in_at;
+    if (len > 0) {
+        c->in.failed |= arrays.failed;
+        input_replace(c, len, kvs_buf_slice(&arrays));
+    } else if (wrong != NULL) {
+        protocol_error(c, wrong);
+    }
+    kvs_buf_fini(&arrays);
+    return len > 0 && !c->in.failed;
+}
+
+/* Scans the first command. Returns whether it is complete. */
+static int first_scan(struct conn *c)
+{
+    enum scan_result result;
+
+    if (c->in_at == c->in.len) {
+        return 0;
+    }
+    result = command_scan(&c->scanner, input_at(c, c->in_at));
+    if (result == SCAN_NOT_BULK) {
+        reply_error(&c->out, "ERR Protocol error: expected '$', got '%c'",
+                    c->in.ptr[c->in_at + c->scanner.len]);
+        conn_refuse(c, NULL);
+    } else if (result == SCAN_WRONG) {
+        protocol_error(c, c->scanner.wrong);
+    } else if (result == SCAN_MORE && c->in.len - c->in_at > STRANGER_SIZE_MAX &&
+               admit(c) != NULL) {
+        protocol_error(c, "unauthenticated bulk length");
+    }
+    return result == SCAN_DONE;
+}
+
+static const struct command *command_at(const struct conn *c, size_t at, const struct scanner *s)
+{
+    return command_find(&c->hub->resp->commands,
+                        kvs_slice(c->in.ptr + at + s->name_at, s->name_len));
+}
+
+/* ---- commands for the procedure -------------------------------------------------------------- */
+
+/* Commands with the same result may share a frame. */
+static uint32_t frame_class(const struct command *command)
+{
+    if (command_is(command, AT_HOME)) {
+        return AT_HOME;
+    }
+    return command_is(command, SUBSCRIBES) ? SUBSCRIBES : command->flags & CHANNELS;
+}
+
+/* In RESP2, a reply could not be told from a message. */
+static int only_subscribes(const struct conn *c)
+{
+    return is_subscribed(c) && c->out.protocol == 2 && !c->gaps.is_open;
+}
+
+static int is_for_frame(const struct conn *c, const struct command *command, uint32_t argc)
+{
+    return command != NULL && command_takes(command, argc) && !is_local(command) &&
+           !(command_is(command, AT_HOME) && is_plain(c)) && c->multi->state == MULTI_NONE &&
+           (!only_subscribes(c) || command_is(command, SUBSCRIBES));
+}
+
+/* Commands that follow each other in the input. */
+struct stretch {
+    size_t len;
+    uint32_t count, flags;
+    uint32_t is_open; /* it ends within a transaction */
+    const struct command *last;
+};
+
+static int may_mix(const struct conn *c)
+{
+    return c->hub->swept_ms >= c->unmixed_until_ms &&
+           (c->multi->watches.len == 0 || c->multi->watched_database == c->database);
+}
+
+static int selects_same(const struct conn *c, size_t at)
+{
+    struct kvs_slice argv[2];
+    int64_t database;
+
+    command_split(c->in.ptr + at, 2, argv);
+    return integer_parse(argv[1], &database) && database == c->database;
+}
+
+/* Whether a FRAME_MIXED can take this command behind the stretch. */
+static int mixes(const struct conn *c, const struct stretch *s, const struct command *next)
+{
+    switch (next->id) {
+    case CMD_multi:
+        return !s->is_open;
+    case CMD_exec:
+        return s->is_open != 0;
+    case CMD_select:
+        return selects_same(c, c->in_at + s->len);
+    default:
+        return !command_is(next, AFTER_UNIT) && !command_is(next, AT_HOME) &&
+               !(s->is_open && command_is(next, NO_MULTI));
+    }
+}
+
+static void stretch_add(struct stretch *s, const struct command *next, size_t len, uint32_t flags)
+{
+    s->len += len;
+    s->count++;
+    s->flags |= flags;
+    s->is_open ^= next->id == CMD_multi || next->id == CMD_exec;
+    s->last = next;
+}
+
+/* Finds the commands that share a frame with the first. There are none if that is a MULTI whose
+ * transaction does not fit. */
+static struct stretch stretch_find(const struct conn *c, const struct command *first)
+{
+    int is_mixable = frame_class(first) == 0 && may_mix(c);
+    struct stretch all = {0}, whole = {0};
+    uint32_t count_max = c->tracking->is_excepted ? 1
+                         : c->job->count_max == 0 ? FRAME_COUNT_MAX
+                                                  : c->job->count_max;
+
+    stretch_add(&all, first, c->scanner.len, first->id == CMD_multi ? IS_MIXED : flags_of(first));
+    while (all.count < FRAME_COUNT_MAX && (all.count < count_max || all.is_open) &&
+           c->in_at + all.len < c->in.len && !c->gaps.is_open && c->reply != REPLY_SKIPPING) {
+        const struct command *next;
+        struct scanner s = {0};
+
+        whole = all.is_open ? whole : all;
+        if (command_scan(&s, input_at(c, c->in_at + all.len)) != SCAN_DONE || s.count == 0 ||
+            all.len + s.len > FRAME_SIZE_MAX) {
+            break;
+        }
+        next = command_at(c, c->in_at + all.len, &s);
+        if (!all.is_open && is_for_frame(c, next, s.count) &&
+            frame_class(next) == frame_class(first)) {
+            stretch_add(&all, next, s.len, flags_of(next));
+        } else if (is_mixable && next != NULL && command_takes(next, s.count) &&
+                   mixes(c, &all, next)) {
+            stretch_add(&all, next, s.len, flags_of(next) | IS_MIXED);
+        } else {
+            break;
+        }
+    }
+    return all.is_open ? whole : all;
+}
+
+/* Sends the first command, and the following ones that fit with it. Returns 0 if it has to be
+ * answered here. */
+static int frame_send(struct conn *c, const struct command *first)
+{
+    int is_multi = first != NULL && first->id == CMD_multi && c->scanner.count == 1 &&
+                   c->multi->state == MULTI_NONE && c->is_admitted && !only_subscribes(c);
+    struct stretch s = {0};
+
+    if (is_multi ? may_mix(c) : is_for_frame(c, first, c->scanner.count)) {
+        s = stretch_find(c, first);
+    }
+    if (s.count == 0) {
+        return 0;
+    }
+    c->scanner = (struct scanner){0};
+    c->last = s.last;
+    job_pipeline(c, s.len, s.count, s.flags);
+    return 1;
+}
+
+/* ---- commands that are answered here --------------------------------------------------------- */
+
+/* A web page can make a browser send HTTP to this port, with commands in its body. */
+static int is_http(const struct local *l)
+{
+    return local_is(l, 0, "post") || local_is(l, 0, "host:");
+}
+
+/* Returns 0 if the command is wrong. */
+static int answer(const struct local *l, struct kvs_slice bytes)
+{
+    struct conn *c = l->conn;
+    const char *refusal = l->command != NULL && command_is(l->command, ANYONE) ? NULL : admit(c);
+
+    if (l->command == NULL && is_http(l)) {
+        KVS_LOG(c->hub->host, KVS_LOG_WARN, "http_refused",
+                "peer=%s reason='HTTP was sent to the port of the Redis protocol'", c->peer);
+        c->output.len = c->sent;
+        conn_refuse(c, NULL);
+    } else if (l->command != NULL && !command_takes(l->command, l->argc)) {
+        reply_wrong_arity(l->out, l->command->name);
+    } else if (refusal != NULL) {
+        reply_line(l->out, '-', kvs_slice_str(refusal));
+    } else if (l->command == NULL) {
+        unknown_count(c, l->argv[0]);
+        reply_unknown_command(l->out, l->argv, l->argc);
+    } else if (only_subscribes(c) && l->command->id != CMD_ping && l->command->id != CMD_quit &&
+               l->command->id != CMD_reset) {
+        reply_error(
+            l->out,
+            "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
+            "RESET are allowed in this context",
+            l->command->name);
+    } else if (multi_takes(c->multi, l->command)) {
+        return multi_queue(l, bytes);
+    } else {
+        local_execute(l);
+        return 1;
+    }
+    return 0;
+}
+
+/* Counts a command whose reply begins at `at`. An EXEC counts when its job ends, and a command that
+ * fills a gap has counted when it was queued. */
+static void answer_count(struct conn *c, const struct command *command, size_t at, int was_executed)
+{
+    const struct kvs_buf *b = c->out.buf;
+
+    if (was_executed && !c->gaps.is_open && !(command->id == CMD_exec && c->state == CONN_BUSY)) {
+        stats_command(c, command, 0);
+    }
+    if (b->len > at && b->ptr[at] == '-') {
+        stats_error(c, command, kvs_slice(b->ptr + at + 1, b->len - at - 1), was_executed);
+    }
+}
+
+static void answer_first(struct conn *c, const struct command *command)
+{
+    const struct kvs_host *host = c->hub->host;
+    struct kvs_slice small[ARGV_SMALL], bytes = {c->in.ptr + c->in_at, c->scanner.len};
+    size_t at = c->out.buf->len;
+    int was_executed;
+    uint32_t count = c->scanner.count, is_repeated = c->multi->is_sent | c->gaps.is_open;
+    /* Of other commands, only the first arguments are needed, for a message. */
+    uint32_t needed =
+        count <= ARGV_SMALL || (command != NULL && is_local(command)) ? count : ARGV_SMALL;
+    struct kvs_slice *argv =
+        needed > ARGV_SMALL ? kvs_alloc(host, &resp_memory, needed * sizeof *argv) : small;
+
+    c->in_at += bytes.len;
+    c->scanner = (struct scanner){0};
+    if (argv == NULL) {
+        conn_refuse(c, "OOM the server is out of memory");
+        return;
+    }
+    command_split(bytes.ptr, needed, argv);
+    host->metric_add(host->ctx, c->hub->resp->executed, 1);
+    was_executed =
+        answer(&(struct local){c, &c->out, command, argv, command == NULL ? needed : count}, bytes);
+    answer_count(c, command, at, was_executed);
+    if (!was_executed) {
+        multi_fail(c->multi);
+    }
+    if (c->is_admitted && !is_repeated) {
+        monitor_show(c, c->database, bytes);
+    }
+    if (c->multi->state == MULTI_NONE && (command == NULL || command->id != CMD_client)) {
+        c->tracking->is_excepted = 0;
+    }
+    if (argv != small) {
+        kvs_free(host, &resp_memory, argv, needed * sizeof *argv);
+    }
+}
+
+void session_refuse(struct conn *c, size_t len, const char *error)
+{
+    for (size_t end = c->in_at + len; c->in_at < end && first_scan(c);) {
+        const struct command *command = command_at(c, c->in_at, &c->scanner);
+
+        if (command->id == CMD_exec || (c->multi->state == MULTI_NONE && !is_local(command))) {
+            reply_line(&c->out, '-', kvs_slice_str(error));
+            stats_error(c, command, kvs_slice_str(error), 0);
+            c->in_at += c->scanner.len;
+            c->scanner = (struct scanner){0};
+        } else {
+            answer_first(c, command);
+        }
+        if (command->id == CMD_exec) {
+            multi_end(c->multi);
+        }
+    }
+}
+
+void session_reply_set(struct conn *c, enum reply_mode reply)
+{
+    c->reply = reply;
+    c->out.buf = reply == REPLY_ON ? &c->output : &c->muted;
+    kvs_buf_fini(&c->muted);
+}
+
+void session_repeat(struct conn *c)
+{
+    if (c->reply == REPLY_SKIPPING) {
+        session_reply_set(c, REPLY_SKIP);
+    }
+}
+
+int session_step(struct conn *c)
+{
+    const struct command *command;
+
+    if (c->gaps.is_open) {
+        struct kvs_slice missing = gaps_next(c);
+
+        if (missing.len == 0) {
+            return 1;
+        }
+        session_insert(c, missing);
+    }
+    if (c->in.failed) {
+        return 0;
+    }
+    if (c->in_at < c->in.len && c->in.ptr[c->in_at] != '*') {
+        return lines_convert(c);
+    }
+    if (!first_scan(c)) {
+        return 0;
+    }
+    if (c->scanner.count == 0) {
+        c->in_at += c->scanner.len;
+        c->scanner = (struct scanner){0};
+        return 1;
+    }
+    if (c->reply != REPLY_ON && !c->gaps.is_open) {
+        static const enum reply_mode NEXT[] = {
+            [REPLY_OFF] = REPLY_OFF, [REPLY_SKIP] = REPLY_SKIPPING, [REPLY_SKIPPING] = REPLY_ON};
+
+        session_reply_set(c, NEXT[c->reply]);
+    }
+    command = c->last = command_at(c, c->in_at, &c->scanner);
+    if (!frame_send(c, command)) {
+        answer_first(c, command);
+    }
+    return 1;
+}

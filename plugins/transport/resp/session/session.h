@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The commands of a connection, from its input to their replies. This is the top layer.
+ *
+ *   pump.c     creates a connection and drives it;  moves.c  takes it to another loop
+ *   session.c  takes commands from the input, and decides what goes into a frame
+ *   jobs.c     the kinds of jobs for them, and which follows which
+ *   multi.c    MULTI and WATCH, up to EXEC
+ *   local.c    commands about the connection;  caching.c  CLIENT TRACKING
+ *   clients.c  CLIENT LIST and KILL, which visit all loops */
+#ifndef RESP_SESSION_H
+#define RESP_SESSION_H
+
+#include "server/server.h"
+#include "waiting/waiting.h"
+
+#define NEEDS_FACTS (1u << 31) /* in addition to the flags of commands: one is INFO or CONFIG */
+#define IS_MIXED    (1u << 30) /* and: they need a FRAME_MIXED */
+#define NEEDS_NAMES (1u << 28) /* and: one of them is CONFIG */
+#define MAY_PUBLISH (1u << 29) /* and: one of them is PUBLISH, or may run a script */
+
+/* ---- pump.c, moves.c ------------------------------------------------------------------------- */
+
+void conn_new(struct hub *hub, int fd, const char *peer);
+/* Adds it to a hub, on the loop of that. Returns 0, or a code if its socket cannot be watched. */
+int conn_attach(struct conn *c, struct hub *hub);
+/* Executes what can be executed, sends the output, and waits for the next event. The connection may
+ * be freed afterwards, unless it is held. Only for callbacks of the host: nothing that it calls may
+ * call it again. */
+void conn_pump(struct conn *c);
+void conns_sweep(struct hub *hub);
+/* Moves the connection to a better loop, if there is one and nothing ties it to this one. Returns 1
+ * if it is on its way; the hold of the caller has then gone with it. Only at the end of a round. */
+int conn_move(struct conn *c);
+
+/* ---- session.c ------------------------------------------------------------------------------- */
+
+/* Answers the next command, or starts a job for the next ones. Returns 0 if none is complete. */
+int session_step(struct conn *c);
+/* The first command of a frame has not finished, and stays in the input. */
+void session_repeat(struct conn *c);
+/* Puts a command before the input, as if the client had sent it now. */
+void session_insert(struct conn *c, struct kvs_slice command);
+/* Removes `len` bytes of commands from the input. Those that need a leader get this error. */
+void session_refuse(struct conn *c, size_t len, const char *error);
+void session_reply_set(struct conn *c, enum reply_mode reply);
+
+static inline uint32_t flags_of(const struct command *command)
+{
+    int may_publish = command_is(command, FREES) && (command->flags & (NO_SCRIPT | CHANNELS)) != 0;
+
+    return command->flags |
+           (command->id == CMD_info || command->id == CMD_config ? NEEDS_FACTS : 0) |
+           (command->id == CMD_config ? NEEDS_NAMES : 0) | (may_publish ? MAY_PUBLISH : 0);
+}
+
+/* ---- jobs.c ---------------------------------------------------------------------------------- */
+
+void job_init(struct conn *c);
+void job_weigh(const struct job *j, struct weight *w);
+void job_end(struct conn *c); /* the connection closes, or has nothing to do */
+/* Each makes the connection BUSY. job_pipeline takes commands from c->in_at on; `flags` are those
+ * of all of them. job_exec takes those of c->multi-> */
+void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags);
+void job_exec(struct conn *c);
+void job_flushall(struct conn *c);
+void job_track(struct conn *c); /* tells the leader that the connection tracks, and replies OK */
+/* Starts what follows the last job, or makes the connection READY. */
+void job_next(struct conn *c);
+
+/* ---- multi.c --------------------------------------------------------------------------------- */
+
+struct multi {
+    enum { MULTI_NONE, MULTI_QUEUING, MULTI_FAILED } state;
+    struct kvs_buf queued; /* the commands since MULTI */
+    uint32_t flags, count; /* of all of them */
+    struct kvs_buf watches;
+    uint32_t is_sent;          /* a further EXEC is only a repetition */
+    uint32_t watched_database; /* CHANNELS_DB: several */
+};
+
+void multi_init(struct conn *c);
+void multi_weigh(const struct multi *m, struct weight *w);
+void multi_end(struct multi *m);
+/* Whether the command has to be queued. */
+int multi_takes(const struct multi *m, const struct command *command);
+/* Returns 0 if the command was refused. */
+int multi_queue(const struct local *l, struct kvs_slice bytes);
+/* A command was refused, so EXEC must fail. */
+void multi_fail(struct multi *m);
+void multi_watch(struct conn *c, struct kvs_slice note); /* the body of a NOTE_WATCH */
+/* The commands. */
+void multi_begin(const struct local *l);
+void multi_exec(const struct local *l);
+void multi_discard(const struct local *l);
+void multi_unwatch(const struct local *l);
+
+/* ---- caching.c ------------------------------------------------------------------------------- */
+
+/* Turns tracking on, with these options and prefixes. `take_redirect` is held, or NULL. */
+void tracking_begin(struct conn *c, uint32_t options, struct kvs_slice prefixes,
+                    struct conn *take_redirect);
+/* The subcommands of CLIENT. */
+void client_tracking(const struct local *l);
+void client_caching(const struct local *l);
+int64_t redirect_of(const struct tracking *t); /* as CLIENT GETREDIR replies */
+void client_getredir(const struct local *l);
+void client_trackinginfo(const struct local *l);
+
+/* ---- local.c, clients.c ---------------------------------------------------------------------- */
+
+/* Whether the transport answers this command outside of MULTI. */
+int is_local(const struct command *command);
+void local_execute(const struct local *l);
+void client_info(const struct local *l);
+/* These make the connection BUSY. The last goes on with tracking_begin. */
+void client_list(const struct local *l);
+void client_kill(const struct local *l);
+void client_redirect(const struct local *l, int64_t id, uint32_t options,
+                     struct kvs_slice prefixes);
+
+#endif

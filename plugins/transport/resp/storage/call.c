@@ -1,0 +1,582 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Requests to the storage service; see struct call in storage.h.
+ *
+ * Redis clients do not repeat a command after an error reply. So a frame that has certainly had no
+ * effect is sent again from here, until its table has a leader. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "storage.h"
+
+#define PAUSE_MS       20u
+#define PAUSES_PER_MS  10u /* of a loop: thousands of clients may wait for the same leader */
+#define FRAME_KEPT_MAX (512u << 10)
+#define ERROR_SIZE     600u
+#define FOR_CHANNELS                                                                               \
+    (1u << FRAME_PUBLISH | 1u << FRAME_SUBSCRIBER | 1u << FRAME_LEAVE | 1u << FRAME_INTENT |       \
+     1u << FRAME_DOUBT | 1u << FRAME_RENEWAL)
+#define NOT_AUTHORIZED "NOAUTH Authentication required."
+
+static void request_send(struct call *call, const char *method);
+
+static const struct kvs_host *host_of(const struct call *call)
+{
+    return call->hub->host;
+}
+
+static struct call *call_alloc(struct hub *hub)
+{
+    struct call *call = kvs_xcalloc(hub->host, &resp_memory, sizeof *call);
+
+    call->hub = hub;
+    kvs_buf_init(&call->frame, hub->host, &resp_memory);
+    kvs_buf_init(&call->authorization, hub->host, &resp_memory);
+    return call;
+}
+
+struct call *call_new(struct conn *c)
+{
+    struct call *call = call_alloc(c->hub);
+
+    call->conn = c;
+    conn_hold(c);
+    return call;
+}
+
+struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice authorization)
+{
+    struct call *call = call_alloc(hub);
+
+    call->line = line;
+    kvs_buf_append(&call->authorization, authorization.ptr, authorization.len);
+    return call;
+}
+
+static struct kvs_slice authorization_of(const struct call *call)
+{
+    return kvs_buf_slice(call->conn != NULL ? &call->conn->authorization : &call->authorization);
+}
+
+static void call_free(struct call *call)
+{
+    const struct kvs_host *host = host_of(call);
+    struct conn *c = call->conn;
+
+    call->hub->paused_count -= call->timer != NULL;
+    kvs_timer_end(host, &call->timer);
+    kvs_buf_fini(&call->frame);
+    kvs_buf_fini(&call->authorization);
+    kvs_free(host, &resp_memory, call, sizeof *call);
+    if (c != NULL) {
+        conn_release(c);
+    }
+}
+
+static void cancel(struct call *call)
+{
+    if (!call->is_answered && call->state != CALL_INHERITING) {
+        kvs_cancel(&call->req);
+    }
+}
+
+void call_abandon(struct call *call)
+{
+    if (call == NULL) {
+        return;
+    }
+    if (call->state == CALL_IDLE || call->state == CALL_PAUSED) {
+        call_free(call);
+        return;
+    }
+    call->is_abandoned = 1;
+    cancel(call);
+}
+
+/* A client that gives up on a failover cannot take a job, and may send its INCR again. But one that
+ * has only sent everything should get its first table, and the messages of its units follow. */
+static int is_unwanted(const struct call *call)
+{
+    const struct conn *c = call->conn;
+
+    return call->may_write && (c->has_ended || c->state == CONN_DEAD) && !call->has_created &&
+           call->database != CHANNELS_DB;
+}
+
+void call_doubt(struct call *call)
+{
+    if (call->state == CALL_SENT && is_unwanted(call)) {
+        cancel(call); /* if it has reached the leader, it still gets its output */
+    }
+}
+
+/* ---- frames ---------------------------------------------------------------------------------- */
+
+void frame_begin_with_facts(struct call *call, enum frame_kind kind, struct kvs_slice facts,
+                            struct kvs_slice context)
+{
+    const struct conn *c = call->conn;
+
+    if (call->frame.cap > FRAME_KEPT_MAX) {
+        kvs_buf_fini(&call->frame);
+    }
+    kvs_buf_clear(&call->frame);
+    frame_head(&call->frame, kind, c == NULL ? 2 : c->out.protocol, facts, context);
+    call->member = NULL;
+    call->head_len = call->frame.len;
+    call->kind = kind;
+    call->database = c == NULL || (1u << kind & FOR_CHANNELS) != 0 ? CHANNELS_DB : c->database;
+    call->may_write = call->is_delayed = 0;
+    call->may_create = 1;
+    call->wait_ms = call->intent = 0;
+}
+
+void frame_begin(struct call *call, enum frame_kind kind, struct kvs_slice context)
+{
+    frame_begin_with_facts(call, kind, kvs_slice("", 0), context);
+}
+
+void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head,
+               struct kvs_slice rest)
+{
+    struct kvs_buf *frame = &call->frame, additions;
+    struct kvs_reader former;
+
+    if (frame->failed) {
+        return;
+    }
+    former = kvs_read_begin(kvs_slice(frame->ptr + call->head_len, frame->len - call->head_len));
+    former.rest = kvs_read_sized(&former);
+    kvs_buf_init(&additions, host_of(call), &resp_memory);
+    kvs_buf_append(&additions, former.rest.ptr, former.rest.len);
+    kvs_buf_u8(&additions, (uint8_t)kind);
+    kvs_buf_varint(&additions, head.len + rest.len);
+    kvs_buf_append(&additions, head.ptr, head.len);
+    kvs_buf_append(&additions, rest.ptr, rest.len);
+    frame->ptr[1] = FRAME_FORMAT_ADDED;
+    frame->len = call->head_len;
+    if (additions.ptr != NULL) {
+        kvs_buf_sized(frame, kvs_buf_slice(&additions));
+    }
+    frame->failed |= additions.failed;
+    kvs_buf_fini(&additions);
+}
+
+void frame_add_names(struct call *call)
+{
+    char database[sizeof call->database];
+
+    kvs_put_u32(database, call->database);
+    frame_add(call, ADDED_NAMES, kvs_slice(database, sizeof database),
+              kvs_slice_str(call->hub->resp->conf->table_prefix));
+}
+
+int call_is_too_new(const struct call *call)
+{
+    return call->status == 400 && !call->frame.failed &&
+           (call->kind >= FRAME_MIXED || call->frame.ptr[1] != FRAME_FORMAT);
+}
+
+/* ---- requests -------------------------------------------------------------------------------- */
+
+static struct kvs_slice header_of(struct kvs_request *req, const char *name, uint32_t nth)
+{
+    struct kvs_slice authorization = authorization_of((struct call *)req);
+
+    return nth == 0 && authorization.len > 0 && strcmp(name, "Authorization") == 0
+               ? authorization
+               : kvs_slice(NULL, 0);
+}
+
+static struct kvs_slice param_of(struct kvs_request *req, const char *name, uint32_t nth)
+{
+    const struct call *call = (struct call *)req;
+
+    if (nth == 0 && strcmp(name, "table") == 0) {
+        return kvs_slice_str(call->table);
+    }
+    if (nth == 0 && strcmp(name, "procedure") == 0) {
+        return kvs_slice_str("redis");
+    }
+    return nth == 0 && call->wait_ms > 0 && strcmp(name, "wait") == 0
+               ? kvs_slice_str(call->wait_text)
+               : kvs_slice(NULL, 0);
+}
+
+static void table_name(struct call *call)
+{
+    const char *prefix = call->hub->resp->conf->table_prefix;
+    char text[NUMBER_TEXT_SIZE];
+    struct kvs_slice rest = call->database == CHANNELS_DB ? kvs_slice_str("channels")
+                                                          : integer_text(call->database, text);
+    struct kvs_writer w = kvs_write_begin(call->table, sizeof call->table);
+
+    kvs_write_bytes(&w, prefix, strlen(prefix));
+    kvs_write_bytes(&w, rest.ptr, rest.len);
+    kvs_write_u8(&w, 0);
+}
+
+static void on_response(struct kvs_request *req);
+
+/* Returns 0 if the request may be dispatched. Otherwise it has its response. */
+static int request_route(struct call *call, const char *method)
+{
+    const struct kvs_host *host = host_of(call);
+    struct kvs_request *req = &call->req;
+    int rc;
+
+    *req = (struct kvs_request){.magic = KVS_REQUEST_MAGIC,
+                                .size = sizeof *req,
+                                .loop = call->hub->loop,
+                                .method_name = method,
+                                .header = header_of,
+                                .param = param_of,
+                                .done = on_response,
+                                .transport = "resp",
+                                .peer = call->conn != NULL ? call->conn->peer : ""};
+    kvs_arena_init(&req->arena, host, NULL, 0);
+    rc = host->route(host->ctx, req);
+    if (rc != 0 && req->response.status == 429 && req->access == KVS_ACCESS_NONE) {
+        req->response.status = 401; /* one wrong token of many: waiting does not make it right */
+    }
+    return rc;
+}
+
+/* What has to be freed of a request. It is taken out, because the call may be used again first. */
+struct remains {
+    struct kvs_arena arena;
+    void (*body_free)(void *arg);
+    void *body_arg;
+};
+
+static struct remains remains_of(const struct kvs_request *req)
+{
+    return (struct remains){req->arena, req->response.body_free, req->response.body_arg};
+}
+
+static void remains_free(struct remains *r)
+{
+    if (r->body_free != NULL) {
+        r->body_free(r->body_arg);
+    }
+    kvs_arena_fini(&r->arena);
+}
+
+static int covers_all_databases(struct call *call)
+{
+    for (call->database = 0;
+         call->req.tables != NULL && call->database < call->hub->resp->conf->database_count;
+         call->database++) {
+        table_name(call);
+        if (!kvs_table_in(call->req.tables, kvs_slice_str(call->table))) {
+            return 0;
+        }
+    }
+    return 1;
+}
+
+const char *token_refusal(struct conn *c, struct identity *ret)
+{
+    struct call call = {.hub = c->hub, .conn = c, .database = c->database};
+    struct remains remains;
+    int is_known;
+
+    table_name(&call);
+    /* A valid token may be for other databases than the selected one. */
+    is_known = request_route(&call, "procedures.read") == 0 ||
+               (call.req.response.status == 403 && call.req.caller != NULL);
+    if (ret != NULL) {
+        ret->has_token = call.req.caller != NULL;
+        ret->is_admin = call.req.access == KVS_ACCESS_ADMIN && covers_all_databases(&call);
+    }
+    remains = remains_of(&call.req);
+    remains_free(&remains);
+    if (is_known) {
+        return NULL;
+    }
+    if (call.req.response.status == 503) {
+        return "LOADING this server does not know the tokens of its cluster yet";
+    }
+    return call.req.method == NULL
+               ? "ERR this server has no storage service: connect to a storage server"
+               : NOT_AUTHORIZED;
+}
+
+void token_tables(struct conn *c, struct kvs_buf *b)
+{
+    struct call call = {.hub = c->hub, .conn = c, .database = c->database};
+    struct remains remains;
+    int is_admitted;
+
+    table_name(&call);
+    is_admitted = request_route(&call, "procedures.read") == 0;
+    kvs_buf_append_str(b, call.req.tables != NULL ? call.req.tables : is_admitted ? "*" : "");
+    remains = remains_of(&call.req);
+    remains_free(&remains);
+}
+
+int token_may_read(struct conn *c, uint32_t database)
+{
+    struct call call = {.hub = c->hub, .conn = c, .database = database};
+    struct remains remains;
+    int rc;
+
+    table_name(&call);
+    rc = request_route(&call, "procedures.read");
+    remains = remains_of(&call.req);
+    remains_free(&remains);
+    return rc == 0;
+}
+
+/* ---- responses ------------------------------------------------------------------------------- */
+
+static void frame_send(struct call *call)
+{
+    request_send(call, call->may_write ? "procedures.run" : "procedures.read");
+}
+
+static void on_pause_over(void *arg)
+{
+    struct call *call = arg;
+
+    call->timer = NULL;
+    call->hub->paused_count--;
+    frame_send(call);
+}
+
+static void pause_for(struct call *call, uint64_t ms)
+{
+    call->state = CALL_PAUSED;
+    call->hub->paused_count++;
+    call->timer = host_of(call)->timer_start(host_of(call)->ctx, ms, 0, on_pause_over, call);
+}
+
+void call_resume(struct call *call)
+{
+    if (call->is_abandoned) {
+        call_free(call);
+    } else if (call->hub->is_stopped) {
+        call->state = CALL_IDLE;
+        call->done(call, kvs_slice(NULL, 0), "ERR this server is stopping");
+    } else {
+        pause_for(call, 0);
+    }
+}
+
+static int has_time(struct call *call)
+{
+    const struct resp *r = call->hub->resp;
+    uint64_t now_ns = kvs_mono_ns(r->host);
+    uint64_t limit_ms = call->wait_ms > 0 ? call->wait_ms : r->conf->retry_timeout_ms;
+
+    call->first_ns = call->first_ns == 0 ? now_ns : call->first_ns;
+    return now_ns - call->first_ns < limit_ms * 1000000 &&
+           (call->conn == NULL || call->conn->state != CONN_DEAD) &&
+           !atomic_load_explicit(&r->is_draining, memory_order_relaxed);
+}
+
+static void error_text(const struct call *call, int was_creating, const struct kvs_problem_seen *p,
+                       char text[ERROR_SIZE])
+{
+    static const char *const CODES[][2] = {{"forbidden", "NOPERM"},
+                                           {"not_ready", "LOADING"},
+                                           {"no_memory", "OOM"},
+                                           {"memory_limit", "OOM"},
+                                           {"no_space", "MISCONF"},
+                                           {"storage_failed", "MISCONF"},
+                                           {"not_enough_replicas", "NOREPLICAS"}};
+    const char *code = "ERR";
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(CODES); i++) {
+        code = strcmp(p->code, CODES[i][0]) == 0 ? CODES[i][1] : code;
+    }
+    if (call->status == 401) {
+        (void)snprintf(text, ERROR_SIZE, NOT_AUTHORIZED "%s%.400s",
+                       authorization_of(call).len > 0 ? " " : "",
+                       authorization_of(call).len > 0 ? p->detail : "");
+    } else if (was_creating && call->status == 403) {
+        (void)snprintf(
+            text, ERROR_SIZE,
+            "ERR table '%s' does not exist, and this token may not create it. Run: kvsctl "
+            "tables create %s --partitions 1 --max-value-bytes 16MiB",
+            call->table, call->table);
+    } else if (call->is_in_doubt) {
+        (void)snprintf(text, ERROR_SIZE, "ERR outcome unknown: %.400s", p->detail);
+    } else {
+        (void)snprintf(text, ERROR_SIZE, "%s table '%s': %.400s", code, call->table, p->detail);
+    }
+}
+
+/* Goes on after a response that is not the output of the frame. */
+static void on_problem(struct call *call, int was_creating, struct kvs_slice body)
+{
+    int is_passing = call->status == 429 || call->status == 503 || call->status == 504;
+    struct kvs_problem_seen p;
+    char text[ERROR_SIZE];
+
+    kvs_problem_read(body, &p);
+    call->is_in_doubt = !was_creating && call->may_write && call->kind != FRAME_INTENT &&
+                        p.outcome != KVS_OUTCOME_NOT_APPLIED;
+    if (call->hub->is_stopped) {
+        call->done(call, kvs_slice(NULL, 0), "ERR this server is stopping");
+    } else if (was_creating && call->status < 400 && call->database != 0 &&
+               call->database != CHANNELS_DB && call->conn != NULL) {
+        call->state = CALL_INHERITING;
+        inherit_begin(call);
+    } else if (call->status < 400 || (call->status == 403 && call->may_write && !was_creating &&
+                                      call->kind != FRAME_INTENT)) {
+        /* The table exists now. Or the token may only read, which some of the commands do. */
+        call->may_write = call->may_write && was_creating;
+        pause_for(call, 0);
+    } else if (strcmp(p.code, "table_not_found") == 0 && call->may_create && has_time(call)) {
+        call->has_created = 1;
+        request_send(call, "procedures.prepare");
+    } else if (is_passing && p.retryable && strcmp(p.code, "storage_failed") != 0 &&
+               !call->is_in_doubt && has_time(call) && !is_unwanted(call)) {
+        pause_for(call, PAUSE_MS + call->hub->paused_count / PAUSES_PER_MS);
+    } else {
+        error_text(call, was_creating, &p, text);
+        call->done(call, kvs_slice(NULL, 0), text);
+    }
+}
+
+static void collect(struct call *call)
+{
+    const struct kvs_response *response = &call->req.response;
+    struct remains remains = remains_of(&call->req);
+    int was_creating = call->state == CALL_CREATING;
+
+    call->is_answered = 0;
+    call->state = CALL_IDLE;
+    call->status = response->status;
+    if (call->is_abandoned) {
+        call_free(call);
+    } else if (call->status == 200 && !was_creating) {
+        call->done(call, response->body, NULL);
+    } else {
+        on_problem(call, was_creating, response->body);
+    }
+    remains_free(&remains);
+}
+
+static void on_collection(struct kvs_task *task)
+{
+    collect(KVS_CONTAINER_OF(task, struct call, collection));
+}
+
+static void affinity_note(struct conn *c, const struct kvs_request *req)
+{
+    struct affinity *a = &c->affinity;
+
+    if (req->best_loop_plus_one != (uint64_t)a->loop + 1) {
+        a->loop = (uint32_t)req->best_loop_plus_one - 1;
+        a->streak = 0;
+    }
+    a->streak += a->streak < STREAK && a->loop < c->hub->resp->hub_count;
+}
+
+static void on_response(struct kvs_request *req)
+{
+    struct call *call = (struct call *)req;
+
+    call->is_answered = 1;
+    if (call->conn == NULL) {
+        call->collection.run = on_collection;
+        host_of(call)->defer(host_of(call)->ctx, &call->collection);
+        return;
+    }
+    affinity_note(call->conn, req);
+    STAILQ_INSERT_TAIL(&call->conn->answered, call, answered);
+    conn_wake(call->conn);
+}
+
+void calls_collect(struct conn *c)
+{
+    while (!STAILQ_EMPTY(&c->answered)) {
+        struct call *call = STAILQ_FIRST(&c->answered);
+
+        STAILQ_REMOVE_HEAD(&c->answered, answered);
+        collect(call);
+    }
+}
+
+/* Those of a new table. The metadata servers of older releases refuse even their defaults. */
+static void settings_add(const struct resp_conf *conf, struct kvs_request *req)
+{
+    if (conf->syncs_later || conf->split_above_bytes != 0) {
+        req->body = kvs_slice_str(
+            kvs_arena_printf(&req->arena, "{\"durability\":\"%s\",\"split_above_bytes\":%llu}",
+                             conf->syncs_later ? "interval" : "always",
+                             (unsigned long long)conf->split_above_bytes));
+        req->content_type = kvs_slice_str("application/json");
+    }
+}
+
+static void request_send(struct call *call, const char *method)
+{
+    const struct kvs_host *host = host_of(call);
+    struct kvs_request *req = &call->req;
+
+    call->is_in_doubt = 0;
+    call->state = strcmp(method, "procedures.prepare") == 0 ? CALL_CREATING : CALL_SENT;
+    if (request_route(call, method) != 0) {
+        on_response(req);
+        return;
+    }
+    if (call->state == CALL_SENT) {
+        req->body = kvs_buf_slice(&call->frame);
+        req->content_type = kvs_slice_str("application/octet-stream");
+    } else {
+        settings_add(call->hub->resp->conf, req);
+    }
+    if (call->frame.failed) {
+        kvs_arena_fail(&req->arena); /* so the host refuses it */
+    }
+    host->dispatch(host->ctx, req);
+}
+
+void call_send(struct call *call)
+{
+    KVS_ASSERT(host_of(call), call->state == CALL_IDLE);
+    table_name(call);
+    if (call->wait_ms > 0) {
+        (void)snprintf(call->wait_text, sizeof call->wait_text, "%" PRIu64 "ms", call->wait_ms);
+    }
+    call->first_ns = call->has_created = 0;
+    if (call->is_delayed) {
+        pause_for(call, 1);
+    } else {
+        frame_send(call);
+    }
+}
+
+void call_last_done(struct call *call, struct kvs_slice output, const char *error)
+{
+    struct kvs_reader frame = kvs_read_begin(kvs_buf_slice(&call->frame));
+    struct output o;
+    char *commands;
+
+    (void)kvs_read_u32(&frame);
+    (void)kvs_read_sized(&frame);
+    (void)kvs_read_sized(&frame);
+    if (error != NULL || !output_read(output, &o) || o.taken == 0 || o.taken >= frame.rest.len) {
+        call_free(call);
+        return;
+    }
+    commands = call->frame.ptr + call->frame.len - frame.rest.len;
+    memmove(commands, commands + o.taken, frame.rest.len - o.taken);
+    call->frame.len -= o.taken;
+    call->is_delayed = 1;
+    call_send_last(call);
+}
+
+void call_send_last(struct call *call)
+{
+    call->done = call_last_done;
+    call->may_create = 0;
+    if (call->hub->is_stopped) {
+        call_free(call);
+    } else {
+        call_send(call);
+    }
+}

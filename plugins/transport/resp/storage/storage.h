@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Requests to the storage service.
+ *
+ *   call.c     one request, with its retries;  inherit.c  the settings of a table that it creates
+ *   job.c      what a busy connection waits for
+ *   need.c     what a unit lacks: the right to publish (clearance.c), or answers (survey.c)
+ *   lines.c    one poll for all connections of a loop that wait for a table */
+#ifndef RESP_STORAGE_H
+#define RESP_STORAGE_H
+
+#include "conn/conn.h"
+
+/* ---- call.c, inherit.c ----------------------------------------------------------------------- */
+
+#define CHANNELS_DB UINT32_MAX /* stands for the table of the channels */
+
+/* A frame on its way to the leader of a table and back. If it has certainly had no effect, it is
+ * sent again for retry_timeout. A missing table is created.
+ *
+ *   IDLE -> SENT -> IDLE, and `done` is called
+ *            ^ |
+ *            | v
+ *           PAUSED, or CREATING the table
+ *
+ * A response only puts the call into conn.answered. It goes on in calls_collect, or without a
+ * connection at the end of the round. So `done` never runs within the function that has sent or
+ * canceled it. */
+struct call {
+    struct kvs_request req; /* must be first */
+    struct hub *hub;
+    struct conn *conn; /* NULL if it belongs to a line; then it has the next three */
+    struct line *line;
+    struct kvs_buf authorization;
+    struct kvs_task collection;
+    enum { CALL_IDLE, CALL_SENT, CALL_CREATING, CALL_INHERITING, CALL_PAUSED } state;
+    uint32_t is_answered;
+    struct call *heir; /* that waits for this one; see inherit.c */
+    STAILQ_ENTRY(call) answered;
+    /* Set by the caller, with frame_begin: */
+    struct kvs_buf frame;
+    size_t head_len; /* of the frame without its additions */
+    enum frame_kind kind;
+    uint64_t intent; /* that the frame needs closed, or 0 */
+    uint32_t database, may_write, may_create;
+    struct member *member; /* that was added to the frame, or NULL */
+    uint64_t wait_ms;
+    uint32_t is_delayed; /* it is sent after a short pause, so that a series cannot hold the loop */
+    /* `error` is NULL if `output` is valid; otherwise it is the text of an error reply. */
+    void (*done)(struct call *call, struct kvs_slice output, const char *error);
+    uint32_t status;       /* of the last response; valid in `done` */
+    uint32_t is_in_doubt;  /* the error says that the outcome is unknown */
+    uint32_t is_abandoned; /* `done` will not be called, and the call frees itself */
+    uint32_t has_created;  /* it has had to create its table */
+    uint64_t first_ns;     /* when it first failed; 0: it has not */
+    struct kvs_timer *timer;
+    char table[KVS_TABLE_NAME_SIZE_MAX + 1], wait_text[24];
+};
+
+struct call *call_new(struct conn *c);
+struct call *call_for_line(struct hub *hub, struct line *line, struct kvs_slice authorization);
+/* Frees a call, now or when its request has ended. Accepts NULL. */
+void call_abandon(struct call *call);
+/* To be called when the client may have left: its write then no longer waits for a leader. */
+void call_doubt(struct call *call);
+/* Starts call->frame for the connection's database, without the right to write. */
+void frame_begin(struct call *call, enum frame_kind kind, struct kvs_slice context);
+void frame_begin_with_facts(struct call *call, enum frame_kind kind, struct kvs_slice facts,
+                            struct kvs_slice context);
+/* Adds to the head of a frame, before its commands are appended. The body has two parts. */
+void frame_add(struct call *call, enum addition_kind kind, struct kvs_slice head,
+               struct kvs_slice rest);
+void frame_add_names(struct call *call); /* for its database */
+/* Whether it has failed because its leader runs 0.3, which has not executed it. */
+int call_is_too_new(const struct call *call);
+void call_send(struct call *call);
+/* Copies the settings of database 0 to the table that a call has created, as far as its token may.
+ * Then calls call_resume. */
+void inherit_begin(struct call *call);
+void call_resume(struct call *call);
+/* Lets the calls of this connection go on that have their responses. Only the pump calls it. */
+void calls_collect(struct conn *c);
+/* Sends a frame whose result nobody needs. The call frees itself. */
+void call_send_last(struct call *call);
+/* The `done` of such a call. It sends the commands for which the procedure has had no time. */
+void call_last_done(struct call *call, struct kvs_slice output, const char *error);
+
+struct identity {
+    uint32_t has_token; /* 0: the server has admitted it without looking at one */
+    uint32_t is_admin;  /* of all databases */
+};
+
+/* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. `ret`
+ * may be NULL. */
+const char *token_refusal(struct conn *c, struct identity *ret);
+/* Appends the patterns of the tables that it covers, for kvs_table_in. */
+void token_tables(struct conn *c, struct kvs_buf *b);
+
+/* Whether the connection's token may read this table. */
+int token_may_read(struct conn *c, uint32_t database);
+
+/* ---- job.c ----------------------------------------------------------------------------------- */
+
+enum job_trait {
+    JOB_READS_KEYS = 1,    /* invalidations must not overtake its replies */
+    JOB_HOLDS_REPLIES = 2, /* earlier replies are not sent before it ends */
+    JOB_MAY_BE_LEFT = 4,   /* it is given up if the client has ended, or the server stops */
+    JOB_SUBSCRIBES = 8,
+};
+
+struct job_kind {
+    /* Takes the output of its frame, which is empty if there is an error. Returns 1 if the job
+     * continues. NULL if it sends no frame. */
+    int (*done)(struct conn *c, const struct output *o, const char *error);
+    uint32_t traits;
+};
+
+/* What a BUSY connection does. */
+struct job {
+    const struct job_kind *kind; /* or that of the last one; only for job.c */
+    struct call *call;           /* kept for the next job; or NULL */
+    size_t len;                  /* bytes of commands in the frame */
+    uint32_t count;              /* their number */
+    uint64_t began_ns;           /* when they were sent */
+    uint32_t count_max;          /* for the next frame, if the last one was cut short; or 0 */
+    struct kvs_buf publishes;    /* commands that are still to follow the units of the frame */
+    struct kvs_buf yield;        /* the body of a NOTE_YIELD that is still to be followed */
+    uint64_t intent;             /* that the last of `publishes` closes, or 0 */
+};
+
+/* Both make the connection BUSY. The second returns the call for the job's frame. */
+void job_begin(struct conn *c, const struct job_kind *kind);
+struct call *job_call(struct conn *c, const struct job_kind *kind);
+uint32_t job_traits(const struct conn *c);                      /* 0 unless it is BUSY */
+int job_was(const struct conn *c, const struct job_kind *kind); /* the current one, or the last */
+/* For an event or a timer that ends the job. Gives up its request, and starts what follows. */
+void job_finish(struct conn *c);
+
+/* ---- need.c ---------------------------------------------------------------------------------- */
+
+/* Adds what has been fetched to a frame. */
+void need_add(struct conn *c, struct call *call, int may_ask, int may_publish);
+void need_note(struct conn *c, enum note_kind kind, struct kvs_slice body); /* ASK or QUESTIONS */
+int need_is_open(const struct conn *c);
+/* After a frame. Forgets what was fetched for it, unless the same unit is sent again. */
+void need_used(struct conn *c, int has_progress);
+/* Starts or continues the job that fetches it. Returns 0 if nothing is missing. */
+int need_fetch(struct conn *c);
+
+/* ---- clearance.c ----------------------------------------------------------------------------- */
+
+struct clearance {
+    enum clearance_kind kind; /* for the next frame that may publish */
+    uint32_t is_needed;       /* `bytes` is the body of a NOTE_ASK */
+    uint32_t ask_count;       /* for the same unit */
+    uint64_t intent;          /* that is open, or 0 */
+    struct kvs_buf bytes;     /* the rest of its ADDED_CLEARANCE */
+};
+
+void clearance_init(struct conn *c);
+void clearance_weigh(const struct clearance *has, struct weight *w);
+void clearance_end(struct conn *c);
+void clearance_sweep(struct conn *c); /* renews its intent */
+/* Adds it to a frame that may publish, which uses it up. */
+void clearance_add(struct conn *c, struct call *call);
+void clearance_ask(struct conn *c); /* starts the job that fetches it */
+/* Starts the FRAME_PUBLISH that closes an intent, which may be 0. */
+void intent_frame(struct call *call, enum frame_kind kind, uint64_t intent);
+/* Ends the intent of a call that has no messages to pass on, if it has one. */
+void intent_end(struct call *call);
+
+/* ---- survey.c -------------------------------------------------------------------------------- */
+
+#define SURVEY_CALLS 16u
+
+struct survey {
+    struct kvs_buf questions; /* that have no answers yet; the first is being asked */
+    struct kvs_buf replies;   /* to that one */
+    struct kvs_buf answers;   /* for the next frame */
+    uint32_t next;            /* database to ask */
+    struct call *calls[SURVEY_CALLS];
+    struct kvs_timer *timer;
+};
+
+void survey_init(struct conn *c);
+void survey_weigh(const struct survey *s, struct weight *w);
+void survey_end(struct conn *c);
+void survey_add(struct conn *c, struct call *call); /* the answers so far */
+/* Asks what is left to ask. Returns whether the job waits for that. */
+int survey_goes_on(struct conn *c);
+
+/* ---- lines.c --------------------------------------------------------------------------------- */
+
+/* The place of a connection in a line; see frame.h. */
+struct member {
+    LIST_ENTRY(member) in_line, in_bucket;
+    struct line *line; /* NULL: it is in none */
+    struct conn *conn;
+    uint32_t database, number, frame_number;
+    /* Never called within a pump; one follows. After EVENT_LOST it is in no line. */
+    void (*told)(struct member *m, enum event_kind kind, struct kvs_slice body);
+};
+
+/* Adds the member to a frame, and first to the line for its table and token unless it is in one. */
+void member_add(struct member *m, struct call *call);
+/* Takes the body of the NOTE_LINE that answers such a frame. */
+void member_confirm(struct member *m, struct kvs_slice note);
+/* Does nothing if it is in no line. `is_known`: the leader may still have it, and must be told. */
+void member_leave(struct member *m, int is_known);
+void lines_sweep(struct hub *hub);
+
+#endif

@@ -1,0 +1,194 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Invalidations for clients that cache; see waiting.h, and commands/tracking.c of procedure-redis.
+ *
+ * The connection is a member of a line for each database that it uses, and the leader sends its
+ * invalidations there. They could overtake the reply that they invalidate, so they are held while a
+ * frame is on its way. If a line is lost, the connection is closed, and its client empties the
+ * cache. */
+#include "waiting.h"
+
+#define PUSH_HEAD    ">2\r\n$10\r\ninvalidate\r\n"
+#define MESSAGE_HEAD "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n"
+#define ALL_KEYS     "_\r\n"
+
+struct tracker {
+    struct member member;
+    struct tracker *next;
+};
+
+void tracking_init(struct conn *c)
+{
+    conn_buf_init(c, &c->tracking->prefixes);
+    conn_buf_init(c, &c->tracking->held);
+}
+
+void tracking_weigh(const struct tracking *t, struct weight *w)
+{
+    weigh(w, &t->prefixes);
+    weigh(w, &t->held);
+}
+
+/* ---- to another connection ------------------------------------------------------------------- */
+
+/* Without bytes, an invalidation may have been missed. */
+static void on_redirected(struct hub *hub, struct conn *c, struct kvs_slice push)
+{
+    struct kvs_slice keys;
+
+    (void)hub;
+    conn_wake(c);
+    if (push.len <= strlen(PUSH_HEAD)) {
+        conn_refuse(c, NULL);
+        return;
+    }
+    keys = kvs_slice(push.ptr + strlen(PUSH_HEAD), push.len - strlen(PUSH_HEAD));
+    if (c->out.protocol == 3) {
+        backlog_push(c, push);
+    } else if (is_subscribed(c)) {
+        backlog_add(c, kvs_slice_str(MESSAGE_HEAD),
+                    kvs_slice_eq_str(keys, ALL_KEYS) ? kvs_slice_str("$-1\r\n") : keys);
+    }
+}
+
+int redirect_is_broken(const struct tracking *t)
+{
+    return t->redirect != NULL && atomic_load_explicit(&t->redirect->is_gone, memory_order_relaxed);
+}
+
+static void redirect_send(struct conn *c, struct kvs_slice push)
+{
+    struct conn *to = c->tracking->redirect;
+    struct kvs_buf broken;
+    struct out o = {.buf = &broken, .protocol = 3};
+
+    if (!redirect_is_broken(c->tracking)) {
+        letter_post(to->hub, to, push, on_redirected);
+    } else if (c->out.protocol == 3) {
+        conn_buf_init(c, &broken);
+        reply_head(&o, AS_PUSH, 2);
+        reply_text(&o, "tracking-redir-broken");
+        reply_count(&o, to->id);
+        c->output.failed |= broken.failed;
+        gaps_append(c, kvs_buf_slice(&broken));
+        kvs_buf_fini(&broken);
+    }
+}
+
+void redirect_set(struct tracking *t, struct conn *take_to)
+{
+    letter_release(t->redirect);
+    t->redirect = take_to;
+}
+
+void tracking_end(struct conn *c)
+{
+    struct tracking *t = c->tracking;
+
+    while (t->trackers != NULL) {
+        struct tracker *first = t->trackers;
+
+        t->trackers = first->next;
+        member_leave(&first->member, 1);
+        kvs_free(c->hub->host, &resp_memory, first, sizeof *first);
+    }
+    redirect_set(t, NULL);
+    kvs_buf_fini(&t->prefixes);
+    kvs_buf_fini(&t->held);
+    t->options = t->is_excepted = 0;
+}
+
+void tracking_abort(struct conn *c)
+{
+    if (c->tracking->redirect != NULL && !redirect_is_broken(c->tracking)) {
+        redirect_send(c, kvs_slice_str(PUSH_HEAD ALL_KEYS));
+    }
+    tracking_end(c);
+}
+
+/* ---- invalidations --------------------------------------------------------------------------- */
+
+static int is_reading(const struct conn *c)
+{
+    return (job_traits(c) & JOB_READS_KEYS) != 0 && c->job->call->database != CHANNELS_DB;
+}
+
+static void on_told(struct member *m, enum event_kind kind, struct kvs_slice body)
+{
+    struct conn *c = m->conn, *redirect = c->tracking->redirect;
+
+    if (redirect != NULL) {
+        redirect_send(c, body);
+    }
+    if (kind != EVENT_PUSH) {
+        conn_refuse(c, NULL);
+    } else if (redirect == NULL && is_reading(c)) {
+        kvs_buf_sized(&c->tracking->held, body);
+    } else if (redirect == NULL && c->out.protocol == 3) {
+        backlog_push(c, body);
+    }
+}
+
+static struct tracker *tracker_find(const struct conn *c, uint32_t database)
+{
+    struct tracker *t = c->tracking->trackers;
+
+    while (t != NULL && t->member.database != database) {
+        t = t->next;
+    }
+    return t;
+}
+
+void tracking_add(struct conn *c, struct call *call, int may_opt_in)
+{
+    struct tracking *t = c->tracking;
+    int reads =
+        (t->options & TRACKING_BCAST) == 0 &&
+        ((t->options & TRACKING_OPTIN) != 0 ? t->is_excepted || may_opt_in : !t->is_excepted);
+    char flags = (char)((reads ? TRACKS_READS : 0) |
+                        ((t->options & TRACKING_NOLOOP) != 0 ? TRACKS_NO_LOOP : 0));
+    struct tracker *tracker;
+
+    if (t->options == 0 || call->database == CHANNELS_DB) {
+        return;
+    }
+    tracker = tracker_find(c, call->database);
+    if (tracker == NULL) {
+        tracker = kvs_xcalloc(c->hub->host, &resp_memory, sizeof *tracker);
+        tracker->member.told = on_told;
+        tracker->next = t->trackers;
+        t->trackers = tracker;
+    }
+    member_add(&tracker->member, call);
+    frame_add(call, ADDED_TRACKING, kvs_slice(&flags, 1), kvs_buf_slice(&t->prefixes));
+}
+
+void tracking_note(struct conn *c, struct kvs_slice body)
+{
+    if (c->tracking->options != 0) {
+        kvs_buf_sized(&c->tracking->held, body);
+    }
+}
+
+void tracking_replied(struct conn *c, int is_in_doubt)
+{
+    struct tracking *t = c->tracking;
+    struct kvs_reader all;
+
+    if (is_in_doubt && t->options != 0) { /* those of its own changes were in the lost response */
+        kvs_buf_sized(&t->held, kvs_slice_str(PUSH_HEAD ALL_KEYS));
+    }
+    if (t->held.failed || t->held.ptr == NULL) {
+        return; /* without memory, the pump closes the connection */
+    }
+    for (all = kvs_read_begin(kvs_buf_slice(&t->held)); all.rest.len > 0;) {
+        struct kvs_slice push = kvs_read_sized(&all);
+
+        if (t->redirect != NULL) {
+            redirect_send(c, push);
+        } else if (c->out.protocol == 3) {
+            gaps_append(c, push);
+        }
+    }
+    kvs_buf_fini(&t->held);
+}
