@@ -235,6 +235,7 @@ void kvs__request_complete(struct kvs_request *req)
     /* A request that was refused before its dispatch must not be completed: the transport answers
      * it. */
     KVS__ASSERT((req->flags & KVS__REQUEST_DISPATCHED) != 0);
+    KVS__ASSERT((req->flags & KVS_REQUEST_SUSPENDED) == 0); /* its wait would outlive it */
     (void)kvs_response_judge(req);
     compare_version(req);
     if (KVS_HAS(req, usage) && req->usage != NULL) {

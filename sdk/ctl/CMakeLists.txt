@@ -15,7 +15,7 @@ list(REMOVE_ITEM sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 add_library(kvsctl-objects OBJECT ${sources})
 target_compile_definitions(kvsctl-objects PUBLIC _DEFAULT_SOURCE) # explicit_bzero, SIGWINCH
 target_include_directories(kvsctl-objects PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}
-  PRIVATE ${CMAKE_CURRENT_BINARY_DIR} ${PROJECT_SOURCE_DIR}/plugins/procedure/redis) # its formats in protocol/
+  PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(kvsctl-objects PUBLIC kvs::client kvs::hashing kvs::sdk PkgConfig::JANSSON PkgConfig::FYAML
   PkgConfig::GNUTLS PkgConfig::XXHASH PkgConfig::ZLIB kvs-load kvs-archive kvs-encodings Threads::Threads PRIVATE kvs-flags)
 add_executable(kvsctl main.c)

@@ -6,14 +6,6 @@
 
 #include "kvs/binary.h"
 #include "kvs/procedure.h"
-#include "protocol/items.h"
-
-#define ID_SIZE        8u  /* of a collection */
-#define STREAM_NUMBERS 6u  /* in a head: the number of members, and the fields */
-#define GROUP          'g' /* the first byte of the name of a consumer group's entry */
-
-enum layout { PACKED = 0, WITH_BLOCKS = 2 };
-enum space { ORDERED = 'o', NAMED_BLOCK = 'N', ORDERED_BLOCK = 'O' };
 
 static int read_literal(struct kvs_reader *r, const char *text)
 {
@@ -22,13 +14,13 @@ static int read_literal(struct kvs_reader *r, const char *text)
 
 static int packs_group(struct kvs_reader *r)
 {
-    for (uint32_t i = 0; i < STREAM_NUMBERS; i++) {
+    for (uint32_t i = 0; i < 1 + STREAM_FIELD_COUNT; i++) {
         (void)kvs_read_varint(r);
     }
     while (r->rest.len > 0 && !r->failed) {
         struct kvs_slice name = kvs_read_bytes(r, kvs_read_varint(r) / 2);
 
-        if (name.len > 0 && name.ptr[0] == GROUP) {
+        if (name.len > 0 && name.ptr[0] == GROUP_RECORD) {
             return 1;
         }
         (void)kvs_read_sized(r);
@@ -46,21 +38,21 @@ static int is_new_head(struct kvs_reader *key, struct kvs_slice type, struct kvs
     }
     (void)kvs_read_u8(&r);
     layout = kvs_read_u8(&r);
-    return kvs_slice_eq_str(type, "pieces") || layout == WITH_BLOCKS ||
-           (layout == PACKED && kvs_slice_eq_str(type, "stream") && packs_group(&r));
+    return kvs_slice_eq_str(type, "pieces") || layout == HEAD_WITH_BLOCKS ||
+           (layout == HEAD_PACKED && kvs_slice_eq_str(type, "stream") && packs_group(&r));
 }
 
 static int is_new_part(struct kvs_reader *key)
 {
-    uint8_t space;
+    char space;
 
     if (!read_literal(key, ENTRY_PREFIX)) {
         return 0;
     }
-    (void)kvs_read_bytes(key, ID_SIZE);
-    space = kvs_read_u8(key);
-    return space == NAMED_BLOCK || space == ORDERED_BLOCK ||
-           (space == ORDERED && kvs_read_u8(key) == GROUP);
+    (void)kvs_read_bytes(key, ENTRY_SPACE_AT - PREFIX_SIZE);
+    space = (char)kvs_read_u8(key);
+    return space == BLOCK_SPACES[0] || space == BLOCK_SPACES[1] ||
+           (space == LOOSE_SPACES[1] && kvs_read_u8(key) == GROUP_RECORD);
 }
 
 int redis_needs_level(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value)

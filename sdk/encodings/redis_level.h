@@ -7,9 +7,7 @@
 #ifndef ENCODINGS_REDIS_LEVEL_H
 #define ENCODINGS_REDIS_LEVEL_H
 
-#include "kvs/base.h"
-
-#define REDIS_ENCODINGS_LEVEL 4u
+#include "redis_items.h"
 
 /* Whether the item has a type or an encoding that needs REDIS_ENCODINGS_LEVEL. */
 int redis_needs_level(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value);

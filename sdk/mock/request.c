@@ -239,6 +239,9 @@ static void mock_complete(void *ctx, struct kvs_request *req)
         (!kvs_response_judge(req) && req->response.status == 0)) {
         mock_stop_test("a request was completed twice or without a status");
     }
+    if ((req->flags & KVS_REQUEST_SUSPENDED) != 0) {
+        mock_stop_test("a suspended request was completed: wake it, and complete it in `resume`");
+    }
     req->magic = 0;
     if (m->current == req->loop) {
         kvs_on_cancel(req, NULL, NULL);

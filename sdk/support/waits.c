@@ -40,6 +40,7 @@ static void resume(struct kvs_task *task)
     struct kvs_wait *w = KVS_CONTAINER_OF(task, struct kvs_wait, task);
     uint32_t why = has_left(w) ? KVS_WAKE_CANCELED : w->why;
 
+    w->req->flags &= ~KVS_REQUEST_SUSPENDED;
     w->req = NULL;
     w->resume(w, why);
 }
@@ -144,6 +145,7 @@ void kvs_waits_add(struct kvs_waits *waits, const struct kvs_host *host, struct 
 {
     KVS_ASSERT(host, w->req == NULL); /* it does not wait already */
     waits->host = host;
+    req->flags |= KVS_REQUEST_SUSPENDED;
     w->req = req;
     w->waits = waits;
     w->task.run = resume;

@@ -5,7 +5,7 @@ endif()
 
 add_library(redis-protocol STATIC protocol/commands.c protocol/keys.c protocol/read.c protocol/write.c)
 target_include_directories(redis-protocol PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(redis-protocol PUBLIC kvs::sdk PRIVATE kvs-flags)
+target_link_libraries(redis-protocol PUBLIC kvs::sdk kvs-encodings PRIVATE kvs-flags)
 
 kvs_plugin(KIND procedure NAME redis
   SOURCES redis.c frames.c pipeline.c unit.c failure.c call.c store/cleaner.c store/collection.c store/string.c store/types.c store/values.c

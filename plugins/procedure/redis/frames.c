@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Reads the input of a request, and acts on each kind of frame; see protocol/frame.h. */
+ * Reads the input of a request, and acts on each kind of frame; see redis_frame.h. */
 #include "commands/changes.h"
 #include "store/topics.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Questions to other databases; see "Questions" in protocol/frame.h. */
+ * Questions to other databases; see "Questions" in redis_frame.h. */
 #include "redis.h"
 
 #define QUESTIONS_MAX 1024u /* of one unit; further ones get no answers */

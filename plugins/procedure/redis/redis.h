@@ -22,7 +22,7 @@
 #include "kvs/method.h"
 #include "kvs/procedure.h"
 #include "protocol/commands.h"
-#include "protocol/frame.h"
+#include "redis_frame.h"
 #include "unit.h"
 
 #define REPLY_SIZE_MAX (64u << 20)
@@ -167,7 +167,7 @@ void *call_alloc(struct call *c, size_t size);
 /* A copy in the arena. It is empty if the unit has failed for lack of memory. */
 struct kvs_slice call_copy(struct call *c, struct kvs_slice bytes);
 uint64_t call_random(struct call *c, uint64_t below);
-/* Adds a note for the transport; see frame.h. */
+/* Adds a note for the transport; see redis_frame.h. */
 void note_add(struct request *r, enum note_kind kind, struct kvs_buf *take_body);
 /* Has the transport count and log a command that kvs does not have. */
 void unknown_note(struct request *r, struct kvs_slice name);

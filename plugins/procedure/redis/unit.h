@@ -6,7 +6,7 @@
 #ifndef REDIS_UNIT_H
 #define REDIS_UNIT_H
 
-#include "protocol/frame.h"
+#include "redis_frame.h"
 
 struct request;
 

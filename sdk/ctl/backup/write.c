@@ -7,7 +7,7 @@
 #include "backup/backup.h"
 #include "files/files.h"
 #include "kvs/procedure.h"
-#include "protocol/items.h"
+#include "redis_items.h"
 
 #define PIECE_LINES 2000u
 #define PIECE_BYTES (4u << 20)

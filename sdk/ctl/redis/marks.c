@@ -3,8 +3,8 @@
  * Collects the names of changed keys; see move.h. A server sends them to a connection with client
  * tracking, which needs no setting and no right to replicate. kvs has them in the changes of its
  * tables, because every change of a collection rewrites its head. */
-#include "protocol/items.h"
 #include "redis/move.h"
+#include "redis_items.h"
 
 #define PAGES_MAX 8u /* at a time, unless all are needed */
 
@@ -65,12 +65,10 @@ static void begin_tracking(struct marks *k)
 
 static void mark_item(struct marks *k, struct kvs_slice key)
 {
-    if (!has_prefix(key, RESERVED_PREFIX)) {
-        mark(k, key);
-    } else if (has_prefix(key, LONG_PREFIX)) {
+    if (is_digest(key)) {
         k->has_unnamed = 1;
-    } else if (has_prefix(key, ESCAPED_PREFIX)) {
-        mark(k, kvs_slice(key.ptr + PREFIX_SIZE, key.len - PREFIX_SIZE));
+    } else if (is_redis_key(key)) {
+        mark(k, redis_key(key));
     }
 }
 

@@ -5,40 +5,20 @@
  * kvs starts again at the beginning after a failover, but it lists keys in the order of their
  * items, so the last one is enough. Redis repeats keys when its hash table shrinks: those of the
  * buckets that were merged with the next one, which it has listed only just before. */
-#include <gnutls/crypto.h>
 #include <xxhash.h>
 
 #include "kvs/binary.h"
-#include "protocol/items.h"
 #include "redis/move.h"
+#include "redis_items.h"
 
 #define RECENT_COUNT 10000u /* at least so many names of a server are remembered */
-
-/* The key of the item that holds a key of Redis. */
-static struct kvs_slice item_key(struct kvs_slice name, char room[KVS_KEY_SIZE_MAX])
-{
-    size_t escape_len = name.len == 0 || has_prefix(name, RESERVED_PREFIX) ? PREFIX_SIZE : 0;
-    struct kvs_writer w = kvs_write_begin(room, KVS_KEY_SIZE_MAX);
-    gnutls_hash_hd_t hash;
-
-    if (name.len + escape_len <= KVS_KEY_SIZE_MAX) {
-        kvs_write_bytes(&w, ESCAPED_PREFIX, escape_len);
-        kvs_write_bytes(&w, name.ptr, name.len);
-    } else {
-        kvs_write_bytes(&w, LONG_PREFIX, strlen(LONG_PREFIX));
-        need_memory(gnutls_hash_init(&hash, GNUTLS_DIG_SHA256) == 0 &&
-                    gnutls_hash(hash, ESCAPED_PREFIX, escape_len) == 0 &&
-                    gnutls_hash(hash, name.ptr, name.len) == 0);
-        gnutls_hash_deinit(hash, kvs_write_room(&w, LONG_KEY_SIZE - strlen(LONG_PREFIX)));
-    }
-    return kvs_slice(room, kvs_written(&w));
-}
 
 static int admit_in_order(struct repeats *r, struct kvs_slice name)
 {
     char room[KVS_KEY_SIZE_MAX];
-    struct kvs_slice key = item_key(name, room);
+    struct kvs_slice key = {room, redis_key_store(name, room)};
 
+    need_memory(key.len > 0);
     if (kvs_slice_cmp(key, kvs_slice(r->last, r->last_len)) <= 0) {
         return 0;
     }

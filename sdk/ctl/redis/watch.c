@@ -6,8 +6,8 @@
  * write is a transaction that watches the fence, a key that never exists between two requests.
  * Raising the fence creates and deletes it. After that, kvs refuses every write that was sent
  * before, also those of an earlier run of kvsctl. */
-#include "protocol/frame.h"
 #include "redis/side.h"
+#include "redis_frame.h"
 
 #define FENCE     "\377kvsctl redis copy: fence"
 #define TRIES_MAX 100u /* each failure needs a failover, or another copy that raises the fence */
@@ -16,15 +16,12 @@
 static int frame_call(struct side *s, uint32_t db, enum frame_kind kind, struct kvs_slice context,
                       struct kvs_slice commands, struct output *ret)
 {
-    const char head[] = {0, FRAME_FORMAT, (char)kind, 2};
     enum run run = kind == FRAME_EXEC ? RUN_WRITE : RUN_READ;
     struct kvs_buf input;
     int is_known;
 
     buf_begin(&input);
-    kvs_buf_append(&input, head, sizeof head);
-    kvs_buf_sized(&input, kvs_slice("", 0));
-    kvs_buf_sized(&input, context);
+    frame_head(&input, kind, 2, kvs_slice("", 0), context);
     kvs_buf_append(&input, commands.ptr, commands.len);
     kvs_buf_clear(&s->output);
     is_known = side_call(s, db, run, kvs_buf_slice(&input), &s->output);

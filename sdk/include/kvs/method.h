@@ -242,11 +242,11 @@ struct kvs_usage {
 
 #define KVS_REQUEST_ID_SIZE 24
 #define KVS_REQUEST_MAGIC   0x4b565251u /* "KVRQ" */
-/* The request has the header KVS-Route: direct. A server that cannot answer it must not forward it,
- * but name the right server (421). */
-#define KVS_REQUEST_DIRECT 8u
-#define KVS_REQUEST_WAITS  16u /* it has a parameter with KVS_PARAM_WAIT; see kvs_may_rest */
-#define KVS_REQUEST_EFFECT 32u /* it may have taken effect; see kvs_effect_possible */
+/* It has the header KVS-Route: direct. Do not forward it, but name the right server (421). */
+#define KVS_REQUEST_DIRECT    8u
+#define KVS_REQUEST_WAITS     16u /* it has a parameter with KVS_PARAM_WAIT; see kvs_may_rest */
+#define KVS_REQUEST_EFFECT    32u /* it may have taken effect; see kvs_effect_possible */
+#define KVS_REQUEST_SUSPENDED 0x20000u /* it must not be completed before it is resumed */
 
 /* For a service that sends requests on; 0 at first. */
 struct kvs_routing {

@@ -349,8 +349,7 @@ static int key_find(const struct kvs_txn_item *item, struct kvs_slice *ret)
     struct kvs_slice key = item_unwrap(*item).key;
 
     *ret = redis_key(key);
-    return key.ptr[0] != '\xff' ||
-           (key.len >= PREFIX_SIZE && memcmp(key.ptr, ESCAPED_PREFIX, PREFIX_SIZE) == 0);
+    return is_redis_key(key);
 }
 
 void changes_notice(struct database *db, const struct kvs_txn_change *told)

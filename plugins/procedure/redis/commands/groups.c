@@ -14,11 +14,11 @@
 
 /* The first byte of a record's name, and what follows it. */
 enum kind {
-    CONSUMER = 'c', /* number of the group, name */
-    GROUP = 'g',    /* name */
-    NUMBER = 'n',   /* nothing; its value is the last number that was given */
-    OWNED = 'o',    /* numbers of the group and the consumer, id */
-    PENDING = 'p',  /* number of the group, id */
+    CONSUMER = 'c',       /* number of the group, name */
+    GROUP = GROUP_RECORD, /* name */
+    NUMBER = 'n',         /* nothing; its value is the last number that was given */
+    OWNED = 'o',          /* numbers of the group and the consumer, id */
+    PENDING = 'p',        /* number of the group, id */
 };
 
 /* ---- records --------------------------------------------------------------------------------- */
@@ -55,7 +55,7 @@ static struct kvs_slice numbered(const struct group *g, const struct consumer *o
     return kvs_slice(room, len + id_name(id, room + len).len);
 }
 
-/* Every group begins with such a write, so none exists below GROUPS_LEVEL. */
+/* Every group begins with such a write, so none exists below REDIS_ENCODINGS_LEVEL. */
 static void record_put(struct collection *k, struct kvs_slice name, const uint64_t *numbers,
                        size_t count, struct kvs_slice text)
 {
@@ -68,7 +68,8 @@ static void record_put(struct collection *k, struct kvs_slice name, const uint64
     if (text.ptr != NULL) {
         kvs_buf_sized(&value, text);
     }
-    if (call_check(k->call, call_has_level(k->call, GROUPS_LEVEL) ? 0 : FAILURE_OLD_SERVERS) &&
+    if (call_check(k->call,
+                   call_has_level(k->call, REDIS_ENCODINGS_LEVEL) ? 0 : FAILURE_OLD_SERVERS) &&
         call_check(k->call, value.failed ? FAILURE_MEMORY : 0)) {
         entry_put(k, ORDERED, name, kvs_buf_slice(&value));
     }

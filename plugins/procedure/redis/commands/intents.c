@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Units that publish; see "Intents" in protocol/frame.h. The first part runs on the leader of a
+ * Units that publish; see "Intents" in redis_frame.h. The first part runs on the leader of a
  * database, and the second on that of the channels. */
 #include "commands.h"
 #include "store/topics.h"

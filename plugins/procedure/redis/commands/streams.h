@@ -11,14 +11,13 @@
  * All is in the ORDERED space of one collection, so groups follow their stream wherever it goes.
  * The name of an entry is the two ordinals of its id, and its value has the fields and their values
  * as sized strings. Behind the entries follow the records of groups, whose names begin with a
- * letter. The manual has their format. They are written only at GROUPS_LEVEL: an older server would
- * take them for entries. */
+ * letter. The manual has their format. They are written only at REDIS_ENCODINGS_LEVEL: an older
+ * server would take them for entries. */
 #ifndef REDIS_STREAMS_H
 #define REDIS_STREAMS_H
 
 #include "commands.h"
 
-#define GROUPS_LEVEL 4u
 #define ID_TEXT_SIZE 42u
 #define ID_NAME_SIZE (2 * ORDINAL_SIZE_MAX)
 #define READ_UNKNOWN UINT64_MAX /* how many entries a group has read */

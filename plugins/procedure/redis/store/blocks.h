@@ -14,8 +14,6 @@
 
 #include "entries.h"
 
-#define BLOCKS_LEVEL 4u
-
 KVS_STATIC_ASSERT(BLOCK_COUNT <= 64, "a set of the entries of a block is a uint64_t");
 
 enum holder { LOOSE, BLOCK };
@@ -30,7 +28,7 @@ static inline void space_write(struct kvs_writer *w, const struct collection *k,
 {
     kvs_write_bytes(w, ENTRY_PREFIX, PREFIX_SIZE);
     kvs_write_bytes(w, k->id, ID_SIZE);
-    kvs_write_u8(w, (uint8_t)(holder == LOOSE ? "no" : "NO")[space]);
+    kvs_write_u8(w, (uint8_t)(holder == LOOSE ? LOOSE_SPACES : BLOCK_SPACES)[space]);
 }
 
 /* ---- block.c --------------------------------------------------------------------------------- */

@@ -8,7 +8,7 @@
 
 static int may_have_blocks(const struct collection *k)
 {
-    return k->is_spread && call_has_level(k->call, BLOCKS_LEVEL);
+    return k->is_spread && call_has_level(k->call, REDIS_ENCODINGS_LEVEL);
 }
 
 void packer_begin(struct packer *p, struct collection *k, enum end end)

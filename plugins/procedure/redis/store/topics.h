@@ -5,7 +5,7 @@
  *   topic <-- subscription --> subscriber --> line
  *
  * A subscriber is a connection of some server. What it is told goes into the queue of its line,
- * which the transport polls; see protocol/frame.h. A poll tells how many bytes it has received, so
+ * which the transport polls; see redis_frame.h. A poll tells how many bytes it has received, so
  * it may be lost or repeated. A line that is too slow or silent is forgotten with its subscribers,
  * as all are after a failover. Its next poll learns that.
  *

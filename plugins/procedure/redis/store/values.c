@@ -1,49 +1,28 @@
 /* SPDX-License-Identifier: MIT
  *
  * Keys of any type, and the writes of items; see store.h. */
-#include <gnutls/crypto.h>
-
 #include "waiters.h"
 
-#define SHA256_SIZE 32u
 #define WRITE_STEPS 2u
 
 struct kvs_slice item_key(struct call *c, struct kvs_slice key)
 {
     char *room;
 
-    if (KVS_LIKELY(key.len > 0 && key.ptr[0] != '\xff')) {
+    if (KVS_LIKELY(!redis_key_is_escaped(key))) {
         return key;
     }
     room = call_alloc(c, PREFIX_SIZE + key.len);
     return room == NULL ? kvs_slice_str(ESCAPED_PREFIX) : key_join(room, ESCAPED_PREFIX, key);
 }
 
-struct kvs_slice redis_key(struct kvs_slice key)
-{
-    return key.len >= PREFIX_SIZE && key.ptr[0] == '\xff'
-               ? kvs_slice(key.ptr + PREFIX_SIZE, key.len - PREFIX_SIZE)
-               : key;
-}
-
 struct kvs_slice stored_key(struct call *c, struct kvs_slice key, char room[LONG_KEY_SIZE])
 {
-    struct kvs_writer w;
-    int rc;
-
     if (KVS_LIKELY(key.len <= KVS_KEY_SIZE_MAX)) {
         return key;
     }
-    w = kvs_write_begin(room, LONG_KEY_SIZE);
-    kvs_write_bytes(&w, LONG_PREFIX, strlen(LONG_PREFIX));
-    rc = gnutls_hash_fast(GNUTLS_DIG_SHA256, key.ptr, key.len, kvs_write_room(&w, SHA256_SIZE));
-    (void)call_check(c, rc == 0 ? 0 : FAILURE_MEMORY);
+    (void)call_check(c, redis_key_store(redis_key(key), room) == 0 ? FAILURE_MEMORY : 0);
     return kvs_slice(room, LONG_KEY_SIZE);
-}
-
-int is_digest(struct kvs_slice key)
-{
-    return key.len == LONG_KEY_SIZE && memcmp(key.ptr, LONG_PREFIX, strlen(LONG_PREFIX)) == 0;
 }
 
 struct kvs_txn_item item_unwrap(struct kvs_txn_item item)

@@ -18,7 +18,7 @@
 #include "../../tls_files.h"
 #include "kvs/transport.h"
 #include "protocol/commands.h"
-#include "protocol/frame.h"
+#include "redis_frame.h"
 
 #define HUB_MAX        64u
 #define LISTENER_MAX   8u

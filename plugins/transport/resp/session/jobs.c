@@ -435,7 +435,7 @@ static int subscribe_done(struct conn *c, const struct output *o, const char *er
         return 1; /* until the line brings its replies */
     }
     commands_drop(c, o->taken, 0);
-    if (output_take(c, o)) { /* its replies begin with messages */
+    if (output_take(c, o) && o->replies.len > 0) { /* they begin with messages */
         len = c->subscriber->received - received;
         len = len < o->replies.len ? len : o->replies.len;
         gaps_append(c, kvs_slice(o->replies.ptr, len));

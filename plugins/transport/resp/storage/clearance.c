@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * What a transaction or script needs before it may publish; see "Intents" in protocol/frame.h.
+ * What a transaction or script needs before it may publish; see "Intents" in redis_frame.h.
  *
  *   NONE -- NOTE_ASK --> needed -- FRAME_INTENT --> GIVEN or REFUSED -- the next frame --> NONE
  *

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * One poll for all connections of a loop that wait for the same table with the same token; see
- * storage.h, and "Lines" in protocol/frame.h. The host checks the token with each poll.
+ * storage.h, and "Lines" in redis_frame.h. The host checks the token with each poll.
  *
  *   NEW -- a member is confirmed --> POLLED -- a poll fails; the incarnation changes --> LOST
  *

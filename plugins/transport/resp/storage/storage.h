@@ -191,7 +191,7 @@ int survey_goes_on(struct conn *c);
 
 /* ---- lines.c --------------------------------------------------------------------------------- */
 
-/* The place of a connection in a line; see frame.h. */
+/* The place of a connection in a line; see redis_frame.h. */
 struct member {
     LIST_ENTRY(member) in_line, in_bucket;
     struct line *line; /* NULL: it is in none */

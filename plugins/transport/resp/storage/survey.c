@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Puts the questions of a unit to other databases; see "Questions" in protocol/frame.h.
+ * Puts the questions of a unit to other databases; see "Questions" in redis_frame.h.
  *
  * One question follows the other, and each goes to several databases at once. Most of them usually
  * have no table, which takes a look at the newest map to tell. */

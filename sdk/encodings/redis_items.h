@@ -1,0 +1,70 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The keys and content types of the items that hold the data of Redis. This is a released format:
+ * store/store.h of procedure-redis explains it, and the manual has it under "The data as items".
+ * kvsctl meets these items in backups and in the changes of a table. */
+#ifndef REDIS_ITEMS_H
+#define REDIS_ITEMS_H
+
+#include "kvs/binary.h"
+
+/* Keys of items that begin with the byte FF. The second byte says what they are. */
+#define RESERVED_PREFIX "\377"
+#define ESCAPED_PREFIX  "\377\001"     /* then a key of Redis that is empty or begins with FF */
+#define LONG_PREFIX     "\377\001\001" /* then the SHA-256 of a key that is too long for an item */
+#define KEYS_END        "\377\002"     /* all keys of Redis are below this */
+#define MARKER_PREFIX   "\377c" /* then an id; the value is the key of the collection's head */
+#define ENTRY_PREFIX    "\377m" /* then an id, a space, and a name */
+#define NOTIFY_KEY      "\377n" /* see commands/notifications.c */
+#define SCRIPT_PREFIX   "\377s" /* then a SHA-1 in hexadecimal */
+#define FUNCTION_PREFIX "\377f" /* then a name; see lua/functions.c */
+#define LIBRARY_PREFIX  "\377l"
+#define PREFIX_SIZE     2u
+#define ENTRY_SPACE_AT  10u /* after the prefix and the id of the collection */
+#define LONG_KEY_SIZE   35u
+
+#define HEAD_PREFIX "application/x.redis-" /* then the name of a type */
+
+/* The second byte of a head: where its entries are. */
+enum head_form { HEAD_PACKED, HEAD_SPREAD, HEAD_WITH_BLOCKS };
+#define STREAM_FIELD_COUNT 5u   /* numbers in the head of a stream, after that of its members */
+#define LOOSE_SPACES       "no" /* the byte at ENTRY_SPACE_AT, for named and for ordered entries */
+#define BLOCK_SPACES       "NO"
+#define GROUP_RECORD       'g' /* the first byte of the name of a consumer group's entry */
+
+/* The feature level from which blocks, consumer groups and strings in pieces may be written. */
+#define REDIS_ENCODINGS_LEVEL 4u
+
+/* Whether the item of this key of Redis has ESCAPED_PREFIX before it. */
+static inline int redis_key_is_escaped(struct kvs_slice name)
+{
+    return name.len == 0 || name.ptr[0] == RESERVED_PREFIX[0];
+}
+
+/* Whether the item with this key holds a key of Redis, unlike a part or a script. */
+static inline int is_redis_key(struct kvs_slice key)
+{
+    return !redis_key_is_escaped(key) ||
+           (key.len >= PREFIX_SIZE && key.ptr[1] == ESCAPED_PREFIX[1]);
+}
+
+/* Whether that key of Redis is too long for an item, whose value therefore begins with it. */
+static inline int is_digest(struct kvs_slice key)
+{
+    return key.len == LONG_KEY_SIZE && memcmp(key.ptr, LONG_PREFIX, strlen(LONG_PREFIX)) == 0;
+}
+
+/* The key of Redis for that of an item, unless that is a digest. */
+static inline struct kvs_slice redis_key(struct kvs_slice key)
+{
+    return key.len >= PREFIX_SIZE && key.ptr[0] == '\xff'
+               ? kvs_slice(key.ptr + PREFIX_SIZE, key.len - PREFIX_SIZE)
+               : key;
+}
+
+/* The key of the item for a key of Redis. `room` takes the result, which has at most
+ * KVS_KEY_SIZE_MAX bytes, and LONG_KEY_SIZE for a long key. Returns its length; 0 if out of
+ * memory. */
+size_t redis_key_store(struct kvs_slice name, char *room);
+
+#endif
