@@ -96,6 +96,14 @@ struct clearance {
     size_t found_at;
 };
 
+/* Whether the token may not publish. A script can catch that, unlike a passing failure. */
+static inline int clearance_is_denied(const struct clearance *has)
+{
+    struct kvs_slice error = has->rest;
+
+    return has->kind == CLEARANCE_REFUSED && kvs_slice_eq_str(kvs_list_next(&error, ' '), "NOPERM");
+}
+
 /* One run of the procedure. */
 struct request {
     struct database *db;

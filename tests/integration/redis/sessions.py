@@ -141,6 +141,9 @@ def a_tenant_stays_in_its_database(tenant, admin, tokens):
     tenant("HELLO", 3, "AUTH", "default", tokens["tenant"])
     tenant.gives("OK", "CLIENT", "TRACKING", "ON")
     tenant.gives("OK", "SELECT", 1)
+    tenant.gives([], "FUNCTION", "LIST")
+    tenant.gives("OK", "FUNCTION", "FLUSH")
+    tenant.refuses("NOPERM", "FUNCTION", "DELETE", "secret")
     tenant.gives(None, "GET", "cached")
     admin.pipeline([["SELECT", 1], ["SET", "cached", 1]])
     check(tenant.read() == [b"invalidate", [b"cached"]], "tracking needs database 0")
@@ -201,6 +204,7 @@ def tokens_and_tls(work):
     mute = server.client(context)
     mute.gives("OK", "AUTH", tokens["mute"])
     mute.refuses("NOPERM", "EVAL", "redis.call('set', 'a', 2) redis.call('publish', 'news', 1)", 0)
+    mute.gives(1, "EVAL", "redis.pcall('publish', 'news', 1) return redis.call('incr', 'caught')", 0)
     replies = mute.pipeline([["MULTI"], ["SET", "a", 2], ["PUBLISH", "news", 1], ["EXEC"], ["GET", "a"], ["PUBLISH", "news", 1]])
     check([r[:6] for r in replies[3:]] == ["NOPERM", b"1", "NOPERM"], f"a token that may not publish: {replies}")
 

@@ -204,6 +204,11 @@ void cmd_publish(struct call *c)
         reply_count(c->out, message_publish(c, is_shard, c->argv[1], c->argv[2]));
         return;
     }
+    if (c->place == CALL_IN_SCRIPT && clearance_is_denied(&c->request->clearance)) {
+        clearance_need(c->request);
+        reply_line(c->out, '-', c->request->clearance.rest);
+        return;
+    }
     buf_init(&note, c->request->db);
     reply_command(&(struct out){.buf = &note, .protocol = 2}, c->argv, c->argc);
     c->request->unit.budget.published_size += note.len;

@@ -460,6 +460,7 @@ static int run(lua_State *lua)
     const struct script *s = job->script;
     struct kvs_slice name = s->is_library ? s->function : kvs_slice_str(s->sha);
     struct call *c = job->it->call;
+    enum note_kind need = c->request->unit.need.kind;
     int rc, handler;
 
     job->it->protocol = 2;
@@ -485,6 +486,9 @@ static int run(lua_State *lua)
         return 0;
     }
     if (rc == 0) {
+        if (clearance_is_denied(&c->request->clearance)) {
+            c->request->unit.need.kind = need; /* it has caught the error of any PUBLISH */
+        }
         reply_lua(lua, c->out, 0);
     } else if (rc == LUA_ERRRUN && lua_isstring(lua, -1)) {
         reply_line(c->out, '-', lua_slice(lua, -1));

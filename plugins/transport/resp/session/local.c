@@ -244,7 +244,7 @@ static void flushall(const struct local *l)
     }
 }
 
-/* Only for a leader that runs 0.3. It has no functions, so there are none to list or to delete. */
+/* Only where there are no functions: the leader runs 0.3, or database 0 is out of reach. */
 static void function(const struct local *l)
 {
     if (local_is(l, 1, "flush")) {

@@ -354,12 +354,25 @@ static void answer_first(struct conn *c, const struct command *command)
     }
 }
 
+/* A token that does not reach database 0 has no functions, so it has none to list or to flush. */
+static int finds_no_functions(const struct conn *c, const struct command *command)
+{
+    struct kvs_slice argv[2];
+
+    if (command->id != CMD_function || c->job->call == NULL || c->job->call->status != 403) {
+        return 0;
+    }
+    command_split(c->in.ptr + c->in_at, 2, argv);
+    return is_word(argv[1], "list") || is_word(argv[1], "flush");
+}
+
 void session_refuse(struct conn *c, size_t len, const char *error)
 {
     for (size_t end = c->in_at + len; c->in_at < end && first_scan(c);) {
         const struct command *command = command_at(c, c->in_at, &c->scanner);
 
-        if (command->id == CMD_exec || (c->multi->state == MULTI_NONE && !is_local(command))) {
+        if (command->id == CMD_exec || (c->multi->state == MULTI_NONE && !is_local(command) &&
+                                        !finds_no_functions(c, command))) {
             reply_line(&c->out, '-', kvs_slice_str(error));
             stats_error(c, command, kvs_slice_str(error), 0);
             c->in_at += c->scanner.len;

@@ -76,12 +76,14 @@ void survey_add(struct conn *c, struct call *call)
     }
 }
 
-/* A table that is missing, or that the token does not cover, has nothing to say. */
+/* A table that is missing, or that the token does not cover, has nothing to say. Nor has a leader
+ * of 0.3 any setting to turn off. */
 static void error_take(struct call *call, enum audience whom, const char *error)
 {
     struct kvs_buf *b = &call->conn->survey->replies;
 
-    if (call->status != 404 && (whom == ASK_HOME || (whom == TELL_ALL && call->status != 403))) {
+    if (call->status != 404 && !call_is_too_new(call) &&
+        (whom == ASK_HOME || (whom == TELL_ALL && call->status != 403))) {
         kvs_buf_u32(b, call->database);
         kvs_buf_varint(b, 1 + strlen(error) + 2);
         kvs_buf_printf(b, "-%s\r\n", error);
