@@ -81,7 +81,7 @@ EXAMPLES = {
     "host.history": ("?from=$(date -d '1 hour ago' +%s000)&to=$(date +%s000)", ""),
 }
 # These examples need a second server, a job or tokens. Here they only have to be understood.
-NEED_MORE = ("nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop")
+NEED_MORE = ("cluster.recover", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop")
 RUN_LAST = ["tables.restore", "tables.drop"]
 
 
