@@ -141,6 +141,9 @@ def a_tenant_stays_in_its_database(tenant, admin, tokens):
     tenant("HELLO", 3, "AUTH", "default", tokens["tenant"])
     tenant.gives("OK", "CLIENT", "TRACKING", "ON")
     tenant.gives("OK", "SELECT", 1)
+    tenant.gives([], "FUNCTION", "LIST")
+    tenant.gives("OK", "FUNCTION", "FLUSH")
+    tenant.refuses("NOPERM", "FUNCTION", "DELETE", "secret")
     tenant.gives(None, "GET", "cached")
     admin.pipeline([["SELECT", 1], ["SET", "cached", 1]])
     check(tenant.read() == [b"invalidate", [b"cached"]], "tracking needs database 0")
@@ -165,7 +168,7 @@ def tokens_and_tls(work):
     tokens = {role: kvsd("token", "new", "--name", role, "--role", role, "--tables", "redis-0,redis-channels")
               for role in ("viewer", "writer", "operator")}
     tokens["admin"] = kvsd("token", "new", "--name", "admin", "--role", "admin")
-    tokens["mute"] = kvsd("token", "new", "--name", "mute", "--role", "writer", "--tables", "redis-0")
+    tokens["mute"] = kvsd("token", "new", "--name", "mute", "--role", "admin", "--tables", "redis-0")
     tokens["tenant"] = kvsd("token", "new", "--name", "tenant", "--role", "writer", "--tables", "redis-1")
     tokens["slow"] = kvsd("token", "new", "--name", "slow", "--role", "writer", "--rate", "2")
     server = Server(f"node.access.tokens_file={work}/tokens",
@@ -175,7 +178,10 @@ def tokens_and_tls(work):
 
     for command in (["GET", "a"], ["PING"], ["MULTI"], ["HELLO", 3], ["NONE"], ["SUBSCRIBE", "a"], ["FLUSHALL"], ["INFO"]):
         stranger.refuses("NOAUTH", *command)
-    stranger.refuses("WRONGPASS", "AUTH", "kvs_wrong")
+    for _ in range(20):  # also once the server slows this address down
+        stranger.refuses("WRONGPASS", "AUTH", "kvs_wrong")
+        stranger.refuses("WRONGPASS", "HELLO", 2, "AUTH", "default", "kvs_wrong")
+        stranger.refuses("NOAUTH", "PING")
     stranger.sock.sendall(b"*2\r\n$3\r\nGET\r\n$1000000\r\n" + b"x" * 17000)
     check("unauthenticated" in stranger.read() and stranger.is_closed(), "a stranger may send a large command")
 
@@ -198,6 +204,7 @@ def tokens_and_tls(work):
     mute = server.client(context)
     mute.gives("OK", "AUTH", tokens["mute"])
     mute.refuses("NOPERM", "EVAL", "redis.call('set', 'a', 2) redis.call('publish', 'news', 1)", 0)
+    mute.gives(1, "EVAL", "redis.pcall('publish', 'news', 1) return redis.call('incr', 'caught')", 0)
     replies = mute.pipeline([["MULTI"], ["SET", "a", 2], ["PUBLISH", "news", 1], ["EXEC"], ["GET", "a"], ["PUBLISH", "news", 1]])
     check([r[:6] for r in replies[3:]] == ["NOPERM", b"1", "NOPERM"], f"a token that may not publish: {replies}")
 
