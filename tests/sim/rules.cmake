@@ -25,7 +25,8 @@ function(broken_rule rule first service file old new)
   add_dependencies(cluster_sim ${name})
   add_test(NAME cluster_sim_without_${rule}
     COMMAND cluster_sim --seeds ${first}-2000 --must-fail ${ARGN} --service-${service} $<TARGET_FILE:${name}>)
-  set_tests_properties(cluster_sim_without_${rule} PROPERTIES LABELS sim TIMEOUT 1800)
+  set_tests_properties(cluster_sim_without_${rule} PROPERTIES LABELS sim TIMEOUT 1800
+    ENVIRONMENT GLIBC_TUNABLES=glibc.malloc.hugetlb=1)
 endfunction()
 if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   set(folder ${KVS_AREA_DIR}/cluster)
@@ -36,31 +37,31 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A node that lost its disk may still become leader, and is not compared with the others.
   broken_rule(r8 1 metadata machine/trust.c "if (e->loss == LOSS_ALL) {" "if (e->loss == LOSS_ALL) { return;" --storage 2)
   # So may one that has lost what it had not synced.
-  broken_rule(r8_interval 1 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (may_lack || !state_slot_in(p->elr," --interval)
+  broken_rule(r8_interval 6 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (may_lack || !state_slot_in(p->elr," --interval)
   # As up to level 4, a server that knows its last session is trusted, whatever its files have.
   broken_rule(r20 1 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (!may_lack || !state_slot_in(p->elr," --disks)
   # A leader that has restarted commits without comparing logs.
-  broken_rule(r21 1 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {" --disks)
+  broken_rule(r21 19 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {" --disks)
   # A log that has diverged from the leader's is not truncated.
   broken_rule(r10 1 storage replica/fetch.c "diverges(part->partition, at, &e) ?" "diverges(part->partition, at, &e) > 1 ?")
   # A move ends before its new replicas have any data.
-  broken_rule(r12 1 metadata machine/election.c "!move_ready(p, min_isr)" "p->target_count == 0")
+  broken_rule(r12 6 metadata machine/election.c "!move_ready(p, min_isr)" "p->target_count == 0")
   # A leader answers strong reads without checking that it still leads.
-  broken_rule(r14 1 storage replica/lead.c "return part->lead == NULL ||" "return part != NULL ||")
+  broken_rule(r14 4 storage replica/lead.c "return part->lead == NULL ||" "return part != NULL ||")
   # A leader without a lease answers before the read is confirmed.
-  broken_rule(r14_confirm 1 storage api/items.c "if (is_certain) {" "if (is_certain || p != NULL) {")
+  broken_rule(r14_confirm 7 storage api/items.c "if (is_certain) {" "if (is_certain || p != NULL) {")
   # Evidence that a server is gone ends its lease.
   broken_rule(r14_early 1 metadata lease.c "now >= w->lease_end_ns + drift_ns" "w->lease_end_ns + drift_ns > 0")
   # A move drops a former leader that still has its lease.
   broken_rule(r14_move 1 metadata machine/election.c "p->target_count < p->replica_count" "0" --operators)
   # An only replica accepts writes in the epoch of its former process.
-  broken_rule(r17 210 storage replica/roles.c "if (l->has_joined)" "if (l != NULL)" --operators)
+  broken_rule(r17 1 storage node/watch.c "l->has_joined |= " "l->has_joined |= 1u | " --operators)
   # A leader that its followers cannot reach keeps its partitions.
-  broken_rule(r18_cut 1 metadata sideline.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
+  broken_rule(r18_cut 8 metadata sideline.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
   # A replica with a slow disk stays in the ISR.
-  broken_rule(r18_slow 1 storage replica/lead.c "node >= 0 && m->nodes[node].has_bad_disk" "node < -1" --lasting)
+  broken_rule(r18_slow 3 storage replica/lead.c "node >= 0 && m->nodes[node].has_bad_disk" "node < -1" --lasting)
   # A follower that does not hear its leader returns to the ISR again and again.
-  broken_rule(r18_deaf 210 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
+  broken_rule(r18_deaf 322 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
   # A storage server always asks the first metadata server, also if that is silent.
   broken_rule(first_metadata 11 storage reach/retry.c "atomic_load(&e->svc->metadata_at) + e->server" "e->server" --lasting)
   # The status calls a disk slow that is not.
@@ -72,9 +73,9 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A page ends in the middle of an atomic batch.
   broken_rule(c4 1 storage engine/changes.c "i < h->count;" "i < h->count && r->room > 0;" --changes)
   # A follower receives changes of items before their copy.
-  broken_rule(c5 1 storage engine/changes.c "return c == NULL ||" "return c == NULL || r != NULL ||" --changes)
+  broken_rule(c5 38 storage engine/changes.c "return c == NULL ||" "return c == NULL || r != NULL ||" --changes)
   # A procedure that has only read answers with versions that are not committed.
-  broken_rule(p1 1 storage engine/calls/reads.c "newest != NULL && item_pending(t->p, newest) ?" "newest == NULL && t->p == NULL ?" --procedures)
+  broken_rule(p1 7 storage engine/calls/reads.c "newest != NULL && item_pending(t->p, newest) ?" "newest == NULL && t->p == NULL ?" --procedures)
   # A new leader keeps the beginning of a unit whose end it lacks.
   broken_rule(r19 2 storage engine/replica.c "if (unit_is_open(p)) {" "if (unit_is_open(p) && epoch == 0) {" --procedures)
   # C6, epochs of cursors, matters only after an unclean election: test_partition_changes checks it.

@@ -12,9 +12,9 @@
  *     That frame was never synced; otherwise, the field `durable` of a later frame would show it;
  *   - after a clean shutdown, the number of the next frame is the one in the file journal/clean.
  *
- * Damage is reported with file and offset; damage.c decides what follows from it. A torn tail is skipped: a new
- * segment starts with the number of the incomplete frame. If the disk has no room for a new
- * segment, the tail is erased, and the old segment is continued.
+ * Damage is reported with file and offset; damage.c decides what follows from it. A torn tail is
+ * skipped: a new segment starts with the number of the incomplete frame. If the disk has no room
+ * for a new segment, the tail is erased, and the old segment is continued.
  *
  * After a crash of the process, the last frames may exist only in the memory of the kernel. They
  * are written again and synced before they are used. A sync alone is not enough: after a failed

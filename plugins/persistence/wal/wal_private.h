@@ -39,6 +39,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "format.h"
 #include "kvs/binary.h"
 #include "kvs/compression.h"
 #include "kvs/persistence.h"
@@ -58,81 +59,10 @@ struct wal_conf {
     uint64_t scrub_rate, scrub_pause_ms; /* scrub_rate 0: no scrubbing */
 };
 
-/* ---- formats (all little-endian) ------------------------------------------------------------- */
+/* ---- reading files --------------------------------------------------------------------------- */
 
 /* What to do about a damaged file; part of messages. */
 #define WAL_RESTORE "Restore this file, or restore this server's data from a backup or a replica"
-
-#define SEGMENT_MAGIC    0x4753564bu /* "KVSG" */
-#define SEGMENT_FORMAT   2u          /* format 1: same layout, but no file journal/voids */
-#define SEGMENT_MANIFEST 1u          /* a flag: the directory had a manifest when it was created */
-/* Headers and frames fill whole sectors, so that a power failure during a write damages no other
- * frame. */
-#define SEGMENT_HEADER_SIZE 512u
-#define FRAME_MAGIC         0x4d46564bu /* "KVFM" */
-#define FRAME_HEADER_SIZE   40u
-#define FRAME_ALIGN         512u
-/* Maximum size of a frame, unless a single batch is larger. */
-#define GROUP_SIZE_MAX  (8u << 20)
-#define GROUP_COUNT_MAX 1024u /* maximum number of batches in a frame */
-#define ZEROS_SIZE      (16u << 10)
-/* Maximum number of zeros written after a frame; see writer.c. */
-#define AHEAD_SIZE (256u << 10)
-#define SLICES_MAX (GROUP_COUNT_MAX + 2u + AHEAD_SIZE / ZEROS_SIZE)
-/* On a full disk, the last 1/16 of a segment is reserved for deletes and for batches that other
- * servers have stored already; the last 1/64 for deletes alone. */
-#define RESERVE_SHARE 16u
-#define SPARE_SHARE   64u
-
-/* The headers of segments, frames, snapshots and blobs begin with a magic number and a checksum.
- * That covers the rest of the header, and `more`. */
-#define HEADER_CRC_AT  4u
-#define HEADER_CRC_END 8u
-
-static inline uint32_t header_crc(const uint8_t *head, size_t size, struct kvs_slice more)
-{
-    uint32_t crc = kvs_crc32c(0, head + HEADER_CRC_END, size - HEADER_CRC_END);
-
-    return more.len == 0 ? crc : kvs_crc32c(crc, more.ptr, more.len);
-}
-
-/* Begins a header, whose other bytes are 0. header_end sets the checksum. */
-static inline struct kvs_writer header_begin(uint8_t *head, size_t size, uint32_t magic)
-{
-    struct kvs_writer to = kvs_write_begin(memset(head, 0, size), size);
-
-    kvs_write_u32(&to, magic);
-    kvs_write_u32(&to, 0);
-    return to;
-}
-
-static inline void header_end(uint8_t *head, size_t size, struct kvs_slice more)
-{
-    kvs_put_u32(head + HEADER_CRC_AT, header_crc(head, size, more));
-}
-
-struct frame {
-    uint32_t size; /* size of the payload in bytes, at least 1 */
-    uint32_t reserved;
-    uint64_t salt;    /* the segment's random number, new each time a file is reused */
-    uint64_t number;  /* continuous across all segments */
-    uint64_t durable; /* frames below this number were synced before this one was written */
-};
-
-/* The size on disk of a frame whose payload has this size. */
-static inline uint64_t frame_total(uint64_t size)
-{
-    return (FRAME_HEADER_SIZE + size + FRAME_ALIGN - 1) & ~(uint64_t)(FRAME_ALIGN - 1);
-}
-
-void frame_encode(uint8_t head[FRAME_HEADER_SIZE], const struct frame *f, uint32_t crc);
-/* Reads the fields of a frame's header, valid or not. Returns whether it has the magic number. */
-int frame_read(const uint8_t *head, struct frame *ret_f, uint32_t *ret_crc);
-/* Like frame_read, but returns 1 only if the header is valid and the frame belongs to the segment
- * with this salt. Does not verify the checksum. */
-int frame_decode(const uint8_t *head, uint64_t salt, struct frame *ret_f, uint32_t *ret_crc);
-/* The checksum of the header. The caller continues it with the payload. */
-uint32_t frame_crc(const uint8_t *head);
 
 /* Reads a segment file (frames.c). */
 struct reader {
@@ -554,7 +484,8 @@ int clean_write(struct wal *w, struct kvs_error *err);
 /* manifest.c */
 #define MANIFEST_NAME "manifest"
 
-/* Fills v->manifest, v->listed and wal.ends, after voids_read. first_seq: of the oldest segment that recovery needs. */
+/* Fills v->manifest, v->listed and wal.ends, after voids_read. first_seq: of the oldest segment
+ * that recovery needs. */
 int manifest_read(struct recovery *v, uint64_t first_seq, struct kvs_error *err);
 /* Replaces the manifest, if the journal keeps one; all frames must be durable. A failure is logged,
  * and leaves the former one valid. Returns whether it has succeeded. On the journal thread. */

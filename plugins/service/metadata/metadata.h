@@ -22,10 +22,10 @@
  * Files: machine/ (the replicated state, which does not use the other files); metadata.c (life
  * cycle, consensus, waiting, proposals), lead.c (who answers), monitor.c (periodic work of the
  * leader), lease.c (leases and fencing), sideline.c (slow and cut-off nodes), claim.c (members
- * without data), setback.c (disks that were set back), members.c, reach.c, status/ (information for people), map.c (the map), guide.c
- * (refers clients to storage servers), page.c (lists in pages), tables.c, replicas.c, cluster.c,
- * tokens.c, admin.c, quorum.c (requests of clients and operators), peers.c (requests of storage
- * servers), methods.c and schemas.c (the declarations of methods). */
+ * without data), setback.c (disks that were set back), members.c, reach.c, status/ (information for
+ * people), map.c (the map), guide.c (refers clients to storage servers), page.c (lists in pages),
+ * tables.c, replicas.c, cluster.c, tokens.c, admin.c, quorum.c (requests of clients and operators),
+ * peers.c (requests of storage servers), methods.c and schemas.c (the declarations of methods). */
 #ifndef KVS_METADATA_METADATA_H
 #define KVS_METADATA_METADATA_H
 

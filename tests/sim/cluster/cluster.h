@@ -268,7 +268,8 @@ void lasting_judge(struct world *w);
 void disks_begin(struct world *w);
 /* Called before a node starts. May harm its disk. */
 void disks_boot(struct node *n);
-/* At the very end: harms all copies. What is lost must not be served, and the status must say so. */
+/* At the very end: harms all copies. What is lost must not be served, and the status must say
+ * so. */
 void disks_judge(struct world *w);
 
 /* ---- client.c -------------------------------------------------------------------------------- */

@@ -4,7 +4,8 @@
  *
  * One storage server, the victim, finds its disk harmed at each start. While others run, they hide
  * most mistakes. So all storage servers also go down together, and the victim tends to be the last
- * one that stops and the first one that starts. invariants.c and the clients notice a lost write. */
+ * one that stops and the first one that starts. invariants.c and the clients notice a lost
+ * write. */
 #include "cluster.h"
 
 #define FILE_MAX 256u

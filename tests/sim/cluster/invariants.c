@@ -195,8 +195,8 @@ static void check_epoch(const struct node *n, struct log *log, const struct part
     }
 }
 
-/* Invariant 1: a leader past its probation has all committed records, unless another one was elected in the meantime:
- * a node that was paused learns of its election late. */
+/* Invariant 1: a leader past its probation has all committed records, unless another one was
+ * elected in the meantime: a node that was paused learns of its election late. */
 static void check_leader(const struct node *n, const struct log *log, const struct part *part)
 {
     const struct meta_partition *p = truth_of(n->world->watch, log->stream);

@@ -24,9 +24,9 @@
  * A partition is a string of decimal numbers separated by spaces: leader slot + 1 (0: none), leader
  * epoch, partition epoch, adding_count, handed, number of unclean elections, then the lists
  * replicas, ISR, ELR, last known ELR and target, each preceded by its length. Unless all are 0,
- * unclean_epoch, probation_epoch, elr_restarted and the list of damaged replicas follow. This has to be
- * compact and fast, because there may be 100,000 partitions, and the consensus thread waits until
- * the snapshot is complete.
+ * unclean_epoch, probation_epoch, elr_restarted and the list of damaged replicas follow. This has
+ * to be compact and fast, because there may be 100,000 partitions, and the consensus thread waits
+ * until the snapshot is complete.
  *
  * Format 1 had no members, jobs, disks or drains, and wrote a partition as [leader,leader_epoch,
  * partition_epoch,[replicas],[isr],[elr]]. */

@@ -155,7 +155,8 @@ struct meta_partition {
     uint32_t partition_epoch;
     uint32_t unclean;       /* number of unclean elections so far; each may have lost data */
     uint32_t unclean_epoch; /* R22: the leader epoch that the last of them began; 0: unknown */
-    /* R21: the leader is on probation, and nothing of this epoch or a later one is committed; or 0. */
+    /* R21: the leader is on probation, and nothing of this epoch or a later one is committed; or
+     * 0. */
     uint32_t probation_epoch;
     uint8_t replica_count, isr_count, elr_count, last_known_count, target_count, adding_count;
     uint8_t handed;        /* R14: a replica that is being removed may have led; see move_settle */

@@ -20,4 +20,16 @@ int partition_recover_batch(struct partition *p, const struct kvs_batch_header *
  * until it has caught up with its leader. */
 int partition_recover_finish(struct partition *p, struct kvs_error *err);
 
+/* ---- salvage.c: its files lack records (R20)
+ * -------------------------------------------------- */
+
+/* Called during recovery. The partition then has no role, and serves nothing. */
+void partition_damage(struct partition *p);
+/* Removes what follows the gap from the journal. Returns 1 once that is durable; until then, call
+ * it again from time to time. */
+int partition_salvage(struct partition *p);
+/* For a replica that has to lead in `epoch` although its log ends before the newest item of its
+ * snapshot: continues the log after that item. A snapshot must be written before any record. */
+int partition_skip_lost(struct partition *p, uint32_t epoch);
+
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Continues with what is left of a damaged partition; see salvage.h. */
-#include "salvage.h"
+ * Continues with what is left of a damaged partition; see replay.h. */
+#include "replay.h"
 
 #include "partition_private.h"
 

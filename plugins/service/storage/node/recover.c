@@ -6,7 +6,6 @@
 #include <stdio.h>
 
 #include "engine/replay.h"
-#include "engine/salvage.h"
 #include "node/node.h"
 
 #define ROOM_MS   5000u /* how often to check whether a full disk has free space again */

@@ -8,7 +8,7 @@
  * with a short log. */
 #include <inttypes.h>
 
-#include "engine/salvage.h"
+#include "engine/replay.h"
 #include "replica/replica.h"
 
 #define SLICE 256u /* items read between requests */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * consensus-raft: raft_uv, the part of the library that writes the log and the snapshots. */
-#include "raft_private.h"
+#include "../raft_private.h"
 
 #define SEGMENT_BYTES (8u << 20)
 

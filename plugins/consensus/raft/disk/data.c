@@ -25,7 +25,7 @@
 
 #include "kvs/batch.h"
 #include "kvs/files.h"
-#include "raft_private.h"
+#include "../raft_private.h"
 
 #define DIR_PATH      "consensus"
 #define LOG_PATH      "consensus/log"

@@ -12,7 +12,7 @@
 
 #include "kvs/batch.h"
 #include "kvs/files.h"
-#include "raft_private.h"
+#include "../raft_private.h"
 
 #define LOST_TEXT                                                                                  \
     "'consensus/log' ends at entry %llu, but had %llu: restore its files, or see 'The metadata "   \
