@@ -12,7 +12,7 @@ uint32_t kvs__processors(void);
  * none.
  *
  *   groups  file that names the group, like /proc/self/cgroup
- *   root    where control groups are mounted (only version 2 is supported) */
+ *   root    where control groups are mounted, of version 1 or 2 */
 uint32_t kvs__processors_quota(const char *groups, const char *root);
 /* How long the processors in the affinity mask have been idle together, according to a file like
  * /proc/stat; UINT64_MAX if that does not tell. */

@@ -92,6 +92,23 @@ static void test_processors__a_group_seen_as_the_root__is_found(void **state)
     assert_int_equal(quota("0::/system.slice/outside\n"), 2);
 }
 
+/* Version 1 has a hierarchy for each controller, of which only `cpu` counts. */
+static void test_processors__a_quota_of_version_1__counts(void **state)
+{
+    (void)state;
+    assert_int_equal(mkdir(path_of("cpu"), 0700), 0);
+    assert_int_equal(mkdir(path_of("cpu/a"), 0700), 0);
+    put("cpu/a/cpu.cfs_period_us", "100000\n");
+    put("cpu/a/cpu.cfs_quota_us", "-1\n");
+    assert_int_equal(quota("3:cpu:/a\n"), UINT32_MAX);
+    put("cpu/a/cpu.cfs_quota_us", "250000\n");
+    assert_int_equal(quota("5:cpuset:/x\n4:cpu,cpuacct:/a\n0::/\n"), 3);
+    assert_int_equal(quota("5:cpuset:/a\n4:cpuacct:/a\n"), UINT32_MAX);
+    put("cpu/cpu.cfs_period_us", "50000\n");
+    put("cpu/cpu.cfs_quota_us", "100000\n");
+    assert_int_equal(quota("4:cpuacct,cpu:/docker/outside\n"), 2);
+}
+
 /* A text that cannot be understood sets no limit. */
 static void test_processors__text_that_is_no_quota__is_none(void **state)
 {
@@ -103,7 +120,7 @@ static void test_processors__text_that_is_no_quota__is_none(void **state)
         assert_int_equal(quota("0::/\n"), UINT32_MAX);
     }
     put("cpu.max", "200000 100000\n");
-    assert_int_equal(quota("3:cpu:/\n"), UINT32_MAX); /* version 1 only */
+    assert_int_equal(quota("3:memory:/\n"), UINT32_MAX);
     assert_int_equal(quota(""), UINT32_MAX);
     assert_int_equal(kvs__processors_quota("/nowhere/cgroup", top), UINT32_MAX);
 }
@@ -153,6 +170,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_processors__a_quota__counts_in_whole_processors),
         cmocka_unit_test(test_processors__a_group_seen_as_the_root__is_found),
+        cmocka_unit_test(test_processors__a_quota_of_version_1__counts),
         cmocka_unit_test(test_processors__text_that_is_no_quota__is_none),
         cmocka_unit_test(test_processors__bound_to_one__is_one),
         cmocka_unit_test(test_processors__idle_time__is_that_of_the_allowed_ones),
