@@ -39,6 +39,7 @@ def main() -> None:
     for file in sorted(Path(source).glob(f"tests/data/released/*/{subject}.json")):
         release = file.parent.name
         sets = tuple(getattr(module, "AS_RELEASE", {}).get(release, ()))
+        sets += (str(file.parent),) if hasattr(module, "ON_RECORDED_DATA") else ()
         if sets not in observed:
             with tempfile.TemporaryDirectory() as folder:
                 observed[sets] = module.observe(source, build, folder, *sets) or {}

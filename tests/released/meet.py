@@ -12,7 +12,8 @@ from pathlib import Path
 
 import later
 import redis_wire
-from released import WAIT_S, Server, fail, free_port, same
+import replies
+from released import WAIT_S, Server, cases, fail, free_port, same
 
 Tree = tuple[str, str]  # source and build
 NEW: Tree = (os.path.abspath(sys.argv[1]), os.path.abspath(sys.argv[2]))
@@ -120,6 +121,16 @@ def use(cluster: Cluster, step: int, with_redis: bool) -> None:
             same([client("FUNCTION", "LIST"), "db0:keys=" in client("INFO")], [["*"], True], "what a server says about itself")
 
 
+def replay(server: Server) -> dict[str, object]:
+    """The replies to the commands for each type of data, in a database of their own."""
+    client, found = redis_wire.Client(server), {}
+    client("SELECT", 5)
+    for family in ("string", "hash", "set", "list", "zset", "stream"):
+        client("FLUSHDB")
+        found[family] = replies.play(client, cases("replies")[family])
+    return found
+
+
 def new_encodings(cluster: Cluster) -> list[object]:
     """The replies to commands that need feature level 4, and whether the first has left its stream behind."""
     client = redis_wire.Client(cluster.servers["storage-1"])
@@ -146,12 +157,14 @@ def upgrade(cluster: Cluster, old: Tree) -> int:
     cluster.until_healthy()
     cluster.servers["metadata-1"].want(201, "POST", "/v1/tables", {"name": "t", "partitions": 6, "replication_factor": 3})
     use(cluster, 0, has_redis(old))
+    level = max(3, cluster.get("/v1/cluster").get("feature_level", 0))  # up to 3, storage servers do not hold it back
+    replied = replay(cluster.servers["storage-1"]) if has_redis(old) else {}
     for step, name in enumerate(order, 1):
         if name == order[-1]:
             Server.until(lambda: cluster.get("/v1/cluster").get("feature_level_held_by") == [name], "only the last holds the level back")
-            same(cluster.get("/v1/cluster")["feature_level"], 3, "the level")
+            same(cluster.get("/v1/cluster")["feature_level"], level, "the level")
             Server.until(lambda: len({n.get("version") for n in cluster.get("/v1/nodes")["nodes"]} - {None}) == 2, "two versions show")
-            if has_redis(old):
+            if has_redis(old) and level < 4:
                 same(new_encodings(cluster), ["-ERR", ":0", "-ERR"], "below level 4")
                 same(makes_blocks(cluster), False, "blocks below level 4")
         cluster.servers[name].stop()
@@ -159,7 +172,9 @@ def upgrade(cluster: Cluster, old: Tree) -> int:
         cluster.start(NEW, name)
         cluster.until_healthy()
         use(cluster, step, has_redis(old))
-    Server.until(lambda: cluster.get("/v1/cluster").get("feature_level", 0) > 3, "the level rises")
+        for asked in STORAGE if replied else []:
+            same(replay(cluster.servers[asked]), replied, f"the replies of {asked} after the upgrade of {name}")
+    Server.until(lambda: cluster.get("/v1/cluster").get("feature_level", 0) > level, "the level rises")
     if has_redis(old):
         Server.until(lambda: new_encodings(cluster)[:2] == ["+OK", ":1"], "level 4 is used")
         Server.until(lambda: makes_blocks(cluster), "lists get blocks")

@@ -22,7 +22,7 @@ import later
 from released import ITEMS, Server, free_port, owner, path_of, shown
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-SUBJECTS = ("data", "abi", "answers", "imports", "configs", "replies", "names")
+SUBJECTS = ("data", "abi", "answers", "imports", "configs", "replies", "programs", "names")
 SMALL = ("plugins.persistence.wal.segment_size=1MiB", "plugins.consensus.raft.snapshot_threshold=64",
          "plugins.consensus.raft.snapshot_trailing=8")
 SNAPSHOTS = ("plugins.persistence.wal.snapshot_interval=1s",)
@@ -145,7 +145,8 @@ def abi(source, commit):
 
 
 def observed(source, folder, out, subject):
-    found = importlib.import_module(subject).observe(source, source + "/build", folder)
+    module = importlib.import_module(subject)
+    found = module.observe(source, source + "/build", folder, *([out] if hasattr(module, "ON_RECORDED_DATA") else []))
     if found is not None:
         with open(f"{out}/{subject}.json", "w", encoding="utf-8") as file:
             file.write("{\n" + ",\n".join(f"{json.dumps(k)}: {json.dumps(v, sort_keys=True)}" for k, v in found.items()) + "\n}\n")

@@ -10,6 +10,16 @@ from released import Server, cases
 UNORDERED = {"SMEMBERS", "SUNION", "SINTER", "SDIFF", "KEYS"}
 
 
+def play(client: redis_wire.Client, commands: list[list[Any]]) -> dict[str, str]:
+    found = {}
+    for number, words in enumerate(commands):
+        reply = client(*words)
+        if words[0] in UNORDERED and isinstance(reply, list):
+            reply = reply[:1] + sorted(reply[1:])
+        found[f"{number} {words[0]}"] = json.dumps(reply)
+    return found
+
+
 def observe(source: str, build: str, folder: str) -> dict[str, Any] | None:
     if not os.path.exists(build + "/lib/kvs/plugins/transport-resp.so"):
         return None
@@ -21,10 +31,5 @@ def observe(source: str, build: str, folder: str) -> dict[str, Any] | None:
                 client = redis_wire.Client(server)
                 client("HELLO", protocol)
                 client("FLUSHALL")
-                found = replies[f"{family}, RESP{protocol}"] = {}
-                for number, words in enumerate(commands):
-                    reply = client(*words)
-                    if words[0] in UNORDERED and isinstance(reply, list):
-                        reply = reply[:1] + sorted(reply[1:])
-                    found[f"{number} {words[0]}"] = json.dumps(reply)
+                replies[f"{family}, RESP{protocol}"] = play(client, commands)
     return replies
