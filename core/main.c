@@ -46,7 +46,8 @@ static const struct argp_option OPTIONS[] = {
     {"print-config", OPT_PRINT, NULL, 0, "print every setting with its value and origin, then exit",
      0},
     {"list-plugins", OPT_LIST, NULL, 0, "print the available plugins, then exit", 0},
-    {"help-plugin", OPT_HELP_PLUGIN, "NAME", 0, "print the settings of a plugin, then exit", 0},
+    {"help-plugin", OPT_HELP_PLUGIN, "NAME", 0,
+     "print the settings of a plugin, or of `node`, then exit", 0},
     {0},
 };
 

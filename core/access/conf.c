@@ -111,17 +111,20 @@ static void read_secrets(struct kvs__conf *c, const char *path, struct kvs__acce
     }
 }
 
-/* Generates a secret that only this process knows, so that its services can call each other. */
+/* Generates a secret that only this process knows, so that its services can call each other. A
+ * reload keeps it, because such calls may be under way. */
 static void make_secret(struct kvs__conf *c, struct kvs__access *a)
 {
     unsigned char bytes[32];
-    char hex[2 * sizeof bytes + 1];
+    static char hex[2 * sizeof bytes + 1];
 
-    if (getrandom(bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes) {
-        abort(); /* cannot happen: getrandom(2) always fills requests of up to 256 bytes */
+    if (hex[0] == '\0') {
+        if (getrandom(bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes) {
+            abort(); /* cannot happen: getrandom(2) always fills requests of up to 256 bytes */
+        }
+        (void)sodium_bin2hex(hex, sizeof hex, bytes, sizeof bytes);
     }
-    (void)sodium_bin2hex(hex, sizeof hex, bytes, sizeof bytes);
-    a->secrets[0] = kvs_slice(kvs__conf_strdup(c, hex, sizeof hex - 1), sizeof hex - 1);
+    a->secrets[0] = kvs_slice_str(hex);
     a->secret_count = 1;
     a->secret_is_own = 1;
     show_first(c, a);

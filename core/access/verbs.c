@@ -159,7 +159,7 @@ static int new_token(struct command *c, struct kvs_buf *text)
     }
     (void)fprintf(
         stderr,
-        "kvsd: added token '%s' to %s; running servers accept it after SIGHUP. It is printed only "
+        "kvsd: added token '%s' to %s; running servers accept it in seconds. It is printed only "
         "this once:\n",
         c->name, c->path);
     (void)puts(token);

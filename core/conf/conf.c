@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "conf/conf.h"
+#include "conf/watch.h"
 #include "obs/log.h"
 
 struct block {
@@ -275,6 +276,7 @@ struct kvs_slice kvs__conf_file(struct kvs__conf *c, const char *path, struct kv
     struct kvs_buf b;
 
     kvs_buf_init(&b, kvs__mem_host(), &kvs__mem_core);
+    kvs__watch_add(path);
     if (kvs_text_read(&b, path, KVS__CONF_FILE_SIZE_MAX, err) == 0) {
         text = kvs_slice(kvs__conf_strdup(c, b.ptr, b.len), b.len);
     }
@@ -327,6 +329,7 @@ static void load_conf_d(struct kvs__conf *c, const char *path)
 
     (void)snprintf(dir, sizeof dir, "%.*sconf.d", slash == NULL ? 0 : (int)(slash - path + 1),
                    path);
+    kvs__watch_add(dir);
     n = scandir(dir, &entries, is_yaml, alphasort);
     if (n < 0 && errno != ENOENT) {
         (void)snprintf(file, sizeof file, "cannot be read: %s", strerror(errno));

@@ -271,6 +271,7 @@ static void reload(const struct kvs__run_args *args, struct kvs__conf *c,
     if (notified) {
         kvs__notify("RELOADING=1\nMONOTONIC_USEC=%" PRIu64, kvs__mono_ns() / 1000u);
     }
+    kvs__watch_accept();
     kvs__reload(args, c, node);
     if (kvs__served_follow(keep_served, on_served, &err) != 0) { /* config_server may be new */
         KVS__LOG(KVS_LOG_ERROR, "host", "config_server_silent", "error='%s'", err.msg);
@@ -327,7 +328,7 @@ static void run(const struct kvs__run_args *args, struct kvs__conf *c, struct kv
             }
             reload(args, c, node, notified);
         }
-        if (atomic_exchange(&served_anew, 0) != 0) {
+        if (atomic_exchange(&served_anew, 0) != 0 || kvs__reload_is_due(node)) {
             reload(args, c, node, notified);
         }
     }
@@ -449,6 +450,7 @@ static void free_rest(void)
     kvs__openapi_fini();
     kvs__metrics_fini();
     kvs__ready_fini();
+    kvs__watch_fini();
     kvs__datadir_close();
 }
 

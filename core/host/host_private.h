@@ -12,7 +12,7 @@
  *   ready.c      readiness conditions
  *   settings.c   settings of the server; loads the whole configuration
  *   verbs.c      --check, --print-config, --list-plugins, --help-plugin
- *   reload.c     SIGHUP
+ *   reload.c     SIGHUP, and files that change
  *   boot.c       start, signals, stop */
 #ifndef KVS_CORE_HOST_PRIVATE_H
 #define KVS_CORE_HOST_PRIVATE_H
@@ -20,6 +20,7 @@
 #include "api/requests.h"
 #include "conf/conf.h"
 #include "conf/served.h"
+#include "conf/watch.h"
 #include "host/host.h"
 #include "kvs/plugin.h"
 #include "kvs/service.h"
@@ -30,7 +31,7 @@
 
 struct kvs__node_conf {
     const char *id, *rack, *data_dir, *threads;
-    uint64_t shutdown_timeout_ms;
+    uint64_t shutdown_timeout_ms, reload_interval_ms;
     struct kvs_str_list plugin_dir, plugin_releases;
     uint32_t log_level, log_format;
     struct kvs_str_list log_levels;
@@ -59,6 +60,8 @@ const struct kvs__settings *kvs__settings_now(void);
  * in effect. */
 void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c,
                  struct kvs__node_conf *node);
+/* Whether a changed file calls for a reload. Looks at most once per node.reload_interval. */
+int kvs__reload_is_due(const struct kvs__node_conf *node);
 /* Returns the number of changed options that need a restart, and appends their names ("a","b") to b
  * unless it is NULL. */
 uint32_t kvs__restart_needed(struct kvs_buf *b);

@@ -166,6 +166,23 @@ static int served_read(struct kvs__conf *c, struct kvs__served_conf *ret)
     return section != NULL && kvs__served_now() != NULL;
 }
 
+int kvs__reload_is_due(const struct kvs__node_conf *node)
+{
+    static uint64_t polled_ms;
+    uint64_t now_ms = kvs__mono_ns() / 1000000u;
+    const char *path;
+
+    if (node->reload_interval_ms == 0 || now_ms - polled_ms < node->reload_interval_ms) {
+        return 0;
+    }
+    polled_ms = now_ms;
+    path = kvs__watch_poll();
+    if (path != NULL) {
+        KVS__LOG(KVS_LOG_INFO, "host", "file_changed", "file='%s'", path);
+    }
+    return path != NULL;
+}
+
 void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct kvs__node_conf *node)
 {
     struct kvs__conf *fresh = kvs__served_load(args->conf_path, args->sets, args->set_count);

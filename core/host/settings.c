@@ -26,6 +26,11 @@ const struct kvs_opt kvs__node_opts[] = {
     {"shutdown_timeout", KVS_OPT_DURATION, KVS_OPT_RELOAD, "30s", 100, 3600000,
      AT(shutdown_timeout_ms), NULL,
      "How long a graceful shutdown may take before the process is terminated."},
+    {"reload_interval", KVS_OPT_DURATION, KVS_OPT_RELOAD, "5s", 0, 3600000, AT(reload_interval_ms),
+     NULL,
+     "How often to look for changes of the settings, certificates, tokens and other files that "
+     "SIGHUP reads. A change is applied when the next look finds no further one. 0s: only on "
+     "SIGHUP."},
     {"plugin_dir", KVS_OPT_LIST, 0, NULL, 0, 0, AT(plugin_dir), NULL,
      "Directories to search for plugins before the default one."},
     {"plugin_releases", KVS_OPT_LIST, 0, NULL, 0, 0, AT(plugin_releases), NULL,
@@ -38,7 +43,7 @@ const struct kvs_opt kvs__node_opts[] = {
     {"log.levels", KVS_OPT_LIST, KVS_OPT_RELOAD, NULL, 0, 0, AT(log_levels), NULL,
      "Log levels of individual components: [service.storage=debug, transport.rest=warn]."},
     {"access.tokens_file", KVS_OPT_STR, KVS_OPT_RELOAD, NULL, 0, 4096, AT(access.tokens_file), NULL,
-     "API tokens, created by `kvsd token` and reloaded on SIGHUP. Without it every client is an "
+     "API tokens, created by `kvsd token` and reloaded on change. Without it every client is an "
      "administrator."},
     {"access.cluster_secret_file", KVS_OPT_STR, KVS_OPT_RELOAD, NULL, 0, 4096,
      AT(access.cluster_secret_file), NULL,

@@ -313,6 +313,12 @@ static KVS_NORETURN void table_panic(void *ctx, const char *file, int line, cons
     kvs__panic(file, line, what);
 }
 
+static void reload_on_change(void *ctx, const char *path)
+{
+    (void)ctx;
+    kvs__watch_add(path);
+}
+
 void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
                      const char *data_dir)
 {
@@ -375,5 +381,6 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .processor_ns = table_processor_ns,
         .wake = kvs_waits_wake,
         .loop_load = table_loop_load,
+        .reload_on_change = reload_on_change,
     };
 }

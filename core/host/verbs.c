@@ -112,6 +112,13 @@ int kvs__help_plugin(const struct kvs__run_args *args, const char *name)
     if (rc != 0) {
         goto out;
     }
+    if (strcmp(name, "node") == 0) {
+        (void)puts("node:");
+        kvs__conf_help(stdout, kvs__node_opts);
+        (void)puts("\nconfig_server:");
+        kvs__conf_help(stdout, kvs__served_opts);
+        goto out;
+    }
     if (dash == NULL) {
         (void)kvs_err(&err, KVS_EINVAL, "the name of a plugin is <kind>-<name>");
     } else if (kvs__loader_open(kind, dash + 1, &plugin, &path, &err) == 0) {

@@ -146,7 +146,7 @@ static void show_expiry(const struct tls_store *store, const char *option, const
     static const struct kvs_metric EXPIRY =
         KVS_METRIC("kvs_tls_expiry_seconds", GAUGE, "seconds",
                    "Unix time at which the certificates in use expire, by setting.",
-                   "After that, connections fail. Renew them, and reload the server.");
+                   "After that, connections fail. Renew them.");
     const struct kvs_host *host = store->host;
     int64_t at = path[0] == '\0' ? 0 : expiry_of(path, strcmp(option, "certificate") != 0);
     char labels[64];
@@ -161,8 +161,13 @@ static void show_expiry(const struct tls_store *store, const char *option, const
 int tls_store_load(struct tls_store *store, struct kvs_error *err)
 {
     struct tls_credentials loaded = {0}, *kept;
-    int rc = load(store->files, &loaded, err);
+    int rc;
 
+    kvs_reload_on_change(store->host, store->files->certificate);
+    kvs_reload_on_change(store->host, store->files->key);
+    kvs_reload_on_change(store->host, store->files->client_ca);
+    kvs_reload_on_change(store->host, store->files->peer_ca);
+    rc = load(store->files, &loaded, err);
     if (rc != 0) {
         unload(&loaded);
         return rc;

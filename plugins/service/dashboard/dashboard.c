@@ -19,7 +19,7 @@ const struct kvs_mem_tag dashboard_memory = {"service.dashboard"};
 
 static const struct kvs_opt options[] = {
     {"pages", KVS_OPT_STR, 0, NULL, 0, 4000, AT(pages), NULL,
-     "Directory of the built pages; reloaded on SIGHUP. Default: the installed ones."},
+     "Directory of the built pages; reloaded on change. Default: the installed ones."},
     {"users_file", KVS_OPT_STR, 0, NULL, 0, 4000, AT(users_file), NULL,
      "File with the users, managed by `kvsd user` and read at each login. Default: `users` in the "
      "data directory."},
@@ -236,6 +236,7 @@ static int dashboard_init(const struct kvs_host *host, const void *conf, void **
     (void)snprintf(d->users_file, sizeof d->users_file, "%s%s",
                    d->conf->users_file[0] != '\0' ? d->conf->users_file : host->data_dir,
                    d->conf->users_file[0] != '\0' ? "" : "/users");
+    kvs_reload_on_change(host, d->users_file);
     rc = read_token(d, err);
     rc = rc != 0 ? rc : pages_load(d, err);
     if (rc != 0) {

@@ -216,6 +216,7 @@ static int root_load(struct page_set *set, const char *named, struct kvs_error *
         memset(w, 0, sizeof *w);
         w->set = set;
         w->root = roots[i];
+        kvs_reload_on_change(set->host, w->root);
         rc = walk(w);
         if (i == 0 && rc != 0) {
             break;

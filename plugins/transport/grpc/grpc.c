@@ -59,9 +59,9 @@ static const struct kvs_opt options[] = {
      "clients to disconnect."},
     {"tls.certificate", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.certificate), NULL,
      "PEM file with the certificate and its chain. With tls.key, the server uses TLS. Also "
-     "presented to other servers. Reloaded on SIGHUP."},
+     "presented to other servers. Reloaded on change."},
     {"tls.key", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.key), NULL,
-     "PEM file with the private key of tls.certificate. Reloaded on SIGHUP."},
+     "PEM file with the private key of tls.certificate. Reloaded on change."},
     {"tls.client_ca", KVS_OPT_STR, 0, NULL, 0, 4096, AT(tls.client_ca), NULL,
      "CA certificate file. Clients must present a certificate signed by it. Without "
      "node.access.tokens_file, each of these clients is an administrator."},

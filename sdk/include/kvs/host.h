@@ -353,6 +353,10 @@ struct kvs_host {
     /* An enum kvs_loop_load, for the last fraction of a second. Thread-safe. May be NULL. */
     uint32_t (*loop_load)(void *ctx, uint32_t loop);
     /* --- end of 1.3 --- */
+
+    /* Makes the host reload, as on SIGHUP, whenever this file or directory has changed. Call it in
+     * init or reload, before reading the file. May be NULL; see kvs_reload_on_change. */
+    void (*reload_on_change)(void *ctx, const char *path);
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */
@@ -363,6 +367,13 @@ struct kvs_host {
             (host)->log((host)->ctx, (uint32_t)(level), (event), __VA_ARGS__);                     \
         }                                                                                          \
     } while (0)
+
+static inline void kvs_reload_on_change(const struct kvs_host *host, const char *path)
+{
+    if (host->reload_on_change != NULL && path[0] != '\0') {
+        host->reload_on_change(host->ctx, path);
+    }
+}
 
 /* Aborts the process if a condition is false, even in release builds, because that is a bug in kvs.
  * Never use it for input from disk, network or settings. */

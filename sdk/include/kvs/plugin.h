@@ -40,7 +40,8 @@
  *   1.3  `levels` and `age_ms` of consensus plugins, `commit_ns` and `is_full` of persistence
  *        plugins, kvs_txn.feature_level, `observes` and `changed` of procedures. host->suspend and
  *        host->wake. A completed request stays valid until the running callback has returned.
- *   1.4  `salvage`, `progress` and `needs_snapshot` of persistence plugins. KVS_FS_UNCACHED. */
+ *   1.4  `salvage`, `progress` and `needs_snapshot` of persistence plugins. KVS_FS_UNCACHED.
+ *        host->reload_on_change. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

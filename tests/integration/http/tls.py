@@ -162,6 +162,20 @@ def renewal(server, old):
     expect(old.ask("GET", ITEM), 200)
 
 
+def renewal_without_signal() -> None:
+    """A certificate whose key is still the old one changes nothing."""
+    server = wire.Server(sys.argv, *settings(**SERVER), "node.reload_interval=100ms", context=wire.tls_context(path("ca.pem")))
+    shutil.copy(path("second.pem"), path("server.pem"))
+    wire.until(lambda: "event=reload_refused" in server.log(), "half a pair is refused")
+    old = server.connect()
+    check(name_shown(old) == "first", "half a pair has replaced the certificate")
+    shutil.copy(path("second.key"), path("server.key"))
+    wire.until(lambda: expiry_is(server, "second") and name_shown(server.connect()) == "second", "the new certificate is served")
+    expect(old.ask("GET", "/healthz"), 200)
+    server.stop()
+    use("first")
+
+
 def client_certificates():
     trusted = wire.tls_context(path("ca.pem"), path("client.pem"), path("client.key"))
     listen = 'plugins.transport.rest.listen=["127.0.0.1:0", "0.0.0.0:0/health"]'
@@ -280,6 +294,7 @@ try:
     make_all()
     wrong_files()
     plain_tls()
+    renewal_without_signal()
     client_certificates()
     peers()
     refers()
