@@ -5,6 +5,24 @@
 #
 #   storage: {settings: {plugins: {persistence: {wal: {snapshot_interval: 5m}}}}}
 
+# Neither name can change after the installation. Each has at most 24 characters.
+nameOverride: "" # replaces kvs in names and labels; needed if a chart depends on this one twice
+fullnameOverride: "" # NAME, with which the names of all objects begin; default: RELEASE-kvs
+commonLabels: {} # for all objects
+
+# For all pods. Each kind of server also accepts these six, as in storage.nodeSelector.
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+
+# The services for clients, NAME and NAME-redis. Add clients outside of Kubernetes to networkPolicy.clients.
+service:
+  type: ClusterIP
+  annotations: {}
+
 image:
   repository: kvs
   tag: "" # default: the version of the chart
@@ -16,8 +34,11 @@ image:
 # service.backup apply. Whether it is 0 cannot be changed after the installation.
 metadata:
   replicas: 3
-  cpu: 1 # reserved processors, and number of event loops
+  # Reserved processors, such as 2 or 500m; rounded up, the number of event loops. Default: what the servers already
+  # have, or 100m (storage: 500m). In production, reserve at least 1 for metadata and storage servers.
+  cpu: ""
   memory: 512Mi # reserved memory, and its limit
+  resources: {} # requests and limits that override `cpu` and `memory`
   disk: 4Gi
   storageClass: "" # default: the default of the cluster
   secret: "" # name of a secret, mounted at /etc/kvs/secret
@@ -34,7 +55,7 @@ metadata:
 # Storage servers contain the items.
 storage:
   replicas: 3
-  cpu: 1
+  cpu: ""
   memory: 2Gi # writes are refused when items use three quarters of it
   disk: 16Gi # at least three times the memory: journal and two snapshots
   storageClass: ""
@@ -47,7 +68,7 @@ redis:
 # The web interface of the cluster, with a login: 0 or 1.
 dashboard:
   replicas: 1
-  cpu: 1
+  cpu: ""
   memory: 256Mi
   disk: 1Gi # users, and results of load tests
   storageClass: ""
@@ -70,7 +91,7 @@ config:
   # Name of a secret with the credentials, mounted at /etc/kvs/secret. Refer to its files in `settings`, as here for ssh:
   #   {plugins: {service: {config: {key_file: /etc/kvs/secret/key, known_hosts: /etc/kvs/secret/hosts}}}}
   secret: ""
-  cpu: 1
+  cpu: ""
   memory: 256Mi
   disk: 1Gi # the last valid commit, which is also served while git is unavailable
   storageClass: ""

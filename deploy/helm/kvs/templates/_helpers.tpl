@@ -1,22 +1,4 @@
 {{- /* SPDX-License-Identifier: MIT */ -}}
-{{- /* Always contains kvs, by which the alerts recognize the servers. */ -}}
-{{- define "kvs.name" -}}
-{{- $name := .Release.Name | trunc 24 | trimSuffix "-" }}
-{{- ternary $name (printf "%s-kvs" ($name | trunc 20 | trimSuffix "-")) (contains "kvs" $name) }}
-{{- end }}
-
-{{- define "kvs.selector" -}}
-app.kubernetes.io/name: kvs
-app.kubernetes.io/instance: {{ .Release.Name }}
-{{- end }}
-
-{{- define "kvs.labels" -}}
-{{ include "kvs.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
-{{- end }}
-
 {{- define "kvs.secret" -}}
 {{ .Values.access.existingSecret | default (printf "%s-access" (include "kvs.name" .)) }}
 {{- end }}
@@ -44,15 +26,22 @@ they are the first three storage servers, or the only one. */ -}}
 {{- include "kvs.metadata" (dict "root" . "form" (printf "%s://%%[2]s:9200" (include "kvs.scheme" .))) }}
 {{- end }}
 
-{{- /* Three quarters of a size like 2Gi, in MiB. */ -}}
-{{- define "kvs.memoryLimit" -}}
-{{- $mib := ternary (mul 1024 (trimSuffix "Gi" . | int)) (trimSuffix "Mi" . | int) (hasSuffix "Gi" .) }}
-{{- div (mul 3 $mib) 4 }}MiB
+{{- /* Where a pod may run. `values` are those of its kind, which replace the common ones. */ -}}
+{{- define "kvs.placement" -}}
+{{- range $key := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+{{- with get $.values $key | default (get $.root.Values $key) }}
+{{ toYaml (dict $key .) }}
+{{- end }}
+{{- end }}
 {{- end }}
 
-{{- define "kvs.shop" -}}
-app.kubernetes.io/name: kvs-shop
-app.kubernetes.io/instance: {{ .Release.Name }}
+{{- /* The labels and annotations of a pod: the chart's own go before those of its kind, and the common ones. */ -}}
+{{- define "kvs.pod.metadata" -}}
+{{- $common := .root.Values -}}
+labels: {{- merge (fromYaml .selector) (.values.podLabels | default dict) ($common.podLabels | default dict) ($common.commonLabels | default dict) | toYaml | nindent 2 }}
+{{- with merge (.annotations | default dict) (.values.podAnnotations | default dict) ($common.podAnnotations | default dict) }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{- /* Shared by all pods, and their containers. */ -}}

@@ -1,10 +1,10 @@
 {{- /* SPDX-License-Identifier: MIT */ -}}
 {{- define "kvs.pod" -}}
-{{- $selector := printf "%s\napp.kubernetes.io/component: %s" (include "kvs.selector" .root) .kind -}}
 {{- $isCombined := not .root.Values.metadata.replicas -}}
 {{- $isMetadata := eq .kind (ternary "storage" "metadata" $isCombined) -}}
 {{- $secret := ternary .root.Values.metadata.secret .values.secret $isMetadata -}}
 {{ include "kvs.pod.common" .root }}
+{{- include "kvs.placement" . }}
 {{- if and $isMetadata .root.Values.metadata.awsRole }}
 serviceAccountName: {{ include "kvs.name" .root }}-archive
 {{- end }}
@@ -15,7 +15,7 @@ topologySpreadConstraints:
     maxSkew: 1
     whenUnsatisfiable: {{ $.root.Values.spread }}
     labelSelector:
-      matchLabels: {{- $selector | nindent 8 }}
+      matchLabels: {{- $.selector | nindent 8 }}
   {{- end }}
 containers:
   - name: kvsd
@@ -96,9 +96,7 @@ containers:
         {{- else }}
         sleep: {seconds: 5}
         {{- end }}
-    resources:
-      requests: {cpu: {{ .values.cpu }}, memory: {{ .values.memory }}}
-      limits: {memory: {{ .values.memory }}}
+    resources: {{- include "kvs.resources" . | nindent 6 }}
     volumeMounts:
       - {name: data, mountPath: /var/lib/kvs}
       - {name: settings, mountPath: /etc/kvs/conf.d}

@@ -5,7 +5,7 @@ The settings of each kind of server, which kvsd merges over the file for that ki
 {{- define "kvs.settings.common" -}}
 node:
   id: ${POD_NAME}
-  threads: {{ .values.cpu }}
+  threads: {{ div (include "kvs.millicores" (include "kvs.cpu" .) | add 999) 1000 | min 64 }}
   access:
     tokens_file: /etc/kvs/access/tokens
     cluster_secret_file: /etc/kvs/access/cluster
@@ -29,7 +29,7 @@ plugins:
       members: {{- include "kvs.metadata" (dict "root" . "form" "%s@%s:9310") | nindent 8 }}
   service:
     metadata:
-      cluster_name: {{ .Release.Name }}
+      cluster_name: {{ .Release.Name | quote }}
       {{- if and .Values.metadata.join (not .Values.metadata.replicas) }}
       join: {{- include "kvs.metadata.urls" . | nindent 8 }}
       {{- end }}
@@ -58,7 +58,7 @@ plugins:
   service:
     storage:
       metadata: {{- include "kvs.metadata.urls" . | nindent 8 }}
-      memory_limit: {{ include "kvs.memoryLimit" .Values.storage.memory }}
+      memory_limit: {{ div (include "kvs.mebibytes" (include "kvs.memory" .Values.storage) | mul 3) 4 }}MiB
 {{- end }}
 
 {{- define "kvs.settings.dashboard" -}}
@@ -68,7 +68,7 @@ plugins:
       listen: ["*:9200", "*:9208/health", "*:9207/dashboard"]
   service:
     dashboard:
-      name: {{ .Release.Name }}
+      name: {{ .Release.Name | quote }}
       cluster: {{- include "kvs.metadata.urls" . | nindent 8 }}
       token_file: /etc/kvs/access/admin-token
       users_file: /var/lib/kvs/users

@@ -29,7 +29,8 @@ metadata:
   name: {{ $name }}
   labels: {{- $labels | nindent 4 }}
 spec:
-  {{- .Files.Get "monitoring/alerts.yaml" | replace "deploy/runbooks" .Values.monitoring.runbooks | nindent 2 }}
+  {{- $servers := printf ".*%s.*" (ternary "kvs" $name (contains "kvs" $name)) }}
+  {{- .Files.Get "monitoring/alerts.yaml" | replace ".*kvs.*" $servers | replace "deploy/runbooks" .Values.monitoring.runbooks | nindent 2 }}
 ---
 apiVersion: v1
 kind: ConfigMap

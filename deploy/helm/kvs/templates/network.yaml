@@ -6,7 +6,11 @@ kind: Service
 metadata:
   name: {{ $name }}
   labels: {{- include "kvs.labels" . | nindent 4 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   selector:
     {{- include "kvs.selector" . | nindent 4 }}
     app.kubernetes.io/component: storage
@@ -19,7 +23,11 @@ kind: Service
 metadata:
   name: {{ $name }}-redis
   labels: {{- include "kvs.labels" . | nindent 4 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   selector:
     {{- include "kvs.selector" . | nindent 4 }}
     app.kubernetes.io/component: storage

@@ -6,8 +6,10 @@ Metadata, storage, dashboard, config: the same stateful set for each, with diffe
 {{- $values := index $.Values $kind }}
 {{- $full := printf "%s-%s" $name $kind }}
 {{- if $values.replicas }}
+{{- $selector := printf "%s\napp.kubernetes.io/component: %s" (include "kvs.selector" $) $kind }}
+{{- $server := dict "root" $ "kind" $kind "full" $full "values" $values "selector" $selector }}
 {{- $settings := mustMergeOverwrite
-      (include "kvs.settings.common" (dict "root" $ "full" $full "values" $values) | fromYaml)
+      (include "kvs.settings.common" $server | fromYaml)
       (include (printf "kvs.settings.%s" $kind) $ | fromYaml) $values.settings | toYaml }}
 ---
 apiVersion: v1
@@ -32,9 +34,7 @@ spec:
   clusterIP: None
   publishNotReadyAddresses: true
   {{- end }}
-  selector:
-    {{- include "kvs.selector" $ | nindent 4 }}
-    app.kubernetes.io/component: {{ $kind }}
+  selector: {{- $selector | nindent 4 }}
   ports:
     - {name: api, port: 9200}
     {{- if eq $kind "dashboard" }}
@@ -50,9 +50,7 @@ metadata:
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels:
-      {{- include "kvs.selector" $ | nindent 6 }}
-      app.kubernetes.io/component: {{ $kind }}
+    matchLabels: {{- $selector | nindent 6 }}
 {{- end }}
 ---
 apiVersion: apps/v1
@@ -67,17 +65,11 @@ spec:
   replicas: {{ $values.replicas }}
   podManagementPolicy: Parallel # the first start of a quorum needs all members; updates are made one by one
   selector:
-    matchLabels:
-      {{- include "kvs.selector" $ | nindent 6 }}
-      app.kubernetes.io/component: {{ $kind }}
+    matchLabels: {{- $selector | nindent 6 }}
   template:
-    metadata:
-      labels:
-        {{- include "kvs.selector" $ | nindent 8 }}
-        app.kubernetes.io/component: {{ $kind }}
-      annotations:
-        checksum/settings: {{ printf "%s%s%v" $settings (toJson $.Values.access) ($.Values.shop).enabled | sha256sum }}
-    spec: {{- include "kvs.pod" (dict "root" $ "kind" $kind "full" $full "values" $values) | nindent 6 }}
+    {{- $checksum := printf "%s%s%v" $settings (toJson $.Values.access) ($.Values.shop).enabled | sha256sum }}
+    metadata: {{- include "kvs.pod.metadata" (set $server "annotations" (dict "checksum/settings" $checksum)) | nindent 6 }}
+    spec: {{- include "kvs.pod" $server | nindent 6 }}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -23,9 +23,10 @@ spec:
   selector:
     matchLabels: {{- include "kvs.shop" . | nindent 6 }}
   template:
-    metadata:
-      labels: {{- include "kvs.shop" . | nindent 8 }}
+    {{- $pod := dict "root" . "values" dict "selector" (include "kvs.shop" .) }}
+    metadata: {{- include "kvs.pod.metadata" $pod | nindent 6 }}
     spec:
+      {{- include "kvs.placement" $pod | nindent 6 }}
       {{- include "kvs.pod.common" . | nindent 6 }}
       containers:
         - name: shop

@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: MIT
+"""A change of each value of the chart takes effect, or is refused by its name before anything has changed.
+
+    upgrades.py SOURCE_DIR BUILD_DIR"""
+import json
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from kubernetes import Kubernetes
+from wire import check
+
+CHART = Path(sys.argv[1], "deploy/helm/kvs").resolve()
+RELEASED = "ee49debf"
+OBJECTS = "statefulsets,deployments,services,configmaps,ingresses,networkpolicies,serviceaccounts"
+# A new value for each path, by its last word. A $ stands for the path, so that no two values are the same.
+CHANGES: dict[str, object] = {
+    **dict.fromkeys(["nameOverride", "fullnameOverride", "storageClass", "priorityClassName", "secret", "existingSecret", "repository",
+                     "tag", "host", "className", "tlsSecret"], "$"),
+    **dict.fromkeys(["commonLabels", "podLabels", "podAnnotations", "annotations", "nodeSelector"], {"$": "set"}),
+    "tolerations": [{"key": "$", "operator": "Exists"}],
+    "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "$"}]}},
+    "type": "LoadBalancer", "pullPolicy": "Always", "pullSecrets": ["$"], "spread": "DoNotSchedule",
+    "replicas": 5, "cpu": "1500m", "memory": "3Gi", "disk": "64Gi", "resources": {"limits": {"cpu": 2}},
+    "settings": {"node": {"log": {"level": "warn"}}}, "awsRole": "arn:$", "join": True, "enabled": True,
+    "tokens": [f"shop writer {'0' * 64} - *"], "clients": [],
+}
+LAST = {"dashboard.replicas": 0, "networkPolicy.enabled": False}  # they remove what other values change
+REFUSED = r".*Override|.*\.(disk|storageClass)|metadata.replicas|tls.secret|access.existingSecret"
+LEFT_OUT = r"global|enabled|monitoring\..*"  # for a parent chart, and for the Prometheus operator
+
+
+def paths(schema: dict[str, Any], prefix: str = "") -> Iterator[str]:
+    for name, member in schema["properties"].items():
+        yield from paths(member, f"{prefix}{name}.") if "properties" in member else [prefix + name]
+
+
+def upgrade(release: str, *words: str) -> str:
+    """Returns the error, if any."""
+    done = kube.attempt("helm", "upgrade", release, CHART, "--reuse-values", "--history-max=2", *words)
+    return done.stderr if done.returncode != 0 else ""
+
+
+def versions() -> list[str]:
+    return [item["metadata"]["resourceVersion"] for item in kube.get(OBJECTS)["items"]]
+
+
+def each_value() -> None:
+    kube.run("helm", "install", "kvs", CHART, "--set", "config.replicas=1,config.repository=first")
+    schema, before = json.loads((CHART / "values.schema.json").read_bytes()), versions()
+    for path in sorted(paths(schema), key=lambda path: path in LAST):
+        if re.fullmatch(LEFT_OUT, path):
+            continue
+        value = json.dumps(LAST.get(path, CHANGES[path.split(".")[-1]])).replace("$", path.lower())
+        error, after = upgrade("kvs", "--set-json", f"{path}={value}"), versions()
+        if re.fullmatch(REFUSED, path):
+            check(path in error and after == before, f"{path} is not refused as a whole: {error}")
+        else:
+            check(not error and after != before, f"{path} has no effect: {error}")
+        before = after
+
+
+def advice_works() -> None:
+    """After the last command of kubectl in a refusal, the upgrade passes."""
+    kube.run("helm", "install", "advice", CHART)
+    force = ["--force-conflicts"] if "--force-conflicts" in kube.run("helm", "upgrade", "--help") else []
+    for change, more in ("storage.disk=64Gi", []), ("metadata.replicas=1", []), ("tls.secret=tls", force):
+        kube.run(*shlex.split(re.findall(r"`(kubectl .*?)`", upgrade("advice", "--set", change))[-1]))
+        error = upgrade("advice", "--set", change, *more)
+        check(not error, f"{change} is still refused: {error}")
+    check(kube.get("statefulset/advice-kvs-storage")["spec"]["replicas"] == 3, "the servers stay stopped")
+
+
+def any_name() -> None:
+    """With a version as Flux writes it."""
+    kube.run("helm", "package", CHART, "--version", "1.0.0+abc", "-d", kube.work)
+    for release in "2024", "true", "shop.eu", "a" * 52 + "1", "a" * 52 + "2":
+        kube.run("helm", "install", release, kube.work / "kvs-1.0.0+abc.tgz")
+
+
+def released_chart() -> None:
+    """Its releases keep their names, volumes and resources."""
+    def kept() -> object:
+        return [(s["metadata"]["uid"], s["spec"]["template"]["spec"]["containers"][0]["resources"]) for s in kube.get("statefulsets")["items"]]
+
+    packed = subprocess.check_output(["git", "-C", sys.argv[1], "archive", RELEASED, "deploy/helm"])
+    subprocess.run(["tar", "-x", "-C", kube.work], input=packed, check=True)
+    for release, how in ("short", "--reuse-values"), ("a-name-that-the-chart-has-cut-off", "--reset-values"):
+        kube.run("helm", "install", release, kube.work / "deploy/helm/kvs")
+        before = kept()
+        kube.run("helm", "upgrade", release, CHART, how)
+        check(kept() == before, f"the release {release} has changed")
+
+
+kube = Kubernetes()
+released_chart()
+advice_works()
+any_name()
+each_value()
+print("upgrades: as expected")
