@@ -52,6 +52,7 @@ class Kubernetes:
             if etcd.poll() is not None or api.poll() is not None:
                 sys.exit("Kubernetes does not start:\n" + (self.work / "log").read_text()[-3000:])
             time.sleep(1)
+        self.start("kube-controller-manager", kubeconfig="config", controllers="garbagecollector", secure_port=0, leader_elect="false")
 
     def start(self, program: str, **options: object) -> subprocess.Popen[bytes]:
         words = [f"--{name.replace('_', '-')}={value}" for name, value in options.items()]
