@@ -95,17 +95,17 @@ inv_10_progress() { # [SECONDS]
 
 # ---- 5 and 6: leaders and high watermarks over time -------------------------------------------------
 
-# One line for each response of each node to GET /v1/tables/{t}/partitions: {"node", "partitions"}.
+# One line for each response of each node to GET /v1/tables/{t}/partitions: {"node", "partitions", ..}.
 observe_start() {
     : >"$work/observed"
     (
         trap - EXIT
         while :; do
             for name in $(names_of metadata) $(names_of standalone); do
-                curl -sf --max-time 1 "$(node_url "$name")/v1/tables/$table/partitions" 2>/dev/null |
-                    jq -c --arg node "$name" '{node: $node, partitions}' 2>/dev/null || true
+                body=$(curl -sf --max-time 1 "$(node_url "$name")/v1/tables/$table/partitions") || continue
+                printf '{"node":"%s",%s\n' "$name" "${body:1}" # jq would take longer to start than all the rest
             done
-            sleep 0.1
+            sleep 0.2
         done
     ) >>"$work/observed" &
     observer_pid=$!
@@ -157,8 +157,8 @@ walk() { # PATH-WITH-QUERY FILE [NODE]
     : >"$2"
     while :; do
         wait_for 30 "a page of $1" walk_page "$1${cursor:+&cursor=$cursor}" "$page" "${3:-}"
-        jq -c '.items[]' "$page" >>"$2"
-        cursor=$(jq -r '.next // empty' "$page")
+        jq -cr '.next // "", .items[]' "$page" >"$page.lines"
+        { read -r cursor && cat >>"$2"; } <"$page.lines"
         [ -n "$cursor" ] || break
     done
 }
@@ -199,17 +199,16 @@ check_index() {
 
 # Queries up to 25 values of the index, spread evenly, one by one.
 inv_7_values() { # ITEMS INDEX-JSON NODE
-    local name value keys
+    local name value encoded
     name=$(jq -r .name <<<"$2")
     index_expected "$1" "$2" >"$work/index.expected"
-    while IFS= read -r value; do
-        walk "/v1/tables/$table/indexes/$name/items?read=any&values=false&limit=1000&eq=$(jq -rR \
-            'fromjson | tostring | @uri' <<<"$value")" "$work/index.found" "$3"
+    while IFS=$'\t' read -r value encoded; do
+        walk "/v1/tables/$table/indexes/$name/items?read=any&values=false&limit=1000&eq=$encoded" "$work/index.found" "$3"
         diff <(awk -F'\t' -v v="$value" '$1 == v { print $2 }' "$work/index.expected" | sort) \
             <(index_found "$work/index.found") >/dev/null ||
             fail "invariant 7: index $name at $3: the items with $value are not those found"
     done < <(cut -f1 "$work/index.expected" | sort -u | awk '{ v[NR] = $0 }
-        END { for (i = 1; i <= NR; i += NR > 25 ? NR / 25 : 1) print v[int(i)] }')
+        END { for (i = 1; i <= NR; i += NR > 25 ? NR / 25 : 1) print v[int(i)] }' | jq -rR '"\(.)\t\(fromjson | tostring | @uri)"')
 }
 
 inv_7_indexes() { # NODE: without load

@@ -193,10 +193,11 @@ def coming_late(cluster: Cluster, old: Tree, level: int) -> None:
     for name in ("metadata-3", "storage-3", "storage-4"):
         cluster.start(old, name)
     for name in ("metadata-3", "metadata-4", "storage-3", "storage-4"):
-        cluster.until_said([name], "is too old for this cluster")
-        cluster.until_said(VOTERS[:2], f"'{name}' is too old" if name in cluster.raft else f"server_too_old node={name}")
+        cluster.until_said([name], "is too old for")
+        if "this server is too old" not in cluster.servers[name].said():  # since 0.4.0, it does not even register
+            cluster.until_said(VOTERS[:2], f"'{name}' is too old" if name in cluster.raft else f"server_too_old node={name}")
     same(cluster.get("/v1/cluster")["feature_level"], level, "the level")
-    same([n["state"] for n in cluster.get("/v1/nodes")["nodes"]], ["active", "active", "fenced"], "the storage servers")
+    Server.until(lambda: [n["state"] for n in cluster.get("/v1/nodes")["nodes"]] == ["active", "active", "fenced"], "only storage-3 is fenced")
     cluster.servers["storage-1"].until_led("t")
     same(len(cluster.servers["storage-1"].all("/v1/tables/t/items")), 7, "the items")
 
