@@ -10,6 +10,7 @@
 
 #include "store/store.h"
 
+#define HELD_SIZE_MIN   (1u << 20) /* storage is not told of less */
 #define ARENA_SIZE      4096u
 #define FLOAT_TEXT_SIZE 5120u /* enough for any long double with 17 decimals */
 
@@ -18,6 +19,13 @@ static const struct {
     void (*function)(struct call *c);
     uint32_t variant;
 } ROWS[] = {PROCEDURE_COMMANDS(ROW)};
+
+/* What a command builds before it writes counts against memory_limit. Returns whether it fits. */
+static int memory_hold(const struct call *c, size_t size)
+{
+    return c->allocated < HELD_SIZE_MIN || !call_adds(c) || !KVS_HAS(c->txn, hold) ||
+           c->txn->hold == NULL || c->txn->hold(c->txn, size);
+}
 
 void call_execute(struct call *c)
 {
@@ -37,6 +45,7 @@ void call_execute(struct call *c)
     if (KVS_UNLIKELY(c->request->changes.len > 0)) {
         changes_name(c);
     }
+    (void)memory_hold(c, 0);
     kvs_arena_fini(&c->arena);
 }
 
@@ -81,8 +90,10 @@ int call_has_level(const struct call *c, uint32_t level)
 
 void *call_alloc(struct call *c, size_t size)
 {
-    void *p = kvs_arena_alloc(&c->arena, size);
+    void *p;
 
+    c->allocated += size;
+    p = memory_hold(c, c->allocated) ? kvs_arena_alloc(&c->arena, size) : NULL;
     (void)call_check(c, p == NULL ? FAILURE_MEMORY : 0);
     return p;
 }

@@ -18,8 +18,10 @@ static const char *const TEXTS[FAILURE_COUNT] = {
                             "written: see the versions with kvsctl nodes",
     [FAILURE_SCRIPT_MEMORY] = "ERR the script was stopped and undone, because it needed more than "
                               "scripts.memory_limit",
-    [FAILURE_MEMORY] = "OOM command not allowed when used memory > 'maxmemory': the table or "
-                       "the server is full, so nothing was written",
+    [FAILURE_MEMORY] =
+        "OOM command not allowed when used memory > 'maxmemory': the table or "
+        "the server is full, so nothing was written. See max_bytes of the table, and "
+        "memory_limit",
 };
 
 enum failure failure_of_write(int rc)

@@ -141,7 +141,9 @@ struct call {
     uint32_t variant;                                        /* of its row: enum variant */
     enum { CALL_ALONE, CALL_IN_UNIT, CALL_IN_SCRIPT } place; /* only the first kind may block */
     uint32_t only_frees;                                     /* although its row says ADDS */
-    struct kvs_arena arena;                                  /* freed when the command ends */
+    uint32_t overdraws;     /* it adds data, although its row says FREES */
+    size_t allocated;       /* by call_alloc */
+    struct kvs_arena arena; /* freed when the command ends */
 };
 
 #define COMMAND_FUNCTION(name, arity, flags, first, last, step, function, variant)                 \

@@ -44,6 +44,7 @@ static int deliver_new(struct group *g, const struct reading *r, struct kvs_slic
     if (!stream_from(&w, g->stream, g->last, KVS_WALK_AFTER)) {
         return 0;
     }
+    c->overdraws = !r->needs_no_ack;
     first = stream_first(g->stream);
     reply_stream_key(c->out, key);
     at = c->out->buf->len;

@@ -94,15 +94,22 @@ static void note_write(struct call *c, int rc, size_t size)
     (void)call_spend(c, WRITE_STEPS + size / STEP_SIZE);
 }
 
-static void stored_put(struct call *c, const struct kvs_txn_item *item)
+static uint32_t put_flags(const struct call *c)
 {
+    if (!call_adds(c)) {
+        return c->overdraws ? KVS_PUT_OVERDRAWS : KVS_PUT_FREES;
+    }
     /* As in Redis, a script that has begun to write may go on. Otherwise workers could not finish
      * their jobs while the memory is full. */
-    int may_exceed = !call_adds(c) || (c->place == CALL_IN_SCRIPT && c->request->unit.has_written);
+    return c->place == CALL_IN_SCRIPT && c->request->unit.has_written ? KVS_PUT_OVERDRAWS : 0;
+}
+
+static void stored_put(struct call *c, const struct kvs_txn_item *item)
+{
     enum type type = type_of(item);
 
     if (call_check(c, call_has_level(c, TYPES[type].level) ? 0 : FAILURE_OLD_SERVERS)) {
-        note_write(c, c->txn->put(c->txn, item, may_exceed ? KVS_PUT_FREES : 0), item->value.len);
+        note_write(c, c->txn->put(c->txn, item, put_flags(c)), item->value.len);
         waiters_note(c->request->db, item->key, type);
     }
 }

@@ -6,6 +6,9 @@
 #include "api/api.h"
 #include "transaction.h"
 
+#define OVERDRAFT_PART 6u /* by this much, calls may exceed memory_limit */
+#define ROOM_MIN       (4u << 20)
+
 static const struct kvs_mem_tag output_memory = {"storage.procedures"};
 
 /* The state of a request, in its arena. */
@@ -191,6 +194,21 @@ static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
     }
 }
 
+/* See procedure_call.room_bytes. A server that takes writes always has room for a small call. */
+static uint64_t memory_room(const struct storage *s, uint32_t is_full)
+{
+    uint64_t limit = s->conf->memory_limit, least = is_full ? 1 : ROOM_MIN, used = 0;
+
+    if (limit == 0) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        used += atomic_load_explicit(&s->memory[i], memory_order_relaxed);
+    }
+    limit += limit / OVERDRAFT_PART > ROOM_MIN ? limit / OVERDRAFT_PART : ROOM_MIN;
+    return limit > used + least ? limit - used : least;
+}
+
 static void call_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct call *c = (struct call *)r;
@@ -210,6 +228,7 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     kvs_buf_init(&c->key_bytes, s->host, &output_memory);
     kvs_buf_init(&c->engine.output, s->host, &output_memory);
     c->engine.wb.over_memory = memory_admit(s, c->engine.input.len);
+    c->engine.room_bytes = memory_room(s, c->engine.wb.over_memory);
     rc = partition_run(p, &c->engine);
     if (rc != CALL_IS_LONG) {
         on_ran(&c->engine, p, rc);

@@ -25,6 +25,7 @@ struct procedure_call {
     struct kvs_slice partition_key; /* ptr is NULL if there is none */
     struct kvs_slice input;
     struct kvs_buf output;
+    uint64_t room_bytes; /* memory that it may take until its commit; 0: any */
     uint32_t is_read_only;
     uint32_t is_confirmed; /* this replica has still led after the request arrived (R14) */
     /* Implements kvs_txn.wait. */
