@@ -11,7 +11,7 @@
 
 #include "conn.h"
 
-#define OUTPUT_MAX      (256u << 20)
+#define OUTPUT_MAX      (253u << 20) /* the last replies must not double its buffer */
 #define KEPT_SIZE_MAX   (256u << 10) /* a larger buffer is freed as soon as it is empty */
 #define DIRECT_SIZE_MIN (32u << 10)
 #define LARGE_REPLY     (1u << 20)

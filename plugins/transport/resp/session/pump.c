@@ -5,7 +5,7 @@
 
 #include "session.h"
 
-#define HELD_INPUT_MAX (256u << 20) /* READ_AHEAD_MAX while the client has to read */
+#define HELD_INPUT_MAX (255u << 20) /* READ_AHEAD_MAX while the client has to read */
 #define STALL_MS       60000u       /* for a handshake, and for a client that must read */
 #define BACKLOG_MS     2000u        /* the same for a subscriber with a large backlog */
 #define TURN_NS        2000000u
