@@ -38,7 +38,9 @@ static const char WRITES[] =
     "zrangestore n z 0 -1|zrem z a|zremrangebylex z - +|zremrangebyrank z 0 0|"
     "zremrangebyscore z 0 9|zunionstore n 1 z|xadd x 2 f 1|xautoclaim x g d 0 0|"
     "xclaim x g d 0 1|xdel x 1|xgroup DESTROY x g|xreadgroup GROUP g d STREAMS x >|"
-    "xsetid x 9|xtrim x MAXLEN 0";
+    "xsetid x 9|xtrim x MAXLEN 0|"
+    "sort l ALPHA STORE n|geoadd n 1 1 a|georadius z 0 0 30000 km STORE n|"
+    "georadiusbymember z a 1 m STORE n|geosearchstore n z FROMMEMBER a BYRADIUS 1 m";
 
 const struct kvs_plugin *kvs_plugin_entry(void);
 

@@ -157,12 +157,12 @@ def checks():
     samples.fill(redis, samples.small)
     found = kvs.ctl("check", redis.url)
     check(found["keys"] == redis.c("DBSIZE") and found["memory_bytes"] > 1000, kvs.said)
-    redis.c.pipeline([("GEOADD", "places", 1, 1, "a"), ("SORT", "set:16"), ("OBJECT", "FREQ", "places"), ("SAVE",), ("MULTI",), ("EXEC",),
+    redis.c.pipeline([("GEOADD", "places", 1, 1, "a"), ("MOVE", "none", 1), ("SWAPDB", 7, 8), ("OBJECT", "FREQ", "places"), ("SAVE",), ("MULTI",), ("EXEC",),
                       ("CONFIG", "SET", "notify-keyspace-events", "Ex"), ("CONFIG", "SET", "maxmemory", "1gb"), ("FLUSHDB",),
                       ("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), ("SADD", "huge", b"x" * (17 << 20))])
     connect(kvs.port)("SET", "stays", 1)
     found = kvs.ctl("check", redis.url, status=8, says=["notify-keyspace-events", "--when-full evict", "'huge'", "--lose large"])
-    check(sorted(c["command"] for c in found["lacking"]) == ["GEOADD", "OBJECT FREQ", "SORT"], kvs.said)
+    check(sorted(c["command"] for c in found["lacking"]) == ["MOVE", "OBJECT FREQ", "SWAPDB"], kvs.said)
     check("tables change redis-0" in found["notes"][0], kvs.said)
     kvs.ctl("check", redis.url, "--db", "0=99", status=8, says="tables create redis-99")
     check(connect(kvs.port)("GET", "stays") == b"1", "the check has changed kvs")

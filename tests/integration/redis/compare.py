@@ -8,7 +8,7 @@ defined are sorted, and scores are compared as numbers."""
 import random
 import sys
 
-from world import PATIENT, Error, Server, check, reference
+from world import PATIENT, Client, Error, Server, check, reference
 
 COMMANDS_PER_SEED = 4000
 FAR = 4000000000
@@ -45,6 +45,8 @@ FAMILIES = {
         LLEN key; LINDEX key index; LRANGE key index index; LRANGE key 0 -1; LSET key index member; LREM key index member
         LTRIM key small index; LINSERT key BEFORE|AFTER member member; LINSERT key BEFORE|AFTER a member
         LPOS key member [RANK index] [COUNT small] [MAXLEN small]; RPOPLPUSH key key
+        SORT key [BY *] [LIMIT index index] [GET #] [GET *] [DESC] [STORE key]; SORT key ALPHA [LIMIT index index] [DESC] STORE key
+        SORT key BY NOSORT [DESC] STORE key; SORT_RO key [BY *]
         LMOVE key key LEFT|RIGHT LEFT|RIGHT; LMPOP 2 key key LEFT|RIGHT [COUNT small]""",
     "zset": """
         ZADD key (score member)+; ZADD key [NX|XX] [GT|LT] [CH] (score member)+; ZADD key [NX|XX] [GT] INCR score member
@@ -100,6 +102,10 @@ OF_LARGE = """ZREVRANK z some; ZCOUNT z some +inf; ZRANGE z 500 510 REV; ZRANGEB
     SINTERCARD 2 s t; SDIFFSTORE d s t; SINTERCARD 2 d t; ZINTERCARD 2 u t; LREM l 1 some; LINDEX l some; LINDEX l last
     LINSERT l BEFORE 50000 x; LTRIM l 20000 -30000; LRANGE l 29990 30010; LINDEX l 25000; LPOP l 40000; COPY h copy; HGET copy some; HLEN copy
     SETBIT map 4294967295 1; SETBIT map some 1; BITCOUNT map; BITPOS map 1 20000; STRLEN map; GETRANGE map -3 -1"""
+PLACES = """GEOADD map NX|XX|CH point any point any; GEOPOS|GEOHASH map any any; GEODIST map any any [ KM|FT|MI|X ]; ZSCORE map any
+    GEOSEARCH map FROMLONLAT point BYBOX reach reach KM ASC|DESC [ COUNT small ] [ WITHDIST ] [ WITHCOORD ] [ WITHHASH ]
+    GEORADIUS|GEORADIUS_RO map point reach KM|MI COUNT large [ STORE near ]; GEORADIUSBYMEMBER map any reach KM STORE near
+    GEOSEARCHSTORE near map FROMMEMBER any BYRADIUS reach KM; ZRANGE near 0 -1 WITHSCORES"""
 UNORDERED = {"HKEYS", "HVALS", "HRANDFIELD", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SRANDMEMBER", "SPOP", "KEYS"}
 LCS_LIMIT = "too long for LCS"  # Redis refuses these in other words
 SCRIPT = "return {redis.pcall(unpack(ARGV))}"
@@ -297,6 +303,19 @@ def compare_large(ours, theirs):
         check(plain(got) == plain(expected), f"{command[:9]}\n  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
 
 
+def compare_places(seed: int, ours: Client, theirs: Client) -> None:
+    """Around the date line, near a pole and elsewhere, from meters to thousands of kilometers."""
+    generator = Generator(seed)
+    r = generator.random
+    east, north, degrees = r.choice((180, 0, r.uniform(-180, 180))), r.choice((0, 75, r.uniform(-70, 70))), 10 ** r.uniform(-3, 0.7)
+    generator.arguments |= {"point": lambda: [(east + r.uniform(-degrees, degrees) + 180) % 360 - 180, north + r.uniform(-degrees, degrees)],
+                            "reach": lambda: r.uniform(0, 60 * degrees)}
+    commands = [["HELLO", 2 + seed % 2], ["DEL", "map", "near"], *(generator.expand(["GEOADD", "map", "point", "any"]) for _ in range(300)),
+                *(generator.expand(r.choice(parts(PLACES)).split()) for _ in range(100))]
+    for command, got, expected in list(zip(commands, ours.pipeline(commands), theirs.pipeline(commands)))[1:]:
+        check(plain(got) == plain(expected), f"{command}\n  kvs:   {str(got)[:500]}\n  Redis: {str(expected)[:500]}")
+
+
 def exchange_sketches(ours, theirs):
     """Each goes on with the HyperLogLog of the other, sparse and dense."""
     for count in (0, 1, 100, 1500, 5000, 100_000):
@@ -316,6 +335,7 @@ def main():
     server.send("PATCH", "/v1/tables/redis-0", {"split_above_bytes": 2000})
     for seed in range(first, first + count):
         compare(seed, ours, theirs)
+        compare_places(seed, ours, theirs)
     exchange_sketches(ours, theirs)
     ours.gives("OK", "FLUSHALL")
     ours.gives("OK", "SCRIPT", "FLUSH")

@@ -63,7 +63,7 @@ def unknown_commands_are_counted():
     r.refuses("unknown command 'GEOPOS'", "GEOPOS", "a", "b")
     r.refuses("client|PAUSE", "CLIENT", "PAUSE", 1)
     r.refuses("object|freq", "OBJECT", "freq", "a")
-    r.refuses("Unknown", "EVAL", "return redis.call('geoadd')", 0)
+    r.refuses("Unknown", "EVAL", "return redis.call('nosuch')", 0)
     check(server.metric("kvs_redis_unknown_commands_total") == before + 4 and "name=GEOPOS" in server.log(), "they are counted")
 
 

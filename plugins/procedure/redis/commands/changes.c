@@ -71,6 +71,7 @@ static const struct rule RULES[COMMAND_COUNT] = {
     LIST(lrem, REMOVES, NULL),         LIST(lset, WRITES, NULL),
     LIST(ltrim, REMOVES, NULL),        LIST(rpop, REMOVES, NULL),
     LIST(rpush, WRITES, NULL),         LIST(rpushx, WRITES, "rpush"),
+    LIST(sort, WRITES, "sortstore"),
 
     ZSET(bzmpop, REMOVES, NULL),       ZSET(bzpopmax, REMOVES, "zpopmax"),
     ZSET(bzpopmin, REMOVES, "zpopmin"), ZSET(zadd, WRITES, NULL),
@@ -80,6 +81,8 @@ static const struct rule RULES[COMMAND_COUNT] = {
     ZSET(zrangestore, WRITES, NULL),   ZSET(zrem, REMOVES, NULL),
     ZSET(zremrangebylex, REMOVES, NULL), ZSET(zremrangebyrank, REMOVES, NULL),
     ZSET(zremrangebyscore, REMOVES, NULL), ZSET(zunionstore, WRITES, NULL),
+    ZSET(geoadd, WRITES, "zadd"),      ZSET(georadius, WRITES, "georadiusstore"),
+    ZSET(geosearchstore, WRITES, NULL), ZSET(georadiusbymember, WRITES, "georadiusstore"),
 
     STREAM(xadd, WRITES, NULL),        STREAM(xdel, WRITES, NULL),
     STREAM(xgroup, WRITES, NULL),      STREAM(xsetid, WRITES, NULL),

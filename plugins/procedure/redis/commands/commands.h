@@ -42,6 +42,11 @@ uint64_t memory_limit(const struct call *c); /* of the table; 0: none */
  * Refuses a result beyond 64 bits, and unless may_be_past is set, an argument below 1. */
 int arg_deadline(struct call *c, uint32_t i, uint32_t how, int may_be_past, int64_t *ret_ms);
 
+/* ---- lists.c --------------------------------------------------------------------------------- */
+
+void list_push_all(struct collection *k, enum end end, const struct kvs_slice *elements,
+                   uint64_t count);
+
 /* ---- scan.c ---------------------------------------------------------------------------------- */
 
 void scans_free(struct database *db);

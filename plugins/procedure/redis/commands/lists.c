@@ -73,13 +73,13 @@ static void push(struct packer *p, struct kvs_slice element)
     packer_add(p, name_of(k->fields[p->end], room), element);
 }
 
-static void push_all(struct collection *k, enum end end, const struct kvs_slice *elements,
-                     uint32_t count)
+void list_push_all(struct collection *k, enum end end, const struct kvs_slice *elements,
+                   uint64_t count)
 {
     struct packer p;
 
     packer_begin(&p, k, end);
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint64_t i = 0; i < count && !call_has_failed(k->call); i++) {
         push(&p, elements[i]);
     }
     packer_end(&p);
@@ -140,7 +140,7 @@ void cmd_push(struct call *c)
         return;
     }
     if (k.exists || !call_has(c, ONLY_EXISTING)) {
-        push_all(&k, end, c->argv + 2, c->argc - 2);
+        list_push_all(&k, end, c->argv + 2, c->argc - 2);
         collection_save(&k);
     }
     reply_count(c->out, k.count);
@@ -223,7 +223,7 @@ static void move(struct call *c, enum end from_end, enum end to_end)
         }
     }
     (void)remove_outer(&from, from_end, &w, 1);
-    push_all(to, to_end, &w.value, 1);
+    list_push_all(to, to_end, &w.value, 1);
     collection_save(to);
     collection_save(&from);
     reply_bulk(c->out, w.value);
@@ -482,7 +482,7 @@ static void insert(struct collection *k, const struct walk *pivot, enum end end,
         const struct kvs_slice *elements = (const void *)taken.ptr;
 
         if (gap == 0) {
-            push_all(k, end, elements, count);
+            list_push_all(k, end, elements, count);
         }
         for (uint32_t i = 0; gap > 0 && i < count; i++, k->count++) {
             at = end == LOW ? at - gap : at + gap;

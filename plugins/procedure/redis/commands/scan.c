@@ -9,7 +9,7 @@
 #include "commands.h"
 
 #define SLOTS         4096u
-#define NUMBER_BITS   53u /* so that a double can hold a cursor */
+#define NUMBER_BITS   46u /* of a cursor: Lua and cjson write only 14 digits */
 #define COUNT_DEFAULT 10
 #define COUNT_MAX     100000
 #define RANDOM_KEYS   64u /* RANDOMKEY chooses among so many neighbours */

@@ -31,6 +31,7 @@
 #define USES_DRAFT  1024u /* it sees the draft of its key, which need not be written first */
 #define NO_TOUCH    2048u /* it leaves the idle time of its keys alone */
 #define RUNS_SCRIPT 16384u
+#define KEY_OPTIONS 32768u /* options such as STORE name further keys */
 
 /* How a command differs from the others that have its function. */
 enum variant {
@@ -58,6 +59,7 @@ enum variant {
     SAYS_OK = 1 << 21,       /* instead of a number */
     ONE_INCREMENT = 1 << 22, /* as with the option INCR, but it takes no options */
     BY_SHA = 1 << 23,
+    AT_MEMBER = 1 << 24,
 };
 
 /* clang-format off */
@@ -81,6 +83,8 @@ enum variant {
     X(rename, 3, FREES, 1, 2, 1, cmd_rename, 0) \
     X(renamenx, 3, FREES, 1, 2, 1, cmd_rename, ONLY_NEW) \
     X(scan, -2, READS, 0, 0, 0, cmd_scan, 0) \
+    X(sort, -2, ADDS | KEY_OPTIONS, 1, 1, 1, cmd_sort, STORES) \
+    X(sort_ro, -2, READS | KEY_OPTIONS, 1, 1, 1, cmd_sort, 0) \
     X(touch, -2, READS | USES_DRAFT, 1, -1, 1, cmd_exists, 0) \
     X(ttl, 2, READS | USES_DRAFT | NO_TOUCH, 1, 1, 1, cmd_ttl, TIME_SECONDS | TIME_RELATIVE) \
     X(type, 2, READS | USES_DRAFT | NO_TOUCH, 1, 1, 1, cmd_type, 0) \
@@ -222,6 +226,18 @@ enum variant {
     X(zunion, -3, READS, 0, 0, 0, cmd_algebra, OF_ZSET) \
     X(zunionstore, -4, ADDS, 1, 1, 1, cmd_algebra, OF_ZSET | STORES)
 
+#define GEO_COMMANDS(X) \
+    X(geoadd, -5, ADDS, 1, 1, 1, cmd_geoadd, 0) \
+    X(geodist, -4, READS, 1, 1, 1, cmd_geodist, 0) \
+    X(geohash, -2, READS, 1, 1, 1, cmd_geohash, 0) \
+    X(geopos, -2, READS, 1, 1, 1, cmd_geopos, 0) \
+    X(georadius, -6, ADDS | KEY_OPTIONS, 1, 1, 1, cmd_georadius, STORES) \
+    X(georadius_ro, -6, READS, 1, 1, 1, cmd_georadius, 0) \
+    X(georadiusbymember, -5, ADDS | KEY_OPTIONS, 1, 1, 1, cmd_georadius, AT_MEMBER | STORES) \
+    X(georadiusbymember_ro, -5, READS, 1, 1, 1, cmd_georadius, AT_MEMBER) \
+    X(geosearch, -7, READS, 1, 1, 1, cmd_geosearch, 0) \
+    X(geosearchstore, -8, ADDS, 1, 2, 1, cmd_geosearch, STORES)
+
 #define STREAM_COMMANDS(X) \
     X(xack, -4, FREES, 1, 1, 1, cmd_xack, 0) \
     X(xadd, -5, ADDS, 1, 1, 1, cmd_xadd, 0) \
@@ -272,7 +288,8 @@ enum variant {
 /* Those that procedure-redis executes. */
 #define PROCEDURE_COMMANDS(X) \
     KEY_COMMANDS(X) STRING_COMMANDS(X) HASH_COMMANDS(X) SET_COMMANDS(X) LIST_COMMANDS(X) \
-    SORTED_SET_COMMANDS(X) STREAM_COMMANDS(X) CHANNEL_COMMANDS(X) SERVER_COMMANDS(X)
+    SORTED_SET_COMMANDS(X) GEO_COMMANDS(X) STREAM_COMMANDS(X) CHANNEL_COMMANDS(X) \
+    SERVER_COMMANDS(X)
 
 #define CONNECTION_COMMANDS(X) \
     X(auth, -2, ANYONE, 0, 0, 0)               X(client, -2, LOCAL, 0, 0, 0) \

@@ -24,7 +24,7 @@ static int reads_streams(const struct command *c)
 
 int keys_move(const struct command *c)
 {
-    return keys_counted(c).count_at > 0 || reads_streams(c);
+    return keys_counted(c).count_at > 0 || reads_streams(c) || command_is(c, KEY_OPTIONS);
 }
 
 /* A group or a consumer may be called "streams", too. */
@@ -37,6 +37,20 @@ static struct key_run streams_find(const struct kvs_slice *argv, uint32_t argc)
     }
     return i < argc && (argc - i) % 2 == 1 ? (struct key_run){i + 1, i + 1 + (argc - i) / 2, 1}
                                            : (struct key_run){0};
+}
+
+/* The key after the last STORE among the options. */
+static struct key_run destination_find(const struct kvs_slice *argv, uint32_t argc, uint32_t first)
+{
+    struct key_run run = {0};
+
+    for (uint32_t i = first; i + 1 < argc; i++) {
+        int stores = is_word(argv[i], "store") || is_word(argv[i], "storedist");
+
+        run = stores ? (struct key_run){i + 1, i + 2, 1} : run;
+        i += stores || is_word(argv[i], "by") || is_word(argv[i], "get");
+    }
+    return run;
 }
 
 void key_indexes_begin(struct keys *keys, const struct command *c, const struct kvs_slice *argv,
@@ -53,6 +67,8 @@ void key_indexes_begin(struct keys *keys, const struct command *c, const struct 
     }
     if (reads_streams(c)) {
         keys->moving = streams_find(argv, argc);
+    } else if (command_is(c, KEY_OPTIONS | ADDS)) {
+        keys->moving = destination_find(argv, argc, (uint32_t)-c->arity);
     } else if (counted.count_at > 0 && integer_parse(argv[counted.count_at], &count) && count > 0 &&
                count <= (argc - first) / counted.step) {
         keys->moving =

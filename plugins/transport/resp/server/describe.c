@@ -27,12 +27,13 @@ static const char *const FAST =
 #define IN_SET(...)             IN("@set", __VA_ARGS__)
 #define IN_LIST(...)            IN("@list", __VA_ARGS__)
 #define IN_SORTED_SET(...)      IN("@sortedset", __VA_ARGS__)
+#define IN_GEO(...)             IN("@geo", __VA_ARGS__)
 #define IN_STREAM(...)          IN("@stream", __VA_ARGS__)
 /* clang-format off */
 static const char *const FAMILIES[COMMAND_COUNT] = {
     KEY_COMMANDS(IN_KEYSPACE) STRING_COMMANDS(IN_STRING) HASH_COMMANDS(IN_HASH) SET_COMMANDS(IN_SET)
     LIST_COMMANDS(IN_LIST) SORTED_SET_COMMANDS(IN_SORTED_SET) STREAM_COMMANDS(IN_STREAM)
-    [CMD_flushall] = "@keyspace"};
+    GEO_COMMANDS(IN_GEO) [CMD_flushall] = "@keyspace"};
 /* clang-format on */
 
 struct traits {
@@ -72,6 +73,11 @@ static const char *name_if(int holds, const char *name)
     return holds ? name : NULL;
 }
 
+static int sorts(const struct command *c)
+{
+    return c->id == CMD_sort || c->id == CMD_sort_ro;
+}
+
 static void reply_flags(struct out *o, const struct command *c, struct traits t)
 {
     const char *const names[] = {name_if(t.writes, "write"),
@@ -94,7 +100,10 @@ static void reply_categories(struct out *o, const struct command *c, struct trai
                                  name_if(t.reads && !t.is_script, "@read"),
                                  kvs_table_in("*bit*", kvs_slice_str(c->name)) ? "@bitmap"
                                  : strncmp(c->name, "pf", 2) == 0              ? "@hyperloglog"
+                                 : sorts(c)                                    ? "@list"
                                                                                : FAMILIES[c->id],
+                                 name_if(sorts(c), "@set"),
+                                 name_if(sorts(c), "@sortedset"),
                                  name_if(t.is_pubsub, "@pubsub"),
                                  t.is_fast ? "@fast" : "@slow",
                                  name_if(command_is(c, BLOCKS), "@blocking"),
@@ -121,13 +130,17 @@ static void field(struct out *o, const char *name, int64_t value)
     reply_int(o, value);
 }
 
-/* The search begins at this index, or with 0, behind the word STREAMS. */
+/* The search begins at this index, or with 0, behind the word STREAMS. -1: it cannot be told. */
 static void specification_begin(struct out *o, struct traits t, int64_t index)
 {
     reply_head(o, AS_MAP, 3);
     reply_text(o, "flags");
     reply_head(o, AS_SET, 1);
     reply_status(o, t.is_pubsub ? "not_key" : t.writes || (t.is_script && !t.reads) ? "RW" : "RO");
+    if (index < 0) {
+        part_begin(o, "begin_search", "unknown", 0);
+        return;
+    }
     if (index > 0) {
         part_begin(o, "begin_search", "index", 1);
         field(o, "index", index);
@@ -161,6 +174,9 @@ static void reply_specifications(struct out *o, const struct command *c, struct 
         field(o, "keynumidx", 0);
         field(o, "firstkey", 1);
         field(o, "keystep", counted.step);
+    } else if (command_is(c, KEY_OPTIONS)) {
+        specification_begin(o, t, -1);
+        part_begin(o, "find_keys", "unknown", 0);
     } else if (keys_move(c)) {
         specification_begin(o, t, 0);
         field(o, "startfrom", c->id == CMD_xread ? 1 : 4);
