@@ -12,8 +12,8 @@ kvs_plugin(KIND procedure NAME redis
     store/waiters.c store/walk.c store/topics.c store/lines.c store/block.c store/packer.c store/sort.c store/spread.c store/popcount.c
     commands/algebra.c commands/bits.c commands/blocking.c commands/channels.c commands/glob.c commands/messages.c
     commands/hashes.c commands/keys.c commands/lists.c commands/ranges.c commands/scan.c commands/server.c
-    commands/sets.c commands/sort.c commands/streams.c commands/strings.c commands/zsets.c
-    commands/consumers.c commands/groups.c commands/hyperloglog.c commands/xinfo.c commands/xread.c
+    commands/sets.c commands/sort.c commands/streams/streams.c commands/strings.c commands/zsets.c
+    commands/streams/consumers.c commands/streams/groups.c commands/hyperloglog.c commands/streams/xinfo.c commands/streams/xread.c
     questions.c commands/geo.c commands/geosearch.c commands/info.c store/drafts.c store/uses.c lua/functions.c lua/register.c
     commands/intents.c commands/changes.c commands/notifications.c commands/outbox.c commands/tracking.c
     lua/calls.c lua/interpreter.c lua/msgpack.c lua/patterns.c lua/sandbox.c lua/scripts.c lua/struct.c

@@ -60,11 +60,11 @@ def a_web_page_gets_nothing_done():
 
 def unknown_commands_are_counted():
     before = server.metric("kvs_redis_unknown_commands_total")
-    r.refuses("unknown command 'GEOPOS'", "GEOPOS", "a", "b")
+    r.refuses("unknown command 'NOSUCH'", "NOSUCH", "a", "b")
     r.refuses("client|PAUSE", "CLIENT", "PAUSE", 1)
     r.refuses("object|freq", "OBJECT", "freq", "a")
-    r.refuses("Unknown", "EVAL", "return redis.call('nosuch')", 0)
-    check(server.metric("kvs_redis_unknown_commands_total") == before + 4 and "name=GEOPOS" in server.log(), "they are counted")
+    r.refuses("Unknown", "EVAL", "return redis.call('neither')", 0)
+    check(server.metric("kvs_redis_unknown_commands_total") == before + 4 and "name=NOSUCH" in server.log(), "they are counted")
 
 
 def units_that_are_too_large_are_undone():

@@ -45,7 +45,8 @@ uint64_t turns_give(struct request *r);
 /* Waits while there are turns with this cause. */
 void turns_await(struct request *r, uint64_t cause);
 
-/* How many entries of a stream its group has yet to read, up to `most`. In commands/groups.c. */
+/* How many entries of a stream its group has yet to read, up to `most`. In
+ * commands/streams/groups.c. */
 #define BACKLOG_GONE (UINT64_MAX / 2) /* the group is gone, which all its waiters have to learn */
 uint64_t group_backlog(struct database *db, struct kvs_txn *txn, struct collection *k,
                        struct kvs_slice group, uint64_t most);

@@ -16,7 +16,7 @@
 #ifndef REDIS_STREAMS_H
 #define REDIS_STREAMS_H
 
-#include "commands.h"
+#include "commands/commands.h"
 
 #define ID_TEXT_SIZE 42u
 #define ID_NAME_SIZE (2 * ORDINAL_SIZE_MAX)
