@@ -5,8 +5,9 @@
 sdk/manual/api.md is generated from /openapi.json of a standalone server, on which its examples also run. The table
 of errors.md is generated from errors.toml, and has the codes of kvs/method.h and of the sources. limits.md names only
 settings that exist. No two pages create the same table, so that a reader can try all of them on one server.
+catalogs.py generates settings.md and metrics.md.
 
-    reference.py SOURCE_DIR BUILD_DIR [--write]      --write: generate both pages again
+    reference.py SOURCE_DIR BUILD_DIR [--write]      --write: generate the pages again
 """
 import contextlib
 import difflib
@@ -21,6 +22,8 @@ import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+
+import catalogs
 
 Json = dict[str, Any]
 
@@ -245,9 +248,13 @@ def main() -> str:
     with tempfile.TemporaryDirectory() as folder, server(source, build, folder) as url:
         with urllib.request.urlopen(url + "/openapi.json") as response:
             api = json.load(response)
+        with urllib.request.urlopen(url + "/metrics") as response:
+            served = response.read().decode()
         problems = list(failing_examples(api, url, folder))
     problems += stale(source / "sdk/manual/api.md", render(api))
     problems += stale(source / "sdk/manual/errors.md", render_errors(source))
+    problems += stale(source / "sdk/manual/settings.md", catalogs.settings(build))
+    problems += stale(source / "sdk/manual/metrics.md", catalogs.metrics(source, served))
     return "\n".join([*problems, *wrong_codes(source), *wrong_settings(source, build), *shared_tables(source)])
 
 
