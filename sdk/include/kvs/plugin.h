@@ -41,6 +41,7 @@
  *        plugins, kvs_txn.feature_level, `observes` and `changed` of procedures. host->suspend and
  *        host->wake. A completed request stays valid until the running callback has returned.
  *   1.4  `salvage`, `progress` and `needs_snapshot` of persistence plugins. KVS_FS_UNCACHED.
+ *        kvs_txn.hold, KVS_PUT_OVERDRAWS.
  *        host->reload_on_change. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H

@@ -23,9 +23,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "../raft_private.h"
 #include "kvs/batch.h"
 #include "kvs/files.h"
-#include "../raft_private.h"
 
 #define DIR_PATH      "consensus"
 #define LOG_PATH      "consensus/log"

@@ -13,9 +13,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "../raft_private.h"
 #include "kvs/batch.h"
 #include "kvs/binary.h"
-#include "../raft_private.h"
 
 #define RECORD_SIZE  sizeof(struct raft_record)
 #define NUMBER_COUNT (RECORD_SIZE / sizeof(uint64_t))

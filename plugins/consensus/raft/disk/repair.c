@@ -10,9 +10,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "../raft_private.h"
 #include "kvs/batch.h"
 #include "kvs/files.h"
-#include "../raft_private.h"
 
 #define LOST_TEXT                                                                                  \
     "'consensus/log' ends at entry %llu, but had %llu: restore its files, or see 'The metadata "   \
