@@ -15,14 +15,16 @@ longer, or not valid for a service, ends in a hash. Charts up to 0.4.0 cut it of
 {{- end }}
 {{- end }}
 
-{{- /* The name that was cut off, if this release has servers or volumes under it. */ -}}
+{{- /* The name that was cut off, if this release has servers or volumes under it. Without access to the cluster,
+as in Argo CD, it may have them. */ -}}
 {{- define "kvs.name.former" -}}
 {{- $cut := .Release.Name | trunc 24 | trimSuffix "-" }}
 {{- $name := ternary $cut (printf "%s-kvs" ($cut | trunc 20 | trimSuffix "-")) (contains "kvs" $cut) }}
 {{- $found := or (lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-storage" $name))
       (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-storage-0" $name)) }}
 {{- $owner := pick (dig "metadata" "labels" dict $found) "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
-{{- if deepEqual $owner (include "kvs.selector" . | fromYaml) }}
+{{- $mayHave := and (not (lookup "apps/v1" "StatefulSet" .Release.Namespace "")) (not .Values.nameOverride) (regexMatch "^[a-z][a-z0-9-]*$" $name) }}
+{{- if or $mayHave (deepEqual $owner (include "kvs.selector" . | fromYaml)) }}
 {{- $name }}
 {{- end }}
 {{- end }}
