@@ -55,7 +55,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A move drops a former leader that still has its lease.
   broken_rule(r14_move 1 metadata machine/election.c "p->target_count < p->replica_count" "0" --operators)
   # An only replica accepts writes in the epoch of its former process.
-  broken_rule(r17 1 storage node/watch.c "l->has_joined |= " "l->has_joined |= 1u | " --operators)
+  broken_rule(r17 2 storage node/watch.c "l->has_joined |= " "l->has_joined |= 1u | " --metadata 1 --storage 1)
   # A leader that its followers cannot reach keeps its partitions.
   broken_rule(r18_cut 8 metadata sideline.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
   # A replica with a slow disk stays in the ISR.
