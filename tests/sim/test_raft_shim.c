@@ -287,6 +287,35 @@ static void test_shim__r18_message_of_an_older_term__never_acknowledged(void **s
     assert_true(heard(RAFT_IO_APPEND_ENTRIES_RESULT).type == 0 || !RAFT_LIB_NEEDS_RULE(18));
 }
 
+static void test_shim__r25_leader_lacks_a_committed_entry__stops_and_keeps_it(void **state)
+{
+    (void)state;
+    follow();
+    self.shim.committed = 3;
+    append(3, 3, 2, 2, 1, 3, 1);
+    assert_true(self.shim.dead);
+    assert_int_equal(raft_shim_log_term(self.raft, 3), 2);
+}
+
+static void test_shim__r26_entries_that_a_snapshot_replaced__skipped(void **state)
+{
+    struct raft_message m;
+
+    (void)state;
+    raft_set_snapshot_threshold(self.raft, 2);
+    raft_set_snapshot_trailing(self.raft, 1);
+    follow();
+    append(2, 2, 4, 2, 0, 0, 4);
+    run(200);
+    assert_int_equal(raft_shim_log_term(self.raft, 1), 0);
+    (void)heard(0);
+    append(3, 3, 0, 0, 1, 1, 4);
+    m = heard(RAFT_IO_APPEND_ENTRIES_RESULT);
+    assert_false(self.shim.dead);
+    assert_int_equal(m.append_entries_result.rejected, 0);
+    assert_int_equal(m.append_entries_result.last_log_index, 4);
+}
+
 /* ---- votes ----------------------------------------------------------------------------------- */
 
 static int votes(raft_term term, bool pre_vote)
@@ -539,6 +568,8 @@ int main(void)
         CASE(test_shim__r20_write_fails_silently__stops),
         CASE(test_shim__r17_list_after_another_entry__noted_under_its_own_index),
         CASE(test_shim__r18_message_of_an_older_term__never_acknowledged),
+        CASE(test_shim__r25_leader_lacks_a_committed_entry__stops_and_keeps_it),
+        CASE(test_shim__r26_entries_that_a_snapshot_replaced__skipped),
         CASE(test_shim__r7_r14_candidate__refused_while_a_leader_is_heard),
         CASE(test_shim__r13_no_voter_by_its_own_list__votes),
         CASE(test_shim__late_pre_vote__does_not_count_as_a_vote),
