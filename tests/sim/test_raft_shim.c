@@ -309,11 +309,13 @@ static void test_shim__r26_entries_that_a_snapshot_replaced__skipped(void **stat
     run(200);
     assert_int_equal(raft_shim_log_term(self.raft, 1), 0);
     (void)heard(0);
-    append(3, 3, 0, 0, 1, 1, 4);
-    m = heard(RAFT_IO_APPEND_ENTRIES_RESULT);
-    assert_false(self.shim.dead);
-    assert_int_equal(m.append_entries_result.rejected, 0);
-    assert_int_equal(m.append_entries_result.last_log_index, 4);
+    for (raft_index prev = 0; prev < 3; prev++) {
+        append(3, 3, prev, prev, 1, prev == 0 ? 1 : 2, 4);
+        m = heard(RAFT_IO_APPEND_ENTRIES_RESULT);
+        assert_false(self.shim.dead);
+        assert_int_equal(m.append_entries_result.rejected, 0);
+        assert_int_equal(m.append_entries_result.last_log_index, 4);
+    }
 }
 
 /* ---- votes ----------------------------------------------------------------------------------- */
