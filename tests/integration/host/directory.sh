@@ -73,27 +73,17 @@ not_writable() {
         fail "a directory that is not writable: exit $rc, $(tail -n 1 "$work/second")"
 }
 
-# The server is running, /readyz says why it serves no data, it serves none, and it stops cleanly.
+# The server is running, does not serve the partition, says why, and stops cleanly.
 not_served() { # TEXT..
     local text
-    rm -f "$data/endpoints.json"
-    "$build_dir/bin/kvsd" -c "$config" --set "node.data_dir=$data" \
-        --set plugins.transport.rest.listen=127.0.0.1:0 2>>"$work/log" &
-    server=$!
-    for _ in $(seq 600); do
-        [ ! -s "$data/endpoints.json" ] || break
-        sleep 0.05
-    done
-    url=$(jq -r '.endpoints.rest[0]' "$data/endpoints.json")
-    request GET /readyz
-    expect 503
+    server_start
     for text in "$@"; do
-        grep -qF -e "$text" "$work/body" || fail "/readyz does not say '$text'"
+        grep 'event=recovery_failed partition=t/0' "$work/log" | grep -qF -e "$text" || fail "the log does not say '$text'"
     done
     request GET /v1/tables/t/items/k20
     expect 503
-    request GET /healthz
-    expect 200
+    request GET /v1/cluster
+    expect_json 'any(.reasons[]; .subject == "t/0" and .code == "no_leader")' true
     server_stop
 }
 
