@@ -331,7 +331,10 @@ static void look(const struct node *n, const struct part *part)
     if (serves) {
         check_served(n, log, part);
     }
-    check_digest(n, log, part);
+    /* Until it has caught up, a rebuilt replica may lack items deleted during the copy. */
+    if (serves || leads || part->renewed == 0) {
+        check_digest(n, log, part);
+    }
     *seen = (struct seen){part->partition, hw, leads, part->leader_epoch, serves, is_trusted};
 }
 
