@@ -52,10 +52,12 @@ static void reply_quorum(struct metadata *self, struct kvs_request *req, uint32_
                              (json_int_t)snapshot_index, "members", members));
 }
 
-void quorum_get(void *self, struct kvs_request *req)
+static void get_at_home(struct metadata *self, struct kvs_request *req)
 {
     reply_quorum(self, req, 200, 0); /* also works without a leader, when it is needed most */
 }
+
+METADATA_HANDLER(quorum_get, NEED_NOTHING, get_at_home);
 
 /* ---- addresses of members -------------------------------------------------------------------- */
 
