@@ -329,14 +329,14 @@ struct wal {
     struct stream_map holds;
     /* Guarded by: streams_lock; 1 + the offset that a snapshot needs to replace a damaged file. */
     struct stream_map wanted;
-    _Atomic uint32_t has_wanted; /* `wanted` has ever had an entry */
     struct kvs_snapshot *active; /* guarded by: streams_lock */
     /* Guarded by: streams_lock; drops that wait. asked: for the journal thread; marked: for the
      * snapshot thread. */
     struct drop *asked, *marked;
     /* Guarded by: streams_lock; mark_work and drop_work have been submitted. */
     uint32_t mark_busy, drop_busy;
-    uint32_t stopping; /* guarded by: streams_lock; no more work may be submitted */
+    uint32_t stopping;           /* guarded by: streams_lock; no more work may be submitted */
+    _Atomic uint32_t has_wanted; /* `wanted` has ever had an entry */
     /* Used only by the snapshot thread and by recovery. */
     struct dropped *dropped; /* [dropped_cap] */
     size_t dropped_count, dropped_cap;

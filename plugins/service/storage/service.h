@@ -116,11 +116,11 @@ struct loop {
     uint64_t node_epoch; /* node epoch of this server when this loop last assigned roles */
     /* R14: leases that were granted under former settings may last until then. */
     uint64_t former_leases_ns;
-    uint32_t has_joined; /* it has used a map that contains a registration of this process */
+    uint32_t has_joined;   /* it has used a map that contains a registration of this process */
+    uint32_t has_repaired; /* a part has got its role without a new map, and may need a fetcher */
     /* Runs at the end of a round if the log or the role of a partition has changed (roles.c). */
     struct kvs_task progress;
     uint32_t progress_armed, ending;
-    uint32_t has_repaired; /* a part has got its role without a new map, and may need a fetcher */
     struct part *dirty;
     struct fetch_share *fetches; /* fetches of followers that wait for new records */
     /* Requests that read many changes take turns: each round of the loop continues one of them

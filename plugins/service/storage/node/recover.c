@@ -212,7 +212,7 @@ static int journal_read(struct recovery *v, const struct kvs_buf *streams)
     if (rc == 0) {
         notes_recall(s, v->report.clean_shutdown);
     }
-    for (uint64_t i = 0; i < salvage.stream_count && rc == 0; i++) {
+    for (uint64_t i = 0; salvage.streams != NULL && i < salvage.stream_count && rc == 0; i++) {
         struct part *part = stream_part(v, salvage.streams[i]);
 
         rc = part == NULL ? 0 : part_finish(v, part);
