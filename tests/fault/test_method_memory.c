@@ -332,7 +332,7 @@ static int setup(void **state)
             member(
                 MUST(
                     "nodes.register", 200, {NULL},
-                    "{'id':'b','rack':'b','incarnation':'b','endpoints':['http://b:1'],'level':4}"),
+                    "{'id':'b','rack':'b','incarnation':'b','endpoints':['http://b:1'],'level':5}"),
                 "node_epoch"),
             &epoch),
         0);
