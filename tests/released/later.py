@@ -5,6 +5,7 @@ import json
 import signal
 import subprocess
 import time
+from pathlib import Path
 from typing import Any
 
 import redis_wire
@@ -121,12 +122,25 @@ def extend(client: redis_wire.Client) -> None:
     same(client("XRANGE", "many1stream", "-", "+")[1:], (old + added)[-300:], "a stream that has grown")
 
 
+def advice(server: Server) -> list[str]:
+    return [one["code"] for one in server.want(200, "GET", "/v1/cluster")[1]["suggestions"]]
+
+
+def separate(server: Server, comes_from_0_4: bool) -> None:
+    same(advice(server), ["shared_databases"] if comes_from_0_4 else [], "the advice")
+    server.want(200, "PATCH", "/v1/configuration", {"separate_databases": 1})
+    same(advice(server), [], "the advice, once it is followed")
+
+
 def look(source: str, build: str, folder: str, kept: Json) -> None:
+    comes_from_0_4 = Path(folder, "later/format").read_text(encoding="ascii").startswith("kvs 4\n")
     with server_of(source, build, folder, kept["root"]) as server:
         same(shown(server, kept), kept["shown"], "opened")
         for table in ("orders", "redis-0"):
             same(restored(build, folder, server, table, "again-" + table), kept["shown"]["tables"][table], "restored " + table)
         same(restored(build, folder, server, "orders", "earlier", "--at", kept["moment"]), kept["then"], "restored at a moment")
+        server.until(lambda: server.ask("PATCH", "/v1/tables/redis-0", {"packing": "blocks"})[0] == 200, "the table may get blocks")
+        separate(server, comes_from_0_4)
         extend(redis_wire.Client(server, server.token))
         for i in range(30):
             server.want(201, "PUT", f"/v1/tables/cache/items/new{i}", "cached")

@@ -177,6 +177,8 @@ def upgrade(cluster: Cluster, old: Tree) -> int:
     Server.until(lambda: cluster.get("/v1/cluster").get("feature_level", 0) > level, "the level rises")
     if has_redis(old):
         Server.until(lambda: new_encodings(cluster)[:2] == ["+OK", ":1"], "level 4 is used")
+        same(makes_blocks(cluster), level >= 4, "blocks in the existing tables")
+        cluster.servers["metadata-1"].want(200, "PATCH", "/v1/tables/redis-1", {"packing": "blocks"})
         Server.until(lambda: makes_blocks(cluster), "lists get blocks")
     return cluster.get("/v1/cluster")["feature_level"]
 

@@ -7,4 +7,4 @@ kvs_plugin(KIND service NAME metadata LIBS jansson PkgConfig::SODIUM
     status/archives.c status/events.c status/health.c status/outages.c status/traffic.c
     machine/state.c machine/lines.c machine/spec.c machine/settings.c machine/nodes.c machine/alter.c
     machine/election.c machine/placement.c machine/spread.c machine/moves.c machine/jobs.c
-    machine/growth.c machine/trust.c machine/eras.c machine/save.c machine/load.c)
+    machine/growth.c machine/trust.c machine/eras.c machine/origin.c machine/save.c machine/load.c)

@@ -208,6 +208,36 @@ static void suggest_balance(json_t *list, const struct meta_state *s)
     }
 }
 
+/* Whether it may be database 0 of Redis, which has the shared functions, or its channels. Only the
+ * transports know the prefix of these names. */
+static int may_be_shared(const struct meta_table *t)
+{
+    const char *channels = strstr(t->name, "channels");
+
+    return t->spec.partitions == 1 && (t->name[strlen(t->name) - 1] == '0' ||
+                                       (channels != NULL && strcmp(channels, "channels") == 0));
+}
+
+/* An operator who has set the setting, also to 0, has decided. */
+static void suggest_separation(json_t *list, const struct metadata *self)
+{
+    const struct meta_state *s = &self->view->state;
+    int has_redis = 0;
+
+    if (s->level < META_LEVEL_PROOF || s->settings[SETTING_SEPARATE_DATABASES] != UINT64_MAX ||
+        setting_get(s, SETTING_SEPARATE_DATABASES) || !self->tokens_told) {
+        return;
+    }
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        has_redis |= may_be_shared(s->tables[k]);
+    }
+    if (has_redis && tokens_required(self)) {
+        suggest(list, "shared_databases",
+                json_string("limited tokens share the functions and notifications of Redis"),
+                "command", json_string("kvsctl settings change --separate-databases 1"));
+    }
+}
+
 json_t *grow_suggestions(const struct metadata *self, const char *globs)
 {
     const struct meta_state *s = &self->view->state;
@@ -223,6 +253,9 @@ json_t *grow_suggestions(const struct metadata *self, const char *globs)
     }
     if (s->jobs_running == 0 && json_array_size(list) == 0) {
         suggest_balance(list, s);
+    }
+    if (globs == NULL) {
+        suggest_separation(list, self);
     }
     return list;
 }

@@ -203,8 +203,9 @@ void levels_raise(struct metadata *self)
         node_epoch = s->nodes[i].node_epoch > node_epoch ? s->nodes[i].node_epoch : node_epoch;
     }
     metadata_propose_own(self,
-                         json_pack("{s:s, s:i, s:I}", "op", "level.raise", "level", (int)level,
-                                   "node_epoch", (json_int_t)node_epoch),
+                         json_pack("{s:s, s:i, s:i, s:I}", "op", "level.raise", "origin",
+                                   (int)s->origin, "level", (int)level, "node_epoch",
+                                   (json_int_t)node_epoch),
                          &self->raising);
 }
 

@@ -533,6 +533,7 @@ kvs_handler_fn tokens_list, tokens_create, tokens_change, tokens_delete;
 /* Passes the cluster's tokens to the host. Called after each change of the view or of this server's
  * role. */
 void tokens_tell(struct metadata *self);
+int tokens_required(const struct metadata *self);
 
 /* methods.c */
 #define METADATA_METHOD_COUNT 46

@@ -54,7 +54,8 @@ static void init_cluster(struct metadata *self)
     self->host->random(self->host->ctx, random, sizeof random);
     (void)sodium_bin2hex(hex, sizeof hex, random, sizeof random);
     metadata_propose_own(self,
-                         json_pack("{s:s, s:s, s:s#}", "op", "cluster.init", "cluster_id",
+                         json_pack("{s:s, s:i, s:s, s:s#}", "op", "cluster.init", "origin",
+                                   (int)META_LEVEL, "cluster_id",
                                    hex + 2 * (size_t)META_SECRET_SIZE, "secret", hex,
                                    (size_t)2 * META_SECRET_SIZE),
                          &self->initializing);

@@ -132,7 +132,8 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
                   json_object_get(body, "incarnation"), "endpoints",
                   json_object_get(body, "endpoints"), "clean_epoch",
                   json_object_get(body, "clean_epoch"), "takeover", same_process(self, req, body));
-    if (json_is_false(json_object_get(body, "rejoin"))) {
+    if (json_is_false(json_object_get(body, "rejoin")) &&
+        !setting_get(&self->view->state, SETTING_REMOVED_SERVERS_REJOIN)) {
         (void)json_object_set_new(command, "stays_out", json_integer(1));
     }
     if (json_is_true(json_object_get(body, "crashed"))) {

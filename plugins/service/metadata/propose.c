@@ -211,7 +211,8 @@ static int all_know(struct metadata *self, struct kvs_request *req, const json_t
                          : state_op_level(op == NULL ? "" : op);
     uint32_t of_settings = spec_level(json_object_get(command, "body"));
 
-    return levels_require(self, req, of_settings > level ? of_settings : level);
+    return levels_require(self, req, of_settings > level ? of_settings : level) &&
+           levels_require(self, req, settings_level(json_object_get(command, "values")));
 }
 
 void metadata_propose(struct metadata *self, struct kvs_request *req, json_t *take_command,

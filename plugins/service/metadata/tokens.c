@@ -47,11 +47,16 @@ struct made {
 
 /* Passes the cluster's tokens to the host. Returns KVS_ESTATE if this server does not require
  * tokens. */
-static int tokens_pass(struct metadata *self)
+static int tokens_pass(const struct metadata *self)
 {
     const struct meta_state *s = &self->view->state;
 
     return kvs_tokens_set(self->host, s->tokens_version, state_tokens(s));
+}
+
+int tokens_required(const struct metadata *self)
+{
+    return tokens_pass(self) != KVS_ESTATE;
 }
 
 void tokens_tell(struct metadata *self)
@@ -96,9 +101,8 @@ static void list_on_view(struct metadata *self, struct kvs_request *req)
     while (kvs_credential_next(&left, &line_n, &one, NULL) > 0) {
         (void)json_array_append_new(list, token_view(&one, left.ptr));
     }
-    metadata_reply(
-        self, req, 200,
-        json_pack("{s:b, s:o}", "required", tokens_pass(self) != KVS_ESTATE, "tokens", list));
+    metadata_reply(self, req, 200,
+                   json_pack("{s:b, s:o}", "required", tokens_required(self), "tokens", list));
 }
 
 /* ---- create ---------------------------------------------------------------------------------- */

@@ -56,7 +56,7 @@ static const struct kvs_opt options[] = {
      "up only its own partition."},
     {"rejoin", KVS_OPT_BOOL, 0, "false", 0, 0, AT(rejoin), NULL,
      "A server that was removed from the cluster joins it as a new one at its next start, even "
-     "with its former data directory."},
+     "with its former data directory. If false, the cluster's removed_servers_rejoin decides."},
     KVS_OPTS_END,
 };
 

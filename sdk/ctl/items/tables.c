@@ -84,6 +84,7 @@ static void show_facts(struct ctl *ctl, const json_t *table)
     static const struct fact USUAL[] = {
         {"index", "btree"}, {"compression", "lz4"}, {"unclean_recovery", "manual"}};
     static const char *const LIMITS[] = {"max_items", "max_bytes", "split_above_bytes"};
+    static const char *const RARE[] = {"durability", "when_full", "packing"};
     struct fact left[FACTS_MAX], right[FACTS_MAX];
     size_t l = 0, r = 0, i;
     const json_t *o;
@@ -118,11 +119,10 @@ static void show_facts(struct ctl *ctl, const json_t *table)
             right[r++] = (struct fact){LIMITS[i], number_or_bytes(ctl, table, LIMITS[i])};
         }
     }
-    if (has(table, "durability")) {
-        left[l++] = (struct fact){"durability", s_of(table, "durability")};
-    }
-    if (has(table, "when_full")) {
-        left[l++] = (struct fact){"when_full", s_of(table, "when_full")};
+    for (i = 0; i < KVS_ARRAY_COUNT(RARE); i++) {
+        if (has(table, RARE[i])) {
+            left[l++] = (struct fact){RARE[i], s_of(table, RARE[i])};
+        }
     }
     put_facts(ctl, left, right, l > r ? l : r);
 }
@@ -179,6 +179,9 @@ static const struct option_row CREATE_OPTIONS[] = {
     {"max-bytes", "1GiB", "limit for the whole table; 0: none", OPTION_BYTES},
     {"split-above-bytes", "16KiB",
      "keep longer Redis strings in pieces,\nonce a part of them is changed", OPTION_BYTES},
+    {"packing", "blocks|none",
+     "none: an item for each entry of a large\nRedis collection, which takes more memory",
+     OPTION_CHOICE},
     {"when-full", "refuse|evict",
      "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
     {"keys", "btree|hash", "hash: less memory, but items cannot be listed", OPTION_CHOICE},
@@ -206,6 +209,9 @@ static const struct option_row CHANGE_OPTIONS[] = {
     {"max-bytes", "1GiB", "limit for the whole table; 0: none", OPTION_BYTES},
     {"split-above-bytes", "16KiB",
      "keep longer Redis strings in pieces,\nonce a part of them is changed", OPTION_BYTES},
+    {"packing", "blocks|none",
+     "none: an item for each entry of a large\nRedis collection, which takes more memory",
+     OPTION_CHOICE},
     {"when-full", "refuse|evict",
      "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
     {"unclean-recovery", "manual|balanced|proactive",

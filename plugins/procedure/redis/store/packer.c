@@ -8,7 +8,9 @@
 
 static int may_have_blocks(const struct collection *k)
 {
-    return k->is_spread && call_has_level(k->call, REDIS_ENCODINGS_LEVEL);
+    int is_wanted = (k->call->txn->flags & KVS_TXN_UNPACKED) == 0 || k->blocks.count[ORDERED] > 0;
+
+    return k->is_spread && is_wanted && call_has_level(k->call, REDIS_ENCODINGS_LEVEL);
 }
 
 void packer_begin(struct packer *p, struct collection *k, enum end end)

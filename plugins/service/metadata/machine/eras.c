@@ -34,7 +34,7 @@ int history_doubt(struct meta_work *w, const json_t *cmd)
         return COMMAND_NO_EFFECT;
     }
     s->lost = seen;
-    s->level = s->level < META_LEVEL_PROOF ? META_LEVEL_PROOF : s->level; /* it had got that far */
+    level_reach(s, META_LEVEL_PROOF, s->origin); /* it had got that far */
     return 0;
 }
 

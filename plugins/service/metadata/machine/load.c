@@ -486,7 +486,7 @@ static int former_leases_load(struct meta_state *s, const json_t *root)
 static int load_rest(struct meta_state *s, const json_t *root)
 {
     int rc = load_lists(s, json_object_get(root, "nodes"), json_object_get(root, "tables"));
-    uint64_t dropped_epoch, level;
+    uint64_t dropped_epoch, level, origin = 0;
 
     if (rc == 0 && json_object_get(root, "dropped_epoch") != NULL) {
         rc = load_u64(root, "dropped_epoch", UINT32_MAX, &dropped_epoch);
@@ -502,6 +502,8 @@ static int load_rest(struct meta_state *s, const json_t *root)
         rc = load_u64(root, "level", UINT32_MAX, &level);
         s->level = rc == 0 ? (uint32_t)level : 0;
     }
+    rc = rc != 0 ? rc : load_optional(root, "origin", UINT32_MAX, &origin);
+    s->origin = (uint32_t)origin;
     history_parse(json_object_get(root, "eras"), &s->history);
     s->lost = seen_map_read(json_object_get(root, "lost"));
     s->short_leases = json_is_true(json_object_get(root, "short_leases"));

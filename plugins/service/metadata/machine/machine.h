@@ -134,6 +134,8 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch);
 int node_fence(struct meta_work *w, const json_t *cmd);
 int node_shutdown(struct meta_work *w, const json_t *cmd);
 int node_sideline(struct meta_work *w, const json_t *cmd);
+/* Raises the level (origin.c). `founded` is that of the release that founded the cluster, or 0. */
+void level_reach(struct meta_state *s, uint32_t level, uint32_t founded);
 int level_raise(struct meta_work *w, const json_t *cmd);
 int member_endpoints(struct meta_work *w, const json_t *cmd);
 void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain);

@@ -400,15 +400,16 @@ int member_endpoints(struct meta_work *w, const json_t *cmd)
 
 /* ---- the feature level ----------------------------------------------------------------------- */
 
-/* {"op":"level.raise","level":n,"node_epoch":n}: the leader has seen that all servers support this
- * level. node_epoch is that of the last registration it knew; a later one may be of an old
- * server. */
+/* {"op":"level.raise","level":n,"node_epoch":n,"origin":n?}: the leader has seen that all servers
+ * support this level. node_epoch is that of the last registration it knew; a later one may be of an
+ * old server. `origin` repeats that of cluster.init, which older members have dropped. */
 int level_raise(struct meta_work *w, const json_t *cmd)
 {
     struct meta_state *s = w->s;
-    uint64_t level = 0, node_epoch = 0;
+    uint64_t level = 0, node_epoch = 0, origin = 0;
 
     if (command_u64(cmd, "level", META_LEVEL, &level) != 0 ||
+        command_u64(cmd, "origin", UINT32_MAX, &origin) != 0 ||
         command_u64(cmd, "node_epoch", INT64_MAX, &node_epoch) != 0) {
         return KVS_EINVAL;
     }
@@ -420,6 +421,6 @@ int level_raise(struct meta_work *w, const json_t *cmd)
             return KVS_ESTATE;
         }
     }
-    s->level = (uint32_t)level;
+    level_reach(s, (uint32_t)level, (uint32_t)origin);
     return 0;
 }

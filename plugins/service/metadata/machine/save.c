@@ -260,6 +260,9 @@ char *state_save(const struct meta_state *s)
     if (s->level > 0) {
         (void)json_object_set_new(root, "level", json_integer(s->level));
     }
+    if (s->origin > 0) {
+        (void)json_object_set_new(root, "origin", json_integer(s->origin));
+    }
     if (s->short_leases) {
         (void)json_object_set_new(root, "short_leases", json_true());
     }

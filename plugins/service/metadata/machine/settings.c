@@ -43,6 +43,13 @@ const struct setting_def SETTINGS[SETTING_COUNT] = {
     [SETTING_REPLICA_MOVE_BYTES_PER_SECOND] =
         {"replica_move_bytes_per_second", "", 64u << 20, 0, INT64_MAX, 0,
          "bytes per second that a storage server reads to fill new replicas; 0: no limit"},
+    [SETTING_SEPARATE_DATABASES] =
+        {"separate_databases", "", 1, 0, 1, 0,
+         "1: a token that is limited to some Redis databases can neither change the functions of "
+         "others nor get their notifications"},
+    [SETTING_REMOVED_SERVERS_REJOIN] =
+        {"removed_servers_rejoin", "", 0, 0, 1, 0,
+         "1: a storage server that was removed joins as a new one when it is restarted"},
 };
 
 uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
@@ -55,6 +62,12 @@ uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
     }
     if (s->short_leases && which == SETTING_LEASE && beat_ms < fallback / HEARTBEATS_PER_LEASE) {
         return beat_ms * HEARTBEATS_PER_LEASE;
+    }
+    if (which == SETTING_SEPARATE_DATABASES) {
+        return state_origin(s) != META_LEVEL_TOUGH;
+    }
+    if (which == SETTING_REMOVED_SERVERS_REJOIN) {
+        return state_origin(s) < META_LEVEL_TOUGH;
     }
     return fallback;
 }
@@ -93,6 +106,16 @@ void settings_replace(struct meta_state *s, const uint64_t wanted[META_SETTING_M
     s->former_leases_ms = ms < UINT32_MAX ? ms : UINT32_MAX;
     ms = longer(now_ms + s->former_leases_ms + CLOCKS_APART_MS, s->former_leases_until_ms + 1);
     s->former_leases_until_ms = ms < INT64_MAX ? ms : INT64_MAX;
+}
+
+uint32_t settings_level(const json_t *values)
+{
+    for (int i = SETTING_SEPARATE_DATABASES; i < SETTING_COUNT; i++) {
+        if (json_object_get(values, SETTINGS[i].name) != NULL) {
+            return META_LEVEL_PROOF;
+        }
+    }
+    return 0;
 }
 
 int setting_find(const char *name)

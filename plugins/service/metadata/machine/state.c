@@ -315,15 +315,17 @@ static int cluster_init(struct meta_work *w, const json_t *cmd)
 {
     struct meta_state *s = w->s;
     const char *id = command_text(cmd, "cluster_id", sizeof s->cluster_id - 1);
+    uint64_t origin = 0;
 
     if (s->cluster_id[0] != '\0') {
         return KVS_EEXIST;
     }
-    if (id == NULL || id[0] == '\0' ||
+    if (id == NULL || id[0] == '\0' || command_u64(cmd, "origin", UINT32_MAX, &origin) != 0 ||
         state_secret(command_text(cmd, "secret", 2 * (size_t)META_SECRET_SIZE), s->secret) != 0) {
         return KVS_EINVAL;
     }
     memcpy(s->cluster_id, id, strlen(id) + 1);
+    s->origin = (uint32_t)origin;
     return 0;
 }
 

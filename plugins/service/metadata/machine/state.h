@@ -141,6 +141,7 @@ struct meta_spec {
     uint64_t split_above_bytes;
     uint32_t syncs_later; /* durability is "interval" */
     uint32_t evicts;      /* when_full is "evict" */
+    uint32_t is_unpacked; /* packing is "none" */
     uint32_t index_count;
     uint32_t unclean_recovery; /* enum meta_recovery (R7) */
     struct meta_index indexes[KVS_INDEX_COUNT_MAX];
@@ -249,7 +250,8 @@ struct meta_state {
     uint32_t node_cap, table_cap;
     uint32_t member_count, job_count;
     uint32_t jobs_running;
-    uint32_t level; /* the feature level, which never falls; 0 while it is below 3 */
+    uint32_t level;  /* the feature level, which never falls; 0 while it is below 3 */
+    uint32_t origin; /* see state_origin; 0: not settled yet */
     /* The highest leader epoch of any table that was dropped, or may have been lost (R17). New
      * tables begin above it, so an item version, <leader epoch>-<offset>, never occurs again in a
      * table of the same name. */
@@ -327,6 +329,8 @@ uint32_t state_active_nodes(const struct meta_state *s);
  * META_LEVEL_TOUGH on also those that are down or drained, unless they are being removed. */
 uint32_t state_table_room(const struct meta_state *s, uint64_t level);
 const struct meta_member *state_member(const struct meta_state *s, const char *id);
+/* The feature level of the release that the cluster comes from, at least 3; see origin.c. */
+uint32_t state_origin(const struct meta_state *s);
 /* The level that a command needs; 0: unknown command. */
 uint32_t state_op_level(const char *op);
 struct meta_job *state_job(const struct meta_state *s, uint64_t id);
@@ -459,6 +463,8 @@ enum meta_setting {
     SETTING_LEADER_MOVES_PER_SECOND,
     SETTING_REPLICA_MOVES_MAX,
     SETTING_REPLICA_MOVE_BYTES_PER_SECOND,
+    SETTING_SEPARATE_DATABASES, /* the settings from here on need META_LEVEL_PROOF */
+    SETTING_REMOVED_SERVERS_REJOIN,
     SETTING_COUNT,
 };
 
@@ -478,9 +484,11 @@ uint64_t settings_horizon_ms(const struct meta_state *s);
 void settings_replace(struct meta_state *s, const uint64_t wanted[META_SETTING_MAX],
                       uint64_t now_ms);
 /* The value of a setting that is not set. With s->short_leases, heartbeats are frequent, and a
- * lease lasts for a few of them. */
+ * lease lasts for a few of them. Some follow the origin of the cluster. */
 uint64_t setting_default(const struct meta_state *s, enum meta_setting which);
 uint64_t setting_get(const struct meta_state *s, enum meta_setting which);
+/* The feature level that the settings in an object need; 0 if all releases know them. */
+uint32_t settings_level(const json_t *values);
 /* The index of the setting, or -1. */
 int setting_find(const char *name);
 /* Reads a JSON value: a number or a duration as text. */

@@ -44,7 +44,10 @@
               COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .level = META_LEVEL_TOUGH) \
     ALTERABLE(durability, "'always'|'interval' (interval: writes do not wait for the disks. "      \
                           "Default: always)",                                                      \
-              WORD, syncs_later, WORDS("always", "interval"), .level = META_LEVEL_TOUGH)
+              WORD, syncs_later, WORDS("always", "interval"), .level = META_LEVEL_TOUGH)           \
+    ALTERABLE(packing, "'blocks'|'none' (none: each entry of a large Redis collection is an item " \
+                       "of its own. Default: blocks)",                                             \
+              WORD, is_unpacked, WORDS("blocks", "none"), .level = META_LEVEL_PROOF)
 /* clang-format on */
 
 #endif

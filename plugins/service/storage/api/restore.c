@@ -135,10 +135,18 @@ static void set_limits(struct load *l)
 /* Selects the members of a table that POST /v1/tables accepts, without the limits. */
 static json_t *spec_of(const json_t *table, const char *name, uint64_t replicas)
 {
-    static const char *const MEMBERS[] = {
-        "partitions", "replication_factor", "min_in_sync_replicas", "acks",    "ttl",
-        "index",      "compression",        "unclean_recovery",     "indexes", "split_above_bytes",
-        "durability"};
+    static const char *const MEMBERS[] = {"partitions",
+                                          "replication_factor",
+                                          "min_in_sync_replicas",
+                                          "acks",
+                                          "ttl",
+                                          "index",
+                                          "compression",
+                                          "unclean_recovery",
+                                          "indexes",
+                                          "split_above_bytes",
+                                          "durability",
+                                          "packing"};
     json_t *spec = json_object(), *v;
     size_t i;
 

@@ -64,6 +64,7 @@ struct table_limits {
     uint32_t syncs_later;   /* its batches count as stored before they are synced */
     uint32_t evicts;        /* items are removed to stay within these limits; see evict.c */
     uint32_t feature_level; /* see kvs_txn */
+    uint32_t txn_flags;     /* KVS_TXN_SEPARATE and KVS_TXN_UNPACKED */
 };
 
 /* A link in a ring of watches (struct partition_watch), or the head of the ring. */

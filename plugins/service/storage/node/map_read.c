@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kvs/procedure.h"
 #include "node/node.h"
 
 /* Defaults for settings that the map does not have. */
@@ -111,6 +112,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->limits.max_bytes = number_at(o, "max_bytes");
     t->limits.split_above = number_at(o, "split_above_bytes");
     t->limits.syncs_later = strcmp(text_at(o, "durability"), "interval") == 0;
+    t->limits.txn_flags = strcmp(text_at(o, "packing"), "none") == 0 ? KVS_TXN_UNPACKED : 0;
     t->limits.evicts = strcmp(text_at(o, "when_full"), "evict") == 0;
     (void)snprintf(t->name, sizeof t->name, "%s", text_at(o, "name"));
     (void)snprintf(t->index, sizeof t->index, "%s", text_at(o, "index"));

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "kvs/hashing.h"
+#include "kvs/procedure.h"
 #include "node/node.h"
 
 static uint32_t level_of(const json_t *root)
@@ -60,8 +61,16 @@ const char *newer_table(const struct storage *s, const struct table *t, const js
 
 void newer_encodings(struct map *m, const json_t *root)
 {
+    const json_t *separates =
+        json_object_get(json_object_get(root, "settings"), "separate_databases");
+    int is_separate = level_of(root) >= LEVEL_PROOF && json_integer_value(separates) != 0;
+
     m->feature_level = level_of(root);
     for (uint32_t i = 0; i < m->table_count; i++) {
-        m->tables[i]->limits.feature_level = m->feature_level;
+        struct table_limits *limits = &m->tables[i]->limits;
+
+        limits->feature_level = m->feature_level;
+        limits->txn_flags =
+            (limits->txn_flags & ~KVS_TXN_SEPARATE) | (is_separate ? KVS_TXN_SEPARATE : 0);
     }
 }

@@ -32,6 +32,7 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.max_bytes = p->conf.limits.max_bytes;
     t->txn.used_bytes = p->key_bytes + p->value_bytes;
     t->txn.expirations = p->expirations;
+    t->txn.flags = p->conf.limits.txn_flags;
     t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
     t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;
     t->txn.pace = txn_pace;

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The release that a cluster comes from. Where releases contradict each other, the cluster and its
+ * tables keep the way of that one, until an operator changes a setting:
+ *
+ *   up to 0.3   removed_servers_rejoin is 1, and the existing tables get `packing: none`
+ *   0.4         separate_databases is 0
+ *
+ * Releases before 0.5.0 do not record their founding, so a cluster comes from the last of them
+ * whose level it has reached. That is settled when it reaches META_LEVEL_PROOF, because from then
+ * on all members keep it. */
+#include "machine.h"
+
+uint32_t state_origin(const struct meta_state *s)
+{
+    if (s->origin != 0) {
+        return s->origin;
+    }
+    return s->level < META_LEVEL_TOUGH ? META_LEVEL_EDGES : META_LEVEL_TOUGH;
+}
+
+/* Only a table with one partition can be a database of Redis. */
+static void keep_unpacked(struct meta_state *s)
+{
+    for (uint32_t i = 0; i < s->table_count; i++) {
+        if (s->tables[i]->spec.partitions == 1) {
+            struct meta_table *t = state_own(s, s->tables[i]);
+
+            t->spec.is_unpacked = 1;
+            t->changed = s->version + 1;
+        }
+    }
+}
+
+void level_reach(struct meta_state *s, uint32_t level, uint32_t founded)
+{
+    if (s->level < META_LEVEL_PROOF && level >= META_LEVEL_PROOF) {
+        s->origin = founded;
+        s->origin = state_origin(s);
+        if (s->origin < META_LEVEL_TOUGH) {
+            keep_unpacked(s);
+        }
+    }
+    s->level = level > s->level ? level : s->level;
+}
