@@ -27,9 +27,9 @@ struct forward {
     LIST_ENTRY(forward) others; /* in `resting`, if the call has its own arena */
 };
 
-/* Forwarded long polls of this event loop. */
-static _Thread_local LIST_HEAD(, forward) resting;
-static _Thread_local int stopping;
+/* Of each event loop: its forwarded long polls, and whether it has ended them. */
+static LIST_HEAD(, forward) resting[KVS__LOOP_MAX];
+static int stopping[KVS__LOOP_MAX];
 
 static int rests(const struct kvs_request *req)
 {
@@ -46,7 +46,7 @@ static struct forward *forward_new(struct kvs_request *req)
     *f = (struct forward){.req = req, .arena = rests(req) ? &f->own : &req->arena};
     if (rests(req)) {
         kvs_arena_init(&f->own, kvs__mem_host(), NULL, 0);
-        LIST_INSERT_HEAD(&resting, f, others);
+        LIST_INSERT_HEAD(&resting[kvs__loop_current()], f, others);
     }
     return f;
 }
@@ -219,9 +219,9 @@ static void on_cancel(void *arg)
 void kvs__forwards_end(void *unused)
 {
     (void)unused;
-    stopping = 1;
-    while (!LIST_EMPTY(&resting)) {
-        answer_stopping(forward_cancel(LIST_FIRST(&resting)));
+    stopping[kvs__loop_current()] = 1;
+    while (!LIST_EMPTY(&resting[kvs__loop_current()])) {
+        answer_stopping(forward_cancel(LIST_FIRST(&resting[kvs__loop_current()])));
     }
 }
 
@@ -233,7 +233,7 @@ void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, 
     int rc;
 
     KVS__ASSERT(!req->forwarded && kvs__loop_current() == req->loop);
-    if (stopping && rests(req)) {
+    if (stopping[req->loop] && rests(req)) {
         answer_stopping(req);
         return;
     }

@@ -281,21 +281,40 @@ static void reload(const struct kvs__run_args *args, struct kvs__conf *c,
     }
 }
 
+static int may_share_threads(const struct kvs__node_conf *node)
+{
+    if (!node->share_threads || kvs__loop_count() == 1) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < kvs__instance_count(); i++) {
+        const struct kvs_plugin *plugin = kvs__instance(i)->plugin;
+
+        if ((plugin->caps & KVS_CAP_ANY_THREAD) == 0) {
+            KVS__LOG(KVS_LOG_INFO, "host", "threads_not_shared",
+                     "plugin=%s reason='it does not declare KVS_CAP_ANY_THREAD' "
+                     "effect='requests take more processor time'",
+                     plugin->name);
+            return 0;
+        }
+    }
+    return 1;
+}
+
 /* Waits for a signal or an event, and measures the load of the loops meanwhile. */
-static void pause_for(int ms)
+static void pause_for(int ms, int may_share)
 {
     struct pollfd fds[2] = {{signal_fd, POLLIN, 0}, {event_fd, POLLIN, 0}};
     int step_ms = kvs__loop_count() > 1 ? KVS__LOAD_PERIOD_MS : ms;
 
     do {
-        kvs__load_measure();
+        kvs__load_measure(may_share);
     } while (poll(fds, 2, ms < step_ms ? ms : step_ms) == 0 && (ms -= step_ms) > 0);
 }
 
 static void run(const struct kvs__run_args *args, struct kvs__conf *c, struct kvs__node_conf *node)
 {
     uint64_t began = kvs__mono_ns(), watchdog_us = kvs__notify_watchdog_us(), drained;
-    int announced = 0, was_ready = 0, notified = 0;
+    int announced = 0, was_ready = 0, notified = 0, may_share = may_share_threads(node);
 
     for (;;) {
         struct signalfd_siginfo info;
@@ -314,7 +333,8 @@ static void run(const struct kvs__run_args *args, struct kvs__conf *c, struct kv
         if (!notified) { /* recovery may take longer than the service manager waits */
             kvs__notify("EXTEND_TIMEOUT_USEC=%d", START_EXTEND_US);
         }
-        pause_for(watchdog_us == 0 || watchdog_us > 2000000 ? PULSE_MS : (int)(watchdog_us / 2000));
+        pause_for(watchdog_us == 0 || watchdog_us > 2000000 ? PULSE_MS : (int)(watchdog_us / 2000),
+                  may_share);
         if (read(event_fd, &drained, sizeof drained) < 0) {
             drained = 0; /* poll returned for another reason */
         }

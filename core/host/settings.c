@@ -23,6 +23,8 @@ const struct kvs_opt kvs__node_opts[] = {
      "Data directory. Created if it does not exist; used by one kvsd at a time."},
     {"threads", KVS_OPT_STR, 0, "auto", 1, 8, AT(threads), NULL,
      "Event loops: a number, or auto for one per processor that the server may use."},
+    {"share_threads", KVS_OPT_BOOL, 0, "true", 0, 0, AT(share_threads), NULL,
+     "Whether event loops share a thread until it is saturated. That saves processor time."},
     {"shutdown_timeout", KVS_OPT_DURATION, KVS_OPT_RELOAD, "30s", 100, 3600000,
      AT(shutdown_timeout_ms), NULL,
      "How long a graceful shutdown may take before the process is terminated."},

@@ -2,14 +2,15 @@
  *
  * Event loops and queues: the threads of the process.
  *
- * A loop is libuv on its own thread plus a mailbox: a lock-free stack to which many threads push. A
- * round is one iteration of a loop: it handles the events that have occurred, then takes the whole
- * stack and runs its tasks in order, then runs the deferred tasks, and waits for the next events.
+ * A loop has timers, watches and a mailbox: a lock-free stack to which many threads push. One thread
+ * at a time runs it, with libuv. In a round, a thread handles the events that have occurred, runs
+ * the tasks in the mailboxes of its loops in order, then the deferred tasks, and waits again.
  *
- * Waking a loop costs more than most tasks, so only a loop that is waiting is woken. Other threads
- * do that at once, but a loop does it at the end of its round, once for all that it has posted. The
- * push itself is never delayed: a task must not be overtaken by one that another thread posts
- * later. A uv_async_t would be slower if both threads share a processor.
+ * Waking a thread costs more than most tasks. So loops share a thread until that is saturated
+ * (plan.h), and move between two rounds. Only a thread that is waiting is woken. A loop does that
+ * at the end of its round, once for all that it has posted; others do it at once. The push itself
+ * is never delayed: a task must not be overtaken by one that another thread posts later. A
+ * uv_async_t would be slower if both threads share a processor.
  *
  * A queue is a thread that runs blocking work in order and posts the results back to a loop.
  *
@@ -35,12 +36,20 @@ void kvs__loop_run_on(uint32_t loop, void (*fn)(void *arg), void *arg); /* main 
 void kvs__loop_after(struct kvs_task *task);
 /* Milliseconds since the loop last completed a round, for the watchdog. Thread-safe. */
 uint64_t kvs__loop_silence_ms(uint32_t loop);
-uint64_t kvs__loop_processor_ns(uint32_t loop); /* that its thread has used; main thread */
+uint64_t kvs__loop_busy_ns(uint32_t loop); /* the duration of its callbacks; thread-safe */
+
+/* There are as many threads as loops, and loop i begins on thread i. All on the main thread. */
+uint32_t kvs__loop_thread(uint32_t loop);
+/* Returns 1 if the loop is there. Otherwise it begins to move, unless it is moving already. */
+int kvs__loop_move(uint32_t loop, uint32_t thread);
+uint64_t kvs__thread_processor_ns(uint32_t thread);
 
 #define KVS__LOAD_PERIOD_MS 250
 
-/* The main thread calls this once in a period; further calls do no harm. */
-void kvs__load_measure(void);
+void kvs__load_init(void);
+/* The main thread calls this once in a period; further calls do no harm. Loops move only with
+ * `may_share`. */
+void kvs__load_measure(int may_share);
 /* An enum kvs_loop_load, from the last measurement. Thread-safe. */
 uint32_t kvs__loop_load(uint32_t loop);
 /* The same for a loop that uses so much of a processor. `available_percent` is what all loops use,

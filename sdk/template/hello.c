@@ -67,6 +67,6 @@ static const struct kvs_service_ops ops = {
     .schemas = schemas,
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .name = "hello", .version = "0.1.0",
-           .summary = "says hello: the template of a plugin", .ops = &ops, .init = hello_init,
-           .fini = hello_fini);
+KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "hello",
+           .version = "0.1.0", .summary = "says hello: the template of a plugin", .ops = &ops,
+           .init = hello_init, .fini = hello_fini);

@@ -71,6 +71,6 @@ static const struct kvs_compression_ops ops = {
     .decompress = lz4_decompress,
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_COMPRESSION, .name = "lz4", .version = "1.0.0",
-           .summary = "LZ4 blocks: fast, about 2:1 on text", .ops = &ops, .init = lz4_init,
-           .fini = lz4_fini);
+KVS_PLUGIN(.kind = KVS_KIND_COMPRESSION, .caps = KVS_CAP_ANY_THREAD, .name = "lz4",
+           .version = "1.0.0", .summary = "LZ4 blocks: fast, about 2:1 on text", .ops = &ops,
+           .init = lz4_init, .fini = lz4_fini);

@@ -65,5 +65,6 @@ static const struct kvs_compression_ops ops = {
     .decompress = none_decompress,
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_COMPRESSION, .name = "none", .version = "1.0.0",
-           .summary = "no compression", .ops = &ops, .init = none_init, .fini = none_fini);
+KVS_PLUGIN(.kind = KVS_KIND_COMPRESSION, .caps = KVS_CAP_ANY_THREAD, .name = "none",
+           .version = "1.0.0", .summary = "no compression", .ops = &ops, .init = none_init,
+           .fini = none_fini);

@@ -92,7 +92,7 @@ static const struct kvs_compression_ops ops = {
     .decompress = zlib_decompress,
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_COMPRESSION, .name = "zlib", .version = "1.0.0",
-           .summary = "zlib streams: smaller than lz4, slower", .opts = options,
+KVS_PLUGIN(.kind = KVS_KIND_COMPRESSION, .caps = KVS_CAP_ANY_THREAD, .name = "zlib",
+           .version = "1.0.0", .summary = "zlib streams: smaller than lz4, slower", .opts = options,
            .conf_size = sizeof(struct zlib_conf), .ops = &ops, .init = zlib_init,
            .fini = zlib_fini);

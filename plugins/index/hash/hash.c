@@ -427,6 +427,6 @@ static const struct kvs_index_ops ops = {
     .scan = hash_scan,
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_INDEX, .name = "hash", .version = "1.0.0",
+KVS_PLUGIN(.kind = KVS_KIND_INDEX, .caps = KVS_CAP_ANY_THREAD, .name = "hash", .version = "1.0.0",
            .summary = "unordered: single keys only, a little smaller and faster than btree",
            .ops = &ops, .init = hash_init, .fini = hash_fini);

@@ -387,6 +387,6 @@ static const struct kvs_persistence_ops ops = {
     .reset = memory_stream_drop, /* like a drop: nothing is stored */
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_PERSISTENCE, .name = "memory", .version = "1.0.0",
-           .summary = "no journal: all data is lost when the server stops", .ops = &ops,
-           .init = memory_init, .stop = memory_stop, .fini = memory_fini);
+KVS_PLUGIN(.kind = KVS_KIND_PERSISTENCE, .caps = KVS_CAP_ANY_THREAD, .name = "memory",
+           .version = "1.0.0", .summary = "no journal: all data is lost when the server stops",
+           .ops = &ops, .init = memory_init, .stop = memory_stop, .fini = memory_fini);

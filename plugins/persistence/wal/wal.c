@@ -517,7 +517,8 @@ static const struct kvs_persistence_ops ops = {
     .needs_snapshot = wal_needs_snapshot,
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_PERSISTENCE, .caps = KVS_PERSISTENCE_CAP_DURABLE, .name = "wal",
-           .version = "1.0.0", .summary = "one write-ahead journal for all tables, and snapshots",
-           .opts = options, .conf_size = sizeof(struct wal_conf), .ops = &ops, .init = wal_init,
-           .start = wal_start, .stop = wal_stop, .fini = wal_fini);
+KVS_PLUGIN(.kind = KVS_KIND_PERSISTENCE, .caps = KVS_CAP_ANY_THREAD | KVS_PERSISTENCE_CAP_DURABLE,
+           .name = "wal", .version = "1.0.0",
+           .summary = "one write-ahead journal for all tables, and snapshots", .opts = options,
+           .conf_size = sizeof(struct wal_conf), .ops = &ops, .init = wal_init, .start = wal_start,
+           .stop = wal_stop, .fini = wal_fini);

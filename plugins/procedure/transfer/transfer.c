@@ -96,6 +96,6 @@ static void transfer_fini(void *self)
     (void)self;
 }
 
-KVS_PLUGIN(.kind = KVS_KIND_PROCEDURE, .name = "transfer", .version = "1.0.0",
-           .summary = "a sample: moves amounts between items", .ops = &ops, .init = transfer_init,
-           .fini = transfer_fini);
+KVS_PLUGIN(.kind = KVS_KIND_PROCEDURE, .caps = KVS_CAP_ANY_THREAD, .name = "transfer",
+           .version = "1.0.0", .summary = "a sample: moves amounts between items", .ops = &ops,
+           .init = transfer_init, .fini = transfer_fini);

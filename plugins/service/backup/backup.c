@@ -169,7 +169,8 @@ static int backup_start(void *self, struct kvs_error *err)
 
 static const struct kvs_service_ops OPS = {.size = sizeof OPS, .drain = backup_drain};
 
-KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .name = "backup", .version = "1.0.0",
+KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "backup",
+           .version = "1.0.0",
            .summary = "keeps backups and changes in a folder or in S3, to restore any moment",
            .opts = OPTIONS, .conf_size = sizeof(struct backup_conf), .ops = &OPS,
            .check = backup_check, .init = backup_init, .start = backup_start, .stop = backup_stop,

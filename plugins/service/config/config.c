@@ -217,7 +217,8 @@ static int start(void *arg, struct kvs_error *err)
     return 0;
 }
 
-KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .name = "config", .version = "0.1.0",
+KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "config",
+           .version = "0.1.0",
            .summary = "configuration for all your services, from a git repository", .opts = OPTIONS,
            .conf_size = sizeof(struct config_conf), .ops = &config_ops, .check = check,
            .init = init, .start = start, .stop = stop, .fini = fini);

@@ -305,8 +305,8 @@ static const struct kvs_service_ops ops = {
     .drain = dashboard_drain,
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .name = "dashboard", .version = "1.0.0",
-           .summary = "the web interface of a cluster, with a login", .opts = options,
-           .conf_size = sizeof(struct dashboard_conf), .ops = &ops, .check = dashboard_check,
-           .init = dashboard_init, .start = dashboard_start, .stop = dashboard_stop,
-           .fini = dashboard_fini, .reload = dashboard_reload);
+KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "dashboard",
+           .version = "1.0.0", .summary = "the web interface of a cluster, with a login",
+           .opts = options, .conf_size = sizeof(struct dashboard_conf), .ops = &ops,
+           .check = dashboard_check, .init = dashboard_init, .start = dashboard_start,
+           .stop = dashboard_stop, .fini = dashboard_fini, .reload = dashboard_reload);

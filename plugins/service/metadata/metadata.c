@@ -460,7 +460,8 @@ static const struct kvs_service_ops OPS = {
     .partner = "storage",
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .name = "metadata", .version = "1.0.0",
+KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "metadata",
+           .version = "1.0.0",
            .summary = "tables, partitions, leaders, servers and settings of the cluster",
            .opts = OPTIONS, .conf_size = sizeof(struct metadata_conf), .needs = NEEDS, .ops = &OPS,
            .init = metadata_init, .start = metadata_start, .stop = metadata_stop,

@@ -583,8 +583,8 @@ static const struct kvs_service_ops ops = {
     .partner = "metadata",
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .name = "storage", .version = "1.0.0",
-           .summary = "tables in memory: items, lists, indexes, batches", .opts = options,
-           .conf_size = sizeof(struct storage_conf), .needs = needs, .ops = &ops,
+KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "storage",
+           .version = "1.0.0", .summary = "tables in memory: items, lists, indexes, batches",
+           .opts = options, .conf_size = sizeof(struct storage_conf), .needs = needs, .ops = &ops,
            .init = storage_init, .start = storage_start, .stop = storage_stop,
            .fini = storage_fini);

@@ -464,8 +464,9 @@ static const struct kvs_transport_ops ops = {
     .call_cancel = grpc_call_cancel,
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_TRANSPORT_CAP_CALL, .name = "grpc",
-           .version = "1.0.0", .summary = "gRPC over HTTP/2, by nghttp2 and protobuf-c",
-           .opts = options, .conf_size = sizeof(struct grpc_conf), .ops = &ops, .check = grpc_check,
+KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_CAP_ANY_THREAD | KVS_TRANSPORT_CAP_CALL,
+           .name = "grpc", .version = "1.0.0",
+           .summary = "gRPC over HTTP/2, by nghttp2 and protobuf-c", .opts = options,
+           .conf_size = sizeof(struct grpc_conf), .ops = &ops, .check = grpc_check,
            .init = grpc_init, .start = grpc_start, .stop = grpc_stop, .fini = grpc_fini,
            .reload = grpc_reload);

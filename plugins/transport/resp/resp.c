@@ -401,7 +401,8 @@ static const struct kvs_transport_ops ops = {.size = sizeof ops,
                                              .advertised = resp_advertised,
                                              .drain = resp_drain};
 
-KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .name = "resp", .version = "1.0.0",
+KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_CAP_ANY_THREAD, .name = "resp",
+           .version = "1.0.0",
            .summary = "the protocol of Redis; storage servers also need procedure-redis",
            .opts = options, .conf_size = sizeof(struct resp_conf), .ops = &ops, .check = resp_check,
            .init = resp_init, .start = resp_start, .stop = resp_stop, .fini = resp_fini,

@@ -366,8 +366,8 @@ static const struct kvs_transport_ops ops = {
     .call_cancel = rest_call_cancel,
 };
 
-KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_TRANSPORT_CAP_CALL, .name = "rest",
-           .version = "1.0.0", .summary = "HTTP/1.1 with JSON, by libmicrohttpd", .opts = options,
-           .conf_size = sizeof(struct rest_conf), .ops = &ops, .check = rest_check,
+KVS_PLUGIN(.kind = KVS_KIND_TRANSPORT, .caps = KVS_CAP_ANY_THREAD | KVS_TRANSPORT_CAP_CALL,
+           .name = "rest", .version = "1.0.0", .summary = "HTTP/1.1 with JSON, by libmicrohttpd",
+           .opts = options, .conf_size = sizeof(struct rest_conf), .ops = &ops, .check = rest_check,
            .init = rest_init, .start = rest_start, .stop = rest_stop, .fini = rest_fini,
            .reload = rest_reload);

@@ -12,8 +12,8 @@
  * pass it.
  *
  * Threads. The process has a main thread (life cycle, signals), `loop_count` event loops, each on
- * its own thread, and an I/O pool. Objects belong to one loop; threads exchange tasks instead of
- * using locks.
+ * its own thread (but see KVS_CAP_ANY_THREAD), and an I/O pool. Objects belong to one loop; loops
+ * exchange tasks instead of using locks.
  *
  * Out of memory. There are two kinds of allocations:
  *

@@ -42,7 +42,7 @@
  *        host->wake. A completed request stays valid until the running callback has returned.
  *   1.4  `salvage`, `progress` and `needs_snapshot` of persistence plugins. KVS_FS_UNCACHED.
  *        kvs_txn.hold, KVS_PUT_OVERDRAWS.
- *        host->reload_on_change. */
+ *        host->reload_on_change. KVS_CAP_ANY_THREAD. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -76,11 +76,17 @@ enum kvs_kind {
     KVS_KIND_COUNT = 8,
 };
 
+/* Since 1.4, for every kind: the plugin keeps nothing in thread-local variables from one callback to
+ * the next, and no two of its loops watch the same descriptor. If all plugins declare this, loops
+ * share threads and move between them, which makes requests cheaper. A procedure may also change
+ * its thread within a function of kvs_txn, so a function that calls these must not use errno. */
+#define KVS_CAP_ANY_THREAD (1u << 31)
+
 struct kvs_plugin {
     uint32_t size;                 /* sizeof at build time */
     uint16_t abi_major, abi_minor; /* KVS_ABI_* at build time */
     uint32_t kind;                 /* enum kvs_kind */
-    uint32_t caps;                 /* KVS_<KIND>_CAP_* bits */
+    uint32_t caps;                 /* KVS_CAP_* and KVS_<KIND>_CAP_* bits */
     const char *name;    /* [a-z][a-z0-9-]*, unique among plugins of its kind; never contains '/' */
     const char *version; /* version of the plugin, any text such as "1.0.0" */
     const char *summary; /* one sentence */

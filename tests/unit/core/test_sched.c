@@ -180,9 +180,9 @@ static void test_sched__load__depends_on_free_processors(void **state)
     assert_int_equal(kvs__load_of(80, 800), KVS_LOOP_HAS_ENOUGH);
     assert_int_equal(kvs__load_of(99, 190), KVS_LOOP_NEEDS_HELP);
     assert_int_equal(kvs__load_of(99, 110), KVS_LOOP_TAKES_MORE);
-    kvs__load_measure();
+    kvs__load_measure(0);
     assert_int_equal(kvs__loop_load(2), KVS_LOOP_TAKES_MORE);
-    assert_true(kvs__loop_processor_ns(0) > 0);
+    assert_true(kvs__thread_processor_ns(0) > 0);
 }
 
 /* ---- one loop -------------------------------------------------------------------------------- */
