@@ -147,6 +147,7 @@ enum note_kind {
     NOTE_PUSH = 12,      /* an invalidation for this connection, which follows the replies */
     NOTE_QUESTIONS = 16, /* that the next unit needs answered */
     NOTE_ERROR = 17, /* for statistics: the sized name of a command; the beginning of its error */
+    NOTE_RESET = 18, /* the statistics start anew */
 };
 
 /* Appends the beginning of a frame without additions. Its commands follow. */

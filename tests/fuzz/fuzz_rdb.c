@@ -2,7 +2,7 @@
  *
  * The reader of RDB files in kvsctl. It passes keys on before it knows the checksum, so mutations
  * reach all of it. */
-#include "redis/rdb.h"
+#include "redis/rdb_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -38,7 +38,7 @@ static void on_part(struct sink *s, enum part part, const struct kvs_slice *word
     if (w->kind != KIND_STREAM) {
         must(count == (w->kind == KIND_HASH || w->kind == KIND_ZSET ? 2 : 1));
     } else {
-        must(part == PART_CONSUMER  ? count == 1
+        must(part == PART_CONSUMER  ? count == 2
              : part == PART_PENDING ? count == 4
                                     : count >= 3 && count % 2 == 1);
     }

@@ -88,6 +88,12 @@ int call_has_level(const struct call *c, uint32_t level)
     return level == 0 || (KVS_HAS(c->txn, feature_level) && c->txn->feature_level >= level);
 }
 
+int call_hold(struct call *c, size_t size)
+{
+    c->allocated += size;
+    return call_check(c, memory_hold(c, c->allocated) ? 0 : FAILURE_MEMORY);
+}
+
 void *call_alloc(struct call *c, size_t size)
 {
     void *p;
@@ -155,7 +161,9 @@ void refuse_subcommand(struct call *c)
 {
     char name[SUBCOMMAND_SIZE];
 
-    unknown_note(c->request, reply_unknown_subcommand(c->out, c->command, c->argv[1], name));
+    if (!reply_help(c->out, c->command, c->argv, c->argc)) {
+        unknown_note(c->request, reply_unknown_subcommand(c->out, c->command, c->argv[1], name));
+    }
 }
 
 /* ---- arguments ------------------------------------------------------------------------------- */

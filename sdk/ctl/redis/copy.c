@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "redis/move.h"
-#include "redis/rdb.h"
+#include "redis/rdb_file.h"
 
 #define PIPE_WAIT_MS 200
 
@@ -181,13 +181,13 @@ static void file_write(struct move *m, const char *path)
     if (exists && fchown(fd, st.st_uid, st.st_gid) == 0) { /* its server must still read it */
         (void)fchmod(fd, st.st_mode & 0777);
     }
-    m->sink = rdb_writer_new(fd, option_set(m->ctl, "new-streams"));
+    m->sink = rdb_file_new(fd, option_set(m->ctl, "new-streams"));
     move_probe(m);
     if (read_once(m, path)) {
         (m->pattern == NULL ? move_warn : move_note)(
             m, NULL, "kvs has changed meanwhile, so the file may not be of a single moment");
     }
-    error = rdb_writer_end(m->sink);
+    error = rdb_file_end(m->sink);
     if (error != 0 || (is_fine(&m->trouble) && rename(temporary, path) != 0)) {
         m->trouble.how = DONE;
         trouble_set(&m->trouble, REFUSED, "cannot write %s: %s", path,

@@ -2,7 +2,7 @@
  *
  * The gate between a source and a sink; see move.h. */
 #include "redis/move.h"
-#include "redis/rdb.h"
+#include "redis/rdb_file.h"
 
 #define COMMAND_SLACK_BYTES (512u << 10) /* a request fits this besides the largest member */
 

@@ -279,6 +279,15 @@ def comparable(command, reply):
     return reply
 
 
+def exchange_dumps(ours: Client, theirs: Client) -> None:
+    """Each goes on with the keys of the other. Redis checks the payloads in depth."""
+    theirs.gives("OK", "CONFIG", "SET", "sanitize-dump-payload", "yes")
+    for key in theirs("KEYS", "*"):
+        deadline = max(0, theirs("PEXPIRETIME", key))
+        for client, payload in ((ours, theirs("DUMP", key)), (theirs, ours("DUMP", key))):
+            client.gives("OK", "RESTORE", key, deadline, payload, "REPLACE", "ABSTTL")
+
+
 def compare(seed, ours, theirs):
     generator = Generator(seed)
     commands = [["FLUSHALL"], ["SET", "bits", b"\xff\xf0\x00\x01\x80abcdefghijk\xff"]]
@@ -288,6 +297,8 @@ def compare(seed, ours, theirs):
         client("HELLO", 2 + seed // len(FAMILIES) % 2)
     for first in range(0, len(commands), 200):
         batch = commands[first:first + 200]
+        if first == COMMANDS_PER_SEED * 3 // 4 and ["MULTI"] not in commands[first - 2:first]:
+            exchange_dumps(ours, theirs)
         for i, (got, expected) in enumerate(zip(ours.pipeline(batch), theirs.pipeline(batch))):
             check(comparable(batch[i], got) == comparable(batch[i], expected) or LCS_LIMIT in str(got),
                   f"seed {seed}, command {first + i}: {str(batch[i - (batch[i] == ['EXEC'])])[-700:]}\n"

@@ -123,7 +123,7 @@ ENDLESS = """while true do end
     xpcall(function() while true do end end, function() while true do end end)
     loadstring(('x = ' .. ('a and '):rep(5e4) .. '1 '):rep(20)) while true do loadstring('return 1') end
     while true do redis.call('incr', 'kept') end""".splitlines()
-REFUSED = """return io | return os | return debug | return package | return require | return load
+REFUSED = """return io | return os.time() | return debug | return package | return require | return load
     | return dofile | return loadfile | return getfenv | return setfenv | return newproxy | coroutine.yield() | coroutine.wrap = 1
     | loadstring(string.dump(function() end))() | loadstring('x = 1')() | coroutine.wrap(function() return io end)()
     | x = 1 | redis.call = 1 | rawset(redis, 'call', 1) | rawset(_G, 'x', 1)

@@ -100,7 +100,8 @@ static void stamps_put(struct call *c, struct kvs_buf *b, const struct kvs_slice
         struct kvs_slice key = stored_key(c, item_key(c, keys[i]), room);
 
         kvs_buf_sized(b, key);
-        kvs_buf_u64(b, c->txn->stamp(c->txn, key));
+        kvs_buf_u64(b, call_is(c, CMD_watch) ? stamp_watch(c->request, key)
+                                             : c->txn->stamp(c->txn, key));
         kvs_buf_u64(b, c->request->db->id);
     }
 }
@@ -157,7 +158,7 @@ static int stamps_hold(struct request *r, struct kvs_slice stamps)
     struct stamped s;
 
     while (stamp_read(&watches, &s)) {
-        if (r->txn->stamp(r->txn, s.key) == s.stamp) {
+        if (stamp_of(r, s.key) == s.stamp) {
             continue;
         }
         if (s.giver == r->db->id || r->txn->peek(r->txn, s.key, &item)) {

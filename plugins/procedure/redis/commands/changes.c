@@ -42,7 +42,7 @@ static const struct rule RULES[COMMAND_COUNT] = {
     GENERIC(expireat, EXPIRES, NULL),  GENERIC(getdel, WRITES, NULL),
     GENERIC(getex, EXPIRES, NULL),     GENERIC(persist, EXPIRES, NULL),
     GENERIC(pexpire, EXPIRES, NULL),   GENERIC(pexpireat, EXPIRES, NULL),
-    GENERIC(unlink, WRITES, NULL),
+    GENERIC(restore, WRITES, NULL),    GENERIC(unlink, WRITES, NULL),
 
     STRING(append, WRITES, NULL),      STRING(bitfield, WRITES, "setbit"),
     STRING(bitop, WRITES, "set"),      STRING(decr, WRITES, "incrby"),

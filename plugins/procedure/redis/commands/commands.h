@@ -21,6 +21,7 @@ int glob_matches(struct call *c, struct kvs_slice pattern, struct kvs_slice text
 
 /* The value of a field in a text of INFO; empty if there is none. */
 struct kvs_slice info_field(struct kvs_slice text, const char *name);
+void info_reset(struct database *db, struct kvs_txn *txn);
 void info_upkeep(struct database *db, struct kvs_txn *txn);
 /* Has the transport count the error reply that begins here. */
 void error_count(struct request *r, size_t reply_at);
@@ -93,7 +94,8 @@ int zset_score(struct collection *k, struct kvs_slice member, double *ret);
 double score_of(struct kvs_slice value);                       /* of a NAMED entry */
 struct scored scored_of(struct kvs_slice name);                /* of an ORDERED entry */
 struct kvs_slice scored_name(struct call *c, struct scored m); /* the reverse, in the arena */
-uint64_t score_ordinal(double score);                          /* it sorts as the score does */
+uint64_t score_bits(double score);
+uint64_t score_ordinal(double score); /* it sorts as the score does */
 void zset_fill(struct collection *k, const struct scored *all, uint64_t count); /* a new one */
 void zset_remove(struct collection *k, struct scored m);
 /* Replies with a member and its score: as a pair in RESP3, otherwise as two elements. */

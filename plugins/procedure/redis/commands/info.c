@@ -82,6 +82,17 @@ void info_upkeep(struct database *db, struct kvs_txn *txn)
     db->peak_bytes = n.memory_bytes > db->peak_bytes ? n.memory_bytes : db->peak_bytes;
 }
 
+void info_reset(struct database *db, struct kvs_txn *txn)
+{
+    struct kvs_txn_counts n;
+
+    txn->count(txn, &n);
+    db->uncounted.expirations = KVS_HAS(txn, expirations) ? txn->expirations : 0;
+    db->uncounted.evictions = n.evictions;
+    db->uncounted.hits = n.hits;
+    db->uncounted.misses = n.misses;
+}
+
 static void own_count(struct info *i)
 {
     struct database *db = i->call->request->db;
@@ -92,10 +103,10 @@ static void own_count(struct info *i)
     i->sums[USED] = i->own.memory_bytes;
     i->sums[PEAK] = db->peak_bytes;
     i->sums[LUA] = db->interpreter == NULL ? 0 : db->interpreter->memory;
-    i->sums[EXPIRED] = KVS_HAS(txn, expirations) ? txn->expirations : 0;
-    i->sums[EVICTED] = i->own.evictions;
-    i->sums[HITS] = i->own.hits;
-    i->sums[MISSES] = i->own.misses;
+    i->sums[EXPIRED] = KVS_HAS(txn, expirations) ? txn->expirations - db->uncounted.expirations : 0;
+    i->sums[EVICTED] = i->own.evictions - db->uncounted.evictions;
+    i->sums[HITS] = i->own.hits - db->uncounted.hits;
+    i->sums[MISSES] = i->own.misses - db->uncounted.misses;
 }
 
 /* Returns 0 if they have yet to answer. Each believes that it is database 0. */

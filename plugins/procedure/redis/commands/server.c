@@ -31,12 +31,14 @@ void cmd_time(struct call *c)
     reply_bulk(c->out, integer_text((int64_t)(c->txn->now_ms % 1000 * 1000), text));
 }
 
-/* kvs looks like a server without replicas. Its own have a write before it is acknowledged. */
+/* kvs looks like a server without replicas. But the reply waits for its own; see COMMITS. */
 void cmd_wait(struct call *c)
 {
+    struct kvs_txn_counts counts;
     int64_t number;
 
     if (arg_integer(c, 1, &number) && arg_least(c, 2, 0, "ERR timeout is negative", &number)) {
+        c->txn->count(c->txn, &counts); /* so the response depends on all writes */
         reply_int(c->out, 0);
     }
 }
@@ -201,12 +203,31 @@ static void config_set(struct call *c)
     reply_ok(c->out);
 }
 
+/* The other databases get no facts. */
+static void config_resetstat(struct call *c)
+{
+    struct kvs_reader answers;
+    struct kvs_buf nothing;
+
+    if (c->request->facts.len > 0 && fact_of(c, "kvs_is_admin", 0) == 0) {
+        (void)refuse(c, "NOPERM CONFIG RESETSTAT needs an administrator of all databases");
+    } else if (call_check(c, (c->txn->flags & KVS_TXN_READ_ONLY) != 0 ? FAILURE_READ_ONLY : 0) &&
+               question_ask(c, TELL_ALL, c->argv, c->argc, &answers)) {
+        info_reset(c->request->db, c->txn);
+        buf_init(&nothing, c->request->db);
+        note_add(c->request, NOTE_RESET, &nothing);
+        reply_ok(c->out);
+    }
+}
+
 void cmd_config(struct call *c)
 {
     if (arg_is(c, 1, "get") && c->argc > 2) {
         config_get(c);
     } else if (arg_is(c, 1, "set") && c->argc > 2 && c->argc % 2 == 0) {
         config_set(c);
+    } else if (arg_is(c, 1, "resetstat") && c->argc == 2) {
+        config_resetstat(c);
     } else {
         refuse_subcommand(c);
     }

@@ -9,7 +9,7 @@
  *             value: SHA-1 of the code in hexadecimal; sized code; its declarations
  *   function  key: FUNCTION_PREFIX, name in lower case
  *             value: the name of its library */
-#include "commands/commands.h"
+#include "commands/dumps/dumps.h"
 #include "lua_private.h"
 
 #define FUNCTIONS_LEVEL 4u
@@ -166,20 +166,82 @@ void cmd_fcall(struct call *c)
 
 /* ---- FUNCTION -------------------------------------------------------------------------------- */
 
-/* Refuses a library if one of its functions belongs to another one. */
-static int names_are_free(struct call *c, struct kvs_slice library, struct kvs_reader declarations)
+/* What becomes of the stored libraries when others are added. */
+enum policy { POLICY_APPEND, POLICY_REPLACE, POLICY_FLUSH };
+
+/* Replaces the code in l->name by the name of its library, and the value of its item. */
+static int library_compile(struct call *c, struct pair *l, enum policy policy)
+{
+    struct kvs_buf value;
+    struct script s = {.text = l->name, .is_library = 1, .declarations = &value};
+    struct kvs_slice code = l->name;
+    int is_valid;
+
+    sha_text(code, s.sha);
+    if (!scripts_are_enabled(c) || !shebang_parse(c, &s)) {
+        return 0;
+    }
+    l->name = s.library;
+    if (policy == POLICY_APPEND && library_find(c, l->name, &l->value)) {
+        reply_error(c->out, "ERR Library '%.*s' already exists", (int)l->name.len, l->name.ptr);
+        return 0;
+    }
+    buf_init(&value, c->request->db);
+    kvs_buf_append(&value, s.sha, SHA_LEN);
+    kvs_buf_sized(&value, code);
+    is_valid = interpreter_compile(c, &s) && call_check(c, value.failed ? FAILURE_MEMORY : 0);
+    l->value = call_copy(c, kvs_buf_slice(&value));
+    kvs_buf_fini(&value);
+    return is_valid && (library_read(l->value).declarations.rest.len > 0 ||
+                        refuse(c, "ERR No functions registered"));
+}
+
+static int refuse_taken(struct call *c, const char *what, struct kvs_slice name)
+{
+    reply_error(c->out, "ERR %s %.*s already exists", what, (int)name.len, name.ptr);
+    return 0;
+}
+
+/* Whether a stored library has this function, and is not replaced by one of these. */
+static int is_taken(struct call *c, struct kvs_slice function, const struct pair *all,
+                    uint64_t count)
 {
     struct kvs_slice owner;
-    struct declaration d;
     char room[KEY_SIZE];
+    int is_kept = value_peek(c, function_key(function, room), &owner);
 
-    while (declaration_next(&declarations, &d) && call_spend(c, 1)) {
-        if (value_peek(c, function_key(d.name, room), &owner) && !kvs_slice_eq(owner, library)) {
-            reply_error(c->out, "ERR Function %.*s already exists", (int)d.name.len, d.name.ptr);
-            return 0;
+    for (uint64_t i = 0; is_kept && i < count && call_spend(c, 1); i++) {
+        is_kept = !kvs_slice_eq(all[i].name, owner);
+    }
+    return is_kept;
+}
+
+/* Refuses libraries if a function would belong to two. */
+static int functions_are_free(struct call *c, const struct pair *all, uint64_t count,
+                              enum policy policy)
+{
+    char lower[FUNCTION_NAME_MAX];
+    const struct pair *repeat;
+    struct declaration d;
+    struct kvs_buf names;
+    int is_free = 1;
+
+    buf_init(&names, c->request->db);
+    for (uint64_t i = 0; i < count; i++) {
+        for (struct library l = library_read(all[i].value);
+             is_free && declaration_next(&l.declarations, &d) && call_spend(c, 1);) {
+            struct pair name = {call_copy(c, name_lower(d.name, lower)), d.name};
+
+            kvs_buf_append(&names, &name, sizeof name);
+            is_free = policy == POLICY_FLUSH || !is_taken(c, d.name, all, count) ||
+                      refuse_taken(c, "Function", d.name);
         }
     }
-    return 1;
+    repeat = repeat_find(c, (const void *)names.ptr, names.len / sizeof *repeat);
+    is_free = is_free && call_check(c, names.failed ? FAILURE_MEMORY : 0) &&
+              (repeat == NULL || refuse_taken(c, "Function", repeat->value));
+    kvs_buf_fini(&names);
+    return is_free;
 }
 
 static void library_store(struct call *c, struct kvs_slice name, struct kvs_slice value)
@@ -188,15 +250,6 @@ static void library_store(struct call *c, struct kvs_slice name, struct kvs_slic
     struct declaration d;
     char room[KEY_SIZE];
 
-    if (l.declarations.rest.len == 0) {
-        (void)refuse(c, "ERR No functions registered");
-        return;
-    }
-    if (!names_are_free(c, name, l.declarations) ||
-        !call_check(c, call_has_level(c, FUNCTIONS_LEVEL) ? 0 : FAILURE_OLD_SERVERS)) {
-        return;
-    }
-    (void)library_delete(c, name);
     /* This write is refused when the memory is full; the others follow it. */
     (void)call_wrote(c, c->txn->put(c->txn,
                                     &(struct kvs_txn_item){key_join(room, LIBRARY_PREFIX, name),
@@ -205,14 +258,52 @@ static void library_store(struct call *c, struct kvs_slice name, struct kvs_slic
     while (declaration_next(&l.declarations, &d) && call_spend(c, 1)) {
         part_put(c, function_key(d.name, room), name);
     }
-    reply_bulk(c->out, name);
+}
+
+static void libraries_delete(struct call *c)
+{
+    struct kvs_txn_cursor at;
+
+    for (int more = libraries_first(c, &at); more && !call_has_failed(c);
+         more = c->txn->next(c->txn, &at)) {
+        (void)library_delete(c, name_at(&at));
+    }
+    interpreter_free(c->request->db);
+}
+
+/* Stores all of them or none. Their names are their code at first; see library_compile. */
+static int libraries_add(struct call *c, struct pair *all, uint64_t count, enum policy policy)
+{
+    const struct pair *repeat;
+
+    for (uint64_t i = 0; i < count; i++) {
+        if (!call_spend(c, 1) || !library_compile(c, &all[i], policy)) {
+            return 0;
+        }
+    }
+    repeat = repeat_find(c, all, count);
+    if (repeat != NULL) {
+        return refuse_taken(c, "Library", repeat->name);
+    }
+    if (!functions_are_free(c, all, count, policy) ||
+        !call_check(c, call_has_level(c, FUNCTIONS_LEVEL) ? 0 : FAILURE_OLD_SERVERS)) {
+        return 0;
+    }
+    if (policy == POLICY_FLUSH) {
+        libraries_delete(c);
+    }
+    for (uint64_t i = 0; i < count && call_spend(c, 1); i++) {
+        (void)library_delete(c, all[i].name); /* all first: a function may move to another one */
+    }
+    for (uint64_t i = 0; i < count && call_spend(c, 1); i++) {
+        library_store(c, all[i].name, all[i].value);
+    }
+    return 1;
 }
 
 static void function_load(struct call *c)
 {
-    struct kvs_buf value;
-    struct script s = {.text = c->argv[c->argc - 1], .is_library = 1, .declarations = &value};
-    struct kvs_slice name, former;
+    struct pair library = {.name = c->argv[c->argc - 1]};
 
     for (uint32_t i = 2; i + 1 < c->argc; i++) {
         if (!arg_is(c, i, "replace")) {
@@ -221,22 +312,39 @@ static void function_load(struct call *c)
             return;
         }
     }
-    sha_text(s.text, s.sha);
-    if (!scripts_are_enabled(c) || !shebang_parse(c, &s)) {
-        return;
+    if (libraries_add(c, &library, 1, c->argc == 3 ? POLICY_APPEND : POLICY_REPLACE)) {
+        reply_bulk(c->out, library.name);
     }
-    name = s.library;
-    if (c->argc == 3 && library_find(c, name, &former)) {
-        reply_error(c->out, "ERR Library '%.*s' already exists", (int)name.len, name.ptr);
-        return;
+}
+
+static void function_restore(struct call *c)
+{
+    static const char *const POLICIES[] = {"append", "replace", "flush", NULL};
+    int policy = c->argc == 3 ? POLICY_APPEND : arg_among(c, 3, POLICIES);
+    struct contents all;
+
+    if (policy < 0) {
+        (void)refuse(c, "ERR Wrong restore policy: use FLUSH, APPEND or REPLACE");
+    } else if (contents_read(c, c->argv[2], 1, &all) &&
+               libraries_add(c, all.members, all.count, (enum policy)policy)) {
+        reply_ok(c->out);
     }
-    buf_init(&value, c->request->db);
-    kvs_buf_append(&value, s.sha, SHA_LEN);
-    kvs_buf_sized(&value, c->argv[c->argc - 1]);
-    if (interpreter_compile(c, &s) && call_check(c, value.failed ? FAILURE_MEMORY : 0)) {
-        library_store(c, name, kvs_buf_slice(&value));
+}
+
+static void function_dump(struct call *c)
+{
+    struct sink *to = dump_begin(c);
+    struct kvs_txn_cursor at;
+
+    for (int more = libraries_first(c, &at); more && call_spend(c, 1);
+         more = c->txn->next(c->txn, &at)) {
+        struct library l = library_read(at.item.value);
+
+        to->begin(to, &(struct key){.kind = KIND_LIBRARY});
+        to->part(to, PART_MEMBER, &l.code, 1);
+        (void)to->end(to); /* it has its only part */
     }
-    kvs_buf_fini(&value);
+    dump_end(c, to);
 }
 
 static void function_delete(struct call *c)
@@ -248,17 +356,11 @@ static void function_delete(struct call *c)
 
 static void function_flush(struct call *c)
 {
-    struct kvs_txn_cursor at;
-
     if (c->argc == 3 && !arg_is(c, 2, "sync") && !arg_is(c, 2, "async")) {
         (void)refuse(c, "ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
         return;
     }
-    for (int more = libraries_first(c, &at); more && !call_has_failed(c);
-         more = c->txn->next(c->txn, &at)) {
-        (void)library_delete(c, name_at(&at));
-    }
-    interpreter_free(c->request->db);
+    libraries_delete(c);
     reply_ok(c->out);
 }
 
@@ -377,6 +479,10 @@ void cmd_function(struct call *c)
         function_delete(c);
     } else if (arg_is(c, 1, "flush") && c->argc <= 3) {
         function_flush(c);
+    } else if (arg_is(c, 1, "dump") && c->argc == 2) {
+        function_dump(c);
+    } else if (arg_is(c, 1, "restore") && (c->argc == 3 || c->argc == 4)) {
+        function_restore(c);
     } else if (arg_is(c, 1, "list")) {
         function_list(c);
     } else if (arg_is(c, 1, "stats") && c->argc == 2) {

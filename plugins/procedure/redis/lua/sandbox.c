@@ -304,7 +304,22 @@ static int coroutine_open(lua_State *lua)
     return 1;
 }
 
+/* Processor time in seconds. Only differences within a script mean anything. */
+static int os_clock(lua_State *lua)
+{
+    lua_pushnumber(lua, (double)call_clock(interpreter_of(lua)->call) / 1e9);
+    interpreter_check(lua);
+    return 1;
+}
+
+static int empty_open(lua_State *lua)
+{
+    lua_newtable(lua);
+    return 1;
+}
+
 static const struct library LIBRARIES[] = {
+    {"os", empty_open, NULL, {{"clock", os_clock}}},
     {"coroutine", coroutine_open, NULL, {{"resume", guard_resume}, {"wrap", guard_wrap}}},
     {"string",
      luaopen_string,

@@ -58,7 +58,7 @@ enum total {
     TOTAL_COUNT
 };
 
-#define ERROR_CODE_COUNT 16u
+#define ERROR_CODE_COUNT 18u
 
 /* Only its loop writes them, and all read them. */
 struct stats {
@@ -133,6 +133,7 @@ struct resp {
     uint64_t started_ms;
     unsigned char run_id[20];
     struct slowlog *slowlog;
+    struct stats uncounted; /* the sums at CONFIG RESETSTAT; any loop writes them */
     struct kvs_metric_ref *connections, *executed, *unknown;
     _Atomic uint32_t endpoint_count, is_draining, monitor_count;
     _Atomic uint32_t listing_count; /* tasks on their way between loops */

@@ -30,7 +30,7 @@ static inline int local_is(const struct local *l, uint32_t i, const char *word)
 void about_command(const struct local *l);
 void about_cluster(const struct local *l);
 /* The facts for INFO; see redis_frame.h. */
-void about_server(const struct conn *c, struct kvs_buf *b);
+void about_server(struct conn *c, struct kvs_buf *b);
 
 /* ---- stats.c, slowlog.c ---------------------------------------------------------------------- */
 
@@ -42,10 +42,11 @@ void stats_error(struct conn *c, const struct command *command, struct kvs_slice
                  int was_executed);
 void stats_note(struct conn *c, struct kvs_slice body); /* of a NOTE_ERROR */
 void stats_sweep(struct stats *s);                      /* once a second */
+void stats_reset(struct resp *r);
 void stats_write(const struct resp *r, struct kvs_buf *b);
 
 void unknown_count(struct conn *c, struct kvs_slice name);
-/* Refuses and counts a subcommand. */
+/* Refuses and counts a subcommand, unless it is HELP. */
 void local_unknown(const struct local *l);
 
 struct slowlog *slowlog_new(const struct kvs_host *host);

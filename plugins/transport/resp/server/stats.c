@@ -13,9 +13,9 @@
 
 /* Scripts can make up other codes, which may contain data. Those count only in the total. */
 static const char *const CODES[ERROR_CODE_COUNT + 1] = {
-    "BUSYGROUP", "ERR",     "EXECABORT", "INVALIDOBJ", "LOADING",    "MISCONF",
-    "NOAUTH",    "NOGROUP", "NOPERM",    "NOPROTO",    "NOREPLICAS", "NOSCRIPT",
-    "NOTBUSY",   "OOM",     "WRONGPASS", "WRONGTYPE",  NULL};
+    "BUSYGROUP", "BUSYKEY",   "ERR",       "EXECABORT", "INVALIDOBJ", "LOADING",  "MISCONF",
+    "NOAUTH",    "NOGROUP",   "NOPERM",    "NOPROTO",   "NOREPLICAS", "NOSCRIPT", "NOTBUSY",
+    "OOM",       "UNBLOCKED", "WRONGPASS", "WRONGTYPE", NULL};
 
 static uint64_t value_of(const _Atomic uint64_t *counter)
 {
@@ -23,7 +23,7 @@ static uint64_t value_of(const _Atomic uint64_t *counter)
 }
 
 /* Adds up a counter of all hubs. It is given as that of the first. */
-static uint64_t sum_of(const struct resp *r, const _Atomic uint64_t *first)
+static uint64_t total_of(const struct resp *r, const _Atomic uint64_t *first)
 {
     size_t at = (uintptr_t)first - (uintptr_t)r->hubs[0];
     uint64_t sum = 0;
@@ -32,6 +32,41 @@ static uint64_t sum_of(const struct resp *r, const _Atomic uint64_t *first)
         sum += value_of((const _Atomic uint64_t *)(const void *)((const char *)r->hubs[i] + at));
     }
     return sum;
+}
+
+/* The same since CONFIG RESETSTAT. */
+static uint64_t sum_of(const struct resp *r, const _Atomic uint64_t *first)
+{
+    size_t at = (uintptr_t)first - (uintptr_t)&r->hubs[0]->stats;
+    uint64_t before =
+        value_of((const _Atomic uint64_t *)(const void *)((const char *)&r->uncounted + at));
+    uint64_t sum = total_of(r, first);
+
+    return sum > before ? sum - before : 0;
+}
+
+static void reset(const struct resp *r, _Atomic uint64_t *uncounted, const _Atomic uint64_t *first)
+{
+    atomic_store_explicit(uncounted, total_of(r, first), memory_order_relaxed);
+}
+
+void stats_reset(struct resp *r)
+{
+    const struct stats *s = &r->hubs[0]->stats;
+    struct stats *to = &r->uncounted;
+
+    for (uint32_t i = 0; i < TOTAL_COUNT; i++) {
+        reset(r, &to->totals[i], &s->totals[i]);
+    }
+    for (uint32_t i = 0; i < ERROR_CODE_COUNT; i++) {
+        reset(r, &to->errors[i], &s->errors[i]);
+    }
+    for (uint32_t id = 0; id < COMMAND_COUNT; id++) {
+        reset(r, &to->commands[id].calls, &s->commands[id].calls);
+        reset(r, &to->commands[id].ns, &s->commands[id].ns);
+        reset(r, &to->commands[id].rejected, &s->commands[id].rejected);
+        reset(r, &to->commands[id].failed, &s->commands[id].failed);
+    }
 }
 
 /* ---- counting -------------------------------------------------------------------------------- */
@@ -178,5 +213,7 @@ void local_unknown(const struct local *l)
 {
     char name[SUBCOMMAND_SIZE];
 
-    unknown_count(l->conn, reply_unknown_subcommand(l->out, l->command, l->argv[1], name));
+    if (!reply_help(l->out, l->command, l->argv, l->argc)) {
+        unknown_count(l->conn, reply_unknown_subcommand(l->out, l->command, l->argv[1], name));
+    }
 }

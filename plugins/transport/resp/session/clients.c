@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * CLIENT INFO, LIST and KILL, and the search for the target of a redirection; see session.h.
+ * CLIENT INFO, LIST, KILL and UNBLOCK, and the search for the target of a redirection; see session.h.
  *
  * Only its own loop may look at a connection. So a list is a task that visits each loop in turn,
  * and ends on that of the client. Administrators reach all connections; others those that have
@@ -19,12 +19,13 @@
 
 struct listing {
     struct kvs_task task;
-    enum { TO_LIST, TO_KILL, TO_KILL_ONE, TO_REDIRECT } purpose;
+    enum { TO_LIST, TO_KILL, TO_KILL_ONE, TO_UNBLOCK, TO_REDIRECT } purpose;
     struct resp *resp;
     struct conn *conn; /* which is held */
     uint32_t home, loop;
     uint32_t is_looking; /* the first lap is over */
     uint32_t sees_all;
+    int unblocks_with_error;
     struct kvs_buf authorization;
     struct kvs_buf lines; /* or the prefixes of a redirection */
     uint32_t options;     /* of that */
@@ -126,6 +127,7 @@ static int is_listed(const struct listing *all, const struct conn *c)
     }
     return (all->id_count == 0 || i < all->id_count) && !(all->skips_own && c == all->conn) &&
            (all->type < 0 || all->type == (is_subscribed(c) ? TYPE_PUBSUB : TYPE_NORMAL)) &&
+           (all->purpose != TO_UNBLOCK || c->blocked->is_on) &&
            (all->opened_ms == 0 || c->opened_ms < all->opened_ms) &&
            (all->peer[0] == '\0' || strcmp(all->peer, c->peer) == 0) &&
            (all->local[0] == '\0' || strcmp(all->local, local_address(c, local)) == 0) &&
@@ -139,7 +141,7 @@ static void listing_reply(struct listing *all)
 
     if (all->lines.failed || all->purpose == TO_LIST) {
         reply_lines(&c->out, &all->lines);
-    } else if (all->purpose == TO_KILL) {
+    } else if (all->purpose == TO_KILL || all->purpose == TO_UNBLOCK) {
         reply_count(&c->out, all->count);
     } else if (all->count == 0) {
         reply_error(&c->out, all->purpose == TO_KILL_ONE
@@ -190,6 +192,8 @@ static void visit(struct listing *all, struct conn *c)
     } else if (all->purpose == TO_REDIRECT) {
         conn_hold(c);
         all->target = c;
+    } else if (all->purpose == TO_UNBLOCK) {
+        blocked_expire(c, all->unblocks_with_error);
     } else if (c == all->conn) {
         all->matches_own = 1; /* it gets its reply first */
     } else {
@@ -348,6 +352,21 @@ void client_kill(const struct local *l)
     all->skips_own = l->argc > 3;
     for (uint32_t i = 2; i + 1 < l->argc && wrong == NULL; i += 2) {
         wrong = filter_parse(l, i, all);
+    }
+    listing_start(all, wrong);
+}
+
+void client_unblock(const struct local *l)
+{
+    struct listing *all = listing_new(l->conn);
+    const char *wrong = NULL;
+
+    all->purpose = TO_UNBLOCK;
+    all->unblocks_with_error = local_is(l, 3, "error");
+    if (l->argc == 4 && !all->unblocks_with_error && !local_is(l, 3, "timeout")) {
+        wrong = "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR";
+    } else if (!integer_parse(l->argv[2], &all->ids[all->id_count++])) {
+        wrong = "ERR value is not an integer or out of range";
     }
     listing_start(all, wrong);
 }

@@ -84,7 +84,8 @@ static void job_send(struct conn *c, struct kvs_slice commands, uint32_t flags)
 {
     c->job->len = commands.len;
     c->job->began_ns = kvs_mono_ns(c->hub->host);
-    c->job->call->may_write = flags & FREES;
+    c->job->call->needs_all = (flags & COMMITS) != 0 && c->job->call->kind == FRAME_PIPELINE;
+    c->job->call->may_write = (flags & FREES) | c->job->call->needs_all;
     kvs_buf_append(&c->job->call->frame, commands.ptr, commands.len);
     call_send(c->job->call);
 }
@@ -272,6 +273,8 @@ static int notes_take(struct conn *c, struct kvs_reader notes)
             need_note(c, kind, body);
         } else if (kind == NOTE_ERROR) {
             stats_note(c, body);
+        } else if (kind == NOTE_RESET) {
+            stats_reset(c->hub->resp);
         } else if (kind == NOTE_PUSH) {
             tracking_note(c, body);
         } else if (kind == NOTE_LINE && c->job->call != NULL && c->job->call->member != NULL) {

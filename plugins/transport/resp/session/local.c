@@ -187,6 +187,8 @@ static void client(const struct local *l)
         client_list(l);
     } else if (local_is(l, 1, "kill") && l->argc > 2) {
         client_kill(l);
+    } else if (local_is(l, 1, "unblock") && (l->argc == 3 || l->argc == 4)) {
+        client_unblock(l);
     } else if (local_is(l, 1, "tracking") && l->argc > 2) {
         client_tracking(l);
     } else if (local_is(l, 1, "caching") && l->argc == 3) {

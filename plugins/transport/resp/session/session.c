@@ -141,7 +141,7 @@ static uint32_t frame_class(const struct command *command)
     if (command_is(command, AT_HOME)) {
         return AT_HOME;
     }
-    return command_is(command, SUBSCRIBES) ? SUBSCRIBES : command->flags & CHANNELS;
+    return command_is(command, SUBSCRIBES) ? SUBSCRIBES : command->flags & (CHANNELS | COMMITS);
 }
 
 /* In RESP2, a reply could not be told from a message. */
@@ -192,7 +192,7 @@ static int mixes(const struct conn *c, const struct stretch *s, const struct com
         return selects_same(c, c->in_at + s->len);
     default:
         return !command_is(next, AFTER_UNIT) && !command_is(next, AT_HOME) &&
-               !(s->is_open && command_is(next, NO_MULTI));
+               !command_is(next, s->is_open ? NO_MULTI : COMMITS);
     }
 }
 
@@ -222,6 +222,9 @@ static struct stretch stretch_find(const struct conn *c, const struct command *f
         struct scanner s = {0};
 
         whole = all.is_open ? whole : all;
+        if (!all.is_open && all.last->id == CMD_config) {
+            break; /* RESETSTAT takes effect when its frame ends */
+        }
         if (command_scan(&s, input_at(c, c->in_at + all.len)) != SCAN_DONE || s.count == 0 ||
             all.len + s.len > FRAME_SIZE_MAX) {
             break;

@@ -7,7 +7,7 @@
  *   jobs.c     the kinds of jobs for them, and which follows which
  *   multi.c    MULTI and WATCH, up to EXEC
  *   local.c    commands about the connection;  caching.c  CLIENT TRACKING
- *   clients.c  CLIENT LIST and KILL, which visit all loops */
+ *   clients.c  CLIENT LIST, KILL and UNBLOCK, which visit all loops */
 #ifndef RESP_SESSION_H
 #define RESP_SESSION_H
 
@@ -116,6 +116,7 @@ void client_info(const struct local *l);
 /* These make the connection BUSY. The last goes on with tracking_begin. */
 void client_list(const struct local *l);
 void client_kill(const struct local *l);
+void client_unblock(const struct local *l);
 void client_redirect(const struct local *l, int64_t id, uint32_t options,
                      struct kvs_slice prefixes);
 

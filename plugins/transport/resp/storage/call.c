@@ -126,7 +126,7 @@ void frame_begin_with_facts(struct call *call, enum frame_kind kind, struct kvs_
     call->head_len = call->frame.len;
     call->kind = kind;
     call->database = c == NULL || (1u << kind & FOR_CHANNELS) != 0 ? CHANNELS_DB : c->database;
-    call->may_write = call->is_delayed = 0;
+    call->may_write = call->needs_all = call->is_delayed = 0;
     call->may_create = 1;
     call->wait_ms = call->intent = 0;
 }
@@ -197,6 +197,9 @@ static struct kvs_slice param_of(struct kvs_request *req, const char *name, uint
     }
     if (nth == 0 && strcmp(name, "procedure") == 0) {
         return kvs_slice_str("redis");
+    }
+    if (nth == 0 && call->needs_all && strcmp(name, "acks") == 0) {
+        return kvs_slice_str("all");
     }
     return nth == 0 && call->wait_ms > 0 && strcmp(name, "wait") == 0
                ? kvs_slice_str(call->wait_text)

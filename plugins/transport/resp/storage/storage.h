@@ -43,6 +43,7 @@ struct call {
     enum frame_kind kind;
     uint64_t intent; /* that the frame needs closed, or 0 */
     uint32_t database, may_write, may_create;
+    uint32_t needs_all;    /* acks=all, if it may write */
     struct member *member; /* that was added to the frame, or NULL */
     uint64_t wait_ms;
     uint32_t is_delayed; /* it is sent after a short pause, so that a series cannot hold the loop */

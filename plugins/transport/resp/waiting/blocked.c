@@ -105,6 +105,16 @@ static void on_time(void *arg)
     job_finish(c);
 }
 
+void blocked_expire(struct conn *c, int with_error)
+{
+    c->blocked->until_ms = 0;
+    c->blocked->ends_in_error = with_error != 0;
+    if ((job_traits(c) & JOB_MAY_BE_LEFT) != 0) {
+        kvs_timer_end(c->hub->host, &c->blocked->timer);
+        on_time(c);
+    }
+}
+
 int blocked_waited(struct conn *c, int has_news, int has_failed)
 {
     const struct kvs_host *host = c->hub->host;
@@ -139,13 +149,15 @@ void blocked_end(struct conn *c, enum blocked_end why)
         return;
     }
     wait_end(c, 1);
-    if (why == BLOCKED_TIME) {
+    if (why == BLOCKED_TIME && b->ends_in_error) {
+        reply_error(&c->out, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
+    } else if (why == BLOCKED_TIME) {
         reply_null_array(&c->out);
     }
     if (why != BLOCKED_SERVED) {
         blocked_withdraw(c, kvs_buf_slice(&b->note));
     }
-    b->is_on = 0;
+    b->is_on = b->ends_in_error = 0;
     kvs_buf_fini(&b->note);
     (void)atomic_fetch_sub_explicit(&c->hub->resp->blocked_count, 1, memory_order_relaxed);
 }

@@ -11,6 +11,7 @@
 
 struct blocked {
     uint32_t is_on;
+    uint32_t ends_in_error;                           /* when its time is over */
     enum { RETRY_NONE, RETRY_NOW, RETRY_SOON } retry; /* whether its command is due again */
     struct kvs_buf note;                              /* the body of its last NOTE_BLOCK */
     uint64_t until_ms;                                /* on the monotonic clock */
@@ -37,6 +38,9 @@ void blocked_begin(struct conn *c, struct kvs_slice note);
 uint64_t blocked_time_left_ms(struct conn *c);
 /* After a FRAME_WAIT. Returns whether it now waits for its line. */
 int blocked_waited(struct conn *c, int has_news, int has_failed);
+/* For CLIENT UNBLOCK: its time is over now. A try that is on its way may still succeed. Must not be
+ * called within a pump. */
+void blocked_expire(struct conn *c, int with_error);
 /* Tells the leader that a blocked command will not be tried again, so that nobody waits for it. */
 void blocked_withdraw(struct conn *c, struct kvs_slice note);
 

@@ -162,7 +162,7 @@ void group_enter(struct group *g, struct kvs_slice name)
         g->own = (struct consumer){.name = name, .number = number_new(g->stream), .is_changed = 1};
         g->consumer_count++;
         g->is_changed = 1;
-        if (!call_is(c, CMD_xgroup)) {
+        if (!call_is(c, CMD_xgroup) && !call_is(c, CMD_restore)) {
             changes_add(c, "xgroup-createconsumer", redis_key(g->stream->key));
         }
     }
@@ -186,6 +186,11 @@ static struct group group_read(struct collection *k, struct kvs_slice name, stru
     return g;
 }
 
+struct group group_new(struct collection *k, struct kvs_slice name)
+{
+    return (struct group){.stream = k, .name = name, .number = number_new(k)};
+}
+
 void group_save(struct group *g)
 {
     const uint64_t numbers[] = {g->number,         g->last.ms,       g->last.sequence,
@@ -198,7 +203,7 @@ void group_save(struct group *g)
                    kvs_slice(NULL, 0));
     }
     g->is_changed = 0;
-    collection_save(g->stream);
+    collection_save_unwatched(g->stream);
 }
 
 int group_find(struct collection *k, struct kvs_slice name, struct group *ret)
@@ -246,8 +251,7 @@ static int is_gapless_from(const struct collection *k, struct id first, struct i
            (id_compare(deleted, ID_MIN) == 0 || id_compare(deleted, id) < 0);
 }
 
-/* How many entries were ever added up to this id. That is known only at the ends of a stream. */
-static uint64_t added_until(const struct collection *k, struct id first, struct id id)
+uint64_t added_until(const struct collection *k, struct id first, struct id id)
 {
     int to_last = id_compare(id, field_id(k, LAST)), to_first = id_compare(id, first);
 
@@ -269,22 +273,19 @@ void group_advance(struct group *g, struct id first, struct id id)
     g->is_changed = 1;
 }
 
-uint64_t group_lag(const struct group *g)
+int group_lag(const struct group *g, int64_t *ret)
 {
     struct collection *k = g->stream;
     struct id first = stream_first(k);
-    uint64_t read = g->read_count;
+    uint64_t read = k->count == 0 ? k->fields[ADDED] : g->read_count;
+    int has_gaps =
+        k->count > 0 && k->count < k->fields[ADDED] && !is_gapless_from(k, first, g->last);
 
-    if (k->count == 0) {
-        return 0;
-    }
-    if (read == READ_UNKNOWN || !is_gapless_from(k, first, g->last)) {
+    if (read == READ_UNKNOWN || has_gaps) {
         read = added_until(k, first, g->last);
     }
-    if (read == READ_UNKNOWN) {
-        return READ_UNKNOWN;
-    }
-    return read < k->fields[ADDED] ? k->fields[ADDED] - read : 0;
+    *ret = (int64_t)(k->fields[ADDED] - read);
+    return read != READ_UNKNOWN;
 }
 
 uint64_t group_backlog(struct database *db, struct kvs_txn *txn, struct collection *k,
@@ -472,7 +473,7 @@ static void group_create(struct collection *k, struct position *p)
     if (group_find(k, c->argv[3], &g)) {
         (void)refuse(c, "BUSYGROUP Consumer Group name already exists");
     } else {
-        g = (struct group){.stream = k, .name = c->argv[3], .number = number_new(k)};
+        g = group_new(k, c->argv[3]);
         group_place(&g, p);
     }
 }
@@ -492,7 +493,7 @@ static void group_destroy(struct group *g)
     if (!groups_all(&r, k) && records_all(&r, k, NUMBER, NULL)) {
         entry_delete(k, ORDERED, r.walk.name);
     }
-    collection_save(k);
+    collection_save_unwatched(k);
 }
 
 /* Returns how many entries were pending for it. */

@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
  * The entries of streams; see streams.h. */
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "streams.h"
 
 #define BLOCK_SIZE   4096u  /* bytes that ~ trims at a time, unless those are too many entries */
@@ -13,13 +10,6 @@
 #define WRONG_ID     "ERR Invalid stream ID specified as stream command argument"
 
 /* ---- ids ------------------------------------------------------------------------------------- */
-
-static void field_id_set(struct collection *k, uint32_t field, struct id id)
-{
-    k->fields[field] = id.ms;
-    k->fields[field + 1] = id.sequence;
-    k->is_changed = 1;
-}
 
 struct kvs_slice id_name(struct id id, char room[ID_NAME_SIZE])
 {
@@ -37,10 +27,23 @@ struct id id_named(struct kvs_slice name)
     return id;
 }
 
+/* Returns where they begin. */
+static char *digits_before(char *end, uint64_t n)
+{
+    do {
+        *--end = (char)('0' + n % 10);
+        n /= 10;
+    } while (n != 0);
+    return end;
+}
+
 struct kvs_slice id_text(struct id id, char text[ID_TEXT_SIZE])
 {
-    return kvs_slice(
-        text, (size_t)snprintf(text, ID_TEXT_SIZE, "%" PRIu64 "-%" PRIu64, id.ms, id.sequence));
+    char *end = text + ID_TEXT_SIZE, *at = digits_before(end, id.sequence);
+
+    *--at = '-';
+    at = digits_before(at, id.ms);
+    return kvs_slice(at, (size_t)(end - at));
 }
 
 void reply_id(struct out *o, struct id id)

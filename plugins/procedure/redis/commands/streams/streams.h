@@ -45,6 +45,13 @@ static inline struct id field_id(const struct collection *k, uint32_t field)
     return (struct id){k->fields[field], k->fields[field + 1]};
 }
 
+static inline void field_id_set(struct collection *k, uint32_t field, struct id id)
+{
+    k->fields[field] = id.ms;
+    k->fields[field + 1] = id.sequence;
+    k->is_changed = 1;
+}
+
 /* ---- streams.c, xread.c ---------------------------------------------------------------------- */
 
 struct kvs_slice id_name(struct id id, char room[ID_NAME_SIZE]);
@@ -111,14 +118,18 @@ struct pending {
 };
 
 int group_find(struct collection *k, struct kvs_slice name, struct group *ret);
+struct group group_new(struct collection *k, struct kvs_slice name);
 void group_save(struct group *g); /* and its stream */
 /* Sets g->own, which is created if necessary, and notes that it was seen. */
 void group_enter(struct group *g, struct kvs_slice consumer);
 int consumer_find(struct group *g, struct kvs_slice name, struct consumer *ret);
+/* How many entries were ever added up to this id. That is known only at the ends of a stream. */
+uint64_t added_until(const struct collection *k, struct id first, struct id id);
 /* Moves the group to the next entry of its stream, whose first one is `first`. */
 void group_advance(struct group *g, struct id first, struct id id);
-/* How many entries it has yet to read, or READ_UNKNOWN. */
-uint64_t group_lag(const struct group *g);
+/* How many entries it has yet to read; negative after too high an ENTRIESREAD. Returns 0 if that is
+ * not known. */
+int group_lag(const struct group *g, int64_t *ret);
 /* About how many records the groups of a stream have. */
 uint64_t groups_size(struct collection *k);
 

@@ -26,10 +26,12 @@ static void field_name(struct out *o, struct kvs_slice name)
 static void fields_of_progress(const struct group *g)
 {
     struct out *o = g->stream->call->out;
+    int64_t lag;
 
     field_with_id(o, "last-delivered-id", g->last);
     field_count(o, "entries-read", g->read_count);
-    field_count(o, "lag", group_lag(g));
+    reply_text(o, "lag");
+    group_lag(g, &lag) ? reply_int(o, lag) : reply_null(o);
 }
 
 /* ---- groups and consumers -------------------------------------------------------------------- */

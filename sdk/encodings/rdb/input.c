@@ -1,27 +1,63 @@
 /* SPDX-License-Identifier: MIT
  *
- * The smallest elements of an RDB file; see rdb.h. */
+ * The smallest elements of RDB; see rdb.h. */
 #include <errno.h>
+#include <stdarg.h>
 
-#include "redis/rdb.h"
+#include "rdb/rdb.h"
 
 #define CHUNK_BYTES    (64u << 10)
+#define STEP_BYTES     16u /* the work for an element, besides its bytes */
+#define LZF_RATIO_MAX  88u
 #define CRC_POLYNOMIAL UINT64_C(0x95AC9329AC4BC9B5)
+
+/* The CRC of a byte that is followed by so many zeros. Constant once the program is loaded. */
+static uint64_t crc_tables[8][256];
+
+__attribute__((constructor)) static void crc_tables_fill(void)
+{
+    for (unsigned byte = 0; byte < 256; byte++) {
+        uint64_t crc = byte;
+
+        for (unsigned bit = 0; bit < 64; bit++) {
+            crc = (crc >> 1) ^ ((crc & 1) != 0 ? CRC_POLYNOMIAL : 0);
+            crc_tables[bit / 8][byte] = crc;
+        }
+    }
+}
 
 uint64_t rdb_crc(uint64_t crc, const void *bytes, size_t len)
 {
-    static uint64_t table[256];
+    const uint8_t *at = bytes;
 
-    for (unsigned i = table[255] == 0 ? 0 : 256; i < 256; i++) {
-        table[i] = i;
-        for (int bit = 0; bit < 8; bit++) {
-            table[i] = (table[i] >> 1) ^ ((table[i] & 1) != 0 ? CRC_POLYNOMIAL : 0);
+    for (; len >= 8; len -= 8, at += 8) {
+        uint64_t word = crc ^ kvs_get_u64(at);
+
+        crc = 0;
+#pragma GCC unroll 8
+        for (unsigned i = 0; i < 8; i++) {
+            crc ^= crc_tables[7 - i][word >> 8 * i & 255];
         }
     }
-    for (size_t i = 0; i < len; i++) {
-        crc = table[(crc ^ ((const uint8_t *)bytes)[i]) & 255] ^ (crc >> 8);
+    for (; len > 0; len--, at++) {
+        crc = crc_tables[0][(crc ^ *at) & 255] ^ (crc >> 8);
     }
     return crc;
+}
+
+void rdb_init(struct rdb *r)
+{
+    kvs_buf_init(&r->name, r->user.host, r->user.tag);
+    r->first = r->second = r->packed = r->words = r->name;
+}
+
+void rdb_fini(struct rdb *r)
+{
+    kvs_buf_fini(&r->name);
+    kvs_buf_fini(&r->first);
+    kvs_buf_fini(&r->second);
+    kvs_buf_fini(&r->packed);
+    kvs_buf_fini(&r->words);
 }
 
 void rdb_fail(struct rdb *r, const char *fmt, ...)
@@ -40,7 +76,50 @@ void rdb_damaged(struct rdb *r, const char *what)
     rdb_fail(r, "it is damaged: %s before byte %" PRIu64 " is malformed", what, r->offset);
 }
 
-void rdb_bytes(struct rdb *r, void *to, size_t len)
+static void stop(struct rdb *r)
+{
+    r->is_stopped |= rdb_is_ok(r);
+    rdb_fail(r, "stopped");
+}
+
+/* Counts work, for which the buffers need `growth` more bytes. Returns whether it may be done. */
+static int spend(struct rdb *r, size_t work, size_t growth)
+{
+    r->work += STEP_BYTES + work + growth;
+    if (r->work >= RDB_WORK_BYTES && r->user.allows != NULL) {
+        r->work = 0;
+        if (!r->user.allows(r->user.arg, growth + r->name.cap + r->first.cap + r->second.cap +
+                                             r->packed.cap + r->words.cap)) {
+            stop(r);
+        }
+    }
+    return rdb_is_ok(r);
+}
+
+char *rdb_room(struct rdb *r, struct kvs_buf *b, size_t n)
+{
+    char *room = spend(r, 0, n < b->cap - b->len ? 0 : b->cap + n) ? kvs_buf_reserve(b, n) : NULL;
+
+    if (room == NULL) {
+        stop(r);
+    }
+    return room;
+}
+
+/* The next bytes of a payload, or none. */
+static struct kvs_slice rest_take(struct rdb *r, uint64_t len)
+{
+    struct kvs_slice taken = {r->rest.ptr, (size_t)len};
+
+    if (len > r->rest.len || !spend(r, taken.len, 0)) {
+        rdb_fail(r, "it ends early");
+        return kvs_slice("", 0);
+    }
+    r->rest = kvs_slice(r->rest.ptr + taken.len, r->rest.len - taken.len);
+    return taken;
+}
+
+static void file_take(struct rdb *r, void *to, size_t len)
 {
     size_t got = rdb_is_ok(r) ? fread(to, 1, len, r->file) : 0;
 
@@ -54,6 +133,18 @@ void rdb_bytes(struct rdb *r, void *to, size_t len)
         rdb_fail(r, "%s", strerror(errno));
     }
     rdb_fail(r, "it is cut off or damaged: it ends early, after %" PRIu64 " bytes", r->offset);
+}
+
+void rdb_bytes(struct rdb *r, void *to, size_t len)
+{
+    struct kvs_slice taken;
+
+    if (r->file != NULL) {
+        file_take(r, to, len);
+        return;
+    }
+    taken = rest_take(r, len);
+    memcpy(memset(to, 0, len), taken.ptr, taken.len);
 }
 
 static uint64_t little_endian(const uint8_t *bytes, size_t len)
@@ -70,7 +161,12 @@ uint64_t rdb_fixed(struct rdb *r, size_t len)
 {
     uint8_t bytes[8];
 
-    rdb_bytes(r, bytes, len);
+    if (r->file == NULL) {
+        struct kvs_slice taken = rest_take(r, len);
+
+        return little_endian((const uint8_t *)taken.ptr, taken.len);
+    }
+    file_take(r, bytes, len);
     return little_endian(bytes, len);
 }
 
@@ -83,7 +179,9 @@ int64_t rdb_signed(uint64_t bits, unsigned bit_count)
 
 struct kvs_slice signed_word(int64_t n, char text[ID_SIZE])
 {
-    return kvs_slice(text, (size_t)snprintf(text, ID_SIZE, "%" PRId64, n));
+    text[0] = '-';
+    return n < 0 ? kvs_slice(text, 1 + decimal_put(text + 1, 0 - (uint64_t)n))
+                 : number_word((uint64_t)n, text);
 }
 
 static uint64_t length_after(struct rdb *r, uint64_t first)
@@ -114,72 +212,95 @@ void rdb_skip_lengths(struct rdb *r, unsigned count)
 
 /* ---- strings --------------------------------------------------------------------------------- */
 
-static void read_into(struct rdb *r, struct kvs_buf *to, uint64_t len, int is_skipped)
+static struct kvs_slice read_into(struct rdb *r, struct kvs_buf *to, uint64_t len, int is_skipped)
 {
+    if (r->file == NULL) {
+        return rest_take(r, len);
+    }
     kvs_buf_clear(to);
-    while (len > 0 && rdb_is_ok(r)) {
+    while (len > 0) {
         size_t n = len < CHUNK_BYTES ? (size_t)len : CHUNK_BYTES;
+        char *room = rdb_room(r, to, n);
 
-        rdb_bytes(r, buf_room(to, n), n);
+        if (room == NULL) {
+            break;
+        }
+        file_take(r, room, n);
         to->len += is_skipped ? 0 : n;
         len -= n;
     }
+    return kvs_buf_slice(to);
 }
 
 /* LZF: a byte below 32 precedes literals. Any other has the size of a copy of earlier output, which
  * may overlap itself, and the upper bits of its distance. */
-static int unpack(struct kvs_slice packed, struct kvs_buf *to, uint64_t size)
+static int unpack(struct rdb *r, struct kvs_slice packed, char *to, size_t size)
 {
     const uint8_t *at = (const uint8_t *)packed.ptr;
+    size_t len = 0;
 
-    for (size_t i = 0; i < packed.len && to->len <= size;) {
+    for (size_t i = 0; i < packed.len && spend(r, 0, 0);) {
         size_t head = at[i++], n = head >> 5, back;
-        char *out;
 
-        if (packed.len - i < (n == 0 ? head + 1 : n == 7 ? 2 : 1)) {
+        if (packed.len - i < (n == 0   ? head + 1
+                              : n == 7 ? 2
+                                       : 1) ||
+            (n == 0 && head >= size - len)) {
             return 0;
         }
         if (n == 0) {
-            kvs_buf_append(to, at + i, head + 1);
+            memcpy(to + len, at + i, head + 1);
+            len += head + 1;
             i += head + 1;
             continue;
         }
         n += 2u + (n == 7 ? at[i++] : 0u);
         back = ((head & 31) << 8 | at[i++]) + 1;
-        if (back > to->len) {
+        if (back > len || n > size - len) {
             return 0;
         }
-        out = buf_room(to, n);
-        for (to->len += n; n > 0; n--, out++) {
-            *out = *(out - back);
+        for (; n > 0; n--, len++) {
+            to[len] = to[len - back];
         }
     }
-    return to->len == size;
+    return len == size;
+}
+
+static struct kvs_slice unpacked(struct rdb *r, struct kvs_slice packed, struct kvs_buf *to,
+                                 size_t size)
+{
+    char *room = size / LZF_RATIO_MAX > packed.len ? NULL : rdb_room(r, to, size);
+
+    if (room == NULL || !unpack(r, packed, room, size)) {
+        rdb_damaged(r, "a compressed string");
+        return kvs_slice("", 0);
+    }
+    return kvs_slice(room, size);
 }
 
 struct kvs_slice rdb_string_up_to(struct rdb *r, struct kvs_buf *to, uint32_t max)
 {
     uint64_t first = rdb_fixed(r, 1), size = 0;
+    struct kvs_slice s = {NULL, 0};
 
-    kvs_buf_clear(to);
+    to->len = 0;
     if (first >= 0xc0 && first <= 0xc2) {
         unsigned width = 1u << (first & 3);
+        char *text = rdb_room(r, to, ID_SIZE);
 
-        kvs_buf_printf(to, "%" PRId64, rdb_signed(rdb_fixed(r, width), 8 * width));
+        s = text == NULL ? s : signed_word(rdb_signed(rdb_fixed(r, width), 8 * width), text);
     } else if (first == 0xc3) {
         uint64_t packed_size = rdb_length(r);
 
         size = rdb_length(r);
-        read_into(r, &r->packed, packed_size, size > max || packed_size > max);
-        if (size <= max && !unpack(kvs_buf_slice(&r->packed), to, size)) {
-            rdb_damaged(r, "a compressed string");
-        }
+        s = read_into(r, &r->packed, packed_size, size > max || packed_size > max);
+        s = size > max ? s : unpacked(r, s, to, (size_t)size);
     } else {
         size = length_after(r, first);
-        read_into(r, to, size, size > max);
+        s = read_into(r, to, size, size > max);
     }
     if (size <= max) {
-        return to->len == 0 ? kvs_slice("", 0) : kvs_buf_slice(to);
+        return s.len == 0 ? kvs_slice("", 0) : s;
     }
     if (!r->is_in_key) {
         rdb_fail(r, "it has a name of more than %u MiB, or is damaged", max >> 20);
@@ -281,7 +402,7 @@ struct kvs_slice pack_next(struct pack *p, char text[ID_SIZE])
 
     /* In a listpack its size follows, in groups of seven bits. Some versions put a zero before a
      * size whose bits are all set. */
-    if (!p->is_ziplist && rdb_is_ok(p->rdb)) {
+    if (spend(p->rdb, 0, 0) && !p->is_ziplist) {
         size_t size = (size_t)(p->at - begin), groups = *p->at == 0 ? 2 : 1;
 
         while ((size >>= 7) > 0) {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Reads a stream from an RDB file; see rdb.h. Each level of the format adds fields to the last. */
-#include "redis/rdb.h"
+ * Reads a stream; see rdb.h. Each level of the format adds fields to the last. */
+#include "rdb/rdb.h"
 
 #define ENTRY_DELETED     1u
 #define ENTRY_SAME_FIELDS 2u /* it has only values, for the fields of its node */
@@ -58,7 +58,10 @@ static void read_entry(struct pack *p, struct id base, struct pack names, uint64
     char *texts;
 
     kvs_buf_clear(&r->words);
-    words = (struct kvs_slice *)(void *)buf_room(&r->words, count * (sizeof *words + ID_SIZE));
+    words = (struct kvs_slice *)(void *)rdb_room(r, &r->words, count * (sizeof *words + ID_SIZE));
+    if (words == NULL) {
+        return;
+    }
     texts = (char *)(words + count);
     words[0] = id_text((struct id){ms, seq}, texts);
     for (size_t i = 1; i < count && rdb_is_ok(r); i++) {
@@ -108,8 +111,9 @@ static void read_consumer(struct rdb *r, unsigned level)
     struct kvs_slice name = rdb_string(r, &r->first);
     char texts[3][ID_SIZE];
 
-    rdb_part(r, PART_CONSUMER, &name, 1);
-    rdb_bytes(r, texts, level >= 3 ? 16 : 8); /* when it was last seen and active */
+    rdb_part(r, PART_CONSUMER, (struct kvs_slice[]){name, number_word(rdb_fixed(r, 8), texts[0])},
+             2);
+    (void)rdb_fixed(r, level >= 3 ? 8 : 0); /* when it was last active */
     for (uint64_t n = rdb_length(r); n > 0 && rdb_is_ok(r); n--) {
         struct id id = raw_id(r);
         const struct pending *p =
@@ -139,7 +143,7 @@ static void read_group(struct rdb *r, unsigned level)
     words[2] = signed_word(level >= 2 ? (int64_t)rdb_length(r) : -1, texts[1]);
     rdb_part(r, PART_GROUP, words, 3);
     kvs_buf_clear(&r->words);
-    for (n = rdb_length(r); n > 0 && rdb_is_ok(r); n--) {
+    for (n = rdb_length(r); n > 0 && rdb_room(r, &r->words, sizeof(struct pending)) != NULL; n--) {
         struct pending p;
 
         p.id = raw_id(r);

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * DUMP; see dumps.h. */
+#include "dumps.h"
+
+/* The pending entries of a group take more memory than their part of the payload. */
+#define HELD_SIZE_MAX (2 * (size_t)REPLY_SIZE_MAX)
+
+static int allows(void *call, size_t held_bytes)
+{
+    struct call *c = call;
+
+    c->out->is_over |= held_bytes > HELD_SIZE_MAX;
+    return call_spend(c, STEPS_PER_LOOK / 4);
+}
+
+struct sink *dump_begin(struct call *c)
+{
+    return payload_writer_new(&(struct rdb_user){c->request->db->host, &redis_memory, allows, c});
+}
+
+void dump_end(struct call *c, struct sink *take_sink)
+{
+    struct kvs_buf payload = payload_writer_end(take_sink);
+
+    if (!call_has_failed(c) && call_check(c, payload.failed ? FAILURE_MEMORY : 0)) {
+        reply_bulk(c->out, kvs_buf_slice(&payload));
+    }
+    kvs_buf_fini(&payload);
+}
+
+/* Redis loads a sorted set fastest from its highest score on. */
+static void zset_dump(struct collection *k, struct sink *to)
+{
+    char score[sizeof(uint64_t)];
+    struct walk w;
+
+    for (int more = walk_all(&w, k, ORDERED, KVS_WALK_BACKWARD); more; more = walk_next(&w)) {
+        struct scored m = scored_of(w.name);
+
+        kvs_put_u64(score, score_bits(m.score));
+        to->part(to, PART_MEMBER, (struct kvs_slice[]){{score, sizeof score}, m.member}, 2);
+    }
+}
+
+static void members_dump(struct collection *k, struct sink *to)
+{
+    int is_list = k->type == TYPE_LIST;
+    struct walk w;
+
+    for (int more = walk_all(&w, k, is_list ? ORDERED : NAMED, 0); more; more = walk_next(&w)) {
+        to->part(to, PART_MEMBER, (struct kvs_slice[]){is_list ? w.value : w.name, w.value},
+                 k->type == TYPE_HASH ? 2 : 1);
+    }
+}
+
+void cmd_dump(struct call *c)
+{
+    static const struct {
+        enum kind kind;
+        void (*dump)(struct collection *k, struct sink *to);
+    } WAYS[TYPE_COUNT] = {
+        [TYPE_STRING] = {KIND_STRING, NULL},   [TYPE_HASH] = {KIND_HASH, members_dump},
+        [TYPE_SET] = {KIND_SET, members_dump}, [TYPE_LIST] = {KIND_LIST, members_dump},
+        [TYPE_ZSET] = {KIND_ZSET, zset_dump},  [TYPE_STREAM] = {KIND_STREAM, stream_dump}};
+    struct collection k;
+    struct sink *to;
+    struct value v;
+
+    if (!value_find(c, c->argv[1], &v)) {
+        reply_null(c->out);
+        return;
+    }
+    value_join(c, &v);
+    to = dump_begin(c);
+    to->begin(to, &(struct key){.kind = WAYS[v.type].kind});
+    if (v.type == TYPE_STRING) {
+        to->part(to, PART_MEMBER, &v.item.value, 1);
+    } else if (collection_of(c, &v, &k)) {
+        WAYS[v.type].dump(&k, to);
+    }
+    (void)to->end(to); /* a value is incomplete only if the unit has failed */
+    dump_end(c, to);
+}

@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: MIT
+"""What browsers, copy tools and test suites send: DUMP and RESTORE, HELP, CONFIG RESETSTAT, CLIENT UNBLOCK."""
+from world import PATIENT, Server, check, encode, reference, until
+
+
+def sealed(value: bytes, version: int = 9) -> bytes:
+    payload, crc = value + version.to_bytes(2, "little"), 0
+    for byte in payload:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x95AC9329AC4BC9B5 if crc & 1 else 0)
+    return payload + crc.to_bytes(8, "little")
+
+
+def library(name: str, function: str) -> str:
+    return f"#!lua name={name}\nredis.register_function('{function}', function() return '{name}' end)"
+
+
+def bad_payloads_leave_the_key() -> None:
+    r.gives("OK", "RESTORE", "k", 0, sealed(b"\0\3old"))
+    r.refuses("BUSYKEY", "RESTORE", "k", 0, sealed(b"\0\3new"))
+    for text, payload in (("checksum", b""), ("checksum", sealed(b"\0\1a")[:-1] + b"?"), ("Bad data", sealed(b"\0\1ab")),
+                          ("Bad data", sealed(b"\2\0")), ("Bad data", sealed(b"\2\2\1a\1a")), ("Bad data", sealed(b"\1\x81" + b"\xff" * 8)),
+                          ("Bad data", sealed(b"\5\1\1a" + b"\xff" * 8)), ("Bad data", sealed(b"\0\xc3\2\x80\x10\0\0\0\0a")),
+                          ("modules", sealed(b"\7\1\0")), ("hash fields", sealed(b"\x16\1\1f\1v" + (1 << 50).to_bytes(8, "little"), 80))):
+        r.refuses(text, "RESTORE", "k", 0, payload, "REPLACE")
+    r.gives(b"old", "GET", "k")
+    r.gives("OK", "RESTORE", "k", 1, sealed(b"\2\1\1a"), "REPLACE", "ABSTTL")
+    r.gives(None, "DUMP", "k")
+
+
+def a_small_payload_stays_within_the_memory_limit() -> None:
+    theirs("SETRANGE", "zeros", 17 << 20, "a")
+    r.gives("OK", "RESTORE", "k", 1 << 40, theirs("DUMP", "zeros"))
+    check(r("STRLEN", "k") == (17 << 20) + 1 and r("GETRANGE", "k", -2, -1) == b"\0a" and r("TTL", "k") > 0, "a string in pieces")
+    theirs("SETRANGE", "zeros", 100 << 20, "a")
+    r.refuses("OOM", "RESTORE", "other", 0, theirs("DUMP", "zeros"))
+
+
+def libraries_are_restored_as_a_whole() -> None:
+    theirs.pipeline([["FUNCTION", "LOAD", library("a", "f")], ["FUNCTION", "LOAD", library("b", "g")]])
+    payload = theirs("FUNCTION", "DUMP")
+    r("FUNCTION", "LOAD", library("c", "g"))
+    r.refuses("Function g already exists", "FUNCTION", "RESTORE", payload, "REPLACE")
+    r.refuses("not found", "FCALL", "f", 0)
+    r.gives("OK", "FUNCTION", "RESTORE", payload, "FLUSH")
+    r.refuses("already exists", "FUNCTION", "RESTORE", payload)
+    r.pipeline([["FUNCTION", "FLUSH"], ["FUNCTION", "LOAD", library("a", "g")], ["FUNCTION", "LOAD", library("b", "f")]])
+    theirs.gives("OK", "FUNCTION", "RESTORE", r("FUNCTION", "DUMP"), "FLUSH")
+    r.gives("OK", "FUNCTION", "RESTORE", payload, "REPLACE")
+    check([c("FCALL", name, 0) for c in (r, theirs) for name in "fg"] == [b"a", b"b", b"b", b"a"], "each has those of the other")
+
+
+def help_lists_subcommands() -> None:
+    for name in "CLIENT CLUSTER COMMAND CONFIG FUNCTION LATENCY MEMORY OBJECT PUBSUB SCRIPT SLOWLOG XGROUP XINFO".split():
+        lines = r(name, "HELP")
+        check(len(lines) > 1 and lines[0].startswith(name), f"{name} HELP: {lines}")
+
+
+def statistics_start_anew() -> None:
+    r.pipeline([["SELECT", 1], ["GET", "missing"], ["SELECT", 0], ["GET"], ["CONFIG", "RESETSTAT"], ["GET", "missing"]])
+    check((r.info("keyspace_misses"), r.info("total_error_replies")) == ("1", "0"), "only what follows counts")
+    check(b"cmdstat_get:calls=1," in r("INFO", "commandstats"), "also for each command")
+
+
+def an_unblocked_client_takes_nothing() -> None:
+    worker = server.client()
+    number = worker("CLIENT", "ID")
+    r.gives(0, "CLIENT", "UNBLOCK", number)
+    for how, expected in (("ERROR", "UNBLOCKED"), ("TIMEOUT", "None")):
+        worker.sock.sendall(encode(["BLPOP", "jobs", 0]))
+        until(lambda: r("CLIENT", "UNBLOCK", number, how) == 1, "it is unblocked")
+        check(expected in str(worker.read()), how)
+    r("RPUSH", "jobs", "a")
+    worker.gives(1, "LLEN", "jobs")
+
+
+def only_entries_disturb_a_watched_stream() -> None:
+    harmless = "XREADGROUP GROUP g c COUNT 1 STREAMS s >", "XACK s g 1", "XAUTOCLAIM s g d 0 0", "XGROUP CREATE s h 0"
+    for count in (3, 300):
+        for change in ("PING", "XADD s * f v", "XDEL s 2", "EXPIRE s 1000", "COPY same s REPLACE", "RESTORE s 0 ? REPLACE"):
+            r.pipeline([["DEL", "s", "same"], *(["XADD", "s", i + 1, "f", "v"] for i in range(count)), ["XGROUP", "CREATE", "s", "g", 0], ["COPY", "s", "same"]])
+            lines, payload = ("WATCH s", *harmless, change, *harmless, "MULTI", "EXEC"), r("DUMP", "s")
+            replies = r.pipeline([[payload if word == "?" else word for word in line.split()] for line in lines])
+            check((replies[-1] == []) == (change == "PING"), f"EXEC after {change}: {replies[-1]}")
+
+
+def the_lag_follows_entries_read() -> None:
+    for client in (r, theirs):
+        client.pipeline([["XADD", "s", i, "f", "v"] for i in (1, 2, 3)] + [["XGROUP", "CREATE", "s", f"{at}{n}", at, "ENTRIESREAD", n] for at in "02$" for n in (-1, 1, 7)])
+    r.gives(theirs("XINFO", "GROUPS", "s"), "XINFO", "GROUPS", "s")
+
+
+def scripts_have_a_clock() -> None:
+    r.gives(1, "EVAL", "local start = os.clock() while os.clock() == start do end return os.clock() > start and os.execute == nil", 0)
+
+
+theirs, server = reference(), Server(PATIENT, "plugins.service.storage.memory_limit=64MiB")
+r = server.client()
+for case in (bad_payloads_leave_the_key, a_small_payload_stays_within_the_memory_limit, libraries_are_restored_as_a_whole, help_lists_subcommands,
+             statistics_start_anew, an_unblocked_client_takes_nothing, only_entries_disturb_a_watched_stream, the_lag_follows_entries_read, scripts_have_a_clock):
+    r.gives("OK", "FLUSHALL")
+    case()
+server.stop()
