@@ -196,9 +196,11 @@ static void count_usage(const struct kvs_request *req)
 {
     add_unless_zero(&req->usage->sent_bytes, req->response.body.len);
     if (req->next == NULL) {
+        add_unless_zero(&req->usage->received_bytes, req->body.len);
+    }
+    if (req->next == NULL && (req->flags & KVS_REQUEST_COMMANDS) == 0) {
         add_unless_zero(&req->usage->requests, 1);
         add_unless_zero(&req->usage->errors, (uint64_t)has_failed(req));
-        add_unless_zero(&req->usage->received_bytes, req->body.len);
     }
 }
 
@@ -222,7 +224,9 @@ static void count(struct kvs_request *req)
     } else if ((req->flags & KVS_REQUEST_WAITS) == 0) {
         kvs__metric_observe(r->seconds, duration_ns);
     }
-    kvs__sample_take(req, duration_ns);
+    if ((req->flags & KVS_REQUEST_COMMANDS) == 0) {
+        kvs__sample_take(req, duration_ns);
+    }
 }
 
 /* Only marks the request. Whoever has called this may go on using it, so it is neither delivered

@@ -36,6 +36,10 @@ extern const char *const kvs__verb_names[]; /* indexed by verb; ends with NULL *
 /* Adds the methods of a service. Call it before the loops run. Returns KVS_ECONFLICT if two methods
  * have the same name or path. */
 int kvs__router_add(const struct kvs_service_ops *ops, void *self, struct kvs_error *err);
+/* See host->count_commands. The first creates the metrics, on the main thread. */
+void kvs__commands_init(void);
+void kvs__commands_count(void *unused, const struct kvs_commands *all);
+int kvs__commands_stats(const char *name, struct kvs_method_stats *ret);
 /* See host->method_stats. */
 int kvs__router_stats(void *unused, const char *method, struct kvs_method_stats *ret);
 void kvs__router_fini(void);

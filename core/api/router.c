@@ -295,7 +295,7 @@ int kvs__router_stats(void *unused, const char *method, struct kvs_method_stats 
 
     (void)unused;
     if (r == NULL) {
-        return KVS_ENOTFOUND;
+        return kvs__commands_stats(method, ret);
     }
     kvs__metric_read(r->seconds, ret);
     return 0;

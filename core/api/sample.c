@@ -44,6 +44,7 @@ static uint64_t ring_next;              /* guarded by: lock */
 static _Atomic uint64_t slow_ns = SLOW_NS;
 static _Atomic uint64_t slow_until; /* end of the current period in monotonic ns */
 static _Thread_local uint32_t answered;
+static _Thread_local uint64_t commands_skipped, gap_random; /* before the next sample */
 
 /* ---- recording ------------------------------------------------------------------------------- */
 
@@ -104,13 +105,29 @@ static void slow_keep(const struct sampled *s)
                           memory_order_relaxed);
 }
 
+static int is_slow(uint64_t start_ns, uint64_t duration_ns)
+{
+    return duration_ns > atomic_load_explicit(&slow_ns, memory_order_relaxed) ||
+           (duration_ns > SLOW_NS &&
+            start_ns + duration_ns > atomic_load_explicit(&slow_until, memory_order_relaxed));
+}
+
+static void keep(const struct sampled *s, int slow, int picked)
+{
+    (void)pthread_mutex_lock(&lock);
+    if (slow) {
+        slow_keep(s);
+    }
+    if (picked && s->table[0] != '\0') {
+        ring[ring_next++ % RING_COUNT] = *s;
+    }
+    (void)pthread_mutex_unlock(&lock);
+}
+
 void kvs__sample_take(const struct kvs_request *req, uint64_t duration_ns)
 {
     uint32_t access = req->method->access;
-    int slow =
-        duration_ns > atomic_load_explicit(&slow_ns, memory_order_relaxed) ||
-        (duration_ns > SLOW_NS &&
-         req->start_ns + duration_ns > atomic_load_explicit(&slow_until, memory_order_relaxed));
+    int slow = is_slow(req->start_ns, duration_ns);
     int picked = ++answered % ONE_IN == 0;
     struct sampled s;
 
@@ -119,14 +136,34 @@ void kvs__sample_take(const struct kvs_request *req, uint64_t duration_ns)
         return;
     }
     fill(&s, req, duration_ns);
-    (void)pthread_mutex_lock(&lock);
-    if (slow) {
-        slow_keep(&s);
+    keep(&s, slow, picked);
+}
+
+static void command_keep(const struct kvs_commands *all, uint32_t index, int slow)
+{
+    struct kvs_slice key = {"", 0};
+    struct sampled s;
+
+    fill(&s, all->req, all->duration_ns);
+    s.method = all->describe(all, index, &key);
+    s.key_len = (uint32_t)(key.len < KEY_SIZE ? key.len : KEY_SIZE);
+    memcpy(s.key, key.ptr, s.key_len);
+    keep(&s, slow, !slow);
+}
+
+/* The gaps are random, or else pipelines would always show the same of their commands. */
+void kvs__sample_commands(const struct kvs_commands *all)
+{
+    uint32_t count = all->counts[0] + all->counts[1];
+
+    if (count > 0 && is_slow(all->start_ns, all->duration_ns)) {
+        command_keep(all, 0, 1);
     }
-    if (picked && s.table[0] != '\0') {
-        ring[ring_next++ % RING_COUNT] = s;
+    while (commands_skipped < count) {
+        command_keep(all, (uint32_t)commands_skipped, 0);
+        commands_skipped += 1 + kvs_random_next(&gap_random) % (2 * ONE_IN - 1);
     }
-    (void)pthread_mutex_unlock(&lock);
+    commands_skipped -= count;
 }
 
 /* ---- the response ---------------------------------------------------------------------------- */

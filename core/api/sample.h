@@ -20,5 +20,7 @@ extern const struct kvs_service_ops kvs__sample_ops;
 
 /* Called for each answered request, on any thread. */
 void kvs__sample_take(const struct kvs_request *req, uint64_t duration_ns);
+/* The same for its commands. If they were slow, the first is listed. */
+void kvs__sample_commands(const struct kvs_commands *all);
 
 #endif

@@ -132,6 +132,11 @@ void kvs__metric_set(struct kvs_metric_ref *ref, int64_t value)
 
 void kvs__metric_observe(struct kvs_metric_ref *ref, uint64_t value)
 {
+    kvs__metric_observe_many(ref, value, 1);
+}
+
+void kvs__metric_observe_many(struct kvs_metric_ref *ref, uint64_t value, uint32_t count)
+{
     uint32_t i = 0;
 
     if (ref == NULL) {
@@ -140,10 +145,10 @@ void kvs__metric_observe(struct kvs_metric_ref *ref, uint64_t value)
     while (i < BUCKETS && value > bucket_limit(ref->def, i)) {
         i++;
     }
-    word_add(ref, 0, 1);
-    word_add(ref, 1, (int64_t)value);
+    word_add(ref, 0, count);
+    word_add(ref, 1, (int64_t)(value * count));
     if (i < BUCKETS) {
-        word_add(ref, 2 + i, 1);
+        word_add(ref, 2 + i, count);
     }
 }
 

@@ -22,6 +22,7 @@ struct kvs_metric_ref *kvs__metric(const struct kvs_metric *def, const char *lab
 void kvs__metric_add(struct kvs_metric_ref *ref, int64_t delta);
 void kvs__metric_set(struct kvs_metric_ref *ref, int64_t value);
 void kvs__metric_observe(struct kvs_metric_ref *ref, uint64_t value);
+void kvs__metric_observe_many(struct kvs_metric_ref *ref, uint64_t value, uint32_t count);
 /* Reads a histogram of durations. */
 void kvs__metric_read(const struct kvs_metric_ref *ref, struct kvs_method_stats *ret);
 void kvs__metric_free(struct kvs_metric_ref *ref);

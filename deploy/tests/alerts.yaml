@@ -69,6 +69,8 @@ tests:
       - {series: 'kvs_changes_sent_total{job="kvs-storage", instance="a"}', values: 0+10x60}
       - {series: 'kvs_wal_kept_since_seconds{job="kvs-storage", instance="a"}', values: 0+60x60}
       - {series: 'kvs_rest_connections_refused_total{job="kvs-storage", instance="a"}', values: 0+1x60}
+      - {series: 'kvs_commands_failed_total{job="kvs-storage", instance="r", kind="write"}', values: 0+10x60}
+      - {series: 'kvs_redis_commands_total{job="kvs-storage", instance="r"}', values: 0+100x60}
       - {series: 'kvs_config_reachable{job="kvs-config", instance="c"}', values: 0x60}
       - {series: 'kvs_config_refused{job="kvs-config", instance="c"}', values: 0x60}
     promql_expr_test:
@@ -85,7 +87,7 @@ tests:
           - {labels: '{alertname="KvsMemoryHigh"}', value: 1}
           - {labels: '{alertname="KvsPartitionsOffline"}', value: 1}
           - {labels: '{alertname="KvsPartitionsUnderReplicated"}', value: 1}
-          - {labels: '{alertname="KvsRequestsFail"}', value: 1}
+          - {labels: '{alertname="KvsRequestsFail"}', value: 2}
           - {labels: '{alertname="KvsServerDown"}', value: 1}
           - {labels: '{alertname="KvsServerNotReady"}', value: 1}
           - {labels: '{alertname="KvsUncleanElection"}', value: 1}

@@ -240,6 +240,22 @@ static void check_ranks(struct model *w)
     CHECK(c.entry == NULL, "seek_rank finds an entry behind the last one");
 }
 
+static void check_many(struct model *w)
+{
+    struct kvs_slice keys[KVS_INDEX_MANY_MAX];
+    void *got[KVS_INDEX_MANY_MAX];
+
+    for (uint32_t count = 1; count <= KVS_INDEX_MANY_MAX; count++) {
+        for (uint32_t i = 0; i < count; i++) {
+            keys[i] = key_of(NULL, w->all[kvs_random_next(&w->seed) % w->count]);
+        }
+        ops->get_many(w->map, keys, count, got);
+        for (uint32_t i = 0; i < count; i++) {
+            CHECK(got[i] == ops->get(w->map, keys[i]), "get_many finds another entry than get");
+        }
+    }
+}
+
 static void check_all(struct model *w)
 {
     uint64_t n = 0;
@@ -256,6 +272,9 @@ static void check_all(struct model *w)
               got == NULL             ? "does not find an entry that was put"
               : w->present[i] == NULL ? "finds an entry that is not there"
                                       : "returns a different entry than the one that was put");
+    }
+    if (KVS_HAS(ops, get_many) && ops->get_many != NULL) {
+        check_many(w);
     }
     check_walk(w);
     if (has_ranks()) {

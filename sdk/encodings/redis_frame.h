@@ -85,6 +85,9 @@ enum frame_kind {
      * commands/outbox.c. */
     FRAME_OUTBOX = 14,
     FRAME_NOTIFICATIONS = 15,
+    /* A pipeline of FUNCTION commands for the selected database. It is refused unless the token has
+     * its own libraries there; then they go to database 0. */
+    FRAME_OWN_LIBRARIES = 16,
 };
 
 enum addition_kind {

@@ -35,6 +35,9 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
             intent_close(r);
         }
         return rc;
+    case FRAME_OWN_LIBRARIES:
+        r->kind = FRAME_PIPELINE;
+        return has_own_libraries(r) ? pipeline_run(r, commands) : KVS_EINVAL;
     case FRAME_MIXED:
         return pipeline_run(r, commands);
     case FRAME_EXEC:

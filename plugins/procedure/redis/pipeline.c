@@ -12,6 +12,72 @@
 
 KVS_STATIC_ASSERT(OUTPUT_TURN + PUBLISHED_SIZE_MAX < KVS_PROCEDURE_INPUT_MAX, "they fit a frame");
 
+/* ---- parsing --------------------------------------------------------------------------------- */
+
+/* A command of the input. */
+struct taken {
+    struct kvs_slice bytes;
+    const struct command *command; /* or NULL */
+    uint32_t argc;
+    struct kvs_slice argv[ARGV_SMALL]; /* the first ones */
+};
+
+/* Commands are parsed some at a time, so that storage can look up their keys together. */
+struct window {
+    uint32_t next, count;
+    struct taken all[KVS_FORESEEN_MAX];
+};
+
+static void window_fill(struct request *r, struct kvs_slice commands)
+{
+    struct kvs_slice keys[KVS_FORESEEN_MAX];
+    struct window *w = r->window;
+    uint32_t key_count = 0;
+
+    for (w->next = w->count = 0; w->count < KVS_ARRAY_COUNT(w->all) && commands.len > 0;
+         w->count++) {
+        struct taken *t = &w->all[w->count];
+        struct scanner s = {0};
+
+        if (command_parse(&s, commands, t->argv, ARGV_SMALL) != SCAN_DONE) {
+            break;
+        }
+        t->bytes = kvs_slice(commands.ptr, s.len);
+        t->argc = s.count;
+        t->command = s.count == 0 ? NULL : command_find(&r->db->redis->commands, t->argv[0]);
+        if (t->command != NULL && t->command->first_key == 1 && t->argc > 1 &&
+            (key_count == 0 || !kvs_slice_eq(keys[key_count - 1], t->argv[1]))) {
+            keys[key_count++] = t->argv[1];
+        }
+        commands = kvs_slice(commands.ptr + s.len, commands.len - s.len);
+    }
+    keys_foresee(r->txn, keys, key_count);
+}
+
+/* Removes the first command, which stays valid until the next call. Returns 0 if it is malformed. */
+static int take(struct request *r, struct kvs_slice *commands, const struct taken **ret)
+{
+    struct window *w = r->window;
+
+    while (w->next > 0 && w->all[w->next - 1].bytes.ptr >= commands->ptr) {
+        w->next--; /* it is taken again */
+    }
+    if (w->next == w->count || w->all[w->next].bytes.ptr != commands->ptr) {
+        window_fill(r, *commands);
+    }
+    if (w->count == 0) {
+        return 0;
+    }
+    *ret = &w->all[w->next++];
+    *commands = kvs_slice(commands->ptr + (*ret)->bytes.len, commands->len - (*ret)->bytes.len);
+    return 1;
+}
+
+static int taken_is(const struct taken *t, enum command_id id)
+{
+    return t->command == &COMMANDS[id];
+}
+
 /* ---- commands -------------------------------------------------------------------------------- */
 
 /* Whether this frame may contain the command. The transport sends no others, but plain input can
@@ -29,11 +95,13 @@ static int belongs(const struct request *r, const struct command *command, int i
            (is_alone || !command_is(command, NO_MULTI));
 }
 
-static void execute(struct request *r, const struct kvs_slice *argv, uint32_t argc, int is_alone)
+static void execute(struct request *r, const struct taken *t, const struct kvs_slice *argv,
+                    int is_alone)
 {
+    uint32_t argc = t->argc;
     struct call c = {.request = r,
                      .out = &r->out,
-                     .command = command_find(&r->db->redis->commands, argv[0]),
+                     .command = t->command,
                      .argv = argv,
                      .argc = argc,
                      .place = is_alone ? CALL_ALONE : CALL_IN_UNIT};
@@ -57,45 +125,26 @@ static void execute(struct request *r, const struct kvs_slice *argv, uint32_t ar
     }
 }
 
-/* A command that was taken from the input. */
-struct taken {
-    const char *bytes;
-    struct scanner scanner;
-};
-
-/* Removes the first command. Returns 0 if it is malformed. */
-static int take(struct kvs_slice *commands, struct taken *ret)
-{
-    *ret = (struct taken){.bytes = commands->ptr};
-    if (command_scan(&ret->scanner, *commands) != SCAN_DONE) {
-        return 0;
-    }
-    *commands = kvs_slice(commands->ptr + ret->scanner.len, commands->len - ret->scanner.len);
-    return 1;
-}
-
-static int taken_is(const struct taken *t, const char *name)
-{
-    return is_word(kvs_slice(t->bytes + t->scanner.name_at, t->scanner.name_len), name);
-}
-
 static void taken_execute(struct request *r, const struct taken *t, int is_alone)
 {
-    struct kvs_slice small[ARGV_SMALL], *argv = small;
-    uint32_t count = t->scanner.count;
+    size_t size = t->argc * sizeof *t->argv;
+    struct kvs_slice *argv;
 
-    if (count > ARGV_SMALL) {
-        argv = kvs_alloc(r->db->host, &redis_memory, count * sizeof *argv);
+    if (t->argc == 0) {
+        return;
     }
+    if (t->argc <= KVS_ARRAY_COUNT(t->argv)) {
+        execute(r, t, t->argv, is_alone);
+        return;
+    }
+    argv = kvs_alloc(r->db->host, &redis_memory, size);
     if (argv == NULL) {
         r->unit.failure = FAILURE_MEMORY;
-    } else if (count > 0) {
-        command_split(t->bytes, count, argv);
-        execute(r, argv, count, is_alone);
+        return;
     }
-    if (argv != small) {
-        kvs_free(r->db->host, &redis_memory, argv, count * sizeof *argv);
-    }
+    command_split(t->bytes.ptr, t->argc, argv);
+    execute(r, t, argv, is_alone);
+    kvs_free(r->db->host, &redis_memory, argv, size);
 }
 
 /* ---- units ----------------------------------------------------------------------------------- */
@@ -108,15 +157,8 @@ static int is_sound(const struct request *r)
 /* Whether a command can go on with the draft. */
 static int taken_continues(const struct request *r, const struct taken *t)
 {
-    const struct command *command = command_find(
-        &r->db->redis->commands, kvs_slice(t->bytes + t->scanner.name_at, t->scanner.name_len));
-    struct kvs_slice argv[2];
-
-    if (command == NULL || !command_is(command, USES_DRAFT) || t->scanner.count < 2) {
-        return 0;
-    }
-    command_split(t->bytes, 2, argv);
-    return draft_named(r, argv[1]) != NULL;
+    return t->command != NULL && command_is(t->command, USES_DRAFT) && t->argc > 1 &&
+           draft_named(r, t->argv[1]) != NULL;
 }
 
 /* A command has left a draft. The next commands for the same string join its unit, so that the
@@ -124,12 +166,12 @@ static int taken_continues(const struct request *r, const struct taken *t)
 static void series_extend(struct request *r, struct kvs_slice *commands)
 {
     struct kvs_slice rest = *commands;
-    struct taken t;
+    const struct taken *t;
 
-    while (has_drafts(r) && is_sound(r) && r->out.buf->len < OUTPUT_TURN && take(&rest, &t) &&
-           taken_continues(r, &t)) {
+    while (has_drafts(r) && is_sound(r) && r->out.buf->len < OUTPUT_TURN && take(r, &rest, &t) &&
+           taken_continues(r, t)) {
         r->unit.is_series = 1;
-        taken_execute(r, &t, 1);
+        taken_execute(r, t, 1);
         *commands = rest;
     }
 }
@@ -142,14 +184,14 @@ static enum form execute_transaction(struct request *r, struct kvs_slice *comman
 {
     struct kvs_slice queued = *commands;
     uint64_t count = 0;
-    struct taken t;
+    const struct taken *t;
 
     reply_ok(&r->out);
     for (;; count++) {
-        if (!take(commands, &t)) {
+        if (!take(r, commands, &t)) {
             return FORM_MALFORMED;
         }
-        if (taken_is(&t, "exec")) {
+        if (taken_is(t, CMD_exec)) {
             break;
         }
         reply_status(&r->out, "QUEUED");
@@ -158,8 +200,8 @@ static enum form execute_transaction(struct request *r, struct kvs_slice *comman
     r->out.len_max = r->unit.reply_at + REPLY_SIZE_MAX;
     if (watches_hold(r)) {
         reply_array(&r->out, count);
-        while (count-- > 0 && is_sound(r) && take(&queued, &t)) {
-            taken_execute(r, &t, 0);
+        while (count-- > 0 && is_sound(r) && take(r, &queued, &t)) {
+            taken_execute(r, t, 0);
         }
     }
     return FORM_TRANSACTION;
@@ -167,15 +209,15 @@ static enum form execute_transaction(struct request *r, struct kvs_slice *comman
 
 static enum form execute_first(struct request *r, struct kvs_slice *commands, int may_join)
 {
-    struct taken t;
+    const struct taken *t;
 
-    if (!take(commands, &t)) {
+    if (!take(r, commands, &t)) {
         return FORM_MALFORMED;
     }
-    if (r->kind == FRAME_MIXED && taken_is(&t, "multi")) {
+    if (r->kind == FRAME_MIXED && taken_is(t, CMD_multi)) {
         return execute_transaction(r, commands);
     }
-    taken_execute(r, &t, r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED);
+    taken_execute(r, t, r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED);
     if (has_drafts(r) && may_join) {
         series_extend(r, commands);
     }
@@ -187,13 +229,13 @@ static enum form execute_all(struct request *r, struct kvs_slice *commands)
     uint64_t replies = 0;
 
     while (commands->len > 0 && is_sound(r)) {
-        struct taken t;
+        const struct taken *t;
 
-        if (!take(commands, &t)) {
+        if (!take(r, commands, &t)) {
             return FORM_MALFORMED;
         }
-        taken_execute(r, &t, 0);
-        replies += t.scanner.count > 0;
+        taken_execute(r, t, 0);
+        replies += t->argc > 0;
     }
     if (r->kind == FRAME_EXEC) {
         reply_head_at(&r->out, r->unit.reply_at, AS_ARRAY, replies);
@@ -207,12 +249,12 @@ static enum form execute_all(struct request *r, struct kvs_slice *commands)
 static void preview(struct request *r, struct kvs_slice later)
 {
     uint64_t until_ns = kvs_mono_ns(r->db->host) + PREVIEW_NS;
-    struct taken t;
+    const struct taken *t;
 
     r->unit.need.is_previewing = 1;
-    while (is_sound(r) && kvs_mono_ns(r->db->host) < until_ns && take(&later, &t)) {
-        if (taken_is(&t, "evalsha") || taken_is(&t, "eval") || taken_is(&t, "fcall")) {
-            taken_execute(r, &t, 0);
+    while (is_sound(r) && kvs_mono_ns(r->db->host) < until_ns && take(r, &later, &t)) {
+        if (taken_is(t, CMD_evalsha) || taken_is(t, CMD_eval) || taken_is(t, CMD_fcall)) {
+            taken_execute(r, t, 0);
         }
     }
 }
@@ -253,6 +295,9 @@ static int units_run(struct request *r, struct kvs_slice *commands, size_t outpu
         if (form == FORM_TRANSACTION) {
             watches_end(r);
         }
+        if (r->unit.has_written) {
+            cleaner_keep_up(r->db, r->txn);
+        }
         if (rest.len == 0 || r->out.buf->len + r->notes.len > output_max ||
             r->delivery_steps > DELIVERY_STEPS_MAX || !r->txn->begin(r->txn)) {
             break;
@@ -264,12 +309,16 @@ static int units_run(struct request *r, struct kvs_slice *commands, size_t outpu
 int pipeline_run(struct request *r, struct kvs_slice *commands)
 {
     size_t turn = (r->txn->flags & KVS_TXN_READ_ONLY) != 0 ? READ_TURN : OUTPUT_TURN;
+    struct window window;
     int rc;
 
     if (r->db->output_size > 0) { /* growing would copy the first replies */
         (void)kvs_buf_reserve(r->out.buf, r->db->output_size);
     }
+    window.next = window.count = 0;
+    r->window = &window;
     rc = units_run(r, commands, turn);
+    r->window = NULL;
     r->db->output_size = commands->len > 0 && r->out.buf->len / turn == 1 ? r->out.buf->len : 0;
     return rc;
 }

@@ -61,7 +61,7 @@ struct budget {
 /* To where a drop goes back. */
 struct savepoint {
     size_t output_len, notes_len, effects_len;
-    uint64_t library_uses, stream_block; /* of struct database */
+    uint64_t library_uses, stream_block, credit_bytes; /* of struct database */
 };
 
 struct unit {

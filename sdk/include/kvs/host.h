@@ -40,6 +40,7 @@ struct kvs_method;
 struct kvs_timer;
 struct kvs_watch;
 struct kvs_queue;
+struct kvs_commands;
 struct kvs_metric_ref;
 struct kvs_file;
 struct kvs_wait;
@@ -357,6 +358,9 @@ struct kvs_host {
     /* Makes the host reload, as on SIGHUP, whenever this file or directory has changed. Call it in
      * init or reload, before reading the file. May be NULL; see kvs_reload_on_change. */
     void (*reload_on_change)(void *ctx, const char *path);
+    /* Counts the commands of a request with KVS_REQUEST_COMMANDS. method_stats has their durations
+     * under "commands.read" and "commands.write". Only on loops. May be NULL. */
+    void (*count_commands)(void *ctx, const struct kvs_commands *commands);
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

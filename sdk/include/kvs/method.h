@@ -241,6 +241,18 @@ struct kvs_usage {
     uint64_t requests, errors, received_bytes, sent_bytes;
 };
 
+/* The commands that one request has carried, such as a pipeline of the Redis protocol. */
+struct kvs_commands {
+    uint32_t size, reserved;
+    /* How many read [0] and write [1], and how many of those failed as with 429 or 5xx. */
+    uint32_t counts[2], failures[2];
+    uint64_t start_ns, duration_ns; /* their client has waited for all of them */
+    const struct kvs_request *req;  /* it has its response, and still its arena */
+    /* Returns the name of one, as a static string, and its first key unless it has none. */
+    const char *(*describe)(const struct kvs_commands *all, uint32_t index,
+                            struct kvs_slice *ret_key);
+};
+
 #define KVS_REQUEST_ID_SIZE 24
 #define KVS_REQUEST_MAGIC   0x4b565251u /* "KVRQ" */
 /* It has the header KVS-Route: direct. Do not forward it, but name the right server (421). */
@@ -248,6 +260,9 @@ struct kvs_usage {
 #define KVS_REQUEST_WAITS     16u /* it has a parameter with KVS_PARAM_WAIT; see kvs_may_rest */
 #define KVS_REQUEST_EFFECT    32u /* it may have taken effect; see kvs_effect_possible */
 #define KVS_REQUEST_SUSPENDED 0x20000u /* it must not be completed before it is resumed */
+/* A transport may set it after route. Then not the request counts for its table and for
+ * /v1/requests, but what the transport tells host->count_commands. */
+#define KVS_REQUEST_COMMANDS 0x400000u
 
 /* For a service that sends requests on; 0 at first. */
 struct kvs_routing {

@@ -22,4 +22,9 @@ r.gives(1, "XACK", "jobs", "g", 1)
 r.gives(1, "HDEL", "large", 0)
 r.gives(1, "DEL", "large")
 until(lambda: r("SET", "again", PAGE) == "OK", "writes are taken again")
+
+while not isinstance(r.pipeline([["XADD", "events", "*", "f", PAGE[:2000]]] * 200)[-1], Error) or r("XLEN", "events") < 5000:
+    pass
+replies = r.pipeline([["XTRIM", "events", "MAXLEN", 1], ["XADD", "events", "*", "f", PAGE]])
+check(not isinstance(replies[1], Error), "what a trim leaves to the cleaner still counts")
 server.stop()

@@ -143,7 +143,7 @@ def a_tenant_stays_in_its_database(tenant, admin, tokens):
     tenant.gives("OK", "SELECT", 1)
     tenant.gives([], "FUNCTION", "LIST")
     tenant.gives("OK", "FUNCTION", "FLUSH")
-    tenant.refuses("NOPERM", "FUNCTION", "DELETE", "secret")
+    tenant.refuses("not found", "FUNCTION", "DELETE", "secret")
     tenant.gives(None, "GET", "cached")
     admin.pipeline([["SELECT", 1], ["SET", "cached", 1]])
     check(tenant.read() == [b"invalidate", [b"cached"]], "tracking needs database 0")

@@ -20,29 +20,35 @@ export const mean: Join = (v) => sum(v) / v.length;
 export const has = (line: Line) => line.some((v) => v !== null);
 
 export const UP = 'process_resident_memory_bytes'; // every server that is up reports it
-const requests = (methods: string[], figure: string) =>
-  methods.map((m) => `kvs_request_seconds{method="items.${m}"}:${figure}`);
+const METHODS = { read: ['get', 'list', 'query'], write: ['put', 'delete', 'batch'] };
+type Kind = keyof typeof METHODS;
+
+/* A Redis command counts like a request for an item. */
+const requests = (kind: Kind, figure: string) => [
+  ...METHODS[kind].map((m) => `kvs_request_seconds{method="items.${m}"}:${figure}`),
+  `kvs_command_seconds{kind="${kind}"}:${figure}`,
+];
 /* Servers count requests that fail apart from the others, which alone are throughput and latency. */
-const failures = (methods: string[]) =>
-  methods.map((m) => `kvs_request_failed_seconds{method="items.${m}"}:rate`);
-const READS = ['get', 'list', 'query'];
-const WRITES = ['put', 'delete', 'batch'];
+const failures = (kind: Kind) => [
+  ...METHODS[kind].map((m) => `kvs_request_failed_seconds{method="items.${m}"}:rate`),
+  `kvs_commands_failed_total{kind="${kind}"}:rate`,
+];
 const CONNECTIONS = ['rest', 'grpc', 'redis'].map((name) => `kvs_${name}_connections`);
 
 /* How each figure is calculated from the metrics of a server. `quiet`: its value if the server is
  * up but has no such metric. */
 const FIGURES = {
-  reads: { metrics: requests(READS, 'rate'), join: sum, quiet: 0 },
-  writes: { metrics: requests(WRITES, 'rate'), join: sum, quiet: 0 },
-  failed_reads: { metrics: failures(READS), join: sum, quiet: 0 },
-  failed_writes: { metrics: failures(WRITES), join: sum, quiet: 0 },
+  reads: { metrics: requests('read', 'rate'), join: sum, quiet: 0 },
+  writes: { metrics: requests('write', 'rate'), join: sum, quiet: 0 },
+  failed_reads: { metrics: failures('read'), join: sum, quiet: 0 },
+  failed_writes: { metrics: failures('write'), join: sum, quiet: 0 },
   /* Of all servers together, as reported by the metadata leader. */
   all_reads: { metrics: ['kvs_metadata_reads_per_second'], join: highest },
   all_writes: { metrics: ['kvs_metadata_writes_per_second'], join: highest },
-  read_p50: { metrics: requests(READS, 'p50'), join: highest, scale: 1000 },
-  read_p99: { metrics: requests(READS, 'p99'), join: highest, scale: 1000 },
-  write_p50: { metrics: requests(WRITES, 'p50'), join: highest, scale: 1000 },
-  write_p99: { metrics: requests(WRITES, 'p99'), join: highest, scale: 1000 },
+  read_p50: { metrics: requests('read', 'p50'), join: highest, scale: 1000 },
+  read_p99: { metrics: requests('read', 'p99'), join: highest, scale: 1000 },
+  write_p50: { metrics: requests('write', 'p50'), join: highest, scale: 1000 },
+  write_p99: { metrics: requests('write', 'p99'), join: highest, scale: 1000 },
   memory: { metrics: ['kvs_storage_memory_bytes'], join: sum },
   limit: { metrics: ['kvs_storage_memory_limit_bytes'], join: sum },
   lag: { metrics: ['kvs_storage_lag_records'], join: sum },
@@ -55,7 +61,7 @@ const FIGURES = {
 export type Figure = keyof typeof FIGURES;
 
 /* The beginnings of the names of the metrics to request. */
-export const METRICS = `kvs_request_seconds{method="items.,kvs_request_failed_seconds{method="items.,kvs_storage_,kvs_wal_fsync_seconds:p99,process_,kvs_metadata_,kvs_wal_write_bytes,${CONNECTIONS}`;
+export const METRICS = `kvs_request_seconds{method="items.,kvs_request_failed_seconds{method="items.,kvs_command,kvs_storage_,kvs_wal_fsync_seconds:p99,process_,kvs_metadata_,kvs_wal_write_bytes,${CONNECTIONS}`;
 
 export const timesOf = ({ from, step, count }: Past) =>
   Array.from({ length: count }, (_, i) => (from + i * step) / 1000);

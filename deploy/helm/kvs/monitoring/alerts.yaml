@@ -51,6 +51,8 @@ groups:
         expr: >-
           sum by (namespace, job, instance) (rate(kvs_requests_total{method!~"(health|host)[.].*", status="5xx"}[5m]))
           / sum by (namespace, job, instance) (rate(kvs_requests_total{method!~"(health|host)[.].*"}[5m])) > 0.01
+          or sum by (namespace, job, instance) (rate(kvs_commands_failed_total[5m]))
+          / sum by (namespace, job, instance) (rate(kvs_redis_commands_total[5m])) > 0.01
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -234,7 +234,8 @@ static uint64_t topics_list(struct call *c, enum topic_kind kind, int with_names
 
     for (const struct topic *t = topic_first(c->request->db, kind); t != NULL;
          t = TAILQ_NEXT(t, in_kind)) {
-        if (c->argc == 2 || glob_matches(c, c->argv[2], topic_name(t))) {
+        if (!call_is_kept_from(c, topic_name(t)) &&
+            (c->argc == 2 || glob_matches(c, c->argv[2], topic_name(t)))) {
             count++;
             if (with_names) {
                 reply_bulk(c->out, topic_name(t));
@@ -260,7 +261,7 @@ void cmd_pubsub(struct call *c)
             const struct topic *t = topic_find(c->request->db, kind, c->argv[i]);
 
             reply_bulk(c->out, c->argv[i]);
-            reply_count(c->out, t == NULL ? 0 : t->count);
+            reply_count(c->out, t == NULL || call_is_kept_from(c, c->argv[i]) ? 0 : t->count);
         }
     } else {
         refuse_subcommand(c);

@@ -127,6 +127,11 @@ static inline struct call call_of_frame(struct request *r)
 /* With so much work for its messages, a request takes no further unit. */
 #define DELIVERY_STEPS_MAX 32768u
 
+static inline int call_is_kept_from(const struct call *c, struct kvs_slice channel)
+{
+    return channel_is_foreign(c->txn, caller_tables(c->txn), channel);
+}
+
 /* On the leader of the channels. Both return the number of receivers. */
 uint64_t receivers_count(struct call *c, int is_shard, struct kvs_slice channel);
 uint64_t message_publish(struct call *c, int is_shard, struct kvs_slice channel,

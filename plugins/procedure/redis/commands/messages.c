@@ -13,6 +13,9 @@ uint64_t receivers_count(struct call *c, int is_shard, struct kvs_slice channel)
     const struct topic *named = topic_find(db, is_shard ? TOPIC_SHARD : TOPIC_CHANNEL, channel);
     uint64_t count = named == NULL ? 0 : named->count;
 
+    if (call_is_kept_from(c, channel)) {
+        return 0;
+    }
     for (struct topic *t = is_shard ? NULL : topic_first(db, TOPIC_PATTERN); t != NULL;
          t = TAILQ_NEXT(t, in_kind)) {
         t->matches = (uint32_t)glob_matches(c, topic_name(t), channel);
@@ -78,7 +81,7 @@ static void deliver(struct database *db, struct topic *t, struct kvs_slice chann
     if (push.failed) {
         topic_cut(db, t);
     } else {
-        (void)topic_tell(db, t, NULL, EVENT_PUSH, kvs_buf_slice(&push));
+        topic_publish(db, t, channel, kvs_buf_slice(&push));
     }
     kvs_buf_fini(&push);
 }

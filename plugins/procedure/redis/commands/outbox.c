@@ -354,7 +354,8 @@ int outbox_publish(struct request *r, struct kvs_slice *effects)
     struct source *source;
     struct effect e;
 
-    if (database >= DATABASES_MAX || (r->txn->flags & KVS_TXN_READ_ONLY) != 0) {
+    if (database >= DATABASES_MAX || (r->txn->flags & KVS_TXN_READ_ONLY) != 0 ||
+        caller_tables(r->txn) != NULL) { /* only a relay sends them */
         return KVS_EINVAL;
     }
     if (r->db->sources == NULL) {

@@ -64,7 +64,7 @@ const char *eviction_policy(const struct call *c)
 /* Settings of Redis that programs ask for, with the values that describe kvs best. setting_value
  * knows those that have none here. */
 static const char *const SETTINGS[][2] = {
-    {"appendfsync", "always"},
+    {"appendfsync", NULL},
     {"appendonly", "yes"},
     {"busy-reply-threshold", NULL},
     {"cluster-enabled", "no"},
@@ -114,6 +114,9 @@ static struct kvs_slice setting_value(const struct call *c, size_t row, char tex
         if (strcmp(numbers[i].name, SETTINGS[row][0]) == 0) {
             return integer_text((int64_t)numbers[i].value, text);
         }
+    }
+    if (strcmp(SETTINGS[row][0], "appendfsync") == 0) {
+        return kvs_slice_str((c->txn->flags & KVS_TXN_SYNCS_LATER) != 0 ? "everysec" : "always");
     }
     if (strcmp(SETTINGS[row][0], NOTIFY_SETTING) == 0) {
         return notifications_text(c->request, text);
@@ -190,8 +193,8 @@ static void config_set(struct call *c)
             notify_at = i + 1;
         } else if (!changes_nothing(c, c->argv[i], c->argv[i + 1])) {
             reply_error(c->out,
-                        "ERR CONFIG SET failed: kvs cannot set '%.*s'. Limits and eviction are "
-                        "settings of the table: see kvsctl tables change --help",
+                        "ERR CONFIG SET failed: kvs cannot set '%.*s'. Limits, eviction and "
+                        "durability are settings of the table: see kvsctl tables change --help",
                         (int)c->argv[i].len, c->argv[i].ptr);
             return;
         }

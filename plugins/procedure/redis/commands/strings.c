@@ -48,6 +48,9 @@ void cmd_mget(struct call *c)
 
     reply_array(c->out, c->argc - 1);
     for (uint32_t i = 1; i < c->argc; i++) {
+        if (i % KVS_FORESEEN_MAX == 1) {
+            keys_foresee(c->txn, c->argv + i, c->argc - i);
+        }
         (void)value_find(c, c->argv[i], &v);
         value_join(c, &v);
         reply_string(c, &v);

@@ -4,6 +4,8 @@
  *
  * A library can be replaced, so there must be only one copy: that in database 0. The transport
  * sends FUNCTION there, and other databases ask for the library with each call.
+ * A token that is limited to some databases must not change that copy. It has the libraries of its
+ * own database instead, under the OWN_ prefixes, and may only call the shared ones.
  *
  *   library   key: LIBRARY_PREFIX, name
  *             value: SHA-1 of the code in hexadecimal; sized code; its declarations
@@ -28,6 +30,16 @@ struct declaration {
 
 /* ---- stored libraries ------------------------------------------------------------------------ */
 
+static const char *library_prefix(const struct call *c)
+{
+    return call_has(c, OWN_LIBRARIES) ? OWN_LIBRARY_PREFIX : LIBRARY_PREFIX;
+}
+
+static const char *function_prefix(const struct call *c)
+{
+    return call_has(c, OWN_LIBRARIES) ? OWN_FUNCTION_PREFIX : FUNCTION_PREFIX;
+}
+
 static struct library library_read(struct kvs_slice value)
 {
     struct library l = {.declarations = kvs_read_begin(value)};
@@ -45,11 +57,12 @@ static int declaration_next(struct kvs_reader *r, struct declaration *ret)
     return !r->failed && ret->name.len <= FUNCTION_NAME_MAX;
 }
 
-static struct kvs_slice function_key(struct kvs_slice name, char room[KEY_SIZE])
+static struct kvs_slice function_key(const struct call *c, struct kvs_slice name,
+                                     char room[KEY_SIZE])
 {
     char lower[FUNCTION_NAME_MAX];
 
-    return key_join(room, FUNCTION_PREFIX, name_lower(name, lower));
+    return key_join(room, function_prefix(c), name_lower(name, lower));
 }
 
 static int value_peek(struct call *c, struct kvs_slice key, struct kvs_slice *ret)
@@ -66,14 +79,14 @@ static int library_find(struct call *c, struct kvs_slice name, struct kvs_slice 
 {
     char room[KEY_SIZE];
 
-    return name_is_valid(name) && value_peek(c, key_join(room, LIBRARY_PREFIX, name), ret);
+    return name_is_valid(name) && value_peek(c, key_join(room, library_prefix(c), name), ret);
 }
 
 static int function_find(struct call *c, struct kvs_slice name, struct kvs_slice *ret)
 {
     char room[KEY_SIZE];
 
-    return name_is_valid(name) && value_peek(c, function_key(name, room), &name) &&
+    return name_is_valid(name) && value_peek(c, function_key(c, name, room), &name) &&
            library_find(c, name, ret);
 }
 
@@ -84,7 +97,7 @@ static struct kvs_slice name_at(const struct kvs_txn_cursor *at)
 
 static int libraries_first(struct call *c, struct kvs_txn_cursor *at)
 {
-    return c->txn->seek(c->txn, at, kvs_slice_str(LIBRARY_PREFIX), kvs_slice(NULL, 0), 0);
+    return c->txn->seek(c->txn, at, kvs_slice_str(library_prefix(c)), kvs_slice(NULL, 0), 0);
 }
 
 /* Returns whether there was one. */
@@ -99,9 +112,9 @@ static int library_delete(struct call *c, struct kvs_slice name)
     }
     for (struct library l = library_read(value);
          declaration_next(&l.declarations, &d) && call_spend(c, 1);) {
-        item_delete(c, function_key(d.name, room));
+        item_delete(c, function_key(c, d.name, room));
     }
-    item_delete(c, key_join(room, LIBRARY_PREFIX, name));
+    item_delete(c, key_join(room, library_prefix(c), name));
     return 1;
 }
 
@@ -114,7 +127,13 @@ static int library_fetch(struct call *c, struct kvs_slice *ret)
                                          c->argv[1]};
     struct kvs_reader answers;
     struct answer a;
+    int has_own = has_own_libraries(c->request);
 
+    c->variant = OWN_LIBRARIES;
+    if (has_own && function_find(c, c->argv[1], ret)) {
+        return 1;
+    }
+    c->variant = 0;
     if (c->request->database == 0) {
         return function_find(c, c->argv[1], ret) || refuse(c, NO_FUNCTION);
     }
@@ -124,7 +143,7 @@ static int library_fetch(struct call *c, struct kvs_slice *ret)
     if (!question_ask(c, ASK_HOME, question, KVS_ARRAY_COUNT(question), &answers)) {
         return 0;
     }
-    if (!answer_next(&answers, &a)) {
+    if (!answer_next(&answers, &a) || (has_own && a.kind == '-' && is_denial(a.text))) {
         return refuse(c, NO_FUNCTION);
     }
     if (a.kind == '-') {
@@ -169,6 +188,12 @@ void cmd_fcall(struct call *c)
 /* What becomes of the stored libraries when others are added. */
 enum policy { POLICY_APPEND, POLICY_REPLACE, POLICY_FLUSH };
 
+static int refuse_taken(struct call *c, const char *what, struct kvs_slice name)
+{
+    reply_error(c->out, "ERR %s %.*s already exists", what, (int)name.len, name.ptr);
+    return 0;
+}
+
 /* Replaces the code in l->name by the name of its library, and the value of its item. */
 static int library_compile(struct call *c, struct pair *l, enum policy policy)
 {
@@ -183,7 +208,10 @@ static int library_compile(struct call *c, struct pair *l, enum policy policy)
     }
     l->name = s.library;
     if (policy == POLICY_APPEND && library_find(c, l->name, &l->value)) {
-        reply_error(c->out, "ERR Library '%.*s' already exists", (int)l->name.len, l->name.ptr);
+        const char *quote = arg_is(c, 1, "load") ? "'" : "";
+
+        reply_error(c->out, "ERR Library %s%.*s%s already exists", quote, (int)l->name.len,
+                    l->name.ptr, quote);
         return 0;
     }
     buf_init(&value, c->request->db);
@@ -196,19 +224,13 @@ static int library_compile(struct call *c, struct pair *l, enum policy policy)
                         refuse(c, "ERR No functions registered"));
 }
 
-static int refuse_taken(struct call *c, const char *what, struct kvs_slice name)
-{
-    reply_error(c->out, "ERR %s %.*s already exists", what, (int)name.len, name.ptr);
-    return 0;
-}
-
 /* Whether a stored library has this function, and is not replaced by one of these. */
 static int is_taken(struct call *c, struct kvs_slice function, const struct pair *all,
                     uint64_t count)
 {
     struct kvs_slice owner;
     char room[KEY_SIZE];
-    int is_kept = value_peek(c, function_key(function, room), &owner);
+    int is_kept = value_peek(c, function_key(c, function, room), &owner);
 
     for (uint64_t i = 0; is_kept && i < count && call_spend(c, 1); i++) {
         is_kept = !kvs_slice_eq(all[i].name, owner);
@@ -252,11 +274,11 @@ static void library_store(struct call *c, struct kvs_slice name, struct kvs_slic
 
     /* This write is refused when the memory is full; the others follow it. */
     (void)call_wrote(c, c->txn->put(c->txn,
-                                    &(struct kvs_txn_item){key_join(room, LIBRARY_PREFIX, name),
+                                    &(struct kvs_txn_item){key_join(room, library_prefix(c), name),
                                                            value, kvs_slice_str(KVS_PART_TYPE), 0},
                                     0));
     while (declaration_next(&l.declarations, &d) && call_spend(c, 1)) {
-        part_put(c, function_key(d.name, room), name);
+        part_put(c, function_key(c, d.name, room), name);
     }
 }
 
@@ -461,16 +483,17 @@ static void function_stats(struct call *c)
     reply_text(c->out, "LUA");
     reply_head(c->out, AS_MAP, 2);
     reply_text(c->out, "libraries_count");
-    reply_count(c->out, stored_count(c, LIBRARY_PREFIX));
+    reply_count(c->out, stored_count(c, library_prefix(c)));
     reply_text(c->out, "functions_count");
-    reply_count(c->out, stored_count(c, FUNCTION_PREFIX));
+    reply_count(c->out, stored_count(c, function_prefix(c)));
 }
 
 void cmd_function(struct call *c)
 {
     struct kvs_slice value = {NULL, 0};
 
-    if (c->request->database != 0) {
+    c->variant = has_own_libraries(c->request) && !arg_is(c, 1, "kvs-item") ? OWN_LIBRARIES : 0;
+    if (c->request->database != 0 && !call_has(c, OWN_LIBRARIES)) {
         (void)refuse(c, "ERR FUNCTION works in a transaction only in database 0, which holds the "
                         "functions of all databases");
     } else if (arg_is(c, 1, "load") && c->argc > 2) {

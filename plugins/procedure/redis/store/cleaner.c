@@ -6,17 +6,25 @@
  * there, its entries are garbage. The cleaner is usually told of them, and checks the marker again
  * before each step, because the unit that told it may have been undone. It also sweeps slowly
  * through all markers, for those of which nobody has told it: after a failover, or a delete over
- * REST. */
+ * REST.
+ *
+ * Clients must not notice that this takes time. So writers delete twice as many entries as they add,
+ * and the memory of a collection that a command gives up is a credit: so much may be written into
+ * the overdraft of a full server, until shortly after the garbage is gone. */
 #include "store.h"
 
 #define DELETES_MAX 512u   /* in one step */
 #define SWEEP_COUNT 32u    /* markers that are checked in one step */
 #define NOTED_MAX   65536u /* the sweep finds the others */
+#define DEBT_MIN    64u    /* writers make no smaller step */
+#define CREDIT_MS   1000u  /* for the commit of the last step, and until storage has freed it */
 
 struct cleaner {
     struct kvs_buf noted;   /* ids; the last one is being deleted */
     struct kvs_buf deleted; /* the key of the last entry that was deleted */
     struct kvs_buf swept;   /* the key of the last marker that was checked */
+    uint32_t debt;          /* deletes that writers owe */
+    uint64_t busy_ms;       /* when there last was garbage */
 };
 
 struct cleaner *cleaner_new(const struct database *db)
@@ -133,17 +141,11 @@ static void sweep(struct cleaner *c, struct kvs_txn *txn)
     kvs_buf_clear(&c->swept);
 }
 
-int cleaner_step(struct database *db, struct kvs_txn *txn)
+/* Returns 1 unless a delete has failed. */
+static int delete_noted(struct cleaner *c, struct kvs_txn *txn, uint32_t budget)
 {
-    struct cleaner *c = db->cleaner;
-    uint32_t budget = DELETES_MAX;
-
-    if (c->noted.len == 0) {
-        sweep(c, txn);
-    }
-    if (c->noted.len == 0) {
-        return 0;
-    }
+    c->busy_ms = txn->now_ms;
+    c->debt -= budget < c->debt ? budget : c->debt;
     while (c->noted.len > 0 && budget > 1) {
         int rc;
 
@@ -154,5 +156,37 @@ int cleaner_step(struct database *db, struct kvs_txn *txn)
         }
         c->noted.len -= ID_SIZE;
     }
-    return 1; /* where there was garbage, the sweep may find more */
+    return 1;
+}
+
+int cleaner_step(struct database *db, struct kvs_txn *txn)
+{
+    struct cleaner *c = db->cleaner;
+
+    if (c->noted.len == 0) {
+        sweep(c, txn);
+    }
+    if (c->noted.len == 0 && txn->now_ms - c->busy_ms > CREDIT_MS) {
+        db->credit_bytes = 0;
+    }
+    /* Where there was garbage, the sweep may find more. */
+    return c->noted.len > 0 && delete_noted(c, txn, DELETES_MAX);
+}
+
+int cleaner_charge(struct database *db, uint64_t bytes)
+{
+    int has_credit = bytes <= db->credit_bytes;
+
+    db->cleaner->debt = db->cleaner->noted.len > 0 ? db->cleaner->debt + 2 : 0;
+    db->credit_bytes = has_credit ? db->credit_bytes - bytes : 0;
+    return has_credit;
+}
+
+void cleaner_keep_up(struct database *db, struct kvs_txn *txn)
+{
+    struct cleaner *c = db->cleaner;
+
+    while (c->debt >= DEBT_MIN && c->noted.len > 0 && txn->begin(txn) &&
+           delete_noted(c, txn, c->debt < DELETES_MAX ? c->debt : DELETES_MAX)) {
+    }
 }

@@ -21,6 +21,17 @@ struct line *line_find(const struct database *db, uint64_t id)
     return line;
 }
 
+static void tables_set(struct database *db, struct line *line, const char *tables)
+{
+    size_t size = tables == NULL ? 0 : strlen(tables) + 1;
+
+    if (line->tables != NULL) {
+        kvs_free(db->host, &redis_memory, line->tables, strlen(line->tables) + 1);
+    }
+    line->tables =
+        tables == NULL ? NULL : memcpy(kvs_xcalloc(db->host, &redis_memory, size), tables, size);
+}
+
 struct line *line_new(struct database *db, uint64_t id)
 {
     struct topics *all = topics_of(db);
@@ -30,6 +41,7 @@ struct line *line_new(struct database *db, uint64_t id)
     line->incarnation = kvs_random_next(&db->random) | 1;
     line->heard_ns = kvs_mono_ns(db->host);
     buf_init(&line->queue, db);
+    tables_set(db, line, caller_tables(db->request->txn));
     LIST_INSERT_HEAD(&all->lines[id % LINE_BUCKETS], line, in_bucket);
     TAILQ_INSERT_TAIL(&all->by_age, line, by_age);
     return line;
@@ -57,6 +69,7 @@ void line_free(struct database *db, struct line *line)
     if (line->has_news) {
         TAILQ_REMOVE(&all->news, line, in_news);
     }
+    tables_set(db, line, NULL);
     LIST_REMOVE(line, in_bucket);
     TAILQ_REMOVE(&all->by_age, line, by_age);
     kvs_free(db->host, &redis_memory, line, sizeof *line);
@@ -199,6 +212,18 @@ uint64_t topic_tell(struct database *db, const struct topic *t, const struct sub
     return count;
 }
 
+void topic_publish(struct database *db, const struct topic *t, struct kvs_slice channel,
+                   struct kvs_slice push)
+{
+    db->topics->event_number++;
+    for (const struct subscription *s = TAILQ_FIRST(&t->subscriptions); s != NULL;
+         s = TAILQ_NEXT(s, in_topic)) {
+        if (!channel_is_foreign(db->request->txn, s->subscriber->line->tables, channel)) {
+            (void)event_add(db, s->subscriber, EVENT_PUSH, push);
+        }
+    }
+}
+
 /* ---- frames ---------------------------------------------------------------------------------- */
 
 struct subscriber *member_enter(struct request *r)
@@ -233,6 +258,7 @@ int line_advance(struct database *db, struct line *line, uint64_t received)
     if (received < line->received || received - line->received > line->queue.len) {
         return 0;
     }
+    tables_set(db, line, caller_tables(db->request->txn)); /* the token may have been changed */
     queue_drop(db->topics, line, received - line->received);
     line->heard_ns = kvs_mono_ns(db->host);
     TAILQ_REMOVE(&db->topics->by_age, line, by_age);

@@ -72,6 +72,7 @@ struct line {
     uint32_t tells_changes; /* its events must wait for their commit */
     uint64_t received;      /* bytes before those in the queue */
     struct kvs_buf queue;
+    char *tables; /* that its token covers; NULL: all */
     /* The last event in the queue, to which further subscribers may be added. */
     uint64_t event_number;
     size_t count_at;
@@ -124,7 +125,7 @@ void topic_lose(struct database *db, struct topic *t);
 /* ---- lines.c --------------------------------------------------------------------------------- */
 
 struct line *line_find(const struct database *db, uint64_t id);
-struct line *line_new(struct database *db, uint64_t id);
+struct line *line_new(struct database *db, uint64_t id); /* for the caller of db->request */
 void line_free(struct database *db, struct line *line);
 /* Drops the queue. The line is freed later, so that its subscribers stay valid for now. */
 void line_lose(struct database *db, struct line *line);
@@ -144,6 +145,9 @@ void subscriber_tell(struct database *db, const struct subscriber *s, enum event
 /* Tells its subscribers, except one unless that is NULL. Returns their number. */
 uint64_t topic_tell(struct database *db, const struct topic *t, const struct subscriber *except,
                     enum event_kind kind, struct kvs_slice body);
+/* Pushes a message to those of its subscribers that may hear this channel. */
+void topic_publish(struct database *db, const struct topic *t, struct kvs_slice channel,
+                   struct kvs_slice push);
 /* Returns the key to wake for the next line that has new events; its len is 0 at the end. */
 struct kvs_slice lines_next_woken(struct database *db);
 void lines_wake(struct database *db, struct kvs_txn *txn); /* all of them */

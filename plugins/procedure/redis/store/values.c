@@ -94,14 +94,20 @@ static void note_write(struct call *c, int rc, size_t size)
     (void)call_spend(c, WRITE_STEPS + size / STEP_SIZE);
 }
 
-static uint32_t put_flags(const struct call *c)
+static uint32_t put_flags(const struct call *c, const struct kvs_txn_item *item)
 {
+    int has_credit =
+        cleaner_charge(c->request->db, ITEM_OVERHEAD + item->key.len + item->value.len);
+
     if (!call_adds(c)) {
         return c->overdraws ? KVS_PUT_OVERDRAWS : KVS_PUT_FREES;
     }
     /* As in Redis, a script that has begun to write may go on. Otherwise workers could not finish
      * their jobs while the memory is full. */
-    return c->place == CALL_IN_SCRIPT && c->request->unit.has_written ? KVS_PUT_OVERDRAWS : 0;
+    if (c->place == CALL_IN_SCRIPT && c->request->unit.has_written) {
+        return KVS_PUT_OVERDRAWS;
+    }
+    return has_credit ? KVS_PUT_REFILLS : 0;
 }
 
 static void stored_put(struct call *c, const struct kvs_txn_item *item)
@@ -109,7 +115,7 @@ static void stored_put(struct call *c, const struct kvs_txn_item *item)
     enum type type = type_of(item);
 
     if (call_check(c, call_has_level(c, TYPES[type].level) ? 0 : FAILURE_OLD_SERVERS)) {
-        note_write(c, c->txn->put(c->txn, item, put_flags(c)), item->value.len);
+        note_write(c, c->txn->put(c->txn, item, put_flags(c, item)), item->value.len);
         waiters_note(c->request->db, item->key, type);
     }
 }
@@ -153,11 +159,15 @@ static int give_up(struct call *c, struct kvs_slice key)
 {
     char room[LONG_KEY_SIZE];
     struct kvs_txn_item old;
+    struct collection k;
 
     if (!item_peek(c->txn, stored_key(c, key, room), &old)) {
         return 0;
     }
-    (void)cleaner_note(c->request->db, &old);
+    if (cleaner_note(c->request->db, &old) > 0 && head_read(&old, &k)) {
+        k.call = c;
+        c->request->db->credit_bytes += collection_memory(&k);
+    }
     return 1;
 }
 

@@ -269,6 +269,8 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
     c->engine.wb.cb = on_settled;
     c->engine.partition_key = partition_key;
     c->engine.input = req->body;
+    c->engine.table = kvs_arg(req, CALL_TABLE);
+    c->engine.caller_tables = req->tables;
     c->engine.is_read_only = is_read_only;
     c->engine.wait = on_wait;
     c->engine.ran = on_ran;

@@ -23,7 +23,8 @@ struct procedure_call {
     struct write_batch wb; /* without operations; the caller sets acks, over_memory, arena and cb */
     struct procedure procedure;
     struct kvs_slice partition_key; /* ptr is NULL if there is none */
-    struct kvs_slice input;
+    struct kvs_slice input, table;
+    const char *caller_tables;
     struct kvs_buf output;
     uint64_t room_bytes; /* memory that it may take until its commit; 0: any */
     uint32_t is_read_only;

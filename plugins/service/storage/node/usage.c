@@ -18,12 +18,12 @@ static const char *const NAMES[USAGE_COUNT] = {"requests", "errors", "received_b
 
 static const struct kvs_metric METRICS[USAGE_COUNT] = {
     KVS_METRIC("kvs_table_requests_total", COUNTER, "",
-               "Requests that clients have sent to this server, by table.",
+               "Requests and Redis commands that clients have sent to this server, by table.",
                "The oldest 100 tables are named; the rest are added up as " OTHERS "."),
-    KVS_METRIC(
-        "kvs_table_errors_total", COUNTER, "",
-        "Requests that failed with 429 or 5xx, by table; not those over the rate of a token.",
-        "Their responses say why; see also `kvsctl cluster status`."),
+    KVS_METRIC("kvs_table_errors_total", COUNTER, "",
+               "Requests that failed with 429 or 5xx, and Redis commands that failed for such "
+               "reasons, by table; not those over the rate of a token.",
+               "Their responses say why; see also `kvsctl cluster status`."),
     KVS_METRIC("kvs_table_received_bytes_total", COUNTER, "bytes", "Bodies of requests, by table.",
                NULL),
     KVS_METRIC("kvs_table_sent_bytes_total", COUNTER, "bytes", "Bodies of responses, by table.",

@@ -3,6 +3,7 @@
  * Commands about the server.
  *
  *   about.c     CLUSTER, and the facts for INFO;  stats.c  the counters among them
+ *   traffic.c   what the host counts of commands
  *   describe.c  COMMAND
  *   slowlog.c   SLOWLOG and LATENCY
  *   monitor.c   MONITOR */
@@ -32,11 +33,15 @@ void about_cluster(const struct local *l);
 /* The facts for INFO; see redis_frame.h. */
 void about_server(struct conn *c, struct kvs_buf *b);
 
-/* ---- stats.c, slowlog.c ---------------------------------------------------------------------- */
+/* ---- stats.c, traffic.c, slowlog.c ----------------------------------------------------------- */
 
 void stats_command(struct conn *c, const struct command *command, uint64_t ns);
-/* The same for a series of commands. Returns their number. */
-uint32_t stats_commands(struct conn *c, struct kvs_slice commands, uint64_t ns_each);
+/* The same for the first `len` bytes of the job's commands. Returns their number. */
+uint32_t stats_commands(struct conn *c, size_t len, uint64_t ns_each);
+/* Tells the host of the job's commands, within `done` of its call. `rows` may go on beyond them.
+ * `o` is NULL if they were refused as a whole. */
+void stats_frame(struct conn *c, struct kvs_slice commands, const struct kvs_buf *rows, uint64_t ns,
+                 const struct output *o);
 /* `command` may be NULL. `error` begins with its code. */
 void stats_error(struct conn *c, const struct command *command, struct kvs_slice error,
                  int was_executed);

@@ -80,19 +80,13 @@ void stats_command(struct conn *c, const struct command *command, uint64_t ns)
     counter_add(&s->commands[command->id].ns, ns);
 }
 
-uint32_t stats_commands(struct conn *c, struct kvs_slice commands, uint64_t ns_each)
+uint32_t stats_commands(struct conn *c, size_t len, uint64_t ns_each)
 {
+    const struct row *rows = (const void *)c->job->rows.ptr;
     uint32_t count = 0;
 
-    for (struct scanner s = {0}; commands.len > 0 && command_scan(&s, commands) == SCAN_DONE;
-         s = (struct scanner){0}, count++) {
-        const struct command *command =
-            command_find(&c->hub->resp->commands, kvs_slice(commands.ptr + s.name_at, s.name_len));
-
-        if (command != NULL) {
-            stats_command(c, command, ns_each);
-        }
-        commands = kvs_slice(commands.ptr + s.len, commands.len - s.len);
+    for (; count < c->job->rows.len / sizeof *rows && rows[count].at < len; count++) {
+        stats_command(c, &COMMANDS[rows[count].id], ns_each);
     }
     return count;
 }

@@ -43,6 +43,7 @@ void job_init(struct conn *c)
 {
     conn_buf_init(c, &c->job->publishes);
     conn_buf_init(c, &c->job->yield);
+    conn_buf_init(c, &c->job->rows);
 }
 
 void job_weigh(const struct job *j, struct weight *w)
@@ -50,6 +51,7 @@ void job_weigh(const struct job *j, struct weight *w)
     w->size += j->call == NULL ? 0 : j->call->frame.cap; /* if that has failed, it is refused */
     weigh(w, &j->publishes);
     weigh(w, &j->yield);
+    w->size += j->rows.cap;
 }
 
 /* Starts a job whose frame has commands of the client, with these flags. */
@@ -67,12 +69,13 @@ static struct call *commands_begin(struct conn *c, const struct job_kind *job, e
     } else {
         frame_begin(call, kind, context);
     }
-    if (kind != FRAME_EXEC && (flags & AT_HOME) == AT_HOME) {
+    if (kind == FRAME_PIPELINE && (flags & AT_HOME) == AT_HOME) {
         call->database = 0;
     }
     if ((flags & NEEDS_NAMES) != 0 && !is_plain(c)) {
         frame_add_names(call);
     }
+    call->is_counted = job == &JOB_PIPELINE || job == &JOB_EXEC;
     if (c->tracking->options != 0) {
         tracking_add(c, call, kind == FRAME_EXEC && (flags & LOCAL) == LOCAL);
     }
@@ -92,6 +95,16 @@ static void job_send(struct conn *c, struct kvs_slice commands, uint32_t flags)
 
 /* ---- beginnings ------------------------------------------------------------------------------ */
 
+/* Only the leader knows whether the cluster separates its databases, so a limited token tries. */
+static int may_have_own_libraries(struct conn *c)
+{
+    uint32_t goes_home = c->job->goes_home;
+    struct identity who;
+
+    c->job->goes_home = 0;
+    return !goes_home && c->database != 0 && token_refusal(c, &who) == NULL && who.is_limited;
+}
+
 void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags)
 {
     enum frame_kind kind = (flags & IS_MIXED) != 0              ? FRAME_MIXED
@@ -99,6 +112,9 @@ void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags)
                            : (flags & CHANNELS) != 0            ? FRAME_PUBLISH
                                                                 : FRAME_PIPELINE;
 
+    if ((flags & AT_HOME) == AT_HOME && may_have_own_libraries(c)) {
+        kind = FRAME_OWN_LIBRARIES;
+    }
     if (kind == FRAME_SUBSCRIBER) {
         c->subscriber->replied = on_subscribed;
         subscriber_frame(c, job_call(c, &JOB_SUBSCRIBE));
@@ -107,7 +123,7 @@ void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags)
                              kind == FRAME_MIXED ? kvs_buf_slice(&c->multi->watches)
                                                  : kvs_slice(NULL, 0));
     }
-    c->job->call->frame.failed |= c->multi->watches.failed;
+    c->job->call->frame.failed |= c->multi->watches.failed | c->job->rows.failed;
     c->job->count = count;
     job_send(c, kvs_slice(c->in.ptr + c->in_at, len), flags);
 }
@@ -209,6 +225,7 @@ void job_end(struct conn *c)
     c->job->call = NULL;
     kvs_buf_fini(&c->job->publishes);
     kvs_buf_fini(&c->job->yield);
+    kvs_buf_fini(&c->job->rows);
     if (call == NULL) {
         return;
     }
@@ -288,10 +305,15 @@ static int notes_take(struct conn *c, struct kvs_reader notes)
     return is_blocked;
 }
 
+static uint64_t job_age_ns(const struct conn *c)
+{
+    return kvs_mono_ns(c->hub->host) - c->job->began_ns;
+}
+
 /* Returns how long the frame with these commands has taken, and lists it if that was slow. */
 static uint64_t job_time(struct conn *c, struct kvs_slice commands, uint32_t count)
 {
-    uint64_t ns = kvs_mono_ns(c->hub->host) - c->job->began_ns;
+    uint64_t ns = job_age_ns(c);
 
     if (KVS_UNLIKELY(ns / 1000 > SLOWLOG_US && c->job->call != NULL)) {
         slowlog_add(c, commands, count, ns);
@@ -299,12 +321,15 @@ static uint64_t job_time(struct conn *c, struct kvs_slice commands, uint32_t cou
     return ns;
 }
 
-static void commands_drop(struct conn *c, size_t len, int is_cut)
+static void commands_drop(struct conn *c, const struct output *o)
 {
+    size_t len = o->taken;
+    int is_cut = len < c->job->len && o->replies.len >= READ_SIZE;
     struct kvs_slice commands = {c->in.ptr + c->in_at, len};
     uint64_t ns = job_time(c, commands, c->job->count);
-    uint32_t count = stats_commands(c, commands, ns / c->job->count);
+    uint32_t count = stats_commands(c, len, ns / c->job->count);
 
+    stats_frame(c, commands, &c->job->rows, ns, o);
     c->hub->host->metric_add(c->hub->host->ctx, c->hub->resp->executed, count);
     /* The rest of a pipeline with large replies is not scanned and copied for each piece. */
     c->job->count_max = is_cut ? 2 * count : 0;
@@ -354,6 +379,10 @@ static void replies_take(struct conn *c, const struct output *o)
  * token or the table is wrong, which does not concern all commands of a FRAME_MIXED. */
 static int falls_back(struct conn *c, const struct call *call)
 {
+    if (call->kind == FRAME_OWN_LIBRARIES) {
+        c->job->goes_home = call->status == 400 || call->status == 403;
+        return c->job->goes_home != 0;
+    }
     if (call_is_too_new(call) && !is_plain(c)) {
         c->plain_until_ms = c->hub->swept_ms + PLAIN_MS;
     } else if (call->kind != FRAME_MIXED || call->status < 400 || call->status > 404) {
@@ -389,7 +418,13 @@ static int lacks_room(const struct conn *c, const struct output *o)
 
 static void pipeline_refuse(struct conn *c, const char *error, int may_repeat)
 {
-    may_repeat ? session_repeat(c) : session_refuse(c, c->job->len, error);
+    if (may_repeat) {
+        session_repeat(c);
+    } else {
+        stats_frame(c, kvs_slice(c->in.ptr + c->in_at, c->job->len), &c->job->rows, job_age_ns(c),
+                    NULL);
+        session_refuse(c, c->job->len, error);
+    }
 }
 
 static int pipeline_done(struct conn *c, const struct output *o, const char *error)
@@ -402,7 +437,7 @@ static int pipeline_done(struct conn *c, const struct output *o, const char *err
         error_take(c, error, pipeline_refuse);
         return 0;
     }
-    commands_drop(c, o->taken, o->taken < c->job->len && o->replies.len >= READ_SIZE);
+    commands_drop(c, o);
     if (output_take(c, o)) {
         replies_take(c, o);
     }
@@ -417,7 +452,7 @@ static void subscriber_reply(struct conn *c, struct kvs_slice replies)
 
 static void on_subscribed(struct conn *c, size_t taken, struct kvs_slice replies)
 {
-    commands_drop(c, taken < c->job->len ? taken : c->job->len, 0);
+    commands_drop(c, &(struct output){.taken = taken < c->job->len ? taken : c->job->len});
     subscriber_reply(c, replies);
     job_finish(c);
 }
@@ -437,7 +472,7 @@ static int subscribe_done(struct conn *c, const struct output *o, const char *er
         (void)notes_take(c, o->notes);
         return 1; /* until the line brings its replies */
     }
-    commands_drop(c, o->taken, 0);
+    commands_drop(c, o);
     if (output_take(c, o) && o->replies.len > 0) { /* they begin with messages */
         len = c->subscriber->received - received;
         len = len < o->replies.len ? len : o->replies.len;
@@ -453,6 +488,7 @@ static void exec_refuse(struct conn *c, const char *error, int may_repeat)
         session_insert(c, kvs_slice_str(EXEC));
     } else {
         reply_line(&c->out, '-', kvs_slice_str(error));
+        stats_frame(c, kvs_buf_slice(&c->multi->queued), &c->multi->rows, job_age_ns(c), NULL);
         multi_end(c->multi);
     }
 }
@@ -469,8 +505,10 @@ static int exec_done(struct conn *c, const struct output *o, const char *error)
     if (need_is_open(c)) {
         session_insert(c, kvs_slice_str(EXEC));
     } else {
-        stats_command(c, &COMMANDS[CMD_exec],
-                      job_time(c, kvs_buf_slice(&c->multi->queued), c->multi->count));
+        uint64_t ns = job_time(c, kvs_buf_slice(&c->multi->queued), c->multi->count);
+
+        stats_command(c, &COMMANDS[CMD_exec], ns);
+        stats_frame(c, kvs_buf_slice(&c->multi->queued), &c->multi->rows, ns, o);
         c->tracking->is_excepted = 0;
         multi_end(c->multi);
     }

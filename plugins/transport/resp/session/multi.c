@@ -12,12 +12,14 @@
 void multi_init(struct conn *c)
 {
     conn_buf_init(c, &c->multi->queued);
+    conn_buf_init(c, &c->multi->rows);
     conn_buf_init(c, &c->multi->watches);
 }
 
 void multi_weigh(const struct multi *m, struct weight *w)
 {
     weigh(w, &m->queued);
+    weigh(w, &m->rows);
     weigh(w, &m->watches);
 }
 
@@ -26,6 +28,7 @@ void multi_end(struct multi *m)
     m->state = MULTI_NONE;
     m->flags = m->count = m->is_sent = 0;
     kvs_buf_fini(&m->queued);
+    kvs_buf_fini(&m->rows);
     kvs_buf_fini(&m->watches);
 }
 
@@ -62,6 +65,7 @@ int multi_queue(const struct local *l, struct kvs_slice bytes)
         return 0;
     }
     if (m->state == MULTI_QUEUING) {
+        row_add(&m->rows, m->queued.len, l->command, l->argc);
         kvs_buf_append(&m->queued, bytes.ptr, bytes.len);
         m->flags |= flags_of(l->command);
         m->count++;

@@ -163,6 +163,7 @@ struct stretch {
     uint32_t count, flags;
     uint32_t is_open; /* it ends within a transaction */
     const struct command *last;
+    struct kvs_buf *rows;
 };
 
 static int may_mix(const struct conn *c)
@@ -196,9 +197,11 @@ static int mixes(const struct conn *c, const struct stretch *s, const struct com
     }
 }
 
-static void stretch_add(struct stretch *s, const struct command *next, size_t len, uint32_t flags)
+static void stretch_add(struct stretch *s, const struct command *next,
+                        const struct scanner *scanned, uint32_t flags)
 {
-    s->len += len;
+    row_add(s->rows, s->len, next, scanned->count);
+    s->len += scanned->len;
     s->count++;
     s->flags |= flags;
     s->is_open ^= next->id == CMD_multi || next->id == CMD_exec;
@@ -210,12 +213,13 @@ static void stretch_add(struct stretch *s, const struct command *next, size_t le
 static struct stretch stretch_find(const struct conn *c, const struct command *first)
 {
     int is_mixable = frame_class(first) == 0 && may_mix(c);
-    struct stretch all = {0}, whole = {0};
+    struct stretch all = {.rows = &c->job->rows}, whole = {0};
     uint32_t count_max = c->tracking->is_excepted ? 1
                          : c->job->count_max == 0 ? FRAME_COUNT_MAX
                                                   : c->job->count_max;
 
-    stretch_add(&all, first, c->scanner.len, first->id == CMD_multi ? IS_MIXED : flags_of(first));
+    kvs_buf_clear(all.rows);
+    stretch_add(&all, first, &c->scanner, first->id == CMD_multi ? IS_MIXED : flags_of(first));
     while (all.count < FRAME_COUNT_MAX && (all.count < count_max || all.is_open) &&
            c->in_at + all.len < c->in.len && !c->gaps.is_open && c->reply != REPLY_SKIPPING) {
         const struct command *next;
@@ -232,10 +236,10 @@ static struct stretch stretch_find(const struct conn *c, const struct command *f
         next = command_at(c, c->in_at + all.len, &s);
         if (!all.is_open && is_for_frame(c, next, s.count) &&
             frame_class(next) == frame_class(first)) {
-            stretch_add(&all, next, s.len, flags_of(next));
+            stretch_add(&all, next, &s, flags_of(next));
         } else if (is_mixable && next != NULL && command_takes(next, s.count) &&
                    mixes(c, &all, next)) {
-            stretch_add(&all, next, s.len, flags_of(next) | IS_MIXED);
+            stretch_add(&all, next, &s, flags_of(next) | IS_MIXED);
         } else {
             break;
         }

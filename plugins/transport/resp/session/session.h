@@ -73,6 +73,7 @@ void job_next(struct conn *c);
 struct multi {
     enum { MULTI_NONE, MULTI_QUEUING, MULTI_FAILED } state;
     struct kvs_buf queued; /* the commands since MULTI */
+    struct kvs_buf rows;   /* a struct row for each */
     uint32_t flags, count; /* of all of them */
     struct kvs_buf watches;
     uint32_t is_sent;          /* a further EXEC is only a repetition */

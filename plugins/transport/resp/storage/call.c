@@ -126,7 +126,7 @@ void frame_begin_with_facts(struct call *call, enum frame_kind kind, struct kvs_
     call->head_len = call->frame.len;
     call->kind = kind;
     call->database = c == NULL || (1u << kind & FOR_CHANNELS) != 0 ? CHANNELS_DB : c->database;
-    call->may_write = call->needs_all = call->is_delayed = 0;
+    call->may_write = call->needs_all = call->is_counted = call->is_delayed = 0;
     call->may_create = 1;
     call->wait_ms = call->intent = 0;
 }
@@ -290,6 +290,7 @@ const char *token_refusal(struct conn *c, struct identity *ret)
                (call.req.response.status == 403 && call.req.caller != NULL);
     if (ret != NULL) {
         ret->has_token = call.req.caller != NULL;
+        ret->is_limited = call.req.tables != NULL;
         ret->is_admin = call.req.access == KVS_ACCESS_ADMIN && covers_all_databases(&call);
     }
     remains = remains_of(&call.req);
@@ -527,6 +528,7 @@ static void request_send(struct call *call, const char *method)
         return;
     }
     if (call->state == CALL_SENT) {
+        req->flags |= call->is_counted ? KVS_REQUEST_COMMANDS : 0;
         req->body = kvs_buf_slice(&call->frame);
         req->content_type = kvs_slice_str("application/octet-stream");
     } else {

@@ -43,6 +43,7 @@ struct call {
     enum frame_kind kind;
     uint64_t intent; /* that the frame needs closed, or 0 */
     uint32_t database, may_write, may_create;
+    uint32_t is_counted;   /* its commands will be; see stats_frame */
     uint32_t needs_all;    /* acks=all, if it may write */
     struct member *member; /* that was added to the frame, or NULL */
     uint64_t wait_ms;
@@ -87,8 +88,9 @@ void call_send_last(struct call *call);
 void call_last_done(struct call *call, struct kvs_slice output, const char *error);
 
 struct identity {
-    uint32_t has_token; /* 0: the server has admitted it without looking at one */
-    uint32_t is_admin;  /* of all databases */
+    uint32_t has_token;  /* 0: the server has admitted it without looking at one */
+    uint32_t is_limited; /* to some tables */
+    uint32_t is_admin;   /* of all databases */
 };
 
 /* Asks the host whether it accepts the connection's token. Returns NULL, or the error reply. `ret`
@@ -116,12 +118,26 @@ struct job_kind {
     uint32_t traits;
 };
 
+/* A command of a frame. */
+struct row {
+    uint32_t at; /* among the bytes of the commands */
+    uint32_t id, argc;
+};
+
+static inline void row_add(struct kvs_buf *rows, size_t at, const struct command *command,
+                           uint32_t argc)
+{
+    kvs_buf_append(rows, &(struct row){(uint32_t)at, command->id, argc}, sizeof(struct row));
+}
+
 /* What a BUSY connection does. */
 struct job {
     const struct job_kind *kind; /* or that of the last one; only for job.c */
     struct call *call;           /* kept for the next job; or NULL */
     size_t len;                  /* bytes of commands in the frame */
     uint32_t count;              /* their number */
+    struct kvs_buf rows;         /* a struct row for each */
+    uint32_t goes_home;          /* its FRAME_OWN_LIBRARIES was refused */
     uint64_t began_ns;           /* when they were sent */
     uint32_t count_max;          /* for the next frame, if the last one was cut short; or 0 */
     struct kvs_buf publishes;    /* commands that are still to follow the units of the frame */

@@ -35,6 +35,9 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.flags = p->conf.limits.txn_flags;
     t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
     t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;
+    t->txn.flags |= p->conf.limits.syncs_later ? KVS_TXN_SYNCS_LATER : 0;
+    t->txn.table = call->table;
+    t->txn.caller_tables = call->caller_tables;
     t->txn.pace = txn_pace;
     t->txn.confirm = txn_confirm;
     reads_offer(t);

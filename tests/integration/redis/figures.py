@@ -1,0 +1,24 @@
+# SPDX-License-Identifier: MIT
+"""An operator sees Redis commands wherever requests are shown: rates, errors, hot keys and slow requests."""
+from world import PATIENT, Server, check, until
+
+server = Server(PATIENT)
+server.send("POST", "/v1/tables", {"name": "redis-0", "partitions": 1, "max_bytes": 10_000, "durability": "interval"}, 201)
+r = server.client()
+r.pipeline([["SET", "a", 1], ["GET", "b"], ["GET", "b"], ["EVAL", "return 1", 1, "c"], ["EVAL", "return 1", 0, "no key"]] * 2000)
+r.pipeline([["LPUSH", "a", "the client's own mistake"]] + [["SET", "large", "x" * 20_000]] * 7)
+for command in (["MULTI"], ["INCR", "a"], ["GET", "a"], ["EXEC"]):
+    r(*command)
+for series, count in (('kvs_command_seconds_count{kind="read"}', 4001), ('kvs_command_seconds_count{kind="write"}', 6002),
+                      ("kvs_commands_failed_total", 7), ("kvs_table_errors_total", 7), ("kvs_table_requests_total", 10_010)):
+    until(lambda: server.metric(series) == count, f"{series} is {count}")
+
+r("EVAL", "local start = os.clock() while os.clock() < start + 0.01 do end", 1, "slow")
+seen = server.send("GET", "/v1/requests")
+check({hot.get("key") for hot in seen["hot"]} - {"large", "slow"} == {"a", "b", "c", None}, f"hot keys: {seen['hot']}")
+check(any(slow["method"].startswith("redis.") and "key" in slow for slow in seen["slow"]), f"slow requests: {seen['slow']}")
+until(lambda: r("GET", "a") and server.send("GET", "/v1/nodes")["nodes"][0].get("reads_per_second"), "the server reports its rate")
+
+r.gives([b"appendfsync", b"everysec"], "CONFIG", "GET", "appendfsync")
+r.refuses("durability", "CONFIG", "SET", "appendfsync", "always")
+server.stop()
