@@ -31,7 +31,7 @@ def functions_are_separate() -> None:
     for client, owner in ((blue, "blue"), (red, "red"), (home, "home")):
         client.gives("OK", "FUNCTION", "FLUSH")
         load(client, owner)
-    wire.expect(server.ask("POST", "/v1/tables/redis-0/procedures/redis", "FUNCTION FLUSH", [("Authorization", "Bearer " + tokens["blue"])]), 200)
+    wire.expect(server.ask("POST", "/v1/tables/redis-0/procedures/redis/run", "FUNCTION FLUSH", [("Authorization", "Bearer " + tokens["blue"])]), 200)
     owners = [client("FCALL", "owner", 0) for client in (blue, red, home, admin)]
     check(owners == [b"blue", b"red", b"shared", b"shared"], f"each calls its own: {owners}")
 
