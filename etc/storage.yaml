@@ -47,4 +47,4 @@ plugins:
     storage:
       metadata: [127.0.0.1:9200]      # all metadata servers, tried in order
       # replication: {transport: rest}  between storage servers, even if they have grpc
-      memory_limit: 0                 # above it, writes fail with status 507; 0: no limit
+      memory_limit: 0                 # above it, writes fail with status 507; 0: 3/4 of a container's limit, or none

@@ -180,6 +180,13 @@ static int64_t sum_of(uint32_t i)
     return sum;
 }
 
+uint64_t kvs__mem_used(const struct kvs_mem_tag *tag)
+{
+    int64_t sum = sum_of(tag_number(tag));
+
+    return sum < 0 ? 0 : (uint64_t)sum;
+}
+
 static const struct kvs_mem_tag *tag_at(uint32_t i)
 {
     return atomic_load_explicit(&tags[i], memory_order_acquire);

@@ -36,5 +36,7 @@ extern const struct kvs_mem_tag kvs__mem_core; /* the account of kvsd itself */
 /* Calls fn for every account in use, with the number of bytes allocated. Thread-safe. Allocations
  * that other threads make at the same time may be missing. */
 void kvs__mem_each(void (*fn)(void *arg, const char *name, int64_t bytes), void *arg);
+/* The same for one account. */
+uint64_t kvs__mem_used(const struct kvs_mem_tag *tag);
 
 #endif

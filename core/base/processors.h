@@ -8,12 +8,6 @@
 #include <stdint.h>
 
 uint32_t kvs__processors(void);
-/* The CPU quota of a control group and its ancestors, in whole processors; UINT32_MAX if there is
- * none.
- *
- *   groups  file that names the group, like /proc/self/cgroup
- *   root    where control groups are mounted, of version 1 or 2 */
-uint32_t kvs__processors_quota(const char *groups, const char *root);
 /* How long the processors in the affinity mask have been idle together, according to a file like
  * /proc/stat; UINT64_MAX if that does not tell. */
 uint64_t kvs__processors_idle_ns(const char *stat);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "base/groups.h"
 #include "base/mem.h"
 #include "host/host_private.h"
 #include "obs/log.h"
@@ -319,6 +320,12 @@ static void reload_on_change(void *ctx, const char *path)
     kvs__watch_add(path);
 }
 
+static uint64_t memory_used(void *ctx, const struct kvs_mem_tag *tag)
+{
+    (void)ctx;
+    return kvs__mem_used(tag);
+}
+
 void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
                      const char *data_dir)
 {
@@ -382,5 +389,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .wake = kvs_waits_wake,
         .loop_load = table_loop_load,
         .reload_on_change = reload_on_change,
+        .memory_used = memory_used,
+        .memory_max_bytes = kvs__groups_memory(OWN_GROUPS, GROUPS_ROOT),
     };
 }

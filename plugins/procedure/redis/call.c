@@ -10,7 +10,6 @@
 
 #include "store/store.h"
 
-#define HELD_SIZE_MIN   (1u << 20) /* storage is not told of less */
 #define ARENA_SIZE      4096u
 #define FLOAT_TEXT_SIZE 5120u /* enough for any long double with 17 decimals */
 
@@ -20,11 +19,11 @@ static const struct {
     uint32_t variant;
 } ROWS[] = {PROCEDURE_COMMANDS(ROW)};
 
-/* What a command builds before it writes counts against memory_limit. Returns whether it fits. */
+/* Books what a command builds, and returns whether it fits. One that frees memory always does. */
 static int memory_hold(const struct call *c, size_t size)
 {
-    return c->allocated < HELD_SIZE_MIN || !call_adds(c) || !KVS_HAS(c->txn, hold) ||
-           c->txn->hold == NULL || c->txn->hold(c->txn, size);
+    return c->allocated < SMALL_PART_SIZE || !KVS_HAS(c->txn, hold) || c->txn->hold == NULL ||
+           c->txn->hold(c->txn, size) || (command_is(c->command, FREES) && !call_adds(c));
 }
 
 void call_execute(struct call *c)

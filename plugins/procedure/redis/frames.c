@@ -169,6 +169,7 @@ int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct k
         return kvs_err(err, KVS_EINVAL, "the table of a Redis database needs the index btree");
     }
     r.db->request = &r;
+    server_memory_refresh(r.db);
     buf_init(&r.changes, r.db);
     buf_init(&r.effects, r.db);
     buf_init(&r.notes, r.db);

@@ -212,11 +212,13 @@ struct storage {
     _Atomic uint32_t data_state; /* enum data_state */
     _Atomic uint32_t backups;    /* backups in progress, counted per partition */
     _Atomic uint64_t memory[STORAGE_LOOP_MAX];
-    _Atomic uint64_t flight_bytes; /* bytes being written to disk */
-    _Atomic uint64_t full_at_ns;   /* see partition_conf */
-    _Atomic uint64_t stored_at_ns; /* see partition_conf */
-    int journal_was_full;          /* at the last upkeep of loop 0 */
-    _Atomic int64_t gets_room;     /* what is left of GETS_SIZE_MAX */
+    _Atomic uint64_t claimed_bytes; /* by calls of procedures that are running */
+    uint64_t memory_limit;          /* the setting, or what the container allows; 0: none */
+    _Atomic uint64_t flight_bytes;  /* bytes being written to disk */
+    _Atomic uint64_t full_at_ns;    /* see partition_conf */
+    _Atomic uint64_t stored_at_ns;  /* see partition_conf */
+    int journal_was_full;           /* at the last upkeep of loop 0 */
+    _Atomic int64_t gets_room;      /* what is left of GETS_SIZE_MAX */
     /* Requests that wait for a change. [0]: from clients; [1]: forwarded by other servers. */
     _Atomic uint32_t waiting[2];
     _Atomic uint64_t pieces; /* bytes of changes being sent in streaming responses */
@@ -328,6 +330,10 @@ static inline void run_last(const struct storage *s, uint32_t loop, struct kvs_t
 /* Called on any loop for a write of about this size. Returns whether puts are refused; see
  * node/memory.c. */
 uint32_t memory_admit(struct storage *s, uint64_t bytes);
+/* Called before the response to a write: what that has freed counts for the client's next one. */
+void memory_written(struct storage *s);
+/* Implements procedure_call.book, on the loop of the call. */
+struct call_room memory_book(struct storage *s, int64_t grown, int64_t claimed);
 
 static inline int journal_is_full(const struct storage *s)
 {

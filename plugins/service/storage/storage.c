@@ -34,8 +34,10 @@ static const struct kvs_opt options[] = {
      "Transport plugin for replication and forwarded requests between storage servers: rest or "
      "grpc. Default: grpc between servers that both have it, otherwise rest."},
     {"memory_limit", KVS_OPT_BYTES, 0, "0", 0, INT64_MAX, AT(memory_limit), NULL,
-     "Refuse writes (507) while items, indexes and remembered responses use more memory than this, "
-     "and no cache can give way; 0: no limit."},
+     "Refuse writes (507) while items, indexes, remembered responses and procedures use more "
+     "memory "
+     "than this, and no cache can give way. 0: three quarters of the container's limit, if it has "
+     "one."},
     {"idempotency.window", KVS_OPT_DURATION, 0, "10m", 1000, 86400000, AT(idempotency_window_ms),
      NULL,
      "How long a response is remembered under its Idempotency-Key. The oldest ones are forgotten "
@@ -153,15 +155,32 @@ static void give_way(const struct table *t, struct part *part, void *loop)
     }
 }
 
+static void measure_loop(struct loop *l)
+{
+    struct memory_use use = MEMORY_USE_NONE;
+
+    each_part(l, measure, &use);
+    (void)memory_judge(l, &use, kvs_now_ms(l->svc->host));
+}
+
+void memory_written(struct storage *s)
+{
+    if (atomic_load_explicit(&s->over_memory, memory_order_relaxed)) {
+        struct loop *l = &s->loops[s->host->loop_current(s->host->ctx)];
+
+        if (l->upkeep != NULL) {
+            measure_loop(l);
+        }
+    }
+}
+
 static void on_measure(struct kvs_task *task)
 {
     struct loop *l = KVS_CONTAINER_OF(task, struct loop, measure);
-    struct memory_use use = MEMORY_USE_NONE;
 
     atomic_store(&l->measures, 0);
     if (l->upkeep != NULL) {
-        each_part(l, measure, &use);
-        (void)memory_judge(l, &use, kvs_now_ms(l->svc->host));
+        measure_loop(l);
         each_part(l, give_way, l);
     }
 }
@@ -315,6 +334,7 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
     atomic_init(&s->gets_room, GETS_SIZE_MAX);
     s->part_ends = backup_end;
     s->alter = alter_take;
+    memory_begin(s);
     figures_begin(s);
     host->ready_set(host->ctx, "data", 0, "waiting for the metadata service");
     /* API tokens arrive with the first map. Until then, requests with an unknown token get a 503

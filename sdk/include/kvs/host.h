@@ -357,6 +357,9 @@ struct kvs_host {
     /* Makes the host reload, as on SIGHUP, whenever this file or directory has changed. Call it in
      * init or reload, before reading the file. May be NULL; see kvs_reload_on_change. */
     void (*reload_on_change)(void *ctx, const char *path);
+    /* The bytes that all threads have allocated with this tag. Thread-safe. May be NULL. */
+    uint64_t (*memory_used)(void *ctx, const struct kvs_mem_tag *tag);
+    uint64_t memory_max_bytes; /* the limit of the container at the start; 0: none */
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

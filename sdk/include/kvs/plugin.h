@@ -41,7 +41,7 @@
  *        plugins, kvs_txn.feature_level, `observes` and `changed` of procedures. host->suspend and
  *        host->wake. A completed request stays valid until the running callback has returned.
  *   1.4  `salvage`, `progress` and `needs_snapshot` of persistence plugins. KVS_FS_UNCACHED.
- *        kvs_txn.hold, KVS_PUT_OVERDRAWS.
+ *        kvs_txn.hold, KVS_PUT_OVERDRAWS, `memory` of kvs_txn and of procedures, host->memory_*.
  *        host->reload_on_change. KVS_CAP_ANY_THREAD. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * `threads: auto`: the number of processors that a process may use, also in a container. */
+ * The processors and the memory that a process may use, also in a container. */
 #define _GNU_SOURCE /* sched_setaffinity */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/groups.h"
 #include "base/processors.h"
 
 static char top[] = "/tmp/kvs-processors-XXXXXX";
@@ -57,7 +58,7 @@ static uint32_t quota(const char *groups)
 
     put("groups", groups);
     (void)snprintf(file, sizeof file, "%s/groups", top);
-    return kvs__processors_quota(file, top);
+    return kvs__groups_processors(file, top);
 }
 
 /* A fraction of a processor counts as one. The lowest quota between the group and the root applies.
@@ -122,7 +123,28 @@ static void test_processors__text_that_is_no_quota__is_none(void **state)
     put("cpu.max", "200000 100000\n");
     assert_int_equal(quota("3:memory:/\n"), UINT32_MAX);
     assert_int_equal(quota(""), UINT32_MAX);
-    assert_int_equal(kvs__processors_quota("/nowhere/cgroup", top), UINT32_MAX);
+    assert_int_equal(kvs__groups_processors("/nowhere/cgroup", top), UINT32_MAX);
+}
+
+static uint64_t memory(const char *groups)
+{
+    put("groups", groups);
+    return kvs__groups_memory(path_of("groups"), top);
+}
+
+/* Each version has its own way to say that there is no limit. */
+static void test_groups__a_limit_of_memory__is_the_lowest(void **state)
+{
+    (void)state;
+    put("pods/a/memory.max", "max\n");
+    assert_int_equal(memory("0::/pods/a\n"), 0);
+    put("pods/memory.max", "8589934592\n");
+    assert_int_equal(memory("0::/pods/a\n"), UINT64_C(8) << 30);
+    assert_int_equal(mkdir(path_of("memory"), 0700), 0);
+    put("memory/memory.limit_in_bytes", "9223372036854771712\n");
+    assert_int_equal(memory("4:memory:/docker/outside\n0::/\n"), 0);
+    put("memory/memory.limit_in_bytes", "1048576\n");
+    assert_int_equal(memory("5:cpu:/\n4:memory:/docker/outside\n0::/\n"), 1 << 20);
 }
 
 /* As with taskset, or in a container with its own processors. */
@@ -172,6 +194,7 @@ int main(void)
         cmocka_unit_test(test_processors__a_group_seen_as_the_root__is_found),
         cmocka_unit_test(test_processors__a_quota_of_version_1__counts),
         cmocka_unit_test(test_processors__text_that_is_no_quota__is_none),
+        cmocka_unit_test(test_groups__a_limit_of_memory__is_the_lowest),
         cmocka_unit_test(test_processors__bound_to_one__is_one),
         cmocka_unit_test(test_processors__idle_time__is_that_of_the_allowed_ones),
     };

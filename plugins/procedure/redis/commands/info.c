@@ -175,6 +175,7 @@ static void memory_write(struct info *i)
 {
     struct call *c = i->call;
     uint64_t limit = memory_limit(c), all = i->sums[USED];
+    struct kvs_txn_memory server = server_memory(c->request->db);
     uint64_t resident = number_in(c->request->facts, "kvs_resident_bytes");
 
     bytes_write(i, "used_memory", limit > 0 ? c->txn->used_bytes : all);
@@ -186,6 +187,8 @@ static void memory_write(struct info *i)
     number_write(i, "number_of_cached_scripts", stored_count(c, SCRIPT_PREFIX));
     bytes_write(i, "maxmemory", limit);
     kvs_buf_printf(&i->text, "maxmemory_policy:%s\r\n", eviction_policy(c));
+    number_write(i, "kvs_memory_bytes", server.used_bytes);
+    number_write(i, "kvs_memory_limit_bytes", server.limit_bytes);
     if (resident > 0) {
         bytes_write(i, "used_memory_rss", resident);
         bytes_write(i, "total_system_memory", number_in(c->request->facts, "kvs_system_bytes"));

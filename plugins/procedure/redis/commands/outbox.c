@@ -19,12 +19,11 @@
 #include "changes.h"
 #include "store/topics.h"
 
-#define OUTBOX_SIZE_MAX (128u << 20)
-#define FETCHED_SIZE    (256u << 10)
-#define RELAY_NS        UINT64_C(1000000000) /* a relay that is silent for so long is replaced */
-#define REQUEST_MS      30000u
-#define DATABASES_MAX   1024u
-#define CHANNEL_SIZE    32u /* of the prefix of a channel */
+#define FETCHED_SIZE  (256u << 10)
+#define RELAY_NS      UINT64_C(1000000000) /* a relay that is silent for so long is replaced */
+#define REQUEST_MS    30000u
+#define DATABASES_MAX 1024u
+#define CHANNEL_SIZE  32u /* of the prefix of a channel */
 
 struct tables {
     char own[KVS_TABLE_NAME_SIZE_MAX + 1], channels[KVS_TABLE_NAME_SIZE_MAX + 1];
@@ -197,7 +196,7 @@ void outbox_add(struct database *db, struct effect e)
     struct outbox *box = db->outbox;
 
     effect_put(&box->effects, e);
-    if (box->effects.failed || box->effects.len - box->at > OUTBOX_SIZE_MAX) {
+    if (box->effects.failed || part_must_yield(db, box->effects.len - box->at)) {
         outbox_lose(db);
     }
     if (box->relay_id == 0) {

@@ -5,9 +5,8 @@
 #include "changes.h"
 #include "store/topics.h"
 
-#define KEYS_MAX   1000000u    /* as in Redis; beyond it, the oldest are invalidated */
-#define PUSH_SIZE  (64u << 10) /* then further keys go into another message */
-#define MEMORY_MAX (TOPICS_MEMORY_MAX / 2)
+#define KEYS_MAX  1000000u    /* as in Redis; beyond it, the oldest are invalidated */
+#define PUSH_SIZE (64u << 10) /* then further keys go into another message */
 
 int tracking_is_used(const struct database *db)
 {
@@ -140,8 +139,9 @@ void tracking_end(struct request *r)
     struct database *db = r->db;
 
     r->tracker = NULL; /* what is invalidated from here on is not its own change */
+    /* Keys give way long before a subscription would be lost. */
     while (tracker != NULL && topic_first(db, TOPIC_KEY) != NULL &&
-           (db->topics->count > KEYS_MAX || db->topics->memory > MEMORY_MAX)) {
+           (db->topics->count > KEYS_MAX || part_must_yield(db, 2 * db->topics->memory))) {
         key_forget(db, topic_first(db, TOPIC_KEY));
     }
     if (tracker != NULL && tracker->is_lost) {

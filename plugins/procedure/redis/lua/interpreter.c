@@ -12,7 +12,8 @@
 #define COMPILED_MAX 1000u /* then all are compiled anew */
 #define SOURCE_PIECE 1024u /* bytes that are compiled between two looks at the clock */
 #define GARBAGE_PART 32u   /* of scripts.memory_limit; a script that leaves more collects it */
-#define COLLECT_KIB  64    /* a step of that */
+#define GARBAGE_MIN  (128u << 10) /* or more than this, and than that part of the server's room */
+#define COLLECT_KIB  64           /* a step of that */
 
 struct job {
     struct interpreter *it;
@@ -48,6 +49,22 @@ static void on_hook(lua_State *lua, lua_Debug *where)
     }
 }
 
+/* Whether the server has room for the interpreter with so much more. Otherwise the unit fails. */
+static int may_grow(struct interpreter *it, size_t more)
+{
+    uint64_t bytes = it->memory + it->scratch.len + more;
+
+    if (bytes <= it->granted) {
+        return 1;
+    }
+    if (!server_has_room(it->db, bytes)) {
+        it->is_spoiled = 1;
+        return call_check(it->call, FAILURE_MEMORY);
+    }
+    it->granted = bytes + LARGE_SIZE;
+    return 1;
+}
+
 void interpreter_tick(lua_State *lua)
 {
     struct interpreter *it = interpreter_of(lua);
@@ -55,6 +72,7 @@ void interpreter_tick(lua_State *lua)
     if (it->scratch.len > it->db->redis->conf->script_memory_bytes || it->scratch.failed) {
         (void)call_check(it->call, FAILURE_SCRIPT_MEMORY);
     }
+    (void)may_grow(it, 0);
     if (++it->ticks % TICK_COUNT == 0 || call_has_failed(it->call)) {
         on_hook(lua, NULL);
     }
@@ -77,7 +95,7 @@ static void *allocate(void *arg, void *old, size_t old_size, size_t size)
             (void)call_check(it->call, FAILURE_SCRIPT_MEMORY);
             return NULL;
         }
-        if (size > LARGE_SIZE && must_stop(it)) {
+        if (!may_grow(it, size - old_size) || (size > LARGE_SIZE && must_stop(it))) {
             return NULL;
         }
     }
@@ -237,15 +255,18 @@ static int collect(lua_State *lua)
  * and a little is not counted against the next one. Returns 0, or the code of an error. */
 static int garbage_limit(struct interpreter *it)
 {
-    uint64_t limit = it->db->redis->conf->script_memory_bytes;
+    uint64_t limit = it->db->redis->conf->script_memory_bytes, usual = it->live_memory / 4;
+    uint64_t garbage = garbage_of(it) > usual ? garbage_of(it) - usual : 0;
     int rc = 0;
 
-    if (garbage_of(it) > limit / GARBAGE_PART + it->live_memory / 4) {
+    if (garbage > limit / GARBAGE_PART ||
+        (garbage > GARBAGE_MIN && !server_has_room(it->db, garbage * GARBAGE_PART))) {
         it->is_collecting = 1;
         rc = lua_cpcall(it->lua, collect, NULL);
         it->is_collecting = 0;
     }
     it->memory_max = limit + garbage_of(it);
+    it->granted = SMALL_PART_SIZE;
     return rc;
 }
 
@@ -292,7 +313,8 @@ static int protect(struct call *c, const struct script *s, lua_CFunction functio
     }
     (void)call_check(c, rc != 0 && !call_has_failed(c) ? FAILURE_SCRIPT_MEMORY : 0);
     if (rc != 0 || it->is_spoiled || c->request->unit.failure == FAILURE_SCRIPT_TIME ||
-        c->request->unit.failure == FAILURE_SCRIPT_MEMORY) {
+        c->request->unit.failure == FAILURE_SCRIPT_MEMORY ||
+        (c->request->unit.failure == FAILURE_MEMORY && garbage_of(it) > SMALL_PART_SIZE)) {
         interpreter_free(db);
     } else if (it->scratch.cap > LARGE_SIZE || it->argv.cap > LARGE_SIZE || it->scratch.failed ||
                it->argv.failed) {

@@ -50,6 +50,7 @@ struct interpreter {
     lua_State *lua;
     uint64_t memory, live_memory; /* now, and after the last full collection */
     uint64_t memory_max;          /* for the script that runs */
+    uint64_t granted;             /* with more memory than this, it asks the server again */
     uint64_t collected_at;        /* database.library_uses at that collection */
     uint32_t is_collecting;
     uint32_t compiled_count, ticks;

@@ -10,8 +10,7 @@
 
 #include "store.h"
 
-#define BUCKETS         1024u
-#define DRAFTS_SIZE_MAX (512u << 20)
+#define BUCKETS 1024u
 
 /* Exists while the request has a draft. */
 struct drafts {
@@ -72,7 +71,8 @@ struct draft *draft_new(struct call *c, const struct kvs_txn_item *item)
 
 char *draft_grow(struct request *r, struct draft *d, size_t len)
 {
-    if (kvs_buf_reserve(&d->bytes, len - d->bytes.len) == NULL) {
+    if (!server_has_room(r->db, len - d->bytes.len) ||
+        kvs_buf_reserve(&d->bytes, len - d->bytes.len) == NULL) {
         return NULL;
     }
     r->unit.drafts->size += len - d->bytes.len;
@@ -158,7 +158,8 @@ void drafts_yield(const struct call *c)
     struct request *r = c->request;
     struct keys keys;
 
-    if (r->unit.drafts->size > DRAFTS_SIZE_MAX || call_is(c, CMD_flushdb)) {
+    /* They need twice their size to be written. */
+    if (part_must_yield(r->db, 2 * r->unit.drafts->size) || call_is(c, CMD_flushdb)) {
         drafts_write(r);
         return;
     }

@@ -173,7 +173,7 @@ static uint32_t event_add(struct database *db, const struct subscriber *s, enum 
     if (line->queue.failed ||
         line->queue.len > (line->private_protocol != 0 ? PRIVATE_SIZE_MAX : QUEUE_SIZE_MAX)) {
         line_lose(db, line);
-    } else if (all->queued > TOPICS_MEMORY_MAX) {
+    } else if (part_must_yield(db, all->queued)) {
         line_lose(db, line_longest(all, line));
     }
     return 1;

@@ -135,7 +135,7 @@ void subscribe(struct database *db, struct subscriber *who, enum topic_kind kind
     if (subscription_find(t, who) != NULL) {
         return;
     }
-    if (db->topics->memory > TOPICS_MEMORY_MAX ||
+    if (part_must_yield(db, db->topics->memory) ||
         (t == NULL && (t = topic_new(db, kind, name)) == NULL)) {
         who->is_lost = 1;
         return;

@@ -20,7 +20,6 @@
 
 #define LINE_BUCKETS       1024u
 #define SUBSCRIBER_BUCKETS 8192u
-#define TOPICS_MEMORY_MAX  (512u << 20) /* for all subscriptions; and again for all queues */
 
 enum topic_kind {
     TOPIC_CHANNEL,

@@ -10,7 +10,6 @@
 #include "topics.h"
 
 #define BUCKETS    4096u
-#define MEMORY_MAX (256u << 20)
 #define TURNS_MAX  256u       /* in one queue at a time: each pop walks past those before it */
 #define WANTED_MAX UINT32_MAX /* so that sums cannot overflow */
 
@@ -266,7 +265,7 @@ uint64_t waiter_enter(struct call *c, const struct kvs_slice *keys, uint32_t key
     TAILQ_INSERT_TAIL(&all->waiting, w, by_age);
     for (uint32_t i = 0; i < key_count && call_spend(c, 1); i++) {
         queue_join(db, w, stored_key(c, item_key(c, keys[i]), room), type, group);
-        (void)call_check(c, all->memory > MEMORY_MAX ? FAILURE_MEMORY : 0);
+        (void)call_check(c, part_must_yield(db, all->memory) ? FAILURE_MEMORY : 0);
     }
     if (call_has_failed(c)) {
         c->request->waiter = NULL;

@@ -86,6 +86,9 @@ static void on_written(struct write_batch *wb, int rc)
         s->g->undecided |= wb->ops[i].result == WRITE_UNDECIDED;
         s->g->anew |= !wb->replayed && wb->ops[i].kind != WRITE_GET;
     }
+    if (s->g->anew) {
+        memory_written(s->g->b->svc);
+    }
     slice_failed(s, rc);
     slice_end(s->g);
 }

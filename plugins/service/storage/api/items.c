@@ -208,6 +208,9 @@ static void on_written(struct write_batch *wb, int rc)
         answer_failed(w, wb, rc, 1);
         return;
     }
+    if (wb->ops[0].kind == WRITE_DELETE) {
+        memory_written(w->route.svc);
+    }
     answer_write(w);
 }
 

@@ -6,9 +6,6 @@
 #include "api/api.h"
 #include "transaction.h"
 
-#define OVERDRAFT_PART 6u /* by this much, calls may exceed memory_limit */
-#define ROOM_MIN       (4u << 20)
-
 static const struct kvs_mem_tag output_memory = {"storage.procedures"};
 
 /* The state of a request, in its arena. */
@@ -88,6 +85,7 @@ static void on_settled(struct write_batch *wb, int rc)
         answer_refusal(r->req, &c->engine.refusal);
     } else {
         if (c->engine.basis == BASIS_WRITTEN) {
+            memory_written(r->svc);
             kvs_effect_possible(r->req);
         }
         answer_inert(r->req);
@@ -194,19 +192,10 @@ static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
     }
 }
 
-/* See procedure_call.room_bytes. A server that takes writes always has room for a small call. */
-static uint64_t memory_room(const struct storage *s, uint32_t is_full)
+static struct call_room on_book(struct procedure_call *engine, int64_t grown, int64_t claimed)
 {
-    uint64_t limit = s->conf->memory_limit, least = is_full ? 1 : ROOM_MIN, used = 0;
-
-    if (limit == 0) {
-        return 0;
-    }
-    for (uint32_t i = 0; i < s->host->loop_count; i++) {
-        used += atomic_load_explicit(&s->memory[i], memory_order_relaxed);
-    }
-    limit += limit / OVERDRAFT_PART > ROOM_MIN ? limit / OVERDRAFT_PART : ROOM_MIN;
-    return limit > used + least ? limit - used : least;
+    return memory_book(KVS_CONTAINER_OF(engine, struct call, engine)->wait.route.svc, grown,
+                       claimed);
 }
 
 static void call_run(struct route *r, const struct table *t, struct partition *p)
@@ -228,7 +217,6 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     kvs_buf_init(&c->key_bytes, s->host, &output_memory);
     kvs_buf_init(&c->engine.output, s->host, &output_memory);
     c->engine.wb.over_memory = memory_admit(s, c->engine.input.len);
-    c->engine.room_bytes = memory_room(s, c->engine.wb.over_memory);
     rc = partition_run(p, &c->engine);
     if (rc != CALL_IS_LONG) {
         on_ran(&c->engine, p, rc);
@@ -270,6 +258,7 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
     c->engine.partition_key = partition_key;
     c->engine.input = req->body;
     c->engine.is_read_only = is_read_only;
+    c->engine.book = on_book;
     c->engine.wait = on_wait;
     c->engine.ran = on_ran;
     if (partition_key.ptr == NULL) {

@@ -614,6 +614,7 @@ struct partition_stats {
     uint32_t has_waiters; /* requests wait to learn whether their records are committed */
 };
 void partition_stats(const struct partition *p, struct partition_stats *ret);
+uint64_t partition_memory(const struct partition *p);   /* its memory_bytes */
 const char *partition_codec(const struct partition *p); /* name of its codec, or "none" */
 /* A digest of all committed items with their versions (XXH3-64), independent of their order. It is
  * the same on all replicas and after a recovery. */

@@ -19,13 +19,22 @@ struct procedure {
 /* What the response of a call depends on. Each includes the former ones. */
 enum call_basis { BASIS_NOTHING, BASIS_COMMITTED, BASIS_PENDING, BASIS_WRITTEN };
 
+struct call_room {
+    struct kvs_txn_memory told;
+    uint64_t
+        lasting_bytes; /* the part of told.room_bytes that the items of a full server may take */
+    uint64_t evictable_bytes; /* a put may take this besides, because caches give way to it */
+};
+
 struct procedure_call {
     struct write_batch wb; /* without operations; the caller sets acks, over_memory, arena and cb */
     struct procedure procedure;
     struct kvs_slice partition_key; /* ptr is NULL if there is none */
     struct kvs_slice input;
     struct kvs_buf output;
-    uint64_t room_bytes; /* memory that it may take until its commit; 0: any */
+    /* Adds to the server's account what the partition has grown by, and what the call claims besides
+     * while it runs. NULL: there is no account. */
+    struct call_room (*book)(struct procedure_call *call, int64_t grown, int64_t claimed);
     uint32_t is_read_only;
     uint32_t is_confirmed; /* this replica has still led after the request arrived (R14) */
     /* Implements kvs_txn.wait. */

@@ -16,10 +16,10 @@ static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
                                 "Items on this server, including replicas.", NULL),
     [METRIC_MEMORY] = KVS_METRIC(
         "kvs_storage_memory_bytes", GAUGE, "bytes",
-        "Memory used by items, indexes and remembered responses.",
+        "Memory used by items, indexes, remembered responses and procedures.",
         "Above kvs_storage_memory_limit_bytes, writes are refused: delete items or add a server."),
     [METRIC_MEMORY_LIMIT] = KVS_METRIC("kvs_storage_memory_limit_bytes", GAUGE, "bytes",
-                                       "The memory_limit setting; 0: no limit.", NULL),
+                                       "The memory_limit in effect; 0: no limit.", NULL),
     [METRIC_REMEMBERED] = KVS_METRIC(
         "kvs_storage_idempotency_bytes", GAUGE, "bytes",
         "Memory used by responses that are remembered under an Idempotency-Key.",
@@ -84,7 +84,7 @@ void figures_show(struct storage *s, uint64_t memory)
     }
     host->metric_set(host->ctx, s->metrics[METRIC_ITEMS], (int64_t)items);
     host->metric_set(host->ctx, s->metrics[METRIC_MEMORY], (int64_t)memory);
-    host->metric_set(host->ctx, s->metrics[METRIC_MEMORY_LIMIT], (int64_t)s->conf->memory_limit);
+    host->metric_set(host->ctx, s->metrics[METRIC_MEMORY_LIMIT], (int64_t)s->memory_limit);
     host->metric_set(host->ctx, s->metrics[METRIC_REMEMBERED], (int64_t)remembered);
     host->metric_set(host->ctx, s->metrics[METRIC_EVICTABLE], (int64_t)memory_evictable(s));
     host->metric_set(host->ctx, s->metrics[METRIC_LAG], (int64_t)behind);
@@ -218,14 +218,14 @@ static json_t *diverged_streams(const struct storage *s)
 json_t *figures(struct storage *s)
 {
     const struct kvs_host *host = s->host;
-    uint64_t now = kvs_mono_ns(host), items = 0, bytes = 0, behind = 0, memory = 0, full = 0;
+    uint64_t now = kvs_mono_ns(host), items = 0, bytes = 0, behind = 0, memory = memory_used(s),
+             full = 0;
 
     for (uint32_t i = 0; i < host->loop_count; i++) {
         items += atomic_load_explicit(&s->sums[i].items, memory_order_relaxed);
         bytes += atomic_load_explicit(&s->sums[i].bytes, memory_order_relaxed);
         behind += atomic_load_explicit(&s->sums[i].behind, memory_order_relaxed);
         full += atomic_load_explicit(&s->sums[i].full, memory_order_relaxed);
-        memory += atomic_load_explicit(&s->memory[i], memory_order_relaxed);
     }
     if (now - s->flows_ns >= FLOW_NS) {
         look(host, READS, &s->reads, now - s->flows_ns);
@@ -238,7 +238,7 @@ json_t *figures(struct storage *s)
         "s:I, s:o*, s:o*}",
         "version", host->version, "configuration", s->configuration, "clock_ms",
         (json_int_t)kvs_now_ms(host), "items", (json_int_t)items, "bytes", (json_int_t)bytes,
-        "memory_bytes", (json_int_t)memory, "memory_limit_bytes", (json_int_t)s->conf->memory_limit,
+        "memory_bytes", (json_int_t)memory, "memory_limit_bytes", (json_int_t)s->memory_limit,
         "evictable_bytes", (json_int_t)(atomic_load(&s->over_memory) ? 0 : memory_evictable(s)),
         "full_partitions", (json_int_t)full, "behind", (json_int_t)behind, "reads_per_second",
         (json_int_t)s->reads.per_second, "writes_per_second", (json_int_t)s->writes.per_second,

@@ -138,6 +138,9 @@ struct memory_use {
 
 #define MEMORY_USE_NONE ((struct memory_use){.remembered_since_ms = UINT64_MAX})
 
+void memory_begin(struct storage *s);
+/* What counts against memory_limit. */
+uint64_t memory_used(const struct storage *s);
 void memory_add(struct memory_use *use, const struct table *t, const struct partition_stats *st);
 /* Publishes what this loop uses. Decides whether puts are refused, and sets l->forget_ms and
  * l->shrink. Returns the memory that all loops use. */

@@ -135,6 +135,7 @@ static void long_end(struct partition *p)
     if (c->t.canceled != 0) {
         roll_back(p, c->begin);
     }
+    room_settle(&c->t, 1);
     /* The response must wait for the records before the journal can refuse them. */
     call->ran(call, p, c->t.canceled);
     p->long_call = NULL;

@@ -39,6 +39,7 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.confirm = txn_confirm;
     reads_offer(t);
     writes_offer(t);
+    room_offer(t);
     call->basis = BASIS_NOTHING;
 }
 
@@ -86,6 +87,7 @@ int partition_run(struct partition *p, struct procedure_call *call)
     procedures_check(p);
     transaction_begin(&t, p, call);
     transaction_run(&t);
+    room_settle(&t, 1);
     p->turns.spent_ns += kvs_mono_ns(p->host) - t.begun_ns;
     return t.canceled == CALL_IS_LONG ? long_begin(p, call) : t.canceled;
 }
