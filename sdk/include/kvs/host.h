@@ -40,6 +40,7 @@ struct kvs_method;
 struct kvs_timer;
 struct kvs_watch;
 struct kvs_queue;
+struct kvs_commands;
 struct kvs_metric_ref;
 struct kvs_file;
 struct kvs_wait;
@@ -360,6 +361,9 @@ struct kvs_host {
     /* The bytes that all threads have allocated with this tag. Thread-safe. May be NULL. */
     uint64_t (*memory_used)(void *ctx, const struct kvs_mem_tag *tag);
     uint64_t memory_max_bytes; /* the limit of the container at the start; 0: none */
+    /* Counts the commands of a request with KVS_REQUEST_COMMANDS. method_stats has their durations
+     * under "commands.read" and "commands.write". Only on loops. May be NULL. */
+    void (*count_commands)(void *ctx, const struct kvs_commands *commands);
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

@@ -30,7 +30,8 @@ struct procedure_call {
     struct write_batch wb; /* without operations; the caller sets acks, over_memory, arena and cb */
     struct procedure procedure;
     struct kvs_slice partition_key; /* ptr is NULL if there is none */
-    struct kvs_slice input;
+    struct kvs_slice input, table;
+    const char *caller_tables;
     struct kvs_buf output;
     /* Adds to the server's account what the partition has grown by, and what the call claims besides
      * while it runs. NULL: there is no account. */

@@ -34,7 +34,7 @@ int room_for_put(struct transaction *t, size_t size, uint32_t flags)
     struct call_room room;
 
     flags &= KVS_PUT_OVERDRAWS;
-    if (flags == KVS_PUT_FREES || (is_full && flags != KVS_PUT_OVERDRAWS)) {
+    if (flags == KVS_PUT_FREES || (is_full && flags == 0)) {
         return flags == KVS_PUT_FREES;
     }
     if (t->call->book == NULL || (!is_full && claim + size < t->booked.claim + BOOKED_STEP)) {
