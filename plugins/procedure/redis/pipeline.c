@@ -3,8 +3,9 @@
  * Divides the commands of a request into units, and executes them; see redis.h. */
 #include "commands/commands.h"
 
-#define ARGV_SMALL  16u
-#define OUTPUT_TURN (1u << 20) /* with so much output, the rest of a pipeline has to wait */
+#define SERIES_WORDS 1024u
+#define ARGV_SMALL   16u
+#define OUTPUT_TURN  (1u << 20) /* with so much output, the rest of a pipeline has to wait */
 /* The same if no commit is shared: the output stays in the cache. */
 #define READ_TURN    (512u << 10)
 #define PREVIEW_NS   2000000u /* for finding out to which channels later scripts publish */
@@ -176,6 +177,64 @@ static void series_extend(struct request *r, struct kvs_slice *commands)
     }
 }
 
+static int repeats(const struct taken *t, const struct command *command, struct kvs_slice key)
+{
+    return t->command == command && command_takes(command, t->argc) && t->argc <= ARGV_SMALL &&
+           kvs_slice_eq(t->argv[1], key);
+}
+
+/* Keyspace events are named after each command has written. */
+static int begins_series(const struct request *r, const struct taken *t)
+{
+    const struct window *w = r->window;
+
+    return t->command != NULL && command_is(t->command, JOINS) && w->next < w->count &&
+           t->argc > 1 && repeats(&w->all[w->next], t->command, t->argv[1]) &&
+           repeats(t, t->command, t->argv[1]) && r->db->notifies == 0;
+}
+
+int series_next(struct call *c)
+{
+    struct series *s = c->series;
+
+    if (s == NULL || s->at + 1 == s->count || call_has_failed(c)) {
+        return 0;
+    }
+    error_note(c->request, s->reply_at);
+    s->reply_at = c->out->buf->len;
+    c->argv = s->all[++s->at].argv;
+    c->argc = s->all[s->at].argc;
+    return 1;
+}
+
+/* Executes the command that was just taken, and removes the repetitions with which it goes on. */
+__attribute__((noinline)) static void series_execute(struct request *r, const struct taken *t,
+                                                     struct kvs_slice *commands)
+{
+    struct kvs_slice words[SERIES_WORDS], rests[SERIES_MAX], rest = *commands;
+    struct series s = {.reply_at = r->out.buf->len};
+    struct call c = {.request = r,
+                     .out = &r->out,
+                     .command = t->command,
+                     .argv = words,
+                     .argc = t->argc,
+                     .series = &s};
+    uint32_t used = 0;
+
+    do {
+        rests[s.count] = rest;
+        s.all[s.count++] =
+            (struct words){memcpy(words + used, t->argv, t->argc * sizeof *words), t->argc};
+        used += t->argc;
+    } while (s.count < SERIES_MAX && used + ARGV_SMALL <= SERIES_WORDS && take(r, &rest, &t) &&
+             repeats(t, c.command, words[1]));
+    r->command = c.command;
+    r->unit.is_series = 1;
+    call_execute(&c);
+    error_note(r, s.reply_at);
+    *commands = rests[s.at];
+}
+
 /* What the following functions have executed, and removed from the commands. */
 enum form { FORM_MALFORMED, FORM_COMMANDS, FORM_TRANSACTION };
 
@@ -209,6 +268,7 @@ static enum form execute_transaction(struct request *r, struct kvs_slice *comman
 
 static enum form execute_first(struct request *r, struct kvs_slice *commands, int may_join)
 {
+    int is_alone = r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED;
     const struct taken *t;
 
     if (!take(r, commands, &t)) {
@@ -217,7 +277,11 @@ static enum form execute_first(struct request *r, struct kvs_slice *commands, in
     if (r->kind == FRAME_MIXED && taken_is(t, CMD_multi)) {
         return execute_transaction(r, commands);
     }
-    taken_execute(r, t, r->kind == FRAME_PIPELINE || r->kind == FRAME_MIXED);
+    if (is_alone && may_join && begins_series(r, t)) {
+        series_execute(r, t, commands);
+        return FORM_COMMANDS;
+    }
+    taken_execute(r, t, is_alone);
     if (has_drafts(r) && may_join) {
         series_extend(r, commands);
     }

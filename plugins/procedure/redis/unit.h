@@ -73,7 +73,7 @@ struct unit {
     struct budget budget;
     struct drafts *drafts; /* see store/drafts.c */
     uint32_t has_written;
-    uint32_t is_series; /* it has several commands only so that they share a draft */
+    uint32_t is_series; /* it has several commands only so that they share a draft or a head */
 };
 
 /* ---- unit.c ---------------------------------------------------------------------------------- */

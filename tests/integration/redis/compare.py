@@ -107,6 +107,7 @@ PLACES = """GEOADD map NX|XX|CH point any point any; GEOPOS|GEOHASH map any any;
     GEORADIUS|GEORADIUS_RO map point reach KM|MI COUNT large [ STORE near ]; GEORADIUSBYMEMBER map any reach KM STORE near
     GEOSEARCHSTORE near map FROMMEMBER any BYRADIUS reach KM; ZRANGE near 0 -1 WITHSCORES"""
 UNORDERED = {"HKEYS", "HVALS", "HRANDFIELD", "SMEMBERS", "SUNION", "SINTER", "SDIFF", "SRANDMEMBER", "SPOP", "KEYS"}
+JOINED = {"HSET", "HMSET", "HSETNX", "SADD", "LPUSH", "RPUSH", "ZADD", "ZINCRBY"}  # repeated for one key, these form a series
 LCS_LIMIT = "too long for LCS"  # Redis refuses these in other words
 SCRIPT = "return {redis.pcall(unpack(ARGV))}"
 
@@ -230,6 +231,9 @@ class Generator:
             words = self.random.choice(("next f any", "next f any", "next f value n often", "next (any often)+")).replace("(", "( ").replace(")", " )")
             key = self.arguments["key"]()
             return [["XADD", key, *self.expand(words.split())] for _ in range(self.arguments["length"]())]
+        if chance > 0.96 and command[0] in JOINED and command[1] != "words":
+            others = (self.command() for _ in range(self.random.choice((20, 20, 200))))
+            return [command] + [command[:2] + other[2:self.random.choice((3, 4, 4, 6, 99))] for other in others if other[0] == command[0]] * 3
         if chance < 0.05:
             return [self.expression()]
         if chance < 0.12 and command[0] not in UNORDERED | {"HGETALL", "XGROUP", "XINFO", "XPENDING"}:

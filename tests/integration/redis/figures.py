@@ -19,6 +19,9 @@ check({hot.get("key") for hot in seen["hot"]} - {"large", "slow"} == {"a", "b", 
 check(any(slow["method"].startswith("redis.") and "key" in slow for slow in seen["slow"]), f"slow requests: {seen['slow']}")
 until(lambda: r("GET", "a") and server.send("GET", "/v1/nodes")["nodes"][0].get("reads_per_second"), "the server reports its rate")
 
+replies = r.pipeline([["RPUSH", "jobs", job] for job in ("a", "b", "x" * 20_000, "c")])
+check(replies[:2] + replies[3:] == [1, 2, 3] and server.metric("kvs_commands_failed_total") == 8, f"in a series, only one is refused: {replies}")
+
 r.gives([b"appendfsync", b"everysec"], "CONFIG", "GET", "appendfsync")
 r.refuses("durability", "CONFIG", "SET", "appendfsync", "always")
 server.stop()

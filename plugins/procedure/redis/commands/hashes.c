@@ -95,34 +95,46 @@ void cmd_hgetall(struct call *c)
 
 /* ---- writes ---------------------------------------------------------------------------------- */
 
-void cmd_hset(struct call *c)
+static int has_pairs(struct call *c)
 {
-    struct kvs_slice old;
-    struct collection k;
-    uint64_t before;
-
     if (c->argc % 2 != 0) {
         reply_wrong_arity(c->out, c->command->name);
-        return;
     }
-    if (!hash_open(c, &k)) {
-        return;
-    }
-    before = k.count;
+    return c->argc % 2 == 0;
+}
+
+static void fields_set(struct call *c, struct collection *k)
+{
+    uint64_t before = k->count;
+    struct kvs_slice old;
+
     for (uint32_t i = 2; i < c->argc; i += 2) {
-        int is_new = !entry_get(&k, NAMED, c->argv[i], &old);
+        int is_new = !entry_get(k, NAMED, c->argv[i], &old);
 
         if (is_new || !call_has(c, ONLY_NEW)) {
-            entry_put(&k, NAMED, c->argv[i], c->argv[i + 1]);
+            entry_put(k, NAMED, c->argv[i], c->argv[i + 1]);
         }
-        k.count += (uint64_t)is_new;
+        k->count += (uint64_t)is_new;
     }
-    collection_save(&k);
     if (call_has(c, SAYS_OK)) {
         reply_ok(c->out);
     } else {
-        reply_count(c->out, k.count - before);
+        reply_count(c->out, k->count - before);
     }
+}
+
+void cmd_hset(struct call *c)
+{
+    struct collection k;
+
+    if (!has_pairs(c) || !hash_open(c, &k)) {
+        return;
+    }
+    do {
+        entries_foresee(&k, 2);
+        fields_set(c, &k);
+    } while (series_next(c) && has_pairs(c));
+    collection_save(&k);
 }
 
 void cmd_remove_members(struct call *c)

@@ -28,6 +28,8 @@
 #define DENSE_SIZE       (HEADER_SIZE + REGISTER_COUNT / 4 * 3)
 #define SPARSE_SIZE_MAX  3000u
 #define SPARSE_VALUE_MAX 32u
+#define SPLICED_MAX      16u /* elements of a command; for more, all registers are read */
+#define SPLICE_SIZE_MAX  5u  /* of three runs */
 #define SKETCH_STEPS     32u /* what reading one counts as, for the time limit */
 
 enum encoding { DENSE, SPARSE };
@@ -199,6 +201,16 @@ static uint32_t run_len(const struct sketch *s, uint32_t first)
     return end - first;
 }
 
+static void run_write(struct kvs_writer *w, uint32_t value, uint32_t len)
+{
+    if (value == 0 && len > 0x40) {
+        kvs_write_u8(w, (uint8_t)(0x40 | (len - 1) >> 8));
+    }
+    if (len > 0) {
+        kvs_write_u8(w, (uint8_t)((value == 0 ? 0 : 0x80 | (value - 1) << 2) | (len - 1)));
+    }
+}
+
 /* Returns 0 if the sketch has outgrown this encoding. */
 static int sparse_write(const struct sketch *s, struct kvs_writer *w)
 {
@@ -206,10 +218,7 @@ static int sparse_write(const struct sketch *s, struct kvs_writer *w)
         uint32_t value = s->registers[i];
 
         len = run_len(s, i);
-        if (value == 0 && len > 0x40) {
-            kvs_write_u8(w, (uint8_t)(0x40 | (len - 1) >> 8));
-        }
-        kvs_write_u8(w, (uint8_t)((value == 0 ? 0 : 0x80 | (value - 1) << 2) | (len - 1)));
+        run_write(w, value, len);
         if (value > SPARSE_VALUE_MAX || kvs_written(w) > SPARSE_SIZE_MAX) {
             return 0;
         }
@@ -315,6 +324,66 @@ static void dense_add(struct call *c, struct string *stored)
     reply_int(c->out, is_changed);
 }
 
+/* Raises a register by splitting its run. Returns whether it has changed, or -1 if that cannot be
+ * done within SPARSE_SIZE_MAX bytes. */
+static int run_splice(unsigned char *bytes, size_t *size, struct mark m)
+{
+    char runs[SPLICE_SIZE_MAX];
+    struct kvs_writer w = kvs_write_begin(runs, sizeof runs);
+    size_t at = HEADER_SIZE, next = at;
+    uint32_t end = 0, len = 0, value;
+
+    while (end <= m.index && next + 1 < *size) {
+        uint32_t first = bytes[at = next++];
+
+        len = 1 + (first >= 0x80  ? first % 4
+                   : first < 0x40 ? first
+                                  : (first - 0x40) << 8 | bytes[next++]);
+        end += len;
+    }
+    if (end <= m.index || m.value > SPARSE_VALUE_MAX || *size + sizeof runs > SPARSE_SIZE_MAX) {
+        return -1;
+    }
+    value = bytes[at] < 0x80 ? 0 : 1 + (bytes[at] - 0x80u) / 4;
+    if (m.value <= value) {
+        return 0;
+    }
+    run_write(&w, value, m.index - (end - len));
+    run_write(&w, m.value, 1);
+    run_write(&w, value, end - m.index - 1);
+    memmove(bytes + at + kvs_written(&w), bytes + next, *size - next);
+    memcpy(bytes + at, runs, kvs_written(&w));
+    *size += at + kvs_written(&w) - next;
+    return 1;
+}
+
+/* Adds a few elements without reading all registers. Returns 0 if it has done nothing. */
+static int sparse_splice(struct call *c, struct string *stored)
+{
+    char bytes[SPARSE_SIZE_MAX];
+    size_t size = stored->len;
+    int is_changed = 0;
+
+    if (size == 0 || size > sizeof bytes || c->argc - 2 > SPLICED_MAX) {
+        return 0;
+    }
+    string_read(stored, 0, bytes, size);
+    for (uint32_t i = 2; i < c->argc; i++) {
+        int result = run_splice((unsigned char *)bytes, &size, mark_of(c->argv[i]));
+
+        if (result < 0) {
+            return 0;
+        }
+        is_changed |= result;
+    }
+    if (is_changed) {
+        (void)header_write(bytes, sizeof bytes, SPARSE);
+        string_replace(stored, kvs_slice(bytes, size));
+    }
+    reply_int(c->out, is_changed);
+    return 1;
+}
+
 static void sparse_add(struct call *c, struct string *stored)
 {
     int is_changed = stored->v.type == TYPE_NONE;
@@ -343,7 +412,7 @@ void cmd_pfadd(struct call *c)
     }
     if (is_dense(&stored)) {
         dense_add(c, &stored);
-    } else {
+    } else if (!sparse_splice(c, &stored)) {
         sparse_add(c, &stored);
     }
 }

@@ -79,6 +79,7 @@ void list_push_all(struct collection *k, enum end end, const struct kvs_slice *e
     struct packer p;
 
     packer_begin(&p, k, end);
+    p.expected = count;
     for (uint64_t i = 0; i < count && !call_has_failed(k->call); i++) {
         push(&p, elements[i]);
     }
@@ -133,17 +134,29 @@ static void pop_array(struct collection *k, enum end end, uint64_t count)
 
 void cmd_push(struct call *c)
 {
-    enum end end = call_has(c, FROM_END) ? HIGH : LOW;
     struct collection k;
+    struct packer p;
 
     if (!list_open(c, 1, &k)) {
         return;
     }
-    if (k.exists || !call_has(c, ONLY_EXISTING)) {
-        list_push_all(&k, end, c->argv + 2, c->argc - 2);
-        collection_save(&k);
+    if (!k.exists && call_has(c, ONLY_EXISTING)) {
+        reply_count(c->out, 0);
+        return;
     }
-    reply_count(c->out, k.count);
+    packer_begin(&p, &k, call_has(c, FROM_END) ? HIGH : LOW);
+    p.expected = c->argc - 2;
+    for (uint32_t i = 1; c->series != NULL && i < c->series->count; i++) {
+        p.expected += c->series->all[i].argc - 2;
+    }
+    do {
+        for (uint32_t i = 2; i < c->argc && !call_has_failed(c); i++) {
+            push(&p, c->argv[i]);
+        }
+        reply_count(c->out, k.count);
+    } while (series_next(c));
+    packer_end(&p);
+    collection_save(&k);
 }
 
 void cmd_pop(struct call *c)

@@ -29,17 +29,20 @@ static void set_add(struct collection *k, struct kvs_slice member)
 void cmd_sadd(struct call *c)
 {
     struct collection k;
-    uint64_t before;
 
     if (!set_open(c, 1, &k)) {
         return;
     }
-    before = k.count;
-    for (uint32_t i = 2; i < c->argc; i++) {
-        set_add(&k, c->argv[i]);
-    }
+    do {
+        uint64_t before = k.count;
+
+        entries_foresee(&k, 2);
+        for (uint32_t i = 2; i < c->argc; i++) {
+            set_add(&k, c->argv[i]);
+        }
+        reply_count(c->out, k.count - before);
+    } while (series_next(c));
     collection_save(&k);
-    reply_count(c->out, k.count - before);
 }
 
 void cmd_smove(struct call *c)

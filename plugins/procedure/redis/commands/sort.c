@@ -95,6 +95,7 @@ static int element_weigh(struct sort *s, struct element *e, uint64_t *ret_order)
         *ret_order = weight.ptr != NULL;
         return 1;
     }
+    weight.len = weight.len == 0 ? 0 : strnlen(weight.ptr, weight.len); /* as Redis reads it */
     while (weight.len > 1 && isspace((unsigned char)weight.ptr[0])) {
         weight = kvs_slice(weight.ptr + 1, weight.len - 1);
     }

@@ -87,6 +87,7 @@ void packer_add(struct packer *p, struct kvs_slice name, struct kvs_slice value)
 {
     struct collection *k = p->to;
     uint8_t *added = &k->blocks.added[p->end];
+    uint64_t coming = p->expected > 0 ? p->expected-- : 1;
 
     if (!may_have_blocks(k)) {
         entry_put(k, p->space, name, value);
@@ -96,7 +97,7 @@ void packer_add(struct packer *p, struct kvs_slice name, struct kvs_slice value)
         return;
     }
     k->is_changed = 1;
-    if (!p->is_packing && *added + 1u < BLOCK_COUNT) {
+    if (!p->is_packing && *added + coming < BLOCK_COUNT) {
         loose_put(k, p->space, name, value);
         ++*added;
         return;

@@ -14,6 +14,7 @@
 #include "partition_private.h"
 
 #define PURGE_WORK 512u /* default for the work in one round */
+#define LOOK_AHEAD 8u /* records; their versions have left the cache during the commit */
 
 /* Removes a deleted item, unless it was written again in the meantime. */
 static void bury(struct partition *p, struct item *it)
@@ -29,6 +30,10 @@ static void purge_one(struct partition *p)
 {
     struct pending e = *pending_at(p, p->purged);
 
+    if (p->purged + LOOK_AHEAD < p->hw) {
+        __builtin_prefetch(pending_at(p, p->purged + LOOK_AHEAD)->item);
+        __builtin_prefetch(pending_at(p, p->purged + LOOK_AHEAD)->previous);
+    }
     p->purged++;
     p->work += e.item != NULL;
     if (e.answer != NULL) {
