@@ -15,6 +15,7 @@
 #define KVS_CORE_SAMPLE_H
 
 #include "kvs/service.h"
+#include "kvs/transport.h"
 
 extern const struct kvs_service_ops kvs__sample_ops;
 

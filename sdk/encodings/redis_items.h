@@ -11,7 +11,7 @@
 /* Keys of items that begin with the byte FF. The second byte says what they are. */
 #define RESERVED_PREFIX     "\377"
 #define ESCAPED_PREFIX      "\377\001"     /* then a key of Redis that is empty or begins with FF */
-#define LONG_PREFIX         "\377\001\001" /* then the SHA-256 of a key that is too long for an item */
+#define LONG_PREFIX         "\377\001\001" /* then the SHA-256 of a key that is too long */
 #define KEYS_END            "\377\002"     /* all keys of Redis are below this */
 #define MARKER_PREFIX       "\377c" /* then an id; the value is the key of the collection's head */
 #define ENTRY_PREFIX        "\377m" /* then an id, a space, and a name */

@@ -71,7 +71,7 @@ kvs_fuzz(share LINK fuzz-service service-storage-objects)
 if(TARGET replica-world)
   kvs_fuzz(fetch LINK replica-world)
   kvs_fuzz(rebuild LINK replica-world)
-  add_executable(fuzz-make-peer-corpus EXCLUDE_FROM_ALL ${KVS_AREA_DIR}/make_peer_corpus.c)
+  add_executable(fuzz-make-peer-corpus EXCLUDE_FROM_ALL ${KVS_AREA_DIR}/seeding/make_peer_corpus.c)
   set_target_properties(fuzz-make-peer-corpus PROPERTIES
     RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   target_link_libraries(fuzz-make-peer-corpus PRIVATE replica-world kvs-mock kvs-flags)
@@ -86,7 +86,7 @@ if(TARGET consensus-raft-objects)
 endif()
 
 # Generates the binary seeds of the corpus again after a format has changed.
-add_executable(fuzz-make-corpus EXCLUDE_FROM_ALL ${KVS_AREA_DIR}/make_corpus.c)
+add_executable(fuzz-make-corpus EXCLUDE_FROM_ALL ${KVS_AREA_DIR}/seeding/make_corpus.c)
 set_target_properties(fuzz-make-corpus PROPERTIES
   RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 target_include_directories(fuzz-make-corpus PRIVATE ${wal})

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * The payload of RESTORE and FUNCTION RESTORE, with a correct checksum. A payload that is refused
- * must write nothing. One that is taken must give a key that survives DUMP and RESTORE unchanged. */
+ * must write nothing. Any other must give a key that survives DUMP and RESTORE unchanged. */
 #include <stdlib.h>
 
 #include "kvs/mock.h"

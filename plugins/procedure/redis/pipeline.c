@@ -55,7 +55,7 @@ static void window_fill(struct request *r, struct kvs_slice commands)
     keys_foresee(r->txn, keys, key_count);
 }
 
-/* Removes the first command, which stays valid until the next call. Returns 0 if it is malformed. */
+/* Removes the first command, which is valid until the next call. Returns 0 if it is malformed. */
 static int take(struct request *r, struct kvs_slice *commands, const struct taken **ret)
 {
     struct window *w = r->window;

@@ -7,7 +7,7 @@
  *   write.c    writes values in their plain encodings
  *   payload.c  DUMP and RESTORE, for procedure-redis. Whole files are in sdk/ctl/redis
  *
- * The two vendors give the types from 22 on different meanings. No memory is allocated for a size in
+ * The two vendors give the types from 22 on different meanings. No memory is taken for a size in
  * the input before its bytes have arrived. */
 #ifndef RDB_RDB_H
 #define RDB_RDB_H
@@ -154,7 +154,7 @@ void rdb_bytes(struct rdb *r, void *to, size_t len);
 uint64_t rdb_fixed(struct rdb *r, size_t len); /* little-endian, of up to 8 bytes */
 uint64_t rdb_length(struct rdb *r);
 void rdb_skip_lengths(struct rdb *r, unsigned count);
-/* May replace the contents of `to`. ptr is NULL if the string was too large; the sink knows that. */
+/* May use `to` for its bytes. ptr is NULL if the string was too large; the sink knows that. */
 struct kvs_slice rdb_string_up_to(struct rdb *r, struct kvs_buf *to, uint32_t max);
 
 static inline struct kvs_slice rdb_string(struct rdb *r, struct kvs_buf *to)

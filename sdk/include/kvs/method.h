@@ -241,18 +241,6 @@ struct kvs_usage {
     uint64_t requests, errors, received_bytes, sent_bytes;
 };
 
-/* The commands that one request has carried, such as a pipeline of the Redis protocol. */
-struct kvs_commands {
-    uint32_t size, reserved;
-    /* How many read [0] and write [1], and how many of those failed as with 429 or 5xx. */
-    uint32_t counts[2], failures[2];
-    uint64_t start_ns, duration_ns; /* their client has waited for all of them */
-    const struct kvs_request *req;  /* it has its response, and still its arena */
-    /* Returns the name of one, as a static string, and its first key unless it has none. */
-    const char *(*describe)(const struct kvs_commands *all, uint32_t index,
-                            struct kvs_slice *ret_key);
-};
-
 #define KVS_REQUEST_ID_SIZE 24
 #define KVS_REQUEST_MAGIC   0x4b565251u /* "KVRQ" */
 /* It has the header KVS-Route: direct. Do not forward it, but name the right server (421). */

@@ -8,7 +8,7 @@
  * through all markers, for those of which nobody has told it: after a failover, or a delete over
  * REST.
  *
- * Clients must not notice that this takes time. So writers delete twice as many entries as they add,
+ * Clients must not notice that this takes time. So writers delete two entries for each they add,
  * and the memory of a collection that a command gives up is a credit: so much may be written into
  * the overdraft of a full server, until shortly after the garbage is gone. */
 #include "store.h"

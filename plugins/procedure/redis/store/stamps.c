@@ -2,7 +2,7 @@
  *
  * The stamps for WATCH; see store.h.
  *
- * Consumers rewrite the head of their stream, and so change its stamp in storage, but must not abort
+ * Consumers rewrite the head of their stream, which changes its stamp, but must not abort
  * an EXEC. So for a watched stream, the leader remembers which version of the head still stands for
  * the one that was watched. If it forgets that, an EXEC is aborted needlessly. */
 #define XXH_INLINE_ALL

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * CLIENT INFO, LIST, KILL and UNBLOCK, and the search for the target of a redirection; see session.h.
+ * CLIENT INFO, LIST, KILL and UNBLOCK, and the search for a REDIRECT; see session.h.
  *
  * Only its own loop may look at a connection. So a list is a task that visits each loop in turn,
  * and ends on that of the client. Administrators reach all connections; others those that have
