@@ -396,13 +396,10 @@ static void journal_first(struct kvs_work *work)
 {
     struct step_work *sw = KVS_CONTAINER_OF(work, struct step_work, before);
     struct wal *w = sw->snapshot->wal;
-    struct kvs_error err = {0};
 
-    (void)pthread_mutex_lock(&w->turn);
-    if (atomic_load(&w->failed) != 0 || writer_sync(w, &err) != 0) {
+    if (sync_aside(w) != 0) {
         sw->snapshot->failed = KVS_EFAILED;
     }
-    (void)pthread_mutex_unlock(&w->turn);
     w->host->queue_submit(w->host->ctx, w->pool, &sw->work);
 }
 
@@ -434,7 +431,7 @@ static void submit(struct kvs_snapshot *s, struct kvs_snapshot_step *step, enum 
     if (kind == STEP_COMMIT && atomic_load(&s->wal->owes_sync)) {
         sw->before.run = journal_first;
         sw->before.reply_loop = KVS_LOOP_NONE;
-        host->queue_submit(host->ctx, s->wal->journal, &sw->before);
+        host->queue_submit(host->ctx, s->wal->syncs, &sw->before);
     } else {
         host->queue_submit(host->ctx, s->wal->pool, &sw->work);
     }

@@ -117,9 +117,17 @@ static void on_sync_timer(void *arg)
     struct wal *w = l->wal;
 
     l->sync_timer = NULL; /* a timer that has fired is freed by the host */
+    atomic_store(&w->has_sync_timer, 0);
     if (atomic_exchange(&w->sync_busy, 1) == 0) {
-        w->host->queue_submit(w->host->ctx, w->journal, &w->sync_work);
+        w->host->queue_submit(w->host->ctx, w->syncs, &w->sync_work);
     }
+}
+
+static void inbox_fill(struct loop_state *l)
+{
+    (void)pthread_mutex_lock(&l->wal->lock);
+    append_list_join(&l->wal->inbox, &l->mine);
+    (void)pthread_mutex_unlock(&l->wal->lock);
 }
 
 void loop_flush(struct loop_state *l)
@@ -127,18 +135,20 @@ void loop_flush(struct loop_state *l)
     struct wal *w = l->wal;
     int submit;
 
-    if (l->has_unsynced && l->sync_timer == NULL && w->conf->sync != WAL_SYNC_OS) {
-        l->sync_timer =
-            w->host->timer_start(w->host->ctx, w->conf->sync_interval_ms, 0, on_sync_timer, l);
+    if (l->mine.head != NULL) {
+        inbox_fill(l);
     }
-    l->has_unsynced = 0;
-    if (l->mine.head == NULL || writer_try(l)) {
-        return;
+    if (l->has_unsynced) {
+        l->has_unsynced = 0;
+        if (w->conf->sync != WAL_SYNC_OS && atomic_exchange(&w->has_sync_timer, 1) == 0) {
+            l->sync_timer =
+                w->host->timer_start(w->host->ctx, w->conf->sync_interval_ms, 0, on_sync_timer, l);
+        }
+        writer_try(w);
     }
     (void)pthread_mutex_lock(&w->lock);
-    append_list_join(&w->inbox, &l->mine);
-    submit = !w->writing;
-    w->writing = 1;
+    submit = !w->writing && w->inbox.head != NULL;
+    w->writing |= (uint32_t)submit;
     (void)pthread_mutex_unlock(&w->lock);
     if (submit) {
         (void)writer_busy(w); /* other work of the journal's thread may hold the appends up */
@@ -154,6 +164,17 @@ static void on_flush(struct kvs_task *task)
     loop_flush(l);
 }
 
+/* The other loops of this thread add their appends before the writer starts, so that one sync
+ * serves them all. */
+static void on_gather(struct kvs_task *task)
+{
+    struct loop_state *l = KVS_CONTAINER_OF(task, struct loop_state, flush);
+
+    inbox_fill(l);
+    task->run = on_flush;
+    l->wal->host->defer(l->wal->host->ctx, task);
+}
+
 void loop_push(struct loop_state *l, struct kvs_append *append)
 {
     const struct kvs_host *host = l->wal->host;
@@ -161,7 +182,7 @@ void loop_push(struct loop_state *l, struct kvs_append *append)
     append_list_push(&l->mine, &append->task);
     if (!l->flush_armed) {
         l->flush_armed = 1;
-        l->flush.run = on_flush;
+        l->flush.run = host->loop_count > 1 ? on_gather : on_flush;
         host->defer(host->ctx, &l->flush);
     }
 }
@@ -266,6 +287,8 @@ static void wal_free(struct wal *w)
     (void)pthread_mutex_destroy(&w->streams_lock);
     (void)pthread_mutex_destroy(&w->read_lock);
     (void)pthread_mutex_destroy(&w->turn);
+    (void)pthread_mutex_destroy(&w->turnstile);
+    (void)pthread_mutex_destroy(&w->sync_lock);
     (void)pthread_cond_destroy(&w->unpinned);
     kvs_free(w->host, &wal_memory, w, sizeof *w);
 }
@@ -274,10 +297,11 @@ static void queues_free(struct wal *w)
 {
     const struct kvs_host *host = w->host;
 
+    host->queue_free(host->ctx, w->syncs);
     host->queue_free(host->ctx, w->journal);
     host->queue_free(host->ctx, w->pool);
     host->queue_free(host->ctx, w->reads);
-    w->journal = w->pool = w->reads = NULL;
+    w->syncs = w->journal = w->pool = w->reads = NULL;
 }
 
 static int make_dirs(struct wal *w, struct kvs_error *err)
@@ -309,12 +333,14 @@ static int wal_init(const struct kvs_host *host, const void *conf, void **ret_se
     w->work.run = writer_run;
     w->work.reply_loop = KVS_LOOP_NONE;
     w->room_work = (struct kvs_work){.run = writer_room_run, .reply_loop = KVS_LOOP_NONE};
-    w->sync_work.run = writer_sync_run;
+    w->sync_work.run = sync_run;
     w->sync_work.reply_loop = KVS_LOOP_NONE;
     (void)pthread_mutex_init(&w->lock, NULL);
     (void)pthread_mutex_init(&w->streams_lock, NULL);
     (void)pthread_mutex_init(&w->read_lock, NULL);
     (void)pthread_mutex_init(&w->turn, NULL);
+    (void)pthread_mutex_init(&w->turnstile, NULL);
+    (void)pthread_mutex_init(&w->sync_lock, NULL);
     (void)pthread_cond_init(&w->unpinned, NULL);
     w->pinned = UINT64_MAX;
     for (uint32_t i = 0; i < WAL_LOOP_MAX; i++) {
@@ -327,6 +353,7 @@ static int wal_init(const struct kvs_host *host, const void *conf, void **ret_se
     w->slices = kvs_xcalloc(host, &wal_memory, SLICES_MAX * sizeof *w->slices);
     rc = make_dirs(w, err);
     rc = rc != 0 ? rc : host->queue_new(host->ctx, "journal", 1, &w->journal, err);
+    rc = rc != 0 ? rc : host->queue_new(host->ctx, "sync", 0, &w->syncs, err);
     rc = rc != 0 ? rc : host->queue_new(host->ctx, "snapshot", 0, &w->pool, err);
     rc = rc != 0 ? rc : host->queue_new(host->ctx, "journal-read", 0, &w->reads, err);
     if (rc != 0) {
@@ -412,7 +439,7 @@ static void wal_stop(void *self)
     for (uint32_t i = 0; i < host->loop_count && w->journal != NULL; i++) {
         host->run_on(host->ctx, i, stop_on_loop, &w->loops[i]);
     }
-    /* Freeing a queue waits for its work. The journal's queue is freed first, because its work may
+    /* Freeing a queue waits for its work. The journal's queues are freed first, because their work may
      * submit work to the queue for snapshots. Because of `stopping`, nothing is submitted in the
      * opposite direction. */
     queues_free(w);
@@ -473,7 +500,9 @@ static uint32_t wal_is_full(void *self)
 static void wal_status(void *self, struct kvs_persistence_status *ret)
 {
     struct wal *w = self;
-    uint64_t busy_ns = atomic_load_explicit(&w->busy_ns, memory_order_relaxed);
+    uint64_t aside_ns = atomic_load_explicit(&w->aside_ns, memory_order_relaxed);
+    uint64_t busy_ns =
+        aside_ns != 0 ? aside_ns : atomic_load_explicit(&w->busy_ns, memory_order_relaxed);
     uint64_t now_ns = kvs_mono_ns(w->host);
 
     memset(ret, 0, sizeof *ret);

@@ -4,7 +4,7 @@
  *
  *   README.md         formats, meaning of `sync`, failure modes
  *   wal.c             options, lifecycle, append and completion on the loops
- *   writer.c          group commit on the journal thread
+ *   writer.c          group commit on the journal thread; sync.c makes it durable
  *   segment.c         creates segment files
  *   history.c         segments that recovery no longer needs: kept for a while, reused, removed
  *   recover.c         reads the journal at startup; frames.c reads one file
@@ -271,7 +271,7 @@ struct manifest {
 struct wal {
     const struct kvs_host *host;
     const struct wal_conf *conf;
-    struct kvs_queue *journal, *pool, *reads;
+    struct kvs_queue *journal, *syncs, *pool, *reads;
     _Atomic int32_t failed; /* 0, or the code of a permanent failure */
     _Atomic int32_t last_append;
     _Atomic uint32_t is_full;   /* see kvs_persistence_ops */
@@ -291,10 +291,12 @@ struct wal {
     struct kvs_work mark_work; /* for drops: finds the last segment that has the stream */
     struct kvs_work drop_work; /* for drops: lists the streams, removes their snapshots */
     _Atomic uint32_t sync_busy, trim_busy;
-    _Atomic uint32_t owes_sync; /* appends have completed that are not synced */
-    /* Held by whoever does the work of the journal thread: that thread, or a loop (writer_try). */
-    pthread_mutex_t turn;
-    uint64_t synced_ns; /* guarded by: turn; when the last sync began */
+    _Atomic uint32_t owes_sync;      /* appends have completed that are not synced */
+    _Atomic uint32_t has_sync_timer; /* that of one loop serves all */
+    /* `turn` is held by whoever does the work of the journal thread: that thread, a loop
+     * (writer_try), or sync_aside. They are taken in this order; see sync.c. */
+    pthread_mutex_t turnstile, turn, sync_lock;
+    _Atomic uint64_t aside_ns; /* when sync_aside began; 0: it does not run */
     struct kvs_timer *trim_timer;
 
     /* Used only by the journal thread; also by recovery and stop, while that thread is idle. */
@@ -382,14 +384,18 @@ void loop_flush(struct loop_state *l);
  * round. */
 void loop_push(struct loop_state *l, struct kvs_append *append);
 
+/* sync.c. The first two make everything that was written durable; a failure is permanent. */
+int writer_sync(struct wal *w, struct kvs_error *err); /* with the turn */
+int sync_aside(struct wal *w);                         /* on the queue `syncs` */
+void sync_run(struct kvs_work *work);
+void turn_take(struct wal *w);
+
 /* writer.c, on the journal thread */
 void writer_run(struct kvs_work *work);
-/* On a loop: writes its appends there and then, if that needs nothing but the page cache. Returns
- * whether it has. */
-int writer_try(struct loop_state *l);
-void writer_sync_run(struct kvs_work *work);
-/* Makes everything that was written durable. A failure is permanent. */
-int writer_sync(struct wal *w, struct kvs_error *err);
+/* On a loop: writes the inbox there and then, if that needs nothing but the page cache. */
+void writer_try(struct wal *w);
+/* Logs a permanent failure, and refuses appends from then on. */
+void writer_fail(struct wal *w, const struct kvs_error *err);
 /* Begins a new segment. Any failure but a lack of space or memory is permanent. */
 int writer_roll(struct wal *w);
 /* Tries to begin a new segment while the disk is full. */

@@ -14,6 +14,8 @@
 #define QUICK_SIZE_MAX (16u << 10)
 #define QUICK_NS_MAX   20000000u /* after a slower sync, loops leave all writes to the thread */
 
+KVS_STATIC_ASSERT(QUICK_SIZE_MAX / KVS_BATCH_HEADER_SIZE <= GROUP_COUNT_MAX, "one group");
+
 void frame_encode(uint8_t head[FRAME_HEADER_SIZE], const struct frame *f, uint32_t crc)
 {
     struct kvs_writer to = header_begin(head, FRAME_HEADER_SIZE, FRAME_MAGIC);
@@ -53,7 +55,7 @@ int frame_decode(const uint8_t *head, uint64_t salt, struct frame *ret_f, uint32
 
 /* ---- failures -------------------------------------------------------------------------------- */
 
-static void fail_for_good(struct wal *w, const struct kvs_error *err)
+void writer_fail(struct wal *w, const struct kvs_error *err)
 {
     if (atomic_exchange(&w->failed, err->code == 0 ? KVS_EIO : err->code) != 0) {
         return; /* an earlier failure was already reported */
@@ -63,49 +65,6 @@ static void fail_for_good(struct wal *w, const struct kvs_error *err)
             "error='%s' effect='no writes are accepted until a restart; reads still work'",
             err->msg);
     w->host->ready_set(w->host->ctx, "journal", 0, "a write or fsync of the journal failed");
-}
-
-int writer_sync(struct wal *w, struct kvs_error *err)
-{
-    const struct kvs_host *host = w->host;
-    uint64_t begin = kvs_mono_ns(host);
-    int rc;
-
-    if (w->file == NULL || !w->dirty) {
-        return 0;
-    }
-    KVS_ASSERT(host, atomic_load(&w->failed) == 0); /* a second fsync could hide a loss */
-    rc = host->fault(host->ctx, "wal.sync");
-    rc = rc != 0 ? kvs_err(err, rc, "injected") : host->fs->sync(host->fs->ctx, w->file, err);
-    if (rc != 0) {
-        (void)kvs_err_wrap(err, "cannot sync the journal");
-        fail_for_good(w, err);
-        return KVS_EFAILED;
-    }
-    w->dirty = 0;
-    w->synced_ns = begin;
-    atomic_store(&w->owes_sync, 0);
-    w->durable_number = w->next_number;
-    atomic_store_explicit(&w->progress, w->durable_number + 1, memory_order_relaxed);
-    (void)atomic_fetch_add_explicit(&w->sync_count, 1, memory_order_relaxed);
-    host->metric_observe(host->ctx, w->sync_seconds, kvs_mono_ns(host) - begin);
-    return 0;
-}
-
-void writer_sync_run(struct kvs_work *work)
-{
-    struct wal *w = KVS_CONTAINER_OF(work, struct wal, sync_work);
-    struct kvs_error err = {0};
-    uint64_t began_ns = kvs_mono_ns(w->host);
-
-    (void)pthread_mutex_lock(&w->turn);
-    atomic_store(&w->sync_busy, 0);
-    writer_flush(w); /* the timer of these appends may be the one that has fired */
-    /* writer_sync logs a failure, which is permanent. */
-    if (atomic_load(&w->failed) == 0 && w->dirty && writer_sync(w, &err) == 0) {
-        atomic_store_explicit(&w->commit_ns, kvs_mono_ns(w->host) - began_ns, memory_order_relaxed);
-    }
-    (void)pthread_mutex_unlock(&w->turn);
 }
 
 /* ---- one group ------------------------------------------------------------------------------- */
@@ -281,7 +240,7 @@ int writer_roll(struct wal *w)
 
     rc = rc != 0 ? rc : segment_roll(w, 0, &err);
     if (rc != 0 && rc != KVS_ENOSPC && rc != KVS_ENOMEM && rc != KVS_EFAILED) {
-        fail_for_good(w, &err);
+        writer_fail(w, &err);
     }
     return rc;
 }
@@ -392,7 +351,7 @@ static int group_commit(struct wal *w, struct group *g)
         rc = is_void ? voids_commit(w, g->list.head, &err) : group_write(w, g, &err);
     } while (is_void && rc == KVS_ENOSPC && history_shed(w));
     if (rc != 0 && rc != KVS_ENOSPC && rc != KVS_ENOMEM) {
-        fail_for_good(w, &err);
+        writer_fail(w, &err);
         return KVS_EFAILED;
     }
     if (rc != 0) {
@@ -482,11 +441,6 @@ void writer_flush(struct wal *w)
         int rc;
 
         group_cut(&list, &g);
-        /* While appends keep coming, the work that syncs does not get its turn. */
-        if (atomic_load(&w->sync_busy) &&
-            kvs_mono_ns(w->host) - w->synced_ns >= w->conf->sync_interval_ms * 1000000u) {
-            g.syncs = 1;
-        }
         began_ns = writer_busy(w);
         rc = atomic_load(&w->failed) != 0 ? KVS_EFAILED : group_commit(w, &g);
         if (g.syncs || w->conf->sync == WAL_SYNC_OS) {
@@ -498,37 +452,45 @@ void writer_flush(struct wal *w)
     }
 }
 
-/* Whether a group can be written without waiting for the disk. */
-static int is_quick(const struct wal *w, const struct group *g)
+/* Whether the inbox is one group that can be written without waiting for the disk. During a sync,
+ * even a write to the page cache may have to. */
+static int is_quick_locked(const struct wal *w)
 {
-    return !g->syncs && g->size <= QUICK_SIZE_MAX && !w->erase && atomic_load(&w->failed) == 0 &&
-           atomic_load_explicit(&w->commit_ns, memory_order_relaxed) < QUICK_NS_MAX &&
-           has_room(w, frame_total(g->size), share_of_segment(w, RESERVE_SHARE));
-}
+    uint64_t size = 0;
 
-/* This saves two wake-ups. While the disk is busy with a sync, the journal thread has the turn. */
-int writer_try(struct loop_state *l)
-{
-    struct append_list rest = {NULL, &rest.head};
-    struct wal *w = l->wal;
-    struct group g;
-    int is_free;
-
-    if (append_of(l->mine.head)->rc != APPEND_UNSYNCED || pthread_mutex_trylock(&w->turn) != 0) {
+    if (w->writing || w->erase || atomic_load(&w->failed) != 0 || atomic_load(&w->aside_ns) != 0 ||
+        atomic_load_explicit(&w->commit_ns, memory_order_relaxed) >= QUICK_NS_MAX) {
         return 0;
     }
+    for (struct kvs_task *t = w->inbox.head; t != NULL; t = t->next) {
+        size += append_of(t)->batch.len;
+        if (append_is_void(t) || append_of(t)->rc != APPEND_UNSYNCED || size > QUICK_SIZE_MAX) {
+            return 0;
+        }
+    }
+    return has_room(w, frame_total(size), share_of_segment(w, RESERVE_SHARE));
+}
+
+/* This saves two wake-ups. */
+void writer_try(struct wal *w)
+{
+    struct append_list list = {NULL, &list.head};
+    struct group g;
+
+    if (pthread_mutex_trylock(&w->turn) != 0) {
+        return;
+    }
     (void)pthread_mutex_lock(&w->lock);
-    is_free = !w->writing && !l->failing;
+    if (is_quick_locked(w)) {
+        append_list_join(&list, &w->inbox);
+        take_failing_locked(w, &list);
+    }
     (void)pthread_mutex_unlock(&w->lock);
-    append_list_join(&rest, &l->mine);
-    group_cut(&rest, &g);
-    if (is_free && rest.head == NULL && is_quick(w, &g)) {
-        group_return(w, &g, group_commit(w, &g), &rest);
+    if (list.head != NULL) {
+        group_cut(&list, &g);
+        group_return(w, &g, group_commit(w, &g), &list);
     }
     (void)pthread_mutex_unlock(&w->turn);
-    append_list_join(&l->mine, &g.list);
-    append_list_join(&l->mine, &rest);
-    return l->mine.head == NULL;
 }
 
 void writer_run(struct kvs_work *work)
@@ -537,7 +499,7 @@ void writer_run(struct kvs_work *work)
     int more;
 
     do {
-        (void)pthread_mutex_lock(&w->turn);
+        turn_take(w);
         writer_flush(w);
         (void)pthread_mutex_unlock(&w->turn);
         (void)pthread_mutex_lock(&w->lock);
