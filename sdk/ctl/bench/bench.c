@@ -100,7 +100,10 @@ static void on_done(void *arg, struct kvs_result *r)
 
 static void key_write(char key[KEY_SIZE], uint64_t n)
 {
-    (void)snprintf(key, KEY_SIZE, PREFIX "%012" PRIu64, n);
+    memcpy(key, PREFIX "000000000000", sizeof PREFIX + 12);
+    for (char *at = key + sizeof PREFIX + 10; n > 0 && at >= key + sizeof PREFIX - 1; n /= 10) {
+        *at-- = (char)('0' + n % 10);
+    }
 }
 
 static int start_batch(struct request *rq)
@@ -332,6 +335,9 @@ static enum outcome bench_run(struct ctl *ctl)
     b.m->rate = b.rate;
     catch_interrupt();
     how = prepare(&b);
+    if (how == DONE) {
+        session_unobserve(ctl);
+    }
     if (how == DONE && !interrupted) {
         b.begin_us = mono_us();
         b.measure_us = b.begin_us + option_number(ctl, "warm-up", 1) * 1000000u;

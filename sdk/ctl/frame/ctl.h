@@ -216,6 +216,8 @@ uint64_t mono_us(void); /* for durations */
 
 /* Determines the cluster and creates ctl->client. */
 enum outcome session_open(struct ctl *ctl);
+/* Replaces the client with one that does not report each attempt, which takes time. Not with -v. */
+void session_unobserve(struct ctl *ctl);
 /* Reads the context with this name, or the default, from ~/.config/kvs.yaml into ctl. *ret_found is
  * 0 if there is no file or no default, or if config servers are needed and the context has none. */
 enum outcome context_read(struct ctl *ctl, const char *name, int *ret_found);

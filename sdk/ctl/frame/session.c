@@ -109,10 +109,36 @@ static void on_try(void *arg, const struct kvs_try *t)
     }
 }
 
-enum outcome session_open(struct ctl *ctl)
+static int client_new(struct ctl *ctl, int is_observed, struct kvs_client **ret_client,
+                      struct kvs_error *err)
 {
     uint64_t clients = option_number(ctl, "clients", /* only bench has this option */
                                      option_set(ctl, "rate") ? BENCH_RATE_CLIENTS : 0);
+
+    return kvs_client_new(
+        KVS_CLIENT_CONF(.endpoints = ctl->endpoints, .token = ctl->token, .ca_file = ctl->ca_file,
+                        .cert_file = ctl->cert_file, .key_file = ctl->key_file,
+                        .timeout_ms =
+                            (uint32_t)(ctl->timeout_ms > 86400000u ? 86400000u : ctl->timeout_ms),
+                        .connections = (uint32_t)clients, .fail_fast = 1,
+                        .answer_bytes_max = ANSWER_BYTES_MAX, .on_try = is_observed ? on_try : NULL,
+                        .arg = ctl),
+        ret_client, err);
+}
+
+void session_unobserve(struct ctl *ctl)
+{
+    struct kvs_client *client;
+    struct kvs_error err;
+
+    if (!ctl->verbose && client_new(ctl, 0, &client, &err) == 0) {
+        kvs_client_free(ctl->client);
+        ctl->client = client;
+    }
+}
+
+enum outcome session_open(struct ctl *ctl)
+{
     const char *token_file = option_text(ctl, "token-file");
     enum outcome how = choose(ctl);
     struct kvs_error err;
@@ -125,15 +151,7 @@ enum outcome session_open(struct ctl *ctl)
     if (how != DONE) {
         return how;
     }
-    if (kvs_client_new(
-            KVS_CLIENT_CONF(.endpoints = ctl->endpoints, .token = ctl->token,
-                            .ca_file = ctl->ca_file, .cert_file = ctl->cert_file,
-                            .key_file = ctl->key_file,
-                            .timeout_ms = (uint32_t)(ctl->timeout_ms > 86400000u ? 86400000u
-                                                                                 : ctl->timeout_ms),
-                            .connections = (uint32_t)clients, .fail_fast = 1,
-                            .answer_bytes_max = ANSWER_BYTES_MAX, .on_try = on_try, .arg = ctl),
-            &ctl->client, &err) != 0) {
+    if (client_new(ctl, 1, &ctl->client, &err) != 0) {
         return fail(ctl, MISUSED, "%s", err.msg);
     }
     return DONE;
