@@ -254,6 +254,8 @@ void trouble_begin(struct world *w);
  * refuses it. */
 void operator_begin(struct trouble *t);
 void operator_end(struct trouble *t);
+/* Has the fullest replica of a partition without a leader elected. */
+void operator_recover(struct world *w, const char *table, uint32_t partition);
 
 /* ---- lasting.c ------------------------------------------------------------------------------- */
 
@@ -271,6 +273,10 @@ void disks_boot(struct node *n);
 /* At the very end: harms all copies. What is lost must not be served, and the status must say
  * so. */
 void disks_judge(struct world *w);
+/* R21: if a leader gave way to a fuller replica that was then harmed, no server can know whether the
+ * records between them were committed. The status must say so, and the operator then decides. Since
+ * a whole copy exists, that may still lose nothing. */
+void disks_decide(struct world *w);
 
 /* ---- client.c -------------------------------------------------------------------------------- */
 

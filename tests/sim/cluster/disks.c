@@ -7,6 +7,7 @@
  * one that stops and the first one that starts. invariants.c and the clients notice a lost
  * write. */
 #include "cluster.h"
+#include "machine/state.h"
 
 #define FILE_MAX 256u
 
@@ -201,11 +202,49 @@ static void on_status(struct exchange *x, int rc)
         d->has_status && strstr(strndup(x->reply.ptr, x->reply.len), "\"healthy\"") != NULL;
 }
 
-void disks_judge(struct world *w)
+static void status_check(struct world *w)
 {
     static const char *const NONE[] = {NULL};
     struct disks *d = w->disks;
-    const char *why;
+    const char *why = watch_unhealed(w);
+
+    wire_ask(w, agreed_leader(w)->index, "cluster.get", NONE, NULL, NULL, on_status, d);
+    world_run(w, 500);
+    if (!d->has_status || (d->is_healthy && why != NULL && watch_unhealed(w) != NULL)) {
+        world_fail(w, "the status does not say that %s", why == NULL ? "all is well" : why);
+    }
+}
+
+static int has_lost_its_heir(const struct world *w, const struct meta_partition *p)
+{
+    int has_given_way = 0;
+
+    for (uint32_t i = 0; i < p->last_known_count; i++) {
+        has_given_way |= !world_node(w, watch_truth(w)->nodes[p->last_known[i]].id)->is_harmed;
+    }
+    return p->leader < 0 && p->probation_epoch != 0 && p->elr_count == 0 && has_given_way;
+}
+
+void disks_decide(struct world *w)
+{
+    const struct meta_state *truth = watch_truth(w);
+
+    status_check(w);
+    for (uint32_t i = 0; i < truth->table_count; i++) {
+        const struct meta_table *t = truth->tables[i];
+
+        for (uint32_t k = 0; k < t->spec.partitions; k++) {
+            if (has_lost_its_heir(w, &t->partitions[k])) {
+                world_tell(w, "the operator recovers %s/%u", t->name, k);
+                operator_recover(w, t->name, k);
+            }
+        }
+    }
+}
+
+void disks_judge(struct world *w)
+{
+    struct disks *d = w->disks;
 
     d->victim = NULL;
     d->until = UINT64_MAX;
@@ -217,10 +256,5 @@ void disks_judge(struct world *w)
         on_up(&w->nodes[i]);
     }
     world_run(w, 5000);
-    why = watch_unhealed(w);
-    wire_ask(w, agreed_leader(w)->index, "cluster.get", NONE, NULL, NULL, on_status, d);
-    world_run(w, 500);
-    if (!d->has_status || (d->is_healthy && why != NULL && watch_unhealed(w) != NULL)) {
-        world_fail(w, "the status does not say that %s", why == NULL ? "all is well" : why);
-    }
+    status_check(w);
 }

@@ -242,3 +242,14 @@ void operator_end(struct trouble *t)
         act_ask(act_new(t->world, "nodes.undrain", "id", t->world->nodes[t->node].id));
     }
 }
+
+void operator_recover(struct world *w, const char *table, uint32_t partition)
+{
+    struct act *a = act_new(w, "partitions.elect_unclean", "table", strdup(table));
+
+    (void)snprintf(a->number, sizeof a->number, "%u", partition);
+    a->params[2] = "partition";
+    a->params[3] = a->number;
+    a->body = "{\"accept_data_loss\":true}";
+    act_ask(a);
+}
