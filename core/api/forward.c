@@ -8,7 +8,9 @@
  * handles the request itself or refuses it with 421.
  *
  * A long poll is answered immediately when its client leaves or this server stops, and its call is
- * canceled. The request may be freed before the call ends, so such a call has memory of its own. */
+ * canceled. The request may be freed before the call ends, so such a call has memory of its own.
+ *
+ * Other calls are made by the first loop of the thread, so that its loops share a connection. */
 #include <sys/queue.h>
 
 #include "api/requests.h"
@@ -24,6 +26,8 @@ struct forward {
     struct kvs_request *req; /* NULL if the request has been answered */
     struct kvs_arena *arena; /* that of the request, or `own` */
     struct kvs_arena own;
+    struct kvs_task task;
+    int rc;                     /* of the call, on the way back to the loop of the request */
     LIST_ENTRY(forward) others; /* in `resting`, if the call has its own arena */
 };
 
@@ -190,6 +194,38 @@ static void on_reply(struct kvs_call *call, int rc)
     }
 }
 
+static void on_back(struct kvs_task *task)
+{
+    struct forward *f = KVS_CONTAINER_OF(task, struct forward, task);
+
+    on_reply(&f->call, f->rc);
+}
+
+/* Any loop may complete a request, but only its own may start it again. */
+static void on_reply_elsewhere(struct kvs_call *call, int rc)
+{
+    struct forward *f = (struct forward *)call;
+
+    if (!kvs_may_forward_again(f->req, rc, call->status)) {
+        on_reply(call, rc);
+        return;
+    }
+    f->rc = rc;
+    f->task.run = on_back;
+    kvs__loop_post(f->req->loop, &f->task);
+}
+
+static void call_begin(struct kvs_task *task)
+{
+    struct forward *f = KVS_CONTAINER_OF(task, struct forward, task);
+    struct kvs_error err = {0};
+    int rc = kvs_arena_failed(f->arena) ? KVS_ENOMEM : f->host->call(f->host->ctx, &f->call, &err);
+
+    if (rc != 0) {
+        f->call.cb(&f->call, rc);
+    }
+}
+
 static void answer_stopping(struct kvs_request *req)
 {
     kvs_postpone(req, 503, "stopping", 1000, "this server is stopping: try another server");
@@ -228,9 +264,8 @@ void kvs__forwards_end(void *unused)
 void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, const char *peer,
                           uint64_t timeout_ms)
 {
-    struct kvs_error err = {0};
+    uint32_t caller = rests(req) ? req->loop : kvs__loop_thread(req->loop);
     struct forward *f;
-    int rc;
 
     KVS__ASSERT(!req->forwarded && kvs__loop_current() == req->loop);
     if (stopping[req->loop] && rests(req)) {
@@ -257,10 +292,12 @@ void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, 
     f->call.content_type = kvs_arena_xstrdup(f->arena, req->content_type);
     f->call.timeout_ms = timeout_ms;
     f->call.flags = KVS_CALL_FORWARDED;
-    f->call.cb = on_reply;
+    f->call.cb = caller == req->loop ? on_reply : on_reply_elsewhere;
+    f->task.run = call_begin;
     args_take(f);
-    rc = kvs_arena_failed(f->arena) ? KVS_ENOMEM : host->call(host->ctx, &f->call, &err);
-    if (rc != 0) {
-        on_reply(&f->call, rc);
+    if (caller == req->loop) {
+        call_begin(&f->task);
+    } else {
+        kvs__loop_post(caller, &f->task);
     }
 }

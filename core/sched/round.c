@@ -9,8 +9,8 @@
 
 #define WAKE_DELAY_NS 250000u /* after this time, wake-ups no longer wait for the end of a round */
 /* Loops of one thread answer each other within a round: so many times, and for so long. */
-#define PASS_MAX  8u
-#define PASSES_NS 1000000u
+#define PASS_MAX  16u
+#define PASSES_NS 2000000u
 
 #define BIT(of) (UINT64_C(1) << (of)->index)
 
@@ -210,15 +210,15 @@ static void mailboxes_run(struct thread *t, uint64_t set)
     }
 }
 
-static void posted_run(struct thread *t)
+/* Runs what the loops of this thread have posted to each other, as one loop would have done it by
+ * calls. Those that keep each other busy go on in the next round. */
+static void addressed_run(struct thread *t)
 {
-    uint64_t began_ns = t->loop != NULL ? t->entered_ns : 0;
+    while (t->addressed != 0 && t->passes++ < PASS_MAX && t->passes_ns < PASSES_NS) {
+        uint64_t began_ns = uv_hrtime();
 
-    mailboxes_run(t, atomic_load(&t->mail));
-    began_ns = began_ns != 0 ? began_ns : t->round_ns;
-    for (uint32_t i = 0; i < PASS_MAX && t->addressed != 0 && uv_hrtime() - began_ns < PASSES_NS;
-         i++) {
         mailboxes_run(t, t->addressed);
+        t->passes_ns += uv_hrtime() - began_ns;
     }
 }
 
@@ -231,6 +231,7 @@ static void deferred_run(struct thread *t)
         for (t->deferring = 0; set != 0; set &= set - 1) {
             tasks_run(first_of(set), list_take(&first_of(set)->deferred));
         }
+        addressed_run(t);
     }
 }
 
@@ -238,7 +239,9 @@ int kvs__round_finish(void)
 {
     struct thread *t = kvs__here;
 
-    posted_run(t);
+    t->passes = t->passes_ns = 0;
+    mailboxes_run(t, atomic_load(&t->mail));
+    addressed_run(t);
     others_wake(t); /* so that they work while this thread writes to its sockets */
     deferred_run(t);
     others_wake(t);

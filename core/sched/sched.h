@@ -38,9 +38,9 @@ void kvs__loop_after(struct kvs_task *task);
 uint64_t kvs__loop_silence_ms(uint32_t loop);
 uint64_t kvs__loop_busy_ns(uint32_t loop); /* the duration of its callbacks; thread-safe */
 
-/* There are as many threads as loops, and loop i begins on thread i. All on the main thread. */
+/* There are as many threads as loops, and loop i begins on thread i. Thread-safe. */
 uint32_t kvs__loop_thread(uint32_t loop);
-/* Returns 1 if the loop is there. Otherwise it begins to move, unless it is moving already. */
+/* Returns 1 if the loop is there. Otherwise it begins to move, unless it is moving already. Main thread. */
 int kvs__loop_move(uint32_t loop, uint32_t thread);
 uint64_t kvs__thread_processor_ns(uint32_t thread);
 

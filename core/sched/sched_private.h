@@ -45,10 +45,11 @@ struct thread { /* NOLINT(clang-analyzer-optin.performance.Padding) */
     struct task_list after;
     /* Its loops; those with deferred tasks; with tasks from its other loops; about to leave. */
     uint64_t loops, deferring, addressed, leaving;
-    uint64_t to_wake;    /* threads to which it has posted, and which it has not woken yet */
-    uint64_t wakes_ns;   /* when that is due */
-    uint64_t round_ns;   /* start of the first callback of this round */
-    uint64_t entered_ns; /* when it turned to `loop` */
+    uint64_t passes, passes_ns; /* spent on `addressed` in this round */
+    uint64_t to_wake;           /* threads to which it has posted, and which it has not woken yet */
+    uint64_t wakes_ns;          /* when that is due */
+    uint64_t round_ns;          /* start of the first callback of this round */
+    uint64_t entered_ns;        /* when it turned to `loop` */
     _Atomic uint64_t turned_ns;
 
     _Alignas(64) _Atomic uint64_t mail; /* loops that have tasks, or are arriving */

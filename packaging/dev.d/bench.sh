@@ -50,6 +50,12 @@ bench_versus() {
     bench_publish "$1" "$table"
 }
 
+bench_loops() {
+    build_release --target core/all plugins/all load load_client
+    BUILD=$PWD/build DURATION=${DURATION:-1} bash tests/bench/run_loops.sh | tee build/bench-loops.md
+    bench_publish loops build/bench-loops.md
+}
+
 # bench_rows NAME SCRIPT..: runs scripts, and writes their rows to the table build/bench-NAME.md
 bench_rows() {
     local table=build/bench-$1.md script
@@ -71,10 +77,11 @@ verb_bench() {
     install_missing python3-redis nghttp2-client valgrind # what the benchmarks compare and measure with
     bench_valkey
     bench_etcd
-    [ $# -gt 0 ] || set -- speed redis server servers
+    [ $# -gt 0 ] || set -- speed loops redis server servers
     for name in "$@"; do
         case $name in
             speed) bench_versus speed speed replicas; continue ;;
+            loops) bench_loops; continue ;;
             redis) bench_versus redis redis; continue ;;
             cluster) scripts=(cluster failover catchup) ;;
             *) read -ra scripts <<<"${tables[$name]:-$name}" ;;

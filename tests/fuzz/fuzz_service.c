@@ -26,6 +26,7 @@ void fuzz_service_open(struct fuzz_service *f)
     for (uint32_t i = 0; i < STORAGE_LOOP_MAX; i++) {
         f->s->loops[i].svc = f->s;
         f->s->loops[i].index = i;
+        sealer_init(&f->s->loops[i].sealer, f->s->host, i, &f->s->sealers);
     }
     memcpy(f->secondaries, FUZZ_SECONDARIES, sizeof f->secondaries);
     f->table = (struct table){.id = 1,

@@ -329,6 +329,7 @@ static void node_open(struct replica_world *w, uint32_t i)
     for (uint32_t k = 0; k < n->host.loop_count; k++) {
         n->s->loops[k].svc = n->s;
         n->s->loops[k].index = k;
+        sealer_init(&n->s->loops[k].sealer, n->s->host, k, &n->s->sealers);
         n->s->loops[k].purger.work_max = 3; /* a small number, so that it takes several rounds */
     }
     n->table = (struct table){.id = 1,

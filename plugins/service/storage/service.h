@@ -132,6 +132,7 @@ struct loop {
     uint32_t fetch_turn;
     struct kvs_timer *hw_timer; /* runs while followers wait for a newer high watermark */
     struct fetcher *fetchers;   /* one for each server that leads partitions of this loop */
+    struct channel *channels;   /* only on loop 0 (channel.h) */
     struct part *leaving;       /* parts being closed, or whose stream is being deleted */
 };
 
@@ -208,6 +209,7 @@ struct storage {
     /* Asks the metadata service to change an ISR (struct alter). Runs on loop 0. */
     void (*alter)(struct kvs_task *task);
     struct loop loops[STORAGE_LOOP_MAX];
+    struct sealers sealers;
     _Atomic uint32_t recovered, over_memory;
     _Atomic uint32_t data_state; /* enum data_state */
     _Atomic uint32_t backups;    /* backups in progress, counted per partition */

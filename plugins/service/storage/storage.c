@@ -306,6 +306,7 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
     for (uint32_t i = 0; i < STORAGE_LOOP_MAX; i++) {
         s->loops[i].svc = s;
         s->loops[i].index = i;
+        sealer_init(&s->loops[i].sealer, host, i, &s->sealers);
         s->loops[i].shrink = SHRINK_NONE;
         s->loops[i].work.run = on_work;
         s->loops[i].measure.run = on_measure;

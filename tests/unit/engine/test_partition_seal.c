@@ -14,6 +14,7 @@
 struct pair {
     struct world a, b;
     struct sealer sealer;
+    struct sealers sealers;
     struct request r[8];
     struct write_op ops[8];
     uint32_t count;
@@ -46,6 +47,7 @@ static struct pair *open_pair(void)
     assert_non_null(t);
     world_open(&t->b, 2, 0, 0);
     world_open(&t->a, 1, 0, 0);
+    sealer_init(&t->sealer, &t->a.host, 0, &t->sealers);
     lead(t, &t->a);
     lead(t, &t->b);
     return t;

@@ -36,6 +36,7 @@
 #include "kvs/persistence.h"
 #include "kvs/support.h"
 #include "layout/name.h"
+#include "seal.h"
 
 struct partition;
 
@@ -88,17 +89,6 @@ struct purger {
     struct kvs_task task;
     struct partition *first; /* the first partition with something to remove */
     struct waker waker;
-};
-
-/* Groups the writes of the partitions that a loop leads. Writes that arrive while a group is
- * being replicated form the next group, so that replicas get a few large batches instead of many
- * small ones. If nothing is being replicated, a write is not delayed. */
-struct sealer {
-    const struct kvs_host *host;
-    struct kvs_timer *timer;  /* limits the delay; set while batches wait */
-    struct kvs_task *waiting; /* tasks that seal the batches that wait */
-    uint64_t group;           /* number of the newest group */
-    uint32_t under_way;       /* partitions with batches of that group that are not committed */
 };
 
 /* For calls of procedures that use kvs_txn.pace. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Decides when the open batches of replicated partitions are sealed, that is, completed and passed
- * to the journal: all batches of a loop together, as soon as the previous ones are committed. See
- * struct sealer.
+ * to the journal: all batches of a server together, as soon as the previous ones are committed. See
+ * seal.h.
  *
  * A follower acknowledges the last batches and requests the next ones in a single call. A batch
  * that is sealed before that call would not arrive earlier, but would cost every replica another
@@ -11,19 +11,53 @@
 
 #define WAIT_MS 2u /* maximum delay, for example if a follower does not respond */
 
-/* Ends the group. All batches that wait are sealed at the end of this round. */
-static void release(struct sealer *g, const struct kvs_host *host)
+#define BIT(g) (UINT64_C(1) << (g)->loop)
+
+/* All batches of this loop that wait are sealed at the end of this round. */
+static void release(struct sealer *g)
 {
     struct kvs_task *task = g->waiting;
 
+    kvs_timer_end(g->host, &g->timer);
+    (void)atomic_fetch_and(&g->all->waiting, ~BIT(g));
+    (void)atomic_fetch_and(&g->all->under_way, ~BIT(g));
     g->waiting = NULL;
     g->under_way = 0;
     while (task != NULL) {
         struct kvs_task *next = task->next;
 
-        host->defer(host->ctx, task);
+        g->host->defer(g->host->ctx, task);
         task = next;
     }
+}
+
+static void on_ended(struct kvs_task *task)
+{
+    struct sealer *g = KVS_CONTAINER_OF(task, struct sealer, ended);
+
+    (void)atomic_fetch_and(&g->all->told, ~BIT(g));
+    if (g->waiting != NULL) {
+        release(g);
+    }
+}
+
+static void group_end(struct sealer *g)
+{
+    uint64_t others = atomic_load(&g->all->waiting) & ~BIT(g);
+
+    release(g);
+    for (others &= ~atomic_fetch_or(&g->all->told, others); others != 0; others &= others - 1) {
+        struct sealer *other = g->all->of[__builtin_ctzll(others)];
+
+        kvs_post(g->host, other->loop, &other->ended);
+    }
+}
+
+/* Ends the group although it is not committed. */
+static void group_give_up(struct sealer *g)
+{
+    atomic_store(&g->all->under_way, 0);
+    group_end(g);
 }
 
 static void on_late(void *arg)
@@ -31,29 +65,43 @@ static void on_late(void *arg)
     struct sealer *g = arg;
 
     g->timer = NULL;
-    release(g, g->host);
+    group_give_up(g);
+}
+
+void sealer_init(struct sealer *g, const struct kvs_host *host, uint32_t loop, struct sealers *all)
+{
+    *g = (struct sealer){.host = host, .all = all, .ended.run = on_ended, .loop = loop};
+    all->of[loop] = g;
 }
 
 void seal_now(struct partition *p)
 {
     struct sealer *g = p->conf.sealer;
 
-    if (g != NULL && g->timer != NULL) {
-        p->host->timer_stop(p->host->ctx, g->timer);
-        g->timer = NULL;
-        release(g, p->host);
+    if (g != NULL && g->waiting != NULL) {
+        group_give_up(g);
     }
+}
+
+/* Announces the wait before it looks again, so that the loop that ends the group sees it. */
+static int wait_begin(struct sealer *g)
+{
+    if (atomic_load(&g->all->under_way) == 0) {
+        return 0;
+    }
+    (void)atomic_fetch_or(&g->all->waiting, BIT(g));
+    if (atomic_load(&g->all->under_way) == 0) {
+        return 0;
+    }
+    g->timer = g->host->timer_start(g->host->ctx, WAIT_MS, 0, on_late, g);
+    return 1;
 }
 
 void seal_soon(struct partition *p)
 {
     struct sealer *g = p->conf.sealer;
 
-    if (g != NULL && g->under_way > 0 && g->timer == NULL) {
-        g->host = p->host;
-        g->timer = p->host->timer_start(p->host->ctx, WAIT_MS, 0, on_late, g);
-    }
-    if (g == NULL || g->timer == NULL) {
+    if (g == NULL || (g->waiting == NULL && !wait_begin(g))) {
         p->host->defer(p->host->ctx, &p->seal_task);
         return;
     }
@@ -68,7 +116,10 @@ void seal_begun(struct partition *p)
     if (g == NULL || !p->conf.replicated) {
         return;
     }
-    g->group += g->under_way == 0;
+    if ((atomic_fetch_or(&g->all->under_way, BIT(g)) & BIT(g)) == 0) {
+        g->group++;
+        g->under_way = 0;
+    }
     g->under_way += p->gathered != g->group;
     p->gathered = g->group;
 }
@@ -81,7 +132,7 @@ void seal_committed(struct partition *p)
         return;
     }
     p->gathered = 0;
-    if (--g->under_way == 0) {
-        seal_now(p);
+    if (--g->under_way == 0 && atomic_fetch_and(&g->all->under_way, ~BIT(g)) == BIT(g)) {
+        group_end(g);
     }
 }

@@ -3,7 +3,7 @@
  * The leader's side of replication: answers replica.fetch, a long poll with which followers fetch
  * new records; see replica.h and wire.h.
  *
- * Each event loop of a follower sends one request, with its positions in all partitions that this
+ * A follower sends one request, with its positions in the partitions that this
  * server leads. Each loop of this server checks the positions of its own partitions. If there are
  * new records, the response is sent immediately. Otherwise the request is added to a list in each
  * loop, and continues when one of them has new records. The loop that received the request
@@ -608,11 +608,17 @@ static int read_head(struct fetch *f, struct kvs_reader *in)
     return peer_cluster(f->svc, cluster);
 }
 
+static struct fetch_share *share_of(const struct fetch *f, uint64_t stream)
+{
+    return &f->shares[loop_of(f->svc, (uint32_t)(stream >> 32), (uint32_t)stream)];
+}
+
 /* Groups the positions by the loop of their partitions. */
 static int sort(struct fetch *f, struct kvs_slice positions)
 {
     struct storage *s = f->svc;
     uint32_t n = s->host->loop_count, at = 0, used = 0;
+    struct kvs_reader in = kvs_read_begin(positions);
 
     f->at = kvs_arena_alloc(&f->req->arena, (f->count + 1) * sizeof *f->at);
     f->shares = kvs_arena_alloc(&f->req->arena, n * sizeof *f->shares);
@@ -620,25 +626,28 @@ static int sort(struct fetch *f, struct kvs_slice positions)
         return KVS_ENOMEM;
     }
     memset(f->shares, 0, n * sizeof *f->shares);
+    for (uint32_t i = 0; i < f->count; i++) {
+        share_of(f, kvs_get_u64(positions.ptr + (size_t)i * FETCH_POSITION_SIZE))->count++;
+    }
     for (uint32_t loop = 0; loop < n; loop++) {
         struct fetch_share *sh = &f->shares[loop];
-        struct kvs_reader in = kvs_read_begin(positions);
 
         sh->fetch = f;
         sh->loop = loop;
         sh->first = at;
         kvs_buf_init(&sh->out, s->host, &fetch_memory);
-        for (uint32_t i = 0; i < f->count; i++) {
-            struct fetch_position p;
-
-            fetch_position_get(&in, &p);
-            if (loop_of(s, (uint32_t)(p.stream >> 32), (uint32_t)p.stream) == loop) {
-                f->at[at++] = p;
-            }
-        }
-        sh->count = at - sh->first;
         sh->waits = sh->count > 0;
         used += sh->waits;
+        at += sh->count;
+        sh->count = 0;
+    }
+    for (uint32_t i = 0; i < f->count; i++) {
+        struct fetch_position p;
+        struct fetch_share *sh;
+
+        fetch_position_get(&in, &p);
+        sh = share_of(f, p.stream);
+        f->at[sh->first + sh->count++] = p;
     }
     f->share_bytes = f->max_bytes / (used + (used == 0));
     return 0;

@@ -5,7 +5,8 @@
  * Each event loop has one fetcher for each server that leads some of its partitions. The fetcher
  * requests new records of all these partitions in one call, applies them and writes them to the
  * journal. When they are durable, it sends the next request, which also acknowledges them. So a
- * write waits for one round trip and one fdatasync.
+ * write waits for one round trip and one fdatasync. The calls of all loops travel together
+ * (channel.h).
  *
  * R18: a leader that does not answer is reported to the metadata service, which gives its
  * partitions to others. Its fetcher stays in any case, and sends only empty requests until the
@@ -14,12 +15,9 @@
 #include <stdio.h>
 
 #include "following.h"
-#include "replica/replica.h"
+#include "replica/channel.h"
 #include "replica/wire.h"
 
-/* Maximum size of a response. It is small, because writes wait until the follower has applied all
- * of it. */
-#define FETCH_BYTES (512u << 10)
 /* The timeout may grow up to this, since a batch may be large and the connection slow. */
 #define CALL_MS_MAX 60000u
 /* The first retry comes soon, because a new leader may receive its map slightly later than this
@@ -30,10 +28,9 @@
 static const struct kvs_mem_tag follow_memory = {"storage.fetchers"};
 
 struct fetcher {
-    struct kvs_call call; /* must be first */
+    struct fetch_call call; /* must be first */
     struct fetcher *next;
     struct storage *svc;
-    struct kvs_buf body;
     struct kvs_buf parts; /* struct part * of each partition that follows this leader */
     struct kvs_timer *backoff;
     uint64_t durable_seen; /* sum of the durable offsets of its partitions at the last request */
@@ -51,7 +48,8 @@ struct fetcher {
     /* Milliseconds until the rate limit allows requests for new replicas again (R12). 0: the last
      * request included them. */
     uint32_t waiting;
-    char id[NODE_ID_SIZE], endpoint[128];
+    uint32_t upkeeps; /* since the last response */
+    char id[NODE_ID_SIZE];
 };
 
 static void fetch_begin(struct fetcher *f);
@@ -127,7 +125,7 @@ static int is_busy(struct fetcher *f, struct part *part)
 static int put_position(struct fetcher *f, struct part *part)
 {
     uint64_t wait_ms = part->adding ? pace_wait_ms(&f->svc->loops[f->loop]) : 0;
-    char *at = wait_ms > 0 ? NULL : kvs_buf_reserve(&f->body, FETCH_POSITION_SIZE);
+    char *at = wait_ms > 0 ? NULL : kvs_buf_reserve(&f->call.positions, FETCH_POSITION_SIZE);
     struct fetch_position p = {.stream = part->stream,
                                .offset = partition_durable(part->partition),
                                .hw = partition_hw(part->partition),
@@ -136,13 +134,13 @@ static int put_position(struct fetcher *f, struct part *part)
 
     if (at != NULL) {
         fetch_position_put(at, &p);
-        f->body.len += FETCH_POSITION_SIZE;
+        f->call.positions.len += FETCH_POSITION_SIZE;
     }
     f->durable_seen += p.offset;
     part->asked_ns = at != NULL ? f->asked_ns : 0;
     part->asked_epoch = part->leader_epoch;
     f->waiting = wait_ms > 0 ? (uint32_t)wait_ms : f->waiting;
-    return f->body.failed != 0;
+    return f->call.positions.failed != 0;
 }
 
 /* Called for each partition after a response was applied. If asked_ns is still set, the response
@@ -163,41 +161,18 @@ static int note_fresh(struct fetcher *f, struct part *part)
     return 0;
 }
 
-/* Fills the first bytes of the request, for which body_begin has left room. */
-static void put_head(struct fetcher *f, size_t size, uint32_t wait_ms)
+static void call(struct fetcher *f, uint32_t wait_ms)
 {
-    const struct storage *s = f->svc;
-    size_t cluster_len = strlen(s->cluster_id), id_len = strlen(s->host->node_id);
-    struct kvs_writer w = kvs_write_begin(f->body.ptr, size);
+    const struct loop *l = &f->svc->loops[f->loop];
 
-    kvs_write_u8(&w, FETCH_VERSION);
-    kvs_write_u8(&w, (uint8_t)cluster_len);
-    kvs_write_u8(&w, (uint8_t)id_len);
-    kvs_write_u8(&w, (uint8_t)(1 + s->loops[f->loop].shrink));
-    kvs_write_u32(&w, (uint32_t)((f->body.len - size) / FETCH_POSITION_SIZE));
-    kvs_write_u64(&w, s->loops[f->loop].node_epoch);
-    kvs_write_u32(&w, FETCH_BYTES | (journal_is_full(s) ? FETCH_DISK_FULL : 0));
-    kvs_write_u32(&w, wait_ms);
-    kvs_write_bytes(&w, s->cluster_id, cluster_len);
-    kvs_write_bytes(&w, s->host->node_id, id_len);
-}
-
-/* Returns whether the request is on its way. */
-static int call(struct fetcher *f)
-{
-    struct storage *s = f->svc;
-    struct kvs_error err = {0};
-
-    f->call.peer = f->endpoint;
-    f->call.method = "replica.fetch";
-    f->call.body = kvs_buf_slice(&f->body);
-    f->call.content_type = "application/octet-stream";
-    f->call.timeout_ms =
-        f->call_ms != 0 && !f->is_knocking ? f->call_ms : timing_fetch_timeout_ms(timing_of(f));
-    f->busy = s->host->call(s->host->ctx, &f->call, &err) == 0;
-    f->has_failed |= !f->busy;
-    f->unreachable += !f->busy;
-    return f->busy != 0;
+    f->call.node_epoch = l->node_epoch;
+    f->call.shrink = l->shrink;
+    f->call.wait_ms = wait_ms;
+    f->call.timeout_ms = f->call_ms != 0 && !f->is_knocking
+                             ? f->call_ms
+                             : (uint32_t)timing_fetch_timeout_ms(timing_of(f));
+    f->busy = 1;
+    channel_send(&f->call);
 }
 
 static void endpoint_choose(struct fetcher *f)
@@ -205,58 +180,45 @@ static void endpoint_choose(struct fetcher *f)
     const struct map *m = f->svc->loops[f->loop].map;
     int leader = map_node_index(m, f->id);
 
-    (void)snprintf(f->endpoint, sizeof f->endpoint, "%s",
+    (void)snprintf(f->call.endpoint, sizeof f->call.endpoint, "%s",
                    leader < 0 ? "" : node_way(&m->nodes[leader], f->unreachable));
 }
 
-/* Empties the request, except for room for its head, whose size it returns. */
-static size_t body_begin(struct fetcher *f)
+static void call_prepare(struct fetcher *f)
 {
-    size_t head = FETCH_HEAD_SIZE + strlen(f->svc->cluster_id) + strlen(f->svc->host->node_id);
-
     endpoint_choose(f);
-    kvs_buf_clear(&f->body);
-    f->body.len = kvs_buf_reserve(&f->body, head) == NULL ? 0 : head;
+    kvs_buf_clear(&f->call.positions);
     f->asked_ns = kvs_mono_ns(f->svc->host);
-    return head;
 }
 
 /* Sends a request for no partition. */
 static void knock(struct fetcher *f)
 {
-    size_t head = body_begin(f);
-
-    if (!f->body.failed && f->endpoint[0] != '\0') {
-        put_head(f, head, 0);
+    call_prepare(f);
+    if (f->call.endpoint[0] != '\0') {
         f->is_knocking = 1;
-        (void)call(f); /* follow_upkeep tries again */
+        call(f, 0);
     }
 }
 
-/* Sends the next request, unless one is in progress or the last response is not durable yet. */
-static void fetch_begin(struct fetcher *f)
+static void ask(struct fetcher *f)
 {
     uint64_t seen = f->durable_seen;
     uint32_t fruitless = f->fruitless, wait_ms;
-    size_t head;
 
-    if (f->busy || f->backoff != NULL || !f->wanted || f->svc->loops[f->loop].ending ||
-        each_part(f, is_busy)) {
-        return;
-    }
     /* The leader may still hear this server. Positions would bring it back into the ISR. */
     if (is_cut(f)) {
         knock(f);
         return;
     }
-    head = body_begin(f);
+    call_prepare(f);
     f->durable_seen = f->waiting = f->is_knocking = 0;
     (void)each_part(f, put_position);
-    if (!f->body.failed && f->body.len == head && f->waiting > 0) {
+    if (!f->call.positions.failed && f->call.positions.len == 0 && f->waiting > 0) {
         f->durable_seen = seen; /* keep the old value, as no request was sent */
         back_off(f, f->waiting);
     }
-    if (f->body.failed || f->body.len == head || f->endpoint[0] == '\0') {
+    if (f->call.positions.failed || f->call.positions.len == 0 || f->call.endpoint[0] == '\0') {
         return; /* there is nothing to request, or no address */
     }
     f->fruitless = 0;
@@ -266,9 +228,20 @@ static void fetch_begin(struct fetcher *f)
         return;
     }
     wait_ms = (uint32_t)timing_fetch_wait_ms(timing_of(f));
-    put_head(f, head, f->waiting > 0 && f->waiting < wait_ms ? f->waiting : wait_ms);
-    if (!call(f)) {
-        back_off_more(f);
+    call(f, f->waiting > 0 && f->waiting < wait_ms ? f->waiting : wait_ms);
+}
+
+/* Sends the next request, unless one is in progress or the last response is not durable yet. */
+static void fetch_begin(struct fetcher *f)
+{
+    if (!f->busy && f->backoff == NULL && f->wanted && !f->svc->loops[f->loop].ending) {
+        if (each_part(f, is_busy)) {
+            return;
+        }
+        ask(f);
+    }
+    if (!f->busy) {
+        channel_pass(&f->call);
     }
 }
 
@@ -379,7 +352,9 @@ static int take_answer(struct fetcher *f, struct kvs_slice b)
         if (in.failed) {
             return KVS_EPEER;
         }
-        take_entry(f, &e, batches);
+        if (loop_of(f->svc, (uint32_t)(e.stream >> 32), (uint32_t)e.stream) == f->loop) {
+            take_entry(f, &e, batches);
+        }
     }
     if (!kvs_read_done(&in)) {
         return KVS_EPEER;
@@ -397,8 +372,9 @@ static void fetcher_free(struct fetcher *f)
         at = &(*at)->next;
     }
     *at = f->next;
+    channel_pass(&f->call);
     kvs_timer_end(host, &f->backoff);
-    kvs_buf_fini(&f->body);
+    kvs_buf_fini(&f->call.positions);
     kvs_buf_fini(&f->parts);
     kvs_free(host, &follow_memory, f, sizeof *f);
 }
@@ -407,7 +383,7 @@ static void fetcher_free(struct fetcher *f)
  * persists until someone solves it. A leader that stops is no problem. */
 static void tell_refused(struct fetcher *f)
 {
-    const struct kvs_call *call = &f->call;
+    const struct fetch_call *call = &f->call;
     struct kvs_problem_seen problem;
 
     kvs_problem_read(call->reply, &problem);
@@ -415,17 +391,18 @@ static void tell_refused(struct fetcher *f)
         f->refused = call->status;
         KVS_LOG(f->svc->host, KVS_LOG_ERROR, "fetch_refused",
                 "leader=%s endpoint=%s status=%u answer='%.*s' effect='out of sync' retrying=true",
-                f->id, f->endpoint, call->status,
+                f->id, f->call.endpoint, call->status,
                 (int)(call->reply.len > 200 ? 200 : call->reply.len),
                 call->reply.ptr == NULL ? "" : call->reply.ptr);
     }
 }
 
-static void on_fetched(struct kvs_call *call, int rc)
+static void on_fetched(struct fetch_call *call)
 {
     struct fetcher *f = (struct fetcher *)call;
+    int rc = call->rc;
 
-    f->busy = 0;
+    f->busy = f->upkeeps = 0;
     f->has_failed = rc != 0 || call->status != 200;
     f->unanswered_ms = f->has_failed ? f->unanswered_ms : 0;
     f->unreachable += rc == KVS_EUNREACHABLE;
@@ -434,11 +411,13 @@ static void on_fetched(struct kvs_call *call, int rc)
         return;
     }
     if (!f->wanted) {
+        channel_pass(call);
         return;
     }
     if (!f->is_knocking) {
-        f->call_ms =
-            rc != KVS_ETIMEDOUT ? 0 : (uint32_t)timing_at_most(call->timeout_ms * 2, CALL_MS_MAX);
+        f->call_ms = rc != KVS_ETIMEDOUT
+                         ? 0
+                         : (uint32_t)timing_at_most(call->timeout_ms * UINT64_C(2), CALL_MS_MAX);
     }
     if (rc == 0 && call->status != 200) {
         tell_refused(f);
@@ -449,9 +428,9 @@ static void on_fetched(struct kvs_call *call, int rc)
     }
     if (rc != 0) {
         back_off_more(f);
-        return;
+    } else if (!f->fruitless) {
+        f->backoff_ms = 0;
     }
-    f->backoff_ms = f->fruitless ? f->backoff_ms : 0;
     fetch_begin(f);
 }
 
@@ -468,9 +447,10 @@ static struct fetcher *fetcher_of(struct loop *l, const char *id)
         f = kvs_xcalloc(l->svc->host, &follow_memory, sizeof *f);
         f->svc = l->svc;
         f->loop = l->index;
-        f->call.cb = on_fetched;
+        f->call = (struct fetch_call){
+            .svc = l->svc, .done = on_fetched, .leader = node_mark(id), .loop = l->index};
         (void)snprintf(f->id, sizeof f->id, "%s", id);
-        kvs_buf_init(&f->body, l->svc->host, &follow_memory);
+        kvs_buf_init(&f->call.positions, l->svc->host, &follow_memory);
         kvs_buf_init(&f->parts, l->svc->host, &follow_memory);
         f->next = l->fetchers;
         l->fetchers = f;
@@ -561,7 +541,12 @@ void follow_upkeep(struct loop *l)
     uint32_t count = 0;
 
     for (struct fetcher *f = l->fetchers; f != NULL; f = f->next) {
-        f->unanswered_ms += f->busy || f->has_failed ? UPKEEP_MS : 0;
+        int is_sent = f->busy && atomic_load_explicit(&f->call.is_sent, memory_order_relaxed);
+
+        f->unanswered_ms += is_sent || f->has_failed ? UPKEEP_MS : 0;
+        if (!f->busy && ++f->upkeeps > 1) {
+            channel_pass(&f->call); /* a long unit here does not hold up the other loops */
+        }
         if (!is_cut(f)) {
             continue;
         }
@@ -583,6 +568,7 @@ void follow_end(struct loop *l)
     struct fetcher *f, *next;
 
     l->ending = 1;
+    channel_end(l);
     for (f = l->fetchers; f != NULL; f = next) {
         next = f->next;
         if (!f->busy) {
