@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Timers and watches; see sched.h. They belong to a loop, but a handle of libuv belongs to a thread.
- * So they get new handles when their loop moves. */
+ * Timers and watches; see sched.h. They belong to a loop, but a handle of libuv belongs to a
+ * thread. So they get new handles when their loop moves. */
 #include <stdlib.h>
 
 #include "base/mem.h"

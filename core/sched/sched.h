@@ -2,9 +2,9 @@
  *
  * Event loops and queues: the threads of the process.
  *
- * A loop has timers, watches and a mailbox: a lock-free stack to which many threads push. One thread
- * at a time runs it, with libuv. In a round, a thread handles the events that have occurred, runs
- * the tasks in the mailboxes of its loops in order, then the deferred tasks, and waits again.
+ * A loop has timers, watches and a mailbox: a lock-free stack to which many threads push. One
+ * thread at a time runs it, with libuv. In a round, a thread handles the events that have occurred,
+ * runs the tasks in the mailboxes of its loops in order, then the deferred tasks, and waits again.
  *
  * Waking a thread costs more than most tasks. So loops share a thread until that is saturated
  * (plan.h), and move between two rounds. Only a thread that is waiting is woken. A loop does that
@@ -40,7 +40,8 @@ uint64_t kvs__loop_busy_ns(uint32_t loop); /* the duration of its callbacks; thr
 
 /* There are as many threads as loops, and loop i begins on thread i. Thread-safe. */
 uint32_t kvs__loop_thread(uint32_t loop);
-/* Returns 1 if the loop is there. Otherwise it begins to move, unless it is moving already. Main thread. */
+/* Returns 1 if the loop is there. Otherwise it begins to move, unless it is moving already. Main
+ * thread. */
 int kvs__loop_move(uint32_t loop, uint32_t thread);
 uint64_t kvs__thread_processor_ns(uint32_t thread);
 

@@ -4,6 +4,7 @@
  * cluster settings, so that they still fit together when an operator changes those.
  *
  *   default  limit
+ *     50 ms  slow wait      a replica is slow from here on, if the others are ten times as fast
  *    100 ms  heartbeat_interval
  *    200 ms  slow sync      a disk is slow from here on, if the others are much faster
  *    400 ms  lease
@@ -16,7 +17,8 @@
  *      5 s   stall          a metadata server that has not stored an entry is reported
  *      6 s   link           a server that one follower cannot reach is sidelined
  *      6 s   alone          a leader drops the last of its followers from the ISR
- *     15 s   calm           a sidelined server that is well again may lead */
+ *     15 s   calm           a sidelined server that is well again may lead; doubles with each relapse
+ *     60 s   relapse        a server that fails again within this time keeps failing */
 #ifndef KVS_SERVICE_TIMING_H
 #define KVS_SERVICE_TIMING_H
 
@@ -96,6 +98,22 @@ static inline uint64_t timing_bad_sync_ms(struct timing t)
 static inline uint64_t timing_calm_ms(struct timing t)
 {
     return 5 * t.session_ms;
+}
+
+static inline uint64_t timing_relapse_ms(struct timing t)
+{
+    return 20 * t.session_ms;
+}
+
+static inline uint64_t timing_slow_wait_us(struct timing t)
+{
+    return timing_at_least(t.session_ms / 60, 50) * 1000;
+}
+
+/* R18: whether a wait is slow beside the usual one. A sidelined server must do twice as well. */
+static inline int timing_is_slow(struct timing t, uint64_t us, uint64_t usual_us, int is_sidelined)
+{
+    return us >= timing_at_least(10 * usual_us, timing_slow_wait_us(t)) >> (is_sidelined != 0);
 }
 
 #endif

@@ -69,7 +69,14 @@ export interface Node {
   node_epoch: number;
   registered_at: number;
   endpoints: string[];
-  sidelined?: { slow_disk: boolean; cut_off: boolean; disk_full?: boolean }; // why the cluster drains it
+  // Why the cluster drains it.
+  sidelined?: {
+    slow_disk: boolean;
+    cut_off: boolean;
+    disk_full?: boolean;
+    slow_replica?: boolean;
+    flapping?: boolean;
+  };
   sync_ms?: number; // how long its disk takes to make a write durable; 0: unknown
   version?: string; // of kvs
   configuration?: string; // version of the served configuration that is in effect

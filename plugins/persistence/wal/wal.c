@@ -439,9 +439,9 @@ static void wal_stop(void *self)
     for (uint32_t i = 0; i < host->loop_count && w->journal != NULL; i++) {
         host->run_on(host->ctx, i, stop_on_loop, &w->loops[i]);
     }
-    /* Freeing a queue waits for its work. The journal's queues are freed first, because their work may
-     * submit work to the queue for snapshots. Because of `stopping`, nothing is submitted in the
-     * opposite direction. */
+    /* Freeing a queue waits for its work. The journal's queues are freed first, because their work
+     * may submit work to the queue for snapshots. Because of `stopping`, nothing is submitted in
+     * the opposite direction. */
     queues_free(w);
     if (was_open && atomic_load(&w->failed) == 0 && !w->is_loss_unknown) {
         rc = writer_erase(w, &err);

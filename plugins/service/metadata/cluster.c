@@ -13,17 +13,12 @@ static const char *const NODE_STATES[] = {"active", "fenced", "draining", "remov
 
 json_t *node_view(const struct meta_node *n)
 {
-    json_t *sidelined =
-        (n->drain & DRAIN_SIDELINED) == 0
-            ? NULL
-            : json_pack("{s:b, s:b, s:b}", "slow_disk", (n->drain & DRAIN_SLOW) != 0, "cut_off",
-                        (n->drain & DRAIN_CUT) != 0, "disk_full", (n->drain & DRAIN_FULL) != 0);
-
     return json_pack(
         "{s:s, s:s, s:s, s:I, s:o, s:I, s:o, s:o*}", "id", n->id, "state", NODE_STATES[n->state],
         "rack", n->rack, "node_epoch", (json_int_t)n->node_epoch, "incarnation",
         json_sprintf("%016" PRIx64, n->incarnation), "registered_at", (json_int_t)n->registered_at,
-        "endpoints", endpoints_json(n->endpoints, n->endpoint_count), "sidelined", sidelined);
+        "endpoints", endpoints_json(n->endpoints, n->endpoint_count), "sidelined",
+        sideline_view(n));
 }
 
 json_t *node_ids(const struct meta_state *s, const uint16_t *slots, uint8_t count)

@@ -39,6 +39,7 @@
 #include "kvs/support.h"
 #include "kvs/transport.h"
 #include "machine/state.h"
+#include "status/sideline.h"
 
 #define METADATA_HOME 0u /* all requests run on this loop */
 
@@ -120,10 +121,7 @@ struct node_watch {
     uint64_t moved_version; /* R13: the first map in which it leads nothing; 0: it still leads */
     /* When another process first and last tried to register with its id; 0: never. */
     uint64_t claimed_ns, claimed_last_ns;
-    /* R18: since when the evidence contradicts the state, and since when its disk is too slow by
-     * any measure; 0: that is not so. has_bad_disk: it has been so for a session. */
-    uint64_t slow_differs_ns, cut_differs_ns, full_differs_ns, bad_disk_ns;
-    uint32_t has_bad_disk;
+    struct conduct conduct;            /* R18 */
     uint64_t failed_epoch;             /* the node epoch in which it reported a failed journal */
     uint64_t progress, progress_epoch; /* R20: of its journal, and the node epoch that told it */
 };
@@ -223,6 +221,9 @@ struct metadata {
     uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording, shortening;
     uint32_t confirming, sidelining, abdicating, doubting;
     /* The transfer of the leadership at shutdown. Its callback is set once it was tried. */
+    /* R18: servers should measure their round trips; one has named another as slow or cut off. */
+    uint32_t needs_pings, has_complaints;
+    uint64_t gives_way_ns; /* when it may next abdicate */
     struct kvs_proposal abdication;
     uint32_t snapshots;      /* snapshots of the state that requests wait for */
     uint32_t pending;        /* proposals and barriers in progress */
@@ -342,14 +343,6 @@ uint64_t lease_length_ms(const struct metadata *self);
 /* When the storage server stopped sending heartbeats, in Unix ms. The current time if this server
  * does not lead, because only the leader receives heartbeats. */
 uint64_t lease_silent_since_ms(const struct metadata *self, uint32_t slot);
-/* sideline.c: only the leader calls sideline_tick. */
-void sideline_tick(struct metadata *self, uint64_t now);
-/* Lets the servers that are well now return at once, before the next command. */
-void sideline_pardon(struct metadata *self);
-/* Whether the node's heartbeats arrive here, so that their figures are current. */
-int sideline_is_heard(const struct metadata *self, uint32_t slot);
-/* Whether both nodes are heard, and the first one gets no answer from the other. */
-int sideline_misses(const struct metadata *self, uint32_t slot, uint32_t other);
 /* setback.c, on the leader. `body` is a registration or a heartbeat. setback_admit responds and
  * returns 0 if the metadata is known to have been set back. */
 int setback_admit(struct metadata *self, struct kvs_request *req, const json_t *body);
@@ -384,9 +377,7 @@ int traffic_clock(const struct metadata *self, uint32_t slot, int64_t *ret_off_m
 uint64_t traffic_full(const struct metadata *self, uint32_t slot);
 uint64_t traffic_lag(const struct metadata *self, uint32_t slot);     /* records to catch up with */
 uint64_t traffic_sync_us(const struct metadata *self, uint32_t slot); /* 0: unknown */
-/* How many nodes do not answer this one, and whether `other` is among them. */
-uint32_t traffic_cut_count(const struct metadata *self, uint32_t slot);
-int traffic_is_cut_from(const struct metadata *self, uint32_t slot, uint32_t other);
+const struct links *traffic_links(const struct metadata *self, uint32_t slot);
 /* R22: the i-th stream in which the node refuses to follow its leader; 0: there are no more. */
 uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i);
 void traffic_measure(struct metadata *self); /* sets the metrics that are sums over all nodes */
@@ -525,6 +516,8 @@ void join_end(struct metadata *self);
 /* quorum.c: quorum_abdicate transfers the leadership because this server stops, and returns whether
  * that is in progress. */
 int quorum_abdicate(struct metadata *self);
+/* R18: the same for a server that stays; it is repeated now and then. */
+void quorum_give_way(struct metadata *self, uint64_t now);
 kvs_handler_fn quorum_get, quorum_join, quorum_endpoints, quorum_add, quorum_remove,
     quorum_transfer, quorum_snapshot;
 

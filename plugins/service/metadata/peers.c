@@ -49,8 +49,9 @@ static void registered(struct metadata *self, struct kvs_request *req)
                          "the server was fenced again in the meantime");
         return;
     }
-    self->nodes[slot] =
-        (struct node_watch){.heard_ns = kvs_mono_ns(self->host), .node_epoch = n->node_epoch};
+    self->nodes[slot] = (struct node_watch){.heard_ns = kvs_mono_ns(self->host),
+                                            .node_epoch = n->node_epoch,
+                                            .conduct = self->nodes[slot].conduct};
     body = json_loadb(req->body.ptr, req->body.len, 0, NULL);
     if (same_incarnation(n, body)) {
         levels_heard(self, slot, body);
@@ -178,11 +179,13 @@ static void heartbeat_reply(struct metadata *self, struct kvs_request *req,
     uint64_t lease_ms = n->state == NODE_FENCED ? 0 : renew_lease(self, (uint32_t)(n - s->nodes));
 
     metadata_reply(self, req, 200,
-                   json_pack("{s:I, s:s, s:I, s:b, s:I, s:I}", "version", (json_int_t)s->version,
-                             "state", STATES[n->state], "lease_ms", (json_int_t)lease_ms,
-                             "may_shutdown", may_shutdown, "session_timeout_ms",
-                             (json_int_t)metadata_session_timeout(self), "heartbeat_ms",
-                             (json_int_t)setting_get(s, SETTING_HEARTBEAT_INTERVAL)));
+                   json_pack("{s:I, s:s, s:I, s:b, s:I, s:I, s:b, s:b}", "version",
+                             (json_int_t)s->version, "state", STATES[n->state], "lease_ms",
+                             (json_int_t)lease_ms, "may_shutdown", may_shutdown,
+                             "session_timeout_ms", (json_int_t)metadata_session_timeout(self),
+                             "heartbeat_ms", (json_int_t)setting_get(s, SETTING_HEARTBEAT_INTERVAL),
+                             "ping", (int)self->needs_pings, "others_stall",
+                             evidence_others_stall(self, (uint32_t)(n - s->nodes))));
 }
 
 /* Called after a step of the shutdown. Responds with the current state of the node, which may exit

@@ -414,17 +414,33 @@ static void abdicated(struct kvs_proposal *p, int rc)
     self->abdicating = 0;
 }
 
-/* It is tried only once, because the successor may be stopping, too. */
-int quorum_abdicate(struct metadata *self)
+static void abdicate(struct metadata *self)
 {
     struct kvs_proposal *p = &self->abdication;
 
-    if (p->cb == NULL && !self->draining && metadata_voters(self) > 1) {
+    if (!self->abdicating && !self->draining && metadata_voters(self) > 1) {
         *p = (struct kvs_proposal){.timeout_ms = ABDICATION_MS, .cb = abdicated};
         self->abdicating = self->consensus->transfer(self->consensus_self, "", p) == 0;
         self->pending += self->abdicating;
     }
+}
+
+/* It is tried only once, because the successor may be stopping, too. */
+int quorum_abdicate(struct metadata *self)
+{
+    if (self->gives_way_ns != UINT64_MAX) {
+        self->gives_way_ns = UINT64_MAX;
+        abdicate(self);
+    }
     return self->abdicating != 0;
+}
+
+void quorum_give_way(struct metadata *self, uint64_t now)
+{
+    if (now >= self->gives_way_ns) {
+        self->gives_way_ns = now + timing_calm_ms(metadata_timing(self)) * NS_PER_MS;
+        abdicate(self);
+    }
 }
 
 static void snapshot_on_view(struct metadata *self, struct kvs_request *req)

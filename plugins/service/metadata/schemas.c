@@ -81,7 +81,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "[string], node_epoch?: integer, incarnation?: string, registered_at?: integer, "
      "heard_ms_ago?: integer|null, leads?: integer, holds?: integer, version?: string, "
      "configuration?: string, items?: integer, bytes?: integer, memory_limit_bytes?: integer, "
-     "sidelined?: {slow_disk: boolean, cut_off: boolean, disk_full: boolean} "
+     "sidelined?: {slow_disk: boolean, cut_off: boolean, disk_full: boolean, "
+     "slow_replica?: boolean, flapping?: boolean} "
      "(Why the cluster drains it.), "
      "evictable_bytes?: integer, full_partitions?: integer, " FLOWS
      ", history?: [{at?: integer, " FLOWS "}]}"},

@@ -30,7 +30,7 @@ struct map_node {
     char peer[128]; /* address for calls from this server; see node_way */
     uint64_t node_epoch;
     uint32_t active, draining; /* a draining server is also active */
-    uint32_t has_bad_disk;     /* R18: it is sidelined for a slow or full disk */
+    uint32_t is_left_out;      /* R18: it is sidelined, and writes should not wait for it */
 };
 
 /* The replicas of a partition. Servers are given as indexes into the map's nodes. */
@@ -73,7 +73,7 @@ struct table {
 struct map {
     uint64_t version;
     uint32_t table_count, node_count;
-    uint32_t bad_disk_count; /* of the nodes */
+    uint32_t left_out_count; /* of the nodes */
     uint32_t feature_level;
     /* All lower ids have been assigned: if one is missing from the map, its table was dropped. */
     uint32_t next_table_id;

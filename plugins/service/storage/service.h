@@ -140,8 +140,11 @@ struct loop {
 #define SHRINK_NONE (-1)
 #define SHRINK_MAX  5 /* percent in one upkeep, unless the limit is exceeded */
 
-#define CUT_FROM_MAX 8u
+#define MARKS_MAX    8u
 #define DIVERGED_MAX 8u
+
+/* R18: leaders that do not answer the fetches of a loop; followers that are slow. */
+enum mark_kind { MARK_CUT, MARK_SLOW, MARK_KINDS };
 
 struct sums {
     _Atomic uint64_t items, bytes;
@@ -153,8 +156,8 @@ struct sums {
      * in tables that evict. */
     _Atomic uint64_t leaving, cached;
     _Atomic uint64_t alone; /* partitions that it leads, and whose followers are all silent */
-    /* R18: the node_mark of leaders that do not answer its fetches, followed by zeros. */
-    _Atomic uint64_t cut_from[CUT_FROM_MAX];
+    _Atomic uint64_t marks[MARK_KINDS][MARKS_MAX]; /* their node_mark, followed by zeros */
+    _Atomic uint64_t wait_us; /* the longest of the last waits for followers in sync */
     _Atomic uint64_t diverged[DIVERGED_MAX]; /* R22: streams, followed by zeros */
 };
 
@@ -162,7 +165,7 @@ struct sums {
 
 /* The speed of the disk (node/disk.c). */
 struct disk {
-    uint64_t sync_us; /* 0: unknown */
+    _Atomic uint64_t sync_us; /* 0: unknown */
     uint64_t samples_us[DISK_SAMPLES], count;
     uint64_t appended_bytes; /* of the journal, at the last sample */
     struct kvs_work probe;
@@ -259,8 +262,10 @@ struct storage {
     uint32_t may_leave;           /* the session has ended, and all other servers know it */
     uint64_t heard_ns;            /* time of the last response to a heartbeat */
     uint64_t leased_ns; /* when it last got a lease, or turned to another metadata server for one */
-    uint64_t unmapped_log_ns;   /* when to log that it has no first map; 0: no call has failed */
-    const char *out_of_contact; /* why it cannot serve (contact.c), or NULL */
+    uint64_t unmapped_log_ns; /* when to log that it has no first map; 0: no call has failed */
+    _Atomic(const char *) out_of_contact; /* why it cannot serve (contact.c), or NULL */
+    struct pings *pings;                  /* NULL until the metadata leader first asks for them */
+    uint32_t wants_pings, others_stall;   /* from the response to the last heartbeat */
     struct disk disk_time;
     struct flow reads, writes;
     struct usages usages;
@@ -346,6 +351,20 @@ static inline int journal_proves(const struct storage *s)
 static inline uint64_t journal_progress(const struct storage *s)
 {
     return journal_proves(s) ? s->persistence->progress(s->persistence_self) : 0;
+}
+
+static inline int is_marked(const struct storage *s, const struct map_node *n, enum mark_kind kind)
+{
+    uint64_t mark = node_mark(n->id);
+
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        for (uint32_t k = 0; k < MARKS_MAX; k++) {
+            if (atomic_load_explicit(&s->sums[i].marks[kind][k], memory_order_relaxed) == mark) {
+                return 1;
+            }
+        }
+    }
+    return 0;
 }
 
 static inline uint32_t loop_of(const struct storage *s, uint32_t table_id, uint32_t partition)

@@ -172,6 +172,7 @@ struct totals {
     uint64_t diverged[DIVERGED_MAX];
     uint64_t items, bytes, behind, full, alone;
     struct memory_use memory;
+    struct waits waits;
 };
 
 /* A later put of any partition ends that. If it needed the reserve, journal_is_full says so. */
@@ -206,6 +207,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
         return;
     }
     lead_upkeep(part, now_ns);
+    waits_add(&sum->waits, part, now_ns);
     sum->alone += part->lead != NULL && part->lead->is_alone;
     if (part->has_diverged && sum->diverged_count < DIVERGED_MAX) {
         sum->diverged[sum->diverged_count++] = part->stream;
@@ -249,6 +251,7 @@ static void upkeep(void *arg)
     }
     sum.full += leave_upkeep(l, kvs_mono_ns(s->host));
     follow_upkeep(l);
+    waits_show(&sum.waits, &s->sums[l->index]);
     if (l->map != NULL && !sum.has_waiters) {
         atomic_store_explicit(&l->settled_version, l->map->version, memory_order_relaxed);
     }
@@ -265,6 +268,7 @@ static void upkeep(void *arg)
     if (l->index == 0 && s->newest != NULL) {
         disk_look(s, kvs_mono_ns(s->host));
         contact_look(s, kvs_mono_ns(s->host));
+        ping_look(s, kvs_mono_ns(s->host));
     }
     if (l->index == 0) {
         figures_show(s, total);
@@ -522,6 +526,7 @@ static void storage_fini(void *self)
     orphans_free(s);
     json_decref(s->damaged);
     usage_fini(s);
+    ping_fini(s);
     /* Frees the queue if the service was never started. */
     s->host->queue_free(s->host->ctx, s->queue);
     kvs_free(s->host, &storage_service, s, sizeof *s);

@@ -11,6 +11,7 @@ static const struct {
     {"member_lost", "was down"},
     {"disk_full", "had a full disk"},
     {"slow_disk", "had a slow disk"},
+    {"slow_replica", "was slow to replicate"},
     {"cut_off", "was cut off from other servers"},
     {"memory", "had reached its memory limit"},
     {"no_quorum", "had no metadata leader: reads failed"},

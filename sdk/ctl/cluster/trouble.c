@@ -336,9 +336,11 @@ const char *node_state(struct ctl *ctl, const json_t *node, const struct standin
     if (has(node, "sidelined")) {
         const json_t *why = json_object_get(node, "sidelined");
 
-        return json_is_true(json_object_get(why, "disk_full"))   ? "sidelined: full disk"
-               : json_is_true(json_object_get(why, "slow_disk")) ? "sidelined: slow disk"
-                                                                 : "sidelined: cut off";
+        return json_is_true(json_object_get(why, "disk_full"))      ? "sidelined: full disk"
+               : json_is_true(json_object_get(why, "slow_disk"))    ? "sidelined: slow disk"
+               : json_is_true(json_object_get(why, "slow_replica")) ? "sidelined: slow"
+               : json_is_true(json_object_get(why, "flapping"))     ? "sidelined: flapping"
+                                                                    : "sidelined: cut off";
     }
     if (strcmp(state, "draining") == 0) {
         return s->leads > 0 ? "draining" : "drained";

@@ -76,10 +76,11 @@ enum kvs_kind {
     KVS_KIND_COUNT = 8,
 };
 
-/* Since 1.4, for every kind: the plugin keeps nothing in thread-local variables from one callback to
- * the next, and no two of its loops watch the same descriptor. If all plugins declare this, loops
- * share threads and move between them, which makes requests cheaper. A procedure may also change
- * its thread within a function of kvs_txn, so a function that calls these must not use errno. */
+/* Since 1.4, for every kind: the plugin keeps nothing in thread-local variables from one callback
+ * to the next, and no two of its loops watch the same descriptor. If all plugins declare this,
+ * loops share threads and move between them, which makes requests cheaper. A procedure may also
+ * change its thread within a function of kvs_txn, so a function that calls these must not use
+ * errno. */
 #define KVS_CAP_ANY_THREAD (1u << 31)
 
 struct kvs_plugin {

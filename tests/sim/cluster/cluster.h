@@ -98,9 +98,10 @@ struct world {
     struct node nodes[NODE_MAX]; /* metadata servers first */
     uint32_t node_count;
     struct {
-        uint32_t cut[NODE_MAX + 1][NODE_MAX + 1]; /* [from][to]: troubles that cut this link */
-        uint32_t loss;                            /* messages lost per 1,000 */
-        uint32_t is_truthful;                     /* knocks tell whether a server is there */
+        uint32_t cut[NODE_MAX + 1][NODE_MAX + 1];     /* [from][to]: troubles that cut this link */
+        uint32_t slow_ms[NODE_MAX + 1][NODE_MAX + 1]; /* [from][to]: added to each message */
+        uint32_t loss;                                /* messages lost per 1,000 */
+        uint32_t is_truthful;                         /* knocks tell whether a server is there */
         uint64_t sent, lost;
         struct exchange *calls; /* sent by nodes, newest first */
     } wire;
@@ -273,9 +274,9 @@ void disks_boot(struct node *n);
 /* At the very end: harms all copies. What is lost must not be served, and the status must say
  * so. */
 void disks_judge(struct world *w);
-/* R21: if a leader gave way to a fuller replica that was then harmed, no server can know whether the
- * records between them were committed. The status must say so, and the operator then decides. Since
- * a whole copy exists, that may still lose nothing. */
+/* R21: if a leader gave way to a fuller replica that was then harmed, no server can know whether
+ * the records between them were committed. The status must say so, and the operator then decides.
+ * Since a whole copy exists, that may still lose nothing. */
 void disks_decide(struct world *w);
 
 /* ---- client.c -------------------------------------------------------------------------------- */

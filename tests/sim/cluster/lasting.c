@@ -12,7 +12,8 @@
  *   - the status names the faulty servers with the cause, and no other one;
  *   - the servers that are well are ready.
  *
- * When the faults have ended, the status must become `healthy`. */
+ * Or all disks stall; then that holds only for reads. When the faults have ended, the status must
+ * become `healthy`. */
 #include <inttypes.h>
 
 #include "cluster.h"
@@ -29,17 +30,24 @@
 #define TABLE       "probed"
 #define NO_ONE      UINT32_MAX
 #define DISK_MS_MIN 300u
+#define HANG_MS     5000u
+#define WORK_MS     3000u
+#define STALL_MS    10000u
 
 enum fault_kind {
     FAULT_NONE,
-    FAULT_DISK,     /* its syncs take 0.3 to 20 s */
-    FAULT_PAUSED,   /* or suspended: its clock goes on */
-    FAULT_DOWN,     /* without power */
-    FAULT_DEAF,     /* it hears no server of its own kind */
-    FAULT_MUTE,     /* none of them hears it */
-    FAULT_LINK,     /* one of them does not hear it */
-    FAULT_FAR_LINK, /* one server of the other kind does not hear it */
-    FAULT_FAR_ALL,  /* a storage server that no metadata server hears */
+    FAULT_DISK,      /* its syncs take 0.3 to 20 s */
+    FAULT_PAUSED,    /* or suspended: its clock goes on */
+    FAULT_DOWN,      /* without power */
+    FAULT_DEAF,      /* it hears no server of its own kind */
+    FAULT_MUTE,      /* none of them hears it */
+    FAULT_LINK,      /* one of them does not hear it */
+    FAULT_FAR_LINK,  /* one server of the other kind does not hear it */
+    FAULT_FAR_ALL,   /* a storage server that no metadata server hears */
+    FAULT_SLOW_LINK, /* between two storage servers, 0.1 to 0.4 s each way */
+    FAULT_SLOW_ALL,  /* the same to all other servers */
+    FAULT_FLAPS,     /* it hangs for 5 s, and works for 3 s */
+    FAULT_STALL,     /* the disks of all servers stall */
     FAULT_KINDS,
 };
 
@@ -57,6 +65,10 @@ static const struct {
     [FAULT_LINK] = {"link", {NULL, NULL}},
     [FAULT_FAR_LINK] = {"far link", {NULL, NULL}},
     [FAULT_FAR_ALL] = {"no metadata", {"lost", NULL}},
+    [FAULT_SLOW_LINK] = {"slow link", {NULL, NULL}},
+    [FAULT_SLOW_ALL] = {"slow links", {"slow_replica", NULL}},
+    [FAULT_FLAPS] = {"flaps", {"flapping", NULL}},
+    [FAULT_STALL] = {"all disks stall", {"slow_disk", NULL}},
 };
 
 struct fault {
@@ -64,6 +76,8 @@ struct fault {
     enum fault_kind kind;
     uint32_t other;   /* the other end of a link, or NO_ONE */
     uint32_t disk_ms; /* of a sync */
+    uint32_t link_ms;
+    uint32_t has_ended;
 };
 
 struct lasting {
@@ -97,11 +111,12 @@ static struct fault fault_draw(struct world *w, int is_metadata)
     if (is_metadata && world_random(w, 3) > 0) {
         f.node = agreed_leader(w);
     }
-    while ((f.kind == FAULT_LINK || f.kind == FAULT_FAR_LINK) &&
+    while ((f.kind == FAULT_LINK || f.kind == FAULT_SLOW_LINK || f.kind == FAULT_FAR_LINK) &&
            (f.other == NO_ONE || f.other == f.node->index)) {
-        f.other = any_node(w, is_metadata == (f.kind == FAULT_LINK))->index;
+        f.other = any_node(w, is_metadata == (f.kind != FAULT_FAR_LINK))->index;
     }
     f.disk_ms = DISK_MS_MIN << world_random(w, 7);
+    f.link_ms = 100 + (uint32_t)world_random(w, 300);
     return f;
 }
 
@@ -114,11 +129,36 @@ static void links_cut(const struct fault *f, uint32_t by)
     for (uint32_t i = 0; i < w->node_count; i++) {
         int is_fellow = w->nodes[i].is_metadata == f->node->is_metadata && i != me;
 
+        if (f->kind == FAULT_SLOW_ALL || (f->kind == FAULT_SLOW_LINK && i == f->other)) {
+            w->wire.slow_ms[i][me] = w->wire.slow_ms[me][i] = by == 1 && i != me ? f->link_ms : 0;
+            continue;
+        }
         w->wire.cut[i][me] += f->kind == FAULT_DEAF && is_fellow ? by : 0;
         w->wire.cut[me][i] += (f->kind == FAULT_MUTE && is_fellow) || i == f->other ||
                                       (f->kind == FAULT_FAR_ALL && w->nodes[i].is_metadata)
                                   ? by
                                   : 0;
+    }
+}
+
+static void flap(void *arg)
+{
+    struct fault *f = arg;
+
+    if (!f->has_ended) {
+        f->node->paused = !f->node->paused;
+        world_after(f->node->world, (f->node->paused ? HANG_MS : WORK_MS) * MS, flap, f);
+    }
+}
+
+static void disks_stall(struct world *w, uint32_t ms)
+{
+    for (uint32_t i = 0; i < w->node_count; i++) {
+        if (w->nodes[i].is_metadata) {
+            w->nodes[i].log_ms = ms;
+        } else {
+            node_disk_speed(&w->nodes[i], ms == 0 ? DISK_MS : 2 * ms);
+        }
     }
 }
 
@@ -137,10 +177,19 @@ static void fault_begin(void *arg)
     }
     f->node->paused = f->kind == FAULT_PAUSED;
     links_cut(f, 1);
+    if (f->kind == FAULT_FLAPS) {
+        flap(arg);
+    } else if (f->kind == FAULT_STALL) {
+        disks_stall(f->node->world, STALL_MS);
+    }
 }
 
-static void fault_end(const struct fault *f)
+static void fault_end(struct fault *f)
 {
+    f->has_ended = 1;
+    if (f->kind == FAULT_STALL) {
+        disks_stall(f->node->world, 0);
+    }
     f->node->log_ms = f->node->paused = 0;
     node_disk_speed(f->node, DISK_MS);
     links_cut(f, UINT32_MAX);
@@ -154,7 +203,8 @@ static int is_involved(const struct lasting *l, const struct node *n)
     for (size_t i = 0; i < KVS_ARRAY_COUNT(l->faults); i++) {
         const struct fault *f = &l->faults[i];
 
-        if (f->kind != FAULT_NONE && (f->node == n || f->other == n->index)) {
+        if (f->kind != FAULT_NONE &&
+            (f->kind == FAULT_STALL || f->node == n || f->other == n->index)) {
             return 1;
         }
     }
@@ -207,9 +257,12 @@ static void probe(struct lasting *l, const struct meta_table *t, uint32_t partit
         fail(l, "a partition", "has no leader");
     }
     node = world_node(w, watch_truth(w)->nodes[leader].id)->index;
-    wire_ask(w, node, "items.put", p->params, "1", "text/plain", on_probed, p);
+    if (l->faults[0].kind != FAULT_STALL) {
+        wire_ask(w, node, "items.put", p->params, "1", "text/plain", on_probed, p);
+        l->waiting++;
+    }
     wire_ask(w, node, "items.get", p->params, NULL, NULL, on_probed, p);
-    l->waiting += 2;
+    l->waiting++;
 }
 
 /* Rises with every change of a leader. */
@@ -366,6 +419,9 @@ void lasting_run(struct world *w)
     char *spec = world_alloc(256);
 
     *l = (struct lasting){.world = w, .faults = {fault_draw(w, 0), fault_draw(w, 1)}};
+    if (l->faults[0].kind == FAULT_STALL) {
+        l->faults[1] = (struct fault){.node = l->faults[1].node, .other = NO_ONE};
+    }
     w->wire.is_truthful = 1;
     (void)snprintf(spec, 256,
                    "{\"name\":\"" TABLE "\",\"partitions\":%u,\"replication_factor\":3,"
@@ -376,6 +432,9 @@ void lasting_run(struct world *w)
         world_after(w, (1000 + world_random(w, APART_MS - 1000)) * MS, fault_begin, &l->faults[i]);
     }
     world_run(w, APART_MS + SETTLE_MS);
+    if (l->faults[0].kind == FAULT_FLAPS) { /* a new metadata leader counts from zero */
+        world_run(w, 2 * (uint64_t)(HANG_MS + WORK_MS));
+    }
     judge_progress(l);
     judge_status(l);
     for (size_t i = 0; i < KVS_ARRAY_COUNT(l->faults); i++) {

@@ -67,7 +67,7 @@ static void carry(struct exchange *x, uint32_t from, uint32_t to, void (*arrive)
 
     w->wire.sent++;
     if (w->wire.cut[from][to] == 0 && world_random(w, 1000) >= w->wire.loss) {
-        world_after(w, delay(w), arrive, x);
+        world_after(w, delay(w) + w->wire.slow_ms[from][to] * MS, arrive, x);
         return;
     }
     w->wire.lost++;

@@ -243,12 +243,49 @@ static void test_sideline__leader_is_silent_itself__is_left_to_the_session(void 
     assert_string_equal(leader(w, 0), "a");
 }
 
+#define WAITS_FOR(id) "\"slow\":[\"" id "\"]"
+#define NEAR          "\"ping_us\":300"
+#define FAR           "\"ping_us\":200000"
+
+static void test_sideline__ends_of_a_slow_link_accuse_each_other__one_leaves(void **state)
+{
+    (void)state;
+    report(20000, WAITS_FOR("b"), WAITS_FOR("a"), "");
+    assert_true(has_reason("a", "slow_replica"));
+    assert_false(is_sidelined("b") || is_sidelined("c"));
+}
+
+static void test_sideline__long_round_trips__count_only_beside_short_ones(void **state)
+{
+    (void)state;
+    report(20000, FAR, FAR, FAR);
+    assert_false(is_sidelined("a") || is_sidelined("b") || is_sidelined("c"));
+    report(4000, FAR, NEAR, NEAR);
+    assert_true(has_reason("a", "slow_replica"));
+    assert_string_not_equal(leader(w, 0), "a");
+}
+
+static void test_sideline__relapses__wait_longer_each_time(void **state)
+{
+    (void)state;
+    for (uint64_t calm_ms = 15000; calm_ms <= 60000; calm_ms *= 2) {
+        report(4000, FAR, NEAR, NEAR);
+        report(calm_ms - 1000, NEAR, NEAR, NEAR);
+        assert_true(is_sidelined("a"));
+        report(2000, NEAR, NEAR, NEAR);
+        assert_false(is_sidelined("a"));
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_sideline__slow_for_a_session__hands_over_until_it_is_well),
+        TEST(test_sideline__ends_of_a_slow_link_accuse_each_other__one_leaves),
+        TEST(test_sideline__long_round_trips__count_only_beside_short_ones),
+        TEST(test_sideline__relapses__wait_longer_each_time),
         TEST(test_sideline__all_disks_slow__are_named_but_stay),
         TEST(test_sideline__one_disk_full__hands_over_until_it_has_space),
         TEST(test_sideline__move_to_a_full_or_lost_server__says_why_it_waits),

@@ -48,6 +48,12 @@ const TEXTS: Record<string, Text> = {
   slow_disk: {
     many: 'have slow disks. Look for failing disks, throttled volumes, or other programs that use them.',
   },
+  slow_replica: {
+    many: 'are much slower than the other replicas. Check their networks, processors and disks.',
+  },
+  flapping: {
+    many: 'keep losing contact. Check whether their machines swap or are paused, and their networks.',
+  },
   cut_off: {
     many: 'are cut off from other storage servers. Check the firewalls and proxies between them.',
   },

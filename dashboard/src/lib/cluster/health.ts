@@ -138,6 +138,8 @@ function warning(c: Cluster, map: ClusterMap | undefined, down: number): Verdict
   }
   for (const [code, one, several, effect] of [
     ['cut_off', 'is cut off', 'are cut off', 'Some storage servers cannot reach each other.'],
+    ['slow_replica', 'is slow', 'are slow', 'Writes are slow only where a slow server is needed.'],
+    ['flapping', 'keeps losing contact', 'keep losing contact', 'The other servers do the work.'],
     [
       'slow_disk',
       'has a slow disk',
@@ -230,6 +232,8 @@ const TROUBLES = [
   'disk_full',
   'slow_disk',
   'cut_off',
+  'slow_replica',
+  'flapping',
   'memory',
   'unreachable',
   'same_id',

@@ -175,6 +175,12 @@ export function standing(n: Node, load: Load | undefined): Standing {
   if (n.sidelined?.disk_full) {
     return { severity: 'warn', text: 'Disk full' };
   }
+  if (n.sidelined?.flapping) {
+    return { severity: 'warn', text: 'Flapping' };
+  }
+  if (n.sidelined?.slow_replica) {
+    return { severity: 'warn', text: 'Slow' };
+  }
   if (n.sidelined) {
     return { severity: 'warn', text: n.sidelined.slow_disk ? 'Slow disk' : 'Cut off' };
   }

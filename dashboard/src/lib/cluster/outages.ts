@@ -32,6 +32,7 @@ const CAUSES: Record<string, typeof DOWN> = {
   member_lost: DOWN,
   disk_full: { one: 'had a full disk', many: 'had full disks', short: 'disk full' },
   slow_disk: { one: 'had a slow disk', many: 'had slow disks', short: 'slow disk' },
+  slow_replica: { one: 'was slow to replicate', many: 'were slow to replicate', short: 'slow' },
   cut_off: {
     one: 'was cut off from other servers',
     many: 'were cut off from other servers',

@@ -329,21 +329,25 @@ int node_shutdown(struct meta_work *w, const json_t *cmd)
     return 0;
 }
 
-/* R18: {"op":"node.sideline","id","node_epoch","slow":0|1,"cut":0|1,"full":0|1}: sets or clears
- * these causes for draining the node. */
+/* R18: {"op":"node.sideline","id","node_epoch","slow":0|1,"cut":0|1,"full":0|1,"late":0|1,
+ * "flaps":0|1}: sets or clears these causes for draining the node. */
 int node_sideline(struct meta_work *w, const json_t *cmd)
 {
     struct meta_node *n;
-    uint64_t slow = 0, cut = 0, full = 0;
+    uint64_t slow = 0, cut = 0, full = 0, late = 0, flaps = 0;
     uint32_t slot, drain;
     int rc = node_of(w->s, cmd, &n, &slot);
 
     if (rc != 0 || command_u64(cmd, "slow", 1, &slow) != 0 ||
-        command_u64(cmd, "cut", 1, &cut) != 0 || command_u64(cmd, "full", 1, &full) != 0) {
+        command_u64(cmd, "cut", 1, &cut) != 0 || command_u64(cmd, "full", 1, &full) != 0 ||
+        command_u64(cmd, "late", 1, &late) != 0 || command_u64(cmd, "flaps", 1, &flaps) != 0) {
         return rc != 0 ? rc : KVS_EINVAL;
     }
     drain = (n->drain & ~DRAIN_SIDELINED) | (slow ? DRAIN_SLOW : 0) | (cut ? DRAIN_CUT : 0) |
             (full ? DRAIN_FULL : 0);
+    if (w->level >= META_LEVEL_PROOF) {
+        drain |= (late ? DRAIN_LATE : 0) | (flaps ? DRAIN_FLAPS : 0);
+    }
     if (drain == n->drain) {
         return COMMAND_NO_EFFECT;
     }

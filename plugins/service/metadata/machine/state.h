@@ -84,7 +84,9 @@ enum meta_node_state { NODE_ACTIVE = 0, NODE_FENCED = 1, NODE_DRAINING = 2, NODE
 #define DRAIN_SLOW      8u
 #define DRAIN_CUT       16u
 #define DRAIN_FULL      32u
-#define DRAIN_SIDELINED (DRAIN_SLOW | DRAIN_CUT | DRAIN_FULL)
+#define DRAIN_LATE      64u /* from level 5, like the next */
+#define DRAIN_FLAPS     128u
+#define DRAIN_SIDELINED (DRAIN_SLOW | DRAIN_CUT | DRAIN_FULL | DRAIN_LATE | DRAIN_FLAPS)
 
 struct meta_endpoint {
     char url[128];

@@ -66,10 +66,7 @@ static void compare_node(struct scribe *w, uint32_t slot, const struct meta_node
         break;
     case NODE_DRAINING:
         note(w, (is->drain & DRAIN_SIDELINED) != 0 ? "warn" : "info", is->id,
-             (is->drain & DRAIN_SLOW) != 0   ? "is sidelined: its disk is slow"
-             : (is->drain & DRAIN_FULL) != 0 ? "is sidelined: its disk is full"
-             : (is->drain & DRAIN_CUT) != 0  ? "is sidelined: other servers cannot reach it"
-                                             : "is being drained");
+             (is->drain & DRAIN_SIDELINED) != 0 ? sideline_text(is) : "is being drained");
         break;
     default:
         note(w, "info", is->id, "was removed");

@@ -342,7 +342,7 @@ static int look_disk(struct look *l, uint32_t slot)
     uint64_t ms = traffic_sync_us(l->self, slot) / 1000;
     char text[128], duration[32];
 
-    if (!is_sidelined && !(l->self->leading && l->self->nodes[slot].has_bad_disk)) {
+    if (!is_sidelined && !(l->self->leading && l->self->nodes[slot].conduct.has_bad_disk)) {
         return 0;
     }
     (void)snprintf(text, sizeof text, "has a slow disk, %s; a sync now takes %s",
@@ -360,8 +360,8 @@ static int look_disk(struct look *l, uint32_t slot)
 static int is_cause(const struct metadata *self, uint32_t other, uint32_t slot)
 {
     return (self->view->state.nodes[other].drain & DRAIN_CUT) != 0 ||
-           (sideline_misses(self, other, slot) &&
-            traffic_cut_count(self, other) > traffic_cut_count(self, slot));
+           (evidence_misses(self, other, slot) &&
+            traffic_links(self, other)->cut_from.count > traffic_links(self, slot)->cut_from.count);
 }
 
 /* R18. Returns whether there is a reason. */
@@ -373,8 +373,8 @@ static int look_links(struct look *l, uint32_t slot)
     uint32_t count = 0, first = 0;
 
     for (uint32_t i = 0; i < s->node_count; i++) {
-        if (is_sidelined ? sideline_misses(l->self, i, slot)
-                         : sideline_misses(l->self, slot, i) && !is_cause(l->self, i, slot)) {
+        if (is_sidelined ? evidence_misses(l->self, i, slot)
+                         : evidence_misses(l->self, slot, i) && !is_cause(l->self, i, slot)) {
             first = count++ == 0 ? i : first;
         }
     }
@@ -391,6 +391,23 @@ static int look_links(struct look *l, uint32_t slot)
     add(l, "warn", s->nodes[slot].id, "cut_off", text,
         "check the firewalls and proxies between the storage servers");
     return 1;
+}
+
+/* R18. Returns whether there is a reason. */
+static int look_conduct(struct look *l, const struct meta_node *n)
+{
+    if ((n->drain & DRAIN_LATE) != 0) {
+        remember(l, l->now_ms, n->id, "slow_replica", 0);
+        add(l, "warn", n->id, "slow_replica",
+            "is much slower than the other replicas, so writes do without it where they can",
+            "check its network, its processors and its disk");
+    }
+    if ((n->drain & DRAIN_FLAPS) != 0) {
+        add(l, "warn", n->id, "flapping",
+            "keeps losing contact, so writes do without it where they can",
+            "check whether its machine swaps or is paused, and its network");
+    }
+    return (n->drain & (DRAIN_LATE | DRAIN_FLAPS)) != 0;
 }
 
 /* R22 */
@@ -454,7 +471,8 @@ static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t be
                        : "is down, or cannot reach the metadata servers",
             has_failed ? "check its log and its disk, then restart it"
                        : "check its log and start it");
-    } else if (look_disk(l, slot) + look_links(l, slot) == 0 && behind > 0 &&
+        (void)look_conduct(l, n);
+    } else if (look_disk(l, slot) + look_links(l, slot) + look_conduct(l, n) == 0 && behind > 0 &&
                !has_full_disk(l, slot)) {
         uint64_t lag = traffic_lag(l->self, slot);
 

@@ -8,6 +8,7 @@
  *             "reads_per_second","writes_per_second",
  *             "read_p50_us","read_p99_us","write_p50_us","write_p99_us","sync_us",
  *             "cut_from":[ids of the servers that do not answer its fetches],
+ *             "slow":[ids of the followers that it waits long for],"wait_us","ping_us",
  *             "diverged":[streams in which it keeps committed records that the leader lacks]} */
 #include <stdio.h>
 
@@ -15,7 +16,6 @@
 
 #define POINT_MS     5000u
 #define POINT_COUNT  60u
-#define CUT_MAX      16u /* further servers that a node cannot reach are ignored */
 #define DIVERGED_MAX 16u /* further streams are named when these are resolved */
 
 static const struct kvs_mem_tag TAG = {"metadata.traffic"};
@@ -75,8 +75,7 @@ struct traffic {
     struct point points[POINT_COUNT]; /* a ring */
     uint32_t next, count;
     uint64_t diverged[DIVERGED_MAX];
-    uint16_t cut_from[CUT_MAX]; /* slots */
-    uint8_t cut_count;
+    struct links links;
 };
 
 static void take_text(const json_t *stats, const char *name, char *to, size_t size)
@@ -86,15 +85,15 @@ static void take_text(const json_t *stats, const char *name, char *to, size_t si
     (void)snprintf(to, size, "%s", text == NULL ? "" : text);
 }
 
-static void take_cut_from(const struct meta_state *s, const json_t *ids, struct traffic *t)
+static void take_slots(const struct meta_state *s, const json_t *ids, struct slots *to)
 {
-    t->cut_count = 0;
-    for (size_t i = 0; i < json_array_size(ids) && t->cut_count < CUT_MAX; i++) {
+    to->count = 0;
+    for (size_t i = 0; i < json_array_size(ids) && to->count < KVS_ARRAY_COUNT(to->at); i++) {
         const char *id = json_string_value(json_array_get(ids, i));
         uint32_t slot;
 
         if (id != NULL && state_node(s, id, &slot) != NULL) {
-            t->cut_from[t->cut_count++] = (uint16_t)slot;
+            to->at[to->count++] = (uint16_t)slot;
         }
     }
 }
@@ -121,7 +120,10 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
 
         t->value[i] = v < 0 ? 0 : (uint64_t)v;
     }
-    take_cut_from(&self->view->state, json_object_get(stats, "cut_from"), t);
+    take_slots(&self->view->state, json_object_get(stats, "cut_from"), &t->links.cut_from);
+    take_slots(&self->view->state, json_object_get(stats, "slow"), &t->links.slow);
+    t->links.wait_us = (uint64_t)json_integer_value(json_object_get(stats, "wait_us"));
+    t->links.ping_us = (uint64_t)json_integer_value(json_object_get(stats, "ping_us"));
     for (size_t i = 0; i < DIVERGED_MAX; i++) {
         t->diverged[i] =
             (uint64_t)json_integer_value(json_array_get(json_object_get(stats, "diverged"), i));
@@ -242,17 +244,11 @@ uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i
                : t->diverged[i];
 }
 
-uint32_t traffic_cut_count(const struct metadata *self, uint32_t slot)
+const struct links *traffic_links(const struct metadata *self, uint32_t slot)
 {
-    const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
+    static const struct links NONE;
 
-    return t == NULL ? 0 : t->cut_count;
-}
-
-int traffic_is_cut_from(const struct metadata *self, uint32_t slot, uint32_t other)
-{
-    return traffic_cut_count(self, slot) > 0 &&
-           state_slot_in(self->traffic[slot]->cut_from, self->traffic[slot]->cut_count, other);
+    return self->leading && self->traffic[slot] != NULL ? &self->traffic[slot]->links : &NONE;
 }
 
 void traffic_measure(struct metadata *self)

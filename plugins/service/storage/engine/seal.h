@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Groups the writes of the partitions that a server leads. Writes that arrive while a group is being
- * replicated form the next group, so that replicas get a few large batches instead of many small
- * ones. If nothing is being replicated, a write is not delayed. */
+ * Groups the writes of the partitions that a server leads. Writes that arrive while a group is
+ * being replicated form the next group, so that replicas get a few large batches instead of many
+ * small ones. If nothing is being replicated, a write is not delayed. */
 #ifndef STORAGE_SEAL_H
 #define STORAGE_SEAL_H
 

@@ -7,30 +7,16 @@
  * left, it has been replaced, and cannot learn by whom. */
 #include "node/node.h"
 
-static int is_cut_from(const struct storage *s, const struct map_node *n)
-{
-    uint64_t mark = node_mark(n->id);
-
-    for (uint32_t i = 0; i < s->host->loop_count; i++) {
-        for (uint32_t k = 0; k < CUT_FROM_MAX; k++) {
-            if (atomic_load_explicit(&s->sums[i].cut_from[k], memory_order_relaxed) == mark) {
-                return 1;
-            }
-        }
-    }
-    return 0;
-}
-
-json_t *contact_cut_from(const struct storage *s)
+json_t *contact_marked(const struct storage *s, enum mark_kind kind)
 {
     json_t *ids = NULL;
     uint64_t any = 0;
 
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
-        any |= atomic_load_explicit(&s->sums[i].cut_from[0], memory_order_relaxed);
+        any |= atomic_load_explicit(&s->sums[i].marks[kind][0], memory_order_relaxed);
     }
     for (uint32_t i = 0; any != 0 && i < s->newest->node_count; i++) {
-        if (is_cut_from(s, &s->newest->nodes[i])) {
+        if (is_marked(s, &s->newest->nodes[i], kind)) {
             ids = ids != NULL ? ids : json_array();
             (void)json_array_append_new(ids, json_string(s->newest->nodes[i].id));
         }
@@ -51,7 +37,7 @@ static int is_replaced(const struct storage *s, uint64_t now_ns)
 /* Whether it cannot reach most of the other servers. Of two servers, neither is the better one. */
 static int is_cut_off(const struct storage *s)
 {
-    json_t *ids = contact_cut_from(s);
+    json_t *ids = contact_marked(s, MARK_CUT);
     size_t count = json_array_size(ids), active = 0;
 
     json_decref(ids);

@@ -215,6 +215,16 @@ static json_t *diverged_streams(const struct storage *s)
     return list;
 }
 
+static uint64_t wait_us(const struct storage *s)
+{
+    uint64_t us = 0;
+
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        us = timing_at_least(us, atomic_load_explicit(&s->sums[i].wait_us, memory_order_relaxed));
+    }
+    return us;
+}
+
 json_t *figures(struct storage *s)
 {
     const struct kvs_host *host = s->host;
@@ -235,7 +245,7 @@ json_t *figures(struct storage *s)
     }
     return json_pack(
         "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-        "s:I, s:o*, s:o*}",
+        "s:I, s:o*, s:o*, s:I, s:I, s:o*}",
         "version", host->version, "configuration", s->configuration, "clock_ms",
         (json_int_t)kvs_now_ms(host), "items", (json_int_t)items, "bytes", (json_int_t)bytes,
         "memory_bytes", (json_int_t)memory, "memory_limit_bytes", (json_int_t)s->conf->memory_limit,
@@ -244,6 +254,7 @@ json_t *figures(struct storage *s)
         (json_int_t)s->reads.per_second, "writes_per_second", (json_int_t)s->writes.per_second,
         "read_p50_us", (json_int_t)s->reads.p50_us, "read_p99_us", (json_int_t)s->reads.p99_us,
         "write_p50_us", (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us,
-        "sync_us", (json_int_t)s->disk_time.sync_us, "cut_from", contact_cut_from(s), "diverged",
-        diverged_streams(s));
+        "sync_us", (json_int_t)s->disk_time.sync_us, "cut_from", contact_marked(s, MARK_CUT),
+        "slow", contact_marked(s, MARK_SLOW), "wait_us", (json_int_t)wait_us(s), "ping_us",
+        (json_int_t)ping_us(s), "diverged", diverged_streams(s));
 }

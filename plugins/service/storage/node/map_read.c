@@ -189,9 +189,11 @@ static int read_nodes(struct storage *s, struct map *m, const json_t *list)
         node->node_epoch = number_at(o, "node_epoch");
         node->active = strcmp(text_at(o, "state"), "fenced") != 0;
         node->draining = strcmp(text_at(o, "state"), "draining") == 0;
-        node->has_bad_disk = json_is_true(json_object_get(sidelined, "slow_disk")) ||
-                             json_is_true(json_object_get(sidelined, "disk_full"));
-        m->bad_disk_count += node->has_bad_disk;
+        node->is_left_out = json_is_true(json_object_get(sidelined, "slow_disk")) ||
+                            json_is_true(json_object_get(sidelined, "disk_full")) ||
+                            json_is_true(json_object_get(sidelined, "slow_replica")) ||
+                            json_is_true(json_object_get(sidelined, "flapping"));
+        m->left_out_count += node->is_left_out;
         read_endpoints(s, node, json_object_get(o, "endpoints"));
     }
     m->me = map_node_index(m, s->host->node_id);

@@ -151,8 +151,14 @@ uint64_t memory_evictable(const struct storage *s);
  * contact_look the readiness. */
 void disk_look(struct storage *s, uint64_t now_ns);
 void contact_look(struct storage *s, uint64_t now_ns);
-/* R18: the ids of the servers that do not answer the fetches of this one; NULL: there are none. */
-json_t *contact_cut_from(const struct storage *s);
+/* R18: the ids of the servers that any loop has marked; NULL: there are none. */
+json_t *contact_marked(const struct storage *s, enum mark_kind kind);
+
+/* ---- ping.c ---------------------------------------------------------------------------------- */
+
+void ping_look(struct storage *s, uint64_t now_ns); /* called like disk_look */
+uint64_t ping_us(const struct storage *s);          /* the shorter of two round trips; 0: unknown */
+void ping_fini(struct storage *s);
 
 /* ---- figures.c ------------------------------------------------------------------------------- */
 

@@ -190,7 +190,7 @@ static json_t *with_standing(const struct storage *s, json_t *take_body)
 /* The members of a response that this server uses. Missing ones are 0. */
 struct reply {
     json_int_t node_epoch, lease_ms, version;
-    int may_shutdown, set_back;
+    int may_shutdown, set_back, ping, others_stall;
 };
 
 static struct reply reply_read(struct kvs_slice text)
@@ -198,9 +198,10 @@ static struct reply reply_read(struct kvs_slice text)
     json_t *root = json_loadb(text.ptr, text.len, 0, NULL);
     struct reply r = {0};
 
-    (void)json_unpack(root, "{s?I, s?I, s?I, s?b, s?b}", "node_epoch", &r.node_epoch, "lease_ms",
-                      &r.lease_ms, "version", &r.version, "may_shutdown", &r.may_shutdown,
-                      "set_back", &r.set_back);
+    (void)json_unpack(root, "{s?I, s?I, s?I, s?b, s?b, s?b, s?b}", "node_epoch", &r.node_epoch,
+                      "lease_ms", &r.lease_ms, "version", &r.version, "may_shutdown",
+                      &r.may_shutdown, "set_back", &r.set_back, "ping", &r.ping, "others_stall",
+                      &r.others_stall);
     json_decref(root);
     r.lease_ms = r.lease_ms < 0 ? 0 : r.lease_ms;
     return r;
@@ -252,14 +253,15 @@ static int must_forgo_lease(const struct storage *s)
 }
 
 /* Checks the journal. If it failed, this server can no longer lead, and its lease ends immediately.
- * If the disk only hangs, this server hands over its partitions until the disk responds again. */
+ * If the disk only hangs, this server hands over its partitions until the disk responds again,
+ * unless the disks of the others hang, too. */
 static int look_at_journal(struct storage *s)
 {
     struct kvs_persistence_status st = {0};
 
     s->persistence->status(s->persistence_self, &st);
-    if (st.waited_ms > s->newest->settings.timing.session_ms && is_replaceable(s->newest) &&
-        !atomic_exchange(&s->resigning, 1)) {
+    if (st.waited_ms > s->newest->settings.timing.session_ms && !s->others_stall &&
+        is_replaceable(s->newest) && !atomic_exchange(&s->resigning, 1)) {
         KVS_LOG(s->host, KVS_LOG_WARN, "disk_hangs",
                 "since_ms=%" PRIu32 " effect='other servers take over its partitions'",
                 st.waited_ms);
@@ -328,6 +330,8 @@ static void heartbeat_answered(struct storage *s, struct reply r)
     uint64_t until_ns = s->heartbeat_sent_ns + (uint64_t)r.lease_ms * UINT64_C(1000000);
 
     s->heard_ns = kvs_mono_ns(s->host);
+    s->wants_pings = (uint32_t)r.ping;
+    s->others_stall = (uint32_t)r.others_stall;
     look_for_lease(s, r.lease_ms > 0);
     if (until_ns > atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed) &&
         !must_forgo_lease(s)) {

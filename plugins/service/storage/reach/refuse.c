@@ -89,6 +89,10 @@ void answer_write_failed(struct storage *s, struct kvs_request *req, int rc, int
     const char *detail;
     struct kvs_problem problem = write_problem(rc, from_callback, &detail);
 
+    if (elsewhere && s->out_of_contact != NULL) {
+        answer_no_leader(s, req, detail);
+        return;
+    }
     if (elsewhere && route_again(s, req)) {
         return;
     }
@@ -99,7 +103,7 @@ void answer_write_failed(struct storage *s, struct kvs_request *req, int rc, int
 
 void answer_unread(struct storage *s, struct kvs_request *req, int too_few, const char *detail)
 {
-    if (!too_few) {
+    if (!too_few || s->out_of_contact != NULL) {
         answer_no_leader(s, req, detail);
         return;
     }

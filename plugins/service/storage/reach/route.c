@@ -11,6 +11,7 @@
  * While the leader changes, not all servers have the same map: a request may reach a server that no
  * longer leads, or does not lead yet. Then the newest map is fetched, and the request is routed
  * again. This is repeated for about a second, and for long polls as long as they may wait. */
+#include "../../cut_off.h"
 #include "reach/reach.h"
 #include "transaction.h"
 
@@ -137,7 +138,7 @@ int route_wait(struct storage *s, struct kvs_request *req,
     const struct loop *l = loop_here(s);
 
     if (req->routing.restarts >= restarts_max(s, req) || l->ending || goes_direct(req) ||
-        kvs_canceled(req) || due_in_ms(s, req) == 0) {
+        kvs_canceled(req) || due_in_ms(s, req) == 0 || s->out_of_contact != NULL) {
         return 0;
     }
     req->routing.restarts++;
@@ -289,10 +290,17 @@ void route_here(struct route *r, const struct table *t, uint32_t partition)
 
 void answer_no_leader(struct storage *s, struct kvs_request *req, const char *detail)
 {
+    const char *why = s->out_of_contact;
+
     if (route_again(s, req)) {
         return;
     }
-    kvs_postpone(req, status_no_leader(req), "no_leader", 200, "%s", detail);
+    if (why != NULL) {
+        kvs_postpone(req, status_no_leader(req), "no_leader", 200,
+                     DETAIL_CUT_OFF ": %s; try another server", why);
+    } else {
+        kvs_postpone(req, status_no_leader(req), "no_leader", 200, "%s", detail);
+    }
     kvs_complete(s->host, req);
 }
 
@@ -322,7 +330,8 @@ int route_away(struct storage *s, struct kvs_request *req, const struct map_node
 {
     const char *way = goes_direct(req) ? node->rest : node_way(node, req->routing.restarts);
 
-    if (way[0] == '\0' || req->forwarded) {
+    if (way[0] == '\0' || req->forwarded ||
+        (!goes_direct(req) && s->out_of_contact != NULL && is_marked(s, node, MARK_CUT))) {
         return 0;
     }
     if (goes_direct(req)) {

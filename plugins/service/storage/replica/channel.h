@@ -2,10 +2,11 @@
  *
  * One channel for the fetches from this server to each leader, whatever the number of event loops.
  *
- * The fetcher of each loop (follow.c) sends its positions as a `fetch_call`. Loop 0 joins them into a single replica.fetch, and divides the response. It then awaits the
- * fetchers that got a part, so that their next calls travel together again, with those of any other
- * loop that asks meanwhile. If nobody is awaited, a call leaves at once. So requests merge under
- * load, and to a fetcher all this looks like a network with some delay. */
+ * The fetcher of each loop (follow.c) sends its positions as a `fetch_call`. Loop 0 joins them into
+ * a single replica.fetch, and divides the response. It then awaits the fetchers that got a part, so
+ * that their next calls travel together again, with those of any other loop that asks meanwhile. If
+ * nobody is awaited, a call leaves at once. So requests merge under load, and to a fetcher all this
+ * looks like a network with some delay. */
 #ifndef STORAGE_CHANNEL_H
 #define STORAGE_CHANNEL_H
 

@@ -242,6 +242,9 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
     if (e.status == FETCH_DIVERGING && partition_forgot_epoch(part->partition, at->last_epoch)) {
         e.status = FETCH_TOO_OLD;
     }
+    if (e.status == FETCH_OK && !sh->final) {
+        waits_fetched(part, sh->fetch->id);
+    }
     if (e.status == FETCH_OK) {
         lead_fetched(part, sh->fetch->id, sh->fetch->node_epoch, at->offset, sh->fetch->is_full);
     }

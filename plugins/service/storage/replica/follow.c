@@ -536,7 +536,7 @@ void follow_progress(struct loop *l)
 
 void follow_upkeep(struct loop *l)
 {
-    _Atomic uint64_t *shown = l->svc->sums[l->index].cut_from;
+    _Atomic uint64_t *shown = l->svc->sums[l->index].marks[MARK_CUT];
     uint64_t now_ns = kvs_mono_ns(l->svc->host);
     uint32_t count = 0;
 
@@ -550,7 +550,7 @@ void follow_upkeep(struct loop *l)
         if (!is_cut(f)) {
             continue;
         }
-        if (count < CUT_FROM_MAX) {
+        if (count < MARKS_MAX) {
             atomic_store_explicit(&shown[count++], node_mark(f->id), memory_order_relaxed);
         }
         if (!f->busy && f->backoff == NULL && !l->ending &&
@@ -558,7 +558,7 @@ void follow_upkeep(struct loop *l)
             knock(f);
         }
     }
-    while (count < CUT_FROM_MAX) {
+    while (count < MARKS_MAX) {
         atomic_store_explicit(&shown[count++], 0, memory_order_relaxed);
     }
 }

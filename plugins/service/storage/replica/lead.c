@@ -178,23 +178,23 @@ static void replicas_read(struct loop *l, struct part *part, const struct table 
     alter_end(lead);
 }
 
-/* R18. A move ends only when its replicas are in sync, so it takes those with bad disks, too. */
-static void note_bad_disks(const struct map *m, struct part *part, const struct table *t)
+/* R18. A move ends only when its replicas are in sync, so it takes sidelined ones, too. */
+static void note_left_out(const struct map *m, struct part *part, const struct table *t)
 {
     for (uint32_t i = 0; i < part->lead->count; i++) {
         struct replica *r = &part->lead->replicas[i];
-        int node = m->bad_disk_count == 0 || t->placements[part->number].moving || is_me(part, r)
+        int node = m->left_out_count == 0 || t->placements[part->number].moving || is_me(part, r)
                        ? -1
                        : map_node_index(m, r->id);
 
-        r->has_bad_disk = node >= 0 && m->nodes[node].has_bad_disk;
+        r->is_left_out = node >= 0 && m->nodes[node].is_left_out;
     }
 }
 
 void lead_begin(struct loop *l, struct part *part, const struct table *t)
 {
     replicas_read(l, part, t, 0);
-    note_bad_disks(l->map, part, t);
+    note_left_out(l->map, part, t);
     part->lead->is_alone = 0;
     part->lead->able_ns = 0;
     lead_advance(part);
@@ -216,7 +216,7 @@ void lead_update(struct loop *l, struct part *part, const struct table *t)
          * replicas now. */
         replicas_place(l, part, t, 1);
     }
-    note_bad_disks(l->map, part, t);
+    note_left_out(l->map, part, t);
     lead_advance(part);
 }
 
@@ -359,7 +359,7 @@ static int may_enter(const struct part *part, const struct replica *r, uint64_t 
     const struct partition *p = part->partition;
 
     return r->match >= partition_hw(p) && r->match >= partition_epoch_start(p) &&
-           (!r->has_bad_disk || in_sync_count(part->lead) < part->lead->min_isr) &&
+           (!r->is_left_out || in_sync_count(part->lead) < part->lead->min_isr) &&
            (r->node_epoch != r->refused_epoch || now_ns - r->refused_ns > REFUSED_NS) &&
            r->node_epoch == map_node_epoch(&part->svc->loops[part->loop], r->id);
 }
@@ -524,7 +524,7 @@ static uint32_t mark_leaving(struct part *part, const struct cluster_settings *c
     for (uint32_t i = 0; i < lead->count && in_sync - leaving > lead->min_isr; i++) {
         struct replica *r = &lead->replicas[i];
 
-        if (r->in_isr && !r->removing && r->has_bad_disk && r->node_epoch != 0) {
+        if (r->in_isr && !r->removing && r->is_left_out && r->node_epoch != 0) {
             r->removing = 1;
             leaving++;
         }

@@ -22,9 +22,13 @@ struct replica {
     /* Node epoch with which it was refused as a member of the ISR; 0: none. */
     uint64_t refused_epoch;
     uint64_t refused_ns; /* when it was refused; it is proposed again after a while */
+    /* R18 (waits.c): how long it last took to acknowledge a response, when that was, and by how
+     * much its slow times outweigh the others. */
+    uint64_t wait_us, waited_ns, slow_ns;
+    uint32_t is_slow;
     uint32_t in_isr, adding, removing;
-    uint32_t is_full;      /* its last fetch had FETCH_DISK_FULL */
-    uint32_t has_bad_disk; /* R18: it belongs in the ISR only if min ISR needs it */
+    uint32_t is_full;     /* its last fetch had FETCH_DISK_FULL */
+    uint32_t is_left_out; /* R18: it belongs in the ISR only if min ISR needs it */
     uint32_t upkeeps; /* calls of lead_upkeep since its last fetch; few if this loop was paused */
     /* This leader has already asked it to follow from the oldest batch of the journal
      * (lead_gives_history). */
@@ -276,6 +280,18 @@ void follow_progress(struct loop *l);
 /* R18: notes which leaders do not answer, and goes on asking those that no longer lead. */
 void follow_upkeep(struct loop *l);
 void follow_end(struct loop *l);
+
+/* ---- waits.c --------------------------------------------------------------------------------- */
+
+/* What the partitions that a loop leads wait for; see struct sums. */
+struct waits {
+    uint64_t us, slow[MARKS_MAX];
+};
+
+/* Called when a fetch arrives, before lead_fetched. */
+void waits_fetched(struct part *part, const char *id);
+void waits_add(struct waits *sum, const struct part *part, uint64_t now_ns);
+void waits_show(const struct waits *sum, struct sums *to);
 
 /* ---- rebuild.c ------------------------------------------------------------------------------- */
 

@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * R18: the round trip to other storage servers; see node.h. Runs on loop 0.
+ *
+ * A leader that waits long for all its followers may have a bad link, or all links may be like
+ * that. To find out, the metadata leader has every server send empty fetches to the next two. */
+#include <stdio.h>
+
+#include "node/node.h"
+#include "replica/channel.h"
+
+#define PEERS 2u
+
+struct pings {
+    struct ping {
+        struct fetch_call call; /* must be first */
+        uint64_t sent_ns, us;   /* us 0: unknown */
+        uint32_t is_busy;
+    } to[PEERS];
+};
+
+static void on_answer(struct fetch_call *call)
+{
+    struct ping *p = (struct ping *)call;
+
+    p->is_busy = 0;
+    p->us = call->rc == 0 ? (kvs_mono_ns(call->svc->host) - p->sent_ns) / 1000 + 1 : 0;
+    channel_pass(call);
+}
+
+static void ping_send(struct storage *s, struct ping *p, const struct map_node *n, uint64_t now_ns)
+{
+    struct timing t = s->newest->settings.timing;
+
+    if (p->is_busy || now_ns - p->sent_ns < timing_fetch_wait_ms(t) * 1000000u) {
+        return;
+    }
+    /* Without a leader, it does not queue behind the fetches. */
+    p->call = (struct fetch_call){.svc = s,
+                                  .done = on_answer,
+                                  .shrink = SHRINK_NONE,
+                                  .timeout_ms = (uint32_t)timing_fetch_timeout_ms(t)};
+    (void)snprintf(p->call.endpoint, sizeof p->call.endpoint, "%s", node_way(n, 0));
+    p->is_busy = 1;
+    p->sent_ns = now_ns;
+    channel_send(&p->call);
+}
+
+void ping_look(struct storage *s, uint64_t now_ns)
+{
+    const struct map *m = s->newest;
+    uint32_t count = 0;
+
+    if (s->wants_pings && s->pings == NULL) {
+        s->pings = kvs_xcalloc(s->host, &storage_service, sizeof *s->pings);
+    }
+    for (uint32_t i = 1; s->wants_pings && m->me >= 0 && i < m->node_count && count < PEERS; i++) {
+        const struct map_node *n = &m->nodes[((uint32_t)m->me + i) % m->node_count];
+
+        if (n->active) {
+            ping_send(s, &s->pings->to[count++], n, now_ns);
+        }
+    }
+    while (s->pings != NULL && count < PEERS) {
+        s->pings->to[count++].us = 0;
+    }
+}
+
+uint64_t ping_us(const struct storage *s)
+{
+    return s->pings == NULL ? 0 : timing_at_most(s->pings->to[0].us, s->pings->to[1].us);
+}
+
+void ping_fini(struct storage *s)
+{
+    if (s->pings != NULL) {
+        kvs_free(s->host, &storage_service, s->pings, sizeof *s->pings);
+    }
+}
