@@ -85,6 +85,9 @@ enum frame_kind {
      * commands/outbox.c. */
     FRAME_OUTBOX = 14,
     FRAME_NOTIFICATIONS = 15,
+    /* A pipeline of FUNCTION commands for the selected database. It is refused unless the token has
+     * its own libraries there; then they go to database 0. */
+    FRAME_OWN_LIBRARIES = 16,
 };
 
 enum addition_kind {
@@ -147,6 +150,7 @@ enum note_kind {
     NOTE_PUSH = 12,      /* an invalidation for this connection, which follows the replies */
     NOTE_QUESTIONS = 16, /* that the next unit needs answered */
     NOTE_ERROR = 17, /* for statistics: the sized name of a command; the beginning of its error */
+    NOTE_RESET = 18, /* the statistics start anew */
 };
 
 /* Appends the beginning of a frame without additions. Its commands follow. */

@@ -35,6 +35,9 @@ static int run_commands(struct request *r, struct kvs_slice *commands)
             intent_close(r);
         }
         return rc;
+    case FRAME_OWN_LIBRARIES:
+        r->kind = FRAME_PIPELINE;
+        return has_own_libraries(r) ? pipeline_run(r, commands) : KVS_EINVAL;
     case FRAME_MIXED:
         return pipeline_run(r, commands);
     case FRAME_EXEC:
@@ -169,6 +172,7 @@ int redis_run(void *state, struct kvs_txn *txn, struct kvs_slice input, struct k
         return kvs_err(err, KVS_EINVAL, "the table of a Redis database needs the index btree");
     }
     r.db->request = &r;
+    server_memory_refresh(r.db);
     buf_init(&r.changes, r.db);
     buf_init(&r.effects, r.db);
     buf_init(&r.notes, r.db);

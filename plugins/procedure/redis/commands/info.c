@@ -82,6 +82,17 @@ void info_upkeep(struct database *db, struct kvs_txn *txn)
     db->peak_bytes = n.memory_bytes > db->peak_bytes ? n.memory_bytes : db->peak_bytes;
 }
 
+void info_reset(struct database *db, struct kvs_txn *txn)
+{
+    struct kvs_txn_counts n;
+
+    txn->count(txn, &n);
+    db->uncounted.expirations = KVS_HAS(txn, expirations) ? txn->expirations : 0;
+    db->uncounted.evictions = n.evictions;
+    db->uncounted.hits = n.hits;
+    db->uncounted.misses = n.misses;
+}
+
 static void own_count(struct info *i)
 {
     struct database *db = i->call->request->db;
@@ -92,10 +103,10 @@ static void own_count(struct info *i)
     i->sums[USED] = i->own.memory_bytes;
     i->sums[PEAK] = db->peak_bytes;
     i->sums[LUA] = db->interpreter == NULL ? 0 : db->interpreter->memory;
-    i->sums[EXPIRED] = KVS_HAS(txn, expirations) ? txn->expirations : 0;
-    i->sums[EVICTED] = i->own.evictions;
-    i->sums[HITS] = i->own.hits;
-    i->sums[MISSES] = i->own.misses;
+    i->sums[EXPIRED] = KVS_HAS(txn, expirations) ? txn->expirations - db->uncounted.expirations : 0;
+    i->sums[EVICTED] = i->own.evictions - db->uncounted.evictions;
+    i->sums[HITS] = i->own.hits - db->uncounted.hits;
+    i->sums[MISSES] = i->own.misses - db->uncounted.misses;
 }
 
 /* Returns 0 if they have yet to answer. Each believes that it is database 0. */
@@ -164,6 +175,7 @@ static void memory_write(struct info *i)
 {
     struct call *c = i->call;
     uint64_t limit = memory_limit(c), all = i->sums[USED];
+    struct kvs_txn_memory server = server_memory(c->request->db);
     uint64_t resident = number_in(c->request->facts, "kvs_resident_bytes");
 
     bytes_write(i, "used_memory", limit > 0 ? c->txn->used_bytes : all);
@@ -175,6 +187,8 @@ static void memory_write(struct info *i)
     number_write(i, "number_of_cached_scripts", stored_count(c, SCRIPT_PREFIX));
     bytes_write(i, "maxmemory", limit);
     kvs_buf_printf(&i->text, "maxmemory_policy:%s\r\n", eviction_policy(c));
+    number_write(i, "kvs_memory_bytes", server.used_bytes);
+    number_write(i, "kvs_memory_limit_bytes", server.limit_bytes);
     if (resident > 0) {
         bytes_write(i, "used_memory_rss", resident);
         bytes_write(i, "total_system_memory", number_in(c->request->facts, "kvs_system_bytes"));

@@ -31,12 +31,14 @@ void cmd_time(struct call *c)
     reply_bulk(c->out, integer_text((int64_t)(c->txn->now_ms % 1000 * 1000), text));
 }
 
-/* kvs looks like a server without replicas. Its own have a write before it is acknowledged. */
+/* kvs looks like a server without replicas. But the reply waits for its own; see COMMITS. */
 void cmd_wait(struct call *c)
 {
+    struct kvs_txn_counts counts;
     int64_t number;
 
     if (arg_integer(c, 1, &number) && arg_least(c, 2, 0, "ERR timeout is negative", &number)) {
+        c->txn->count(c->txn, &counts); /* so the response depends on all writes */
         reply_int(c->out, 0);
     }
 }
@@ -62,7 +64,7 @@ const char *eviction_policy(const struct call *c)
 /* Settings of Redis that programs ask for, with the values that describe kvs best. setting_value
  * knows those that have none here. */
 static const char *const SETTINGS[][2] = {
-    {"appendfsync", "always"},
+    {"appendfsync", NULL},
     {"appendonly", "yes"},
     {"busy-reply-threshold", NULL},
     {"cluster-enabled", "no"},
@@ -112,6 +114,9 @@ static struct kvs_slice setting_value(const struct call *c, size_t row, char tex
         if (strcmp(numbers[i].name, SETTINGS[row][0]) == 0) {
             return integer_text((int64_t)numbers[i].value, text);
         }
+    }
+    if (strcmp(SETTINGS[row][0], "appendfsync") == 0) {
+        return kvs_slice_str((c->txn->flags & KVS_TXN_SYNCS_LATER) != 0 ? "everysec" : "always");
     }
     if (strcmp(SETTINGS[row][0], NOTIFY_SETTING) == 0) {
         return notifications_text(c->request, text);
@@ -188,8 +193,8 @@ static void config_set(struct call *c)
             notify_at = i + 1;
         } else if (!changes_nothing(c, c->argv[i], c->argv[i + 1])) {
             reply_error(c->out,
-                        "ERR CONFIG SET failed: kvs cannot set '%.*s'. Limits and eviction are "
-                        "settings of the table: see kvsctl tables change --help",
+                        "ERR CONFIG SET failed: kvs cannot set '%.*s'. Limits, eviction and "
+                        "durability are settings of the table: see kvsctl tables change --help",
                         (int)c->argv[i].len, c->argv[i].ptr);
             return;
         }
@@ -201,12 +206,31 @@ static void config_set(struct call *c)
     reply_ok(c->out);
 }
 
+/* The other databases get no facts. */
+static void config_resetstat(struct call *c)
+{
+    struct kvs_reader answers;
+    struct kvs_buf nothing;
+
+    if (c->request->facts.len > 0 && fact_of(c, "kvs_is_admin", 0) == 0) {
+        (void)refuse(c, "NOPERM CONFIG RESETSTAT needs an administrator of all databases");
+    } else if (call_check(c, (c->txn->flags & KVS_TXN_READ_ONLY) != 0 ? FAILURE_READ_ONLY : 0) &&
+               question_ask(c, TELL_ALL, c->argv, c->argc, &answers)) {
+        info_reset(c->request->db, c->txn);
+        buf_init(&nothing, c->request->db);
+        note_add(c->request, NOTE_RESET, &nothing);
+        reply_ok(c->out);
+    }
+}
+
 void cmd_config(struct call *c)
 {
     if (arg_is(c, 1, "get") && c->argc > 2) {
         config_get(c);
     } else if (arg_is(c, 1, "set") && c->argc > 2 && c->argc % 2 == 0) {
         config_set(c);
+    } else if (arg_is(c, 1, "resetstat") && c->argc == 2) {
+        config_resetstat(c);
     } else {
         refuse_subcommand(c);
     }

@@ -65,6 +65,7 @@ struct table_limits {
     uint32_t syncs_later;   /* its batches count as stored before they are synced */
     uint32_t evicts;        /* items are removed to stay within these limits; see evict.c */
     uint32_t feature_level; /* see kvs_txn */
+    uint32_t txn_flags;     /* KVS_TXN_SEPARATE and KVS_TXN_UNPACKED */
 };
 
 /* A link in a ring of watches (struct partition_watch), or the head of the ring. */
@@ -603,6 +604,7 @@ struct partition_stats {
     uint32_t has_waiters; /* requests wait to learn whether their records are committed */
 };
 void partition_stats(const struct partition *p, struct partition_stats *ret);
+uint64_t partition_memory(const struct partition *p);   /* its memory_bytes */
 const char *partition_codec(const struct partition *p); /* name of its codec, or "none" */
 /* A digest of all committed items with their versions (XXH3-64), independent of their order. It is
  * the same on all replicas and after a recovery. */

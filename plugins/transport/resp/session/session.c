@@ -141,7 +141,7 @@ static uint32_t frame_class(const struct command *command)
     if (command_is(command, AT_HOME)) {
         return AT_HOME;
     }
-    return command_is(command, SUBSCRIBES) ? SUBSCRIBES : command->flags & CHANNELS;
+    return command_is(command, SUBSCRIBES) ? SUBSCRIBES : command->flags & (CHANNELS | COMMITS);
 }
 
 /* In RESP2, a reply could not be told from a message. */
@@ -163,6 +163,7 @@ struct stretch {
     uint32_t count, flags;
     uint32_t is_open; /* it ends within a transaction */
     const struct command *last;
+    struct kvs_buf *rows;
 };
 
 static int may_mix(const struct conn *c)
@@ -192,13 +193,15 @@ static int mixes(const struct conn *c, const struct stretch *s, const struct com
         return selects_same(c, c->in_at + s->len);
     default:
         return !command_is(next, AFTER_UNIT) && !command_is(next, AT_HOME) &&
-               !(s->is_open && command_is(next, NO_MULTI));
+               !command_is(next, s->is_open ? NO_MULTI : COMMITS);
     }
 }
 
-static void stretch_add(struct stretch *s, const struct command *next, size_t len, uint32_t flags)
+static void stretch_add(struct stretch *s, const struct command *next,
+                        const struct scanner *scanned, uint32_t flags)
 {
-    s->len += len;
+    row_add(s->rows, s->len, next, scanned->count);
+    s->len += scanned->len;
     s->count++;
     s->flags |= flags;
     s->is_open ^= next->id == CMD_multi || next->id == CMD_exec;
@@ -210,18 +213,22 @@ static void stretch_add(struct stretch *s, const struct command *next, size_t le
 static struct stretch stretch_find(const struct conn *c, const struct command *first)
 {
     int is_mixable = frame_class(first) == 0 && may_mix(c);
-    struct stretch all = {0}, whole = {0};
+    struct stretch all = {.rows = &c->job->rows}, whole = {0};
     uint32_t count_max = c->tracking->is_excepted ? 1
                          : c->job->count_max == 0 ? FRAME_COUNT_MAX
                                                   : c->job->count_max;
 
-    stretch_add(&all, first, c->scanner.len, first->id == CMD_multi ? IS_MIXED : flags_of(first));
+    kvs_buf_clear(all.rows);
+    stretch_add(&all, first, &c->scanner, first->id == CMD_multi ? IS_MIXED : flags_of(first));
     while (all.count < FRAME_COUNT_MAX && (all.count < count_max || all.is_open) &&
            c->in_at + all.len < c->in.len && !c->gaps.is_open && c->reply != REPLY_SKIPPING) {
         const struct command *next;
         struct scanner s = {0};
 
         whole = all.is_open ? whole : all;
+        if (!all.is_open && all.last->id == CMD_config) {
+            break; /* RESETSTAT takes effect when its frame ends */
+        }
         if (command_scan(&s, input_at(c, c->in_at + all.len)) != SCAN_DONE || s.count == 0 ||
             all.len + s.len > FRAME_SIZE_MAX) {
             break;
@@ -229,10 +236,10 @@ static struct stretch stretch_find(const struct conn *c, const struct command *f
         next = command_at(c, c->in_at + all.len, &s);
         if (!all.is_open && is_for_frame(c, next, s.count) &&
             frame_class(next) == frame_class(first)) {
-            stretch_add(&all, next, s.len, flags_of(next));
+            stretch_add(&all, next, &s, flags_of(next));
         } else if (is_mixable && next != NULL && command_takes(next, s.count) &&
                    mixes(c, &all, next)) {
-            stretch_add(&all, next, s.len, flags_of(next) | IS_MIXED);
+            stretch_add(&all, next, &s, flags_of(next) | IS_MIXED);
         } else {
             break;
         }

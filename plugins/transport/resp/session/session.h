@@ -7,7 +7,7 @@
  *   jobs.c     the kinds of jobs for them, and which follows which
  *   multi.c    MULTI and WATCH, up to EXEC
  *   local.c    commands about the connection;  caching.c  CLIENT TRACKING
- *   clients.c  CLIENT LIST and KILL, which visit all loops */
+ *   clients.c  CLIENT LIST, KILL and UNBLOCK, which visit all loops */
 #ifndef RESP_SESSION_H
 #define RESP_SESSION_H
 
@@ -73,6 +73,7 @@ void job_next(struct conn *c);
 struct multi {
     enum { MULTI_NONE, MULTI_QUEUING, MULTI_FAILED } state;
     struct kvs_buf queued; /* the commands since MULTI */
+    struct kvs_buf rows;   /* a struct row for each */
     uint32_t flags, count; /* of all of them */
     struct kvs_buf watches;
     uint32_t is_sent;          /* a further EXEC is only a repetition */
@@ -116,6 +117,7 @@ void client_info(const struct local *l);
 /* These make the connection BUSY. The last goes on with tracking_begin. */
 void client_list(const struct local *l);
 void client_kill(const struct local *l);
+void client_unblock(const struct local *l);
 void client_redirect(const struct local *l, int64_t id, uint32_t options,
                      struct kvs_slice prefixes);
 

@@ -32,12 +32,17 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.max_bytes = p->conf.limits.max_bytes;
     t->txn.used_bytes = p->key_bytes + p->value_bytes;
     t->txn.expirations = p->expirations;
+    t->txn.flags = p->conf.limits.txn_flags;
     t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
     t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;
+    t->txn.flags |= p->conf.limits.syncs_later ? KVS_TXN_SYNCS_LATER : 0;
+    t->txn.table = call->table;
+    t->txn.caller_tables = call->caller_tables;
     t->txn.pace = txn_pace;
     t->txn.confirm = txn_confirm;
     reads_offer(t);
     writes_offer(t);
+    room_offer(t);
     call->basis = BASIS_NOTHING;
 }
 
@@ -85,6 +90,7 @@ int partition_run(struct partition *p, struct procedure_call *call)
     procedures_check(p);
     transaction_begin(&t, p, call);
     transaction_run(&t);
+    room_settle(&t, 1);
     p->turns.spent_ns += kvs_mono_ns(p->host) - t.begun_ns;
     return t.canceled == CALL_IS_LONG ? long_begin(p, call) : t.canceled;
 }
