@@ -10,7 +10,7 @@
 #define NODES_COME_MS 5000u /* how long after an election more storage servers are expected */
 #define NODES_LOOK_MS 500u
 #define AWAIT_MS      2000u /* for storage servers to learn of a change; clients wait longer */
-#define AWAIT_LOOK_MS 4u
+#define AWAIT_LOOK_MS 4u    /* at first; the pauses grow while a server does not respond */
 
 enum { ARG_TABLE, ARG_ID };
 
@@ -236,19 +236,21 @@ static void create_on_view(struct metadata *self, struct kvs_request *req)
 }
 
 struct awaited {
-    uint64_t version, until_ns;
+    uint64_t version, since_ns;
     metadata_fn *then;
 };
 
 static void await_look(struct metadata *self, struct kvs_request *req)
 {
     const struct awaited *a = req->state;
+    uint64_t waited_ms = (kvs_mono_ns(self->host) - a->since_ns) / NS_PER_MS;
 
     if (!self->leading || self->draining || nodes_use_map(self, a->version, UNHEARD_DO_NOT) ||
-        kvs_mono_ns(self->host) >= a->until_ns) {
+        waited_ms >= AWAIT_MS) {
         a->then(self, req);
     } else {
-        metadata_wait(self, req, UINT64_MAX, AWAIT_LOOK_MS, await_look, await_look);
+        metadata_wait(self, req, UINT64_MAX, AWAIT_LOOK_MS + waited_ms / 16, await_look,
+                      await_look);
     }
 }
 
@@ -258,8 +260,7 @@ static void await_nodes(struct metadata *self, struct kvs_request *req, metadata
 {
     struct awaited *a = kvs_arena_xcalloc(&req->arena, sizeof *a);
 
-    *a = (struct awaited){self->view->state.version,
-                          kvs_mono_ns(self->host) + AWAIT_MS * (uint64_t)NS_PER_MS, then};
+    *a = (struct awaited){self->view->state.version, kvs_mono_ns(self->host), then};
     req->state = a;
     await_look(self, req);
 }
