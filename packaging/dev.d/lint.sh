@@ -1,25 +1,34 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash disable=SC2154
 
-# Everything that needs no build.
-lint_style() {
-    stage "lint: tidy"
+lint_sources() {
     bash tests/lint/tidy.sh
-    stage "lint: the format of C sources" "packaging/dev fmt corrects it"
-    git ls-files '*.c' '*.h' | xargs -n 50 -P "$jobs_n" clang-format --dry-run -Werror
-    stage "lint: spelling"
+    git ls-files '*.c' '*.h' | xargs -n 50 -P "$jobs_n" clang-format --dry-run -Werror ||
+        die "packaging/dev fmt corrects the format of C sources"
     git ls-files | grep -vE '^tests/(data|fuzz/corpus)/|package-lock.json' |
         xargs codespell -q 3 -I tests/lint/words.txt
-    stage "lint: shell and Python scripts"
     JOBS=$jobs_n bash tests/lint/shell.sh
     git ls-files '*.py' | xargs flake8 --select E9,F
     black --quiet --check --diff tests/soak tests/lib/resp.py
     MYPYPATH=tests/lib mypy --strict --cache-dir build/mypy-soak --no-error-summary tests/soak
-    stage "lint: the clients"
+}
+
+lint_clients() {
     build_javascript
     bash tests/clients/lint.sh
-    stage "lint: the dashboard"
     (cd dashboard && install_modules && npm run --silent check)
+}
+
+# Everything that needs no build. Most of these tools use one processor, so two run at once.
+lint_style() {
+    local sources status=0
+    stage "lint: style" "formats, spelling, scripts and types"
+    lint_sources &
+    sources=$!
+    lint_clients &
+    wait $! || status=1
+    wait $sources || status=1
+    return $status
 }
 
 lint_analysis() {

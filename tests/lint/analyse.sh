@@ -1,27 +1,49 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# Runs clang-tidy on the product with .clang-tidy. A file that passed is skipped until anything it depends on
-# changes: its stamp is the hash of the preprocessor output, without the path of the checkout and the numbers of lines.
-# The analysis of paths takes most of the time. It has a second stamp, of the file and the code that it compiles to, so a
-# new declaration in a header does not repeat it. All checkouts of a user share the stamps.
+# Runs clang-tidy on the product with .clang-tidy. What has passed gets stamps, which all checkouts of a user share:
+#
+#   text      the preprocessor output of a file, without paths and line numbers: while it is the same, nothing runs
+#   code      the file and what it compiles to: a new declaration in a header does not repeat the file's analysis
+#   header    a changed header is checked with the first file that includes it
 #
 #   analyse.sh BUILD_DIR      needs its compile_commands.json; JOBS in the environment
 set -euo pipefail
 # How far the analyser follows the paths of a function: a third of the default, beyond which it took half of the
 # time and found nothing.
 depth=(-Xclang -analyzer-config -Xclang max-nodes=75000)
+# These checks cannot change the result, yet take a third of the time: aliases of bugprone-reserved-identifier, and
+# models of other languages and platforms.
+idle=(cert-dcl37-c cert-dcl51-cpp
+    clang-analyzer-{{,optin.}{osx,cplusplus},optin.mpi,fuchsia,webkit,apiModeling.{google,llvm}}.'*')
 build_dir=$(cd "$1" && pwd)
 cd "$(dirname "$0")/../.."
 stamps=${XDG_CACHE_HOME:-$HOME/.cache}/kvs/lint
-mkdir -p "$stamps"
 
 stamp_of() { # standard input
     echo "$stamps/$({ echo "$rules" && sed "s|$PWD/||g"; } | sha256sum | cut -d ' ' -f 1)"
 }
 
+new_headers() { # FILE FLAGS..: prints the missing stamps of its headers
+    local hash
+    cc -MM "$@" | awk -v RS='[ \n]' '/\.h$/' | xargs -r sha256sum | while read -r hash _; do
+        [ -e "$stamps/${rules:0:16}-$hash" ] || echo "$stamps/${rules:0:16}-$hash"
+    done
+}
+
+tidy() { # FILE CHECKS_TO_SKIP..
+    # The number of suppressed warnings goes to standard error, the relevant ones to standard output.
+    local notes=$build_dir/lint.$$
+    GLIBC_TUNABLES=glibc.malloc.hugetlb=1 clang-tidy -p "$build_dir" --quiet --checks="$(printf -- '-%s,' "${@:2}")" \
+        "${depth[@]/#/--extra-arg=}" "$1" 2>"$notes" || {
+        grep -E 'error:' "$notes" >&2 || true
+        return 1
+    }
+    rm "$notes"
+}
+
 one() { # FILE COMMAND
-    local words flags=(-w -D__LINE__=0) less=() i text code notes
+    local words flags=(-w -D__LINE__=0) i text code headers
     eval "words=($2)"
     for i in "${!words[@]}"; do
         case ${words[i]} in
@@ -30,24 +52,23 @@ one() { # FILE COMMAND
         esac
     done
     # Without comments, of which only NOLINT matters.
-    text=$({ clang -E -P "${flags[@]}" "$1" && { grep -A 1 NOLINT "$1" || true; }; } | stamp_of)
+    text=$({ cc -E -P "${flags[@]}" "$1" && { grep -A 1 NOLINT "$1" || true; }; } | stamp_of)
     [ ! -e "$text" ] || return 0
     code=$({ cat "$1" && clang -S -emit-llvm -o - -fmacro-prefix-map="$PWD/=" "${flags[@]}" "$1"; } | stamp_of)
-    [ ! -e "$code" ] || less=('--checks=-clang-analyzer-*')
-    # The number of suppressed warnings goes to standard error, the relevant ones to standard output.
-    notes=$build_dir/lint.$$
-    clang-tidy -p "$build_dir" --quiet "${less[@]}" "${depth[@]/#/--extra-arg=}" "$1" 2>"$notes" || {
-        grep -E 'error:' "$notes" >&2 || true
-        return 1
-    }
-    rm "$notes"
-    touch "$text" "$code"
+    mapfile -t headers < <(new_headers "$1" "${flags[@]}")
+    if [ ! -e "$code" ]; then
+        tidy "$1" "${idle[@]}"
+    elif [ ${#headers[@]} -gt 0 ]; then
+        tidy "$1" "${idle[@]}" 'clang-analyzer-*'
+    fi
+    touch "$text" "$code" "${headers[@]}"
 }
 
 if [ "${2:-}" = --one ]; then
     one "$3" "$4"
     exit
 fi
+mkdir -p "$stamps"
 rules=$({
     cat .clang-tidy
     clang-tidy --version

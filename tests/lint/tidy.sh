@@ -18,13 +18,10 @@ mapfile -t services < <(git ls-files 'plugins/service/*.c')
 mapfile -t product < <(git ls-files 'core/*.[ch]' 'plugins/*.[ch]' 'sdk/*.[ch]')
 
 # Every file begins with its license, and none is longer than 700 lines or 100 columns.
-for f in "${sources[@]}"; do
-    head -n 1 "$f" | grep -q 'SPDX-License-Identifier: MIT' || complain "$f:1: no SPDX line"
-    lines=$(wc -l <"$f")
-    [ "$lines" -le 700 ] || complain "$f:$lines: more than 700 lines: split it"
-done
-while IFS= read -r hit; do complain "$hit: more than 100 columns"; done < <(
-    awk '{ if (length($0) > 100) print FILENAME ":" FNR }' "${sources[@]}"
+while IFS= read -r hit; do complain "$hit"; done < <(
+    awk 'FNR == 1 && !/SPDX-License-Identifier: MIT/ { print FILENAME ":1: no SPDX line" }
+        FNR == 701 { print FILENAME ":701: more than 700 lines: split it" }
+        length($0) > 100 { print FILENAME ":" FNR ": more than 100 columns" }' "${sources[@]}"
 )
 
 while read -r count folder; do
