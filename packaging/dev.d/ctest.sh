@@ -29,11 +29,14 @@ machine_is_busy() {
         awk '{ user = $2 - user; all = $2 + $3 + $4 + $5 + $6 - all } END { exit !(3 * user > all) }'
 }
 
-# Prints a PATH that finds Python itself. A launcher such as pyenv takes ten times as long to start.
+# Prints a PATH that finds the Python of the system. A launcher such as pyenv takes ten times as long to start, and its
+# builds are not optimized.
 path_without_launcher() {
-    local python
-    python=$(python3 -c 'import sys; print(sys.executable)')
-    [ "$python" -ef "$(command -v python3)" ] || printf %s: "${python%/*}"
+    if [ -x /usr/bin/python3 ]; then
+        mkdir -p "$cache_dir/bin"
+        [ -e "$cache_dir/bin/python3" ] || ln -sf /usr/bin/python3 "$cache_dir/bin"
+        printf %s: "$cache_dir/bin"
+    fi
     echo "$PATH"
 }
 

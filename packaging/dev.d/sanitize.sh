@@ -6,7 +6,9 @@ export UBSAN_OPTIONS=print_stacktrace=1
 export TSAN_OPTIONS=halt_on_error=1:second_deadlock_stack=1:suppressions=$PWD/tests/lint/tsan.supp
 
 sanitize_configure() { # asan|tsan
-    configure "build-$1" -DCMAKE_BUILD_TYPE=Debug -DKVS_SANITIZE="$1" -DCMAKE_C_FLAGS_DEBUG="-O1 -g1"
+    local linker=()
+    ! command -v ld.gold >/dev/null || linker=(-DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=gold) # for its speed
+    configure "build-$1" -DCMAKE_BUILD_TYPE=Debug -DKVS_SANITIZE="$1" -DCMAKE_C_FLAGS_DEBUG="-O1 -g1" "${linker[@]}"
 }
 
 verb_sanitize() { # asan|tsan [--build]

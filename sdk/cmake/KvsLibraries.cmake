@@ -78,7 +78,7 @@ endif()
 
 if(KVS_TESTS)
   pkg_check_modules(CMOCKA QUIET cmocka)
-  find_program(KVS_PYTHON python3)
+  find_program(KVS_PYTHON python3 HINTS /usr/bin) # faster than what pyenv builds
   if(NOT CMOCKA_FOUND OR NOT KVS_PYTHON)
     message(STATUS "The tests are not built: they need cmocka and Python (on Debian: libcmocka-dev python3).")
     set(KVS_TESTS OFF)
