@@ -10,7 +10,9 @@ out=${1:-$here}
 classes=$(mktemp -d)
 trap 'rm -rf "$classes"' EXIT
 mkdir -p "$out"
-find "$here/src" -name '*.java' -print0 | xargs -0 javac --release 17 -encoding UTF-8 -Xlint:all -Xdoclint:all,-missing -Werror -d "$classes"
+brief=(-J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC) # the optimizing compiler does not pay off in seconds
+find "$here/src" -name '*.java' -print0 |
+    xargs -0 javac "${brief[@]}" --release 17 -encoding UTF-8 -Xlint:all -Xdoclint:all,-missing -Werror -d "$classes"
 install -D -m 644 "$here/README.md" "$classes/META-INF/README.md"
 install -D -m 644 "$here/pom.xml" "$classes/META-INF/maven/kvs/kvs-client/pom.xml"
 jar --create --file "$out/kvs-client.jar" -C "$classes" .

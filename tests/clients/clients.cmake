@@ -11,7 +11,7 @@ if(KVS_CXX AND NOT KVS_SANITIZE)
   set(include ${CMAKE_SOURCE_DIR}/sdk/include)
   add_custom_command(OUTPUT ${object}
     DEPENDS ${KVS_AREA_DIR}/adapter.cc ${KVS_AREA_DIR}/adapter.h ${include}/kvs/client.h ${include}/kvs/client.hpp
-    COMMAND ${KVS_CXX} -std=c++17 -fPIC -Wall -I${include} -c ${KVS_AREA_DIR}/adapter.cc -o ${object})
+    COMMAND ${CMAKE_C_COMPILER_LAUNCHER} ${KVS_CXX} -std=c++17 -fPIC -Wall -I${include} -c ${KVS_AREA_DIR}/adapter.cc -o ${object})
   add_executable(clients_adapter_cxx ${KVS_AREA_DIR}/adapter.c ${object})
   set_target_properties(clients_adapter_cxx PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   target_compile_definitions(clients_adapter_cxx PRIVATE ADAPTER_CXX)
@@ -24,7 +24,7 @@ if(JAVAC)
   set(out ${CMAKE_BINARY_DIR}/java)
   add_custom_command(OUTPUT ${out}/Adapter.class DEPENDS ${java} ${CMAKE_SOURCE_DIR}/sdk/java/build.sh
     COMMAND bash ${CMAKE_SOURCE_DIR}/sdk/java/build.sh ${out}
-    COMMAND ${JAVAC} --release 17 -Xlint:all -Werror -cp ${out}/kvs-client.jar -d ${out}
+    COMMAND ${JAVAC} -J-XX:TieredStopAtLevel=1 --release 17 -Xlint:all -Werror -cp ${out}/kvs-client.jar -d ${out}
       ${KVS_AREA_DIR}/Adapter.java ${KVS_AREA_DIR}/TestJava.java
     COMMENT "The client for Java")
   add_custom_target(clients_java ALL DEPENDS ${out}/Adapter.class)

@@ -32,7 +32,7 @@ awk '/^## / { on = /^## Inside another build/ }
     sed "s|https://[^ ]*|file://$work/kvs|" >"$work/app/CMakeLists.txt"
 cp "$source_dir/sdk/examples/words.cc" "$work/app"
 ! command -v ccache >/dev/null ||
-    export CMAKE_C_COMPILER_LAUNCHER=ccache CCACHE_BASEDIR=$work CCACHE_NOHASHDIR=1
+    export CMAKE_{C,CXX}_COMPILER_LAUNCHER=ccache CCACHE_BASEDIR=$work CCACHE_NOHASHDIR=1
 {
     "${CMAKE:-cmake}" -S "$work/app" -B "$work/build" \
         -DCMAKE_CXX_FLAGS='-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror' &&

@@ -10,10 +10,10 @@ app=''
 trap '[ -z "$app" ] || kill "$app" 2>/dev/null || true; rm -rf "$dir"' EXIT
 here="s|http://127.0.0.1:9200|$3|; s|\"127.0.0.1\", 8000|\"127.0.0.1\", 0|"
 sed "$here" "$1/README.md" | awk '/^```/ { inside = $0 == "```java"; next } inside' |
-    jshell --class-path "$2" -s - >"$dir/said"
+    jshell -{J,R}-XX:TieredStopAtLevel=1 --class-path "$2" -s - >"$dir/said"
 
 sed "$here" "$1/examples/Sessions.java" >"$dir/Sessions.java"
-java -cp "$2" "$dir/Sessions.java" >"$dir/url" &
+java -XX:TieredStopAtLevel=1 -cp "$2" "$dir/Sessions.java" >"$dir/url" &
 app=$!
 until [ -s "$dir/url" ]; do
     kill -0 "$app"

@@ -28,7 +28,7 @@ case $name in
         node --test "$here/test_javascript.mjs" >"$work/said" 2>&1
         ;;
     java)
-        { java -cp "$build_dir/java/kvs-client.jar:$build_dir/java" TestJava &&
+        { java -XX:TieredStopAtLevel=1 -cp "$build_dir/java/kvs-client.jar:$build_dir/java" TestJava &&
             bash "$here/java.sh" "$source_dir/sdk/java" "$build_dir/java/kvs-client.jar" "$url"; } >"$work/said" 2>&1
         ;;
 esac || fail "the tests of $name: $(grep -A 30 "^not ok" "$work/said" || tail -n 40 "$work/said")"

@@ -54,7 +54,7 @@ class Notes {
     }
 }
 JAVA
-    java -cp "$jar" Notes.java "$url" >"$work/said" 2>&1 || fail "Java: $(cat "$work/said")"
+    java -XX:TieredStopAtLevel=1 -cp "$jar" Notes.java "$url" >"$work/said" 2>&1 || fail "Java: $(cat "$work/said")"
     [ "$(cat "$work/said")" = hello ] || fail "Java: $(cat "$work/said")"
     [ -n "$(jar --list --file "$jar" META-INF/README.md)" ] || fail "the jar has no README"
 fi

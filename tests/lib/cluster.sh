@@ -29,6 +29,8 @@
 # for example to mount a disk on its data directory, $work/NAME/data; or node_faults NAME, after which
 #   node_fault NAME [sync=fail] [write=full] [delay=MS] [clock=SECONDS]     no arguments: ends all faults
 
+# shellcheck source=tests/lib/jq.sh
+. "$source_dir/tests/lib/jq.sh"
 work=$(mktemp -d)
 net='' subnet='' claim='' load_pid='' first_server=''
 declare -A node_pid node_n node_set node_wrap node_build node_paused proxy_pid

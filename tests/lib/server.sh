@@ -11,6 +11,8 @@
 #   expect_code 409 conflict            expects problem+json with this code
 #   expect_json '.items | length' 3     compares what jq prints of the response
 #   server_stop                         sends SIGTERM; fails unless it exits with 0
+# shellcheck source=tests/lib/jq.sh
+. "$source_dir/tests/lib/jq.sh"
 work=$(mktemp -d)
 server='' url=''
 config=${config:-$source_dir/etc/standalone.yaml}
@@ -108,8 +110,9 @@ expect_code() { # STATUS CODE: a problem
 }
 
 expect_json() { # FILTER VALUE
-    local got
-    got=$(jq -c "$1" "$work/body") || fail "the response is not JSON"
+    local got jq=(jq)
+    [[ $2 != *'{'* ]] || jq=(command jq) # keeps the order of members
+    got=$("${jq[@]}" -c "$1" "$work/body") || fail "the response is not JSON"
     [ "$got" = "$2" ] || fail "$1 is $got, expected $2"
 }
 

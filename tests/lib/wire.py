@@ -112,10 +112,14 @@ class Connection:
         return len(data)
 
     def take(self, n):
-        while len(self.rest) < n:
-            check(self.more(), f"{self.asked}: the response ends after {len(self.rest)} of {n} bytes")
-        data, self.rest = self.rest[:n], self.rest[n:]
-        return data
+        parts, missing = [], n
+        while len(self.rest) < missing:
+            parts.append(self.rest)
+            missing, self.rest = missing - len(self.rest), b""
+            check(self.more(), f"{self.asked}: the response ends after {n - missing} of {n} bytes")
+        parts.append(self.rest[:missing])
+        self.rest = self.rest[missing:]
+        return b"".join(parts)
 
     def chunks(self):
         parts = []

@@ -41,7 +41,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # As up to level 4, a server that knows its last session is trusted, whatever its files have.
   broken_rule(r20 1 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (!may_lack || !state_slot_in(p->elr," --disks)
   # A leader that has restarted commits without comparing logs.
-  broken_rule(r21 19 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {" --disks)
+  broken_rule(r21 275 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {" --disks)
   # A log that has diverged from the leader's is not truncated.
   broken_rule(r10 1 storage replica/fetch.c "diverges(part->partition, at, &e) ?" "diverges(part->partition, at, &e) > 1 ?")
   # A move ends before its new replicas have any data.

@@ -27,13 +27,15 @@ static struct journal_bytes bytes_copy(struct kvs_slice s)
 
 static void bytes_push(struct journal_bytes **list, uint32_t *count, struct kvs_slice s)
 {
-    struct journal_bytes *grown = realloc(*list, (*count + 1) * sizeof *grown);
+    if ((*count & (*count - 1)) == 0) { /* a power of two; sanitizers copy at each realloc */
+        struct journal_bytes *grown = realloc(*list, ((size_t)*count * 2 + 1) * sizeof *grown);
 
-    if (grown == NULL) {
-        broken("out of memory");
+        if (grown == NULL) {
+            broken("out of memory");
+        }
+        *list = grown;
     }
-    *list = grown;
-    grown[(*count)++] = bytes_copy(s);
+    (*list)[(*count)++] = bytes_copy(s);
 }
 
 static void blocks_free(struct journal_blocks *b)

@@ -84,8 +84,9 @@ PATH=$(dirname "${CMAKE:-$(command -v cmake)}"):$PATH
 # `leader` processes only one prints the counted words. `rival` updates an item that another client always changes first,
 # and `far` reads one that expires after the last time of the clock.
 in_cpp() {
-    local flags libs source name leader other visit cookie count
-    local -x PKG_CONFIG_PATH LD_LIBRARY_PATH
+    local flags libs source name leader other visit cookie count cache=()
+    local -x PKG_CONFIG_PATH LD_LIBRARY_PATH CCACHE_BASEDIR=$work
+    ! command -v ccache >/dev/null || cache=(ccache)
     PKG_CONFIG_PATH=$(dirname "$(find "$work/moved" -name kvs-client.pc)")
     LD_LIBRARY_PATH=$(dirname "$PKG_CONFIG_PATH")
     read -ra flags <<<"-Wall -Wextra -Wpedantic -Werror $(pkg-config --cflags kvs-client)"
@@ -122,7 +123,8 @@ int main()
 CC
     for source in "$work"/moved/share/kvs/examples/*.cc "$work"/{rival,far}.cc; do
         name=$(basename "$source" .cc)
-        c++ -std=c++17 "${flags[@]}" "$source" "${libs[@]}" -o "$work/$name" || fail "$name in C++"
+        (cd "$work" && "${cache[@]}" c++ -std=c++17 "${flags[@]}" -c "$source" -o "$name.o" &&
+            c++ "$name.o" "${libs[@]}" -o "$name") || fail "$name in C++"
     done
     for _ in 1 2; do
         echo 'the cat and the hat' | KVS_ENDPOINTS=$url "$work/words" >"$work/out" || fail "words: $?"

@@ -37,7 +37,7 @@ url=$(jq -r .services.dashboard "$work/front/endpoints.json")
 me POST /session -H 'Content-Type: application/json' -d '{"name":"alice","password":"alice-password"}'
 
 me GET /v1/tables/orders
-jq -c '{format: "kvs-table-1", as_of: 1, table: .}' "$work/body" >"$work/saved"
+command jq -c '{format: "kvs-table-1", as_of: 1, table: .}' "$work/body" >"$work/saved"
 items=0
 for partition in 0 1 2 3 4 5; do
     me POST "/v1/tables/orders/backup?partition=$partition"
@@ -62,7 +62,7 @@ PYTHON
 )
 echo "{\"end\":true,\"items\":$items,\"crc32c\":\"$crc\"}" >>"$work/saved"
 me POST '/v1/restore?table=again' --data-binary "@$work/saved"
-[ "$(jq -c . "$work/body")" = '{"name":"again","items":3000}' ] || fail "restored: $(cat "$work/body")"
+[ "$(command jq -c . "$work/body")" = '{"name":"again","items":3000}' ] || fail "restored: $(cat "$work/body")"
 wait_leaders again
 me GET /v1/tables/again/items/k7
 [ "$(cat "$work/body")" = v7 ] || fail "k7 is '$(cat "$work/body")'"

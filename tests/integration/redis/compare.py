@@ -5,6 +5,7 @@
 
 Of errors, only the code is compared, because the texts differ between versions of Redis. Replies whose order is not
 defined are sorted, and scores are compared as numbers."""
+import functools
 import random
 import sys
 
@@ -124,6 +125,7 @@ return shown(pcall(function() return %s end))"""
 PATTERN_ITEMS = "a b . %a %d %s %W [ab] [^a] [a-c%d] * + - ? ( ) () ^ $ %1 %b() %f[%a] %. [ %".split()
 
 
+@functools.cache
 def parts(text):
     return [part.strip() for line in text.splitlines() for part in line.split(";") if part.strip()]
 
