@@ -77,9 +77,10 @@ class Secure {
         client.createTable("secure", Map.of());
         client.table("secure").put("k", "hello");
         System.out.println(client.table("secure").get("k").orElseThrow().text());
-        for (Option option : List.of(caFile(args[1]), token(args[2]))) {
+        Option[] noToken = {caFile(args[1]), timeout(Duration.ofMinutes(1))}, noCa = {token(args[2])};
+        for (Option[] options : List.of(noToken, noCa)) {
             try {
-                Client.connect(args[0], option).tables();
+                Client.connect(args[0], options).tables();
             } catch (KvsException e) {
                 System.out.println(e.code);
             }
@@ -87,6 +88,6 @@ class Secure {
     }
 }
 JAVA
-    says_what_is_missing java java -cp "$build_dir/java/kvs-client.jar" "$work/Secure.java"
+    says_what_is_missing java java -XX:TieredStopAtLevel=1 -cp "$build_dir/java/kvs-client.jar" "$work/Secure.java"
 fi
 server_stop

@@ -7,8 +7,10 @@ target_link_libraries(kvs-history PRIVATE kvs-flags)
 add_executable(check_history ${KVS_AREA_DIR}/check_history.c)
 add_executable(history ${KVS_AREA_DIR}/history.c ${KVS_AREA_DIR}/history_load.c
   ${CMAKE_SOURCE_DIR}/tests/lib/http_client.c)
-target_include_directories(history PRIVATE ${CMAKE_SOURCE_DIR}/tests/lib)
-foreach(program check_history history)
+add_executable(fake_store ${KVS_AREA_DIR}/fake_store.c ${CMAKE_SOURCE_DIR}/tests/lib/proxy_net.c
+  ${CMAKE_SOURCE_DIR}/tests/lib/http_client.c)
+foreach(program check_history history fake_store)
+  target_include_directories(${program} PRIVATE ${CMAKE_SOURCE_DIR}/tests/lib)
   target_link_libraries(${program} PRIVATE kvs-history kvs-flags Threads::Threads)
   set_target_properties(${program} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 endforeach()

@@ -2,12 +2,8 @@
 # Code shared by tests of clusters: see README.md.
 add_executable(proxy ${KVS_AREA_DIR}/proxy.c ${KVS_AREA_DIR}/proxy_net.c
   ${KVS_AREA_DIR}/http_client.c)
-add_executable(fake_store ${KVS_AREA_DIR}/fake_store.c ${KVS_AREA_DIR}/proxy_net.c
-  ${KVS_AREA_DIR}/http_client.c)
-foreach(program proxy fake_store)
-  target_link_libraries(${program} PRIVATE kvs-flags Threads::Threads)
-  set_target_properties(${program} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
-endforeach()
+target_link_libraries(proxy PRIVATE kvs-flags Threads::Threads)
+set_target_properties(proxy PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
 foreach(preload shim fail_sync hold_sync)
   add_library(${preload} MODULE ${KVS_AREA_DIR}/${preload}.c)
   target_compile_definitions(${preload} PRIVATE _GNU_SOURCE)
