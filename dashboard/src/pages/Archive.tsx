@@ -79,7 +79,7 @@ function Restore({ archives }: { archives: Report[] }) {
 
   return table ? (
     <Command
-      title="Go back to a moment"
+      title="Point-in-time recovery"
       text={`kvsctl restore ${to} ${table.name}=${table.name}-before --at ${new Date(table.from!).toISOString()}`}
     >
       Run this where the archive can be read, with your table and time. It creates a new table.
