@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "../../../service/cut_off.h"
 #include "storage.h"
 
 #define PAUSE_MS       20u
@@ -367,11 +368,14 @@ void call_resume(struct call *call)
     }
 }
 
-static int has_time(struct call *call)
+/* A blocked command is tried for as long as it may wait, unless another server would do better. */
+static int has_time(struct call *call, const struct kvs_problem_seen *p)
 {
     const struct resp *r = call->hub->resp;
     uint64_t now_ns = kvs_mono_ns(r->host);
-    uint64_t limit_ms = call->wait_ms > 0 ? call->wait_ms : r->conf->retry_timeout_ms;
+    int is_cut_off = strncmp(p->detail, DETAIL_CUT_OFF, strlen(DETAIL_CUT_OFF)) == 0;
+    uint64_t limit_ms =
+        call->wait_ms > 0 && !is_cut_off ? call->wait_ms : r->conf->retry_timeout_ms;
 
     call->first_ns = call->first_ns == 0 ? now_ns : call->first_ns;
     return now_ns - call->first_ns < limit_ms * 1000000 &&
@@ -432,11 +436,11 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
         /* The table exists now. Or the token may only read, which some of the commands do. */
         call->may_write = call->may_write && was_creating;
         pause_for(call, 0);
-    } else if (strcmp(p.code, "table_not_found") == 0 && call->may_create && has_time(call)) {
+    } else if (strcmp(p.code, "table_not_found") == 0 && call->may_create && has_time(call, &p)) {
         call->has_created = 1;
         request_send(call, "procedures.prepare");
     } else if (is_passing && p.retryable && strcmp(p.code, "storage_failed") != 0 &&
-               !call->is_in_doubt && has_time(call) && !is_unwanted(call)) {
+               !call->is_in_doubt && has_time(call, &p) && !is_unwanted(call)) {
         pause_for(call, PAUSE_MS + call->hub->paused_count / PAUSES_PER_MS);
     } else {
         error_text(call, was_creating, &p, text);
