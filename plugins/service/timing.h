@@ -17,7 +17,7 @@
  *      5 s   stall          a metadata server that has not stored an entry is reported
  *      6 s   link           a server that one follower cannot reach is sidelined
  *      6 s   alone          a leader drops the last of its followers from the ISR
- *     15 s   calm           a sidelined server that is well again may lead; doubles with each relapse
+ *     15 s   calm           a sidelined server that is well may lead; doubles with each relapse
  *     60 s   relapse        a server that fails again within this time keeps failing */
 #ifndef KVS_SERVICE_TIMING_H
 #define KVS_SERVICE_TIMING_H

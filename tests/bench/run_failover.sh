@@ -12,7 +12,7 @@ set -euo pipefail
 items=${ITEMS:-1000000}
 calm=1 # seconds before the event
 
-bash "$(dirname "$0")/pauses.sh"
+bash "$(dirname "$0")/programs/pauses.sh"
 cluster_begin "${TRANSPORT:-rest}"
 for table in few many; do
     table_begin $table 1

@@ -36,7 +36,7 @@
 #include "kvs/persistence.h"
 #include "kvs/support.h"
 #include "layout/name.h"
-#include "seal.h"
+#include "seal/seal.h"
 
 struct partition;
 

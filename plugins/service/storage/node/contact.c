@@ -54,6 +54,10 @@ void contact_look(struct storage *s, uint64_t now_ns)
                       : is_cut_off(s) ? "most other storage servers do not respond"
                                       : NULL;
 
+    if (why != NULL && s->out_of_contact != NULL && is_replaced(s, now_ns)) {
+        atomic_store_explicit(&s->out_of_touch, 1, memory_order_relaxed);
+        map_wake(s);
+    }
     if (why != s->out_of_contact) {
         s->out_of_contact = why;
         s->host->ready_set(s->host->ctx, "contact", why == NULL, why);

@@ -104,7 +104,7 @@ struct map_wait {
 
 /* Calls w->run when the current map has arrived, or cannot be fetched. */
 void map_await(struct map_wait *w);
-/* Continues all waiting requests when the server stops. On loop 0. */
+/* Continues all waiting requests if no map will come. On loop 0. */
 void map_wake(struct storage *s);
 
 /* ---- map_read.c ------------------------------------------------------------------------------ */

@@ -5,7 +5,7 @@
 # metadata and storage, default settings, and a network namespace, so that its packets can vanish. Needs root.
 set -euo pipefail
 # shellcheck source=tests/bench/cluster_lib.sh
-. "$(dirname "$0")/cluster_lib.sh"
+. "$(dirname "$0")/../cluster_lib.sh"
 
 KVS_NET=netns
 if ! net_netns_works; then
