@@ -104,7 +104,7 @@ struct map_wait {
 
 /* Calls w->run when the current map has arrived, or cannot be fetched. */
 void map_await(struct map_wait *w);
-/* Continues all waiting requests when the server stops. On loop 0. */
+/* Continues all waiting requests if no map will come. On loop 0. */
 void map_wake(struct storage *s);
 
 /* ---- map_read.c ------------------------------------------------------------------------------ */
@@ -154,8 +154,14 @@ uint64_t memory_evictable(const struct storage *s);
  * contact_look the readiness. */
 void disk_look(struct storage *s, uint64_t now_ns);
 void contact_look(struct storage *s, uint64_t now_ns);
-/* R18: the ids of the servers that do not answer the fetches of this one; NULL: there are none. */
-json_t *contact_cut_from(const struct storage *s);
+/* R18: the ids of the servers that any loop has marked; NULL: there are none. */
+json_t *contact_marked(const struct storage *s, enum mark_kind kind);
+
+/* ---- ping.c ---------------------------------------------------------------------------------- */
+
+void ping_look(struct storage *s, uint64_t now_ns); /* called like disk_look */
+uint64_t ping_us(const struct storage *s);          /* the shorter of two round trips; 0: unknown */
+void ping_fini(struct storage *s);
 
 /* ---- figures.c ------------------------------------------------------------------------------- */
 
