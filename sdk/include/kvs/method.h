@@ -248,8 +248,7 @@ struct kvs_usage {
 #define KVS_REQUEST_WAITS     16u /* it has a parameter with KVS_PARAM_WAIT; see kvs_may_rest */
 #define KVS_REQUEST_EFFECT    32u /* it may have taken effect; see kvs_effect_possible */
 #define KVS_REQUEST_SUSPENDED 0x20000u /* it must not be completed before it is resumed */
-/* A transport may set it after route. Then not the request counts for its table and for
- * /v1/requests, but what the transport tells host->count_commands. */
+/* Set by a transport after route: it reports the commands within; see struct kvs_commands. */
 #define KVS_REQUEST_COMMANDS 0x400000u
 
 /* For a service that sends requests on; 0 at first. */

@@ -41,7 +41,8 @@
 extern "C" {
 #endif
 
-/* The commands that one request has carried, such as a pipeline of the Redis protocol. */
+/* The commands that one request has carried, such as a pipeline of the Redis protocol. With
+ * KVS_REQUEST_COMMANDS, they count instead of the request for its table and in /v1/requests. */
 struct kvs_commands {
     uint32_t size, reserved;
     /* How many read [0] and write [1], and how many of those failed as with 429 or 5xx. */

@@ -70,7 +70,7 @@ static int value_peek(struct call *c, struct kvs_slice key, struct kvs_slice *re
     struct kvs_txn_item item;
     int is_found = c->txn->peek(c->txn, key, &item);
 
-    *ret = is_found ? item.value : kvs_slice(NULL, 0);
+    *ret = is_found ? item.value : kvs_slice("", 0);
     return is_found;
 }
 
