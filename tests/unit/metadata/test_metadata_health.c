@@ -380,9 +380,49 @@ static void test_health__token_for_some_tables__is_answered_by_who_knows_them(vo
     world_free(w);
 }
 
+static void archive_report(struct world *w, const char *server)
+{
+    char body[160];
+
+    (void)snprintf(body, sizeof body,
+                   "{\"server\":\"%s\",\"to\":\"/%s\",\"late_after\":1000,\"current\":true}",
+                   server, server);
+    assert_int_equal(ask(w, 0, "archive.report", body, NULL), 200);
+}
+
+static size_t archive_count(struct world *w)
+{
+    run(w, 200);
+    assert_int_equal(ask(w, 0, "cluster.archives", NULL, NULL), 200);
+    return json_array_size(json_object_get(w->body, "archives"));
+}
+
+/* Its folder is missed only while the cluster writes no other. That of a member always is. */
+static void test_health__archive_of_a_removed_server__is_forgotten(void **state)
+{
+    struct world *w = world_new(2);
+
+    (void)state;
+    assert_int_equal(ask(w, 0, "quorum.endpoints",
+                         "{\"id\":\"m2\",\"endpoints\":[\"http://m2:1\"],\"level\":4}", NULL),
+                     200);
+    archive_report(w, "gone");
+    archive_report(w, "m2");
+    assert_int_equal(archive_count(w), 2);
+    run(w, 10000);
+    assert_int_equal(archive_count(w), 2);
+    archive_report(w, "m1");
+    assert_int_equal(archive_count(w), 2);
+    assert_string_equal(json_string_value(json_object_get(
+                            json_array_get(json_object_get(w->body, "archives"), 1), "server")),
+                        "m2");
+    world_free(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_health__archive_of_a_removed_server__is_forgotten),
         cmocka_unit_test(test_health__lost_node__is_a_reason_and_an_event),
         cmocka_unit_test(test_health__hands_over_for_its_disk__was_not_stopped),
         cmocka_unit_test(test_health__journal_has_failed__names_the_disk),

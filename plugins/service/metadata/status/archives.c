@@ -8,7 +8,8 @@
  *
  *   {"s3://backups/shop":{"server":"metadata-1","late_after":300000,"late":false}}
  *
- *   expected  from the first report, until an operator forgets it or `server` reports another place
+ *   expected  from the first report, until an operator forgets it, `server` reports another place,
+ *             or `server` has left the cluster and others write an archive elsewhere
  *   late      from when a report says so or there is none for late_after, until one says `current`
  *
  * Only these transitions are written, so an idle cluster writes nothing. */
@@ -125,6 +126,18 @@ static void expect_reported(const struct metadata *self, json_t *expected)
     }
 }
 
+/* Whether another archive has taken the place of one that this server no longer writes. */
+static int has_successor(const struct metadata *self, const char *server)
+{
+    struct kvs_consensus_status st = metadata_quorum(self);
+    uint32_t slot;
+    const struct meta_node *n = state_node(&self->view->state, server, &slot);
+    int has_left = quorum_member(&st, server) == NULL && (n == NULL || n->state == NODE_REMOVED);
+
+    return json_object_get(self->archives, server) != NULL ||
+           (has_left && json_object_size(self->archives) > 0);
+}
+
 static void judge(const struct metadata *self, json_t *expected)
 {
     const char *place;
@@ -133,9 +146,8 @@ static void judge(const struct metadata *self, json_t *expected)
 
     json_object_foreach_safe(expected, next, place, archive)
     {
-        if (!is_reported(self, place, NULL) &&
-            json_object_get(self->archives, text_of(archive, "server")) != NULL) {
-            (void)json_object_del(expected, place); /* its server has moved to another place */
+        if (!is_reported(self, place, NULL) && has_successor(self, text_of(archive, "server"))) {
+            (void)json_object_del(expected, place);
         } else if (is_silent(self, place, archive) || is_reported(self, place, "late")) {
             (void)json_object_set_new(archive, "late", json_true());
         } else if (is_reported(self, place, "current")) {
