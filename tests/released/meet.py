@@ -10,6 +10,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+import halfway
 import later
 import redis_wire
 import replies
@@ -210,6 +211,8 @@ def main() -> None:
         with tempfile.TemporaryDirectory() as folder:
             going_back(old, folder)
             plugins(old, folder)
+            for former in halfway.SERVERS if has_redis(old) else []:
+                halfway.replay(NEW, commit, {former: old})
             if os.path.exists(old[1] + "/bin/kvsctl"):  # the first release has no clusters
                 cluster = Cluster(folder)
                 try:

@@ -56,14 +56,11 @@ def changes(server: Server) -> Json:
     return {name: "; ".join(f"{n} {kind}" for kind, n in sorted(counts.items())) for name, counts in found.items()}
 
 
-def with_tokens(server: Server) -> Json:
+def with_tokens(server: Server, metadata: Server) -> Json:
     """The replies to what each token is allowed to do. A later version may allow more."""
     found = {}
-    redis_wire.Client(server, server.token)("PUBLISH", "news", "creates the table of the channels")
-    for number in (1, 2):
-        server.want(201, "POST", "/v1/tables", {"name": f"redis-{number}", "partitions": 1})
     for number, (role, tables, database) in enumerate(TOKENS):
-        token = server.want(201, "POST", "/v1/tokens", {"name": f"team-{number}", "role": role, "tables": tables})[1]["token"]
+        token = metadata.want(201, "POST", "/v1/tokens", {"name": f"team-{number}", "role": role, "tables": tables})[1]["token"]
         server.until(lambda: redis_wire.Client(server)("AUTH", token) == "+OK", "the token is known")
         for family, commands in (cases("replies") | {"beyond": BEYOND}).items():
             owner, client = redis_wire.Client(server, server.token), redis_wire.Client(server, token)
@@ -74,6 +71,12 @@ def with_tokens(server: Server) -> Json:
     return found
 
 
+def create_tables(server: Server, metadata: Server, *names: object) -> None:
+    for name in names:
+        metadata.want(201, "POST", "/v1/tables", {"name": f"redis-{name}", "partitions": 1, "replication_factor": 1})
+        server.until_led(f"redis-{name}")
+
+
 def observe(source: str, build: str, folder: str, recorded: str) -> Json | None:
     if not Path(recorded, "later.tar.xz").exists():
         return None
@@ -81,4 +84,5 @@ def observe(source: str, build: str, folder: str, recorded: str) -> Json | None:
         tar.extractall(folder)
     root = json.loads(Path(recorded, "shows.json").read_bytes())["later"]["root"]
     with later.server_of(source, build, folder, root) as server:
-        return changes(server) | with_tokens(server)
+        create_tables(server, server, 1, 2, "channels")
+        return changes(server) | with_tokens(server, server)
