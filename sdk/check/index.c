@@ -245,7 +245,7 @@ static void check_many(struct model *w)
     struct kvs_slice keys[KVS_INDEX_MANY_MAX];
     void *got[KVS_INDEX_MANY_MAX];
 
-    for (uint32_t count = 1; count <= KVS_INDEX_MANY_MAX; count++) {
+    for (uint32_t count = 1; count <= KVS_INDEX_MANY_MAX && count <= w->count; count++) {
         for (uint32_t i = 0; i < count; i++) {
             keys[i] = key_of(NULL, w->all[kvs_random_next(&w->seed) % w->count]);
         }

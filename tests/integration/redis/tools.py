@@ -91,6 +91,14 @@ def the_lag_follows_entries_read() -> None:
     r.gives(theirs("XINFO", "GROUPS", "s"), "XINFO", "GROUPS", "s")
 
 
+def wait_returns_after_the_commit() -> None:
+    server.send("POST", "/v1/tables", {"name": "redis-2", "partitions": 1, "acks": "none"}, 201)
+    writer = server.client()
+    for i in range(20):
+        check(writer.pipeline([["SELECT", 2], ["SET", "k", i], ["WAIT", 1, 1]]) == ["OK", "OK", 0], "WAIT keeps its reply")
+        check(server.send("GET", "/v1/tables/redis-2/items/k") == i, "HTTP, which sees only what is committed, has the write")
+
+
 def scripts_have_a_clock() -> None:
     r.gives(1, "EVAL", "local start = os.clock() while os.clock() == start do end return os.clock() > start and os.execute == nil", 0)
 
@@ -98,7 +106,8 @@ def scripts_have_a_clock() -> None:
 theirs, server = reference(), Server(PATIENT, "plugins.service.storage.memory_limit=64MiB")
 r = server.client()
 for case in (bad_payloads_leave_the_key, a_small_payload_stays_within_the_memory_limit, libraries_are_restored_as_a_whole, help_lists_subcommands,
-             statistics_start_anew, an_unblocked_client_takes_nothing, only_entries_disturb_a_watched_stream, the_lag_follows_entries_read, scripts_have_a_clock):
+             statistics_start_anew, an_unblocked_client_takes_nothing, only_entries_disturb_a_watched_stream, the_lag_follows_entries_read,
+             wait_returns_after_the_commit, scripts_have_a_clock):
     r.gives("OK", "FLUSHALL")
     case()
 server.stop()
