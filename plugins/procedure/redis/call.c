@@ -93,6 +93,14 @@ int call_hold(struct call *c, size_t size)
     return call_check(c, memory_hold(c, c->allocated) ? 0 : FAILURE_MEMORY);
 }
 
+void call_release(struct call *c, size_t size)
+{
+    size_t rest = c->allocated - size;
+
+    (void)memory_hold(c, rest < SMALL_PART_SIZE ? 0 : rest); /* less always fits */
+    c->allocated = rest;
+}
+
 void *call_alloc(struct call *c, size_t size)
 {
     void *p;

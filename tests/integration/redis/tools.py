@@ -33,7 +33,7 @@ def a_small_payload_stays_within_the_memory_limit() -> None:
     theirs("SETRANGE", "zeros", 17 << 20, "a")
     r.gives("OK", "RESTORE", "k", 1 << 40, theirs("DUMP", "zeros"))
     check(r("STRLEN", "k") == (17 << 20) + 1 and r("GETRANGE", "k", -2, -1) == b"\0a" and r("TTL", "k") > 0, "a string in pieces")
-    theirs("SETRANGE", "zeros", 100 << 20, "a")
+    theirs("SETRANGE", "zeros", 160 << 20, "a")
     r.refuses("OOM", "RESTORE", "other", 0, theirs("DUMP", "zeros"))
 
 
@@ -103,7 +103,7 @@ def scripts_have_a_clock() -> None:
     r.gives(1, "EVAL", "local start = os.clock() while os.clock() == start do end return os.clock() > start and os.execute == nil", 0)
 
 
-theirs, server = reference(), Server(PATIENT, "plugins.service.storage.memory_limit=64MiB")
+theirs, server = reference(), Server(PATIENT, "plugins.service.storage.memory_limit=128MiB")
 r = server.client()
 for case in (bad_payloads_leave_the_key, a_small_payload_stays_within_the_memory_limit, libraries_are_restored_as_a_whole, help_lists_subcommands,
              statistics_start_anew, an_unblocked_client_takes_nothing, only_entries_disturb_a_watched_stream, the_lag_follows_entries_read,

@@ -151,6 +151,8 @@ static void fill_blocks(struct collection *k, enum space space, struct pair *ent
     }
     if (names_sort(k->call, all, count)) {
         for (uint64_t i = 0; i < count && !call_has_failed(k->call); i++) {
+            __builtin_prefetch(all[i + BLOCK_COUNT < count ? i + BLOCK_COUNT : i].name);
+            __builtin_prefetch(all[i].name->ptr); /* for the end of its run */
             run_add(&p, *(const struct pair *)(const void *)all[i].name);
         }
         run_write(&p);

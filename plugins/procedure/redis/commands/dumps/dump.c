@@ -11,7 +11,8 @@ static int allows(void *call, size_t held_bytes)
     struct call *c = call;
 
     c->out->is_over |= held_bytes > HELD_SIZE_MAX;
-    return call_spend(c, STEPS_PER_LOOK / 4);
+    return (held_bytes <= c->allocated || call_hold(c, held_bytes - c->allocated)) &&
+           call_spend(c, STEPS_PER_LOOK / 4);
 }
 
 struct sink *dump_begin(struct call *c)

@@ -33,9 +33,11 @@ static int allows(void *reader, size_t held_bytes)
     struct reader *r = reader;
     size_t growth = held_bytes > r->held_bytes ? held_bytes - r->held_bytes : 0;
 
+    if (!has_room(r->call, growth)) {
+        return 0;
+    }
     r->held_bytes += growth;
-    return has_room(r->call, growth) && call_hold(r->call, growth) &&
-           call_spend(r->call, STEPS_PER_LOOK / 4);
+    return call_hold(r->call, growth) && call_spend(r->call, STEPS_PER_LOOK / 4);
 }
 
 static struct kvs_slice word_keep(struct reader *r, struct kvs_slice word)
@@ -130,9 +132,12 @@ int contents_read(struct call *c, struct kvs_slice payload, int wants_libraries,
     struct reader r = {
         .sink = {on_begin, on_part, on_lose, on_end}, .call = c, .payload = payload, .to = ret};
     const struct rdb_user user = {c->request->db->host, &redis_memory, allows, &r};
+    enum payload_result result;
 
     *ret = (struct contents){0};
-    switch (payload_read(&user, payload, wants_libraries, &r.sink)) {
+    result = payload_read(&user, payload, wants_libraries, &r.sink);
+    call_release(c, r.held_bytes);
+    switch (result) {
     case PAYLOAD_WRONG_CHECKSUM:
         return refuse(c, "ERR DUMP payload version or checksum are wrong");
     case PAYLOAD_MALFORMED:
