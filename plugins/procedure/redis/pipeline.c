@@ -7,9 +7,10 @@
 #define ARGV_SMALL   16u
 #define OUTPUT_TURN  (1u << 20) /* with so much output, the rest of a pipeline has to wait */
 /* The same if no commit is shared: the output stays in the cache. */
-#define READ_TURN    (512u << 10)
-#define PREVIEW_NS   2000000u /* for finding out to which channels later scripts publish */
-#define QUEUED_STEPS 64u      /* what a command of a transaction counts as, for the time limit */
+#define READ_TURN      (512u << 10)
+#define USUAL_SIZE_MAX (16u << 10) /* the next read probably has as much output */
+#define PREVIEW_NS     2000000u    /* for finding out to which channels later scripts publish */
+#define QUEUED_STEPS   64u /* what a command of a transaction counts as, for the time limit */
 
 KVS_STATIC_ASSERT(OUTPUT_TURN + PUBLISHED_SIZE_MAX < KVS_PROCEDURE_INPUT_MAX, "they fit a frame");
 
@@ -376,7 +377,8 @@ int pipeline_run(struct request *r, struct kvs_slice *commands)
     struct window window;
     int rc;
 
-    if (r->db->output_size > 0) { /* growing would copy the first replies */
+    /* Growing would copy the first replies. */
+    if (r->db->output_size > (turn == READ_TURN ? 0 : USUAL_SIZE_MAX)) {
         (void)kvs_buf_reserve(r->out.buf, r->db->output_size);
     }
     window.next = window.count = 0;
@@ -384,5 +386,8 @@ int pipeline_run(struct request *r, struct kvs_slice *commands)
     rc = units_run(r, commands, turn);
     r->window = NULL;
     r->db->output_size = commands->len > 0 && r->out.buf->len / turn == 1 ? r->out.buf->len : 0;
+    if (turn == READ_TURN && r->out.buf->len <= USUAL_SIZE_MAX) {
+        r->db->output_size = r->out.buf->len;
+    }
     return rc;
 }

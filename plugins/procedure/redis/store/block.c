@@ -97,7 +97,7 @@ static size_t offset_of(const struct block *b, uint32_t index)
     return offset < b->entries.len ? offset : b->entries.len;
 }
 
-static struct kvs_slice bytes_at(const struct block *b, uint32_t index)
+static inline struct kvs_slice bytes_at(const struct block *b, uint32_t index)
 {
     size_t begin = offset_of(b, index), end = offset_of(b, index + 1);
 
@@ -127,7 +127,7 @@ void block_write_without(struct kvs_buf *to, const struct block *b, uint64_t gon
 }
 
 /* An entry as it is stored. */
-static struct pair stored_at(const struct block *b, uint32_t index)
+static inline struct pair stored_at(const struct block *b, uint32_t index)
 {
     struct kvs_reader r = kvs_read_begin(bytes_at(b, index));
     struct kvs_slice key = kvs_read_sized(&r);

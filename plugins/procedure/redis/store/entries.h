@@ -49,8 +49,16 @@ static inline void digits_put(char *to, uint64_t v, size_t count)
 static inline uint64_t digits_get(struct kvs_slice digits)
 {
     uint64_t v = 0;
+    size_t i = 0;
 
-    for (size_t i = 0; i < digits.len; i++) {
+    if (digits.len >= sizeof v) { /* eight at once: pairs, then fours, then all */
+        v = __builtin_bswap64(kvs_get_u64(digits.ptr));
+        v = (v & UINT64_C(0x7f007f007f007f00)) >> 1 | (v & UINT64_C(0x007f007f007f007f));
+        v = (v & UINT64_C(0x3fff00003fff0000)) >> 2 | (v & UINT64_C(0x00003fff00003fff));
+        v = v >> 32 << 28 | (uint32_t)v;
+        i = sizeof v;
+    }
+    for (; i < digits.len; i++) {
         v = v << 7 | ((unsigned char)digits.ptr[i] & 0x7fu);
     }
     return v;

@@ -110,14 +110,11 @@ static void seconds_write(struct kvs_buf *b, const char *name, struct timeval t)
     kvs_buf_printf(b, "used_cpu_%s:%ld.%06ld\r\n", name, (long)t.tv_sec, (long)t.tv_usec);
 }
 
-void about_server(struct conn *c, struct kvs_buf *b)
+void about_server(const struct conn *c, struct kvs_buf *b)
 {
     const struct resp *r = c->hub->resp;
     struct rusage own = {0}, children = {0};
-    struct identity who;
 
-    /* INFO shows nothing that precedes the first section. */
-    kvs_buf_printf(b, "kvs_is_admin:%d\r\n", token_refusal(c, &who) == NULL && who.is_admin);
     server_write(c, b);
     kvs_buf_printf(b,
                    "# Clients\r\nconnected_clients:%" PRIu64 "\r\ncluster_connections:0\r\n"

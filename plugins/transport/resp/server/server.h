@@ -31,7 +31,7 @@ static inline int local_is(const struct local *l, uint32_t i, const char *word)
 void about_command(const struct local *l);
 void about_cluster(const struct local *l);
 /* The facts for INFO; see redis_frame.h. */
-void about_server(struct conn *c, struct kvs_buf *b);
+void about_server(const struct conn *c, struct kvs_buf *b);
 
 /* ---- stats.c, traffic.c, slowlog.c ----------------------------------------------------------- */
 

@@ -60,9 +60,14 @@ static struct call *commands_begin(struct conn *c, const struct job_kind *job, e
 {
     struct call *call = job_call(c, job);
     struct kvs_buf facts;
+    struct identity who;
 
     if ((flags & NEEDS_FACTS) != 0) {
         conn_buf_init(c, &facts);
+        /* For CONFIG RESETSTAT. INFO shows nothing that precedes the first section. */
+        if ((flags & NEEDS_NAMES) != 0 && token_refusal(c, &who) == NULL && who.is_admin) {
+            kvs_buf_append_str(&facts, "kvs_is_admin:1\r\n");
+        }
         about_server(c, &facts);
         frame_begin_with_facts(call, kind, kvs_buf_slice(&facts), context);
         kvs_buf_fini(&facts);
@@ -102,7 +107,7 @@ static int may_have_own_libraries(struct conn *c)
     struct identity who;
 
     c->job->goes_home = 0;
-    return !goes_home && c->database != 0 && token_refusal(c, &who) == NULL && who.is_limited;
+    return !goes_home && c->database != 0 && (token_refusal(c, &who) != NULL || who.is_limited);
 }
 
 void job_pipeline(struct conn *c, size_t len, uint32_t count, uint32_t flags)
