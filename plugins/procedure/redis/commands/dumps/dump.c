@@ -77,7 +77,7 @@ void cmd_dump(struct call *c)
     to->begin(to, &(struct key){.kind = WAYS[v.type].kind});
     if (v.type == TYPE_STRING) {
         to->part(to, PART_MEMBER, &v.item.value, 1);
-    } else if (collection_of(c, &v, &k)) {
+    } else if (collection_of(c, &v, &k) && WAYS[v.type].dump != NULL) {
         WAYS[v.type].dump(&k, to);
     }
     (void)to->end(to); /* a value is incomplete only if the unit has failed */
