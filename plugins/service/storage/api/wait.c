@@ -159,6 +159,11 @@ void wait_begin(struct wait *w, struct partition *p, uint64_t limit_ms)
     int64_t left = left_ms(s, req);
     uint64_t ms = limit_ms != 0 && limit_ms < LOOK_MS ? limit_ms : LOOK_MS;
 
+    if (s->out_of_contact != NULL && partition_role(p) == PARTITION_LEADER &&
+        !partition_may_read(p, READ_COMMITTED)) {
+        answer_no_leader(s, req, UNCONFIRMED); /* no change would arrive here */
+        return;
+    }
     if (is_sent_back(s, req) || !watch(w, p)) {
         kvs_complete(s->host, req);
         return;
