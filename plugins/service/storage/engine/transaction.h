@@ -21,9 +21,9 @@ enum call_basis { BASIS_NOTHING, BASIS_COMMITTED, BASIS_PENDING, BASIS_WRITTEN }
 
 struct call_room {
     struct kvs_txn_memory told;
-    uint64_t
-        lasting_bytes; /* the part of told.room_bytes that the items of a full server may take */
+    uint64_t lasting_bytes;   /* the part of told.room_bytes for the items of a full server */
     uint64_t evictable_bytes; /* a put may take this besides, because caches give way to it */
+    uint32_t is_fatal;        /* the process is close to the limit of its container */
 };
 
 struct procedure_call {

@@ -31,6 +31,7 @@
 #define RESERVE_PART    32u /* that gets at least so much, however full the server is */
 #define RESERVE_MIN     (4u << 20)
 #define LARGE_WRITE     (1u << 20) /* a smaller one is admitted whenever the server is not full */
+#define UNCOUNTED_PART  8u         /* of a container's memory is needed outside the account */
 #define ADMITTED_PART   32u        /* after this much, memory is judged again */
 #define URGENT_MAX      50         /* percent by which they shrink at a time above the limit */
 #define TELL_NS         UINT64_C(600000000000)
@@ -204,10 +205,12 @@ static struct call_room room_of(const struct storage *s)
     uint64_t claimed = atomic_load_explicit(&s->claimed_bytes, memory_order_relaxed);
     uint64_t flight = atomic_load_explicit(&s->flight_bytes, memory_order_relaxed);
     uint64_t ceiling = limit == 0 ? INT64_MAX : limit + larger(limit / WORK_PART, RESERVE_MIN);
+    uint64_t fatal = s->host->memory_max_bytes - s->host->memory_max_bytes / UNCOUNTED_PART;
     uint64_t lasting = left_of(ceiling, used + claimed + flight);
-    uint64_t reserve = left_of(larger(limit / RESERVE_PART, RESERVE_MIN), 2 * claimed + kept);
+    uint64_t reserve = left_of(larger(limit / RESERVE_PART, RESERVE_MIN), claimed + kept);
 
     return (struct call_room){.told = {used, limit, larger(lasting, reserve)},
+                              .is_fatal = fatal != 0 && used + claimed + flight > fatal,
                               .lasting_bytes = lasting,
                               .evictable_bytes = lasting == 0 ? 0 : memory_evictable(s)};
 }

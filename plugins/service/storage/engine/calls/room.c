@@ -7,14 +7,17 @@
  * full: memory_admit counts it. */
 #include "calls.h"
 
-#define BOOKED_STEP (64u << 10)
-#define WRITE_OVERHEAD                                                                             \
-    64u /* bytes of a new version besides its item and record, up to its commit */
+#define SMALL_REMOVAL  (8u << 20) /* is never refused */
+#define OUTGROWN_MAX   (4u << 20) /* of buffers that a growing batch has left to the allocator */
+#define BOOKED_STEP    (64u << 10)
+#define WRITE_OVERHEAD 64u /* of a pending version, besides its item and record */
 
 /* What the call has besides its items. */
 static uint64_t claim_of(const struct transaction *t)
 {
-    return t->held_bytes + t->size + t->writes * WRITE_OVERHEAD;
+    uint64_t outgrown = t->size < OUTGROWN_MAX ? t->size : OUTGROWN_MAX;
+
+    return t->held_bytes + t->size + outgrown + t->writes * WRITE_OVERHEAD;
 }
 
 static struct call_room book(struct transaction *t, uint64_t claim)
@@ -23,24 +26,43 @@ static struct call_room book(struct transaction *t, uint64_t claim)
     int64_t grown = t->booked.stored == 0 ? 0 : (int64_t)(stored - t->booked.stored);
     int64_t claimed = (int64_t)(claim - t->booked.claim);
 
-    t->booked = (struct booking){stored, claim};
+    t->booked =
+        (struct booking){stored, claim, claim < t->booked.checked ? claim : t->booked.checked};
     return t->call->book(t->call, grown, claimed);
 }
 
-int room_for_put(struct transaction *t, size_t size, uint32_t flags)
+/* Whether a write of this size has to ask the account. */
+static int is_due(const struct transaction *t, size_t size)
+{
+    return t->call->book != NULL && claim_of(t) + size >= t->booked.checked + BOOKED_STEP;
+}
+
+static struct call_room ask(struct transaction *t)
+{
+    t->booked.checked = claim_of(t);
+    return book(t, t->booked.checked);
+}
+
+/* A removal needs memory until its commit, too. It goes beyond any limit but that of the container:
+ * there the process would be killed, and again at each start. */
+static int room_for_removal(struct transaction *t)
+{
+    return !is_due(t, 0) || !ask(t).is_fatal || claim_of(t) < SMALL_REMOVAL;
+}
+
+int room_allows(struct transaction *t, size_t size, uint32_t flags)
 {
     uint32_t is_full = t->call->wb.over_memory;
-    uint64_t claim = claim_of(t);
     struct call_room room;
 
     flags &= KVS_PUT_OVERDRAWS;
     if (flags == KVS_PUT_FREES || (is_full && flags == 0)) {
-        return flags == KVS_PUT_FREES;
+        return flags == KVS_PUT_FREES && room_for_removal(t);
     }
-    if (t->call->book == NULL || (!is_full && claim + size < t->booked.claim + BOOKED_STEP)) {
+    if (t->call->book == NULL || (!is_full && !is_due(t, size))) {
         return 1;
     }
-    room = book(t, claim);
+    room = ask(t);
     /* Until the commit it is there twice, as an item and as a record. */
     return 2 * size < (is_full ? room.lasting_bytes : room.told.room_bytes) + room.evictable_bytes;
 }
