@@ -2,7 +2,7 @@
 # gRPC clients of other vendors with real servers.
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest
     AND TARGET transport-grpc)
-  kvs_scripts(python.sh node.sh reasons.sh status.sh stop.sh LABELS short)
+  kvs_scripts(python.sh node.sh reasons.sh rights.sh status.sh stop.sh LABELS short)
   if(TARGET service-backup)
     kvs_scripts(table_settings.sh LABELS short)
   endif()

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """No command or script takes a server far beyond its memory_limit, and what frees memory still works there."""
-from world import PATIENT, Error, Server, check, until
+import json
+
+from world import PATIENT, Error, Server, check, until, wire
 
 LIMIT, PAGE = 32 << 20, b"x" * 100_000
 STORE = "redis.call('expire', 'small', 3600) return redis.call('set', KEYS[1], ARGV[1])"
@@ -15,6 +17,34 @@ until(lambda: r("COPY", "small", "copy") == 1, "a copy that fits is made")
 r.refuses("memory_limit", "COPY", "large", "target")
 r.refuses("memory_limit", "EVAL", "for i = 1, 300 do redis.call('hset', 'target', i, ARGV[1]) end", 0, PAGE)
 r.gives(0, "EXISTS", "target")
+r.refuses("memory_limit", "EVAL", "local t = {} for i = 1, 300 do t[i] = ARGV[1] .. i end", 0, PAGE)
+r.refuses("memory_limit", "SETRANGE", "target", 15 << 20, "x")
+
+# A batch over HTTP that does not fit stores nothing.
+server.send("POST", "/v1/tables", {"name": "plain", "partitions": 2}, 201)
+BATCH = json.dumps([{"op": "put", "key": str(i), "value": PAGE.decode()} for i in range(120)])
+check(b"memory_limit" in server.ask("POST", "/v1/tables/plain/batch", BATCH, wire.JSON).body, "a batch goes far beyond the limit")
+check(server.send("GET", "/v1/tables/plain/items")["items"] == [], "a part of the batch is stored")
+
+# Waiters and subscriptions are in the same account, and leave room for writes.
+r.refuses("memory_limit", "BLPOP", *range(150_000), 0)
+listener = server.client()
+try:
+    for i in range(LIMIT // len(PAGE)):
+        listener("SUBSCRIBE", b"%d" % i + PAGE)
+    check(False, "subscriptions grow beyond the limit")
+except ConnectionError:
+    until(lambda: r("SET", "again", PAGE) == "OK", "their memory is free again")
+
+
+def figures_agree() -> bool:
+    """INFO also counts its own buffers."""
+    node = server.send("GET", "/v1/nodes")["nodes"][0]
+    figures = [(int(r.info("kvs_" + name)), server.metric("kvs_storage_" + name), node.get(name, 0)) for name in ("memory_bytes", "memory_limit_bytes")]
+    return all(max(each) - min(each) < len(PAGE) for each in figures)
+
+
+until(figures_agree, "INFO, the metrics and the list of servers report the same")
 
 check(any(isinstance(r("EVAL", STORE, 1, i, PAGE), Error) for i in range(LIMIT // len(PAGE))), "scripts overdraw without end")
 check(len(r("XREADGROUP", "GROUP", "g", "c", "STREAMS", "jobs", 0)[0][1]) == 1, "a consumer cannot read what it has to finish")
@@ -22,6 +52,12 @@ r.gives(1, "XACK", "jobs", "g", 1)
 r.gives(1, "HDEL", "large", 0)
 r.gives(1, "DEL", "large")
 until(lambda: r("SET", "again", PAGE) == "OK", "writes are taken again")
+
+# What is freed counts for the next command.
+until(lambda: int(r.info("kvs_memory_bytes")) < LIMIT * 3 // 4, "the large hash is gone")
+count = next(i for i in range(LIMIT) if r("SET", i, PAGE) != "OK")
+r("DEL", *range(count))
+r.gives("OK", "SET", "again", PAGE)
 
 while not isinstance(r.pipeline([["XADD", "events", "*", "f", PAGE[:2000]]] * 200)[-1], Error) or r("XLEN", "events") < 5000:
     pass

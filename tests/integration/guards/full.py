@@ -1,0 +1,120 @@
+# SPDX-License-Identifier: MIT
+"""Each command that writes, with large arguments, on a server that is nearly full; see README.md.
+
+    full.py SOURCE_DIR BUILD_DIR [COMMAND..]
+
+With commands, it tries only those, and only large members."""
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from examples import GROWING, PATIENT, ROWS, SIZE_OF, Client, Data, Error, Row, Server, check, check_complete, until
+
+CONTAINER, LIMIT = 128 << 20, 96 << 20
+BALLAST = os.urandom(250_000)
+REPEATS = 24  # of a command that adds, unless it is refused before
+SHAPES = [Data(count=30_000, size=900, times=1_000), Data(count=200_000, size=24, times=20_000)]
+
+
+def enter_container() -> None:
+    """Continues in a mount namespace of its own, where plain files tell servers the limit of a container. Nothing enforces it."""
+    inside = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount -t tmpfs groups /sys/fs/cgroup && exec "$@"', "sh"]
+    if "KVS_IN_CONTAINER" not in os.environ:
+        if subprocess.run([*inside, "true"], check=False).returncode != 0:
+            print("skipped: there are no mount namespaces")
+            sys.exit(77)
+        os.execvp(inside[0], [*inside, "sh", "-c", f"(cd /sys/fs/cgroup && mkdir memory && echo {CONTAINER} | tee memory.max >memory/memory.limit_in_bytes)"
+                              ' && KVS_IN_CONTAINER=1 exec "$@"', "sh", sys.executable, "-B", *sys.argv])
+
+
+def resident(server: Server, name: str) -> int:
+    return int(Path(f"/proc/{server.process.pid}/status").read_text(encoding="ascii").split(name + ":")[1].split()[0]) << 10
+
+
+def key_of(row: Row) -> str:
+    return next((word for word in row.words if word in SIZE_OF), "list")
+
+
+def add_ballast(r: Client, up_to: int) -> None:
+    while int(r.info("kvs_memory_bytes")) < up_to and r("SET", os.urandom(8), BALLAST) == "OK":
+        pass
+
+
+def contents(r: Client) -> list[object]:
+    return r.pipeline([["DBSIZE"], ["XINFO", "GROUPS", "stream"], *([size, key] for key, size in SIZE_OF.items())])
+
+
+def run(r: Client, data: Data, row: Row) -> str:
+    if row.kind == "frees":
+        add_ballast(r, 2 * LIMIT)
+    for count in range(REPEATS if row.kind == "adds" else 1):
+        before, reply = contents(r), r(*data.command(row))
+        if isinstance(reply, Error):
+            check("memory_limit" in reply and (row.kind == "adds" or "MOST" in row.words), f"{row}: {reply}")
+            check(contents(r) == before, f"{row} was refused, but has changed something")
+            return f"refused after {count}"
+    return "done"
+
+
+def trials(data: Data, key: str, rows: list[Row]) -> list[str]:
+    """Each row gets a new process, on a copy of the same data. Returns those that took too much."""
+    server = Server(PATIENT, "plugins.persistence.wal={sync: os, segment_size: 16MiB}")
+    r, wrong = server.client(), []
+    check_complete(r)
+    check(int(r.info("kvs_memory_limit_bytes")) == LIMIT, "the limit does not follow the container")
+    idle = resident(server, "VmRSS")
+    data.prepare(r)
+    data.fill(r, key)
+    add_ballast(r, LIMIT * 9 // 10)
+    server.stop()
+    os.rename(server.work + "/data", server.work + "/filled")
+    for row in rows:
+        shutil.copytree(server.work + "/filled", server.work + "/data")
+        server.start()
+        r = server.client()
+        until(lambda r=r: int(r.info("kvs_memory_bytes")) > LIMIT // 2, "the server has measured its data")
+        outcome, left, peaks = run(r, data, row), contents(r), [resident(server, "VmHWM")]
+        server.kill()
+        server.start()
+        check(contents(server.client()) == left, f"{row}: the restart has changed something")
+        peaks.append(resident(server, "VmHWM"))
+        server.kill()
+        shutil.rmtree(server.work + "/data")
+        line = f"{row}, members of {data.size} bytes: {outcome}; " + " and ".join(f"{(peak - idle) / LIMIT:.2f}" for peak in peaks)
+        print(line, flush=True)
+        wrong += [line] if max(peaks) - idle > CONTAINER else []
+    shutil.rmtree(server.work + "/filled")
+    Server.running.clear()
+    return wrong
+
+
+def crowd() -> None:
+    """The scripts of many databases share one room."""
+    server = Server(PATIENT, "plugins.persistence.wal.sync=os", "plugins.service.storage.procedures.turn=1ms")
+    clients = [server.client() for _ in range(8)]
+    for number, r in enumerate(clients):
+        r.pipeline([["SELECT", number], ["EVAL", "redis.call('set', 'mark', 1)", 0]])
+    idle = resident(server, "VmRSS")
+    add_ballast(clients[0], LIMIT * 9 // 10)
+    for r in clients:
+        r.send("EVAL", GROWING, 1, "k" * 200, LIMIT)
+    check(all("memory_limit" in r.read() for r in clients), "a script without end is not refused")
+    peak = resident(server, "VmHWM") - idle
+    print(f"scripts in {len(clients)} databases: {peak / LIMIT:.2f}")
+    check(peak <= CONTAINER, "together they take too much")
+    until(lambda: clients[1]("SET", "again", BALLAST * 16) == "OK", "their room is free again")
+    server.stop()
+
+
+def main() -> None:
+    enter_container()
+    crowd()
+    rows = [row for row in ROWS if row.kind in ("adds", "frees") and row.words[0] in (sys.argv[3:] or row.words)]
+    wrong = [line for data in (SHAPES[:1] if sys.argv[3:] else SHAPES) for key in sorted(set(map(key_of, rows)))
+             for line in trials(data, key, [row for row in rows if key_of(row) == key])]
+    check(not wrong, "\n".join(["resident memory, in parts of the limit, with the command and in the restart:", *wrong]))
+
+
+main()
