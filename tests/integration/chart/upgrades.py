@@ -75,6 +75,16 @@ def advice_works() -> None:
     check(kube.get("statefulset/advice-kvs-storage")["spec"]["replicas"] == 3, "the servers stay stopped")
 
 
+def shrinking() -> None:
+    """Servers that still serve are not stopped together."""
+    kube.run("helm", "install", "shrink", CHART, "--set", "storage.replicas=5")
+    for ready, is_refused in (5, True), (3, False):
+        kube.run("kubectl", "patch", "statefulset/shrink-kvs-storage", "--subresource=status", "-p",
+                 json.dumps({"status": {"replicas": 5, "readyReplicas": ready}}))
+        error = upgrade("shrink", "--set", "storage.replicas=3")
+        check("kvsctl nodes remove" in error if is_refused else not error, f"with {ready} servers ready: {error}")
+
+
 def any_name() -> None:
     """With a version as Flux writes it."""
     kube.run("helm", "package", CHART, "--version", "1.0.0+abc", "-d", kube.work)
@@ -99,6 +109,7 @@ def released_chart() -> None:
 kube = Kubernetes()
 released_chart()
 advice_works()
+shrinking()
 any_name()
 each_value()
 print("upgrades: as expected")
