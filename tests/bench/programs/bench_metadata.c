@@ -133,6 +133,21 @@ static void read_version(struct bench *b, char *text, size_t size)
     }
 }
 
+/* A change waits two seconds for nodes that do not report its map. The periodic work of that fake
+ * time would be measured, so they report all maps in advance. */
+static void nodes_keep_up(struct bench *b)
+{
+    char body[120];
+
+    for (uint64_t i = 0; i < b->nodes; i++) {
+        (void)snprintf(body, sizeof body,
+                       "{\"id\":\"storage-%" PRIu64 "\",\"node_epoch\":%" JSON_INTEGER_FORMAT
+                       ",\"version\":1000000000}",
+                       i, epoch_of(b, i));
+        ask(b, "nodes.heartbeat", body, NULL, 200);
+    }
+}
+
 /* A change, from the request to the answer for one watcher per node. */
 static void bench_change(struct bench *b, const char *delta, const char *what)
 {
@@ -268,6 +283,7 @@ int main(int argc, char **argv)
         return 2;
     }
     setup(&b);
+    nodes_keep_up(&b);
     bench_change(&b, "true", "a change, deltas for all nodes");
     bench_change(&b, "false", "a change, whole maps for all nodes");
     bench_heartbeats(&b);

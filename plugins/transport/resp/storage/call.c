@@ -374,8 +374,9 @@ static int has_time(struct call *call, const struct kvs_problem_seen *p)
     const struct resp *r = call->hub->resp;
     uint64_t now_ns = kvs_mono_ns(r->host);
     int is_cut_off = strncmp(p->detail, DETAIL_CUT_OFF, strlen(DETAIL_CUT_OFF)) == 0;
-    uint64_t limit_ms =
-        call->wait_ms > 0 && !is_cut_off ? call->wait_ms : r->conf->retry_timeout_ms;
+    uint64_t limit_ms = call->wait_ms == 0 ? r->conf->retry_timeout_ms
+                        : is_cut_off       ? 0
+                                           : call->wait_ms;
 
     call->first_ns = call->first_ns == 0 ? now_ns : call->first_ns;
     return now_ns - call->first_ns < limit_ms * 1000000 &&
