@@ -14,7 +14,7 @@
 #include "partition_private.h"
 
 #define PURGE_WORK 512u /* default for the work in one round */
-#define LOOK_AHEAD 8u /* records; their versions have left the cache during the commit */
+#define LOOK_AHEAD 8u   /* records; their versions have left the cache during the commit */
 
 /* Removes a deleted item, unless it was written again in the meantime. */
 static void bury(struct partition *p, struct item *it)
