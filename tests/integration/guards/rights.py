@@ -7,7 +7,7 @@ import tempfile
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from examples import PATIENT, ROWS, SIZE_OF, Client, Data, Error, Row, Server, check, check_complete, encode
+from examples import PATIENT, ROWS, SIZE_OF, Client, Data, Row, Server, check, check_complete, encode
 
 ROLES = ["anyone", "viewer", "writer", "operator", "admin"]
 FOREIGN, OWN = 0, 1  # a connection is in database 0 without asking
