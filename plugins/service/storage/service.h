@@ -271,10 +271,10 @@ struct storage {
     struct disk disk_time;
     struct flow reads, writes;
     struct usages usages;
-    uint64_t flows_ns;      /* when the counters of `reads` and `writes` were last read */
-    struct kvs_call about;  /* the current call to the host; cb is NULL if there is none */
-    char configuration[64]; /* version of the settings from the config server, or "" */
-    uint32_t is_ahead;      /* R23: the log has said that the metadata is older */
+    uint64_t flows_ns;         /* when the counters of `reads` and `writes` were last read */
+    struct kvs_call about;     /* the current call to the host; cb is NULL if there is none */
+    char configuration[64];    /* version of the settings from the config server, or "" */
+    _Atomic uint32_t is_ahead; /* R23: this process has found the metadata to be older */
     uint32_t register_tries;
     uint32_t secret_is_wrong; /* the metadata service has refused the last call for that reason */
     uint64_t forgetting_told_ns; /* when the log last said that responses are forgotten early */

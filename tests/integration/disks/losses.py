@@ -163,7 +163,54 @@ def only_replica_set_back():
         c.wait_whole()
 
 
-for test in only_copy, scrub, older_metadata, two_of_three, all_metadata, only_replica_set_back:
+def majority_set_back():
+    """Two servers go on from older copies. The third keeps even its last write, whose commit it had not stored."""
+    with Cluster(3) as c:
+        a, b, late = filled(c, "t")
+        kill(a, b, late)
+        for s in c.servers:
+            copy(s.data, s.data + ".older")
+            s.start()
+        c.wait_whole()
+        c.write("t", 1)
+        kill(a, b, late)
+        for s in a, b:
+            copy(s.data + ".older", s.data)
+            s.start()
+        a.must("PUT", "/v1/tables/t/items/fork", 0)
+        # Otherwise, the terms would decide whether its voter refuses the leader first.
+        copy(late.data + ".older/consensus", late.data + "/consensus")
+        late.start()
+        named(a, "cluster", "metadata_set_back")
+        kvsctl(a, "cluster", "recover", "--accept-data-loss")
+        named(a, "t/0", "diverged")
+        kvsctl(a, "partitions", "recover", "t/0", "--from", late.name, "--accept-data-loss")
+        until("the other copies are rebuilt", lambda: not a.reasons())
+        c.wait_whole()
+
+
+def file_put_back_late():
+    """The newest journal file is damaged after a crash, and returns when the server has written more."""
+    with Cluster(1) as c:
+        s, = filled(c, "t")
+        kill(s)
+        path = max(glob.glob(s.data + "/journal/*.seg"))
+        shutil.copy(path, c.folder + "/intact")
+        os.truncate(path, 70)
+        s.start()
+        named(s, "t/0", "no_leader")
+        c.create("new")
+        c.write("new")
+        s.stop()
+        shutil.copy(c.folder + "/intact", path)
+        s.start()
+        until("its registration", lambda: "event=registered" in s.log())
+        kvsctl(s, "partitions", "recover", "t", "--accept-data-loss")
+        c.wait_whole()
+
+
+for test in (only_copy, scrub, older_metadata, two_of_three, all_metadata, only_replica_set_back, majority_set_back,
+             file_put_back_late):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
         print(test.__name__ + ": ok", flush=True)

@@ -180,7 +180,9 @@ int raft_repair_prepare(struct raft_plugin *self, struct kvs_error *err)
 
     if (name != NULL && name[0] != '\0' && cluster != self->identity.cluster) {
         if (named_end(self) == 0 && rec->stored.index == 0) {
-            return kvs_err(err, KVS_ESTATE, "new_quorum: this member has no log to continue");
+            return kvs_err(err, KVS_ESTATE,
+                           "new_quorum: this member has no log to continue; "
+                           "remove the setting to let it join the others");
         }
         *rec = (struct raft_record){.term = rec->term + 1};
         return quorum_force(self, cluster, err);

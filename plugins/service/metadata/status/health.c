@@ -153,8 +153,8 @@ static void disk_cause(const struct meta_state *s, const struct meta_partition *
                        size_t size)
 {
     if (p->damaged_count > 0) {
-        (void)snprintf(text, size, "; its files on %s are damaged, see the log there",
-                       s->nodes[p->damaged[0]].id);
+        (void)snprintf(text, size, "; its files on %s%s are damaged, see the log there",
+                       s->nodes[p->damaged[0]].id, p->damaged_count > 1 ? " and others" : "");
     } else if (p->last_known_count > 0 && s->nodes[p->last_known[0]].was_set_back) {
         (void)snprintf(text, size, "; the disk of %s has less than it had",
                        s->nodes[p->last_known[0]].id);
@@ -168,7 +168,7 @@ static void add_refusal(struct look *l, const struct meta_table *t, enum refusal
 {
     const char *code = REFUSAL_CODES[why];
     char subject[KVS_TABLE_NAME_SIZE_MAX + 12], whose[48] = "", cause[128] = "", text[256];
-    char advice[128 + sizeof subject] = "start the servers that have its replicas";
+    char advice[160 + sizeof subject] = "start the servers that have its replicas";
 
     if (count == 1) {
         (void)snprintf(subject, sizeof subject, "%s/%u", t->name, first);
@@ -187,10 +187,11 @@ static void add_refusal(struct look *l, const struct meta_table *t, enum refusal
         disk_cause(&l->self->view->state, &t->partitions[first], cause, sizeof cause);
         (void)snprintf(text, sizeof text, "has no leader%s: reads and writes fail%s", whose, cause);
         if (waits_in_vain(&l->self->view->state, t)) {
-            (void)snprintf(advice, sizeof advice,
-                           "no replica is known to be complete. Restore a backup, or continue with "
-                           "what is left: kvsctl partitions recover %s",
-                           subject);
+            (void)snprintf(
+                advice, sizeof advice,
+                "no replica is known to be complete. Delete the table and restore a backup, "
+                "or continue with what is left: kvsctl partitions recover %s",
+                subject);
         }
         add(l, "bad", subject, code, text, advice);
     } else {

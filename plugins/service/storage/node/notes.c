@@ -146,7 +146,8 @@ static int cluster_check(struct storage *s, struct kvs_error *err)
         rc = kvs_err(
             err, KVS_ECONFLICT,
             "the data on this server belongs to cluster '%s', but the metadata service to cluster "
-            "'%s': correct service.storage.metadata, or give this server an empty data directory",
+            "'%s': correct service.storage.metadata. If the folder 'consensus' was lost, see "
+            "\"Damaged and lost disks\" in the manual",
             id, s->cluster_id);
     }
     return rc;

@@ -258,18 +258,17 @@ static void lose(struct part *part, const char *why)
     }
 }
 
-/* R22: called if the leader lacks records that this replica knows to be committed. Returns whether
- * it keeps them. It does unless their loss was accepted: by an unclean election, or by settings
- * that do not wait for the disk. */
-static int keeps_committed(struct part *part)
+/* R22: called if the leader lacks records of this epoch that count as committed here. Returns
+ * whether it keeps them. It does unless their loss was accepted: by an unclean election, or by
+ * settings that do not wait for the disk. */
+static int keeps_committed(struct part *part, uint32_t epoch)
 {
     const struct storage *s = part->svc;
     struct kvs_persistence_status st = {0};
 
     s->persistence->status(s->persistence_self, &st);
     if (s->loops[part->loop].map->feature_level < LEVEL_PROOF || !st.synced ||
-        part_table(part)->limits.syncs_later ||
-        partition_now(part->partition).epoch <= part_placement(part)->unclean_epoch) {
+        part_table(part)->limits.syncs_later || epoch <= part_placement(part)->unclean_epoch) {
         return 0;
     }
     part->has_diverged = part->stale = 1;
@@ -279,6 +278,16 @@ static int keeps_committed(struct part *part)
         "effect='this replica keeps them, and does not follow' hint='see kvsctl cluster status'",
         part_table(part)->name, part->number, part->leader);
     return 1;
+}
+
+/* R22, R23: after a restart, a replica does not know which of its last records were committed. As a
+ * rule the leader does, but not if the metadata that has elected it was set back. */
+static int doubts_leader(const struct part *part)
+{
+    uint32_t since = part_placement(part)->probation_epoch; /* nothing was committed since then */
+
+    return part->svc->is_ahead && part->stale &&
+           (since == 0 || partition_last_epoch(part->partition) < since);
 }
 
 static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kvs_slice batches)
@@ -308,9 +317,12 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
         }
         break;
     case FETCH_DIVERGING:
+        if (doubts_leader(part) && keeps_committed(part, partition_last_epoch(part->partition))) {
+            return;
+        }
         rc = partition_truncate(part->partition,
                                 partition_diverged(part->partition, e->epoch, e->end));
-        if (rc == KVS_ESTATE && keeps_committed(part)) {
+        if (rc == KVS_ESTATE && keeps_committed(part, partition_now(part->partition).epoch)) {
             return;
         }
         if (rc == 0 && !partition_busy(part->partition)) {
