@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: MIT
  *
  * Collections of the Redis protocol, on a dashboard server of its own. */
-import { execSync } from 'node:child_process';
+import { execFileSync, execSync } from 'node:child_process';
 import { beforeAll, expect, test } from 'vitest';
 import { startCluster, until } from './harness.ts';
 import { testLooks } from './look.ts';
 import { button, Stage } from './stage.ts';
 
-const stage = new Stage(() => startCluster(1, 1, ['plugins.procedure.redis={}']));
+const stage = new Stage(() =>
+  startCluster(1, 1, ['plugins.procedure.redis={}', 'plugins.transport.resp.listen=127.0.0.1:0']),
+);
 const ITEMS = 'items?table=redis-0';
 
 async function run(...commands: string[]): Promise<boolean> {
@@ -139,6 +141,15 @@ test('a single server shows its resources in place of replication', async () => 
   expect(await page.getByText('Replication lag').count()).toBe(0);
 });
 
+test('slow requests name the Redis command and its key', async () => {
+  const script = ['EVAL', 'for i = 1, 5e6 do end', '1', 'report'];
+
+  execFileSync('redis-cli', ['-u', stage.servers.storage[0]!.redis, ...script]);
+  const { page } = await stage.open('operator', 'requests');
+
+  await page.getByRole('row', { name: /redis-0\/report .* redis\.eval/ }).waitFor();
+});
+
 test("slow requests leave out the dashboard's own", async () => {
   const { page } = await stage.open('viewer', 'tables');
   const slow = [
@@ -157,4 +168,5 @@ testLooks('a queue', stage, [
   [`${ITEMS}&key=stock`, 'text=of 300 fields'],
   [`${ITEMS}&key=orders`, 'td:has-text("packers")'],
   ['overview', 'text=Connections'],
+  ['requests', 'text=redis.eval'],
 ]);

@@ -32,6 +32,7 @@ export interface Servers {
 export interface Kvsd extends Servers {
   id: string;
   data: string; // its folder
+  redis: string; // its URL for the Redis protocol; '' without
   disk: (state: keyof typeof FAULTS) => void;
   pause: () => void; // it is silent, but has lost nothing
   resume: () => void;
@@ -83,6 +84,7 @@ export async function startKvsd(
     });
   const addresses = (line: string) => ({
     url: / rest=(http:\S+)/.exec(line)?.[1] ?? '',
+    redis: / resp=(\S+)/.exec(line)?.[1] ?? '',
     dashboard: / dashboard=(http:\S+)/.exec(line)?.[1] ?? '',
   });
   let child = run();
