@@ -41,7 +41,8 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # As up to level 4, a server that knows its last session is trusted, whatever its files have.
   broken_rule(r20 1 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (!may_lack || !state_slot_in(p->elr," --disks)
   # A leader that has restarted commits without comparing logs.
-  broken_rule(r21 275 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {" --disks)
+  broken_rule(r21 71 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {"
+    --disks --seconds 8 --metadata 1 --storage 3)
   # A log that has diverged from the leader's is not truncated.
   broken_rule(r10 1 storage replica/fetch.c "diverges(part->partition, at, &e) ?" "diverges(part->partition, at, &e) > 1 ?")
   # A move ends before its new replicas have any data.
@@ -49,7 +50,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A leader answers strong reads without checking that it still leads.
   broken_rule(r14 4 storage replica/lead.c "return part->lead == NULL ||" "return part != NULL ||")
   # A leader without a lease answers before the read is confirmed.
-  broken_rule(r14_confirm 7 storage api/items.c "if (is_certain) {" "if (is_certain || p != NULL) {")
+  broken_rule(r14_confirm 20 storage api/items.c "if (is_certain) {" "if (is_certain || p != NULL) {")
   # Evidence that a server is gone ends its lease.
   broken_rule(r14_early 1 metadata lease.c "now >= w->lease_end_ns + drift_ns" "w->lease_end_ns + drift_ns > 0")
   # A move drops a former leader that still has its lease.
