@@ -33,8 +33,8 @@ struct procedure_call {
     struct kvs_slice input, table;
     const char *caller_tables;
     struct kvs_buf output;
-    /* Adds to the server's account what the partition has grown by, and what the call claims besides
-     * while it runs. NULL: there is no account. */
+    /* Adds to the server's account what the partition has grown by, and what the call claims
+     * besides while it runs. NULL: there is no account. */
     struct call_room (*book)(struct procedure_call *call, int64_t grown, int64_t claimed);
     uint32_t is_read_only;
     uint32_t is_confirmed; /* this replica has still led after the request arrived (R14) */
