@@ -5,6 +5,8 @@
 
 #include "store/store.h"
 
+#define OOM "OOM command not allowed when used memory > 'maxmemory': "
+
 /* Those that name no limit. */
 static const char *const TEXTS[FAILURE_COUNT] = {
     [FAILURE_READ_ONLY] = "NOPERM this token or request may only read",
@@ -18,10 +20,6 @@ static const char *const TEXTS[FAILURE_COUNT] = {
                             "written: see the versions with kvsctl nodes",
     [FAILURE_SCRIPT_MEMORY] = "ERR the script was stopped and undone, because it needed more than "
                               "scripts.memory_limit",
-    [FAILURE_MEMORY] =
-        "OOM command not allowed when used memory > 'maxmemory': the table or "
-        "the server is full, so nothing was written. See max_bytes of the table, and "
-        "memory_limit",
 };
 
 enum failure failure_of_write(int rc)
@@ -42,9 +40,25 @@ enum failure failure_of_write(int rc)
     }
 }
 
+static void reply_full(struct request *r)
+{
+    if ((r->txn->flags & KVS_TXN_TABLE_FULL) != 0) {
+        reply_error(&r->out,
+                    OOM
+                    "table '%.*s' is full, so nothing was written. See its max_bytes and max_items",
+                    (int)r->txn->table.len, r->txn->table.ptr);
+    } else {
+        reply_error(&r->out,
+                    OOM "the server has no room, so nothing was written. See its memory_limit");
+    }
+}
+
 void reply_failure(struct request *r)
 {
     switch (r->unit.failure) {
+    case FAILURE_MEMORY:
+        reply_full(r);
+        break;
     case FAILURE_WRITE_LIMIT:
         reply_error(&r->out,
                     "ERR a command, transaction or script may write at most %" PRIu64

@@ -21,6 +21,7 @@ until(lambda: r("GET", "a") and server.send("GET", "/v1/nodes")["nodes"][0].get(
 
 replies = r.pipeline([["RPUSH", "jobs", job] for job in ("a", "b", "x" * 20_000, "c")])
 check(replies[:2] + replies[3:] == [1, 2, 3] and server.metric("kvs_commands_failed_total") == 8, f"in a series, only one is refused: {replies}")
+r.refuses("table 'redis-0' is full", "SET", "large", "x" * 20_000)
 
 r.gives([b"appendfsync", b"everysec"], "CONFIG", "GET", "appendfsync")
 r.refuses("durability", "CONFIG", "SET", "appendfsync", "always")

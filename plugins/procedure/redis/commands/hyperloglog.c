@@ -28,6 +28,7 @@
 #define DENSE_SIZE       (HEADER_SIZE + REGISTER_COUNT / 4 * 3)
 #define SPARSE_SIZE_MAX  3000u
 #define SPARSE_VALUE_MAX 32u
+#define LANE_COUNT       8u
 #define SPLICED_MAX      16u /* elements of a command; for more, all registers are read */
 #define SPLICE_SIZE_MAX  5u  /* of three runs */
 #define SKETCH_STEPS     32u /* what reading one counts as, for the time limit */
@@ -281,11 +282,18 @@ static double tau(double x)
 static uint64_t estimate(const struct sketch *s)
 {
     const double m = REGISTER_COUNT, alpha = 0.72134752044448170; /* 1 / (2 ln 2) */
-    uint32_t counts[REGISTER_VALUES] = {0};
+    uint32_t counts[REGISTER_VALUES] = {0}, lanes[REGISTER_VALUES][LANE_COUNT] = {{0}};
     double z;
 
-    for (uint32_t i = 0; i < REGISTER_COUNT; i++) {
-        counts[s->registers[i]]++;
+    /* Equal registers would wait for each other if they had only one counter. */
+    for (uint32_t i = 0; i < REGISTER_COUNT; i += LANE_COUNT) {
+#pragma GCC unroll 8
+        for (uint32_t lane = 0; lane < LANE_COUNT; lane++) {
+            lanes[s->registers[i + lane]][lane]++;
+        }
+    }
+    for (uint32_t i = 0; i < REGISTER_VALUES * LANE_COUNT; i++) {
+        counts[i / LANE_COUNT] += lanes[i / LANE_COUNT][i % LANE_COUNT];
     }
     z = m * tau(1 - counts[RANK_BITS + 1] / m);
     for (uint32_t value = RANK_BITS; value > 0; value--) {
