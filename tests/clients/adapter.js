@@ -176,6 +176,10 @@ async function main() {
     console.log(JSON.stringify(shown(await calls.all(question.calls))));
   }
   calls?.client.close();
+  // The connections of fetch belong to Node, which may wait for the server to close them.
+  if (process.argv.includes('--fetch')) {
+    process.exit();
+  }
 }
 
 main();

@@ -27,7 +27,8 @@ class Client(resp.Client):
 
     def gives(self, expected, *words):
         got = self(*words)
-        check(got == expected, f"{str(words)[:300]}: expected {str(expected)[:300]}, got {str(got)[:300]}")
+        if got != expected:  # the text of large values takes long
+            wire.fail(f"{str(words)[:300]}: expected {str(expected)[:300]}, got {str(got)[:300]}")
 
     def refuses(self, text, *words):
         got = self(*words)
