@@ -249,8 +249,9 @@ static void await_look(struct metadata *self, struct kvs_request *req)
         waited_ms >= AWAIT_MS) {
         a->then(self, req);
     } else {
-        metadata_wait(self, req, UINT64_MAX, AWAIT_LOOK_MS + waited_ms / 16, await_look,
-                      await_look);
+        metadata_wait(self, req, UINT64_MAX,
+                      timing_at_most(AWAIT_LOOK_MS + waited_ms / 16, AWAIT_MS - waited_ms),
+                      await_look, await_look);
     }
 }
 
