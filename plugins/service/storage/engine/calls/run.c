@@ -122,7 +122,7 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s)
 {
     struct kvs_arena arena;
     struct procedure_call call = {.wb = {.acks = 2, .arena = &arena}};
-    uint64_t work = p->work, parts = p->part_count;
+    uint64_t work = p->work;
     struct transaction t;
     int has_more;
 
@@ -140,8 +140,6 @@ static int upkeep_one(struct partition *p, const struct procedure_state *s)
     if (t.batch != NULL) {
         procedures_rely(p, t.start.leo);
     }
-    parts = parts > p->part_count ? parts - p->part_count : 0;
-    p->parts_leaving -= parts < p->parts_leaving ? parts : p->parts_leaving;
     p->written += p->work - work;
     return has_more;
 }
