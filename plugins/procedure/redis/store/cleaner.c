@@ -186,9 +186,6 @@ void cleaner_keep_up(struct database *db, struct kvs_txn *txn)
 {
     struct cleaner *c = db->cleaner;
 
-    if ((txn->flags & KVS_TXN_EVICTS) != 0) {
-        return; /* eviction counts garbage as gone until `upkeep` has deleted it */
-    }
     while (c->debt >= DEBT_MIN && c->noted.len > 0 && txn->begin(txn) &&
            delete_noted(c, txn, c->debt < DELETES_MAX ? c->debt : DELETES_MAX)) {
     }
