@@ -64,3 +64,10 @@ while not isinstance(r.pipeline([["XADD", "events", "*", "f", PAGE[:2000]]] * 20
 replies = r.pipeline([["XTRIM", "events", "MAXLEN", 1], ["XADD", "events", "*", "f", PAGE]])
 check(not isinstance(replies[1], Error), "what a trim leaves to the cleaner still counts")
 server.stop()
+
+# Memory is judged by what was just measured. Each of these writes is large enough to have it measured.
+server = Server("node.threads=1", f"plugins.service.storage.memory_limit={LIMIT // 4}")
+server.send("POST", "/v1/tables", {"name": "plain", "partitions": 1}, 201)
+statuses = [server.ask("PUT", f"/v1/tables/plain/items/{i}", PAGE * 10).status for i in range(10)]
+check(statuses == [201] * 9 + [507], f"the ninth write fills the server: {statuses}")
+server.stop()

@@ -173,10 +173,10 @@ uint64_t memory_judge(struct loop *l, const struct memory_use *use, uint64_t now
 {
     struct storage *s = l->svc;
     uint64_t limit = s->memory_limit, share = limit / REMEMBERED_PART;
-    uint64_t total = memory_used(s), remembered = 0, leaving = 0, since_ms = now_ms, excess,
-             overdraft;
+    uint64_t total, remembered = 0, leaving = 0, since_ms = now_ms, excess, overdraft;
 
     publish(l, use);
+    total = memory_used(s);
     l->admitted = 0;
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
         uint64_t since =
