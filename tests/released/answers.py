@@ -24,6 +24,8 @@ def steady(value, key=""):
         if named and key in ("plugins", "options", "configuration"):
             return {f"{v.get('kind', '')} {v['name']}": steady(v) for v in value}
         return [steady(v) for v in value]
+    if key == "memory_limit_bytes" and isinstance(value, int):  # it follows the container
+        return 0
     if key in VOLATILE:
         return type(value).__name__
     if isinstance(value, str):

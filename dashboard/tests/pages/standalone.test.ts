@@ -241,7 +241,7 @@ test('mock data arrives, a load test runs and can be stopped', async () => {
   await see(page, /run 1, latest/);
   await page.getByRole('columnheader', { name: 'Average per second' }).waitFor();
   await page.goto(stage.address('storage'));
-  await see(page, 'Memory (no limit)');
+  await see(page, /Memory \((no limit|limit: .+)\)/); // a container has one
   expect(errors).toEqual([]);
 });
 
