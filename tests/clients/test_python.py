@@ -137,6 +137,8 @@ class Client(unittest.TestCase):
         for wrong in (
             lambda: self.table.get(""),
             lambda: self.table.put("k", 1, ttl="soon"),
+            lambda: self.table.put("k", 1, ttl=float("inf")),
+            lambda: list(self.table.query("")),
             lambda: self.table.put("k", float("nan")),
             lambda: self.client.table("A"),
             lambda: self.client.request("GET", "v1"),

@@ -115,7 +115,7 @@ inline const char *name_of(kvs_change change)
 // Options of a call. Empty or 0 means the default. With C++20: {.ttl = 30min, .if_absent = true}
 struct options {
     std::string content_type = {}; // application/octet-stream
-    std::chrono::milliseconds ttl = {};
+    std::chrono::milliseconds ttl = {}; // 0: the table's, also in touch; -1ms: it never expires
     bool if_absent = false;      // put only if the item does not exist
     std::string if_version = {}; // write only if the item still has this version
     std::string partition_key = {};

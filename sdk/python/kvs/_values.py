@@ -156,7 +156,7 @@ def milliseconds(duration: Duration) -> int:
     if isinstance(duration, str):
         if match := _DURATION.fullmatch(duration):
             return int(match[1]) * _UNITS[match[2]]
-    elif duration > 0:
+    elif 0 < duration < float("inf"):
         return max(1, round(duration * 1000))
     raise InvalidRequest(
         f"invalid duration {duration!r}: use seconds, a timedelta, "

@@ -440,6 +440,8 @@ class Table:
     ) -> AsyncIterator[Item]:
         """Iterates over the items with the value `eq`, or in the range from `start` to
         `end`, in the order of that value."""
+        if not index:
+            raise _errors.InvalidRequest("the name of the index is empty")
         if eq is None and start is None and end is None:
             raise _errors.InvalidRequest("eq is None. To get all items, leave it out")
         eq = None if eq is _ANY else eq
