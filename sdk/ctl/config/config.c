@@ -239,7 +239,7 @@ static enum outcome say_problems(struct ctl *ctl, const json_t *status)
     uint64_t count = u_of(refused, "problem_count");
 
     if (has(status, "error")) {
-        (void)printf("%s the repository cannot be reached: %s\n", painted(ctl, '!'),
+        (void)printf("%s the last refresh has failed: %s\n", painted(ctl, '!'),
                      shown(ctl, s_of(status, "error")));
     }
     if (count > 0) {
@@ -318,6 +318,9 @@ static enum outcome encrypt_run(struct ctl *ctl)
     }
     /* A newline at the end was added by an editor, and is not part of the secret. */
     secret.len -= secret.len > 0 && secret.ptr[secret.len - 1] == '\n';
+    if (secret.len == 0) {
+        (void)fail(ctl, DONE, "the secret is empty. It is read from standard input");
+    }
     (void)kvs_ask_run(ctl->client,
                       &(struct kvs_ask){.verb = "POST",
                                         .path = "/v1/config/seal",

@@ -370,6 +370,9 @@ static enum outcome denied(struct ctl *ctl, const struct kvs_result *r, const js
                    strchr("aeiou", *role) != NULL ? "an" : "a", role);
     }
     advise(ctl, "%s", again(ctl, " --token-file FILE"));
+    if (ctl->token == NULL && getenv("KVS_TOKEN") != NULL) {
+        explain(ctl, "KVS_TOKEN is not used with --endpoint or a context: set KVS_ENDPOINTS.");
+    }
     add_request(ctl, r);
     return DENIED;
 }

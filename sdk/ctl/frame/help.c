@@ -148,7 +148,7 @@ void help_options(FILE *to)
                 "kvsctl uses the cluster given by the first of these that is set: --endpoint,\n"
                 "--context, KVS_ENDPOINTS, KVS_CONTEXT, the default in ~/.config/kvs.yaml,\n"
                 "http://127.0.0.1:9200.\n"
-                "KVS_TOKEN is sent only to KVS_ENDPOINTS or 127.0.0.1.\n"
+                "KVS_TOKEN is sent only to KVS_ENDPOINTS or the default address.\n"
                 "KVS_CA_FILE is the CA certificate file for KVS_ENDPOINTS.\n"
                 "kvsctl --version prints the version.\n"
                 "\n"

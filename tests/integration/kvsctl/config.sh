@@ -38,6 +38,7 @@ printf 'default: north-1\ncontexts:\n  north-1: {endpoints: ["http://127.0.0.1:1
     "$url" >.config/kvs.yaml
 TZ=UTC transcript "$source_dir/tests/integration/kvsctl/config.txt"
 
+[[ $(kvsctl config encrypt </dev/null 2>&1) == *'the secret is empty'* ]] || fail "no warning of an empty secret"
 printf 's3cret\n' | kvsctl config encrypt >sealed
 printf "password: '%s'\n" "$(cat sealed)" >repo/shop.yaml
 ./commit 1700000300 'A secret'

@@ -55,6 +55,7 @@ refused whole 3 "there is no table 'notes'"
 refused distrusts 6 'certificate'
 refused stranger 5 'a client certificate signed by the configured CA is required'
 refused nobody 5 'not allowed'
+KVS_TOKEN=$token refused nobody 5 'KVS_TOKEN is not used'
 refused no-file 2 'absent.pem'
 export KVS_ENDPOINTS=$url KVS_CA_FILE=$work/.config/ours.pem
 refused '' 5 'a client certificate signed by the configured CA is required'
