@@ -249,7 +249,9 @@ static void await_look(struct metadata *self, struct kvs_request *req)
         waited_ms >= AWAIT_MS) {
         a->then(self, req);
     } else {
-        metadata_wait(self, req, UINT64_MAX, AWAIT_LOOK_MS + waited_ms / 16, await_look,
+        uint64_t pause_ms = AWAIT_LOOK_MS + waited_ms / 16, left_ms = AWAIT_MS - waited_ms;
+
+        metadata_wait(self, req, UINT64_MAX, pause_ms < left_ms ? pause_ms : left_ms, await_look,
                       await_look);
     }
 }
