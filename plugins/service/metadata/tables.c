@@ -249,10 +249,9 @@ static void await_look(struct metadata *self, struct kvs_request *req)
         waited_ms >= AWAIT_MS) {
         a->then(self, req);
     } else {
-        uint64_t pause_ms = AWAIT_LOOK_MS + waited_ms / 16, left_ms = AWAIT_MS - waited_ms;
-
-        metadata_wait(self, req, UINT64_MAX, pause_ms < left_ms ? pause_ms : left_ms, await_look,
-                      await_look);
+        metadata_wait(self, req, UINT64_MAX,
+                      timing_at_most(AWAIT_LOOK_MS + waited_ms / 16, AWAIT_MS - waited_ms),
+                      await_look, await_look);
     }
 }
 
