@@ -387,7 +387,7 @@ static int read_watched(struct reader *r, struct key *key)
     has_steps = needs_more_steps(r, key, page);
     read_value(r, key, page);
     is_same = is_watched ? kind->watch_end(r->side, key) : !follow_has_seen(r->move, key);
-    if (is_same && key->kind == KIND_STREAM && kind->tracker->misses_groups) {
+    if (is_same && key->kind == KIND_STREAM) { /* consumers do not disturb WATCH */
         is_same = read_stream_digest(r->move, key) == r->state_digest;
     }
     return ((is_same || !has_steps) && !r->is_torn) || r->move->state != KEY_OPEN ||
