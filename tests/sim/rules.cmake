@@ -58,15 +58,15 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # An only replica accepts writes in the epoch of its former process.
   broken_rule(r17 2 storage node/watch.c "l->has_joined |= " "l->has_joined |= 1u | " --metadata 1 --storage 1)
   # A leader that its followers cannot reach keeps its partitions.
-  broken_rule(r18_cut 8 metadata status/evidence.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
+  broken_rule(r18_cut 14 metadata status/evidence.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
   # A replica with a slow disk stays in the ISR.
   broken_rule(r18_slow 3 storage replica/lead.c "node >= 0 && m->nodes[node].is_left_out" "node < -1" --lasting)
   # A follower that does not hear its leader returns to the ISR again and again.
-  broken_rule(r18_deaf 322 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
+  broken_rule(r18_deaf 18 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
   # A storage server always asks the first metadata server, also if that is silent.
   broken_rule(first_metadata 11 storage reach/retry.c "atomic_load(&e->svc->metadata_at) + e->server" "e->server" --lasting)
   # The status calls a disk slow that is not.
-  broken_rule(r18_status 1 metadata status/health.c "if (!is_sidelined && " "if (ms > 0 && " --lasting)
+  broken_rule(r18_status 18 metadata status/health.c "if (!is_sidelined && " "if (ms > 0 && " --lasting)
   # A replica that has restarted serves its last snapshot.
   broken_rule(stale 1 storage replica/part.c "part->stale = t" "part->stale = s->newest != NULL && t")
   # A follower of a table receives uncommitted changes.

@@ -256,6 +256,13 @@ static void probe(struct lasting *l, const struct meta_table *t, uint32_t partit
     if (leader < 0) {
         fail(l, "a partition", "has no leader");
     }
+    for (uint32_t i = 0; l->faults[0].kind == FAULT_DEAF && i < t->partitions[partition].isr_count;
+         i++) {
+        if (world_node(w, watch_truth(w)->nodes[t->partitions[partition].isr[i]].id) ==
+            l->faults[0].node) {
+            fail(l, "a replica that hears nobody", "counts as in sync");
+        }
+    }
     node = world_node(w, watch_truth(w)->nodes[leader].id)->index;
     if (l->faults[0].kind != FAULT_STALL) {
         wire_ask(w, node, "items.put", p->params, "1", "text/plain", on_probed, p);

@@ -14,7 +14,8 @@
 struct pings {
     struct ping {
         struct fetch_call call; /* must be first */
-        uint64_t sent_ns, us;   /* us 0: unknown */
+        uint64_t sent_ns, last_us;
+        uint64_t us; /* the shorter of the last two, so that one delay does not count; 0: unknown */
         uint32_t is_busy;
     } to[PEERS];
 };
@@ -22,9 +23,11 @@ struct pings {
 static void on_answer(struct fetch_call *call)
 {
     struct ping *p = (struct ping *)call;
+    uint64_t us = call->rc == 0 ? (kvs_mono_ns(call->svc->host) - p->sent_ns) / 1000 + 1 : 0;
 
     p->is_busy = 0;
-    p->us = call->rc == 0 ? (kvs_mono_ns(call->svc->host) - p->sent_ns) / 1000 + 1 : 0;
+    p->us = timing_at_most(us, p->last_us);
+    p->last_us = us;
     channel_pass(call);
 }
 
