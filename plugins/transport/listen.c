@@ -357,6 +357,8 @@ int listen_open(const char *address, const struct kvs_str_list *all, uint16_t *p
                                "listen: address '%s' is in use by another process. "
                                "Choose another port, or 0 for a free one",
                                address);
+            /* A child process that is just starting holds a copy, which would go on listening. */
+            (void)shutdown(probe, SHUT_RDWR);
             (void)close(probe);
         }
     }
