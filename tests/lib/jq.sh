@@ -6,10 +6,13 @@
 # manual run in shells of their own, and get jq itself.
 if command -v gojq >/dev/null; then
     jq() {
+        local status=0
         case $1 in
             -S) gojq "${@:2}" ;;
             -cS) gojq -c "${@:2}" ;;
             *) gojq "$@" ;;
-        esac
+        esac || status=$?
+        # gojq writes line by line, so `grep -q` and `head` can end it with SIGPIPE.
+        return $((status == 141 ? 0 : status))
     }
 fi
