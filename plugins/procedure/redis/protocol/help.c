@@ -4,6 +4,7 @@
 #include "commands.h"
 
 /* The lines of each reply. */
+/* NOLINTBEGIN(bugprone-suspicious-missing-comma): each row is one text */
 static const char *const HELP[COMMAND_COUNT] = {
     [CMD_client] = "CLIENT <subcommand> is one of:\n"
                    "CACHING YES|NO\n"
@@ -81,6 +82,7 @@ static const char *const HELP[COMMAND_COUNT] = {
                   "GROUPS <key>\n"
                   "STREAM <key> [FULL [COUNT <count>]]\n",
 };
+/* NOLINTEND(bugprone-suspicious-missing-comma) */
 
 int reply_help(struct out *o, const struct command *c, const struct kvs_slice *argv, uint32_t argc)
 {
