@@ -194,8 +194,8 @@ def answers_not_taken():
     raw.wait(PING)
     alive()
     served = gets() - before
-    took = take_all(raw, 30)
-    assert served < 15 or took < 350 << 20, (served, took >> 20)
+    dropped = 30 - take_all(raw, 30) // (16 << 20)
+    assert served - dropped <= 20, (served, dropped)  # four times message_size_max
 
 
 def take_all(raw, count):
