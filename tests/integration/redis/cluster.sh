@@ -109,3 +109,15 @@ wait $consumers || fail "the consumers have failed"
 cat "$work/group/result"
 jq -e '.missing + .repeated == 0 and .acknowledged > 0 and .pending > 0' "$work/group/result" >/dev/null ||
     fail "entries of a stream were not pending until they were acknowledged"
+
+# A leader that reaches no other server tells a client that would wait for ever, so that it can try another one.
+leader=$(partition_leader redis-0 0)
+has_waiter() { redis-cli -h 127.0.0.1 -p "${port[$leader]}" INFO clients | grep -q '^blocked_clients:1\b'; }
+exec {waiter}<>"/dev/tcp/127.0.0.1/${port[$leader]}"
+printf 'XREAD BLOCK 0 STREAMS silent 0\n' >&"$waiter"
+wait_for 60 "a blocked client" has_waiter
+for name in "${nodes[@]}"; do
+    [ "$name" = "$leader" ] || node_kill "$name"
+done
+read -r -t 60 -u "$waiter" reply || fail "a server that is cut off lets its client wait"
+[[ $reply = -*"try another server"* ]] || fail "a server that is cut off says $reply"
