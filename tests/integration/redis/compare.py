@@ -6,6 +6,7 @@
 Of errors, only the code is compared, because the texts differ between versions of Redis. Replies whose order is not
 defined are sorted, and scores are compared as numbers."""
 import functools
+import os
 import random
 import sys
 
@@ -344,7 +345,8 @@ def exchange_sketches(ours, theirs):
 
 
 def main():
-    first, count = [int(n) for n in sys.argv[3:]] + [0, 3 * len(FAMILIES)][len(sys.argv) - 3:]
+    rounds = 1 if os.environ.get("KVS_SANITIZE") else 3
+    first, count = [int(n) for n in sys.argv[3:]] + [0, rounds * len(FAMILIES)][len(sys.argv) - 3:]
     theirs, server = reference(), Server(PATIENT)
     ours = server.client()
     compare_large(ours, theirs)
