@@ -6,16 +6,17 @@
 /* In percent of one processor. */
 #define SATURATED  85u
 #define EASY       70u  /* what one thread does with time to spare */
-#define WORTH_TWO  125u /* what two threads must use to do more than one */
+#define WORTH_TWO  140u /* what two threads must use to do more than one */
 #define WORTH_HALF 10u  /* the least for which a thread competes for a processor */
 
 #define CALM_STEPS 4u
-#define PAUSE_MAX  16u
+#define PAUSE_MIN  8u /* a step with an idle processor counts so many times */
+#define PAUSE_MAX  128u
 #define NONE       KVS__LOOP_MAX
 
 void kvs__plan_init(struct kvs__plan *p, uint32_t count)
 {
-    *p = (struct kvs__plan){.count = count};
+    *p = (struct kvs__plan){.count = count, .pause = PAUSE_MIN};
     for (uint32_t i = 0; i < count; i++) {
         p->thread[i] = i;
     }
@@ -83,17 +84,43 @@ static uint32_t lightest(const struct kvs__plan *p, const uint32_t *sums, uint32
     return best;
 }
 
-/* Joins the lightest threads as long as two use less than `limit`. Returns whether any do. */
-static int join(struct kvs__plan *p, uint32_t *sums, uint32_t limit)
+/* Joins the lightest threads as long as one would do. Returns whether it has joined any. */
+static int join(struct kvs__plan *p, uint32_t *sums, uint32_t idle)
 {
     for (int has_joined = 0;; has_joined = 1) {
-        uint32_t a = lightest(p, sums, NONE), b = lightest(p, sums, a);
+        uint32_t a = lightest(p, sums, NONE), b = lightest(p, sums, a), sum;
 
-        if (a == NONE || b == NONE || sums[a] + sums[b] >= limit) {
+        if (a == NONE || b == NONE) {
+            return has_joined;
+        }
+        sum = sums[a] + sums[b];
+        idle += sum > 100 ? sum - 100 : 0; /* what one thread cannot use */
+        if (sum >= (idle < EASY ? WORTH_TWO : EASY)) {
             return has_joined;
         }
         share(p, loops_of(p, a) | loops_of(p, b));
-        sums[p->thread[a]] = sums[a] + sums[b];
+        sums[p->thread[a]] = sum;
+    }
+}
+
+/* Splits the saturated threads, if some have been so for the whole pause. */
+static void relieve(struct kvs__plan *p, const uint32_t *sums, const uint32_t *used, int is_crowded)
+{
+    uint32_t is_saturated = 0;
+
+    for (uint32_t i = 0; i < p->count; i++) {
+        is_saturated |= sums[i] >= SATURATED;
+    }
+    if (!is_saturated) {
+        p->pressed /= 2;
+        p->pause -= p->pause > PAUSE_MIN;
+        return;
+    }
+    if (p->pressed < p->pause) {
+        p->pressed += is_crowded ? 1 : PAUSE_MIN;
+    }
+    for (uint32_t i = 0; i < p->count && p->pressed >= p->pause; i++) {
+        p->is_trial |= sums[i] >= SATURATED && split(p, i, used, is_crowded ? WORTH_HALF : 1);
     }
 }
 
@@ -101,29 +128,25 @@ void kvs__plan_step(struct kvs__plan *p, const uint32_t *used, uint32_t idle)
 {
     uint32_t sums[KVS__LOOP_MAX] = {0}, joined_sums[KVS__LOOP_MAX];
     struct kvs__plan joined = *p;
-    int is_crowded = idle < EASY, can_join;
+    int can_join;
 
     for (uint32_t i = 0; i < p->count; i++) {
         sums[p->thread[i]] += used[i];
     }
     memcpy(joined_sums, sums, sizeof sums);
-    can_join = join(&joined, joined_sums, is_crowded ? WORTH_TWO : EASY);
+    can_join = join(&joined, joined_sums, idle);
     p->calm = can_join ? p->calm + 1 : 0;
     if (p->is_trial) {
-        uint32_t longer = p->last_pause * 2 + 2;
+        uint32_t longer = p->pause * 4;
 
-        p->pause = p->last_pause = !can_join ? 0 : longer < PAUSE_MAX ? longer : PAUSE_MAX;
+        p->pause = !can_join ? PAUSE_MIN : longer < PAUSE_MAX ? longer : PAUSE_MAX;
         p->calm = can_join ? CALM_STEPS : 0;
         p->is_trial = 0;
     }
     if (p->calm >= CALM_STEPS) {
         memcpy(p->thread, joined.thread, sizeof p->thread);
-        p->calm = 0;
-    } else if (p->pause > 0) {
-        p->pause--;
+        p->calm = p->pressed = 0;
     } else {
-        for (uint32_t i = 0; i < p->count; i++) {
-            p->is_trial |= sums[i] >= SATURATED && split(p, i, used, is_crowded ? WORTH_HALF : 1);
-        }
+        relieve(p, sums, used, idle < EASY);
     }
 }

@@ -108,11 +108,23 @@ static void test_plan__second_thread_gains_little__is_rarely_tried(void **state)
     (void)state;
     kvs__plan_init(&m.plan, 2);
     settle(&m);
-    for (uint32_t i = 0; i < 100; i++) {
+    for (uint32_t i = 0; i < 1000; i++) {
         step(&m);
         trials += m.threads - 1;
     }
-    assert_in_range(trials, 1, 7);
+    assert_in_range(trials, 1, 9);
+}
+
+static void test_plan__many_threads_on_a_full_machine__leave_no_processor_idle(void **state)
+{
+    struct machine m = {.wanted = {60, 60, 60, 60, 60, 60, 60, 60}, .capacity = 480};
+
+    (void)state;
+    kvs__plan_init(&m.plan, 8);
+    for (uint32_t i = 0; i < 200; i++) {
+        step(&m);
+        assert_true(m.capacity - m.done < 70);
+    }
 }
 
 /* ---- moving ---------------------------------------------------------------------------------- */
@@ -242,6 +254,7 @@ int main(void)
         cmocka_unit_test(test_plan__any_load__is_served_by_few_threads_that_stay),
         cmocka_unit_test(test_plan__work_for_every_processor__gets_them_all),
         cmocka_unit_test(test_plan__second_thread_gains_little__is_rarely_tried),
+        cmocka_unit_test(test_plan__many_threads_on_a_full_machine__leave_no_processor_idle),
         cmocka_unit_test(test_move__at_random__keeps_order_timers_and_watches),
     };
 
