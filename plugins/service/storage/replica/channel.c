@@ -9,7 +9,7 @@
 #define LOOP_BYTES  (512u << 10)
 #define FETCH_BYTES (4u << 20)
 
-static const struct kvs_mem_tag channel_memory = {"storage.streams"};
+static const struct kvs_mem_tag channel_memory = {"storage.channels"};
 
 /* Exists while a fetcher is awaited. */
 struct channel {
@@ -206,7 +206,7 @@ static struct fetch_call *flight_send(struct storage *s, struct fetch_call *c)
 
     f->call = (struct kvs_call){.peer = c->endpoint,
                                 .method = "replica.fetch",
-                                .content_type = "application/octet-channel",
+                                .content_type = "application/octet-stream",
                                 .cb = on_reply};
     for (struct fetch_call *next; c != NULL; c = next) {
         struct fetch_call **list = may_join(f, c) ? &f->calls : &rest;
