@@ -418,6 +418,20 @@ static int has_diverged(const struct metadata *self, const struct meta_table *t,
     return 0;
 }
 
+/* Whether a replica counts as running only because it did under an earlier leader. Electing it
+ * could be in vain: its next process would report the same damage, and lose the lead again. */
+static int has_unheard_replica(const struct metadata *self, const struct meta_partition *p)
+{
+    for (uint8_t r = 0; r < p->replica_count; r++) {
+        uint16_t slot = p->replicas[r];
+
+        if (is_live(&self->view->state.nodes[slot]) && self->nodes[slot].heard_ns == 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* R7: manual unclean recovery. */
 static void elect_unclean_on_leader(struct metadata *self, struct kvs_request *req)
 {
@@ -445,6 +459,9 @@ static void elect_unclean_on_leader(struct metadata *self, struct kvs_request *r
     } else if (why != NULL) {
         metadata_problem(self, req, 409, "not_enough_nodes", 0,
                          "the partition has no leader, and %s", why);
+    } else if (has_unheard_replica(self, &t->partitions[partition])) {
+        metadata_problem(self, req, 503, "not_ready", 1,
+                         "it is not known yet which replicas are running: try again in a moment");
     } else {
         command = json_pack("{s:s, s:s, s:I}", "op", "partition.recover", "table", t->name,
                             "partition", (json_int_t)partition);

@@ -204,7 +204,6 @@ def file_put_back_late():
         s.stop()
         shutil.copy(c.folder + "/intact", path)
         s.start()
-        until("its registration", lambda: "event=registered" in s.log())
         kvsctl(s, "partitions", "recover", "t", "--accept-data-loss")
         c.wait_whole()
 

@@ -161,13 +161,20 @@ static void test_service__r7_elect_unclean__by_hand_and_counted(void **state)
     assert_non_null(strstr(text(w, "detail"), "this server is down"));
     assert_int_equal(UNCLEAN("{\"accept_data_loss\":true}"), 409);
     assert_non_null(strstr(text(w, "detail"), "no server with a replica is running"));
-    assert_true(register_node(w, "b", 22) > 0);
+    epochs[1] = register_node(w, "b", 22);
     assert_string_equal(leader(w, 0), "");
     /* An invalid server must not count as none: then any replica could lead. */
     assert_int_equal(UNCLEAN("{\"node\":5,\"accept_data_loss\":true}"), 409);
     assert_int_equal(UNCLEAN("{\"node\":\"d\",\"accept_data_loss\":true}"), 409);
     assert_non_null(strstr(text(w, "detail"), "there is no such server"));
     assert_string_equal(leader(w, 0), "");
+    /* A new leader does not know whether b still runs. */
+    fake_lead(&w->c, -1);
+    run(w, 10);
+    fake_lead(&w->c, 0);
+    run(w, 10);
+    assert_int_equal(UNCLEAN("{\"accept_data_loss\":true}"), 503);
+    assert_int_equal(heartbeat(w, "b", epochs[1], ""), 200);
     assert_int_equal(UNCLEAN("{\"accept_data_loss\":true}"), 200);
     assert_string_equal(leader(w, 0), "b");
     assert_int_equal(json_integer_value(json_object_get(partition(w, 0), "unclean_elections")), 1);
