@@ -325,6 +325,17 @@ static int make(struct config_ask *a, git_repository *repo, struct kvs_error *er
     return rc;
 }
 
+/* The label may have been pushed since the last fetch. It is still a 404: only then do clients try
+ * their next label, and they must be able to start while the repository is down. */
+static void refuse_unsure(const struct config_ask *a)
+{
+    refuse(a->req, KVS_ENOTFOUND,
+           kvs_arena_xprintf(&a->req->arena,
+                             "the repository does not respond, and had no branch, tag or commit "
+                             "'%s' at the last fetch",
+                             a->who.label));
+}
+
 static void work(struct kvs_work *w)
 {
     struct config_ask *a = KVS_CONTAINER_OF(w, struct config_ask, work);
@@ -349,6 +360,8 @@ static void work(struct kvs_work *w)
         a->fetch = FETCH_AWAITED;
     } else if (is_unknown && a->loop->self->is_damaged) {
         refuse(a->req, KVS_ECORRUPT, CONFIG_DAMAGED);
+    } else if (is_unknown && a->fetch == FETCH_FAILED) {
+        refuse_unsure(a);
     } else if (rc != 0) {
         refuse(a->req, rc, err.msg);
     }
@@ -426,7 +439,7 @@ static void ask_step(struct config_ask *a)
         if (view->looked_ns < a->fetch_ns && wait_for_view(a, a->fetch_ns + FETCH_WAIT_NS)) {
             return;
         }
-        a->fetch = FETCH_DONE;
+        a->fetch = view->looked_ns >= a->fetch_ns && view->is_reachable ? FETCH_DONE : FETCH_FAILED;
     }
     if (a->is_served && step_served(a)) {
         return;

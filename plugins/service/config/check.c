@@ -30,9 +30,7 @@ struct check {
     void *arg;
 };
 
-/* Adds the problems that are not in the list yet: a problem in a document affects every
- * configuration that contains it, but is reported only once. */
-static void add_new(struct config_problems *all, const struct config_problems *found)
+void check_add_new(struct config_problems *all, const struct config_problems *found)
 {
     for (uint32_t i = 0; i < found->count && i < CONFIG_PROBLEM_MAX; i++) {
         const struct config_problem *p = &found->list[i], *known = all->list;
@@ -89,7 +87,7 @@ static int check_one(struct check *c, const char *name, int cut, int len, struct
     r = tree_resolver(&tree, &found);
     rc = rc != 0 ? rc : values_resolve(&r, &tree.root);
     rc = rc != 0 ? rc : composition_check(c->self, &tree, &found, c->err);
-    add_new(c->problems, &found);
+    check_add_new(c->problems, &found);
     return rc == KVS_ECONFLICT ? 0 : rc;
 }
 

@@ -82,6 +82,7 @@ struct config_view {
     _Atomic uint32_t refs;
     uint32_t is_first_look;           /* the source is still being read for the first time */
     uint32_t is_stale;                /* the last check of the source has failed */
+    uint32_t is_reachable;            /* it has at least fetched the labels */
     uint64_t looked_ns;               /* when that check began */
     uint64_t serial;                  /* number of the view */
     char version[CONFIG_COMMIT_SIZE]; /* the served commit; "" if there is none yet */
@@ -190,6 +191,9 @@ int check_commit(struct config *self, git_repository *repo, const char *commit, 
 int check_files(struct config *self, git_repository *repo, const char *commit,
                 struct config_problems *problems, struct config_problems *hints,
                 void (*left_out)(void *arg, const char *path), void *arg, struct kvs_error *err);
+/* Adds the problems that are not in the list yet: a problem in a document affects every
+ * configuration that contains it, but is reported only once. */
+void check_add_new(struct config_problems *all, const struct config_problems *found);
 
 /* ---- hints.c --------------------------------------------------------------------------------- */
 
@@ -377,7 +381,7 @@ struct config_ask {
     uint64_t limit; /* maximum number of commits in a history */
     struct kvs_slice after;
     uint64_t wait_until_ns;
-    enum { FETCH_NONE, FETCH_AWAITED, FETCH_DONE } fetch;
+    enum { FETCH_NONE, FETCH_AWAITED, FETCH_DONE, FETCH_FAILED } fetch;
     uint64_t fetch_ns;  /* when that was demanded */
     uint64_t serial;    /* serial of the view when the work was queued */
     uint32_t is_served; /* the label is the one that this server serves and checks */

@@ -4,6 +4,7 @@
  *
  *   ${db.hots} if there is a db.host. The client may know the name. Names are looked up in the
  *   configurations that the file belongs to according to its name.
+ *   Placeholders that refer to each other.
  *   UTF-8 in a .properties file, which only our own clients get unchanged.
  *   Quotes around a value in a .properties file.
  *   A no-break space where YAML needs a normal one.
@@ -159,6 +160,22 @@ static void look_at(struct search *s, const struct value *v, struct config_probl
     }
 }
 
+/* Comes last, because it replaces the placeholders in the trees. */
+static int find_cycle(struct search *s, struct config_problems *hints)
+{
+    for (uint32_t i = 0; i < s->count; i++) {
+        struct config_problems found = {0};
+        struct resolver r = tree_resolver(&s->trees[i], &found);
+
+        r.strict = 1;
+        if (values_resolve(&r, &s->trees[i].root) == KVS_ENOMEM) {
+            return KVS_ENOMEM;
+        }
+        check_add_new(hints, &found);
+    }
+    return 0;
+}
+
 static int try_nesting(const struct document *d, struct kvs_arena *arena,
                        struct config_problems *hints)
 {
@@ -240,5 +257,5 @@ int hints_find(const struct config *self, git_repository *repo, const char *comm
             }
         }
     }
-    return rc;
+    return rc != 0 ? rc : find_cycle(&s, hints);
 }

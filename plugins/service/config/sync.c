@@ -131,6 +131,7 @@ static void publish(struct config *self)
     v->refs = 1;
     v->is_first_look = self->version[0] == '\0' && self->error[0] == '\0';
     v->is_stale = self->error[0] != '\0';
+    v->is_reachable = self->reachable != 0;
     v->looked_ns = self->looked_ns;
     v->serial = ++self->serial;
     memcpy(v->version, self->version, sizeof v->version);

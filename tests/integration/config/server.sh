@@ -487,6 +487,11 @@ without_git() {
     mv "$repo" "$repo.away"
     refresh
     expect_json '[.reachable, .version]' "[false,\"$good\"]"
+    request GET /v1/config/orders/prod/pushed-meanwhile
+    expect 404
+    expect_json '.detail | contains("does not respond")' true
+    request GET /orders/prod/pushed-meanwhile
+    expect 404
     server_stop
     server_start "${options[@]}"
     request GET /v1/config/orders/prod
