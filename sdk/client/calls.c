@@ -172,6 +172,16 @@ static void refuse(struct call *call, int code, const char *detail)
     call_finish(call);
 }
 
+/* The last attempt often has too little time, so an earlier one tells more about the cause. */
+static void add_refusal(struct call *call)
+{
+    const struct kvs_result *r = &call->record->r;
+
+    if (call->refusal != NULL) {
+        record_fail(call->record, r->code, "%s. Before that: %s", r->detail, call->refusal);
+    }
+}
+
 /* Returns how long the server may wait before it responds to this attempt, and adds this time to
  * the path. */
 static uint64_t poll_ms(struct call *call, uint64_t now)
@@ -239,6 +249,7 @@ static void try_now(struct call *call, int has_waited)
         call->record->r.problem = "no_answer";
         refuse(call, call->retry.doubt ? KVS_ETIMEDOUT : KVS_EUNREACHABLE,
                "no server responded in time");
+        add_refusal(call);
         return;
     }
     if (!has_waited && wait_for_map(call, now)) {
@@ -359,6 +370,9 @@ static void look_at_problem(struct call *call)
     int rc;
 
     answer_problem(call->record, kvs_buf_slice(&call->record->body), f, &leader);
+    if (f->status >= 500) {
+        call->refusal = call->record->r.detail;
+    }
     if (is_misdirected(call)) {
         server_has_no_items(call->asked, wire_now_ms());
         f->status = 421;
@@ -404,6 +418,7 @@ static void conclude(struct call *call, int rc)
     if (f->end != TRY_ANSWERED) {
         r->problem = "no_answer";
         record_fail(call->record, r->code, "%s: %s", r->endpoint, call->why);
+        add_refusal(call);
     } else if (rc != 0 && *r->detail == '\0') {
         r->problem = "bad_answer";
         record_fail(call->record, rc, "%s: the response is malformed", r->endpoint);

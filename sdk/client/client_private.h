@@ -179,6 +179,7 @@ struct call {
     int placed;           /* the response names a partition, so it comes from a storage server */
     int headed;           /* all headers have arrived */
     int too_big, no_memory;
+    const char *refusal;       /* the detail of the last 5xx; or NULL */
     char why[CURL_ERROR_SIZE]; /* the reason if there was no response */
 
     /* For a call that consists of other calls: starts these instead of an attempt. call_finish is

@@ -78,7 +78,7 @@ void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kep
     if (op->kind == KVS_OP_ADD && op->by != 0) {
         kvs_buf_printf(b, ",\"by\":%" PRId64, op->by);
     }
-    if (op->kind == KVS_OP_PUT && op->expires_at_ms != 0) {
+    if (op->kind != KVS_OP_GET && op->kind != KVS_OP_DELETE && op->expires_at_ms != 0) {
         kvs_buf_printf(b, ",\"expires_at\":%" PRIu64, op->expires_at_ms);
     } else if (op->kind != KVS_OP_GET && op->kind != KVS_OP_DELETE) {
         put_text(b, "ttl", ttl_text(op->ttl_ms, ttl));

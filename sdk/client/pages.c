@@ -76,6 +76,11 @@ static int read_page(struct call *call)
 /* A bound that does not apply must not select all items. */
 static int query_check(struct record *rec, const struct kvs_query *q)
 {
+    if (q->index != NULL && *q->index == '\0') {
+        rec->r.problem = "malformed";
+        record_fail(rec, KVS_EINVAL, "the name of the index is empty");
+        return KVS_EINVAL;
+    }
     if (q->index == NULL ? q->eq.ptr == NULL && q->from.len + q->to.len == 0 && !q->descending
                          : q->prefix.len + q->start.len + q->end.len == 0) {
         return 0;

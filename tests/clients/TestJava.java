@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+import static kvs.client.Option.eq;
 import static kvs.client.Option.idempotencyKey;
 import static kvs.client.Option.partitionKey;
 import static kvs.client.Option.start;
@@ -22,6 +23,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
+import java.util.logging.Logger;
 import kvs.client.Batch;
 import kvs.client.Client;
 import kvs.client.Item;
@@ -112,6 +114,28 @@ final class TestJava {
                         -> Client.connect("http://a,https://b"),
                 () -> Client.connect("a", kvs.client.Option.token("a\nb")));
         calls.forEach(call -> checkThrows(Reason.INVALID_REQUEST, call));
+        checkThrows(Reason.INVALID_REQUEST, () -> ttl(Duration.ofSeconds(Long.MAX_VALUE)));
+    }
+
+    private static void aValueThatFitsNoIndexIsLoggedOnce(Table table) {
+        List<Object> indexes = new ArrayList<>();
+        Logger logger = Logger.getLogger("kvs");
+        logger.setFilter(line -> !indexes.add(line.getParameters()[1]));
+        for (String key : List.of("odd", "odder")) {
+            table.put(key, Map.of("total", "7"));
+            table.batch().put(key, Map.of("customer", 7)).run();
+        }
+        logger.setFilter(null);
+        check(indexes, List.of("total", "customer"));
+    }
+
+    private static void aSecondEqIsLogged(Table table) {
+        List<String> lines = new ArrayList<>();
+        Logger logger = Logger.getLogger("kvs");
+        logger.setFilter(line -> !lines.add(line.getMessage()));
+        table.query("tag", eq("a"), eq("b"));
+        logger.setFilter(null);
+        check(lines, List.of("eq is given twice: only the last one counts"));
     }
 
     private static void manyAtOnce(Client client, Table table) {
@@ -220,6 +244,8 @@ final class TestJava {
         jsonIsStrict();
         keysThatAreNotText(table);
         wrongArguments(client, table);
+        aValueThatFitsNoIndexIsLoggedOnce(client.table("t"));
+        aSecondEqIsLogged(client.table("t"));
         manyAtOnce(client, table);
         concurrentUpdatesAllCount(client, table);
         anUpdateDoesNotRestoreADeletedItem(table);

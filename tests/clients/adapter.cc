@@ -92,6 +92,11 @@ json_t *run(kvs_client *c, const json_t *words)
     if (name == "lock" && has_only(more, {"ttl", "wait", "do", "fence"})) {
         return lock(c, table, key, more);
     }
+    if (name == "touch_until") {
+        const milliseconds deadline(json_integer_value(operand));
+
+        return json_boolean(table.touch_until(key, std::chrono::system_clock::time_point(deadline)));
+    }
     if (!has_only(more, {"if_absent", "as_put", "if_version", "partition_key", "idempotency_key"})) {
         return nullptr;
     }

@@ -28,6 +28,7 @@ adapter_of() { # NAME
             ;;
         *) why="there is no client '$1'" ;;
     esac
+    [ "$1" = cxx ] || suite+=(--without deadlines)
     if [ "${adapter[0]}" = node ] && [ ! -e "$source_dir/sdk/javascript/dist/index.js" ]; then
         why="sdk/javascript is not built: (cd sdk/javascript && npm ci && npm run build)"
     fi

@@ -98,6 +98,19 @@ test('integers beyond 2^53 are exact, also next to a long text', () => {
   assert.equal(fromJson(toJson(value)).n, value.n);
 });
 
+test('a value that fits no index is logged once', async (t) => {
+  const { mock } = t.mock.method(console, 'warn', () => {});
+  const indexed = client.table('t');
+  for (const key of ['odd', 'odder']) {
+    await indexed.put(key, { total: '7' });
+    await indexed.batch().put(key, { customer: 7 }).run();
+  }
+  assert.deepEqual(
+    mock.calls.map((call) => /index (\w+)/.exec(call.arguments[0])[1]),
+    ['total', 'customer'],
+  );
+});
+
 test('an existing table keeps its settings', async () => {
   for (const ttl of ['30m', '1h']) {
     assert.equal(

@@ -288,7 +288,7 @@ struct kvs_op {
     const char *idempotency_key;
     uint64_t timeout_ms;    /* default: the client's */
     int64_t by;             /* add: the amount; 0 means 1 */
-    uint64_t expires_at_ms; /* put: Unix time, instead of ttl_ms */
+    uint64_t expires_at_ms; /* put, touch, add: Unix time, instead of ttl_ms */
     uint64_t wait_ms;       /* get: see kvs_item_run */
     uint64_t reserved[1];   /* must be 0 */
 };

@@ -112,16 +112,22 @@ inline const char *name_of(kvs_change change)
     return change <= KVS_CHANGE_COPIED ? NAMES[change] : "unknown";
 }
 
+// As a ttl: the item never expires, even if its table has a ttl.
+inline constexpr std::chrono::milliseconds no_expiry{-1};
+
 // Options of a call. Empty or 0 means the default. With C++20: {.ttl = 30min, .if_absent = true}
 struct options {
-    std::string content_type = {}; // application/octet-stream
-    std::chrono::milliseconds ttl = {}; // 0: the table's, also in touch; -1ms: it never expires
-    bool if_absent = false;      // put only if the item does not exist
-    std::string if_version = {}; // write only if the item still has this version
+    std::string content_type = {};      // application/octet-stream
+    std::chrono::milliseconds ttl = {}; // 0: the table's, also in touch; or no_expiry
+    bool if_absent = false;             // put only if the item does not exist
+    std::string if_version = {};        // write only if the item still has this version
     std::string partition_key = {};
     std::string idempotency_key = {}; // to repeat a write whose outcome is unknown
     std::chrono::milliseconds timeout = {};
     bool as_put = false; // update keeps nothing of the item
+    // For writes of items, instead of ttl; it may be in the past. Prefer it to a ttl of
+    // `deadline - now`, which can happen to be 0 or no_expiry.
+    std::optional<std::chrono::system_clock::time_point> expires_at = {};
 };
 
 // An operation together with the data that it points to.
@@ -148,6 +154,12 @@ class operation
         op_.if_version = given(o_.if_version);
         op_.idempotency_key = given(o_.idempotency_key);
         op_.ttl_ms = static_cast<std::uint64_t>(o_.ttl.count());
+        if (o_.expires_at) {
+            const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(
+                o_.expires_at->time_since_epoch());
+
+            op_.expires_at_ms = ms.count() < 1 ? 1 : static_cast<std::uint64_t>(ms.count());
+        }
         op_.timeout_ms = static_cast<std::uint64_t>(o_.timeout.count());
         op_.flags = (o_.if_absent ? KVS_OP_IF_ABSENT : 0) | (o_.as_put ? KVS_OP_AS_PUT : 0);
         return op_;
@@ -412,6 +424,12 @@ class table
     {
         o.ttl = ttl;
         return static_cast<bool>(found(run({KVS_OP_TOUCH, key, {}, std::move(o)})));
+    }
+    bool touch_until(std::string_view key, std::chrono::system_clock::time_point deadline,
+                     options o = {}) const
+    {
+        o.expires_at = deadline;
+        return touch(key, {}, std::move(o));
     }
     // Returns the sum.
     std::int64_t add(std::string_view key, std::int64_t by = 1, options o = {}) const

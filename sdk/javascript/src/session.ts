@@ -46,6 +46,7 @@ export class Session {
   private readonly keys = new KeyGenerator();
   private readonly budget: RetryBudget;
   private readonly loader: MapLoader;
+  private readonly warned = new Set<string>();
 
   constructor(
     readonly transport: Transport,
@@ -81,6 +82,18 @@ export class Session {
     this.transport.close();
   }
 
+  /** Logs, once for each index, that it could not hold a value. */
+  warnNotIndexed(table: string, indexes: string[] = []): void {
+    for (const index of indexes) {
+      if (this.warned.has(`${table}/${index}`)) continue;
+      this.warned.add(`${table}/${index}`);
+      console.warn(
+        `kvs: an item was stored in ${table}, but queries of the index ${index} ` +
+          'will not find it: its value is too long or has another type',
+      );
+    }
+  }
+
   /** Resolves to a successful response, or rejects with a KvsError. `left` is
    * for requests of a call that has already used a part of its timeout. */
   async call(
@@ -94,6 +107,7 @@ export class Session {
     const tryTimeout = this.tryTimeout ?? timeout / 3;
     const call: Call = { request, scope, waitUntil, deadline, tryTimeout };
     const retry = new Retry(this.budget, deadline);
+    let refusal: string | undefined;
     this.budget.earn();
     for (;;) {
       const firstMap = this.loadMap(scope, timeout, deadline);
@@ -102,6 +116,10 @@ export class Session {
       const reply = await this.attempt(call);
       const verdict = this.examine(call, reply);
       if (verdict.ok) return reply;
+      if (verdict.status >= 500) refusal = verdict.problem.detail;
+      if (reply.status === 0 && refusal) {
+        reply.problem.detail += `. Before that: ${refusal}`;
+      }
       const maySendAgain = request.repeatable || !request.doubt;
       const pause = maySendAgain
         ? retry.pause(verdict, call.redirect !== undefined, now())

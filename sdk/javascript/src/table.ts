@@ -242,6 +242,7 @@ export class Table<T = any> {
     options: QueryOptions = {},
   ): AsyncGenerator<Item<T>, void> {
     checkOptions('query', options);
+    if (!index) throw new InvalidRequest('the name of the index is empty');
     const { eq, start: from, end: to, descending } = options;
     const hasRange = from !== undefined || to !== undefined;
     if (eq === null || ('eq' in options && eq === undefined && !hasRange)) {
@@ -384,7 +385,10 @@ export class Table<T = any> {
       parse: kind === 'delete' ? undefined : parse,
     });
     try {
-      return await this.call(request);
+      const reply = await this.call(request);
+      const indexes = reply.headers['kvs-not-indexed']?.split(', ');
+      this.session.warnNotIndexed(this.name, indexes);
+      return reply;
     } catch (e) {
       if (e instanceof NotFound && e.code === 'not_found') return undefined;
       throw e;

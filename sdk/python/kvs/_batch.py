@@ -361,6 +361,9 @@ class BatchRequest:
             if line["status"] < 400:
                 self._successes[index] = operation.parse_success(line)
                 self._failures.pop(index, None)
+                if "not_indexed" in line:
+                    session = self._table.calls.current()
+                    session.warn_not_indexed(self._table.name, line["not_indexed"])
                 continue
             failure = Reply.from_failed_line(line, reply)
             if earlier := self._failures.get(index):

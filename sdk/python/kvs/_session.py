@@ -8,7 +8,7 @@ import os
 import ssl
 import time
 from dataclasses import dataclass
-from typing import Optional, Sequence, Tuple, Type
+from typing import Iterable, Optional, Sequence, Set, Tuple, Type
 
 from ._discovery import PARSE_ERRORS, MapLoader
 from ._keys import KeyGenerator
@@ -68,6 +68,19 @@ class Session:
         self._keys = KeyGenerator()
         self._budget = RetryBudget(settings.retries_per_second)
         self._loader = MapLoader(self.map, self.pool, settings.headers, self._budget)
+        self._warned: Set[Tuple[str, str]] = set()
+
+    def warn_not_indexed(self, table: str, indexes: Iterable[str]) -> None:
+        """Logs, once for each index, that it could not hold a value."""
+        for index in indexes:
+            if (table, index) not in self._warned:
+                self._warned.add((table, index))
+                logger.warning(
+                    "an item was stored in %s, but queries of the index %s will not "
+                    "find it: its value is too long or has another type",
+                    table,
+                    index,
+                )
 
     async def call(
         self, request: Request, timeout: float, deadline: Optional[float] = None
@@ -81,6 +94,7 @@ class Session:
         request.doubt |= request.key is not None
         server: Optional[Server] = None
         redirect: Optional[Server] = None
+        refusal = None
         self._budget.earn()
         while True:
             if redirect is None and self._loader.is_due:
@@ -93,6 +107,10 @@ class Session:
             verdict = self._examine(request, server, reply)
             if verdict.ok:
                 return reply
+            if verdict.status >= 500:
+                refusal = verdict.problem.get("detail")
+            elif reply.status == 0 and refusal:
+                reply.problem["detail"] += f". Before that: {refusal}"
             redirect = None
             if verdict.status == 421:
                 redirect = self.map.learn(verdict.problem.get("leader"))
@@ -190,6 +208,8 @@ class Session:
     def _examine(self, request: Request, server: Server, reply: Reply) -> Reply:
         """Learns from a reply, and returns the one that decides whether to retry."""
         self._loader.observe(reply)
+        if request.table and (indexes := reply.headers.get("kvs-not-indexed")):
+            self.warn_not_indexed(request.table, indexes.split(", "))
         verdict = reply
         if reply.ok and request.parse is not None:
             try:

@@ -295,6 +295,9 @@ public record Option(String name, Object value) {
         if (time.isNegative()) {
             throw KvsException.invalid(time + " is negative");
         }
+        if (time.compareTo(Duration.ofMillis(Long.MAX_VALUE)) > 0) {
+            throw KvsException.invalid(time + " is too long");
+        }
         return time.toMillis();
     }
 }

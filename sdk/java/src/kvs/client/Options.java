@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: MIT
 package kvs.client;
 
+import java.lang.System.Logger.Level;
 import java.util.Collection;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.StringJoiner;
 import javax.net.ssl.SSLContext;
@@ -112,8 +114,12 @@ final class Options {
             }
             methods.add(name.method);
         }
+        String given = option.name();
+        for (Name name : Name.values()) {
+            given = name.text.equals(option.name()) ? name.method : given;
+        }
         throw KvsException.invalid(
-                method + " has no option " + option.name() + ". Its options: " + methods);
+                method + " has no option " + given + ". Its options: " + methods);
     }
 
     private static Object bound(Object given) {
@@ -142,6 +148,9 @@ final class Options {
                 end = bound(given);
                 break;
             case EQ:
+                if (eq != null && !Objects.deepEquals(eq, given)) {
+                    Session.LOG.log(Level.WARNING, "eq is given twice: only the last one counts");
+                }
                 eq = given;
                 hasEq = true;
                 break;

@@ -5,7 +5,10 @@ import static java.nio.charset.StandardCharsets.US_ASCII;
 
 import java.lang.System.Logger.Level;
 import java.security.SecureRandom;
+import java.util.List;
+import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.BooleanSupplier;
 import kvs.client.ClusterMap.Route;
@@ -27,6 +30,7 @@ final class Session {
     private final Retry.Budget budget;
     private final String keyPrefix = Long.toUnsignedString(new SecureRandom().nextLong(), 36);
     private final AtomicLong keyNumber = new AtomicLong();
+    private final Set<String> warned = ConcurrentHashMap.newKeySet();
 
     Session(String endpoints, Options options) {
         map = new ClusterMap(endpoints);
@@ -36,6 +40,18 @@ final class Session {
         headers = Request.formatHeader("Authorization", options.authorization);
         budget = new Retry.Budget(options.retriesPerSecond);
         loader = new MapLoader(map, pool, headers, budget);
+    }
+
+    /** Logs, once for each index, that it could not hold a value. */
+    void warnNotIndexed(String table, List<?> indexes) {
+        for (Object index : indexes) {
+            if (warned.add(table + "/" + index)) {
+                LOG.log(Level.WARNING,
+                        "an item was stored in {0}, but queries of the index {1} will not find it: "
+                                + "its value is too long or has another type",
+                        table, index);
+            }
+        }
     }
 
     /** Returns the deadline of a call that begins now. */
@@ -57,11 +73,18 @@ final class Session {
         loadMap(callTimeout, deadline);
         prepare(request);
         Route route = map.choose(request, null, Clock.now());
+        Object refusal = null;
         while (true) {
             Reply reply = attempt(request, route, waitUntil, attemptTimeout, deadline);
             Reply verdict = examine(request, route.server(), reply);
             if (verdict.isSuccess() || request.doubt && !request.isRepeatable()) {
                 return reply;
+            }
+            if (verdict.status >= 500) {
+                refusal = verdict.problem.get("detail");
+            } else if (reply.status == 0 && refusal != null) {
+                String detail = reply.problem.get("detail") + ". Before that: " + refusal;
+                reply.problem = Map.of("code", reply.code(), "detail", detail);
             }
             Server leader = verdict.status == 421 ? map.learn(verdict.problem.get("leader")) : null;
             if (leader != null && leader.isFenced && request.table != null) {

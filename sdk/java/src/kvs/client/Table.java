@@ -358,6 +358,10 @@ public final class Table {
         if (!reply.isSuccess()) {
             throw request.error(reply);
         }
+        String indexes = reply.headers.get("kvs-not-indexed");
+        if (indexes != null) {
+            session.warnNotIndexed(name, List.of(indexes.split(", ")));
+        }
         return reply;
     }
 
