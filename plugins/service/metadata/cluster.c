@@ -59,7 +59,7 @@ void node_shares(const struct meta_state *s, struct node_share ret_shares[META_N
             for (uint8_t r = 0; r < p->replica_count; r++) {
                 ret_shares[p->replicas[r]].holds++;
                 ret_shares[p->replicas[r]].behind +=
-                    p->isr_count < p->replica_count &&
+                    p->leader >= 0 && p->isr_count < p->replica_count &&
                     !state_slot_in(p->isr, p->isr_count, p->replicas[r]);
             }
         }

@@ -276,8 +276,9 @@ static void begin_copy(struct route *r, const struct table *t, struct partition 
     if (rc == 0 && !is_confirmed &&
         !(digest ? part_whole(part) : part_may_read(part, READ_COMMITTED))) {
         backup_end(part);
-        answer_no_leader(r->svc, r->req,
-                         "this server does not know yet which records are committed");
+        answer_no_leader(
+            r->svc, r->req,
+            why_not_led(r, "this server does not know yet which records are committed"));
         return;
     }
     if (rc == 0) {

@@ -343,7 +343,7 @@ static int ask_others(struct feed *f, uint32_t fault)
     }
     if (fault == FEED_MOVED) {
         feed_release(f);
-        answer_no_leader(s, req, "a replica is moving, or its leader cannot be reached");
+        answer_no_leader(s, req, "a replica is moving, or has no leader that can be reached");
         return 1;
     }
     if (fault == FEED_TOO_OLD && req->routing.restarts == 0 &&

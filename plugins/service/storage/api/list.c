@@ -179,7 +179,7 @@ static void answer_list(struct gather *g)
     if (not_leader && !gone) {
         shares_free(l);
         answer_unread(l->svc, req, (int)too_few,
-                      "the leader of a partition is changing or cannot be reached");
+                      "a partition of the table has no leader that can be reached");
         return;
     }
     if (undecided && !gone) {

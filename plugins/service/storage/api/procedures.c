@@ -166,7 +166,8 @@ static void confirm_and_repeat(struct call *c, struct partition *p)
 {
     kvs_buf_fini(&c->engine.output);
     if (!partition_may_confirm(p) || partition_confirm(p, on_confirmed, c) != 0) {
-        answer_unread(c->wait.route.svc, c->wait.route.req, partition_too_few(p), UNCONFIRMED);
+        answer_unread(c->wait.route.svc, c->wait.route.req, partition_too_few(p),
+                      why_not_led(&c->wait.route, UNCONFIRMED));
     }
 }
 
@@ -206,7 +207,7 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
 
     /* A leader that is cut off would let the call wait for changes that happen elsewhere. */
     if (kvs_wait_ms(r->req) > 0 && !part_in_touch(t->parts[r->partition])) {
-        answer_unread(s, r->req, partition_too_few(p), UNCONFIRMED);
+        answer_unread(s, r->req, partition_too_few(p), why_not_led(r, UNCONFIRMED));
         return;
     }
     if (!find_procedure(s, r->req, &c->engine.procedure)) {

@@ -103,10 +103,14 @@ int part_missing(const struct storage *s, uint32_t table_id);
     "this server has only just become leader of the partition, and cannot write an item yet that " \
     "is about to expire: nothing was written, try again"
 #define UNCONFIRMED "this server may no longer be the leader"
+#define LEADERLESS  "this partition has no leader: kvsctl cluster status says why"
 #define UNDECIDED   "an item has expired, and a newer version of it is not committed yet"
 #define DISK_FULL                                                                                  \
     "the disk of this server is full: writes are refused until there is space; reads and deletes " \
     "still work"
+/* LEADERLESS if the map says so of the request's partition, or else `otherwise`. The only replica
+ * of a partition gets its requests even then. */
+const char *why_not_led(const struct route *r, const char *otherwise);
 /* Sets the problem "this server is stopping". Does not complete the request. */
 void problem_stopping(struct kvs_request *req);
 /* Describes why a write failed with `rc`. begun: the write was not refused immediately, so its

@@ -101,6 +101,16 @@ void answer_write_failed(struct storage *s, struct kvs_request *req, int rc, int
     kvs_complete(s->host, req);
 }
 
+const char *why_not_led(const struct route *r, const char *otherwise)
+{
+    const struct map *m = loop_here(r->svc)->map;
+    const struct table *t = m == NULL ? NULL : map_table_by_id(m, r->table_id);
+
+    return t != NULL && r->partition < t->partition_count && t->placements[r->partition].leader < 0
+               ? LEADERLESS
+               : otherwise;
+}
+
 void answer_unread(struct storage *s, struct kvs_request *req, int too_few, const char *detail)
 {
     if (!too_few || s->out_of_contact != NULL) {

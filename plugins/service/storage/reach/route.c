@@ -377,7 +377,7 @@ void route_to_leader(struct route *r, const struct table *t, const char *why)
 
     answer_headers(s, r->req, r->partition);
     if (leader < 0) {
-        answer_no_leader(s, r->req, "this partition has no leader at the moment");
+        answer_no_leader(s, r->req, LEADERLESS);
     } else if (!route_away(s, r->req, &m->nodes[leader])) {
         answer_no_leader(s, r->req, why);
     }
