@@ -108,6 +108,9 @@ const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_fi
 /* Whether these items have a type or an encoding of Redis that needs REDIS_ENCODINGS_LEVEL. */
 int lines_need_level(struct kvs_slice lines);
 int file_needs_level(const struct file *file);
+/* Whether it has long lists or streams as 0.3 wrote them, and nothing newer. Only the data can show
+ * this: backups do not name their release. */
+int file_predates_blocks(const struct file *file);
 
 /* ---- write.c --------------------------------------------------------------------------------- */
 

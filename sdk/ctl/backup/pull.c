@@ -13,6 +13,7 @@
 #define PATIENCE_MS    60000u /* to wait for leaders, or for the end of another backup */
 #define ANSWER_WAIT_MS 30000u
 #define END_WAIT_MS    2000u
+#define LOGGED_US      3000000u
 #define SHOWN_US       1000000u
 /* All leaders must start within this time, plus one second for every thousand partitions. */
 #define MOMENT_MS   1000u
@@ -23,6 +24,7 @@ struct part {
     size_t table;
     uint64_t number;
     char *cursor; /* of the next page */
+    int is_starting;
     struct part *next;
 };
 
@@ -32,6 +34,7 @@ struct run {
     size_t part_count;
     struct part *first, *last; /* first: the next one to be asked for a page */
     size_t open;
+    int has_logged;
     enum outcome how;
     struct progress progress;
 };
@@ -83,6 +86,21 @@ static void ask_part(struct part *p, const char *verb, uint64_t timeout_ms, kvs_
     r->open++;
 }
 
+/* Names a partition that keeps the copies from starting: once, and also without a terminal. */
+static void log_wait(struct run *r)
+{
+    struct ctl *ctl = r->pull->ctl;
+
+    for (const struct part *p = r->parts; p < r->parts + r->part_count && !r->has_logged; p++) {
+        if (p->is_starting && r->how == DONE && !ctl->quiet && !fails_as_json(ctl)) {
+            r->has_logged = 1;
+            (void)fail(ctl, DONE, "%s/%" PRIu64 " is waiting for %s, for up to %u s",
+                       r->pull->tables[p->table].name, p->number, ctl->waits_for,
+                       PATIENCE_MS / 1000);
+        }
+    }
+}
+
 /* Waits until all requests are answered, or the user interrupts. */
 static void wait_all(struct run *r)
 {
@@ -95,6 +113,9 @@ static void wait_all(struct run *r)
         if (r->progress.done > 0) {
             progress_show(ctl, &r->progress);
         } else if (waited > SHOWN_US && *ctl->waits_for != '\0') {
+            if (waited > LOGGED_US) {
+                log_wait(r);
+            }
             live(ctl,
                  textf(ctl, "waiting for %s, %" PRIu64 " s", ctl->waits_for, waited / 1000000u));
         }
@@ -143,6 +164,7 @@ static void on_begun(void *arg, struct kvs_result *result)
     json_t *o = result->code != 0 ? NULL : json_loadb(result->body.ptr, result->body.len, 0, NULL);
 
     r->open--;
+    p->is_starting = 0;
     if (*s_of(o, "cursor") == '\0') {
         broken(p, result);
     } else {
@@ -185,6 +207,7 @@ static void begin_all(struct run *r)
     for (enum step step = STEP_FIRST_TABLE; step < STEP_COUNT && !interrupted; step++) {
         for (size_t i = 0; i < r->part_count && r->how == DONE; i++) {
             if (step_of(&r->parts[i], first) == step) {
+                r->parts[i].is_starting = 1;
                 ask_part(&r->parts[i], "POST", PATIENCE_MS, on_begun);
             }
         }

@@ -16,6 +16,7 @@
 #define READ_BACK_MS      60000u
 #define OUTAGE_MS         60000u /* an archive that has responded once may fail for this long */
 #define FIRST_EPOCH_LEVEL 3u     /* the feature level from which tables accept `first_epoch` */
+#define PACKING_LEVEL     5u     /* and `packing` */
 
 static const char *const SPEC[] = {
     "partitions",  "replication_factor", "min_in_sync_replicas", "acks",       "ttl",     "index",
@@ -162,7 +163,8 @@ static json_t *indexes_of(const json_t *table)
 static enum outcome check_empty(struct restore *r, const struct target *t)
 {
     struct ctl *ctl = r->ctl;
-    const json_t *partitions = ctl_get(ctl, path_of(ctl, "/v1/tables/%s/partitions", t->name));
+    const struct target other = {.from = t->from, .name = textf(ctl, "%s-restored", t->from)};
+    const json_t *partitions = partitions_await(ctl, t->name);
     json_t *here = indexes_of(t->there),
            *saved = indexes_of(json_object_get(t->saved, "definition"));
     int same = json_equal(here, saved) || !has(t->saved, "definition"); /* not read yet */
@@ -173,10 +175,14 @@ static enum outcome check_empty(struct restore *r, const struct target *t)
     if (partitions == NULL) {
         return ctl->outcome;
     }
-    partitions_size(partitions, &items, &bytes);
+    if (partitions_size(partitions, &items, &bytes) > 0 && items == 0) {
+        (void)fail(ctl, LATER,
+                   "%s may not be empty: a partition has no leader that responds. Delete the table "
+                   "first, or restore into a new one:",
+                   t->name);
+        return advise(ctl, "%s", command_for(r, &other, 1));
+    }
     if (items > 0) {
-        const struct target other = {.from = t->from, .name = textf(ctl, "%s-restored", t->from)};
-
         (void)fail(ctl, REFUSED,
                    "%s already has %s. Restore into a new or empty table, for example:", t->name,
                    plural(ctl, items, "item", "items"));
@@ -413,6 +419,13 @@ static enum outcome make_table(struct restore *r, struct target *t)
     if (option_set(r->ctl, "partitions")) {
         (void)json_object_set_new(o, "partitions",
                                   json_integer((json_int_t)option_number(r->ctl, "partitions", 0)));
+    }
+    if (r->level >= PACKING_LEVEL && u_of(o, "partitions") == 1 && !has(o, "packing") &&
+        file_predates_blocks(&t->file)) {
+        (void)json_object_set_new(o, "packing", json_string("none"));
+        tell(r->ctl,
+             "%s keeps an item for each member of a list, as in 0.3.0. To save memory:", t->name);
+        suggest(r->ctl, "kvsctl tables change %s --packing blocks", t->name);
     }
     choose_replicas(r, t, o);
     how = continue_versions(r, t, o);

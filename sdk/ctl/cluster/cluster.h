@@ -62,7 +62,11 @@ enum outcome job_follow(struct ctl *ctl, const json_t *job, const char *subject,
 json_t *tables_named(struct ctl *ctl, size_t first);
 /* Returns the partitions of each table in this list, or NULL after printing the reason. */
 json_t **partitions_get(struct ctl *ctl, const json_t *tables);
-/* Adds up the sizes of a table's partitions, as reported by their leaders. */
-void partitions_size(const json_t *partitions, uint64_t *ret_items, uint64_t *ret_bytes);
+/* Adds up the sizes of a table's partitions, as reported by their leaders. Returns the number of
+ * partitions whose size is unknown, because no leader reports it. */
+uint64_t partitions_size(const json_t *partitions, uint64_t *ret_items, uint64_t *ret_bytes);
+/* Returns the partitions of a table once all sizes are known, or the timeout of a request is over.
+ * Returns NULL after printing the reason. */
+const json_t *partitions_await(struct ctl *ctl, const char *table);
 
 #endif

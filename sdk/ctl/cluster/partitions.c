@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * kvsctl partitions: the location of the data. */
+#include <time.h>
+
 #include "cluster/cluster.h"
 
 #define COLUMNS "PARTITION|SERVER|ROLE|>END OFFSET|>BEHIND"
@@ -36,21 +38,41 @@ json_t **partitions_get(struct ctl *ctl, const json_t *tables)
     return ctl_get_all(ctl, paths, n, partitions) ? partitions : NULL;
 }
 
-void partitions_size(const json_t *partitions, uint64_t *ret_items, uint64_t *ret_bytes)
+uint64_t partitions_size(const json_t *partitions, uint64_t *ret_items, uint64_t *ret_bytes)
 {
     size_t i, k;
     const json_t *p, *r;
+    uint64_t unknown = json_array_size(json_object_get(partitions, "partitions"));
 
     *ret_items = *ret_bytes = 0;
     json_array_foreach(json_object_get(partitions, "partitions"), i, p)
     {
         json_array_foreach(json_object_get(p, "replica_status"), k, r)
         {
-            if (strcmp(s_of(r, "node"), s_of(p, "leader")) == 0 && u_of(r, "items") > 0) {
+            if (strcmp(s_of(r, "node"), s_of(p, "leader")) == 0 && has(r, "items")) {
+                unknown--;
                 *ret_items += u_of(r, "items");
-                *ret_bytes += u_of(r, "memory_bytes");
+                *ret_bytes += u_of(r, "items") > 0 ? u_of(r, "memory_bytes") : 0;
             }
         }
+    }
+    return unknown;
+}
+
+const json_t *partitions_await(struct ctl *ctl, const char *table)
+{
+    uint64_t begin_us = mono_us(), items, bytes;
+
+    for (;;) {
+        const json_t *partitions = ctl_get(ctl, path_of(ctl, "/v1/tables/%s/partitions", table));
+
+        if (partitions == NULL || partitions_size(partitions, &items, &bytes) == 0 || interrupted ||
+            (mono_us() - begin_us) / 1000 >= ctl->timeout_ms) {
+            live(ctl, "");
+            return partitions;
+        }
+        live(ctl, textf(ctl, "waiting for the leaders of %s", table));
+        (void)nanosleep(&(struct timespec){.tv_nsec = 200000000}, NULL);
     }
 }
 

@@ -116,8 +116,8 @@ static uint64_t items_of(struct ctl *ctl, const char *table)
 {
     uint64_t items, bytes;
 
-    partitions_size(ctl_peek(ctl, NULL, path_of(ctl, "/v1/tables/%s/partitions", table), 2000),
-                    &items, &bytes);
+    (void)partitions_size(
+        ctl_peek(ctl, NULL, path_of(ctl, "/v1/tables/%s/partitions", table), 2000), &items, &bytes);
     return items;
 }
 

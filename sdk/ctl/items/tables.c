@@ -12,7 +12,7 @@ static enum outcome list_run(struct ctl *ctl)
 {
     const json_t *tables = tables_named(ctl, 0), *o;
     size_t n = json_array_size(tables), i;
-    uint64_t sum = 0, items, bytes;
+    uint64_t sum = 0, items, bytes, unknown = 0;
     json_t **partitions;
     struct table t;
 
@@ -26,10 +26,14 @@ static enum outcome list_run(struct ctl *ctl)
     table_begin(&t, ctl, "TABLE|>PARTITIONS|TTL|>ITEMS|>MEMORY|INDEXES");
     json_array_foreach(tables, i, o)
     {
-        partitions_size(partitions[i], &items, &bytes);
+        int is_known = partitions_size(partitions[i], &items, &bytes) == 0;
+
+        unknown += !is_known;
         sum += items;
-        TABLE_ROW(&t, ' ', s_of(o, "name"), number_text(ctl, u_of(o, "partitions")), s_of(o, "ttl"),
-                  number_text(ctl, items), bytes_text(ctl, bytes),
+        TABLE_ROW(&t, is_known ? ' ' : '!', s_of(o, "name"),
+                  number_text(ctl, u_of(o, "partitions")), s_of(o, "ttl"),
+                  is_known ? number_text(ctl, items) : "unknown",
+                  is_known ? bytes_text(ctl, bytes) : "unknown",
                   list_text(ctl, json_object_get(o, "indexes"), "name", " "));
     }
     if (n == 0) {
@@ -37,8 +41,9 @@ static enum outcome list_run(struct ctl *ctl)
         suggest(ctl, "kvsctl tables create notes");
         return DONE;
     }
-    (void)printf("%s: %s, %s %s.\n", cluster_name(ctl), plural(ctl, n, "table", "tables"),
-                 amount_text(ctl, sum), sum == 1 ? "item" : "items");
+    (void)printf("%s: %s, %s%s %s.\n", cluster_name(ctl), plural(ctl, n, "table", "tables"),
+                 unknown > 0 ? "at least " : "", amount_text(ctl, sum),
+                 sum == 1 ? "item" : "items");
     table_print_below(&t);
     return DONE;
 }
@@ -132,6 +137,7 @@ static enum outcome show_run(struct ctl *ctl)
     const char *name = ctl->line.words[0];
     const json_t *table = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", name)), *partitions, *p;
     uint64_t items, bytes, behind = 0, n, copies = UINT64_MAX;
+    uint64_t unknown;
     size_t i;
 
     if (put_response(ctl, table, "name")) {
@@ -141,7 +147,7 @@ static enum outcome show_run(struct ctl *ctl)
     if (partitions == NULL) {
         return ctl->outcome;
     }
-    partitions_size(partitions, &items, &bytes);
+    unknown = partitions_size(partitions, &items, &bytes);
     json_array_foreach(json_object_get(partitions, "partitions"), i, p)
     {
         uint64_t in_sync = json_array_size(json_object_get(p, "isr"));
@@ -150,6 +156,14 @@ static enum outcome show_run(struct ctl *ctl)
         copies = in_sync < copies ? in_sync : copies; /* below the factor while that is raised */
     }
     n = u_of(table, "partitions");
+    if (unknown > 0) {
+        (void)printf(
+            "%s on %s has an unknown number of items: no leader responds for %s of %s.\n\n", name,
+            cluster_name(ctl), number_text(ctl, unknown),
+            plural(ctl, n, "partition", "partitions"));
+        show_facts(ctl, table);
+        return DONE;
+    }
     (void)printf("%s on %s %s. %s, %s.\n\n", name, cluster_name(ctl),
                  items == 0 ? "is empty"
                             : textf(ctl, "has %s, %s", plural(ctl, items, "item", "items"),
@@ -363,8 +377,10 @@ static enum outcome delete_run(struct ctl *ctl)
     if (partitions == NULL) {
         return ctl->outcome;
     }
-    partitions_size(partitions, &items, &bytes);
-    how = deletion_confirm(ctl, name, textf(ctl, "with %s", plural(ctl, items, "item", "items")));
+    how = deletion_confirm(ctl, name,
+                           partitions_size(partitions, &items, &bytes) > 0
+                               ? "with an unknown number of items"
+                               : textf(ctl, "with %s", plural(ctl, items, "item", "items")));
     if (how != DONE) {
         return how;
     }

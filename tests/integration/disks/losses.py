@@ -7,9 +7,10 @@ import glob
 import os
 import shutil
 import signal
+import subprocess
 import sys
 
-from servers import RAFT, WAL, Cluster, copy, until
+from servers import RAFT, WAL, Cluster, Server, copy, until
 
 
 def filled(c, *tables, **more):
@@ -36,6 +37,18 @@ def kill(*servers):
         s.stop(signal.SIGKILL)
 
 
+def says_what_is_wrong(s: Server, backup: str) -> None:
+    """Nothing takes the table without a leader for an empty one, or waits for it in silence."""
+    command = [s.cluster.build + "/bin/kvsctl", "backup", backup + "2", "--endpoint", s.url, "-o", "table"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as waiting:
+        until("no other reason", lambda: s.reasons() == {("lost/0", "no_leader")})
+        for words in ["tables"], ["tables", "show", "lost"], ["tables", "delete", "lost"]:
+            assert "unknown" in (said := s.ctl(*words, "-o", "table")[1]), said
+        until("a refusal", lambda: "may not be empty" in s.ctl("restore", backup, "lost", "--timeout", "1s")[1])
+        assert "lost/0 is waiting" in (said := waiting.stderr.readline()), said
+        waiting.kill()
+
+
 def only_copy():
     """One partition is lost. It serves nothing, also after restarts, until that is accepted; the others go on."""
     with Cluster(1) as c:
@@ -50,9 +63,12 @@ def only_copy():
             named(s, "lost/0", "no_leader")
             c.write("other")
             for method, path in ("GET", "items/1"), ("GET", "items?read=any"), ("PUT", "items/1"), ("GET", "changes"):
-                assert s.ask(method, "/v1/tables/lost/" + path, 1 if method == "PUT" else None)[0] == 503, path
+                status, problem = s.ask(method, "/v1/tables/lost/" + path, 1 if method == "PUT" else None)
+                assert status == 503 and "no leader" in problem["detail"], (path, problem)
             kill(s)
         s.start()
+        c.write("other")
+        says_what_is_wrong(s, c.folder + "/backup")
         kvsctl(s, "partitions", "recover", "lost/0", "--accept-data-loss")
         assert s.must("GET", "/v1/tables/lost/items")["items"] == []
         s.must("DELETE", "/v1/tables/lost")

@@ -89,7 +89,7 @@ class Server:
     def ctl(self, *words):
         done = subprocess.run([self.cluster.build + "/bin/kvsctl", *words, "--endpoint", self.url], check=False,
                               stdin=subprocess.DEVNULL, capture_output=True, text=True)
-        return done.returncode, done.stderr
+        return done.returncode, done.stdout + done.stderr
 
     def reasons(self):
         return {(r["subject"], r["code"]) for r in self.ask("GET", "/v1/cluster")[1].get("reasons", [])}
