@@ -78,7 +78,7 @@ function Verdict({ cluster, map }: { cluster: Cluster; map: ClusterMap | undefin
       )}
       {reasons.length === 0 &&
         cluster.suggestions?.map((s) => (
-          <p key={s.code} class="quiet">
+          <p key={s.text} class="quiet">
             Next: {s.text}: {s.command ? <code>{s.command}</code> : s.advice}
           </p>
         ))}

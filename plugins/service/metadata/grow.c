@@ -238,6 +238,20 @@ static void suggest_separation(json_t *list, const struct metadata *self)
     }
 }
 
+/* This is not one of the reasons: a limit that works as intended leaves the cluster healthy. */
+static void suggest_room(json_t *list, const struct metadata *self, const char *globs)
+{
+    const struct meta_state *s = &self->view->state;
+
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        if (traffic_is_crowded(self, s->tables[k]->id) && table_is_in(s->tables[k], globs)) {
+            suggest(list, "table_full",
+                    json_sprintf("table %s is full or nearly full", s->tables[k]->name), "advice",
+                    json_string("delete items, or raise its max_items or max_bytes"));
+        }
+    }
+}
+
 json_t *grow_suggestions(const struct metadata *self, const char *globs)
 {
     const struct meta_state *s = &self->view->state;
@@ -254,6 +268,7 @@ json_t *grow_suggestions(const struct metadata *self, const char *globs)
     if (s->jobs_running == 0 && json_array_size(list) == 0) {
         suggest_balance(list, s);
     }
+    suggest_room(list, self, globs);
     if (globs == NULL) {
         suggest_separation(list, self);
     }

@@ -380,6 +380,8 @@ uint64_t traffic_sync_us(const struct metadata *self, uint32_t slot); /* 0: unkn
 const struct links *traffic_links(const struct metadata *self, uint32_t slot);
 /* R22: the i-th stream in which the node refuses to follow its leader; 0: there are no more. */
 uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i);
+/* Whether a partition of the table has nine tenths of its share of max_items or max_bytes. */
+int traffic_is_crowded(const struct metadata *self, uint64_t table_id);
 void traffic_measure(struct metadata *self); /* sets the metrics that are sums over all nodes */
 void traffic_fini(struct metadata *self);
 

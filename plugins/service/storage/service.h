@@ -142,6 +142,7 @@ struct loop {
 
 #define MARKS_MAX    8u
 #define DIVERGED_MAX 8u
+#define CROWDED_MAX  8u
 
 /* R18: leaders that do not answer the fetches of a loop; followers that are slow. */
 enum mark_kind { MARK_CUT, MARK_SLOW, MARK_KINDS };
@@ -159,6 +160,7 @@ struct sums {
     _Atomic uint64_t marks[MARK_KINDS][MARKS_MAX]; /* their node_mark, followed by zeros */
     _Atomic uint64_t wait_us; /* the longest of the last waits for followers in sync */
     _Atomic uint64_t diverged[DIVERGED_MAX]; /* R22: streams, followed by zeros */
+    _Atomic uint64_t crowded[CROWDED_MAX];   /* ids of tables near their limits, then zeros */
 };
 
 #define DISK_SAMPLES 20u

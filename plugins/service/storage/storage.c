@@ -187,8 +187,8 @@ static void on_measure(struct kvs_task *task)
 
 /* Totals over the partitions of a loop. */
 struct totals {
-    uint32_t has_waiters, diverged_count;
-    uint64_t diverged[DIVERGED_MAX];
+    uint32_t has_waiters, diverged_count, crowded_count;
+    uint64_t diverged[DIVERGED_MAX], crowded[CROWDED_MAX];
     uint64_t items, bytes, behind, full, alone;
     struct memory_use memory;
     struct waits waits;
@@ -212,6 +212,26 @@ static void forget_full(struct storage *s)
     s->journal_was_full = is_full;
     if (at_ns != 0 && kvs_mono_ns(s->host) > at_ns + FULL_TOLD_NS) {
         (void)atomic_compare_exchange_strong(&s->full_at_ns, &at_ns, 0);
+    }
+}
+
+static int is_near(uint64_t used, uint64_t limit)
+{
+    return limit != 0 && used >= limit - limit / 10;
+}
+
+/* Notes a table that refuses writes, or soon will. Its partitions come one after the other. */
+static void note_crowded(struct totals *sum, const struct table *t,
+                         const struct partition_stats *st)
+{
+    uint32_t n = sum->crowded_count;
+
+    if (t->limits.evicts || n == CROWDED_MAX || (n > 0 && sum->crowded[n - 1] == t->id)) {
+        return;
+    }
+    if (is_near(st->item_count, t->limits.max_items) ||
+        is_near(st->key_bytes + st->value_bytes, t->limits.max_bytes)) {
+        sum->crowded[sum->crowded_count++] = t->id;
     }
 }
 
@@ -244,6 +264,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     partition_stats(part->partition, &st);
     memory_add(&sum->memory, t, &st);
     figures_evicted(s, usage_of_part(t, part, &st));
+    note_crowded(sum, t, &st);
     sum->has_waiters |= st.has_waiters;
     sum->items += st.item_count;
     sum->bytes += st.key_bytes + st.value_bytes;
@@ -282,6 +303,9 @@ static void upkeep(void *arg)
     for (uint32_t i = 0; i < DIVERGED_MAX; i++) {
         atomic_store_explicit(&s->sums[l->index].diverged[i], sum.diverged[i],
                               memory_order_relaxed);
+    }
+    for (uint32_t i = 0; i < CROWDED_MAX; i++) {
+        atomic_store_explicit(&s->sums[l->index].crowded[i], sum.crowded[i], memory_order_relaxed);
     }
     total = memory_judge(l, &sum.memory, now_ms);
     if (l->index == 0 && s->newest != NULL) {

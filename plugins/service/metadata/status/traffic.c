@@ -9,6 +9,7 @@
  *             "read_p50_us","read_p99_us","write_p50_us","write_p99_us","sync_us",
  *             "cut_from":[ids of the servers that do not answer its fetches],
  *             "slow":[ids of the followers that it waits long for],"wait_us","ping_us",
+ *             "crowded":[ids of the tables that are near their max_items or max_bytes],
  *             "diverged":[streams in which it keeps committed records that the leader lacks]} */
 #include <stdio.h>
 
@@ -17,6 +18,7 @@
 #define POINT_MS     5000u
 #define POINT_COUNT  60u
 #define DIVERGED_MAX 16u /* further streams are named when these are resolved */
+#define CROWDED_MAX  16u
 
 static const struct kvs_mem_tag TAG = {"metadata.traffic"};
 
@@ -74,7 +76,7 @@ struct traffic {
     int64_t clock_off_ms;
     struct point points[POINT_COUNT]; /* a ring */
     uint32_t next, count;
-    uint64_t diverged[DIVERGED_MAX];
+    uint64_t diverged[DIVERGED_MAX], crowded[CROWDED_MAX];
     struct links links;
 };
 
@@ -95,6 +97,13 @@ static void take_slots(const struct meta_state *s, const json_t *ids, struct slo
         if (id != NULL && state_node(s, id, &slot) != NULL) {
             to->at[to->count++] = (uint16_t)slot;
         }
+    }
+}
+
+static void take_ids(const json_t *ids, uint64_t *to, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        to[i] = (uint64_t)json_integer_value(json_array_get(ids, i));
     }
 }
 
@@ -124,10 +133,8 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
     take_slots(&self->view->state, json_object_get(stats, "slow"), &t->links.slow);
     t->links.wait_us = (uint64_t)json_integer_value(json_object_get(stats, "wait_us"));
     t->links.ping_us = (uint64_t)json_integer_value(json_object_get(stats, "ping_us"));
-    for (size_t i = 0; i < DIVERGED_MAX; i++) {
-        t->diverged[i] =
-            (uint64_t)json_integer_value(json_array_get(json_object_get(stats, "diverged"), i));
-    }
+    take_ids(json_object_get(stats, "diverged"), t->diverged, DIVERGED_MAX);
+    take_ids(json_object_get(stats, "crowded"), t->crowded, CROWDED_MAX);
     t->clock_told = (uint64_t)json_integer_value(json_object_get(stats, "clock_ms"));
     t->clock_off_ms = (int64_t)(t->clock_told - now);
     last = &t->points[(t->next + POINT_COUNT - 1) % POINT_COUNT];
@@ -242,6 +249,22 @@ uint64_t traffic_diverged(const struct metadata *self, uint32_t slot, uint32_t i
     return t == NULL || i >= DIVERGED_MAX || !state_is_live(&self->view->state.nodes[slot])
                ? 0
                : t->diverged[i];
+}
+
+int traffic_is_crowded(const struct metadata *self, uint64_t table_id)
+{
+    const struct meta_state *s = &self->view->state;
+
+    for (uint32_t slot = 0; self->leading && slot < s->node_count; slot++) {
+        const struct traffic *t = state_is_live(&s->nodes[slot]) ? self->traffic[slot] : NULL;
+
+        for (uint32_t i = 0; t != NULL && i < CROWDED_MAX && t->crowded[i] != 0; i++) {
+            if (t->crowded[i] == table_id) {
+                return 1;
+            }
+        }
+    }
+    return 0;
 }
 
 const struct links *traffic_links(const struct metadata *self, uint32_t slot)

@@ -199,22 +199,21 @@ static void ask_version(struct storage *s)
 
 /* ---- the heartbeat --------------------------------------------------------------------------- */
 
-/* R22; NULL: there are none. */
-static json_t *diverged_streams(const struct storage *s)
+/* Adds the ids that the list lacks, except zeros. The list stays NULL while there are none. */
+static void ids_gather(json_t **list, const _Atomic uint64_t *ids, uint32_t count)
 {
-    json_t *list = NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        json_int_t id = (json_int_t)atomic_load_explicit(&ids[i], memory_order_relaxed);
+        int is_new = id != 0;
 
-    for (uint32_t i = 0; i < s->host->loop_count; i++) {
-        for (uint32_t k = 0; k < DIVERGED_MAX; k++) {
-            uint64_t stream = atomic_load_explicit(&s->sums[i].diverged[k], memory_order_relaxed);
-
-            if (stream != 0) {
-                list = list == NULL ? json_array() : list;
-                (void)json_array_append_new(list, json_integer((json_int_t)stream));
-            }
+        for (size_t k = 0; is_new && k < json_array_size(*list); k++) {
+            is_new = json_integer_value(json_array_get(*list, k)) != id;
+        }
+        if (is_new) {
+            *list = *list == NULL ? json_array() : *list;
+            (void)json_array_append_new(*list, json_integer(id));
         }
     }
-    return list;
 }
 
 static uint64_t wait_us(const struct storage *s)
@@ -232,12 +231,15 @@ json_t *figures(struct storage *s)
     const struct kvs_host *host = s->host;
     uint64_t now = kvs_mono_ns(host), items = 0, bytes = 0, behind = 0, memory = memory_used(s),
              full = 0;
+    json_t *diverged = NULL, *crowded = NULL;
 
     for (uint32_t i = 0; i < host->loop_count; i++) {
         items += atomic_load_explicit(&s->sums[i].items, memory_order_relaxed);
         bytes += atomic_load_explicit(&s->sums[i].bytes, memory_order_relaxed);
         behind += atomic_load_explicit(&s->sums[i].behind, memory_order_relaxed);
         full += atomic_load_explicit(&s->sums[i].full, memory_order_relaxed);
+        ids_gather(&diverged, s->sums[i].diverged, DIVERGED_MAX);
+        ids_gather(&crowded, s->sums[i].crowded, CROWDED_MAX);
     }
     if (now - s->flows_ns >= FLOW_NS) {
         look(host, READS, &s->reads, now - s->flows_ns);
@@ -247,7 +249,7 @@ json_t *figures(struct storage *s)
     }
     return json_pack(
         "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
-        "s:I, s:o*, s:o*, s:I, s:I, s:o*}",
+        "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*}",
         "version", host->version, "configuration", s->configuration, "clock_ms",
         (json_int_t)kvs_now_ms(host), "items", (json_int_t)items, "bytes", (json_int_t)bytes,
         "memory_bytes", (json_int_t)memory, "memory_limit_bytes", (json_int_t)s->memory_limit,
@@ -258,5 +260,5 @@ json_t *figures(struct storage *s)
         "write_p50_us", (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us,
         "sync_us", (json_int_t)s->disk_time.sync_us, "cut_from", contact_marked(s, MARK_CUT),
         "slow", contact_marked(s, MARK_SLOW), "wait_us", (json_int_t)wait_us(s), "ping_us",
-        (json_int_t)ping_us(s), "diverged", diverged_streams(s));
+        (json_int_t)ping_us(s), "diverged", diverged, "crowded", crowded);
 }
