@@ -50,6 +50,13 @@ static inline int is_redis_key(struct kvs_slice key)
            (key.len >= PREFIX_SIZE && key.ptr[1] == ESCAPED_PREFIX[1]);
 }
 
+/* Whether it is the key of a library or function that all databases share. */
+static inline int redis_key_is_shared(struct kvs_slice key)
+{
+    return key.len >= PREFIX_SIZE && (memcmp(key.ptr, LIBRARY_PREFIX, PREFIX_SIZE) == 0 ||
+                                      memcmp(key.ptr, FUNCTION_PREFIX, PREFIX_SIZE) == 0);
+}
+
 /* Whether that key of Redis is too long for an item, whose value therefore begins with it. */
 static inline int is_digest(struct kvs_slice key)
 {

@@ -3,6 +3,7 @@
  * Helpers for the responses of all folders; see answer.h. */
 #include "answer.h"
 
+#include "kvs/procedure.h"
 #include "redis_level.h"
 
 /* Writes v in decimal so that the last digit is just before `end`. Returns the position of the
@@ -68,6 +69,39 @@ int answer_too_new(struct storage *s, struct kvs_request *req, const struct tabl
                "an item has data of Redis that needs feature level %u: upgrade the servers that "
                "GET /v1/cluster names in feature_level_held_by",
                REDIS_ENCODINGS_LEVEL);
+    kvs_complete(s->host, req);
+    return 1;
+}
+
+/* Whether the table may be database 0, and the client lacks others. Only the transports know the
+ * prefix of these names. No table has ? in its name, so only a pattern for all covers that. */
+static int lacks_databases(struct kvs_request *req, const struct table *t)
+{
+    struct kvs_slice caller =
+        req->param == NULL ? kvs_slice(NULL, 0) : req->param(req, CALLER_TABLES_ARG, 0);
+    const char *tables = req->tables != NULL || caller.ptr == NULL
+                             ? req->tables
+                             : kvs_arena_xstrdup(&req->arena, caller);
+    char other[KVS_TABLE_NAME_SIZE_MAX + 1];
+    size_t last = strlen(t->name) - 1;
+
+    if (tables == NULL || t->partition_count != 1 || t->name[last] != '0') {
+        return 0;
+    }
+    memcpy(other, t->name, last);
+    other[last] = '?';
+    return !kvs_table_in(tables, kvs_slice(other, last + 1));
+}
+
+int answer_not_shared(struct storage *s, struct kvs_request *req, const struct table *t,
+                      struct write_op *op)
+{
+    op->spares_part = redis_key_is_shared(op->key) && op->kind != WRITE_GET &&
+                      (t->limits.txn_flags & KVS_TXN_SEPARATE) != 0 && lacks_databases(req, t);
+    if (!op->spares_part || !kvs_slice_eq_str(op->content_type, KVS_PART_TYPE)) {
+        return 0;
+    }
+    kvs_refuse(req, 403, "forbidden", SHARED_LIBRARIES);
     kvs_complete(s->host, req);
     return 1;
 }

@@ -18,6 +18,15 @@ void answer_unreadable(struct storage *s, struct kvs_request *req, int rc, const
  * long as the cluster may have any. Returns 0 if the write may be executed. */
 int answer_too_new(struct storage *s, struct kvs_request *req, const struct table *t,
                    const struct write_op *op);
+/* With separate_databases, a token that lacks some databases of Redis must not change the functions
+ * that they share. Refuses and completes a request that would store one; otherwise returns 0, and
+ * makes the write spare one that exists. */
+int answer_not_shared(struct storage *s, struct kvs_request *req, const struct table *t,
+                      struct write_op *op);
+#define SHARED_LIBRARIES                                                                           \
+    "all databases of Redis share this function: changing it needs a token that covers them all"
+/* The tables of the client for which a restore sends a batch. */
+#define CALLER_TABLES_ARG "caller"
 void answer_headers(struct storage *s, struct kvs_request *req, uint32_t partition);
 /* Keeps browsers from interpreting stored bytes as a page or script of this server. */
 void answer_inert(struct kvs_request *req);

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Teams whose tokens cover different databases share neither functions nor notifications, unless the cluster says so."""
+import base64
 import json
 import subprocess
 import sys
@@ -57,9 +58,48 @@ def notifications_are_separate() -> None:
     blue.refuses("NOPERM", "CONFIG", "RESETSTAT")
 
 
+def ask(name: str, verb: str, path: str, body: object = None) -> wire.Answer:
+    return server.ask(verb, path, body and json.dumps(body), [*wire.JSON, ("Authorization", "Bearer " + tokens[name])])
+
+
+def shared_libraries_are_safe_from_http() -> None:
+    def send(name: str, verb: str, path: str, body: bytes | None = None, kind: str = "text/plain") -> wire.Answer:
+        return server.ask(verb, path, body, [("Content-Type", kind), ("Authorization", "Bearer " + tokens[name])])
+
+    items, part, listed = "/v1/tables/redis-0/items/%FF", "application/x.kvs-part", admin("FUNCTION", "LIST")
+    code = send("blue", "GET", "/v1/tables/redis-1/items/%FFLlib").body
+    for key in "llib", "fowner":
+        for request in ("PUT", items + key, code, part), ("PUT", items + key, code), ("DELETE", items + key):
+            wire.expect(send("blue", *request), 403)
+        for op in {"op": "put", "value": "x"}, {"op": "delete"}, {"op": "touch", "ttl": "1ms"}, {"op": "add"}:
+            batch = [op | {"key_base64": base64.b64encode(b"\xff" + key.encode()).decode()}]
+            check(b'"forbidden"' in ask("blue", "POST", "/v1/tables/redis-0/batch", batch).body, f"{op} passes")
+    for key, value in ("lnew", code), ("fnew", b"new"):  # any table may have such keys, so they are stored, but are no functions
+        wire.expect(send("blue", "PUT", items + key, value, part), 403)
+        wire.expect(send("blue", "PUT", items + key, value), 201)
+    check((admin("FUNCTION", "LIST"), admin("FCALL", "owner", 0)) == (listed, b"shared"), "the libraries have changed")
+    backup = ask("admin", "POST", "/v1/tables/redis-0/backup").body
+    for name, status in ("restorer", 403), ("admin", 201):
+        wire.expect(send(name, "POST", "/v1/restore?table=other-0", backup, "application/x-ndjson"), status)
+    wire.expect(send("restorer", "POST", "/v1/restore?table=copy", backup, "application/x-ndjson"), 201)
+    check(send("all", "PUT", items + "llib", code, part).status < 300, "a token for all databases is refused")
+    admin.gives(b"blue", "FCALL", "owner", 0)
+
+
+def the_status_names_a_full_table() -> None:
+    def is_named(name: str) -> bool:
+        return any("redis-2 is full" in one["text"] for one in ask(name, "GET", "/v1/cluster").json()["suggestions"])
+
+    for limit in "max_items", "max_bytes":
+        wire.expect(ask("admin", "PATCH", "/v1/tables/redis-2", {limit: 1}), 200)
+        until(lambda: is_named("red"), "its team is told")
+        check(not is_named("blue"), "another team learns of it")
+        wire.expect(ask("admin", "PATCH", "/v1/tables/redis-2", {limit: 0}), 200)
+        until(lambda: not is_named("red"), "it has room again")
+
+
 def the_former_way_shares_both() -> None:
-    headers = [*wire.JSON, ("Authorization", "Bearer " + tokens["admin"])]
-    wire.expect(server.ask("PATCH", "/v1/configuration", json.dumps({"separate_databases": 0}), headers), 200)
+    wire.expect(ask("admin", "PATCH", "/v1/configuration", {"separate_databases": 0}), 200)
     until(lambda: isinstance(load(red, "red"), Error), "functions need database 0")
     until(lambda: load(blue, "new") == b"lib" and admin("FCALL", "owner", 0) == b"new", "they are shared")
     red.gives([], "FUNCTION", "LIST")
@@ -68,11 +108,13 @@ def the_former_way_shares_both() -> None:
 
 with tempfile.TemporaryDirectory() as work:
     tokens = {"admin": token("admin", "*"), "all": token("writer", "redis-*"), "blue": token("writer", "redis-0,redis-1,redis-channels"),
-              "red": token("writer", "redis-2,redis-channels")}
+              "red": token("writer", "redis-2,redis-channels"), "restorer": token("admin", "other-0,copy")}
     server = Server(PATIENT, f"node.access.tokens_file={work}/tokens")
     admin, blue, red = login("admin", 0), login("blue", 1), login("red", 2)
     admin.pipeline([["PUBLISH", "news", 1], ["DBSIZE"], ["SELECT", 1], ["DBSIZE"], ["SELECT", 2], ["DBSIZE"]])
     functions_are_separate()
+    shared_libraries_are_safe_from_http()
     notifications_are_separate()
+    the_status_names_a_full_table()
     the_former_way_shares_both()
     server.stop()

@@ -65,10 +65,32 @@ static struct kvs_slice function_key(const struct call *c, struct kvs_slice name
     return key_join(room, function_prefix(c), name_lower(name, lower));
 }
 
+/* Storage keeps limited tokens from writing parts under the shared keys, but not other items. */
+static int is_part(const struct kvs_txn_item *item)
+{
+    return kvs_slice_eq_str(item->content_type, KVS_PART_TYPE);
+}
+
+static int part_next(struct call *c, struct kvs_txn_cursor *at)
+{
+    while (c->txn->next(c->txn, at) && call_spend(c, 1)) {
+        if (is_part(&at->item)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static int part_first(struct call *c, const char *prefix, struct kvs_txn_cursor *at)
+{
+    return c->txn->seek(c->txn, at, kvs_slice_str(prefix), kvs_slice(NULL, 0), 0) &&
+           (is_part(&at->item) || part_next(c, at));
+}
+
 static int value_peek(struct call *c, struct kvs_slice key, struct kvs_slice *ret)
 {
     struct kvs_txn_item item;
-    int is_found = c->txn->peek(c->txn, key, &item);
+    int is_found = c->txn->peek(c->txn, key, &item) && is_part(&item);
 
     *ret = is_found ? item.value : kvs_slice("", 0);
     return is_found;
@@ -97,7 +119,7 @@ static struct kvs_slice name_at(const struct kvs_txn_cursor *at)
 
 static int libraries_first(struct call *c, struct kvs_txn_cursor *at)
 {
-    return c->txn->seek(c->txn, at, kvs_slice_str(library_prefix(c)), kvs_slice(NULL, 0), 0);
+    return part_first(c, library_prefix(c), at);
 }
 
 /* Returns whether there was one. */
@@ -287,7 +309,7 @@ static void libraries_delete(struct call *c)
     struct kvs_txn_cursor at;
 
     for (int more = libraries_first(c, &at); more && !call_has_failed(c);
-         more = c->txn->next(c->txn, &at)) {
+         more = part_next(c, &at)) {
         (void)library_delete(c, name_at(&at));
     }
     interpreter_free(c->request->db);
@@ -358,8 +380,7 @@ static void function_dump(struct call *c)
     struct sink *to = dump_begin(c);
     struct kvs_txn_cursor at;
 
-    for (int more = libraries_first(c, &at); more && call_spend(c, 1);
-         more = c->txn->next(c->txn, &at)) {
+    for (int more = libraries_first(c, &at); more && call_spend(c, 1); more = part_next(c, &at)) {
         struct library l = library_read(at.item.value);
 
         to->begin(to, &(struct key){.kind = KIND_LIBRARY});
@@ -437,8 +458,7 @@ static void function_list(struct call *c)
     if (!list_parse(c, &pattern, &with_code)) {
         return;
     }
-    for (int more = libraries_first(c, &at); more && call_spend(c, 1);
-         more = c->txn->next(c->txn, &at)) {
+    for (int more = libraries_first(c, &at); more && call_spend(c, 1); more = part_next(c, &at)) {
         struct kvs_slice name = name_at(&at);
         struct library l = library_read(at.item.value);
 
@@ -466,8 +486,8 @@ uint64_t stored_count(struct call *c, const char *prefix)
     struct kvs_txn_cursor at;
     uint64_t count = 0;
 
-    for (int more = c->txn->seek(c->txn, &at, kvs_slice_str(prefix), kvs_slice(NULL, 0), 0);
-         more && call_spend(c, 1); more = c->txn->next(c->txn, &at)) {
+    for (int more = part_first(c, prefix, &at); more && call_spend(c, 1);
+         more = part_next(c, &at)) {
         count++;
     }
     return count;

@@ -532,8 +532,14 @@ static void begin(struct batch_request *b, const struct table *t)
         return;
     }
     for (uint32_t i = 0; i < b->count; i++) {
-        if (b->ops[i].wrong == NULL && answer_too_new(b->svc, b->req, t, &b->ops[i].op)) {
+        struct operation *o = &b->ops[i];
+
+        if (o->wrong == NULL && (answer_too_new(b->svc, b->req, t, &o->op) ||
+                                 answer_not_shared(b->svc, b->req, t, &o->op))) {
             return;
+        }
+        if (o->group != NULL) {
+            o->group->wb.ops[o->position].spares_part = o->op.spares_part;
         }
     }
     identify(b);

@@ -338,7 +338,7 @@ void items_put(void *self, struct kvs_request *req)
         answer_unreadable(s, req, rc, "KVS-Index must be name=value, both percent-encoded");
         return;
     }
-    if (!answer_too_new(s, req, t, &w->op)) {
+    if (!answer_too_new(s, req, t, &w->op) && !answer_not_shared(s, req, t, &w->op)) {
         write_go(w, t);
     }
 }
@@ -358,7 +358,9 @@ void items_delete(void *self, struct kvs_request *req)
     w->if_match = kvs_arg(req, DEL_IF_MATCH);
     w->wb.acks = acks_of(req, DEL_ACKS, t);
     idempotency(w, kvs_arg(req, DEL_IDEMPOTENCY_KEY), DEL_MAP_VERSION);
-    write_go(w, t);
+    if (!answer_not_shared(s, req, t, &w->op)) {
+        write_go(w, t);
+    }
 }
 
 /* ---- get ------------------------------------------------------------------------------------- */
@@ -428,7 +430,7 @@ static void pass_on(struct route *r, const struct table *t, const struct partiti
     if (r->any_replica && partition_role(p) != PARTITION_LEADER) {
         route_to_leader(r, t, "this replica has fallen too far behind");
     } else {
-        answer_unread(r->svc, r->req, partition_too_few(p), UNCONFIRMED);
+        answer_unread(r->svc, r->req, partition_too_few(p), why_not_led(r, UNCONFIRMED));
     }
 }
 

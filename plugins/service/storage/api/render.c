@@ -248,6 +248,10 @@ void problem_of(const struct write_op *op, uint64_t max_value_bytes, struct kvs_
         *ret_detail =
             "the table has reached its max_items or max_bytes: delete items or raise the limit";
         break;
+    case WRITE_FORBIDDEN:
+        *ret = (struct kvs_problem){.status = 403, .code = "forbidden"};
+        *ret_detail = SHARED_LIBRARIES;
+        break;
     case WRITE_BAD_INDEX:
         *ret = (struct kvs_problem){.status = 400, .code = "malformed"};
         *ret_detail = op->detail == NULL ? "an index key is not valid" : op->detail;

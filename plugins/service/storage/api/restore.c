@@ -24,7 +24,7 @@ static const char END[] = "{\"end\":";
 
 struct load {
     struct retried_call e; /* must be first */
-    struct kvs_call_arg args[3];
+    struct kvs_call_arg args[4];
     struct kvs_request *req;
     struct kvs_buf in, batch; /* in: received, but not parsed yet */
     json_t *spec;
@@ -51,10 +51,11 @@ static void send(struct load *l, const char *method, struct kvs_slice body, cons
     l->args[1] = (struct kvs_call_arg){TABLE_ID_ARG, kvs_slice_str(l->id)};
     /* Whatever the table's `acks`, a restore is complete only when its items are committed. */
     l->args[2] = (struct kvs_call_arg){"acks", kvs_slice_str("all")};
+    l->args[3] = (struct kvs_call_arg){CALLER_TABLES_ARG, kvs_slice_str(l->req->tables)};
     l->e.done = done;
     l->e.call.method = method;
     l->e.call.args = l->args;
-    l->e.call.arg_count = !l->made ? 0 : l->e.to_metadata ? 2 : 3;
+    l->e.call.arg_count = !l->made ? 0 : l->e.to_metadata ? 2 : 3 + (l->req->tables != NULL);
     l->e.call.body = body;
     l->e.call.content_type = type;
     retried_run(&l->e);

@@ -328,6 +328,9 @@ uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *
     if (!conditions_hold(op, it)) {
         return it == NULL && op->kind == WRITE_DELETE ? WRITE_NOT_FOUND : WRITE_PRECONDITION;
     }
+    if (op->spares_part && it != NULL && it->type == TYPE_PART) {
+        return WRITE_FORBIDDEN;
+    }
     if (adds && wb->over_memory) {
         return WRITE_OVER_MEMORY;
     }

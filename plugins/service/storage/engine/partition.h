@@ -184,6 +184,7 @@ enum write_result {
     /* A get was refused: the results of other batches use too much memory (`node_room`). */
     WRITE_BUSY,
     WRITE_UNDECIDED, /* a get of a batch with `reads`; see partition_undecided */
+    WRITE_FORBIDDEN, /* see `spares_part` */
 };
 
 struct index_value { /* a value for an index, given with an item */
@@ -230,7 +231,8 @@ struct write_op {
     const char *detail;   /* after WRITE_BAD_INDEX: what is wrong; static or in the arena */
     /* Out: names of the indexes that could not store a value, "a, b"; or NULL. */
     const char *not_indexed;
-    int32_t failed; /* for the caller: the code with which the write failed */
+    int32_t failed;       /* for the caller: the code with which the write failed */
+    uint32_t spares_part; /* refuse it if the present item has KVS_PART_TYPE */
 };
 
 /* Whether `type` can be returned as a Content-Type. */
