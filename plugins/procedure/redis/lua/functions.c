@@ -380,7 +380,7 @@ static void function_dump(struct call *c)
     struct sink *to = dump_begin(c);
     struct kvs_txn_cursor at;
 
-    for (int more = libraries_first(c, &at); more && call_spend(c, 1); more = part_next(c, &at)) {
+    for (int more = libraries_first(c, &at); more; more = part_next(c, &at)) {
         struct library l = library_read(at.item.value);
 
         to->begin(to, &(struct key){.kind = KIND_LIBRARY});
@@ -458,7 +458,7 @@ static void function_list(struct call *c)
     if (!list_parse(c, &pattern, &with_code)) {
         return;
     }
-    for (int more = libraries_first(c, &at); more && call_spend(c, 1); more = part_next(c, &at)) {
+    for (int more = libraries_first(c, &at); more; more = part_next(c, &at)) {
         struct kvs_slice name = name_at(&at);
         struct library l = library_read(at.item.value);
 
@@ -486,8 +486,7 @@ uint64_t stored_count(struct call *c, const char *prefix)
     struct kvs_txn_cursor at;
     uint64_t count = 0;
 
-    for (int more = part_first(c, prefix, &at); more && call_spend(c, 1);
-         more = part_next(c, &at)) {
+    for (int more = part_first(c, prefix, &at); more; more = part_next(c, &at)) {
         count++;
     }
     return count;

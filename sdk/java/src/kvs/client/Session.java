@@ -19,7 +19,7 @@ import kvs.client.ClusterMap.Route;
 final class Session {
     private static final long TIMEOUT_MS_MAX = 86_400_000; // longer timeouts are shortened
     private static final int KEY_TRIES_MAX = 256;
-    private static final System.Logger LOG = System.getLogger("kvs");
+    static final System.Logger LOG = System.getLogger("kvs");
 
     final ClusterMap map;
     final ConnectionPool pool;
