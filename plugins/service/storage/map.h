@@ -75,7 +75,6 @@ struct map {
     uint32_t table_count, node_count;
     uint32_t left_out_count; /* of the nodes */
     uint32_t feature_level;
-    uint32_t bounds_removals; /* the cluster's bounded_removals */
     /* All lower ids have been assigned: if one is missing from the map, its table was dropped. */
     uint32_t next_table_id;
     int me;                /* index of this server in nodes; -1: it is not registered */

@@ -4,7 +4,6 @@
     full.py SOURCE_DIR BUILD_DIR [COMMAND..]
 
 With commands, it tries only those, and only large members."""
-import json
 import os
 import shutil
 import subprocess
@@ -109,25 +108,7 @@ def crowd() -> None:
     server.stop()
 
 
-def removals() -> None:
-    """Outside a container, memory_limit bounds a large removal, unless the cluster keeps the way of 0.4."""
-    server, data = Server(PATIENT, "plugins.persistence.wal.sync=os", f"plugins.service.storage.memory_limit={LIMIT >> 20}MiB"), SHAPES[0]
-    r, idle = server.client(), resident(server, "VmRSS")
-    data.fill(r, "zset")
-    add_ballast(r, 2 * LIMIT)
-    r.refuses("memory_limit", "ZREMRANGEBYRANK", "zset", 0, data.count // 2)
-    r.gives(1000, "ZREMRANGEBYRANK", "zset", 0, 999)
-    peak = resident(server, "VmHWM") - idle
-    print(f"a removal outside a container: {peak / LIMIT:.2f}", flush=True)
-    check(peak <= CONTAINER, "it takes too much")
-    server.ask("PATCH", "/v1/configuration", json.dumps({"bounded_removals": 0}), [("Content-Type", "application/json")])
-    until(lambda: r("ZREMRANGEBYRANK", "zset", 1, data.count // 2) == data.count // 2, "it works as in 0.4")
-    server.stop()
-
-
 def main() -> None:
-    if "KVS_IN_CONTAINER" not in os.environ:
-        removals()
     enter_container()
     crowd()
     rows = [row for row in ROWS if row.kind in ("adds", "frees") and row.words[0] in (sys.argv[3:] or row.words)]

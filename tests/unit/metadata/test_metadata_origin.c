@@ -34,7 +34,6 @@ static void assert_ways(struct metadata_world *w, int separates, int rejoins, in
     free(text);
     assert_int_equal(setting_get(&w->s, SETTING_SEPARATE_DATABASES), separates);
     assert_int_equal(setting_get(&w->s, SETTING_REMOVED_SERVERS_REJOIN), rejoins);
-    assert_int_equal(setting_get(&w->s, SETTING_BOUNDED_REMOVALS), separates && !rejoins);
     assert_int_equal(state_table(&w->s, "t")->spec.is_unpacked, is_unpacked);
 }
 

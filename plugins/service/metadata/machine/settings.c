@@ -50,9 +50,6 @@ const struct setting_def SETTINGS[SETTING_COUNT] = {
     [SETTING_REMOVED_SERVERS_REJOIN] =
         {"removed_servers_rejoin", "", 0, 0, 1, 0,
          "1: a storage server that was removed joins as a new one when it is restarted"},
-    [SETTING_BOUNDED_REMOVALS] = {"bounded_removals", "", 1, 0, 1, 0,
-                                  "1: removing very many Redis members at once is refused if "
-                                  "memory_limit has no room for it"},
 };
 
 uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
@@ -71,9 +68,6 @@ uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
     }
     if (which == SETTING_REMOVED_SERVERS_REJOIN) {
         return state_origin(s) < META_LEVEL_TOUGH;
-    }
-    if (which == SETTING_BOUNDED_REMOVALS) {
-        return state_origin(s) >= META_LEVEL_PROOF;
     }
     return fallback;
 }

@@ -23,7 +23,7 @@ struct call_room {
     struct kvs_txn_memory told;
     uint64_t lasting_bytes;   /* the part of told.room_bytes for the items of a full server */
     uint64_t evictable_bytes; /* a put may take this besides, because caches give way to it */
-    uint32_t is_fatal;        /* not even a large removal may go on */
+    uint32_t is_fatal;        /* the process is close to the limit of its container */
 };
 
 struct procedure_call {

@@ -208,11 +208,9 @@ static struct call_room room_of(const struct storage *s)
     uint64_t fatal = s->host->memory_max_bytes - s->host->memory_max_bytes / UNCOUNTED_PART;
     uint64_t lasting = left_of(ceiling, used + claimed + flight);
     uint64_t reserve = left_of(larger(limit / RESERVE_PART, RESERVE_MIN), claimed + kept);
-    const struct map *m = s->loops[s->host->loop_current(s->host->ctx)].map;
 
     return (struct call_room){.told = {used, limit, larger(lasting, reserve)},
-                              .is_fatal = (fatal != 0 && used + claimed + flight > fatal) ||
-                                          (lasting == 0 && m != NULL && m->bounds_removals),
+                              .is_fatal = fatal != 0 && used + claimed + flight > fatal,
                               .lasting_bytes = lasting,
                               .evictable_bytes = lasting == 0 ? 0 : memory_evictable(s)};
 }

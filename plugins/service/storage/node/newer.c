@@ -61,12 +61,11 @@ const char *newer_table(const struct storage *s, const struct table *t, const js
 
 void newer_encodings(struct map *m, const json_t *root)
 {
-    const json_t *settings = json_object_get(root, "settings");
-    const json_t *separates = json_object_get(settings, "separate_databases");
+    const json_t *separates =
+        json_object_get(json_object_get(root, "settings"), "separate_databases");
     int is_separate = level_of(root) >= LEVEL_PROOF && json_integer_value(separates) != 0;
 
     m->feature_level = level_of(root);
-    m->bounds_removals = json_integer_value(json_object_get(settings, "bounded_removals")) != 0;
     for (uint32_t i = 0; i < m->table_count; i++) {
         struct table_limits *limits = &m->tables[i]->limits;
 

@@ -43,8 +43,8 @@ static struct call_room ask(struct transaction *t)
     return book(t, t->booked.checked);
 }
 
-/* A removal needs memory until its commit, too. Without bounded_removals it goes beyond any limit
- * but that of the container: there the process would be killed, and again at each start. */
+/* A removal needs memory until its commit, too. It goes beyond any limit but that of the container:
+ * there the process would be killed, and again at each start. */
 static int room_for_removal(struct transaction *t)
 {
     return !is_due(t, 0) || !ask(t).is_fatal || claim_of(t) < SMALL_REMOVAL;
