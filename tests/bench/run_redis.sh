@@ -3,7 +3,8 @@
 #
 # The Redis protocol beside Redis, with its own benchmark program, in turns: rates, instructions, and memory. kvs has its
 # default settings, or `durability: interval` beside `appendfsync everysec`. Then its processor time with 1, 2 and 8 event
-# loops. At the end the leader is killed while a job queue runs, on kvs and on Redis with Sentinel.
+# loops, and three replicas beside WAITAOF. At the end the leader is killed while a job queue runs, on kvs and on Redis
+# with Sentinel.
 set -euo pipefail
 # shellcheck source=tests/bench/bench_lib.sh
 . "$(dirname "$0")/bench_lib.sh"
@@ -151,12 +152,44 @@ memory() { # WHAT FORMAT
         "${bytes[kvs]}" "${bytes[volatile]}" "$(ratio "${bytes[kvs]}" "${bytes[volatile]}")"
 }
 
-# A primary and two replicas with appendfsync always, and three Sentinels that wait for one second.
-sentinels_start() {
-    local durable=(--appendonly yes --appendfsync always --repl-diskless-sync-delay 0)
+replicas_start() { # a primary and two replicas
+    local durable=(--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0 --repl-diskless-sync-delay 0)
     redis_start 1 "${durable[@]}"
     for name in 2 3; do redis_start $name "${durable[@]}" --replicaof 127.0.0.1 "${port[1]}"; done
     wait_for 60 "${pid[1]}" "$work/1.log" has_replicas 1
+}
+
+# On both sides, a SET is on three disks when it is acknowledged. Its WAITAOF is sent with it, to save a round trip.
+replicated() {
+    local leader follower cluster
+    replicas_start
+    if [ -z "$(redis-cli -h 127.0.0.1 -p "${port[1]}" command info waitaof)" ]; then
+        note "$redis has no WAITAOF: leaving out the rows for three replicas"
+        servers_stop
+        return
+    fi
+    # shellcheck disable=SC2016 # cluster.sh sets them
+    coproc TMPDIR=$work bash tests/integration/redis/cluster.sh "$PWD" "$(realpath "$BUILD")" \
+        sh -c 'echo $LEADER_PORT $REDIS_PORT; read -r end'
+    cluster=$! pids+=("$!")
+    read -r -u "${COPROC[0]}" leader follower
+    for _ in $(seq "$RUNS"); do
+        for n in 50 1; do
+            run_load leader_$n -p "$leader" -o set -c $n
+            run_load waitaof_$n -p "${port[1]}" -o waitaof -c $n
+        done
+        run_load follower -p "$follower" -o set -c 50
+    done
+    echo >&"${COPROC[1]}"
+    wait "$cluster"
+    servers_stop
+    versus "SET with three replicas, compared with two replicas and WAITAOF, 50 connections" leader_50 waitaof_50
+    versus "the same, through a server that does not lead" follower waitaof_50
+    versus "the same, one client of the leader" leader_1 waitaof_1
+}
+
+sentinels_start() { # three that wait for one second
+    replicas_start
     for name in a b c; do
         port[$name]=$(free_port)
         printf '%s\n' "port ${port[$name]}" "bind 127.0.0.1" "dir $work" "sentinel monitor queue 127.0.0.1 ${port[1]} 2" \
@@ -204,6 +237,7 @@ compare "EVAL of a script with one SET, pipelines of 64 on 16 connections" eval
 compare "SET with durability: interval, compared with appendfsync everysec, pipelines of 64 on 16 connections" later_piped
 compare "the same, 50 connections" later
 compare "the same, one client" later_alone
+replicated
 for what in get set; do
     costs "${what^^}, 50 connections, two event loops and one" loops2_$what loops1_$what
     costs "${what^^}, 50 connections, eight event loops and one" loops8_$what loops1_$what

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * A load generator for HTTP/1.1: one thread, epoll, keep-alive, one request in progress per client.
+ * A load generator: one thread, epoll, keep-alive, one request in progress per client.
  *
  *   load -p PORT -o get    -u /v1/tables/t/items/k{}               random numbers below -k for {}
  *   load -p PORT -o put    -u /v1/tables/t/items/k{} -v 100
  *   load -p PORT -o batch  -u /v1/tables/t/batch -b 100            random keys, NDJSON
  *   load -p PORT -o fill   -u /v1/tables/t/batch -b 100 -k 1000000 every key once, then ends
  *   load -p PORT -o etcd                                           PUT through etcd's gateway
+ *   load -p PORT -o set                                            SET of the Redis protocol
+ *   load -p PORT -o waitaof                                        the same, with WAITAOF 1 2 0
  *   load -o resp -k 1000000 -v 100                       the same items for redis-cli --pipe
  *
  *   -c clients (64)  -s seconds (3)  -w seconds before counting begins (0.3)
@@ -218,6 +220,12 @@ static void request_begin(struct client *c)
     request_send(c);
 }
 
+/* What a Redis server has to reply; NULL for HTTP. */
+static const char *reply_expected(void)
+{
+    return opt.op == OP_SET ? "+OK\r\n" : opt.op == OP_WAITAOF ? "+OK\r\n*2\r\n:1\r\n:2\r\n" : NULL;
+}
+
 /* Size of the whole answer, or 0 until its header is complete. A 304 contains the length of a body
  * that is not sent. */
 static size_t answer_size(const struct client *c)
@@ -252,7 +260,7 @@ static int receive(struct client *c)
     c->in_len += (size_t)n;
     c->in[c->in_len] = '\0';
     if (c->need == 0) {
-        c->need = answer_size(c);
+        c->need = reply_expected() != NULL ? strlen(reply_expected()) : answer_size(c);
     }
     return c->need != 0 && c->in_len >= c->need;
 }
@@ -316,11 +324,19 @@ static void note_gap(uint32_t partition, uint64_t now)
     }
 }
 
+static int has_succeeded(const struct client *c)
+{
+    if (reply_expected() != NULL) {
+        return strcmp(c->in, reply_expected()) == 0;
+    }
+    return c->in[9] == '2' || (opt.header != NULL && strncmp(c->in + 9, "304", 3) == 0);
+}
+
 static void count(struct client *c, int counting)
 {
     uint64_t now = now_ns(), ns = now - c->begun_ns;
 
-    if (c->in[9] == '2' || (opt.header != NULL && strncmp(c->in + 9, "304", 3) == 0)) {
+    if (has_succeeded(c)) {
         note_gap(c->partition, now);
         succeeded_ns[c->partition] =
             now > succeeded_ns[c->partition] ? now : succeeded_ns[c->partition];
@@ -418,14 +434,15 @@ static void run(void)
 
 static enum op op_named(const char *name)
 {
-    static const char *const NAMES[] = {"get", "put", "batch", "fill", "etcd", "resp"};
+    static const char *const NAMES[] = {"get",  "put",  "batch", "fill",
+                                        "etcd", "resp", "set",   "waitaof"};
 
     for (size_t i = 0; i < sizeof NAMES / sizeof NAMES[0]; i++) {
         if (strcmp(name, NAMES[i]) == 0) {
             return (enum op)i;
         }
     }
-    (void)fprintf(stderr, "load: -o get|put|batch|fill|etcd|resp\n");
+    (void)fprintf(stderr, "load: -o get|put|batch|fill|etcd|resp|set|waitaof\n");
     exit(2);
 }
 

@@ -9,7 +9,7 @@
 
 #define SERVER_MAX 8u
 
-enum op { OP_GET, OP_PUT, OP_BATCH, OP_FILL, OP_ETCD, OP_RESP };
+enum op { OP_GET, OP_PUT, OP_BATCH, OP_FILL, OP_ETCD, OP_RESP, OP_SET, OP_WAITAOF };
 
 /* The bytes of a request. */
 struct out {

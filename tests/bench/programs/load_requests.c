@@ -194,6 +194,18 @@ static void put_etcd(struct out *o, uint64_t key)
     free(plain.ptr);
 }
 
+static void put_set(struct out *o, uint64_t key)
+{
+    char length[24];
+
+    put_str(o, "*3\r\n$3\r\nSET\r\n$16\r\nk");
+    put_number(o, key, 15);
+    (void)snprintf(length, sizeof length, "\r\n$%u\r\n", opt.value_bytes);
+    put_str(o, length);
+    put_value(o, key);
+    put_str(o, "\r\n");
+}
+
 static uint32_t partition_of(uint64_t key)
 {
     char text[24];
@@ -223,6 +235,13 @@ void request_make(struct client *c)
     case OP_ETCD:
         put_etcd(&c->out, key);
         break;
+    case OP_SET:
+        put_set(&c->out, key);
+        break;
+    case OP_WAITAOF:
+        put_set(&c->out, key);
+        put_str(&c->out, "*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n$1\r\n2\r\n$1\r\n0\r\n");
+        break;
     default:
         put_target(&c->out, "GET ", key);
         put_str(&c->out, "\r\n");
@@ -234,15 +253,8 @@ void print_resp(void)
     struct out o = {0};
 
     for (uint64_t key = 0; key < opt.keys; key++) {
-        char head[80];
-
         o.len = 0;
-        put_str(&o, "*3\r\n$3\r\nSET\r\n$16\r\nk");
-        put_number(&o, key, 15);
-        (void)snprintf(head, sizeof head, "\r\n$%u\r\n", opt.value_bytes);
-        put_str(&o, head);
-        put_value(&o, key);
-        put_str(&o, "\r\n");
+        put_set(&o, key);
         (void)fwrite(o.ptr, 1, o.len, stdout);
     }
     free(o.ptr);

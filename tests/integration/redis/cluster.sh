@@ -5,7 +5,9 @@
 # killed while a job queue runs: no acknowledged job is missing, no INCR counts twice, and each entry of a consumer
 # group stays pending until it is acknowledged.
 #
-#   cluster.sh SOURCE_DIR BUILD_DIR [COMMAND ..]      COMMAND runs with $REDIS_PORT of a server that does not lead
+#   cluster.sh SOURCE_DIR BUILD_DIR [COMMAND ..]
+#
+# COMMAND runs with $REDIS_PORT of a server that does not lead, and with $LEADER_PORT.
 set -euo pipefail
 # shellcheck disable=SC2034 # for cluster.sh
 source_dir=$1 build_dir=$2 KVS_NET=plain
@@ -33,7 +35,7 @@ wait_isr redis-channels 3
 leader=$(partition_leader redis-0 0)
 other=$(names_of storage | grep -vx -e "$leader" -e "$(partition_leader redis-channels 0)" | head -n 1)
 if [ $# -gt 2 ]; then
-    REDIS_PORT=${port[$other]} "${@:3}"
+    REDIS_PORT=${port[$other]} LEADER_PORT=${port[$leader]} "${@:3}"
     exit
 fi
 "${load[@]}" waiting "127.0.0.1:${port[$other]}" || fail "through $other, which does not lead"
