@@ -20,7 +20,7 @@ void kvs__commands_init(void)
     static const struct kvs_metric FAILURES = KVS_METRIC(
         "kvs_commands_failed_total", COUNTER, "",
         "Redis commands that failed for lack of memory, disk space, a leader or replicas.",
-        "kvs_table_errors_total shows the tables, and INFO errorstats the reasons.");
+        "kvs_table_operation_errors_total shows the tables, and INFO errorstats the reasons.");
 
     for (struct kind *k = kinds; k < kinds + KVS_ARRAY_COUNT(kinds); k++) {
         k->seconds = kvs__metric(&SECONDS, k->labels);
@@ -28,9 +28,23 @@ void kvs__commands_init(void)
     }
 }
 
+void kvs__operations_count(const struct kvs_request *req, uint32_t count, uint32_t errors)
+{
+    struct kvs_operations *sums = (struct kvs_operations *)req->usage;
+
+    if (sums == NULL || (req->flags & KVS_REQUEST_OPERATIONS) == 0) {
+        return;
+    }
+    (void)__atomic_fetch_add(&sums->count, count, __ATOMIC_RELAXED);
+    if (errors > 0) {
+        (void)__atomic_fetch_add(&sums->errors, errors, __ATOMIC_RELAXED);
+    }
+}
+
 void kvs__commands_count(void *unused, const struct kvs_commands *all)
 {
     struct kvs_usage *usage = all->req->usage;
+    uint32_t failures = all->failures[0] + all->failures[1];
 
     (void)unused;
     if ((all->req->flags & KVS__REQUEST_DISPATCHED) == 0) {
@@ -44,14 +58,12 @@ void kvs__commands_count(void *unused, const struct kvs_commands *all)
         if (all->failures[i] > 0) {
             kvs__metric_add(kinds[i].failures, all->failures[i]);
         }
-        if (all->failures[i] > 0 && usage != NULL) {
-            (void)__atomic_fetch_add(&usage->errors, all->failures[i], __ATOMIC_RELAXED);
-        }
     }
-    if (usage != NULL) {
-        (void)__atomic_fetch_add(&usage->requests, all->counts[0] + all->counts[1],
-                                 __ATOMIC_RELAXED);
+    /* With another status, the request was judged when it completed. */
+    if (failures > 0 && usage != NULL && all->req->response.status == 200) {
+        (void)__atomic_fetch_add(&usage->errors, 1, __ATOMIC_RELAXED);
     }
+    kvs__operations_count(all->req, all->counts[0] + all->counts[1], failures);
     kvs__sample_commands(all);
 }
 

@@ -195,12 +195,14 @@ static void add_unless_zero(uint64_t *sum, uint64_t n)
 static void count_usage(const struct kvs_request *req)
 {
     add_unless_zero(&req->usage->sent_bytes, req->response.body.len);
-    if (req->next == NULL) {
-        add_unless_zero(&req->usage->received_bytes, req->body.len);
+    if (req->next != NULL) {
+        return;
     }
-    if (req->next == NULL && (req->flags & KVS_REQUEST_COMMANDS) == 0) {
-        add_unless_zero(&req->usage->requests, 1);
-        add_unless_zero(&req->usage->errors, (uint64_t)has_failed(req));
+    add_unless_zero(&req->usage->received_bytes, req->body.len);
+    add_unless_zero(&req->usage->requests, 1);
+    add_unless_zero(&req->usage->errors, (uint64_t)has_failed(req));
+    if ((req->flags & KVS_REQUEST_COMMANDS) == 0) {
+        kvs__operations_count(req, 1, (uint32_t)has_failed(req));
     }
 }
 

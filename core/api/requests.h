@@ -39,6 +39,7 @@ int kvs__router_add(const struct kvs_service_ops *ops, void *self, struct kvs_er
 /* See host->count_commands. The first creates the metrics, on the main thread. */
 void kvs__commands_init(void);
 void kvs__commands_count(void *unused, const struct kvs_commands *all);
+void kvs__operations_count(const struct kvs_request *req, uint32_t count, uint32_t errors);
 int kvs__commands_stats(const char *name, struct kvs_method_stats *ret);
 /* See host->method_stats. */
 int kvs__router_stats(void *unused, const char *method, struct kvs_method_stats *ret);

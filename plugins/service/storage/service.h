@@ -173,7 +173,7 @@ struct disk {
     _Atomic uint64_t probed_ns; /* when it ended, until loop 0 has seen that */
 };
 
-#define USAGE_COUNT 7u
+#define USAGE_COUNT 9u
 
 /* The counters of the tables (node/usage.h). */
 struct usages {

@@ -42,7 +42,8 @@ extern "C" {
 #endif
 
 /* The commands that one request has carried, such as a pipeline of the Redis protocol. With
- * KVS_REQUEST_COMMANDS, they count instead of the request for its table and in /v1/requests. */
+ * KVS_REQUEST_COMMANDS, they count instead of the request as operations and in /v1/requests. If
+ * any has failed, the request is one error of its usage. */
 struct kvs_commands {
     uint32_t size, reserved;
     /* How many read [0] and write [1], and how many of those failed as with 429 or 5xx. */
@@ -52,6 +53,15 @@ struct kvs_commands {
     /* Returns the name of one, as a static string, and its first key unless it has none. */
     const char *(*describe)(const struct kvs_commands *all, uint32_t index,
                             struct kvs_slice *ret_key);
+};
+
+/* A service sets this flag if kvs_request.usage is the first member of the following struct. */
+#define KVS_REQUEST_OPERATIONS 0x800000u
+
+/* An operation is a command, or a request that carries none. Read and written atomically. */
+struct kvs_operations {
+    struct kvs_usage usage;
+    uint64_t count, errors;
 };
 
 #define KVS_TRANSPORT_CAP_CALL   1u /* it has the function call() */

@@ -10,7 +10,7 @@ r.pipeline([["LPUSH", "a", "the client's own mistake"]] + [["SET", "large", "x" 
 for command in (["MULTI"], ["INCR", "a"], ["GET", "a"], ["EXEC"]):
     r(*command)
 for series, count in (('kvs_command_seconds_count{kind="read"}', 4001), ('kvs_command_seconds_count{kind="write"}', 6002),
-                      ("kvs_commands_failed_total", 7), ("kvs_table_errors_total", 7), ("kvs_table_requests_total", 10_010)):
+                      ("kvs_commands_failed_total", 7), ("kvs_table_operation_errors_total", 7), ("kvs_table_operations_total", 10_010)):
     until(lambda: server.metric(series) == count, f"{series} is {count}")
 
 r("EVAL", "local start = os.clock() while os.clock() < start + 0.01 do end", 1, "slow")
@@ -22,6 +22,15 @@ until(lambda: r("GET", "a") and server.send("GET", "/v1/nodes")["nodes"][0].get(
 replies = r.pipeline([["RPUSH", "jobs", job] for job in ("a", "b", "x" * 20_000, "c")])
 check(replies[:2] + replies[3:] == [1, 2, 3] and server.metric("kvs_commands_failed_total") == 8, f"in a series, only one is refused: {replies}")
 r.refuses("table 'redis-0' is full", "SET", "large", "x" * 20_000)
+
+# The metrics of requests count a pipeline once, also if several of its commands fail.
+server.send("POST", "/v1/tables", {"name": "redis-1", "partitions": 1, "max_items": 1}, 201)
+server.send("PUT", "/v1/tables/redis-1/items/a", "1", 201)
+other = server.client()
+other("SELECT", 1)
+other.pipeline([["GET", "a"], ["SET", "b", 1], ["SET", "c", 1]])
+for name, count in (("operations", 4), ("operation_errors", 2), ("requests", 2), ("errors", 1)):
+    until(lambda: server.metric(f'kvs_table_{name}_total{{table="redis-1"}}') == count, f"the table has {count} {name}")
 
 r.gives([b"appendfsync", b"everysec"], "CONFIG", "GET", "appendfsync")
 r.refuses("durability", "CONFIG", "SET", "appendfsync", "always")

@@ -61,12 +61,18 @@ export function rate(before: Counters, after: Counters, milliseconds: number): n
   return grown === null ? null : (grown * 1000) / milliseconds;
 }
 
-export type Rates = Omit<Usage, 'node'>;
+export type Rates = Omit<Usage, 'node' | 'operations' | 'operation_errors'>;
+
+const withCommands = (u: Usage): Rates => ({
+  ...u,
+  requests: u.operations ?? u.requests,
+  errors: u.operation_errors ?? u.errors,
+});
 
 /* The usage of a table per second, over all servers; null until one of them has reported twice. */
 export function usageRates(before: Usage[], after: Usage[], milliseconds: number): Rates | null {
   const of = (what: keyof Rates) => {
-    const counters = (list: Usage[]) => new Map(list.map((u) => [u.node, u[what]]));
+    const counters = (list: Usage[]) => new Map(list.map((u) => [u.node, withCommands(u)[what]]));
 
     return rate(counters(before), counters(after), milliseconds);
   };

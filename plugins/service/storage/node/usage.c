@@ -13,16 +13,18 @@
 
 static const struct kvs_mem_tag TAG = {"storage.usage"};
 
-static const char *const NAMES[USAGE_COUNT] = {"requests", "errors", "received_bytes", "sent_bytes",
-                                               "hits",     "misses", "evictions"};
+static const char *const NAMES[USAGE_COUNT] = {"requests",   "errors",     "received_bytes",
+                                               "sent_bytes", "hits",       "misses",
+                                               "evictions",  "operations", "operation_errors"};
 
 static const struct kvs_metric METRICS[USAGE_COUNT] = {
-    KVS_METRIC("kvs_table_requests_total", COUNTER, "",
-               "Requests and Redis commands that clients have sent to this server, by table.",
-               "The oldest 100 tables are named; the rest are added up as " OTHERS "."),
+    KVS_METRIC(
+        "kvs_table_requests_total", COUNTER, "",
+        "Requests that clients have sent to this server, by table. A Redis pipeline counts once.",
+        "The oldest 100 tables are named; the rest are added up as " OTHERS "."),
     KVS_METRIC("kvs_table_errors_total", COUNTER, "",
-               "Requests that failed with 429 or 5xx, and Redis commands that failed for such "
-               "reasons, by table; not those over the rate of a token.",
+               "Requests that failed with 429 or 5xx, or with such an error of Redis as OOM, "
+               "by table; not those over the rate of a token.",
                "Their responses say why; see also `kvsctl cluster status`."),
     KVS_METRIC("kvs_table_received_bytes_total", COUNTER, "bytes", "Bodies of requests, by table.",
                NULL),
@@ -35,6 +37,10 @@ static const struct kvs_metric METRICS[USAGE_COUNT] = {
                "If a cache has too many, raise its max_bytes or memory_limit."),
     KVS_METRIC("kvs_table_evictions_total", COUNTER, "",
                "Items that this server has evicted to make room, by table.", NULL),
+    KVS_METRIC("kvs_table_operations_total", COUNTER, "",
+               "The same as kvs_table_requests_total, but each Redis command counts.", NULL),
+    KVS_METRIC("kvs_table_operation_errors_total", COUNTER, "",
+               "The same as kvs_table_errors_total, but each Redis command counts.", NULL),
 };
 
 static size_t usage_size(const struct storage *s)
@@ -46,10 +52,10 @@ static void usage_sum(const struct storage *s, const struct usage *u, uint64_t r
 {
     memset(ret, 0, USAGE_COUNT * sizeof *ret);
     for (const struct usage_cell *c = u->cells; c < u->cells + s->host->loop_count; c++) {
+        const struct kvs_usage *all = &c->calls.usage;
         const uint64_t *const from[USAGE_COUNT] = {
-            &c->calls.requests,   &c->calls.errors, &c->calls.received_bytes,
-            &c->calls.sent_bytes, &c->hits,         &c->misses,
-            &c->evictions};
+            &all->requests, &all->errors,  &all->received_bytes, &all->sent_bytes, &c->hits,
+            &c->misses,     &c->evictions, &c->calls.count,      &c->calls.errors};
 
         for (uint32_t i = 0; i < USAGE_COUNT; i++) {
             ret[i] += __atomic_load_n(from[i], __ATOMIC_RELAXED);

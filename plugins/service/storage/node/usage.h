@@ -10,13 +10,14 @@
 #ifndef STORAGE_USAGE_H
 #define STORAGE_USAGE_H
 
+#include "kvs/transport.h"
 #include "service.h"
 
 /* The counters of one loop, which are read and written atomically. */
 struct usage_cell {
-    struct kvs_usage calls;
+    struct kvs_operations calls;
     uint64_t hits, misses, evictions;
-    uint64_t apart[9]; /* keeps loops from sharing a cache line */
+    uint64_t apart[7]; /* keeps loops from sharing a cache line */
 };
 
 struct usage {
@@ -45,7 +46,8 @@ void usage_put(struct kvs_buf *b, const struct storage *s, const struct table *t
 static inline void usage_charge(struct kvs_request *req, const struct table *t)
 {
     if (req->access != KVS_ACCESS_PEER && KVS_HAS(req, usage) && t->usage != NULL) {
-        req->usage = &t->usage->cells[req->loop].calls;
+        req->usage = &t->usage->cells[req->loop].calls.usage;
+        req->flags |= KVS_REQUEST_OPERATIONS;
     }
 }
 
