@@ -114,6 +114,15 @@ def json_is_decoded_as_by_cjson() -> None:
         r.refuses(error, "EVAL", script, 0, text)
 
 
+def the_last_script_is_remembered_only_while_it_is_compiled():
+    r = client(0)
+    for number in (1, 1, 2, 22, 2):
+        r.gives(number, "EVAL", f"return {number}", 0)
+    replies = r.pipeline([["EVAL", "return (", 0]] * 1001)  # so many attempts empty the cache
+    check(all("Error compiling" in reply for reply in replies), "a bad script stays bad")
+    r.gives(2, "EVAL", "return 2", 0)
+
+
 def copy_may_name_its_own_database():
     r = client(3)
     r("MSET", "a", 1, "c", 2)
@@ -124,7 +133,7 @@ def copy_may_name_its_own_database():
 for case in (a_script_runs_in_every_database, a_script_from_elsewhere_may_publish, another_table_cannot_forge_a_script,
              a_function_is_the_same_in_every_database, the_format_is_that_of_the_manual, a_bad_library_changes_nothing,
              a_function_that_publishes_forgets_its_first_attempt, scripts_are_independent, json_is_decoded_as_by_cjson,
-             copy_may_name_its_own_database):
+             the_last_script_is_remembered_only_while_it_is_compiled, copy_may_name_its_own_database):
     case()
     client(0).pipeline([["FLUSHALL"], ["SCRIPT", "FLUSH"], ["FUNCTION", "FLUSH"]])
     server.holds(0)

@@ -139,6 +139,7 @@ static void compiled_clear(lua_State *lua)
     lua_newtable(lua);
     lua_rawseti(lua, LUA_REGISTRYINDEX, LOADED);
     interpreter_of(lua)->compiled_count = 0;
+    memset(interpreter_of(lua)->compiled_sha, 0, SHA_LEN);
 }
 
 static int prepare(lua_State *lua)
@@ -434,11 +435,19 @@ static int compile(lua_State *lua)
     compiled_push(lua, job->script);
     job->is_valid = (!lua_isnil(lua, -1) && job->script->declarations == NULL) ||
                     (code_push(lua, job) && (!job->script->is_library || library_load(lua, job)));
+    if (job->is_valid && !job->script->is_library) {
+        memcpy(job->it->compiled_sha, job->script->sha, SHA_LEN);
+    }
     return 0;
 }
 
 int interpreter_compile(struct call *c, const struct script *s)
 {
+    const struct interpreter *it = c->request->db->interpreter;
+
+    if (it != NULL && !s->is_library && memcmp(it->compiled_sha, s->sha, SHA_LEN) == 0) {
+        return !call_has_failed(c);
+    }
     return protect(c, s, compile);
 }
 

@@ -27,6 +27,7 @@
 #define SHA_LEN   40u
 #define DEPTH_MAX 200 /* of tables that are converted, and of patterns */
 
+#define HASHED_SIZE_MAX   2048u
 #define FUNCTION_NAME_MAX 1000u /* also of a library */
 #define NAME_RULE                                                                                  \
     "names can only contain letters, numbers, or underscores(_) and must be at least one "         \
@@ -45,6 +46,12 @@ extern const char *const SCRIPT_FLAGS[SCRIPT_FLAG_COUNT + 1];
 enum { GLOBALS = 1000, COMPILED, LOADED, REGISTERED };
 enum { FIRST_USE = 1, LAST_USE };
 
+/* The last short script whose SHA-1 was computed. */
+struct hashed {
+    size_t len; /* 0: none */
+    char sha[SHA_LEN + 1], text[HASHED_SIZE_MAX];
+};
+
 struct interpreter {
     struct database *db;
     lua_State *lua;
@@ -55,6 +62,8 @@ struct interpreter {
     uint32_t is_collecting;
     uint32_t compiled_count, ticks;
     struct kvs_buf scratch, argv;
+    struct hashed hashed;
+    char compiled_sha[SHA_LEN]; /* of a script that is in COMPILED, or zeros */
     /* Of the script that runs: */
     struct call *call;
     const struct script *loading; /* the library whose own code runs, or NULL */

@@ -34,6 +34,21 @@ void sha_text(struct kvs_slice bytes, char text[SHA_LEN + 1])
     text[SHA_LEN] = '\0';
 }
 
+/* Many programs send the same text with each EVAL, and comparing it is cheaper than hashing it. */
+static void script_hash(struct interpreter *it, struct script *s)
+{
+    if (it == NULL || s->text.len == 0 || s->text.len > HASHED_SIZE_MAX) {
+        sha_text(s->text, s->sha);
+        return;
+    }
+    if (!kvs_slice_eq(s->text, kvs_slice(it->hashed.text, it->hashed.len))) {
+        sha_text(s->text, it->hashed.sha);
+        memcpy(it->hashed.text, s->text.ptr, s->text.len);
+        it->hashed.len = s->text.len;
+    }
+    memcpy(s->sha, it->hashed.sha, sizeof s->sha);
+}
+
 /* ---- stored scripts -------------------------------------------------------------------------- */
 
 static struct kvs_slice key_of(const struct script *s, char room[KEY_SIZE])
@@ -230,7 +245,7 @@ static int script_load(struct call *c, struct kvs_slice text, uint64_t time_ms, 
 {
     struct script whole = {.text = text, .may_write = 1};
 
-    sha_text(text, whole.sha);
+    script_hash(c->request->db->interpreter, &whole);
     *ret = whole;
     if (!shebang_parse(c, ret) || !interpreter_compile(c, ret)) {
         return 0;
