@@ -159,7 +159,7 @@ replicas_start() { # a primary and two replicas
     wait_for 60 "${pid[1]}" "$work/1.log" has_replicas 1
 }
 
-# On both sides, a SET is on three disks when it is acknowledged. Its WAITAOF is sent with it, to save a round trip.
+# With WAITAOF, a SET is on three disks on both sides. There is no row for one client, whose WAITAOF often takes a second.
 replicated() {
     local leader follower cluster
     replicas_start
@@ -174,18 +174,17 @@ replicated() {
     cluster=$! pids+=("$!")
     read -r -u "${COPROC[0]}" leader follower
     for _ in $(seq "$RUNS"); do
-        for n in 50 1; do
-            run_load leader_$n -p "$leader" -o set -c $n
-            run_load waitaof_$n -p "${port[1]}" -o waitaof -c $n
-        done
+        run_load leader -p "$leader" -o set -c 50
+        run_load waitaof -p "${port[1]}" -o waitaof -c 50
         run_load follower -p "$follower" -o set -c 50
+        run_load unconfirmed -p "${port[1]}" -o set -c 50
     done
     echo >&"${COPROC[1]}"
     wait "$cluster"
     servers_stop
-    versus "SET with three replicas, compared with two replicas and WAITAOF, 50 connections" leader_50 waitaof_50
-    versus "the same, through a server that does not lead" follower waitaof_50
-    versus "the same, one client of the leader" leader_1 waitaof_1
+    versus "SET with three replicas, compared with two replicas and WAITAOF, 50 connections" leader waitaof
+    versus "the same, through a server that does not lead" follower waitaof
+    versus "SET with three replicas, compared with two replicas that nobody waits for" leader unconfirmed
 }
 
 sentinels_start() { # three that wait for one second

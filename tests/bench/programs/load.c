@@ -8,7 +8,7 @@
  *   load -p PORT -o fill   -u /v1/tables/t/batch -b 100 -k 1000000 every key once, then ends
  *   load -p PORT -o etcd                                           PUT through etcd's gateway
  *   load -p PORT -o set                                            SET of the Redis protocol
- *   load -p PORT -o waitaof                                        the same, with WAITAOF 1 2 0
+ *   load -p PORT -o waitaof                                        the same, then WAITAOF 1 2 0
  *   load -o resp -k 1000000 -v 100                       the same items for redis-cli --pipe
  *
  *   -c clients (64)  -s seconds (3)  -w seconds before counting begins (0.3)
@@ -259,6 +259,10 @@ static int receive(struct client *c)
     }
     c->in_len += (size_t)n;
     c->in[c->in_len] = '\0';
+    if (opt.op == OP_WAITAOF && strcmp(c->in, "+OK\r\n") == 0) {
+        request_add_wait(c);
+        send_more(c);
+    }
     if (c->need == 0) {
         c->need = reply_expected() != NULL ? strlen(reply_expected()) : answer_size(c);
     }

@@ -236,16 +236,18 @@ void request_make(struct client *c)
         put_etcd(&c->out, key);
         break;
     case OP_SET:
-        put_set(&c->out, key);
-        break;
     case OP_WAITAOF:
         put_set(&c->out, key);
-        put_str(&c->out, "*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n$1\r\n2\r\n$1\r\n0\r\n");
         break;
     default:
         put_target(&c->out, "GET ", key);
         put_str(&c->out, "\r\n");
     }
+}
+
+void request_add_wait(struct client *c)
+{
+    put_str(&c->out, "*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n$1\r\n2\r\n$1\r\n0\r\n");
 }
 
 void print_resp(void)
