@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 import { expect, test } from 'vitest';
-import type { PartitionStatus, ReplicaStatus } from '../../src/api/types.ts';
-import { rate, totals } from '../../src/lib/cluster/totals.ts';
+import type { PartitionStatus, ReplicaStatus, Usage } from '../../src/api/types.ts';
+import { rate, totals, usageRates } from '../../src/lib/cluster/totals.ts';
 
 const partition = (id: number, leader: string | null, replicas: Partial<ReplicaStatus>[]) =>
   ({ id, leader, replica_status: replicas }) as PartitionStatus;
@@ -50,4 +50,14 @@ test('a server that goes, comes back or starts anew neither hides a rate nor mak
     ),
   ).toBe(10);
   expect(rate(new Map(), one, 5000)).toBeNull();
+});
+
+test('the usage of a table counts Redis commands where a server reports them', () => {
+  const after = (n: number) =>
+    [
+      { node: 'new', requests: n, errors: n, operations: 64 * n, operation_errors: 3 * n },
+      { node: 'old', requests: 2 * n, errors: n },
+    ] as Usage[];
+
+  expect(usageRates(after(1), after(2), 1000)).toMatchObject({ requests: 66, errors: 4 });
 });
