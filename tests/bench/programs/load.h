@@ -45,6 +45,6 @@ int requests_end(void);              /* OP_FILL: every key was sent */
 void request_make(struct client *c); /* sets its `out` and `partition` */
 /* Adds the WAITAOF, once the SET is answered. */
 void request_add_wait(struct client *c);
-void print_resp(void);               /* all items, for redis-cli --pipe */
+void print_resp(void); /* all items, for redis-cli --pipe */
 
 #endif

@@ -227,11 +227,20 @@ void conn_reply(struct conn *c, struct kvs_slice replies)
     }
 }
 
+void conn_flush_weighed(struct conn *c)
+{
+    size_t cap = c->output.cap;
+
+    send_output(c);
+    if (c->output.cap != cap || c->backlog > 0) {
+        (void)conn_weigh(c);
+    }
+}
+
 void conn_flush(struct conn *c)
 {
     if (c->state != CONN_DEAD && conn_weigh(c)) {
-        send_output(c);
-        (void)conn_weigh(c);
+        conn_flush_weighed(c);
     }
 }
 

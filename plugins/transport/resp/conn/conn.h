@@ -302,7 +302,8 @@ int conn_is_present(struct conn *c);
 void conn_reply(struct conn *c, struct kvs_slice replies);
 /* Sends what the socket accepts, and counts the buffers. The caller must hold the connection. */
 void conn_flush(struct conn *c);
-void conn_receive(struct conn *c); /* what the socket has, up to READ_SIZE */
+void conn_flush_weighed(struct conn *c); /* the same, right after conn_weigh has succeeded */
+void conn_receive(struct conn *c);       /* what the socket has, up to READ_SIZE */
 /* Whether all connections together hold too much. Backlogs count up to backlog_max. */
 int buffers_are_full(const struct conn *c, uint64_t backlog_max);
 /* Removes the bytes before *used, unless that means moving more than it frees. */

@@ -161,7 +161,7 @@ static void pump(struct conn *c)
     if (c->state != CONN_DEAD && !holds_back) {
         int has_waited = waits_for_client(c);
 
-        conn_flush(c);
+        conn_flush_weighed(c);
         if (has_waited && !waits_for_client(c)) {
             await_turn(c);
         }
