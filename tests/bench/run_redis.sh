@@ -161,7 +161,7 @@ replicas_start() { # a primary and two replicas
 
 # With WAITAOF, a SET is on three disks on both sides. There is no row for one client, whose WAITAOF often takes a second.
 replicated() {
-    local leader follower cluster
+    local leader follower cluster faster=waitaof
     replicas_start
     if [ -z "$(redis-cli -h 127.0.0.1 -p "${port[1]}" command info waitaof)" ]; then
         note "$redis has no WAITAOF: leaving out the rows for three replicas"
@@ -175,15 +175,16 @@ replicated() {
     read -r -u "${COPROC[0]}" leader follower
     for _ in $(seq "$RUNS"); do
         run_load leader -p "$leader" -o set -c 50
-        run_load waitaof -p "${port[1]}" -o waitaof -c 50
+        for way in waitaof piped; do run_load $way -p "${port[1]}" -o $way -c 50; done
         run_load follower -p "$follower" -o set -c 50
         run_load unconfirmed -p "${port[1]}" -o set -c 50
     done
     echo >&"${COPROC[1]}"
     wait "$cluster"
     servers_stop
-    versus "SET with three replicas, compared with two replicas and WAITAOF, 50 connections" leader waitaof
-    versus "the same, through a server that does not lead" follower waitaof
+    [ "$(of waitaof 1)" -ge "$(of piped 1)" ] || faster=piped
+    versus "SET with three replicas, compared with two replicas and WAITAOF, 50 connections" leader $faster
+    versus "the same, through a server that does not lead" follower $faster
     versus "SET with three replicas, compared with two replicas that nobody waits for" leader unconfirmed
 }
 

@@ -9,6 +9,7 @@
  *   load -p PORT -o etcd                                           PUT through etcd's gateway
  *   load -p PORT -o set                                            SET of the Redis protocol
  *   load -p PORT -o waitaof                                        the same, then WAITAOF 1 2 0
+ *   load -p PORT -o piped                                          both in one pipeline
  *   load -o resp -k 1000000 -v 100                       the same items for redis-cli --pipe
  *
  *   -c clients (64)  -s seconds (3)  -w seconds before counting begins (0.3)
@@ -223,7 +224,10 @@ static void request_begin(struct client *c)
 /* What a Redis server has to reply; NULL for HTTP. */
 static const char *reply_expected(void)
 {
-    return opt.op == OP_SET ? "+OK\r\n" : opt.op == OP_WAITAOF ? "+OK\r\n*2\r\n:1\r\n:2\r\n" : NULL;
+    if (opt.op == OP_WAITAOF || opt.op == OP_PIPED) {
+        return "+OK\r\n*2\r\n:1\r\n:2\r\n";
+    }
+    return opt.op == OP_SET ? "+OK\r\n" : NULL;
 }
 
 /* Size of the whole answer, or 0 until its header is complete. A 304 contains the length of a body
@@ -438,15 +442,15 @@ static void run(void)
 
 static enum op op_named(const char *name)
 {
-    static const char *const NAMES[] = {"get",  "put",  "batch", "fill",
-                                        "etcd", "resp", "set",   "waitaof"};
+    static const char *const NAMES[] = {"get",  "put", "batch",   "fill", "etcd",
+                                        "resp", "set", "waitaof", "piped"};
 
     for (size_t i = 0; i < sizeof NAMES / sizeof NAMES[0]; i++) {
         if (strcmp(name, NAMES[i]) == 0) {
             return (enum op)i;
         }
     }
-    (void)fprintf(stderr, "load: -o get|put|batch|fill|etcd|resp|set|waitaof\n");
+    (void)fprintf(stderr, "load: -o get|put|batch|fill|etcd|resp|set|waitaof|piped\n");
     exit(2);
 }
 

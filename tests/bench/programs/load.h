@@ -9,7 +9,7 @@
 
 #define SERVER_MAX 8u
 
-enum op { OP_GET, OP_PUT, OP_BATCH, OP_FILL, OP_ETCD, OP_RESP, OP_SET, OP_WAITAOF };
+enum op { OP_GET, OP_PUT, OP_BATCH, OP_FILL, OP_ETCD, OP_RESP, OP_SET, OP_WAITAOF, OP_PIPED };
 
 /* The bytes of a request. */
 struct out {
@@ -43,7 +43,7 @@ void die(const char *what);
 void requests_begin(void);           /* chooses random numbers */
 int requests_end(void);              /* OP_FILL: every key was sent */
 void request_make(struct client *c); /* sets its `out` and `partition` */
-/* Adds the WAITAOF, once the SET is answered. */
+/* Adds a WAITAOF to the SET. */
 void request_add_wait(struct client *c);
 void print_resp(void); /* all items, for redis-cli --pipe */
 

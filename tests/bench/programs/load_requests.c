@@ -235,6 +235,10 @@ void request_make(struct client *c)
     case OP_ETCD:
         put_etcd(&c->out, key);
         break;
+    case OP_PIPED:
+        put_set(&c->out, key);
+        request_add_wait(c);
+        break;
     case OP_SET:
     case OP_WAITAOF:
         put_set(&c->out, key);
