@@ -47,7 +47,9 @@ for _ in $(seq "$RUNS"); do
     for n in 1 2 8; do
         restart_with $n
         measure library$n $((DURATION * 30000)) load_client -e "$(node_url storage-1)"
-        measure address$n $((DURATION * 15000)) load -e "$(node_address storage-1):9201" -u '/v1/tables/t/items/k{}' -w 0
+        for name in $(names_of storage); do # each leads another share of the partitions
+            measure address$n $((DURATION * 6000)) load -e "$(node_address "$name"):9201" -u '/v1/tables/t/items/k{}' -w 0
+        done
         measure lone$n $((DURATION * 1500)) load_client -e "$(node_url storage-1)" -c 1
     done
 done
