@@ -88,7 +88,7 @@ static int lacks_databases(struct kvs_request *req, const struct table *t)
     if (tables == NULL || t->partition_count != 1 || t->name[last] != '0') {
         return 0;
     }
-    memcpy(other, t->name, last);
+    memcpy(other, t->name, strlen(t->name) + 1);
     other[last] = '?';
     return !kvs_table_in(tables, kvs_slice(other, last + 1));
 }
