@@ -57,10 +57,16 @@ def iter_until_end(listener):
         yield message
 
 
+def listen_from_now(r, listener):
+    """An event follows the reply to its command, so a new subscriber may hear of earlier commands. Skips those events."""
+    listener("PSUBSCRIBE", "__keyevent@0__:*")
+    heard_until_end(r, listener)
+
+
 def commands_have_their_events(connect):
     r, listener = connect(), connect()
     r.pipeline([["FLUSHDB"], ["CONFIG", "SET", "notify-keyspace-events", "EAnm"]])
-    listener("PSUBSCRIBE", "__keyevent@0__:*")
+    listen_from_now(r, listener)
     for line in EVENTS.strip().splitlines():
         command, events = line.split("|")
         r(*shlex.split(command))

@@ -9,7 +9,7 @@ from world import Server, check, wire
 def changes_need_no_client_of_redis(server):
     r, listener, cache = server.client(), server.client(), listening.tracker(server.client)
     r.gives("OK", "CONFIG", "SET", "notify-keyspace-events", "EA")
-    listener("PSUBSCRIBE", "__keyevent@0__:*")
+    listening.listen_from_now(r, listener)
     for verb, body, event in (("PUT", "1", b"set"), ("DELETE", None, b"del")):
         cache("GET", "web")
         check(server.ask(verb, "/v1/tables/redis-0/items/web", body).status < 300, f"{verb} has failed")
@@ -22,20 +22,19 @@ def changes_need_no_client_of_redis(server):
 def a_refused_batch_has_no_events(server: Server) -> None:
     r, listener = server.client(), server.client()
     r("MSET", "cart", 1, "seat", 1)
-    listener("PSUBSCRIBE", "__keyevent@0__:*")
+    listening.listen_from_now(r, listener)
     server.ask("POST", "/v1/tables/redis-0/batch?atomic=true",
                '[{"op": "delete", "key": "cart"}, {"op": "put", "key": "seat", "value": "2", "if_absent": true}]', wire.JSON)
     r.gives(2, "DEL", "seat", "cart")
-    while (event := listener.read())[2].endswith(b":set"):
-        pass
-    check([event[3], listener.read()[3]] == [b"seat", b"cart"], f"a write that was rolled back has an event: {event}")
+    heard = listening.heard_until_end(r, listener)
+    check(heard == ["del seat", "del cart"], f"a write that was rolled back has an event: {heard}")
 
 
 def each_change_of_a_long_string_has_its_event(server):
     r, listener, cache, size = server.client(), server.client(), listening.tracker(server.client), 100_000
     r.gives("OK", "SET", "long", os.urandom(size))
     cache("STRLEN", "long")
-    listener("PSUBSCRIBE", "__keyevent@0__:*")
+    listening.listen_from_now(r, listener)
     steps = [["APPEND", "long", "x"], ["SET", "short", 1], ["SETBIT", "long", 1, 1], ["GETBIT", "long", 1], ["EXPIRE", "long", 99]]
     before = server.metric("kvs_wal_write_bytes_total")
     r.pipeline([["MULTI"], *steps * 20, ["RENAME", "long", "longer"], ["EXEC"], ["DEL", "longer"]])
