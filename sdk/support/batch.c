@@ -11,14 +11,14 @@ enum {
     AT_TOTAL = 8,
     AT_CODEC = 12,
     AT_FLAGS = 13,
-    AT_RESERVED_1 = 14,
+    AT_RESERVED = 14,
     AT_STREAM = 16,
     AT_EPOCH = 24,
     AT_COUNT = 28,
     AT_BASE = 32,
     AT_TIME = 40,
     AT_RAW = 48,
-    AT_RESERVED_2 = 52,
+    AT_LAG = 52,
     AT_END = 56,
 };
 
@@ -32,14 +32,14 @@ void kvs_batch_seal(void *buf, const struct kvs_batch_header *h)
     kvs_put_u32(p + AT_TOTAL, h->total_size);
     p[AT_CODEC] = (uint8_t)h->codec;
     p[AT_FLAGS] = (uint8_t)h->flags;
-    kvs_put_u16(p + AT_RESERVED_1, 0);
+    kvs_put_u16(p + AT_RESERVED, 0);
     kvs_put_u64(p + AT_STREAM, h->stream);
     kvs_put_u32(p + AT_EPOCH, h->leader_epoch);
     kvs_put_u32(p + AT_COUNT, h->count);
     kvs_put_u64(p + AT_BASE, h->base_offset);
     kvs_put_u64(p + AT_TIME, h->append_time_ms);
     kvs_put_u32(p + AT_RAW, h->raw_size);
-    kvs_put_u32(p + AT_RESERVED_2, 0);
+    kvs_put_u32(p + AT_LAG, h->flags >> KVS_BATCH_LAG_SHIFT);
     kvs_put_u32(p + AT_CRC, kvs_crc32c(0, p + AT_TOTAL, h->total_size - AT_TOTAL));
 }
 
@@ -96,7 +96,7 @@ int kvs_batch_open(struct kvs_slice bytes, struct kvs_batch_header *ret_h,
         return kvs_err(err, KVS_ECORRUPT, "batch checksum does not match");
     }
     h.codec = p[AT_CODEC];
-    h.flags = p[AT_FLAGS];
+    h.flags = p[AT_FLAGS] | kvs_get_u32(p + AT_LAG) << KVS_BATCH_LAG_SHIFT;
     h.stream = kvs_get_u64(p + AT_STREAM);
     h.leader_epoch = kvs_get_u32(p + AT_EPOCH);
     h.count = kvs_get_u32(p + AT_COUNT);

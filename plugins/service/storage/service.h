@@ -91,7 +91,12 @@ struct loop {
      * that is not in a snapshot yet; the journal must keep all files since that record. due: of the
      * partitions whose snapshot is due, the one with the oldest such record. */
     struct part *due, *pins;
-    uint64_t pinned_ms; /* time of this loop's oldest record that is not in a snapshot */
+    struct shrunk {
+        struct part *most;          /* the partition that is furthest below its peak */
+        uint64_t most_bytes, bytes; /* how far that one is, and all together */
+    } shrunk;
+    _Atomic uint64_t shrunk_shown; /* a copy of shrunk.bytes for other loops */
+    uint64_t pinned_ms;            /* time of this loop's oldest record that is not in a snapshot */
     _Atomic uint64_t pinned_shown_ms; /* a copy of pinned_ms for other loops */
     uint64_t forget_ms; /* responses from before this time are forgotten early (memory.c) */
     /* By how many percent tables that evict have to shrink for memory_limit (memory.c). 0: they

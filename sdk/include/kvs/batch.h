@@ -21,7 +21,7 @@
  *       32    8 base_offset
  *       40    8 append_time_ms      Unix
  *       48    4 raw_size            payload bytes when decompressed
- *       52    4 reserved            0
+ *       52    4 lag                 see KVS_BATCH_LAG_SHIFT
  *       56      payload */
 #ifndef KVS_BATCH_H
 #define KVS_BATCH_H
@@ -45,6 +45,10 @@ extern "C" {
 /* Never stored. Recovery sets it for batches from a journal of format 1, whose records have a
  * different meaning. */
 #define KVS_BATCH_FORMAT_1 0x100u
+/* In a struct kvs_batch_header, the bits of `flags` from this one on hold the lag: when the batch
+ * was sealed, all records below base_offset + count - lag were committed. 0: unknown. */
+#define KVS_BATCH_LAG_SHIFT 10u
+#define KVS_BATCH_LAG_MAX   (UINT32_MAX >> KVS_BATCH_LAG_SHIFT)
 
 struct kvs_batch_header {
     uint32_t total_size;

@@ -2,6 +2,9 @@
 # Disks that lose or change what was synced.
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest)
   kvs_scripts(losses.py TIMEOUT 600)
+  if(NOT KVS_SANITIZE) # it measures the allocator
+    kvs_scripts(restart_memory.py TIMEOUT 600)
+  endif()
   foreach(situation alone leader follower leader_stopped follower_stopped stopped_last)
     set(matrix ${KVS_PYTHON} -B ${KVS_AREA_DIR}/matrix.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} ${situation})
     add_test(NAME disks_matrix_${situation} COMMAND ${matrix})

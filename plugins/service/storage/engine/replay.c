@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * Recovery: reads the newest snapshot, then the batches that follow it. If the partition has a
- * single replica, everything that was journaled is committed. Otherwise only the contents of the
- * snapshot are known to be committed, and the rest stays pending until there is a leader.
+ * single replica, everything that was journaled is committed. Otherwise each batch tells how far
+ * its leader had committed, and the rest stays pending until there is a leader. So the versions
+ * that the journal replaces do not pile up in memory.
  *
  * A snapshot may contain versions of items that are newer than its offset. While the log is
  * replayed over it, such an item may go back to an older version or disappear for a moment. At the
@@ -184,6 +185,21 @@ int batch_unpack(struct partition *p, const struct kvs_batch_header *h, struct k
     return 0;
 }
 
+static void recover_commit(struct partition *p, uint64_t hw)
+{
+    p->hw = hw > p->hw ? hw : p->hw;
+    units_committed(p);
+    purge_all(p);
+}
+
+/* The high watermark of the leader when it sealed this batch, or 0. */
+static uint64_t committed_before(const struct kvs_batch_header *h)
+{
+    uint64_t lag = h->flags >> KVS_BATCH_LAG_SHIFT, end = h->base_offset + h->count;
+
+    return lag >= h->count && lag <= end ? end - lag : 0;
+}
+
 int partition_recover_batch(struct partition *p, const struct kvs_batch_header *h,
                             struct kvs_slice payload, struct kvs_error *err)
 {
@@ -207,6 +223,7 @@ int partition_recover_batch(struct partition *p, const struct kvs_batch_header *
     if (epoch_note(p, h->leader_epoch, h->base_offset) != 0) {
         return kvs_err(err, KVS_ENOMEM, "recover: out of memory");
     }
+    recover_commit(p, unit_begin(p, committed_before(h)));
     rc = batch_unpack(p, h, &payload, &owned, err);
     if (rc == 0) {
         rc = replay_records(p, h, payload, &adds, err);
@@ -217,9 +234,7 @@ int partition_recover_batch(struct partition *p, const struct kvs_batch_header *
         units_note(p, h->base_offset, h->count, h->flags & KVS_BATCH_CONTINUED);
     }
     if (rc == 0 && !p->conf.replicated && !unit_is_open(p)) {
-        p->hw = p->leo;
-        units_committed(p);
-        purge_all(p);
+        recover_commit(p, p->leo);
     }
     return rc;
 }

@@ -84,6 +84,8 @@ struct part {
     uint64_t stream, born; /* born: version of the map that created it */
     uint64_t snapshot_ms;  /* start of the last snapshot */
     uint64_t pinned_ms;    /* time of the oldest record that is not in a snapshot; 0: none */
+    /* The most memory since the start of the last complete snapshot, and of the last attempt. */
+    uint64_t peak_bytes, next_peak_bytes;
     uint32_t snapshot_busy, closed;
     /* Numbers of the snapshot requests that the current and the last snapshot fulfil. */
     uint32_t saving, saved;

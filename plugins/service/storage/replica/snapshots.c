@@ -8,6 +8,8 @@
  *     than that costs less than a snapshot;
  *   - if the journal is longer than its `size_max` and this partition pins most of it, so that a
  *     table that is rarely changed does not pin the journal forever;
+ *   - if it has shrunk the most, and a restart would exceed memory_limit: recovery may bring all
+ *     partitions to the peaks that they had since their snapshots at the same time;
  *   - if a snapshot of everything was requested after its last one was started;
  *   - if the journal has found a damaged file that it would replace.
  *
@@ -23,6 +25,8 @@
 #define AGAIN_MS 5000u
 /* A snapshot has only what is committed, so replacing a damaged file may take several. */
 #define REPAIR_MS 1000u
+/* A restart may need this part of memory_limit more, as work in progress does afterwards. */
+#define RESTART_PART 6u
 
 static void on_snapshot(void *arg, int rc)
 {
@@ -41,6 +45,7 @@ static void on_snapshot(void *arg, int rc)
     if (rc == 0) {
         /* The snapshot lacks the records written since it was started. */
         part->pinned_ms = part->snapshot_ms;
+        part->peak_bytes = part->next_peak_bytes;
     } else if (rc != KVS_ECANCELED) {
         s->loops[part->loop].failed_ms = kvs_now_ms(s->host);
         KVS_LOG(s->host, KVS_LOG_WARN, "snapshot_failed",
@@ -77,9 +82,39 @@ static struct part *older(struct part *a, struct part *b)
     return a == NULL || b->pinned_ms < a->pinned_ms ? b : a;
 }
 
+static void peak_note(struct part *part, uint64_t bytes)
+{
+    part->peak_bytes = bytes > part->peak_bytes ? bytes : part->peak_bytes;
+    part->next_peak_bytes = bytes > part->next_peak_bytes ? bytes : part->next_peak_bytes;
+}
+
+static void shrunk_add(struct shrunk *all, struct part *part, uint64_t bytes)
+{
+    all->bytes += bytes;
+    if (bytes > all->most_bytes) {
+        all->most = part;
+        all->most_bytes = bytes;
+    }
+}
+
+/* Whether a restart would not fit, and this loop has more than its share in that. */
+static int crowds_restart(struct loop *l, uint64_t data_bytes)
+{
+    const struct storage *s = l->svc;
+    uint64_t limit = s->memory_limit, all = 0;
+    uint64_t room = limit / RESTART_PART + (limit > data_bytes ? limit - data_bytes : 0);
+
+    atomic_store_explicit(&l->shrunk_shown, l->shrunk.bytes, memory_order_relaxed);
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        all += atomic_load_explicit(&s->loops[i].shrunk_shown, memory_order_relaxed);
+    }
+    return limit != 0 && all > room && l->shrunk.bytes > room / s->host->loop_count;
+}
+
 void snapshots_look(struct loop *l, struct part *part, const struct partition_stats *st,
                     uint64_t now_ms)
 {
+    peak_note(part, st->memory_bytes);
     if (replaces_damage(l, part, now_ms) && !part->snapshot_busy &&
         partition_readable(part->partition)) {
         l->due = older(l->due, part);
@@ -92,6 +127,7 @@ void snapshots_look(struct loop *l, struct part *part, const struct partition_st
     l->pinned_ms = part->pinned_ms < l->pinned_ms ? part->pinned_ms : l->pinned_ms;
     l->unsaved += (uint32_t)is_wanted(l, part);
     if (!part->snapshot_busy && partition_readable(part->partition)) {
+        shrunk_add(&l->shrunk, part, part->peak_bytes - st->memory_bytes);
         l->pins = older(l->pins, part);
         l->due = is_due(part, st, now_ms) || is_wanted(l, part) ? older(l->due, part) : l->due;
     }
@@ -144,10 +180,13 @@ void snapshots_begin(struct loop *l, uint64_t data_bytes, uint64_t now_ms)
     struct storage *s = l->svc;
     struct kvs_persistence_status st;
     struct part *part = l->due;
+    int may_add = s->snapshot_interval_ms != 0 && now_ms - l->failed_ms >= AGAIN_MS;
 
     s->persistence->status(s->persistence_self, &st);
-    if (pins_longest(l) && s->snapshot_interval_ms != 0 && now_ms - l->failed_ms >= AGAIN_MS &&
-        st.journal_bytes > size_max(&st, data_bytes)) {
+    if (crowds_restart(l, data_bytes) && may_add && part == NULL) {
+        part = l->shrunk.most;
+    }
+    if (pins_longest(l) && may_add && st.journal_bytes > size_max(&st, data_bytes)) {
         part = l->pins;
     }
     if (part != NULL && l->snapshots == 0 &&
@@ -155,9 +194,11 @@ void snapshots_begin(struct loop *l, uint64_t data_bytes, uint64_t now_ms)
         part->snapshot_busy = 1;
         part->saving = l->wish;
         part->snapshot_ms = now_ms;
+        part->next_peak_bytes = 0;
         l->snapshots++;
     }
     l->due = l->pins = NULL;
+    l->shrunk = (struct shrunk){0};
     l->pinned_ms = UINT64_MAX;
     wishes_look(l);
 }

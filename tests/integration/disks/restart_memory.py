@@ -1,0 +1,68 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""A restart needs a third more memory than the limit, whatever the journal and the snapshots hold.
+
+    restart_memory.py SOURCE_DIR BUILD_DIR"""
+import glob
+import re
+import signal
+
+from servers import WAL, Cluster, until
+
+LIMIT = 48 << 20
+VALUE = "v" * (256 << 10)
+FITTING = LIMIT * 4 // 5 // len(VALUE)
+
+
+def peak(server):
+    with open(f"/proc/{server.process.pid}/status", encoding="ascii") as status:
+        return int(re.search(r"VmHWM:\s*(\d+)", status.read())[1]) << 10
+
+
+def snapshots(server):
+    return set(glob.glob(server.data + "/snapshots/*.snap"))
+
+
+def fill(c, table):
+    for key in range(FITTING):
+        c.any().must("PUT", f"/v1/tables/{table}/items/{key}", VALUE)
+
+
+def overwritten(c):
+    """The journal has three versions of each item."""
+    for _ in range(3):
+        fill(c, "new")
+
+
+def replaced(c):
+    """The last write to a table has emptied it, and another table has taken its memory."""
+    fill(c, "old")
+    for s in c.servers:
+        s.snapshot()
+    before = {s: snapshots(s) for s in c.servers}
+    c.any().must("POST", "/v1/tables/old/batch?atomic=true", [{"op": "delete", "key": str(key)} for key in range(FITTING)])
+    fill(c, "new")
+    until("snapshots of the empty table", lambda: all(snapshots(s) - before[s] for s in c.servers))
+
+
+def check(history):
+    with Cluster(3, f"plugins.service.storage.memory_limit={LIMIT}", WAL + "snapshot_interval=1h") as c:
+        c.create("old")
+        c.create("new")
+        c.wait_whole()
+        idle = max(peak(s) for s in c.servers)
+        history(c)
+        for s in c.servers:
+            s.stop(signal.SIGKILL)
+        for s in c.servers:
+            s.start()
+        for s in c.servers:
+            s.must("GET", "/readyz")
+            assert s.must("GET", f"/v1/tables/new/items/{FITTING - 1}") == VALUE
+            used = (peak(s) - idle) / LIMIT
+            print(f"{history.__name__}: {s.name} has needed {used:.2f} times the limit", flush=True)
+            assert used <= 4 / 3
+
+
+check(overwritten)
+check(replaced)
