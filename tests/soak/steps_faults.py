@@ -152,7 +152,7 @@ def send_uploads_twice(w: World, rng: Random) -> None:
         soon("backups" in own, f"no backup of {name} ends, after {len(own)} uploads")
 
     w.patiently(has_backup)
-    wait_for_archive(w, name, w.record_moment())
+    wait_for_archive(w, name, time.time_ns() // 1_000_000 + 1)
     w.archive.hangs_up = False
 
 
