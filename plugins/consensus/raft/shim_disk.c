@@ -103,7 +103,7 @@ static void shim_put_cb(struct raft_io_snapshot_put *req, int status)
         return;
     }
     s->put_cb(s->put_up, 0);
-    if (!RAFT_LIB_RESTORES_LISTS) {
+    if (!RAFT_LIB_RESTORES_LISTS && !s->put_own) {
         s->raft->configuration_uncommitted_index = 0; /* the log that had this list is gone */
     }
     raft_shim_step(s);
@@ -134,10 +134,16 @@ static int shim_put(struct raft_io *io, unsigned trailing, struct raft_io_snapsh
                     const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
 {
     struct raft_shim *s = raft_shim_of(io);
+    unsigned kept = trailing; /* on disk */
     int rv;
 
     raft_shim_snapshot_conf(s, snapshot);
-    if (trailing > 0 && RAFT_LIB_HANDLES_ERRORS) {
+    if (s->replaces_log && snapshot->index == raft_shim_last_index(s->raft) &&
+        s->appends_in_flight == 0) {
+        s->replaces_log = false;
+        kept = 0;
+    }
+    if (kept > 0 && RAFT_LIB_HANDLES_ERRORS) {
         /* If a snapshot of this member's own state cannot be written, the log is still complete. */
         return s->below.snapshot_put(io, trailing, req, snapshot, cb);
     }
@@ -149,7 +155,7 @@ static int shim_put(struct raft_io *io, unsigned trailing, struct raft_io_snapsh
     if (trailing == 0) {
         s->log.count = 0;
     }
-    rv = s->dead ? RAFT_IOERR : s->below.snapshot_put(io, trailing, &s->put, snapshot, shim_put_cb);
+    rv = s->dead ? RAFT_IOERR : s->below.snapshot_put(io, kept, &s->put, snapshot, shim_put_cb);
     if (rv != 0) {
         raft_shim_fail(s, "writing %s snapshot failed", s->put_own ? "a" : "the leader's");
         s->put_stuck = !RAFT_LIB_HANDLES_ERRORS;

@@ -54,6 +54,27 @@ bool raft_shim_may_elect(const struct raft_shim *s, const struct raft_message *m
     return !s->abstains && !raft_position_before(end, s->least);
 }
 
+/* Rule 27: members that were set back would count through terms that others have seen already, and
+ * different entries would then look equal. The term rises only with a granted pre-vote, so that a
+ * member that restarts does not disturb a leader. */
+void raft_shim_skip_terms(struct raft_shim *s, struct raft_message *m)
+{
+    struct raft_request_vote_result *vote = &m->request_vote_result;
+    struct raft *r = s->raft;
+
+    if (m->type == RAFT_IO_APPEND_ENTRIES || r->current_term <= 1) {
+        s->unused_term = 0; /* the quorum has outlived this restart, or is new */
+    }
+    if (m->type == RAFT_IO_REQUEST_VOTE_RESULT && r->current_term < s->unused_term &&
+        r->state == RAFT_CANDIDATE && r->candidate_state.in_pre_vote &&
+        raft_lib_is_pre_vote(vote) && vote->vote_granted && vote->term >= r->current_term &&
+        s->io->set_term(s->io, s->unused_term) == 0) {
+        vote->term += s->unused_term - r->current_term;
+        r->current_term = s->unused_term;
+        r->voted_for = 0;
+    }
+}
+
 static void set_election_timeout(struct raft *r, unsigned ms)
 {
     r->election_timeout = ms;

@@ -94,6 +94,20 @@ def scrub():
         until("a new manifest", lambda: os.path.exists(s.data + "/manifest"))
 
 
+def scrub_metadata():
+    """So is the log of a single voter. The damage is repeated, in case it has come before the first pass."""
+    with Cluster(1, RAFT + "scrub_pause=100ms") as c:
+        s, = filled(c, "t")
+        for number, pattern in enumerate(("open-1", "0*", "snapshot-*[0-9]")):
+            with open(max(glob.glob(f"{s.data}/consensus/log/{pattern}"), key=os.path.getmtime), "r+b") as file:
+                until("a report", lambda f=file: "file=consensus/log" in s.log() or not os.pwrite(f.fileno(), os.urandom(8), 24))
+            until("a repair", lambda: "component=consensus.raft event=snapshot " in s.log())
+            filled(c, f"later{number}")
+            kill(s)
+            s.start()
+            c.wait_whole()
+
+
 def older_metadata():
     """Metadata that was set back deletes nothing, and gives out no id, until that is accepted."""
     with Cluster(1) as c:
@@ -194,7 +208,7 @@ def majority_set_back():
             copy(s.data + ".older", s.data)
             s.start()
         a.must("PUT", "/v1/tables/t/items/fork", 0)
-        # Otherwise, the terms would decide whether its voter refuses the leader first.
+        # Otherwise, its voter would refuse the leader first.
         copy(late.data + ".older/consensus", late.data + "/consensus")
         late.start()
         named(a, "cluster", "metadata_set_back")
@@ -203,6 +217,25 @@ def majority_set_back():
         kvsctl(a, "partitions", "recover", "t/0", "--from", late.name, "--accept-data-loss")
         until("the other copies are rebuilt", lambda: not a.reasons())
         c.wait_whole()
+
+
+def voters_set_back():
+    """Two voters hold an election again that the third has seen. It does not take their entries for its own."""
+    with Cluster(3) as c:
+        a, b, late = filled(c, "t")
+        kill(a, b, late)
+        for s in c.servers:
+            copy(s.data, s.data + ".older")
+            s.start()
+        filled(c, "forgotten")
+        late.stop()
+        kill(a, b)
+        for s in a, b:
+            copy(s.data + ".older", s.data)
+            s.start()
+        a.must("PATCH", "/v1/tables/t", {"max_items": 1000})
+        late.start()
+        until("a refusal", lambda: "the leader lacks committed entries" in late.log())
 
 
 def file_put_back_late():
@@ -224,8 +257,8 @@ def file_put_back_late():
         c.wait_whole()
 
 
-for test in (only_copy, scrub, older_metadata, two_of_three, all_metadata, only_replica_set_back, majority_set_back,
-             file_put_back_late):
+for test in (only_copy, scrub, scrub_metadata, older_metadata, two_of_three, all_metadata, only_replica_set_back,
+             majority_set_back, voters_set_back, file_put_back_late):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
         print(test.__name__ + ": ok", flush=True)
