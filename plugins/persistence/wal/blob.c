@@ -42,6 +42,7 @@ int file_replace(struct wal *w, const char *dir, const char *name, struct kvs_sl
     uint8_t h[BLOB_HEADER];
     struct kvs_writer to = header_begin(h, sizeof h, BLOB_MAGIC);
     char path[PATH_SIZE], beside[PATH_SIZE];
+    int rc;
 
     path_of(path, dir, name, "");
     path_of(beside, dir, name, "~");
@@ -50,7 +51,11 @@ int file_replace(struct wal *w, const char *dir, const char *name, struct kvs_sl
     header_end(h, sizeof h, bytes);
     slices[0] = kvs_slice(h, sizeof h);
     slices[1] = bytes;
-    return kvs_fs_replace(w->host->fs, path, beside, slices, 2, ret_named, err);
+    rc = kvs_fs_replace(w->host->fs, path, beside, slices, 2, ret_named, err);
+    if (rc == KVS_ENOTFOUND && make_dirs(w, err) == 0) {
+        rc = kvs_fs_replace(w->host->fs, path, beside, slices, 2, ret_named, err);
+    }
+    return rc;
 }
 
 static int content_check(const char *path, const uint8_t *p, size_t len, struct kvs_error *err)

@@ -123,6 +123,10 @@ static int header_put(struct kvs_snapshot *s, struct kvs_error *err)
 
     snapshot_path(path, s->info.stream, s->info.offset, 1);
     rc = fs->open(fs->ctx, path, KVS_FS_WRITE | KVS_FS_CREATE, &s->file, err);
+    if (rc == KVS_ENOTFOUND) {
+        rc = make_dirs(s->wal, err);
+        rc = rc != 0 ? rc : fs->open(fs->ctx, path, KVS_FS_WRITE | KVS_FS_CREATE, &s->file, err);
+    }
     rc = rc != 0 ? rc : fs->truncate(fs->ctx, s->file, 0, err);
     if (rc != 0) {
         return rc;

@@ -304,7 +304,7 @@ static void queues_free(struct wal *w)
     w->syncs = w->journal = w->pool = w->reads = NULL;
 }
 
-static int make_dirs(struct wal *w, struct kvs_error *err)
+int make_dirs(struct wal *w, struct kvs_error *err)
 {
     static const char *const DIRS[] = {"journal", "snapshots", "blobs"};
     const struct kvs_fs *fs = w->host->fs;

@@ -663,6 +663,8 @@ int file_put(struct wal *w, const char *dir, const char *name, struct kvs_slice 
  * returned. */
 int file_replace(struct wal *w, const char *dir, const char *name, struct kvs_slice bytes,
                  int *ret_named, struct kvs_error *err);
+/* wal.c. Creates the folders, at the start and if somebody has removed one. */
+int make_dirs(struct wal *w, struct kvs_error *err);
 int file_get(struct wal *w, const char *dir, const char *name, size_t size_max,
              struct kvs_buf *ret_bytes, struct kvs_error *err);
 

@@ -90,6 +90,8 @@ def scrub():
                 kill(s)
                 s.start()
                 c.wait_whole()
+        shutil.rmtree(s.data + "/snapshots")
+        until("a new folder", lambda: "event=damage_repaired" in s.log())
         os.remove(s.data + "/manifest")
         until("a new manifest", lambda: os.path.exists(s.data + "/manifest"))
 
@@ -163,7 +165,7 @@ def all_metadata():
         s.stop()
         shutil.rmtree(s.data + "/consensus")
         s.start()
-        until("a refusal", lambda: "belongs to cluster" in s.log())
+        until("a refusal", lambda: "belongs to cluster" in s.log() and "in the manual" in s.log())
         s.stop()
         assert glob.glob(s.data + "/journal/*.seg")
         os.rename(s.data, s.data + ".former")

@@ -158,6 +158,9 @@ static void disk_cause(const struct meta_state *s, const struct meta_partition *
     } else if (p->last_known_count > 0 && s->nodes[p->last_known[0]].was_set_back) {
         (void)snprintf(text, size, "; the disk of %s has less than it had",
                        s->nodes[p->last_known[0]].id);
+    } else if (p->last_known_count > 0 && p->elr_count == 0) {
+        (void)snprintf(text, size, "; %s cannot prove that it has kept all writes",
+                       s->nodes[p->last_known[0]].id);
     }
 }
 
@@ -187,11 +190,11 @@ static void add_refusal(struct look *l, const struct meta_table *t, enum refusal
         disk_cause(&l->self->view->state, &t->partitions[first], cause, sizeof cause);
         (void)snprintf(text, sizeof text, "has no leader%s: reads and writes fail%s", whose, cause);
         if (waits_in_vain(&l->self->view->state, t)) {
-            (void)snprintf(
-                advice, sizeof advice,
-                "no replica is known to be complete. Delete the table and restore a backup, "
-                "or continue with what is left: kvsctl partitions recover %s",
-                subject);
+            (void)snprintf(advice, sizeof advice,
+                           "no replica is known to be complete. Restore a backup, or "
+                           "continue with the fullest one, which may have everything: kvsctl "
+                           "partitions recover %s",
+                           subject);
         }
         add(l, "bad", subject, code, text, advice);
     } else {
@@ -679,7 +682,8 @@ json_t *health_reasons(struct metadata *self, const char *globs)
     }
     if (s->node_count == 0) {
         add(&l, "bad", "cluster", "no_nodes", "has no storage server",
-            "start one and give it the addresses of the metadata servers");
+            "start one and give it the addresses of the metadata servers. If one runs, its /readyz "
+            "says why it is missing");
     }
     outages_settle(self, l.now_ms);
     return l.reasons;

@@ -145,9 +145,8 @@ static int cluster_check(struct storage *s, struct kvs_error *err)
     if (rc == 0 && strcmp(id, s->cluster_id) != 0) {
         rc = kvs_err(
             err, KVS_ECONFLICT,
-            "the data on this server belongs to cluster '%s', but the metadata service to cluster "
-            "'%s': correct service.storage.metadata. If the folder 'consensus' was lost, see "
-            "\"Damaged and lost disks\" in the manual",
+            "the data on this server belongs to cluster '%s', the metadata to '%s': correct "
+            "service.storage.metadata, or see 'The metadata is lost' in the manual",
             id, s->cluster_id);
     }
     return rc;
