@@ -3,14 +3,15 @@
 
 lint_sources() {
     bash tests/lint/tidy.sh
-    git ls-files '*.c' '*.h' | xargs -n 50 -P "$jobs_n" clang-format --dry-run -Werror ||
+    git ls-files '*.c' '*.h' | JOBS=$jobs_n bash tests/lint/changed.sh clang-format --dry-run -Werror ||
         die "packaging/dev fmt corrects the format of C sources"
     git ls-files | grep -vE '^tests/(data|fuzz/corpus)/|package-lock.json' |
-        xargs codespell -q 3 -I tests/lint/words.txt
+        bash tests/lint/changed.sh codespell -q 3 -I tests/lint/words.txt
     JOBS=$jobs_n bash tests/lint/shell.sh
-    git ls-files '*.py' | xargs flake8 --select E9,F
-    black --quiet --check --diff tests/soak tests/lib/resp.py
-    MYPYPATH=tests/lib mypy --strict --cache-dir build/mypy-soak --no-error-summary tests/soak
+    git ls-files '*.py' | bash tests/lint/changed.sh flake8 --select E9,F
+    git ls-files 'tests/soak/*.py' tests/lib/resp.py | bash tests/lint/changed.sh black --quiet --check --diff
+    MYPYPATH=tests/lib flock "$cache_dir/mypy-soak.lock" \
+        mypy --strict --cache-dir "$cache_dir/mypy-soak" --no-error-summary tests/soak
 }
 
 lint_clients() {

@@ -8,17 +8,18 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-python=(sdk/python/{kvs,examples} tests/clients tests/bench/programs/client_speed.py)
+python=$(git ls-files {sdk/python/{kvs,examples},tests/clients}/'*.py' tests/bench/programs/client_speed.py)
 mapfile -t java < <(git ls-files 'sdk/java/*.java' 'tests/clients/*.java')
-black=(--check --diff) clang_format=(--dry-run --Werror) prettier=check
+black=(bash tests/lint/changed.sh black --check --diff) clang_format=(--dry-run --Werror) prettier=check
 if [ "${1:-}" = --fix ]; then
-    black=() clang_format=(-i) prettier=fmt
+    black=(xargs black) clang_format=(-i) prettier=fmt
 fi
 
-black --quiet "${black[@]}" "${python[@]}"
+"${black[@]}" --quiet <<<"$python"
 # black decides about blanks in slices (E203) and about line breaks at operators (W503).
-flake8 --max-line-length 88 --extend-ignore E203,W503 "${python[@]}"
-mypy --strict --python-version 3.9 --cache-dir build/mypy --no-error-summary sdk/python/kvs
+bash tests/lint/changed.sh flake8 --max-line-length 88 --extend-ignore E203,W503 <<<"$python"
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/kvs/mypy
+flock "$cache.lock" mypy --strict --python-version 3.9 --cache-dir "$cache" --no-error-summary sdk/python/kvs
 (cd sdk/javascript && npm run --silent "$prettier" && npm run --silent types)
 
 version=$(sed -n 's/^project(kvs VERSION \([0-9.]*\).*/\1/p' CMakeLists.txt)

@@ -3,7 +3,8 @@
 #
 # Runs clang-tidy on the product with .clang-tidy. What has passed gets stamps, which all checkouts of a user share:
 #
-#   text      the preprocessor output of a file, without paths and line numbers: while it is the same, nothing runs
+#   inputs    the checksums of a file and of all that it includes: while they are the same, nothing runs
+#   text      the preprocessor output of a file, without paths and line numbers: comments do not repeat the analysis
 #   code      the file and what it compiles to: a new declaration in a header does not repeat the file's analysis
 #   header    a changed header is checked with the first file that includes it
 #
@@ -43,7 +44,9 @@ tidy() { # FILE CHECKS_TO_SKIP..
 }
 
 one() { # FILE COMMAND
-    local words flags=(-w -D__LINE__=0) i text code headers
+    local words flags=(-w -D__LINE__=0) included=$build_dir/included.$$ i inputs sums text
+    inputs=$(stamp_of <<<"${2//"$PWD"/}$(<"$1")")
+    ! sha256sum --check --strict --status "$inputs" 2>/dev/null || return 0
     eval "words=($2)"
     for i in "${!words[@]}"; do
         case ${words[i]} in
@@ -52,8 +55,17 @@ one() { # FILE COMMAND
         esac
     done
     # Without comments, of which only NOLINT matters.
-    text=$({ cc -E -P "${flags[@]}" "$1" && { grep -A 1 NOLINT "$1" || true; }; } | stamp_of)
-    [ ! -e "$text" ] || return 0
+    text=$({ cc -E -P -MD -MF "$included" "${flags[@]}" "$1" && { grep -A 1 NOLINT "$1" || true; }; } | stamp_of)
+    sums=$(sed "s/^[^ ]*://; s/\\\\$//; s|$PWD/||g" "$included" | xargs sha256sum)
+    rm "$included"
+    [ -e "$text" ] || analyse "$1" "${flags[@]}"
+    touch "$text"
+    echo "$sums" >"$inputs.$$"
+    mv "$inputs.$$" "$inputs"
+}
+
+analyse() { # FILE FLAGS..
+    local flags=("${@:2}") code headers
     code=$({ cat "$1" && clang -S -emit-llvm -o - -fmacro-prefix-map="$PWD/=" "${flags[@]}" "$1"; } | stamp_of)
     mapfile -t headers < <(new_headers "$1" "${flags[@]}")
     if [ ! -e "$code" ]; then
@@ -61,7 +73,7 @@ one() { # FILE COMMAND
     elif [ ${#headers[@]} -gt 0 ]; then
         tidy "$1" "${idle[@]}" 'clang-analyzer-*'
     fi
-    touch "$text" "$code" "${headers[@]}"
+    touch "$code" "${headers[@]}"
 }
 
 if [ "${2:-}" = --one ]; then

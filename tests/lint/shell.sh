@@ -24,7 +24,7 @@ parts() {
 one() {
     local key
     key=$({
-        shellcheck --version
+        echo "$version"
         parts "$1" | xargs tail -n +1
     } | sha256sum | cut -d ' ' -f 1)
     [ ! -e "$stamps/$key" ] || return 0
@@ -35,4 +35,6 @@ if [ "${1:-}" = --one ]; then
     one "$2"
     exit
 fi
+version=$(shellcheck --version)
+export version
 git ls-files -z '*.sh' packaging/dev .ci/run | xargs -0 -n 1 -P "${JOBS:-$(nproc)}" bash tests/lint/shell.sh --one
