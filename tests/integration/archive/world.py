@@ -109,7 +109,8 @@ class Server(wire.Server):
     def restores(self, archive, table, moment, expected, *more):
         """Checks that the archive has these items at the moment (None: the latest). Returns what kvsctl says."""
         at = [] if moment is None else ["--at", moment]
-        said = json.loads(self.ctl("restore", archive.where, table + "=restored", *at, *archive.options, *more))
+        said = json.loads(self.ctl("restore", archive.where, table + "=restored", *at, *archive.options, *more,
+                                   "--timeout", f"{wire.WAIT_S}s"))
         got = self.items("restored")
         wrong = [(k, got.get(k), expected.get(k)) for k in {*got, *expected} if got.get(k) != expected.get(k)]
         check(not wrong, f"{table} at {moment}: {len(wrong)} items differ, such as {str(wrong[:1])[:500]}")

@@ -16,9 +16,20 @@ writer=''
 trap '[ -z "$writer" ] || kill "$writer" 2>/dev/null; cleanup' EXIT
 cd "$work"
 
+patient=(--timeout 2m) # large values take long on a busy machine
+
+await() { # COMMAND ..
+    local until=$((SECONDS + 60))
+    until "$@"; do
+        [ $SECONDS -lt $until ] || fail "timeout while waiting for: $*"
+        sleep 0.05
+    done
+}
+
 ctl() { # EXIT_CODE ARGUMENTS: the output is in `said`
     local want=$1 rc=0
     shift
+    [ "$want" != 0 ] || set -- "$@" "${patient[@]}"
     kvsctl "$@" >said 2>&1 </dev/null || rc=$?
     [ "$rc" = "$want" ] || fail "kvsctl $*: exited with $rc, not $want: $(cat said)"
 }
@@ -26,17 +37,17 @@ ctl() { # EXIT_CODE ARGUMENTS: the output is in `said`
 says() { grep -qF -- "$1" said || fail "it does not print '$1' but: $(cat said)"; }
 
 items() { # TABLE: the items as listed, without the members that a new write changes
-    kvsctl export "$1" 2>/dev/null | jq -cS 'del(.version)'
+    kvsctl export "$1" "${patient[@]}" 2>/dev/null | jq -cS 'del(.version)'
 }
 
-server_start
+server_start --set plugins.service.metadata.session_timeout=10m
 export KVS_ENDPOINTS=$url
 create_table '{"name": "orders", "partitions": 4, "ttl": "24h", "max_value_bytes": 16000000,
     "indexes": [{"name": "n", "type": "number", "path": "/n"}, {"name": "tag", "type": "string"}]}'
 create_table '{"name": "points", "partitions": 2, "index": "hash"}'
 seq 20000 | jq -c '{key: "k\(.)", value: {n: .}, indexes: {tag: ["t\(. % 5)"]}}' >many
 ctl 0 import orders <many || true
-kvsctl import orders <many >/dev/null || fail "the items cannot be written"
+kvsctl import orders "${patient[@]}" <many >/dev/null || fail "the items cannot be written"
 for i in $(seq 50); do put points "p$i" "$i"; done
 request PUT '/v1/tables/orders/items/%00%22,%22version%22:%221?partition_key=%FF&ttl=none' --data-binary $'\x00\xff' \
     -H 'KVS-Index: tag=%FF%00' -H 'KVS-Index: tag=a%00b' -H 'Content-Type: a/b'
@@ -51,18 +62,15 @@ expect 201
 # ---- the items of one moment, while writes continue --------------------------------------------------
 python3 "$source_dir/tests/integration/kvsctl/pairs.py" "$url" orders >pairs 2>&1 &
 writer=$!
-for _ in $(seq 200); do
-    [ ! -s pairs ] || break
-    sleep 0.05
-done
+await test -s pairs
 for i in 1 2 3 4 5; do
     ctl 0 backup "busy$i" orders
     grep -F -- '-pair"' "busy$i/orders.ndjson" | jq -r .value | sort | uniq -c >seen
     [ "$(awk '{ print $1 }' seen)" = 20 ] || fail "the items of one write are from several moments: $(cat seen)"
 done
 kill -0 "$writer" || fail "the writer exited: $(cat pairs)"
-kill "$writer"
-wait "$writer" || true
+kill -USR1 "$writer"
+wait "$writer" || fail "the writer failed: $(cat pairs)"
 writer=''
 
 # ---- a cancelled backup does not block the next one --------------------------------------------------
@@ -181,12 +189,10 @@ damaged 'is not a complete backup'
 # ---- an interrupted backup ---------------------------------------------------------------------------
 request POST '/v1/tables/orders/backup?partition=0' # another backup, for which ours has to wait
 expect 201
+other=$(jq -r .cursor "$work/body")
 kvsctl backup half >said 2>&1 &
 half=$!
-for _ in $(seq 200); do
-    [ ! -e half/orders.ndjson ] || break
-    sleep 0.05
-done
+await test -e half/orders.ndjson
 kill -TERM "$half"
 wait "$half" && fail "an interrupted backup exits with 0"
 says 'was removed'
@@ -194,7 +200,13 @@ says 'was removed'
 
 # ---- more tables than a process can open files by default --------------------------------------------
 for i in $(seq 40); do create_table "{\"name\": \"t$i\", \"partitions\": 1}"; done
-(ulimit -Sn 40 && ctl 0 backup everything) || fail "40 tables cannot be backed up: $(cat said)"
+(ulimit -Sn 40 && ctl 0 backup everything) &
+writer=$!
+await test -e everything/orders.ndjson
+sleep 2 # it waits for the other backup, and then has to begin again to get one moment
+request DELETE "/v1/tables/orders/backup?partition=0&cursor=$other"
+wait "$writer" || fail "40 tables cannot be backed up: $(cat said)"
+writer=''
 server_stop
 
 # ---- a malicious server ------------------------------------------------------------------------------
@@ -203,10 +215,7 @@ for table in '../../outside 1' 'notes 461168601842738790' 'notes 1 no-cursor'; d
     # shellcheck disable=SC2086 # words
     python3 "$source_dir/tests/integration/kvsctl/stranger.py" $table >port &
     writer=$!
-    for _ in $(seq 200); do
-        [ ! -s port ] || break
-        sleep 0.05
-    done
+    await test -s port
     KVS_ENDPOINTS=http://127.0.0.1:$(cat port) ctl 1 backup deep/er/there
     says 'Is it a kvs server?'
     [ ! -e deep/outside.ndjson ] || fail "a server chose where a file is written"

@@ -17,12 +17,21 @@ load=(python3 -B "$source_dir/tests/integration/redis/queue_load.py" "$source_di
 declare -A port
 settings='.pops.turn_timeout=30s' # a busy machine must not end a turn
 [ $# -eq 2 ] || settings='={}'
+# Nor must it cause a failover. The end of a process is noticed without this timeout.
+# shellcheck disable=SC2034 # for cluster.sh
+metadata_set=(--set plugins.service.metadata.session_timeout=10s)
 
 node_prepare() {
     [[ $1 = storage-* ]] || return 0
     read -r "port[$1]" < <("${mortal[@]}" python3 "$source_dir/tests/lib/ports.py" 127.0.0.1 1)
     # shellcheck disable=SC2034 # for cluster.sh
     node_set[$1]="--set plugins.transport.resp.listen=127.0.0.1:${port[$1]} --set plugins.procedure.redis$settings"
+}
+rejoin() { # NAME
+    node_start "$1"
+    wait_ready "$1"
+    wait_isr redis-0 3
+    wait_isr redis-channels 3
 }
 has_jobs() { [ "$(cat "$work/acknowledged" 2>/dev/null || echo 0)" -ge "$1" ]; }
 more_jobs() { wait_for 60 "more jobs" has_jobs $(($(cat "$work/acknowledged" 2>/dev/null || echo 0) + 300)); }
@@ -59,8 +68,7 @@ read -r -u "$watcher" reply && read -r -u "$watcher" reply
 exec {watcher}>&-
 wait_for 60 "the end of their connections" is_alone
 [ "$(say LLEN left)" = 2 ] || fail "a job was taken for a client that had left"
-node_start "$leader"
-wait_isr redis-0 3
+rejoin "$leader"
 
 leader=$(partition_leader redis-0 0)
 other=$(names_of storage | grep -vx "$leader" | head -n 1)
@@ -69,9 +77,7 @@ loader=$!
 wait_for 60 "the listeners" test -e "$work/listening"
 node_stop "$leader"
 wait $loader || fail "notifications or invalidations may be missed in silence"
-node_start "$leader"
-wait_isr redis-0 3
-wait_isr redis-channels 3
+rejoin "$leader"
 
 # A planned shutdown of the leader gives the clients of other servers no error.
 for _ in 1 2; do
@@ -84,9 +90,7 @@ for _ in 1 2; do
     touch "$work/stop"
     wait $loader || fail "a shutdown of $leader has disturbed the clients of other servers"
     rm "$work/stop" "$work/acknowledged"
-    node_start "$leader"
-    wait_isr redis-0 3
-    wait_isr redis-channels 3
+    rejoin "$leader"
 done
 
 "${load[@]}" run "$work" "${port[@]/#/127.0.0.1:}" >"$work/result" &
@@ -94,13 +98,13 @@ loader=$!
 mkdir "$work/group"
 "${load[@]}" group "$work/group" "${port[@]/#/127.0.0.1:}" >"$work/group/result" &
 consumers=$!
+wait_for 60 "the consumer group" test -e "$work/group/acknowledged"
 for _ in $(seq "${KILLS:-2}"); do
     more_jobs
     leader=$(partition_leader redis-0 0)
     node_kill "$leader"
     more_jobs
-    node_start "$leader"
-    wait_isr redis-0 3
+    rejoin "$leader"
 done
 touch "$work/stop" "$work/group/stop"
 wait $loader || fail "the load has failed"
