@@ -11,7 +11,7 @@ set(tsan_also "^$")
 set(tsan_not "^check_(index|compression)_")
 
 # CI also runs these in the release build: they check more there, or depend on its allocator and its speed.
-set(also_without_asan "^(cluster_usage|host_signals|http_(clients|messages)|test_method_memory|redis_.*)$")
+set(also_without_asan "^(cluster_usage|host_signals|http_(clients|messages)|test_method_memory.*|redis_.*)$")
 
 include(quick.cmake)
 
@@ -24,6 +24,15 @@ function(suits sanitizer test result)
   endif()
 endfunction()
 
+# AddressSanitizer records the stack of each malloc and free, only for its reports. Tests that repeat exactly do with the
+# caller, which the leak check needs. For whole stacks, run the program without ctest.
+function(shorten_stacks test)
+  get_test_property(${test} LABELS labels)
+  if(labels MATCHES "unit|fault|fuzz|sim" AND NOT labels MATCHES "threads|integration")
+    set_property(TEST ${test} APPEND PROPERTY ENVIRONMENT_MODIFICATION ASAN_OPTIONS=path_list_append:malloc_context_size=2)
+  endif()
+endfunction()
+
 # Gives the label `sanitized` to the tests of an area that suit the sanitizer. Programs that only other tests need are
 # built on request.
 function(choose_for_sanitizer tests targets)
@@ -33,6 +42,7 @@ function(choose_for_sanitizer tests targets)
     suits(${KVS_SANITIZE} ${test} chosen)
     if(chosen)
       set_property(TEST ${test} APPEND PROPERTY LABELS sanitized)
+      shorten_stacks(${test})
       set(unused)
     elseif(test IN_LIST targets AND test MATCHES "^test_")
       list(APPEND others ${test})

@@ -2,11 +2,13 @@
  *
  * Every method of the services when an allocation fails: each one in turn, once or permanently.
  *
- *   test_method_memory PLUGIN_FOLDER CONFIGURATION_FOLDER [METHOD]
+ *   test_method_memory PLUGIN_FOLDER - [METHOD]                       metadata and storage
+ *   test_method_memory PLUGIN_FOLDER CONFIGURATION_FOLDER [METHOD]    the config server
  *
  * The response is the same as without the failure, byte for byte, and so is the stored data. Or the
  * request is refused with a status of 500 or above; then the data is as its outcome says. Nothing
- * leaks. Each attempt runs in a child process, so that all begin with the same server.
+ * leaks. Each attempt runs in a child process, so that all begin with the same server. Its cost
+ * grows with the plugins that are loaded, so the two kinds of server are tested separately.
  *
  * The host's own methods are in tests/unit/core/test_host_memory.c, and dashboard.front is in
  * test_dashboard_memory.c. */
@@ -54,6 +56,7 @@ struct attempt {
 static struct standalone server;
 static char data_dir[] = "/tmp/kvs-memory-XXXXXX";
 static char **arguments;
+static int is_config_server;
 static struct attempt *shared;
 
 /* ---- requests -------------------------------------------------------------------------------- */
@@ -121,6 +124,12 @@ static const struct kvs_method *method_at(uint32_t n, void **ret_self)
         n -= ops->method_count;
     }
     return NULL;
+}
+
+static int is_served(const struct sample *s)
+{
+    return is_config_server ==
+           (strncmp(s->method, "config.", 7) == 0 || strncmp(s->method, "spring.", 7) == 0);
 }
 
 /* The fake host has no responses in pieces, so they are joined here. */
@@ -231,35 +240,26 @@ static void no_random(void *to, size_t size)
     memset(to, 7, size);
 }
 
-static void server_start(void)
+#define MUST(...) must(&(struct sample){__VA_ARGS__})
+
+static void config_server_start(void)
 {
-    static randombytes_implementation sodium_random = {.buf = no_random};
     static const char KEY[] = "000102030405060708090a0b0c0d0e0f000102030405060708090a0b0c0d0e0f";
     const struct kvs_fs *fs;
     struct kvs_file *file;
     char path[64];
 
-    assert_int_equal(randombytes_set_implementation(&sodium_random), 0);
-    standalone_init(&server, arguments[1]);
-    assert_non_null(mkdtemp(data_dir));
     (void)snprintf(path, sizeof path, "%s/config", data_dir);
     assert_int_equal(mkdir(path, 0700), 0); /* git needs a real folder */
-    server.host.data_dir = data_dir;
-    server.host.alloc = alloc;
     fs = server.host.fs;
     assert_int_equal(fs->open(fs->ctx, "key", KVS_FS_WRITE | KVS_FS_CREATE, &file, NULL), 0);
     assert_int_equal(fs->write(fs->ctx, file, 0, &(struct kvs_slice){KEY, 64}, 1, NULL), 0);
     fs->close(fs->ctx, file);
-    standalone_add(&server, "index-btree", NULL);
-    standalone_add(&server, "compression-lz4", NULL);
-    standalone_add(&server, "persistence-wal", (const char *[]){"segment_size", "1MiB", NULL});
-    standalone_add(&server, "procedure-transfer", NULL);
-    standalone_add(&server, "service-metadata", NULL);
-    standalone_add(&server, "service-storage", NULL);
     standalone_add(&server, "service-config",
                    (const char *[]){"backend", "directory", "repository", arguments[2], "interval",
                                     "1h", "cipher_key_file", "key", NULL});
     standalone_start(&server);
+    add_bytes(variable("$cipher"), MUST("spring.encrypt", 200, {NULL}, "secret"));
 }
 
 static struct kvs_writer binary_begin(const char *name)
@@ -307,15 +307,17 @@ static void peer_requests_make(struct kvs_slice cluster, uint32_t epoch)
     binary_end("$snapshot", &w);
 }
 
-#define MUST(...) must(&(struct sample){__VA_ARGS__})
-
-static int setup(void **state)
+static void storage_server_start(void)
 {
     uint64_t epoch;
 
-    (void)state;
-    shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    server_start();
+    standalone_add(&server, "index-btree", NULL);
+    standalone_add(&server, "compression-lz4", NULL);
+    standalone_add(&server, "persistence-wal", (const char *[]){"segment_size", "1MiB", NULL});
+    standalone_add(&server, "procedure-transfer", NULL);
+    standalone_add(&server, "service-metadata", NULL);
+    standalone_add(&server, "service-storage", NULL);
+    standalone_start(&server);
     MUST("configuration.set", 200, {NULL}, "{'session_timeout':'10m'}");
     MUST("tables.create", 201, {NULL},
          "{'name':'t','partitions':2,'indexes':[{'name':'color','path':'/color'},{'name':'tag'}]}");
@@ -344,10 +346,28 @@ static int setup(void **state)
         (unsigned)epoch);
     peer_requests_make(member(MUST("metadata.watch", 200, {NULL}, NULL), "cluster_id"),
                        (uint32_t)epoch);
-    add_bytes(variable("$cipher"), MUST("spring.encrypt", 200, {NULL}, "secret"));
     add_bytes(variable("$backup"), MUST("backup.begin", 200, {T}, NULL));
     add_bytes(variable("$cursor"),
               member(MUST("backup.begin", 201, {"table", "u", "partition", "0"}, NULL), "cursor"));
+}
+
+static int setup(void **state)
+{
+    static randombytes_implementation sodium_random = {.buf = no_random};
+
+    (void)state;
+    shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    assert_int_equal(randombytes_set_implementation(&sodium_random), 0);
+    standalone_init(&server, arguments[1]);
+    assert_non_null(mkdtemp(data_dir));
+    server.host.data_dir = data_dir;
+    server.host.alloc = alloc;
+    is_config_server = strcmp(arguments[2], "-") != 0;
+    if (is_config_server) {
+        config_server_start();
+    } else {
+        storage_server_start();
+    }
     (void)kvs_mock_run(server.mock, 1000);
     return 0;
 }
@@ -384,8 +404,10 @@ static void data_read(struct text *t)
     };
 
     for (size_t i = 0; i < KVS_ARRAY_COUNT(READS); i++) {
-        add_bytes(t, ask(&READS[i])->body);
-        add(t, "\n");
+        if (is_served(&READS[i])) {
+            add_bytes(t, ask(&READS[i])->body);
+            add(t, "\n");
+        }
     }
 }
 
@@ -411,6 +433,12 @@ static void attempt_run(const struct sample *s, uint64_t n, int once, struct att
     standalone_fini(&server);
 }
 
+static void text_copy(struct text *to, const struct text *from)
+{
+    to->len = 0;
+    add_bytes(to, kvs_slice(from->bytes, from->len));
+}
+
 /* Returns 0 if the child has crashed. */
 static int attempt(const struct sample *s, uint64_t n, int once, struct attempt *ret)
 {
@@ -424,7 +452,10 @@ static int attempt(const struct sample *s, uint64_t n, int once, struct attempt 
         _exit(0);
     }
     assert_int_equal(waitpid(child, &status, 0), child);
-    *ret = *shared;
+    ret->fired = shared->fired;
+    ret->status = shared->status;
+    text_copy(&ret->response, &shared->response);
+    text_copy(&ret->data, &shared->data);
     return status == 0;
 }
 
@@ -521,7 +552,8 @@ static void test_methods__nth_allocation_fails__right_or_refused(void **state)
     (void)state;
     assert_true(attempt(NULL, 0, 0, &idle));
     for (size_t i = 0; i < KVS_ARRAY_COUNT(SAMPLES); i++) {
-        if (arguments[3] == NULL || strcmp(arguments[3], SAMPLES[i].method) == 0) {
+        if (is_served(&SAMPLES[i]) &&
+            (arguments[3] == NULL || strcmp(arguments[3], SAMPLES[i].method) == 0)) {
             wrong += sweep(&SAMPLES[i], &idle);
         }
     }

@@ -100,7 +100,10 @@ static void die(const char *what)
 
 static const struct rule *rule_of(struct link *l)
 {
-    while (l->inode != 0 && l->asked < rule_count) {
+    if (l->inode == 0 && l->asked < rule_count) { /* slow, so only when a rule needs it */
+        l->inode = proxy_net_inode(l->fd[UP]);
+    }
+    while (l->asked < rule_count) {
         l->asked++;
         l->ruled = proxy_net_owns(rules[l->asked].pid, l->inode) ? l->asked : l->ruled;
     }
@@ -121,7 +124,6 @@ static void link_open(void)
         return;
     }
     l->fd[UP] = fd;
-    l->inode = proxy_net_inode(fd);
     l->connecting = 1;
     l->fd[DOWN] = proxy_net_connect(&target);
     if (l->fd[DOWN] < 0) {

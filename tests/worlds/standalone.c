@@ -151,7 +151,9 @@ void standalone_start(struct standalone *s)
         need(s->plugins[i]->start == NULL || s->plugins[i]->start(s->instances[i], &err) == 0,
              err.msg);
     }
-    fake_lead(&s->cluster, 0);
+    if (s->cluster.members[0].started) { /* by the metadata service */
+        fake_lead(&s->cluster, 0);
+    }
     (void)kvs_mock_run(s->mock, 2000);
 }
 

@@ -4,7 +4,7 @@
  * it is a plain unordered array. */
 #include "kvs/index.h"
 
-#define ENTRY_MAX 4096u
+#define ENTRY_MAX 256u
 
 static const struct kvs_mem_tag MEMORY = {"broken"};
 

@@ -2,6 +2,7 @@
 """Commands of the Redis protocol that write much or take long: they succeed, as a whole, and hold up nobody else."""
 import os
 import select
+import shutil
 import sys
 import tempfile
 
@@ -26,6 +27,15 @@ def restart(*sets):
     set_disk()
     server.start(*sets)
     return server.client()
+
+
+def forget():
+    """Under a sanitizer, the next restarts need not replay what earlier ones have, which is most of their time."""
+    if os.environ.get("KVS_SANITIZE"):
+        server.stop()
+        shutil.rmtree(os.path.join(server.work, "data"))
+        server.start()
+        server.client().gives("OK", "SET", "first", 1)
 
 
 def pages(cursor):
@@ -214,7 +224,9 @@ r = restart()
 r.gives(101, "BITCOUNT", "map")
 r.gives(COUNT, "ZCOUNT", "sum", "-inf", "+inf")
 r.gives(10, "ZCOUNT", "copy", "-inf", "+inf")
+forget()
 a_long_script_holds_up_only_its_database()
 a_unit_that_is_cut_short_is_undone()
+forget()
 the_limit_names_its_setting()
 server.stop()
