@@ -69,7 +69,7 @@ def tell(archive):
     server.archived("carts")
     server.send("DELETE", "/v1/tables/carts", status=204)
 
-    orders.write(*({"op": "put", "key": b"large%d" % i, "value": b"v%d" % i * 450000, "expires_at": None}
+    orders.write(*({"op": "put", "key": b"large%d" % i, "value": b"%d" % i * 900000, "expires_at": None}
                    for i in range(10)))  # more than one file holds
     before_mistake = orders.change()
     orders.write(*({"op": "delete", "key": key, "partition_key": place} for key, place in list(orders.items)[5:]))
@@ -109,7 +109,7 @@ def more_than_memory(archive):
     for run in range(3):
         model.change(100)
         for i in range(12):
-            model.write({"op": "put", "key": b"large%d" % (run * 6 + i), "value": b"v%d" % run * 500000})
+            model.write({"op": "put", "key": b"large%d" % (run * 6 + i), "value": b"%d" % run * 1000000})
     model.change(40)
     server.archived("t")
     server.restores(archive, "t", None, model.items)
