@@ -377,7 +377,7 @@ int kvs_item_touch(struct kvs_client *c, const char *table, struct kvs_slice key
 int kvs_item_add(struct kvs_client *c, const char *table, struct kvs_slice key, int64_t by,
                  int64_t *ret_sum, struct kvs_result **ret_result)
 {
-    const struct kvs_op op = {.kind = KVS_OP_ADD, .key = key, .by = by};
+    const struct kvs_op op = {.kind = KVS_OP_ADD, .flags = KVS_OP_BY_ZERO, .key = key, .by = by};
     struct kvs_result *r = NULL;
     int64_t sum = 0;
     int rc = kvs_item_run(c, table, &op, &r);

@@ -75,7 +75,7 @@ void line_write(struct kvs_buf *b, const struct kvs_op *op, struct kvs_slice kep
         put_indexes(b, op, kept_indexes);
         kvs_buf_append_str(b, (op->flags & KVS_OP_IF_ABSENT) != 0 ? ",\"if_absent\":true" : "");
     }
-    if (op->kind == KVS_OP_ADD && op->by != 0) {
+    if (op->kind == KVS_OP_ADD && (op->by != 0 || (op->flags & KVS_OP_BY_ZERO) != 0)) {
         kvs_buf_printf(b, ",\"by\":%" PRId64, op->by);
     }
     if (op->kind != KVS_OP_GET && op->kind != KVS_OP_DELETE && op->expires_at_ms != 0) {

@@ -97,6 +97,8 @@ final class TestJava {
                 ()
                         -> table.put("k", new Object()),
                 ()
+                        -> table.query("tag", eq(new java.util.Date())),
+                ()
                         -> table.put("k", 1, ttl(Duration.ZERO)),
                 ()
                         -> table.lock("k", ttl(null)),

@@ -188,6 +188,7 @@ static void take_call(struct call *call, const json_t *words)
     op->idempotency_key = text(more, "idempotency_key");
     op->flags = json_is_true(json_object_get(more, "if_absent")) ? KVS_OP_IF_ABSENT : 0;
     op->flags |= json_is_true(json_object_get(more, "as_put")) ? KVS_OP_AS_PUT : 0;
+    op->flags |= op->kind == KVS_OP_ADD && json_is_integer(operand) ? KVS_OP_BY_ZERO : 0;
     take_indexes(call, json_object_get(more, "indexes"));
 }
 

@@ -89,6 +89,13 @@ json_t *run(kvs_client *c, const json_t *words)
     const kvs::table table(c, "t");
     kvs::options o;
 
+    if (name == "batch" && json_array_size(words) == 2 && text(json_array_get(more, 0)) == "add" &&
+        json_array_size(more) == 3 && json_is_integer(json_array_get(more, 2))) {
+        const json_int_t by = json_integer_value(json_array_get(more, 2));
+        const kvs::result r = table.batch().add(text(json_array_get(more, 1)), by).run();
+
+        return json_pack("[I]", std::stoll(r->results[0]->item.value.ptr));
+    }
     if (name == "lock" && has_only(more, {"ttl", "wait", "do", "fence"})) {
         return lock(c, table, key, more);
     }

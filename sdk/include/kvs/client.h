@@ -268,6 +268,7 @@ enum kvs_acks {
 
 #define KVS_OP_IF_ABSENT 1u /* put: only if the item does not exist */
 #define KVS_OP_AS_PUT    2u /* kvs_item_update: keep nothing of the item. Since 0.4 */
+#define KVS_OP_BY_ZERO   4u /* add: if `by` is 0, add 0. Since 0.5 */
 
 /* An operation on an item. Members that are 0 or NULL have their default. */
 struct kvs_op {
@@ -287,7 +288,7 @@ struct kvs_op {
     /* To repeat a write whose outcome is unknown; default: a new key. */
     const char *idempotency_key;
     uint64_t timeout_ms;    /* default: the client's */
-    int64_t by;             /* add: the amount; 0 means 1 */
+    int64_t by;             /* add: the amount; 0 means 1, unless KVS_OP_BY_ZERO is set */
     uint64_t expires_at_ms; /* put, touch, add: Unix time, instead of ttl_ms */
     uint64_t wait_ms;       /* get: see kvs_item_run */
     uint64_t reserved[1];   /* must be 0 */

@@ -162,6 +162,7 @@ class operation
         }
         op_.timeout_ms = static_cast<std::uint64_t>(o_.timeout.count());
         op_.flags = (o_.if_absent ? KVS_OP_IF_ABSENT : 0) | (o_.as_put ? KVS_OP_AS_PUT : 0);
+        op_.flags |= op_.kind == KVS_OP_ADD ? KVS_OP_BY_ZERO : 0;
         return op_;
     }
 
@@ -434,7 +435,7 @@ class table
     // Returns the sum.
     std::int64_t add(std::string_view key, std::int64_t by = 1, options o = {}) const
     {
-        // The C library adds 1 if the amount is 0, so adding 0 is done as a read.
+        // Adding 0 only reads.
         return by == 0 ? current(key, o)
                        : std::stoll(text(
                              checked(run({KVS_OP_ADD, key, {}, std::move(o), by}))->item.value));

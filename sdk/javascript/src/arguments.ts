@@ -85,9 +85,20 @@ export function checkOptions(
   }
 }
 
+/** Refuses a Date: an item may hold it as text or as a number, and neither is
+ * what it would be converted to. */
+export function checkNoDate(bound: unknown): void {
+  if (Object.prototype.toString.call(bound) === '[object Date]') {
+    throw new InvalidRequest(
+      'a Date cannot select items: use toISOString() or getTime(), as in the items',
+    );
+  }
+}
+
 /** Refuses what has no useful form as text. Undefined stands for no bound. */
 export function checkBounds(bounds: unknown[]): void {
   for (const bound of bounds) {
+    checkNoDate(bound);
     if (
       bound === null ||
       typeof bound === 'boolean' ||

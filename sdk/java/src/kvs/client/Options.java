@@ -2,7 +2,9 @@
 package kvs.client;
 
 import java.lang.System.Logger.Level;
+import java.util.Calendar;
 import java.util.Collection;
+import java.util.Date;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
@@ -122,12 +124,21 @@ final class Options {
                 method + " has no option " + given + ". Its options: " + methods);
     }
 
+    /** The text of these is in no order, and no value is stored with it. */
+    private static Object noDate(Object given) {
+        if (given instanceof Date date && date.getClass() == Date.class
+                || given instanceof Calendar) {
+            throw KvsException.invalid("a Date or Calendar cannot select items: use toInstant()");
+        }
+        return given;
+    }
+
     private static Object bound(Object given) {
         if (given instanceof Boolean || given instanceof Collection || given instanceof Map
                 || given instanceof Optional) {
             throw KvsException.invalid(given + " cannot select items: use text, bytes or a number");
         }
-        return given;
+        return noDate(given);
     }
 
     private void set(Name name, Object given) {
@@ -151,7 +162,7 @@ final class Options {
                 if (eq != null && !Objects.deepEquals(eq, given)) {
                     Session.LOG.log(Level.WARNING, "eq is given twice: only the last one counts");
                 }
-                eq = given;
+                eq = noDate(given);
                 hasEq = true;
                 break;
             case EXACT:
