@@ -6,10 +6,15 @@
  * file is corrected. To do this, documents are read from the "content", a commit created here that
  * contains the valid versions. Its parents are the served commit and the last commits in which
  * those files were valid. If an application gets exactly the configuration of one of these parents,
- * that parent is reported as its version (ask.c). */
+ * that parent is reported as its version (ask.c).
+ *
+ * If this server has served no valid version, it looks for one along the first parents. */
 #include "config.h"
 
 #include <stdlib.h>
+
+#define PAST_COMMITS_MAX  1000u /* that are searched for a valid version of a file */
+#define PAST_VERSIONS_MAX 20u   /* of the file that are checked there */
 
 struct check {
     struct config *self;
@@ -21,6 +26,8 @@ struct check {
     struct kvs_error *err;
     git_tree_update *kept; /* valid versions of invalid files */
     size_t kept_count, kept_room;
+    uint32_t searches_past, past_count;
+    char past[CONFIG_PARENT_MAX][CONFIG_COMMIT_SIZE]; /* where that search has found some */
     /* The paths that are imported, and the files outside the folders that are read which were
      * checked because of them. */
     struct kvs_arena arena;
@@ -282,6 +289,88 @@ static int arena_end(const struct check *c, struct kvs_arena *arena, int rc)
     return failed ? kvs_err(c->err, KVS_ENOMEM, "out of memory") : rc;
 }
 
+/* Adds the problems that make a file of c->commit invalid. */
+static int check_validity(struct check *c, const char *path, struct kvs_arena *arena,
+                          struct document **ret)
+{
+    uint32_t before = c->problems->count;
+    int rc = check_file(c, c->tree, path, arena, c->problems, ret);
+
+    rc = rc != 0 ? rc : check_imports(c, *ret, arena);
+    if (rc == 0 && c->problems->count == before && is_for_kvsd(*ret)) {
+        rc = check_compositions(c, path, arena);
+    }
+    return rc;
+}
+
+static void past_add(struct check *c, const char *commit)
+{
+    for (uint32_t i = 0; i < c->past_count; i++) {
+        if (strcmp(c->past[i], commit) == 0) {
+            return;
+        }
+    }
+    if (c->past_count < CONFIG_PARENT_MAX) {
+        memcpy(c->past[c->past_count++], commit, CONFIG_COMMIT_SIZE);
+    }
+}
+
+/* Keeps the version of an earlier commit, if it was valid there. */
+static int keep_from(struct check *c, const char *commit, git_tree *tree, const char *path,
+                     int *ret_kept)
+{
+    struct config_problems problems = {0};
+    struct check then = {.self = c->self,
+                         .repo = c->repo,
+                         .commit = commit,
+                         .tree = tree,
+                         .problems = &problems,
+                         .err = c->err};
+    git_tree *good = c->good;
+    struct document *d;
+    int rc;
+
+    kvs_arena_init(&then.arena, c->self->host, NULL, 0);
+    then.all.arena = &then.arena;
+    rc = check_validity(&then, path, &then.arena, &d);
+    if (rc == 0 && problems.count == 0) {
+        c->good = tree;
+        rc = keep(c, path, &then.arena, ret_kept);
+        c->good = good;
+        past_add(c, commit);
+    }
+    return arena_end(c, &then.arena, rc);
+}
+
+/* Searches the history, back to where the file was added. If the file could be parsed, other files
+ * may be why it is invalid, so in the nearest commits it is checked even if it is the same. */
+static int keep_from_past(struct check *c, const char *path, int is_parsed, int *ret_kept)
+{
+    char commit[CONFIG_COMMIT_SIZE];
+    uint32_t checked_count = 0;
+    git_oid checked = {0};
+    int rc = 0, goes_on = 1;
+
+    memcpy(commit, c->commit, sizeof commit);
+    for (uint32_t i = 0; goes_on && i < PAST_COMMITS_MAX; i++) {
+        git_tree_entry *entry = NULL;
+        git_tree *tree = NULL;
+
+        goes_on = mirror_parent(c->repo, commit, 0, commit) &&
+                  mirror_tree(c->repo, commit, &tree, NULL) == 0 &&
+                  git_tree_entry_bypath(&entry, tree, path) == 0;
+        if (goes_on && ((is_parsed && i < PAST_VERSIONS_MAX / 2) ||
+                        !git_oid_equal(git_tree_entry_id(entry), &checked))) {
+            checked = *git_tree_entry_id(entry);
+            rc = keep_from(c, commit, tree, path, ret_kept);
+            goes_on = rc == 0 && !*ret_kept && ++checked_count < PAST_VERSIONS_MAX;
+        }
+        git_tree_entry_free(entry);
+        git_tree_free(tree);
+    }
+    return rc;
+}
+
 static int check_document(struct check *c, const char *path)
 {
     uint32_t before = c->problems->count;
@@ -293,13 +382,12 @@ static int check_document(struct check *c, const char *path)
         return kvs_err(c->err, KVS_ECANCELED, "the server is stopping");
     }
     kvs_arena_init(&arena, c->self->host, NULL, 0);
-    rc = check_file(c, c->tree, path, &arena, c->problems, &d);
-    rc = rc != 0 ? rc : check_imports(c, d, &arena);
-    if (rc == 0 && c->problems->count == before && is_for_kvsd(d)) {
-        rc = check_compositions(c, path, &arena);
-    }
+    rc = check_validity(c, path, &arena, &d);
     if (rc == 0 && c->problems->count > before) {
         rc = keep(c, path, &arena, &kept);
+        if (rc == 0 && !kept && c->searches_past) {
+            rc = keep_from_past(c, path, d != NULL, &kept);
+        }
     }
     for (uint32_t i = before; kept && i < c->problems->count && i < CONFIG_PROBLEM_MAX; i++) {
         c->problems->list[i].serving = SERVING_GOOD_VERSION;
@@ -456,6 +544,9 @@ static int put_kept(struct check *c, char ret_content[CONFIG_COMMIT_SIZE])
     for (uint32_t i = 0; count < CONFIG_PARENT_MAX && served_before(c, i, parents[count]); i++) {
         count += holds_kept(c, parents[count]) ? 1 : 0;
     }
+    for (uint32_t i = 0; count < CONFIG_PARENT_MAX && i < c->past_count; i++) {
+        memcpy(parents[count++], c->past[i], sizeof parents[0]);
+    }
     return mirror_commit(c->repo, &id, parents, count, ret_content, c->err);
 }
 
@@ -463,8 +554,12 @@ int check_commit(struct config *self, git_repository *repo, const char *commit, 
                  int all, struct config_problems *problems, char ret_content[CONFIG_COMMIT_SIZE],
                  struct kvs_error *err)
 {
-    struct check c = {
-        .self = self, .repo = repo, .commit = commit, .problems = problems, .err = err};
+    struct check c = {.self = self,
+                      .repo = repo,
+                      .commit = commit,
+                      .problems = problems,
+                      .err = err,
+                      .searches_past = 1};
     int rc;
 
     memset(problems, 0, sizeof *problems);

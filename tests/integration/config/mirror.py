@@ -173,6 +173,23 @@ def outage() -> None:
     site.server.stop()
 
 
+def newcomer() -> None:
+    """A new server serves the same last good versions as one that saw each commit."""
+    site = Site("loose")
+    for text in ("rate: 2", "spring.config.import: none.yml", "rate: [", "rate: ["):
+        (site.repo / "billing.yml").write_text(text)
+        site.commit()
+        site.refresh()
+    before = site.get("billing").json()["version"]
+    site.server.stop()
+    shutil.rmtree(site.mirror)
+    site.server.start()
+    site.refresh()
+    after = site.get("billing").json()
+    check(after["version"] == before and after["config"] == {"rate": 2}, after)
+    site.server.stop()
+
+
 def labels_and_webhooks() -> None:
     secret, tokens = Path(work.name, "secret"), Path(work.name, "tokens")
     secret.write_text("hush\n")
@@ -211,6 +228,7 @@ cases = [
     for rest in itertools.product(names, DAMAGES, ["running", "stopped"])
 ]
 outage()
+newcomer()
 labels_and_webhooks()
 for case in cases if sys.argv[3:] else cases[::SAMPLE_STEP]:
     if set(sys.argv[3:]) <= {*case, "--all"}:
