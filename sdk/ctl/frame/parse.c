@@ -338,6 +338,24 @@ static enum outcome too_many(struct ctl *ctl, size_t max)
                             : advise(ctl, "kvsctl %s --help", name_of(ctl, c));
 }
 
+/* These become parts of a path. An empty one would make it the path of something else. */
+static enum outcome check_names(struct ctl *ctl)
+{
+    static const char *const NAMES[] = {"APPLICATION", "PROFILE", "TABLE", "INDEX",
+                                        "SERVER",      "NAME",    NULL};
+    const struct line *line = &ctl->line;
+    struct kvs_slice rest = kvs_slice_str(line->word_count == 0 ? "" : line->command->words);
+
+    for (size_t i = 0; i < line->word_count && rest.len > 0; i++) {
+        int index = kvs_word_index(kvs_list_next(&rest, ' '), NAMES);
+
+        if (index >= 0 && line->words[i][0] == '\0') {
+            return fail(ctl, MISUSED, "%s is empty", NAMES[index]);
+        }
+    }
+    return DONE;
+}
+
 static enum outcome check_words(struct ctl *ctl)
 {
     const struct line *line = &ctl->line;
@@ -357,7 +375,7 @@ static enum outcome check_words(struct ctl *ctl)
         (void)fail(ctl, MISUSED, "%.*s is missing:", (int)strcspn(missing, " ."), missing);
         return advise(ctl, "kvsctl %s %s", name_of(ctl, c), c->words);
     }
-    return DONE;
+    return check_names(ctl);
 }
 
 static enum outcome settle(struct ctl *ctl)
