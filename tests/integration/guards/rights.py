@@ -40,6 +40,7 @@ class World:
         self.root = token("admin", "*")
         self.callers = [Caller("anyone", "", FOREIGN)] + [Caller(role, token(role, tables), database) for role in ROLES[1:]
                                                          for database, tables in ((OWN, "redis-1,redis-channels"), (FOREIGN, "redis-1"))]
+        self.partial = Caller("admin", token("admin", "redis-0,redis-1"), OWN)
         self.server = Server(PATIENT, f"node.access.tokens_file={folder}/tokens", "plugins.persistence.wal.sync=os")
         self.http = self.server.connect()
         self.stranger = self.login(Caller("admin", self.root, FOREIGN))
@@ -107,6 +108,10 @@ def main(world: World) -> None:
             faults = list(world.faults(caller, way))
             faults += [] if list(map(world.items, untouched)) == before else ["a database has changed"]
             wrong += [f"{caller.role} in database {caller.database}, {way}: {fault}" for fault in faults]
+    for row in (row for row in ROWS if row.kind == "server"):  # it must not begin with the databases that it may use
+        before = list(map(world.items, [FOREIGN, OWN]))
+        world.login(world.partial).refuses("NOPERM", *DATA.command(row))
+        wrong += [] if list(map(world.items, [FOREIGN, OWN])) == before else [f"{row} was refused, but has changed something"]
     world.stranger.gives(SECRET.encode(), "CLIENT", "GETNAME")
     check(not wrong, "\n".join(wrong))
     world.server.stop()

@@ -239,7 +239,12 @@ static void auth(const struct local *l)
 
 static void flushall(const struct local *l)
 {
-    if (l->argc == 1 || (l->argc == 2 && (local_is(l, 1, "sync") || local_is(l, 1, "async")))) {
+    struct identity who;
+
+    if (token_refusal(l->conn, &who) == NULL && !who.has_all) {
+        reply_error(l->out, "NOPERM FLUSHALL needs a token for all databases: use FLUSHDB");
+    } else if (l->argc == 1 ||
+               (l->argc == 2 && (local_is(l, 1, "sync") || local_is(l, 1, "async")))) {
         job_flushall(l->conn);
     } else {
         reply_error(l->out, "ERR syntax error");

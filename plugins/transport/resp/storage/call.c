@@ -292,7 +292,8 @@ const char *token_refusal(struct conn *c, struct identity *ret)
     if (ret != NULL) {
         ret->has_token = call.req.caller != NULL;
         ret->is_limited = call.req.tables != NULL;
-        ret->is_admin = call.req.access == KVS_ACCESS_ADMIN && covers_all_databases(&call);
+        ret->has_all = (uint32_t)covers_all_databases(&call);
+        ret->is_admin = call.req.access == KVS_ACCESS_ADMIN && ret->has_all;
     }
     remains = remains_of(&call.req);
     remains_free(&remains);

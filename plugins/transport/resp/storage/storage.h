@@ -90,6 +90,7 @@ void call_last_done(struct call *call, struct kvs_slice output, const char *erro
 struct identity {
     uint32_t has_token;  /* 0: the server has admitted it without looking at one */
     uint32_t is_limited; /* to some tables */
+    uint32_t has_all;    /* databases */
     uint32_t is_admin;   /* of all databases */
 };
 
