@@ -161,6 +161,8 @@ struct sums {
     /* Bytes of items that will be freed once their logs are committed, and bytes of the other items
      * in tables that evict. */
     _Atomic uint64_t leaving, cached;
+    _Atomic uint32_t is_measured;     /* its memory is known, since the recovery */
+    _Atomic uint64_t indexed_version; /* of its map; 0: an index is not complete */
     _Atomic uint64_t alone; /* partitions that it leads, and whose followers are all silent */
     _Atomic uint64_t marks[MARK_KINDS][MARKS_MAX]; /* their node_mark, followed by zeros */
     _Atomic uint64_t wait_us; /* the longest of the last waits for followers in sync */
@@ -224,13 +226,16 @@ struct storage {
     _Atomic uint32_t data_state; /* enum data_state */
     _Atomic uint32_t backups;    /* backups in progress, counted per partition */
     _Atomic uint64_t memory[STORAGE_LOOP_MAX];
-    _Atomic uint64_t claimed_bytes; /* by calls of procedures that are running */
-    uint64_t memory_limit;          /* the setting, or what the container allows; 0: none */
-    _Atomic uint64_t flight_bytes;  /* bytes being written to disk */
-    _Atomic uint64_t full_at_ns;    /* see partition_conf */
-    _Atomic uint64_t stored_at_ns;  /* see partition_conf */
-    int journal_was_full;           /* at the last upkeep of loop 0 */
-    _Atomic int64_t gets_room;      /* what is left of GETS_SIZE_MAX */
+    _Atomic uint64_t claimed_bytes;  /* by calls of procedures that are running */
+    uint64_t memory_limit;           /* the setting, or what the container allows; 0: none */
+    _Atomic uint64_t flight_bytes;   /* bytes being written to disk */
+    _Atomic uint64_t full_at_ns;     /* see partition_conf */
+    _Atomic uint64_t stored_at_ns;   /* see partition_conf */
+    uint64_t indexed_version;        /* of the map whose indexes loop 0 has noted last */
+    _Atomic uint32_t indexes_paused; /* that was logged since then */
+    uint64_t indexes_hash;           /* of that note */
+    int journal_was_full;            /* at the last upkeep of loop 0 */
+    _Atomic int64_t gets_room;       /* what is left of GETS_SIZE_MAX */
     /* Requests that wait for a change. [0]: from clients; [1]: forwarded by other servers. */
     _Atomic uint32_t waiting[2];
     _Atomic uint64_t pieces; /* bytes of changes being sent in streaming responses */
@@ -341,7 +346,7 @@ static inline void run_last(const struct storage *s, uint32_t loop, struct kvs_t
     }
 }
 
-/* Called on any loop for a write of about this size. Returns whether puts are refused; see
+/* Called on any loop for a write of about this size. Returns enum over_memory; see
  * node/memory.c. */
 uint32_t memory_admit(struct storage *s, uint64_t bytes);
 /* Called before the response to a write: what that has freed counts for the client's next one. */

@@ -91,7 +91,7 @@ static void part_work(struct part *part, uint64_t now_ms)
     part->busy |= partition_upkeep(part->partition) != 0;
     part->busy |= partition_forget(part->partition, l->forget_ms, WORK_MAX) == WORK_MAX;
     part->busy |= partition_pack(part->partition, WORK_MAX) != 0;
-    part->busy |= partition_build_step(part->partition, WORK_MAX) != 0;
+    part->busy |= indexes_work(part, WORK_MAX) != 0;
     part->busy |= backup_work(part, now_ms) != 0;
     if (part->busy && !l->work_posted) {
         l->work_posted = 1;
@@ -187,6 +187,7 @@ static void on_measure(struct kvs_task *task)
 
 /* Totals over the partitions of a loop. */
 struct totals {
+    int has_builds;
     uint32_t has_waiters, diverged_count, crowded_count;
     uint64_t diverged[DIVERGED_MAX], crowded[CROWDED_MAX];
     uint64_t items, bytes, behind, full, alone;
@@ -254,6 +255,7 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     probation_upkeep(part, now_ns);
     repair_look(part);
     rebuild_look(part);
+    sum->has_builds |= indexes_are_due(part);
     if (part->rebuild != NULL || part->repair != REPAIR_NONE) {
         return;
     }
@@ -308,6 +310,7 @@ static void upkeep(void *arg)
         atomic_store_explicit(&s->sums[l->index].crowded[i], sum.crowded[i], memory_order_relaxed);
     }
     total = memory_judge(l, &sum.memory, now_ms);
+    indexes_look(l, sum.has_builds);
     if (l->index == 0 && s->newest != NULL) {
         disk_look(s, kvs_mono_ns(s->host));
         contact_look(s, kvs_mono_ns(s->host));

@@ -231,7 +231,8 @@ def a_full_table_still_pops():
     r.refuses("OOM", "MSET", "k", 2, "more", 1)
     r.gives(b"1", "GET", "k")
     r.gives(b"b", "RPOPLPUSH", "l", "working")
-    r.refuses("OOM", "SCRIPT", "LOAD", "return 1")
+    r.gives(1, "EVALSHA", r("SCRIPT", "LOAD", "return 1"), 0)
+    r.refuses("OOM", "SCRIPT", "LOAD", "--" * 40000)
     r.refuses("OOM", "EVAL", "--" * 40000, 0)
     r.gives(b"b", "EVAL", "return redis.call('lpop', 'working')", 0)
     for number, more, says in ((4, {"partitions": 2}, "one partition"), (5, {"partitions": 1, "index": "hash"}, "btree")):

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """No command or script takes a server far beyond its memory_limit, and what frees memory still works there."""
 import json
+from pathlib import Path
 
 from world import PATIENT, Error, Server, check, until, wire
 
@@ -70,4 +71,51 @@ server = Server("node.threads=1", f"plugins.service.storage.memory_limit={LIMIT 
 server.send("POST", "/v1/tables", {"name": "plain", "partitions": 1}, 201)
 statuses = [server.ask("PUT", f"/v1/tables/plain/items/{i}", PAGE * 10).status for i in range(10)]
 check(statuses == [201] * 9 + [507], f"the ninth write fills the server: {statuses}")
+server.stop()
+
+# An index that does not fit waits for room, also after a restart. One that was complete keeps working.
+server = Server(PATIENT, "node.threads=2", f"plugins.service.storage.memory_limit={LIMIT // 4}")
+
+
+def note() -> list[bytes]:
+    return [path.read_bytes() for path in Path(server.work).glob("data/**/blobs/indexes")]
+
+
+until(note, "the server notes its indexes")
+r, TABLE, FIRST_NOTE = server.client(), "/v1/tables/plain", note()
+r.pipeline([["SET", "text", PAGE], ["HSET", "small", "f", "long"], ["HSET", "large", "f", PAGE, "g", PAGE]])
+server.send("POST", "/v1/tables", {"name": "plain", "partitions": 4, "indexes": [{"name": "n", "type": "number", "path": "/n"}]}, 201)
+server.send("POST", TABLE + "/batch", [{"op": "put", "key": f"{i:0200}", "value": json.dumps({"n": i, "all": list(range(40))})} for i in range(2000)])
+server.ask("PUT", TABLE + "/items/text", PAGE[:1000])
+until(lambda: note() != FIRST_NOTE, "the index is noted")
+server.send("PATCH", TABLE, {"add_indexes": [{"name": "all", "type": "number", "path": "/all"}]})
+
+
+def query(index: str) -> int:
+    return server.ask("GET", f"{TABLE}/indexes/{index}/items?eq=1").status
+
+
+def check_paused() -> None:
+    until(lambda: server.metric("kvs_storage_memory_bytes") > LIMIT // 4 * 17 // 16, "the index fills the server")
+    until(lambda: query("n") == 200, "the complete index works")
+    check(query("all") == 503 and server.metric("kvs_storage_memory_bytes") < LIMIT // 4 * 7 // 6, "the build goes far beyond the limit")
+
+
+check_paused()
+server.stop()
+server.start()
+check_paused()
+
+# On that full server, values can shrink, and a client can load the script that releases its lock.
+r = server.client()
+for words in (["SET", "text"], ["HSET", "small", "f"], ["HSET", "large", "f"]):
+    r.refuses("memory_limit", *words, PAGE + b"x")
+    check(not isinstance(r(*words, "x"), Error), f"{words} of a shorter value is refused")
+r.gives(1, "EVALSHA", r("SCRIPT", "LOAD", "return redis.call('del', 'text')"), 0)
+statuses = [server.ask("PUT", TABLE + "/items/text", value).status for value in (PAGE[:1001], json.dumps({"n": list(range(40))}), "x")]
+check(statuses == [507, 507, 204], f"longer, shorter with more entries, shorter: {statuses}")
+
+server.send("POST", TABLE + "/batch", [{"op": "delete", "key": f"{i:0200}"} for i in range(1700)])
+until(lambda: query("all") == 200, "the build goes on")
+check(len(server.send("GET", TABLE + "/indexes/all/items?eq=1&limit=1000")["items"]) == 300, "the index lacks items")
 server.stop()

@@ -4,7 +4,8 @@
  *
  * A client keeps its connection through a failover, and then still believes that its scripts are
  * known. So EVAL stores them, too. Some programs make up a new script for each call, so only the
- * newest EVALS_MAX of those are kept.
+ * newest EVALS_MAX of those are kept. Where SCRIPT LOAD finds no room, it stores the script as EVAL
+ * does: clients need it to release locks and to finish jobs.
  *
  * A script belongs to the cluster. A database that lacks it asks the others, and keeps a copy as if
  * it had come with EVAL.
@@ -16,7 +17,7 @@
 #include "lua_private.h"
 
 #define EVALS_MAX 500u
-#define FREE_SIZE (64u << 10) /* up to this size, EVAL stores a script even if memory is full */
+#define FREE_SIZE (64u << 10) /* up to this size, a script is stored even if memory is full */
 #define TIME_SIZE 8u
 #define KEY_SIZE  (PREFIX_SIZE + SHA_LEN)
 
@@ -124,26 +125,40 @@ static void forget_oldest_eval(struct call *c)
     }
 }
 
-static void script_store(struct call *c, const struct script *s, uint64_t time_ms)
+static int script_put(struct call *c, const struct script *s, uint64_t time_ms)
 {
     uint32_t flags = time_ms != 0 && s->text.len <= FREE_SIZE ? KVS_PUT_FREES : 0;
-    uint32_t has_written = c->request->unit.has_written;
     struct kvs_txn_item item;
     char room[KEY_SIZE], *value;
 
     if (script_find(c, s, &item) && (time_ms != 0 || time_of(&item) == 0)) {
-        return;
+        return 0;
     }
     if (time_ms != 0) {
         forget_oldest_eval(c);
     }
     value = call_alloc(c, TIME_SIZE + s->text.len);
-    if (value != NULL) {
-        kvs_put_u64(value, time_ms);
-        memcpy(value + TIME_SIZE, s->text.ptr, s->text.len);
-        item = (struct kvs_txn_item){key_of(s, room), kvs_slice(value, TIME_SIZE + s->text.len),
-                                     kvs_slice_str(KVS_PART_TYPE), 0};
-        (void)call_wrote(c, c->txn->put(c->txn, &item, flags));
+    if (value == NULL) {
+        return 0; /* the call has failed already */
+    }
+    kvs_put_u64(value, time_ms);
+    memcpy(value + TIME_SIZE, s->text.ptr, s->text.len);
+    item = (struct kvs_txn_item){key_of(s, room), kvs_slice(value, TIME_SIZE + s->text.len),
+                                 kvs_slice_str(KVS_PART_TYPE), 0};
+    return c->txn->put(c->txn, &item, flags);
+}
+
+static void script_store(struct call *c, const struct script *s, uint64_t time_ms)
+{
+    uint32_t has_written = c->request->unit.has_written;
+    int rc = script_put(c, s, time_ms);
+    int is_full = rc == KVS_ENOMEM || (rc != 0 && (c->txn->flags & KVS_TXN_TABLE_FULL) != 0);
+
+    if (is_full && time_ms == 0) {
+        rc = script_put(c, s, c->txn->now_ms);
+    }
+    if (rc != 0) {
+        (void)call_wrote(c, rc);
     }
     c->request->unit.has_written = has_written; /* the script itself has not begun to write */
 }

@@ -110,12 +110,28 @@ static uint32_t put_flags(const struct call *c, const struct kvs_txn_item *item)
     return has_credit ? KVS_PUT_REFILLS : 0;
 }
 
+/* Whether it replaces a larger item. After such a write, one of the same size will do: the head of
+ * a collection follows its member. */
+static int shrinks(const struct call *c, const struct kvs_txn_item *item)
+{
+    struct kvs_txn_item old;
+
+    return c->txn->peek(c->txn, item->key, &old) &&
+           item->value.len < old.value.len + (c->request->unit.has_written != 0);
+}
+
 static void stored_put(struct call *c, const struct kvs_txn_item *item)
 {
     enum type type = type_of(item);
 
     if (call_check(c, call_has_level(c, TYPES[type].level) ? 0 : FAILURE_OLD_SERVERS)) {
-        note_write(c, c->txn->put(c->txn, item, put_flags(c, item)), item->value.len);
+        uint32_t flags = put_flags(c, item);
+        int rc = c->txn->put(c->txn, item, flags);
+
+        if (rc == KVS_ENOMEM && flags == 0 && shrinks(c, item)) {
+            rc = c->txn->put(c->txn, item, KVS_PUT_REFILLS);
+        }
+        note_write(c, rc, item->value.len);
         waiters_note(c->request->db, item->key, type);
     }
 }

@@ -196,7 +196,8 @@ static void answer_list(struct gather *g)
         kvs_refuse(req, 404, "table_not_found", "the table was deleted");
     } else if (building) {
         kvs_postpone(req, 503, "index_building", 1000,
-                     "the index is still being built: try again soon");
+                     "the index is still being built: try again soon. That pauses while a server "
+                     "is at its memory_limit");
     } else if (no_memory) {
         kvs_no_memory(req);
     } else {

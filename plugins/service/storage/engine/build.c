@@ -128,6 +128,30 @@ const char *partition_building(const struct partition *p, uint32_t i, uint64_t *
     return NULL;
 }
 
+void partition_secondary_defer(struct partition *p, uint32_t secondary_id)
+{
+    struct secondary *s = secondary_find(p, secondary_id);
+
+    KVS_ASSERT(p->host, p->item_count == 0);
+    if (s != NULL) {
+        s->state = BUILD_WAITS;
+    }
+}
+
+void partition_defer_like(struct partition *p, const struct partition *former)
+{
+    for (uint32_t i = 0; i < former->secondary_count; i++) {
+        if (former->secondaries[i]->state != BUILD_READY) {
+            partition_secondary_defer(p, former->secondaries[i]->def.id);
+        }
+    }
+}
+
+int partition_is_shedding(const struct partition *p)
+{
+    return p->dropped != NULL;
+}
+
 int partition_build_step(struct partition *p, uint32_t max)
 {
     if (secondaries_shed(p, max)) {

@@ -8,6 +8,8 @@
 #include "kvs/method.h"
 #include "partition_private.h"
 
+#define ENTRY_OVERHEAD 32u /* about what an entry of an index takes besides its value and name */
+
 /* The version of the item that is visible at this level, or NULL if it does not exist or has
  * expired. */
 static struct item *seen(struct partition *p, const struct write_op *op, uint32_t read,
@@ -56,9 +58,33 @@ static int over_limits(const struct partition *p, const struct write_op *op, con
 struct version_change {
     struct item_parts parts;
     struct record record;
-    uint32_t success;  /* result if it succeeds (enum write_result) */
-    uint32_t left_out; /* indexes that could not store an explicit key, as bits */
+    uint32_t success;         /* result if it succeeds (enum write_result) */
+    uint32_t left_out;        /* indexes that could not store an explicit key, as bits */
+    const struct item *bound; /* it must take no more memory than this version; may be NULL */
 };
+
+struct weight {
+    uint64_t bytes, entry_count;
+};
+
+static int weigh_entry(void *arg, struct secondary *s, struct kvs_slice encoded)
+{
+    struct weight *w = arg;
+
+    (void)s;
+    w->bytes += encoded.len;
+    w->entry_count++;
+    return 0;
+}
+
+/* The memory of a version with its entries in indexes. */
+static uint64_t weight_of(struct partition *p, const struct item *it)
+{
+    struct weight w = {item_size(it), 0};
+
+    (void)secondaries_each(p, it, weigh_entry, &w);
+    return w.bytes + w.entry_count * (ENTRY_OVERHEAD + item_name(it).len);
+}
 
 static int indexes_say(const struct partition *p, struct write_op *op, uint32_t left_out,
                        struct kvs_arena *arena)
@@ -77,6 +103,10 @@ static uint32_t commit_version(struct partition *p, struct batch *b, struct writ
 
     if (fresh == NULL) {
         return WRITE_NO_MEMORY;
+    }
+    if (v->bound != NULL && weight_of(p, fresh) > weight_of(p, v->bound)) {
+        item_discard(p, fresh);
+        return WRITE_OVER_MEMORY;
     }
     rc = secondaries_add(p, fresh, op->kind == WRITE_PUT ? &left_out : NULL);
     if (rc == 0) {
@@ -107,9 +137,10 @@ static struct kvs_slice own_partition_key(const struct write_op *op)
 }
 
 static uint32_t op_put(struct partition *p, struct batch *b, struct write_op *op, struct item *it,
-                       struct kvs_arena *arena)
+                       const struct item *bound, struct kvs_arena *arena)
 {
     struct version_change v = {.success = it == NULL ? WRITE_CREATED : WRITE_REPLACED,
+                               .bound = bound,
                                .parts = {.key = op->key,
                                          .partition_key = op->partition_key,
                                          .value = op->value,
@@ -313,7 +344,7 @@ uint32_t op_write(struct partition *p, struct batch *b, struct write_op *op, str
     if (disk_is_full(p)) {
         return WRITE_NO_SPACE;
     }
-    return op->kind == WRITE_PUT ? op_put(p, b, op, it, arena) : op_touch(p, b, op, it);
+    return op->kind == WRITE_PUT ? op_put(p, b, op, it, NULL, arena) : op_touch(p, b, op, it);
 }
 
 uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *wb,
@@ -331,8 +362,13 @@ uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *
     if (op->spares_part && it != NULL && it->type == TYPE_PART) {
         return WRITE_FORBIDDEN;
     }
-    if (adds && wb->over_memory) {
-        return WRITE_OVER_MEMORY;
+    if (adds && wb->over_memory != MEMORY_ROOMY) {
+        int shrinks = op->kind == WRITE_PUT && it != NULL && op->value.len < it->value_len;
+
+        if (!shrinks || wb->over_memory == MEMORY_EXHAUSTED) {
+            return WRITE_OVER_MEMORY;
+        }
+        return disk_is_full(p) ? WRITE_NO_SPACE : op_put(p, b, op, it, it, wb->arena);
     }
     if (op->kind == WRITE_ADD) {
         return disk_is_full(p) ? WRITE_NO_SPACE : op_add(p, b, op, it, wb->arena);

@@ -162,6 +162,12 @@ enum write_kind {
     WRITE_ADD = 5, /* adds to an integer value; a missing item counts as 0 */
 };
 
+enum over_memory {
+    MEMORY_ROOMY = 0,
+    MEMORY_EXHAUSTED = 1, /* all puts are refused */
+    MEMORY_FULL = 2,      /* all but those that make an item smaller */
+};
+
 /* The result of an operation; the service converts it to a status. */
 enum write_result {
     WRITE_NONE = 0,
@@ -277,7 +283,7 @@ struct write_batch {
     /* If room is set: how many bytes the gets of all batches on this server may still return. The
      * partition subtracts what it uses; the caller adds it again when the memory is free. */
     _Atomic int64_t *node_room;
-    uint32_t over_memory; /* refuse puts; operations that free memory are still allowed */
+    uint32_t over_memory; /* enum over_memory; operations that free memory are always allowed */
     /* The whole request consists of gets. They read what is committed and do not wait. Otherwise a
      * get sees the effects of the operations before it. */
     uint32_t reads;
@@ -550,6 +556,12 @@ uint64_t partition_next_expiry(struct partition *p);
 int partition_secondaries_set(struct partition *p, const struct secondary_def *defs, uint32_t count,
                               struct kvs_error *err);
 int partition_build_step(struct partition *p, uint32_t max);
+/* Whether the next step only frees a dropped index. */
+int partition_is_shedding(const struct partition *p);
+/* For a partition that is still empty: leave to a build this index, or those that `former` has not
+ * completed. */
+void partition_secondary_defer(struct partition *p, uint32_t secondary_id);
+void partition_defer_like(struct partition *p, const struct partition *former);
 /* The name of the i-th index that is still being built, or NULL if there are no more. ret_done is
  * the approximate number of items that it has. */
 const char *partition_building(const struct partition *p, uint32_t i, uint64_t *ret_done);

@@ -248,6 +248,8 @@ uint32_t memory_admit(struct storage *s, uint64_t bytes)
             }
         }
     }
-    return atomic_load_explicit(&s->over_memory, memory_order_relaxed) ||
-           (bytes > LARGE_WRITE && is_too_large(s, bytes));
+    if (atomic_load_explicit(&s->over_memory, memory_order_relaxed)) {
+        return 2 * bytes < room_of(s).lasting_bytes ? MEMORY_FULL : MEMORY_EXHAUSTED;
+    }
+    return bytes > LARGE_WRITE && is_too_large(s, bytes) ? MEMORY_EXHAUSTED : MEMORY_ROOMY;
 }

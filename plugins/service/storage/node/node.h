@@ -148,6 +148,17 @@ uint64_t memory_judge(struct loop *l, const struct memory_use *use, uint64_t now
 /* The memory that tables which evict would give up before puts are refused. */
 uint64_t memory_evictable(const struct storage *s);
 
+/* ---- indexes.c ------------------------------------------------------------------------------- */
+
+/* Whether an index of this replica is not complete. */
+int indexes_are_due(const struct part *part);
+/* Like partition_build_step, but returns 0 while the server has no room. */
+int indexes_work(struct part *part, uint32_t max);
+/* At each upkeep, after memory_judge. are_due: on any replica of this loop. */
+void indexes_look(struct loop *l, int are_due);
+/* Before the recovery, on its thread: defers the indexes that were never complete here. */
+void indexes_recall(struct storage *s, const struct map *m);
+
 /* ---- disk.c, contact.c ----------------------------------------------------------------------- */
 
 /* Called by the upkeep of loop 0, once there is a map. disk_look updates s->disk_time.sync_us, and

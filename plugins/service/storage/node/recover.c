@@ -124,13 +124,18 @@ static int on_forget(void *arg, uint64_t stream, struct kvs_error *err)
     struct recovery *v = arg;
     struct table *t = map_table_by_id(v->map, (uint32_t)(stream >> 32));
     struct part *part = stream_part(v, stream);
+    int rc;
 
     if (part == NULL) {
         return 0;
     }
     t->parts[part->number] = NULL;
+    rc = table_parts_new(v->svc, v->map, t, err);
+    if (rc == 0) {
+        partition_defer_like(t->parts[part->number]->partition, part->partition);
+    }
     part_free(v->svc, part);
-    return table_parts_new(v->svc, v->map, t, err);
+    return rc;
 }
 
 static int on_damaged(void *arg, uint64_t stream, const char *why, struct kvs_error *err)
@@ -206,6 +211,7 @@ static int journal_read(struct recovery *v, const struct kvs_buf *streams)
     int rc;
 
     v->reading = 1;
+    indexes_recall(s, v->map);
     rc = journal_proves(s)
              ? s->persistence->salvage(s->persistence_self, &ops, &salvage, v, &v->report, &v->err)
              : s->persistence->recover(s->persistence_self, &ops, v, &v->report, &v->err);

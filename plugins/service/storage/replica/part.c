@@ -150,6 +150,9 @@ int part_renew(struct storage *s, struct part *part, struct partition **ret_p)
         conf.on_progress_arg = part;
         rc = partition_new(&conf, ret_p, NULL);
     }
+    if (rc == 0 && s->memory_limit != 0) {
+        partition_defer_like(*ret_p, part->partition);
+    }
     return rc;
 }
 
