@@ -232,8 +232,8 @@ struct storage {
     _Atomic uint64_t full_at_ns;     /* see partition_conf */
     _Atomic uint64_t stored_at_ns;   /* see partition_conf */
     uint64_t indexed_version;        /* of the map whose indexes loop 0 has noted last */
-    _Atomic uint32_t indexes_paused; /* that was logged since then */
     uint64_t indexes_hash;           /* of that note */
+    _Atomic uint32_t indexes_paused; /* a pause was logged since then */
     int journal_was_full;            /* at the last upkeep of loop 0 */
     _Atomic int64_t gets_room;       /* what is left of GETS_SIZE_MAX */
     /* Requests that wait for a change. [0]: from clients; [1]: forwarded by other servers. */
