@@ -38,11 +38,9 @@ static void unlink_answer(struct partition *p, struct answer *a)
 }
 
 /* Inserts a response into the list, which is sorted by offset. A response that is restored after a
- * rollback may be older than others in the list. */
-static void link_answer(struct partition *p, struct answer *a)
+ * rollback may be older than others in the list. The search goes back from `older`. */
+static void link_answer(struct partition *p, struct answer *a, struct answer *older)
 {
-    struct answer *older = p->answer_newest;
-
     while (older != NULL && older->offset > a->offset) {
         older = older->older;
     }
@@ -98,7 +96,7 @@ void answer_remove(struct partition *p, struct answer *a)
     unlink_answer(p, a);
     answer_free(p, a);
     if (replaced != NULL) {
-        link_answer(p, replaced);
+        link_answer(p, replaced, p->answer_newest);
     }
 }
 
@@ -149,12 +147,13 @@ struct answer *answer_add(struct partition *p, struct kvs_slice key, uint64_t ha
         return NULL;
     }
     /* The new response replaces the claim of the same request, or, when the log is replayed over a
-     * snapshot, an equal response. */
+     * snapshot, an equal response, whose place it takes. */
     if (old != NULL) {
         unlink_answer(p, old);
         a->replaced = old;
     }
-    link_answer(p, a);
+    link_answer(
+        p, a, old != NULL && a->replaced->offset == offset ? a->replaced->older : p->answer_newest);
     return a;
 }
 
