@@ -39,6 +39,7 @@ static int is_new_head(struct kvs_reader *key, struct kvs_slice type, struct kvs
     (void)kvs_read_u8(&r);
     layout = kvs_read_u8(&r);
     return kvs_slice_eq_str(type, "pieces") || layout == HEAD_WITH_BLOCKS ||
+           layout == HEAD_WITH_REMOVAL ||
            (layout == HEAD_PACKED && kvs_slice_eq_str(type, "stream") && packs_group(&r));
 }
 

@@ -327,12 +327,15 @@ static void preview(struct request *r, struct kvs_slice later)
 static int units_run(struct request *r, struct kvs_slice *commands, size_t output_max)
 {
     int is_one_unit = r->kind == 0 || r->kind == FRAME_EXEC, may_join = 1;
+    size_t len = commands->len;
 
     while (commands->len > 0 || is_one_unit) {
         struct kvs_slice rest = *commands;
+        uint32_t removes_at_once = r->unit.outcome == UNIT_AT_ONCE;
         enum form form;
 
         unit_begin(r);
+        r->unit.removes_at_once = removes_at_once;
         form = is_one_unit ? execute_all(r, &rest) : execute_first(r, &rest, may_join);
         if (form == FORM_MALFORMED) {
             r->unit.failure = FAILURE_CANCELED;
@@ -347,6 +350,10 @@ static int units_run(struct request *r, struct kvs_slice *commands, size_t outpu
         case UNIT_NEEDS:
         case UNIT_UNFINISHED:
             return 0;
+        case UNIT_EARLY: /* the removal may be among the earlier units */
+            return commands->len < len ? 0 : KVS_EBUSY;
+        case UNIT_AT_ONCE:
+            continue;
         case UNIT_SPLIT:
             may_join = 0;
             continue;

@@ -46,6 +46,18 @@ static enum failure failure_at_end(const struct request *r)
     return u->need.kind == NOTE_ASK ? FAILURE_PUBLISH_REFUSED : FAILURE_NONE;
 }
 
+static enum unit_outcome outcome_of_failure(const struct unit *u)
+{
+    switch (u->failure) {
+    case FAILURE_REMOVAL:
+        return UNIT_EARLY;
+    case FAILURE_OWN_REMOVAL:
+        return UNIT_AT_ONCE;
+    default:
+        return u->is_series ? UNIT_SPLIT : UNIT_REFUSED;
+    }
+}
+
 static enum unit_outcome unit_drop(struct request *r, enum unit_outcome outcome)
 {
     struct unit *u = &r->unit;
@@ -83,7 +95,7 @@ enum unit_outcome unit_end(struct request *r)
         }
         u->failure = failure_at_end(r);
         if (KVS_UNLIKELY(u->failure != FAILURE_NONE)) {
-            u->outcome = unit_drop(r, u->is_series ? UNIT_SPLIT : UNIT_REFUSED);
+            u->outcome = unit_drop(r, outcome_of_failure(u));
         }
     }
     if (KVS_UNLIKELY(u->need.body.ptr != NULL)) {

@@ -28,6 +28,8 @@ enum failure {
     FAILURE_COMMAND_TIME,
     FAILURE_SCRIPT_TIME,
     FAILURE_SCRIPT_MEMORY,
+    FAILURE_REMOVAL, /* these two have no reply; see store/removals.c */
+    FAILURE_OWN_REMOVAL,
     FAILURE_COUNT
 };
 
@@ -38,6 +40,8 @@ enum unit_outcome {
     UNIT_REFUSED,    /* dropped; its reply is the error of its failure */
     UNIT_NEEDS,      /* dropped; a note says what it needs, and the transport sends it again */
     UNIT_SPLIT,      /* dropped; its commands run one by one */
+    UNIT_EARLY,      /* dropped; it is sent again, until a removal has ended */
+    UNIT_AT_ONCE,    /* dropped; it runs again with removes_at_once */
     UNIT_CANCELED,   /* dropped with the whole request, which storage may repeat */
 };
 
@@ -72,6 +76,8 @@ struct unit {
     struct need need;
     struct budget budget;
     struct drafts *drafts; /* see store/drafts.c */
+    uint64_t postponed;    /* for each removal that it has postponed, a bit chosen by the id */
+    uint32_t removes_at_once;
     uint32_t has_written;
     uint32_t is_series; /* it has several commands only so that they share a draft or a head */
 };

@@ -52,7 +52,7 @@ def run(r: Client, data: Data, row: Row) -> str:
     for count in range(REPEATS if row.kind == "adds" else 1):
         before, reply = contents(r), r(*data.command(row))
         if isinstance(reply, Error):
-            check("memory_limit" in reply and (row.kind == "adds" or "MOST" in row.words), f"{row}: {reply}")
+            check("memory_limit" in reply and row.kind == "adds", f"{row}: {reply}")
             check(contents(r) == before, f"{row} was refused, but has changed something")
             return f"refused after {count}"
     return "done"

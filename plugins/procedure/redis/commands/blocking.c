@@ -100,8 +100,7 @@ static void stamps_put(struct call *c, struct kvs_buf *b, const struct kvs_slice
         struct kvs_slice key = stored_key(c, item_key(c, keys[i]), room);
 
         kvs_buf_sized(b, key);
-        kvs_buf_u64(b, call_is(c, CMD_watch) ? stamp_watch(c->request, key)
-                                             : c->txn->stamp(c->txn, key));
+        kvs_buf_u64(b, call_is(c, CMD_watch) ? stamp_watch(c, key) : c->txn->stamp(c->txn, key));
         kvs_buf_u64(b, c->request->db->id);
     }
 }

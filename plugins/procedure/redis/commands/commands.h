@@ -97,7 +97,7 @@ struct kvs_slice scored_name(struct call *c, struct scored m); /* the reverse, i
 uint64_t score_bits(double score);
 uint64_t score_ordinal(double score); /* it sorts as the score does */
 void zset_fill(struct collection *k, const struct scored *all, uint64_t count); /* a new one */
-void zset_remove(struct collection *k, struct scored m);
+void zset_remove(struct collection *k, struct kvs_slice name); /* of its ORDERED entry */
 /* Replies with a member and its score: as a pair in RESP3, otherwise as two elements. */
 void reply_scored(struct out *o, struct scored m);
 

@@ -100,13 +100,15 @@ static uint64_t remove_outer(struct collection *k, enum end end, struct walk *w,
 static uint64_t pop(struct collection *k, enum end end, uint64_t count)
 {
     int takes_all = count >= k->count; /* then the cleaner deletes the entries */
+    struct removal what = {.counts = {end == LOW ? count : 0, end == HIGH ? count : 0}};
+    int removes = !takes_all && !removal_postpone(k, what, 0);
     uint64_t n = 0;
     struct walk w;
 
     for (int more = count > 0 && walk_inward(&w, k, end); more;
          more = ++n < count && walk_next(&w)) {
         reply_bulk(k->call->out, w.value);
-        if (!takes_all) {
+        if (removes) {
             (void)remove_outer(k, end, &w, 1);
         }
     }
@@ -332,7 +334,7 @@ void cmd_lrange(struct call *c)
     reply_head_at(c->out, at, AS_ARRAY, n);
 }
 
-static void remove_some(struct collection *k, enum end end, uint64_t count)
+void list_remove_some(struct collection *k, enum end end, uint64_t count)
 {
     struct walk w;
 
@@ -380,16 +382,22 @@ void cmd_ltrim(struct call *c)
     uint64_t first, count, deletes;
     struct collection k;
     struct walk w;
+    int copies;
 
     if (!range_open(c, &k, &first, &count)) {
         return;
     }
     deletes = items_for(&k, k.count - count);
-    if (count < deletes && is_worth_copying(&w, walk_index(&w, &k, first), count, deletes)) {
+    copies = count < deletes && is_worth_copying(&w, walk_index(&w, &k, first), count, deletes);
+    if (count > 0 &&
+        removal_postpone(&k, (struct removal){.counts = {first, k.count - first - count}},
+                         copies)) {
+        collection_save(&k);
+    } else if (copies) {
         keep_some(&k, first, count, &(struct matches){0});
     } else if (k.exists) {
-        remove_some(&k, HIGH, k.count - first - count);
-        remove_some(&k, LOW, first);
+        list_remove_some(&k, HIGH, k.count - first - count);
+        list_remove_some(&k, LOW, first);
         collection_save(&k);
     }
     reply_ok(c->out);
@@ -424,7 +432,7 @@ static void matches_remove(struct collection *k, enum end end, const struct matc
     char room[ORDINAL_SIZE_MAX];
     struct walk w;
 
-    remove_some(k, end, m->outer);
+    list_remove_some(k, end, m->outer);
     for (int more = left > 0 && walk_from(&w, k, name_of(m->bounds[end], room),
                                           end == HIGH ? KVS_WALK_BACKWARD : 0);
          more; more = left > 0 && walk_next(&w)) {

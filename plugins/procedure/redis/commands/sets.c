@@ -106,6 +106,47 @@ void cmd_smembers(struct call *c)
 
 /* ---- random members -------------------------------------------------------------------------- */
 
+static int walk_around(struct walk *w, struct collection *k, uint64_t hash)
+{
+    return walk_hashed(w, k, hash) || walk_all(w, k, NAMED, 0);
+}
+
+uint64_t set_remove_some(struct collection *k, uint64_t hash, uint64_t count)
+{
+    uint64_t n = 0, size = 0;
+    struct walk w;
+
+    for (int more = walk_around(&w, k, hash); more;
+         more = ++n < count && size < REMOVED_SIZE_MAX && walk_next(&w)) {
+        size += w.name.len;
+        entry_delete(k, NAMED, w.name);
+        k->count--;
+    }
+    return n;
+}
+
+/* Pops neighbours, which have nothing in common but their hashes, if the cleaner will delete them.
+ * Otherwise it returns 0. */
+static int pop_many(struct collection *k, uint64_t count)
+{
+    struct removal what = {.counts = {count, 0},
+                           .start = call_random(k->call, UINT64_C(1) << HASH_BITS)};
+    struct out *o = k->call->out;
+    size_t at = o->buf->len;
+    uint64_t n = 0;
+    struct walk w;
+
+    if (count >= k->count || !removal_postpone(k, what, 0)) {
+        return 0;
+    }
+    for (int more = walk_around(&w, k, what.start); more; more = ++n < count && walk_round(&w, k)) {
+        reply_bulk(o, w.name);
+    }
+    reply_head_at(o, at, AS_SET, n);
+    collection_save(k);
+    return 1;
+}
+
 void cmd_spop(struct call *c)
 {
     struct pair *chosen;
@@ -114,7 +155,8 @@ void cmd_spop(struct call *c)
     uint64_t count;
 
     if (!(c->argc <= 3 || refuse(c, SYNTAX_ERROR)) ||
-        (c->argc == 3 && !arg_least(c, 2, 0, NOT_POSITIVE, &wanted)) || !set_open(c, 1, &k)) {
+        (c->argc == 3 && !arg_least(c, 2, 0, NOT_POSITIVE, &wanted)) || !set_open(c, 1, &k) ||
+        pop_many(&k, (uint64_t)wanted)) {
         return;
     }
     count = entries_choose(&k, (uint64_t)wanted, 0, &chosen);

@@ -6,25 +6,28 @@
  * there, its entries are garbage. The cleaner is usually told of them, and checks the marker again
  * before each step, because the unit that told it may have been undone. It also sweeps slowly
  * through all markers, for those of which nobody has told it: after a failover, or a delete over
- * REST.
+ * REST. In the same way it learns of removals; see removals.c.
  *
  * Clients must not notice that this takes time. So writers delete two entries for each they add,
  * and the memory of a collection that a command gives up is a credit: so much may be written into
  * the overdraft of a full server, until shortly after the garbage is gone. */
 #include "store.h"
 
-#define DELETES_MAX 512u   /* in one step */
-#define SWEEP_COUNT 32u    /* markers that are checked in one step */
-#define NOTED_MAX   65536u /* the sweep finds the others */
-#define DEBT_MIN    64u    /* writers make no smaller step */
-#define CREDIT_MS   1000u  /* for the commit of the last step, and until storage has freed it */
+#define DELETES_MAX   512u   /* in one step */
+#define SWEEP_COUNT   32u    /* markers that are checked in one step */
+#define NOTED_MAX     65536u /* the sweep finds the others */
+#define REMOVALS_MAX  64u    /* the same for removals */
+#define REMOVAL_STEPS 8u     /* in one step of the cleaner */
+#define DEBT_MIN      64u    /* writers make no smaller step */
+#define CREDIT_MS     1000u  /* for the commit of the last step, and until storage has freed it */
 
 struct cleaner {
-    struct kvs_buf noted;   /* ids; the last one is being deleted */
-    struct kvs_buf deleted; /* the key of the last entry that was deleted */
-    struct kvs_buf swept;   /* the key of the last marker that was checked */
-    uint32_t debt;          /* deletes that writers owe */
-    uint64_t busy_ms;       /* when there last was garbage */
+    struct kvs_buf noted;    /* ids; the last one is being deleted */
+    struct kvs_buf removals; /* ids; the first one is being worked on */
+    struct kvs_buf deleted;  /* the key of the last entry that was deleted */
+    struct kvs_buf swept;    /* the key of the last marker that was checked */
+    uint32_t debt;           /* deletes that writers owe */
+    uint64_t busy_ms;        /* when there last was garbage */
 };
 
 struct cleaner *cleaner_new(const struct database *db)
@@ -32,6 +35,7 @@ struct cleaner *cleaner_new(const struct database *db)
     struct cleaner *c = kvs_xcalloc(db->host, &redis_memory, sizeof *c);
 
     buf_init(&c->noted, db);
+    buf_init(&c->removals, db);
     buf_init(&c->deleted, db);
     buf_init(&c->swept, db);
     return c;
@@ -40,6 +44,7 @@ struct cleaner *cleaner_new(const struct database *db)
 void cleaner_free(struct database *db)
 {
     kvs_buf_fini(&db->cleaner->noted);
+    kvs_buf_fini(&db->cleaner->removals);
     kvs_buf_fini(&db->cleaner->deleted);
     kvs_buf_fini(&db->cleaner->swept);
     kvs_free(db->host, &redis_memory, db->cleaner, sizeof *db->cleaner);
@@ -62,6 +67,52 @@ uint64_t cleaner_note(struct database *db, const struct kvs_txn_item *item)
     }
     note(db->cleaner, k.id);
     return 1 + collection_items(&k);
+}
+
+void cleaner_note_removal(struct database *db, const char id[ID_SIZE])
+{
+    struct kvs_buf *ids = &db->cleaner->removals;
+
+    for (size_t at = 0; at < ids->len; at += ID_SIZE) {
+        if (memcmp(ids->ptr + at, id, ID_SIZE) == 0) {
+            return;
+        }
+    }
+    if (ids->len < (size_t)REMOVALS_MAX * ID_SIZE) {
+        kvs_buf_append(ids, id, ID_SIZE);
+        ids->failed = 0;
+    }
+}
+
+static int removal_find(struct kvs_txn *txn, const struct kvs_txn_item *marker,
+                        struct collection *ret)
+{
+    struct kvs_txn_item head;
+
+    return item_peek(txn, marker->value, &head) && head_read(&head, ret) && has_removal(ret);
+}
+
+/* Returns whether it has removed anything. */
+static int remove_noted(struct database *db, struct kvs_txn *txn)
+{
+    struct cleaner *c = db->cleaner;
+    int has_removed = 0;
+
+    for (uint32_t i = 0; i < REMOVAL_STEPS && c->removals.len > 0 && txn->begin(txn); i++) {
+        char room[PREFIX_SIZE + ID_SIZE];
+        struct kvs_slice key = key_join(room, MARKER_PREFIX, kvs_slice(c->removals.ptr, ID_SIZE));
+        struct kvs_txn_item marker;
+        struct collection k;
+
+        if (txn->peek(txn, key, &marker) && removal_find(txn, &marker, &k) &&
+            removal_step(db, txn, k)) {
+            c->busy_ms = txn->now_ms;
+            has_removed = 1;
+        } else {
+            kvs_buf_drop(&c->removals, ID_SIZE);
+        }
+    }
+    return has_removed;
 }
 
 /* A head that cannot be read may have a newer format, so its entries are kept. */
@@ -124,14 +175,18 @@ static int delete_some(struct cleaner *c, struct kvs_txn *txn, const char *id, u
     return rc != 0 ? rc : 1;
 }
 
-static void sweep(struct cleaner *c, struct kvs_txn *txn)
+static void sweep(struct database *db, struct kvs_txn *txn)
 {
+    struct cleaner *c = db->cleaner;
+    struct collection k;
     struct kvs_txn_cursor at;
     int more = resume(txn, &at, kvs_slice_str(MARKER_PREFIX), &c->swept);
 
     for (uint32_t n = 1; more; more = txn->next(txn, &at), n++) {
         if (is_garbage(txn, &at.item)) {
             note(c, at.item.key.ptr + PREFIX_SIZE);
+        } else if (removal_find(txn, &at.item, &k)) {
+            cleaner_note_removal(db, k.id);
         }
         if (n == SWEEP_COUNT) {
             remember(&c->swept, at.item.key);
@@ -162,15 +217,16 @@ static int delete_noted(struct cleaner *c, struct kvs_txn *txn, uint32_t budget)
 int cleaner_step(struct database *db, struct kvs_txn *txn)
 {
     struct cleaner *c = db->cleaner;
+    int has_removed = remove_noted(db, txn);
 
     if (c->noted.len == 0) {
-        sweep(c, txn);
+        sweep(db, txn);
     }
     if (c->noted.len == 0 && txn->now_ms - c->busy_ms > CREDIT_MS) {
         db->credit_bytes = 0;
     }
     /* Where there was garbage, the sweep may find more. */
-    return c->noted.len > 0 && delete_noted(c, txn, DELETES_MAX);
+    return (c->noted.len > 0 && delete_noted(c, txn, DELETES_MAX)) || has_removed;
 }
 
 int cleaner_charge(struct database *db, uint64_t bytes)

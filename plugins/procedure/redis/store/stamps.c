@@ -51,12 +51,18 @@ uint64_t stamp_of(const struct request *r, struct kvs_slice key)
     return s != NULL ? s->stamp : r->txn->stamp(r->txn, key);
 }
 
-uint64_t stamp_watch(struct request *r, struct kvs_slice key)
+uint64_t stamp_watch(struct call *c, struct kvs_slice key)
 {
+    struct request *r = c->request;
     uint64_t hash = XXH3_64bits(key.ptr, key.len), version = version_of(r->txn, key);
     uint64_t stamp = stamp_of(r, key);
     struct database *db = r->db;
+    struct kvs_txn_item head;
+    struct collection k;
 
+    if (item_peek(r->txn, key, &head) && head_read(&head, &k) && has_removal(&k)) {
+        (void)removal_await(c, &k); /* its steps change the stamp */
+    }
     if (version != 0) {
         if (db->stamps == NULL) {
             db->stamps = kvs_xcalloc(db->host, &redis_memory, sizeof *db->stamps);

@@ -478,20 +478,35 @@ static void group_create(struct collection *k, struct position *p)
     }
 }
 
-static void group_destroy(struct group *g)
+uint64_t group_remove_some(struct collection *k, uint64_t number, uint64_t count)
 {
     static const enum kind KINDS[] = {CONSUMER, OWNED, PENDING};
-    struct collection *k = g->stream;
+    const struct group g = {.number = number};
     struct records r;
+    uint64_t n = 0;
 
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(KINDS); i++) {
-        for (int more = records_all(&r, k, KINDS[i], g); more; more = records_next(&r)) {
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(KINDS) && n < count; i++) {
+        for (int more = records_all(&r, k, KINDS[i], &g); more;
+             more = ++n < count && records_next(&r)) {
             entry_delete(k, ORDERED, r.walk.name);
         }
     }
+    return n;
+}
+
+static void group_destroy(struct group *g)
+{
+    struct removal what = {.counts = {0, g->consumer_count + 2 * g->pending_count},
+                           .start = g->number};
+    struct collection *k = g->stream;
+    struct records r;
+
     entry_delete(k, ORDERED, named(k, NULL, g->name));
     if (!groups_all(&r, k) && records_all(&r, k, NUMBER, NULL)) {
         entry_delete(k, ORDERED, r.walk.name);
+    }
+    if (!removal_postpone(k, what, 0)) {
+        (void)group_remove_some(k, g->number, UINT64_MAX);
     }
     collection_save_unwatched(k);
 }

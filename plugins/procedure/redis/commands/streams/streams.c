@@ -246,20 +246,32 @@ static void keep_only(struct collection *k, uint64_t kept)
     *k = copy;
 }
 
+void stream_remove_some(struct collection *k, uint64_t count)
+{
+    uint64_t kept = k->count - count;
+    struct walk w;
+
+    for (int more = count > 0 && walk_all(&w, k, ORDERED, 0); more;
+         more = k->count > kept && walk_next(&w)) {
+        k->count -= walk_drop(&w, k->count - kept);
+    }
+}
+
 static uint64_t trim(struct collection *k, const struct trim *t)
 {
     uint64_t count = t->is_approximate ? whole_blocks(k, excess_of(k, t)) : excess_of(k, t);
     uint64_t kept = k->count - count, items = items_for(k, count);
     struct walk w;
+    int copies = COPY_PART * kept < items && COPY_PART * (kept + groups_size(k)) < items &&
+                 is_worth_copying(&w, stream_from(&w, k, ID_MAX, KVS_WALK_BACKWARD), kept, items);
 
-    if (COPY_PART * kept < items && COPY_PART * (kept + groups_size(k)) < items &&
-        is_worth_copying(&w, stream_from(&w, k, ID_MAX, KVS_WALK_BACKWARD), kept, items)) {
-        keep_only(k, kept);
+    if (removal_postpone(k, (struct removal){.counts = {count, 0}}, copies)) {
         return count;
     }
-    for (int more = count > 0 && walk_all(&w, k, ORDERED, 0); more;
-         more = k->count > kept && walk_next(&w)) {
-        k->count -= walk_drop(&w, k->count - kept);
+    if (copies) {
+        keep_only(k, kept);
+    } else {
+        stream_remove_some(k, count);
     }
     return count;
 }

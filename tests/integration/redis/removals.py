@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: MIT
+"""A full server removes large ranges in steps, which clients do not see."""
+from world import Server, check, wire
+
+TABLE = "/v1/tables/redis-0"
+FULL = "plugins.service.storage.memory_limit=8MiB"
+FEW_WRITES = "plugins.service.storage.procedures.writes_max=60000"  # so a large removal at once is refused
+COUNT, GONE = 100_000, 61_000
+NAMES = [b"%06d" % i for i in range(COUNT)]
+HALF = NAMES[:COUNT // 2]
+
+
+def restart(*sets):
+    server.kill()
+    server.start(*sets)
+    return server.client()
+
+
+def add(key, names):
+    r.gives(len(names), "ZADD", key, *(word for name in names for word in (0, name)))
+
+
+def check_zset(key, names):
+    r.gives(names, "ZRANGE", key, 0, -1)
+    check(sorted(r("ZRANDMEMBER", key, COUNT)) == names, f"{key} has other members by name than by score")
+
+
+def a_removal_goes_on_once_all_parts_are_there():
+    add("z", NAMES[:1000])
+    head = server.ask("GET", TABLE + "/items/z").body
+    removal = bytes([100, 50, 7]) + b"\xd0\x0f"  # of 2,000 parts
+    r("ZREM", "z", NAMES[0])
+
+    def put_head():
+        answer = server.ask("PUT", TABLE + "/items/z", b"\1\3" + head[2:] + bytes(8) + removal, [("Content-Type", "application/x.redis-zset")])
+        check(answer.status < 300, "the head is refused")
+
+    put_head()
+    impatient = restart("plugins.transport.resp.retry_timeout=300ms")
+    impatient.refuses("still being removed", "ZCARD", "z")
+    server.holds(2 + 2 * 999)
+    server.ask("PUT", TABLE + "/items/z", head, [("Content-Type", "application/x.redis-zset")])
+    impatient.gives(1, "ZADD", "z", 0, NAMES[0])
+    put_head()
+    wire.expect(server.ask("POST", "/v1/restore?table=redis-1", server.ask("POST", TABLE + "/backup", "").body), 201)
+    server.holds(2 * (2 + 2 * 850))
+    for database in (0, 1):
+        impatient("SELECT", database)
+        impatient.gives(NAMES[:7] + NAMES[107:950], "ZRANGE", "z", 0, -1)
+
+
+def fill():
+    for key in ("popped", "killed", "queued"):
+        add(key, HALF)
+    r("ZRANGESTORE", "blocks", "popped", 0, -1)
+    server.send("PATCH", TABLE, {"packing": "none"})
+    r("RPUSH", "list", *NAMES)
+    r("EVAL", "for i = 1, ARGV[1] do redis.call('xadd', 'stream', i, 'f', 'v') end", 0, COUNT)
+    r.pipeline([["XGROUP", "CREATE", "stream", "g", 0], ["PEXPIREAT", "list", 1 << 42]])
+    r("XGROUP", "CREATE", "stream", "idle", 0)
+    for group, count in (("g", 5), ("idle", 31000)):
+        r("XREADGROUP", "GROUP", group, "c", "COUNT", count, "STREAMS", "stream", ">")
+    r("SADD", "set", *NAMES)
+
+
+def steps_are_not_seen():
+    r.gives("OK", "CONFIG", "SET", "notify-keyspace-events", "KA")
+    listener = server.client()
+    listener("SUBSCRIBE", "__keyspace@0__:list")
+    replies = r.pipeline([["LTRIM", "list", 1000, -GONE - 1], ["WATCH", "list"], ["MULTI"], ["LPOP", "list"], ["EXEC"], ["PEXPIRETIME", "list"]])
+    check(replies == ["OK", "OK", "OK", "QUEUED", [NAMES[1000]], 1 << 42], f"after LTRIM: {replies}")
+    check([listener.read()[2] for _ in range(2)] == [b"ltrim", b"lpop"], "the steps cause events")
+    r.gives(NAMES[1001:31001], "LPOP", "list", 30000)
+    r.gives(NAMES[31001:-GONE], "LRANGE", "list", 0, -1)
+    r.gives(GONE, "EVAL", "return redis.call('xtrim', 'stream', 'maxlen', ARGV[1])", 0, COUNT - GONE)
+    r.gives(COUNT - GONE, "EVAL", "return redis.pcall('xlen', 'stream')", 0)
+    r.gives([[b"%d-0" % (GONE + 1), [b"f", b"v"]]], "XRANGE", "stream", "-", "+", "COUNT", 1)
+    r.gives(1, "XGROUP", "DESTROY", "stream", "idle")
+    check(len(r("XPENDING", "stream", "g", "-", "+", 9, "c")) == 5, "the other group has changed")
+    check(sorted(r("SPOP", "set", GONE) + r("SMEMBERS", "set")) == NAMES, "SPOP replies with other members")
+    check(r("ZPOPMAX", "popped", 31000)[::2] == HALF[:-31001:-1], "ZPOPMAX replies with other members")
+    r.gives("OK", "RENAME", "popped", "renamed")
+    check_zset("renamed", HALF[:-31000])
+    r.gives(31000, "ZREMRANGEBYLEX", "blocks", "[000100", "(031100")
+    check_zset("blocks", HALF[:100] + HALF[31100:])
+
+
+def a_unit_sees_its_own_removal():
+    replies = r.pipeline([["MULTI"], ["ZREMRANGEBYRANK", "queued", 0, 29999], ["ZCARD", "queued"], ["EXEC"]])
+    check(replies[-1] == [30000, 20000], f"in a transaction: {replies}")
+    check_zset("queued", HALF[30000:])
+
+
+server = Server("plugins.procedure.redis.scripts.timeout=1m", "plugins.transport.resp.retry_timeout=1m")
+r = server.client()
+a_removal_goes_on_once_all_parts_are_there()
+r = restart()
+fill()
+r = restart(FULL, FEW_WRITES)
+steps_are_not_seen()
+r.gives(31000, "ZREMRANGEBYRANK", "killed", 5, 31004)
+r = restart(FULL)
+check_zset("killed", HALF[:5] + HALF[31005:])
+a_unit_sees_its_own_removal()
+server.stop()
