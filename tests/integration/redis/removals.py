@@ -3,11 +3,11 @@
 from world import Server, check, wire
 
 TABLE = "/v1/tables/redis-0"
-FULL = "plugins.service.storage.memory_limit=8MiB"
-FEW_WRITES = "plugins.service.storage.procedures.writes_max=60000"  # so a large removal at once is refused
-COUNT, GONE = 100_000, 61_000
+FULL = "plugins.service.storage.memory_limit=1MiB"
+FEW_WRITES = "plugins.service.storage.procedures.writes_max=20000"  # so a large removal at once is refused
+COUNT, GONE = 32_000, 28_000
 NAMES = [b"%06d" % i for i in range(COUNT)]
-HALF = NAMES[:COUNT // 2]
+SCORED = NAMES[:17_000]
 
 
 def restart(*sets):
@@ -51,14 +51,15 @@ def a_removal_goes_on_once_all_parts_are_there():
 
 def fill():
     for key in ("popped", "killed", "queued"):
-        add(key, HALF)
+        add(key, SCORED)
     r("ZRANGESTORE", "blocks", "popped", 0, -1)
     server.send("PATCH", TABLE, {"packing": "none"})
     r("RPUSH", "list", *NAMES)
+    r("COPY", "list", "queue")
     r("EVAL", "for i = 1, ARGV[1] do redis.call('xadd', 'stream', i, 'f', 'v') end", 0, COUNT)
     r.pipeline([["XGROUP", "CREATE", "stream", "g", 0], ["PEXPIREAT", "list", 1 << 42]])
     r("XGROUP", "CREATE", "stream", "idle", 0)
-    for group, count in (("g", 5), ("idle", 31000)):
+    for group, count in (("g", 5), ("idle", 14000)):
         r("XREADGROUP", "GROUP", group, "c", "COUNT", count, "STREAMS", "stream", ">")
     r("SADD", "set", *NAMES)
 
@@ -70,25 +71,26 @@ def steps_are_not_seen():
     replies = r.pipeline([["LTRIM", "list", 1000, -GONE - 1], ["WATCH", "list"], ["MULTI"], ["LPOP", "list"], ["EXEC"], ["PEXPIRETIME", "list"]])
     check(replies == ["OK", "OK", "OK", "QUEUED", [NAMES[1000]], 1 << 42], f"after LTRIM: {replies}")
     check([listener.read()[2] for _ in range(2)] == [b"ltrim", b"lpop"], "the steps cause events")
-    r.gives(NAMES[1001:31001], "LPOP", "list", 30000)
-    r.gives(NAMES[31001:-GONE], "LRANGE", "list", 0, -1)
+    r.gives(NAMES[:GONE], "LPOP", "queue", GONE)
+    r.gives(NAMES[GONE:], "LRANGE", "queue", 0, -1)
+    r.gives(NAMES[1001:-GONE], "LRANGE", "list", 0, -1)
     r.gives(GONE, "EVAL", "return redis.call('xtrim', 'stream', 'maxlen', ARGV[1])", 0, COUNT - GONE)
     r.gives(COUNT - GONE, "EVAL", "return redis.pcall('xlen', 'stream')", 0)
     r.gives([[b"%d-0" % (GONE + 1), [b"f", b"v"]]], "XRANGE", "stream", "-", "+", "COUNT", 1)
     r.gives(1, "XGROUP", "DESTROY", "stream", "idle")
     check(len(r("XPENDING", "stream", "g", "-", "+", 9, "c")) == 5, "the other group has changed")
     check(sorted(r("SPOP", "set", GONE) + r("SMEMBERS", "set")) == NAMES, "SPOP replies with other members")
-    check(r("ZPOPMAX", "popped", 31000)[::2] == HALF[:-31001:-1], "ZPOPMAX replies with other members")
+    check(r("ZPOPMAX", "popped", 14000)[::2] == SCORED[:-14001:-1], "ZPOPMAX replies with other members")
     r.gives("OK", "RENAME", "popped", "renamed")
-    check_zset("renamed", HALF[:-31000])
-    r.gives(31000, "ZREMRANGEBYLEX", "blocks", "[000100", "(031100")
-    check_zset("blocks", HALF[:100] + HALF[31100:])
+    check_zset("renamed", SCORED[:-14000])
+    r.gives(14000, "ZREMRANGEBYLEX", "blocks", "[000100", "(014100")
+    check_zset("blocks", SCORED[:100] + SCORED[14100:])
 
 
 def a_unit_sees_its_own_removal():
-    replies = r.pipeline([["MULTI"], ["ZREMRANGEBYRANK", "queued", 0, 29999], ["ZCARD", "queued"], ["EXEC"]])
-    check(replies[-1] == [30000, 20000], f"in a transaction: {replies}")
-    check_zset("queued", HALF[30000:])
+    replies = r.pipeline([["MULTI"], ["ZREMRANGEBYRANK", "queued", 0, 13999], ["ZCARD", "queued"], ["EXEC"]])
+    check(replies[-1] == [14000, 3000], f"in a transaction: {replies}")
+    check_zset("queued", SCORED[14000:])
 
 
 server = Server("plugins.procedure.redis.scripts.timeout=1m", "plugins.transport.resp.retry_timeout=1m")
@@ -98,8 +100,8 @@ r = restart()
 fill()
 r = restart(FULL, FEW_WRITES)
 steps_are_not_seen()
-r.gives(31000, "ZREMRANGEBYRANK", "killed", 5, 31004)
+r.gives(14000, "ZREMRANGEBYRANK", "killed", 5, 14004)
 r = restart(FULL)
-check_zset("killed", HALF[:5] + HALF[31005:])
+check_zset("killed", SCORED[:5] + SCORED[14005:])
 a_unit_sees_its_own_removal()
 server.stop()
