@@ -11,7 +11,8 @@
 #include "store/store.h"
 
 #define ARENA_SIZE      4096u
-#define FLOAT_TEXT_SIZE 5120u /* enough for any long double with 17 decimals */
+#define BOOKED_STEP     16384u /* the arena is booked whenever it passes a multiple of this */
+#define FLOAT_TEXT_SIZE 5120u  /* enough for any long double with 17 decimals */
 
 #define ROW(name, arity, flags, first, last, step, function, variant) {function, variant},
 static const struct {
@@ -103,10 +104,11 @@ void call_release(struct call *c, size_t size)
 
 void *call_alloc(struct call *c, size_t size)
 {
+    int is_due = c->allocated % BOOKED_STEP + size >= BOOKED_STEP;
     void *p;
 
     c->allocated += size;
-    p = memory_hold(c, c->allocated) ? kvs_arena_alloc(&c->arena, size) : NULL;
+    p = !is_due || memory_hold(c, c->allocated) ? kvs_arena_alloc(&c->arena, size) : NULL;
     (void)call_check(c, p == NULL ? FAILURE_MEMORY : 0);
     return p;
 }

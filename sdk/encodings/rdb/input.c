@@ -82,16 +82,22 @@ static void stop(struct rdb *r)
     rdb_fail(r, "stopped");
 }
 
+__attribute__((noinline)) static void user_ask(struct rdb *r, size_t growth)
+{
+    size_t held = r->name.cap + r->first.cap + r->second.cap + r->packed.cap + r->words.cap;
+
+    r->work = 0;
+    if (r->user.allows != NULL && !r->user.allows(r->user.arg, held + growth)) {
+        stop(r);
+    }
+}
+
 /* Counts work, for which the buffers need `growth` more bytes. Returns whether it may be done. */
-static int spend(struct rdb *r, size_t work, size_t growth)
+static inline int spend(struct rdb *r, size_t work, size_t growth)
 {
     r->work += STEP_BYTES + work + growth;
-    if (r->work >= RDB_WORK_BYTES && r->user.allows != NULL) {
-        r->work = 0;
-        if (!r->user.allows(r->user.arg, growth + r->name.cap + r->first.cap + r->second.cap +
-                                             r->packed.cap + r->words.cap)) {
-            stop(r);
-        }
+    if (r->work >= RDB_WORK_BYTES) {
+        user_ask(r, growth);
     }
     return rdb_is_ok(r);
 }
@@ -107,7 +113,7 @@ char *rdb_room(struct rdb *r, struct kvs_buf *b, size_t n)
 }
 
 /* The next bytes of a payload, or none. */
-static struct kvs_slice rest_take(struct rdb *r, uint64_t len)
+static inline struct kvs_slice rest_take(struct rdb *r, uint64_t len)
 {
     struct kvs_slice taken = {r->rest.ptr, (size_t)len};
 
@@ -259,6 +265,9 @@ static int unpack(struct rdb *r, struct kvs_slice packed, char *to, size_t size)
         if (back > len || n > size - len) {
             return 0;
         }
+        for (; n >= 8 && back >= 8; n -= 8, len += 8) {
+            memcpy(to + len, to + len - back, 8);
+        }
         for (; n > 0; n--, len++) {
             to[len] = to[len - back];
         }
@@ -278,7 +287,7 @@ static struct kvs_slice unpacked(struct rdb *r, struct kvs_slice packed, struct 
     return kvs_slice(room, size);
 }
 
-struct kvs_slice rdb_string_up_to(struct rdb *r, struct kvs_buf *to, uint32_t max)
+static struct kvs_slice string_read(struct rdb *r, struct kvs_buf *to, uint32_t max)
 {
     uint64_t first = rdb_fixed(r, 1), size = 0;
     struct kvs_slice s = {NULL, 0};
@@ -310,6 +319,18 @@ struct kvs_slice rdb_string_up_to(struct rdb *r, struct kvs_buf *to, uint32_t ma
     return kvs_slice(NULL, 0);
 }
 
+struct kvs_slice rdb_string_up_to(struct rdb *r, struct kvs_buf *to, uint32_t max)
+{
+    size_t len = r->rest.len == 0 ? 0 : (uint8_t)r->rest.ptr[0];
+
+    /* Most strings of a payload are plain, with a length of one byte. */
+    if (len < 0x40 && len < r->rest.len && len <= max && spend(r, len, 0)) {
+        r->rest = kvs_slice(r->rest.ptr + 1 + len, r->rest.len - 1 - len);
+        return kvs_slice(r->rest.ptr - len, len);
+    }
+    return string_read(r, to, max);
+}
+
 /* ---- listpacks and ziplists ------------------------------------------------------------------ */
 
 struct pack pack_read(struct rdb *r, int is_ziplist)
@@ -332,7 +353,7 @@ int pack_has_more(const struct pack *p)
     return p->at != p->end && rdb_is_ok(p->rdb);
 }
 
-static struct kvs_slice take(struct pack *p, uint64_t len)
+static inline struct kvs_slice take(struct pack *p, uint64_t len)
 {
     if (p->at == NULL || len > (uint64_t)(p->end - p->at)) {
         rdb_damaged(p->rdb, "a collection");
@@ -342,7 +363,7 @@ static struct kvs_slice take(struct pack *p, uint64_t len)
     return kvs_slice((const char *)p->at - len, (size_t)len);
 }
 
-static uint64_t take_number(struct pack *p, size_t len)
+static inline uint64_t take_number(struct pack *p, size_t len)
 {
     struct kvs_slice s = take(p, len);
 

@@ -3,7 +3,8 @@
  * The payloads of DUMP and RESTORE: one value, or any number of libraries, as in an RDB file but
  * without names; then the u16 version of the format, and a CRC-64 of all that.
  *
- * Here, unlike in files, the word for a score is a little-endian double. */
+ * Here, unlike in files, the word for a score is a little-endian double, and that for the ID of a
+ * PART_MEMBER two little-endian u64. */
 #ifndef RDB_PAYLOAD_H
 #define RDB_PAYLOAD_H
 
@@ -25,6 +26,15 @@ enum payload_result {
     PAYLOAD_MALFORMED,
     PAYLOAD_STOPPED, /* by `allows`, or for lack of memory */
 };
+
+#define ENTRY_ID_SIZE 16u
+
+static inline struct kvs_slice entry_id_word(uint64_t ms, uint64_t seq, char room[ENTRY_ID_SIZE])
+{
+    kvs_put_u64(room, ms);
+    kvs_put_u64(room + 8, seq);
+    return kvs_slice(room, ENTRY_ID_SIZE);
+}
 
 /* Passes on one key without a name, or only libraries. The payload is not trusted. Words may point
  * into it; members may repeat. */

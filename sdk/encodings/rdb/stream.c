@@ -30,6 +30,10 @@ static uint64_t pack_number(struct pack *p)
     char text[ID_SIZE];
     int64_t n = 0;
 
+    if (pack_has_more(p) && p->at[0] < 0x80 && p->at[1] == 1) { /* most are a byte and its size */
+        p->at += 2;
+        return p->at[-2];
+    }
     if (kvs_i64_parse(pack_next(p, text), &n) != 0) {
         rdb_damaged(p->rdb, "a stream");
     }
@@ -63,7 +67,8 @@ static void read_entry(struct pack *p, struct id base, struct pack names, uint64
         return;
     }
     texts = (char *)(words + count);
-    words[0] = id_text((struct id){ms, seq}, texts);
+    words[0] =
+        r->file != NULL ? id_text((struct id){ms, seq}, texts) : entry_id_word(ms, seq, texts);
     for (size_t i = 1; i < count && rdb_is_ok(r); i++) {
         words[i] = pack_next(is_same && i % 2 == 1 ? &names : p, texts + i * ID_SIZE);
     }

@@ -20,7 +20,7 @@ static void put_byte(struct kvs_buf *b, unsigned byte)
     kvs_buf_u8(b, (uint8_t)byte);
 }
 
-static void put_fixed(struct kvs_buf *b, uint64_t n, size_t len)
+static inline void put_fixed(struct kvs_buf *b, uint64_t n, size_t len)
 {
     uint8_t bytes[8];
 
@@ -108,19 +108,29 @@ static void pack_end(struct kvs_buf *b, size_t size, int is_padded)
     }
 }
 
-static void pack_number(struct kvs_buf *b, uint64_t n)
+static inline void pack_number(struct kvs_buf *b, uint64_t n)
 {
-    put_byte(b, n < 128 ? (unsigned)n : 0xf4);
-    put_fixed(b, n, n < 128 ? 0 : 8);
-    pack_end(b, n < 128 ? 1 : 9, 0);
+    if (n < 128) {
+        put_fixed(b, 1u << 8 | n, 2); /* with its size */
+        return;
+    }
+    put_byte(b, 0xf4);
+    put_fixed(b, n, 8);
+    put_byte(b, 9);
 }
 
 static void pack_text(const struct rdb_writer *w, struct kvs_buf *b, struct kvs_slice s)
 {
-    put_byte(b, s.len < 64 ? 0x80 | (unsigned)s.len : 0xf0);
-    put_fixed(b, s.len, s.len < 64 ? 0 : 4);
+    if (s.len < 64) {
+        put_byte(b, 0x80 | (unsigned)s.len);
+        kvs_buf_append(b, s.ptr, s.len);
+        put_byte(b, 1 + (unsigned)s.len);
+        return;
+    }
+    put_byte(b, 0xf0);
+    put_fixed(b, s.len, 4);
     kvs_buf_append(b, s.ptr, s.len);
-    pack_end(b, s.len + (s.len < 64 ? 1 : 5), rdb_is_disputed(s.len) && !w->is_for_newer);
+    pack_end(b, 5 + s.len, rdb_is_disputed(s.len) && !w->is_for_newer);
 }
 
 static void node_end(struct rdb_writer *w)
@@ -162,7 +172,8 @@ static void put_entry(struct rdb_writer *w, const struct kvs_slice *words, size_
         node_end(w);
     }
     kvs_buf_drop(&w->names, before);
-    w->last = id_of(words[0]);
+    w->last = w->is_payload ? (struct id){kvs_get_u64(words[0].ptr), kvs_get_u64(words[0].ptr + 8)}
+                            : id_of(words[0]);
     if (w->node_entries++ == 0) {
         w->base = w->last;
         pack_number(&w->node, count / 2);

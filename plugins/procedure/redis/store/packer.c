@@ -6,7 +6,7 @@
 
 #define GATHERED_MAX (2 * BLOCK_COUNT - 1) /* loose entries that a packer looks at */
 
-static int may_have_blocks(const struct collection *k)
+static inline int may_have_blocks(const struct collection *k)
 {
     int is_wanted = (k->call->txn->flags & KVS_TXN_UNPACKED) == 0 || k->blocks.count[ORDERED] > 0;
 
@@ -120,12 +120,19 @@ void packer_end(struct packer *p)
 /* The first bytes of a key, as a number that sorts as they do. */
 static uint64_t order_of(struct kvs_slice key)
 {
-    uint64_t order = 0;
+    char padded[sizeof(uint64_t)] = {0};
 
-    for (size_t i = 0; i < sizeof order; i++) {
-        order = order << 8 | (i < key.len ? (unsigned char)key.ptr[i] : 0);
+    return __builtin_bswap64(
+        kvs_get_u64(key.len < sizeof padded ? memcpy(padded, key.ptr, key.len) : key.ptr));
+}
+
+/* Even a few bytes may lie in two lines of the cache. */
+static inline void slice_load(struct kvs_slice s)
+{
+    if (s.len > 0) {
+        __builtin_prefetch(s.ptr);
+        __builtin_prefetch(s.ptr + s.len - 1);
     }
-    return order;
 }
 
 static void fill_blocks(struct collection *k, enum space space, struct pair *entries,
@@ -151,9 +158,15 @@ static void fill_blocks(struct collection *k, enum space space, struct pair *ent
     }
     if (names_sort(k->call, all, count)) {
         for (uint64_t i = 0; i < count && !call_has_failed(k->call); i++) {
-            __builtin_prefetch(all[i + BLOCK_COUNT < count ? i + BLOCK_COUNT : i].name);
-            __builtin_prefetch(all[i].name->ptr); /* for the end of its run */
-            run_add(&p, *(const struct pair *)(const void *)all[i].name);
+            const struct pair *e = (const void *)all[i].name;
+            const struct pair *later =
+                (const void *)all[i + BLOCK_COUNT < count ? i + BLOCK_COUNT : i].name;
+
+            __builtin_prefetch(&later->name);
+            __builtin_prefetch(&later->value);
+            slice_load(e->name); /* for the end of its run */
+            slice_load(e->value);
+            run_add(&p, *e);
         }
         run_write(&p);
     }

@@ -6,7 +6,8 @@
 
 #include "dumps.h"
 
-#define FIRST_ROOM 32u /* members */
+#define FIRST_ROOM   32u /* members */
+#define LOADED_COUNT 16u
 
 /* ---- reading --------------------------------------------------------------------------------- */
 
@@ -149,24 +150,38 @@ int contents_read(struct call *c, struct kvs_slice payload, int wants_libraries,
     }
 }
 
+/* A slot has the index of a pair plus 1, and the bits of its hash that are not needed for that. So
+ * hardly any names are compared. Slots are loaded some at a time. */
 const struct pair *repeat_find(struct call *c, const struct pair *all, uint64_t count)
 {
-    uint64_t seed = call_random(c, UINT64_MAX), size = 2 * count + 1;
-    const struct pair **slots = call_alloc(c, size * sizeof(void *));
+    uint64_t seed = call_random(c, UINT64_MAX), hashes[LOADED_COUNT];
+    uint64_t mask = UINT64_MAX >> __builtin_clzll(count + count / 2 + 1);
+    uint32_t *slots = call_check(c, mask > UINT32_MAX ? FAILURE_WRITE_LIMIT : 0)
+                          ? call_alloc(c, (mask + 1) * sizeof *slots)
+                          : NULL;
 
     if (slots == NULL) {
         return NULL;
     }
-    memset(slots, 0, size * sizeof(void *));
-    for (uint64_t i = 0; i < count && call_spend(c, 1 + all[i].name.len / STEP_SIZE); i++) {
-        uint64_t at = XXH3_64bits_withSeed(all[i].name.ptr, all[i].name.len, seed) % size;
-
-        for (; slots[at] != NULL; at = at + 1 == size ? 0 : at + 1) {
-            if (kvs_slice_eq(slots[at]->name, all[i].name)) {
-                return &all[i];
-            }
+    memset(slots, 0, (mask + 1) * sizeof *slots);
+    for (uint64_t first = 0, end = 0; first < count && !call_has_failed(c); first = end) {
+        for (; end < count && end - first < LOADED_COUNT &&
+               call_spend(c, 1 + all[end].name.len / STEP_SIZE);
+             end++) {
+            hashes[end - first] = XXH3_64bits_withSeed(all[end].name.ptr, all[end].name.len, seed);
+            __builtin_prefetch(&slots[hashes[end - first] & mask]);
         }
-        slots[at] = &all[i];
+        for (uint64_t i = first; i < end; i++) {
+            uint64_t at = hashes[i - first] & mask, tag = (uint32_t)hashes[i - first] & ~mask;
+
+            for (; slots[at] != 0; at = (at + 1) & mask) {
+                if ((slots[at] & ~mask) == tag &&
+                    kvs_slice_eq(all[(slots[at] & mask) - 1].name, all[i].name)) {
+                    return &all[i];
+                }
+            }
+            slots[at] = (uint32_t)(tag | (i + 1));
+        }
     }
     return NULL;
 }

@@ -9,13 +9,14 @@
 
 static void entries_dump(struct collection *k, struct sink *to)
 {
-    char text[ID_TEXT_SIZE];
+    char room[ENTRY_ID_SIZE];
     struct kvs_buf words;
     struct walk w;
 
     buf_init(&words, k->call->request->db);
     for (int more = stream_from(&w, k, ID_MIN, 0); more; more = stream_next(&w)) {
-        struct kvs_slice word = id_text(id_named(w.name), text);
+        struct id id = id_named(w.name);
+        struct kvs_slice word = entry_id_word(id.ms, id.sequence, room);
         size_t count = 1;
 
         kvs_buf_clear(&words);
@@ -151,7 +152,9 @@ void stream_restore(struct collection *k, const struct contents *from, int lacks
         switch (kvs_read_u8(&words)) {
         case PART_MEMBER:
             k->count++;
-            packer_add(&p, id_name(id_of(first), room), words.rest);
+            packer_add(
+                &p, id_name((struct id){kvs_get_u64(first.ptr), kvs_get_u64(first.ptr + 8)}, room),
+                words.rest);
             break;
         case PART_LAST_ID:
             packer_end(&p);
