@@ -42,7 +42,8 @@
  *        host->wake. A completed request stays valid until the running callback has returned.
  *   1.4  `salvage`, `progress` and `needs_snapshot` of persistence plugins. KVS_FS_UNCACHED.
  *        kvs_txn.hold, KVS_PUT_OVERDRAWS, `memory` of kvs_txn and of procedures, host->memory_*.
- *        kvs_txn.table, .caller_tables and .foresee, KVS_PUT_REFILLS, `get_many` of indexes.
+ *        kvs_txn.table, .caller_tables, .foresee and .expect_long, KVS_PUT_REFILLS,
+ *        `get_many` of indexes.
  *        host->count_commands, KVS_REQUEST_COMMANDS.
  *        host->reload_on_change. KVS_CAP_ANY_THREAD. */
 #ifndef KVS_PLUGIN_H

@@ -6,7 +6,8 @@
 
 #include "dumps.h"
 
-#define FIRST_ROOM   32u /* members */
+#define FIRST_ROOM   32u        /* members */
+#define LONG_SIZE    (1u << 20) /* such a payload may take longer than a turn */
 #define LOADED_COUNT 16u
 
 /* ---- reading --------------------------------------------------------------------------------- */
@@ -305,6 +306,11 @@ void cmd_restore(struct call *c)
     if (value_find(c, c->argv[1], &v) && !replaces) {
         (void)refuse(c, "BUSYKEY Target key name already exists.");
         return;
+    }
+    if (c->argv[3].len >= LONG_SIZE && KVS_HAS(c->txn, expect_long) &&
+        c->txn->expect_long != NULL) {
+        c->txn->expect_long(c->txn);
+        (void)call_clock(c);
     }
     if (!contents_read(c, c->argv[3], 0, &all)) {
         return;

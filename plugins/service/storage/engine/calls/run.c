@@ -20,6 +20,15 @@ static int txn_confirm(struct kvs_txn *txn)
     return 0;
 }
 
+static void txn_expect_long(struct kvs_txn *txn)
+{
+    struct transaction *t = transaction_of(txn);
+
+    if (t->slices == NULL && t->call->ran != NULL) {
+        (void)cancel(t, CALL_IS_LONG);
+    }
+}
+
 void transaction_begin(struct transaction *t, struct partition *p, struct procedure_call *call)
 {
     memset(t, 0, offsetof(struct transaction, last_key));
@@ -40,6 +49,7 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.caller_tables = call->caller_tables;
     t->txn.pace = txn_pace;
     t->txn.confirm = txn_confirm;
+    t->txn.expect_long = txn_expect_long;
     reads_offer(t);
     writes_offer(t);
     room_offer(t);
