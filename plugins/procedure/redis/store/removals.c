@@ -5,8 +5,8 @@
  * Until its commit, a delete needs a tombstone and a record besides the item. So such a command
  * commits only a head that says which members are to go. The cleaner removes them in steps, each of
  * which leaves a sound collection, and another leader goes on from there. Nobody sees the steps: a
- * unit that opens the collection meanwhile is dropped, and tried again. If that is the unit with the
- * removal, it runs again and removes the members at once. */
+ * unit that opens the collection meanwhile is dropped, and tried again. If that is the unit with
+ * the removal, it runs again and removes the members at once. */
 #include "blocks.h"
 
 #define REMOVALS_LEVEL 5u
