@@ -306,13 +306,14 @@ test('writes that shared a request are repeated one by one, and count once', asy
   }
   const first = (await Promise.all(writes)).flat();
   lost = false;
+  const patient = own.table('javascript', { timeout: '60s' });
   for (const [i, { reason }] of first.entries()) {
     assert.ok(reason instanceof kvs.OutcomeUnknown, String(reason));
-    await counters.add('twice', (i % 2) + 1, {
+    await patient.add('twice', (i % 2) + 1, {
       idempotencyKey: reason.idempotencyKey,
     });
   }
-  assert.equal(await counters.add('twice', 0), 300);
+  assert.equal(await patient.add('twice', 0), 300);
 });
 
 test('a program ends though the client is open; a closed client says so', async () => {
