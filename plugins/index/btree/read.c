@@ -46,7 +46,9 @@ static struct leaf *cursor_leaf(const struct kvs_index_cursor *c)
     return (struct leaf *)p; /* NOLINT(performance-no-int-to-ptr) */
 }
 
-/* Loads the next entry into the cache while the caller looks at the current one. */
+#define FAR_AHEAD 6u /* entries: for a caller that does little with each */
+
+/* Loads a later entry into the cache while the caller looks at the current one. */
 static void fetch_ahead(const struct leaf *l, uint32_t at)
 {
     __builtin_prefetch(l->entries[at]);
@@ -66,6 +68,9 @@ void btree_next(struct kvs_index_cursor *c)
         at = 0;
     } else if (at + 1 < l->h.count) {
         fetch_ahead(l, at + 1);
+        if (at + FAR_AHEAD < l->h.count) {
+            fetch_ahead(l, at + FAR_AHEAD);
+        }
     }
     cursor_set(c, l, at);
 }
