@@ -102,6 +102,7 @@ static void shim_put_cb(struct raft_io_snapshot_put *req, int status)
         s->put_stuck = true;
         return;
     }
+    s->replaces_log = s->replaces_log && !s->put_replaces;
     s->put_cb(s->put_up, 0);
     if (!RAFT_LIB_RESTORES_LISTS && !s->put_own) {
         s->raft->configuration_uncommitted_index = 0; /* the log that had this list is gone */
@@ -140,7 +141,6 @@ static int shim_put(struct raft_io *io, unsigned trailing, struct raft_io_snapsh
     raft_shim_snapshot_conf(s, snapshot);
     if (s->replaces_log && snapshot->index == raft_shim_last_index(s->raft) &&
         s->appends_in_flight == 0) {
-        s->replaces_log = false;
         kept = 0;
     }
     if (kept > 0 && RAFT_LIB_HANDLES_ERRORS) {
@@ -152,6 +152,7 @@ static int shim_put(struct raft_io *io, unsigned trailing, struct raft_io_snapsh
     s->put_up = req;
     s->put_cb = cb;
     s->put_own = trailing > 0;
+    s->put_replaces = kept == 0;
     if (trailing == 0) {
         s->log.count = 0;
     }

@@ -103,7 +103,7 @@ def scrub_metadata():
         for number, pattern in enumerate(("open-1", "0*", "snapshot-*[0-9]")):
             with open(max(glob.glob(f"{s.data}/consensus/log/{pattern}"), key=os.path.getmtime), "r+b") as file:
                 until("a report", lambda f=file: "file=consensus/log" in s.log() or not os.pwrite(f.fileno(), os.urandom(8), 24))
-            until("a repair", lambda: "component=consensus.raft event=snapshot " in s.log())
+            until("a repair", lambda: "event=damage_repaired" in s.log())
             filled(c, f"later{number}")
             kill(s)
             s.start()

@@ -109,6 +109,7 @@ static void on_passed(uv_work_t *work, int status)
         KVS_LOG(self->host, KVS_LOG_ERROR, "file_damaged",
                 "file=consensus/log effect='it is written again from memory'");
         self->shim.replaces_log = true;
+        s->is_damaged = 1;
     }
     s->before = s->now;
 }
@@ -118,7 +119,11 @@ void raft_scrub_tick(struct raft_plugin *self)
     struct raft_scrub *s = &self->scrub;
     uint64_t now_ms = uv_now(&self->loop);
 
-    if (s->is_running || now_ms < s->due_ms || !is_at_rest(self)) {
+    if (s->is_damaged && !self->shim.replaces_log) {
+        s->is_damaged = 0;
+        KVS_LOG(self->host, KVS_LOG_INFO, "damage_repaired", "file=consensus/log");
+    }
+    if (s->is_running || s->is_damaged || now_ms < s->due_ms || !is_at_rest(self)) {
         return;
     }
     if (s->snapshot_index != raft_lib_snapshot_index(&self->raft) ||
