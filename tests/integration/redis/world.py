@@ -83,4 +83,8 @@ class Server(wire.Server):
 
     def holds(self, count):
         """Waits until the server has so many items, including the parts of collections."""
-        until(lambda: self.metric("kvs_storage_items") == count, f"{count} items remain")
+        def is_empty():  # the gauge may still show the 0 from before the first write
+            names = [table["name"] for table in self.send("GET", "/v1/tables")["tables"]]
+            return not any(self.send("GET", f"/v1/tables/{name}/items?limit=1&values=false")["items"] for name in names)
+
+        until(lambda: self.metric("kvs_storage_items") == count and (count > 0 or is_empty()), f"{count} items remain")
