@@ -31,6 +31,8 @@
 #define RAFT_LIB_HANDLES_ERRORS (!RAFT_LIB_22)
 /* Whether a new leader writes a barrier by itself, if its log has uncommitted entries. */
 #define RAFT_LIB_WRITES_BARRIER RAFT_LIB_22
+/* Whether it takes a snapshot at its next event, instead of when it applies an entry. */
+#define RAFT_LIB_SNAPSHOTS_LATER RAFT_LIB_22
 /* Whether it knows which member list is committed after a restart or the leader's snapshot. */
 #define RAFT_LIB_RESTORES_LISTS RAFT_LIB_22
 /* Whether its log can be read without the shim; see struct raft_lib_log. */
