@@ -351,6 +351,8 @@ static inline void run_last(const struct storage *s, uint32_t loop, struct kvs_t
 uint32_t memory_admit(struct storage *s, uint64_t bytes);
 /* Called before the response to a write: what that has freed counts for the client's next one. */
 void memory_written(struct storage *s);
+/* Books what a new replica has grown by replaying its history. Returns whether it may go on. */
+int memory_takes_history(struct storage *s, const struct table *t, int64_t grown);
 /* Implements procedure_call.book, on the loop of the call. */
 struct call_room memory_book(struct storage *s, int64_t grown, int64_t claimed);
 

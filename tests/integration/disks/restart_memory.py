@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""A restart needs a third more memory than the limit, whatever the journal and the snapshots hold.
+"""A restart, or a new replica, needs a third more memory than the limit, whatever the journal and the snapshots hold.
 
     restart_memory.py SOURCE_DIR BUILD_DIR"""
 import glob
@@ -64,5 +64,26 @@ def check(history):
             assert used <= 4 / 3
 
 
+def check_new_replicas():
+    """Three tables have filled the server, one after the other. Their new replicas get the journals at the same time."""
+    with Cluster(3, f"plugins.service.storage.memory_limit={LIMIT}") as c:
+        for table in "xyz":
+            c.create(table)
+        c.wait_whole()
+        late = c.servers[-1]
+        idle = peak(late)
+        late.stop()
+        for table in "xyz":
+            fill(c, table)
+            c.any().must("POST", f"/v1/tables/{table}/batch?atomic=true", [{"op": "delete", "key": str(key)} for key in range(FITTING)])
+            c.write(table)
+        late.start()
+        c.wait_whole()
+        used = (peak(late) - idle) / LIMIT
+        print(f"new replicas have needed {used:.2f} times the limit", flush=True)
+        assert used <= 4 / 3
+
+
+check_new_replicas()
 check(overwritten)
 check(replaced)

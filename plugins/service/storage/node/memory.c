@@ -226,6 +226,15 @@ struct call_room memory_book(struct storage *s, int64_t grown, int64_t claimed)
     return room_of(s);
 }
 
+int memory_takes_history(struct storage *s, const struct table *t, int64_t grown)
+{
+    uint64_t mark = s->memory_limit - s->memory_limit / SPARE_PART;
+    uint64_t yielding = t->limits.evicts ? 0 : memory_evictable(s);
+
+    (void)memory_book(s, grown, 0);
+    return s->memory_limit == 0 || grown <= 0 || memory_used(s) <= mark + yielding;
+}
+
 /* Until the commit, a write is there twice: as items and as records. */
 static int is_too_large(const struct storage *s, uint64_t bytes)
 {

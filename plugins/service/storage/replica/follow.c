@@ -290,6 +290,53 @@ static int doubts_leader(const struct part *part)
            (since == 0 || partition_last_epoch(part->partition) < since);
 }
 
+/* A history can need much more memory than its result: partitions pass through their former peaks
+ * at the same time. Then a new replica starts again, with a copy of the items. It is behind the
+ * high watermark, so no write relies on it. */
+static void watch_filling(struct part *part, int64_t grown_bytes)
+{
+    if (partition_leo(part->partition) >= part->leader_hw) {
+        part->filling = FILLING_NONE;
+    } else if (part->filling == FILLING_WITH_HISTORY &&
+               !memory_takes_history(part->svc, part_table(part), grown_bytes)) {
+        part->filling = FILLING_ITEMS_ONLY;
+        part->lost = 1;
+        KVS_LOG(part->svc->host, KVS_LOG_INFO, "history_skipped",
+                "partition=%s/%u reason='replaying it nears memory_limit' "
+                "effect='this new replica copies the items, and has no older changes'",
+                part_table(part)->name, part->number);
+    }
+}
+
+static int has_items(const struct partition *p)
+{
+    struct partition_stats st;
+
+    partition_stats(p, &st);
+    return st.item_count > 0;
+}
+
+static int take_batches(struct part *part, struct kvs_slice batches, struct kvs_error *err)
+{
+    struct partition *p = part->partition;
+    uint64_t before_bytes;
+    int rc;
+
+    if (part->filling == FILLING_NONE && part->stale && !has_items(p)) {
+        part->filling = FILLING_WITH_HISTORY;
+    }
+    before_bytes = part->filling == FILLING_NONE ? 0 : partition_memory(p);
+    rc = partition_replicate(p, batches, err);
+    partition_hw_set(p, part->leader_hw);
+    if (partition_hw(p) < part->leader_hw) {
+        part->asked_ns = 0;
+    }
+    if (rc == 0 && part->filling != FILLING_NONE) {
+        watch_filling(part, (int64_t)(partition_memory(p) - before_bytes));
+    }
+    return rc;
+}
+
 static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kvs_slice batches)
 {
     struct part *part =
@@ -310,11 +357,7 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
         if (part->adding) {
             pace_pay(&f->svc->loops[f->loop], batches.len);
         }
-        rc = partition_replicate(part->partition, batches, &err);
-        partition_hw_set(part->partition, e->hw);
-        if (partition_hw(part->partition) < e->hw) {
-            part->asked_ns = 0;
-        }
+        rc = take_batches(part, batches, &err);
         break;
     case FETCH_DIVERGING:
         if (doubts_leader(part) && keeps_committed(part, partition_last_epoch(part->partition))) {

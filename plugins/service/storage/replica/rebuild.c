@@ -21,7 +21,7 @@
  *   u8   version, 1                      u8   version, 1
  *   u8   length of the cluster id        u8   1 done
  *   u8   length of the node id           u16  0
- *   u8   0                               u32  leader epoch; 0: not the leader
+ *   u8   1 without history               u32  leader epoch; 0: not the leader
  *   u32  leader epoch                    u64  first page: where the log continues
  *   u64  stream                          u32  length of the history of epochs (first page)
  *   u64  node epoch                      u32  length of the last key
@@ -65,7 +65,7 @@ struct page {
     struct kvs_request *req;
     char id[NODE_ID_SIZE];
     uint64_t stream, node_epoch;
-    uint32_t leader_epoch;
+    uint32_t leader_epoch, skips_history;
     struct kvs_slice after;
 };
 
@@ -158,7 +158,7 @@ static void page_arrives(struct kvs_task *task)
     pg->oldest = UINT64_MAX;
     pg->read = (struct kvs_journal_read){
         .stream = pg->stream, .max_bytes = 1, .next_offset = UINT64_MAX, .cb = on_oldest};
-    if (pg->after.len > 0 || part == NULL || !KVS_HAS(s->persistence, read) ||
+    if (pg->after.len > 0 || pg->skips_history || part == NULL || !KVS_HAS(s->persistence, read) ||
         s->persistence->read == NULL || !lead_gives_history(part, pg->id) ||
         s->persistence->read(s->persistence_self, &pg->read) != 0) {
         page_make(pg);
@@ -173,7 +173,7 @@ static int page_read(struct page *pg, struct kvs_slice b)
     uint8_t id_len = kvs_read_u8(&in);
     struct kvs_slice cluster, id;
 
-    (void)kvs_read_u8(&in);
+    pg->skips_history = kvs_read_u8(&in);
     pg->leader_epoch = kvs_read_u32(&in);
     pg->stream = kvs_read_u64(&in);
     pg->node_epoch = kvs_read_u64(&in);
@@ -273,7 +273,7 @@ static void ask_now(struct rebuild *r)
     kvs_buf_u8(&r->body, VERSION);
     kvs_buf_u8(&r->body, (uint8_t)cluster_len);
     kvs_buf_u8(&r->body, (uint8_t)id_len);
-    kvs_buf_u8(&r->body, 0);
+    kvs_buf_u8(&r->body, part->filling == FILLING_ITEMS_ONLY);
     kvs_buf_u32(&r->body, r->leader_epoch);
     kvs_buf_u64(&r->body, part->stream);
     kvs_buf_u64(&r->body, l->node_epoch);
@@ -348,6 +348,7 @@ static void on_committed(struct kvs_snapshot_step *step, int rc)
             part->leader, r->bytes >> 20, (kvs_mono_ns(s->host) - r->begin_ns) / 1000000u);
     part->rebuild = NULL;
     part->lost = 0;
+    part->filling = part->filling == FILLING_NONE ? FILLING_WITH_HISTORY : part->filling;
     /* Follow the current leader, even if it has changed during the rebuild: what was committed
      * stays committed. */
     if (part->role == ROLE_FOLLOWER) {

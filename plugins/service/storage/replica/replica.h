@@ -69,6 +69,13 @@ enum part_role { ROLE_NONE, ROLE_FOLLOWER, ROLE_ELECTED, ROLE_LEADER, ROLE_ALONE
 /* R20: the next step for a replica whose files lack records (repair.c). */
 enum part_repair { REPAIR_NONE, REPAIR_CUT, REPAIR_SNAPSHOT };
 
+/* How a replica that began empty gets its items, until it has caught up for the first time. */
+enum part_filling {
+    FILLING_NONE,
+    FILLING_WITH_HISTORY, /* it replays the leader's journal, so that it can serve older changes */
+    FILLING_ITEMS_ONLY    /* that did not fit into memory_limit */
+};
+
 /* R21: a leadership that this replica has given up. */
 struct yield {
     uint32_t leader_epoch, probation_epoch;
@@ -110,6 +117,7 @@ struct part {
     uint32_t dirty, lost;
     enum part_repair repair; /* it has no role until this is REPAIR_NONE */
     uint32_t has_diverged; /* R22: it does not follow this leader, which lacks committed records */
+    enum part_filling filling;
     struct yield yield;
     /* Leader epoch in which it could not lead, because it is incomplete; logged once. */
     uint32_t refused_epoch;
