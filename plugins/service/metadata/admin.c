@@ -374,11 +374,6 @@ static void recovered(struct metadata *self, struct kvs_request *req)
     }
 }
 
-static int is_live(const struct meta_node *n)
-{
-    return n->state == NODE_ACTIVE || n->state == NODE_DRAINING;
-}
-
 /* Returns why a partition cannot be recovered from its replica on the server `node`, or NULL if it
  * can. If no server is named, any running replica will do. */
 static const char *unrecoverable(const struct meta_state *s, const struct meta_partition *p,
@@ -390,7 +385,7 @@ static const char *unrecoverable(const struct meta_state *s, const struct meta_p
 
     if (node == NULL || json_is_null(node)) {
         for (uint32_t i = 0; i < p->replica_count; i++) {
-            live += (uint32_t)is_live(&s->nodes[p->replicas[i]]);
+            live += (uint32_t)state_is_live(&s->nodes[p->replicas[i]]);
         }
         return live > 0 ? NULL
                         : "no server with a replica is running: start one of them, even with "
@@ -398,7 +393,7 @@ static const char *unrecoverable(const struct meta_state *s, const struct meta_p
     }
     return n == NULL                                             ? "there is no such server"
            : !state_slot_in(p->replicas, p->replica_count, slot) ? "this server has no replica"
-           : !is_live(n) ? "this server is down: start it, or choose another replica"
+           : !state_is_live(n) ? "this server is down: start it, or choose another replica"
                          : NULL;
 }
 
@@ -425,7 +420,7 @@ static int has_unheard_replica(const struct metadata *self, const struct meta_pa
     for (uint8_t r = 0; r < p->replica_count; r++) {
         uint16_t slot = p->replicas[r];
 
-        if (is_live(&self->view->state.nodes[slot]) && self->nodes[slot].heard_ns == 0) {
+        if (state_is_live(&self->view->state.nodes[slot]) && self->nodes[slot].heard_ns == 0) {
             return 1;
         }
     }
