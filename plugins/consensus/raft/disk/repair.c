@@ -14,10 +14,7 @@
 #include "kvs/batch.h"
 #include "kvs/files.h"
 
-#define LOST_TEXT                                                                                  \
-    "'consensus/log' ends at entry %llu, but had %llu: restore its files, or see 'The metadata "   \
-    "is "                                                                                          \
-    "lost' in the manual"
+#define LOST_TEXT "'consensus/log' ends at entry %llu, but had %llu" RAFT_LOST_ADVICE
 
 /* ---- loading --------------------------------------------------------------------------------- */
 
