@@ -92,9 +92,21 @@ void mock_inode_make_durable(struct inode *i, size_t from, size_t to)
 
 /* ---- names ----------------------------------------------------------------------------------- */
 
+static uint32_t path_hash(const char *path)
+{
+    uint32_t hash = 0;
+
+    while (*path != '\0') {
+        hash = hash * 131u + (uint8_t)*path++;
+    }
+    return hash;
+}
+
 static struct name **name_find(struct name **list, const char *path)
 {
-    while (*list != NULL && strcmp((*list)->path, path) != 0) {
+    uint32_t hash = path_hash(path);
+
+    while (*list != NULL && ((*list)->hash != hash || strcmp((*list)->path, path) != 0)) {
         list = &(*list)->next;
     }
     return list;
@@ -117,6 +129,7 @@ void mock_name_set(struct kvs_mock *m, struct name **list, const char *path, str
         if (n == NULL) {
             n = mock_need(calloc(1, sizeof *n));
             memcpy(n->path, path, strlen(path) + 1);
+            n->hash = path_hash(path);
             *at = n;
         }
         n->inode = inode;

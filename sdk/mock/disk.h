@@ -25,6 +25,7 @@ struct inode {
 struct name {
     struct name *next;
     struct inode *inode;
+    uint32_t hash; /* of the path: sanitizers make strcmp slow */
     char path[MOCK_NAME_MAX];
 };
 

@@ -2,15 +2,17 @@
  *
  * A partition for tests of procedures; see kvs/mock.h.
  *
- * It is a list of all versions, newest first, so undoing is cutting it. That is slow, but obviously
- * right. Its memory does not come from the host, so that only the procedure's allocations fail. */
+ * It is a list of all versions, newest first, so undoing is cutting it. A sorted array finds the
+ * current ones. Its memory does not come from the host, so that only the procedure's allocations
+ * fail. */
 #include <stdlib.h>
 
-#include "kvs/mock.h"
 #include "kvs/procedure.h"
+#include "mock_private.h"
 
 struct version {
     struct version *older;
+    struct version *replaced; /* the former version of its key, or NULL */
     struct kvs_txn_item item; /* value.ptr is NULL if it is deleted */
     uint64_t number;
     char bytes[];
@@ -21,6 +23,8 @@ struct kvs_mock_partition {
     const struct kvs_host *host;
     uint64_t used_ns;              /* see txn_pace */
     struct version *newest, *unit; /* unit: the newest version when the unit began */
+    struct version **current;      /* [key_count], the newest version of each key, in order */
+    size_t key_count, key_cap;
     uint64_t version_count;
     int refusal;
     struct version *call;                     /* the newest version when the call began */
@@ -39,14 +43,59 @@ static struct kvs_mock_partition *partition_of(struct kvs_txn *txn)
     return (struct kvs_mock_partition *)txn;
 }
 
-static const struct version *find(struct kvs_txn *txn, struct kvs_slice key)
+/* How many keys are below this one, or also equal to it. */
+static size_t rank(const struct kvs_mock_partition *p, struct kvs_slice key, int or_equal)
 {
-    const struct version *v = partition_of(txn)->newest;
+    size_t low = 0, high = p->key_count;
 
-    while (v != NULL && !kvs_slice_eq(v->item.key, key)) {
-        v = v->older;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (kvs_slice_cmp(p->current[middle]->item.key, key) < or_equal) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
     }
-    return v;
+    return low;
+}
+
+static struct version *find(struct kvs_txn *txn, struct kvs_slice key)
+{
+    const struct kvs_mock_partition *p = partition_of(txn);
+    size_t i = rank(p, key, 0);
+
+    return i < p->key_count && kvs_slice_eq(p->current[i]->item.key, key) ? p->current[i] : NULL;
+}
+
+static void version_push(struct kvs_mock_partition *p, struct version *v)
+{
+    size_t i = rank(p, v->item.key, 0);
+
+    v->replaced = find(&p->txn, v->item.key);
+    if (p->key_count == p->key_cap) {
+        p->key_cap = 2 * p->key_cap + 16;
+        p->current = mock_need(realloc(p->current, p->key_cap * sizeof(void *)));
+    }
+    if (v->replaced == NULL) {
+        memmove(p->current + i + 1, p->current + i, (p->key_count++ - i) * sizeof(void *));
+    }
+    p->current[i] = v;
+    v->older = p->newest;
+    p->newest = v;
+}
+
+static void version_pop(struct kvs_mock_partition *p)
+{
+    struct version *v = p->newest;
+    size_t i = rank(p, v->item.key, 0);
+
+    p->current[i] = v->replaced;
+    if (v->replaced == NULL) {
+        memmove(p->current + i, p->current + i + 1, (--p->key_count - i) * sizeof(void *));
+    }
+    p->newest = v->older;
+    free(v);
 }
 
 static int exists(struct kvs_txn *txn, const struct version *v)
@@ -69,22 +118,28 @@ static int txn_get(struct kvs_txn *txn, struct kvs_slice key, struct kvs_txn_ite
 static int txn_seek(struct kvs_txn *txn, struct kvs_txn_cursor *c, struct kvs_slice prefix,
                     struct kvs_slice key, uint32_t how)
 {
-    int sign = (how & KVS_WALK_BACKWARD) != 0 ? -1 : 1, least = (how & KVS_WALK_AFTER) != 0;
-    const struct version *best = NULL;
+    const struct kvs_mock_partition *p = partition_of(txn);
+    int is_backward = (how & KVS_WALK_BACKWARD) != 0, is_after = (how & KVS_WALK_AFTER) != 0;
+    size_t low = 0, high = p->key_count;
 
     memcpy(c->opaque, &(struct walk){prefix, how}, sizeof(struct walk));
-    for (const struct version *v = partition_of(txn)->newest; v != NULL; v = v->older) {
+    if (key.ptr != NULL && is_backward) {
+        high = rank(p, key, !is_after);
+    } else if (key.ptr != NULL) {
+        low = rank(p, key, is_after);
+    }
+    while (low < high) {
+        const struct version *v = p->current[is_backward ? --high : low++];
         struct kvs_slice k = v->item.key;
 
-        if (k.len >= prefix.len && kvs_slice_eq(kvs_slice(k.ptr, prefix.len), prefix) &&
-            (key.ptr == NULL || sign * kvs_slice_cmp(k, key) >= least) &&
-            (best == NULL || sign * kvs_slice_cmp(k, best->item.key) < 0) && exists(txn, v) &&
-            find(txn, k) == v) {
-            best = v;
+        if (exists(txn, v) && k.len >= prefix.len &&
+            kvs_slice_eq(kvs_slice(k.ptr, prefix.len), prefix)) {
+            c->item = v->item;
+            return 1;
         }
     }
-    c->item = best == NULL ? (struct kvs_txn_item){0} : best->item;
-    return best != NULL;
+    c->item = (struct kvs_txn_item){0};
+    return 0;
 }
 
 static int txn_next(struct kvs_txn *txn, struct kvs_txn_cursor *c)
@@ -157,8 +212,7 @@ static int add(struct kvs_txn *txn, struct kvs_txn_item item, int is_delete)
     if (p->observer != NULL && p->observer->observes(p->observer_state)) {
         change_tell(p, v);
     }
-    v->older = p->newest;
-    p->newest = v;
+    version_push(p, v);
     return 0;
 }
 
@@ -195,10 +249,7 @@ static void txn_undo(struct kvs_txn *txn)
     struct kvs_mock_partition *p = partition_of(txn);
 
     while (p->newest != p->unit) {
-        struct version *v = p->newest;
-
-        p->newest = v->older;
-        free(v);
+        version_pop(p);
     }
 }
 
@@ -285,6 +336,7 @@ void kvs_mock_partition_free(struct kvs_mock_partition *p)
 {
     p->unit = NULL;
     txn_undo(&p->txn);
+    free(p->current);
     free(p);
 }
 
