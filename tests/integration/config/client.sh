@@ -47,13 +47,13 @@ origins() {
 in_effect() { # the newest version, as reported by the cluster
     local head end=$((SECONDS + 30))
     head=$(git -C "$repo" rev-parse HEAD)
-    request GET /version
-    expect_json .configuration "\"$head\""
     until request GET /v1/cluster &&
         jq -e --arg v "$head" '.configurations == {($v): ["standalone-1"]}' "$work/body" >"$work/out"; do
         [ $SECONDS -lt $end ] || fail "not in /v1/cluster: $(cat "$work/body")"
         sleep 0.1
     done
+    request GET /version
+    expect_json .configuration "\"$head\""
 }
 
 while_it_runs() {

@@ -25,6 +25,8 @@ from wire import check, expect, until
 for variable in [name for name in os.environ if name.startswith("GIT_")]:
     del os.environ[variable]
 os.environ.update(GIT_CONFIG_GLOBAL="/dev/null", GIT_CONFIG_NOSYSTEM="1")
+# The same commits in each run, so that damage hits the same bytes.
+os.environ["GIT_AUTHOR_DATE"] = os.environ["GIT_COMMITTER_DATE"] = "1700000000 +0000"
 
 SAMPLE_STEP = 17
 # Objects by their names in git; other files by patterns.

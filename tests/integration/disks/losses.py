@@ -22,8 +22,13 @@ def filled(c, *tables, **more):
 
 
 def kvsctl(server, *words):
-    """Repeats the command while the cluster is unavailable."""
-    until("kvsctl " + " ".join(words), lambda: server.ctl(*words)[0] == 0)
+    """Repeats the command while the cluster is unavailable. An attempt that failed may have taken effect."""
+    def is_done():
+        status, said = server.ctl(*words)
+        return status == 0 or "there is nothing to recover" in said
+
+    if server.ctl(*words)[0] != 0:
+        until("kvsctl " + " ".join(words), is_done)
 
 
 def named(server, subject, code):
@@ -179,7 +184,7 @@ def only_replica_set_back():
     """The metadata servers remember how far a server had got."""
     with Cluster(3) as c:
         filled(c, "t", replication_factor=1)
-        s = next(s for s in c.servers if s.name == c.partition("t")["leader"])
+        s = c.leader("t")
         s.photograph(c.folder + "/older")
         before = dict(c.items["t"])
         filled(c, "shared")
@@ -217,7 +222,7 @@ def majority_set_back():
         kvsctl(a, "cluster", "recover", "--accept-data-loss")
         named(a, "t/0", "diverged")
         kvsctl(a, "partitions", "recover", "t/0", "--from", late.name, "--accept-data-loss")
-        until("the other copies are rebuilt", lambda: not a.reasons())
+        until("the other copies are rebuilt", lambda: not a.must("GET", "/v1/cluster")["reasons"])
         c.wait_whole()
 
 
@@ -255,6 +260,7 @@ def file_put_back_late():
         s.stop()
         shutil.copy(c.folder + "/intact", path)
         s.start()
+        s.must("GET", "/readyz")  # until then, the metadata describes its former process
         kvsctl(s, "partitions", "recover", "t", "--accept-data-loss")
         c.wait_whole()
 

@@ -78,6 +78,7 @@ def prepare(c):
             os.remove(path)
         s.start()
         if len(c.servers) == 1:
+            s.must("GET", "/readyz")
             s.must("POST", "/v1/tables/lost/partitions/0/elect-unclean", {"accept_data_loss": True})
             c.items["lost"] = {}
         c.write("lost")
@@ -106,10 +107,11 @@ def judge_alone(c, server, name, whole):
             assert server.process.returncode > 0, "it has crashed"
             assert os.path.basename(name) in server.log() or "consensus" in server.log(), "it does not say why it ends"
             return "refuses to start"
-        if any(code in ("no_leader", "metadata_set_back") for _, code in server.reasons()):
-            assert not all([c.serves(server, table) for table in c.items])
-            return "names the loss"
-        return all([c.serves(server, table) for table in c.items]) and "has everything"
+        if all([c.serves(server, table) for table in c.items]):
+            return "has everything"  # and must become healthy
+        # A slow start also leaves partitions without a leader, but with other advice.
+        return any(r["code"] == "metadata_set_back" or "partitions recover" in r.get("advice", "")
+                   for r in server.ask("GET", "/v1/cluster")[1].get("reasons", [])) and "names the loss"
 
     outcome = until("a verdict", verdict)
     if outcome != "has everything":
@@ -124,8 +126,8 @@ def judge_alone(c, server, name, whole):
 
 def run(c, situation, kind, how, dice):
     role, others_stop = SITUATIONS[situation]
-    leader = c.partition("busy")["leader"]
-    victim = dice.choice([s for s in c.servers if (s.name == leader) == (role != "follower")])
+    leader = c.leader("busy")
+    victim = dice.choice([s for s in c.servers if (s is leader) == (role != "follower")])
     others = [s for s in c.servers if s is not victim and others_stop]
     older, whole = c.folder + "/older", c.folder + "/whole"
     # After a crash, a single server cannot tell an older end of its journal from writes that never happened.

@@ -20,7 +20,8 @@ def peak(server):
 
 
 def snapshots(server):
-    return set(glob.glob(server.data + "/snapshots/*.snap"))
+    """Those of the table "old"."""
+    return set(glob.glob(server.data + "/snapshots/00000001*.snap"))
 
 
 def fill(c, table):

@@ -149,6 +149,10 @@ class Cluster:
     def partition(self, table):
         return self.any().must("GET", f"/v1/tables/{table}/partitions")["partitions"][0]
 
+    def leader(self, table):
+        name = until("a leader", lambda: self.partition(table)["leader"])
+        return next(s for s in self.servers if s.name == name)
+
     def is_whole(self):
         for s in self.servers:
             assert s.runs(), s.name + " has ended"

@@ -80,7 +80,7 @@ logfmt_log() {
 
 reload() {
     configure ''
-    server_start
+    server_start --set node.reload_interval=0s # each reload in the log is that of a signal
     configure ', lag: 5s, fixed: 8' ', log: {level: warn, levels: [service.odd=error, host=debug]}'
     hangup 'event=reloaded file='
     since | grep >/dev/null 'event=needs_restart option=plugins.service.odd.fixed' || fail "fixed needs a restart"

@@ -13,7 +13,15 @@ whole=$work/whole
 
 start() {
     server_start --set plugins.persistence.wal.segment_size=1MiB \
-        --set plugins.persistence.wal.snapshot_interval=1s
+        --set plugins.persistence.wal.snapshot_interval=1h
+}
+
+await() { # PATH FILTER: until that is true of the response
+    local end=$((SECONDS + 60))
+    until request GET "$1" && [ "$status" = 200 ] && jq -e "$2" "$work/body" >/dev/null; do
+        [ $SECONDS -lt $end ] || fail "timeout while waiting for $1: $2"
+        sleep 0.05
+    done
 }
 
 # Flips all bits of a byte.
@@ -46,10 +54,8 @@ expect_refusal() { # WORDS..
     done
     if [ -s "$data/endpoints.json" ]; then
         url=$(jq -r '.endpoints.rest[0]' "$data/endpoints.json")
-        until request GET /v1/cluster && grep -q 'are damaged' "$work/body"; do
-            [ $SECONDS -lt $end ] || fail "the status does not name the damage: $*"
-            sleep 0.05
-        done
+        await /readyz true
+        await /v1/cluster 'any(.reasons[]; .text | contains("are damaged"))'
         request GET /v1/tables/t/items
         expect_code 503 no_leader
         kill -TERM "$server"
@@ -77,15 +83,15 @@ last_frame() { # FILE: prints the offset of its newest frame
 }
 
 start
+await /v1/cluster '.feature_level >= 5'
 create_table '{"name":"t","partitions":2}'
 for i in $(seq 24); do
     put t "k$i" "value $i"
 done
-end=$((SECONDS + 20))
-until [ "$(find "$data/snapshots" -name '*.snap' | wc -l)" = 2 ]; do
-    [ $SECONDS -lt $end ] || fail "no snapshot is written"
-    sleep 0.1
-done
+request POST /v1/nodes/standalone-1/snapshot
+expect 202
+await /v1/nodes/standalone-1/snapshot .done
+[ "$(find "$data/snapshots" -name '*.snap' | wc -l)" = 2 ] || fail "no snapshot is written"
 for i in $(seq 24); do # written after the snapshots, so it is only in the journal
     put t "k$i" "newer $i"
 done

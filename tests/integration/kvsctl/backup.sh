@@ -37,7 +37,7 @@ ctl() { # EXIT_CODE ARGUMENTS: the output is in `said`
 says() { grep -qF -- "$1" said || fail "it does not print '$1' but: $(cat said)"; }
 
 items() { # TABLE: the items as listed, without the members that a new write changes
-    kvsctl export "$1" "${patient[@]}" 2>/dev/null | jq -cS 'del(.version)'
+    kvsctl export "$1" "${patient[@]}" 2>/dev/null | LC_ALL=C sed 's/"version":"[0-9-]*"//'
 }
 
 server_start --set plugins.service.metadata.session_timeout=10m

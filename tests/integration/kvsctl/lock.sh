@@ -53,7 +53,7 @@ wait "${pids[@]}"
 # A client that does not wait is told who holds the lock. The lock exists longer than its time to live, because it
 # is renewed.
 mkfifo hold
-kvsctl lock jobs long --ttl 4s -- sh -c 'cat hold & echo $! >state; wait' >said 2>&1 &
+kvsctl lock jobs long --ttl 8s -- sh -c 'cat hold & echo $! >state; wait' >said 2>&1 &
 holder=$!
 for _ in $(seq 600); do
     [ ! -s state ] || break
@@ -61,7 +61,7 @@ for _ in $(seq 600); do
 done
 status_is 6 kvsctl lock jobs long --wait 0s -- true
 grep -q "long is locked by .*, process" out || fail "the holder is not named: $(cat out)"
-status_is 6 kvsctl lock jobs long --wait 5s -- true
+status_is 6 kvsctl lock jobs long --wait 9s -- true
 kvsctl items get jobs long >/dev/null || fail "the lock was not renewed"
 
 # The lock is taken away: the command and all processes it has started are stopped, and the next client gets the
