@@ -15,8 +15,7 @@ run() { # EXIT-STATUS ARGUMENTS: output in $work/out
     local want=$1 got=0
     shift
     asked="kvsd $*"
-    # LeakSanitizer itself crashes on the thread-local storage of this many modules.
-    LSAN_OPTIONS=use_tls=0 "$kvsd" "$@" >"$work/out" 2>&1 || got=$?
+    "$kvsd" "$@" >"$work/out" 2>&1 || got=$?
     status=$got
     steps=$((steps + 1))
     [ "$got" = "$want" ] || { sed 's/^/  > /' "$work/out" >&2 && fail "expected exit status $want"; }
@@ -198,7 +197,7 @@ YAML
 output() {
     asked='--print-config >/dev/full'
     local rc=0
-    LSAN_OPTIONS=use_tls=0 "$kvsd" -c "$source_dir/etc/standalone.yaml" --print-config \
+    "$kvsd" -c "$source_dir/etc/standalone.yaml" --print-config \
         >/dev/full 2>"$work/out" || rc=$?
     [ "$rc" = 1 ] || fail "exit status $rc"
     says 'standard output: No space left on device'

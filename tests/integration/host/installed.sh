@@ -18,7 +18,7 @@ fail() {
 "${CMAKE:-cmake}" --install "$build_dir" --prefix "$work/kvs" >"$work/log" 2>&1 ||
     fail "installing failed: $(cat "$work/log")"
 share=$work/kvs/share
-export PATH=$work/kvs/bin:$PATH LSAN_OPTIONS=use_tls=0
+export PATH=$work/kvs/bin:$PATH
 
 options() { "$1" --help | grep -oE '(^|[ ,])--[a-z-]+' | tr -d ' ,' | sort -u; }
 

@@ -282,8 +282,7 @@ def refused(sets, words):
                "-c", os.path.join(sys.argv[1], "etc", "standalone.yaml")]
     for one in sets:
         command += ["--set", one]
-    run = subprocess.run(command, capture_output=True, text=True, check=False,
-                         env={**os.environ, "LSAN_OPTIONS": "use_tls=0"}, timeout=wire.WAIT_S)
+    run = subprocess.run(command, capture_output=True, text=True, check=False, timeout=wire.WAIT_S)
     check(run.returncode == 2, f"{sets}: exit status {run.returncode}: {run.stderr}")
     for word in words:
         check(word in run.stderr, f"{sets}: no '{word}' in {run.stderr}")
