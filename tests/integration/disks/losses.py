@@ -115,6 +115,19 @@ def scrub_metadata():
             c.wait_whole()
 
 
+def deleted_metadata():
+    """The only voter writes its deleted folder again, and nothing more into the files that it still had open."""
+    with Cluster(1, RAFT + "scrub_pause=100ms") as c:
+        s, = filled(c, "t")
+        for number, folder in enumerate(("consensus/log", "consensus")):
+            os.rename(f"{s.data}/{folder}", f"{c.folder}/gone{number}")
+            until("a repair", lambda: "event=damage_repaired" in s.log())
+            filled(c, f"later{number}")
+            kill(s)
+            s.start()
+            c.wait_whole()
+
+
 def older_metadata():
     """Metadata that was set back deletes nothing, and gives out no id, until that is accepted."""
     with Cluster(1) as c:
@@ -265,8 +278,8 @@ def file_put_back_late():
         c.wait_whole()
 
 
-for test in (only_copy, scrub, scrub_metadata, older_metadata, two_of_three, all_metadata, only_replica_set_back,
-             majority_set_back, voters_set_back, file_put_back_late):
+for test in (only_copy, scrub, scrub_metadata, deleted_metadata, older_metadata, two_of_three, all_metadata,
+             only_replica_set_back, majority_set_back, voters_set_back, file_put_back_late):
     if test.__name__ in (sys.argv[3:] or [test.__name__]):
         test()
         print(test.__name__ + ": ok", flush=True)

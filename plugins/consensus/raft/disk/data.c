@@ -270,6 +270,14 @@ static int make_dir(struct raft_plugin *self, const char *name, struct kvs_error
     return errno == EEXIST ? 0 : io_error(err, "make directory", path);
 }
 
+int raft_data_restore(struct raft_plugin *self, struct kvs_error *err)
+{
+    int rc = make_dir(self, DIR_PATH, err);
+
+    rc = rc != 0 ? rc : make_dir(self, LOG_PATH, err);
+    return rc != 0 ? rc : raft_data_save(self, err);
+}
+
 int raft_data_open(struct raft_plugin *self, struct kvs_error *err)
 {
     char text[TEXT_MAX];

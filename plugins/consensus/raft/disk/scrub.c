@@ -5,6 +5,7 @@
  * Between two snapshots, its files only grow. So each pass takes checksums of them, and compares
  * those of the pass before. If one differs, a snapshot replaces the whole log. */
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -13,6 +14,9 @@
 #include "kvs/batch.h"
 
 #define CHUNK_SIZE (64u << 10)
+/* The library holds a segment open, and two prepared ones. All may have been deleted, and each
+ * replacement of the log uses up one. */
+#define REPLACEMENT_COUNT 3u
 
 /* ---- a pass, on a worker thread -------------------------------------------------------------- */
 
@@ -50,7 +54,7 @@ static void file_check(struct raft_scrub *s, int fd, uint64_t inode)
         }
     }
     sum = sum_of(fd, inode, UINT64_MAX);
-    if (sum.len > 0 && s->now.count < KVS_ARRAY_COUNT(s->now.of)) {
+    if (s->now.count < KVS_ARRAY_COUNT(s->now.of)) {
         s->now.of[s->now.count++] = sum;
     }
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); /* the next pass reads the disk */
@@ -63,8 +67,8 @@ static void pass_run(uv_work_t *work)
     DIR *dir = opendir(self->dir);
     const struct dirent *file;
 
-    s->is_complete = dir != NULL;
-    while (s->is_complete && (file = readdir(dir)) != NULL) {
+    s->is_complete = dir != NULL || errno == ENOENT;
+    while (dir != NULL && s->is_complete && (file = readdir(dir)) != NULL) {
         struct stat st;
         int fd;
 
@@ -103,13 +107,20 @@ static void on_passed(uv_work_t *work, int status)
     if (status != 0 || !s->is_complete || !is_at_rest(self) ||
         s->last_index != self->raft.last_stored ||
         s->snapshot_index != raft_lib_snapshot_index(&self->raft)) {
+        s->due_ms = s->is_complete && s->before.count == 0 ? 0 : s->due_ms;
         return; /* it may have read a write in progress */
     }
-    if (s->intact_count < s->before.count) {
+    if (s->intact_count < s->before.count || s->now.count == 0) {
+        struct kvs_error err = {0};
+
         KVS_LOG(self->host, KVS_LOG_ERROR, "file_damaged",
                 "file=consensus/log effect='it is written again from memory'");
+        if (raft_data_restore(self, &err) != 0) {
+            KVS_LOG(self->host, KVS_LOG_WARN, "repair_failed", "error='%s' retrying=true", err.msg);
+            return;
+        }
         self->shim.replaces_log = true;
-        s->is_damaged = 1;
+        s->replacements_left = REPLACEMENT_COUNT;
     }
     s->before = s->now;
 }
@@ -119,16 +130,20 @@ void raft_scrub_tick(struct raft_plugin *self)
     struct raft_scrub *s = &self->scrub;
     uint64_t now_ms = uv_now(&self->loop);
 
-    if (s->is_damaged && !self->shim.replaces_log) {
-        s->is_damaged = 0;
-        KVS_LOG(self->host, KVS_LOG_INFO, "damage_repaired", "file=consensus/log");
+    if (s->replacements_left > 0 && !self->shim.replaces_log) {
+        self->shim.replaces_log = --s->replacements_left > 0;
+        if (s->replacements_left == 0) {
+            KVS_LOG(self->host, KVS_LOG_INFO, "damage_repaired", "file=consensus/log");
+        }
     }
-    if (s->is_running || s->is_damaged || now_ms < s->due_ms || !is_at_rest(self)) {
+    if (s->is_running || s->replacements_left > 0 || !is_at_rest(self)) {
         return;
     }
     if (s->snapshot_index != raft_lib_snapshot_index(&self->raft) ||
         s->term != self->raft.current_term) {
-        s->before.count = 0;
+        s->before.count = 0; /* other files: their checksums are taken at once */
+    } else if (now_ms < s->due_ms) {
+        return;
     }
     s->snapshot_index = raft_lib_snapshot_index(&self->raft);
     s->term = self->raft.current_term;
