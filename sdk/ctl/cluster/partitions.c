@@ -373,6 +373,48 @@ static json_t *leaderless_of(struct ctl *ctl, const char *word, const char **ret
     return list == NULL ? NULL : found;
 }
 
+/* Whether all replicas run, and one has a longer log than those with the newest writes. The servers
+ * would keep the newest, even if they were made on disks that had been set back. */
+static int has_forked(const json_t *partition)
+{
+    const json_t *all = json_object_get(partition, "replica_status"), *r;
+    uint64_t epoch = 0, newest = 0, longest = 0;
+    size_t i;
+
+    json_array_foreach(all, i, r)
+    {
+        uint64_t last = u_of(r, "last_epoch"), length = u_of(r, "leo");
+
+        if (!has(r, "last_epoch") || length == 0) {
+            return 0;
+        }
+        if (last > epoch || (last == epoch && length > newest)) {
+            epoch = last;
+            newest = length;
+        }
+        longest = length > longest ? length : longest;
+    }
+    return longest > newest;
+}
+
+static enum outcome ask_for_choice(struct ctl *ctl, const char *table, const json_t *partition)
+{
+    const json_t *all = json_object_get(partition, "replica_status"), *r;
+    const char *copies = "";
+    size_t i;
+
+    json_array_foreach(all, i, r)
+    {
+        copies = textf(ctl, "%s%s%s has %s", copies, i > 0 ? ", " : "", s_of(r, "node"),
+                       plural(ctl, u_of(r, "items"), "item", "items"));
+    }
+    (void)fail(ctl, MISUSED,
+               "the copies of %s/%" PRIu64 " differ, and each may have writes that another lacks: "
+               "%s. Nothing was changed. Choose the copy that continues:",
+               table, u_of(partition, "id"), copies);
+    return advise(ctl, "%s", again(ctl, " --from SERVER"));
+}
+
 static enum outcome recover_run(struct ctl *ctl)
 {
     const char *word = ctl->line.words[0], *table;
@@ -392,6 +434,12 @@ static enum outcome recover_run(struct ctl *ctl)
                    "Stop the other servers that have them, if they are only cut off. To confirm:",
                    plural(ctl, json_array_size(list), "partition", "partitions"), table);
         return advise(ctl, "%s", again(ctl, " --accept-data-loss"));
+    }
+    json_array_foreach(list, i, p)
+    {
+        if (option_text(ctl, "from") == NULL && has_forked(p)) {
+            return ask_for_choice(ctl, table, p);
+        }
     }
     json_array_foreach(list, i, p)
     {

@@ -111,6 +111,7 @@ static void put_partition(struct kvs_buf *b, const struct kvs_host *host, const 
                    ",\"role\":\"%s\",\"leader_epoch\":%" PRIu32 ",\"leo\":%" PRIu64,
                    (uint32_t)(part->stream >> 32), part->number,
                    ROLES[partition_role(part->partition)], part->leader_epoch, st.leo);
+    kvs_buf_printf(b, ",\"last_epoch\":%" PRIu32, partition_last_epoch(part->partition));
     put_hw(b, part, &st);
     kvs_buf_printf(b,
                    ",\"lag\":%" PRIu64 ",\"items\":%" PRIu64 ",\"bytes\":%" PRIu64
