@@ -60,7 +60,7 @@ def run(r: Client, data: Data, row: Row) -> str:
 
 def trials(data: Data, key: str, rows: list[Row]) -> list[str]:
     """Each row gets a new process, on a copy of the same data. Returns those that took too much."""
-    server = Server(PATIENT, "plugins.persistence.wal={sync: os, segment_size: 16MiB}")
+    server = Server(PATIENT, "plugins.persistence.wal={sync: os, segment_size: 16MiB}", "plugins.transport.resp.retry_timeout=1m")
     r, wrong = server.client(), []
     check_complete(r)
     check(int(r.info("kvs_memory_limit_bytes")) == LIMIT, "the limit does not follow the container")

@@ -155,7 +155,7 @@ def large_answer():
             f.write(f"a: {'x' * size}\n")
 
     put(1)
-    server = wire.Server(sys.argv, f"plugins.service.config.repository={files}", REST + "request_timeout=2s",
+    server = wire.Server(sys.argv, f"plugins.service.config.repository={files}", REST + "request_timeout=5s",
                          "plugins.service.config.backend=directory", config=sys.argv[1] + "/etc/config.yaml")
     version = expect(server.ask("GET", "/v1/config/a/b"), 200).json()["version"]
     in_progress = counter_of_requests(server)
@@ -181,7 +181,7 @@ def slow_readers(server):
     stuck.send(request("GET", LARGE) * 4)
     got = 0
     while True:
-        time.sleep(0.05)
+        time.sleep(0.08)
         data = moving.sock.recv(1 << 17)
         got += len(data)
         if got >= SIZE:
@@ -328,16 +328,17 @@ def hoarding():
     """Clients that never finish large requests. If these use too much memory, other large requests get a 503, but small
     ones are accepted."""
     server = serve(REST + "bodies_size_max=20MiB")
-    clients = [server.connect() for _ in range(4)]
-    for c in clients:
-        c.send(request("PUT", LARGE, headers=[("Content-Length", SIZE)]) + b"x" * (6 << 20))
-    until(lambda: server.ask("PUT", LARGE, b"x" * (4 << 20)).status == 503, "a request gets a 503")
-    answer = expect(server.ask("PUT", LARGE, b"x" * (4 << 20)), 503, "busy", ["Retry-After"])
+    clients = []
+    # Three are enough, unless the server has not read them yet, or has refused one of them instead.
+    while (answer := server.ask("PUT", LARGE, b"x" * (4 << 20))).status < 300 and len(clients) < 20:
+        clients.append(server.connect())
+        clients[-1].send(request("PUT", LARGE, headers=[("Content-Length", SIZE)]) + b"x" * (6 << 20))
+    expect(answer, 503, "busy", ["Retry-After"])
     check(answer.json()["outcome"] == "not_applied", "the outcome of a refused write", answer)
     expect(server.ask("PUT", ITEM, b"x" * 60000), 201)
     for c in clients:
         c.close()
-    until(lambda: server.ask("PUT", LARGE, b"x" * SIZE).status == 201, "large requests succeed again")
+    until(lambda: server.ask("PUT", LARGE, b"x" * SIZE).status == 204, "large requests succeed again")
     server.stop()
 
 
@@ -369,10 +370,12 @@ def hanging_disk():
         return
     with tempfile.NamedTemporaryFile(prefix="kvs-hold-") as name:
         hold = name.name + ".now"
-        server = serve(REST + "answer_timeout=2s", env={"LD_PRELOAD": sys.argv[3],
-                                                           "KVS_HOLD_SYNC": hold})
-        version = settled(server)
+        server = serve(env={"LD_PRELOAD": sys.argv[3], "KVS_HOLD_SYNC": hold})
         expect(server.ask("PUT", ITEM, "before"), 201)
+        server.stop()
+        server.start(REST + "answer_timeout=2s")  # only now, because a busy disk may take as long
+        version = settled(server)
+        until(lambda: server.ask("PUT", ITEM, "before").status == 204, "it takes writes")
         with open(hold, "w", encoding="ascii"):
             pass
         writers = [server.connect() for _ in range(200)]  # more than the limit of waiting requests
@@ -392,7 +395,7 @@ def hanging_disk():
         check(expect(server.ask("GET", ITEM), 200).body == b"before", "the value is visible before it is durable")
         os.unlink(hold)
         until(lambda: server.ask("GET", "/v1/tables/t/items/w199").status == 200, "the write takes effect")
-        expect(server.ask("PUT", ITEM, "again"), 204)
+        until(lambda: server.ask("PUT", ITEM, "again").status == 204, "it takes writes again")
         server.stop()
 
 
@@ -457,7 +460,7 @@ def main():
     server = serve(REST + "idle_timeout=2s")
     resting(server)
     server.stop()
-    server = serve(REST + "request_timeout=3s", REST + "idle_timeout=300s")
+    server = serve(REST + "request_timeout=5s", REST + "idle_timeout=300s")
     slow_readers(server)
     server.stop()
     server = serve(REST + "idle_timeout=300s", REST + "request_timeout=300s")

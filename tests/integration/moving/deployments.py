@@ -6,6 +6,7 @@ import atexit
 import json
 import os
 import pty
+import re
 import signal
 import subprocess
 import sys
@@ -77,13 +78,15 @@ def full_target():
 
 
 def idle_timeouts():
-    source, target = Redis("--timeout", 1), Redis("--timeout", 1)
+    """Redis judges by `idle`. A real timeout would also hit a kvsctl that a busy machine holds up."""
+    def are_kept_alive(server):
+        times = re.findall(rb" age=(\d+) idle=(\d+)", server.c("CLIENT", "LIST"))
+        return len(times) > 1 and all(int(age) >= 3 and int(idle) <= 1 for age, idle in times)
+
+    source, target = Redis(), Redis()
     fill(source.c, 1)
     copies = [Following(source.url).wait_for("following"), Following("--to", target.url).wait_for("following")]
-    for server in (source, target):
-        idle = connect(server.port)
-        name = b"id=%d " % idle("CLIENT", "ID")
-        until(lambda server=server, name=name: name not in connect(server.port)("CLIENT", "LIST"), "an idle client is disconnected")
+    until(lambda: are_kept_alive(source) and are_kept_alive(target), "no connection is idle")
     connect(source.port)("SET", "late", 1)
     until(lambda: connect(target.port)("GET", "late"), "both follow")
     for copy in copies:

@@ -28,9 +28,22 @@ server.send("POST", "/v1/tables", {"name": "redis-1", "partitions": 1, "max_item
 server.send("PUT", "/v1/tables/redis-1/items/a", "1", 201)
 other = server.client()
 other("SELECT", 1)
-other.pipeline([["GET", "a"], ["SET", "b", 1], ["SET", "c", 1]])
-for name, count in (("operations", 4), ("operation_errors", 2), ("requests", 2), ("errors", 1)):
-    until(lambda: server.metric(f'kvs_table_{name}_total{{table="redis-1"}}') == count, f"the table has {count} {name}")
+
+
+def counts(*names: str) -> list[float]:
+    return [server.metric(f'kvs_table_{name}_total{{table="redis-1"}}') for name in names]
+
+
+def counts_once() -> bool:
+    """A pipeline whose turn ends early, because the machine is busy, takes more requests."""
+    operations, failures, requests, errors = counts("operations", "operation_errors", "requests", "errors")
+    other.pipeline([["GET", "a"], ["SET", "b", 1], ["SET", "c", 1]])
+    until(lambda: counts("operations", "operation_errors") == [operations + 3, failures + 2], "each command is counted")
+    return counts("requests", "errors") == [requests + 1, errors + 1]
+
+
+until(lambda: counts("operations", "requests") == [1, 1], "the PUT is counted")
+until(counts_once, "a pipeline is one request with one error")
 
 r.gives([b"appendfsync", b"everysec"], "CONFIG", "GET", "appendfsync")
 r.refuses("durability", "CONFIG", "SET", "appendfsync", "always")

@@ -114,7 +114,7 @@ def what_was_read_is_invalidated_once(connect):
     other.pipeline([["SET", "unread", 1], ["SET", "absent", 1], ["SET", "absent", 2], ["HSET", "h", "f", 2], ["INCR", "scripted"],
                     ["SET", "brief", 1]])
     is_invalidated(r, b"absent", b"h", b"scripted", b"brief")
-    r.pipeline([["PEXPIRE", "brief", 200], ["GET", "brief"]])
+    r.pipeline([["MULTI"], ["PEXPIRE", "brief", 200], ["GET", "brief"], ["EXEC"]])
     is_invalidated(r, b"brief")
     check(r.pipeline([["GET", "own"], ["SET", "own", 1]]) == [None, "OK"], "its own change")
     is_invalidated(r, b"own")

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: MIT
 """A full server removes large ranges in steps, which clients do not see."""
-from world import Server, check, wire
+from world import Server, check, until, wire
 
 TABLE = "/v1/tables/redis-0"
 FULL = "plugins.service.storage.memory_limit=1MiB"
@@ -13,6 +13,8 @@ SCORED = NAMES[:17_000]
 def restart(*sets):
     server.kill()
     server.start(*sets)
+    if FULL in sets:
+        until(lambda: server.metric("kvs_storage_memory_bytes") > 1 << 20, "the server has measured its data")
     return server.client()
 
 

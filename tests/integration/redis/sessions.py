@@ -9,6 +9,8 @@ import tempfile
 import waiting
 from world import Error, Server, check, encode, until, wire
 
+SLOW = "local start = os.clock() while os.clock() < start + 0.02 do end"  # for SLOWLOG, however fast the machine is
+
 
 def a_unit_publishes_all_or_nothing(server):
     r, subscriber = server.client(), server.client()
@@ -148,7 +150,7 @@ def a_tenant_stays_in_its_database(tenant, admin, tokens):
     admin.pipeline([["SELECT", 1], ["SET", "cached", 1]])
     check(tenant.read() == [b"invalidate", [b"cached"]], "tracking needs database 0")
     for first in (["AUTH", tokens["admin"]], ["PUBLISH", "news", "confidential"]):
-        admin.pipeline([["MULTI"], first, ["CLIENT", "ID"], ["EVAL", "for i = 1, 3000000 do end", 0], ["EXEC"]])
+        admin.pipeline([["MULTI"], first, ["CLIENT", "ID"], ["EVAL", SLOW, 0], ["EXEC"]])
         seen = str(tenant("SLOWLOG", "GET", -1))
         check(first[-1] not in seen, f"SLOWLOG shows the arguments of {first[0]}")
     tenant.gives("OK", "MONITOR")
@@ -209,7 +211,7 @@ def tokens_and_tls(work):
     check([r[:6] for r in replies[3:]] == ["NOPERM", b"1", "NOPERM"], f"a token that may not publish: {replies}")
 
     admin("SELECT", 1)
-    hidden = admin("SCRIPT", "LOAD", "for i = 1, 3000000 do end return redis.call('set', 'hidden', 1)")
+    hidden = admin("SCRIPT", "LOAD", SLOW + " return redis.call('set', 'hidden', 1)")
     admin.gives("OK", "EVALSHA", hidden, 0, "unseen")
     mute.refuses("NOSCRIPT", "EVALSHA", hidden, 0)
     mute.refuses("NOPERM", "SLOWLOG", "RESET")

@@ -181,7 +181,8 @@ def is_whole_or_absent(client):
 
 def a_unit_that_is_cut_short_is_undone():
     c = server.client()
-    c("FLUSHALL")
+    c.pipeline([["FLUSHALL"], ["SCRIPT", "FLUSH"]])
+    server.holds(0)  # or the deletes of the cleaner would be among the changes
     for i in range(40):
         c("HSET", "blobs", i, os.urandom(1 << 20))
     cursor = server.send("GET", TABLE + "/changes")["next"]

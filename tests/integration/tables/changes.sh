@@ -25,6 +25,14 @@ metric() { # NAME
     curl -s "$url/metrics" | awk -v name="$1" '$1 == name { print $2 }'
 }
 
+waiting() { # COUNT: waits until that many requests are waiting
+    for _ in $(seq 600); do
+        [ "$(metric kvs_changes_waiting)" != "$1" ] || return 0
+        sleep 0.05
+    done
+    fail "there are never $1 waiting requests"
+}
+
 server_start
 create_table '{"name": "notes", "partitions": 1, "indexes": [{"name": "color", "type": "string"}]}'
 changes=/v1/tables/notes/changes
@@ -66,10 +74,7 @@ request GET "$changes?prefix=user:"
 cursor=$(jq -r .next "$work/body")
 curl -sS --max-time 120 -o "$work/later" "$url$changes?prefix=user:&after=$cursor&wait=2m" &
 waits=$!
-for _ in $(seq 600); do
-    [ "$(metric kvs_changes_waiting)" != 1 ] || break
-    sleep 0.05
-done
+waiting 1
 put notes other x
 put notes user:1 Ann
 wait "$waits" || fail "curl failed"
@@ -129,6 +134,7 @@ expect_json '[.changes[].partition] | unique' '[1,2]'
 
 # Many follow while others write.
 python3 "$source_dir/tests/integration/tables/followers.py" "${url#http://}" notes || fail "clients that follow fail"
+waiting 0 # the gauge may still count them
 
 # The table is dropped while a request waits, and the server stops.
 create_table '{"name": "dropped", "partitions": 2}'
@@ -136,10 +142,7 @@ curl -sS --max-time 120 -o "$work/dropped" "$url/v1/tables/dropped/changes?wait=
 dropped=$!
 curl -sS --max-time 120 -o "$work/stopped" "$url$changes?wait=2m" &
 stopped=$!
-for _ in $(seq 600); do
-    [ "$(metric kvs_changes_waiting)" != 2 ] || break
-    sleep 0.05
-done
+waiting 2
 request DELETE /v1/tables/dropped
 wait "$dropped" || fail "curl failed"
 [ "$(jq -r .code "$work/dropped")" = table_not_found ] || fail "got $(cat "$work/dropped")"

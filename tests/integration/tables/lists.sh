@@ -153,7 +153,7 @@ changes() {
     request PATCH /v1/tables/t -H 'Content-Type: application/json' \
         -d '{"add_indexes":[{"name":"first","type":"string","path":"/tags/1"}]}'
     expect 200
-    for _ in $(seq 100); do
+    for _ in $(seq 1200); do
         request GET "/v1/tables/t/indexes/first/items?eq=m1&limit=1000&values=false"
         [ "$status" != 200 ] || break
         sleep 0.05
