@@ -349,6 +349,8 @@ static inline void run_last(const struct storage *s, uint32_t loop, struct kvs_t
 /* Called on any loop for a write of about this size. Returns enum over_memory; see
  * node/memory.c. */
 uint32_t memory_admit(struct storage *s, uint64_t bytes);
+/* Counts the partitions of this loop now, instead of at the next upkeep. */
+void memory_measure(struct loop *l);
 /* Called before the response to a write: what that has freed counts for the client's next one. */
 void memory_written(struct storage *s);
 /* Books what a new replica has grown by replaying its history. Returns whether it may go on. */

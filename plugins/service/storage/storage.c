@@ -155,7 +155,7 @@ static void give_way(const struct table *t, struct part *part, void *loop)
     }
 }
 
-static void measure_loop(struct loop *l)
+void memory_measure(struct loop *l)
 {
     struct memory_use use = MEMORY_USE_NONE;
 
@@ -169,7 +169,7 @@ void memory_written(struct storage *s)
         struct loop *l = &s->loops[s->host->loop_current(s->host->ctx)];
 
         if (l->upkeep != NULL) {
-            measure_loop(l);
+            memory_measure(l);
         }
     }
 }
@@ -180,7 +180,7 @@ static void on_measure(struct kvs_task *task)
 
     atomic_store(&l->measures, 0);
     if (l->upkeep != NULL) {
-        measure_loop(l);
+        memory_measure(l);
         each_part(l, give_way, l);
     }
 }
