@@ -55,6 +55,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"ReplicaStatus",
      "{node: string, state: 'online'|'catching_up'|'rebuilding'|'failed'|'absent'|'unreachable', "
      "role?: 'none'|'leader'|'follower', leader_epoch?: integer, leo?: integer (Log end offset.), "
+     "last_epoch?: integer (Leader epoch of its last record.), "
      "hw?: integer|null (High watermark: all records below it are committed.), lag?: integer "
      "(Records behind the leader.), items?: integer, bytes?: integer, memory_bytes?: integer, "
      "reads?: integer (Reads of an item or a page since the server started.), hits?: integer (Gets "
