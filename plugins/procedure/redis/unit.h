@@ -79,6 +79,7 @@ struct unit {
     uint64_t postponed;    /* for each removal that it has postponed, a bit chosen by the id */
     uint32_t removes_at_once;
     uint32_t has_written;
+    uint32_t only_adds; /* all its writes so far were those of commands that add data */
     uint32_t is_series; /* it has several commands only so that they share a draft or a head */
 };
 

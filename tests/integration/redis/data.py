@@ -241,10 +241,27 @@ def a_full_table_still_pops():
         r.refuses(says, "GET", "k")
 
 
+def scripts_keep_to_max_bytes():
+    server.send("POST", "/v1/tables", {"name": "redis-6", "partitions": 1, "max_bytes": 100000}, 201)
+    r.gives("OK", "SELECT", 6)
+    r.gives("OK", "SET", "id", 100)
+    produce = r("SCRIPT", "LOAD", "redis.call('incr', 'id') return redis.call('rpush', 'jobs', ARGV[1])")
+    for count in (1, 2):
+        r.gives(count, "EVALSHA", produce, 0, "x" * 60000)
+    r.refuses("OOM", "EVALSHA", produce, 0, "x" * 60000)
+    r.gives(b"102", "GET", "id")
+    for i in range(30):
+        r.gives(i, "EVAL", f"return {i} --" + "x" * 60000, 0)
+        r.gives(i, "EVALSHA", r("SCRIPT", "LOAD", f"return {i} --" + "y" * 60000), 0)
+    check(int(r.info("used_memory")) < 2 << 20, "scripts displace each other")
+    r.gives([1], "SCRIPT", "EXISTS", produce)
+    r.gives("OK", "EVAL", "return redis.call('set', 'active', redis.call('lpop', 'jobs'))", 0)
+
+
 for test in (strings_are_items, the_format_is_that_of_the_manual, a_damaged_head_is_an_error, streams_are_trimmed_in_blocks,
              long_keys_are_like_others, an_unknown_type_keeps_its_parts, a_later_format_of_frames_is_read,
              parts_follow_their_heads, newer_commands_work, abandoned_scans_displace_no_running_one,
              lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,
-             a_full_table_still_pops):
+             a_full_table_still_pops, scripts_keep_to_max_bytes):
     test()
 server.stop()

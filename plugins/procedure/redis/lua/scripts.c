@@ -16,10 +16,11 @@
 
 #include "lua_private.h"
 
-#define EVALS_MAX 500u
-#define FREE_SIZE (64u << 10) /* up to this size, a script is stored even if memory is full */
-#define TIME_SIZE 8u
-#define KEY_SIZE  (PREFIX_SIZE + SHA_LEN)
+#define EVALS_MAX  500u
+#define FREE_SIZE  (64u << 10) /* up to this size, a script is stored even if memory is full */
+#define FREE_TOTAL (1u << 20)  /* beyond this, it then takes the place of the oldest ones */
+#define TIME_SIZE  8u
+#define KEY_SIZE   (PREFIX_SIZE + SHA_LEN)
 
 const char *const SCRIPT_FLAGS[] = {
     "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys", NULL};
@@ -104,38 +105,69 @@ static int scripts_first(struct call *c, struct kvs_txn_cursor *at)
     return c->txn->seek(c->txn, at, kvs_slice_str(SCRIPT_PREFIX), kvs_slice(NULL, 0), 0);
 }
 
-static void forget_oldest_eval(struct call *c)
+/* The scripts that may be forgotten. */
+struct evals {
+    uint64_t count, bytes;
+    char oldest[KEY_SIZE];
+};
+
+static struct evals evals_survey(struct call *c)
 {
     uint64_t oldest_ms = UINT64_MAX;
     struct kvs_txn_cursor at;
-    char oldest[KEY_SIZE];
-    uint32_t count = 0;
+    struct evals all = {0};
 
     for (int more = scripts_first(c, &at); more; more = c->txn->next(c->txn, &at)) {
         uint64_t ms = at.item.key.len == KEY_SIZE ? time_of(&at.item) : 0;
 
-        count += ms != 0;
+        all.count += ms != 0;
+        all.bytes += ms != 0 ? at.item.value.len : 0;
         if (ms != 0 && ms <= oldest_ms) {
             oldest_ms = ms;
-            memcpy(oldest, at.item.key.ptr, KEY_SIZE);
+            memcpy(all.oldest, at.item.key.ptr, KEY_SIZE);
         }
     }
-    if (count >= EVALS_MAX) {
-        item_delete(c, kvs_slice(oldest, KEY_SIZE));
+    return all;
+}
+
+static int lacks_room(const struct call *c, int rc)
+{
+    return rc == KVS_ENOMEM || (rc != 0 && (c->txn->flags & KVS_TXN_TABLE_FULL) != 0);
+}
+
+static int eval_put(struct call *c, const struct kvs_txn_item *item)
+{
+    struct evals all = evals_survey(c);
+    uint64_t bytes_max = all.bytes > FREE_TOTAL ? all.bytes : FREE_TOTAL;
+    int is_small = item->value.len <= TIME_SIZE + FREE_SIZE, rc;
+
+    if (all.count >= EVALS_MAX) {
+        item_delete(c, kvs_slice(all.oldest, KEY_SIZE));
     }
+    if (is_small && all.bytes + item->value.len <= FREE_TOTAL) {
+        return c->txn->put(c->txn, item, KVS_PUT_FREES);
+    }
+    rc = c->txn->put(c->txn, item, 0);
+    if (!is_small || !lacks_room(c, rc)) {
+        return rc;
+    }
+    for (uint32_t i = 0; i < EVALS_MAX && !call_has_failed(c); i++) {
+        all = evals_survey(c);
+        if (all.bytes + item->value.len <= bytes_max) {
+            return c->txn->put(c->txn, item, KVS_PUT_FREES);
+        }
+        item_delete(c, kvs_slice(all.oldest, KEY_SIZE));
+    }
+    return rc;
 }
 
 static int script_put(struct call *c, const struct script *s, uint64_t time_ms)
 {
-    uint32_t flags = time_ms != 0 && s->text.len <= FREE_SIZE ? KVS_PUT_FREES : 0;
     struct kvs_txn_item item;
     char room[KEY_SIZE], *value;
 
     if (script_find(c, s, &item) && (time_ms != 0 || time_of(&item) == 0)) {
         return 0;
-    }
-    if (time_ms != 0) {
-        forget_oldest_eval(c);
     }
     value = call_alloc(c, TIME_SIZE + s->text.len);
     if (value == NULL) {
@@ -145,16 +177,15 @@ static int script_put(struct call *c, const struct script *s, uint64_t time_ms)
     memcpy(value + TIME_SIZE, s->text.ptr, s->text.len);
     item = (struct kvs_txn_item){key_of(s, room), kvs_slice(value, TIME_SIZE + s->text.len),
                                  kvs_slice_str(KVS_PART_TYPE), 0};
-    return c->txn->put(c->txn, &item, flags);
+    return time_ms != 0 ? eval_put(c, &item) : c->txn->put(c->txn, &item, 0);
 }
 
 static void script_store(struct call *c, const struct script *s, uint64_t time_ms)
 {
     uint32_t has_written = c->request->unit.has_written;
     int rc = script_put(c, s, time_ms);
-    int is_full = rc == KVS_ENOMEM || (rc != 0 && (c->txn->flags & KVS_TXN_TABLE_FULL) != 0);
 
-    if (is_full && time_ms == 0) {
+    if (lacks_room(c, rc) && time_ms == 0) {
         rc = script_put(c, s, c->txn->now_ms);
     }
     if (rc != 0) {

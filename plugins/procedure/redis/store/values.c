@@ -90,6 +90,8 @@ int value_open(struct call *c, struct kvs_slice key, enum type type, struct valu
 
 static void note_write(struct call *c, int rc, size_t size)
 {
+    c->request->unit.only_adds =
+        call_adds(c) && (c->request->unit.only_adds || !c->request->unit.has_written);
     c->request->unit.has_written |= (uint32_t)call_wrote(c, rc);
     (void)call_spend(c, WRITE_STEPS + size / STEP_SIZE);
 }
@@ -103,9 +105,12 @@ static uint32_t put_flags(const struct call *c, const struct kvs_txn_item *item)
         return c->overdraws ? KVS_PUT_OVERDRAWS : KVS_PUT_FREES;
     }
     /* As in Redis, a script that has begun to write may go on. Otherwise workers could not finish
-     * their jobs while the memory is full. */
+     * their jobs while the memory is full. A full table lets an INCR pass that needs no further
+     * byte, but that is how producers begin. */
     if (c->place == CALL_IN_SCRIPT && c->request->unit.has_written) {
-        return KVS_PUT_OVERDRAWS;
+        int was_full = c->txn->max_bytes != 0 && c->txn->used_bytes >= c->txn->max_bytes;
+
+        return was_full && c->request->unit.only_adds ? KVS_PUT_REFILLS : KVS_PUT_OVERDRAWS;
     }
     return has_credit ? KVS_PUT_REFILLS : 0;
 }
