@@ -325,6 +325,21 @@ static int make(struct config_ask *a, git_repository *repo, struct kvs_error *er
     return rc;
 }
 
+/* Other labels are not checked in advance, but when a request meets the problem in `err`. */
+static int make_from_good(struct config_ask *a, git_repository *repo, struct kvs_error *err)
+{
+    struct config *self = a->loop->self;
+    const struct kvs_error problem = *err;
+    int rc = check_needed(self, repo, a->commit, &a->who, a->content, err);
+
+    if (rc != 0 || strcmp(a->content, a->commit) == 0) {
+        return rc != 0 ? rc : KVS_ECONFLICT;
+    }
+    KVS_LOG(self->host, KVS_LOG_WARN, "label_broken", "label='%s' commit=%s first='%s'",
+            a->who.label, a->commit, problem.msg);
+    return make(a, repo, err);
+}
+
 /* The label may have been pushed since the last fetch. It is still a 404: only then do clients try
  * their next label, and they must be able to start while the repository is down. */
 static void refuse_unsure(const struct config_ask *a)
@@ -352,6 +367,7 @@ static void work(struct kvs_work *w)
     }
     if (rc == 0 && !a->unchanged) {
         rc = make(a, repo, &err);
+        rc = rc == KVS_ECONFLICT && !a->is_served ? make_from_good(a, repo, &err) : rc;
     }
     if (rc == KVS_ECORRUPT || rc == KVS_EIO) {
         a->loop->self->is_suspect = 1;

@@ -8,20 +8,24 @@
  * those files were valid. If an application gets exactly the configuration of one of these parents,
  * that parent is reported as its version (ask.c).
  *
- * If this server has served no valid version, it looks for one along the first parents. */
+ * The valid version is searched along the first parents, so that servers agree whichever commits
+ * they have seen. What was served before shortens that search, and stands in if it finds nothing. */
 #include "config.h"
 
 #include <stdlib.h>
 
 #define PAST_COMMITS_MAX  1000u /* that are searched for a valid version of a file */
 #define PAST_VERSIONS_MAX 20u   /* of the file that are checked there */
+#define NEEDED_FILES_MAX  16u   /* invalid ones that are replaced for a request */
 
 struct check {
     struct config *self;
     git_repository *repo;
     const char *commit;
-    git_tree *tree;                           /* the tree of `commit` */
-    git_tree *good;                           /* the content served before; NULL: none */
+    git_tree *tree;      /* the tree of `commit` */
+    git_tree *good;      /* the content served before; NULL: none */
+    const char *served;  /* the commit served before, if there is such content */
+    const char *good_at; /* set while `good` is the tree of this earlier commit */
     struct config_problems *problems, *hints; /* hints: NULL if not wanted */
     struct kvs_error *err;
     git_tree_update *kept; /* valid versions of invalid files */
@@ -180,6 +184,9 @@ static int is_kept(const struct check *c, const char *path)
     return 0;
 }
 
+static int keep_from_past(struct check *c, const char *from, const char *until, const char *path,
+                          int is_parsed, int *ret_kept);
+
 /* Records the last valid version of an invalid file, if there is one, so that it is served instead.
  * Does the same for the files that this version imports, if they were deleted. The recursion ends
  * because each file is recorded once. */
@@ -195,6 +202,9 @@ static int keep(struct check *c, const char *path, struct kvs_arena *arena, int 
         return 0;
     }
     rc = check_file(c, c->good, path, arena, &problems, &d);
+    if (rc == 0 && problems.count > 0 && c->good_at != NULL) { /* broken before it was deleted */
+        return keep_from_past(c, c->good_at, NULL, path, 0, ret_kept);
+    }
     if (rc != 0 || problems.count > 0) {
         return rc;
     }
@@ -326,6 +336,7 @@ static int keep_from(struct check *c, const char *commit, git_tree *tree, const 
                          .tree = tree,
                          .problems = &problems,
                          .err = c->err};
+    const char *good_at = c->good_at;
     git_tree *good = c->good;
     struct document *d;
     int rc;
@@ -335,28 +346,32 @@ static int keep_from(struct check *c, const char *commit, git_tree *tree, const 
     rc = check_validity(&then, path, &then.arena, &d);
     if (rc == 0 && problems.count == 0) {
         c->good = tree;
+        c->good_at = commit;
         rc = keep(c, path, &then.arena, ret_kept);
         c->good = good;
+        c->good_at = good_at;
         past_add(c, commit);
     }
     return arena_end(c, &then.arena, rc);
 }
 
-/* Searches the history, back to where the file was added. If the file could be parsed, other files
+/* Searches the commits between `from` and `until` (may be NULL), back to where the file was added. If the file could be parsed, other files
  * may be why it is invalid, so in the nearest commits it is checked even if it is the same. */
-static int keep_from_past(struct check *c, const char *path, int is_parsed, int *ret_kept)
+static int keep_from_past(struct check *c, const char *from, const char *until, const char *path,
+                          int is_parsed, int *ret_kept)
 {
     char commit[CONFIG_COMMIT_SIZE];
     uint32_t checked_count = 0;
     git_oid checked = {0};
-    int rc = 0, goes_on = 1;
+    int rc = 0, goes_on = until == NULL || strcmp(from, until) != 0;
 
-    memcpy(commit, c->commit, sizeof commit);
+    memcpy(commit, from, sizeof commit);
     for (uint32_t i = 0; goes_on && i < PAST_COMMITS_MAX; i++) {
         git_tree_entry *entry = NULL;
         git_tree *tree = NULL;
 
         goes_on = mirror_parent(c->repo, commit, 0, commit) &&
+                  (until == NULL || strcmp(commit, until) != 0) &&
                   mirror_tree(c->repo, commit, &tree, NULL) == 0 &&
                   git_tree_entry_bypath(&entry, tree, path) == 0;
         if (goes_on && ((is_parsed && i < PAST_VERSIONS_MAX / 2) ||
@@ -384,9 +399,12 @@ static int check_document(struct check *c, const char *path)
     kvs_arena_init(&arena, c->self->host, NULL, 0);
     rc = check_validity(c, path, &arena, &d);
     if (rc == 0 && c->problems->count > before) {
-        rc = keep(c, path, &arena, &kept);
+        if (c->served != NULL) {
+            rc = keep_from_past(c, c->commit, c->served, path, d != NULL, &kept);
+        }
+        rc = rc != 0 ? rc : keep(c, path, &arena, &kept);
         if (rc == 0 && !kept && c->searches_past) {
-            rc = keep_from_past(c, path, d != NULL, &kept);
+            rc = keep_from_past(c, c->commit, NULL, path, d != NULL, &kept);
         }
     }
     for (uint32_t i = before; kept && i < c->problems->count && i < CONFIG_PROBLEM_MAX; i++) {
@@ -499,6 +517,9 @@ static int served_before(const struct check *c, uint32_t index, char ret[CONFIG_
 {
     const struct config *self = c->self;
 
+    if (c->served == NULL) {
+        return 0;
+    }
     if (strcmp(self->version, self->content) != 0) {
         return mirror_parent(c->repo, self->content, index, ret);
     }
@@ -550,6 +571,16 @@ static int put_kept(struct check *c, char ret_content[CONFIG_COMMIT_SIZE])
     return mirror_commit(c->repo, &id, parents, count, ret_content, c->err);
 }
 
+static void check_fini(struct check *c)
+{
+    for (size_t i = 0; i < c->kept_count; i++) {
+        free((char *)(uintptr_t)c->kept[i].path);
+    }
+    kvs_free(c->self->host, &config_memory, c->kept, c->kept_room * sizeof *c->kept);
+    git_tree_free(c->good);
+    git_tree_free(c->tree);
+}
+
 int check_commit(struct config *self, git_repository *repo, const char *commit, const char *good,
                  int all, struct config_problems *problems, char ret_content[CONFIG_COMMIT_SIZE],
                  struct kvs_error *err)
@@ -567,17 +598,56 @@ int check_commit(struct config *self, git_repository *repo, const char *commit, 
     if (good[0] != '\0' && mirror_tree(repo, good, &c.good, NULL) != 0) {
         c.good = NULL; /* lost with a damaged mirror */
     }
+    c.served = c.good == NULL ? NULL : self->version;
     rc = check_tree(&c, all);
     if (rc == 0 && c.kept_count > 0) {
         rc = put_kept(&c, ret_content);
     }
-    for (size_t i = 0; i < c.kept_count; i++) {
-        free((char *)(uintptr_t)c.kept[i].path);
-    }
-    kvs_free(self->host, &config_memory, c.kept, c.kept_room * sizeof *c.kept);
-    git_tree_free(c.good);
-    git_tree_free(c.tree);
+    check_fini(&c);
     return rc;
+}
+
+/* Keeps a valid version of the first file of `content` that the application cannot read. */
+static int keep_needed(struct check *c, const struct asked *who, const char *content)
+{
+    struct config_problems found = {0};
+    struct kvs_arena arena;
+    struct composed all;
+    int rc;
+
+    kvs_arena_init(&arena, c->self->host, NULL, 0);
+    rc = compose(c->self, c->repo, content, who, DOOR_OWN, &arena, &all, &found, NULL);
+    rc = rc == KVS_ECONFLICT && found.count > 0 ? check_document(c, found.list[0].path) : 0;
+    return arena_end(c, &arena, rc);
+}
+
+int check_needed(struct config *self, git_repository *repo, const char *commit,
+                 const struct asked *who, char ret_content[CONFIG_COMMIT_SIZE],
+                 struct kvs_error *err)
+{
+    struct config_problems problems = {0};
+    struct check c = {.self = self,
+                      .repo = repo,
+                      .commit = commit,
+                      .problems = &problems,
+                      .err = err,
+                      .searches_past = 1};
+    int rc = mirror_tree(repo, commit, &c.tree, err);
+
+    memcpy(ret_content, commit, CONFIG_COMMIT_SIZE);
+    kvs_arena_init(&c.arena, self->host, NULL, 0);
+    c.all.arena = &c.arena;
+    for (uint32_t i = 0; rc == 0 && i < NEEDED_FILES_MAX; i++) {
+        size_t before = c.kept_count;
+
+        rc = keep_needed(&c, who, ret_content);
+        if (rc != 0 || c.kept_count == before) {
+            break;
+        }
+        rc = put_kept(&c, ret_content);
+    }
+    check_fini(&c);
+    return arena_end(&c, &c.arena, rc);
 }
 
 int check_files(struct config *self, git_repository *repo, const char *commit,

@@ -91,6 +91,7 @@ struct config_view {
     struct kvs_buf status;            /* the response to GET /v1/config */
 };
 
+struct asked;
 struct config_ask;
 struct config_answer;
 /* Makes a response; see make.c. */
@@ -180,11 +181,16 @@ void config_sync_resume(struct config *self);
 /* ---- check.c --------------------------------------------------------------------------------- */
 
 /* Checks the documents of a commit. ret_content is the commit from which to serve them. In it, each
- * invalid file has the version from the commit `good`, if that version is valid. `good` is "" if
- * there is no such commit. Only files that differ from `good` are checked, unless `all` is set.
+ * invalid file has its last valid version. `good` is the content served so far, or "" if
+ * there is none. Only files that differ from `good` are checked, unless `all` is set.
  * Called on the sync queue. */
 int check_commit(struct config *self, git_repository *repo, const char *commit, const char *good,
                  int all, struct config_problems *problems, char ret_content[CONFIG_COMMIT_SIZE],
+                 struct kvs_error *err);
+/* The same for a commit of another label, but only for the files that keep this application from
+ * being read. Called on the read queue. */
+int check_needed(struct config *self, git_repository *repo, const char *commit,
+                 const struct asked *who, char ret_content[CONFIG_COMMIT_SIZE],
                  struct kvs_error *err);
 /* Checks all files of a commit that is not served, for validate.c, and adds hints about probable
  * mistakes. Calls left_out for each document that no application gets because of its folder. */

@@ -192,6 +192,50 @@ def newcomer() -> None:
     site.server.stop()
 
 
+def last_good_versions() -> None:
+    """They depend on the history, not on the label or on what a server has seen."""
+    site = Site("loose")
+
+    def commit(name: str, text: str) -> None:
+        (site.repo / name).write_text(text)
+        site.commit()
+
+    def all_serve(config: Any) -> None:
+        git(site.repo, "branch", "-f", "prod")
+        for is_new in (False, True):
+            if is_new:
+                site.server.stop()
+                shutil.rmtree(site.mirror)
+                site.server.start()
+            site.refresh()
+            version = expect(site.get("billing"), 200).json()["version"]
+            for label in ("main", "prod", version):
+                got = expect(site.get("billing", label), 200).json()
+                check((got["version"], got["config"]) == (version, config), got)
+                expect(site.server.ask("GET", f"/billing/x/{label}"), 200)
+                expect(site.get("billing", f"{label}?after={version}&wait=1ms"), 304)
+
+    site.refresh()
+    commit("billing.yml", "rate: 2")
+    commit("billing.yml", "rate: [")
+    all_serve({"rate": 2})
+    commit("application.yml", "all: 1")
+    commit("application.yml", "all: [")
+    all_serve({"rate": 2, "all": 1})
+    commit("application.yml", "")
+    commit("billing.yml", "spring.config.import: sub/db.yml")
+    site.refresh()
+    imported = site.get("billing").json()["config"]
+    commit("sub/db.yml", "host: [")
+    (site.repo / "sub/db.yml").unlink()
+    site.commit()
+    all_serve(imported)
+    commit("billing.yaml", "new: [")
+    for label in ("main", site.refresh()["version"]):
+        expect(site.get("billing", label), 409)
+    site.server.stop()
+
+
 def labels_and_webhooks() -> None:
     secret, tokens = Path(work.name, "secret"), Path(work.name, "tokens")
     secret.write_text("hush\n")
@@ -231,6 +275,7 @@ cases = [
 ]
 outage()
 newcomer()
+last_good_versions()
 labels_and_webhooks()
 for case in cases if sys.argv[3:] else cases[::SAMPLE_STEP]:
     if set(sys.argv[3:]) <= {*case, "--all"}:
