@@ -99,6 +99,8 @@ final class TestJava {
                 ()
                         -> table.query("tag", eq(new java.util.Date())),
                 ()
+                        -> table.query("tag", eq(new String[] {"a"})),
+                ()
                         -> table.put("k", 1, ttl(Duration.ZERO)),
                 ()
                         -> table.lock("k", ttl(null)),

@@ -34,12 +34,20 @@ test('hashes as the servers do', () => {
   }
 });
 
+test('an array as eq causes one warning', (t) => {
+  const warn = t.mock.method(console, 'warn', () => {});
+  table.query('tag', { eq: ['a', 'b'] });
+  table.query('tag', { eq: ['a', 'b'] });
+  assert.equal(warn.mock.callCount(), 1);
+});
+
 test('arguments in the wrong place are refused', async () => {
   for (const mistake of [
     () => table.query('tag', 'red'),
     () => table.query('tag', { eq: undefined }),
     () => table.query('tag', { from: 'a' }),
     () => table.query('tag', { eq: new Date() }),
+    () => table.query('tag', { eq: new Set(['a']) }),
     () => table.query('tag', { start: new Date() }),
     () => table.list('', { end: new Date() }),
     () => table.watch(new Date()),

@@ -173,6 +173,16 @@ class Client(unittest.TestCase):
         with self.assertRaises(kvs.ConditionFailed):
             self.table.put("k", 1, if_version="")
 
+    def test_doubtful_bounds_work_with_one_warning(self):
+        self.client.create_table("bounds", partitions=1, indexes={"s": "/s"})
+        table = self.client.table("bounds")
+        for bound in (datetime.datetime(2025, 6, 1, 12), ("ab", "cd")):
+            table.put("k", {"s": str(bound)})
+            with self.assertLogs("kvs", "WARNING") as logs:
+                for _ in range(2):
+                    self.assertEqual(len(list(table.query("s", eq=bound))), 1)
+            self.assertEqual(sum("its str()" in line for line in logs.output), 1)
+
     def test_durations(self):
         for given, ms in (
             (1, 1000),

@@ -87,10 +87,24 @@ export function checkOptions(
 
 /** Refuses a Date: an item may hold it as text or as a number, and neither is
  * what it would be converted to. */
-export function checkNoDate(bound: unknown): void {
+function checkNoDate(bound: unknown): void {
   if (Object.prototype.toString.call(bound) === '[object Date]') {
     throw new InvalidRequest(
       'a Date cannot select items: use toISOString() or getTime(), as in the items',
+    );
+  }
+}
+
+let hasWarnedOfArray = false;
+
+/** An array is no error, because items may hold its text. */
+export function checkEq(eq: unknown): void {
+  if (!Array.isArray(eq)) {
+    if (typeof eq === 'object' && !ArrayBuffer.isView(eq)) checkBounds([eq]);
+  } else if (!hasWarnedOfArray) {
+    hasWarnedOfArray = true;
+    console.warn(
+      'kvs: an array as eq selects items by its text: query each value separately',
     );
   }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-import { checkBounds, checkNoDate, checkOptions } from './arguments.js';
+import { checkBounds, checkEq, checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
 import { Batch } from './batch.js';
 import type { Scope } from './cancel.js';
@@ -248,7 +248,7 @@ export class Table<T = any> {
     if (eq === null || ('eq' in options && eq === undefined && !hasRange)) {
       throw new InvalidRequest(`eq is ${eq}. To get all items, leave it out`);
     }
-    checkNoDate(eq);
+    checkEq(eq);
     checkBounds([from, to]);
     const bounds = { eq, from, to, order: descending ? 'desc' : undefined };
     return this.iterate(`/indexes/${escape(index)}/items`, bounds, options);

@@ -14,6 +14,7 @@ The module kvs has the same methods for threads: they call these, and block."""
 from __future__ import annotations
 
 import contextlib
+import datetime
 import json
 import re
 import ssl
@@ -589,6 +590,12 @@ class Table:
             if name != "eq" and isinstance(bound, (bool, dict, list, set, tuple)):
                 raise _errors.InvalidRequest(
                     f"{bound!r} cannot select items: use str, bytes or a number"
+                )
+            if isinstance(bound, (dict, list, set, frozenset, tuple)):
+                self.calls.current().warn_as_text(bound, "query each value separately")
+            elif isinstance(bound, datetime.datetime):
+                self.calls.current().warn_as_text(
+                    bound, "pass isoformat(), str() or timestamp(), as in the items"
                 )
         parameters = dict(
             bounds,

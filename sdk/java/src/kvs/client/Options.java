@@ -14,6 +14,8 @@ import javax.net.ssl.SSLContext;
 
 /** The options of one call, checked and typed. Null stands for an option that was not given. */
 final class Options {
+    private static volatile boolean hasWarnedOfContainer;
+
     /** An option, and the method of {@link Option} that makes it. */
     enum Name {
         ACKS("acks"),
@@ -125,7 +127,10 @@ final class Options {
     }
 
     /** The text of these is in no order, and no value is stored with it. */
-    private static Object noDate(Object given) {
+    private static Object selector(Object given) {
+        if (given != null && given.getClass().isArray() && !(given instanceof byte[])) {
+            throw KvsException.invalid("an array cannot select items: use text, bytes or a number");
+        }
         if (given instanceof Date date && date.getClass() == Date.class
                 || given instanceof Calendar) {
             throw KvsException.invalid("a Date or Calendar cannot select items: use toInstant()");
@@ -133,12 +138,15 @@ final class Options {
         return given;
     }
 
+    private static boolean isContainer(Object given) {
+        return given instanceof Collection || given instanceof Map || given instanceof Optional;
+    }
+
     private static Object bound(Object given) {
-        if (given instanceof Boolean || given instanceof Collection || given instanceof Map
-                || given instanceof Optional) {
+        if (given instanceof Boolean || isContainer(given)) {
             throw KvsException.invalid(given + " cannot select items: use text, bytes or a number");
         }
-        return noDate(given);
+        return selector(given);
     }
 
     private void set(Name name, Object given) {
@@ -162,7 +170,13 @@ final class Options {
                 if (eq != null && !Objects.deepEquals(eq, given)) {
                     Session.LOG.log(Level.WARNING, "eq is given twice: only the last one counts");
                 }
-                eq = noDate(given);
+                if (isContainer(given) && !hasWarnedOfContainer) { // items may hold that text
+                    hasWarnedOfContainer = true;
+                    Session.LOG.log(Level.WARNING,
+                            "a collection or Optional as eq selects items by its toString(): "
+                                    + "query each value separately");
+                }
+                eq = selector(given);
                 hasEq = true;
                 break;
             case EXACT:
