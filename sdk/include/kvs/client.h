@@ -344,7 +344,8 @@ struct kvs_query {
 
 /* Iterates over items. The iterator requests the next page while you process the current one. A
  * list is not a snapshot: items that exist the whole time are returned exactly once, but items that
- * are created or deleted meanwhile may be missing. */
+ * are created or deleted meanwhile may be missing. A query returns an item once for each of its
+ * values that matches. */
 int kvs_iter_begin(struct kvs_client *c, const char *table, const struct kvs_query *query,
                    struct kvs_iter **ret_iter) KVS_MUST_CHECK;
 /* Returns 0 with the next item, which is valid until the next call, or with NULL after the last
