@@ -9,7 +9,7 @@
  * that parent is reported as its version (ask.c).
  *
  * The valid version is searched along the first parents, so that servers agree whichever commits
- * they have seen. What was served before shortens that search, and stands in if it finds nothing. */
+ * they have seen. What was served before shortens that search, and is the fallback. */
 #include "config.h"
 
 #include <stdlib.h>
@@ -355,8 +355,9 @@ static int keep_from(struct check *c, const char *commit, git_tree *tree, const 
     return arena_end(c, &then.arena, rc);
 }
 
-/* Searches the commits between `from` and `until` (may be NULL), back to where the file was added. If the file could be parsed, other files
- * may be why it is invalid, so in the nearest commits it is checked even if it is the same. */
+/* Searches the commits between `from` and `until` (may be NULL), back to where the file was added.
+ * If the file could be parsed, other files may be why it is invalid, so in the nearest commits it
+ * is checked even if it is the same. */
 static int keep_from_past(struct check *c, const char *from, const char *until, const char *path,
                           int is_parsed, int *ret_kept)
 {
