@@ -394,7 +394,7 @@ static const char *unrecoverable(const struct meta_state *s, const struct meta_p
     return n == NULL                                             ? "there is no such server"
            : !state_slot_in(p->replicas, p->replica_count, slot) ? "this server has no replica"
            : !state_is_live(n) ? "this server is down: start it, or choose another replica"
-                         : NULL;
+                               : NULL;
 }
 
 /* R22: whether a replica keeps committed records that the leader lacks. */
