@@ -162,12 +162,21 @@ static int seems_gone(struct metadata *self, uint32_t slot, uint64_t now)
     return w->claimed_last_ns > since_ns || reach_gone_ns(self, slot, now) > since_ns;
 }
 
-/* Whether the node may be fenced before its session has ended. That happens to one node per session
- * at most: if several seem gone, it may be this server that has lost its way to them. */
+/* If several nodes seem gone, it may be this server that has lost its way to them. So after one was
+ * fenced early, the next waits until that one has registered again, but at most for a session. */
+static int is_another_missing(const struct metadata *self, uint64_t now)
+{
+    const struct meta_state *s = &self->view->state;
+
+    return now < self->next_early_ns && self->early_slot < s->node_count &&
+           s->nodes[self->early_slot].node_epoch <= self->early_epoch;
+}
+
+/* Whether the node may be fenced before its session has ended. */
 static int may_fence_early(struct metadata *self, uint32_t slot, uint64_t now)
 {
     return self->view->state.short_leases && seems_gone(self, slot, now) &&
-           now >= self->next_early_ns && former_leases_ended(self, now);
+           !is_another_missing(self, now) && former_leases_ended(self, now);
 }
 
 /* If the outcome of the command is unknown, it is repeated even if the node responds again, since
@@ -186,6 +195,8 @@ static void fence_if_lost(struct metadata *self, uint32_t slot, uint64_t now)
     }
     if (!is_due) {
         self->next_early_ns = now + session_ns;
+        self->early_slot = slot;
+        self->early_epoch = n->node_epoch;
     }
     KVS_ASSERT(self->host, now >= w->lease_end_ns); /* R14 */
     w->doomed_epoch = n->node_epoch;

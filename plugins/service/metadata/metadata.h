@@ -206,10 +206,12 @@ struct metadata {
     uint64_t last_led_ms; /* Unix time at which it last knew a former leader; 0: unknown */
     uint64_t quorum_ns;   /* when a majority last confirmed this leader; 0: unknown */
     uint64_t tick_ns, command_ns, rebalance_ns, balancing_ns; /* when each last ran */
-    uint64_t monitor_ns;    /* when the monitor last ran while leading */
-    uint64_t monitor_ms;    /* its period */
-    uint64_t awake_ns;      /* when this process last continued after a pause */
-    uint64_t next_early_ns; /* no node is fenced early before then */
+    uint64_t monitor_ns; /* when the monitor last ran while leading */
+    uint64_t monitor_ms; /* its period */
+    uint64_t awake_ns;   /* when this process last continued after a pause */
+    /* The node that was last fenced early, and until when that holds up others; see lease.c. */
+    uint64_t early_epoch, next_early_ns;
+    uint32_t early_slot;
     /* R14: leases that were granted under former settings may last until then. */
     uint64_t former_leases_ns;
     uint64_t moves_ns;      /* when moves began to wait for former leaders; 0: none do */

@@ -22,7 +22,7 @@ back() { # NAME
     wait_ready "$1"
     wait_isr t 3
     wait_for 30 "preferred leaders" ask metadata /v1/tables/t/elect-preferred -X POST -o /dev/null
-    sleep 4 # only one server per session is fenced early
+    sleep 4 # until the leaders have moved
 }
 
 measure() { # killed|vanished leader|follower: what the server is in the metadata service

@@ -143,6 +143,21 @@ static void test_fencing__two_seem_gone__only_one_is_fenced_early(void **state)
     assert_int_equal(is_fenced(w, "a") + is_fenced(w, "c"), 1);
 }
 
+static void test_fencing__first_one_is_back__the_next_is_fenced_early(void **state)
+{
+    struct world *w = *state;
+
+    refusing = "http://a:1";
+    beat(w, C | D, 500);
+    assert_true(is_fenced(w, "a"));
+    epochs[0] = register_node(w, "a", 9);
+    refusing = "http://c:1";
+    beat(w, A | D, 350);
+    assert_false(is_fenced(w, "c"));
+    beat(w, A | D, 250);
+    assert_true(is_fenced(w, "c"));
+}
+
 static void test_fencing__new_leader__waits_for_the_horizon(void **state)
 {
     struct world *w = *state;
@@ -253,6 +268,7 @@ int main(void)
         CASE(test_fencing__address_fails_anyway__knock_means_nothing),
         CASE(test_fencing__new_process_registers__when_the_lease_has_ended),
         CASE(test_fencing__two_seem_gone__only_one_is_fenced_early),
+        CASE(test_fencing__first_one_is_back__the_next_is_fenced_early),
         CASE(test_fencing__new_leader__waits_for_the_horizon),
         CASE(test_fencing__lease_set_by_hand__failover_waits_for_it),
         CASE(test_fencing__new_leader_missed_a_long_lease__waits_for_it),
