@@ -170,7 +170,9 @@ def limits_of_tables_hold():
     for i in range(30):
         r.gives(640, "RPUSH", i, *members[:640])
     until(lambda: r("DBSIZE") < 10, "lists are evicted")
-    check(r("DBSIZE") > 3 and all(r("LRANGE", key, 0, -1) in ([], members[:640]) for key in r("KEYS", "*")), "they stay whole")
+    lists = [r("LRANGE", key, 0, -1) for key in r("KEYS", "*")]
+    check(all(one in ([], members[:640]) for one in lists), f"lists are not whole: {[len(one) for one in lists]}")
+    check(len(lists) > 3, f"only {len(lists)} lists are left")
 
 
 for case in (the_format_is_that_of_the_manual, a_damaged_block_is_an_error, members_share_items, large_members_stay_loose,
