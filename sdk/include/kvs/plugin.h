@@ -43,7 +43,7 @@
  *   1.4  `salvage`, `progress` and `needs_snapshot` of persistence plugins. KVS_FS_UNCACHED.
  *        kvs_txn.hold, KVS_PUT_OVERDRAWS, `memory` of kvs_txn and of procedures, host->memory_*.
  *        kvs_txn.table, .caller_tables, .foresee and .expect_long, KVS_PUT_REFILLS,
- *        `get_many` of indexes.
+ *        `get_many` of indexes, `garbage` of procedures.
  *        host->count_commands, KVS_REQUEST_COMMANDS.
  *        host->reload_on_change. KVS_CAP_ANY_THREAD. */
 #ifndef KVS_PLUGIN_H

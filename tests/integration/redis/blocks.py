@@ -167,8 +167,9 @@ def limits_of_tables_hold():
     r.gives(1, "LREM", "l", 1, taken.pop(2000))
     check(r.pipeline([["LPOP", "l"]] * len(taken)) == taken, "it is worked off")
     r("SELECT", 3)
-    for i in range(30):
+    for i in range(300):
         r.gives(640, "RPUSH", i, *members[:640])
+        check(r("DBSIZE") > min(i, 5), "more lists are evicted than needed")
     until(lambda: r("DBSIZE") < 10, "lists are evicted")
     lists = [r("LRANGE", key, 0, -1) for key in r("KEYS", "*")]
     check(all(one in ([], members[:640]) for one in lists), f"lists are not whole: {[len(one) for one in lists]}")

@@ -80,8 +80,30 @@ def a_large_collection_does_not_stop_eviction():
     server.stop()
 
 
+def no_more_is_evicted_than_needed():
+    """The entries of an evicted or deleted collection stay for a moment. Nothing goes in their place."""
+    server = Server()
+    c = cache(server, max_bytes=1_000_000, durability="interval")
+    members = [b"member:%08d" % i for i in range(640)]
+    pages = [b"%4000d" % i for i in range(10)]
+    for name, step in (("pushes", lambda n: [["RPUSH", n, *members]]),
+                       ("pops", lambda n: [["RPUSH", n, *pages, *pages], ["LPOP", n, 10]]),
+                       ("deletes", lambda n: [["RPUSH", n, *members], ["RPUSH", "scratch", *pages], ["DEL", "scratch"]]),
+                       ("strings", lambda n: [["RPUSH", n, *pages], *[["SET", f"{n}:{i}", 1] for i in range(50)]])):
+        lengths = []
+        for n in range(200):
+            c.pipeline(step(n))
+            if n >= 120:
+                lengths.append(sum(c.pipeline([["LLEN", key] for key in range(n + 1)])))
+        fewest = min(lengths) * len(step(0)[0][2])
+        check(fewest > 600_000, f"with {name}, lists of only {fewest} bytes are left")
+        c("FLUSHALL")
+    server.stop()
+
+
 large_writes_make_room()
 small_requests_that_write_much_make_room()
 a_new_cache_grows_beside_a_full_one()
 parts_are_freed_without_a_client()
 a_large_collection_does_not_stop_eviction()
+no_more_is_evicted_than_needed()

@@ -21,8 +21,14 @@
 #define DEBT_MIN      64u    /* writers make no smaller step */
 #define CREDIT_MS     1000u  /* for the commit of the last step, and until storage has freed it */
 
+struct noted {
+    char id[ID_SIZE];
+    uint64_t items; /* that are left; 0 if unknown */
+};
+
 struct cleaner {
-    struct kvs_buf noted;    /* ids; the last one is being deleted */
+    struct kvs_buf noted;    /* of struct noted; the last one is being deleted */
+    uint64_t garbage;        /* the sum of their items */
     struct kvs_buf removals; /* ids; the first one is being worked on */
     struct kvs_buf deleted;  /* the key of the last entry that was deleted */
     struct kvs_buf swept;    /* the key of the last marker that was checked */
@@ -50,10 +56,14 @@ void cleaner_free(struct database *db)
     kvs_free(db->host, &redis_memory, db->cleaner, sizeof *db->cleaner);
 }
 
-static void note(struct cleaner *c, const char *id)
+static void note(struct cleaner *c, const char *id, uint64_t items)
 {
-    if (c->noted.len < (size_t)NOTED_MAX * ID_SIZE) {
-        kvs_buf_append(&c->noted, id, ID_SIZE);
+    struct noted n = {.items = items};
+
+    if (c->noted.len < NOTED_MAX * sizeof n) {
+        memcpy(n.id, id, ID_SIZE);
+        kvs_buf_append(&c->noted, &n, sizeof n);
+        c->garbage += c->noted.failed ? 0 : items;
         c->noted.failed = 0;
     }
 }
@@ -61,12 +71,19 @@ static void note(struct cleaner *c, const char *id)
 uint64_t cleaner_note(struct database *db, const struct kvs_txn_item *item)
 {
     struct collection k;
+    uint64_t items;
 
     if (item->content_type.len == 0 || !head_read(item, &k) || !k.is_spread) {
         return 0;
     }
-    note(db->cleaner, k.id);
-    return 1 + collection_items(&k);
+    items = 1 + collection_items(&k);
+    note(db->cleaner, k.id, items);
+    return items;
+}
+
+uint64_t cleaner_garbage(const struct database *db)
+{
+    return db->cleaner->garbage;
 }
 
 void cleaner_note_removal(struct database *db, const char id[ID_SIZE])
@@ -184,7 +201,7 @@ static void sweep(struct database *db, struct kvs_txn *txn)
 
     for (uint32_t n = 1; more; more = txn->next(txn, &at), n++) {
         if (is_garbage(txn, &at.item)) {
-            note(c, at.item.key.ptr + PREFIX_SIZE);
+            note(c, at.item.key.ptr + PREFIX_SIZE, 0);
         } else if (removal_find(txn, &at.item, &k)) {
             cleaner_note_removal(db, k.id);
         }
@@ -202,14 +219,17 @@ static int delete_noted(struct cleaner *c, struct kvs_txn *txn, uint32_t budget)
     c->busy_ms = txn->now_ms;
     c->debt -= budget < c->debt ? budget : c->debt;
     while (c->noted.len > 0 && budget > 1) {
-        int rc;
+        struct noted *n = (struct noted *)(void *)(c->noted.ptr + c->noted.len) - 1;
+        uint32_t before = --budget;
+        int rc = delete_some(c, txn, n->id, &budget);
+        uint64_t gone = rc > 0 || before - budget > n->items ? n->items : before - budget;
 
-        budget--;
-        rc = delete_some(c, txn, c->noted.ptr + c->noted.len - ID_SIZE, &budget);
+        n->items -= gone;
+        c->garbage -= gone;
         if (rc <= 0) {
             return rc == 0;
         }
-        c->noted.len -= ID_SIZE;
+        c->noted.len -= sizeof *n;
     }
     return 1;
 }

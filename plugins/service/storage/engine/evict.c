@@ -12,7 +12,7 @@
  * or not they are committed. So a follower that stalls does not make the leader evict more. */
 #include "partition_private.h"
 
-#define SPARE_MAX     64u    /* items that go beyond the need; at most 1 % */
+#define SPARE_MAX     64u    /* items that go beyond the need; about 1 % at most, also in bytes */
 #define VICTIMS_MAX   64u    /* chosen at a time */
 #define PATIENCE      128u   /* after this many items in vain, the hand takes any */
 #define PASSED_MAX    4096u  /* then it gives up: all are deleted, or belong to the write */
@@ -25,13 +25,15 @@ struct need {
 };
 
 /* What remains of a total when procedures have deleted the parts of removed items, if those are of
- * average size. */
-static uint64_t staying(const struct partition *p, uint64_t total)
+ * average size among the parts. */
+static uint64_t staying(const struct partition *p, uint64_t total, uint64_t of_parts)
 {
     if (KVS_LIKELY(p->parts_leaving == 0)) {
         return total;
     }
-    return p->parts_leaving >= p->item_count ? 0 : total - total / p->item_count * p->parts_leaving;
+    return total - (p->parts_leaving >= p->part_count
+                        ? of_parts
+                        : of_parts / p->part_count * p->parts_leaving);
 }
 
 static int is_crowded(const struct partition *p, struct need n)
@@ -39,9 +41,11 @@ static int is_crowded(const struct partition *p, struct need n)
     const struct table_limits *l = &p->conf.limits;
     uint64_t bytes = p->key_bytes + p->value_bytes;
 
-    return (l->max_items != 0 && staying(p, p->item_count) + n.items > l->max_items) ||
-           (l->max_bytes != 0 && staying(p, bytes) + n.bytes > l->max_bytes) ||
-           (p->ceiling != 0 && staying(p, p->live_bytes) + n.bytes > p->ceiling);
+    return (l->max_items != 0 &&
+            staying(p, p->item_count, p->part_count) + n.items > l->max_items) ||
+           (l->max_bytes != 0 && staying(p, bytes, p->part_bytes) + n.bytes > l->max_bytes) ||
+           (p->ceiling != 0 &&
+            staying(p, p->live_bytes, p->part_live_bytes) + n.bytes > p->ceiling);
 }
 
 /* Whether evictions would be committed, and so free memory. */
@@ -134,6 +138,7 @@ static uint32_t evict(struct partition *p, struct need need, uint32_t max)
     uint64_t now_ms = kvs_now_ms(p->host);
     uint64_t percent = (p->item_count - p->part_count) / 100;
     uint32_t spare = percent < SPARE_MAX ? (uint32_t)percent : SPARE_MAX;
+    struct need ample = {need.items + spare, need.bytes + (p->key_bytes + p->value_bytes) / 100};
     uint32_t n = 0, before;
 
     procedures_wake(p);
@@ -147,7 +152,7 @@ static uint32_t evict(struct partition *p, struct need need, uint32_t max)
         }
         p->hand.is_among_parts =
             c.count == 0 && c.parts >= PARTS_MAX && p->item_count > p->part_count;
-        for (uint32_t i = 0; i < c.count && (is_crowded(p, need) || spare > 0); i++) {
+        for (uint32_t i = 0; i < c.count && is_crowded(p, spare > 0 ? ample : need); i++) {
             spare -= !is_crowded(p, need);
             if ((c.victims[i]->flags & ITEM_SUPERSEDED) == 0 &&
                 item_remove(p, b, c.victims[i]) == 0) {
@@ -155,7 +160,7 @@ static uint32_t evict(struct partition *p, struct need need, uint32_t max)
                 n++;
             }
         }
-    } while (n > before && n < max && (is_crowded(p, need) || spare > 0));
+    } while (n > before && n < max && is_crowded(p, spare > 0 ? ample : need));
     removals_seal(p);
     return p->hand.is_among_parts && n < max ? max : n;
 }

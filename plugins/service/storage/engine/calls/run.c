@@ -56,6 +56,17 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     call->basis = BASIS_NOTHING;
 }
 
+static void count_leaving(struct partition *p)
+{
+    p->parts_leaving = 0;
+    for (struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+        if (KVS_HAS(s->ops, garbage) && s->ops->garbage != NULL) {
+            s->parts_leaving = s->ops->garbage(s->state);
+        }
+        p->parts_leaving += s->parts_leaving;
+    }
+}
+
 void transaction_run(struct transaction *t)
 {
     struct procedure_call *call = t->call;
@@ -77,6 +88,7 @@ void transaction_run(struct transaction *t)
         undo_to(t, t->start);
     }
     procedures_rely(p, leo);
+    count_leaving(p);
     refusal->code = rc;
     call->written_bytes = t->size;
     rely_on(t, t->batch != NULL && p->leo > t->start.leo ? BASIS_WRITTEN : BASIS_NOTHING);
@@ -165,10 +177,14 @@ int partition_upkeep(struct partition *p)
     if (p->closing || p->leo - p->hw > BACKLOG_MAX) {
         return 0;
     }
-    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
-        has_more |= upkeep_one(p, s);
+    for (struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+        if (upkeep_one(p, s)) {
+            has_more = 1;
+        } else {
+            s->parts_leaving = 0;
+        }
     }
-    p->parts_leaving = has_more ? p->parts_leaving : 0;
+    count_leaving(p);
     return has_more;
 }
 
@@ -178,9 +194,10 @@ void procedures_tell_removed(struct partition *p, const struct item *it)
     char room[KVS_KEY_SIZE_MAX];
 
     item_tell(p, it, &item, room);
-    for (const struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
+    for (struct procedure_state *s = p->procedures; s != NULL; s = s->next) {
         if (s->ops->removed != NULL && item.content_type.len > 0) {
-            p->parts_leaving += s->ops->removed(s->state, &item);
+            s->parts_leaving += s->ops->removed(s->state, &item);
         }
     }
+    count_leaving(p);
 }

@@ -27,7 +27,7 @@ void *procedure_state(struct partition *p, struct procedure procedure)
     if (s == NULL) {
         s = kvs_xcalloc(p->host, &storage_other, sizeof *s);
         *s = (struct procedure_state){p->procedures, procedure.ops,
-                                      procedure.ops->open(procedure.self)};
+                                      procedure.ops->open(procedure.self), 0};
         p->procedures = s;
     }
     return s->state;
