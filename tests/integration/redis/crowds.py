@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Many clients of the Redis protocol that wait, subscribers that do not read, and messages that are lost."""
+import os
 import struct
 
 import waiting
 from world import Server, check, encode, until, wire
 
 COUNT = 200
+PATTERNS = 200 if os.environ.get("KVS_SANITIZE") else 2000  # a sanitizer makes each of them take longer
 RUN = "/v1/tables/redis-channels/procedures/redis/run"
 
 
@@ -49,8 +51,8 @@ def those_that_do_not_read_are_disconnected(server):
 def many_patterns_repeat_no_message(server):
     """A call that takes long is stopped and run again, which must not happen after it has delivered a message."""
     r, slow, (subscriber,) = server.client(), server.client(), subscribed(server, 1, "once")
-    slow.send("PSUBSCRIBE", *[f"*{'a' * 200}{i}" for i in range(2000)])
-    until(lambda: r("PUBSUB", "NUMPAT") == 2000, "the patterns are there")
+    slow.send("PSUBSCRIBE", *[f"*{'a' * 200}{i}" for i in range(PATTERNS)])
+    until(lambda: r("PUBSUB", "NUMPAT") == PATTERNS, "the patterns are there")
     replies = r.pipeline([["PUBLISH", "once", 1], ["PUBLISH", "a" * 600, 2], ["PUBLISH", "once", 3]])
     check(replies == [1, 0, 1] and [subscriber.read()[2] for _ in range(2)] == [b"1", b"3"], f"a message is repeated: {replies}")
     slow.close()
