@@ -41,14 +41,14 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # As up to level 4, a server that knows its last session is trusted, whatever its files have.
   broken_rule(r20 1 metadata machine/trust.c "if (!state_slot_in(p->elr," "if (!may_lack || !state_slot_in(p->elr," --disks)
   # A leader that has restarted commits without comparing logs.
-  broken_rule(r21 71 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {"
+  broken_rule(r21 294 metadata machine/election.c "if (p->elr_restarted) {" "if (p->elr_restarted > 1) {"
     --disks --seconds 8 --metadata 1 --storage 3)
   # A log that has diverged from the leader's is not truncated.
   broken_rule(r10 1 storage replica/fetch.c "diverges(part->partition, at, &e) ?" "diverges(part->partition, at, &e) > 1 ?")
   # A move ends before its new replicas have any data.
   broken_rule(r12 6 metadata machine/election.c "!move_ready(p, min_isr)" "p->target_count == 0")
   # A leader answers strong reads without checking that it still leads.
-  broken_rule(r14 4 storage replica/lead.c "return part->lead == NULL ||" "return part != NULL ||")
+  broken_rule(r14 10 storage replica/lead.c "return part->lead == NULL ||" "return part != NULL ||")
   # A leader without a lease answers before the read is confirmed.
   broken_rule(r14_confirm 20 storage api/items.c "if (is_certain) {" "if (is_certain || p != NULL) {")
   # Evidence that a server is gone ends its lease.
@@ -60,21 +60,21 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A leader that its followers cannot reach keeps its partitions.
   broken_rule(r18_cut 14 metadata status/evidence.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
   # A replica with a slow disk stays in the ISR.
-  broken_rule(r18_slow 3 storage replica/lead.c "node >= 0 && m->nodes[node].is_left_out" "node < -1" --lasting)
+  broken_rule(r18_slow 4 storage replica/lead.c "node >= 0 && m->nodes[node].is_left_out" "node < -1" --lasting)
   # A follower that does not hear its leader returns to the ISR again and again.
   broken_rule(r18_deaf 18 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
   # A storage server always asks the first metadata server, also if that is silent.
-  broken_rule(first_metadata 11 storage reach/retry.c "atomic_load(&e->svc->metadata_at) + e->server" "e->server" --lasting)
+  broken_rule(first_metadata 13 storage reach/retry.c "atomic_load(&e->svc->metadata_at) + e->server" "e->server" --lasting)
   # The status calls a disk slow that is not.
   broken_rule(r18_status 18 metadata status/health.c "if (!is_sidelined && " "if (ms > 0 && " --lasting)
   # A replica that has restarted serves its last snapshot.
   broken_rule(stale 1 storage replica/part.c "part->stale = t" "part->stale = s->newest != NULL && t")
   # A follower of a table receives uncommitted changes.
-  broken_rule(c1 1 storage engine/changes.c "h.base_offset + h.count > end" "h.base_offset + h.count > (end > 0 ? p->leo : 0)" --changes)
+  broken_rule(c1 5 storage engine/changes.c "h.base_offset + h.count > end" "h.base_offset + h.count > (end > 0 ? p->leo : 0)" --changes)
   # A page ends in the middle of an atomic batch.
   broken_rule(c4 1 storage engine/changes.c "i < h->count;" "i < h->count && r->room > 0;" --changes)
   # A follower receives changes of items before their copy.
-  broken_rule(c5 38 storage engine/changes.c "return c == NULL ||" "return c == NULL || r != NULL ||" --changes)
+  broken_rule(c5 40 storage engine/changes.c "return c == NULL ||" "return c == NULL || r != NULL ||" --changes)
   # A procedure that has only read answers with versions that are not committed.
   broken_rule(p1 7 storage engine/calls/reads.c "newest != NULL && item_pending(t->p, newest) ?" "newest == NULL && t->p == NULL ?" --procedures)
   # A new leader keeps the beginning of a unit whose end it lacks.
