@@ -43,6 +43,13 @@ of() { awk -v f="$2" '{ print $f }' "$work/$1.runs" | median; }
 # over NAME OTHER FIELD: the quotient of their medians
 over() { ratio "$(of "$1" "$3")" "$(of "$2" "$3")"; }
 
+# paired NAME OTHER: the geometric mean of the quotients of their rates, run by run, and its standard error
+paired() {
+    awk 'FNR == NR { rate[NR] = $1; next } { d = log(rate[FNR] / $1); sum += d; squares += d * d }
+        END { mean = sum / FNR; printf "%.2f ± %.2f", exp(mean), sqrt((squares / FNR - mean * mean) / FNR) }' \
+        "$work/$1.runs" "$work/$2.runs"
+}
+
 ratio() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.2f", a / b }'; }
 used_ns() { # PID..: processor time so far
     local pid
