@@ -97,6 +97,7 @@ void echo_dispatch(struct kvs_request *req)
 
 void echo_hold(struct kvs_request *req)
 {
+    req->state = echo.held;
     echo.held = req;
     echo.is_held = 1;
 }
@@ -104,5 +105,10 @@ void echo_hold(struct kvs_request *req)
 void echo_release(void)
 {
     echo.is_held = 0;
-    echo_answer(NULL, echo.held);
+    while (echo.held != NULL) {
+        struct kvs_request *req = echo.held;
+
+        echo.held = req->state;
+        echo_answer(NULL, req);
+    }
 }

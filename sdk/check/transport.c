@@ -428,30 +428,39 @@ static void calls_foreign(void)
     CHECK(r.fired == 0, "a call that was refused calls back");
 }
 
+/* Lets calls time out, each later than the one before, until one has reached the service. The first
+ * ones may end while they connect. */
+static void time_out(struct world *w, const char *peer, const char *method)
+{
+    int rc = KVS_EUNREACHABLE;
+
+    for (uint32_t ms = 1; rc != KVS_ETIMEDOUT || !echo.is_held; ms *= 2) {
+        struct call_run r = {.w = w, .call = {.peer = peer, .method = method, .timeout_ms = ms}};
+
+        CHECK(ms < 2 * WAIT_MS, "%s does not both arrive and end with KVS_ETIMEDOUT", method);
+        run_call(&r);
+        rc = r.rc;
+        CHECK(rc == KVS_ETIMEDOUT || rc == KVS_EUNREACHABLE,
+              "%s without a response gives %s, not KVS_ETIMEDOUT", method, kvs_code_name(rc));
+    }
+    echo_release();
+}
+
 static void calls_end(void)
 {
     char text[128];
     struct world w;
-    struct call_run late = {.w = &w}, plain = {.w = &w}, canceled = {.w = &w};
+    struct call_run canceled = {.w = &w, .call.peer = text};
 
     open_calls(&w, text);
     live_dispatch = echo_hold;
-    late.call.peer = plain.call.peer = canceled.call.peer = text;
-    late.call.timeout_ms = 50;
-    run_call(&late);
-    CHECK(late.rc == KVS_ETIMEDOUT, "a call without a response gives %s, not KVS_ETIMEDOUT",
-          kvs_code_name(late.rc));
-    echo_release();
+    time_out(&w, text, "check.echo");
     if (strncmp(text, "http", 4) == 0) {
-        plain.call.method = "DELETE /check?a=%00b";
-        plain.call.timeout_ms = 50;
-        run_call(&plain);
-        CHECK(plain.rc == KVS_ETIMEDOUT, "a DELETE without a response gives %s, not KVS_ETIMEDOUT",
-              kvs_code_name(plain.rc));
-        echo_release();
+        time_out(&w, text, "DELETE /check?a=%00b");
     }
     start_call(&canceled);
     CHECK(live_wait(w.mock, &echo.is_held, WAIT_MS), "a second call does not arrive");
+    live_dispatch = echo_dispatch;
     echo_release();
     world_close(&w);
     CHECK(canceled.fired == 1, "stopping during a call runs its callback %d times", canceled.fired);

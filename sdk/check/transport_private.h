@@ -17,7 +17,7 @@ extern struct echo {
     const struct kvs_host *host;
     int later;
     uint32_t dispatched;
-    struct kvs_request *held; /* a request that waits for echo_release() */
+    struct kvs_request *held; /* requests that wait for echo_release(), linked by `state` */
     int is_held;
 } echo;
 
