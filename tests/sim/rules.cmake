@@ -59,6 +59,8 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(r17 2 storage node/watch.c "l->has_joined |= " "l->has_joined |= 1u | " --metadata 1 --storage 1)
   # A leader that its followers cannot reach keeps its partitions.
   broken_rule(r18_cut 14 metadata status/evidence.c "count_missing(self, p) >= 2" "count_missing(self, p) > 9" --lasting)
+  # Elections do not learn of broken links.
+  broken_rule(r18_links 3 metadata status/sideline.c "known < missed.count" "known > missed.count" --links)
   # A replica with a slow disk stays in the ISR.
   broken_rule(r18_slow 4 storage replica/lead.c "node >= 0 && m->nodes[node].is_left_out" "node < -1" --lasting)
   # A follower that does not hear its leader returns to the ISR again and again.

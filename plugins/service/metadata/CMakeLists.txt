@@ -6,5 +6,5 @@ kvs_plugin(KIND service NAME metadata LIBS jansson PkgConfig::SODIUM
     claim.c setback.c levels.c methods.c schemas.c
     status/archives.c status/events.c status/evidence.c status/sideline.c status/health.c status/outages.c status/traffic.c
     machine/state.c machine/lines.c machine/spec.c machine/settings.c machine/nodes.c machine/alter.c
-    machine/election.c machine/placement.c machine/spread.c machine/moves.c machine/jobs.c
+    machine/election.c machine/fitness.c machine/placement.c machine/spread.c machine/moves.c machine/jobs.c
     machine/growth.c machine/trust.c machine/eras.c machine/origin.c machine/save.c machine/load.c)

@@ -52,6 +52,7 @@ struct conf {
     uint32_t interval;   /* tables have durability: interval; only one storage node loses power */
     uint32_t procedures; /* clients also run a procedure */
     uint32_t lasting;    /* faults stay (lasting.c) */
+    uint32_t links;      /* with lasting: many links break */
     uint32_t disks;      /* a disk loses what was synced (disks.c) */
     uint32_t verbose;    /* 1: print events; 2: also every call */
     const char *storage_plugin, *metadata_plugin;

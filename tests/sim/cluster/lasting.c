@@ -12,7 +12,8 @@
  *   - the status names the faulty servers with the cause, and no other one;
  *   - the servers that are well are ready.
  *
- * Or all disks stall; then that holds only for reads. When the faults have ended, the status must
+ * With --links, many links between storage servers break, but two of any three servers still reach
+ * each other. Or all disks stall; then all this holds only for reads. When the faults have ended, the status must
  * become `healthy`. */
 #include <inttypes.h>
 
@@ -48,6 +49,7 @@ enum fault_kind {
     FAULT_SLOW_ALL,  /* the same to all other servers */
     FAULT_FLAPS,     /* it hangs for 5 s, and works for 3 s */
     FAULT_STALL,     /* the disks of all servers stall */
+    FAULT_LINKS,     /* random links between even and odd storage servers; only with --links */
     FAULT_KINDS,
 };
 
@@ -69,6 +71,7 @@ static const struct {
     [FAULT_SLOW_ALL] = {"slow links", {"slow_replica", NULL}},
     [FAULT_FLAPS] = {"flaps", {"flapping", NULL}},
     [FAULT_STALL] = {"all disks stall", {"slow_disk", NULL}},
+    [FAULT_LINKS] = {"many links", {NULL, NULL}},
 };
 
 struct fault {
@@ -101,7 +104,7 @@ static struct fault fault_draw(struct world *w, int is_metadata)
 {
     struct fault f = {.node = any_node(w, is_metadata), .other = NO_ONE};
 
-    f.kind = (enum fault_kind)world_random(w, is_metadata ? FAULT_FAR_ALL : FAULT_KINDS);
+    f.kind = (enum fault_kind)world_random(w, is_metadata ? FAULT_FAR_ALL : FAULT_LINKS);
     if (world_random(w, 4) == 0) {
         f.kind = FAULT_DISK;
     }
@@ -138,6 +141,16 @@ static void links_cut(const struct fault *f, uint32_t by)
                                       (f->kind == FAULT_FAR_ALL && w->nodes[i].is_metadata)
                                   ? by
                                   : 0;
+    }
+}
+
+/* Breaks about half of the links between even and odd storage servers, or mends them all. */
+static void links_scatter(struct world *w, int breaks)
+{
+    for (uint32_t a = w->conf->metadata_count; a < w->node_count; a++) {
+        for (uint32_t b = a + 1; b < w->node_count; b += 2) {
+            w->wire.cut[a][b] = w->wire.cut[b][a] = breaks && world_random(w, 2) == 0;
+        }
     }
 }
 
@@ -181,6 +194,8 @@ static void fault_begin(void *arg)
         flap(arg);
     } else if (f->kind == FAULT_STALL) {
         disks_stall(f->node->world, STALL_MS);
+    } else if (f->kind == FAULT_LINKS) {
+        links_scatter(f->node->world, 1);
     }
 }
 
@@ -189,6 +204,8 @@ static void fault_end(struct fault *f)
     f->has_ended = 1;
     if (f->kind == FAULT_STALL) {
         disks_stall(f->node->world, 0);
+    } else if (f->kind == FAULT_LINKS) {
+        links_scatter(f->node->world, 0);
     }
     f->node->log_ms = f->node->paused = 0;
     node_disk_speed(f->node, DISK_MS);
@@ -204,7 +221,8 @@ static int is_involved(const struct lasting *l, const struct node *n)
         const struct fault *f = &l->faults[i];
 
         if (f->kind != FAULT_NONE &&
-            (f->kind == FAULT_STALL || f->node == n || f->other == n->index)) {
+            (f->kind == FAULT_STALL || (f->kind == FAULT_LINKS && !n->is_metadata) ||
+             f->node == n || f->other == n->index)) {
             return 1;
         }
     }
@@ -241,6 +259,25 @@ static void on_probed(struct exchange *x, int rc)
     l->slow += l->world->now - p->begun > QUICK_MS * MS;
 }
 
+/* Whether a replica reaches all others, and is no more drained than the leader. */
+static int has_hub(struct world *w, const struct meta_partition *p)
+{
+    const struct meta_node *nodes = watch_truth(w)->nodes;
+
+    for (uint32_t i = 0; i < p->replica_count; i++) {
+        const struct meta_node *n = &nodes[p->replicas[i]];
+        uint32_t cuts = 0, from = world_node(w, n->id)->index;
+
+        for (uint32_t k = 0; k < p->replica_count; k++) {
+            cuts += w->wire.cut[from][world_node(w, nodes[p->replicas[k]].id)->index];
+        }
+        if (cuts == 0 && (n->state == NODE_ACTIVE || n->state == nodes[p->leader].state)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 /* Writes and reads an item at the leader of the partition, as a client with a map does. */
 static void probe(struct lasting *l, const struct meta_table *t, uint32_t partition)
 {
@@ -262,6 +299,10 @@ static void probe(struct lasting *l, const struct meta_table *t, uint32_t partit
             l->faults[0].node) {
             fail(l, "a replica that hears nobody", "counts as in sync");
         }
+    }
+    if (w->conf->links && has_hub(w, &t->partitions[partition]) &&
+        t->partitions[partition].isr_count < t->partitions[partition].replica_count) {
+        fail(l, "a replica stays behind", "although another leader would reach it");
     }
     node = world_node(w, watch_truth(w)->nodes[leader].id)->index;
     if (l->faults[0].kind != FAULT_STALL) {
@@ -426,6 +467,10 @@ void lasting_run(struct world *w)
     char *spec = world_alloc(256);
 
     *l = (struct lasting){.world = w, .faults = {fault_draw(w, 0), fault_draw(w, 1)}};
+    if (w->conf->links) {
+        l->faults[0] =
+            (struct fault){.node = l->faults[0].node, .kind = FAULT_LINKS, .other = NO_ONE};
+    }
     if (l->faults[0].kind == FAULT_STALL) {
         l->faults[1] = (struct fault){.node = l->faults[1].node, .other = NO_ONE};
     }
@@ -441,6 +486,8 @@ void lasting_run(struct world *w)
     world_run(w, APART_MS + SETTLE_MS);
     if (l->faults[0].kind == FAULT_FLAPS) { /* a new metadata leader counts from zero */
         world_run(w, 2 * (uint64_t)(HANG_MS + WORK_MS));
+    } else if (w->conf->links) { /* a new leader may reveal further broken links */
+        world_run(w, SETTLE_MS);
     }
     judge_progress(l);
     judge_status(l);

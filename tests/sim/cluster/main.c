@@ -24,6 +24,7 @@ static const char USAGE[] =
     "  --procedures   clients also move amounts between items, with a procedure\n"
     "  --interval     tables do not wait for the disks; only one storage server loses power\n"
     "  --lasting      faults stay, and the cluster must serve and report them meanwhile\n"
+    "  --links        the same with many broken links between storage servers\n"
     "  --disks        a disk loses files, returns older ones, or is set back\n"
     "  --twice        run each seed two times: the digests must be equal\n"
     "  --must-fail    succeed if a seed fails: for plugins that break a rule\n"
@@ -254,6 +255,7 @@ enum {
     PROCEDURES,
     INTERVAL,
     LASTING,
+    LINKS,
     DISKS,
     TWICE,
     MUST_FAIL,
@@ -273,6 +275,7 @@ static const struct option OPTIONS[] = {
     {"interval", no_argument, NULL, INTERVAL},
     {"procedures", no_argument, NULL, PROCEDURES},
     {"lasting", no_argument, NULL, LASTING},
+    {"links", no_argument, NULL, LINKS},
     {"disks", no_argument, NULL, DISKS},
     {"twice", no_argument, NULL, TWICE},
     {"must-fail", no_argument, NULL, MUST_FAIL},
@@ -313,6 +316,9 @@ int main(int argc, char **argv)
             break;
         case PROCEDURES:
             conf.procedures = 1;
+            break;
+        case LINKS:
+            conf.links = conf.lasting = 1;
             break;
         case LASTING:
             conf.lasting = 1;

@@ -4,7 +4,7 @@
  * receive maps late; they replicate by a model of rules R1 to R11 (logs with epochs, high watermark
  * over the maximal ISR, divergence, stale leaders, delayed and lost answers), die, restart with and
  * without the marker or the disk, lead, write and change their ISRs. Operators move, drain and
- * remove them.
+ * remove them. With every second seed, their links also break.
  *
  * After each command the invariants of the state must hold. A node that begins to lead must have
  * everything that was committed, and no offset may be committed twice with different records,
@@ -156,6 +156,30 @@ static void check_lists(struct model *m, const struct meta_partition *p)
          "replicas come without a move");
 }
 
+static uint32_t broken_links(struct model *m, const struct meta_partition *p, uint32_t slot)
+{
+    uint32_t n = 0;
+
+    for (uint8_t i = 0; i < p->replica_count; i++) {
+        n += lives(m, p->replicas[i]) && (slots_have(&m->w.s.nodes[slot].misses, p->replicas[i]) ||
+                                          slots_have(&m->w.s.nodes[p->replicas[i]].misses, slot));
+    }
+    return n;
+}
+
+static void check_links(struct model *m, const struct meta_partition *p)
+{
+    for (uint8_t i = 0; i < p->isr_count && !p->handed; i++) {
+        const struct meta_node *n = &m->w.s.nodes[p->isr[i]];
+
+        must(m,
+             n->state != m->w.s.nodes[p->leader].state ||
+                 (n->drain & (DRAIN_FULL | DRAIN_SHUTDOWN)) != 0 ||
+                 broken_links(m, p, p->isr[i]) >= broken_links(m, p, (uint32_t)p->leader),
+             "another replica has better links than the leader (R18)");
+    }
+}
+
 static void check_change(struct model *m, const struct meta_partition *p,
                          const struct meta_partition *b)
 {
@@ -233,6 +257,7 @@ static int run(struct model *m, const char *fmt, ...)
 
         forgive_loss(m, i);
         check_lists(m, p);
+        check_links(m, p);
         check_change(m, p, &m->lines[i].before);
         m->lines[i].before = *p;
     }
@@ -537,6 +562,21 @@ static void do_operator(struct model *m, uint32_t me, uint32_t i)
     }
 }
 
+static void do_links(struct model *m, uint32_t me)
+{
+    if (dice(m, 2) == 0) {
+        uint32_t causes = dice(m, 8);
+
+        (void)run(m, "{\"op\":\"node.sideline\",\"id\":\"%s\",\"cut\":%u,\"slow\":%u,\"full\":%u}",
+                  metadata_name(me), causes & 1u, causes / 6, causes / 7);
+    } else {
+        static const char *const MISSES[] = {"", "", "0", "1", "2,3", "4,0", "1,2,4", "3,3", "9"};
+
+        (void)run(m, "{\"op\":\"node.links\",\"id\":\"%s\",\"misses\":[%s]}", metadata_name(me),
+                  MISSES[dice(m, KVS_ARRAY_COUNT(MISSES))]);
+    }
+}
+
 static void do_something(struct model *m)
 {
     uint32_t me = dice(m, NODES), i = dice(m, PARTITIONS), what = dice(m, 60);
@@ -559,6 +599,9 @@ static void do_something(struct model *m)
         do_kill(m, me);
     } else {
         do_operator(m, me, i);
+    }
+    if (m->w.s.level != 0 && dice(m, 20) == 0) {
+        do_links(m, me);
     }
     /* A node that is no longer a replica deletes its data when it learns of that. */
     for (uint32_t n = 0; n < NODES * PARTITIONS; n++) {
@@ -616,6 +659,12 @@ static uint32_t live_once(uint64_t seed)
             m->nodes[n].replicas[i].k.leader = -1;
         }
         do_register(m, n);
+    }
+    if (seed % 2 == 0) {
+        must(m,
+             run(m, "{\"op\":\"level.raise\",\"level\":%u,\"node_epoch\":%" PRIu64 "}",
+                 META_LEVEL_PROOF, m->w.index) == 0,
+             "the level stays");
     }
     (void)run(m, "{\"op\":\"setting.set\",\"values\":{\"replica_moves_max\":1}}");
     m->doubt = 1;

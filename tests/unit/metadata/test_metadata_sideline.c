@@ -182,6 +182,18 @@ static void test_sideline__one_link_stays_broken__the_third_server_leads(void **
     assert_false(is_sidelined("a") || is_sidelined("b"));
 }
 
+static void test_sideline__all_are_sidelined__the_best_links_lead_until_they_heal(void **state)
+{
+    (void)state;
+    report(4000, FAST, FAST, SLOW);
+    report(8000, FAST ",\"cut_from\":[\"b\"]", FAST "," MISS_A, SLOW);
+    assert_true(is_sidelined("a") && is_sidelined("b") && is_sidelined("c"));
+    assert_string_equal(leader(w, 0), "c");
+    report(17000, FAST, FAST, FAST);
+    assert_int_equal(ask(w, 0, "tables.elect_preferred", NULL, PARAMS("table", "t")), 200);
+    assert_string_equal(leader(w, 0), "a");
+}
+
 static void test_sideline__follower_misses_all_others__they_stay(void **state)
 {
     (void)state;
@@ -292,6 +304,7 @@ int main(void)
         TEST(test_sideline__too_few_others_have_space__it_stays),
         TEST(test_sideline__one_follower_misses_the_leader__only_that_is_reported),
         TEST(test_sideline__one_link_stays_broken__the_third_server_leads),
+        TEST(test_sideline__all_are_sidelined__the_best_links_lead_until_they_heal),
         TEST(test_sideline__follower_misses_all_others__they_stay),
         TEST(test_sideline__both_followers_miss_the_leader__it_is_replaced),
         TEST(test_sideline__operator_elects_the_preferred__returns_if_it_is_well),

@@ -103,18 +103,46 @@ void partition_leader_set(struct meta_work *w, struct meta_partition *p, int32_t
     }
 }
 
-/* R7: chooses a node that is in `list` and has this state: the preferred replica, otherwise the
+/* The lowest leader_cost of the nodes in `list` that have this state; UINT32_MAX: there is none. */
+static uint32_t lowest_cost(const struct meta_state *s, const struct meta_partition *p,
+                            const uint16_t *list, uint8_t count, uint32_t node_state)
+{
+    uint32_t lowest = UINT32_MAX;
+
+    for (uint8_t i = 0; i < p->replica_count && lowest > 0; i++) {
+        uint32_t slot = p->replicas[i];
+
+        if (s->nodes[slot].state == node_state && state_slot_in(list, count, slot)) {
+            uint32_t cost = leader_cost(s, p, slot);
+
+            lowest = cost < lowest ? cost : lowest;
+        }
+    }
+    return lowest;
+}
+
+/* R18: whether no member of the ISR in the state of this one would lead better. */
+static int is_fittest(const struct meta_state *s, const struct meta_partition *p, uint32_t slot)
+{
+    uint32_t cost = leader_cost(s, p, slot);
+
+    return cost == 0 || cost <= lowest_cost(s, p, p->isr, p->isr_count, s->nodes[slot].state);
+}
+
+/* R7: chooses among the fittest nodes in `list` that have this state: the preferred replica, otherwise the
  * node that leads the fewest partitions. If several lead equally few, the first of them in
  * `replicas` is chosen. Returns -1 if there is none. */
 static int32_t choose(struct meta_work *w, const struct meta_partition *p, const uint16_t *list,
                       uint8_t count, uint32_t node_state)
 {
+    uint32_t cost = lowest_cost(w->s, p, list, count, node_state);
     int32_t best = -1;
 
     for (uint8_t i = 0; i < p->replica_count; i++) {
         uint32_t slot = p->replicas[i];
 
-        if (w->s->nodes[slot].state != node_state || !state_slot_in(list, count, slot)) {
+        if (w->s->nodes[slot].state != node_state || !state_slot_in(list, count, slot) ||
+            leader_cost(w->s, p, slot) > cost) {
             continue;
         }
         if (i == 0) {
@@ -325,6 +353,15 @@ static void slots_order(const struct meta_partition *p, uint16_t *list, uint8_t 
     *count = n;
 }
 
+/* Whether a node would be elected if it joined an ISR of draining nodes. */
+static int would_take_over(const struct meta_state *s, const struct meta_partition *p,
+                           uint32_t slot)
+{
+    return s->nodes[slot].state == NODE_ACTIVE ||
+           (!p->handed &&
+            leader_cost(s, p, slot) < lowest_cost(s, p, p->isr, p->isr_count, NODE_DRAINING));
+}
+
 /* R18: a leader that is cut off may have dropped its followers from the ISR. One of the ELR returns
  * to it then, and takes over. The former leader stays in the ISR, so that nothing is committed
  * while it may have a lease (R14). That leaves no room for a probation (R21). */
@@ -336,8 +373,8 @@ static void recall_heir(struct meta_work *w, struct meta_partition *p)
         choose(w, p, p->isr, p->isr_count, NODE_ACTIVE) >= 0) {
         return;
     }
-    heir = choose(w, p, p->elr, p->elr_count, NODE_ACTIVE);
-    if (heir >= 0) {
+    heir = choose_live(w, p, p->elr, p->elr_count);
+    if (heir >= 0 && would_take_over(w->s, p, (uint32_t)heir)) {
         slots_remove(p->elr, &p->elr_count, (uint32_t)heir);
         slots_add(p->isr, &p->isr_count, (uint32_t)heir);
     }
@@ -348,6 +385,10 @@ static int leads_well(const struct meta_work *w, const struct meta_partition *p)
     const struct meta_node *nodes = w->s->nodes;
 
     if (p->leader < 0 || !state_slot_in(p->isr, p->isr_count, (uint32_t)p->leader)) {
+        return 0;
+    }
+    /* R12: the heir of a move stays, or the lead could return to the replica that is leaving. */
+    if (!p->handed && !is_fittest(w->s, p, (uint32_t)p->leader)) {
         return 0;
     }
     if (nodes[p->leader].state != NODE_DRAINING) {
@@ -440,7 +481,7 @@ static int prefers_another(const struct meta_state *s, const struct meta_partiti
 {
     return p->leader >= 0 && p->leader != p->replicas[0] &&
            s->nodes[p->replicas[0]].state == NODE_ACTIVE &&
-           state_slot_in(p->isr, p->isr_count, p->replicas[0]);
+           state_slot_in(p->isr, p->isr_count, p->replicas[0]) && is_fittest(s, p, p->replicas[0]);
 }
 
 uint32_t table_prefer(struct meta_work *w, struct meta_table *shared, uint32_t max, int settled)

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "kvs/support.h"
-#include "state.h"
+#include "machine.h"
 
 static const struct kvs_mem_tag TAG = {"metadata.state"};
 
@@ -69,6 +69,7 @@ static int load_urls(const json_t *urls, struct meta_endpoint *list, uint32_t *r
 
 static int load_node(const json_t *o, struct meta_node *n)
 {
+    const json_t *misses = json_object_get(o, "misses");
     uint64_t state, drain = 0;
 
     memset(n, 0, sizeof *n);
@@ -83,6 +84,8 @@ static int load_node(const json_t *o, struct meta_node *n)
         (json_object_get(o, "drain") != NULL &&
          load_u64(o, "drain", DRAIN_OPERATOR | DRAIN_SHUTDOWN | DRAIN_DISK | DRAIN_SIDELINED,
                   &drain) != 0) ||
+        (misses != NULL &&
+         load_slots(misses, META_NODE_MAX, n->misses.at, &n->misses.count) != 0) ||
         (json_object_get(o, "disk") != NULL && load_hex(o, "disk", &n->disk) != 0)) {
         return KVS_ECORRUPT;
     }
@@ -92,8 +95,7 @@ static int load_node(const json_t *o, struct meta_node *n)
     return load_urls(json_object_get(o, "endpoints"), n->endpoints, &n->endpoint_count);
 }
 
-/* Reads a list of node slots. Refuses duplicates. */
-static int load_slots(const json_t *list, uint32_t node_count, uint16_t *slots, uint8_t *ret_count)
+int load_slots(const json_t *list, uint32_t node_count, uint16_t *slots, uint8_t *ret_count)
 {
     if (!json_is_array(list) || json_array_size(list) > META_SLOT_MAX) {
         return KVS_ECORRUPT;

@@ -39,6 +39,10 @@ struct meta_table *state_own(struct meta_state *s, struct meta_table *t);
 
 /* ---- lists of slots (election.c) ------------------------------------------------------------- */
 
+/* R18: how much a replica would hinder its partition as the leader; 0: not at all (fitness.c). */
+uint32_t leader_cost(const struct meta_state *s, const struct meta_partition *p, uint32_t slot);
+/* Reads a list of node slots, and refuses duplicates (load.c). */
+int load_slots(const json_t *list, uint32_t node_count, uint16_t *slots, uint8_t *ret_count);
 void slots_add(uint16_t *list, uint8_t *count, uint32_t slot);
 void slots_remove(uint16_t *list, uint8_t *count, uint32_t slot);
 
@@ -134,6 +138,7 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch);
 int node_fence(struct meta_work *w, const json_t *cmd);
 int node_shutdown(struct meta_work *w, const json_t *cmd);
 int node_sideline(struct meta_work *w, const json_t *cmd);
+int node_links(struct meta_work *w, const json_t *cmd);
 /* Raises the level (origin.c). `founded` is that of the release that founded the cluster, or 0. */
 void level_reach(struct meta_state *s, uint32_t level, uint32_t founded);
 int level_raise(struct meta_work *w, const json_t *cmd);

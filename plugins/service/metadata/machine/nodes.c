@@ -245,6 +245,7 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
         r.fresh.node_epoch = n->node_epoch + 1;
     }
     r.fresh.drain = n->drain & (restart ? DRAIN_OPERATOR : DRAIN_OPERATOR | DRAIN_SIDELINED);
+    r.fresh.misses = restart ? r.fresh.misses : n->misses;
     r.fresh.state = r.fresh.drain != 0 ? NODE_DRAINING : NODE_ACTIVE;
     *n = r.fresh;
     if (restart && w->level >= META_LEVEL_EDGES) { /* R17: tables may be missing from this state */
@@ -352,6 +353,26 @@ int node_sideline(struct meta_work *w, const json_t *cmd)
         return COMMAND_NO_EFFECT;
     }
     node_drain_set(w, slot, drain);
+    return 0;
+}
+
+/* R18: {"op":"node.links","id","node_epoch","misses":[slot..]}: the nodes that give it no answer. */
+int node_links(struct meta_work *w, const json_t *cmd)
+{
+    struct slots misses = {0};
+    struct meta_node *n;
+    uint32_t slot;
+    int rc = node_of(w->s, cmd, &n, &slot);
+
+    if (rc != 0 || load_slots(json_object_get(cmd, "misses"), w->s->node_count, misses.at,
+                              &misses.count) != 0) {
+        return rc != 0 ? rc : KVS_EINVAL;
+    }
+    if (memcmp(&misses, &n->misses, sizeof misses) == 0) {
+        return COMMAND_NO_EFFECT;
+    }
+    n->misses = misses;
+    node_settle(w, slot, NULL);
     return 0;
 }
 

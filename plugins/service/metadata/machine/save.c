@@ -7,7 +7,7 @@
  *    "members":[{"id","endpoints":[..],"level":N}],
  *    "nodes":[{"id","rack","incarnation":hex,"node_epoch","registered_at","state","drain",
  *              "disk":hex,"endpoints":[..],
- *              "progress":N,"progress_at":N,"set_back":1}],     each only if it is set
+ *              "progress":N,"progress_at":N,"set_back":1,"misses":[slot..]}],   each only if set
  *    "tables":[{"id","name","seed":hex,"created_at","changed","next_index_id","spec":{..},
  *               "partitions":["<numbers>",..],
  *               "provisional_until":N,"min_isr_wanted":N,       each only if it is set
@@ -43,7 +43,7 @@ static json_t *hex64(uint64_t v)
     return json_sprintf("%016" PRIx64, v);
 }
 
-static json_t *slots_json(const uint16_t *slots, uint8_t count)
+json_t *slots_json(const uint16_t *slots, uint8_t count)
 {
     json_t *list = json_array();
 
@@ -70,13 +70,14 @@ static json_t *unless_zero(uint64_t v)
 
 static json_t *node_json(const struct meta_node *n)
 {
-    return json_pack("{s:s, s:s, s:o, s:I, s:I, s:i, s:i, s:o, s:o, s:o*, s:o*, s:o*}", "id", n->id,
-                     "rack", n->rack, "incarnation", hex64(n->incarnation), "node_epoch",
+    return json_pack("{s:s, s:s, s:o, s:I, s:I, s:i, s:i, s:o, s:o, s:o*, s:o*, s:o*, s:o*}", "id",
+                     n->id, "rack", n->rack, "incarnation", hex64(n->incarnation), "node_epoch",
                      (json_int_t)n->node_epoch, "registered_at", (json_int_t)n->registered_at,
                      "state", (int)n->state, "drain", (int)n->drain, "disk", hex64(n->disk),
                      "endpoints", endpoints_json(n->endpoints, n->endpoint_count), "progress",
                      unless_zero(n->progress), "progress_at", unless_zero(n->progress_at),
-                     "set_back", unless_zero(n->was_set_back));
+                     "set_back", unless_zero(n->was_set_back), "misses",
+                     n->misses.count == 0 ? NULL : slots_json(n->misses.at, n->misses.count));
 }
 
 static json_t *job_json(const struct meta_job *j)

@@ -11,7 +11,7 @@
  *   {"op":"table.drop","name"}
  *   {"op":"setting.set","values":{name: number|null}}
  *   {"op":"tick"}                                      proves that the log still makes progress
- *   node.register node.fence node.shutdown node.sideline                         nodes.c
+ *   node.register node.fence node.shutdown node.sideline node.links              nodes.c
  *   member.endpoints level.raise                                                 nodes.c
  *   node.state                                         node.fence, as release f57b77b called it
  *   token.create token.limit token.delete outages.note archives.expect           lines.c
@@ -562,6 +562,7 @@ static const struct meta_op {
     {"level.raise", 4, level_raise, NULL},
     {"node.sideline", 4, node_sideline, NULL},
     {"archives.expect", 4, archives_expect, NULL},
+    {"node.links", 5, node_links, NULL},
     {"history.doubt", 5, history_doubt, NULL},
     {"history.accept", 5, history_accept, NULL},
 };

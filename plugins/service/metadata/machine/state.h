@@ -92,6 +92,12 @@ struct meta_endpoint {
     char url[128];
 };
 
+/* A set of nodes. Unused entries are 0. */
+struct slots {
+    uint16_t at[META_SLOT_MAX]; /* further ones are ignored */
+    uint8_t count, reserved[7];
+};
+
 struct meta_node {
     char id[META_NODE_ID_SIZE];
     char rack[META_NODE_ID_SIZE];
@@ -106,6 +112,7 @@ struct meta_node {
     /* R20: of its journal, and the Unix ms when that last rose. They change without a new version,
      * so only the live state has them up to date. */
     uint64_t progress, progress_at;
+    struct slots misses; /* R18: the nodes that have long given it no answer */
     struct meta_endpoint endpoints[META_ENDPOINT_MAX];
 };
 
@@ -284,6 +291,7 @@ void state_init(struct meta_state *s, const struct kvs_host *host);
 void state_fini(struct meta_state *s);
 
 void former_leases_save(const struct meta_state *s, json_t *o);
+json_t *slots_json(const uint16_t *slots, uint8_t count);
 json_t *endpoints_json(const struct meta_endpoint *list, uint32_t count);
 /* Reads the secret as hexadecimal digits; NULL is invalid. */
 int state_secret(const char *hex, uint8_t ret_secret[META_SECRET_SIZE]);
@@ -361,6 +369,11 @@ uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job);
  * replica: in a move that the job needs, or in so many others that the job cannot start any. */
 const struct meta_node *state_job_holdup(const struct meta_state *s, const struct meta_job *job);
 int state_slot_in(const uint16_t *list, uint8_t count, uint32_t slot);
+
+static inline int slots_have(const struct slots *slots, uint32_t slot)
+{
+    return slots->count > 0 && state_slot_in(slots->at, slots->count, slot);
+}
 
 /* ---- plans (spread.c, growth.c) -------------------------------------------------------------- */
 

@@ -122,15 +122,10 @@ enum weight evidence_full_disk(const struct metadata *self, uint32_t slot, int i
 
 /* ---- links ----------------------------------------------------------------------------------- */
 
-static int has_slot(const struct slots *slots, uint32_t slot)
-{
-    return slots->count > 0 && state_slot_in(slots->at, slots->count, slot);
-}
-
 int evidence_misses(const struct metadata *self, uint32_t slot, uint32_t other)
 {
-    return has_slot(&traffic_links(self, slot)->cut_from, other) && evidence_is_heard(self, slot) &&
-           evidence_is_heard(self, other);
+    return slots_have(&traffic_links(self, slot)->cut_from, other) &&
+           evidence_is_heard(self, slot) && evidence_is_heard(self, other);
 }
 
 static uint32_t count_missing(const struct metadata *self, const struct meta_partition *p)
@@ -202,7 +197,7 @@ static int is_accused(const struct metadata *self, uint32_t slot)
     const struct meta_state *s = &self->view->state;
 
     for (uint32_t i = 0; self->has_complaints && i < s->node_count; i++) {
-        if (has_slot(&traffic_links(self, i)->slow, slot) && state_is_live(&s->nodes[i]) &&
+        if (slots_have(&traffic_links(self, i)->slow, slot) && state_is_live(&s->nodes[i]) &&
             (s->nodes[i].drain & DRAIN_SIDELINED) == 0) {
             return 1;
         }

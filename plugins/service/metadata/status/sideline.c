@@ -151,6 +151,39 @@ static void verdicts_propose(struct metadata *self, uint32_t slot, uint32_t bits
     metadata_propose_own(self, command, &self->sidelining);
 }
 
+/* Notes the links of a server that stay broken, and forgets those that stay well, after the times
+ * of the verdict "cut". */
+static void links_judge(struct metadata *self, uint32_t slot, int pardons, uint64_t now)
+{
+    const struct meta_node *n = &self->view->state.nodes[slot];
+    const struct slots *told = &traffic_links(self, slot)->cut_from;
+    struct conduct *c = &self->nodes[slot].conduct;
+    struct timing t = metadata_timing(self);
+    struct slots missed = {0};
+    uint32_t known = 0;
+    int has_healed, has_broken;
+
+    for (uint8_t i = 0; i < told->count; i++) {
+        if (evidence_misses(self, slot, told->at[i]) && !slots_have(&missed, told->at[i])) {
+            missed.at[missed.count++] = told->at[i];
+            known += (uint32_t)slots_have(&n->misses, told->at[i]);
+        }
+    }
+    has_healed = has_held(&c->links_ns[0], evidence_is_heard(self, slot) && known < n->misses.count,
+                          pardons ? 0 : timing_calm_ms(t) << c->relapses, now);
+    has_broken = has_held(&c->links_ns[1], known < missed.count, timing_link_ms(t), now);
+    if ((has_healed || has_broken) && (!self->sidelining || pardons)) {
+        c->links_ns[0] = c->links_ns[1] = 0;
+        KVS_LOG(self->host, has_broken ? KVS_LOG_WARN : KVS_LOG_INFO, "node_links",
+                "node=%s broken=%u", n->id, missed.count);
+        metadata_propose_own(self,
+                             json_pack("{s:s, s:s, s:I, s:o}", "op", "node.links", "id", n->id,
+                                       "node_epoch", (json_int_t)n->node_epoch, "misses",
+                                       slots_json(missed.at, missed.count)),
+                             &self->sidelining);
+    }
+}
+
 static void judge(struct metadata *self, uint32_t slot, int pardons, uint64_t now)
 {
     const struct meta_node *n = &self->view->state.nodes[slot];
@@ -166,6 +199,9 @@ static void judge(struct metadata *self, uint32_t slot, int pardons, uint64_t no
     if (bits != (n->drain & DRAIN_SIDELINED) && (!self->sidelining || pardons) &&
         self->view->state.level >= state_op_level("node.sideline")) {
         verdicts_propose(self, slot, bits);
+    }
+    if (self->view->state.level >= state_op_level("node.links")) {
+        links_judge(self, slot, pardons, now);
     }
     /* Over a slow link, leases would end before they arrive. */
     if ((n->drain & bits & DRAIN_LATE) != 0 && strcmp(n->id, self->host->node_id) == 0) {

@@ -7,6 +7,9 @@
  * so wrong evidence costs a change of leaders and nothing else. It returns when it has been well
  * for a while, by a stricter measure, so that a server on the edge does not come and go.
  *
+ * Links that stay broken are also noted in the state. Elections weigh them for each partition, see
+ * ../machine/fitness.c: that decides where all replicas are sidelined, or none is.
+ *
  * Everything runs on loop 0. */
 #ifndef METADATA_SIDELINE_H
 #define METADATA_SIDELINE_H
@@ -14,15 +17,11 @@
 #include <jansson.h>
 #include <stdint.h>
 
+#include "machine/state.h"
+
 struct metadata;
-struct meta_node;
 
 #define VERDICT_COUNT 5u
-
-struct slots {
-    uint16_t at[16]; /* further ones are ignored */
-    uint8_t count;
-};
 
 /* What a server reports of the others; see traffic.c. */
 struct links {
@@ -33,6 +32,7 @@ struct links {
 /* What the leader remembers of a server. Times are 0 while that is not so. */
 struct conduct {
     uint64_t differs_ns[VERDICT_COUNT]; /* since when the evidence contradicts the state */
+    uint64_t links_ns[2];               /* the same for links that have [0] healed, [1] broken */
     uint64_t bad_disk_ns;               /* since when its disk is too slow by any measure */
     uint64_t released_ns;               /* when it last stopped being sidelined */
     uint64_t node_epoch, incarnation;   /* of its last known session */
