@@ -80,6 +80,18 @@ static void inbox_take_locked(struct wal *w, uint32_t loop)
     }
 }
 
+void loops_tell(struct wal *w, uint64_t loops)
+{
+    for (loops &= atomic_load(&w->untold); loops != 0; loops &= loops - 1) {
+        uint32_t i = (uint32_t)__builtin_ctzll(loops);
+        uint64_t bit = UINT64_C(1) << i;
+
+        if ((atomic_fetch_and(&w->untold, ~bit) & bit) != 0) {
+            kvs_post(w->host, i, &w->loops[i].completed);
+        }
+    }
+}
+
 static void on_completed(struct kvs_task *task)
 {
     struct loop_state *l = KVS_CONTAINER_OF(task, struct loop_state, completed);
@@ -87,6 +99,9 @@ static void on_completed(struct kvs_task *task)
     struct append_list list = {NULL, &list.head};
     int failing;
 
+    /* The first loop that is woken often takes the processor from the journal thread. It tells the
+     * later ones itself, so that their appends complete in the same round. */
+    loops_tell(w, ~UINT64_C(1) << (l - w->loops));
     (void)pthread_mutex_lock(&w->lock);
     l->posted = 0;
     failing = l->failing != 0;

@@ -290,6 +290,7 @@ struct wal {
     struct kvs_work trim_work; /* removes segments that are no longer needed */
     struct kvs_work mark_work; /* for drops: finds the last segment that has the stream */
     struct kvs_work drop_work; /* for drops: lists the streams, removes their snapshots */
+    _Atomic uint64_t untold;   /* a bit for each loop whose `completed` is yet to be posted */
     _Atomic uint32_t sync_busy, trim_busy;
     _Atomic uint32_t owes_sync;      /* appends have completed that are not synced */
     _Atomic uint32_t has_sync_timer; /* that of one loop serves all */
@@ -378,6 +379,8 @@ extern const struct kvs_mem_tag wal_memory;
 
 /* wal.c. Parses 16 lower-case hexadecimal digits. Returns 1 if they are valid. */
 int hex16(const char *text, uint64_t *ret_v);
+/* Posts `completed` to those of these loops that are in `untold`. Any thread. */
+void loops_tell(struct wal *w, uint64_t loops);
 /* Passes the appends of a loop to the journal thread. Called on that loop. */
 void loop_flush(struct loop_state *l);
 /* Adds an append to the list of its loop, which is passed to the journal thread at the end of the

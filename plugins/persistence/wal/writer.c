@@ -391,7 +391,6 @@ static void take_failing_locked(struct wal *w, struct append_list *list)
  * their offsets again as soon as it learns of the failure. */
 static void group_return(struct wal *w, struct group *g, int rc, struct append_list *rest)
 {
-    const struct kvs_host *host = w->host;
     uint64_t to_post = 0;
 
     (void)pthread_mutex_lock(&w->lock);
@@ -413,11 +412,8 @@ static void group_return(struct wal *w, struct group *g, int rc, struct append_l
         take_failing_locked(w, rest);
     }
     (void)pthread_mutex_unlock(&w->lock);
-    for (uint32_t i = 0; i < host->loop_count; i++) {
-        if ((to_post & 1ULL << i) != 0) {
-            kvs_post(host, i, &w->loops[i].completed);
-        }
-    }
+    (void)atomic_fetch_or(&w->untold, to_post);
+    loops_tell(w, to_post);
 }
 
 uint64_t writer_busy(struct wal *w)
