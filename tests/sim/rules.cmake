@@ -64,7 +64,7 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   # A replica with a slow disk stays in the ISR.
   broken_rule(r18_slow 4 storage replica/lead.c "node >= 0 && m->nodes[node].is_left_out" "node < -1" --lasting)
   # A follower that does not hear its leader returns to the ISR again and again.
-  broken_rule(r18_deaf 18 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
+  broken_rule(r18_deaf 30 storage replica/follow.c "if (is_cut(f)) {" "if (is_cut(f) && !f->wanted) {" --lasting)
   # A storage server always asks the first metadata server, also if that is silent.
   broken_rule(first_metadata 13 storage reach/retry.c "atomic_load(&e->svc->metadata_at) + e->server" "e->server" --lasting)
   # The status calls a disk slow that is not.

@@ -60,5 +60,8 @@ uint32_t metadata_dice(struct metadata_life *life, uint32_t sides);
 const char *metadata_name(uint32_t node);
 /* Reads [SEEDS [FIRST]]. Nonzero: they are invalid, which was printed. */
 int metadata_seeds(int argc, char **argv, uint64_t *seeds, uint64_t *first);
+/* Fails unless the leader and the lists of a partition follow the rules. */
+void metadata_check_partition(const struct metadata_life *life, const struct meta_state *s,
+                              const struct meta_partition *p);
 
 #endif

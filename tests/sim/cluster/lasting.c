@@ -13,8 +13,8 @@
  *   - the servers that are well are ready.
  *
  * With --links, many links between storage servers break, but two of any three servers still reach
- * each other. Or all disks stall; then all this holds only for reads. When the faults have ended, the status must
- * become `healthy`. */
+ * each other. Or all disks stall; then all this holds only for reads. When the faults have ended,
+ * the status must become `healthy`. */
 #include <inttypes.h>
 
 #include "cluster.h"

@@ -2,7 +2,7 @@
 if(TARGET service-metadata-objects)
   set(metadata ${CMAKE_SOURCE_DIR}/plugins/service/metadata)
   set(worlds ${CMAKE_SOURCE_DIR}/tests/worlds)
-  add_library(metadata-world STATIC ${worlds}/metadata_world.c)
+  add_library(metadata-world STATIC ${worlds}/metadata_world.c ${worlds}/metadata_checks.c)
   target_include_directories(metadata-world PUBLIC ${worlds} ${metadata})
   target_link_libraries(metadata-world PUBLIC service-metadata-objects kvs-mock kvs::sdk kvs-flags)
   foreach(test state rules jobs leases growth lives disks origin)

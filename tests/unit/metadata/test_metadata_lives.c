@@ -113,70 +113,10 @@ static struct known truth(struct model *m, uint32_t i)
 
 /* ---- checks after each command --------------------------------------------------------------- */
 
-static int lives(struct model *m, uint32_t slot)
-{
-    return m->w.s.nodes[slot].state == NODE_ACTIVE || m->w.s.nodes[slot].state == NODE_DRAINING;
-}
-
 static void must(struct model *m, int holds, const char *what)
 {
     if (!holds) {
         metadata_fail(&m->life, what);
-    }
-}
-
-static void check_lists(struct model *m, const struct meta_partition *p)
-{
-    must(m,
-         p->isr_count > 0 ? state_slot_in(p->isr, p->isr_count, (uint32_t)p->leader)
-                          : p->leader < 0,
-         "the leader is not in the ISR");
-    for (uint8_t i = 0; i < p->replica_count; i++) {
-        uint32_t slot = p->replicas[i];
-        int in_isr = state_slot_in(p->isr, p->isr_count, slot);
-        int in_elr = state_slot_in(p->elr, p->elr_count, slot);
-        int known = state_slot_in(p->last_known, p->last_known_count, slot);
-
-        must(m, !state_slot_in(p->replicas, i, slot), "a replica twice");
-        must(m, in_isr + in_elr + known <= 1, "a replica in two of ISR, ELR, last known ELR");
-        must(m, !in_isr || lives(m, slot), "a fenced node in the ISR");
-        must(m, !in_elr || !lives(m, slot) || p->leader >= 0,
-             "an eligible replica lives and nobody leads (R7)");
-        must(m, m->w.s.nodes[slot].state != NODE_REMOVED, "a removed node has a replica");
-    }
-    for (uint8_t i = 0; i < p->isr_count; i++) {
-        must(m, state_slot_in(p->replicas, p->replica_count, p->isr[i]),
-             "the ISR holds what is no replica");
-        must(m,
-             m->w.s.nodes[p->leader].state != NODE_DRAINING ||
-                 m->w.s.nodes[p->isr[i]].state != NODE_ACTIVE,
-             "a draining node leads what another could (R13)");
-    }
-    must(m, (p->target_count > 0 || p->adding_count == 0) && p->adding_count <= p->replica_count,
-         "replicas come without a move");
-}
-
-static uint32_t broken_links(struct model *m, const struct meta_partition *p, uint32_t slot)
-{
-    uint32_t n = 0;
-
-    for (uint8_t i = 0; i < p->replica_count; i++) {
-        n += lives(m, p->replicas[i]) && (slots_have(&m->w.s.nodes[slot].misses, p->replicas[i]) ||
-                                          slots_have(&m->w.s.nodes[p->replicas[i]].misses, slot));
-    }
-    return n;
-}
-
-static void check_links(struct model *m, const struct meta_partition *p)
-{
-    for (uint8_t i = 0; i < p->isr_count && !p->handed; i++) {
-        const struct meta_node *n = &m->w.s.nodes[p->isr[i]];
-
-        must(m,
-             n->state != m->w.s.nodes[p->leader].state ||
-                 (n->drain & (DRAIN_FULL | DRAIN_SHUTDOWN)) != 0 ||
-                 broken_links(m, p, p->isr[i]) >= broken_links(m, p, (uint32_t)p->leader),
-             "another replica has better links than the leader (R18)");
     }
 }
 
@@ -256,8 +196,7 @@ static int run(struct model *m, const char *fmt, ...)
         const struct meta_partition *p = metadata_partition(&m->w, i);
 
         forgive_loss(m, i);
-        check_lists(m, p);
-        check_links(m, p);
+        metadata_check_partition(&m->life, &m->w.s, p);
         check_change(m, p, &m->lines[i].before);
         m->lines[i].before = *p;
     }

@@ -129,9 +129,9 @@ static int is_fittest(const struct meta_state *s, const struct meta_partition *p
     return cost == 0 || cost <= lowest_cost(s, p, p->isr, p->isr_count, s->nodes[slot].state);
 }
 
-/* R7: chooses among the fittest nodes in `list` that have this state: the preferred replica, otherwise the
- * node that leads the fewest partitions. If several lead equally few, the first of them in
- * `replicas` is chosen. Returns -1 if there is none. */
+/* R7: chooses among the fittest nodes in `list` that have this state: the preferred replica,
+ * otherwise the node that leads the fewest partitions. If several lead equally few, the first of
+ * them in `replicas` is chosen. Returns -1 if there is none. */
 static int32_t choose(struct meta_work *w, const struct meta_partition *p, const uint16_t *list,
                       uint8_t count, uint32_t node_state)
 {

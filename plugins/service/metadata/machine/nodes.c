@@ -356,7 +356,7 @@ int node_sideline(struct meta_work *w, const json_t *cmd)
     return 0;
 }
 
-/* R18: {"op":"node.links","id","node_epoch","misses":[slot..]}: the nodes that give it no answer. */
+/* R18: {"op":"node.links","id","node_epoch","misses":[slot..]}: who gives it no answer. */
 int node_links(struct meta_work *w, const json_t *cmd)
 {
     struct slots misses = {0};
