@@ -32,6 +32,12 @@ elseif(KVS_SANITIZE STREQUAL "tsan")
 elseif(NOT KVS_SANITIZE STREQUAL "")
   message(FATAL_ERROR "KVS_SANITIZE is '${KVS_SANITIZE}': use asan, tsan or nothing")
 endif()
+# As with Clang, programs contain the runtime, and plugins find it there. In a shared library, the runtime reaches its
+# thread-local data by a slow call from every function.
+if(KVS_SANITIZE AND CMAKE_C_COMPILER_ID STREQUAL "GNU")
+  add_link_options(-static-lib${KVS_SANITIZE} -static-libubsan
+    "$<IF:$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>,LINKER:--dynamic-list=${CMAKE_CURRENT_LIST_DIR}/sanitizers.list,-fno-sanitize=all>")
+endif()
 if(KVS_COVERAGE)
   add_compile_options(--coverage -fprofile-update=atomic)
   add_link_options(--coverage)

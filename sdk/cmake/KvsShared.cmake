@@ -15,7 +15,7 @@ function(kvs_shared_library)
     C_VISIBILITY_PRESET default LINK_DEPENDS ${map})
   target_link_options(${L_TARGET} PRIVATE -Wl,--version-script=${map} -Wl,-z,now
     -Wl,--exclude-libs,ALL)
-  if(NOT (CMAKE_C_COMPILER_ID STREQUAL "Clang" AND KVS_SANITIZE))
+  if(NOT KVS_SANITIZE)
     target_link_options(${L_TARGET} PRIVATE -Wl,-z,defs)
   endif()
 endfunction()

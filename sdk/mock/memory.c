@@ -9,6 +9,7 @@
 #include "mock_private.h"
 
 #define BLOCK_MAGIC 0x4b564d42u /* "KVMB" */
+#define FILL_MAX    (64u << 10) /* most pages of larger buffers are never used */
 
 struct block {
     LIST_ENTRY(block) others;
@@ -65,7 +66,7 @@ static void *allocate(struct kvs_mock *m, const struct kvs_mem_tag *tag, size_t 
     if (b == NULL) {
         return NULL;
     }
-    memset(b + 1, 0xa5, size); /* plugins must not expect zeros */
+    memset(b + 1, 0xa5, size < FILL_MAX ? size : FILL_MAX); /* plugins must not expect zeros */
     b->size = size;
     b->tag = tag_index(m, tag->name);
     b->magic = BLOCK_MAGIC;

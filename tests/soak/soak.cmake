@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-# About a minute of `packaging/dev soak`. The shim cannot be preloaded into a build with a sanitizer.
+# About a minute of `packaging/dev soak`.
 if(TARGET consensus-raft AND TARGET service-storage AND TARGET service-backup AND TARGET transport-rest
     AND TARGET transport-grpc AND TARGET transport-resp AND NOT KVS_SANITIZE)
   # The steps are named, so that a new one does not shuffle them. They must not depend on a fast machine.

@@ -124,8 +124,7 @@ def clock_set_back():
         sets, before = server.sets, model.mark()
         with open(archive.steps + "/clock", "wb") as f:
             f.write(b"--000000+00000003600-")
-        env, server.env = server.env, {**server.env, "LD_PRELOAD": server.build + "/tests/shim.so", "KVS_SHIM": f.name,
-                                       "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+        env, server.env = server.env, {**server.env, "LD_PRELOAD": server.build + "/tests/shim.so", "KVS_SHIM": f.name}
         restart(server, sets if is_seen else NO_ARCHIVE)
         model.change()
         if is_seen:

@@ -68,8 +68,7 @@ def restores_are_committed():
     """With acks=none and a slow disk, a write is acknowledged long before it can be read. A restore waits for that."""
     with open(WORK + "/disk", "wb", buffering=0) as disk:
         disk.write(b"--000000+00000000000-")
-        server = Server(env={"LD_PRELOAD": sys.argv[2] + "/tests/shim.so", "KVS_SHIM": disk.name,
-                             "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"})
+        server = Server(env={"LD_PRELOAD": sys.argv[2] + "/tests/shim.so", "KVS_SHIM": disk.name})
         server.send("POST", "/v1/tables", {"name": "pages", "partitions": 1, "acks": "none"}, 201)
         wire.expect(server.ask("PUT", "/v1/tables/pages/items/k?acks=all", "v"), 201)
         server.ctl("backup", WORK + "/pages")

@@ -12,7 +12,7 @@ if(TARGET consensus-raft AND TARGET service-storage AND TARGET transport-rest)
   kvs_scripts(btrfs.sh LABELS long)
   kvs_scripts(kill.sh TIMEOUT 600)
   kvs_programs(crash_writer LINK kvsd-process)
-  if(NOT KVS_SANITIZE) # a sanitizer's runtime must be loaded first
+  if(NOT KVS_SANITIZE)
     kvs_scripts(failed_sync.sh)
   endif()
 endif()

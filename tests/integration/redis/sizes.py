@@ -13,8 +13,7 @@ COUNT = 35000  # members of a sorted set: more writes than one batch has
 disk = tempfile.NamedTemporaryFile()
 os.pwrite(disk.fileno(), b"--000000+00000000000-", 0)
 server = Server("node.threads=1", "plugins.procedure.redis.scripts.timeout=1m",
-                env={"LD_PRELOAD": os.path.join(sys.argv[2], "tests", "shim.so"), "KVS_SHIM": disk.name,
-                     "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"})
+                env={"LD_PRELOAD": os.path.join(sys.argv[2], "tests", "shim.so"), "KVS_SHIM": disk.name})
 r = server.client()
 
 

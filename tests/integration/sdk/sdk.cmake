@@ -1,2 +1,4 @@
 # SPDX-License-Identifier: MIT
-kvs_scripts(template.sh)
+if(NOT KVS_SANITIZE) # it builds with the flags of a user
+  kvs_scripts(template.sh)
+endif()

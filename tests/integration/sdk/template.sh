@@ -18,18 +18,7 @@ fail() {
     exit 1
 }
 
-case ${KVS_SANITIZE:-} in # the libraries of the SDK then need those of the sanitizer, too
-    asan) sanitize="-fsanitize=address,undefined" ;;
-    tsan) sanitize="-fsanitize=thread" ;;
-    *) sanitize= ;;
-esac
-export CC="${CC:-cc}" CFLAGS="-Wall -Wextra -Werror $sanitize"
-# clang expects the program to provide the symbols of its sanitizers, which -z defs does not allow.
-if [ -n "$sanitize" ] && "$CC" --version | grep -q clang; then
-    clang_sanitized=-Wl,-z,undefs
-else
-    clang_sanitized=
-fi
+export CC="${CC:-cc}" CFLAGS="-Wall -Wextra -Werror"
 
 install_moved() {
     "${CMAKE:-cmake}" --install "$build_dir" --prefix "$work/first" >"$work/install.log" 2>&1 ||
@@ -53,10 +42,6 @@ build_by_readme() { # HEADING FOLDER
     cp -r "$KVS/share/kvs/template" "$work/$2"
     readme_commands "$1" >"$work/$2.sh"
     [ -s "$work/$2.sh" ] || fail "README.md has no commands under '$1'"
-    if [ -n "$sanitize" ]; then # details that the README does not need
-        sed -i -e "s/ hello.c / $sanitize & /" -e "s/libs kvs)/& $clang_sanitized/" \
-            -e "s/^cmake -S \./& -DKVS_SANITIZE=$KVS_SANITIZE/" "$work/$2.sh"
-    fi
     (cd "$work/$2" && bash -eu "$work/$2.sh") >"$work/$2.log" 2>&1 ||
         { cat "$work/$2.log" >&2 && fail "building as README.md says under '$1' failed"; }
 }
@@ -106,7 +91,7 @@ consumer() {
     cp -r "$source_dir/tests/integration/sdk/consumer" "$work/consumer"
     {
         "${CMAKE:-cmake}" -S "$work/consumer" -B "$work/consumer/build" -DCMAKE_PREFIX_PATH="$KVS" \
-            -DTEMPLATE="$work/packaged" -DKVS_SANITIZE="${KVS_SANITIZE:-}" &&
+            -DTEMPLATE="$work/packaged" &&
             "${CMAKE:-cmake}" --build "$work/consumer/build" && "$work/consumer/build/consumer"
     } >"$work/consumer.log" 2>&1 || { cat "$work/consumer.log" >&2 && fail "the unit test fails"; }
     echo "ok: unit test with kvs::mock and kvs::hashing"
@@ -114,8 +99,8 @@ consumer() {
 
 # A plugin in C++ can use the functions of the SDK, and kvsd can load it.
 in_cpp() {
-    if [ -n "$sanitize" ] || ! command -v c++ >/dev/null; then
-        echo "not tested: a plugin in C++, because there is no compiler, or because of a sanitizer"
+    if ! command -v c++ >/dev/null; then
+        echo "not tested: a plugin in C++, because there is no compiler"
         return
     fi
     local flags libs
