@@ -88,3 +88,5 @@ for what in library address lone; do
             "$(of $what$n.counts 2)" "$(of $what$n.counts 3)" "$(of $what$n.counts 4)" "$(of $what$n.counts 5)"
     done
 done
+echo
+bash "$(dirname "$0")/loops/alone.sh"

@@ -143,9 +143,6 @@ for what in "${loads[@]}"; do
     versus "${title[$what]}, with a token and without" "token_$what" "plain_$what"
 done
 for what in "${loads[@]}"; do
-    versus "${title[$what]}, two event loops and one" "loops2_$what" "loops1_$what"
-done
-for what in "${loads[@]}"; do
     costs "${title[$what]}, two event loops and one" "loops2_$what" "loops1_$what"
     costs "${title[$what]}, eight event loops and one" "loops8_$what" "loops1_$what"
 done
