@@ -29,7 +29,7 @@ KVS_EXPORT const char *argp_program_version =
     "kvsd " KVS_VERSION " (plugin ABI " TEXT_OF(KVS_ABI_MAJOR) "." TEXT_OF(KVS_ABI_MINOR) ")";
 
 /* jemalloc reads its options from this symbol. They make it return unused memory to the system
- * at once, until kvs__mem_delay_returns is called. Larger slabs (64 KiB) waste less space for items
+ * at once, until kvs__pages_keep is called. Larger slabs (64 KiB) waste less space for items
  * of a typical size. */
 KVS_EXPORT const char *malloc_conf;
 const char *malloc_conf =

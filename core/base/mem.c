@@ -7,14 +7,15 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/types.h>
 
 #include "base/mem.h"
+#include "base/pages.h"
 
 #define TAG_MAX 256u /* maximum number of accounts in the process; a power of two */
 
 struct counts {
     struct counts *next;
+    int64_t allowance;              /* see kvs__pages_make_room */
     _Atomic int64_t bytes[TAG_MAX]; /* written by one thread, read by any */
 };
 
@@ -23,29 +24,6 @@ static _Atomic(const struct kvs_mem_tag *) tags[TAG_MAX];
 static _Atomic(struct counts *) all_counts;
 static _Thread_local struct counts *mine;
 static _Atomic int64_t fault_countdown;
-
-/* NULL without jemalloc, as under a sanitizer. */
-int mallctl(const char *name, void *old, size_t *old_size, void *value, size_t size)
-    __attribute__((weak));
-
-void kvs__mem_delay_returns(void)
-{
-    const char *chosen = getenv("MALLOC_CONF");
-    ssize_t delay_ms = 1000;
-    unsigned count = 0;
-    size_t size = sizeof count;
-    char name[48];
-
-    if (mallctl == NULL || (chosen != NULL && strstr(chosen, "dirty_decay_ms") != NULL)) {
-        return;
-    }
-    (void)mallctl("arenas.dirty_decay_ms", NULL, NULL, &delay_ms, sizeof delay_ms); /* new ones */
-    (void)mallctl("opt.narenas", &count, &size, NULL, 0);
-    for (unsigned i = 0; i < count; i++) {
-        (void)snprintf(name, sizeof name, "arena.%u.dirty_decay_ms", i);
-        (void)mallctl(name, NULL, NULL, &delay_ms, sizeof delay_ms);
-    }
-}
 
 int64_t kvs__mem_fail(int64_t nth)
 {
@@ -104,10 +82,15 @@ static uint32_t tag_number(const struct kvs_mem_tag *tag)
 
 static void count(const struct kvs_mem_tag *tag, int64_t delta)
 {
-    _Atomic int64_t *cell = &counts_of_thread()->bytes[tag_number(tag)];
+    struct counts *c = counts_of_thread();
+    _Atomic int64_t *cell = &c->bytes[tag_number(tag)];
 
     atomic_store_explicit(cell, atomic_load_explicit(cell, memory_order_relaxed) + delta,
                           memory_order_relaxed);
+    c->allowance -= delta > 0 ? delta : 0;
+    if (KVS_UNLIKELY(c->allowance < 0)) {
+        c->allowance = kvs__pages_make_room((uint64_t)delta);
+    }
 }
 
 static void *allocate(const struct kvs_mem_tag *tag, size_t size)

@@ -21,10 +21,6 @@ KVS_NEVER_NULL void *kvs__mem_needed(void *p);
 void kvs__mem_adopt_jansson(void);
 void kvs__mem_free(const struct kvs_mem_tag *tag, void *ptr, size_t size);
 
-/* From now on, jemalloc keeps freed pages for a second, which makes it faster. Call it when the
- * server is ready: a recovery frees so much in a second that it would exceed the memory limit. */
-void kvs__mem_delay_returns(void);
-
 /* For tests: makes the nth call of kvs__mem_alloc or kvs__mem_realloc from now on fail (0: none).
  * Returns how many calls were left until the previous failure; 0 or less means that it occurred. */
 int64_t kvs__mem_fail(int64_t nth);

@@ -21,6 +21,7 @@
 #include "api/sample.h"
 #include "base/mem.h"
 #include "base/notify.h"
+#include "base/pages.h"
 #include "host/history.h"
 #include "host/host_private.h"
 #include "obs/log.h"
@@ -322,7 +323,7 @@ static void run(const struct kvs__run_args *args, struct kvs__conf *c, struct kv
         int ready = kvs__ready(NULL);
 
         if (ready && !was_ready) {
-            kvs__mem_delay_returns();
+            kvs__pages_keep();
             announce(node, "ready", !announced);
             kvs__notify("READY=1");
             announced = notified = 1;

@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "base/mem.h"
+#include "base/pages.h"
 #include "obs/log.h"
 #include "obs/metrics.h"
 
@@ -304,18 +304,9 @@ static void render_memory(void *arg, const char *name, int64_t bytes)
 static void read_process(double *ret_bytes, double *ret_seconds)
 {
     struct rusage usage;
-    FILE *f = fopen("/proc/self/statm", "r");
-    char text[128], *resident;
-    long pages = 0;
 
-    if (f != NULL) {
-        if (fgets(text, sizeof text, f) != NULL && (resident = strchr(text, ' ')) != NULL) {
-            pages = strtol(resident, NULL, 10); /* the second number in the file */
-        }
-        (void)fclose(f);
-    }
     (void)getrusage(RUSAGE_SELF, &usage);
-    *ret_bytes = (double)pages * (double)sysconf(_SC_PAGESIZE);
+    *ret_bytes = (double)kvs__pages_resident();
     *ret_seconds = (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
                    (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6;
 }

@@ -103,7 +103,7 @@ def crowd() -> None:
     check(all("memory_limit" in r.read() for r in clients), "a script without end is not refused")
     peak = resident(server, "VmHWM") - idle
     print(f"scripts in {len(clients)} databases: {peak / LIMIT:.2f}")
-    check(peak <= CONTAINER, "together they take too much")
+    check(peak <= LIMIT * 6 // 5, "together they take too much, or freed pages stay resident")  # work in progress may take a sixth
     until(lambda: clients[1]("SET", "again", BALLAST * 16) == "OK", "their room is free again")
     server.stop()
 
