@@ -92,6 +92,16 @@ def any_name() -> None:
         kube.run("helm", "install", release, kube.work / "kvs-1.0.0+abc.tgz")
 
 
+def names_without_cluster() -> None:
+    """As Argo CD renders them: existing releases keep the name that was cut off, and new ones can get their own."""
+    def storage(region: str, *words: str) -> str:
+        text = kube.run("helm", "template", "payments-platform-production-" + region, CHART, *words)
+        return next(line.split()[1] for line in text.splitlines() if line.startswith("  name: ") and line.endswith("-storage"))
+
+    check(storage("eu") == "payments-platform-pr-kvs-storage", "an existing release would lose its volumes")
+    check(storage("eu", "--set=nameOverride=kvs") != storage("us", "--set=nameOverride=kvs"), "two new releases share their servers")
+
+
 def released_chart() -> None:
     """Its releases keep their names, volumes and resources."""
     def kept() -> object:
@@ -111,5 +121,6 @@ released_chart()
 advice_works()
 shrinking()
 any_name()
+names_without_cluster()
 each_value()
 print("upgrades: as expected")
