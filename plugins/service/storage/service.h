@@ -52,6 +52,7 @@ enum storage_metric {
     METRIC_REMEMBERED,
     METRIC_EVICTABLE,
     METRIC_EVICTIONS,
+    METRIC_EVICTION_WAITS,
     METRIC_NOT_INDEXED,
     METRIC_LAG,
     METRIC_FULL,
@@ -103,9 +104,14 @@ struct loop {
      * must not grow; SHRINK_NONE: they may. */
     int shrink;
     uint64_t admitted;         /* bytes of writes since the memory was last judged */
-    struct kvs_task measure;   /* judges it between two upkeeps; see memory_admit */
-    _Atomic uint32_t measures; /* that task is posted */
-    uint64_t failed_ms;        /* when a snapshot of this loop last failed; 0: never */
+    struct kvs_task measure;   /* judges it between two upkeeps; see memory_review */
+    _Atomic uint32_t measures; /* enum review; 0: that task is not posted */
+    struct reservations {      /* of writes that wait for memory (reservation.c) */
+        struct reservation *first, *last;
+        struct kvs_timer *timer;
+        uint64_t turn_until_ns; /* 0: the first one does not have the turn */
+    } waiting;
+    uint64_t failed_ms; /* when a snapshot of this loop last failed; 0: never */
     /* For requests to take a snapshot of every partition (snapshots.c). wish: number of the latest
      * request; unsaved: partitions that still need a snapshot for it. */
     uint32_t wish, unsaved;
@@ -161,6 +167,7 @@ struct sums {
     /* Bytes of items that will be freed once their logs are committed, and bytes of the other items
      * in tables that evict. */
     _Atomic uint64_t leaving, cached;
+    _Atomic uint64_t fixed;           /* the rest of its memory, at the same moment */
     _Atomic uint32_t is_measured;     /* its memory is known, since the recovery */
     _Atomic uint64_t indexed_version; /* of its map; 0: an index is not complete */
     _Atomic uint64_t alone; /* partitions that it leads, and whose followers are all silent */
@@ -226,6 +233,9 @@ struct storage {
     _Atomic uint32_t data_state; /* enum data_state */
     _Atomic uint32_t backups;    /* backups in progress, counted per partition */
     _Atomic uint64_t memory[STORAGE_LOOP_MAX];
+    /* By writes in progress, and by the write that has the turn (reservation.c). */
+    _Atomic uint64_t reserved_bytes, wanted_bytes;
+    _Atomic uint64_t evictions_stalled_until_ns;
     _Atomic uint64_t claimed_bytes;  /* by calls of procedures that are running */
     uint64_t memory_limit;           /* the setting, or what the container allows; 0: none */
     _Atomic uint64_t flight_bytes;   /* bytes being written to disk */

@@ -177,12 +177,16 @@ void memory_written(struct storage *s)
 static void on_measure(struct kvs_task *task)
 {
     struct loop *l = KVS_CONTAINER_OF(task, struct loop, measure);
+    uint32_t review = atomic_exchange(&l->measures, 0);
 
-    atomic_store(&l->measures, 0);
-    if (l->upkeep != NULL) {
-        memory_measure(l);
+    if (l->upkeep == NULL) {
+        return;
+    }
+    memory_measure(l);
+    if ((review & REVIEW_EVICT) != 0) {
         each_part(l, give_way, l);
     }
+    reservations_wake(l);
 }
 
 /* Totals over the partitions of a loop. */
@@ -436,6 +440,7 @@ static void drain_loop(struct kvs_task *task)
 
     follow_end(l);
     fetch_end(l);
+    reservations_wake(l);
     if (l->index == 0) {
         s->leaving = 0;
         session_end(s);

@@ -142,6 +142,7 @@ static int group_write(struct group *g, uint32_t *work)
     if (g->given < g->wb.count) {
         return 1;
     }
+    reservation_end(svc, &g->reservation, g->size);
     slice_end(g);
     return 0;
 }
@@ -166,6 +167,10 @@ static void loop_arrives(struct kvs_task *task)
         next = g->next; /* read this now: after this group, another loop may free it */
         l->groups = g;
         if (must_wait(l->b, g->partition, task)) {
+            return;
+        }
+        if (g->given == 0 && g->reservation.bytes == 0 &&
+            reservation_defer(l->b->svc, &g->reservation, g->size, &g->wb, task)) {
             return;
         }
         if (work == 0 || group_write(g, &work)) {
@@ -251,6 +256,9 @@ static int group_up(struct batch_request *b, const struct table *t)
             o->position = o->group->wb.count++;
             o->group->wb.reads &= o->op.kind == WRITE_GET;
             o->group->wb.ops[o->position] = o->op;
+            if (o->op.kind == WRITE_PUT || o->op.kind == WRITE_ADD) {
+                o->group->size += o->op.key.len + o->op.value.len;
+            }
         }
     }
     return 0;

@@ -36,6 +36,8 @@ struct group {
     struct write_batch wb; /* all operations of the group; they are written in slices */
     struct batch_request *b;
     struct kvs_arena arena; /* used only by the partition's loop */
+    struct reservation reservation;
+    uint64_t size; /* of the keys and values that it adds */
     uint32_t partition;
     uint32_t goes;      /* 1 if the group is sent in this attempt */
     uint32_t given;     /* number of operations already passed to the partition */

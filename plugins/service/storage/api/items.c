@@ -11,6 +11,7 @@ struct write {
     struct route route; /* must be first */
     struct write_batch wb;
     struct write_op op;
+    struct reservation reservation;
     /* Claims the idempotency key before the write is sent to its partition. */
     struct write_batch claim;
     uint32_t target;
@@ -219,6 +220,11 @@ static void write_run(struct route *r, const struct table *t, struct partition *
     struct write *w = (struct write *)r;
     int rc;
 
+    if (reservation_defer(r->svc, &w->reservation, w->op.value.len, &w->wb, &r->req->task)) {
+        return;
+    }
+    /* Now, because the response frees the request. The write follows in the same round. */
+    reservation_end(r->svc, &w->reservation, w->op.value.len);
     w->max_value_bytes = t->limits.max_value_bytes;
     w->wb.cb = on_written;
     if_match(w, p);

@@ -16,6 +16,8 @@ struct call {
     struct kvs_buf key_bytes;    /* of wait.keys, newest last */
     uint64_t limit_ms;
     struct kvs_task repetition; /* after a confirmation */
+    struct reservation reservation;
+    int64_t unspent_bytes; /* of the reservation */
 };
 
 /* Finds the plugin that the request names. Otherwise sets the response and returns 0. */
@@ -175,6 +177,7 @@ static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
 {
     struct call *c = KVS_CONTAINER_OF(engine, struct call, engine);
 
+    reservation_end(c->wait.route.svc, &c->reservation, 0);
     if (rc == 0 && c->wait.keys != NULL && engine->refusal.code == 0 && wait_has_time(&c->wait)) {
         wait_for_keys(c, p);
         return;
@@ -193,10 +196,18 @@ static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
     }
 }
 
+/* What was reserved stays with the call, even if records from other leaders fill the server. */
 static struct call_room on_book(struct procedure_call *engine, int64_t grown, int64_t claimed)
 {
-    return memory_book(KVS_CONTAINER_OF(engine, struct call, engine)->wait.route.svc, grown,
-                       claimed);
+    struct call *c = KVS_CONTAINER_OF(engine, struct call, engine);
+    struct call_room room = memory_book(c->wait.route.svc, grown, claimed);
+
+    c->unspent_bytes -= grown + claimed;
+    if (c->reservation.bytes != 0 && c->unspent_bytes > (int64_t)room.told.room_bytes &&
+        !room.is_fatal) {
+        room.told.room_bytes = (uint64_t)c->unspent_bytes;
+    }
+    return room;
 }
 
 static void call_run(struct route *r, const struct table *t, struct partition *p)
@@ -214,10 +225,15 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
         kvs_complete(s->host, r->req);
         return;
     }
+    c->engine.wb.over_memory = memory_admit(s, c->engine.input.len);
+    if (!c->engine.is_read_only &&
+        reservation_defer(s, &c->reservation, c->engine.input.len, &c->engine.wb, &r->req->task)) {
+        return;
+    }
+    c->unspent_bytes = (int64_t)c->reservation.bytes;
     keys_clear(c);
     kvs_buf_init(&c->key_bytes, s->host, &output_memory);
     kvs_buf_init(&c->engine.output, s->host, &output_memory);
-    c->engine.wb.over_memory = memory_admit(s, c->engine.input.len);
     rc = partition_run(p, &c->engine);
     if (rc != CALL_IS_LONG) {
         on_ran(&c->engine, p, rc);

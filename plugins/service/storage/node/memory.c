@@ -17,7 +17,7 @@
  *
  * Memory is judged at each upkeep, and whenever writes have brought a few percent of the limit. A
  * write is not refused while caches can make room for it, or deleted versions are about to: the
- * limit is overdrawn meanwhile. */
+ * limit is overdrawn meanwhile, and beyond that it waits (reservation.c). */
 #include <inttypes.h>
 
 #include "node/node.h"
@@ -119,22 +119,49 @@ static uint64_t forget_before(uint64_t since_ms, uint64_t now_ms, uint64_t bytes
     return since_ms + 1 + (uint64_t)((double)(now_ms - since_ms) * excess);
 }
 
-uint64_t memory_evictable(const struct storage *s)
+/* For items and work in progress together. */
+static uint64_t ceiling_of(uint64_t limit)
 {
-    uint64_t cached = 0, kept = s->memory_limit / CACHE_PART;
+    return limit == 0 ? INT64_MAX : limit + larger(limit / WORK_PART, RESERVE_MIN);
+}
+
+static uint64_t cached_memory(const struct storage *s)
+{
+    uint64_t cached = 0;
 
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
         cached += atomic_load_explicit(&s->sums[i].cached, memory_order_relaxed);
     }
-    return cached > kept ? cached - kept : 0;
+    return cached;
+}
+
+uint64_t memory_evictable(const struct storage *s)
+{
+    return left_of(cached_memory(s), s->memory_limit / CACHE_PART);
+}
+
+int memory_can_free(const struct storage *s, uint64_t bytes)
+{
+    uint64_t limit = s->memory_limit, least = smaller(cached_memory(s), limit / CACHE_PART);
+
+    if (least == 0) {
+        return 0;
+    }
+    least += procedures_memory(s->host);
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        least += atomic_load_explicit(&s->sums[i].fixed, memory_order_relaxed);
+    }
+    return least <= limit && least + bytes <= ceiling_of(limit);
 }
 
 /* See loop.shrink. staying: the memory in use, less what is about to be freed. */
 static int shrink_for(const struct storage *s, uint64_t staying)
 {
-    uint64_t limit = s->memory_limit, mark = limit - limit / SPARE_PART;
+    uint64_t limit = s->memory_limit, wanted = atomic_load(&s->wanted_bytes);
+    uint64_t mark = smaller(limit - limit / SPARE_PART,
+                            left_of(ceiling_of(limit), wanted + limit / ADMITTED_PART));
     uint64_t evictable = memory_evictable(s), percent;
-    int most = staying > limit ? URGENT_MAX : SHRINK_MAX;
+    int most = staying > limit || wanted != 0 ? URGENT_MAX : SHRINK_MAX;
 
     if (limit == 0 || staying <= mark || evictable == 0) {
         return SHRINK_NONE;
@@ -167,6 +194,8 @@ static void publish(const struct loop *l, const struct memory_use *use)
                           memory_order_relaxed);
     atomic_store_explicit(&sums->leaving, use->leaving, memory_order_relaxed);
     atomic_store_explicit(&sums->cached, use->cached, memory_order_relaxed);
+    atomic_store_explicit(&sums->fixed, use->all - use->leaving - use->cached,
+                          memory_order_relaxed);
 }
 
 uint64_t memory_judge(struct loop *l, const struct memory_use *use, uint64_t now_ms)
@@ -204,15 +233,20 @@ static struct call_room room_of(const struct storage *s)
     uint64_t used = partitions_memory(s) + kept;
     uint64_t claimed = atomic_load_explicit(&s->claimed_bytes, memory_order_relaxed);
     uint64_t flight = atomic_load_explicit(&s->flight_bytes, memory_order_relaxed);
-    uint64_t ceiling = limit == 0 ? INT64_MAX : limit + larger(limit / WORK_PART, RESERVE_MIN);
     uint64_t fatal = s->host->memory_max_bytes - s->host->memory_max_bytes / UNCOUNTED_PART;
-    uint64_t lasting = left_of(ceiling, used + claimed + flight);
+    uint64_t lasting = left_of(ceiling_of(limit), used + claimed + flight);
     uint64_t reserve = left_of(larger(limit / RESERVE_PART, RESERVE_MIN), claimed + kept);
 
     return (struct call_room){.told = {used, limit, larger(lasting, reserve)},
                               .is_fatal = fatal != 0 && used + claimed + flight > fatal,
                               .lasting_bytes = lasting,
                               .evictable_bytes = lasting == 0 ? 0 : memory_evictable(s)};
+}
+
+int memory_has_room(const struct storage *s, uint64_t bytes)
+{
+    return !atomic_load_explicit(&s->over_memory, memory_order_relaxed) &&
+           bytes <= room_of(s).lasting_bytes;
 }
 
 /* Only this loop writes its figure, and replaces it whenever it measures. */
@@ -243,6 +277,15 @@ static int is_too_large(const struct storage *s, uint64_t bytes)
     return 2 * bytes > room.told.room_bytes + room.evictable_bytes;
 }
 
+void memory_review(struct storage *s, enum review review)
+{
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        if (atomic_fetch_or(&s->loops[i].measures, review) == 0) {
+            kvs_post(s->host, i, &s->loops[i].measure);
+        }
+    }
+}
+
 uint32_t memory_admit(struct storage *s, uint64_t bytes)
 {
     const struct kvs_host *host = s->host;
@@ -251,11 +294,7 @@ uint32_t memory_admit(struct storage *s, uint64_t bytes)
     l->admitted += bytes;
     if (s->memory_limit != 0 && l->admitted * ADMITTED_PART * host->loop_count > s->memory_limit) {
         l->admitted = 0;
-        for (uint32_t i = 0; i < host->loop_count; i++) {
-            if (atomic_exchange(&s->loops[i].measures, 1) == 0) {
-                kvs_post(host, i, &s->loops[i].measure);
-            }
-        }
+        memory_review(s, REVIEW_EVICT);
     }
     if (atomic_load_explicit(&s->over_memory, memory_order_relaxed)) {
         return 2 * bytes < room_of(s).lasting_bytes ? MEMORY_FULL : MEMORY_EXHAUSTED;

@@ -147,6 +147,35 @@ void memory_add(struct memory_use *use, const struct table *t, const struct part
 uint64_t memory_judge(struct loop *l, const struct memory_use *use, uint64_t now_ms);
 /* The memory that tables which evict would give up before puts are refused. */
 uint64_t memory_evictable(const struct storage *s);
+/* Whether puts are accepted, and work in progress may take so much more. */
+int memory_has_room(const struct storage *s, uint64_t bytes);
+/* Whether there are caches, and memory_has_room holds at the latest when they have given way. */
+int memory_can_free(const struct storage *s, uint64_t bytes);
+
+enum review { REVIEW_COUNT = 1, REVIEW_EVICT = 2 };
+
+/* Has every loop count its memory before its next upkeep; with REVIEW_EVICT, also shrink caches. */
+void memory_review(struct storage *s, enum review review);
+
+/* ---- reservation.c --------------------------------------------------------------------------- */
+
+/* Memory that is set aside for a write. It begins zeroed. */
+struct reservation {
+    struct reservation *next;
+    struct kvs_task *task;
+    uint64_t needed_bytes, bytes; /* bytes: what it holds */
+    uint32_t is_woken;
+};
+
+/* Called on the loop of a partition, just before a write that adds about `size` bytes. Returns 1 if
+ * the write has to wait: then `task` is run later, looks for the partition, and calls this again.
+ * Otherwise wb->over_memory is up to date, and reservation_end has to follow the write. */
+int reservation_defer(struct storage *s, struct reservation *r, uint64_t size,
+                      struct write_batch *wb, struct kvs_task *task);
+/* unbooked: what the write has added without memory_book. */
+void reservation_end(struct storage *s, struct reservation *r, uint64_t unbooked);
+/* Lets the writes go on that have room now, or no prospect of it; all, once the loop ends. */
+void reservations_wake(struct loop *l);
 
 /* ---- indexes.c ------------------------------------------------------------------------------- */
 

@@ -33,7 +33,7 @@ struct route {
     struct kvs_request *req;
     uint32_t table_id, partition;
     uint32_t any_replica; /* a replica may answer even if it is not the leader */
-    /* Called on the loop of the partition. */
+    /* Called on the loop of the partition. It may queue req->task, which does route_resume. */
     void (*run)(struct route *r, const struct table *t, struct partition *p);
 };
 
