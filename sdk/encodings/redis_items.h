@@ -7,6 +7,7 @@
 #define REDIS_ITEMS_H
 
 #include "kvs/binary.h"
+#include "kvs/levels.h"
 
 /* Keys of items that begin with the byte FF. The second byte says what they are. */
 #define RESERVED_PREFIX     "\377"
@@ -33,9 +34,6 @@ enum head_form { HEAD_PACKED, HEAD_SPREAD, HEAD_WITH_BLOCKS, HEAD_WITH_REMOVAL }
 #define LOOSE_SPACES       "no" /* the byte at ENTRY_SPACE_AT, for named and for ordered entries */
 #define BLOCK_SPACES       "NO"
 #define GROUP_RECORD       'g' /* the first byte of the name of a consumer group's entry */
-
-/* The feature level from which blocks, consumer groups and strings in pieces may be written. */
-#define REDIS_ENCODINGS_LEVEL 4u
 
 /* Whether the item of this key of Redis has ESCAPED_PREFIX before it. */
 static inline int redis_key_is_escaped(struct kvs_slice name)

@@ -9,7 +9,7 @@
 
 #include "redis_items.h"
 
-/* Whether the item has a type or an encoding that needs REDIS_ENCODINGS_LEVEL. */
+/* Whether the item has a type or an encoding that needs KVS_LEVEL_REDIS_ENCODINGS. */
 int redis_needs_level(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value);
 
 #endif

@@ -91,7 +91,7 @@ static struct raft_link *link_to(const struct raft_plugin *self, raft_id id)
 {
     struct raft_link *l = raft_net_link(self, id);
 
-    return l != NULL && l->state == LINK_UP && l->level >= RAFT_LEVEL_ASKS ? l : NULL;
+    return l != NULL && l->state == LINK_UP && l->level >= KVS_LEVEL_RAFT_ASKS ? l : NULL;
 }
 
 static int can_answer(const struct raft_plugin *self, unsigned i)

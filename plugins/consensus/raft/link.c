@@ -395,7 +395,7 @@ void raft_link_report(struct raft_link *l)
     struct raft_report report = raft_progress_report(l->self, l->instance);
     struct raft_out *out;
 
-    if (l->state != LINK_UP || l->level < RAFT_LEVEL_REPORTS || l->queued > LINK_QUEUED_MAX ||
+    if (l->state != LINK_UP || l->level < KVS_LEVEL_RAFT_REPORTS || l->queued > LINK_QUEUED_MAX ||
         memcmp(&report, &l->reported, sizeof report) == 0) {
         return;
     }

@@ -224,7 +224,7 @@ static void suggest_separation(json_t *list, const struct metadata *self)
     const struct meta_state *s = &self->view->state;
     int has_redis = 0;
 
-    if (s->level < META_LEVEL_PROOF || s->settings[SETTING_SEPARATE_DATABASES] != UINT64_MAX ||
+    if (s->level < KVS_LEVEL_PROOF || s->settings[SETTING_SEPARATE_DATABASES] != UINT64_MAX ||
         setting_get(s, SETTING_SEPARATE_DATABASES) || !self->tokens_told) {
         return;
     }

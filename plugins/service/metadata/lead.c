@@ -5,13 +5,12 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "kvs/levels.h"
 #include "metadata.h"
 
 #define FORWARD_TIMEOUT_MS      15000u
 #define FORWARD_LONG_TIMEOUT_MS 120000u /* for quorum changes */
 #define BARRIER_TIMEOUT_MS      5000u
-/* From this META_LEVEL on, a forwarded request tells the leader which tables its caller may see. */
-#define LEVEL_OF_TABLES 2u
 
 /* The state of a waiting request. */
 struct hop {
@@ -214,10 +213,10 @@ static void hop_arrives(struct kvs_task *task)
         return;
     }
     if (hop->need == NEED_TABLES) {
-        hop->need =
-            req->tables == NULL || self->view == NULL || members_level(self) >= LEVEL_OF_TABLES
-                ? NEED_WATCH
-                : NEED_FRESH;
+        hop->need = req->tables == NULL || self->view == NULL ||
+                            members_level(self) >= KVS_LEVEL_CALLER_TABLES
+                        ? NEED_WATCH
+                        : NEED_FRESH;
     }
     if (hop->need == NEED_WATCH &&
         (self->view == NULL || leader_url(self) == NULL || req->forwarded || self->draining)) {

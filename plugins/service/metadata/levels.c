@@ -56,11 +56,11 @@ uint32_t members_level(const struct metadata *self)
 {
     uint32_t reached = self->view->state.level, least;
 
-    if (reached >= META_LEVEL_EDGES) {
+    if (reached >= KVS_LEVEL_RULES) {
         return reached;
     }
     least = least_level(self, 1);
-    return least < META_LEVEL_EDGES ? least : META_LEVEL_EDGES;
+    return least < KVS_LEVEL_RULES ? least : KVS_LEVEL_RULES;
 }
 
 /* ---- storage servers ------------------------------------------------------------------------- */
@@ -69,7 +69,7 @@ uint32_t levels_told(const json_t *body)
 {
     json_int_t level = json_integer_value(json_object_get(body, "level"));
 
-    return level > META_LEVEL_EDGES && level <= UINT32_MAX ? (uint32_t)level : META_LEVEL_EDGES;
+    return level > KVS_LEVEL_RULES && level <= UINT32_MAX ? (uint32_t)level : KVS_LEVEL_RULES;
 }
 
 static uint32_t node_level(const struct metadata *self, uint32_t slot)
@@ -78,7 +78,7 @@ static uint32_t node_level(const struct metadata *self, uint32_t slot)
 
     return told->level != 0 && told->incarnation == self->view->state.nodes[slot].incarnation
                ? told->level
-               : META_LEVEL_EDGES;
+               : KVS_LEVEL_RULES;
 }
 
 void levels_heard(struct metadata *self, uint32_t slot, const json_t *body)
@@ -193,10 +193,10 @@ void levels_raise(struct metadata *self)
         s->cluster_id[0] == '\0') {
         return;
     }
-    while (level >= META_LEVEL_TOUGH && !all_support(self, level)) {
+    while (level >= KVS_LEVEL_ENFORCED && !all_support(self, level)) {
         level--;
     }
-    if (level < META_LEVEL_TOUGH || level <= s->level) {
+    if (level < KVS_LEVEL_ENFORCED || level <= s->level) {
         return;
     }
     for (uint32_t i = 0; i < s->node_count; i++) {
@@ -215,7 +215,7 @@ void levels_view(struct metadata *self)
     uint32_t level = self->view == NULL ? 0 : self->view->state.level;
 
     if (KVS_HAS(c, levels) && c->levels != NULL) { /* members before 0.4.0 tell no level */
-        c->levels(self->consensus_self, META_LEVEL, level < META_LEVEL_TOUGH ? 0 : level);
+        c->levels(self->consensus_self, META_LEVEL, level < KVS_LEVEL_ENFORCED ? 0 : level);
     }
     if (self->view != NULL) {
         levels_raise(self);

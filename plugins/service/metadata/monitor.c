@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kvs/levels.h"
 #include "metadata.h"
 
 #define PERIOD_MS          100u
@@ -17,7 +18,6 @@
 #define UNCLEAN_LOGGED_MAX 16u  /* maximum number of partitions logged after one command */
 #define TELL_PERIOD_MS     200u
 #define TELL_TIMEOUT_MS    3000u
-#define SETTLED_LEVEL      2u /* the META_LEVEL from which leaders.prefer has the field `settled` */
 
 static const struct kvs_metric METRICS[] = {
     KVS_METRIC("kvs_metadata_partitions_offline", GAUGE, "", "Partitions without a leader.",
@@ -155,7 +155,7 @@ static void name_self(struct metadata *self, uint64_t now)
  * those whose consensus plugin does not tell them. */
 static int needs_commands(const struct metadata *self)
 {
-    return self->view->state.level < META_LEVEL_TOUGH || metadata_age_ms(self) == UINT64_MAX;
+    return self->view->state.level < KVS_LEVEL_ENFORCED || metadata_age_ms(self) == UINT64_MAX;
 }
 
 /* Proves that this server still leads (R14), by a barrier. A new leader also commits one command
@@ -195,7 +195,7 @@ json_t *monitor_prefer(const struct metadata *self, const char *table, uint64_t 
 {
     return json_pack("{s:s, s:s*, s:I, s:o*}", "op", "leaders.prefer", "table", table, "max",
                      (json_int_t)max, "settled",
-                     members_level(self) >= SETTLED_LEVEL ? json_integer(1) : NULL);
+                     members_level(self) >= KVS_LEVEL_SETTLED ? json_integer(1) : NULL);
 }
 
 /* R15: checks from time to time whether too many partitions are led by a replica other than the

@@ -179,7 +179,7 @@ static int op_submit(struct op *op, json_t *command)
 
     /* Commands carry the time, because the state machine has no clock. */
     (void)json_object_set_new(command, "now", json_integer((json_int_t)kvs_now_ms(self->host)));
-    if (level >= META_LEVEL_EDGES) {
+    if (level >= KVS_LEVEL_RULES) {
         (void)json_object_set_new(command, "rules", json_integer(level));
     }
     setback_stamp(self, command);
@@ -207,7 +207,7 @@ static int all_know(struct metadata *self, struct kvs_request *req, const json_t
     const char *op = json_string_value(json_object_get(command, "op"));
     uint32_t level = json_object_get(command, "first_epoch") != NULL ||
                              json_object_get(command, "replicate") != NULL
-                         ? META_LEVEL_EDGES
+                         ? KVS_LEVEL_RULES
                          : state_op_level(op == NULL ? "" : op);
     uint32_t of_settings = spec_level(json_object_get(command, "body"));
 

@@ -33,7 +33,7 @@ void setback_stamp(struct metadata *self, json_t *command)
         self->era_term = self->leader_term;
     }
     (void)json_object_set_new(command, "era", json_integer((json_int_t)self->era));
-    if (self->view == NULL || self->view->state.level < META_LEVEL_PROOF) {
+    if (self->view == NULL || self->view->state.level < KVS_LEVEL_PROOF) {
         return;
     }
     heard = json_array();
@@ -55,7 +55,7 @@ void setback_tick(struct metadata *self, uint64_t now)
     const struct meta_state *s = &self->view->state;
 
     if (self->progress_ns == 0 || now - self->progress_ns < RECORD_MS * (uint64_t)NS_PER_MS ||
-        self->ticking || s->level < META_LEVEL_PROOF) {
+        self->ticking || s->level < KVS_LEVEL_PROOF) {
         return;
     }
     for (uint32_t i = 0; i < s->node_count; i++) {

@@ -61,14 +61,14 @@ void answer_unreadable(struct storage *s, struct kvs_request *req, int rc, const
 int answer_too_new(struct storage *s, struct kvs_request *req, const struct table *t,
                    const struct write_op *op)
 {
-    if (t->limits.feature_level >= REDIS_ENCODINGS_LEVEL || op->kind != WRITE_PUT ||
+    if (t->limits.feature_level >= KVS_LEVEL_REDIS_ENCODINGS || op->kind != WRITE_PUT ||
         !redis_needs_level(op->key, op->content_type, op->value)) {
         return 0;
     }
     kvs_refuse(req, 409, "upgrade_unfinished",
                "an item has data of Redis that needs feature level %u: upgrade the servers that "
                "GET /v1/cluster names in feature_level_held_by",
-               REDIS_ENCODINGS_LEVEL);
+               KVS_LEVEL_REDIS_ENCODINGS);
     kvs_complete(s->host, req);
     return 1;
 }

@@ -11,6 +11,7 @@
 
 #include "../history.h"
 #include "../timing.h"
+#include "kvs/levels.h"
 #include "kvs/service.h"
 #include "partition.h"
 
@@ -18,7 +19,6 @@
 #define STORAGE_FACTOR_MAX  9u /* a partition has more replicas only during a move */
 #define STORAGE_REPLICA_MAX 12u
 #define NODE_ID_SIZE        64u
-#define LEVEL_PROOF         5u /* the feature level from which R20 to R23 apply */
 
 struct storage;
 struct part;

@@ -105,7 +105,7 @@ const json_t *single_read(struct ctl *ctl, const char *path, struct file *ret_fi
 
 /* ---- level.c --------------------------------------------------------------------------------- */
 
-/* Whether these items have a type or an encoding of Redis that needs REDIS_ENCODINGS_LEVEL. */
+/* Whether these items have a type or an encoding of Redis that needs KVS_LEVEL_REDIS_ENCODINGS. */
 int lines_need_level(struct kvs_slice lines);
 int file_needs_level(const struct file *file);
 /* Whether it has long lists or streams as 0.3 wrote them, and nothing newer. Only the data can show

@@ -9,7 +9,7 @@
 #define LONG_COUNT 128u /* members from which a list or stream would have got blocks */
 
 struct findings {
-    int is_new;      /* an item needs REDIS_ENCODINGS_LEVEL; this ends the search */
+    int is_new;      /* an item needs KVS_LEVEL_REDIS_ENCODINGS; this ends the search */
     int is_unpacked; /* a long list or stream has no blocks */
 };
 

@@ -10,13 +10,12 @@
 #include "backup/archived.h"
 #include "cluster/cluster.h"
 #include "files/files.h"
+#include "kvs/levels.h"
 
 /* After writing, the table is compared with the backup, without the items that expire soon: within
  * this time, plus the time that writing took. */
-#define READ_BACK_MS      60000u
-#define OUTAGE_MS         60000u /* an archive that has responded once may fail for this long */
-#define FIRST_EPOCH_LEVEL 3u     /* the feature level from which tables accept `first_epoch` */
-#define PACKING_LEVEL     5u     /* and `packing` */
+#define READ_BACK_MS 60000u
+#define OUTAGE_MS    60000u /* an archive that has responded once may fail for this long */
 
 static const char *const SPEC[] = {
     "partitions",  "replication_factor", "min_in_sync_replicas", "acks",       "ttl",     "index",
@@ -292,7 +291,7 @@ static enum outcome check_level(struct restore *r, const struct target *t)
 static enum outcome check_encodings(struct restore *r)
 {
     for (const struct target *t = r->targets; t < r->targets + r->count; t++) {
-        if (r->level < REDIS_ENCODINGS_LEVEL && file_needs_level(&t->file)) {
+        if (r->level < KVS_LEVEL_REDIS_ENCODINGS && file_needs_level(&t->file)) {
             return check_level(r, t);
         }
     }
@@ -332,7 +331,7 @@ static enum outcome continue_versions(struct restore *r, const struct target *t,
     if (cluster == NULL) {
         return r->ctl->outcome;
     }
-    if (u_of(cluster, "feature_level") < FIRST_EPOCH_LEVEL) {
+    if (u_of(cluster, "feature_level") < KVS_LEVEL_FIRST_EPOCH) {
         tell(r->ctl,
              "warning: this cluster runs kvs older than 0.3.0, so the versions and fencing "
              "tokens of %s may repeat those before the backup",
@@ -420,7 +419,7 @@ static enum outcome make_table(struct restore *r, struct target *t)
         (void)json_object_set_new(o, "partitions",
                                   json_integer((json_int_t)option_number(r->ctl, "partitions", 0)));
     }
-    if (r->level >= PACKING_LEVEL && u_of(o, "partitions") == 1 && !has(o, "packing") &&
+    if (r->level >= KVS_LEVEL_PACKING && u_of(o, "partitions") == 1 && !has(o, "packing") &&
         file_predates_blocks(&t->file)) {
         (void)json_object_set_new(o, "packing", json_string("none"));
         tell(r->ctl,

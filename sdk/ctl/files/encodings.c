@@ -20,12 +20,12 @@ enum outcome level_require(struct ctl *ctl, const char *subject)
     uint64_t until = mono_us() + RISE_US;
     const json_t *cluster = ctl_get(ctl, "/v1/cluster");
 
-    while (u_of(cluster, "feature_level") < REDIS_ENCODINGS_LEVEL &&
+    while (u_of(cluster, "feature_level") < KVS_LEVEL_REDIS_ENCODINGS &&
            has(cluster, "feature_level_held_by") && mono_us() < until && !interrupted) {
         (void)nanosleep(&(struct timespec){.tv_nsec = 200000000}, NULL);
         cluster = ctl_get(ctl, "/v1/cluster");
     }
-    if (cluster == NULL || u_of(cluster, "feature_level") >= REDIS_ENCODINGS_LEVEL) {
+    if (cluster == NULL || u_of(cluster, "feature_level") >= KVS_LEVEL_REDIS_ENCODINGS) {
         return cluster == NULL ? ctl->outcome : DONE;
     }
     return fail(ctl, REFUSED,

@@ -45,7 +45,8 @@
  *        kvs_txn.table, .caller_tables, .foresee and .expect_long, KVS_PUT_REFILLS,
  *        `get_many` of indexes, `garbage` of procedures.
  *        host->count_commands, KVS_REQUEST_COMMANDS.
- *        host->reload_on_change. KVS_CAP_ANY_THREAD. */
+ *        host->reload_on_change. KVS_CAP_ANY_THREAD.
+ *   1.5  kvs/levels.h. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 
@@ -59,12 +60,12 @@ extern "C" {
 #endif
 
 #define KVS_ABI_MAJOR 1
-#define KVS_ABI_MINOR 4
+#define KVS_ABI_MINOR 5
 
 /* The feature level of this release. It rises with each release that stores or replicates something
- * that an earlier one would misread: ba76ec6 has 1, and 0.2.0 to 0.4.0 have 2 to 4. A cluster has
+ * that an earlier one would misread; kvs/levels.h lists what each level adds. A cluster has
  * the level that all its servers support. That never falls, and servers below it are refused. */
-#define KVS_FEATURE_LEVEL 5u
+#define KVS_FEATURE_LEVEL 6u
 
 /* Values are part of the ABI. */
 enum kvs_kind {

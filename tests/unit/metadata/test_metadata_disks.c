@@ -26,7 +26,7 @@ static struct metadata_world *cluster(void **state, int factor, const char *more
 {
     struct metadata_world *w = *state;
 
-    w->rules = META_LEVEL_PROOF;
+    w->rules = KVS_LEVEL_PROOF;
     w->now_ms = 1000000;
     metadata_nodes(w, factor);
     metadata_table(w, factor, factor > 1 ? 2 : 1, more);

@@ -602,7 +602,7 @@ static uint32_t live_once(uint64_t seed)
     if (seed % 2 == 0) {
         must(m,
              run(m, "{\"op\":\"level.raise\",\"level\":%u,\"node_epoch\":%" PRIu64 "}",
-                 META_LEVEL_PROOF, m->w.index) == 0,
+                 KVS_LEVEL_PROOF, m->w.index) == 0,
              "the level stays");
     }
     (void)run(m, "{\"op\":\"setting.set\",\"values\":{\"replica_moves_max\":1}}");

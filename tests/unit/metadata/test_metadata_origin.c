@@ -42,7 +42,7 @@ static void test_origin__from_0_3__keeps_its_ways(void **state)
 {
     struct metadata_world *w = cluster(state);
 
-    raise_to(w, META_LEVEL_PROOF, 0);
+    raise_to(w, KVS_LEVEL_PROOF, 0);
     assert_ways(w, 1, 1, 1);
     assert_int_equal(metadata_run(w, "{\"op\":\"table.drop\",\"name\":\"t\"}"), 0);
     metadata_table(w, 1, 1, NULL);
@@ -54,9 +54,9 @@ static void test_origin__through_0_4__keeps_the_ways_of_that(void **state)
 {
     struct metadata_world *w = cluster(state);
 
-    raise_to(w, META_LEVEL_TOUGH, 0);
+    raise_to(w, KVS_LEVEL_ENFORCED, 0);
     assert_ways(w, 0, 0, 0);
-    raise_to(w, META_LEVEL_PROOF, 0);
+    raise_to(w, KVS_LEVEL_PROOF, 0);
     assert_ways(w, 0, 0, 0);
 }
 
@@ -65,7 +65,7 @@ static void test_origin__new_cluster__has_the_new_ways(void **state)
 {
     struct metadata_world *w = cluster(state);
 
-    raise_to(w, META_LEVEL_PROOF, META_LEVEL_PROOF);
+    raise_to(w, KVS_LEVEL_PROOF, KVS_LEVEL_PROOF);
     assert_ways(w, 1, 0, 0);
 }
 

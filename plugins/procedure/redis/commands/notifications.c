@@ -5,8 +5,7 @@
  * Each database stores it, so that it survives a failover: a part with the key NOTIFY_KEY, whose
  * value is the u32 of enum notification and the body of an ADDED_NAMES. */
 #include "changes.h"
-
-#define NOTIFY_LEVEL 4u /* an older leader would not send them */
+#include "kvs/levels.h"
 
 void notifications_load(struct database *db, struct kvs_txn *txn)
 {
@@ -104,7 +103,7 @@ int notifications_set(struct call *c, uint32_t i)
     if ((c->txn->flags & KVS_TXN_READ_ONLY) != 0) {
         return call_check(c, flags != r->db->notifies ? FAILURE_READ_ONLY : 0);
     }
-    if (flags != 0 && !call_has_level(c, NOTIFY_LEVEL)) {
+    if (flags != 0 && !call_has_level(c, KVS_LEVEL_REDIS_NOTIFY)) {
         return refuse(c, "ERR keyspace notifications need kvs 0.4 on all servers");
     }
     if (flags != 0 && r->names.len == 0) {

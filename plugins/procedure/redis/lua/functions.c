@@ -12,11 +12,11 @@
  *   function  key: FUNCTION_PREFIX, name in lower case
  *             value: the name of its library */
 #include "commands/dumps/dumps.h"
+#include "kvs/levels.h"
 #include "lua_private.h"
 
-#define FUNCTIONS_LEVEL 4u
-#define KEY_SIZE        (PREFIX_SIZE + FUNCTION_NAME_MAX)
-#define NO_FUNCTION     "ERR Function not found"
+#define KEY_SIZE    (PREFIX_SIZE + FUNCTION_NAME_MAX)
+#define NO_FUNCTION "ERR Function not found"
 
 struct library {
     struct kvs_slice sha, code;
@@ -330,7 +330,7 @@ static int libraries_add(struct call *c, struct pair *all, uint64_t count, enum 
         return refuse_taken(c, "Library", repeat->name);
     }
     if (!functions_are_free(c, all, count, policy) ||
-        !call_check(c, call_has_level(c, FUNCTIONS_LEVEL) ? 0 : FAILURE_OLD_SERVERS)) {
+        !call_check(c, call_has_level(c, KVS_LEVEL_REDIS_FUNCTIONS) ? 0 : FAILURE_OLD_SERVERS)) {
         return 0;
     }
     if (policy == POLICY_FLUSH) {

@@ -10,7 +10,7 @@ static inline int may_have_blocks(const struct collection *k)
 {
     int is_wanted = (k->call->txn->flags & KVS_TXN_UNPACKED) == 0 || k->blocks.count[ORDERED] > 0;
 
-    return k->is_spread && is_wanted && call_has_level(k->call, REDIS_ENCODINGS_LEVEL);
+    return k->is_spread && is_wanted && call_has_level(k->call, KVS_LEVEL_REDIS_ENCODINGS);
 }
 
 void packer_begin(struct packer *p, struct collection *k, enum end end)

@@ -8,11 +8,11 @@
  * unit that opens the collection meanwhile is dropped, and tried again. If that is the unit with
  * the removal, it runs again and removes the members at once. */
 #include "blocks.h"
+#include "kvs/levels.h"
 
-#define REMOVALS_LEVEL 5u
-#define MEMBERS_FEW    256u /* there is always room for removing so many */
-#define STEP_ITEMS     64u
-#define WRITE_COST     160u /* bytes for a member that is deleted or copied, besides its contents */
+#define MEMBERS_FEW 256u /* there is always room for removing so many */
+#define STEP_ITEMS  64u
+#define WRITE_COST  160u /* bytes for a member that is deleted or copied, besides its contents */
 
 static uint64_t smaller(uint64_t a, uint64_t b)
 {
@@ -60,7 +60,8 @@ int removal_postpone(struct collection *k, struct removal what, int would_copy)
 
     /* A final clearance is good for only one attempt. */
     if (count <= MEMBERS_FEW || !has_ranks(k) || r->unit.removes_at_once ||
-        r->clearance.kind == CLEARANCE_FINAL || !call_has_level(k->call, REMOVALS_LEVEL)) {
+        r->clearance.kind == CLEARANCE_FINAL ||
+        !call_has_level(k->call, KVS_LEVEL_REDIS_REMOVALS)) {
         return 0;
     }
     size = is_of_group(k, &what) ? ITEM_OVERHEAD : collection_memory(k) / k->count;

@@ -28,7 +28,7 @@ const struct type_info TYPES[TYPE_COUNT] = {
                      .entries_per_member = 1,
                      .field_count = 1,
                      .stays_when_empty = 1,
-                     .level = REDIS_ENCODINGS_LEVEL},
+                     .level = KVS_LEVEL_REDIS_ENCODINGS},
     [TYPE_UNKNOWN] = {.name = "unknown", .packed = "unknown"},
 };
 

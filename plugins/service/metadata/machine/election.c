@@ -55,7 +55,7 @@ uint32_t epoch_of_time(uint64_t unix_ms)
 
 uint32_t epoch_after(const struct meta_work *w, uint32_t epoch)
 {
-    uint32_t least = w->level >= META_LEVEL_EDGES ? epoch_of_time(w->now) : 0;
+    uint32_t least = w->level >= KVS_LEVEL_RULES ? epoch_of_time(w->now) : 0;
 
     return epoch < least ? least : epoch + 1;
 }
@@ -176,7 +176,7 @@ static void isr_only(struct meta_partition *p, uint32_t slot)
 /* R21: puts the leader that is being elected on probation, unless the former one still was. */
 static void probation_begin(const struct meta_work *w, struct meta_partition *p)
 {
-    if (w->level >= META_LEVEL_PROOF && p->probation_epoch == 0) {
+    if (w->level >= KVS_LEVEL_PROOF && p->probation_epoch == 0) {
         p->probation_epoch = epoch_after(w, p->leader_epoch);
     }
 }
@@ -189,7 +189,7 @@ static void lead_unclean(struct meta_work *w, struct meta_partition *p, int32_t 
     slots_clear(p->last_known, &p->last_known_count);
     partition_leader_set(w, p, slot);
     p->unclean++;
-    p->unclean_epoch = w->level >= META_LEVEL_PROOF ? epoch_after(w, p->leader_epoch) : 0;
+    p->unclean_epoch = w->level >= KVS_LEVEL_PROOF ? epoch_after(w, p->leader_epoch) : 0;
     probation_begin(w, p);
     w->s->unclean_elections++;
 }
@@ -324,7 +324,7 @@ static int move_settle(struct meta_work *w, struct meta_partition *p, uint32_t m
         }
         return heir >= 0;
     }
-    p->handed |= w->level >= META_LEVEL_EDGES && p->target_count < p->replica_count;
+    p->handed |= w->level >= KVS_LEVEL_RULES && p->target_count < p->replica_count;
     if (p->handed && !w->finishing) {
         return 0;
     }
@@ -546,7 +546,7 @@ int partition_recover(struct meta_work *w, const json_t *cmd)
     p = &t->partitions[at];
     before = *p;
     if (p->leader >= 0 &&
-        (w->level < META_LEVEL_PROOF || json_object_get(cmd, "overrides") == NULL)) {
+        (w->level < KVS_LEVEL_PROOF || json_object_get(cmd, "overrides") == NULL)) {
         return KVS_ECONFLICT;
     }
     if (id != NULL) {

@@ -13,7 +13,7 @@ void era_note(struct meta_work *w, const json_t *cmd)
     struct history *h = &w->s->history;
     json_int_t id = json_integer_value(json_object_get(cmd, "era"));
 
-    if (id == 0 || w->s->level < META_LEVEL_PROOF ||
+    if (id == 0 || w->s->level < KVS_LEVEL_PROOF ||
         (h->count > 0 && h->eras[h->count - 1].id == id)) {
         return;
     }
@@ -34,7 +34,7 @@ int history_doubt(struct meta_work *w, const json_t *cmd)
         return COMMAND_NO_EFFECT;
     }
     s->lost = seen;
-    level_reach(s, META_LEVEL_PROOF, s->origin); /* it had got that far */
+    level_reach(s, KVS_LEVEL_PROOF, s->origin); /* it had got that far */
     return 0;
 }
 

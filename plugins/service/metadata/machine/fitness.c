@@ -16,7 +16,7 @@ uint32_t leader_cost(const struct meta_state *s, const struct meta_partition *p,
     const struct meta_node *n = &s->nodes[slot];
     uint32_t cost = 0;
 
-    if (s->level < META_LEVEL_PROOF) {
+    if (s->level < KVS_LEVEL_PROOF) {
         return 0;
     }
     cost += (n->drain & (DRAIN_SLOW | DRAIN_LATE | DRAIN_FLAPS)) != 0 ? COST_SLOW : 0;

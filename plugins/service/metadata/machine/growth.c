@@ -146,7 +146,7 @@ void provisional_begin(struct meta_work *w, struct meta_table *t)
     struct meta_spec usual;
 
     spec_defaults(&usual, META_NODE_MAX);
-    if (w->level >= META_LEVEL_TOUGH && t->spec.replication_factor < usual.replication_factor &&
+    if (w->level >= KVS_LEVEL_ENFORCED && t->spec.replication_factor < usual.replication_factor &&
         w->now < INT64_MAX - PROVISIONAL_MS) {
         t->provisional_until = w->now + PROVISIONAL_MS;
     }

@@ -52,7 +52,7 @@ static void node_settle(struct meta_work *w, uint32_t slot, const struct evidenc
                 partition_isr_leave(p, slot, t->spec.min_isr); /* R3 */
                 if (p->leader == (int32_t)slot) {
                     partition_leader_set(w, p, -1);
-                } else if (p->replica_count == 1 && w->level >= META_LEVEL_EDGES) {
+                } else if (p->replica_count == 1 && w->level >= KVS_LEVEL_RULES) {
                     /* R17: an only replica accepts writes even if it is not elected. */
                     p->leader_epoch = epoch_after(w, p->leader_epoch);
                 }
@@ -93,9 +93,9 @@ static int registration_read(struct meta_work *w, const json_t *cmd, struct regi
         command_u64(cmd, "clean_epoch", INT64_MAX, &r->clean_epoch) != 0 ||
         command_u64(cmd, "takeover", 1, &r->takeover) != 0 ||
         command_u64(cmd, "level", UINT32_MAX, &r->level) != 0 ||
-        (w->level >= META_LEVEL_TOUGH && command_u64(cmd, "stays_out", 1, &r->stays_out) != 0) ||
-        (w->level >= META_LEVEL_TOUGH && command_u64(cmd, "crashed", 1, &r->crashed) != 0) ||
-        (w->level >= META_LEVEL_PROOF &&
+        (w->level >= KVS_LEVEL_ENFORCED && command_u64(cmd, "stays_out", 1, &r->stays_out) != 0) ||
+        (w->level >= KVS_LEVEL_ENFORCED && command_u64(cmd, "crashed", 1, &r->crashed) != 0) ||
+        (w->level >= KVS_LEVEL_PROOF &&
          command_u64(cmd, "progress", INT64_MAX, &n->progress) != 0) ||
         endpoints_read(json_object_get(cmd, "endpoints"), n->endpoints, &n->endpoint_count) != 0) {
         return KVS_EINVAL;
@@ -233,7 +233,7 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
         return KVS_EBUSY;
     }
     e.loss = restart ? loss_of(cmd, n, &r) : LOSS_NONE;
-    e.damaged = w->level >= META_LEVEL_PROOF ? json_object_get(cmd, "damaged") : NULL;
+    e.damaged = w->level >= KVS_LEVEL_PROOF ? json_object_get(cmd, "damaged") : NULL;
     r.fresh.was_set_back = e.loss == LOSS_CERTAIN;
     r.fresh.progress = r.fresh.progress == 0 ? n->progress : r.fresh.progress;
     r.fresh.progress_at = n->progress_at;
@@ -248,7 +248,7 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     r.fresh.misses = restart ? r.fresh.misses : n->misses;
     r.fresh.state = r.fresh.drain != 0 ? NODE_DRAINING : NODE_ACTIVE;
     *n = r.fresh;
-    if (restart && w->level >= META_LEVEL_EDGES) { /* R17: tables may be missing from this state */
+    if (restart && w->level >= KVS_LEVEL_RULES) { /* R17: tables may be missing from this state */
         s->dropped_epoch = epoch_after(w, s->dropped_epoch) - 1;
     }
     node_settle(w, slot, restart ? &e : NULL);
@@ -326,7 +326,7 @@ int node_shutdown(struct meta_work *w, const json_t *cmd)
     }
     node_drain_set(w, slot,
                    n->drain | DRAIN_SHUTDOWN |
-                       (disk && w->level >= META_LEVEL_EDGES ? DRAIN_DISK : 0));
+                       (disk && w->level >= KVS_LEVEL_RULES ? DRAIN_DISK : 0));
     return 0;
 }
 
@@ -346,7 +346,7 @@ int node_sideline(struct meta_work *w, const json_t *cmd)
     }
     drain = (n->drain & ~DRAIN_SIDELINED) | (slow ? DRAIN_SLOW : 0) | (cut ? DRAIN_CUT : 0) |
             (full ? DRAIN_FULL : 0);
-    if (w->level >= META_LEVEL_PROOF) {
+    if (w->level >= KVS_LEVEL_PROOF) {
         drain |= (late ? DRAIN_LATE : 0) | (flaps ? DRAIN_FLAPS : 0);
     }
     if (drain == n->drain) {

@@ -7,7 +7,7 @@
  *   0.4         separate_databases is 0
  *
  * Releases before 0.5.0 do not record their founding, so a cluster comes from the last of them
- * whose level it has reached. That is settled when it reaches META_LEVEL_PROOF, because from then
+ * whose level it has reached. That is settled when it reaches KVS_LEVEL_PROOF, because from then
  * on all members keep it. */
 #include "machine.h"
 
@@ -16,7 +16,7 @@ uint32_t state_origin(const struct meta_state *s)
     if (s->origin != 0) {
         return s->origin;
     }
-    return s->level < META_LEVEL_TOUGH ? META_LEVEL_EDGES : META_LEVEL_TOUGH;
+    return s->level < KVS_LEVEL_ENFORCED ? KVS_LEVEL_RULES : KVS_LEVEL_ENFORCED;
 }
 
 /* Only a table with one partition can be a database of Redis. */
@@ -34,10 +34,10 @@ static void keep_unpacked(struct meta_state *s)
 
 void level_reach(struct meta_state *s, uint32_t level, uint32_t founded)
 {
-    if (s->level < META_LEVEL_PROOF && level >= META_LEVEL_PROOF) {
+    if (s->level < KVS_LEVEL_PROOF && level >= KVS_LEVEL_PROOF) {
         s->origin = founded;
         s->origin = state_origin(s);
-        if (s->origin < META_LEVEL_TOUGH) {
+        if (s->origin < KVS_LEVEL_ENFORCED) {
             keep_unpacked(s);
         }
     }

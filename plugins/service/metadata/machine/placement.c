@@ -52,7 +52,7 @@ uint32_t state_table_room(const struct meta_state *s, uint64_t level)
     uint32_t n = 0;
 
     for (uint32_t i = 0; i < s->node_count; i++) {
-        n += (uint32_t)(level >= META_LEVEL_TOUGH ? stays : is_active)(s, &s->nodes[i]);
+        n += (uint32_t)(level >= KVS_LEVEL_ENFORCED ? stays : is_active)(s, &s->nodes[i]);
     }
     return n;
 }

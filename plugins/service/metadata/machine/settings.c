@@ -64,10 +64,10 @@ uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
         return beat_ms * HEARTBEATS_PER_LEASE;
     }
     if (which == SETTING_SEPARATE_DATABASES) {
-        return state_origin(s) != META_LEVEL_TOUGH;
+        return state_origin(s) != KVS_LEVEL_ENFORCED;
     }
     if (which == SETTING_REMOVED_SERVERS_REJOIN) {
-        return state_origin(s) < META_LEVEL_TOUGH;
+        return state_origin(s) < KVS_LEVEL_ENFORCED;
     }
     return fallback;
 }
@@ -112,7 +112,7 @@ uint32_t settings_level(const json_t *values)
 {
     for (int i = SETTING_SEPARATE_DATABASES; i < SETTING_COUNT; i++) {
         if (json_object_get(values, SETTINGS[i].name) != NULL) {
-            return META_LEVEL_PROOF;
+            return KVS_LEVEL_PROOF;
         }
     }
     return 0;

@@ -409,7 +409,7 @@ static void note_wishes(const struct meta_work *w, struct meta_table *t, const j
 {
     const struct meta_job *job = state_growth_running(w->s, t->id);
 
-    if (w->level >= META_LEVEL_TOUGH &&
+    if (w->level >= KVS_LEVEL_ENFORCED &&
         (json_object_get(cmd, "replicate") != NULL ||
          json_object_get(json_object_get(cmd, "body"), "min_in_sync_replicas") != NULL)) {
         t->provisional_until = 0;
@@ -452,7 +452,7 @@ static int table_alter(struct meta_work *w, const json_t *cmd)
         trust_durability(w, t, &spec);
         t->spec = spec;
         t->next_index_id = next_id;
-        if (w->level >= META_LEVEL_TOUGH) {
+        if (w->level >= KVS_LEVEL_ENFORCED) {
             t->alter_count++;
             t->altered_at = w->now;
         }
@@ -512,7 +512,7 @@ static int settings_set(struct meta_work *w, const json_t *cmd)
             return KVS_EINVAL;
         }
     }
-    settings_replace(s, wanted, w->level >= META_LEVEL_EDGES ? w->now : 0);
+    settings_replace(s, wanted, w->level >= KVS_LEVEL_RULES ? w->now : 0);
     return 0;
 }
 

@@ -28,6 +28,7 @@
 #include "../../history.h"
 #include "kvs/base.h"
 #include "kvs/error.h"
+#include "kvs/levels.h"
 #include "kvs/plugin.h"
 #include "kvs/support.h"
 
@@ -56,16 +57,6 @@
  * From level 3 on, each command also carries the level of the cluster, as "rules". It selects the
  * rules by which the command is applied, so that the log of an earlier release keeps its effect. */
 #define META_LEVEL KVS_FEATURE_LEVEL
-/* From this level on, leader epochs follow the clock (R17), every move that drops a replica ends
- * with move.finish (R14), and moves find another server if theirs is lost (R12). The
- * replication factor can change, nodes can be balanced, tables can evict, and leases can be
- * short. */
-#define META_LEVEL_EDGES 3u
-/* From this level on, the level counts storage servers, rises only by level.raise, and servers
- * below it are refused. */
-#define META_LEVEL_TOUGH 4u
-/* From this level on, servers compare how far they had got (R20 to R23). */
-#define META_LEVEL_PROOF 5u
 
 /* R17: the lowest leader epoch that may begin at this Unix time. It counts EPOCH_TICK_MS since
  * 2026. In 2058, or with a clock that is far ahead, it stops, and leaves room for counting
@@ -230,7 +221,7 @@ struct meta_table {
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
     uint64_t seed;
     uint64_t created_at; /* Unix ms */
-    /* From META_LEVEL_TOUGH on: how often table.alter was applied, and the Unix ms of the last. */
+    /* From KVS_LEVEL_ENFORCED on: how often table.alter was applied, and the Unix ms of the last. */
     uint64_t alter_count, altered_at;
     uint64_t changed; /* state version of the last change to the table or one of its partitions */
     /* Until this Unix time, it gets more replicas when new nodes register (growth.c); or 0. */
@@ -336,7 +327,7 @@ const struct meta_table *state_table_then(const struct meta_state *s, const stru
 struct meta_node *state_node(const struct meta_state *s, const char *id, uint32_t *ret_slot);
 uint32_t state_active_nodes(const struct meta_state *s);
 /* The number of nodes that can have replicas of a new table, by the rules of this level: from
- * META_LEVEL_TOUGH on also those that are down or drained, unless they are being removed. */
+ * KVS_LEVEL_ENFORCED on also those that are down or drained, unless they are being removed. */
 uint32_t state_table_room(const struct meta_state *s, uint64_t level);
 const struct meta_member *state_member(const struct meta_state *s, const char *id);
 /* The feature level of the release that the cluster comes from, at least 3; see origin.c. */
@@ -478,7 +469,7 @@ enum meta_setting {
     SETTING_LEADER_MOVES_PER_SECOND,
     SETTING_REPLICA_MOVES_MAX,
     SETTING_REPLICA_MOVE_BYTES_PER_SECOND,
-    SETTING_SEPARATE_DATABASES, /* the settings from here on need META_LEVEL_PROOF */
+    SETTING_SEPARATE_DATABASES, /* the settings from here on need KVS_LEVEL_PROOF */
     SETTING_REMOVED_SERVERS_REJOIN,
     SETTING_COUNT,
 };

@@ -36,18 +36,18 @@
               COUNT, max_bytes, .max = INT64_MAX)                                                  \
     ALTERABLE(when_full, "'refuse'|'evict' (evict: remove items that are rarely read to make "     \
                          "room. Default: refuse)",                                                 \
-              WORD, evicts, WORDS("refuse", "evict"), .level = META_LEVEL_EDGES)                   \
+              WORD, evicts, WORDS("refuse", "evict"), .level = KVS_LEVEL_RULES)                   \
     ALTERABLE(unclean_recovery, "'manual'|'balanced'|'proactive'",                                 \
               WORD, unclean_recovery, WORDS("manual", "balanced", "proactive"))                    \
     ALTERABLE(split_above_bytes, "integer|string (a longer Redis string is kept in pieces once "   \
                                  "a part of it is changed. Default: 16MiB)",                       \
-              COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .level = META_LEVEL_TOUGH) \
+              COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .level = KVS_LEVEL_ENFORCED) \
     ALTERABLE(durability, "'always'|'interval' (interval: writes do not wait for the disks. "      \
                           "Default: always)",                                                      \
-              WORD, syncs_later, WORDS("always", "interval"), .level = META_LEVEL_TOUGH)           \
+              WORD, syncs_later, WORDS("always", "interval"), .level = KVS_LEVEL_ENFORCED)           \
     ALTERABLE(packing, "'blocks'|'none' (none: each entry of a large Redis collection is an item " \
                        "of its own. Default: blocks)",                                             \
-              WORD, is_unpacked, WORDS("blocks", "none"), .level = META_LEVEL_PROOF)
+              WORD, is_unpacked, WORDS("blocks", "none"), .level = KVS_LEVEL_PROOF)
 /* clang-format on */
 
 #endif

@@ -27,7 +27,7 @@ void trust_heard(struct meta_work *w, const json_t *cmd)
 
 void trust_durability(const struct meta_work *w, struct meta_table *t, const struct meta_spec *spec)
 {
-    if (w->level >= META_LEVEL_PROOF && t->spec.syncs_later && !spec->syncs_later &&
+    if (w->level >= KVS_LEVEL_PROOF && t->spec.syncs_later && !spec->syncs_later &&
         w->now < INT64_MAX - SYNCED_AFTER_MS) {
         t->unsynced_until = w->now + SYNCED_AFTER_MS;
     }
@@ -76,7 +76,7 @@ void trust_update(const struct meta_work *w, struct meta_table *t, uint32_t i, u
     if (!state_slot_in(p->elr, p->elr_count, slot)) {
         return;
     }
-    p->elr_restarted |= e->is_restart && w->level >= META_LEVEL_PROOF;
+    p->elr_restarted |= e->is_restart && w->level >= KVS_LEVEL_PROOF;
     /* Doubt alone does not remove the last eligible replica: no other is known to have more. */
     if (e->loss == LOSS_CERTAIN || (may_lack && p->isr_count + p->elr_count > 1)) {
         slots_remove(p->elr, &p->elr_count, slot);

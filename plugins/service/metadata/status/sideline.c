@@ -34,9 +34,9 @@ static const struct verdict {
     {DRAIN_CUT, 0, "cut", "cut_off", evidence_cut_off,
      {timing_calm_ms, timing_link_ms, timing_horizon_ms},
      "is sidelined: other servers cannot reach it"},
-    {DRAIN_LATE, META_LEVEL_PROOF, "late", "slow_replica", evidence_slow_replica,
+    {DRAIN_LATE, KVS_LEVEL_PROOF, "late", "slow_replica", evidence_slow_replica,
      {timing_calm_ms, timing_link_ms, a_session}, "is sidelined: writes wait long for it"},
-    {DRAIN_FLAPS, META_LEVEL_PROOF, "flaps", "flapping", evidence_flapping,
+    {DRAIN_FLAPS, KVS_LEVEL_PROOF, "flaps", "flapping", evidence_flapping,
      {timing_calm_ms, at_once, at_once}, "is sidelined: it keeps losing its session"},
     /* clang-format on */
 };

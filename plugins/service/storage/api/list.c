@@ -6,8 +6,7 @@
  * other server that leads partitions of the table (list_away.c). When all of them have finished,
  * their pages are merged into the response. */
 #include "api/list.h"
-
-#define EXACT_LEVEL 5u /* an older leader would ignore the parameter */
+#include "kvs/levels.h"
 
 const struct kvs_mem_tag list_memory = {"storage.lists"};
 
@@ -311,11 +310,11 @@ static void begin(struct storage *s, struct kvs_request *req, const struct table
     if (q->single && owner_of(loop_here(s)->map, t, q->partition) != OWNER_HERE) {
         struct route r = {.svc = s, .req = req, .partition = q->partition};
 
-        if (q->owner.ptr != NULL && t->limits.feature_level < EXACT_LEVEL) {
+        if (q->owner.ptr != NULL && t->limits.feature_level < KVS_LEVEL_EXACT_LISTS) {
             kvs_refuse(req, 409, "upgrade_unfinished",
                        "exact needs feature level %u: upgrade the servers that GET /v1/cluster "
                        "names in feature_level_held_by",
-                       EXACT_LEVEL);
+                       KVS_LEVEL_EXACT_LISTS);
             kvs_complete(s->host, req);
             return;
         }

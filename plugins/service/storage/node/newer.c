@@ -63,7 +63,7 @@ void newer_encodings(struct map *m, const json_t *root)
 {
     const json_t *separates =
         json_object_get(json_object_get(root, "settings"), "separate_databases");
-    int is_separate = level_of(root) >= LEVEL_PROOF && json_integer_value(separates) != 0;
+    int is_separate = level_of(root) >= KVS_LEVEL_PROOF && json_integer_value(separates) != 0;
 
     m->feature_level = level_of(root);
     for (uint32_t i = 0; i < m->table_count; i++) {

@@ -147,7 +147,7 @@ static int on_damaged(void *arg, uint64_t stream, const char *why, struct kvs_er
     if (part == NULL) {
         return orphan(v, stream, err);
     }
-    if (v->map->feature_level < LEVEL_PROOF) { /* the metadata service might still elect it */
+    if (v->map->feature_level < KVS_LEVEL_PROOF) { /* the metadata service might still elect it */
         return kvs_err(err, KVS_ECORRUPT, "%s", why);
     }
     KVS_LOG(v->svc->host, KVS_LOG_ERROR, "recovery_failed",

@@ -17,13 +17,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kvs/levels.h"
 #include "kvs/transport.h"
 #include "node/node.h"
 
 /* Number of attempts, 5 ms apart, to get this server's own addresses. They are missing at first,
  * because transports start after services. */
 #define ENDPOINT_TRIES 200u
-#define LEVEL_SPARSE   4u /* the feature level from which a map may be sparse */
 /* Timeouts in milliseconds. */
 #define CALL_MS 5000u
 #define SOON_MS 2u
@@ -118,7 +118,8 @@ static int ask_any(struct storage *s, const char *method, json_t *take_body, uin
         a->args[3] = (struct kvs_call_arg){"sparse", kvs_slice_str("true")};
         a->call.args = a->args;
         /* Metadata servers of a lower level refuse the last argument. */
-        a->call.arg_count = s->newest != NULL && s->newest->feature_level >= LEVEL_SPARSE ? 4 : 3;
+        a->call.arg_count =
+            s->newest != NULL && s->newest->feature_level >= KVS_LEVEL_SPARSE_MAPS ? 4 : 3;
     }
     rc = s->host->call(s->host->ctx, &a->call, &err);
     if (rc != 0) {

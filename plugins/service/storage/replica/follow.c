@@ -267,7 +267,7 @@ static int keeps_committed(struct part *part, uint32_t epoch)
     struct kvs_persistence_status st = {0};
 
     s->persistence->status(s->persistence_self, &st);
-    if (s->loops[part->loop].map->feature_level < LEVEL_PROOF || !st.synced ||
+    if (s->loops[part->loop].map->feature_level < KVS_LEVEL_PROOF || !st.synced ||
         part_table(part)->limits.syncs_later || epoch <= part_placement(part)->unclean_epoch) {
         return 0;
     }

@@ -146,7 +146,8 @@ static void cannot_lead(struct part *part, const struct placement *pl)
 {
     const struct storage *s = part->svc;
     const struct loop *l = &s->loops[part->loop];
-    int is_forced = l->map->feature_level >= LEVEL_PROOF && pl->leader_epoch == pl->unclean_epoch;
+    int is_forced =
+        l->map->feature_level >= KVS_LEVEL_PROOF && pl->leader_epoch == pl->unclean_epoch;
 
     if (is_forced && !part->lost) {
         roles_leave(part);
@@ -210,7 +211,7 @@ static void lead_alone(const struct loop *l, struct part *part, const struct pla
  * back, except on a single server, which is set back together with its metadata. */
 static int is_trusted_alone(const struct loop *l, const struct placement *pl)
 {
-    return l->map->feature_level < LEVEL_PROOF || !journal_proves(l->svc) ||
+    return l->map->feature_level < KVS_LEVEL_PROOF || !journal_proves(l->svc) ||
            (placement_is_eligible(pl, l->map->me) &&
             (l->has_joined || (l->map->node_count == 1 && l->svc->conf->metadata.count == 0)));
 }

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * What each feature level adds. A feature may be used once the cluster has reached its level, since
+ * no server that would misread it can take part from then on; see KVS_FEATURE_LEVEL. Code compares
+ * the level with these names, never with a number. R1 and so on are the rules of replication. */
+#ifndef KVS_LEVELS_H
+#define KVS_LEVELS_H
+
+/* 0.2.0 */
+
+#define KVS_LEVEL_CALLER_TABLES 2u /* a forwarded request names the tables its caller may see */
+#define KVS_LEVEL_SETTLED       2u /* the command leaders.prefer has the field `settled` */
+
+/* 0.3.0 */
+
+/* Commands of the metadata log carry the level. Leader epochs follow the clock (R17), every move
+ * that drops a replica ends with move.finish (R14), and moves find another server if theirs is lost
+ * (R12). The replication factor can change, nodes can be balanced, tables can evict, and leases can
+ * be short. */
+#define KVS_LEVEL_RULES       3u
+#define KVS_LEVEL_FIRST_EPOCH 3u /* tables accept `first_epoch` */
+
+/* 0.4.0 */
+
+/* The level counts storage servers, rises only by level.raise, and servers below it are refused. */
+#define KVS_LEVEL_ENFORCED        4u
+#define KVS_LEVEL_SPARSE_MAPS     4u /* a map may have only the tables that changed */
+#define KVS_LEVEL_LARGE_UNITS     4u /* a unit may have several batches (R19) */
+#define KVS_LEVEL_RAFT_ASKS       4u /* members of the quorum know FRAME_ASK */
+#define KVS_LEVEL_REDIS_ENCODINGS 4u /* blocks, and groups of streams */
+#define KVS_LEVEL_REDIS_FUNCTIONS 4u
+#define KVS_LEVEL_REDIS_NOTIFY    4u /* leaders send keyspace notifications */
+
+/* 0.5.0 */
+
+#define KVS_LEVEL_PROOF          5u /* servers compare how far they had got (R20 to R23) */
+#define KVS_LEVEL_PACKING        5u /* tables accept `packing` */
+#define KVS_LEVEL_EXACT_LISTS    5u /* a list can be limited to one partition key */
+#define KVS_LEVEL_RAFT_REPORTS   5u /* members know FRAME_REPORT, and snapshots with a checksum */
+#define KVS_LEVEL_REDIS_REMOVALS 5u /* large collections are removed in the background */
+
+/* 0.6.0 */
+
+#define KVS_LEVEL_CLOCKS  6u /* deadlines follow the time of the majority (R24) */
+#define KVS_LEVEL_SALVAGE 6u /* an accepted loss keeps the intact blocks of a snapshot */
+
+#endif
