@@ -14,6 +14,10 @@
  * A new leader does not know the leases that the former one has granted. None of them lasts beyond
  * the horizon after a majority last confirmed that leader, so the new one waits for a horizon.
  *
+ * R6: if all replicas in the ISR of a partition are silent, their nodes are *tied*, and are fenced
+ * by one command. One after the other, the first would leave an ISR that is large enough to commit
+ * without it, and would not be eligible even if it alone returns with its data.
+ *
  * Leases are short, and nodes are fenced early, only if the state has `short_leases`. A leader of
  * an older release grants longer ones, and an older storage server cannot read without a lease. */
 #include <inttypes.h>
@@ -147,15 +151,22 @@ uint64_t lease_silent_since_ms(const struct metadata *self, uint32_t slot)
            (self->leading ? silent_ns(self, slot, kvs_mono_ns(self->host)) / NS_PER_MS : 0);
 }
 
+static int is_silent(const struct metadata *self, uint32_t slot, uint64_t now)
+{
+    uint64_t beat_ns = setting_get(&self->view->state, SETTING_HEARTBEAT_INTERVAL) * NS_PER_MS;
+    uint64_t heard_ns = self->nodes[slot].heard_ns;
+
+    return heard_ns == 0 || now - heard_ns > MISSED_HEARTBEATS * beat_ns;
+}
+
 /* Whether there is evidence that the node's process has ended. A new leader looks for it at once,
  * while it has to wait for the horizon anyway. */
 static int seems_gone(struct metadata *self, uint32_t slot, uint64_t now)
 {
     const struct node_watch *w = &self->nodes[slot];
-    uint64_t beat_ns = setting_get(&self->view->state, SETTING_HEARTBEAT_INTERVAL) * NS_PER_MS;
     uint64_t since_ns = now - silent_ns(self, slot, now);
 
-    if (w->heard_ns != 0 && now - w->heard_ns <= MISSED_HEARTBEATS * beat_ns) {
+    if (!is_silent(self, slot, now)) {
         return 0;
     }
     since_ns = since_ns > self->awake_ns ? since_ns : self->awake_ns;
@@ -179,33 +190,117 @@ static int may_fence_early(struct metadata *self, uint32_t slot, uint64_t now)
            !is_another_missing(self, now) && former_leases_ended(self, now);
 }
 
-/* If the outcome of the command is unknown, it is repeated even if the node responds again, since
+/* If the outcome of a command was unknown, it is repeated even if the node responds again, since
  * the lease of that node is no longer renewed. */
-static void fence_if_lost(struct metadata *self, uint32_t slot, uint64_t now)
+static int is_due(const struct metadata *self, uint32_t slot, uint64_t now)
 {
-    uint64_t session_ns = metadata_session_timeout(self) * (uint64_t)NS_PER_MS;
+    return silent_ns(self, slot, now) > metadata_session_timeout(self) * (uint64_t)NS_PER_MS ||
+           self->nodes[slot].doomed_epoch == self->view->state.nodes[slot].node_epoch;
+}
+
+/* Ends the renewal of its lease. Returns how a command names its session. */
+static json_t *doom(struct metadata *self, uint32_t slot, uint64_t now)
+{
     const struct meta_node *n = &self->view->state.nodes[slot];
     struct node_watch *w = &self->nodes[slot];
-    uint64_t silent = silent_ns(self, slot, now);
-    int is_due = silent > session_ns || w->doomed_epoch == n->node_epoch;
 
-    if (w->fencing || (!is_due && !may_fence_early(self, slot, now)) ||
-        !lease_ended(self, w, now)) {
-        return;
-    }
-    if (!is_due) {
-        self->next_early_ns = now + session_ns;
-        self->early_slot = slot;
-        self->early_epoch = n->node_epoch;
-    }
     KVS_ASSERT(self->host, now >= w->lease_end_ns); /* R14 */
     w->doomed_epoch = n->node_epoch;
     KVS_LOG(self->host, KVS_LOG_WARN, "node_lost", "node=%s silent_ms=%" PRIu64 " fencing=true",
-            n->id, silent / NS_PER_MS);
-    metadata_propose_own(self,
-                         json_pack("{s:s, s:s, s:I}", "op", "node.fence", "id", n->id, "node_epoch",
-                                   (json_int_t)n->node_epoch),
-                         &w->fencing);
+            n->id, silent_ns(self, slot, now) / NS_PER_MS);
+    return json_pack("{s:s, s:I}", "id", n->id, "node_epoch", (json_int_t)n->node_epoch);
+}
+
+static void fence_if_lost(struct metadata *self, uint32_t slot, uint64_t now)
+{
+    struct node_watch *w = &self->nodes[slot];
+    int is_early = !is_due(self, slot, now);
+    json_t *command;
+
+    if (w->fencing || (is_early && !may_fence_early(self, slot, now)) ||
+        !lease_ended(self, w, now)) {
+        return;
+    }
+    if (is_early) {
+        self->next_early_ns = now + metadata_session_timeout(self) * (uint64_t)NS_PER_MS;
+        self->early_slot = slot;
+        self->early_epoch = self->view->state.nodes[slot].node_epoch;
+    }
+    command = doom(self, slot, now);
+    (void)json_object_set_new(command, "op", json_string("node.fence"));
+    metadata_propose_own(self, command, &w->fencing);
+}
+
+/* ---- nodes that fall silent together --------------------------------------------------------- */
+
+/* Sets ret_tied for each node. Returns whether any is. */
+static int ties_find(const struct metadata *self, uint64_t now, uint8_t ret_tied[META_NODE_MAX])
+{
+    const struct meta_state *s = &self->view->state;
+    uint8_t silent[META_NODE_MAX];
+    uint32_t silent_count = 0;
+    int is_any = 0;
+
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        silent[i] = state_is_live(&s->nodes[i]) && is_silent(self, i, now);
+        silent_count += silent[i];
+        ret_tied[i] = 0;
+    }
+    if (silent_count < 2 || s->level < KVS_LEVEL_SURVIVORS) {
+        return 0;
+    }
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
+            const struct meta_partition *p = &s->tables[k]->partitions[i];
+            uint8_t n = 0;
+
+            while (n < p->isr_count && silent[p->isr[n]]) {
+                n++;
+            }
+            for (uint8_t r = 0; n == p->isr_count && n > s->tables[k]->spec.min_isr && r < n; r++) {
+                is_any = ret_tied[p->isr[r]] = 1;
+            }
+        }
+    }
+    return is_any;
+}
+
+int lease_is_tied(const struct metadata *self, uint32_t slot)
+{
+    uint8_t tied[META_NODE_MAX];
+
+    return ties_find(self, kvs_mono_ns(self->host), tied) && tied[slot];
+}
+
+/* So many silent nodes may mean that this server has lost its way to them. So only a new process
+ * is evidence that one is gone. */
+static int may_fence_tied(const struct metadata *self, uint32_t slot, uint64_t now)
+{
+    const struct node_watch *w = &self->nodes[slot];
+    int has_restarted = w->claimed_last_ns > now - silent_ns(self, slot, now) &&
+                        self->view->state.short_leases && former_leases_ended(self, now);
+
+    return (has_restarted || is_due(self, slot, now)) && lease_ended(self, w, now);
+}
+
+static void fence_tied(struct metadata *self, const uint8_t *tied, uint64_t now)
+{
+    uint32_t count = self->view->state.node_count;
+    json_t *nodes;
+
+    for (uint32_t i = 0; i < count; i++) {
+        if (tied[i] && !may_fence_tied(self, i, now)) {
+            return;
+        }
+    }
+    nodes = json_array();
+    for (uint32_t i = 0; i < count; i++) {
+        if (tied[i]) {
+            (void)json_array_append_new(nodes, doom(self, i, now));
+        }
+    }
+    metadata_propose_own(self, json_pack("{s:s, s:o}", "op", "nodes.fence", "nodes", nodes),
+                         &self->fencing_tied);
 }
 
 int lease_any_late(const struct metadata *self, uint64_t now)
@@ -226,9 +321,14 @@ int lease_any_late(const struct metadata *self, uint64_t now)
 
 void lease_tick(struct metadata *self, uint64_t now)
 {
+    uint8_t tied[META_NODE_MAX];
+
     forgive_pause(self, now);
+    if (ties_find(self, now, tied) && !self->fencing_tied) {
+        fence_tied(self, tied, now);
+    }
     for (uint32_t i = 0; i < self->view->state.node_count; i++) {
-        if (state_is_live(&self->view->state.nodes[i])) {
+        if (state_is_live(&self->view->state.nodes[i]) && !tied[i]) {
             fence_if_lost(self, i, now);
         }
     }

@@ -221,7 +221,7 @@ struct metadata {
     uint32_t leading, draining;
     /* Proposals of this server in progress: */
     uint32_t initializing, ticking, naming, electing, forgetting, finishing, recording, shortening;
-    uint32_t confirming, sidelining, abdicating, doubting;
+    uint32_t confirming, sidelining, abdicating, doubting, fencing_tied;
     /* The transfer of the leadership at shutdown. Its callback is set once it was tried. */
     /* R18: servers should measure their round trips; one has named another as slow or cut off. */
     uint32_t needs_pings, has_complaints;
@@ -336,6 +336,8 @@ json_t *monitor_prefer(const struct metadata *self, const char *table, uint64_t 
 int monitor_claimed(const struct metadata *self, uint32_t slot);
 /* lease.c: all on loop 0. lease_tick fences the nodes that are lost; only the leader calls it. */
 void lease_tick(struct metadata *self, uint64_t now);
+/* R6: whether the session of this node has to end together with others. */
+int lease_is_tied(const struct metadata *self, uint32_t slot);
 /* Whether the heartbeat of any node is overdue. */
 int lease_any_late(const struct metadata *self, uint64_t now);
 /* Called before the state `is` replaces `was`, which is NULL at first. */

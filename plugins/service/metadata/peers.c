@@ -63,12 +63,30 @@ static void registered(struct metadata *self, struct kvs_request *req)
                              "cluster_id", s->cluster_id, "set_back", (int)n->was_set_back));
 }
 
-/* Whether the request comes from the storage service in this process. If so, the former process of
- * that server has certainly ended (R9). */
-static int same_process(const struct metadata *self, const struct kvs_request *req,
-                        const json_t *body)
+/* R9: whether the request comes from the storage service in this process, whose former process has
+ * certainly ended. Then its session need not be fenced first, unless it is tied to others. */
+static int takes_over(const struct metadata *self, const struct kvs_request *req,
+                      const json_t *body)
 {
-    return strcmp(req->transport, "local") == 0 && strcmp(id_of(body), self->host->node_id) == 0;
+    uint32_t slot;
+
+    return strcmp(req->transport, "local") == 0 && strcmp(id_of(body), self->host->node_id) == 0 &&
+           (state_node(&self->view->state, id_of(body), &slot) == NULL ||
+            !lease_is_tied(self, slot));
+}
+
+/* Adds to the command that the server has crashed, and when it was last heard. */
+static void note_crash(const struct metadata *self, const json_t *body, json_t *command)
+{
+    uint32_t slot;
+
+    (void)json_object_set_new(command, "crashed", json_integer(1));
+    if (state_node(&self->view->state, id_of(body), &slot) != NULL) {
+        (void)json_object_set_new(command, "silent_since",
+                                  json_integer((json_int_t)lease_silent_since_ms(self, slot)));
+        (void)json_object_set_new(command, "unheard",
+                                  json_integer(self->nodes[slot].heard_ns == 0));
+    }
 }
 
 /* Notes that another process is trying to use the id of an active node. After a restart, that lasts
@@ -132,13 +150,13 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
                   json_object_get(body, "id"), "rack", json_object_get(body, "rack"), "incarnation",
                   json_object_get(body, "incarnation"), "endpoints",
                   json_object_get(body, "endpoints"), "clean_epoch",
-                  json_object_get(body, "clean_epoch"), "takeover", same_process(self, req, body));
+                  json_object_get(body, "clean_epoch"), "takeover", takes_over(self, req, body));
     if (json_is_false(json_object_get(body, "rejoin")) &&
         !setting_get(&self->view->state, SETTING_REMOVED_SERVERS_REJOIN)) {
         (void)json_object_set_new(command, "stays_out", json_integer(1));
     }
     if (json_is_true(json_object_get(body, "crashed"))) {
-        (void)json_object_set_new(command, "crashed", json_integer(1));
+        note_crash(self, body, command);
     }
     (void)json_object_set_new(command, "level", json_integer(levels_told(body)));
     for (size_t i = 0; i < KVS_ARRAY_COUNT(OPTIONAL); i++) {

@@ -122,7 +122,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Outages",
      "{outages: [{code: string (As in the reasons of GET /v1/cluster.), subject: string, began_at: "
      "integer, ended_at: integer, partitions?: integer (The number of partitions that refused "
-     "requests because of it.), table_count?: integer, tables?: [string]}]}"},
+     "requests because of it.), table_count?: integer, tables?: [string], "
+     "crashes?: integer (With the code crashed: how often in a row.), "
+     "began_earlier?: boolean (No metadata leader saw when it began.)}]}"},
     {"TokenSpec",
      "{tables?: " TOKEN ", expires?: string|null (a lifetime, such as 90d), " RATE "}"},
     {"TokenPatch", "{" RATE "}"},

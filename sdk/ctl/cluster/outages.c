@@ -35,6 +35,12 @@ static const char *what_text(struct ctl *ctl, const json_t *outage)
     const char *code = s_of(outage, "code"), *of = tables_text(ctl, outage);
     const char *partitions = plural(ctl, refused, "partition", "partitions");
 
+    if (strcmp(code, "crashed") == 0) {
+        return u_of(outage, "crashes") <= 1
+                   ? "crashed"
+                   : textf(ctl, "crashed %s",
+                           plural(ctl, u_of(outage, "crashes"), "time", "times"));
+    }
     for (size_t i = 0; i < KVS_ARRAY_COUNT(SERVER_TEXTS); i++) {
         if (strcmp(code, SERVER_TEXTS[i].code) == 0) {
             return refused == 0
@@ -58,8 +64,9 @@ static void put_table(struct ctl *ctl, const json_t *outages)
         int failed = u_of(o, "partitions") > 0 || strcmp(s_of(o, "code"), "no_quorum") == 0;
 
         TABLE_ROW(&t, failed ? 'X' : '!', time_text(ctl, u_of(o, "began_at")),
-                  span_text(ctl, u_of(o, "ended_at") - u_of(o, "began_at")), s_of(o, "subject"),
-                  what_text(ctl, o));
+                  textf(ctl, "%s%s", has(o, "began_earlier") ? ">" : "",
+                        span_text(ctl, u_of(o, "ended_at") - u_of(o, "began_at"))),
+                  s_of(o, "subject"), what_text(ctl, o));
     }
     table_print_below(&t);
 }

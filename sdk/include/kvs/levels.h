@@ -41,7 +41,12 @@
 
 /* 0.6.0 */
 
-#define KVS_LEVEL_CLOCKS  6u /* deadlines follow the time of the majority (R24) */
-#define KVS_LEVEL_SALVAGE 6u /* an accepted loss keeps the intact blocks of a snapshot */
+/* Servers that fall silent together are fenced together (R6), and a replica that is merely in doubt
+ * leads if no other can (R8). */
+#define KVS_LEVEL_SURVIVORS 6u
+#define KVS_LEVEL_CRASHES   6u /* a registration after a crash is recorded as an outage */
+#define KVS_LEVEL_REBUILD   6u /* the metadata can be rebuilt from the storage servers */
+#define KVS_LEVEL_CLOCKS    6u /* deadlines follow the time of the majority (R24) */
+#define KVS_LEVEL_SALVAGE   6u /* an accepted loss keeps the intact blocks of a snapshot */
 
 #endif

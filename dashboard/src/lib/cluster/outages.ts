@@ -30,6 +30,7 @@ const DOWN = { one: 'was down', many: 'were down', short: 'down' };
 const CAUSES: Record<string, typeof DOWN> = {
   lost: DOWN,
   member_lost: DOWN,
+  crashed: { one: 'crashed', many: 'crashed', short: 'crashed' },
   disk_full: { one: 'had a full disk', many: 'had full disks', short: 'disk full' },
   slow_disk: { one: 'had a slow disk', many: 'had slow disks', short: 'slow disk' },
   slow_replica: { one: 'was slow to replicate', many: 'were slow to replicate', short: 'slow' },

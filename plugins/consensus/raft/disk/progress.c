@@ -9,6 +9,7 @@
  * consensus/progress has the numbers of struct raft_record, 8 bytes each, then their crc32c. It is
  * a lower bound. So it is written in the background and never synced, and a damaged one is
  * ignored. */
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -52,22 +53,43 @@ void raft_progress_read(struct raft_plugin *self)
     (void)close(fd);
 }
 
-static void file_write(uv_work_t *work)
+/* Returns 0 or an errno. */
+static int record_write(const struct raft_plugin *self, int syncs)
 {
-    struct raft_plugin *self = KVS_CONTAINER_OF(work, struct raft_plugin, progress.work);
     uint8_t bytes[RECORD_SIZE + sizeof(uint32_t)];
     uint64_t numbers[NUMBER_COUNT];
-    int fd = file_open(self, O_WRONLY | O_CREAT);
+    int fd = file_open(self, O_WRONLY | O_CREAT), e = 0;
 
+    if (fd < 0) {
+        return errno;
+    }
     memcpy(numbers, &self->progress.written, RECORD_SIZE);
     for (size_t i = 0; i < NUMBER_COUNT; i++) {
         kvs_put_u64(bytes + i * sizeof *numbers, numbers[i]);
     }
     kvs_put_u32(bytes + RECORD_SIZE, kvs_crc32c(0, bytes, RECORD_SIZE));
-    if (fd >= 0) {
-        (void)!write(fd, bytes, sizeof bytes); /* after a failure, the former bound stays */
-        (void)close(fd);
+    errno = ENOSPC; /* of a short write */
+    if (write(fd, bytes, sizeof bytes) != (ssize_t)sizeof bytes || (syncs && fsync(fd) != 0)) {
+        e = errno;
     }
+    (void)close(fd);
+    return e;
+}
+
+static void file_write(uv_work_t *work)
+{
+    /* After a failure, the former bound stays. */
+    (void)record_write(KVS_CONTAINER_OF(work, struct raft_plugin, progress.work), 0);
+}
+
+int raft_progress_forget(struct raft_plugin *self, struct kvs_error *err)
+{
+    struct raft_progress_state *p = &self->progress;
+    int e;
+
+    p->written = p->record = (struct raft_record){.term = p->record.term + 1, .stored.index = 1};
+    e = record_write(self, 1);
+    return e == 0 ? 0 : kvs_err_os(err, e, "cannot write 'consensus/progress'");
 }
 
 static void on_written(uv_work_t *work, int status)

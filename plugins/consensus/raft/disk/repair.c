@@ -150,12 +150,18 @@ static raft_index named_end(const struct raft_plugin *self)
 /* ---- a new quorum ---------------------------------------------------------------------------- */
 
 /* Makes this member the only voter. The new number of the cluster keeps the former members out,
- * and shows at later starts that this has been done. */
+ * and shows at later starts that this has been done.
+ *
+ * The library may write the new members as an entry of term 1. So the record of progress goes
+ * first: after an interruption, it would make the only copy of the log look damaged. */
 static int quorum_force(struct raft_plugin *self, uint64_t cluster, struct kvs_error *err)
 {
     struct raft_configuration alone;
-    int rv;
+    int rv = raft_progress_forget(self, err);
 
+    if (rv != 0) {
+        return rv;
+    }
     raft_configuration_init(&alone);
     rv = raft_configuration_add(&alone, self->raft_id, self->address, RAFT_VOTER);
     rv = rv != 0 ? rv : raft_recover(&self->raft, &alone);
@@ -181,7 +187,6 @@ int raft_repair_prepare(struct raft_plugin *self, struct kvs_error *err)
                            "new_quorum: this member has no log to continue; "
                            "remove the setting to let it join the others");
         }
-        *rec = (struct raft_record){.term = rec->term + 1};
         return quorum_force(self, cluster, err);
     }
     /* Checked before the library gives files wrong names, after which no restored one would fit. */

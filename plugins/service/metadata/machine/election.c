@@ -427,6 +427,7 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
 {
     int new_epoch = move_settle(w, p, t->spec.min_isr);
 
+    trust_recall(p);
     slots_order(p, p->elr, &p->elr_count);
     recall_heir(w, p);
     slots_order(p, p->isr, &p->isr_count);
@@ -445,6 +446,7 @@ int partition_settle(struct meta_work *w, struct meta_table *t, struct meta_part
     if (p->leader >= 0) { /* R20: they now give up what they cannot use */
         slots_clear(p->damaged, &p->damaged_count);
     }
+    trust_recall(p); /* only forgets one that has left last_known since */
     p->probation_epoch = p->replica_count > 1 ? p->probation_epoch : 0;
     assert_settled(w, t, p, before);
     if (memcmp(p, before, sizeof *p) == 0) {

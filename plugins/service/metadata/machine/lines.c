@@ -18,7 +18,8 @@
 #include "kvs/support.h"
 #include "machine.h"
 
-#define TOKEN_KEPT_S 86400u /* after a token has expired, it is shown for a day */
+#define TOKEN_KEPT_S     86400u /* after a token has expired, it is shown for a day */
+#define CRASHES_APART_MS 60000u /* closer ones are one outage, so that they displace no others */
 
 static const struct kvs_mem_tag TAG = {"metadata.state"};
 
@@ -207,6 +208,55 @@ int outages_note(struct meta_work *w, const json_t *cmd)
     object_write(&w->s->lasting, lasting);
     json_decref(lasting);
     return rc;
+}
+
+/* If the last outage is a recent crash of this node, removes and returns it. */
+static json_t *crash_take(struct meta_state *s, const char *id, uint64_t began_ms)
+{
+    struct kvs_slice left = kvs_buf_slice(&s->outages), last = {"", 0};
+    const char *code = "", *subject = "";
+    json_int_t ended_ms = 0;
+    json_t *o;
+
+    while (state_line_next(&left, &last)) {
+    }
+    o = json_loadb(last.ptr, last.len, 0, NULL);
+    if (json_unpack(o, "{s:s, s:s, s:I}", "code", &code, "subject", &subject, "ended_at",
+                    &ended_ms) != 0 ||
+        strcmp(code, "crashed") != 0 || strcmp(subject, id) != 0 ||
+        (uint64_t)ended_ms + CRASHES_APART_MS < began_ms) {
+        json_decref(o);
+        return NULL;
+    }
+    s->outages.len -= last.len + 1;
+    return o;
+}
+
+void outage_crashed(struct meta_work *w, const char *id, const json_t *cmd)
+{
+    json_t *lasting = state_lasting(w->s), *o;
+    char name[sizeof "lost " + META_NODE_ID_SIZE];
+    uint64_t began_ms = w->now;
+    int is_recorded;
+
+    (void)snprintf(name, sizeof name, "lost %s", id);
+    is_recorded = json_object_get(lasting, name) != NULL;
+    json_decref(lasting);
+    if (is_recorded) {
+        return;
+    }
+    (void)command_u64(cmd, "silent_since", w->now, &began_ms);
+    o = crash_take(w->s, id, began_ms);
+    if (o == NULL) {
+        o = json_pack("{s:s, s:s, s:I, s:o*}", "code", "crashed", "subject", id, "began_at",
+                      (json_int_t)began_ms, "began_earlier",
+                      json_integer_value(json_object_get(cmd, "unheard")) ? json_true() : NULL);
+    }
+    (void)json_object_set_new(o, "crashes",
+                              json_integer(json_integer_value(json_object_get(o, "crashes")) + 1));
+    (void)json_object_set_new(o, "ended_at", json_integer((json_int_t)w->now));
+    outage_append(w->s, o);
+    json_decref(o);
 }
 
 /* ---- archives -------------------------------------------------------------------------------- */

@@ -93,6 +93,9 @@ struct evidence {
 /* Updates whether the node's replica of partition i is eligible. */
 void trust_update(const struct meta_work *w, struct meta_table *t, uint32_t i, uint32_t slot,
                   const struct evidence *e);
+/* R8: a replica that was merely in doubt is eligible again once no other one is. So the order in
+ * which servers return does not matter. */
+void trust_recall(struct meta_partition *p);
 /* Called before the durability of a table changes to that of `spec`. */
 void trust_durability(const struct meta_work *w, struct meta_table *t,
                       const struct meta_spec *spec);
@@ -136,6 +139,7 @@ int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t co
 /* nodes.c */
 int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch);
 int node_fence(struct meta_work *w, const json_t *cmd);
+int nodes_fence(struct meta_work *w, const json_t *cmd);
 int node_shutdown(struct meta_work *w, const json_t *cmd);
 int node_sideline(struct meta_work *w, const json_t *cmd);
 int node_links(struct meta_work *w, const json_t *cmd);
@@ -154,6 +158,8 @@ int token_create(struct meta_work *w, const json_t *cmd);
 int token_limit(struct meta_work *w, const json_t *cmd);
 int token_delete(struct meta_work *w, const json_t *cmd);
 int outages_note(struct meta_work *w, const json_t *cmd);
+/* Records the crash of a node that registers with this command. */
+void outage_crashed(struct meta_work *w, const char *id, const json_t *cmd);
 int archives_expect(struct meta_work *w, const json_t *cmd);
 /* alter.c */
 int isr_alter(struct meta_work *w, const json_t *cmd);

@@ -30,6 +30,26 @@ static int endpoints_read(const json_t *list, struct meta_endpoint *ret_list, ui
     return 0;
 }
 
+/* R3, R6: removes the node from the ISR, and all that are fenced together with it. If too few
+ * remain, all of them stay eligible: nothing was committed without any of them. */
+static void isr_end(const struct meta_work *w, struct meta_partition *p, uint32_t slot,
+                    uint32_t min_isr)
+{
+    uint16_t gone[META_SLOT_MAX];
+    uint8_t count = 0;
+
+    for (uint8_t i = 0; i < p->isr_count; i++) {
+        if (p->isr[i] == slot ||
+            (w->level >= KVS_LEVEL_SURVIVORS && !state_is_live(&w->s->nodes[p->isr[i]]))) {
+            gone[count++] = p->isr[i];
+        }
+    }
+    min_isr = (uint32_t)(p->isr_count - count) < min_isr ? UINT32_MAX : 0;
+    for (uint8_t i = 0; i < count; i++) {
+        partition_isr_leave(p, gone[i], min_isr);
+    }
+}
+
 /* Updates every partition that has a replica on the node, and applies the rules that follow.
  * `ended` is NULL unless the session has ended. */
 static void node_settle(struct meta_work *w, uint32_t slot, const struct evidence *ended)
@@ -49,7 +69,7 @@ static void node_settle(struct meta_work *w, uint32_t slot, const struct evidenc
             p = &t->partitions[i];
             before = *p;
             if (ended != NULL) {
-                partition_isr_leave(p, slot, t->spec.min_isr); /* R3 */
+                isr_end(w, p, slot, t->spec.min_isr);
                 if (p->leader == (int32_t)slot) {
                     partition_leader_set(w, p, -1);
                 } else if (p->replica_count == 1 && w->level >= KVS_LEVEL_RULES) {
@@ -197,7 +217,7 @@ static enum loss loss_of(const json_t *cmd, const struct meta_node *n, const str
 
 /* {"op":"node.register","id","rack","incarnation":hex,"endpoints":[..],"clean_epoch":n?,
  *  "tried":[hex..]?,"disk":hex?,"takeover":0|1?,"level":n?,"stays_out":0|1?,"crashed":0|1?,
- *  "progress":n?,"damaged":true|[stream..]?}
+ *  "progress":n?,"damaged":true|[stream..]?,"silent_since":n?,"unheard":0|1?}
  *
  * R9: another process may take the place of the node only after the former one was fenced, unless
  * the former one is known to have ended (takeover). The same process may register again, and after
@@ -251,6 +271,9 @@ int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch)
     if (restart && w->level >= KVS_LEVEL_RULES) { /* R17: tables may be missing from this state */
         s->dropped_epoch = epoch_after(w, s->dropped_epoch) - 1;
     }
+    if (restart && r.crashed && w->level >= KVS_LEVEL_CRASHES) {
+        outage_crashed(w, n->id, cmd);
+    }
     node_settle(w, slot, restart ? &e : NULL);
     *ret_epoch = n->node_epoch;
     return 0;
@@ -293,6 +316,31 @@ int node_fence(struct meta_work *w, const json_t *cmd)
     }
     node_session_end(w, slot, &(struct evidence){.loss = failed != 0 ? LOSS_POSSIBLE : LOSS_NONE});
     return 0;
+}
+
+/* R6: {"op":"nodes.fence","nodes":[{"id","node_epoch"}..]}: ends these sessions at once. */
+int nodes_fence(struct meta_work *w, const json_t *cmd)
+{
+    uint16_t slots[META_NODE_MAX];
+    uint32_t count = 0, slot;
+    struct meta_node *n;
+    size_t i;
+    json_t *v;
+
+    if (w->level < KVS_LEVEL_SURVIVORS) {
+        return KVS_EINVAL;
+    }
+    json_array_foreach(json_object_get(cmd, "nodes"), i, v)
+    {
+        if (node_of(w->s, v, &n, &slot) == 0 && state_is_live(n)) {
+            n->state = NODE_FENCED;
+            slots[count++] = (uint16_t)slot;
+        }
+    }
+    for (i = 0; i < count; i++) {
+        node_session_end(w, slots[i], &(struct evidence){.loss = LOSS_NONE});
+    }
+    return count == 0 ? COMMAND_NO_EFFECT : 0;
 }
 
 void node_drain_set(struct meta_work *w, uint32_t slot, uint32_t drain)

@@ -24,7 +24,8 @@
  * A partition is a string of decimal numbers separated by spaces: leader slot + 1 (0: none), leader
  * epoch, partition epoch, adding_count, handed, number of unclean elections, then the lists
  * replicas, ISR, ELR, last known ELR and target, each preceded by its length. Unless all are 0,
- * unclean_epoch, probation_epoch, elr_restarted and the list of damaged replicas follow. This has
+ * unclean_epoch, probation_epoch, elr_restarted and the list of damaged replicas follow, and then
+ * `doubted` if it is set. This has
  * to be compact and fast, because there may be 100,000 partitions, and the consensus thread waits
  * until the snapshot is complete.
  *
@@ -36,7 +37,7 @@
 #include "kvs/support.h"
 #include "state.h"
 
-#define PARTITION_TEXT_MAX (9u * 11u + 6u * (META_SLOT_MAX + 1u) * 6u)
+#define PARTITION_TEXT_MAX (10u * 11u + 6u * (META_SLOT_MAX + 1u) * 6u)
 
 static json_t *hex64(uint64_t v)
 {
@@ -128,11 +129,15 @@ static json_t *partition_json(const struct meta_partition *p)
     at = put_slots(at, p->elr, p->elr_count);
     at = put_slots(at, p->last_known, p->last_known_count);
     at = put_slots(at, p->target, p->target_count);
-    if ((p->unclean_epoch | p->probation_epoch | p->elr_restarted | p->damaged_count) != 0) {
+    if ((p->unclean_epoch | p->probation_epoch | p->elr_restarted | p->damaged_count |
+         p->doubted) != 0) {
         at = put_number(at, p->unclean_epoch);
         at = put_number(at, p->probation_epoch);
         at = put_number(at, p->elr_restarted);
         at = put_slots(at, p->damaged, p->damaged_count);
+    }
+    if (p->doubted != 0) {
+        at = put_number(at, p->doubted);
     }
     return json_stringn_nocheck(text, (size_t)(at - 1 - text));
 }

@@ -12,7 +12,7 @@
  *   {"op":"setting.set","values":{name: number|null}}
  *   {"op":"tick"}                                      proves that the log still makes progress
  *   node.register node.fence node.shutdown node.sideline node.links              nodes.c
- *   member.endpoints level.raise                                                 nodes.c
+ *   nodes.fence member.endpoints level.raise                                     nodes.c
  *   node.state                                         node.fence, as release f57b77b called it
  *   token.create token.limit token.delete outages.note archives.expect           lines.c
  *   history.doubt history.accept                                                 eras.c
@@ -565,6 +565,7 @@ static const struct meta_op {
     {"node.links", 5, node_links, NULL},
     {"history.doubt", 5, history_doubt, NULL},
     {"history.accept", 5, history_accept, NULL},
+    {"nodes.fence", KVS_LEVEL_SURVIVORS, nodes_fence, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)

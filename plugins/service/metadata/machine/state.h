@@ -162,7 +162,8 @@ struct meta_partition {
     uint8_t replica_count, isr_count, elr_count, last_known_count, target_count, adding_count;
     uint8_t handed;        /* R14: a replica that is being removed may have led; see move_settle */
     uint8_t elr_restarted; /* R21: a member of the ELR has restarted since it was in sync */
-    uint8_t damaged_count, reserved[3];
+    uint8_t damaged_count, reserved;
+    uint16_t doubted; /* R8: 1 + the member of last_known that left the ELR last, for doubt alone */
     uint16_t replicas[META_SLOT_MAX]; /* in order; the first is the preferred leader */
     uint16_t isr[META_SLOT_MAX];      /* sorted as in replicas, like elr and last_known */
     uint16_t elr[META_SLOT_MAX];

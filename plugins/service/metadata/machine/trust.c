@@ -73,6 +73,10 @@ void trust_update(const struct meta_work *w, struct meta_table *t, uint32_t i, u
         slots_remove(p->elr, &p->elr_count, slot);
         slots_remove(p->last_known, &p->last_known_count, slot);
     }
+    if (p->doubted == slot + 1 &&
+        (e->loss >= LOSS_CERTAIN || is_damaged(e->damaged, kvs_stream(t->id, i)))) {
+        p->doubted = 0;
+    }
     if (!state_slot_in(p->elr, p->elr_count, slot)) {
         return;
     }
@@ -81,8 +85,25 @@ void trust_update(const struct meta_work *w, struct meta_table *t, uint32_t i, u
     if (e->loss == LOSS_CERTAIN || (may_lack && p->isr_count + p->elr_count > 1)) {
         slots_remove(p->elr, &p->elr_count, slot);
         slots_add(p->last_known, &p->last_known_count, slot);
+        if (w->level >= KVS_LEVEL_SURVIVORS && e->is_restart && e->loss != LOSS_CERTAIN &&
+            !is_damaged(e->damaged, kvs_stream(t->id, i))) {
+            p->doubted = (uint16_t)(slot + 1);
+        }
     } else if (is_damaged(e->damaged, kvs_stream(t->id, i))) {
         slots_remove(p->elr, &p->elr_count, slot);
         slots_add(p->damaged, &p->damaged_count, slot);
+    }
+}
+
+void trust_recall(struct meta_partition *p)
+{
+    uint32_t slot = p->doubted - 1u;
+
+    if (p->doubted == 0 || !state_slot_in(p->last_known, p->last_known_count, slot)) {
+        p->doubted = 0;
+    } else if (p->isr_count + p->elr_count == 0 && p->probation_epoch == 0) {
+        slots_remove(p->last_known, &p->last_known_count, slot);
+        slots_add(p->elr, &p->elr_count, slot);
+        p->doubted = 0;
     }
 }

@@ -9,6 +9,8 @@
  *   partitions   the largest number that refused requests at the same time; missing: none did
  *   tables       names of some affected tables
  *   table_count  the number of affected tables
+ *   crashes      with the code "crashed", which is no reason: how often in a row
+ *   began_earlier  true if no metadata leader saw that crash, so that began_at is too late
  *
  * health.c reports every problem that it finds: once a second, and as soon as partitions begin or
  * stop refusing requests. The leader records in the log when an outage begins, gets worse and ends.
@@ -20,7 +22,8 @@
  * it may take the gap to be half a minute longer. A single metadata server does not record gaps.
  *
  * Problems that made requests fail are recorded, however short they were. Others must last for a
- * while: a server that hands over its partitions and restarts is not an outage. */
+ * while: a server that hands over its partitions and restarts is not an outage. A crash is one:
+ * its registration records it (machine/lines.c), unless the server is already recorded as lost. */
 #include <stdio.h>
 
 #include "metadata.h"

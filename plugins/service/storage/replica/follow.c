@@ -249,8 +249,14 @@ static void fetch_begin(struct fetcher *f)
 
 static void lose(struct part *part, const char *why)
 {
-    if (!part->lost) {
-        part->lost = 1;
+    if (part->lost) {
+        return;
+    }
+    part->lost = 1;
+    if (partition_leo(part->partition) == 0) {
+        KVS_LOG(part->svc->host, KVS_LOG_INFO, "replica_copying", "partition=%s/%u leader=%s",
+                part_table(part)->name, part->number, part->leader);
+    } else {
         KVS_LOG(part->svc->host, KVS_LOG_ERROR, "replica_lost",
                 "stream=%016" PRIx64
                 " leader=%s reason='%s' effect='out of sync until it is rebuilt'",
