@@ -341,7 +341,8 @@ static int small_read(const char *name, char *buf, size_t size, struct kvs_error
     n = read(fd, buf, size - 1);
     (void)close(fd);
     if (n < 0) {
-        return kvs_err_os(err, errno, "cannot read '%s/%s'", root_path, name);
+        return kvs_err_os(err, errno, "cannot read '%s/%s' (if it is damaged, delete it)",
+                          root_path, name);
     }
     buf[n] = '\0';
     return 0;

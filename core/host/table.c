@@ -329,6 +329,8 @@ static uint64_t memory_used(void *ctx, const struct kvs_mem_tag *tag)
 void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
                      const char *data_dir)
 {
+    static int64_t clock_zero_ms;
+
     (void)table_fault(i, ""); /* reads the environment while there is only one thread */
     i->host = (struct kvs_host){
         .size = sizeof i->host,
@@ -347,6 +349,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .realloc = kvs__mem_host()->realloc,
         .free = kvs__mem_host()->free,
         .now_ms = table_now_ms,
+        .clock_zero_ms = &clock_zero_ms,
         .mono_ns = table_mono_ns,
         .random = table_random,
         .loop_current = table_loop_current,

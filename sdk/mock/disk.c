@@ -7,6 +7,7 @@
  * file. Changes of names since the last sync_dir of their directory are kept in a list. A rename is
  * a single change, so it is either lost or kept as a whole. Inodes count their references: names,
  * durable names, changes in the list, and open files. crash.c decides what survives a crash. */
+#include <errno.h>
 #include <stdlib.h>
 
 #include "disk.h"
@@ -296,6 +297,11 @@ static void disk_close(void *ctx, struct kvs_file *file)
     }
 }
 
+static int touches_bad(const struct inode *i, uint64_t offset, size_t len)
+{
+    return len > 0 && offset < i->bad_end && offset + len + SECTOR_SIZE > i->bad_end;
+}
+
 static int disk_read(void *ctx, struct kvs_file *file, uint64_t offset, void *buf, size_t len,
                      size_t *ret_len, struct kvs_error *err)
 {
@@ -308,6 +314,9 @@ static int disk_read(void *ctx, struct kvs_file *file, uint64_t offset, void *bu
         return rc;
     }
     *ret_len = offset >= i->size ? 0 : i->size - offset < len ? i->size - offset : len;
+    if (touches_bad(i, offset, *ret_len)) {
+        return kvs_err_os(err, EIO, "read");
+    }
     if (*ret_len > 0) {
         memcpy(buf, i->data + offset, *ret_len);
     }
@@ -388,6 +397,7 @@ static int disk_write(void *ctx, struct kvs_file *file, uint64_t offset,
         }
         memcpy(i->data + offset, slices[k].ptr, n);
         inode_dirty(i, offset, offset + n);
+        i->bad_end = touches_bad(i, offset, n) ? 0 : i->bad_end;
         offset += n;
         left -= n;
     }
@@ -646,6 +656,15 @@ uint8_t *kvs_mock_file(struct kvs_mock *m, const char *path, size_t *ret_len)
 
     *ret_len = i == NULL ? 0 : i->size;
     return i == NULL || i->is_dir ? NULL : i->data;
+}
+
+void kvs_mock_bad_sector(struct kvs_mock *m, const char *path, uint64_t offset)
+{
+    struct inode *i = mock_name_inode(m->names, path);
+
+    if (i != NULL) {
+        i->bad_end = offset - offset % SECTOR_SIZE + SECTOR_SIZE;
+    }
 }
 
 const char *const *kvs_mock_files(struct kvs_mock *m)

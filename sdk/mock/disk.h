@@ -6,6 +6,7 @@
 
 #include "mock_private.h"
 
+#define SECTOR_SIZE    512u
 #define INODE_SIZE_MIN 64u
 #define FILE_SIZE_MAX  (1ull << 32) /* writes beyond it fail with KVS_ENOSPC */
 
@@ -18,6 +19,7 @@ struct inode {
     uint8_t *data, *durable;
     size_t size, cap, durable_size, durable_cap;
     size_t dirty_from, dirty_to, lost_from, lost_to;
+    uint64_t bad_end; /* of the sector that cannot be read; 0: there is none */
     uint32_t refs, open_count;
     int is_dir, counted;
 };

@@ -112,12 +112,12 @@ static int expiry(const struct history_op *op, struct linear_op *ret)
         op->outcome == HISTORY_NOT_APPLIED) {
         return 0;
     }
-    *ret = (struct linear_op){.begin = op->begin + op->ttl_ms * MS - HISTORY_SLACK_NS,
-                              .end = op->end + op->ttl_ms * MS + HISTORY_SLACK_NS,
+    *ret = (struct linear_op){.begin = op->begin + op->ttl_ms * MS - op->slack_ns,
+                              .end = op->end + op->ttl_ms * MS + op->slack_ns,
                               .need = LINEAR_EXPIRES,
                               .needed = op->value,
                               .maybe = op->outcome == HISTORY_UNKNOWN};
-    if (op->ttl_ms * MS < HISTORY_SLACK_NS) {
+    if (op->ttl_ms * MS < op->slack_ns) {
         ret->begin = op->begin;
     }
     return 1;
@@ -251,7 +251,7 @@ static uint32_t check_source(const struct history *h, const struct history_op *r
         return violation(h, out, "a value is read before it was written", read, w);
     }
     if (w->ttl_ms != 0 && w->outcome == HISTORY_OK &&
-        read->begin > w->end + w->ttl_ms * MS + HISTORY_SLACK_NS) {
+        read->begin > w->end + w->ttl_ms * MS + w->slack_ns) {
         return violation(h, out, "a value is read after its deadline", w, read);
     }
     return 0;

@@ -193,6 +193,7 @@ static const char *read_words(struct history *h, struct history_op *op, char **w
     } else {
         op->told = (enum history_told)told;
     }
+    op->slack_ns = HISTORY_SLACK_NS;
     if (number(w[11], &op->ttl_ms) != 0 || op->ttl_ms > UINT32_MAX) {
         return "ttl";
     }

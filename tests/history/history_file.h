@@ -48,6 +48,7 @@ struct history_op {
     uint32_t versioned;
     uint32_t partition, node; /* node: a word; HISTORY_NOTHING: unknown */
     uint64_t ttl_ms;
+    uint64_t slack_ns; /* HISTORY_SLACK_NS, unless the caller knows of worse clocks */
 };
 
 struct history {

@@ -77,6 +77,11 @@ if(TARGET cluster_sim AND NOT KVS_SANITIZE)
   broken_rule(c4 1 storage engine/changes.c "i < h->count;" "i < h->count && r->room > 0;" --changes)
   # A follower receives changes of items before their copy.
   broken_rule(c5 40 storage engine/changes.c "return c == NULL ||" "return c == NULL || r != NULL ||" --changes)
+  # A watch begins at a follower, which is behind.
+  broken_rule(c13 1 storage api/changes_read.c "int may_read = part_may_read(part, READ_COMMITTED);"
+    "int may_read = 1; d->at = partition_passed(p); d->at.offset -= d->at.offset > 0; d->from_now = 0; if (p != NULL) { return 0; }" --changes)
+  # A server goes by its own clock, although it knows the time of the majority.
+  broken_rule(r24 1 metadata clocks.c "json_integer(zero_ms + mono_ms(self))" "NULL" --clocks)
   # A procedure that has only read answers with versions that are not committed.
   broken_rule(p1 7 storage engine/calls/reads.c "newest != NULL && item_pending(t->p, newest) ?" "newest == NULL && t->p == NULL ?" --procedures)
   # A new leader keeps the beginning of a unit whose end it lacks.

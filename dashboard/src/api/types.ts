@@ -75,6 +75,7 @@ export interface Node {
     cut_off: boolean;
     disk_full?: boolean;
     slow_replica?: boolean;
+    clock?: boolean;
     flapping?: boolean;
   };
   sync_ms?: number; // how long its disk takes to make a write durable; 0: unknown

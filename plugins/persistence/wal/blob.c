@@ -81,18 +81,13 @@ static int content_check(const char *path, const uint8_t *p, size_t len, struct 
     return 0;
 }
 
-static int content_read(struct wal *w, struct kvs_file *file, const char *path, size_t size_max,
-                        struct kvs_buf *ret_bytes, struct kvs_error *err)
+static int content_read(struct wal *w, struct kvs_file *file, const char *path, uint64_t size,
+                        size_t size_max, struct kvs_buf *ret_bytes, struct kvs_error *err)
 {
-    const struct kvs_fs *fs = w->host->fs;
-    uint64_t size = 0;
     size_t len = 0;
     char *room;
-    int rc = fs->file_size(fs->ctx, file, &size, err);
+    int rc;
 
-    if (rc != 0) {
-        return rc;
-    }
     if (size > size_max + BLOB_HEADER) {
         return kvs_err(err, KVS_ECORRUPT,
                        "'%s' is damaged at offset %" PRIu64 ": data after the end", path,
@@ -102,8 +97,8 @@ static int content_read(struct wal *w, struct kvs_file *file, const char *path, 
     if (room == NULL) {
         return kvs_err(err, KVS_ENOMEM, "cannot read '%s': out of memory", path);
     }
-    rc = fs->read(fs->ctx, file, 0, room, size, &len, err);
-    rc = rc != 0 ? rc : content_check(path, (const uint8_t *)room, len, err);
+    rc = sectors_read(w, file, 0, room, size, &len, err);
+    rc = rc < 0 ? rc : content_check(path, (const uint8_t *)room, len, err);
     if (rc == 0) {
         ret_bytes->len = len - BLOB_HEADER;
         memmove(room, room + BLOB_HEADER, ret_bytes->len);
@@ -117,15 +112,16 @@ int file_get(struct wal *w, const char *dir, const char *name, size_t size_max,
     const struct kvs_fs *fs = w->host->fs;
     struct kvs_file *file = NULL;
     char path[PATH_SIZE];
+    uint64_t size = 0;
     int rc;
 
     path_of(path, dir, name, "");
-    rc = fs->open(fs->ctx, path, KVS_FS_READ, &file, err);
+    rc = file_open_sized(w, path, KVS_FS_READ, &file, &size, err);
     if (rc == KVS_ENOTFOUND) {
         return 0;
     }
     if (rc == 0) {
-        rc = content_read(w, file, path, size_max, ret_bytes, err);
+        rc = content_read(w, file, path, size, size_max, ret_bytes, err);
         fs->close(fs->ctx, file);
     }
     return rc;

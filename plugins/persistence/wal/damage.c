@@ -96,8 +96,7 @@ int damage_in_snapshot(struct recovery *v, uint64_t stream, uint64_t offset, int
     return rc != 0 ? rc : v->salvage->forget(v->arg, stream, err);
 }
 
-/* The end of what the service has got of a stream, or STREAM_DROPPED. */
-static uint64_t reached(const struct recovery *v, uint64_t stream)
+uint64_t damage_reached(const struct recovery *v, uint64_t stream)
 {
     uint64_t snapshot = stream_map_get(&v->w->snapshots, stream);
     uint64_t passed = stream_map_get(&v->passed, stream);
@@ -121,12 +120,12 @@ int damage_check_batch(struct recovery *v, const struct segment *s, const struct
     if (rc == 0 && repeats) {
         rc = v->salvage->forget(v->arg, stream, err);
     }
-    if (repeats || batch->base > reached(v, stream) ||
+    if (repeats || batch->base > damage_reached(v, stream) ||
         stream_map_get(&v->w->damaged, stream) != 0) {
         *ret_follows = 0;
         return rc != 0 ? rc : note(v, &v->w->damaged, stream, 1, err);
     }
-    return rc != 0 || batch->next <= reached(v, stream)
+    return rc != 0 || batch->next <= damage_reached(v, stream)
                ? rc
                : note(v, &v->passed, stream, batch->next, err);
 }
@@ -159,7 +158,7 @@ static int streams_compare(struct recovery *v, struct kvs_error *err)
     }
     for (uint64_t i = 0; rc == 0 && stream_map_next(&w->ends, &i, &stream, &end);) {
         (void)damage_in_file(v, lacks_snapshot(v, stream, &why), &why);
-        rc = reached(v, stream) < end ? note(v, &w->damaged, stream, 1, err) : 0;
+        rc = damage_reached(v, stream) < end ? note(v, &w->damaged, stream, 1, err) : 0;
     }
     return rc;
 }
@@ -176,7 +175,7 @@ static int streams_report(struct recovery *v, struct kvs_error *err)
             (void)kvs_err(&why, KVS_ECORRUPT,
                           "its records from %" PRIu64 " on are lost: 'snapshots/%016" PRIx64
                           "-*.snap' or a file in 'journal' is missing. " WAL_RESTORE,
-                          reached(v, stream), stream);
+                          damage_reached(v, stream), stream);
         }
         rc = v->salvage->damaged(v->arg, stream, why.msg, err);
     }
@@ -228,6 +227,7 @@ int damage_judge(struct recovery *v, struct kvs_error *err)
         newest->is_damaged = 1;
     }
     rc = streams_compare(v, err);
+    rc = rc != 0 || v->gap == NULL ? rc : remains_pass(v, err);
     rc = rc != 0 ? rc : streams_report(v, err);
     if (rc == 0) {
         verdict_keep(v);

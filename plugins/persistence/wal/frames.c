@@ -21,7 +21,12 @@ int reader_open(struct wal *w, uint64_t seq, uint32_t flags, struct reader *r,
     } else {
         rc = segment_open(w, seq, r->path, &r->file, err);
     }
-    return rc != 0 ? rc : fs->file_size(fs->ctx, r->file, &r->size, err);
+    rc = rc != 0 ? rc : fs->file_size(fs->ctx, r->file, &r->size, err);
+    if (is_lost_by_disk(rc, err)) {
+        return kvs_err(err, KVS_ECORRUPT, "'%s' is damaged: the disk cannot open it. " WAL_RESTORE,
+                       r->path);
+    }
+    return rc;
 }
 
 void reader_close(struct reader *r)
@@ -48,7 +53,6 @@ int buffer_room(struct wal *w, uint8_t **at, size_t *cap, size_t n)
 int reader_at(struct reader *r, uint64_t offset, size_t n, const uint8_t **ret_p,
               struct kvs_error *err)
 {
-    const struct kvs_fs *fs = r->w->host->fs;
     int rc;
 
     *ret_p = NULL;
@@ -63,8 +67,9 @@ int reader_at(struct reader *r, uint64_t offset, size_t n, const uint8_t **ret_p
         if (buffer_room(r->w, &r->buf, &r->cap, n < want ? want : n) != 0) {
             return kvs_err(err, KVS_ENOMEM, "cannot read '%s': out of memory", r->path);
         }
-        rc = fs->read(fs->ctx, r->file, offset, r->buf, r->cap, &r->len, err);
-        if (rc != 0) {
+        rc = sectors_read(r->w, r->file, offset, r->buf, r->cap, &r->len, err);
+        r->has_holes = rc == 1;
+        if (rc < 0) {
             (void)kvs_err_wrap(err, "'%s' at offset %" PRIu64, r->path, offset);
             return rc;
         }

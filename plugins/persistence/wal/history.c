@@ -284,7 +284,7 @@ int history_meet(struct recovery *v, const struct kvs_buf *seqs, uint64_t first_
 
         memcpy(&seq, seqs->ptr + at, sizeof seq);
         rc = seq < first_seq ? segment_meet(v, seq, 1, &why) : KVS_ECONFLICT;
-        if (rc == KVS_ENOMEM) {
+        if (is_lack(rc, &why)) {
             return kvs_err(err, rc, "%s", why.msg);
         }
         if (rc != 0) {
@@ -391,9 +391,12 @@ int history_read(struct wal *w)
     }
     (void)pthread_mutex_unlock(&w->read_lock);
     runs_free(w, &found);
-    if (rc != 0 && rc != KVS_ENOMEM) {
+    if (is_lack(rc, &err)) {
+        return KVS_ENOMEM;
+    }
+    if (rc != 0) {
         history_lose(w, s->seq, &err);
         trim_ask(w);
     }
-    return rc == KVS_ENOMEM ? rc : 1;
+    return 1;
 }

@@ -318,6 +318,7 @@ static void read_run(struct kvs_work *work)
     }
     kvs_buf_init(&k.out, w->host, &wal_memory);
     read->rc = batches_read(&k, &err);
+    read->rc = is_lack(read->rc, &err) ? KVS_ENOMEM : read->rc; /* it may work again */
     if (read->rc == KVS_ENOTFOUND && k.covered != STREAM_DROPPED) {
         int more = history_read(w);
 

@@ -141,6 +141,21 @@ static int tail_scan(struct reader *r, const struct segment *s, uint64_t missing
     return 0;
 }
 
+/* Whether the disk cannot read the place of the next frame, or what is left of that frame. */
+static int tail_is_unreadable(struct reader *r, const struct segment *s)
+{
+    struct kvs_error ignored; /* tail_scan has just read the same */
+    uint8_t sector[FRAME_ALIGN];
+    size_t len;
+
+    for (uint64_t at = 0; at == 0 || at < s->torn; at += sizeof sector) {
+        if (sectors_read(r->w, r->file, s->end + at, sector, sizeof sector, &len, &ignored) == 1) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
 static int tail(struct recovery *v, struct reader *r, struct segment *s, struct kvs_error *err)
 {
     uint64_t torn = 0;
@@ -156,6 +171,7 @@ static int tail(struct recovery *v, struct reader *r, struct segment *s, struct 
                        err);
     }
     s->torn = torn;
+    v->is_tail_unreadable = rc == 0 && tail_is_unreadable(r, s);
     if (rc == 0 && torn > 0) {
         v->report->torn_bytes += torn;
         KVS_LOG(v->w->host, KVS_LOG_WARN, "torn_tail_cut",
@@ -259,7 +275,8 @@ static int rewrite(struct reader *r, uint64_t from, uint64_t to, struct kvs_erro
             return damaged(r, from, "it was truncated while it was being read", err);
         }
         bytes.ptr = (const char *)p;
-        rc = rc != 0 ? rc : fs->write(fs->ctx, r->file, from, &bytes, 1, err);
+        /* The disk may return such sectors later, so they are not overwritten. */
+        rc = rc != 0 || r->has_holes ? rc : fs->write(fs->ctx, r->file, from, &bytes, 1, err);
         from += n;
     }
     rc = rc != 0 ? rc : fs->sync(fs->ctx, r->file, err);
@@ -521,6 +538,25 @@ static int clean_compare(struct recovery *v, int *ret_found, struct kvs_error *e
     return damage_in_file(v, rc, err);
 }
 
+/* After a crash, only the end of the last segment shows whether another frame was written. */
+static int unreadable_tail_check(struct recovery *v, struct kvs_error *err)
+{
+    struct segment *s = segment_newest(v->w);
+    char path[64];
+
+    if (!v->is_tail_unreadable || v->report->clean_shutdown || s->seq < v->manifest.closed_seq) {
+        return 0;
+    }
+    s->is_damaged = 1;
+    segment_path(path, s->seq);
+    return damage_in_segment(v, s->seq,
+                             kvs_err(err, KVS_ECORRUPT,
+                                     "'%s' is damaged at offset %" PRIu64
+                                     ": the disk cannot read it. " WAL_RESTORE,
+                                     path, s->end),
+                             err);
+}
+
 /* Removes the marker, which is wrong as soon as frames are written. */
 static int clean_remove(struct wal *w, struct kvs_error *err)
 {
@@ -563,6 +599,7 @@ static int read_all(struct recovery *v, struct kvs_error *err)
     }
     rc = rc != 0 ? rc : end_check(v, v->manifest.number, err);
     rc = rc != 0 ? rc : clean_compare(v, &clean, err);
+    rc = rc != 0 ? rc : unreadable_tail_check(v, err);
     rc = rc != 0 ? rc : damage_in_segment(v, UINT64_MAX, voids_check(w, err), err);
     rc = rc != 0 ? rc : damage_judge(v, err);
     if (rc == 0) {
@@ -574,11 +611,13 @@ static int read_all(struct recovery *v, struct kvs_error *err)
     return rc;
 }
 
-int wal_salvage(void *self, const struct kvs_recover_ops *ops, const struct kvs_salvage *salvage,
-                void *arg, struct kvs_recover_report *ret_report, struct kvs_error *err)
+int wal_salvage_remains(void *self, const struct kvs_recover_ops *ops,
+                        const struct kvs_salvage *salvage, kvs_gap_fn *gap, void *arg,
+                        struct kvs_recover_report *ret_report, struct kvs_error *err)
 {
     struct wal *w = self;
-    struct recovery v = {.w = w, .ops = ops, .salvage = salvage, .arg = arg, .report = ret_report};
+    struct recovery v = {
+        .w = w, .ops = ops, .salvage = salvage, .gap = gap, .arg = arg, .report = ret_report};
     struct kvs_error unwanted = {0};
     int rc;
 
@@ -600,6 +639,12 @@ int wal_salvage(void *self, const struct kvs_recover_ops *ops, const struct kvs_
     atomic_store_explicit(&w->open, !w->stopping, memory_order_release);
     (void)pthread_mutex_unlock(&w->streams_lock);
     return 0;
+}
+
+int wal_salvage(void *self, const struct kvs_recover_ops *ops, const struct kvs_salvage *salvage,
+                void *arg, struct kvs_recover_report *ret_report, struct kvs_error *err)
+{
+    return wal_salvage_remains(self, ops, salvage, NULL, arg, ret_report, err);
 }
 
 int wal_recover(void *self, const struct kvs_recover_ops *ops, void *arg,

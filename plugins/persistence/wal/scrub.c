@@ -37,7 +37,7 @@ struct scrub {
 
 static int is_damage(int rc)
 {
-    return rc == KVS_ECORRUPT || rc == KVS_ENOTFOUND || rc == KVS_EIO;
+    return rc == KVS_ECORRUPT || rc == KVS_ENOTFOUND;
 }
 
 /* Whether the journal may be written. Called with `turn` held. */
@@ -48,14 +48,10 @@ static int is_writable(struct wal *w)
 
 static int file_open(struct scrub *c, const char *path, uint32_t flags, struct kvs_error *err)
 {
-    const struct kvs_fs *fs = c->w->host->fs;
-    int rc;
-
     c->r = (struct reader){.w = c->w};
     c->bytes += OPEN_BYTES;
     (void)snprintf(c->r.path, sizeof c->r.path, "%.63s", path);
-    rc = fs->open(fs->ctx, path, KVS_FS_READ | flags, &c->r.file, err);
-    return rc != 0 ? rc : fs->file_size(fs->ctx, c->r.file, &c->r.size, err);
+    return file_open_sized(c->w, path, KVS_FS_READ | flags, &c->r.file, &c->r.size, err);
 }
 
 /* ---- asking for snapshots -------------------------------------------------------------------- */

@@ -40,6 +40,7 @@ struct file {
     uint64_t at, size;
     uint8_t *stored, *raw;
     size_t stored_cap, raw_cap;
+    int is_head_lost;
 };
 
 static int broken(const struct file *f, uint64_t offset, const char *what, struct kvs_error *err)
@@ -60,15 +61,14 @@ static int room_for(struct file *f, uint8_t **at, size_t *cap, size_t n, struct 
 
 static int read_exact(struct file *f, void *buf, size_t n, struct kvs_error *err)
 {
-    const struct kvs_fs *fs = f->w->host->fs;
     size_t got = 0;
-    int rc = fs->read(fs->ctx, f->file, f->at, buf, n, &got, err);
+    int rc = sectors_read(f->w, f->file, f->at, buf, n, &got, err);
 
-    if (rc == 0 && got < n) {
+    if (rc >= 0 && got < n) {
         return broken(f, f->at, "the file is truncated", err);
     }
     f->at += n;
-    return rc;
+    return rc < 0 ? rc : 0;
 }
 
 static const struct kvs_compression_ops *codec_by_id(struct wal *w, uint32_t id, void **ret_self)
@@ -229,9 +229,8 @@ static int read_one(struct recovery *v, const struct snapshot_file *found, struc
     int rc;
 
     f->at = 0;
-    f->size = found->size;
     snapshot_path(f->path, found->stream, found->offset, 0);
-    rc = fs->open(fs->ctx, f->path, KVS_FS_READ, &f->file, err);
+    rc = file_open_sized(w, f->path, KVS_FS_READ, &f->file, &f->size, err);
     if (rc == 0) {
         rc = read_file(f, v->ops, v->arg, &info, err);
         fs->close(fs->ctx, f->file);
@@ -284,6 +283,111 @@ int snapshot_check(struct reader *r, const struct kvs_snapshot_info *which, stru
     return rc;
 }
 
+/* ---- a damaged file -------------------------------------------------------------------------- */
+
+/* Moves f->at on to the next place that looks like a block with an index from *index on, and sets
+ * that; otherwise to the end of the file. The last intact block has ended at `since`. */
+static int block_find(struct file *f, uint64_t since, uint32_t *index, struct kvs_error *err)
+{
+    struct reader r = {.w = f->w, .file = f->file, .size = f->size};
+    const uint8_t *h;
+    int rc;
+
+    for (; (rc = reader_at(&r, f->at, SNAPSHOT_BLOCK_HEADER, &h, err)) == 0 && h != NULL; f->at++) {
+        uint32_t stored_len = kvs_get_u32(h + 4), raw_len = kvs_get_u32(h + 8);
+        uint32_t found = kvs_get_u32(h + 12);
+
+        if (stored_len <= raw_len && raw_len <= KVS_SNAPSHOT_BLOCK_MAX && found >= *index &&
+            found - *index <= (f->at - since) / SNAPSHOT_BLOCK_HEADER &&
+            (raw_len > 0 ? stored_len > 0 : f->at + SNAPSHOT_BLOCK_HEADER == f->size)) {
+            *index = found;
+            break;
+        }
+    }
+    f->at = h == NULL ? f->size : f->at;
+    r.file = NULL;
+    reader_close(&r);
+    return rc;
+}
+
+/* Like read_block. If the header of the file is damaged, its codec is only the first guess. */
+static int block_guess(struct file *f, uint32_t index, uint32_t codec_id, struct kvs_slice *ret_raw,
+                       struct kvs_error *err)
+{
+    const struct kvs_host *host = f->w->host;
+    uint64_t at = f->at;
+    void *self = NULL;
+    const void *codec = codec_by_id(f->w, codec_id, &self);
+    int rc = read_block(f, index, codec, self, ret_raw, err);
+
+    for (uint32_t i = 0; f->is_head_lost && (rc == KVS_ECORRUPT || rc == KVS_ENOTFOUND) &&
+                         host->each(host->ctx, KVS_KIND_COMPRESSION, i, NULL, &codec, &self) == 0;
+         i++) {
+        f->at = at;
+        rc = read_block(f, index, codec, self, ret_raw, err);
+    }
+    return rc;
+}
+
+static int blocks_salvage(struct recovery *v, struct file *f, uint64_t stream, uint32_t codec_id,
+                          struct kvs_error *err)
+{
+    uint64_t since = f->at;
+    uint32_t next = 0;
+    int rc = 0, has_ended = 0;
+
+    while (rc == 0 && !has_ended) {
+        struct kvs_slice raw = {NULL, 0};
+        uint32_t index = next;
+        uint64_t at;
+
+        rc = block_find(f, since, &index, err);
+        at = f->at;
+        if (rc != 0 || at == f->size) {
+            return rc != 0 ? rc : v->gap(v->arg, stream, f->size - since, err);
+        }
+        rc = block_guess(f, index, codec_id, &raw, err);
+        if (rc == KVS_ECORRUPT) {
+            f->at = at + 1;
+            rc = 0;
+            continue;
+        }
+        rc = rc != 0 || index == next ? rc : v->gap(v->arg, stream, at - since, err);
+        rc = rc != 0 || raw.len == 0 ? rc : v->ops->snapshot_block(v->arg, stream, raw, err);
+        has_ended = raw.len == 0;
+        next = index + 1;
+        since = f->at;
+    }
+    return rc;
+}
+
+int snapshot_remains(struct recovery *v, const char *path, uint64_t stream, uint64_t offset,
+                     struct kvs_error *err)
+{
+    struct kvs_snapshot_info info = {.stream = stream, .offset = offset};
+    struct file f = {.w = v->w};
+    uint32_t codec_id = 0;
+    int rc;
+
+    (void)snprintf(f.path, sizeof f.path, "%s", path);
+    rc = file_open_sized(v->w, path, KVS_FS_READ, &f.file, &f.size, err);
+    rc = rc != 0 ? rc : read_head(&f, &info, &codec_id, err);
+    if (rc == KVS_ECORRUPT) {
+        info = (struct kvs_snapshot_info){.stream = stream, .offset = offset};
+        f.is_head_lost = 1;
+        f.at = 0;
+        rc = 0;
+    }
+    rc = rc != 0 ? rc : v->gap(v->arg, stream, f.file == NULL ? KVS_GAP_ALL : 0, err);
+    rc = rc != 0 ? rc : v->ops->snapshot_begin(v->arg, &info, err);
+    rc = rc != 0 || f.file == NULL ? rc : blocks_salvage(v, &f, stream, codec_id, err);
+    if (f.file != NULL) {
+        v->w->host->fs->close(v->w->host->fs->ctx, f.file);
+    }
+    file_fini(&f);
+    return rc != 0 ? rc : v->ops->snapshot_end(v->arg, stream, err);
+}
+
 /* ---- the directory --------------------------------------------------------------------------- */
 
 struct listing {
@@ -295,15 +399,20 @@ struct listing {
     struct kvs_error *err;
 };
 
-/* Parses a file name. Returns 1 for "<stream>-<offset>.snap", 2 for the same with ".tmp", otherwise
- * 0. */
+const char *snapshot_name_read(const char *name, uint64_t *ret_stream, uint64_t *ret_offset)
+{
+    return strlen(name) < 38 || !hex16(name, ret_stream) || name[16] != '-' ||
+                   !hex16(name + 17, ret_offset) || strncmp(name + 33, ".snap", 5) != 0
+               ? NULL
+               : name + 38;
+}
+
+/* Returns 1 for the name of a snapshot, 2 for the same with ".tmp", otherwise 0. */
 static int name_read(const char *name, uint64_t *ret_stream, uint64_t *ret_offset)
 {
-    if (strlen(name) < 38 || !hex16(name, ret_stream) || name[16] != '-' ||
-        !hex16(name + 17, ret_offset)) {
-        return 0;
-    }
-    return strcmp(name + 33, ".snap") == 0 ? 1 : strcmp(name + 33, ".snap.tmp") == 0 ? 2 : 0;
+    const char *rest = snapshot_name_read(name, ret_stream, ret_offset);
+
+    return rest == NULL ? 0 : rest[0] == '\0' ? 1 : strcmp(rest, ".tmp") == 0 ? 2 : 0;
 }
 
 static int find_visit(void *arg, const char *name)
@@ -336,12 +445,11 @@ static int size_find(struct wal *w, struct snapshot_file *f, struct kvs_error *e
     int rc;
 
     snapshot_path(path, f->stream, f->offset, 0);
-    rc = fs->open(fs->ctx, path, KVS_FS_READ, &file, err);
+    rc = file_open_sized(w, path, KVS_FS_READ, &file, &f->size, err);
     if (rc == 0) {
-        rc = fs->file_size(fs->ctx, file, &f->size, err);
         fs->close(fs->ctx, file);
     }
-    return rc;
+    return rc == KVS_ECORRUPT ? 0 : rc; /* read_one reports it */
 }
 
 int snapshots_find(struct recovery *v, struct snapshot_file **ret_list, struct kvs_error *err)

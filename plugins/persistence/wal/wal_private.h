@@ -7,7 +7,7 @@
  *   writer.c          group commit on the journal thread; sync.c makes it durable
  *   segment.c         creates segment files
  *   history.c         segments that recovery no longer needs: kept for a while, reused, removed
- *   recover.c         reads the journal at startup; frames.c reads one file
+ *   recover.c         reads the journal at startup; frames.c reads one file, sectors.c its bytes
  *   snapshot.c        writes snapshots on a separate thread; snapshot_read.c reads them
  *   drop.c            drops streams
  *   runs.c            an index of where batches are; read.c reads them, detail.c has a more exact
@@ -16,6 +16,7 @@
  *   blob.c            small named files
  *   manifest.c        how far each stream had got, so that recovery notices what is missing
  *   damage.c          which streams lack records after damage
+ *   remains.c         what is left of a stream whose snapshot is damaged
  *   scrub.c           checks the files in the background
  *
  * Terms:
@@ -74,8 +75,22 @@ struct reader {
     size_t cap;
     uint64_t start; /* position of buf[0] in the file */
     size_t len;
+    uint32_t has_holes; /* buf has zeros in place of sectors that the disk cannot read */
 };
 
+/* Whether the disk has lost what was asked for, unlike a lack of rights, descriptors or memory.
+ * File systems with checksums have codes of their own for that. */
+int is_lost_by_disk(int rc, const struct kvs_error *err);
+/* Whether the server lacks memory, descriptors or rights: that says nothing about the file. */
+int is_lack(int rc, const struct kvs_error *err);
+/* Opens a file and finds its size. If the disk has lost it, returns KVS_ECORRUPT. */
+int file_open_sized(struct wal *w, const char *path, uint32_t flags, struct kvs_file **ret_file,
+                    uint64_t *ret_size, struct kvs_error *err);
+/* Reads up to `len` bytes. Sectors that the disk cannot read become zeros, which no checksum
+ * accepts: so they are damage like any other, and the rest of the file can be used. Returns 1 if
+ * there were any, 0, or an error. */
+int sectors_read(struct wal *w, struct kvs_file *file, uint64_t offset, void *to, size_t len,
+                 size_t *ret_len, struct kvs_error *err);
 /* If the buffer is smaller than n bytes, replaces it with a larger, empty one. Returns 0 or
  * KVS_ENOMEM. */
 int buffer_room(struct wal *w, uint8_t **at, size_t *cap, size_t n);
@@ -469,12 +484,14 @@ struct recovery {
     uint64_t total_bytes;
     /* For damage.c. salvage NULL: the first damage ends the recovery. */
     const struct kvs_salvage *salvage;
+    kvs_gap_fn *gap;              /* NULL: the service takes no remains */
     struct manifest manifest;     /* all 0: there is none */
     struct stream_map listed;     /* the offset of each snapshot that the manifest names */
     struct stream_map unreadable; /* 1 + offset of each damaged snapshot */
     struct stream_map passed;     /* the end of the batches that the service has got */
     struct stream_map last;       /* the end of the last batch in the journal */
     struct kvs_error cause;       /* the first damage that was found */
+    uint32_t is_tail_unreadable;  /* the disk cannot read what follows the last frame */
 };
 
 /* Checks the header of a segment, and copies its fields to s. */
@@ -487,6 +504,9 @@ int wal_recover(void *self, const struct kvs_recover_ops *ops, void *arg,
                 struct kvs_recover_report *ret_report, struct kvs_error *err);
 int wal_salvage(void *self, const struct kvs_recover_ops *ops, const struct kvs_salvage *salvage,
                 void *arg, struct kvs_recover_report *ret_report, struct kvs_error *err);
+int wal_salvage_remains(void *self, const struct kvs_recover_ops *ops,
+                        const struct kvs_salvage *salvage, kvs_gap_fn *gap, void *arg,
+                        struct kvs_recover_report *ret_report, struct kvs_error *err);
 /* Writes the marker of a clean shutdown. */
 int clean_write(struct wal *w, struct kvs_error *err);
 
@@ -517,6 +537,12 @@ void damage_tell(struct wal *w, const struct kvs_error *what, const char *effect
 void damage_set_aside(struct wal *w, const char *path);
 /* Whether any stream is still damaged. On the journal thread. */
 int damage_remains(struct wal *w);
+
+/* The end of what the service has got of a stream, or STREAM_DROPPED. */
+uint64_t damage_reached(const struct recovery *v, uint64_t stream);
+
+/* remains.c. Passes what remains of the damaged streams whose snapshots are lost. */
+int remains_pass(struct recovery *v, struct kvs_error *err);
 
 /* scrub.c */
 struct scrub;
@@ -563,6 +589,11 @@ int snapshots_find(struct recovery *v, struct snapshot_file **ret_list, struct k
 /* Passes the snapshots to the service. */
 int snapshots_read(struct recovery *v, const struct snapshot_file *list, struct kvs_error *err);
 void snapshots_forget(struct recovery *v, struct snapshot_file *take_list);
+/* Passes the intact blocks of a damaged snapshot file to the service, and the gaps between them. */
+int snapshot_remains(struct recovery *v, const char *path, uint64_t stream, uint64_t offset,
+                     struct kvs_error *err);
+/* Parses a file name that begins with "<stream>-<offset>.snap". Returns what follows, or NULL. */
+const char *snapshot_name_read(const char *name, uint64_t *ret_stream, uint64_t *ret_offset);
 /* Checks the block of an open snapshot file that is at at->pos, or its header if that is 0, and
  * advances `at`. Sets *ret_done after the last block. */
 int snapshot_check(struct reader *r, const struct kvs_snapshot_info *which, struct place *at,

@@ -218,7 +218,9 @@ static void begin_turn(void *arg)
                                     .arg_count = a->map != NULL ? 2 : 0,
                                     .timeout_ms = WAIT_MS_MAX + CALL_MS,
                                     .cb = on_map};
-    a->is_fetching = a->is_active && a->host->call(a->host->ctx, &a->map_call, NULL) == 0;
+    /* A wrong clock would date backups wrongly, and delete those that it takes to be old. */
+    a->is_fetching = a->is_active && kvs_clock_is_judged(a->host) &&
+                     a->host->call(a->host->ctx, &a->map_call, NULL) == 0;
     a->is_in_turn = a->is_fetching;
     if (!a->is_in_turn) {
         end_turn(a, retry_ms(a));

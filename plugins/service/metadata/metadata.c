@@ -144,6 +144,7 @@ static void role_arrives(struct kvs_task *task)
         self->quorum_ns = self->command_ns = 0;
         self->refusing_seen = -1; /* current refusals might not be recorded yet */
         memset(self->nodes, 0, sizeof self->nodes);
+        clocks_forget(self);
     } else if (role != KVS_CONSENSUS_LEADER) {
         self->leading = 0;
     }
@@ -358,6 +359,7 @@ static int metadata_init(const struct kvs_host *host, const void *conf, void **r
         goto fail;
     }
     levels_view(self);
+    kvs_clock_set(host, KVS_CLOCK_UNJUDGED);
     host->ready_set(host->ctx, "metadata", 0, "the metadata quorum has no leader yet");
     (void)kvs_tokens_set(host, 0, kvs_slice(NULL, 0)); /* the tokens arrive with the first view */
     *ret_self = self;

@@ -22,7 +22,7 @@
  * Files: machine/ (the replicated state, which does not use the other files); metadata.c (life
  * cycle, consensus, waiting, proposals), lead.c (who answers), monitor.c (periodic work of the
  * leader), lease.c (leases and fencing), sideline.c (slow and cut-off nodes), claim.c (members
- * without data), setback.c (disks that were set back), members.c, reach.c, status/ (information for
+ * without data), setback.c (disks that were set back), clocks.c (the time of the majority), members.c, reach.c, status/ (information for
  * people), map.c (the map), guide.c (refers clients to storage servers), page.c (lists in pages),
  * tables.c, replicas.c, cluster.c, tokens.c, admin.c, quorum.c (requests of clients and operators),
  * peers.c (requests of storage servers), methods.c and schemas.c (the declarations of methods). */
@@ -33,6 +33,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "../clocks.h"
 #include "../timing.h"
 #include "kvs/consensus.h"
 #include "kvs/service.h"
@@ -161,6 +162,19 @@ struct joining {
     char why[384];
 };
 
+/* R24; clocks.c. */
+struct clocks {
+    struct clock_sample {
+        int64_t zero_ms;
+        uint64_t heard_ns;                      /* 0: never */
+    } samples[META_NODE_MAX + META_MEMBER_MAX]; /* of the leader: by slot, then by member */
+    uint64_t disputed_ns;                       /* since when it has heard clocks that differ */
+    struct clock_link link;
+    struct kvs_call call; /* in which a follower reports its clock */
+    char *body;           /* NULL: no call in progress */
+    uint64_t sent_ns;
+};
+
 struct metadata {
     const struct kvs_host *host;
     const struct metadata_conf *conf;
@@ -233,6 +247,7 @@ struct metadata {
     char *telling_body;      /* NULL: no such call in progress */
     uint64_t told_ns;
     struct joining joining;
+    struct clocks clocks;
     /* The last standby that has asked to vote while there was only one voter, and when. */
     char candidate[META_NODE_ID_SIZE];
     uint64_t candidate_ns;
@@ -358,6 +373,19 @@ kvs_handler_fn cluster_recover;
 #define SETBACK_ADVICE                                                                             \
     "put the newer data directories of the metadata servers back, or continue without the later "  \
     "changes: kvsctl cluster recover"
+/* clocks.c, on loop 0. Every member with a view calls clocks_tick, and a new leader clocks_forget.
+ * The leader passes each report to clocks_heard, and responds with clocks_response. */
+#define CLOCK_WRONG_MS 2000 /* a server whose clock is off by more is sidelined */
+void clocks_tick(struct metadata *self, uint64_t now);
+void clocks_forget(struct metadata *self);
+void clocks_heard(struct metadata *self, const char *id, const json_t *report);
+json_t *clocks_response(struct metadata *self);
+/* The id of each server once, or NULL, for i below node_count + member_count. */
+const char *clocks_server(const struct meta_state *s, uint32_t i);
+/* *ret_ms: how far its clock is ahead of the cluster's time or, without one, of this server's
+ * clock. Returns 0 if that is unknown. */
+int clocks_offset(const struct metadata *self, const char *id, int64_t *ret_ms);
+kvs_handler_fn quorum_clock;
 /* claim.c: every member calls claim_lost once a second. */
 void claim_lost(struct metadata *self);
 int claim_allows_founding(const struct metadata *self);
@@ -375,8 +403,6 @@ struct node_memory traffic_memory(const struct metadata *self, uint32_t slot);
 /* How much of its memory limit the node uses, without what it can evict; 0: there is no limit, or
  * the node is down. */
 uint32_t traffic_memory_percent(const struct metadata *self, uint32_t slot);
-/* *ret_off_ms: how far the node's clock is ahead of this server's. Returns 0 if it is unknown. */
-int traffic_clock(const struct metadata *self, uint32_t slot, int64_t *ret_off_ms);
 /* The number of partitions whose last writes failed because that node's disk was full. */
 uint64_t traffic_full(const struct metadata *self, uint32_t slot);
 uint64_t traffic_lag(const struct metadata *self, uint32_t slot);     /* records to catch up with */
@@ -535,7 +561,7 @@ void tokens_tell(struct metadata *self);
 int tokens_required(const struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 46
+#define METADATA_METHOD_COUNT 47
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

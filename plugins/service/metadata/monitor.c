@@ -314,6 +314,7 @@ static void monitor_tick(void *arg)
     join_tick(self, now);
     if (self->view != NULL && !self->draining) {
         name_self(self, now);
+        clocks_tick(self, now);
     }
     if (!self->leading || self->view == NULL || self->draining) {
         self->monitor_ns = 0;

@@ -58,9 +58,10 @@ static void registered(struct metadata *self, struct kvs_request *req)
     }
     json_decref(body);
     metadata_reply(self, req, 200,
-                   json_pack("{s:s, s:I, s:I, s:s, s:b}", "id", n->id, "node_epoch",
+                   json_pack("{s:s, s:I, s:I, s:s, s:b, s:o}", "id", n->id, "node_epoch",
                              (json_int_t)n->node_epoch, "version", (json_int_t)s->version,
-                             "cluster_id", s->cluster_id, "set_back", (int)n->was_set_back));
+                             "cluster_id", s->cluster_id, "set_back", (int)n->was_set_back, "clock",
+                             clocks_response(self)));
 }
 
 /* R9: whether the request comes from the storage service in this process, whose former process has
@@ -198,13 +199,14 @@ static void heartbeat_reply(struct metadata *self, struct kvs_request *req,
     uint64_t lease_ms = n->state == NODE_FENCED ? 0 : renew_lease(self, (uint32_t)(n - s->nodes));
 
     metadata_reply(self, req, 200,
-                   json_pack("{s:I, s:s, s:I, s:b, s:I, s:I, s:b, s:b}", "version",
+                   json_pack("{s:I, s:s, s:I, s:b, s:I, s:I, s:b, s:b, s:o}", "version",
                              (json_int_t)s->version, "state", STATES[n->state], "lease_ms",
                              (json_int_t)lease_ms, "may_shutdown", may_shutdown,
                              "session_timeout_ms", (json_int_t)metadata_session_timeout(self),
                              "heartbeat_ms", (json_int_t)setting_get(s, SETTING_HEARTBEAT_INTERVAL),
                              "ping", (int)self->needs_pings, "others_stall",
-                             evidence_others_stall(self, (uint32_t)(n - s->nodes))));
+                             evidence_others_stall(self, (uint32_t)(n - s->nodes)), "clock",
+                             clocks_response(self)));
 }
 
 /* Called after a step of the shutdown. Responds with the current state of the node, which may exit
@@ -320,6 +322,7 @@ static void heartbeat(struct metadata *self, struct kvs_request *req, const json
     self->nodes[slot].confirms_reads = (uint32_t)flag_of(body, "confirms_reads");
     levels_heard(self, slot, body);
     traffic_take(self, slot, json_object_get(body, "stats"));
+    clocks_heard(self, n->id, json_object_get(body, "stats"));
     if (!leaving || !shutdown_step(self, req, n, slot, flag_of(body, "for_disk"))) {
         heartbeat_reply(self, req, n, 0);
     }

@@ -56,6 +56,10 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "{node: string, state: 'online'|'catching_up'|'rebuilding'|'failed'|'absent'|'unreachable', "
      "role?: 'none'|'leader'|'follower', leader_epoch?: integer, leo?: integer (Log end offset.), "
      "last_epoch?: integer (Leader epoch of its last record.), "
+     "damaged?: boolean (Its files lack records.), "
+     "snapshot_loss?: {bytes?: integer (Missing if the whole file is lost.), items?: integer "
+     "(Roughly; 0 if unknown.), incomplete: integer (Collections that lack parts.), "
+     "incomplete_keys: [string]}, "
      "hw?: integer|null (High watermark: all records below it are committed.), lag?: integer "
      "(Records behind the leader.), items?: integer, bytes?: integer, memory_bytes?: integer, "
      "reads?: integer (Reads of an item or a page since the server started.), hits?: integer (Gets "
@@ -85,7 +89,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "heard_ms_ago?: integer|null, leads?: integer, holds?: integer, version?: string, "
      "configuration?: string, items?: integer, bytes?: integer, memory_limit_bytes?: integer, "
      "sidelined?: {slow_disk: boolean, cut_off: boolean, disk_full: boolean, "
-     "slow_replica?: boolean, flapping?: boolean} "
+     "slow_replica?: boolean, flapping?: boolean, clock?: boolean} "
      "(Why the cluster drains it.), "
      "evictable_bytes?: integer, full_partitions?: integer, " FLOWS
      ", history?: [{at?: integer, " FLOWS "}]}"},

@@ -30,6 +30,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "../clocks.h"
 #include "kvs/binary.h"
 #include "kvs/hashing.h"
 #include "kvs/service.h"
@@ -278,6 +279,8 @@ struct storage {
     /* These members are used only on loop 0. */
     struct map *newest;
     uint64_t incarnation, node_epoch;
+    uint64_t role_epoch; /* R24: node_epoch once the clock is judged, until then 0 */
+    struct clock_link clock;
     uint64_t heartbeat_sent_ns, heartbeat_ms;
     uint32_t registered, registering, register_refused, watching, refreshing, stopped, leaving;
     uint32_t removed;             /* an operator removed this server from the cluster */

@@ -86,7 +86,8 @@ static void part_work(struct part *part, uint64_t now_ms)
 {
     struct loop *l = &part->svc->loops[part->loop];
 
-    part->busy = partition_expire(part->partition, now_ms, WORK_MAX) == WORK_MAX;
+    part->busy = kvs_clock_is_judged(l->svc->host) &&
+                 partition_expire(part->partition, now_ms, WORK_MAX) == WORK_MAX;
     part->busy |= partition_evict(part->partition, WORK_MAX) >= WORK_MAX;
     part->busy |= partition_upkeep(part->partition) != 0;
     part->busy |= partition_forget(part->partition, l->forget_ms, WORK_MAX) == WORK_MAX;
@@ -343,6 +344,7 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
     s->host = host;
     s->conf = conf;
     host->random(host->ctx, &s->incarnation, sizeof s->incarnation);
+    kvs_clock_set(host, KVS_CLOCK_UNJUDGED);
     rc = host->find(host->ctx, KVS_KIND_PERSISTENCE, NULL, &ops, &s->persistence_self, err);
     if (rc == 0 && sodium_init() < 0) {
         rc = kvs_err(err, KVS_EIO, "cannot initialize libsodium");

@@ -385,7 +385,7 @@ static int has_forked(const json_t *partition)
     {
         uint64_t last = u_of(r, "last_epoch"), length = u_of(r, "leo");
 
-        if (!has(r, "last_epoch") || length == 0) {
+        if (!has(r, "last_epoch") || length == 0 || has(r, "snapshot_loss")) {
             return 0;
         }
         if (last > epoch || (last == epoch && length > newest)) {
@@ -415,6 +415,66 @@ static enum outcome ask_for_choice(struct ctl *ctl, const char *table, const jso
     return advise(ctl, "%s", again(ctl, " --from SERVER"));
 }
 
+/* If no running replica has more than the remains of a snapshot: the one with the most items. */
+static const char *fullest_remains(const json_t *partition)
+{
+    const json_t *r, *best = NULL;
+    size_t i;
+
+    json_array_foreach(json_object_get(partition, "replica_status"), i, r)
+    {
+        if (!has(r, "snapshot_loss") && u_of(r, "leo") > 0) {
+            return NULL;
+        }
+        if (has(r, "snapshot_loss") && (best == NULL || u_of(r, "items") > u_of(best, "items"))) {
+            best = r;
+        }
+    }
+    return best == NULL ? NULL : s_of(best, "node");
+}
+
+static const char *loss_text(struct ctl *ctl, const json_t *replica)
+{
+    const json_t *loss = json_object_get(replica, "snapshot_loss");
+
+    if (loss == NULL) {
+        return has(replica, "damaged") ? "; the writes from its first lost one on are missing" : "";
+    }
+    if (!has(loss, "bytes")) {
+        return "; its snapshot is lost, with all items that were not written since";
+    }
+    return textf(
+        ctl, "; %s of its snapshot are lost%s", bytes_text(ctl, u_of(loss, "bytes")),
+        u_of(loss, "items") == 0
+            ? ""
+            : textf(ctl, ", with about %s", plural(ctl, u_of(loss, "items"), "item", "items")));
+}
+
+/* Says what each running replica has, and what it lacks. */
+static void say_losses(struct ctl *ctl, const char *table, const json_t *partition)
+{
+    const json_t *r;
+    size_t i;
+
+    json_array_foreach(json_object_get(partition, "replica_status"), i, r)
+    {
+        const json_t *loss = json_object_get(r, "snapshot_loss");
+        const json_t *keys = json_object_get(loss, "incomplete_keys");
+
+        if (has(r, "items")) {
+            (void)fprintf(stderr, "%s/%" PRIu64 " on %s has %s%s\n", table, u_of(partition, "id"),
+                          s_of(r, "node"), plural(ctl, u_of(r, "items"), "item", "items"),
+                          loss_text(ctl, r));
+        }
+        if (u_of(loss, "incomplete") > 0) {
+            (void)fprintf(stderr, "  %s would be removed for lack of parts: %s%s\n",
+                          plural(ctl, u_of(loss, "incomplete"), "collection", "collections"),
+                          list_text(ctl, keys, NULL, ", "),
+                          u_of(loss, "incomplete") > json_array_size(keys) ? ", .." : "");
+        }
+    }
+}
+
 static enum outcome recover_run(struct ctl *ctl)
 {
     const char *word = ctl->line.words[0], *table;
@@ -427,6 +487,10 @@ static enum outcome recover_run(struct ctl *ctl)
     if (json_array_size(list) == 0) {
         tell(ctl, "nothing to recover: no leader is missing in %s", word);
         return DONE;
+    }
+    json_array_foreach(list, i, p)
+    {
+        say_losses(ctl, table, p);
     }
     if (!option_set(ctl, "accept-data-loss")) {
         (void)fail(ctl, MISUSED,
@@ -448,9 +512,10 @@ static enum outcome recover_run(struct ctl *ctl)
                                  path_of(ctl, "/v1/tables/%s/partitions/", table), u_of(p, "id"));
 
         ctl->act = textf(ctl, "%s was recovered", name);
-        p = ctl_send(
-            ctl, "POST", path,
-            json_pack("{s:b, s:s*}", "accept_data_loss", 1, "node", option_text(ctl, "from")));
+        p = ctl_send(ctl, "POST", path,
+                     json_pack("{s:b, s:s*}", "accept_data_loss", 1, "node",
+                               option_text(ctl, "from") != NULL ? option_text(ctl, "from")
+                                                                : fullest_remains(p)));
         if (p == NULL) {
             return ctl->outcome;
         }

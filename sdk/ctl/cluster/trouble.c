@@ -340,6 +340,7 @@ const char *node_state(struct ctl *ctl, const json_t *node, const struct standin
                : json_is_true(json_object_get(why, "slow_disk"))    ? "sidelined: slow disk"
                : json_is_true(json_object_get(why, "slow_replica")) ? "sidelined: slow"
                : json_is_true(json_object_get(why, "flapping"))     ? "sidelined: flapping"
+               : json_is_true(json_object_get(why, "clock"))        ? "sidelined: wrong clock"
                                                                     : "sidelined: cut off";
     }
     if (strcmp(state, "draining") == 0) {

@@ -218,7 +218,8 @@ struct kvs_host {
                      size_t new_size);
     void (*free)(void *ctx, const struct kvs_mem_tag *tag, void *ptr, size_t size);
 
-    /* The time in Unix ms, a monotonic clock in ns, and unpredictable random bytes. Thread-safe. */
+    /* This machine's time in Unix ms (but see kvs_now_ms), a monotonic clock in ns, and
+     * unpredictable random bytes. Thread-safe. */
     uint64_t (*now_ms)(void *ctx);
     uint64_t (*mono_ns)(void *ctx);
     void (*random)(void *ctx, void *buf, size_t len);
@@ -364,6 +365,10 @@ struct kvs_host {
     /* Counts the commands of a request with KVS_REQUEST_COMMANDS. method_stats has their durations
      * under "commands.read" and "commands.write". Only on loops. May be NULL. */
     void (*count_commands)(void *ctx, const struct kvs_commands *commands);
+    /* --- end of 1.4 --- */
+
+    /* What the cluster says about the time, for all plugins; see kvs_now_ms. May be NULL. */
+    int64_t *clock_zero_ms;
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */
@@ -425,14 +430,63 @@ static inline void kvs_free(const struct kvs_host *host, const struct kvs_mem_ta
     }
 }
 
-static inline uint64_t kvs_now_ms(const struct kvs_host *host)
-{
-    return host->now_ms(host->ctx);
-}
-
 static inline uint64_t kvs_mono_ns(const struct kvs_host *host)
 {
     return host->mono_ns(host->ctx);
+}
+
+/* The clock of one machine can be wrong, or jump. So a cluster of three or more servers agrees on
+ * the time, and its services keep the result as a *zero*: the Unix ms at which the monotonic clock
+ * of this machine began. In its place, there may be one of these: */
+#define KVS_CLOCK_OWN      0 /* no other clock counts */
+#define KVS_CLOCK_UNJUDGED 1 /* a service has yet to ask the cluster */
+/* By how much a clock may differ from the cluster's time, and still be used. */
+#define KVS_CLOCK_TOLERANCE_MS 1000
+
+static inline int64_t kvs_clock_get(const struct kvs_host *host)
+{
+    return host->clock_zero_ms == NULL ? KVS_CLOCK_OWN
+                                       : __atomic_load_n(host->clock_zero_ms, __ATOMIC_RELAXED);
+}
+
+static inline void kvs_clock_set(const struct kvs_host *host, int64_t zero_ms)
+{
+    if (host->clock_zero_ms != NULL) {
+        __atomic_store_n(host->clock_zero_ms, zero_ms, __ATOMIC_RELAXED);
+    }
+}
+
+static inline int kvs_clock_is_agreed(int64_t zero_ms)
+{
+    return zero_ms != KVS_CLOCK_OWN && zero_ms != KVS_CLOCK_UNJUDGED;
+}
+
+/* Until this is true, nothing may be deleted for its age. */
+static inline int kvs_clock_is_judged(const struct kvs_host *host)
+{
+    return kvs_clock_get(host) != KVS_CLOCK_UNJUDGED;
+}
+
+/* The zero by this machine's clock. */
+static inline int64_t kvs_clock_own(const struct kvs_host *host)
+{
+    return (int64_t)host->now_ms(host->ctx) - (int64_t)(kvs_mono_ns(host) / 1000000u);
+}
+
+/* The time in Unix ms: this machine's, unless its cluster has agreed on another. */
+static inline uint64_t kvs_now_ms(const struct kvs_host *host)
+{
+    uint64_t own_ms = host->now_ms(host->ctx), agreed_ms;
+    int64_t zero_ms = kvs_clock_get(host);
+
+    if (!kvs_clock_is_agreed(zero_ms)) {
+        return own_ms;
+    }
+    agreed_ms = (uint64_t)zero_ms + kvs_mono_ns(host) / 1000000u;
+    return own_ms + KVS_CLOCK_TOLERANCE_MS < agreed_ms ||
+                   agreed_ms + KVS_CLOCK_TOLERANCE_MS < own_ms
+               ? agreed_ms
+               : own_ms;
 }
 
 /* Without processor_ns, as in a simulation, all time counts. */

@@ -164,6 +164,9 @@ void kvs_mock_crash(struct kvs_mock *m, uint64_t seed);
  * valid until the next call of a file function. NULL if there is no such file. Damage survives a
  * crash. */
 uint8_t *kvs_mock_file(struct kvs_mock *m, const char *path, size_t *ret_len);
+/* From now on, reads fail with KVS_EIO if they touch the sector of 512 bytes with this offset of
+ * the file, until it is written again. A file has at most one such sector. */
+void kvs_mock_bad_sector(struct kvs_mock *m, const char *path, uint64_t offset);
 /* The names of all files, sorted, ending with NULL. Valid until the next call of a file
  * function. */
 const char *const *kvs_mock_files(struct kvs_mock *m);

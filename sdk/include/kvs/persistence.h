@@ -137,6 +137,9 @@ struct kvs_salvage {
     int (*damaged)(void *arg, uint64_t stream, const char *why, struct kvs_error *err);
 };
 
+#define KVS_GAP_ALL UINT64_MAX
+typedef int kvs_gap_fn(void *arg, uint64_t stream, uint64_t bytes, struct kvs_error *err);
+
 struct kvs_recover_report {
     uint64_t snapshot_count, batch_count, record_count, byte_count;
     uint64_t torn_bytes;     /* bytes of incomplete writes that were removed from the end */
@@ -261,6 +264,17 @@ struct kvs_persistence_ops {
     /* Whether a file that this stream depends on was found damaged, so that a new snapshot has to
      * replace it. Thread-safe, and cheap while there is no damage. */
     uint32_t (*needs_snapshot)(void *self, uint64_t stream);
+    /* --- end of 1.4 --- */
+    /* Like salvage, but a stream that has lost its snapshot, or a part of it, is passed again with
+     * what remains, before it is reported as damaged:
+     *
+     *   forget, gap, snapshot_begin, snapshot_block or gap.., snapshot_end, batch..
+     *
+     * Each `gap` stands for so many bytes of lost blocks; the first is 0, or KVS_GAP_ALL if the
+     * file is lost. The batches end before the first lost one. May be NULL. */
+    int (*salvage_remains)(void *self, const struct kvs_recover_ops *ops,
+                           const struct kvs_salvage *salvage, kvs_gap_fn *gap, void *arg,
+                           struct kvs_recover_report *ret_report, struct kvs_error *err);
 };
 
 #endif

@@ -502,6 +502,9 @@ void load_judge(struct world *w)
     if (text == NULL || history_read(&history, text, "history", stderr) != 0) {
         world_fail(w, "the history cannot be read");
     }
+    for (uint32_t i = 0; w->conf->clocks && i < history.count; i++) {
+        history.ops[i].slack_ns = CLOCKS_SLACK_MS * MS;
+    }
     history_check(&history, &limits, &verdict, stderr);
     if (verdict.violations + verdict.undecided > 0) {
         world_fail(w, "%u violations in the history, %u keys undecided", verdict.violations,

@@ -11,6 +11,7 @@
  *   operator.c    actions of operators: tables, indexes, moves; entries of the same list
  *   lasting.c     faults that stay, in place of that list; the cluster must make progress
  *   disks.c       disks that lose files, return older ones, or are set back
+ *   clocks.c      a clock that is wrong, and jumps
  *   client.c      clients, and the history of the responses they received
  *   batch.c       clients that send many operations at once
  *   pass.c        reading whole tables, page by page
@@ -54,6 +55,7 @@ struct conf {
     uint32_t lasting;    /* faults stay (lasting.c) */
     uint32_t links;      /* with lasting: many links break */
     uint32_t disks;      /* a disk loses what was synced (disks.c) */
+    uint32_t clocks;     /* the clock of one server jumps (clocks.c) */
     uint32_t verbose;    /* 1: print events; 2: also every call */
     const char *storage_plugin, *metadata_plugin;
 };
@@ -84,6 +86,7 @@ struct node {
     uint32_t is_harmed;    /* disks.c has changed its files */
     uint32_t log_ms;       /* how long it takes to write an entry of the consensus log; or 0 */
     uint64_t clock_rate;   /* units that its clock advances in a million of the world's */
+    int64_t clock_off_ms;  /* by how much its time of day is wrong */
     uint64_t answer_until; /* stopping: earlier requests may be answered until then */
     struct instance instances[PLUGIN_MAX];
     uint32_t instance_count;
@@ -279,6 +282,17 @@ void disks_judge(struct world *w);
  * the records between them were committed. The status must say so, and the operator then decides.
  * Since a whole copy exists, that may still lose nothing. */
 void disks_decide(struct world *w);
+
+/* ---- clocks.c -------------------------------------------------------------------------------- */
+
+/* How exactly a server knows the time of the majority: it has crossed two slow links, and clocks
+ * drift while a server is cut off. The steps of clocks.c are far larger. */
+#define CLOCKS_SLACK_MS 400u
+
+/* Schedules the steps of one server's clock, beside the other troubles. */
+void clocks_begin(struct world *w);
+/* Without other troubles: that server must lead nothing, and be named. Then its clock is set. */
+void clocks_judge(struct world *w);
 
 /* ---- client.c -------------------------------------------------------------------------------- */
 

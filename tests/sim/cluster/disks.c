@@ -11,7 +11,16 @@
 
 #define FILE_MAX 256u
 
-enum harm { HARM_MISSING, HARM_EMPTY, HARM_CUT, HARM_FLIPPED, HARM_OLDER, HARM_SET_BACK, HARMS };
+enum harm {
+    HARM_MISSING,
+    HARM_EMPTY,
+    HARM_CUT,
+    HARM_FLIPPED,
+    HARM_UNREADABLE,
+    HARM_OLDER,
+    HARM_SET_BACK,
+    HARMS
+};
 
 /* The files of a disk at one moment. */
 struct image {
@@ -101,7 +110,8 @@ static const struct image_file *file_choose(struct world *w, const struct image 
 
 static void harm(struct node *n)
 {
-    static const char *const NAMES[] = {"missing", "empty", "cut", "flipped", "older", "set back"};
+    static const char *const NAMES[] = {"missing",    "empty", "cut",     "flipped",
+                                        "unreadable", "older", "set back"};
     static const char *const FOLDERS[] = {"", "journal", "snapshots", "blobs"};
     struct image *now = world_alloc(sizeof *now);
     enum harm how = (enum harm)world_random(n->world, HARMS);
@@ -119,6 +129,8 @@ static void harm(struct node *n)
         (void)n->host->fs->remove(n->host->fs->ctx, f->path, NULL);
     } else if (how == HARM_FLIPPED && f->bytes.len > 0) {
         kvs_mock_file(n->mock, f->path, &len)[at] ^= 16;
+    } else if (how == HARM_UNREADABLE) {
+        kvs_mock_bad_sector(n->mock, f->path, at);
     } else if (how == HARM_OLDER || how == HARM_SET_BACK) {
         /* An older snapshot has another offset after the dash. */
         image_restore(n, now, f->path, how == HARM_OLDER ? strcspn(f->path, "-") : 0);

@@ -11,6 +11,7 @@
  *   a client is told that changes are gone only if a replica does not have them
  *   versions of a key increase, and nothing is returned twice after a cursor
  *   every write acknowledged after a follower got its first cursor is returned to it
+ *   no write that was acknowledged before it began comes as a change, or is missing from its copy
  *   without writes, its copy equals the table */
 #include <inttypes.h>
 #include <jansson.h>
@@ -50,13 +51,14 @@ struct follower {
     const char *table;
     struct place now, former; /* former: a place to return to */
     char listing[1024];
-    uint64_t since;  /* time of its first cursor; 0: it has none */
-    uint32_t is_new; /* it is still listing the table */
-    uint32_t starts; /* it receives a copy, which is incomplete */
-    uint32_t copies; /* it started with a copy (after=start) instead of a list */
-    uint32_t judges; /* it is listing the table to compare it with its copy */
-    uint32_t quiet;  /* the last page was empty */
-    uint32_t begun;  /* number of starts */
+    uint32_t notes_before; /* how many writes were acknowledged when it asked to begin */
+    uint64_t since;        /* time of its first cursor; 0: it has none */
+    uint32_t is_new;       /* it is still listing the table */
+    uint32_t starts;       /* it receives a copy, which is incomplete */
+    uint32_t copies;       /* it started with a copy (after=start) instead of a list */
+    uint32_t judges;       /* it is listing the table to compare it with its copy */
+    uint32_t quiet;        /* the last page was empty */
+    uint32_t begun;        /* number of starts */
     uint64_t pages, changes;
     struct seen {
         char key[32];
@@ -262,12 +264,43 @@ static void go_back(struct follower *f)
         f->former = f->now;
     } else if (what == 1 && f->former.cursor[0] != '\0') {
         f->now = f->former;
+    } else if (what == 2 && f == f->all->each) { /* one of them begins often */
+        begin_anew(f);
+    }
+}
+
+/* C13: fails if the follower has an item as it was before one of those writes. */
+static void check_copy(struct follower *f)
+{
+    for (uint32_t i = 0; i < f->notes_before; i++) {
+        const struct note *n = &f->all->notes[i];
+        const struct copy *c = strcmp(n->table, f->table) == 0 ? copy_of(f, n->key) : NULL;
+
+        if (c != NULL && c->there && is_newer(n->version, c->is)) {
+            world_fail(f->all->world, "a copy of %s lacks %s %u-%" PRIu64, f->table, n->key,
+                       n->version.epoch, n->version.offset);
+        }
+    }
+}
+
+/* C13: fails if this change is one of those writes. */
+static void check_change(const struct follower *f, const char *key, struct version_seen v)
+{
+    for (uint32_t i = 0; i < f->notes_before; i++) {
+        const struct note *n = &f->all->notes[i];
+
+        if (n->version.offset == v.offset && n->version.epoch == v.epoch &&
+            strcmp(n->key, key) == 0 && strcmp(n->table, f->table) == 0) {
+            world_fail(f->all->world, "a follower of %s has begun before %s %u-%" PRIu64, f->table,
+                       key, v.epoch, v.offset);
+        }
     }
 }
 
 /* The copy is complete: from now on no change may be missed. */
 static void take_copied(struct follower *f)
 {
+    check_copy(f);
     if (!f->starts) {
         world_fail(f->all->world, "a follower of %s was told twice that its copy is complete",
                    f->table);
@@ -293,6 +326,9 @@ static void take_change(struct follower *f, const json_t *change)
     if (!is_newer(v, c->changed)) {
         world_fail(f->all->world, "a follower of %s received %s %s after %u-%" PRIu64, f->table,
                    c->key, version, c->changed.epoch, c->changed.offset);
+    }
+    if (strcmp(kind, "copy") != 0) {
+        check_change(f, c->key, v);
     }
     c->changed = v;
     f->changes++;
@@ -405,6 +441,7 @@ static void ask(void *arg)
     params[n++] = lists ? "100" : f->now.cursor[0] == '\0' ? "0ms" : wait;
     if (cursor[0] == '\0' && !lists) {
         f->copies = f->starts;
+        f->notes_before = f->all->note_count;
         (void)snprintf(cursor, sizeof f->now.cursor, "%s", f->starts ? "start" : "now");
     }
     if (cursor[0] != '\0') {

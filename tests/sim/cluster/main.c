@@ -26,6 +26,7 @@ static const char USAGE[] =
     "  --lasting      faults stay, and the cluster must serve and report them meanwhile\n"
     "  --links        the same with many broken links between storage servers\n"
     "  --disks        a disk loses files, returns older ones, or is set back\n"
+    "  --clocks       the clock of one server is wrong, and jumps\n"
     "  --twice        run each seed two times: the digests must be equal\n"
     "  --must-fail    succeed if a seed fails: for plugins that break a rule\n"
     "  --service-storage FILE, --service-metadata FILE    plugins to try instead\n"
@@ -74,6 +75,9 @@ static uint64_t run(uint64_t seed)
     if (conf.disks) {
         disks_begin(w);
     }
+    if (conf.clocks) {
+        clocks_begin(w);
+    }
     if (conf.lasting) {
         lasting_run(w);
     } else {
@@ -92,6 +96,9 @@ static uint64_t run(uint64_t seed)
     wait_healed(w, HEAL_MS);
     if (conf.lasting) {
         lasting_judge(w);
+    }
+    if (conf.clocks) {
+        clocks_judge(w);
     }
     load_calm(w);
     wait_healed(w, HEAL_MS);
@@ -257,6 +264,7 @@ enum {
     LASTING,
     LINKS,
     DISKS,
+    CLOCKS,
     TWICE,
     MUST_FAIL,
     STORAGE_SO,
@@ -277,6 +285,7 @@ static const struct option OPTIONS[] = {
     {"lasting", no_argument, NULL, LASTING},
     {"links", no_argument, NULL, LINKS},
     {"disks", no_argument, NULL, DISKS},
+    {"clocks", no_argument, NULL, CLOCKS},
     {"twice", no_argument, NULL, TWICE},
     {"must-fail", no_argument, NULL, MUST_FAIL},
     {"service-storage", required_argument, NULL, STORAGE_SO},
@@ -325,6 +334,9 @@ int main(int argc, char **argv)
             break;
         case DISKS:
             conf.disks = 1;
+            break;
+        case CLOCKS:
+            conf.clocks = 1;
             break;
         case TWICE:
             twice = 1;

@@ -27,7 +27,8 @@ void node_set_clock(struct node *n)
 {
     uint64_t true_ms = WALL_MS + (n->world->now - START_NS) / MS;
 
-    kvs_mock_wall_jump(n->mock, (int64_t)true_ms - (int64_t)kvs_now_ms(n->host));
+    kvs_mock_wall_jump(n->mock,
+                       (int64_t)true_ms + n->clock_off_ms - (int64_t)n->host->now_ms(n->host->ctx));
 }
 
 /* ---- start and power failure ----------------------------------------------------------------- */

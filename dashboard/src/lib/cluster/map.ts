@@ -181,6 +181,9 @@ export function standing(n: Node, load: Load | undefined): Standing {
   if (n.sidelined?.slow_replica) {
     return { severity: 'warn', text: 'Slow' };
   }
+  if (n.sidelined?.clock) {
+    return { severity: 'warn', text: 'Wrong clock' };
+  }
   if (n.sidelined) {
     return { severity: 'warn', text: n.sidelined.slow_disk ? 'Slow disk' : 'Cut off' };
   }

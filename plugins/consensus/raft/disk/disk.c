@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * consensus-raft: raft_uv, the part of the library that writes the log and the snapshots. */
+#include <errno.h>
+
 #include "../raft_private.h"
 
 #define SEGMENT_BYTES (8u << 20)
@@ -42,6 +44,20 @@ static int is_cut_off(const char *text)
 {
     return strstr(text, "short read") != NULL || strstr(text, "has size") != NULL ||
            strstr(text, "has only") != NULL;
+}
+
+/* Whether the disk could not read a file. The library passes on only the texts of errno and libuv. */
+static int is_unreadable(const char *text)
+{
+    return strstr(text, strerror(EIO)) != NULL || strstr(text, uv_strerror(UV_EIO)) != NULL ||
+           strstr(text, strerror(EBADMSG)) != NULL || strstr(text, strerror(EUCLEAN)) != NULL;
+}
+
+int raft_load_error(int rv, const char *text, struct kvs_error *err)
+{
+    int is_written = strstr(text, "write") != NULL || strstr(text, "sync") != NULL;
+
+    return raft_error(is_unreadable(text) && !is_written ? RAFT_CORRUPT : rv, text, err);
 }
 
 int raft_error(int rv, const char *text, struct kvs_error *err)

@@ -527,8 +527,8 @@ int leaders_prefer(struct meta_work *w, const json_t *cmd, uint64_t *ret_moved)
 }
 
 /* R7: {"op":"partition.recover","table":name,"partition":n,"node":id?}: manual recovery of a
- * partition without a leader. Without "node", a member of the last known ELR becomes the leader,
- * else any live replica, and gives way to a fuller one (R21). "overrides":1 replaces a leader
+ * partition without a leader. Without "node", a damaged replica becomes the leader, else
+ * a member of the last known ELR, else any live replica, and gives way to a fuller one (R21). "overrides":1 replaces a leader
  * (R22).
  */
 int partition_recover(struct meta_work *w, const json_t *cmd)
@@ -557,7 +557,10 @@ int partition_recover(struct meta_work *w, const json_t *cmd)
 
         chosen = live && state_slot_in(p->replicas, p->replica_count, slot) ? (int32_t)slot : -1;
     } else {
-        chosen = choose_live(w, p, p->last_known, p->last_known_count);
+        /* A damaged replica gives up its remains if another leads, even an empty one. */
+        chosen =
+            w->level >= KVS_LEVEL_SALVAGE ? choose_live(w, p, p->damaged, p->damaged_count) : -1;
+        chosen = chosen >= 0 ? chosen : choose_live(w, p, p->last_known, p->last_known_count);
         chosen = chosen >= 0 ? chosen : choose_live(w, p, p->replicas, p->replica_count);
     }
     if (chosen < 0) {

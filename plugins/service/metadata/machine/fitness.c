@@ -19,7 +19,7 @@ uint32_t leader_cost(const struct meta_state *s, const struct meta_partition *p,
     if (s->level < KVS_LEVEL_PROOF) {
         return 0;
     }
-    cost += (n->drain & (DRAIN_SLOW | DRAIN_LATE | DRAIN_FLAPS)) != 0 ? COST_SLOW : 0;
+    cost += (n->drain & (DRAIN_SLOW | DRAIN_LATE | DRAIN_FLAPS | DRAIN_CLOCK)) != 0 ? COST_SLOW : 0;
     cost += (n->drain & (DRAIN_FULL | DRAIN_SHUTDOWN)) != 0 ? COST_NO_WRITES : 0;
     for (uint8_t i = 0; i < p->replica_count; i++) {
         const struct meta_node *other = &s->nodes[p->replicas[i]];

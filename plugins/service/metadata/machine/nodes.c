@@ -379,17 +379,18 @@ int node_shutdown(struct meta_work *w, const json_t *cmd)
 }
 
 /* R18: {"op":"node.sideline","id","node_epoch","slow":0|1,"cut":0|1,"full":0|1,"late":0|1,
- * "flaps":0|1}: sets or clears these causes for draining the node. */
+ * "flaps":0|1,"clock":0|1}: sets or clears these causes for draining the node. */
 int node_sideline(struct meta_work *w, const json_t *cmd)
 {
     struct meta_node *n;
-    uint64_t slow = 0, cut = 0, full = 0, late = 0, flaps = 0;
+    uint64_t slow = 0, cut = 0, full = 0, late = 0, flaps = 0, clock = 0;
     uint32_t slot, drain;
     int rc = node_of(w->s, cmd, &n, &slot);
 
     if (rc != 0 || command_u64(cmd, "slow", 1, &slow) != 0 ||
         command_u64(cmd, "cut", 1, &cut) != 0 || command_u64(cmd, "full", 1, &full) != 0 ||
-        command_u64(cmd, "late", 1, &late) != 0 || command_u64(cmd, "flaps", 1, &flaps) != 0) {
+        command_u64(cmd, "late", 1, &late) != 0 || command_u64(cmd, "flaps", 1, &flaps) != 0 ||
+        command_u64(cmd, "clock", 1, &clock) != 0) {
         return rc != 0 ? rc : KVS_EINVAL;
     }
     drain = (n->drain & ~DRAIN_SIDELINED) | (slow ? DRAIN_SLOW : 0) | (cut ? DRAIN_CUT : 0) |
@@ -397,6 +398,7 @@ int node_sideline(struct meta_work *w, const json_t *cmd)
     if (w->level >= KVS_LEVEL_PROOF) {
         drain |= (late ? DRAIN_LATE : 0) | (flaps ? DRAIN_FLAPS : 0);
     }
+    drain |= clock && w->level >= KVS_LEVEL_CLOCKS ? DRAIN_CLOCK : 0;
     if (drain == n->drain) {
         return COMMAND_NO_EFFECT;
     }

@@ -72,12 +72,14 @@ enum meta_node_state { NODE_ACTIVE = 0, NODE_FENCED = 1, NODE_DRAINING = 2, NODE
 #define DRAIN_SHUTDOWN 2u /* R13: its process is about to exit */
 #define DRAIN_DISK     4u /* with DRAIN_SHUTDOWN: it stays, but its disk is full or hangs */
 /* R18: it is sidelined, for a slow or full disk, or because its followers cannot reach it. */
-#define DRAIN_SLOW      8u
-#define DRAIN_CUT       16u
-#define DRAIN_FULL      32u
-#define DRAIN_LATE      64u /* from level 5, like the next */
-#define DRAIN_FLAPS     128u
-#define DRAIN_SIDELINED (DRAIN_SLOW | DRAIN_CUT | DRAIN_FULL | DRAIN_LATE | DRAIN_FLAPS)
+#define DRAIN_SLOW  8u
+#define DRAIN_CUT   16u
+#define DRAIN_FULL  32u
+#define DRAIN_LATE  64u /* from level 5, like the next */
+#define DRAIN_FLAPS 128u
+#define DRAIN_CLOCK 256u /* R24 */
+#define DRAIN_SIDELINED                                                                            \
+    (DRAIN_SLOW | DRAIN_CUT | DRAIN_FULL | DRAIN_LATE | DRAIN_FLAPS | DRAIN_CLOCK)
 
 struct meta_endpoint {
     char url[128];

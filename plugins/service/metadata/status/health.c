@@ -10,15 +10,13 @@
  * knows. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "metadata.h"
 
-#define SHOWN_MAX    20u /* tables listed as unavailable; further ones are only counted */
-#define NAMED_MAX    8u  /* tables named by an outage */
-#define MEMORY_HIGH  85u /* percent */
-#define CLOCK_OFF_MS 2000
+#define SHOWN_MAX   20u /* tables listed as unavailable; further ones are only counted */
+#define NAMED_MAX   8u  /* tables named by an outage */
+#define MEMORY_HIGH 85u /* percent */
 
 struct look {
     struct metadata *self;
@@ -250,16 +248,28 @@ static void look_table(struct look *l, const struct meta_table *t)
     }
 }
 
-static void look_clock(struct look *l, const char *id, int64_t off)
+/* R24 */
+static void look_clock(struct look *l, const char *id)
 {
-    char text[96], duration[32];
+    const struct meta_node *n = state_node(&l->self->view->state, id, NULL);
+    int is_sidelined = n != NULL && state_is_live(n) && (n->drain & DRAIN_CLOCK) != 0;
+    char text[128] = "had a wrong clock, and will soon lead again", duration[32];
+    int64_t off = 0;
 
-    if (off > CLOCK_OFF_MS || off < -CLOCK_OFF_MS) {
-        (void)snprintf(text, sizeof text, "has a clock that is %s %s: items expire %s there",
-                       kvs_duration_text((uint64_t)(off < 0 ? -off : off) / 1000 * 1000, duration),
-                       off < 0 ? "slow" : "fast", off < 0 ? "late" : "early");
-        add(l, "warn", id, "clock", text, "synchronize it with NTP, for example with chrony");
+    (void)clocks_offset(l->self, id, &off);
+    if (off > CLOCK_WRONG_MS || off < -CLOCK_WRONG_MS) {
+        (void)snprintf(
+            text, sizeof text, "has a clock that is %s %s: %s",
+            kvs_duration_text((uint64_t)((off < 0 ? -off : off) + 500) / 1000 * 1000, duration),
+            off < 0 ? "slow" : "fast",
+            kvs_clock_is_agreed(kvs_clock_get(l->self->host))
+                ? "it uses the time of the other servers"
+            : off < 0 ? "items expire late there"
+                      : "items expire early there");
+    } else if (!is_sidelined) {
+        return;
     }
+    add(l, "warn", id, "clock", text, "synchronize it with NTP, for example with chrony");
 }
 
 /* Counts the partitions that refuse writes because of this server's full disk: it leads them, or
@@ -506,31 +516,13 @@ static void look_node(struct look *l, uint32_t slot, uint32_t leads, uint32_t be
     look_space(l, slot, leads);
 }
 
-static int by_size(const void *a, const void *b)
-{
-    const int64_t *x = a, *y = b;
-
-    return (*x > *y) - (*x < *y);
-}
-
-/* Most clocks are right, so a clock far from the median is wrong, even if it is this server's. If
- * there are only two clocks, the other server's clock is reported. */
 static void look_clocks(struct look *l)
 {
     const struct meta_state *s = &l->self->view->state;
-    int64_t offsets[META_NODE_MAX + 1] = {0}, median, offset; /* the first is that of this server */
-    uint32_t n = 1;
 
-    for (uint32_t i = 0; i < s->node_count; i++) {
-        n += s->nodes[i].state == NODE_ACTIVE && traffic_clock(l->self, i, &offsets[n]);
-    }
-    qsort(offsets, n, sizeof *offsets, by_size);
-    median = n < 3 ? 0 : offsets[n / 2];
-    look_clock(l, l->self->host->node_id, -median);
-    for (uint32_t i = 0; i < s->node_count; i++) {
-        if (s->nodes[i].state == NODE_ACTIVE && traffic_clock(l->self, i, &offset) &&
-            strcmp(s->nodes[i].id, l->self->host->node_id) != 0) {
-            look_clock(l, s->nodes[i].id, offset - median);
+    for (uint32_t i = 0; i < s->node_count + s->member_count; i++) {
+        if (clocks_server(s, i) != NULL) {
+            look_clock(l, clocks_server(s, i));
         }
     }
 }

@@ -38,6 +38,8 @@ static const struct verdict {
      {timing_calm_ms, timing_link_ms, a_session}, "is sidelined: writes wait long for it"},
     {DRAIN_FLAPS, KVS_LEVEL_PROOF, "flaps", "flapping", evidence_flapping,
      {timing_calm_ms, at_once, at_once}, "is sidelined: it keeps losing its session"},
+    {DRAIN_CLOCK, KVS_LEVEL_CLOCKS, "clock", "clock", evidence_wrong_clock,
+     {a_session, at_once, at_once}, "is sidelined: its clock is wrong"},
     /* clang-format on */
 };
 
@@ -145,9 +147,10 @@ static void verdicts_propose(struct metadata *self, uint32_t slot, uint32_t bits
     }
     KVS_LOG(self->host, bits != 0 ? KVS_LOG_WARN : KVS_LOG_INFO, "node_sidelined",
             "node=%s slow_disk=%s cut_off=%s disk_full=%s sync_us=%" PRIu64
-            " slow_replica=%s flapping=%s",
+            " slow_replica=%s flapping=%s clock=%s",
             n->id, flag(bits & DRAIN_SLOW), flag(bits & DRAIN_CUT), flag(bits & DRAIN_FULL),
-            traffic_sync_us(self, slot), flag(bits & DRAIN_LATE), flag(bits & DRAIN_FLAPS));
+            traffic_sync_us(self, slot), flag(bits & DRAIN_LATE), flag(bits & DRAIN_FLAPS),
+            flag(bits & DRAIN_CLOCK));
     metadata_propose_own(self, command, &self->sidelining);
 }
 

@@ -21,7 +21,7 @@
 
 struct metadata;
 
-#define VERDICT_COUNT 5u
+#define VERDICT_COUNT 6u
 
 /* What a server reports of the others; see traffic.c. */
 struct links {
@@ -60,6 +60,7 @@ typedef enum weight evidence_fn(const struct metadata *self, uint32_t slot, int 
 
 evidence_fn evidence_slow_disk, evidence_full_disk, evidence_cut_off, evidence_slow_replica,
     evidence_flapping;
+evidence_fn evidence_wrong_clock; /* clocks.c */
 
 /* Whether its heartbeats arrive, so that its figures are current. */
 int evidence_is_heard(const struct metadata *self, uint32_t slot);

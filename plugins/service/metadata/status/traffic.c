@@ -3,7 +3,7 @@
  * Figures that storage servers report with their heartbeats, for the last five minutes. Only the
  * leader receives them; a new leader starts over.
  *
- *   "stats": {"version","configuration","clock_ms",
+ *   "stats": {"version","configuration","clock_ms","echo" (see ../../clocks.h),
  *             "items","bytes","memory_bytes","memory_limit_bytes","full_partitions","behind",
  *             "reads_per_second","writes_per_second",
  *             "read_p50_us","read_p99_us","write_p50_us","write_p99_us","sync_us",
@@ -72,8 +72,6 @@ struct traffic {
     /* Version of the program, and version of the configuration from the config server. */
     char version[32], configuration[64];
     uint64_t value[FIGURE_COUNT];
-    uint64_t clock_told; /* 0: not reported */
-    int64_t clock_off_ms;
     struct point points[POINT_COUNT]; /* a ring */
     uint32_t next, count;
     uint64_t diverged[DIVERGED_MAX], crowded[CROWDED_MAX];
@@ -135,8 +133,6 @@ void traffic_take(struct metadata *self, uint32_t slot, const json_t *stats)
     t->links.ping_us = (uint64_t)json_integer_value(json_object_get(stats, "ping_us"));
     take_ids(json_object_get(stats, "diverged"), t->diverged, DIVERGED_MAX);
     take_ids(json_object_get(stats, "crowded"), t->crowded, CROWDED_MAX);
-    t->clock_told = (uint64_t)json_integer_value(json_object_get(stats, "clock_ms"));
-    t->clock_off_ms = (int64_t)(t->clock_told - now);
     last = &t->points[(t->next + POINT_COUNT - 1) % POINT_COUNT];
     if (t->count > 0 && now - last->at_ms < POINT_MS) {
         return;
@@ -211,14 +207,6 @@ uint32_t traffic_memory_percent(const struct metadata *self, uint32_t slot)
     struct node_memory m = traffic_memory(self, slot);
 
     return m.limit == 0 ? 0 : (uint32_t)(m.needed * 100 / m.limit);
-}
-
-int traffic_clock(const struct metadata *self, uint32_t slot, int64_t *ret_off_ms)
-{
-    const struct traffic *t = self->leading ? self->traffic[slot] : NULL;
-
-    *ret_off_ms = t == NULL || t->clock_told == 0 ? 0 : t->clock_off_ms;
-    return t != NULL && t->clock_told != 0;
 }
 
 uint64_t traffic_full(const struct metadata *self, uint32_t slot)

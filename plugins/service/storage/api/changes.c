@@ -237,11 +237,6 @@ static void visited(struct kvs_task *task)
     }
 }
 
-void feed_look(struct feed *f)
-{
-    visit(f, FEED_LOOK);
-}
-
 /* ---- start ----------------------------------------------------------------------------------- */
 
 /* Finds or creates the share of a loop (node -1) or of another server. */
@@ -260,13 +255,14 @@ static struct feed_share *share_of(struct feed *f, int node, uint32_t loop)
     return sh;
 }
 
-/* The server that reads partition i: this one if it has a replica, otherwise the leader. After a
- * failed attempt, it is always the leader. */
+/* The server that reads partition i: this one if it has a replica, otherwise the leader. At the
+ * beginning, and after a failed attempt, it is always the leader. */
 static int holder_of(const struct feed *f, const struct map *m, const struct table *t, uint32_t i)
 {
     int owner = owner_of(m, t, i);
 
-    if (t->parts[i] != NULL && (f->is_away || f->req->routing.restarts == 0)) {
+    if (t->parts[i] != NULL &&
+        (f->is_away || (f->req->routing.restarts == 0 && !f->is_at_leaders))) {
         return OWNER_HERE;
     }
     return owner >= 0 && f->is_away ? OWNER_NONE : owner;
@@ -282,6 +278,8 @@ static int shares_make(struct feed *f, const struct table *t)
     size_t most = s->host->loop_count + m->node_count;
     struct feed_part **order = kvs_arena_alloc(arena, f->part_count * sizeof(struct feed_part *));
 
+    f->is_at_leaders = (uint32_t)feed_is_beginning(f);
+    f->share_count = 0;
     f->shares = kvs_arena_alloc(arena, most * sizeof *f->shares);
     if (f->shares == NULL || order == NULL) {
         return KVS_ENOMEM;
@@ -325,6 +323,34 @@ void feed_begin(struct feed *f, const struct table *t)
         feed_finish(f);
     } else {
         f->has_place = f->form != FORM_PAGE;
-        feed_look(f);
+        visit(f, FEED_LOOK);
+    }
+}
+
+/* A stream that has begun at the leaders goes on with the replicas of this server. */
+static int shares_renew(struct feed *f)
+{
+    const struct table *t = map_table_by_id(loop_here(f->svc)->map, f->table_id);
+
+    if (t == NULL || !f->is_at_leaders || feed_is_beginning(f)) {
+        return 0;
+    }
+    for (uint32_t i = 0; i < f->share_count; i++) {
+        feed_leave(&f->shares[i]);
+        if (f->shares[i].out.len > 0) { /* it came while the last page was sent */
+            return 0;
+        }
+    }
+    return shares_make(f, t);
+}
+
+void feed_look(struct feed *f)
+{
+    int rc = shares_renew(f);
+
+    if (rc != 0) {
+        feed_refuse(f, rc == KVS_ENOMEM ? FEED_NO_MEMORY : FEED_MOVED);
+    } else {
+        visit(f, FEED_LOOK);
     }
 }

@@ -51,7 +51,7 @@ enum feed_phase { FEED_LOOK, FEED_SETTLE, FEED_REST, FEED_END };
 
 /* What a share of this server does, on the loop of its partitions.
  *
- *          visit            has to wait for its turn or the journal
+ *          visit            waits for its turn, the journal or a commit
  *   IDLE --------> READING <=======================================> RESUMED
  *     ^             |  |  ^     (back: FEED_SETTLE reads all again)    |
  *     |--- done ----'  |  '------- visit ------.                         |
@@ -94,6 +94,7 @@ struct feed_share {
      * number of partitions read. */
     uint32_t first, done;
     enum share_state state;
+    uint32_t is_confirmed; /* the partition being read has had the commit that it waited for */
     /* The partition being read is within a unit of several batches, and its changes begin here in
      * `out`. */
     uint32_t is_within_unit;
@@ -128,12 +129,11 @@ struct feed {
     enum feed_phase phase; /* changes only between visits */
     /* Used only on the loop of the request. */
     uint32_t is_woken, has_place;
-    /* The request starts at the current position, so a replica that is slightly behind is good
-     * enough. */
-    uint32_t is_first;
-    uint32_t has_copied;  /* the copy has been completed since the last page */
-    uint32_t is_stopping; /* the server stops, so the request cannot wait */
-    struct kvs_wait wait; /* in FEED_REST, and while a stream waits for memory */
+    uint32_t is_first;      /* it begins here, so it can have missed no changes yet */
+    uint32_t is_at_leaders; /* its shares were made while feed_is_beginning */
+    uint32_t has_copied;    /* the copy has been completed since the last page */
+    uint32_t is_stopping;   /* the server stops, so the request cannot wait */
+    struct kvs_wait wait;   /* in FEED_REST, and while a stream waits for memory */
     /* Only for streams. */
     uint32_t form;      /* enum feed_form */
     uint32_t has_begun; /* the first page was sent, together with the status */
@@ -155,6 +155,17 @@ static inline int feed_is_copying(const struct feed_part *d)
     const struct feed *f = d->share->feed;
 
     return f->copying < f->part_count && d == &f->parts[f->copying];
+}
+
+/* C13: whether a partition has no position yet, or is not copied yet. Then the leaders are read. */
+static inline int feed_is_beginning(const struct feed *f)
+{
+    uint32_t n = f->copying < f->part_count;
+
+    for (uint32_t i = 0; i < f->part_count && n == 0; i++) {
+        n += f->parts[i].from_now;
+    }
+    return n > 0;
 }
 
 /* Number of partitions of a share that are read now. The ones after them are copied later. */
@@ -209,6 +220,8 @@ void feed_lasts(struct feed *f, uint32_t form);
 void feed_answer(struct feed *f);
 /* Sets the response to 410: the client must start again. `why` is a full clause with the reason. */
 void feed_gone(struct feed *f, uint32_t reason, const char *why);
+/* Ends the request with the problem of this enum feed_fault. */
+void feed_refuse(struct feed *f, uint32_t fault);
 /* Completes a request whose response is an error (problem+json). */
 void feed_finish(struct feed *f);
 /* Releases everything except the request. */

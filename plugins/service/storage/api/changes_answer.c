@@ -77,7 +77,7 @@ static int is_damaged(const struct feed *f)
     return n > 0;
 }
 
-static void refuse(struct feed *f, uint32_t fault)
+void feed_refuse(struct feed *f, uint32_t fault)
 {
     struct kvs_request *req = f->req;
 
@@ -275,7 +275,7 @@ static void give_piece(struct feed *f)
     (void)atomic_fetch_add_explicit(&f->svc->pieces, f->piece_size, memory_order_relaxed);
     if (f->piece.failed) {
         piece_free(f);
-        refuse(f, FEED_NO_MEMORY);
+        feed_refuse(f, FEED_NO_MEMORY);
         return;
     }
     for (uint32_t i = 0; i < f->share_count; i++) {
@@ -369,7 +369,7 @@ void feed_answer(struct feed *f)
     } else if (ask_others(f, fault)) {
         return;
     } else if (fault != FEED_OK && !f->is_away) {
-        refuse(f, fault);
+        feed_refuse(f, fault);
     } else if (f->form != FORM_PAGE) {
         give_piece(f);
     } else {

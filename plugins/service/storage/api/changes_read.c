@@ -236,7 +236,40 @@ static void take_items(struct feed_share *sh, struct feed_part *d, struct partit
     d->steps++;
 }
 
-/* Reads one partition. Returns 1 if the journal is being read; then on_read continues. */
+static void wait_for_turn(struct feed_share *sh);
+
+static void on_confirmed(void *arg, int rc)
+{
+    struct feed_share *sh = arg;
+
+    sh->is_confirmed = rc == 0;
+    fail(sh, rc == 0 ? FEED_OK : FEED_MOVED);
+    wait_for_turn(sh);
+}
+
+/* C13: gives the partition a position that follows every write which was acknowledged before. That
+ * needs a leader with a lease, or one more commit: as a strong read does without a lease, and for
+ * writes with acks=leader, which may be pending. Returns 1 if it waits for that commit. */
+static int begin_at_end(struct feed_share *sh, struct feed_part *d, const struct part *part)
+{
+    struct partition *p = part->partition;
+    int may_read = part_may_read(part, READ_COMMITTED);
+
+    if (!sh->is_confirmed && (!may_read || partition_hw(p) < partition_durable(p)) &&
+        partition_may_confirm(p) && partition_confirm(p, on_confirmed, sh) == 0) {
+        return 1;
+    }
+    if (may_read || sh->is_confirmed) {
+        d->from_now = 0;
+        d->at = partition_now(p);
+    } else {
+        fail(sh, FEED_MOVED);
+    }
+    sh->is_confirmed = 0;
+    return 0;
+}
+
+/* Reads one partition. Returns 1 if it waits for the journal or a commit, and then continues. */
 static int look_at(struct feed_share *sh, struct feed_part *d)
 {
     struct part *part = part_of(sh, d);
@@ -246,9 +279,11 @@ static int look_at(struct feed_share *sh, struct feed_part *d)
     if (p == NULL) {
         return 0;
     }
+    if (d->from_now && begin_at_end(sh, d, part)) {
+        return 1;
+    }
     if (d->from_now) {
-        d->from_now = 0;
-        d->at = partition_now(p);
+        return 0;
     }
     rc = partition_follows(p, d->at);
     if (rc == KVS_ECONFLICT) {
@@ -420,7 +455,7 @@ void feed_read(struct kvs_task *task)
      * fill up early. */
     sh->first = (uint32_t)((uint64_t)(l->fetch_turn++ * 2654435761u) * sh->count >> 32);
     share_enter(sh, SHARE_READING);
-    sh->done = sh->rests = sh->is_silent = 0;
+    sh->done = sh->rests = sh->is_silent = sh->is_confirmed = 0;
     sh->looked = 0;
     sh->room = ROUND_BYTES;
     share_run(sh);

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "api/api.h"
+#include "engine/replay.h"
 
 #define DIGEST_SLICE 512u /* items per slice */
 
@@ -96,6 +97,25 @@ static void put_building(struct kvs_buf *b, const struct part *part)
     kvs_buf_append_str(b, "]");
 }
 
+/* R20: what a damaged replica has lost. */
+static void put_damage(struct kvs_buf *b, const struct part *part)
+{
+    const struct loss *loss = partition_loss(part->partition);
+
+    kvs_buf_append_str(b, part->repair == REPAIR_NONE ? "" : ",\"damaged\":true");
+    if (loss == NULL) {
+        return;
+    }
+    kvs_buf_append_str(b, ",\"snapshot_loss\":{");
+    if (loss->bytes != KVS_GAP_ALL) {
+        kvs_buf_printf(b, "\"bytes\":%" PRIu64 ",\"items\":%" PRIu64 ",", loss->bytes,
+                       loss->item_count);
+    }
+    kvs_buf_printf(b, "\"incomplete\":%" PRIu64 ",\"incomplete_keys\":[", loss->removed_count);
+    kvs_buf_append(b, loss->removed.ptr, loss->removed.len);
+    kvs_buf_append_str(b, "]}");
+}
+
 /* Writes the state of a partition. digest is NULL if it was not requested. */
 static void put_partition(struct kvs_buf *b, const struct kvs_host *host, const struct part *part,
                           const char *digest)
@@ -120,6 +140,7 @@ static void put_partition(struct kvs_buf *b, const struct kvs_host *host, const 
                    st.leo - st.hw, st.item_count, st.key_bytes + st.value_bytes, st.memory_bytes,
                    st.reads, st.hits, st.misses, st.evictions, state_of(part, &st));
     put_building(b, part);
+    put_damage(b, part);
     if (digest != NULL) {
         kvs_buf_printf(b, ",\"digest\":%s", digest);
     }

@@ -381,6 +381,8 @@ void partition_refuse_all(struct partition *p, uint32_t refuse);
 void partition_probation_set(struct partition *p, uint32_t is_on_probation);
 /* Whether this epoch is older than those that the log still lists. */
 int partition_forgot_epoch(const struct partition *p, uint32_t epoch);
+/* Whether it knows the epochs of the records from `offset` on, and of the one before. */
+int partition_knows_history(const struct partition *p, uint64_t offset);
 /* Refuses writes that add data, as on a full disk, from now on; or accepts them again. */
 void partition_followers_full(struct partition *p, uint32_t are_full);
 /* R14: whether enough other replicas are in sync that a commit shows that this one still leads. */

@@ -39,14 +39,17 @@ int partition_recover_begin(struct partition *p, const struct kvs_snapshot_info 
     p->recover_epoch = info->leader_epoch;
     /* Snapshots of format 1 had no epochs, so their `meta` is empty. */
     p->recover_former = info->offset > 0 && info->meta.len == 0;
+    if (p->remains != NULL) {
+        remains_begin(p, info);
+    }
     rc = epochs_decode(p, info->meta);
     return rc == 0            ? 0
            : rc == KVS_ENOMEM ? kvs_err(err, rc, "recover: out of memory")
                               : damaged(err, "the epoch history of a snapshot is damaged");
 }
 
-static int replay_committed(struct partition *p, const struct record *r, uint32_t epoch,
-                            uint64_t offset, struct kvs_error *err)
+int replay_committed(struct partition *p, const struct record *r, uint32_t epoch, uint64_t offset,
+                     struct kvs_error *err)
 {
     int rc;
 
@@ -113,9 +116,8 @@ int partition_recover_block(struct partition *p, struct kvs_slice raw, struct kv
 
 int partition_recover_end(struct partition *p, struct kvs_error *err)
 {
-    (void)err;
     position(p, p->snapshot_offset);
-    return 0;
+    return p->remains == NULL ? 0 : remains_end(p, err);
 }
 
 int replay_records(struct partition *p, const struct kvs_batch_header *h, struct kvs_slice raw,

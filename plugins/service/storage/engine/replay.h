@@ -32,4 +32,22 @@ int partition_salvage(struct partition *p);
  * snapshot: continues the log after that item. A snapshot must be written before any record. */
 int partition_skip_lost(struct partition *p, uint32_t epoch);
 
+/* ---- remains.c: its snapshot lacks items ----------------------------------------------------- */
+
+/* What such a partition has lost. */
+struct loss {
+    uint64_t bytes;         /* of the snapshot; KVS_GAP_ALL: all of it */
+    uint64_t item_count;    /* roughly; 0: unknown, or none */
+    uint64_t removed_count; /* items that lacked parts */
+    struct kvs_buf removed; /* the names of the first of them, as JSON strings with commas */
+};
+
+/* Implements kvs_gap_fn. */
+int partition_recover_gap(struct partition *p, uint64_t bytes, struct kvs_error *err);
+/* After the last batch, lets the procedures remove what lacks parts. The partition then has no
+ * history: no other log matches its own, and it is unreadable until partition_skip_lost. */
+int partition_mend(struct partition *p, struct kvs_error *err);
+/* NULL unless there was a gap. */
+const struct loss *partition_loss(const struct partition *p);
+
 #endif

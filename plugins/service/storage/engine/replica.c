@@ -123,6 +123,11 @@ int partition_forgot_epoch(const struct partition *p, uint32_t epoch)
     return p->epoch_count > 0 && p->epochs[0].start > 0 && p->epochs[0].epoch > epoch;
 }
 
+int partition_knows_history(const struct partition *p, uint64_t offset)
+{
+    return p->epoch_count == 0 || p->epochs[0].start == 0 || p->epochs[0].start < offset;
+}
+
 uint64_t partition_diverged(const struct partition *p, uint32_t epoch, uint64_t end)
 {
     uint32_t own_epoch;

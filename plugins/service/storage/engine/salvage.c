@@ -43,6 +43,7 @@ int partition_skip_lost(struct partition *p, uint32_t epoch)
     int rc = partition_busy(p) ? KVS_EBUSY : epoch_note(p, epoch, p->leo);
 
     if (rc == 0) {
+        remains_free(p);
         units_truncate(p, 0);
         cache_cut(p, 0);
         p->conf.leader_epoch = epoch;

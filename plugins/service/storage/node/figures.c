@@ -252,13 +252,13 @@ json_t *figures(struct storage *s)
         ask_version(s);
     }
     return json_pack(
-        "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
+        "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
         "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*}",
-        "version", host->version, "configuration", s->configuration, "clock_ms",
-        (json_int_t)kvs_now_ms(host), "items", (json_int_t)items, "bytes", (json_int_t)bytes,
-        "memory_bytes", (json_int_t)memory, "memory_limit_bytes", (json_int_t)s->memory_limit,
-        "evictable_bytes", (json_int_t)(atomic_load(&s->over_memory) ? 0 : memory_evictable(s)),
-        "full_partitions", (json_int_t)full, "behind", (json_int_t)behind, "reads_per_second",
+        "version", host->version, "configuration", s->configuration, "items", (json_int_t)items,
+        "bytes", (json_int_t)bytes, "memory_bytes", (json_int_t)memory, "memory_limit_bytes",
+        (json_int_t)s->memory_limit, "evictable_bytes",
+        (json_int_t)(atomic_load(&s->over_memory) ? 0 : memory_evictable(s)), "full_partitions",
+        (json_int_t)full, "behind", (json_int_t)behind, "reads_per_second",
         (json_int_t)s->reads.per_second, "writes_per_second", (json_int_t)s->writes.per_second,
         "read_p50_us", (json_int_t)s->reads.p50_us, "read_p99_us", (json_int_t)s->reads.p99_us,
         "write_p50_us", (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us,

@@ -17,6 +17,7 @@ struct ask {
     struct kvs_call_arg args[4];
     char after[24], wait[16];
     char *body;
+    uint64_t sent_ns;
     void *arg; /* the argument of session_ask_with */
     void (*fn)(struct storage *s, struct ask *a, int rc);
 };

@@ -138,6 +138,13 @@ static int on_forget(void *arg, uint64_t stream, struct kvs_error *err)
     return rc;
 }
 
+static int on_gap(void *arg, uint64_t stream, uint64_t bytes, struct kvs_error *err)
+{
+    struct partition *p = stream_partition(arg, stream);
+
+    return p == NULL ? 0 : partition_recover_gap(p, bytes, err);
+}
+
 static int on_damaged(void *arg, uint64_t stream, const char *why, struct kvs_error *err)
 {
     struct recovery *v = arg;
@@ -165,8 +172,9 @@ static int on_damaged(void *arg, uint64_t stream, const char *why, struct kvs_er
 static int part_finish(struct recovery *v, struct part *part)
 {
     struct storage *s = v->svc;
-    int rc = partition_recover_finish(part->partition, &v->err);
+    int rc = partition_loss(part->partition) == NULL ? 0 : partition_mend(part->partition, &v->err);
 
+    rc = rc != 0 ? rc : partition_recover_finish(part->partition, &v->err);
     if (rc == KVS_ECORRUPT && journal_proves(s)) {
         struct kvs_error why = v->err;
 
@@ -208,13 +216,19 @@ static int journal_read(struct recovery *v, const struct kvs_buf *streams)
     const struct kvs_salvage salvage = {(const void *)streams->ptr, streams->len / sizeof(uint64_t),
                                         on_forget, on_damaged};
     struct storage *s = v->svc;
+    const struct kvs_persistence_ops *journal = s->persistence;
     int rc;
 
     v->reading = 1;
     indexes_recall(s, v->map);
-    rc = journal_proves(s)
-             ? s->persistence->salvage(s->persistence_self, &ops, &salvage, v, &v->report, &v->err)
-             : s->persistence->recover(s->persistence_self, &ops, v, &v->report, &v->err);
+    if (KVS_HAS(journal, salvage_remains) && journal->salvage_remains != NULL) {
+        rc = journal->salvage_remains(s->persistence_self, &ops, &salvage, on_gap, v, &v->report,
+                                      &v->err);
+    } else if (journal_proves(s)) {
+        rc = journal->salvage(s->persistence_self, &ops, &salvage, v, &v->report, &v->err);
+    } else {
+        rc = journal->recover(s->persistence_self, &ops, v, &v->report, &v->err);
+    }
     if (rc == 0) {
         notes_recall(s, v->report.clean_shutdown);
     }

@@ -3,7 +3,7 @@
  * The session with the metadata service: calls, registration, heartbeats, lease; see node.h.
  * Everything runs on loop 0; only the lease is read by all loops.
  *
- *   first map -> recovery -> registration (R8, R9) -> roles
+ *   first map -> recovery -> registration (R8, R9) -> its clock is judged (R24) -> roles
  *
  * A map assigns roles only if it has this server with its current epoch: an older map may still
  * name it as a leader.
@@ -99,6 +99,7 @@ static int ask_any(struct storage *s, const char *method, json_t *take_body, uin
     a->svc = s;
     a->arg = arg;
     a->fn = fn;
+    a->sent_ns = kvs_mono_ns(s->host);
     if (take_body != NULL) {
         a->body = json_dumps(take_body, JSON_COMPACT);
         json_decref(take_body);
@@ -194,15 +195,18 @@ struct reply {
     int may_shutdown, set_back, ping, others_stall;
 };
 
-static struct reply reply_read(struct kvs_slice text)
+/* Also takes the time of the cluster from it. */
+static struct reply reply_take(struct storage *s, const struct ask *a)
 {
-    json_t *root = json_loadb(text.ptr, text.len, 0, NULL);
+    json_t *root = json_loadb(a->call.reply.ptr, a->call.reply.len, 0, NULL);
     struct reply r = {0};
 
     (void)json_unpack(root, "{s?I, s?I, s?I, s?b, s?b, s?b, s?b}", "node_epoch", &r.node_epoch,
                       "lease_ms", &r.lease_ms, "version", &r.version, "may_shutdown",
                       &r.may_shutdown, "set_back", &r.set_back, "ping", &r.ping, "others_stall",
                       &r.others_stall);
+    clock_take(&s->clock, s->host, json_object_get(root, "clock"), a->sent_ns,
+               s->newest->settings.timing.session_ms);
     json_decref(root);
     r.lease_ms = r.lease_ms < 0 ? 0 : r.lease_ms;
     return r;
@@ -308,7 +312,7 @@ static void session_lost(struct storage *s, const char *why)
 {
     KVS_LOG(s->host, KVS_LOG_WARN, "session_lost", "why='%s' registering_again=true", why);
     s->registered = 0;
-    s->node_epoch = 0;
+    s->node_epoch = s->role_epoch = 0;
     session_begin_soon(s, STORAGE_RETRY_MS);
 }
 
@@ -321,6 +325,15 @@ static void look_for_lease(struct storage *s, int is_granted)
                timing_heartbeat_wait_ms(s->newest->settings.timing) * 1000000u) {
         s->leased_ns = s->heard_ns;
         s->metadata_at++;
+    }
+}
+
+/* R24: a server takes roles only once it knows which time counts. */
+static void roles_allow(struct storage *s)
+{
+    if (s->registered && s->role_epoch == 0 && kvs_clock_is_judged(s->host)) {
+        s->role_epoch = s->node_epoch;
+        map_registered(s);
     }
 }
 
@@ -338,6 +351,7 @@ static void heartbeat_answered(struct storage *s, struct reply r)
         !must_forgo_lease(s)) {
         atomic_store_explicit(&s->lease_until_ns, until_ns, memory_order_relaxed);
     }
+    roles_allow(s);
     if ((uint64_t)r.version > s->newest->version) {
         map_refresh(s);
     }
@@ -357,7 +371,7 @@ static void on_heartbeat(struct storage *s, struct ask *a, int rc)
         return;
     }
     if (rc == 0) {
-        heartbeat_answered(s, reply_read(a->call.reply));
+        heartbeat_answered(s, reply_take(s, a));
     } else if (a->call.status == 409 && !s->stopped && s->registered) {
         session_lost(s, "the metadata service ended the session");
     } else if (kvs_mono_ns(s->host) - s->heartbeat_sent_ns > s->heartbeat_ms * UINT64_C(1000000)) {
@@ -370,6 +384,7 @@ static void heartbeat(void *arg)
     struct storage *s = arg;
     int resigns = atomic_load_explicit(&s->resigning, memory_order_relaxed) != 0;
     char incarnation[20];
+    json_t *stats;
 
     if (!s->registered || s->heartbeat_busy || (s->stopped && !s->leaving)) {
         return;
@@ -381,14 +396,16 @@ static void heartbeat(void *arg)
         atomic_store_explicit(&s->lease_until_ns, s->heartbeat_sent_ns, memory_order_relaxed);
     }
     (void)snprintf(incarnation, sizeof incarnation, "%016" PRIx64, s->incarnation);
+    stats = figures(s);
+    (void)json_object_update_new(stats, clock_report(&s->clock, s->host));
     if (ask_any(s, "nodes.heartbeat",
-                with_standing(
-                    s, json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o, s:b, s:i}", "id",
-                                 s->host->node_id, "node_epoch", (json_int_t)s->node_epoch,
-                                 "incarnation", incarnation, "want_shutdown", s->leaving || resigns,
-                                 "for_disk", resigns && !s->leaving, "failed", look_at_journal(s),
-                                 "version", (json_int_t)map_reported(s), "stats", figures(s),
-                                 "confirms_reads", 1, "level", (int)KVS_FEATURE_LEVEL)),
+                with_standing(s, json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o, s:b, s:i}",
+                                           "id", s->host->node_id, "node_epoch",
+                                           (json_int_t)s->node_epoch, "incarnation", incarnation,
+                                           "want_shutdown", s->leaving || resigns, "for_disk",
+                                           resigns && !s->leaving, "failed", look_at_journal(s),
+                                           "version", (json_int_t)map_reported(s), "stats", stats,
+                                           "confirms_reads", 1, "level", (int)KVS_FEATURE_LEVEL)),
                 0, UINT32_MAX, (uint32_t)timing_heartbeat_wait_ms(s->newest->settings.timing), NULL,
                 on_heartbeat) != 0) {
         s->heartbeat_busy = 0;
@@ -460,6 +477,8 @@ static void refused(struct storage *s, const struct ask *a)
 
 static void on_registered(struct storage *s, struct ask *a, int rc)
 {
+    struct reply r;
+
     s->registering = 0;
     if (s->stopped) {
         return;
@@ -471,13 +490,14 @@ static void on_registered(struct storage *s, struct ask *a, int rc)
         session_begin_soon(s, STORAGE_RETRY_MS);
         return;
     }
-    s->node_epoch = (uint64_t)reply_read(a->call.reply).node_epoch;
+    r = reply_take(s, a);
+    s->node_epoch = (uint64_t)r.node_epoch;
     s->registered = 1;
     s->heard_ns = s->leased_ns = kvs_mono_ns(s->host);
     s->register_refused = 0;
     atomic_store_explicit(&s->resigning, 0, memory_order_relaxed);
     KVS_LOG(s->host, KVS_LOG_INFO, "registered", "node_epoch=%" PRIu64, s->node_epoch);
-    if (reply_read(a->call.reply).set_back) {
+    if (r.set_back) {
         KVS_LOG(s->host, KVS_LOG_ERROR, "data_set_back",
                 "reason='the data directory has less than it had' effect='its replicas do not lead "
                 "until they have caught up' hint='see kvsctl cluster status'");
@@ -488,7 +508,7 @@ static void on_registered(struct storage *s, struct ask *a, int rc)
     } else {
         heartbeat(s);
     }
-    map_registered(s);
+    roles_allow(s);
 }
 
 #define ENDPOINTS_MAX 4u /* the metadata service refuses a server with more */

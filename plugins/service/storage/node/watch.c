@@ -139,7 +139,7 @@ static void adoption_post(struct storage *s, uint32_t loop, struct map *m)
 
     a->svc = s;
     a->map = m;
-    a->node_epoch = s->node_epoch;
+    a->node_epoch = s->role_epoch;
     a->loop = loop;
     a->task.run = adopt;
     kvs_post(s->host, loop, &a->task);
@@ -148,7 +148,7 @@ static void adoption_post(struct storage *s, uint32_t loop, struct map *m)
 /* The server is ready once its loops have been sent a map that lets them lead. */
 static void ready_if_joined(const struct storage *s)
 {
-    if (map_has_session(s->newest, s->node_epoch)) {
+    if (map_has_session(s->newest, s->role_epoch)) {
         s->host->ready_set(s->host->ctx, "data", 1, "");
     }
 }

@@ -239,7 +239,8 @@ static void visit_one(struct fetch_share *sh, const struct fetch_position *at)
         put_not_leader(sh, at);
         return;
     }
-    if (e.status == FETCH_DIVERGING && partition_forgot_epoch(part->partition, at->last_epoch)) {
+    if ((e.status == FETCH_DIVERGING || at->offset == 0) &&
+        partition_forgot_epoch(part->partition, at->last_epoch)) {
         e.status = FETCH_TOO_OLD;
     }
     if (e.status == FETCH_OK && !sh->final) {

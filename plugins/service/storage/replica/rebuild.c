@@ -86,7 +86,9 @@ static int page_answer(struct page *pg, struct part *part, struct kvs_buf *out)
     kvs_buf_init(&next, pg->svc->host, &rebuild_memory);
     rc = partition_export(part->partition, pg->after, PAGE_BYTES, &block, &meta, &offset, &next,
                           &done);
-    if (rc == 0 && pg->after.len == 0 && pg->oldest < offset) {
+    /* Batches from before the first epoch that the leader knows are not part of its history. */
+    if (rc == 0 && pg->after.len == 0 && pg->oldest < offset &&
+        partition_knows_history(part->partition, pg->oldest)) {
         offset = pg->oldest;
         kvs_buf_clear(&meta);
         partition_epochs(part->partition, offset, &meta);

@@ -5,7 +5,11 @@
  * Its registration has named it, so it is not eligible. While the partition has no leader, its
  * files stay as they are, and an operator can restore them. A leader is either a whole replica, or
  * was elected uncleanly. Then this one gives up what follows the gap, and is an ordinary replica
- * with a short log. */
+ * with a short log.
+ *
+ * If blocks of its snapshot are lost, its items are no state that the partition ever had. It keeps
+ * them only if it leads itself. It then has no history, so on probation it gives way to any replica
+ * with records (R21); otherwise the others are rebuilt from it, and all cursors are lost. */
 #include <inttypes.h>
 
 #include "engine/replay.h"
@@ -45,12 +49,32 @@ static int must_skip(const struct part *part)
            !partition_readable(part->partition);
 }
 
+/* Returns 0 while the replica has remains that it has to give up, since another one leads. */
+static int remains_settle(struct part *part)
+{
+    struct loop *l = &part->svc->loops[part->loop];
+    struct partition *empty;
+
+    if (partition_loss(part->partition) == NULL || part_placement(part)->leader == l->map->me) {
+        return 1;
+    }
+    if (partition_busy(part->partition) || part_renew(part->svc, part, &empty) != 0) {
+        return 0;
+    }
+    partition_discard(l, part->partition);
+    part->partition = empty;
+    part->renewed++;
+    partition_damage(empty);
+    return 1;
+}
+
 void repair_look(struct part *part)
 {
     const struct loop *l = &part->svc->loops[part->loop];
 
     if (part->repair == REPAIR_CUT && map_has_session(l->map, l->node_epoch) &&
-        part_placement(part)->leader >= 0 && partition_salvage(part->partition)) {
+        part_placement(part)->leader >= 0 && remains_settle(part) &&
+        partition_salvage(part->partition)) {
         if (!must_skip(part)) {
             repair_end(part);
         } else if (partition_skip_lost(part->partition, part_placement(part)->leader_epoch) == 0) {
