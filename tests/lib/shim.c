@@ -12,7 +12,10 @@
  *   2..7    delay of each fsync, fdatasync and io_submit in milliseconds, six digits
  *   8..19   seconds added to CLOCK_REALTIME, a sign and eleven digits
  *   20      - or n: no name can be resolved; this byte may be missing
- * The name at-127.0.0.1 resolves to 127.0.0.1. Without KVS_SHIM nothing changes. */
+ * The name at-127.0.0.1 resolves to 127.0.0.1. Without KVS_SHIM nothing changes.
+ *
+ * With KVS_SHIM_UNREADABLE=OFFSET:PATH, reads that include this byte of this file fail with EIO,
+ * under whatever name the file is opened. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -22,6 +25,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <time.h>
@@ -46,6 +50,20 @@ __attribute__((constructor)) static void begin(void)
         command = at == MAP_FAILED ? NULL : at;
     }
     (void)close(fd);
+}
+
+static struct stat unreadable;
+static off_t unreadable_at = -1;
+
+/* The file stays open, so that no other one gets its inode. */
+__attribute__((constructor)) static void begin_unreadable(void)
+{
+    const char *text = getenv("KVS_SHIM_UNREADABLE");
+    char *colon = NULL;
+    off_t at = text == NULL ? -1 : strtol(text, &colon, 10);
+    int fd = at < 0 || *colon != ':' ? -1 : open(colon + 1, O_RDONLY | O_CLOEXEC);
+
+    unreadable_at = fd >= 0 && fstat(fd, &unreadable) == 0 ? at : -1;
 }
 
 /* The function that is replaced by this one. */
@@ -148,6 +166,33 @@ EXPORT __attribute__((no_sanitize("address"))) long syscall(long which, ...)
     }
     memcpy(&next, &at, sizeof next);
     return next(which, a[0], a[1], a[2], a[3], a[4], a[5]);
+}
+
+/* An offset of -1 is the position of the file. */
+static int read_fails(int fd, off_t offset, size_t len)
+{
+    struct stat st;
+
+    if (unreadable_at < 0 || fstat(fd, &st) != 0 || st.st_ino != unreadable.st_ino ||
+        st.st_dev != unreadable.st_dev || st.st_size <= unreadable_at) {
+        return 0;
+    }
+    offset = offset < 0 ? lseek(fd, 0, SEEK_CUR) : offset;
+    errno = EIO;
+    return offset <= unreadable_at && (size_t)(unreadable_at - offset) < len;
+}
+
+EXPORT ssize_t read(int fd, void *buf, size_t len)
+{
+    return read_fails(fd, -1, len) ? -1 : syscall(SYS_read, fd, buf, len);
+}
+
+EXPORT ssize_t pread(int fd, void *buf, size_t len, off_t offset)
+{
+    ssize_t (*next)(int, void *, size_t, off_t);
+
+    original("pread", &next, sizeof next);
+    return read_fails(fd, offset, len) ? -1 : next(fd, buf, len, offset);
 }
 
 EXPORT ssize_t pwrite(int fd, const void *bytes, size_t len, off_t offset)

@@ -419,6 +419,7 @@ static void metadata_fini(void *arg)
     traffic_fini(self);
     json_decref(self->archives);
     json_decref(self->archives_heard);
+    json_decref(self->offers);
     reach_fini(self);
     outages_fini(self);
     (void)pthread_mutex_destroy(&self->guide_lock);

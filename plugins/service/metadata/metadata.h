@@ -13,7 +13,7 @@
  *
  * Terms. A node is a storage server, a member is a metadata server. The map is the part of the
  * state that clients and storage servers need: the servers, the tables, and the leader and replicas
- * of each partition. R1 to R23 are the rules of replication; see storage/replication.md.
+ * of each partition. R1 to R25 are the rules of replication; see storage/replication.md.
  *
  * Who answers. The leader handles changes, and requests for what only it knows, such as heartbeats;
  * followers forward both. Every server answers reads: the leader after a barrier (linearizable), a
@@ -21,11 +21,12 @@
  *
  * Files: machine/ (the replicated state, which does not use the other files); metadata.c (life
  * cycle, consensus, waiting, proposals), lead.c (who answers), monitor.c (periodic work of the
- * leader), lease.c (leases and fencing), sideline.c (slow and cut-off nodes), claim.c (members
- * without data), setback.c (disks that were set back), clocks.c (the time of the majority), members.c, reach.c, status/ (information for
- * people), map.c (the map), guide.c (refers clients to storage servers), page.c (lists in pages),
- * tables.c, replicas.c, cluster.c, tokens.c, admin.c, quorum.c (requests of clients and operators),
- * peers.c (requests of storage servers), methods.c and schemas.c (the declarations of methods). */
+ * leader), lease.c (leases and fencing), claim.c (members without data), setback.c (disks that were
+ * set back), rebuild.c (metadata that was lost), clocks.c (the time of the majority), members.c,
+ * reach.c, status/ (information for people, and sidelined nodes), map.c (the map), guide.c (refers
+ * clients to storage servers), page.c (lists in pages), tables.c, replicas.c, cluster.c, tokens.c,
+ * admin.c, quorum.c (requests of clients and operators), peers.c (requests of storage servers),
+ * methods.c and schemas.c (the declarations of methods). */
 #ifndef KVS_METADATA_METADATA_H
 #define KVS_METADATA_METADATA_H
 
@@ -247,6 +248,7 @@ struct metadata {
     char *telling_body;      /* NULL: no such call in progress */
     uint64_t told_ns;
     struct joining joining;
+    json_t *offers; /* R25: the last body of nodes.offer, by server; or NULL */
     struct clocks clocks;
     /* The last standby that has asked to vote while there was only one voter, and when. */
     char candidate[META_NODE_ID_SIZE];
@@ -373,6 +375,11 @@ kvs_handler_fn cluster_recover;
 #define SETBACK_ADVICE                                                                             \
     "put the newer data directories of the metadata servers back, or continue without the later "  \
     "changes: kvsctl cluster recover"
+/* rebuild.c, on loop 0. rebuild_admit responds to a registration and returns 0 if the server knows
+ * another cluster. rebuild_offers is the number of servers that wait for a rebuild. */
+int rebuild_admit(struct metadata *self, struct kvs_request *req, const json_t *body);
+size_t rebuild_offers(struct metadata *self);
+kvs_handler_fn nodes_offer, cluster_rebuild;
 /* clocks.c, on loop 0. Every member with a view calls clocks_tick, and a new leader clocks_forget.
  * The leader passes each report to clocks_heard, and responds with clocks_response. */
 #define CLOCK_WRONG_MS 2000 /* a server whose clock is off by more is sidelined */
@@ -561,7 +568,7 @@ void tokens_tell(struct metadata *self);
 int tokens_required(const struct metadata *self);
 
 /* methods.c */
-#define METADATA_METHOD_COUNT 47
+#define METADATA_METHOD_COUNT 49
 extern const struct kvs_method METADATA_METHODS[METADATA_METHOD_COUNT];
 extern const struct kvs_schema METADATA_SCHEMAS[];
 

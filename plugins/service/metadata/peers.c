@@ -121,21 +121,13 @@ static void register_on_leader(struct metadata *self, struct kvs_request *req)
 {
     json_t *body = metadata_body(self, req), *command;
     uint64_t wait_ms = tick_left_ms(self, body);
-    const char *cluster = json_string_value(json_object_get(body, "cluster_id"));
     static const char *const OPTIONAL[] = {"disk", "tried", "progress", "damaged"};
 
     if (body == NULL) {
         return;
     }
-    if (cluster != NULL && cluster[0] != '\0' &&
-        strcmp(cluster, self->view->state.cluster_id) != 0) {
-        metadata_problem(self, req, 409, "foreign_cluster", 0,
-                         "the server belongs to cluster '%.40s', but this is cluster '%s'", cluster,
-                         self->view->state.cluster_id);
-        json_decref(body);
-        return;
-    }
-    if (!levels_admit(self, req, id_of(body), body) || !setback_admit(self, req, body)) {
+    if (!rebuild_admit(self, req, body) || !levels_admit(self, req, id_of(body), body) ||
+        !setback_admit(self, req, body)) {
         json_decref(body);
         return;
     }

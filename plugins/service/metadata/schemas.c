@@ -68,6 +68,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "and how many of the items each has.)}"},
     {"Preferred", "{partitions: integer, led_by_preferred: integer}"},
     {"Reassignment", "{replicas: [string]}"},
+    {"Rebuild", "{accept_data_loss?: boolean (go on without the storage servers that are absent)}"},
     {"Recovery", "{accept_data_loss: true}"},
     {"UncleanElection", "{node?: string|null, accept_data_loss: true}"},
     {"Job", "{id: integer, kind: 'drain'|'remove'|'reassign'|'replicate'|'balance', state: "

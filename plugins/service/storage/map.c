@@ -3,6 +3,8 @@
  * The cluster map: lookups and memory; see map.h. */
 #include "map.h"
 
+#include <stdlib.h>
+
 #include "service.h"
 
 struct table *map_table_by_id(const struct map *m, uint32_t id)
@@ -76,6 +78,7 @@ void table_free(struct storage *s, struct table *t)
     if (t == NULL) {
         return;
     }
+    free(t->definition);
     kvs_free(host, &storage_service, t->parts, t->partition_count * sizeof(struct part *));
     kvs_free(host, &storage_service, t->secondaries,
              (t->secondary_count + 1) * sizeof *t->secondaries);
@@ -91,6 +94,7 @@ void map_free(struct storage *s, struct map *m)
     kvs_free(s->host, &storage_service, m->tables, (m->table_count + 1) * sizeof(struct table *));
     kvs_free(s->host, &storage_service, m->by_id, (m->table_count + 1) * sizeof(struct table *));
     kvs_free(s->host, &storage_service, m->nodes, (m->node_count + 1) * sizeof *m->nodes);
+    free(m->head);
     kvs_free(s->host, &storage_service, m, sizeof *m);
 }
 

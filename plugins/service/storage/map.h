@@ -64,6 +64,7 @@ struct table {
     struct secondary_def *secondaries; /* [secondary_count] */
     /* Why this server neither serves the table nor deletes its data; NULL: it serves it. */
     const char *refusal;
+    char *definition; /* R25: the JSON from which it was read; malloc */
     uint32_t min_isr;
     struct placement *placements; /* [partition_count] */
     struct part **parts;          /* [partition_count]; NULL: this server has no replica */
@@ -83,6 +84,9 @@ struct map {
     struct map_node *nodes;
     struct cluster_settings settings;
     struct history history;
+    char *head;            /* R25: see map_file_head */
+    uint64_t rebuilt;      /* R25: the version with which the metadata was last rebuilt; or 0 */
+    char interim_id[64];   /* the id that the cluster had between that loss and the rebuild */
     uint32_t is_set_back;  /* R23: the metadata service knows that it lacks changes */
     _Atomic uint32_t refs; /* number of loops that use this map */
 };

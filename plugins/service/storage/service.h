@@ -19,7 +19,7 @@
  *   stream       the log of one partition; the server's journal contains all its streams
  *   upkeep       what each loop does for its partitions ten times per second (storage.c)
  *   incarnation  the random id of a server process, new at each start
- *   R1 to R23    the rules in replication.md, which also explains ISR and node epoch
+ *   R1 to R25    the rules in replication.md, which also explains ISR and node epoch
  *
  * Threads. Partition i of a table belongs to loop (table id + i) % loops. Every loop has its own
  * pointer to the current map. A loop may only access the parts of its own partitions: other loops
@@ -271,6 +271,7 @@ struct storage {
     /* Incarnations of this server that have tried to register since `clean_epoch`. */
     uint64_t tried[32];
     json_t *damaged; /* R20: as in the registration; set by recovery */
+    json_t *offer; /* R25: the body of nodes.offer; set by a recovery that finds foreign metadata */
     /* R23: recovery reads it from the disk; afterwards it belongs to loop 0. */
     struct seen_map seen;
     _Atomic uint64_t seen_version; /* its version, for the thread that writes it */
@@ -300,6 +301,7 @@ struct storage {
     struct kvs_call about;     /* the current call to the host; cb is NULL if there is none */
     char configuration[64];    /* version of the settings from the config server, or "" */
     _Atomic uint32_t is_ahead; /* R23: this process has found the metadata to be older */
+    uint32_t has_offered, offer_is_wanted; /* R25 */
     uint32_t register_tries;
     uint32_t secret_is_wrong; /* the metadata service has refused the last call for that reason */
     uint64_t forgetting_told_ns; /* when the log last said that responses are forgotten early */

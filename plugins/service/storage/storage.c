@@ -579,6 +579,7 @@ static void storage_fini(void *self)
     map_release(s, s->newest);
     orphans_free(s);
     json_decref(s->damaged);
+    json_decref(s->offer);
     usage_fini(s);
     ping_fini(s);
     /* Frees the queue if the service was never started. */

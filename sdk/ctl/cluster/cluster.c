@@ -251,6 +251,43 @@ static enum outcome recover_run(struct ctl *ctl)
     return DONE;
 }
 
+static void tell_each(struct ctl *ctl, const json_t *ids, const char *text)
+{
+    json_t *id;
+    size_t i;
+
+    json_array_foreach(ids, i, id)
+    {
+        tell(ctl, "%s %s", json_string_value(id), text);
+    }
+}
+
+static enum outcome rebuild_run(struct ctl *ctl)
+{
+    json_t *result;
+
+    ctl->act = "the metadata was rebuilt";
+    result = ctl_send(ctl, "POST", "/v1/cluster/rebuild",
+                      json_pack("{s:b}", "accept_data_loss", option_set(ctl, "accept-data-loss")));
+    if (result == NULL) {
+        return ctl->outcome;
+    }
+    tell(ctl, "rebuilt the metadata of %s, and the settings of the cluster",
+         plural(ctl, (uint64_t)json_integer_value(json_object_get(result, "tables")), "table",
+                "tables"));
+    tell_each(ctl, json_object_get(result, "absent"),
+              "was absent: see kvsctl cluster status for partitions that only it can lead");
+    tell_each(ctl, json_object_get(result, "restart"),
+              "has started with an empty disk: restart it");
+    tell(ctl, "set again: API tokens (kvsctl tokens create), drains, and moves that were running");
+    return DONE;
+}
+
+static const struct option_row REBUILD_OPTIONS[] = {
+    {"accept-data-loss", NULL, "go on without the storage servers that are absent", OPTION_FLAG},
+    {NULL, NULL, NULL, 0},
+};
+
 static const struct option_row RECOVER_OPTIONS[] = {
     {"accept-data-loss", NULL, "confirm that later tables and moved replicas are lost",
      OPTION_FLAG},
@@ -264,5 +301,7 @@ const struct command CLUSTER_COMMANDS[] = {
      status_run, COMMAND_FIRST, NULL},
     {"cluster", "recover", NULL, "continue with metadata that was set back", RECOVER_OPTIONS,
      "kvsctl cluster recover --accept-data-loss", recover_run, 0, NULL},
+    {"cluster", "rebuild", NULL, "rebuild lost metadata from the storage servers", REBUILD_OPTIONS,
+     "kvsctl cluster rebuild", rebuild_run, 0, NULL},
     {.noun = NULL},
 };

@@ -365,11 +365,10 @@ names_gone() {
     end
 }
 
-# Items expire by the clock of the leader (R16), so a jump would end the life of items with a deadline: there are
-# none here.
+# R24: the jump ends no item's life.
 clock_jump() {
     local name
-    with_faults 3 -m get=35,any=10,put=25,cas=15,del=8,batch=7
+    with_faults 3 -m get=35,any=10,put=20,cas=15,del=8,batch=7,ttl=5 -x 600000
     name=$(partition_leader t 0)
     node_fault "$name" clock=3600
     load_wait $LOAD

@@ -24,6 +24,14 @@ adds_up() { # SERIES SUM: over both storage servers
 
 metric() { wait_for 30 "$1 = $2" adds_up "$@"; }
 
+# The clocks of both storage servers are the majority (R24). A lone metadata server is then the one that is wrong.
+clocks_set() { # SECONDS
+    node_fault storage-1 "clock=$1"
+    node_fault storage-2 "clock=$1"
+    wait_for 30 "the time of the cluster" says "[.reasons[] | select(.code == \"clock\") | .subject] - [\"metadata-1\"] == []" metadata /v1/cluster
+    sleep 0.5
+}
+
 node_prepare() { [[ $1 != storage-* ]] || ! faults_work || node_faults "$1"; }
 
 cluster_start 1 2
@@ -69,13 +77,13 @@ expect 201 "$other" "$begin" -X POST "${viewer[@]}"
 first=$(cursor)
 if faults_work; then
     for seconds in 20 40 60 80 100 120 140; do
-        node_fault "$leader" "clock=$seconds"
+        clocks_set "$seconds"
         expect 200 "$leader" "$begin&cursor=$first" "${viewer[@]}"
     done
     expect 429 "$other" "$begin" -X POST "${viewer[@]}"
     expect 201 "$other" "$begin" -X POST
     expect 404 "$leader" "$begin&cursor=$first" "${viewer[@]}"
-    node_fault "$leader"
+    clocks_set 0
 fi
 
 # A hundred tables have series of their own. The place of a deleted one goes to the next.

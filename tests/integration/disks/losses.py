@@ -6,40 +6,9 @@
 import glob
 import os
 import shutil
-import signal
 import subprocess
-import sys
 
-from servers import RAFT, WAL, Cluster, Server, copy, until
-
-
-def filled(c, *tables, **more):
-    for table in tables:
-        c.create(table, **more)
-        c.write(table)
-    c.wait_whole()
-    return c.servers
-
-
-def kvsctl(server, *words):
-    """Repeats the command while the cluster is unavailable. An attempt that failed may have taken effect."""
-    def is_done():
-        status, said = server.ctl(*words)
-        return status == 0 or "there is nothing to recover" in said
-
-    if server.ctl(*words)[0] != 0:
-        until("kvsctl " + " ".join(words), is_done)
-
-
-def named(server, subject, code):
-    until(f"the status says {subject} {code}", lambda: (subject, code) in server.reasons())
-
-
-def kill(*servers):
-    for s in servers:
-        s.process.send_signal(signal.SIGSTOP)  # none of them sees another one end
-    for s in servers:
-        s.stop(signal.SIGKILL)
+from servers import RAFT, WAL, Cluster, Server, copy, filled, kill, kvsctl, named, run_tests, until
 
 
 def says_what_is_wrong(s: Server, backup: str) -> None:
@@ -176,14 +145,16 @@ def two_of_three():
 
 
 def all_metadata():
-    """Without any copy of the metadata, the data stays untouched, and a backup fills a new cluster."""
+    """Without any copy of the metadata, and without the map of a later release, a backup fills a new cluster."""
     with Cluster(1) as c:
         s, = filled(c, "t")
         kvsctl(s, "backup", c.folder + "/backup")
         s.stop()
         shutil.rmtree(s.data + "/consensus")
+        os.remove(s.data + "/cluster-map")
         s.start()
         until("a refusal", lambda: "belongs to cluster" in s.log() and "in the manual" in s.log())
+        until("the advice", lambda: "restore a backup" in s.ctl("cluster", "rebuild")[1])
         s.stop()
         assert glob.glob(s.data + "/journal/*.seg")
         os.rename(s.data, s.data + ".former")
@@ -278,8 +249,20 @@ def file_put_back_late():
         c.wait_whole()
 
 
-for test in (only_copy, scrub, scrub_metadata, deleted_metadata, older_metadata, two_of_three, all_metadata,
-             only_replica_set_back, majority_set_back, voters_set_back, file_put_back_late):
-    if test.__name__ in (sys.argv[3:] or [test.__name__]):
-        test()
-        print(test.__name__ + ": ok", flush=True)
+def crashes():
+    """Every crash is an outage, however soon the server is back. A new replica is no loss."""
+    with Cluster(3) as c:
+        a, b, _ = filled(c, "t", replication_factor=1)
+        a.must("PATCH", "/v1/tables/t", {"replication_factor": 3})
+        until("three replicas", lambda: len(c.partition("t")["isr"]) == 3)
+        assert not any("replica_lost" in s.log() for s in c.servers)
+        for count in 1, 2:
+            kill(b)
+            b.start()
+            c.wait_whole()
+            until("an outage", lambda n=count: n == sum(o.get("crashes", o.get("crashed", 0)) for o in a.must("GET", "/v1/outages")["outages"]
+                                                        if o["subject"] == b.name))
+
+
+run_tests(only_copy, scrub, scrub_metadata, deleted_metadata, older_metadata, two_of_three, all_metadata,
+          only_replica_set_back, majority_set_back, voters_set_back, file_put_back_late, crashes)

@@ -25,8 +25,8 @@ FILES = {
     "raft-term": ("consensus/log/metadata?", 0), "directory": (".", 0),
 } | {os.path.basename(path): (path, 0) for path in (
     "manifest", "journal/clean", "journal/dropped", "journal/voids", "blobs/cluster", "blobs/disk", "blobs/session",
-    "blobs/map", "consensus/identity", "consensus/peers", "consensus/progress", "format", "node_id")}
-HARMS = ("missing", "empty", "cut", "flipped", "older")
+    "blobs/map", "cluster-map", "consensus/identity", "consensus/peers", "consensus/progress", "format", "node_id")}
+HARMS = ("missing", "empty", "cut", "flipped", "unreadable", "older")
 # The role of the harmed server, and whether the others stop, too. It starts first in any case.
 SITUATIONS = {"alone": ("leader", False), "leader": ("leader", False), "follower": ("follower", False),
               "leader_stopped": ("leader", True), "follower_stopped": ("follower", True), "stopped_last": ("last", True)}
@@ -43,8 +43,9 @@ def find(folder, kind):
     return paths[index] if paths else None
 
 
-def harm(data, older, kind, how):
+def harm(server, older, kind, how):
     """Returns the path of the file, or None if the server has no such file."""
+    data = server.data
     name = find(data, kind)
     path = f"{data}/{name}"
     if name == ".":
@@ -60,6 +61,8 @@ def harm(data, older, kind, how):
         with open(path, "r+b") as file:
             file.seek(at)
             file.write(bytes([content[at] ^ 1]))
+    elif name and how == "unreadable":
+        server.shim(KVS_SHIM_UNREADABLE=f"{len(used(path)) // 2}:{path}")
     elif name:
         os.truncate(path, len(used(path)) // 2 if how == "cut" else 0)
     return name
@@ -139,10 +142,11 @@ def run(c, situation, kind, how, dice):
         if i == 0 and situation != "alone" and (is_clean or not others_stop):
             c.write("busy")
     copy(victim.data, whole)
-    name = harm(victim.data, older, kind, how)
+    name = harm(victim, older, kind, how)
     for s in [victim] + others:
         s.start()
         until("it listens", lambda s=s: not s.runs() or s.ask("GET", "/readyz")[0])
+    victim.env = {}
     outcome = judge_alone(c, victim, name, whole) if situation == "alone" else "repaired"
     if kind in ("format", "node_id") and not victim.runs():  # they may be those of another version or server
         assert f"{kind}'" in victim.log(), "it does not name the file"

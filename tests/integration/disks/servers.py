@@ -34,6 +34,7 @@ class Server:
     def __init__(self, cluster, name):
         self.cluster, self.name, self.data = cluster, name, f"{cluster.folder}/{name}"
         self.port, self.raft, self.process = reserve(), f"127.0.0.1:{reserve()}", None
+        self.env = {}
         self.url = f"http://127.0.0.1:{self.port}"
 
     def start(self, *more):
@@ -46,7 +47,11 @@ class Server:
         words = [word for setting in (*settings, *c.settings, *more) for word in ("--set", setting)]
         with open(self.data + ".log", "wb") as log:
             self.process = subprocess.Popen([c.build + "/bin/kvsd", "-c", c.source + "/etc/standalone.yaml", *words],
-                                            stdout=log, stderr=log)
+                                            stdout=log, stderr=log, env=os.environ | self.env)
+
+    def shim(self, **variables):
+        """Loads tests/lib/shim.c from the next start on."""
+        self.env = {"LD_PRELOAD": self.cluster.build + "/tests/shim.so", "ASAN_OPTIONS": "verify_asan_link_order=0"} | variables
 
     def runs(self):
         return self.process is not None and self.process.poll() is None
@@ -126,7 +131,7 @@ class Cluster:
         return next(s for s in self.servers if s.runs())
 
     def create(self, table, **more):
-        until("the feature level", lambda: self.any().ask("GET", "/v1/cluster")[1].get("feature_level", 0) >= 5)
+        until("the feature level", lambda: self.any().ask("GET", "/v1/cluster")[1].get("feature_level", 0) >= 6)
         body = {"name": table, "partitions": 1, "replication_factor": len(self.servers)} | more
         until("a table", lambda: self.any().ask("POST", "/v1/tables", body)[1].get("code") == "already_exists")
         self.items[table] = {}
@@ -163,3 +168,39 @@ class Cluster:
 
     def wait_whole(self):
         until("all replicas have all items", self.is_whole)
+
+
+def filled(c, *tables, **more):
+    for table in tables:
+        c.create(table, **more)
+        c.write(table)
+    c.wait_whole()
+    return c.servers
+
+
+def kvsctl(server, *words):
+    """Repeats the command while the cluster is unavailable. An attempt that failed may have taken effect."""
+    def is_done():
+        status, said = server.ctl(*words)
+        return status == 0 or "there is nothing to recover" in said
+
+    if server.ctl(*words)[0] != 0:
+        until("kvsctl " + " ".join(words), is_done)
+
+
+def named(server, subject, code):
+    until(f"the status says {subject} {code}", lambda: (subject, code) in server.reasons())
+
+
+def kill(*servers):
+    for s in servers:
+        s.process.send_signal(signal.SIGSTOP)  # none of them sees another one end
+    for s in servers:
+        s.stop(signal.SIGKILL)
+
+
+def run_tests(*tests):
+    for test in tests:
+        if test.__name__ in (sys.argv[3:] or [test.__name__]):
+            test()
+            print(test.__name__ + ": ok", flush=True)

@@ -43,7 +43,7 @@ NEEDS = {
     "admin": """
         DELETE /v1/nodes/{id}, PATCH /v1/configuration, POST /v1/quorum/members, DELETE /v1/quorum/members/{id},
         POST /v1/tables/{table}/partitions/{partition}/elect-unclean, POST /v1/cluster/recover, POST /v1/quorum/transfer,
-        POST /v1/quorum/snapshot, GET /v1/tokens, POST /v1/tokens, PATCH /v1/tokens/{name},
+        POST /v1/cluster/rebuild, POST /v1/quorum/snapshot, GET /v1/tokens, POST /v1/tokens, PATCH /v1/tokens/{name},
         DELETE /v1/cluster/archives, DELETE /v1/tokens/{name}, POST /decrypt, POST /decrypt/{name}/{profiles}""",
 }
 NEEDS = {m.strip(): role for role, methods in NEEDS.items() for m in methods.split(",")}

@@ -330,6 +330,7 @@ BACKUPS = [
 CLUSTER = [
     get("/v1/cluster", members={"status": "healthy", "reasons": [], "nodes.active": 1,
                                 "partitions.offline": 0, "map_version": lambda v: v > 0}),
+    Row("POST", "/v1/cluster/rebuild", 409, "conflict", {}, [JSON]),
     Row("POST", "/v1/cluster/recover", 409, "conflict", {"accept_data_loss": True}, [JSON]),
     Row("POST", "/v1/cluster/balance?dry_run=true", 200, members={"copies": 0, "nodes.0.id": "standalone-1"}),
     get("/v1/nodes", members={"nodes": lambda n: len(n) == 1, "nodes.0.id": "standalone-1",

@@ -77,6 +77,7 @@ EXAMPLES = {
     "tokens.create": ("", """--json '{"name": "shop", "role": "writer"}'"""),
     "tokens.change": ("", """--json '{"rate": 5000}'"""),
     "partitions.reassign": ("", """--json '{"replicas": ["kvs-2"]}'"""),
+    "cluster.rebuild": ("", "--json '{}'"),
     "cluster.recover": ("", """--json '{"accept_data_loss": true}'"""),
     "partitions.elect_unclean": ("", """--json '{"accept_data_loss": true}'"""),
     "quorum.add": ("", """--json '{"id": "kvs-2", "address": "kvs-2:9310"}'"""),
@@ -84,7 +85,7 @@ EXAMPLES = {
     "host.history": ("?from=$(date -d '1 hour ago' +%s000)&to=$(date +%s000)", ""),
 }
 # These examples need a second server, a job or tokens. Here they only have to be understood.
-NEED_MORE = ("cluster.recover", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop")
+NEED_MORE = ("cluster.re", "nodes.", "jobs.", "quorum.", "partitions.", "tokens.", "backup.page", "backup.stop")
 RUN_LAST = ["tables.restore", "tables.drop"]
 
 

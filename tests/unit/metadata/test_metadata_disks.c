@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * R8 and R20 to R23 in the metadata state machine: disks that have less than they had. A shape is
+ * R6, R8, R20 to R23 and R25 in the metadata state machine: disks that have less than they had. A shape is
  * written "leader|replicas|isr|elr|last known elr". */
 #include <inttypes.h>
 #include <setjmp.h>
@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "kvs/batch.h"
 #include "metadata_world.h"
 
 #define DAMAGED ",\"damaged\":[7,4294967296,8589934592]"
@@ -193,6 +194,112 @@ static void test_disks__r23_same_version_of_another_era__waits_for_an_operator(v
     assert_shape(w, 0, "-|a||a|");
 }
 
+static void test_disks__r6_all_silent__all_stay_eligible(void **state)
+{
+    struct metadata_world *w = cluster(state, 3, NULL);
+
+    w->rules = KVS_LEVEL_SURVIVORS;
+    assert_int_equal(
+        metadata_run(w, "{\"op\":\"nodes.fence\",\"nodes\":[{\"id\":\"a\"},{\"id\":\"b\"},"
+                        "{\"id\":\"c\"}]}"),
+        0);
+    assert_shape(w, 0, "-|a,b,c||a,b,c|");
+}
+
+/* "b" cannot prove what it has, and "c" turns out to have nothing. */
+static void test_disks__r8_other_replica_is_lost__doubted_one_leads(void **state)
+{
+    struct metadata_world *w = cluster(state, 3, NULL);
+
+    w->rules = KVS_LEVEL_SURVIVORS;
+    assert_int_equal(metadata_fence(w, "a"), 0);
+    assert_int_equal(metadata_fence(w, "b"), 0);
+    assert_int_equal(metadata_fence(w, "c"), 0);
+    assert_int_equal(metadata_start(w, "b", "", 0), 0);
+    reload(w);
+    assert_shape(w, 0, "-|a,b,c||c|b");
+    restart(w, "c", DAMAGED);
+    assert_shape(w, 0, "b|a,b,c|b||");
+}
+
+#define PLAN                                                                                       \
+    "{'disks':{'a':'a1'},'map':{'cluster_id':'former','version':90,'next_table_id':8,"             \
+    "'cluster_secret':'0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef',"         \
+    "'settings':{'default_partitions':3,'lease':400},'nodes':[{'id':'a','rack':''},"               \
+    "{'id':'b','rack':''}],'tables':[{'table':{'id':7,'name':'t','hash':{'seed':'5'},"             \
+    "'partitions':2,'replication_factor':2},'partitions':[[9,9,0,[0,1],[0,1]],[9,9,0,[0,1],[1]]]}" \
+    "]}}"
+
+/* Sends the plan in two pieces. */
+static int rebuild(struct metadata_world *w, const char *plan)
+{
+    size_t len = strlen(plan), half = len / 2;
+
+    for (size_t at = 0; at < len; at = at == 0 ? half : len) {
+        json_t *piece = json_pack("{s:s, s:I, s:s%}", "op", "rebuild.piece", "offset",
+                                  (json_int_t)at, "text", plan + at, at == 0 ? half : len - half);
+        char *text = json_dumps(piece, JSON_COMPACT);
+
+        (void)metadata_run(w, "%s", text);
+        free(text);
+        json_decref(piece);
+        reload(w);
+    }
+    return metadata_run(w, "{\"op\":\"rebuild.apply\",\"sum\":%" PRIu32 "}",
+                        kvs_crc32c(0, plan, len));
+}
+
+static void plan_make(char plan[sizeof PLAN])
+{
+    for (size_t i = 0; i < sizeof PLAN; i++) {
+        plan[i] = (char)(PLAN[i] == '\'' ? '"' : PLAN[i]);
+    }
+}
+
+static void test_disks__r25_rebuild__only_offered_disks_lead(void **state)
+{
+    struct metadata_world *w = *state;
+    char plan[sizeof PLAN];
+
+    w->rules = KVS_LEVEL_REBUILD;
+    plan_make(plan);
+    assert_int_equal(rebuild(w, plan), 0);
+    assert_int_equal(rebuild(w, plan), KVS_ECONFLICT);
+    assert_string_equal(w->s.cluster_id, "former");
+    assert_true(w->s.version > 90 && w->s.version == w->s.rebuilt && w->s.next_table_id > 8);
+    assert_int_equal(w->s.settings[SETTING_DEFAULT_PARTITIONS], 3);
+    assert_int_equal(w->s.settings[SETTING_LEASE], UINT64_MAX);
+    restart(w, "b", ",\"disk\":\"b1\"");
+    assert_shape(w, 0, "-|a,b||a|b");
+    restart(w, "a", ",\"disk\":\"a1\"");
+    assert_shape(w, 0, "a|a,b|a||");
+    assert_true(metadata_partition(w, 0)->probation_epoch > 9);
+    assert_shape(w, 1, "-|a,b|||b");
+}
+
+/* Whatever byte of a plan is changed, the state stays one that can be loaded. */
+static void test_disks__r25_garbled_plan__all_or_nothing(void **state)
+{
+    struct metadata_world *w = *state;
+    uint32_t refused = 0;
+
+    for (size_t i = 0; i < 2 * (sizeof PLAN - 1); i++) {
+        char plan[sizeof PLAN];
+
+        metadata_world_fini(w);
+        metadata_world_init(w);
+        w->rules = KVS_LEVEL_REBUILD;
+        plan_make(plan);
+        plan[i / 2] = "03"[i % 2];
+        if (rebuild(w, plan) != 0) {
+            refused++;
+            assert_true(state_is_blank(&w->s) && w->s.node_count + w->s.table_count == 0);
+        }
+        reload(w);
+    }
+    assert_true(refused > sizeof PLAN);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -211,6 +318,14 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             test_disks__r23_same_version_of_another_era__waits_for_an_operator, metadata_setup,
             metadata_teardown),
+        cmocka_unit_test_setup_teardown(test_disks__r6_all_silent__all_stay_eligible,
+                                        metadata_setup, metadata_teardown),
+        cmocka_unit_test_setup_teardown(test_disks__r8_other_replica_is_lost__doubted_one_leads,
+                                        metadata_setup, metadata_teardown),
+        cmocka_unit_test_setup_teardown(test_disks__r25_rebuild__only_offered_disks_lead,
+                                        metadata_setup, metadata_teardown),
+        cmocka_unit_test_setup_teardown(test_disks__r25_garbled_plan__all_or_nothing,
+                                        metadata_setup, metadata_teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

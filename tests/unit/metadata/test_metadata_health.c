@@ -209,6 +209,7 @@ static void test_health__clock_is_off__names_the_server(void **state)
                            (int64_t)kvs_now_ms(kvs_mock_host(w->mocks[0])) + CASES[k].off[i]);
             assert_int_equal(heartbeat(w, IDS[i], epochs[i], stats), 200);
         }
+        run(w, 200);
         assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
         assert_int_equal(json_array_size(json_object_get(w->body, "reasons")), CASES[k].id != NULL);
         assert_true(CASES[k].id == NULL || tells(w, "reasons", CASES[k].id, "code", "clock"));

@@ -49,19 +49,15 @@ const struct meta_table *state_id_reused(const struct meta_state *s)
     return NULL;
 }
 
-/* {"op":"history.accept"}: the cluster continues with this state. Without its eras, and with a
- * higher version, it follows from any map that was seen. All sessions end, and the next leaders are
- * on probation, because the lists of in-sync replicas are outdated. */
-int history_accept(struct meta_work *w, const json_t *cmd)
+/* Without its eras, and with a higher version, the state follows from any map that was seen. All
+ * sessions end, and the next leaders are on probation, because the lists of in-sync replicas are
+ * outdated. */
+void history_leap(struct meta_work *w, uint64_t version, uint32_t next_table_id)
 {
     struct meta_state *s = w->s;
 
-    (void)cmd;
-    if (!state_is_set_back(s) || state_id_reused(s) != NULL) {
-        return KVS_ECONFLICT;
-    }
-    s->version += (uint64_t)s->lost.version + VERSIONS_SKIPPED;
-    s->next_table_id += (uint32_t)s->lost.next_table_id + TABLE_IDS_SKIPPED;
+    s->version += version + VERSIONS_SKIPPED;
+    s->next_table_id += next_table_id + TABLE_IDS_SKIPPED;
     s->tokens_version = s->version + 1;
     s->dropped_epoch = epoch_after(w, s->dropped_epoch);
     s->history.count = 0;
@@ -81,5 +77,17 @@ int history_accept(struct meta_work *w, const json_t *cmd)
             t->partitions[i].probation_epoch = 0; /* later epochs may have committed records */
         }
     }
+}
+
+/* {"op":"history.accept"}: the cluster continues with this state. */
+int history_accept(struct meta_work *w, const json_t *cmd)
+{
+    struct meta_state *s = w->s;
+
+    (void)cmd;
+    if (!state_is_set_back(s) || state_id_reused(s) != NULL) {
+        return KVS_ECONFLICT;
+    }
+    history_leap(w, (uint64_t)s->lost.version, (uint32_t)s->lost.next_table_id);
     return 0;
 }

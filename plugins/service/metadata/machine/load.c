@@ -349,13 +349,22 @@ static int load_index_ids(const json_t *list, struct meta_spec *spec)
     return 0;
 }
 
+int load_spec(const json_t *spec, struct meta_table *t)
+{
+    uint32_t ignored = 1;
+    const char *member;
+
+    spec_defaults(&t->spec, 1);
+    return spec_parse(spec, SPEC_CREATE, &t->spec, t->name, &ignored, &member, NULL) != 0
+               ? KVS_ECORRUPT
+               : load_index_ids(json_object_get(spec, "indexes"), &t->spec);
+}
+
 static int load_table(struct meta_state *s, const json_t *o, struct meta_table *t)
 {
     const json_t *parts = json_object_get(o, "partitions");
     json_t *spec = json_object_get(o, "spec");
-    uint32_t ignored = 1;
     uint64_t id, next_index_id, min_isr_wanted = 0;
-    const char *member;
 
     if (load_u64(o, "id", UINT32_MAX, &id) != 0 ||
         load_u64(o, "next_index_id", UINT32_MAX, &next_index_id) != 0 ||
@@ -372,11 +381,8 @@ static int load_table(struct meta_state *s, const json_t *o, struct meta_table *
     t->id = (uint32_t)id;
     t->min_isr_wanted = (uint32_t)min_isr_wanted;
     t->next_index_id = (uint32_t)next_index_id;
-    spec_defaults(&t->spec, 1);
     (void)json_object_set_new(spec, "name", json_string(t->name));
-    if (spec_parse(spec, SPEC_CREATE, &t->spec, t->name, &ignored, &member, NULL) != 0 ||
-        load_index_ids(json_object_get(spec, "indexes"), &t->spec) != 0 ||
-        json_array_size(parts) != t->spec.partitions) {
+    if (load_spec(spec, t) != 0 || json_array_size(parts) != t->spec.partitions) {
         t->spec.partitions = 0;
         return KVS_ECORRUPT;
     }
@@ -487,6 +493,16 @@ static int former_leases_load(struct meta_state *s, const json_t *root)
                    : load_u64(root, "former_leases_until", INT64_MAX, &s->former_leases_until_ms);
 }
 
+static int load_rebuild(struct meta_state *s, const json_t *root)
+{
+    int rc = load_optional(root, "rebuilt", INT64_MAX, &s->rebuilt);
+
+    if (rc == 0 && s->rebuilt != 0) {
+        rc = load_text(root, "interim_id", s->interim_id, sizeof s->interim_id);
+    }
+    return rc != 0 ? rc : load_buf(&s->plan, json_object_get(root, "plan"));
+}
+
 static int load_rest(struct meta_state *s, const json_t *root)
 {
     int rc = load_lists(s, json_object_get(root, "nodes"), json_object_get(root, "tables"));
@@ -540,6 +556,7 @@ static int load_root(struct meta_state *s, const json_t *root, struct kvs_error 
     rc = rc != 0 ? rc : state_secret(json_string_value(json_object_get(root, "secret")), s->secret);
     rc = rc != 0 ? rc : load_settings(s, json_object_get(root, "settings"));
     rc = rc != 0 ? rc : load_rest(s, root);
+    rc = rc != 0 ? rc : load_rebuild(s, root);
     return rc == 0 ? 0 : kvs_err(err, rc, "metadata snapshot: %s", kvs_code_text(rc));
 }
 

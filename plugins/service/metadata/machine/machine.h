@@ -43,6 +43,8 @@ struct meta_table *state_own(struct meta_state *s, struct meta_table *t);
 uint32_t leader_cost(const struct meta_state *s, const struct meta_partition *p, uint32_t slot);
 /* Reads a list of node slots, and refuses duplicates (load.c). */
 int load_slots(const json_t *list, uint32_t node_count, uint16_t *slots, uint8_t *ret_count);
+/* Reads the name and the settings of a table, with the ids of its indexes (load.c). */
+int load_spec(const json_t *spec, struct meta_table *t);
 void slots_add(uint16_t *list, uint8_t *count, uint32_t slot);
 void slots_remove(uint16_t *list, uint8_t *count, uint32_t slot);
 
@@ -137,6 +139,7 @@ int placement_pick(const struct meta_state *s, const uint16_t *slots, uint8_t co
 /* ---- commands -------------------------------------------------------------------------------- */
 
 /* nodes.c */
+int endpoints_read(const json_t *list, struct meta_endpoint *ret_list, uint32_t *ret_count);
 int node_register(struct meta_work *w, const json_t *cmd, uint64_t *ret_epoch);
 int node_fence(struct meta_work *w, const json_t *cmd);
 int nodes_fence(struct meta_work *w, const json_t *cmd);
@@ -153,6 +156,11 @@ void node_session_end(struct meta_work *w, uint32_t slot, const struct evidence 
 void era_note(struct meta_work *w, const json_t *cmd);
 int history_doubt(struct meta_work *w, const json_t *cmd);
 int history_accept(struct meta_work *w, const json_t *cmd);
+/* Lets the state continue after a map with this version and next id, which it does not have. */
+void history_leap(struct meta_work *w, uint64_t version, uint32_t next_table_id);
+/* rebuild.c */
+int rebuild_piece(struct meta_work *w, const json_t *cmd);
+int rebuild_apply(struct meta_work *w, const json_t *cmd);
 /* lines.c */
 int token_create(struct meta_work *w, const json_t *cmd);
 int token_limit(struct meta_work *w, const json_t *cmd);

@@ -12,7 +12,7 @@
 
 #include "machine.h"
 
-static int endpoints_read(const json_t *list, struct meta_endpoint *ret_list, uint32_t *ret_count)
+int endpoints_read(const json_t *list, struct meta_endpoint *ret_list, uint32_t *ret_count)
 {
     size_t i;
     json_t *v;
@@ -199,7 +199,9 @@ static int shows_all(const json_t *cmd, const struct meta_node *n, uint64_t clea
 static enum loss loss_of(const json_t *cmd, const struct meta_node *n, const struct registration *r)
 {
     const struct meta_node *fresh = &r->fresh;
-    int knows_session = shows_all(cmd, n, r->clean_epoch);
+    /* R25: rebuilt metadata knows no sessions, only the disks that were offered. */
+    int is_offered = n->incarnation == 0 && n->disk != 0 && n->disk == fresh->disk;
+    int knows_session = shows_all(cmd, n, r->clean_epoch) || is_offered;
 
     /* One that knows its session and its progress has lost only the file with the id. */
     if (n->disk != 0 && fresh->disk != 0 && n->disk != fresh->disk &&

@@ -19,15 +19,15 @@
  *    "tokens":"<lines>","tokens_version":N,           both only if there has been a token
  *    "outages":"<lines>","lasting":"<object>",        each only if there are any
  *    "eras":[..],"lost":[..],                         likewise; see ../../history.h
+ *    "rebuilt":N,"interim_id":"..","plan":"<text>",   likewise; see rebuild.c
  *    "archives":"<object>"}                           likewise
  *
  * A partition is a string of decimal numbers separated by spaces: leader slot + 1 (0: none), leader
  * epoch, partition epoch, adding_count, handed, number of unclean elections, then the lists
  * replicas, ISR, ELR, last known ELR and target, each preceded by its length. Unless all are 0,
  * unclean_epoch, probation_epoch, elr_restarted and the list of damaged replicas follow, and then
- * `doubted` if it is set. This has
- * to be compact and fast, because there may be 100,000 partitions, and the consensus thread waits
- * until the snapshot is complete.
+ * `doubted` if it is set. This has to be compact and fast, because there may be 100,000 partitions,
+ * and the consensus thread waits until the snapshot is complete.
  *
  * Format 1 had no members, jobs, disks or drains, and wrote a partition as [leader,leader_epoch,
  * partition_epoch,[replicas],[isr],[elr]]. */
@@ -235,6 +235,10 @@ void history_save(const struct meta_state *s, json_t *root)
     if (state_is_set_back(s)) {
         (void)json_object_set_new(root, "lost", seen_map_json(&s->lost));
     }
+    if (s->rebuilt != 0) {
+        (void)json_object_set_new(root, "rebuilt", json_integer((json_int_t)s->rebuilt));
+        (void)json_object_set_new(root, "interim_id", json_string(s->interim_id));
+    }
 }
 
 static void text_save(json_t *root, const char *name, const struct kvs_buf *text)
@@ -277,6 +281,7 @@ char *state_save(const struct meta_state *s)
     text_save(root, "outages", &s->outages);
     text_save(root, "lasting", &s->lasting);
     text_save(root, "archives", &s->archives);
+    text_save(root, "plan", &s->plan);
     text = json_dumps(root, JSON_COMPACT | JSON_SORT_KEYS);
     json_decref(root);
     return text;

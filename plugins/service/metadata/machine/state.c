@@ -16,6 +16,7 @@
  *   node.state                                         node.fence, as release f57b77b called it
  *   token.create token.limit token.delete outages.note archives.expect           lines.c
  *   history.doubt history.accept                                                 eras.c
+ *   rebuild.piece rebuild.apply                                                  rebuild.c
  *   isr.alter                                                                    alter.c
  *   leaders.prefer partition.recover                                             election.c
  *   node.drain node.undrain node.remove partition.reassign job.cancel            jobs.c
@@ -39,6 +40,7 @@ void state_init(struct meta_state *s, const struct kvs_host *host)
     kvs_buf_init(&s->outages, host, &TAG);
     kvs_buf_init(&s->lasting, host, &TAG);
     kvs_buf_init(&s->archives, host, &TAG);
+    kvs_buf_init(&s->plan, host, &TAG);
 }
 
 static void table_free(const struct kvs_host *host, struct meta_table *t)
@@ -70,6 +72,7 @@ void state_fini(struct meta_state *s)
     kvs_buf_fini(&s->outages);
     kvs_buf_fini(&s->lasting);
     kvs_buf_fini(&s->archives);
+    kvs_buf_fini(&s->plan);
     state_init(s, s->host);
 }
 
@@ -88,6 +91,7 @@ int state_copy(const struct meta_state *s, struct meta_state *dst)
     buf_copy(s, &s->outages, &dst->outages);
     buf_copy(s, &s->lasting, &dst->lasting);
     buf_copy(s, &s->archives, &dst->archives);
+    buf_copy(s, &s->plan, &dst->plan);
     dst->node_cap = 0;
     dst->table_cap = 0;
     dst->table_count = 0;
@@ -100,7 +104,7 @@ int state_copy(const struct meta_state *s, struct meta_state *dst)
     dst->table_cap = dst->tables == NULL ? 0 : s->table_cap;
     if (dst->node_cap != s->node_cap || dst->table_cap != s->table_cap ||
         (dst->jobs == NULL) != (s->jobs == NULL) || dst->tokens.failed || dst->outages.failed ||
-        dst->lasting.failed || dst->archives.failed) {
+        dst->lasting.failed || dst->archives.failed || dst->plan.failed) {
         state_fini(dst);
         return KVS_ENOMEM;
     }
@@ -566,6 +570,8 @@ static const struct meta_op {
     {"history.doubt", 5, history_doubt, NULL},
     {"history.accept", 5, history_accept, NULL},
     {"nodes.fence", KVS_LEVEL_SURVIVORS, nodes_fence, NULL},
+    {"rebuild.piece", KVS_LEVEL_REBUILD, rebuild_piece, NULL},
+    {"rebuild.apply", KVS_LEVEL_REBUILD, rebuild_apply, NULL},
 };
 
 static const struct meta_op *op_find(const char *name)

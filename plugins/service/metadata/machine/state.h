@@ -13,7 +13,7 @@
  *
  * Terms. A node is a storage server, a member is a metadata server. ISR: the in-sync replicas of a
  * partition. ELR: the eligible leader replicas, which left the ISR but still have all committed
- * records (R6). R1 to R23 are the rules of replication; see storage/replication.md.
+ * records (R6). R1 to R25 are the rules of replication; see storage/replication.md.
  *
  * Tables and indexes have ids that are never reused. A partition refers to its replicas by node
  * slot, the index in `nodes`; a slot is not reused while a partition may refer to it.
@@ -47,6 +47,7 @@
 #define META_TOKEN_MAX   1024u
 #define META_OUTAGES_MAX (64u << 10) /* bytes: about 500 outages; older ones are forgotten */
 #define META_OUTAGE_MAX  1024u
+#define META_PLAN_MAX    (64u << 20) /* R25: bytes; a partition takes about 50 */
 /* Format of the snapshot. Format 1 (before replication) can still be read. */
 #define META_FORMAT 2
 
@@ -278,7 +279,10 @@ struct meta_state {
     /* R23: a storage server has seen this map, which the state lacks. Until an operator accepts
      * that, most commands are rejected with KVS_EFAILED. All 0: there is none. */
     struct seen_map lost;
-    uint64_t clock_ms; /* Unix time of the last command; not part of the state */
+    uint64_t rebuilt;    /* R25: the version with which the state was rebuilt; or 0 */
+    char interim_id[40]; /* the cluster_id that it had until then */
+    struct kvs_buf plan; /* the pieces of a rebuild that have arrived */
+    uint64_t clock_ms;   /* Unix time of the last command; not part of the state */
 };
 
 void state_init(struct meta_state *s, const struct kvs_host *host);
@@ -321,7 +325,7 @@ json_t *state_lasting(const struct meta_state *s);
 json_t *state_archives(const struct meta_state *s);
 /* Sets the members "tokens" and "tokens_version" of a snapshot or map. */
 void tokens_save(const struct meta_state *s, json_t *root);
-void history_save(const struct meta_state *s, json_t *root); /* the same for "eras" and "lost" */
+void history_save(const struct meta_state *s, json_t *root); /* likewise for R23 and R25 */
 
 struct meta_table *state_table(const struct meta_state *s, const char *name);
 struct meta_table *state_table_by_id(const struct meta_state *s, uint64_t id);
@@ -394,6 +398,12 @@ struct meta_job *state_growth_running(const struct meta_state *s, uint32_t table
 static inline int state_is_set_back(const struct meta_state *s)
 {
     return s->lost.era != 0;
+}
+
+/* R25: whether the cluster has never had a table, so that a rebuild can replace its state. */
+static inline int state_is_blank(const struct meta_state *s)
+{
+    return s->next_table_id == 1;
 }
 
 /* A table that has got the id of one that was lost, or NULL. */

@@ -580,6 +580,12 @@ static void look_members(struct look *l)
             "has older metadata than its storage servers have seen, so they do not follow it",
             SETBACK_ADVICE);
     }
+    if (rebuild_offers(l->self) > 0) {
+        add(l, "bad", "cluster", "metadata_lost",
+            "has new metadata, but storage servers wait with the data of a former cluster",
+            "put the data directories of the metadata servers back, or start all storage servers "
+            "and run: kvsctl cluster rebuild");
+    }
     if (leaderless) {
         add(l, "bad", "cluster", "no_quorum",
             "has no metadata leader: most metadata servers are down, or cannot reach each other",

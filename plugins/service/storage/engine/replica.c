@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Leading and following; see the section "replication" in partition.h. The rules R1 to R23 are in
+ * Leading and following; see the section "replication" in partition.h. The rules R1 to R25 are in
  * replication.md.
  *
  * The log of a replica is a sequence of epochs, each started by one leader. If two logs have a

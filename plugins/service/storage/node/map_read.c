@@ -128,8 +128,9 @@ static struct table *read_table(struct storage *s, const json_t *o)
         t->parts =
             kvs_calloc(s->host, &storage_service, t->partition_count * sizeof(struct part *));
     }
+    t->definition = json_dumps(o, JSON_COMPACT);
     if (t->partition_count == 0 || t->placements == NULL || t->parts == NULL ||
-        read_secondaries(s, t, json_object_get(o, "indexes")) != 0) {
+        t->definition == NULL || read_secondaries(s, t, json_object_get(o, "indexes")) != 0) {
         table_free(s, t);
         return NULL;
     }
@@ -315,7 +316,9 @@ static struct table *table_copy(struct storage *s, const struct table *old,
         kvs_calloc(s->host, &storage_service, (t->secondary_count + 1) * sizeof *t->secondaries);
     t->placements = kvs_calloc(s->host, &storage_service, n * sizeof *t->placements);
     t->parts = kvs_calloc(s->host, &storage_service, n * sizeof(struct part *));
-    if (t->secondaries == NULL || t->placements == NULL || t->parts == NULL) {
+    t->definition = strdup(old->definition);
+    if (t->secondaries == NULL || t->placements == NULL || t->parts == NULL ||
+        t->definition == NULL) {
         table_free(s, t);
         return NULL;
     }
@@ -409,11 +412,12 @@ static int is_placed(const struct map *m)
     return 1;
 }
 
-/* Whether this is the map of another cluster. Such a map must not be used: local tables that are
- * missing from it would be deleted. */
+/* Whether this is the map of another cluster, or of metadata that was rebuilt since this server
+ * started. Such a map must not be used: local tables that are missing from it would be deleted. */
 static int foreign(const struct storage *s, const json_t *root)
 {
-    return s->newest != NULL && strcmp(text_at(root, "cluster_id"), s->cluster_id) != 0;
+    return s->newest != NULL && (strcmp(text_at(root, "cluster_id"), s->cluster_id) != 0 ||
+                                 number_at(root, "rebuilt") > s->newest->version);
 }
 
 struct map *map_read(struct storage *s, struct kvs_slice text)
@@ -432,7 +436,11 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     m->next_table_id = (uint32_t)number_at(root, "next_table_id");
     history_parse(json_object_get(root, "eras"), &m->history);
     m->is_set_back = json_object_get(root, "lost") != NULL;
-    is_read = !seen_rules_out(s, m) && read_nodes(s, m, json_object_get(root, "nodes")) == 0 &&
+    m->rebuilt = number_at(root, "rebuilt");
+    (void)snprintf(m->interim_id, sizeof m->interim_id, "%s", text_at(root, "interim_id"));
+    m->head = map_file_head(root);
+    is_read = m->head != NULL && !seen_rules_out(s, m) &&
+              read_nodes(s, m, json_object_get(root, "nodes")) == 0 &&
               read_tables(s, m, root) == 0 && sort_tables(m) == 0;
     if (is_read) {
         read_placements(m, json_object_get(root, "partitions"));

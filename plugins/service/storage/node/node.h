@@ -55,8 +55,9 @@ int session_ask_with(struct storage *s, const char *method, json_t *take_body, v
  * Blocks. */
 void notes_recall(struct storage *s, uint32_t clean_shutdown);
 /* Reads the ids of the cluster and of this data directory, which are recorded at the first start.
- * Returns KVS_ECONFLICT if the data belong to another cluster. Blocks. */
-int notes_identify(struct storage *s, struct kvs_error *err);
+ * Returns KVS_ECONFLICT, after map_file_recall, if the data belong to another cluster than the
+ * first map. Blocks. */
+int notes_identify(struct storage *s, const struct map *first, struct kvs_error *err);
 /* R8: records the node epoch, in the background. On loop 0. */
 void notes_epoch(struct storage *s);
 /* Like blob_get of the persistence plugin, but a damaged blob is empty. Blocks. */
@@ -73,7 +74,19 @@ void seen_tell(struct storage *s, const char *why);
 /* Whether a later map must not be used. Needs only its version and history. */
 int seen_rules_out(const struct storage *s, const struct map *m);
 /* Records the map that is being published, in the background. */
-void seen_note(struct storage *s, const struct map *m);
+void seen_note(struct storage *s, struct map *m);
+
+/* ---- map_file.c, aside.c --------------------------------------------------------------------- */
+
+/* What the file keeps of a map besides its tables, as text; free() it. NULL: out of memory. */
+char *map_file_head(const json_t *root);
+int map_file_write(struct storage *s, const struct map *m, struct kvs_error *err); /* blocks */
+/* Makes s->offer from the file, unless that was done before. Blocks. */
+void map_file_recall(struct storage *s, const char *cluster_id);
+/* Tells the metadata service about it, and sends the map if that was asked for. On loop 0. */
+void map_file_offer(struct storage *s);
+/* Copies the data directory into the folder set-aside-<version>, unless that exists. Blocks. */
+int aside_copy(struct storage *s, uint64_t version, struct kvs_error *err);
 
 /* ---- alter.c --------------------------------------------------------------------------------- */
 

@@ -132,17 +132,18 @@ void notes_recall(struct storage *s, uint32_t clean_shutdown)
 
 /* Checks that the data on this server belongs to the cluster of the first map. The data of another
  * cluster would be deleted, since its tables are missing from that map. */
-static int cluster_check(struct storage *s, struct kvs_error *err)
+static int cluster_check(struct storage *s, const struct map *first, struct kvs_error *err)
 {
     char id[sizeof s->cluster_id] = "";
     size_t len = 0;
     int rc = notes_get(s, "cluster", id, sizeof id - 1, &len, err);
 
-    if (rc == 0 && len == 0) {
+    if (rc == 0 && (len == 0 || strcmp(id, first->interim_id) == 0)) {
         return s->persistence->blob_put(s->persistence_self, "cluster",
                                         kvs_slice_str(s->cluster_id), err);
     }
     if (rc == 0 && strcmp(id, s->cluster_id) != 0) {
+        map_file_recall(s, id);
         rc = kvs_err(
             err, KVS_ECONFLICT,
             "the data on this server belongs to cluster '%s', the metadata to '%s': correct "
@@ -152,9 +153,9 @@ static int cluster_check(struct storage *s, struct kvs_error *err)
     return rc;
 }
 
-int notes_identify(struct storage *s, struct kvs_error *err)
+int notes_identify(struct storage *s, const struct map *first, struct kvs_error *err)
 {
-    int rc = cluster_check(s, err);
+    int rc = disk_name(s, err);
 
-    return rc != 0 ? rc : disk_name(s, err);
+    return rc != 0 ? rc : cluster_check(s, first, err);
 }

@@ -9,7 +9,7 @@
 #include "node/node.h"
 
 #define ROOM_MS   5000u /* how often to check whether a full disk has free space again */
-#define AHEAD_MS  500u  /* how often to check whether the metadata is still too old */
+#define AHEAD_MS  500u  /* how often to check whether the metadata is still too old, or foreign */
 #define NAMED_MAX 8192u /* damaged replicas that a registration names; beyond that, it means all */
 
 struct recovery {
@@ -24,6 +24,7 @@ struct recovery {
     /* Set when the journal is read. That is possible only once, so recovery cannot be tried
      * again. */
     uint32_t reading;
+    uint32_t has_orphans;
 };
 
 static struct part *stream_part(struct recovery *v, uint64_t stream)
@@ -60,6 +61,7 @@ static int orphan(struct recovery *v, uint64_t stream, struct kvs_error *err)
             "compression plugin '%s' is not loaded: add it to the settings, then restart",
             t->name, t->index, t->compression);
     }
+    v->has_orphans = 1;
     return leave_note(v->svc, stream) == 0
                ? 0
                : kvs_err(err, KVS_ENOMEM, "out of memory while listing replicas to remove");
@@ -220,6 +222,8 @@ static int journal_read(struct recovery *v, const struct kvs_buf *streams)
     int rc;
 
     v->reading = 1;
+    atomic_store_explicit(&s->data_state, DATA_READING, memory_order_relaxed);
+    s->host->ready_set(s->host->ctx, "data", 0, "reading snapshots and journal");
     indexes_recall(s, v->map);
     if (KVS_HAS(journal, salvage_remains) && journal->salvage_remains != NULL) {
         rc = journal->salvage_remains(s->persistence_self, &ops, &salvage, on_gap, v, &v->report,
@@ -244,18 +248,23 @@ static void recover_run(struct kvs_work *work)
 {
     struct recovery *v = KVS_CONTAINER_OF(work, struct recovery, work);
     struct kvs_buf streams;
-    int rc = notes_identify(v->svc, &v->err);
+    int rc = notes_identify(v->svc, v->map, &v->err);
 
     kvs_buf_init(&streams, v->svc->host, &storage_service);
     rc = rc != 0 ? rc : seen_recall(v->svc, v->map, &v->err);
     rc = rc != 0 ? rc : streams_list(v, &streams);
-    v->rc = rc != 0 ? rc : journal_read(v, &streams);
+    rc = rc != 0 ? rc : journal_read(v, &streams);
+    if (rc == 0 && v->has_orphans && (uint64_t)v->svc->seen.version < v->map->rebuilt) { /* R25 */
+        rc = aside_copy(v->svc, v->map->rebuilt, &v->err);
+    }
+    v->rc = rc;
     kvs_buf_fini(&streams);
 }
 
 static void recover_failed(struct recovery *v)
 {
     struct storage *s = v->svc;
+    int is_foreign = v->rc == KVS_ECONFLICT && !v->reading;
 
     atomic_store_explicit(&s->data_state, DATA_UNUSABLE, memory_order_relaxed);
     s->host->ready_set(s->host->ctx, "data", 0, v->err.msg);
@@ -267,9 +276,15 @@ static void recover_failed(struct recovery *v)
         session_begin_soon(s, AHEAD_MS);
         return;
     }
-    KVS_LOG(s->host, KVS_LOG_ERROR, "recovery_failed",
-            "error='%s' effect='this server serves no data'", v->err.msg);
-    if (v->rc == KVS_ENOSPC && !v->reading) { /* the first start on a full disk: try again */
+    if (!is_foreign || !s->has_offered) {
+        KVS_LOG(s->host, KVS_LOG_ERROR, "recovery_failed",
+                "error='%s' effect='this server serves no data'", v->err.msg);
+    }
+    if (is_foreign) {
+        s->has_offered = 1;
+        map_file_offer(s);
+        session_begin_soon(s, AHEAD_MS);
+    } else if (v->rc == KVS_ENOSPC && !v->reading) { /* the first start on a full disk: try again */
         session_begin_soon(s, ROOM_MS);
     } else {
         s->stopped = 1; /* the server keeps running but does not join the cluster */
@@ -286,6 +301,8 @@ static void recover_done(struct kvs_work *work)
     if (v->rc != 0) {
         recover_failed(v);
     } else {
+        json_decref(s->offer);
+        s->offer = NULL;
         KVS_LOG(s->host, KVS_LOG_INFO, "recovered",
                 "snapshots=%" PRIu64 " batches=%" PRIu64 " records=%" PRIu64 " mib=%" PRIu64
                 " torn_bytes=%" PRIu64 " clean=%s ms=%" PRIu64,
@@ -309,7 +326,5 @@ void recover_begin(struct storage *s, struct map *m, void (*done)(struct storage
     v->work.done = recover_done;
     v->work.reply_loop = 0;
     s->recovery = v;
-    atomic_store_explicit(&s->data_state, DATA_READING, memory_order_relaxed);
-    s->host->ready_set(s->host->ctx, "data", 0, "reading snapshots and journal");
     s->host->queue_submit(s->host->ctx, s->queue, &v->work);
 }

@@ -13,6 +13,7 @@ struct seen_note {
     struct kvs_work work;
     struct storage *svc;
     struct seen_map seen;
+    struct map *map; /* a reference */
 };
 
 static int follows(const struct storage *s, const struct map *m)
@@ -81,11 +82,15 @@ static void note_run(struct kvs_work *work)
     if ((uint64_t)n->seen.version == atomic_load(&s->seen_version)) { /* else a newer one follows */
         (void)s->persistence->blob_put(s->persistence_self, SEEN_NAME,
                                        kvs_slice(bytes, sizeof bytes), &ignored);
+        if (journal_proves(s)) {
+            (void)map_file_write(s, n->map, &ignored);
+        }
     }
+    map_release(s, n->map);
     kvs_free(s->host, &storage_service, n, sizeof *n);
 }
 
-void seen_note(struct storage *s, const struct map *m)
+void seen_note(struct storage *s, struct map *m)
 {
     struct seen_note *n;
 
@@ -102,6 +107,7 @@ void seen_note(struct storage *s, const struct map *m)
     }
     atomic_store(&s->seen_version, m->version);
     n = kvs_xcalloc(s->host, &storage_service, sizeof *n);
-    *n = (struct seen_note){{.run = note_run, .reply_loop = KVS_LOOP_NONE}, s, s->seen};
+    *n = (struct seen_note){{.run = note_run, .reply_loop = KVS_LOOP_NONE}, s, s->seen, m};
+    (void)atomic_fetch_add_explicit(&m->refs, 1, memory_order_relaxed);
     s->host->queue_submit(s->host->ctx, s->queue, &n->work);
 }

@@ -181,9 +181,9 @@ static void map_publish(struct storage *s, struct map *m)
 {
     const struct kvs_host *host = s->host;
 
-    seen_note(s, m);
     /* One reference for each loop, and one for `newest`. */
     atomic_store_explicit(&m->refs, host->loop_count + 1, memory_order_relaxed);
+    seen_note(s, m);
     for (uint32_t i = 0; i < host->loop_count; i++) {
         adoption_post(s, i, m);
     }

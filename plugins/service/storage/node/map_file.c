@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * R25: keeps the newest map in a file, and offers it to metadata that has lost everything; see
+ * node.h and ../../metadata/rebuild.c.
+ *
+ * The file has its CRC-32C as 8 hexadecimal digits, a newline, and a JSON object: the members of
+ * the map that HEAD lists, and "tables":[{"table":{..},"partitions":[..]}]. A partition is
+ * [leader epoch, partition epoch, unclean epoch, [replicas], [eligible replicas]], where a replica
+ * is an index into "nodes". */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "kvs/files.h"
+#include "node/node.h"
+
+#define FILE_NAME     "cluster-map"
+#define SUM_SIZE      9u
+#define FILE_SIZE_MAX (256u << 20)
+
+/* ---- writing --------------------------------------------------------------------------------- */
+
+char *map_file_head(const json_t *root)
+{
+    static const char *const HEAD[] = {"cluster_id",    "cluster_secret", "version",
+                                       "next_table_id", "settings",       "nodes"};
+    json_t *head = json_object();
+    char *text;
+    int rc = 0;
+
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(HEAD); i++) {
+        json_t *member = json_object_get(root, HEAD[i]);
+
+        rc |= member == NULL ? 0 : json_object_set(head, HEAD[i], member);
+    }
+    text = rc == 0 ? json_dumps(head, JSON_COMPACT | JSON_EMBED) : NULL;
+    json_decref(head);
+    return text;
+}
+
+static void put_places(struct kvs_buf *b, const int16_t *places, uint8_t count, int is_first)
+{
+    for (uint8_t i = 0; i < count; i++) {
+        kvs_buf_append(b, ",", i > 0 || !is_first);
+        kvs_json_u64(b, (uint64_t)places[i]);
+    }
+}
+
+static void put_table(struct kvs_buf *b, const struct table *t)
+{
+    kvs_buf_append_str(b, "{\"table\":");
+    kvs_buf_append_str(b, t->definition);
+    kvs_buf_append_str(b, ",\"partitions\":[");
+    for (uint32_t i = 0; i < t->partition_count; i++) {
+        const struct placement *p = &t->placements[i];
+
+        kvs_buf_printf(b, "%s[%" PRIu32 ",%" PRIu32 ",%" PRIu32 ",[", i > 0 ? "," : "",
+                       p->leader_epoch, p->partition_epoch, p->unclean_epoch);
+        put_places(b, p->replicas, p->replica_count, 1);
+        kvs_buf_append_str(b, "],[");
+        put_places(b, p->isr, p->isr_count, 1);
+        put_places(b, p->elr, p->elr_count, p->isr_count == 0);
+        kvs_buf_append_str(b, "]]");
+    }
+    kvs_buf_append_str(b, "]}");
+}
+
+static void sum_text(struct kvs_slice text, char ret_sum[SUM_SIZE + 1])
+{
+    (void)snprintf(ret_sum, SUM_SIZE + 1, "%08" PRIx32 "\n", kvs_crc32c(0, text.ptr, text.len));
+}
+
+int map_file_write(struct storage *s, const struct map *m, struct kvs_error *err)
+{
+    char sum[SUM_SIZE + 1];
+    struct kvs_buf b;
+    int rc = KVS_ENOMEM;
+
+    kvs_buf_init(&b, s->host, &storage_service);
+    kvs_buf_append_str(&b, "{");
+    kvs_buf_append_str(&b, m->head);
+    kvs_buf_append_str(&b, ",\"tables\":[");
+    for (uint32_t i = 0; i < m->table_count; i++) {
+        kvs_buf_append(&b, ",", i > 0);
+        put_table(&b, m->tables[i]);
+    }
+    kvs_buf_append_str(&b, "]}\n");
+    if (!b.failed) {
+        const struct kvs_slice slices[] = {kvs_slice(sum, SUM_SIZE), kvs_buf_slice(&b)};
+
+        sum_text(slices[1], sum);
+        rc = kvs_fs_replace(s->host->fs, FILE_NAME, FILE_NAME "~", slices, 2, NULL, err);
+    }
+    kvs_buf_fini(&b);
+    return rc;
+}
+
+/* ---- reading --------------------------------------------------------------------------------- */
+
+static int file_parse(struct storage *s, struct kvs_file *file, json_t **ret_map,
+                      struct kvs_error *err)
+{
+    const struct kvs_fs *fs = s->host->fs;
+    char *bytes = NULL, sum[SUM_SIZE + 1];
+    uint64_t size = 0;
+    size_t len = 0;
+    int rc = fs->file_size(fs->ctx, file, &size, err);
+
+    if (rc == 0 && size > SUM_SIZE && size <= FILE_SIZE_MAX) {
+        bytes = kvs_alloc(s->host, &storage_service, size);
+        rc = bytes == NULL ? kvs_err(err, KVS_ENOMEM, "out of memory")
+                           : fs->read(fs->ctx, file, 0, bytes, size, &len, err);
+    }
+    if (rc == 0 && len > SUM_SIZE) {
+        struct kvs_slice text = kvs_slice(bytes + SUM_SIZE, len - SUM_SIZE);
+
+        sum_text(text, sum);
+        *ret_map =
+            memcmp(sum, bytes, SUM_SIZE) == 0 ? json_loadb(text.ptr, text.len, 0, NULL) : NULL;
+    }
+    kvs_free(s->host, &storage_service, bytes, size);
+    return rc == 0 && *ret_map == NULL ? kvs_err(err, KVS_ECORRUPT, "'" FILE_NAME "' is damaged")
+                                       : rc;
+}
+
+void map_file_recall(struct storage *s, const char *cluster_id)
+{
+    const struct kvs_fs *fs = s->host->fs;
+    struct kvs_error err = {0};
+    struct kvs_file *file;
+    json_t *map = NULL;
+    int rc;
+
+    if (s->offer != NULL) {
+        return;
+    }
+    rc = fs->open(fs->ctx, FILE_NAME, KVS_FS_READ, &file, &err);
+    if (rc == 0) {
+        rc = file_parse(s, file, &map, &err);
+        fs->close(fs->ctx, file);
+    }
+    if (rc != 0) {
+        KVS_LOG(s->host, KVS_LOG_WARN, "no_map_to_offer",
+                "error='%s' effect='the metadata can be rebuilt only from other servers'", err.msg);
+    }
+    s->offer = json_pack("{s:s, s:s, s:s, s:I, s:o*}", "id", s->host->node_id, "cluster_id",
+                         cluster_id, "disk", s->disk, "version",
+                         json_integer_value(json_object_get(map, "version")), "map", map);
+}
+
+/* ---- offering -------------------------------------------------------------------------------- */
+
+static void on_offered(struct storage *s, struct ask *a, int rc)
+{
+    json_t *reply = rc == 0 ? json_loadb(a->call.reply.ptr, a->call.reply.len, 0, NULL) : NULL;
+
+    s->offer_is_wanted = json_is_true(json_object_get(reply, "wanted"));
+    json_decref(reply);
+}
+
+void map_file_offer(struct storage *s)
+{
+    json_t *body = s->stopped ? NULL : json_copy(s->offer);
+
+    if (body != NULL) {
+        if (!s->offer_is_wanted) {
+            (void)json_object_del(body, "map");
+        }
+        s->offer_is_wanted = 0;
+        (void)session_ask(s, "nodes.offer", body, on_offered);
+    }
+}
