@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-add_library(kvs-mock STATIC mock.c registry.c memory.c disk.c crash.c request.c ask.c waits.c
+add_library(kvs-mock STATIC mock.c registry.c memory.c disk.c faults.c crash.c request.c ask.c waits.c
   partition.c)
 target_link_libraries(kvs-mock PUBLIC kvs::sdk PRIVATE $<BUILD_INTERFACE:kvs-flags>)
 set_target_properties(kvs-mock PROPERTIES EXPORT_NAME mock)

@@ -113,7 +113,7 @@ static struct name **name_find(struct name **list, const char *path)
     return list;
 }
 
-static struct inode *mock_name_inode(struct name *list, const char *path)
+struct inode *mock_name_inode(struct name *list, const char *path)
 {
     struct name *n = *name_find(&list, path);
 
@@ -658,15 +658,6 @@ uint8_t *kvs_mock_file(struct kvs_mock *m, const char *path, size_t *ret_len)
     return i == NULL || i->is_dir ? NULL : i->data;
 }
 
-void kvs_mock_bad_sector(struct kvs_mock *m, const char *path, uint64_t offset)
-{
-    struct inode *i = mock_name_inode(m->names, path);
-
-    if (i != NULL) {
-        i->bad_end = offset - offset % SECTOR_SIZE + SECTOR_SIZE;
-    }
-}
-
 const char *const *kvs_mock_files(struct kvs_mock *m)
 {
     size_t count = 0, n = 0;
@@ -683,26 +674,4 @@ const char *const *kvs_mock_files(struct kvs_mock *m)
     }
     qsort(m->listing, n, sizeof m->listing[0], by_text);
     return m->listing;
-}
-
-void kvs_mock_fail_io(struct kvs_mock *m, uint64_t nth, int once, int code)
-{
-    m->fail_io = (struct fault){nth, once, code};
-    m->fired = 0;
-}
-
-void kvs_mock_cut_io(struct kvs_mock *m, uint64_t nth)
-{
-    m->cut_io = nth;
-}
-
-void kvs_mock_fail_sync(struct kvs_mock *m, uint64_t nth, int once)
-{
-    m->fail_sync = (struct fault){nth, once, KVS_EIO};
-    m->fired = 0;
-}
-
-void kvs_mock_disk_limit(struct kvs_mock *m, uint64_t bytes)
-{
-    m->disk_limit = bytes;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * The disk in memory: declarations shared by disk.c and crash.c. */
+ * The disk in memory: declarations shared by disk.c, faults.c and crash.c. */
 #ifndef KVS_MOCK_DISK_H
 #define KVS_MOCK_DISK_H
 
@@ -49,6 +49,7 @@ void mock_inode_resize(struct inode *i, size_t size);
 /* Makes the whole file durable. Only the bytes in [from, to) have to be copied. */
 void mock_inode_make_durable(struct inode *i, size_t from, size_t to);
 
+struct inode *mock_name_inode(struct name *list, const char *path);
 void mock_name_set(struct kvs_mock *m, struct name **list, const char *path, struct inode *inode);
 void mock_name_op_apply(struct kvs_mock *m, struct name **list, const struct name_op *op);
 void mock_name_op_free(struct kvs_mock *m, struct name_op *op);

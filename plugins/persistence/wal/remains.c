@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * Passes what remains of the streams whose snapshots are damaged or lost: the intact blocks, and the
- * batches that follow the snapshot; see salvage_remains in kvs/persistence.h.
+ * Passes what remains of the streams whose snapshots are damaged or lost: the intact blocks, and
+ * the batches that follow the snapshot; see salvage_remains in kvs/persistence.h.
  *
  * This is a second pass, since only the first shows whether the journal alone has the whole stream.
  * It changes nothing of the verdict, so the next start finds the same remains, in the file that

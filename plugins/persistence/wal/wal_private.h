@@ -45,6 +45,7 @@
 #include "kvs/compression.h"
 #include "kvs/persistence.h"
 #include "kvs/support.h"
+#include "sectors.h"
 
 #define APPEND_UNSYNCED 1 /* kvs_append.rc until it has a result: it waits for no sync */
 
@@ -78,19 +79,6 @@ struct reader {
     uint32_t has_holes; /* buf has zeros in place of sectors that the disk cannot read */
 };
 
-/* Whether the disk has lost what was asked for, unlike a lack of rights, descriptors or memory.
- * File systems with checksums have codes of their own for that. */
-int is_lost_by_disk(int rc, const struct kvs_error *err);
-/* Whether the server lacks memory, descriptors or rights: that says nothing about the file. */
-int is_lack(int rc, const struct kvs_error *err);
-/* Opens a file and finds its size. If the disk has lost it, returns KVS_ECORRUPT. */
-int file_open_sized(struct wal *w, const char *path, uint32_t flags, struct kvs_file **ret_file,
-                    uint64_t *ret_size, struct kvs_error *err);
-/* Reads up to `len` bytes. Sectors that the disk cannot read become zeros, which no checksum
- * accepts: so they are damage like any other, and the rest of the file can be used. Returns 1 if
- * there were any, 0, or an error. */
-int sectors_read(struct wal *w, struct kvs_file *file, uint64_t offset, void *to, size_t len,
-                 size_t *ret_len, struct kvs_error *err);
 /* If the buffer is smaller than n bytes, replaces it with a larger, empty one. Returns 0 or
  * KVS_ENOMEM. */
 int buffer_room(struct wal *w, uint8_t **at, size_t *cap, size_t n);

@@ -162,9 +162,10 @@ static void rebuilt(struct metadata *self, struct kvs_request *req)
     KVS_LOG(self->host, KVS_LOG_WARN, "metadata_rebuilt", "tables=%" PRIu32 " absent='%s'",
             s->table_count, r->absent);
     metadata_reply(self, req, 200,
-                   json_pack("{s:I, s:i, s:o, s:o}", "map_version", (json_int_t)s->version,
-                             "tables", (int)s->table_count, "absent",
-                             json_loads(r->absent, 0, NULL), "restart", nodes_to_restart(s)));
+                   json_pack("{s:I, s:i, s:o, s:o, s:[s, s, s]}", "map_version",
+                             (json_int_t)s->version, "tables", (int)s->table_count, "absent",
+                             json_loads(r->absent, 0, NULL), "restart", nodes_to_restart(s),
+                             "set_again", "tokens", "drains", "moves"));
 }
 
 static void plan_send(struct metadata *self, struct kvs_request *req)

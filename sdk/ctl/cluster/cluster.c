@@ -269,7 +269,7 @@ static enum outcome rebuild_run(struct ctl *ctl)
     ctl->act = "the metadata was rebuilt";
     result = ctl_send(ctl, "POST", "/v1/cluster/rebuild",
                       json_pack("{s:b}", "accept_data_loss", option_set(ctl, "accept-data-loss")));
-    if (result == NULL) {
+    if (put_response(ctl, result, "map_version")) {
         return ctl->outcome;
     }
     tell(ctl, "rebuilt the metadata of %s, and the settings of the cluster",

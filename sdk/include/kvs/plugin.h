@@ -46,7 +46,8 @@
  *        `get_many` of indexes, `garbage` of procedures.
  *        host->count_commands, KVS_REQUEST_COMMANDS.
  *        host->reload_on_change. KVS_CAP_ANY_THREAD.
- *   1.5  kvs/levels.h. host->clock_zero_ms. `salvage_remains` of persistence plugins, `mend` of procedures. */
+ *   1.5  kvs/levels.h. host->clock_zero_ms. `salvage_remains` of persistence plugins, `mend` of
+ *        procedures. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

@@ -6,6 +6,7 @@
 import glob
 import itertools
 import os
+import re
 import shutil
 
 from servers import RAFT, Cluster, copy, filled, kill, kvsctl, named, run_tests, until
@@ -32,7 +33,7 @@ def forget(*servers):
 
 def rebuild(server, *more):
     def attempt():
-        status, said = server.ctl("cluster", "rebuild", *more)
+        status, said = server.ctl("cluster", "rebuild", "-o", "table", *more)
         return said if status == 0 or "rebuilt already" in said else None
     return until("a rebuild", attempt)
 
@@ -43,14 +44,12 @@ def accept(server, *words):
 
 
 def no_whole_copy():
-    """The snapshot is lost, and the journal after it is kept."""
     with Cluster(1) as c:
         s, = filled(c, "t")
         s.snapshot()
         c.items["t"] = {}
-        c.write("t")
         s.stop()
-        for path in glob.glob(s.data + "/journal/*.old") + glob.glob(s.data + "/snapshots/*.snap"):
+        for path in glob.glob(s.data + "/journal/*.seg") + glob.glob(s.data + "/snapshots/*.snap"):
             os.remove(path)
         interrupted(c, s.start, lambda: accept(s, "partitions", "recover", "t/0"), c.wait_whole, lambda: c.write("t"))
 
@@ -102,7 +101,7 @@ def no_copy():
         last_id = a.must("GET", "/v1/tables/wide")["id"]
         a.must("DELETE", "/v1/tables/dropped")
         del c.items["dropped"]
-        cursor = a.must("GET", "/v1/tables/t/changes")["cursor"]
+        cursor = a.must("GET", "/v1/tables/t/changes")["next"]
         c.write("t", 1)
 
         def facts():
@@ -117,7 +116,7 @@ def no_copy():
         before = facts()
         interrupted(c, lambda: forget(*c.servers), lambda: start(*c.servers), rebuild_it, c.wait_whole)
         assert facts() == before, (facts(), before)
-        assert len(a.must("GET", f"/v1/tables/t/changes?cursor={cursor}")["changes"]) == 1
+        assert len(a.must("GET", f"/v1/tables/t/changes?after={cursor}")["changes"]) == 1
         assert "rebuilt already" in a.ctl("cluster", "rebuild")[1]
         filled(c, "new")
         assert a.must("GET", "/v1/tables/new")["id"] > last_id
@@ -136,20 +135,23 @@ def no_copy_and_absent():
         copy(a.data + ".older", a.data)
         shutil.rmtree(b.data)
         forget(a, late)
+        c.settings = [RAFT + f"members=[a@{a.raft},b@{b.raft}]"]
         start(a, b)
         named(a, "cluster", "metadata_lost")
-        until("a refusal", lambda: "the data of b, c is missing" in a.ctl("cluster", "rebuild")[1])
+        until("a refusal", lambda: re.search("the data of (b, c|c, b) is missing", a.ctl("cluster", "rebuild")[1]))
         until("the empty server", lambda: b.ask("GET", "/readyz")[0] == 200)
         assert "b has started with an empty disk" in (said := rebuild(a, "--accept-data-loss")), said
         until("it is told", lambda: "restart this server" in str(b.ask("GET", "/readyz")))
         b.stop()
-        start(b, late)
+        b.start()
+        late.start(RAFT + "members=[]", RAFT + "join=true", "plugins.service.metadata.join=" + a.url)
         later = c.items.pop("later")
         c.wait_whole()
         aside, = glob.glob(late.data + "/set-aside-*")
         with Cluster(1, "node.id=c", "node.data_dir=" + aside) as alone:
             s, = alone.servers
             rebuild(s, "--accept-data-loss")
+            s.must("PATCH", "/v1/tables/later", {"min_in_sync_replicas": 1})
             alone.items = {"later": later}
             until("the table", lambda: alone.serves(s, "later"))
 

@@ -22,16 +22,17 @@ def fill(c, table):
     items = {f"k{i:05}": DICE.randbytes(500).hex() for i in range(COUNT)}
     for first in range(0, COUNT, 500):
         c.any().must("POST", f"/v1/tables/{table}/batch",
-                     {"operations": [{"op": "put", "key": key, "value": items[key]} for key in list(items)[first:first + 500]]})
+                     [{"op": "put", "key": key, "value": items[key]} for key in list(items)[first:first + 500]])
     return items
 
 
 def read(s, table):
-    found, more = {}, ""
-    while more is not None:
-        page = s.must("GET", f"/v1/tables/{table}/items?limit=1000{more}")
-        found |= {item["key"]: item["value"] for item in page["items"]}
-        more = "&cursor=" + page["cursor"] if page.get("cursor") else None
+    found = {}
+    for first in range(0, COUNT, 500):
+        keys = [f"k{i:05}" for i in range(first, first + 500)]
+        results = s.must("POST", f"/v1/tables/{table}/batch", [{"op": "get", "key": key} for key in keys])
+        assert {r["status"] for r in results} <= {200, 404}, results
+        found |= {key: r["item"]["value"] for key, r in zip(keys, results) if r["status"] == 200}
     return found
 
 
@@ -43,7 +44,8 @@ def spoil(s, *places, is_unreadable=False):
     with open(path, "r+b") as file:
         for at in (int(os.path.getsize(path) * place) for place in places):
             if is_unreadable:
-                s.shim(KVS_SHIM_UNREADABLE=f"{at}:{path}")
+                os.link(path, s.data + ".unreadable")  # the server renames it
+                s.shim(KVS_SHIM_UNREADABLE=f"{at}:{s.data}.unreadable")
             else:
                 os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, at)[0] ^ 1]), at)
 
@@ -65,10 +67,9 @@ def alone():
             items = fill(c, "t")
             s.snapshot()
             later = {key: "later" for key in list(items)[::500]}
-            for key, value in later.items():
-                s.must("POST", "/v1/tables/t/batch", {"operations": [{"op": "put", "key": key, "value": value}]})
+            s.must("POST", "/v1/tables/t/batch", [{"op": "put", "key": key, "value": value} for key, value in later.items()])
             s.must("DELETE", "/v1/tables/t/items/k00001")
-            cursor = s.must("GET", "/v1/tables/t/changes")["cursor"]
+            cursor = s.must("GET", "/v1/tables/t/changes")["next"]
             s.stop()
             spoil(s, 0.5, is_unreadable=is_unreadable)
             told = set()
@@ -81,7 +82,7 @@ def alone():
             left = read(s, "t")
             assert told == {len(left)} and COUNT * 0.7 < len(left) < COUNT - 1, (told, len(left))
             assert later.items() <= left.items() <= (items | later).items() and "k00001" not in left
-            assert s.ask("GET", f"/v1/tables/t/changes?cursor={cursor}")[0] == 410
+            assert s.ask("GET", f"/v1/tables/t/changes?after={cursor}")[0] == 410
             kill(s)
             s.start()
             assert read(s, "t") == left
@@ -92,7 +93,7 @@ def replicas():
     with Cluster(3, WAL + "keep_size=0") as c:
         c.create("t")
         items = fill(c, "t")
-        until("all replicas", lambda: all(r.get("items") == COUNT for r in c.partition("t")["replica_status"]))
+        until("all replicas", lambda: c.count("t") == COUNT)
         for s in c.servers:
             s.snapshot()
         kill(*c.servers)
@@ -102,11 +103,11 @@ def replicas():
         a, b, _ = c.servers
         told = told_items(a, "t/0")
         kvsctl(a, "partitions", "recover", "t/0", "--accept-data-loss")
-        until("equal replicas", lambda: [r.get("items") for r in c.partition("t")["replica_status"]] == [told["b"]] * 3
-              and len(c.partition("t")["isr"]) == 3)
+        until("equal replicas", lambda: c.count("t") == told["b"] and len(c.partition("t")["isr"]) == 3)
         left = read(a, "t")
         assert len(left) == max(told.values()) and left.items() <= items.items()
         b.stop()
+        until("another leader", lambda: c.leader("t") is not b)
         assert read(a, "t") == left
 
 

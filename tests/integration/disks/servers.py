@@ -163,8 +163,14 @@ class Cluster:
             assert s.runs(), s.name + " has ended"
         if not all(s.ask("GET", "/readyz")[0] == 200 for s in self.servers):
             return False
-        return all(self.serves(self.any(), t) and all(r.get("items") == len(items) for r in self.partition(t)["replica_status"])
-                   for t, items in self.items.items()) and self.any().must("GET", "/v1/cluster")["status"] == "healthy"
+        return (all(self.serves(self.any(), t) and self.count(t) == len(items) for t, items in self.items.items())
+                and self.any().must("GET", "/v1/cluster")["status"] == "healthy")
+
+    def count(self, table):
+        """The number of items, or None unless the replicas of each partition agree."""
+        counts = [{r.get("items") for r in p["replica_status"]}
+                  for p in self.any().must("GET", f"/v1/tables/{table}/partitions")["partitions"]]
+        return sum(min(c) for c in counts) if all(len(c) == 1 and None not in c for c in counts) else None
 
     def wait_whole(self):
         until("all replicas have all items", self.is_whole)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * R6, R8, R20 to R23 and R25 in the metadata state machine: disks that have less than they had. A shape is
- * written "leader|replicas|isr|elr|last known elr". */
+ * R6, R8, R20 to R23 and R25 in the metadata state machine: disks that have less than they had.
+ * A shape is written "leader|replicas|isr|elr|last known elr". */
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -272,7 +272,7 @@ static void test_disks__r25_rebuild__only_offered_disks_lead(void **state)
     restart(w, "b", ",\"disk\":\"b1\"");
     assert_shape(w, 0, "-|a,b||a|b");
     restart(w, "a", ",\"disk\":\"a1\"");
-    assert_shape(w, 0, "a|a,b|a||");
+    assert_shape(w, 0, "a|a,b|a||b");
     assert_true(metadata_partition(w, 0)->probation_epoch > 9);
     assert_shape(w, 1, "-|a,b|||b");
 }

@@ -196,25 +196,28 @@ static void test_health__clock_is_off__names_the_server(void **state)
         {{-60000, 0, 0}, "a"},
         {{-7200000, -7200000, -7201000}, "m1"},
     };
-    struct world *w = world_new(1);
-    json_int_t epochs[3];
 
     (void)state;
-    cluster_of(w, epochs, 3, TABLE(""));
     for (size_t k = 0; k < KVS_ARRAY_COUNT(CASES); k++) {
+        struct world *w = world_new(1);
+        json_int_t epochs[3];
+        int64_t now_ms;
+
+        cluster_of(w, epochs, 3, TABLE(""));
+        now_ms = (int64_t)kvs_now_ms(kvs_mock_host(w->mocks[0]));
         for (int i = 0; i < 3; i++) {
             char stats[64];
 
             (void)snprintf(stats, sizeof stats, ",\"stats\":{\"clock_ms\":%" PRId64 "}",
-                           (int64_t)kvs_now_ms(kvs_mock_host(w->mocks[0])) + CASES[k].off[i]);
+                           now_ms + CASES[k].off[i]);
             assert_int_equal(heartbeat(w, IDS[i], epochs[i], stats), 200);
         }
         run(w, 200);
         assert_int_equal(ask(w, 0, "cluster.get", NULL, NULL), 200);
         assert_int_equal(json_array_size(json_object_get(w->body, "reasons")), CASES[k].id != NULL);
         assert_true(CASES[k].id == NULL || tells(w, "reasons", CASES[k].id, "code", "clock"));
+        world_free(w);
     }
-    world_free(w);
 }
 
 /* The metadata leader sums up the requests of all nodes, so charts of the cluster keep the requests

@@ -46,7 +46,7 @@ static int is_cut_off(const char *text)
            strstr(text, "has only") != NULL;
 }
 
-/* Whether the disk could not read a file. The library passes on only the texts of errno and libuv. */
+/* Whether the disk could not read a file. The library gives only the texts of errno and libuv. */
 static int is_unreadable(const char *text)
 {
     return strstr(text, strerror(EIO)) != NULL || strstr(text, uv_strerror(UV_EIO)) != NULL ||

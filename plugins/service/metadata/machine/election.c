@@ -527,10 +527,9 @@ int leaders_prefer(struct meta_work *w, const json_t *cmd, uint64_t *ret_moved)
 }
 
 /* R7: {"op":"partition.recover","table":name,"partition":n,"node":id?}: manual recovery of a
- * partition without a leader. Without "node", a damaged replica becomes the leader, else
- * a member of the last known ELR, else any live replica, and gives way to a fuller one (R21). "overrides":1 replaces a leader
- * (R22).
- */
+ * partition without a leader. Without "node", a damaged replica becomes the leader, else a member
+ * of the last known ELR, else any live replica, and gives way to a fuller one (R21). "overrides":1
+ * replaces a leader (R22). */
 int partition_recover(struct meta_work *w, const json_t *cmd)
 {
     const char *name = command_text(cmd, "table", KVS_TABLE_NAME_SIZE_MAX);

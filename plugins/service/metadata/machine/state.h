@@ -225,7 +225,7 @@ struct meta_table {
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
     uint64_t seed;
     uint64_t created_at; /* Unix ms */
-    /* From KVS_LEVEL_ENFORCED on: how often table.alter was applied, and the Unix ms of the last. */
+    /* From KVS_LEVEL_ENFORCED on: how often table.alter was applied, and when last (Unix ms). */
     uint64_t alter_count, altered_at;
     uint64_t changed; /* state version of the last change to the table or one of its partitions */
     /* Until this Unix time, it gets more replicas when new nodes register (growth.c); or 0. */

@@ -44,7 +44,7 @@
               COUNT, split_above_bytes, .max = KVS_VALUE_SIZE_MAX, .level = KVS_LEVEL_ENFORCED) \
     ALTERABLE(durability, "'always'|'interval' (interval: writes do not wait for the disks. "      \
                           "Default: always)",                                                      \
-              WORD, syncs_later, WORDS("always", "interval"), .level = KVS_LEVEL_ENFORCED)           \
+              WORD, syncs_later, WORDS("always", "interval"), .level = KVS_LEVEL_ENFORCED)         \
     ALTERABLE(packing, "'blocks'|'none' (none: each entry of a large Redis collection is an item " \
                        "of its own. Default: blocks)",                                             \
               WORD, is_unpacked, WORDS("blocks", "none"), .level = KVS_LEVEL_PROOF)

@@ -5,9 +5,10 @@
  *
  * An ordered table is written in the order of its names. So each gap is a range of names, between
  * the last item before it and the first one after it. */
-#include "replay.h"
+#include "remains.h"
 
 #include "calls/calls.h"
+#include "replay.h"
 
 #define NAMED_BYTES_MAX (64u << 10)
 

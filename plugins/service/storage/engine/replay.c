@@ -14,6 +14,7 @@
 #include "replay.h"
 
 #include "partition_private.h"
+#include "remains.h"
 
 static int damaged(struct kvs_error *err, const char *what)
 {

@@ -4,6 +4,7 @@
 #include "replay.h"
 
 #include "partition_private.h"
+#include "remains.h"
 
 void partition_damage(struct partition *p)
 {

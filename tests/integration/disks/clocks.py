@@ -4,9 +4,7 @@
 
     clocks.py SOURCE_DIR BUILD_DIR [NAME..]"""
 import os
-import sys
 
-sys.path.insert(0, sys.argv[1] + "/tests/integration/disks")
 from servers import Cluster, named, run_tests, until
 
 TABLES = "shared", "single"
@@ -26,7 +24,7 @@ def put(s, ttl, prefix=""):
 
 def count(s, prefix=""):
     return sum(s.must("GET", f"/v1/tables/{table}/items/{prefix}{key}?read={how}", also=(404,)) == 1
-               for table in TABLES for key in KEYS for how in ("strong", "any"))
+               for table in TABLES for key in KEYS for how in ("committed", "any"))
 
 
 def leads(s, table):
@@ -47,7 +45,7 @@ def wrong_clock():
                 b.start()
             assert count(b) == 4 * len(KEYS)
             named(a, b.name, "clock")
-            until("it hands over", lambda: not leads(a, "shared") and leads(a, "single"))
+            until("it hands over", lambda: not leads(b, "shared") and leads(b, "single"))
             put(b, "10m", "long")
             put(b, "1s", "short")
             until("their end", lambda: count(a, "short") == 0)
