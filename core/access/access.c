@@ -57,6 +57,11 @@ static const struct kvs__access *now(void)
     return a == NULL ? &OPEN : a;
 }
 
+const struct kvs__access *kvs__access_now(void)
+{
+    return now();
+}
+
 /* A number that changes whenever a token is added, removed or expires; never 0. */
 static uint32_t rights(const struct kvs__access *a)
 {

@@ -77,6 +77,9 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
 /* Reports in c if these settings would cut this server off from its cluster; see lacks_secret. That
  * is an error for --check and for a reload, but a server that starts with them only warns. */
 void kvs__access_need_secret(struct kvs__conf *c, const struct kvs__access *access);
+/* Ends the tokens in effect that are no longer in their file, and changes nothing else. For a
+ * reload that is refused: no error elsewhere may keep a deleted token alive. c owns the new data. */
+void kvs__access_withdraw(struct kvs__conf *c, const struct kvs__access_conf *conf);
 /* Logs warnings about a missing secret, and unprotected addresses that others can reach. */
 void kvs__access_warn(const struct kvs__access *access);
 /* Whether the address can be reached only from this machine: "127.0.0.1:9200", "[::1]:0",
@@ -86,6 +89,7 @@ int kvs__access_is_loopback(const char *listen);
 /* access.c. Puts new access data into effect. Called before the first request, and later from the
  * main thread at any time. */
 void kvs__access_apply(const struct kvs__access *access);
+const struct kvs__access *kvs__access_now(void);
 /* Checks the caller's rights once the method is known. rc is nonzero if the parameters were
  * refused. Returns rc, or 1 with a response if the caller lacks the right. */
 int kvs__access_check(struct kvs_request *req, int rc);
@@ -116,6 +120,10 @@ int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_
 size_t kvs__tokens_room(struct kvs_slice text); /* size of the list for this text in bytes */
 struct kvs__token *kvs__tokens_find(const struct kvs__tokens *t,
                                     const unsigned char hash[KVS__TOKEN_HASH_SIZE]);
+int kvs__token_hash_parse(struct kvs_slice hex, unsigned char ret[KVS__TOKEN_HASH_SIZE]);
+/* Whether the text of a tokens file has this token outside of comments, even in a malformed
+ * line. */
+int kvs__token_is_in(const struct kvs__token *t, const char *text);
 /* A number that grows whenever tokens change or expire. */
 uint32_t kvs__tokens_state(const struct kvs__tokens *t);
 /* The tokens that the cluster shares, or NULL if none have been received. Valid until the event

@@ -71,6 +71,45 @@ static void read_tokens(struct kvs__conf *c, const char *path, struct kvs__acces
     }
 }
 
+static void tokens_number(struct kvs__tokens *t)
+{
+    static uint32_t serial = 2; /* used only by the main thread */
+
+    t->serial = serial;
+    serial += t->count + 1;
+}
+
+void kvs__access_withdraw(struct kvs__conf *c, const struct kvs__access_conf *conf)
+{
+    const struct kvs__access *before = kvs__access_now();
+    struct kvs__access *a;
+    struct kvs_slice text;
+
+    if (before->tokens.count == 0 ||
+        (text = kvs__conf_file(c, conf->tokens_file, NULL)).ptr == NULL) {
+        return;
+    }
+    a = kvs__conf_alloc(c, sizeof *a);
+    *a = *before;
+    a->tokens.list = kvs__conf_alloc(c, before->tokens.count * sizeof *a->tokens.list);
+    a->tokens.count = 0;
+    for (uint32_t i = 0; i < before->tokens.count; i++) {
+        const struct kvs__token *t = &before->tokens.list[i];
+
+        if (kvs__token_is_in(t, text.ptr)) {
+            /* Other threads change the last members. */
+            memcpy(&a->tokens.list[a->tokens.count++], t,
+                   offsetof(struct kvs__token, used_until_ns));
+        } else {
+            KVS__LOG(KVS_LOG_INFO, "host", "token_ended", "name=%s", t->name);
+        }
+    }
+    if (a->tokens.count < before->tokens.count) {
+        tokens_number(&a->tokens);
+        kvs__access_apply(a);
+    }
+}
+
 /* ---- the secret of the cluster --------------------------------------------------------------- */
 
 static void show_first(struct kvs__conf *c, struct kvs__access *a)
@@ -318,7 +357,6 @@ static void read_local_secret(struct kvs__conf *c, const char *tokens_file, stru
 const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs__access_conf *conf,
                                            const struct kvs__access_plugin *plugins, uint32_t count)
 {
-    static uint32_t serial = 2; /* used only by the main thread */
     struct kvs__access *a = kvs__conf_alloc(c, sizeof *a);
     int strangers = 0;
 
@@ -340,8 +378,7 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
             check_members(c, a, &plugins[i]);
         }
     }
-    a->tokens.serial = serial;
-    serial += a->tokens.count + 1;
+    tokens_number(&a->tokens);
     if (a->secret_count == 0) {
         a->peers_open = !a->has_tokens && !strangers;
         if (!a->peers_open) {

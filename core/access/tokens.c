@@ -7,12 +7,15 @@
 #include <sodium.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <time.h>
 
 #include "access/access.h"
 #include "base/mem.h"
 #include "obs/log.h"
 #include "sched/sched.h"
+
+#define BLANKS " \t\r\n"
 
 /* ---- lists ----------------------------------------------------------------------------------- */
 
@@ -42,6 +45,14 @@ static const char *string_of(char *text, struct kvs_slice word)
     return p;
 }
 
+int kvs__token_hash_parse(struct kvs_slice hex, unsigned char ret[KVS__TOKEN_HASH_SIZE])
+{
+    size_t n = 0;
+
+    return sodium_hex2bin(ret, KVS__TOKEN_HASH_SIZE, hex.ptr, hex.len, NULL, &n, NULL) == 0 &&
+           n == KVS__TOKEN_HASH_SIZE;
+}
+
 int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_error *err)
 {
     struct kvs_slice left = kvs_slice(text, len);
@@ -52,12 +63,9 @@ int kvs__tokens_read(char *text, size_t len, struct kvs__tokens *to, struct kvs_
     to->count = 0;
     while ((rc = kvs_credential_next(&left, &line, &one, err)) > 0) {
         struct kvs__token *t = &to->list[to->count++];
-        size_t n = 0;
 
         *t = (struct kvs__token){.role = one.role, .rate = kvs_credential_rate(&one, left.ptr)};
-        if (sodium_hex2bin(t->hash, sizeof t->hash, one.hash.ptr, one.hash.len, NULL, &n, NULL) !=
-                0 ||
-            n != sizeof t->hash) {
+        if (!kvs__token_hash_parse(one.hash, t->hash)) {
             return kvs_err(err, KVS_EINVAL, "line %u: the hash is malformed", line);
         }
         t->expires_s = one.expires_s == 0 ? UINT32_MAX : one.expires_s;
@@ -80,6 +88,20 @@ struct kvs__token *kvs__tokens_find(const struct kvs__tokens *t,
         }
     }
     return found;
+}
+
+int kvs__token_is_in(const struct kvs__token *t, const char *text)
+{
+    char hex[2 * KVS__TOKEN_HASH_SIZE + 1];
+
+    (void)sodium_bin2hex(hex, sizeof hex, t->hash, sizeof t->hash);
+    for (const char *at = text + strspn(text, BLANKS); *at != '\0'; at += strspn(at, BLANKS)) {
+        if (strncasecmp(at, hex, sizeof hex - 1) == 0) {
+            return 1;
+        }
+        at += strcspn(at, *at == '#' ? "\n" : BLANKS);
+    }
+    return 0;
 }
 
 uint32_t kvs__tokens_state(const struct kvs__tokens *t)

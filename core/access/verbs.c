@@ -12,6 +12,7 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <termios.h>
@@ -85,8 +86,15 @@ static void keep_owner(const struct command *c, int fd)
 static int write_whole(const struct command *c, struct kvs_slice text)
 {
     char path[sizeof c->path + 8];
+    struct stat st;
     int fd, rc;
 
+    if (lstat(c->path, &st) == 0 && S_ISLNK(st.st_mode)) {
+        (void)fprintf(stderr,
+                      "kvsd %s %s: warning: the link %s is replaced by a file. If servers read "
+                      "its target, repeat this command with that --file\n",
+                      c->kind, c->verb, c->path);
+    }
     (void)snprintf(path, sizeof path, "%s.new", c->path);
     (void)unlink(path); /* a temporary file left behind by a process that was killed */
     fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -98,16 +106,38 @@ static int write_whole(const struct command *c, struct kvs_slice text)
     return rc != 0 ? complain(c, path, rc) : 0;
 }
 
-/* Finds the line with this name; ptr is NULL if there is none. *ret_rc is 1 if the file is
- * malformed. */
-static struct kvs_slice find(const struct command *c, const struct kvs_buf *text, int *ret_rc)
+static int is_hash(const struct command *c, struct kvs_slice text)
+{
+    unsigned char hash[KVS__TOKEN_HASH_SIZE];
+    char copy[crypto_pwhash_STRBYTES];
+
+    if (strcmp(c->kind, "token") == 0) {
+        return kvs__token_hash_parse(text, hash);
+    }
+    (void)snprintf(copy, sizeof copy, "%.*s", (int)text.len, text.ptr);
+    return crypto_pwhash_str_needs_rehash(copy, crypto_pwhash_OPSLIMIT_INTERACTIVE,
+                                          crypto_pwhash_MEMLIMIT_INTERACTIVE) >= 0;
+}
+
+/* Names each malformed line. Returns 1 if there is one. */
+static int complain_of_lines(const struct command *c, struct kvs_slice text)
 {
     struct kvs_credential one;
     struct kvs_error err = {0};
-    struct kvs_slice line = kvs_credential_find(kvs_buf_slice(text), c->name, &one, &err);
+    uint32_t line = 0;
+    int rc, found = 0;
 
-    *ret_rc = err.code != 0 ? complain(c, err.msg, 0) : 0;
-    return line;
+    while ((rc = kvs_credential_next(&text, &line, &one, &err)) != 0) {
+        if (rc > 0 && !is_hash(c, one.hash)) {
+            rc = kvs_err(&err, KVS_EINVAL, "line %u: the hash is malformed", line);
+        }
+        if (rc < 0) {
+            (void)fprintf(stderr, "kvsd %s %s: %s: %s. Correct or remove this line\n", c->kind,
+                          c->verb, c->path, err.msg);
+            found = 1;
+        }
+    }
+    return found;
 }
 
 static int add(struct command *c, struct kvs_buf *text, const char *hash)
@@ -116,14 +146,14 @@ static int add(struct command *c, struct kvs_buf *text, const char *hash)
     struct kvs_credential one = {.name = kvs_slice_str(c->name),
                                  .hash = kvs_slice_str(hash),
                                  .tables = kvs_slice_str(c->tables)};
-    int rc = 0;
+    struct kvs_credential same;
 
-    if (find(c, text, &rc).ptr != NULL) {
+    if (kvs_credential_find(kvs_buf_slice(text), c->name, &same, NULL).ptr != NULL) {
         (void)fprintf(stderr, "kvsd %s new: '%s' already exists: delete it first\n", c->kind,
                       c->name);
         return 1;
     }
-    if (rc != 0) {
+    if (complain_of_lines(c, kvs_buf_slice(text))) {
         return 1;
     }
     if (text->len == 0) {
@@ -236,36 +266,71 @@ static int new_user(struct command *c, struct kvs_buf *text)
     return rc;
 }
 
-static int delete_one(struct command *c, struct kvs_buf *text)
+/* Names the entries in `kept` that are copies of a deleted one under another name. Returns 1 if
+ * there is one. They stay, since their hash could not be restored. */
+static int complain_of_copies(const struct command *c, struct kvs_slice before,
+                              struct kvs_slice kept)
 {
-    int rc = 0;
-    struct kvs_slice line = find(c, text, &rc);
-    size_t at = line.ptr == NULL ? 0 : (size_t)(line.ptr - text->ptr);
+    struct kvs_credential gone, one;
+    uint32_t gone_line = 0;
+    int rc;
 
-    if (line.ptr == NULL) {
-        if (rc == 0) {
-            (void)fprintf(stderr, "kvsd %s delete: there is no '%s' in %s\n", c->kind, c->name,
-                          c->path);
+    while ((rc = kvs_credential_next(&before, &gone_line, &gone, NULL)) != 0) {
+        struct kvs_slice left = kept;
+        uint32_t line = 0;
+
+        if (rc < 0 || !kvs_slice_eq_str(gone.name, c->name)) {
+            continue;
         }
-        return 1;
+        while ((rc = kvs_credential_next(&left, &line, &one, NULL)) != 0) {
+            if (rc > 0 && one.hash.len == gone.hash.len &&
+                strncasecmp(one.hash.ptr, gone.hash.ptr, one.hash.len) == 0) {
+                (void)fprintf(stderr,
+                              "kvsd %s delete: '%s' is deleted, but its secret still works: line "
+                              "%u of %s has it as '%.*s'. Delete that too\n",
+                              c->kind, c->name, line, c->path, (int)one.name.len, one.name.ptr);
+                return 1;
+            }
+        }
     }
-    memmove(text->ptr + at, text->ptr + at + line.len, text->len - at - line.len);
-    text->len -= line.len;
-    return write_whole(c, kvs_buf_slice(text));
+    return 0;
+}
+
+/* Malformed lines do not prevent a deletion, which may be urgent. */
+static int delete_name(const struct command *c, struct kvs_slice text)
+{
+    struct kvs_buf kept;
+    int rc = 1;
+
+    kvs_buf_init(&kept, kvs__mem_host(), &kvs__mem_core);
+    if (kvs_credential_remove(&kept, text, c->name) == 0) {
+        (void)fprintf(stderr, "kvsd %s delete: there is no '%s' in %s\n", c->kind, c->name,
+                      c->path);
+    } else if (kept.failed) {
+        (void)complain(c, "out of memory", 0);
+    } else if (write_whole(c, kvs_buf_slice(&kept)) == 0) {
+        rc = complain_of_copies(c, text, kvs_buf_slice(&kept));
+    }
+    (void)complain_of_lines(c, kvs_buf_slice(&kept));
+    kvs_buf_fini(&kept);
+    return rc;
 }
 
 static int list(const struct command *c, const struct kvs_buf *text)
 {
     struct kvs_slice left = kvs_buf_slice(text);
     struct kvs_credential one;
-    struct kvs_error err = {0};
     uint32_t line = 0;
     int rc;
 
-    while ((rc = kvs_credential_next(&left, &line, &one, &err)) > 0) {
-        uint32_t rate = kvs_credential_rate(&one, left.ptr);
+    while ((rc = kvs_credential_next(&left, &line, &one, NULL)) != 0) {
+        uint32_t rate;
         char expires[32];
 
+        if (rc < 0) {
+            continue;
+        }
+        rate = kvs_credential_rate(&one, left.ptr);
         (void)printf("%-24.*s %-8s  %.*s  %.*s%s%s", (int)one.name.len, one.name.ptr,
                      kvs_role_name(one.role), (int)one.created.len, one.created.ptr,
                      (int)one.tables.len, one.tables.ptr,
@@ -278,7 +343,7 @@ static int list(const struct command *c, const struct kvs_buf *text)
         }
         (void)puts("");
     }
-    return rc < 0 ? complain(c, err.msg, 0) : 0;
+    return complain_of_lines(c, kvs_buf_slice(text));
 }
 
 static int has_admin(const struct kvs_buf *text)
@@ -322,6 +387,9 @@ static int require_tokens(const struct command *c, const struct kvs_buf *text)
     struct kvs_buf setting;
     int rc;
 
+    if (complain_of_lines(c, kvs_buf_slice(text))) {
+        return 1;
+    }
     if (!has_admin(text)) {
         (void)fprintf(stderr, "kvsd token require: there is no admin token yet, so you would lose "
                               "access. Create one first: kvsd token new --role admin\n");
@@ -371,7 +439,7 @@ static int act(struct command *c)
     } else if (strcmp(c->verb, "require") == 0) {
         rc = require_tokens(c, &text);
     } else if (!is_new) {
-        rc = delete_one(c, &text);
+        rc = delete_name(c, kvs_buf_slice(&text));
     } else {
         rc = strcmp(c->kind, "token") == 0 ? new_token(c, &text) : new_user(c, &text);
     }

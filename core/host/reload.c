@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * SIGHUP: reads the settings again. They are first checked completely, as at startup; if there is
- * any error, nothing changes. Then options marked RELOAD are applied plugin by plugin. Options that
+ * any error, nothing changes, except that deleted tokens end. Then options marked RELOAD are applied plugin by plugin. Options that
  * need a restart keep their values and are listed in the log, in /readyz and as a metric, until
  * they are changed back or the server restarts. */
 #include <pthread.h>
@@ -212,6 +212,7 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
         KVS__LOG(KVS_LOG_ERROR, "host", "reload_refused",
                  "reason='the configuration has errors; nothing changed'");
         kvs__conf_free(fresh);
+        kvs__access_withdraw(c, &node->access);
         return;
     }
     memset(&found, 0, sizeof found);

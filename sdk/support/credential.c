@@ -179,23 +179,53 @@ int kvs_credential_next(struct kvs_slice *text, uint32_t *line_n, struct kvs_cre
     return 0;
 }
 
+/* The whole line of an entry of `text`. `left` is what follows that line. */
+static struct kvs_slice line_of(struct kvs_slice text, const struct kvs_credential *c,
+                                struct kvs_slice left)
+{
+    const char *begin = c->name.ptr;
+
+    while (begin > text.ptr && begin[-1] != '\n') {
+        begin--;
+    }
+    return kvs_slice(begin, (size_t)(left.ptr - begin));
+}
+
 struct kvs_slice kvs_credential_find(struct kvs_slice text, const char *name,
                                      struct kvs_credential *ret, struct kvs_error *err)
 {
     struct kvs_slice left = text;
+    struct kvs_error first = {0};
     uint32_t line_n = 0;
+    int rc;
 
-    while (kvs_credential_next(&left, &line_n, ret, err) > 0) {
-        if (kvs_slice_eq_str(ret->name, name)) {
-            const char *begin = ret->name.ptr;
-
-            while (begin > text.ptr && begin[-1] != '\n') {
-                begin--;
-            }
-            return kvs_slice(begin, (size_t)(left.ptr - begin));
+    while ((rc = kvs_credential_next(&left, &line_n, ret, first.code == 0 ? &first : NULL)) != 0) {
+        if (rc > 0 && kvs_slice_eq_str(ret->name, name)) {
+            return line_of(text, ret, left);
         }
     }
+    if (err != NULL && first.code != 0) {
+        *err = first;
+    }
     return kvs_slice(NULL, 0);
+}
+
+uint32_t kvs_credential_remove(struct kvs_buf *to, struct kvs_slice text, const char *name)
+{
+    struct kvs_slice left = text;
+    struct kvs_credential one;
+    const char *kept = text.ptr;
+    uint32_t line_n = 0, count = 0;
+
+    while (kvs_credential_next(&left, &line_n, &one, NULL) != 0) {
+        if (kvs_slice_eq_str(one.name, name)) {
+            kvs_buf_append(to, kept, (size_t)(line_of(text, &one, left).ptr - kept));
+            kept = left.ptr;
+            count++;
+        }
+    }
+    kvs_buf_append(to, kept, text.len == 0 ? 0 : (size_t)(left.ptr - kept));
+    return count;
 }
 
 void kvs_credential_add(struct kvs_buf *text, const struct kvs_credential *c, uint64_t now_s)

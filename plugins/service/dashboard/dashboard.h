@@ -120,6 +120,8 @@ void session_check_all(struct dashboard *d);
 
 /* ---- users.c --------------------------------------------------------------------------------- */
 
+/* Returns KVS_EINVAL if the text of a users file has a malformed line. */
+int users_check(struct kvs_slice text, struct kvs_error *err);
 int users_is(struct kvs_slice path);
 void users_serve(struct dashboard *d, struct kvs_request *req, const struct user *user);
 

@@ -31,7 +31,8 @@ struct login {
     char password[PASSWORD_SIZE];
     struct user user; /* role 0: refused */
     uint64_t stamp;
-    struct kvs_error err; /* code 0: the file was read */
+    struct kvs_error err;  /* code 0: the file was read */
+    struct kvs_error flaw; /* of its first malformed line */
 };
 
 static uint64_t now_ms(const struct dashboard *d)
@@ -72,6 +73,7 @@ static void login_run(struct kvs_work *work)
     }
     sodium_memzero(l->password, sizeof l->password);
     if (text.ptr != NULL) {
+        (void)users_check(text, &l->flaw); /* the other lines work */
         kvs_free(l->d->host, &dashboard_memory, (void *)(uintptr_t)text.ptr, text.len + 1);
     }
 }
@@ -258,6 +260,10 @@ static void login_done(struct kvs_work *work)
     KVS_LOG(d->host, l->user.role != 0 ? KVS_LOG_INFO : KVS_LOG_WARN,
             l->user.role != 0 ? "login" : "login_refused", "user=%s from=%s", l->user.name,
             req->peer == NULL ? "?" : req->peer);
+    if (l->flaw.code != 0) {
+        KVS_LOG(d->host, KVS_LOG_WARN, "user_ignored", "file='%s' reason='%s'", d->users_file,
+                l->flaw.msg);
+    }
     if (l->user.role != 0) {
         uint32_t at = session_new(d, &l->user, l->stamp, secret);
         char *value = kvs_arena_printf(&req->arena, "%" PRIu32 ".%s", at, secret);
@@ -277,6 +283,10 @@ static void login_done(struct kvs_work *work)
     } else if (l->err.code != 0) {
         kvs_refuse(req, 401, "unauthenticated", "the users file cannot be read: %s: %s",
                    d->users_file, l->err.msg);
+        answer(d, req);
+    } else if (l->flaw.code != 0) {
+        kvs_refuse(req, 401, "unauthenticated",
+                   "wrong name or password, or this error in the users file: %s", l->flaw.msg);
         answer(d, req);
     } else {
         answer_problem(d, req, 401, "unauthenticated", "wrong name or password");

@@ -37,9 +37,29 @@ static const char *own_file(const struct dashboard *d)
 
 /* ---- on the login queue ---------------------------------------------------------------------- */
 
-static int list(struct change *c, struct kvs_slice text)
+int users_check(struct kvs_slice text, struct kvs_error *err)
 {
     struct kvs_credential one;
+    uint32_t line = 0;
+    int rc;
+
+    while ((rc = kvs_credential_next(&text, &line, &one, err)) > 0) {
+        char hash[crypto_pwhash_STRBYTES];
+
+        (void)snprintf(hash, sizeof hash, "%.*s", (int)one.hash.len, one.hash.ptr);
+        if (crypto_pwhash_str_needs_rehash(hash, crypto_pwhash_OPSLIMIT_INTERACTIVE,
+                                           crypto_pwhash_MEMLIMIT_INTERACTIVE) < 0) {
+            return kvs_err(err, KVS_EINVAL, "line %u: the hash is malformed", line);
+        }
+    }
+    return rc;
+}
+
+static int list(struct change *c, struct kvs_slice text)
+{
+    struct kvs_slice left = text;
+    struct kvs_credential one;
+    struct kvs_error flaw = {0};
     const char *comma = "";
     uint32_t line = 0;
     int rc;
@@ -48,15 +68,22 @@ static int list(struct change *c, struct kvs_slice text)
     kvs_json_str(&c->text, kvs_slice_str(c->d->users_file));
     kvs_buf_printf(&c->text, ",\"writable\":%s,\"users\":[",
                    own_file(c->d) != NULL ? "true" : "false");
-    while ((rc = kvs_credential_next(&text, &line, &one, &c->err)) > 0) {
+    while ((rc = kvs_credential_next(&left, &line, &one, NULL)) != 0) {
+        if (rc < 0) {
+            continue;
+        }
         kvs_buf_printf(&c->text, "%s{\"name\":\"%.*s\",\"role\":\"%s\",\"created\":", comma,
                        (int)one.name.len, one.name.ptr, kvs_role_name(one.role));
         kvs_json_str(&c->text, one.created);
         kvs_buf_append_str(&c->text, "}");
         comma = ",";
     }
-    kvs_buf_append_str(&c->text, "]}\n");
-    return rc;
+    kvs_buf_append_str(&c->text, "]");
+    if (users_check(text, &flaw) != 0) {
+        kvs_json_text(&c->text, "flaw", flaw.msg);
+    }
+    kvs_buf_append_str(&c->text, "}\n");
+    return 0;
 }
 
 /* Hashes the password. This takes a while, so it is done before the file is locked; `kvsd user`
@@ -88,17 +115,9 @@ static int add(struct change *c, struct kvs_slice text)
 
 static int drop(struct change *c, struct kvs_slice text)
 {
-    struct kvs_credential one;
-    struct kvs_slice line = kvs_credential_find(text, c->user.name, &one, NULL);
-    const char *end;
-
-    if (line.ptr == NULL) {
-        return kvs_err(&c->err, KVS_ENOTFOUND, "there is no user '%s'", c->user.name);
-    }
-    end = line.ptr + line.len;
-    kvs_buf_append(&c->text, text.ptr, (size_t)(line.ptr - text.ptr));
-    kvs_buf_append(&c->text, end, (size_t)(text.ptr + text.len - end));
-    return 0;
+    return kvs_credential_remove(&c->text, text, c->user.name) > 0
+               ? 0
+               : kvs_err(&c->err, KVS_ENOTFOUND, "there is no user '%s'", c->user.name);
 }
 
 static int change(struct change *c, struct kvs_slice text)

@@ -268,14 +268,18 @@ struct kvs_credential {
     uint32_t expires_s; /* Unix time; 0: never */
 };
 
-/* Reads the next entry and removes it from the text. Returns 1, 0 at the end, or KVS_EINVAL.
- * *line_n must be 0 at first. */
+/* Reads the next entry and removes it from the text. Returns 1, 0 at the end, or KVS_EINVAL; then
+ * only ret->name is set, and the next call continues after that line. *line_n must be 0 at
+ * first. */
 int kvs_credential_next(struct kvs_slice *text, uint32_t *line_n, struct kvs_credential *ret,
                         struct kvs_error *err);
-/* Finds the entry with this name, and returns its whole line. ptr is NULL if there is none, or if
- * an earlier line is wrong; then err describes the error. */
+/* Finds the first valid entry with this name, and returns its whole line. ptr is NULL if there is
+ * none; then err describes the first malformed line, if there is one. */
 struct kvs_slice kvs_credential_find(struct kvs_slice text, const char *name,
                                      struct kvs_credential *ret, struct kvs_error *err);
+/* Since 1.5. Appends the text without the lines that begin with this name, valid or not. Returns
+ * their number. */
+uint32_t kvs_credential_remove(struct kvs_buf *to, struct kvs_slice text, const char *name);
 /* Appends an entry with the date now_s (Unix seconds). If that is 0, c->created is kept, if any. */
 void kvs_credential_add(struct kvs_buf *text, const struct kvs_credential *c, uint64_t now_s);
 /* The requests per second that an entry may send to each server; 0: unlimited. `end` is where its

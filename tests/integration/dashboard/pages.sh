@@ -205,6 +205,10 @@ users() {
     expect_code 409 exists
     grep -q 'event=user_added who=alice user=bob' "$work/log" || fail "no audit line"
     "$kvsd" user list --file "$data/users" | grep -q '^bob  *viewer  *20' || fail "kvsd user does not see him"
+    # A malformed line is named, and locks nobody else out. A user may have two lines.
+    sed -i -e '/^bob /p' -e '1a carol admin' "$data/users"
+    me GET /users
+    expect_json '[.flaw, .users[].name]' '["line 2: the line is incomplete","alice","bob","bob"]'
     cp "$work/jar" "$work/alice"
     log_in bob
     expect_json .role '"viewer"'

@@ -33,6 +33,18 @@ links() {
     "$kvsd" token delete linked --file "$tokens" >/dev/null 2>&1 || fail "it cannot be deleted"
 }
 
+# Files that people have edited.
+edited() {
+    token first viewer >/dev/null
+    echo "copy $(sed -n 's/^first //p' "$tokens")" >>"$tokens"
+    ! "$kvsd" token delete first --file "$tokens" 2>"$work/out" || fail "a copy keeps the token alive in silence"
+    grep -q "line 2 .* as 'copy'" "$work/out" || fail "the copy is not named: $(cat "$work/out")"
+    sed -i '1a cut viewer 12ab 2026-01-01 *' "$tokens"
+    ! "$kvsd" token list --file "$tokens" >"$work/out" 2>&1 || fail "a malformed hash is not reported"
+    grep -q 'line 2: the hash is malformed' "$work/out" && grep -q '^copy ' "$work/out" || fail "$(cat "$work/out")"
+    ! token second viewer || fail "a token was added to a file that servers refuse"
+}
+
 # Unprotected addresses cannot be reached by other machines; errors in files are reported with their line.
 closed_by_default() {
     local listen=plugins.transport.rest.listen
@@ -281,6 +293,14 @@ roles() {
     grep -q 'event=reload_refused' "$work/log" || fail "an invalid file was accepted"
     as "$viewer" GET /v1/nodes
     expect 200
+    # But it does not keep a deleted token alive, not even one with two lines after the invalid one.
+    grep '^ops ' "$work/good" >>"$tokens"
+    "$kvsd" token delete ops --file "$tokens" 2>"$work/out" || fail "an invalid line prevents a deletion"
+    grep -q "line $(grep -c '' "$tokens"): expected" "$work/out" || fail "the line is not named: $(cat "$work/out")"
+    kill -HUP "$server"
+    await_status 401 "$operator"
+    as "$viewer" GET /v1/nodes
+    expect 200
 
     # Wrong tokens are answered slowly; a correct one from the same address is not delayed.
     for _ in $(seq 100); do
@@ -393,6 +413,7 @@ else
 fi
 touch "$tokens"
 links
+edited
 rm "$tokens"
 closed_by_default
 rm -rf "$data"
