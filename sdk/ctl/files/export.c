@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: MIT
  *
  * kvsctl export: writes a table as JSON lines sorted by key, as in the API's lists of items. An
- * interrupted export can be continued after its last complete line. */
+ * interrupted export can be continued after its last complete line. For collections of Redis, see
+ * parts.h. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "cluster/cluster.h"
-#include "files/files.h"
+#include "files/parts.h"
+#include "redis_items.h"
 
 struct export
 {
@@ -17,6 +19,8 @@ struct export
     FILE *to;
     uint64_t before, count; /* before: lines in the existing file; count: lines written */
     struct kvs_slice key, partition_key; /* of the last line in the existing file */
+    struct parts parts;
+    struct progress progress;
 };
 
 /* ---- continuing an export -------------------------------------------------------------------- */
@@ -30,6 +34,9 @@ static off_t read_lines(struct export *e, char **ret_last, size_t *ret_len)
     off_t end = 0;
 
     while ((len = getline(&line, &cap, e->to)) > 0 && line[len - 1] == '\n') {
+        if (strstr(line, HEAD_PREFIX) != NULL) {
+            parts_note(&e->parts, kvs_slice(line, (size_t)len));
+        }
         e->before++;
         end += len;
         *ret_len = (size_t)len;
@@ -89,8 +96,9 @@ static enum outcome resume(struct export *e)
  * which several items can have, with different partition keys. */
 static int is_before(const struct export *e, const struct kvs_item *item)
 {
-    return e->key.ptr != NULL && kvs_slice_eq(item->key, e->key) &&
-           kvs_slice_cmp(item->partition_key, e->partition_key) <= 0;
+    int order = e->key.ptr == NULL ? 1 : kvs_slice_cmp(item->key, e->key);
+
+    return order < 0 || (order == 0 && kvs_slice_cmp(item->partition_key, e->partition_key) <= 0);
 }
 
 /* ---- exporting ------------------------------------------------------------------------------- */
@@ -139,32 +147,50 @@ static enum outcome not_listed(struct export *e, const struct kvs_result *r)
     return advise(ctl, "kvsctl backup FOLDER %s", quoted(ctl, e->table));
 }
 
-static enum outcome copy(struct export *e, struct kvs_iter *it)
+static enum outcome write_item(void *arg, const struct kvs_item *item)
+{
+    struct export *e = arg;
+    struct ctl *ctl = e->ctl;
+
+    if (is_before(e, item)) {
+        return DONE;
+    }
+    if (!put_json_line(e->to, e->to == stdout && ctl->out_tty, item->json)) {
+        end_if_unread(fileno(e->to));
+        return interrupted ? INTERRUPTED
+                           : fail(ctl, REFUSED, "the items cannot be written: %s", strerror(errno));
+    }
+    if (item->content_type != NULL && strstr(item->content_type, HEAD_PREFIX) != NULL) {
+        parts_note(&e->parts, item->json);
+    }
+    e->progress.done = ++e->count;
+    progress_show(ctl, &e->progress);
+    return DONE;
+}
+
+static enum outcome copy(struct export *e, struct kvs_slice prefix)
 {
     struct ctl *ctl = e->ctl;
+    struct kvs_query q = {.prefix = prefix, .start = e->key};
+    uint64_t total = ctl->err_tty ? items_of(ctl, e->table) : 0;
     const struct kvs_item *item;
-    struct progress p;
+    struct kvs_iter *it;
+    enum outcome how = DONE;
     int rc = 0;
 
-    progress_begin(&p, e->table, "items", ctl->err_tty ? items_of(ctl, e->table) : 0);
-    p.total = p.total > e->before ? p.total - e->before : p.total;
-    while (!interrupted && (rc = kvs_iter_next(it, &item)) == 0 && item != NULL) {
-        if (is_before(e, item)) {
-            continue;
-        }
-        if (!put_json_line(e->to, e->to == stdout && ctl->out_tty, item->json)) {
-            end_if_unread(fileno(e->to));
-            return interrupted
-                       ? INTERRUPTED
-                       : fail(ctl, REFUSED, "the items cannot be written: %s", strerror(errno));
-        }
-        p.done = ++e->count;
-        progress_show(ctl, &p);
+    progress_begin(&e->progress, e->table, "items", total > e->before ? total - e->before : total);
+    need_memory(kvs_iter_begin(ctl->client, e->table, &q, &it) == 0);
+    while (how == DONE && !interrupted && (rc = kvs_iter_next(it, &item)) == 0 && item != NULL) {
+        how = write_item(e, item);
     }
     if (interrupted) {
-        return INTERRUPTED;
+        how = INTERRUPTED;
+    } else if (rc != 0) {
+        how = not_listed(e, kvs_iter_result(it));
     }
-    return rc == 0 ? DONE : not_listed(e, kvs_iter_result(it));
+    kvs_iter_end(it);
+    how = how != DONE ? how : parts_select(&e->parts, prefix, e->key, write_item, e);
+    return how != DONE ? how : parts_verify(&e->parts);
 }
 
 static void say_exported(const struct export *e, uint64_t begin_us)
@@ -190,17 +216,14 @@ static enum outcome export_run(struct ctl *ctl)
 {
     struct export e = {
         .ctl = ctl, .table = ctl->line.words[0], .file = option_text(ctl, "resume"), .to = stdout};
-    struct kvs_query q = {.prefix = kvs_slice_str(option_text(ctl, "prefix"))};
     uint64_t begin = mono_us();
-    struct kvs_iter *it;
-    enum outcome how = e.file == NULL ? DONE : resume(&e);
+    enum outcome how;
 
+    parts_init(&e.parts, ctl, e.table);
+    how = e.file == NULL ? DONE : resume(&e);
     if (how == DONE) {
-        q.start = e.key;
         catch_interrupt();
-        need_memory(kvs_iter_begin(ctl->client, e.table, &q, &it) == 0);
-        how = copy(&e, it);
-        kvs_iter_end(it);
+        how = copy(&e, kvs_slice_str(option_text(ctl, "prefix")));
         if (fflush(e.to) != 0 && how == DONE) {
             end_if_unread(fileno(e.to));
             how = fail(ctl, REFUSED, "the items cannot be written: %s", strerror(errno));
@@ -214,6 +237,7 @@ static enum outcome export_run(struct ctl *ctl)
     if (e.to != NULL && e.to != stdout) {
         (void)fclose(e.to);
     }
+    parts_fini(&e.parts);
     return how;
 }
 

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "files/import.h"
+#include "files/parts.h"
 
 #define PIECE_LINES 2000u
 #define PIECE_BYTES (4u << 20)
@@ -39,6 +40,7 @@ struct import {
     struct source source;
     struct reading reading;
     struct tally tally;
+    struct parts parts;
     uint64_t skip;  /* the records up to this number are skipped */
     uint64_t whole; /* all records up to this number were written, skipped or refused */
     struct piece pieces[2];
@@ -259,6 +261,24 @@ static enum outcome check_encodings(struct import *im, const struct piece *p)
     return DONE;
 }
 
+/* Keeps imported collections from mixing with those in the table; see parts.h. */
+static enum outcome separate_collections(struct import *im, struct piece *p)
+{
+    size_t count = p->count + (size_t)p->has_single, left = 0;
+    enum outcome how = im->tally.dry ? DONE : parts_prepare(&im->parts, p->ops, count);
+
+    p->has_single = p->has_single && !parts_is_kept(&im->parts, &p->ops[p->count]);
+    for (size_t i = 0; i < count; i++) {
+        if (!parts_is_kept(&im->parts, &p->ops[i])) {
+            p->numbers[left] = p->numbers[i];
+            p->ops[left++] = p->ops[i];
+        }
+    }
+    im->tally.there += count - left;
+    p->count = left - (size_t)p->has_single;
+    return how;
+}
+
 static void start(struct import *im, struct piece *p)
 {
     for (size_t i = 0; i < p->count + (size_t)p->has_single; i++) {
@@ -313,6 +333,7 @@ static enum outcome copy(struct import *im)
         struct piece *now = &pieces[n % 2];
 
         how = check_encodings(im, now);
+        how = how != DONE ? how : separate_collections(im, now);
         if (how != DONE) {
             break;
         }
@@ -378,6 +399,7 @@ static enum outcome import_run(struct ctl *ctl)
     im->reading = (struct reading){.indexes = json_object_get(table, "indexes"),
                                    .fields = &im->source.fields,
                                    .warnings = &im->tally.warnings};
+    parts_init(&im->parts, ctl, im->table);
     catch_interrupt();
     how = source_open(ctl, &im->source, &im->reading);
     how = finish(im, how == DONE ? copy(im) : how, begin);
@@ -386,6 +408,7 @@ static enum outcome import_run(struct ctl *ctl)
     }
     source_close(&im->source);
     tally_fini(&im->tally);
+    parts_fini(&im->parts);
     free(im);
     return how;
 }

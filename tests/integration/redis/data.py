@@ -2,6 +2,9 @@
 """The data of the Redis protocol as items: over REST, after a restart or a restore, when it expires or is evicted."""
 import base64
 import hashlib
+import pathlib
+import subprocess
+import sys
 
 from world import PATIENT, Server, check, wire
 
@@ -258,10 +261,50 @@ def scripts_keep_to_max_bytes():
     r.gives("OK", "EVAL", "return redis.call('set', 'active', redis.call('lpop', 'jobs'))", 0)
 
 
+def exports_keep_collections_whole():
+    def kvsctl(*words, text=b""):
+        done = subprocess.run([sys.argv[2] + "/bin/kvsctl", *words, "--endpoint", f"http://127.0.0.1:{server.address[1]}"],
+                              input=text, capture_output=True, check=False)
+        check(done.returncode == 0 and b"warning" not in done.stderr, f"{words}: {done.stderr}")
+        return done.stdout
+
+    def resume(lines, expected=b""):
+        path = pathlib.Path(server.work, "export")
+        path.write_bytes(b"".join(lines))
+        done = subprocess.run([sys.argv[2] + "/bin/kvsctl", "export", "redis-7", "--prefix", "q:", "--resume", path,
+                               "--endpoint", f"http://127.0.0.1:{server.address[1]}"], capture_output=True, check=True)
+        check(expected in done.stderr, done.stderr)
+        return path.read_bytes()
+
+    members, long = [b"%d" % i for i in range(300)], "q:" + "x" * 2000
+    r.gives("OK", "SELECT", 7)
+    for key in ("q:list", long, "r:list"):
+        r.gives(300, "RPUSH", key, *members)
+    r.gives(300, "SADD", "q:set", *members)
+    export = kvsctl("export", "redis-7", "--prefix", "q:")
+    lines = export.splitlines(keepends=True)
+    for count in (1, 3, 5, len(lines) - 2):
+        check(resume(lines[:count]) == export, f"an export that continues after line {count} differs")
+    r.gives(1, "SREM", "q:set", 0)
+    r.gives(1, "SADD", "q:set", "later")
+    resume(lines[:2], b"'q:set', changed during the export")
+    kvsctl("import", "redis-7", "--if-absent", text=export)
+    check(sorted(r("SMEMBERS", "q:set")) == sorted(members[1:] + [b"later"]), "a set that was kept has changed")
+    kvsctl("import", "redis-7", text=export)
+    check(sorted(r("SMEMBERS", "q:set")) == sorted(members), "an imported set has other members")
+    r.gives("OK", "SELECT", 8)
+    server.send("POST", "/v1/tables", {"name": "redis-8", "partitions": 1}, 201)
+    kvsctl("import", "redis-8", text=export)
+    r.gives(3, "DBSIZE")
+    for key in ("q:list", long):
+        r.gives(members, "LRANGE", key, 0, -1)
+    check(len(kvsctl("export", "redis-8").splitlines()) == len(lines), "parts of other keys were exported")
+
+
 for test in (strings_are_items, the_format_is_that_of_the_manual, a_damaged_head_is_an_error, streams_are_trimmed_in_blocks,
              long_keys_are_like_others, an_unknown_type_keeps_its_parts, a_later_format_of_frames_is_read,
              parts_follow_their_heads, newer_commands_work, abandoned_scans_displace_no_running_one,
              lists_make_room, all_survives_a_kill_and_a_restore, a_cache_evicts_collections_as_a_whole,
-             a_full_table_still_pops, scripts_keep_to_max_bytes):
+             a_full_table_still_pops, scripts_keep_to_max_bytes, exports_keep_collections_whole):
     test()
 server.stop()

@@ -1,0 +1,341 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * See parts.h. */
+#include "files/parts.h"
+
+#include "kvs/procedure.h"
+#include "redis_items.h"
+
+#define ID_SIZE     (ENTRY_SPACE_AT - PREFIX_SIZE)
+#define BATCH_COUNT 1000u
+
+struct head {
+    struct kvs_op get;
+    const char *version;
+};
+
+void parts_init(struct parts *p, struct ctl *ctl, const char *table)
+{
+    *p = (struct parts){.ctl = ctl, .table = table, .keys = json_object(), .ids = json_object()};
+    need_memory(p->keys != NULL && p->ids != NULL);
+    kvs_buf_init(&p->heads, &ctl_heap, &ctl_memory);
+}
+
+void parts_fini(struct parts *p)
+{
+    json_decref(p->keys);
+    json_decref(p->ids);
+    kvs_buf_fini(&p->heads);
+}
+
+static void set_add(json_t *set, struct kvs_slice bytes)
+{
+    need_memory(json_object_setn_new_nocheck(set, bytes.ptr, bytes.len, json_null()) == 0);
+}
+
+static int set_has(const json_t *set, struct kvs_slice bytes)
+{
+    return json_object_getn(set, bytes.ptr, bytes.len) != NULL;
+}
+
+static int begins(struct kvs_slice bytes, struct kvs_slice prefix)
+{
+    return bytes.len >= prefix.len && kvs_slice_eq(kvs_slice(bytes.ptr, prefix.len), prefix);
+}
+
+/* `prefix` is MARKER_PREFIX or ENTRY_PREFIX. */
+static int is_part(struct kvs_slice key, const char *content_type, const char *prefix)
+{
+    return key.len >= ENTRY_SPACE_AT && begins(key, kvs_slice_str(prefix)) &&
+           kvs_slice_eq_str(kvs_slice_str(content_type), KVS_PART_TYPE);
+}
+
+static struct kvs_slice id_of(struct kvs_slice part_key)
+{
+    return kvs_slice(part_key.ptr + PREFIX_SIZE, ID_SIZE);
+}
+
+static int has_parts(const struct kvs_op *op)
+{
+    struct kvs_reader r = kvs_read_begin(op->value);
+
+    if (!begins(kvs_slice_str(op->content_type), kvs_slice_str(HEAD_PREFIX))) {
+        return 0;
+    }
+    if (is_digest(op->key)) {
+        (void)kvs_read_sized(&r);
+    }
+    (void)kvs_read_u8(&r); /* the format */
+    return kvs_read_u8(&r) != HEAD_PACKED;
+}
+
+static enum outcome list(struct parts *p, const struct kvs_query *query, item_fn take, void *arg)
+{
+    const struct kvs_item *item;
+    struct kvs_iter *it;
+    enum outcome how = DONE;
+    int rc = 0;
+
+    need_memory(kvs_iter_begin(p->ctl->client, p->table, query, &it) == 0);
+    while (how == DONE && !interrupted && (rc = kvs_iter_next(it, &item)) == 0 && item != NULL) {
+        how = take(arg, item);
+    }
+    if (interrupted) {
+        how = INTERRUPTED;
+    } else if (rc != 0) {
+        need_memory(kvs_iter_result(it) != NULL);
+        how = fail_result(p->ctl, kvs_iter_result(it));
+    }
+    kvs_iter_end(it);
+    return how;
+}
+
+static enum outcome list_entries(struct parts *p, struct kvs_slice id, struct kvs_query query,
+                                 item_fn take, void *arg)
+{
+    char prefix[ENTRY_SPACE_AT] = ENTRY_PREFIX;
+
+    memcpy(prefix + PREFIX_SIZE, id.ptr, ID_SIZE);
+    query.prefix = kvs_slice(prefix, sizeof prefix);
+    if (!begins(query.start, query.prefix)) {
+        if (kvs_slice_cmp(query.start, query.prefix) > 0) {
+            return DONE;
+        }
+        query.start = kvs_slice(NULL, 0);
+    }
+    return list(p, &query, take, arg);
+}
+
+/* Runs a batch in which an item may be missing. The caller frees the result. */
+static enum outcome run(struct parts *p, const struct kvs_op *ops, size_t count,
+                        struct kvs_result **ret)
+{
+    const struct kvs_result *bad;
+
+    (void)kvs_batch_run(p->ctl->client, p->table, ops, count, 0, ret);
+    bad = (*ret)->result_count < count ? *ret : NULL;
+    for (size_t i = 0; bad == NULL && i < count; i++) {
+        const struct kvs_result *one = (*ret)->results[i];
+
+        bad = one->code != 0 && strcmp(one->problem, "not_found") != 0 ? one : NULL;
+    }
+    return bad == NULL ? DONE : fail_result(p->ctl, bad);
+}
+
+/* ---- export ---------------------------------------------------------------------------------- */
+
+struct selection {
+    struct parts *parts;
+    struct kvs_slice prefix;
+    item_fn take;
+    void *arg;
+    struct kvs_buf ids; /* of the selected markers */
+};
+
+static enum outcome select_long_key(void *arg, const struct kvs_item *item)
+{
+    struct selection *s = arg;
+    struct kvs_reader r = kvs_read_begin(item->value);
+    struct kvs_slice name = kvs_read_sized(&r);
+
+    if (!is_digest(item->key) || name.len <= KVS_KEY_SIZE_MAX || !begins(name, s->prefix)) {
+        return DONE;
+    }
+    set_add(s->parts->keys, item->key);
+    return s->take(s->arg, item);
+}
+
+static enum outcome select_marker(void *arg, const struct kvs_item *item)
+{
+    struct selection *s = arg;
+
+    if (!is_part(item->key, item->content_type, MARKER_PREFIX) ||
+        !(begins(item->value, s->prefix) || set_has(s->parts->keys, item->value))) {
+        return DONE;
+    }
+    kvs_buf_append(&s->ids, id_of(item->key).ptr, ID_SIZE);
+    return s->take(s->arg, item);
+}
+
+enum outcome parts_select(struct parts *p, struct kvs_slice prefix, struct kvs_slice from,
+                          item_fn take, void *arg)
+{
+    struct selection s = {.parts = p, .prefix = prefix, .take = take, .arg = arg};
+    struct kvs_query long_keys = {.prefix = kvs_slice_str(LONG_PREFIX)},
+                     markers = {.prefix = kvs_slice_str(MARKER_PREFIX)};
+    enum outcome how;
+
+    if (prefix.len == 0 || kvs_slice_eq_str(prefix, RESERVED_PREFIX)) {
+        return DONE; /* all parts have this prefix themselves */
+    }
+    kvs_buf_init(&s.ids, &ctl_heap, &ctl_memory);
+    how = prefix.ptr[0] == RESERVED_PREFIX[0] ? DONE : list(p, &long_keys, select_long_key, &s);
+    how = how != DONE ? how : list(p, &markers, select_marker, &s);
+    for (size_t at = 0; how == DONE && at < s.ids.len; at += ID_SIZE) {
+        how = list_entries(p, kvs_slice(s.ids.ptr + at, ID_SIZE), (struct kvs_query){.start = from},
+                           take, arg);
+    }
+    kvs_buf_fini(&s.ids);
+    return how;
+}
+
+static struct kvs_slice keep(struct kvs_arena *arena, struct kvs_slice bytes)
+{
+    return bytes.ptr == NULL ? bytes : kvs_slice(kvs_arena_strdup(arena, bytes), bytes.len);
+}
+
+void parts_note(struct parts *p, struct kvs_slice line)
+{
+    struct kvs_arena *lasting = &p->ctl->arena, arena;
+    struct kvs_op op = {0};
+
+    kvs_arena_init(&arena, &ctl_heap, NULL, 0);
+    if (item_of_line(&arena, line, &op) == NULL && has_parts(&op)) {
+        struct head h = {{.kind = KVS_OP_GET,
+                          .key = keep(lasting, op.key),
+                          .partition_key = keep(lasting, op.partition_key)},
+                         keep(lasting, member_of(line, "version", &arena).v.text).ptr};
+
+        kvs_buf_append(&p->heads, &h, sizeof h);
+    }
+    kvs_arena_fini(&arena);
+}
+
+enum outcome parts_verify(struct parts *p)
+{
+    struct ctl *ctl = p->ctl;
+    const struct head *heads = (const void *)p->heads.ptr, *changed = NULL;
+    size_t count = p->heads.len / sizeof *heads, changed_count = 0;
+    struct kvs_op *gets;
+    struct kvs_result *r;
+    enum outcome how;
+
+    if (count == 0) {
+        return DONE;
+    }
+    gets = kvs_arena_alloc(&ctl->arena, count * sizeof *gets);
+    for (size_t i = 0; i < count; i++) {
+        gets[i] = heads[i].get;
+    }
+    how = run(p, gets, count, &r);
+    for (size_t i = 0; how == DONE && i < count; i++) {
+        if (!kvs_slice_eq(kvs_slice_str(r->results[i]->item.version),
+                          kvs_slice_str(heads[i].version))) {
+            changed = &heads[i];
+            changed_count++;
+        }
+    }
+    kvs_result_free(r);
+    if (changed != NULL) {
+        live(ctl, "");
+        (void)fprintf(stderr,
+                      "warning: %s, such as '%s', changed during the export and may have wrong "
+                      "members in the file. Stop the writers and export again, or use kvsctl "
+                      "backup\n",
+                      plural(ctl, changed_count, "collection", "collections"),
+                      key_text(ctl, changed->get.key));
+    }
+    return how;
+}
+
+/* ---- import ---------------------------------------------------------------------------------- */
+
+struct deletes {
+    struct parts *parts;
+    struct kvs_arena keys;
+    struct kvs_op ops[BATCH_COUNT];
+    size_t count;
+};
+
+static enum outcome deletes_send(struct deletes *d)
+{
+    struct kvs_result *r = NULL;
+    enum outcome how = d->count == 0 ? DONE : run(d->parts, d->ops, d->count, &r);
+
+    kvs_result_free(r);
+    kvs_arena_fini(&d->keys);
+    kvs_arena_init(&d->keys, &ctl_heap, NULL, 0);
+    d->count = 0;
+    return how;
+}
+
+static enum outcome deletes_add(void *arg, const struct kvs_item *item)
+{
+    struct deletes *d = arg;
+
+    d->ops[d->count++] = (struct kvs_op){.kind = KVS_OP_DELETE,
+                                         .acks = KVS_ACKS_ALL,
+                                         .key = keep(&d->keys, item->key),
+                                         .partition_key = keep(&d->keys, item->partition_key)};
+    return d->count < BATCH_COUNT ? DONE : deletes_send(d);
+}
+
+static enum outcome delete_entries(struct parts *p, struct kvs_slice id)
+{
+    struct deletes *d = kvs_calloc(&ctl_heap, &ctl_memory, sizeof *d);
+    enum outcome how;
+
+    d->parts = p;
+    kvs_arena_init(&d->keys, &ctl_heap, NULL, 0);
+    how = list_entries(p, id, (struct kvs_query){.without_values = 1}, deletes_add, d);
+    how = how != DONE ? how : deletes_send(d);
+    kvs_arena_fini(&d->keys);
+    kvs_free(&ctl_heap, &ctl_memory, d, sizeof *d);
+    return how;
+}
+
+static int depends_on_table(const struct kvs_op *op)
+{
+    return is_part(op->key, op->content_type, MARKER_PREFIX) ||
+           ((op->flags & KVS_OP_IF_ABSENT) != 0 && has_parts(op));
+}
+
+static enum outcome decide(struct parts *p, const struct kvs_op *op, int exists)
+{
+    if (has_parts(op)) {
+        if (exists) {
+            set_add(p->keys, op->key);
+        }
+        return DONE;
+    }
+    if (set_has(p->keys, op->value)) {
+        set_add(p->ids, id_of(op->key));
+        return DONE;
+    }
+    return exists ? delete_entries(p, id_of(op->key)) : DONE;
+}
+
+enum outcome parts_prepare(struct parts *p, const struct kvs_op *ops, size_t count)
+{
+    struct kvs_result *r = NULL;
+    enum outcome how = DONE;
+    struct kvs_buf gets;
+
+    kvs_buf_init(&gets, &ctl_heap, &ctl_memory);
+    for (size_t i = 0; i < count; i++) {
+        if (depends_on_table(&ops[i])) {
+            struct kvs_op get = {
+                .kind = KVS_OP_GET, .key = ops[i].key, .partition_key = ops[i].partition_key};
+
+            kvs_buf_append(&gets, &get, sizeof get);
+        }
+    }
+    if (gets.len > 0) {
+        how = run(p, (const void *)gets.ptr, gets.len / sizeof *ops, &r);
+    }
+    for (size_t i = 0, at = 0; r != NULL && how == DONE && i < count; i++) {
+        if (depends_on_table(&ops[i])) {
+            how = decide(p, &ops[i], r->results[at++]->code == 0);
+        }
+    }
+    kvs_result_free(r);
+    kvs_buf_fini(&gets);
+    return how;
+}
+
+int parts_is_kept(const struct parts *p, const struct kvs_op *op)
+{
+    return (is_part(op->key, op->content_type, MARKER_PREFIX) ||
+            is_part(op->key, op->content_type, ENTRY_PREFIX)) &&
+           set_has(p->ids, id_of(op->key));
+}
