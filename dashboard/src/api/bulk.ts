@@ -2,10 +2,23 @@
  *
  * Exports or deletes all items that a query finds, page by page. */
 import { CSV_HEAD, csvOf } from '../lib/items/csv.ts';
+import { isSorted } from '../lib/items/indexes.ts';
 import { stringifyExact } from '../lib/items/json.ts';
+import { percent, unpercent } from '../lib/items/keys.ts';
+import { isPart } from './collections.ts';
 import { callJson } from './http.ts';
-import { itemName, listPath, nameMembers, readPage, type NameMembers, type Page } from './items.ts';
-import type { Item } from './types.ts';
+import {
+  itemBytes,
+  itemName,
+  keyBytes,
+  listPath,
+  nameMembers,
+  readPage,
+  type NameMembers,
+  type Page,
+} from './items.ts';
+import { ENTRY_PREFIX, LONG_PREFIX, longKeyOf, MARKER_PREFIX } from './redis.ts';
+import type { Item, Table } from './types.ts';
 
 export const ITEMS_MAX = 100_000; // for more, use kvsctl
 const PAGE_SIZE = 500;
@@ -38,24 +51,61 @@ export async function eachPage(
   return true;
 }
 
+/* Passes on what belongs to the selected keys of Redis, but is stored under other keys: those that
+ * are too long for an item, and the parts of large collections (sdk/manual/redis.md). `keys` has
+ * the names of the selected items. */
+async function eachPart(
+  table: string,
+  raw: Question,
+  keys: Set<string>,
+  take: (items: Item[]) => void,
+): Promise<void> {
+  const all = (prefix: string, to: typeof take) => eachPage(table, { prefix }, true, to, Infinity);
+  const markers: Item[] = [];
+
+  if (raw['prefix'] && !raw['by']) {
+    const prefix = percent(unpercent(raw['prefix']));
+
+    await all(LONG_PREFIX, (items) => take(items.filter((i) => longKeyOf(i).startsWith(prefix))));
+  }
+  await all(MARKER_PREFIX, (items) =>
+    markers.push(...items.filter((i) => isPart(i) && keys.has(percent(itemBytes(i))))),
+  );
+  take(markers);
+  for (const marker of markers) {
+    await all(ENTRY_PREFIX + percent(keyBytes(itemName(marker)).subarray(2)), take);
+  }
+}
+
 /* Returns the items as a file of CSV, or of JSON lines, which `kvsctl import` reads back. `told`
  * receives the number of items so far. */
 export async function exportItems(
-  table: string,
+  table: Table,
   raw: Question,
   format: Format,
   told: (items: number) => void,
 ): Promise<{ file: Blob; whole: boolean }> {
-  const parts = format === 'csv' ? [CSV_HEAD] : [];
+  const lines = format === 'csv' ? [CSV_HEAD] : [];
+  const keys = new Set<string>();
   let n = 0;
 
-  const whole = await eachPage(table, raw, true, (items) => {
-    parts.push(...items.map((i) => (format === 'csv' ? csvOf(i) : `${stringifyExact(i)}\n`)));
-    n += items.length;
+  function take(items: Item[]): void {
+    for (const item of items) {
+      lines.push(format === 'csv' ? csvOf(item) : `${stringifyExact(item)}\n`);
+      keys.add(percent(keyBytes(itemName(item))));
+      n += isPart(item) ? 0 : 1;
+    }
     told(n);
-  });
+  }
 
-  return { file: new Blob(parts), whole };
+  const whole = await eachPage(table.name, raw, true, take);
+
+  if (isSorted(table) && (!whole || raw['prefix'] || raw['by'])) {
+    await eachPart(table.name, raw, keys, (items) =>
+      take(items.filter((i) => !keys.has(percent(keyBytes(itemName(i)))))),
+    );
+  }
+  return { file: new Blob(lines), whole };
 }
 
 interface Deletion extends NameMembers {

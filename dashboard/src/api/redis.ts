@@ -2,16 +2,31 @@
  *
  * Sends commands of Redis that only read, through the procedure. */
 import { call, Problem } from './http.ts';
-import { keyBytes, type ItemName } from './items.ts';
+import { itemBytes, keyBytes, type ItemName } from './items.ts';
 import { percent } from '../lib/items/keys.ts';
 import { usePoll } from './poll.ts';
+import type { Item } from './types.ts';
 
 export type Reply = Uint8Array | string | Reply[];
+
+export const LONG_PREFIX = '%FF%01%01';
+export const MARKER_PREFIX = '%FFc';
+export const ENTRY_PREFIX = '%FFm';
+const KEY_SIZE_MAX = 1024;
 
 export const isDatabase = (table: string | null) => /^redis-\d+$/.test(table ?? '');
 
 /* A very long key is stored under a digest, by which no command finds it. */
-export const isDigest = (name: ItemName) => name.key.startsWith('%FF%01%01');
+export const isDigest = (name: ItemName) => name.key.startsWith(LONG_PREFIX);
+
+/* That key, percent-encoded, with which the value begins after its length; '' for other items. */
+export function longKeyOf(item: Item): string {
+  const value = itemBytes(item);
+  const at = value.findIndex((byte) => byte < 128) + 1;
+  const length = value.subarray(0, at).reduceRight((sum, byte) => sum * 128 + (byte & 127), 0);
+
+  return length > KEY_SIZE_MAX ? percent(value.subarray(at, at + length)) : '';
+}
 
 /* Reads replies in RESP2. Throws if one is an error. */
 function replies(bytes: Uint8Array): Reply[] {

@@ -94,3 +94,10 @@ export async function loadAll(): Promise<Map<string, Figures>> {
 
 export const useAllFigures = (wanted: boolean): Answer<Map<string, Figures>> =>
   usePoll(wanted ? 'figures of all tables' : null, EVERY_MS, loadAll);
+
+/* Asks the cluster now, since a polled list may be old. Returns null if there is no such table. */
+export async function findTable(name: string): Promise<Table | null> {
+  const { tables } = await callJson<{ tables: Table[] }>('GET', '/v1/tables');
+
+  return tables.find((table) => table.name === name) ?? null;
+}

@@ -15,6 +15,7 @@ export interface Session {
 export interface Users {
   file: string;
   writable: boolean;
+  flaw?: string; // the first malformed line
   users: { name: string; role: Role; created: string }[];
 }
 
@@ -334,6 +335,7 @@ export interface MockData {
   count: number;
   seed?: number;
   written: number;
+  kept?: number; // rows whose keys existed
   per_second: number;
   started_at: number;
   left_ms?: number;

@@ -5,11 +5,13 @@ import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import { callJson } from '../api/http.ts';
 import { refresh, usePoll } from '../api/poll.ts';
-import type { MockData } from '../api/types.ts';
+import { findTable } from '../api/tables.ts';
+import type { MockData, Table } from '../api/types.ts';
 import { Act } from '../components/Act.tsx';
 import { Head } from '../components/Head.tsx';
 import { Icon } from '../components/Icon.tsx';
 import { Empty, Loaded, Trouble } from '../components/State.tsx';
+import { InUse } from '../components/tables/InUse.tsx';
 import { may } from '../lib/access.ts';
 import { useAction } from '../lib/action.ts';
 import { count, moment, parseSize, span } from '../lib/format.ts';
@@ -17,75 +19,115 @@ import { href, route, text } from '../lib/route.ts';
 
 const KINDS = ['products', 'users', 'orders'] as const;
 
+interface Settings {
+  kind: string;
+  table: string;
+  count: number | null;
+  seed: number;
+}
+
+async function generate(settings: Settings, replaces: boolean): Promise<void> {
+  await callJson('POST', '/mockdata', { json: { ...settings, if_absent: !replaces } });
+  refresh('/mockdata');
+}
+
+function Question(props: { table: Table; settings: Settings; onDone: () => void }) {
+  const { table, settings, onDone } = props;
+  const replaces = useSignal(false);
+
+  return (
+    <InUse
+      table={table}
+      act="Add mock rows"
+      replaces={replaces.value}
+      onAct={() => generate(settings, replaces.value).then(onDone)}
+      onKeep={onDone}
+    >
+      The mock rows are added to its items. This cannot be undone.{' '}
+      <label>
+        <input type="checkbox" onChange={(e) => (replaces.value = e.currentTarget.checked)} />
+        Also replace items that have the same keys
+      </label>
+    </InUse>
+  );
+}
+
 function Maker() {
   const kind = useSignal<(typeof KINDS)[number]>('products');
+  const asked = useSignal<{ table: Table; settings: Settings } | null>(null);
   const form = useRef<HTMLFormElement>(null);
   const action = useAction();
 
   async function make(): Promise<void> {
     const fields = new FormData(form.current!);
+    const settings = {
+      kind: kind.value,
+      table: String(fields.get('table') || kind.value),
+      count: parseSize(String(fields.get('count'))),
+      seed: Number(fields.get('seed')),
+    };
+    const table = await findTable(settings.table);
 
-    await callJson('POST', '/mockdata', {
-      json: {
-        kind: kind.value,
-        table: String(fields.get('table') || kind.value),
-        count: parseSize(String(fields.get('count'))),
-        seed: Number(fields.get('seed')),
-      },
-    });
-    refresh('/mockdata');
+    asked.value = table && { table, settings };
+    if (!table) {
+      await generate(settings, false);
+    }
   }
 
   return (
-    <form
-      ref={form}
-      class="query mock"
-      onSubmit={(e) => {
-        e.preventDefault();
-        void action.run(make);
-      }}
-    >
-      <label>
-        <span>Kind</span>
-        <select
-          value={kind.value}
-          onChange={(e) => (kind.value = e.currentTarget.value as typeof kind.value)}
-        >
-          {KINDS.map((k) => (
-            <option key={k}>{k}</option>
-          ))}
-        </select>
-      </label>
-      <label>
-        <span>Into table</span>
-        <input
-          name="table"
-          class="mono"
-          defaultValue={text(route.value, 'table')}
-          placeholder={kind.value}
-          pattern="[a-z][a-z0-9_\-]{0,63}"
-          title="Lower-case letters, digits, - and _"
-        />
-      </label>
-      <label>
-        <span>Rows</span>
-        <input
-          name="count"
-          defaultValue="10,000"
-          pattern="[\d,.]+ ?[kM]?"
-          title="A number, such as 10,000 or 1M"
-          required
-        />
-      </label>
-      <label>
-        <span>Seed</span>
-        <input name="seed" type="number" min="0" defaultValue="1" required />
-      </label>
-      <button class="btn main" disabled={action.busy}>
-        Generate rows
-      </button>
-      <Trouble error={action.error} />
-    </form>
+    <>
+      <form
+        onInput={() => (asked.value = null)}
+        ref={form}
+        class="query mock"
+        onSubmit={(e) => {
+          e.preventDefault();
+          void action.run(make);
+        }}
+      >
+        <label>
+          <span>Kind</span>
+          <select
+            value={kind.value}
+            onChange={(e) => (kind.value = e.currentTarget.value as typeof kind.value)}
+          >
+            {KINDS.map((k) => (
+              <option key={k}>{k}</option>
+            ))}
+          </select>
+        </label>
+        <label>
+          <span>Into table</span>
+          <input
+            name="table"
+            class="mono"
+            defaultValue={text(route.value, 'table')}
+            placeholder={kind.value}
+            pattern="[a-z][a-z0-9_\-]{0,63}"
+            title="Lower-case letters, digits, - and _"
+          />
+        </label>
+        <label>
+          <span>Rows</span>
+          <input
+            name="count"
+            defaultValue="10,000"
+            pattern="[\d,.]+ ?[kM]?"
+            title="A number, such as 10,000 or 1M"
+            required
+          />
+        </label>
+        <label>
+          <span>Seed</span>
+          <input name="seed" type="number" min="0" defaultValue="1" required />
+        </label>
+        <button class="btn main" disabled={action.busy}>
+          Generate rows
+        </button>
+        <Trouble error={action.error} />
+      </form>
+      {asked.value && <Question {...asked.value} onDone={() => (asked.value = null)} />}
+    </>
   );
 }
 
@@ -123,12 +165,17 @@ function Row({ run }: { run: MockData }) {
         <State run={run} />
         {run.state === 'running' && (
           <div class="progress">
-            <i style={{ width: `${(run.written / Math.max(1, run.count)) * 100}%` }} />
+            <i
+              style={{
+                width: `${((run.written + (run.kept ?? 0)) / Math.max(1, run.count)) * 100}%`,
+              }}
+            />
           </div>
         )}
       </td>
       <td class="num" data-l="Written">
         {count(run.written)}
+        {run.kept && <small>{count(run.kept)} existing items kept</small>}
         {run.per_second > 0 && <small>{count(run.per_second)} per second</small>}
       </td>
       <td class="num">

@@ -88,6 +88,11 @@ export function Users() {
       <Loaded answer={answer}>
         {(data) => (
           <>
+            {data.flaw && (
+              <p class="warn" role="alert">
+                A line of {data.file} is ignored until you correct it: {data.flaw}.
+              </p>
+            )}
             <Rows list={data} />
             {!data.writable && (
               <Command

@@ -2,8 +2,9 @@
  *
  * Collections of the Redis protocol, on a dashboard server of its own. */
 import { execFileSync, execSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { beforeAll, expect, test } from 'vitest';
-import { startCluster, until } from './harness.ts';
+import { BIN, startCluster, until } from './harness.ts';
 import { testLooks } from './look.ts';
 import { button, Stage } from './stage.ts';
 
@@ -71,6 +72,28 @@ test('parts are hidden until they are asked for; neither they nor heads can be e
   expect(await button(page, 'Edit').count()).toBe(0);
   await page.getByRole('link', { name: 'Hide them' }).click();
   await until(6, () => page.locator('[data-row]').count());
+});
+
+test('an export of some keys has the parts of their collections', async () => {
+  const { page } = await stage.open('viewer', `${ITEMS}&prefix=jo`);
+  const download = page.waitForEvent('download');
+  const url = stage.servers.storage[0]!.url;
+
+  await button(page, 'Export').click();
+  await page.getByText('CSV', { exact: true }).click();
+  await page.locator('form .main', { hasText: 'Export' }).click();
+  await page.getByText('1 item saved.').waitFor();
+  await stage.ask('/v1/tables', 'POST', { name: 'copy', partitions: 1, replication_factor: 1 });
+  execFileSync(`${BIN}/kvsctl`, ['import', 'copy', '--endpoint', url], {
+    input: readFileSync(await (await download).path()),
+  });
+  const last = await fetch(`${url}/v1/tables/copy/procedures/redis/read`, {
+    method: 'POST',
+    body: 'LINDEX jobs 2999',
+  });
+
+  expect(await last.text()).toContain('job-2999');
+  await fetch(`${stage.servers.url}/v1/tables/copy`, { method: 'DELETE' });
 });
 
 test('a database counts its keys, not the items that hold them', async () => {

@@ -9,7 +9,8 @@ import { delimiter, join, resolve } from 'node:path';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
 
 const TOP = resolve(import.meta.dirname, '../../..');
-const KVSD = process.env['KVSD'] ?? join(TOP, 'build/bin/kvsd');
+export const BIN = join(TOP, 'build/bin');
+const KVSD = process.env['KVSD'] ?? join(BIN, 'kvsd');
 const SHIM = join(TOP, 'build/tests/shim.so'); // see tests/lib/shim.c
 const FAULTS = { none: '--000000+00000000000', full: '-e000000+00000000000' };
 const ENDED_WITHIN_MS = 5000;

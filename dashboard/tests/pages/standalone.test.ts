@@ -225,7 +225,12 @@ test('mock data arrives, a load test runs and can be stopped', async () => {
   await page.getByLabel('Rows', { exact: true }).fill('1,200');
   await page.getByRole('button', { name: 'Generate rows' }).click();
   await see(page, 'Done');
-  await page.getByRole('link', { name: 'products' }).click();
+  await page.getByLabel('Rows', { exact: true }).fill('1,300');
+  await page.getByRole('button', { name: 'Generate rows' }).click();
+  await see(page, /^The table products already exists/);
+  await button(page, 'Add mock rows').click();
+  await see(page, /^1.200 existing items kept/);
+  await page.getByRole('link', { name: 'products' }).first().click();
   await page.getByRole('link', { name: /^product:0000000/ }).waitFor();
   await page.getByRole('button', { name: 'Next' }).click();
   await page.getByRole('link', { name: /^product:0000050/ }).waitFor();

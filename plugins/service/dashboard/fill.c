@@ -64,17 +64,19 @@ static void batch_send(void *arg)
 }
 
 /* Finds the first failed result, such as {"status":503,"problem":{..}}. Returns its status, or 0.
- */
-static int batch_failed(const struct ask *a, char wrong[RUN_TEXT_SIZE])
+ * Adds the rows whose keys exist to *kept. */
+static int batch_failed(const struct ask *a, uint64_t *kept, char wrong[RUN_TEXT_SIZE])
 {
     const char *at = a->call.reply.ptr, *end = at + a->call.reply.len;
 
     while (at < end) {
-        static const char WELL[] = "{\"status\":20";
+        static const char WELL[] = "{\"status\":20", EXISTS[] = "{\"status\":412";
         const char *line = memchr(at, '\n', (size_t)(end - at));
         size_t len = line == NULL ? (size_t)(end - at) : (size_t)(line - at);
 
-        if (len < sizeof WELL || memcmp(at, WELL, sizeof WELL - 1) != 0) {
+        if (len >= sizeof EXISTS && memcmp(at, EXISTS, sizeof EXISTS - 1) == 0) {
+            ++*kept;
+        } else if (len < sizeof WELL || memcmp(at, WELL, sizeof WELL - 1) != 0) {
             json_t *o = json_loadb(at, len, 0, NULL);
             json_int_t status = json_integer_value(json_object_get(o, "status"));
             const json_t *problem = json_object_get(o, "problem");
@@ -96,15 +98,17 @@ static void on_batch(struct ask *a, int rc)
     struct fill *f = b->fill;
     const struct kvs_host *host = a->d->host;
     char wrong[RUN_TEXT_SIZE];
+    uint64_t kept = 0;
     int status = rc != 0 ? 503 : (int)a->call.status;
 
     if (status == 200) {
-        status = batch_failed(a, wrong);
+        status = batch_failed(a, &kept, wrong);
     } else {
         wrong_text(wrong, &a->call, rc);
     }
     if (status == 0) {
-        f->written += b->count;
+        f->written += b->count - kept;
+        f->kept += kept;
         b->failed_ms = 0;
         batch_next(b);
         return;
@@ -127,6 +131,7 @@ static void batch_next(struct fill_batch *b)
     for (b->count = 0; f->next < f->count && b->count < BATCH_ROWS && b->body.len < BATCH_BYTES;
          b->count++) {
         kvs_buf_append_str(&b->body, "{\"op\":\"put\",");
+        kvs_buf_append_str(&b->body, f->if_absent ? "\"if_absent\":true," : "");
         f->row(f, f->next++, &b->body);
         kvs_buf_append_str(&b->body, "}\n");
     }

@@ -205,7 +205,7 @@ static json_t *told(struct run *run, uint32_t state)
     const struct mock *m = run->work;
     const struct fill *f = &m->fill;
     uint64_t ms = kvs_now_ms(run->d->host) - run->started_at;
-    uint64_t rate = f->written * 1000 / (ms + 1);
+    uint64_t through = f->written + f->kept, rate = through * 1000 / (ms + 1);
     json_t *o = json_pack("{s:I, s:s, s:s, s:s, s:I, s:I, s:I, s:I, s:I}", "id",
                           (json_int_t)run->id, "state", RUN_STATES[state], "kind", KINDS[m->kind],
                           "table", f->table, "count", (json_int_t)f->count, "seed",
@@ -215,9 +215,12 @@ static json_t *told(struct run *run, uint32_t state)
     if (f->wrong[0] != '\0') {
         (void)json_object_set_new(o, "detail", json_string(f->wrong));
     }
+    if (f->kept > 0) {
+        (void)json_object_set_new(o, "kept", json_integer((json_int_t)f->kept));
+    }
     if (state == RUN_RUNNING && rate > 0) {
-        (void)json_object_set_new(
-            o, "left_ms", json_integer((json_int_t)((f->count - f->written) * 1000 / rate)));
+        (void)json_object_set_new(o, "left_ms",
+                                  json_integer((json_int_t)((f->count - through) * 1000 / rate)));
     }
     return o;
 }
@@ -238,9 +241,9 @@ static void done(struct fill *f)
     struct run *run = f->run;
 
     kvs_timer_end(run->d->host, &m->timer);
-    run_end(run, told(run, f->wrong[0] != '\0'     ? RUN_FAILED
-                           : f->written < f->count ? RUN_STOPPED
-                                                   : RUN_DONE));
+    run_end(run, told(run, f->wrong[0] != '\0'               ? RUN_FAILED
+                           : f->written + f->kept < f->count ? RUN_STOPPED
+                                                             : RUN_DONE));
 }
 
 void mock_begin(struct run *run)
@@ -254,7 +257,8 @@ void mock_begin(struct run *run)
 
 int mock_new(struct run *run, const json_t *settings, struct kvs_error *err)
 {
-    static const char *const NAMES[] = {"kind", "table", "count", "seed", NULL};
+    static const char *const NAMES[] = {"kind", "table", "count", "seed", "if_absent", NULL};
+    const json_t *if_absent = json_object_get(settings, "if_absent");
     struct mock *m = kvs_calloc(run->d->host, &dashboard_memory, sizeof *m);
     int rc;
 
@@ -273,6 +277,10 @@ int mock_new(struct run *run, const json_t *settings, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
+    if (if_absent != NULL && !json_is_boolean(if_absent)) {
+        return kvs_err(err, KVS_EINVAL, "'if_absent' must be true or false");
+    }
+    m->fill.if_absent = json_is_true(if_absent);
     if (m->fill.table[0] == '\0') {
         (void)snprintf(m->fill.table, sizeof m->fill.table, "%s", KINDS[m->kind]);
     }

@@ -104,14 +104,15 @@ struct fill {
     char table[KVS_TABLE_NAME_SIZE_MAX + 1];
     const char *spec; /* more members of the JSON object that creates the table, or "" */
     uint64_t count;
+    uint32_t if_absent; /* existing items are not replaced */
     /* Appends the members that follow "op":"put", such as "key":"a","value":"b". */
     void (*row)(struct fill *f, uint64_t i, struct kvs_buf *b);
     /* Called once, when everything has been written, the run was stopped, or f->wrong contains an
      * error. */
     void (*done)(struct fill *f);
 
-    uint64_t next, written; /* numbers of rows */
-    uint32_t busy;          /* number of batches in progress */
+    uint64_t next, written, kept; /* numbers of rows; kept: their keys existed */
+    uint32_t busy;                /* number of batches in progress */
     char wrong[RUN_TEXT_SIZE];
     struct ask ask; /* requests about the table */
     char method[128], body[1024];

@@ -63,6 +63,12 @@ mock_data() {
         expect_json '[.items[].value | fromjson | .name] | unique | length > 1' true
     done
 
+    me POST /mockdata -d '{"kind":"orders","table":"again","count":1300,"seed":8,"if_absent":true}'
+    until_over "/mockdata/$(jq .id "$work/body")"
+    expect_json '[.state, .written, .kept]' '["done",66,1234]'
+    me GET /v1/tables/again/items/order:0001233
+    cmp -s "$work/first" "$work/body" || fail "if_absent has replaced an item"
+
     me POST /mockdata -d '{"kind":"cats"}'
     expect_code 400 malformed
     me POST /mockdata -d '{"kind":"users","rows":5}'

@@ -26,7 +26,7 @@ export function ExportForm({ table, onDone }: Props) {
   const told = useSignal('');
 
   async function run(): Promise<void> {
-    const { file, whole } = await exportItems(table.name, route.value.raw, format.value, (n) => {
+    const { file, whole } = await exportItems(table, route.value.raw, format.value, (n) => {
       told.value = `${many(n, 'item')} …`;
     });
 
