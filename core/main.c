@@ -37,7 +37,7 @@ const char *malloc_conf =
 
 static const struct argp_option OPTIONS[] = {
     {"config", 'c', "FILE", 0,
-     "run a server with the settings in FILE and in conf.d/*.yaml next to it", 0},
+     "run a server with the settings in FILE, and for NAME.yaml those in conf.d and NAME.d", 0},
     {"set", 's', "PATH=VALUE", 0, "override a setting; may be repeated", 0},
     {"check", OPT_CHECK, "FILE", OPTION_ARG_OPTIONAL,
      "check the settings, including those of every plugin, then exit", 0},

@@ -11,8 +11,9 @@
 node:
   id: config-1
   data_dir: ${KVS_DATA_DIR:-/var/lib/kvs/config-1}    # keeps the last version, in case git is down
-  # access:                           # without it, every client on this machine is an administrator
-  #   tokens_file: /etc/kvs/tokens      kvsd token new --role viewer
+  access:                             # without tokens, every client on this machine is an administrator
+    #tokens_file: /etc/kvs/tokens     # kvsd token new --role viewer
+    insecure: false                   # true lets other machines in without TLS and tokens
 
 plugins:
   transport:
@@ -20,8 +21,8 @@ plugins:
   service:
     config:
       repository: /etc/kvs/repository # https://.., ssh://.., git@host:path, or a path that this user owns
-      # backend: directory              a plain folder instead of git, for development
+      #backend: directory             # a plain folder instead of git, for development
       default_label: main             # branch, tag or commit
-      # search_paths: [shared, '{application}']   folders to read in addition to the top level
+      #search_paths: [shared, '{application}']  # folders to read in addition to the top level
       interval: 30s                   # how often to look for a new commit
       timeout: 30s                    # give up if git makes no progress for this long

@@ -20,4 +20,4 @@ plugins:
     dashboard:
       cluster: [http://127.0.0.1:9200]  # metadata or storage servers, tried in order
       users_file: /etc/kvs/users
-      # token_file: /etc/kvs/dashboard.token    kvsd token new --role admin --name dashboard
+      #token_file: /etc/kvs/dashboard.token  # kvsd token new --role admin --name dashboard

@@ -16,15 +16,16 @@
 node:
   id: metadata-1
   data_dir: ${KVS_DATA_DIR:-/var/lib/kvs/metadata-1}
-  # access:                           # required, like tls, once the servers run on several machines
-  #   tokens_file: /etc/kvs/tokens              API tokens: kvsd token new --role writer
-  #   cluster_secret_file: /etc/kvs/cluster     the same on every server: openssl rand -hex 32
+  access:                             # required, like tls, once the servers run on several machines
+    #tokens_file: /etc/kvs/tokens     # API tokens: kvsd token new --role writer
+    #cluster_secret_file: /etc/kvs/cluster  # the same on every server: openssl rand -hex 32
+    insecure: false                   # true lets other machines in without TLS and tokens
 
 plugins:
   transport:
     rest:
       listen: 127.0.0.1:9200            # clients and storage servers must reach this address
-      # tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, peer_ca: /etc/kvs/ca.pem}
+      #tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, peer_ca: /etc/kvs/ca.pem}
   consensus:
     raft:
       listen: 127.0.0.1:9310            # for the other members, encrypted with the secret
@@ -36,8 +37,5 @@ plugins:
       heartbeat_timeout: 100ms
   service:
     metadata: {session_timeout: 3s}
-    # backup:                           # scheduled backups, and restores to any moment: kvsctl archive status
-    #   to: s3://backups/shop           # the same on all metadata servers; or a folder
-    #   endpoint: https://s3.example.org
-    #   credentials_file: /etc/kvs/s3
-    #   keep: 14d
+    # Scheduled backups, and restores to any moment. Use the same bucket or folder on all metadata servers.
+    #backup: {to: "s3://backups/shop", endpoint: "https://s3.example.org", credentials_file: /etc/kvs/s3, keep: 14d}

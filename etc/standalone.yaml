@@ -15,8 +15,9 @@ node:
   threads: auto                       # event loops; auto: one per processor
   shutdown_timeout: 30s               # how long a graceful shutdown may take
   log: {level: info}
-  # access:                           # without it, every client on this machine is an administrator
-  #   tokens_file: /etc/kvs/tokens      kvsd token new --role writer --tables 'orders-*'
+  access:                             # without tokens, every client on this machine is an administrator
+    #tokens_file: /etc/kvs/tokens     # kvsd token new --role writer --tables 'orders-*'
+    insecure: false                   # true lets other machines in without TLS and tokens
 
 plugins:
   transport:
@@ -24,11 +25,11 @@ plugins:
       listen:                         # port 0 selects a free one; the log and endpoints.json name it
         - 127.0.0.1:9200
         - 127.0.0.1:9207/dashboard    # the web pages: http://127.0.0.1:9207
-      # tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, client_ca: /etc/kvs/clients.pem}
+      #tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, client_ca: /etc/kvs/clients.pem}
     grpc:                             # the same API over gRPC, also used by the client library: see sdk/proto
       listen: 127.0.0.1:0             # a free port: other clients need a fixed one, such as 127.0.0.1:9300
-    # resp: {listen: 127.0.0.1:6379}  # the Redis protocol: install kvs-redis, and uncomment the next line, too
-  # procedure: {redis: {}}
+    #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next line, too
+  #procedure: {redis: {}}
   compression:
     lz4: {}
     zlib: {level: 6}
@@ -48,6 +49,5 @@ plugins:
     metadata: {cluster_name: standalone, session_timeout: 3s}
     storage: {}
     dashboard: {}                     # add users: kvsd user new alice --role admin --file DATA_DIR/users
-    # backup:                         # scheduled backups, and restores to any moment: kvsctl archive status
-    #   to: /var/lib/kvs/archive      # mount another disk there, or use S3 as in metadata.yaml
-    #   keep: 14d
+    # Scheduled backups, and restores to any moment. Mount another disk there, or use S3 as in metadata.yaml.
+    #backup: {to: /var/lib/kvs/archive, keep: 14d}

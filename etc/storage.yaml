@@ -12,24 +12,25 @@ node:
   data_dir: ${KVS_DATA_DIR:-/var/lib/kvs/storage-1}
   threads: auto                       # event loops; auto: one per processor
   shutdown_timeout: 30s               # how long a graceful shutdown may take
-  # access:                           # required, like tls, once the servers run on several machines
-  #   tokens_file: /etc/kvs/tokens              API tokens: kvsd token new --role writer
-  #   cluster_secret_file: /etc/kvs/cluster     the same on every server: openssl rand -hex 32
+  access:                             # required, like tls, once the servers run on several machines
+    #tokens_file: /etc/kvs/tokens     # API tokens: kvsd token new --role writer
+    #cluster_secret_file: /etc/kvs/cluster  # the same on every server: openssl rand -hex 32
+    insecure: false                   # true lets other machines in without TLS and tokens
 
 plugins:
   transport:
     rest:
       listen: 127.0.0.1:9201            # must be reachable by clients and other servers
-      # advertise: http://kvs-1.example.org:9201     needed behind NAT, or with listen: "*:9201"
-      # tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, peer_ca: /etc/kvs/ca.pem}
+      #advertise: http://kvs-1.example.org:9201  # needed behind NAT, or with listen: "*:9201"
+      #tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, peer_ca: /etc/kvs/ca.pem}
     # Storage servers replicate faster over gRPC. They use it only if it has the same host name as rest, and
     # if either both or neither have TLS.
     grpc:
       listen: 127.0.0.1:0               # port 0 selects a free one
-      # advertise: grpc://kvs-1.example.org:9301     with tls: grpcs://
-      # tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, peer_ca: /etc/kvs/ca.pem}
-    # resp: {listen: 127.0.0.1:6379}  # the Redis protocol: install kvs-redis, and uncomment the next line, too
-  # procedure: {redis: {}}
+      #advertise: grpc://kvs-1.example.org:9301  # with tls: grpcs://
+      #tls: {certificate: /etc/kvs/server.pem, key: /etc/kvs/server.key, peer_ca: /etc/kvs/ca.pem}
+    #resp: {listen: 127.0.0.1:6379}   # the Redis protocol: install kvs-redis, and uncomment the next line, too
+  #procedure: {redis: {}}
   compression:
     lz4: {}
     zlib: {level: 6}
@@ -46,5 +47,5 @@ plugins:
   service:
     storage:
       metadata: [127.0.0.1:9200]      # all metadata servers, tried in order
-      # replication: {transport: rest}  between storage servers, even if they have grpc
+      #replication: {transport: rest}  # between storage servers, even if they have grpc
       memory_limit: 0                 # above it, writes fail with status 507; 0: 3/4 of a container's limit, or none

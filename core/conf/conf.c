@@ -187,11 +187,21 @@ static void print_caret(const struct kvs__conf *c, FILE *to, const struct proble
     (void)fputs("^\n", to);
 }
 
+/* Whether a plugin's settings are at fault, in a file that servers with other plugins read too. */
+static int is_shared_plugin(const struct problem *p)
+{
+    return p->source != NULL && strstr(p->source->name, "conf.d/") != NULL &&
+           strncmp(p->message, "plugins.", strlen("plugins.")) == 0;
+}
+
 void kvs__conf_errors_print(const struct kvs__conf *c, FILE *to)
 {
+    int is_shared = 0;
+
     for (const struct problem *p = c->problems; p != NULL; p = p->next) {
         const char *name = p->source == NULL ? "kvsd" : p->source->name;
 
+        is_shared |= is_shared_plugin(p);
         if (p->line == 0 || p->source == NULL) {
             (void)fprintf(to, "%s: error: %s\n", name, p->message);
             continue;
@@ -205,6 +215,11 @@ void kvs__conf_errors_print(const struct kvs__conf *c, FILE *to)
     }
     if (c->problem_count > KVS__CONF_ERROR_MAX) {
         (void)fprintf(to, "... and %u more\n", c->problem_count - KVS__CONF_ERROR_MAX);
+    }
+    if (is_shared) {
+        (void)fputs("note: conf.d applies to every settings file next to it. Settings for "
+                    "standalone.yaml alone belong in standalone.d, and so on\n",
+                    to);
     }
 }
 
@@ -305,32 +320,19 @@ static void load_file(struct kvs__conf *c, const char *path)
     }
 }
 
-static int is_yaml(const struct dirent *entry)
+static int is_visible(const struct dirent *entry)
 {
-    const char *dot = strrchr(entry->d_name, '.');
-
-    if (entry->d_name[0] == '.' || dot == NULL) {
-        return 0;
-    }
-    if (strcmp(dot, ".yaml") != 0 &&
-        (strcasecmp(dot, ".yaml") == 0 || strcasecmp(dot, ".yml") == 0)) {
-        kvs__log(KVS_LOG_WARN, "host", "file_not_read",
-                 "file='conf.d/%s' why='its name must end in .yaml'", entry->d_name);
-    }
-    return strcmp(dot, ".yaml") == 0;
+    return entry->d_name[0] != '.' && strchr(entry->d_name, '.') != NULL;
 }
 
-static void load_conf_d(struct kvs__conf *c, const char *path)
+static void load_folder(struct kvs__conf *c, const char *dir)
 {
-    const char *slash = strrchr(path, '/');
-    char dir[3800], file[4096];
+    char file[4096];
     struct dirent **entries;
     int n;
 
-    (void)snprintf(dir, sizeof dir, "%.*sconf.d", slash == NULL ? 0 : (int)(slash - path + 1),
-                   path);
     kvs__watch_add(dir);
-    n = scandir(dir, &entries, is_yaml, alphasort);
+    n = scandir(dir, &entries, is_visible, alphasort);
     if (n < 0 && errno != ENOENT) {
         (void)snprintf(file, sizeof file, "cannot be read: %s", strerror(errno));
         kvs__conf_unreadable_at(c, kvs__conf_source(c, dir, "", 0, 1), 0, 0, file);
@@ -339,11 +341,35 @@ static void load_conf_d(struct kvs__conf *c, const char *path)
         return; /* there is no such directory */
     }
     for (int i = 0; i < n; i++) {
+        const char *dot = strrchr(entries[i]->d_name, '.');
+
         (void)snprintf(file, sizeof file, "%s/%s", dir, entries[i]->d_name);
-        load_file(c, file);
+        if (strcmp(dot, ".yaml") == 0) {
+            load_file(c, file);
+        } else if (strcasecmp(dot, ".yaml") == 0 || strcasecmp(dot, ".yml") == 0) {
+            kvs__log(KVS_LOG_WARN, "host", "file_not_read",
+                     "file='%s' why='its name must end in .yaml'", file);
+        }
         free(entries[i]);
     }
     free(entries);
+}
+
+/* Loads conf.d, which all files in the folder of `path` share, and then NAME.d for NAME.yaml. */
+static void load_folders(struct kvs__conf *c, const char *path)
+{
+    const char *slash = strrchr(path, '/'), *name = slash == NULL ? path : slash + 1;
+    const char *dot = strrchr(name, '.');
+    char shared[3800], own[sizeof shared];
+
+    (void)snprintf(shared, sizeof shared, "%.*sconf.d", (int)(name - path), path);
+    load_folder(c, shared);
+    if (dot != NULL && dot > name) {
+        (void)snprintf(own, sizeof own, "%.*s.d", (int)(dot - path), path);
+        if (strcmp(own, shared) != 0) {
+            load_folder(c, own);
+        }
+    }
 }
 
 /* ---- --set ----------------------------------------------------------------------------------- */
@@ -512,7 +538,7 @@ struct kvs__conf *kvs__conf_load_served(const char *path, const char *const *set
     }
     if (path != NULL) {
         load_file(c, path);
-        load_conf_d(c, path);
+        load_folders(c, path);
     }
     if (served != NULL) {
         load_served(c, served);

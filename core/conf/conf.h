@@ -2,9 +2,9 @@
  *
  * Configuration: YAML files merged into one tree, in which every value knows its origin.
  *
- *   1. kvs__conf_load reads the file, then all files in conf.d next to it whose names end in .yaml,
- *      in bytewise order, then the --set options. Maps are merged; any other value is replaced by
- *      the later one, unless the later one is an empty section.
+ *   1. kvs__conf_load reads the file NAME.yaml, then the files that end in .yaml in the folders
+ *      conf.d and NAME.d next to it, each in bytewise order, then the --set options. Maps are
+ *      merged; any other value is replaced by the later one, unless that is an empty section.
  *   2. ${NAME} and ${NAME:-default} in scalars are replaced from the environment; $${ is a literal
  *      ${. The default also applies if the variable is empty.
  *   3. kvs__conf_apply fills a structure according to an option table (kvs/option.h). It reports

@@ -210,16 +210,23 @@ wrong_id() {
     says "node.id 'kvs@1' must not contain"
 }
 
+# Each commented setting is valid without its #, alone and with all others; only the files it names are missing.
+uncommented() { # FILE
+    local lines
+    ! grep -E '^ +# +[a-z_]+:( |$)' "$1" || fail "$1: a blank after the # breaks the indentation"
+    while read -r lines; do
+        sed -E "${lines}s/^( +)#([a-z_]+:)/\1\2/; s|/etc/kvs/|/nowhere/|g" "$1" >"$work/all.yaml"
+        "$kvsd" --check "$work/all.yaml" >"$work/out" 2>&1 || true
+        ! grep 'error:' "$work/out" | grep -v "'/nowhere/[a-z0-9.]*': No such file or directory" ||
+            fail "$1: the errors above, after removing the # in line $lines"
+    done < <(grep -nE '^ +#[a-z_]+:' "$1" | cut -d : -f 1 && echo '1,$')
+}
+
 right_ones() {
     local file
     for file in "$source_dir"/etc/*.yaml; do
         run 0 --check "$file"
-        # The commented settings are valid as well; only the files they name are missing.
-        sed -E 's/^( *)# (access|tls|grpc|advertise):/\1\2:/; s/^( *)#   (tokens_file|cluster_secret_file|listen):/\1  \2:/
-            s/^(.*(_file|advertise): [^ ]+) .*/\1/; s|/etc/kvs/|/nowhere/|g' "$file" >"$work/all.yaml"
-        "$kvsd" --check "$work/all.yaml" >"$work/out" 2>&1 || true
-        ! grep 'error:' "$work/out" | grep -v "'/nowhere/[a-z.]*': No such file or directory" ||
-            fail "$file: the errors above, after uncommenting its comments"
+        uncommented "$file"
     done
     mkdir -p "$work/conf/conf.d"
     cp "$source_dir/etc/standalone.yaml" "$work/conf/kvs.yaml"
@@ -229,6 +236,17 @@ right_ones() {
     mv "$work/conf/conf.d/10-log.yaml" "$work/conf/conf.d/10-log.yml"
     run 0 --check "$work/conf/kvs.yaml"
     says conf.d/10-log.yml
+    # NAME.d follows conf.d, and is read for NAME.yaml alone.
+    mkdir "$work/conf/kvs.d"
+    cp "$source_dir/etc/config.yaml" "$work/conf"
+    echo 'plugins: {service: {storage: {memory_limit: 3GiB}}}' >"$work/conf/conf.d/memory.yaml"
+    echo 'plugins: {service: {storage: {memory_limit: 4GiB}}}' >"$work/conf/kvs.d/a.yaml"
+    run 0 -c "$work/conf/kvs.yaml" --print-config
+    says 4GiB kvs.d/a.yaml:1
+    run 2 --check "$work/conf/config.yaml"
+    says 'conf.d applies to every settings file'
+    rm "$work/conf/conf.d/memory.yaml"
+    run 0 --check "$work/conf/config.yaml"
     run 0 --list-plugins
     says 'persistence-wal' 'transport-rest'
     run 0 --help-plugin persistence-wal
