@@ -190,6 +190,32 @@ static void check_not_shrunk(void)
     world_close(&world);
 }
 
+/* A codec that makes even zeros no smaller, and keeps nothing of a text, does not compress. kvs
+ * would discard all its output, and store the data as it is. */
+static void check_sees_all(void)
+{
+    static const size_t SIZES[] = {1, SMALL, 65536, KVS_COMPRESSION_BLOCK_MAX};
+    uint8_t *data = make_data(65536, SHAPE_ZEROS, 0), *packed;
+    int is_changed = 1;
+    size_t n;
+
+    open_world();
+    packed = compress_all(data, 65536, &n);
+    for (size_t i = 0; i + SMALL <= n && is_changed; i += SMALL) {
+        is_changed = memcmp(packed + i, data, SMALL) != 0;
+    }
+    CHECK(kvs_codec_sees_all(ops) || n < 65536 || !is_changed,
+          "it transforms data without shrinking it, so kvs would store everything in the clear: "
+          "set KVS_CODEC_SEES_ALL in `flags`");
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(SIZES) && kvs_codec_sees_all(ops); i++) {
+        CHECK(ops->bound(world.self, SIZES[i]) <= KVS_CODEC_BOUND_MAX(SIZES[i]),
+              "bound(%zu) exceeds KVS_CODEC_BOUND_MAX", SIZES[i]);
+    }
+    free(packed);
+    free(data);
+    world_close(&world);
+}
+
 /* ---- damage ---------------------------------------------------------------------------------- */
 
 static void decompress_damaged(const uint8_t *packed, size_t packed_len, size_t len, int must_fail,
@@ -316,6 +342,7 @@ const struct check_case check_compression_cases[] = {
     {"a larger block is refused", check_above_largest},
     {"a small destination is refused, and nothing is written beyond it", check_small_destination},
     {"random bytes do not shrink", check_not_shrunk},
+    {"a codec that encrypts asks to see all data", check_sees_all},
     {"a truncated or extended block is reported as damaged", check_cut_or_longer},
     {"a wrong length is reported as damage", check_other_length},
     {"with a flipped bit, nothing is written outside the destination", check_bit_flips},

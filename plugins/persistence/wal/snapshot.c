@@ -131,7 +131,7 @@ static int header_put(struct kvs_snapshot *s, struct kvs_error *err)
     if (rc != 0) {
         return rc;
     }
-    kvs_write_u32(&to, SNAPSHOT_FORMAT);
+    kvs_write_u32(&to, kvs_codec_sees_all(s->codec) ? SNAPSHOT_FORMAT : SNAPSHOT_FORMAT_PLAIN);
     kvs_write_u32(&to, s->codec == NULL ? KVS_CODEC_NONE : s->codec->id);
     kvs_write_u64(&to, s->info.stream);
     kvs_write_u64(&to, s->info.offset);
@@ -142,19 +142,21 @@ static int header_put(struct kvs_snapshot *s, struct kvs_error *err)
     return write_at_end(s, slices, 2, err);
 }
 
-/* Compresses a block into s->stored. Returns the original block if compression does not help. */
+/* Compresses a block into s->stored. Returns the original block if compression does not help, or
+ * NULL if a codec that sees all has failed. */
 static struct kvs_slice compress(struct kvs_snapshot *s, struct kvs_slice raw)
 {
+    int sees_all = kvs_codec_sees_all(s->codec);
     size_t len = 0;
 
-    if (s->codec == NULL) {
+    if (s->codec == NULL || raw.len == 0) {
         return raw;
     }
     if (buffer_room(s->wal, &s->stored, &s->stored_cap, s->codec->bound(s->codec_self, raw.len)) !=
             0 ||
         s->codec->compress(s->codec_self, raw, s->stored, s->stored_cap, &len) != 0 ||
-        len >= raw.len) {
-        return raw;
+        len > (sees_all ? KVS_CODEC_BOUND_MAX(raw.len) : raw.len - 1)) {
+        return sees_all ? kvs_slice(NULL, 0) : raw;
     }
     return kvs_slice(s->stored, len);
 }
@@ -176,8 +178,12 @@ static int block_put(struct kvs_snapshot *s, struct kvs_slice raw, struct kvs_er
     if (rc != 0) {
         return rc;
     }
+    if (stored.ptr == NULL) {
+        return kvs_err(err, KVS_EFAILED, "codec %" PRIu32 " has failed", s->codec->id);
+    }
     kvs_write_u32(&to, 0);
-    kvs_write_u32(&to, (uint32_t)stored.len);
+    kvs_write_u32(&to, (uint32_t)stored.len |
+                           (kvs_codec_sees_all(s->codec) && raw.len > 0 ? SNAPSHOT_CODED : 0));
     kvs_write_u32(&to, (uint32_t)raw.len);
     kvs_write_u32(&to, s->block_count);
     kvs_put_u32(h, block_crc(h, stored));

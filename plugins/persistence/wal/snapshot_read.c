@@ -5,7 +5,7 @@
  *   offset size  field                 little-endian
  *        0    4  magic                 "KVSS"
  *        4    4  crc32c                over bytes 8 .. 55 and meta
- *        8    4  format                1
+ *        8    4  format                1, or 2 for a codec with KVS_CODEC_SEES_ALL
  *       12    4  codec                 KVS_CODEC_*
  *       16    8  stream
  *       24    8  offset                the snapshot has all records below it
@@ -15,7 +15,8 @@
  *       48    8  reserved              0
  *       56       meta, then blocks:
  *        0    4  crc32c                over bytes 4 .. 15 and the stored bytes
- *        4    4  stored_len            equal to raw_len: not compressed
+ *        4    4  stored_len            equal to raw_len: not compressed. In format 2 the highest bit
+ *                                    is set: it has passed the codec, whatever its length
  *        8    4  raw_len               0: the end
  *       12    4  index                 0, 1, 2, ..
  *       16       stored bytes
@@ -40,6 +41,7 @@ struct file {
     uint64_t at, size;
     uint8_t *stored, *raw;
     size_t stored_cap, raw_cap;
+    int is_coded; /* the last block that was read has SNAPSHOT_CODED */
 };
 
 static int broken(const struct file *f, uint64_t offset, const char *what, struct kvs_error *err)
@@ -146,7 +148,10 @@ static int read_stored(struct file *f, uint32_t index, struct kvs_slice *ret_sto
     crc = kvs_read_u32(&from);
     stored_len = kvs_read_u32(&from);
     raw_len = kvs_read_u32(&from);
-    if (stored_len > raw_len || raw_len > KVS_SNAPSHOT_BLOCK_MAX || kvs_read_u32(&from) != index) {
+    f->is_coded = (stored_len & SNAPSHOT_CODED) != 0;
+    stored_len &= ~SNAPSHOT_CODED;
+    if (raw_len > KVS_SNAPSHOT_BLOCK_MAX || kvs_read_u32(&from) != index ||
+        stored_len > (f->is_coded ? KVS_CODEC_BOUND_MAX(raw_len) : raw_len)) {
         return broken(f, at, "not a block", err);
     }
     if (stored_len > f->size - f->at) {
@@ -175,7 +180,7 @@ static int read_block(struct file *f, uint32_t index, const struct kvs_compressi
     uint32_t raw_len = 0;
     int rc = read_stored(f, index, ret_raw, &raw_len, err);
 
-    if (rc != 0 || ret_raw->len == raw_len) {
+    if (rc != 0 || (ret_raw->len == raw_len && !f->is_coded)) {
         return rc;
     }
     if (codec == NULL) {

@@ -536,7 +536,9 @@ void wal_snapshot_commit(void *self, struct kvs_snapshot *snapshot, struct kvs_s
 void wal_snapshot_abort(void *self, struct kvs_snapshot *snapshot);
 
 #define SNAPSHOT_MAGIC        0x5353564bu /* "KVSS" */
-#define SNAPSHOT_FORMAT       1u
+#define SNAPSHOT_FORMAT       2u
+#define SNAPSHOT_FORMAT_PLAIN 1u          /* written unless a block may have SNAPSHOT_CODED */
+#define SNAPSHOT_CODED        0x80000000u /* in stored_len */
 #define SNAPSHOT_HEADER_SIZE  56u
 #define SNAPSHOT_BLOCK_HEADER 16u
 

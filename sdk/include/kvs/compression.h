@@ -4,7 +4,18 @@
  *
  * A codec has no state, so all functions may be called on any thread at the same time. Uncompressed
  * blocks have at most KVS_COMPRESSION_BLOCK_MAX bytes. The `id` is stored in journal batches and
- * snapshot blocks, so its meaning must never change; third parties use 128..255. */
+ * snapshot blocks, so its meaning must never change; third parties use 128..255.
+ *
+ * A codec gets the records of the journal and the blocks of the snapshots of the tables that name
+ * it. Normally kvs skips data that is small or does not shrink, and stores that as it is. A codec
+ * that encrypts must prevent this with KVS_CODEC_SEES_ALL.
+ *
+ * Never passed to a codec, and therefore in the clear:
+ *   - the headers of batches and snapshots, with their sizes, counts, offsets and times;
+ *   - the metadata: definitions of tables and indexes, servers, settings, hashes of tokens;
+ *   - what a table had stored before it got this codec, until snapshots and the journal move on;
+ *   - backups, archives and exports;
+ *   - items in memory, and on the network, except batches that are sent to followers. */
 #ifndef KVS_COMPRESSION_H
 #define KVS_COMPRESSION_H
 
@@ -16,6 +27,13 @@
 #define KVS_CODEC_LZ4             1u
 #define KVS_CODEC_ZLIB            2u
 #define KVS_CODEC_THIRD_PARTY_MIN 128u
+
+/* Since 1.5. Every batch and block passes through the codec, and its output is stored even if it
+ * is larger. If compress() fails, so does the write. bound(len) must not exceed
+ * KVS_CODEC_BOUND_MAX(len). */
+#define KVS_CODEC_SEES_ALL 1u
+
+#define KVS_CODEC_BOUND_MAX(len) ((len) + (len) / 2 + 4096)
 
 struct kvs_compression_ops {
     uint32_t size;
@@ -31,6 +49,13 @@ struct kvs_compression_ops {
      * nothing outside of it was written. */
     int (*decompress)(void *self, struct kvs_slice src, void *dst, size_t dst_len);
     /* --- end of 1.0 --- */
+    uint64_t flags; /* KVS_CODEC_SEES_ALL, or 0 */
+    /* --- end of 1.5 --- */
 };
+
+static inline int kvs_codec_sees_all(const struct kvs_compression_ops *codec)
+{
+    return codec != NULL && KVS_HAS(codec, flags) && (codec->flags & KVS_CODEC_SEES_ALL) != 0;
+}
 
 #endif

@@ -374,9 +374,9 @@ static void test_wal__newer_format__refused(void **state)
     s = o;
     original_keep(&s, "snapshots/", ".snap");
     /* The checksum of a snapshot's header also covers the metadata after it. */
-    format_set(&s, 2, SNAPSHOT_HEADER_SIZE + 40);
+    format_set(&s, SNAPSHOT_FORMAT + 1, SNAPSHOT_HEADER_SIZE + 40);
     assert_int_equal(judge(&s), REFUSED);
-    assert_non_null(strstr(s.w->err.msg, "snapshot format 2"));
+    assert_non_null(strstr(s.w->err.msg, "snapshot format 3"));
     kvs_put_u32(s.bytes + 8, 1);
     original_keep(&s, "journal/dropped", "");
     format_set(&s, 2, s.len);
