@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * A store in a folder; see store.h. A file is written under another name and synced, and then gets
- * its own name: with link(2), which fails if that exists, or with rename(2). */
+ * its own name; see kvs_file_publish. */
 #define _GNU_SOURCE /* fts */
 #include <dirent.h>
 #include <errno.h>

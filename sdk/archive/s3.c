@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * A store in S3-compatible storage; see store.h. libcurl signs the requests (AWS Signature
- * Version 4).
+ * A store in S3-compatible storage; see store.h.
  *
- * libcurl 7.88 signs a URL as it is written. So the parameters of a query must be sorted and
+ * sign.c signs a URL as it is written. So the parameters of a query must be sorted and
  * percent-encoded, and names must not need encoding. Each request has the hash of its body, with
  * which the server checks the upload.
  *
@@ -28,7 +27,7 @@
 #define DOUBLES_MAX  5
 #define RENEW_MS_MIN 1000u
 #define SETTING_SIZE 1008u
-#define HEADER_SIZE  128u
+#define BASE64_SIZE  64u
 #define MD5_SIZE     16u
 
 #define REPLY_SIZE_MAX (16u << 20) /* of a response that is not a file */
@@ -40,9 +39,9 @@ struct s3 {
     CURL *curl;
     char endpoint[SETTING_SIZE], bucket[SETTING_SIZE];
     char prefix[SETTING_SIZE]; /* "", or ends with a slash */
-    char signature[128];       /* CURLOPT_AWS_SIGV4 */
-    char base[S3_URL_SIZE];    /* the URL of the bucket */
-    char sts[S3_URL_SIZE];     /* the URL that issues the keys of a role; "": keys are given */
+    char region[65];
+    char base[S3_URL_SIZE]; /* the URL of the bucket */
+    char sts[S3_URL_SIZE];  /* the URL that issues the keys of a role; "": keys are given */
     struct store_conf conf;
     struct credentials keys;
     uint64_t renew_ms, expires_ms; /* of the keys of a role; 0 before the first */
@@ -54,7 +53,7 @@ struct request {
     int is_for_keys;           /* to STS, and not signed */
     const char *action, *name; /* for errors: "read", and the file */
     struct kvs_slice body;     /* for PUT and POST */
-    const char *condition;     /* a header, or NULL */
+    int if_absent;
     struct kvs_buf *out;
     int is_for_file; /* the response is a file */
 };
@@ -117,51 +116,54 @@ static int on_progress(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl
 
 /* A bucket with Object Lock refuses uploads without a checksum. Not all storage accepts another one
  * than MD5, so SHA-256 is only for systems that forbid MD5. */
-static const char *checksum_header(struct kvs_slice body, const uint8_t *sha256,
-                                   char line[HEADER_SIZE])
+static struct s3_header checksum_header(struct kvs_slice body, const uint8_t *sha256,
+                                        char text[BASE64_SIZE])
 {
     uint8_t md5[MD5_SIZE];
     int has_md5 = gnutls_hash_fast(GNUTLS_DIG_MD5, body.ptr, body.len, md5) == 0;
-    char text[HEADER_SIZE / 2];
 
-    (void)snprintf(line, HEADER_SIZE, "%s: %s", has_md5 ? "Content-MD5" : "x-amz-checksum-sha256",
-                   sodium_bin2base64(text, sizeof text, has_md5 ? md5 : sha256,
-                                     has_md5 ? MD5_SIZE : crypto_hash_sha256_BYTES,
-                                     sodium_base64_VARIANT_ORIGINAL));
-    return line;
+    return (struct s3_header){has_md5 ? "content-md5" : "x-amz-checksum-sha256",
+                              sodium_bin2base64(text, BASE64_SIZE, has_md5 ? md5 : sha256,
+                                                has_md5 ? MD5_SIZE : crypto_hash_sha256_BYTES,
+                                                sodium_base64_VARIANT_ORIGINAL)};
 }
 
 /* Returns NULL if out of memory. */
 static struct curl_slist *headers_of(const struct s3 *s, const struct request *r)
 {
-    char hex[2 * crypto_hash_sha256_BYTES + 1], hash[HEADER_SIZE], checksum[HEADER_SIZE];
-    char token[sizeof s->keys.token + 32];
-    const char *lines[] = {hash, s->keys.token[0] == '\0' ? NULL : token, r->condition,
-                           r->body.ptr == NULL ? NULL : "Content-Type: application/octet-stream",
-                           NULL};
     uint8_t sum[crypto_hash_sha256_BYTES];
+    struct signing g = {&s->keys, s->region, r->verb,
+                        r->url,   sum,       .now_ms = kvs_now_ms(s->store.host)};
+    char checksum[BASE64_SIZE];
     struct curl_slist *list = NULL;
+    struct kvs_buf lines;
 
     if (r->is_for_keys) {
         return curl_slist_append(NULL, "Content-Type: application/x-www-form-urlencoded");
     }
     (void)crypto_hash_sha256(sum, (const uint8_t *)(r->body.ptr == NULL ? "" : r->body.ptr),
                              r->body.len);
-    (void)snprintf(hash, sizeof hash, "x-amz-content-sha256: %s",
-                   sodium_bin2hex(hex, sizeof hex, sum, sizeof sum));
-    (void)snprintf(token, sizeof token, "x-amz-security-token: %s", s->keys.token);
     if (r->body.ptr != NULL) {
-        lines[KVS_ARRAY_COUNT(lines) - 1] = checksum_header(r->body, sum, checksum);
+        g.headers[g.header_count++] = checksum_header(r->body, sum, checksum);
+        g.headers[g.header_count++] =
+            (struct s3_header){"content-type", "application/octet-stream"};
     }
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(lines); i++) {
-        struct curl_slist *longer = lines[i] == NULL ? list : curl_slist_append(list, lines[i]);
+    if (r->if_absent) {
+        g.headers[g.header_count++] = (struct s3_header){"if-none-match", "*"};
+    }
+    kvs_buf_init(&lines, s->store.host, &store_memory);
+    sign_request(g, &lines);
+    for (size_t at = 0; at < lines.len && !lines.failed; at += strlen(lines.ptr + at) + 1) {
+        struct curl_slist *longer = curl_slist_append(list, lines.ptr + at);
 
         if (longer == NULL) {
             curl_slist_free_all(list);
-            return NULL;
+            list = NULL;
+            break;
         }
         list = longer;
     }
+    kvs_buf_fini(&lines);
     return list;
 }
 
@@ -169,7 +171,7 @@ static CURLcode transfer(struct s3 *s, struct request *r, long *ret_status)
 {
     struct curl_slist *headers = r->url == NULL ? NULL : headers_of(s, r);
     CURL *c = s->curl;
-    CURLcode code = CURLE_OK;
+    CURLcode code;
 
     if (headers == NULL) {
         return CURLE_OUT_OF_MEMORY;
@@ -188,6 +190,9 @@ static CURLcode transfer(struct s3 *s, struct request *r, long *ret_status)
     (void)curl_easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
     (void)curl_easy_setopt(c, CURLOPT_XFERINFODATA, s);
     (void)curl_easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
+#if LIBCURL_VERSION_NUM >= 0x075700
+    (void)curl_easy_setopt(c, CURLOPT_CA_CACHE_TIMEOUT, 0L); /* the CA file may change */
+#endif
     if (*s->conf.ca_file != '\0') {
         (void)curl_easy_setopt(c, CURLOPT_CAINFO, s->conf.ca_file);
     }
@@ -195,13 +200,7 @@ static CURLcode transfer(struct s3 *s, struct request *r, long *ret_status)
         (void)curl_easy_setopt(c, CURLOPT_POSTFIELDS, r->body.ptr);
         (void)curl_easy_setopt(c, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)r->body.len);
     }
-    if (!r->is_for_keys) {
-        (void)curl_easy_setopt(c, CURLOPT_USERNAME, s->keys.id);
-        (void)curl_easy_setopt(c, CURLOPT_PASSWORD, s->keys.secret);
-        /* Without this option, libcurl would send the secret key as a password. */
-        code = curl_easy_setopt(c, CURLOPT_AWS_SIGV4, s->signature);
-    }
-    code = code != CURLE_OK ? code : curl_easy_perform(c);
+    code = curl_easy_perform(c);
     (void)curl_easy_getinfo(c, CURLINFO_RESPONSE_CODE, ret_status);
     curl_slist_free_all(headers);
     return code == CURLE_OK && is_cut(r) ? CURLE_PARTIAL_FILE : code;
@@ -432,7 +431,7 @@ static int s3_put(struct store *s, const char *name, struct kvs_slice bytes, enu
                         .action = "write",
                         .name = name,
                         .body = bytes,
-                        .condition = mode == STORE_CREATE ? "If-None-Match: *" : NULL};
+                        .if_absent = mode == STORE_CREATE};
     int rc = file_request(s, &r, err);
     struct kvs_buf there;
 
@@ -660,7 +659,7 @@ int s3_open(const struct kvs_host *host, const struct store_conf *conf, struct s
     (void)snprintf(s->prefix, sizeof s->prefix, "%.*s%s", without_slash(prefix), prefix,
                    *prefix == '\0' ? "" : "/");
     region = *region == '\0' ? "us-east-1" : region;
-    (void)snprintf(s->signature, sizeof s->signature, "aws:amz:%.64s:s3", region);
+    (void)snprintf(s->region, sizeof s->region, "%s", region);
     address_of_bucket(s->endpoint, s->bucket, conf->addressing, s->base);
     s->curl = curl_easy_init();
     rc = s->curl == NULL ? kvs_err(err, KVS_ENOMEM, "out of memory")

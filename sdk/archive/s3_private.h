@@ -35,6 +35,27 @@ int credentials_ask(struct kvs_buf *form, struct kvs_error *err);
 /* Reads the response to that form. Returns 0 if it is malformed. */
 int credentials_take(const struct kvs_buf *xml, struct credentials *ret, uint64_t *ret_expires_ms);
 
+/* ---- sign.c ---------------------------------------------------------------------------------- */
+
+#define S3_HEADERS_MAX 8u
+
+struct s3_header {
+    const char *name, *value; /* the name is in lower case */
+};
+
+struct signing {
+    const struct credentials *keys;
+    const char *region, *verb;
+    const char *url; /* percent-encoded, with a path; the parameters of its query are sorted */
+    const uint8_t *body_sha256;
+    uint64_t now_ms;
+    struct s3_header headers[S3_HEADERS_MAX]; /* leave four free */
+    size_t header_count;
+};
+
+/* Appends all headers of the request, such as "host: h", each followed by a NUL. */
+void sign_request(struct signing s, struct kvs_buf *lines);
+
 /* ---- s3.c ------------------------------------------------------------------------------------ */
 
 /* The text of the first element with this tag, such as "<Code>"; empty if there is none. */

@@ -5,7 +5,9 @@ and is far away. Or it has a private CA, retains files, has the bucket in its ho
     moody.py SOURCE_DIR BUILD_DIR [CASE..]"""
 import base64
 import collections
+import functools
 import hashlib
+import hmac
 import http.server
 import os
 import ssl
@@ -32,7 +34,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         url = urllib.parse.urlsplit(self.path)
         self.key, self.query = url.path.removeprefix("/b").lstrip("/"), dict(urllib.parse.parse_qsl(url.query))
-        status, text = self.server.mood(self) or self.serve()
+        is_forged = self.command != "POST" and not self.is_signed(url.path)
+        status, text = (403, "SignatureDoesNotMatch") if is_forged else self.server.mood(self) or self.serve()
         if status is None:
             self.close_connection = True
             return
@@ -43,6 +46,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     do_PUT = do_POST = do_DELETE = do_GET
+
+    def is_signed(self, path: str) -> bool:
+        """Computes the signature from the decoded request, as storage does."""
+        fields = dict(field.strip(",").split("=") for field in self.headers["Authorization"].split()[1:])
+        scope, names = fields["Credential"].partition("/")[2], fields["SignedHeaders"]
+        query = urllib.parse.urlencode(sorted(self.query.items()), quote_via=urllib.parse.quote)
+        headers = [f"{name}:{self.headers[name]}" for name in sorted(names.split(";"))]
+        request = "\n".join([self.command, path, query, *headers, "", names, hashlib.sha256(self.body).hexdigest()])
+        text = f"AWS4-HMAC-SHA256\n{self.headers['x-amz-date']}\n{scope}\n{hashlib.sha256(request.encode()).hexdigest()}"
+        signature = functools.reduce(lambda key, step: hmac.digest(key, step.encode(), "sha256"), [*scope.split("/"), text], b"AWS4secret")
+        return signature.hex() == fields["Signature"]
 
     def serve(self):
         files = self.server.objects
@@ -254,10 +268,11 @@ def retention():
             return refusals[len(refused) % 3]
         if "list-type" in request.query and not request.query.get("continuation-token"):
             after = request.query.get("start-after", "")
-            return 200, f"<IsTruncated>true</IsTruncated><NextContinuationToken>+={after}</NextContinuationToken>".encode()
-        request.query["start-after"] = request.query.get("continuation-token", "")[2:]
+            return 200, f"<IsTruncated>true</IsTruncated><NextContinuationToken>+ =/{after}</NextContinuationToken>".encode()
+        request.query["start-after"] = request.query.get("continuation-token", "")[4:]
         return None
     bucket = Bucket(mood)
+    bucket.objects.update({f"p/{folder}a+b c=d": b"" for folder in ("", "clusters/", "tables/")})  # of someone else
     server, model = with_orders(bucket, every="200ms", keep="400ms")
     until(lambda: len(refused) > 6, "old files are to be deleted")
     server.archived("orders")
@@ -302,7 +317,7 @@ def role():
         token = f"{state['asked']}/{'t' * 5000}="
         issued[token] = state["life"]
         expires = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + state["life"]))
-        return 200, (f"<Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>{token}"
+        return 200, (f"<Credentials><AccessKeyId>id</AccessKeyId><SecretAccessKey>secret</SecretAccessKey><SessionToken>{token}"
                      f"</SessionToken><Expiration>{expires}</Expiration></Credentials>").encode()
 
     def rotate(text):
