@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
  * Writing small files durably; see kvs/files.h. */
+#define _GNU_SOURCE /* renameat2 */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "kvs/files.h"
@@ -82,13 +84,14 @@ static int sync_and_close(int fd, int e)
 int kvs_name_sync(const char *path)
 {
     char folder[PATH_MAX];
-    int fd;
+    int fd, e;
 
     if (snprintf(folder, sizeof folder, "%.*s.", folder_len(path), path) >= PATH_MAX) {
         return ENAMETOOLONG;
     }
     fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return fd < 0 ? errno : sync_and_close(fd, 0);
+    e = fd < 0 ? errno : sync_and_close(fd, 0);
+    return e == EINVAL || e == ENOTSUP ? 0 : e; /* some shares cannot sync a folder */
 }
 
 static int write_all(int fd, struct kvs_slice bytes)
@@ -105,6 +108,35 @@ static int write_all(int fd, struct kvs_slice bytes)
     return 0;
 }
 
+static int is_unsupported(int e)
+{
+    return e == EPERM || e == EACCES || e == ENOTSUP || e == ENOSYS || e == EINVAL;
+}
+
+/* Gives the draft a name that must be new. exFAT, shares and mounted buckets have no hard links,
+ * and some cannot refuse a rename either; there, two writers at the same instant may both
+ * succeed. */
+static int name_new(const char *draft, const char *path)
+{
+    struct stat st;
+
+    if (link(draft, path) == 0) {
+        (void)unlink(draft);
+        return 0;
+    }
+    if (is_unsupported(errno) &&
+        renameat2(AT_FDCWD, draft, AT_FDCWD, path, RENAME_NOREPLACE) == 0) {
+        return 0;
+    }
+    if (!is_unsupported(errno)) {
+        return errno;
+    }
+    if (lstat(path, &st) == 0) {
+        return EEXIST;
+    }
+    return errno == ENOENT && rename(draft, path) == 0 ? 0 : errno;
+}
+
 int kvs_file_publish(int take_fd, const char *draft, const char *path, struct kvs_slice bytes,
                      uint32_t how)
 {
@@ -114,10 +146,12 @@ int kvs_file_publish(int take_fd, const char *draft, const char *path, struct kv
         return errno;
     }
     e = sync_and_close(take_fd, write_all(take_fd, bytes));
-    if (e == 0 && (how == KVS_PUBLISH_CREATE ? link(draft, path) : rename(draft, path)) != 0) {
+    if (e == 0 && how == KVS_PUBLISH_CREATE) {
+        e = name_new(draft, path);
+    } else if (e == 0 && rename(draft, path) != 0) {
         e = errno;
     }
-    if (e != 0 || how == KVS_PUBLISH_CREATE) {
+    if (e != 0) {
         (void)unlink(draft);
     }
     return e != 0 ? e : kvs_name_sync(path);
