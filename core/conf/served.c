@@ -170,6 +170,7 @@ static int ask(CURLM *multi, const char *url, const char *after, uint64_t timeou
     (void)curl_easy_setopt(easy, CURLOPT_HTTPHEADER, headers);
     (void)curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, take);
     (void)curl_easy_setopt(easy, CURLOPT_WRITEDATA, ret_text);
+    (void)curl_easy_setopt(easy, CURLOPT_CA_CACHE_TIMEOUT, 0L); /* the CA file may change */
     if (c->ca_file[0] != '\0') {
         (void)curl_easy_setopt(easy, CURLOPT_CAINFO, c->ca_file);
         (void)curl_easy_setopt(easy, CURLOPT_CAPATH, NULL); /* trust only the configured CA */

@@ -195,6 +195,8 @@ static int set_up(const struct kvs_client *c, CURL *easy)
     SET(easy, CURLOPT_DNS_CACHE_TIMEOUT, 1L); /* a server may come back with another address */
 #if LIBCURL_VERSION_NUM >= 0x075700
     SET(easy, CURLOPT_QUICK_EXIT, 1L); /* kvs_client_free does not wait for name servers */
+    /* The CA file may change. A libcurl that has no such cache refuses the option. */
+    (void)curl_easy_setopt(easy, CURLOPT_CA_CACHE_TIMEOUT, 0L);
 #endif
     SET(easy, CURLOPT_WRITEFUNCTION, on_body);
     SET(easy, CURLOPT_HEADERFUNCTION, on_header);

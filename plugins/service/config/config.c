@@ -46,7 +46,7 @@ static const struct kvs_opt OPTIONS[] = {
     {"timeout", KVS_OPT_DURATION, 0, "30s", 100, 600000, AT(timeout_ms), NULL,
      "Stop git if it makes no progress for this long."},
     {"username", KVS_OPT_STR, 0, NULL, 0, 200, AT(username), NULL,
-     "User name for https://.., used with password_file."},
+     "User name for https://.., used with password_file. Most tokens need none."},
     {"password_file", KVS_OPT_STR, 0, NULL, 0, 4096, AT(password_file), NULL,
      "File with the password or token for https://.."},
     {"key_file", KVS_OPT_STR, 0, NULL, 0, 4096, AT(key_file), NULL,

@@ -103,6 +103,11 @@ static int login_make(const struct config_conf *conf, struct login *l)
         (void)kvs_percent_decode(kvs_slice(colon + 1, secret.len - name.len - 1), 0, l->password,
                                  sizeof l->password - 1, &len);
     }
+    if (is_web && l->username[0] == '\0' &&
+        (l->password[0] != '\0' || conf->password_file[0] != '\0')) {
+        /* Without a name git sends no token. GitHub wants this one for some; GitLab takes any. */
+        (void)snprintf(l->username, sizeof l->username, "x-access-token");
+    }
     return l->username[0] != '\0';
 }
 

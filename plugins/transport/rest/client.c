@@ -309,6 +309,8 @@ static int set_tls(struct outcall *o)
     const struct rest_conf *conf = o->client->rest->conf;
     const char *ca = conf->tls.peer_ca[0] != '\0' ? conf->tls.peer_ca : conf->tls.client_ca;
 
+    /* The CA file may change. A libcurl that has no such cache refuses the option. */
+    (void)curl_easy_setopt(o->easy, CURLOPT_CA_CACHE_TIMEOUT, 0L);
     if (ca[0] != '\0') {
         SET(o, CURLOPT_CAINFO, ca);
         SET(o, CURLOPT_CAPATH, NULL); /* trust only the configured CA, not those of the system */

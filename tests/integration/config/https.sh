@@ -20,7 +20,7 @@ git --git-dir "$work/served.git" update-server-info
 pki_authority "$work" authority
 pki_certificate "$work" git authority
 coproc web { exec python3 "$source_dir/tests/integration/config/https_server.py" "$work" "$work/git.pem" \
-    "$work/git.key" 'config:s3 cret'; }
+    "$work/git.key" 'config:s3 cret' 'x-access-token:s3 cret'; }
 read -r port <&"${web[0]}"
 echo 's3 cret' >"$work/password"
 echo 'guess' >"$work/guess"
@@ -67,4 +67,7 @@ request GET /v1/config/a/b
 expect_json .config '{"a":1}'
 server_stop
 in_address 'Authentication failed' token-without-a-name
+
+# A token needs no user name.
+source_attempt '^null$' "https://127.0.0.1:$port/served.git" "password_file=$work/password"
 echo "$steps requests"

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: MIT
-"""Serves a directory to git over https, with a password: https_server.py DIRECTORY CERTIFICATE KEY USER:PASSWORD
+"""Serves a directory to git over https, with a password: https_server.py DIRECTORY CERTIFICATE KEY USER:PASSWORD..
 
 Prints its port, and ends when its standard input does."""
 import base64
@@ -12,10 +12,10 @@ import threading
 
 
 class Handler(http.server.SimpleHTTPRequestHandler):
-    secret = "Basic " + base64.b64encode(sys.argv[4].encode()).decode()
+    secrets = ["Basic " + base64.b64encode(login.encode()).decode() for login in sys.argv[4:]]
 
     def do_GET(self):
-        if self.headers.get("Authorization") == self.secret:
+        if self.headers.get("Authorization") in self.secrets:
             super().do_GET()
             return
         self.send_response(401)
