@@ -6,8 +6,13 @@
  * Files in /assets have a hash in their name, so browsers keep them forever. Others are requested
  * with their ETag each time. A path without a file belongs to the application in the browser, so
  * the response is index.html. */
+#define _GNU_SOURCE /* dladdr */
+#include <dlfcn.h>
 #include <inttypes.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <strings.h>
 #include <zlib.h>
 
@@ -204,11 +209,27 @@ static int walk(struct walk *w)
     return rc;
 }
 
+/* The pages of the installation that this plugin belongs to, which may have been moved. */
+static const char *pages_beside(char ret[PATH_MAX])
+{
+    static const char ANCHOR = 0;
+    char plugin[PATH_MAX];
+    Dl_info info;
+
+    if (dladdr(&ANCHOR, &info) == 0 || realpath(info.dli_fname, plugin) == NULL ||
+        snprintf(ret, PATH_MAX, "%s/" KVS_DASHBOARD_BESIDE, dirname(plugin)) >= PATH_MAX) {
+        return KVS_DASHBOARD_PAGES;
+    }
+    return ret;
+}
+
 /* Loads the pages from the directory in the option, or the installed ones, or those of the
  * checkout. There may be none. */
 static int root_load(struct page_set *set, const char *named, struct kvs_error *err)
 {
-    const char *const roots[] = {named, KVS_DASHBOARD_PAGES, KVS_DASHBOARD_BUILT};
+    char beside[PATH_MAX];
+    const char *const roots[] = {named, pages_beside(beside), KVS_DASHBOARD_PAGES,
+                                 KVS_DASHBOARD_BUILT};
     struct walk *w = kvs_alloc(set->host, &dashboard_memory, sizeof *w);
     int rc = w == NULL ? KVS_ENOMEM : KVS_ENOTFOUND;
 

@@ -78,6 +78,15 @@ done
 kvsd --help-plugin index-btree | grep -xF "$(dirname "$(find "$work/kvs" -name index-btree.so)")/index-btree.so" \
     >/dev/null || fail "the plugin comes from elsewhere: $(kvsd --help-plugin index-btree | sed -n 3p)"
 (unset LD_LIBRARY_PATH && kvsctl --version >"$work/out" 2>&1) || fail "kvsctl: $(cat "$work/out")"
+# So are the pages of the dashboard.
+mkdir -p "$share/kvs/dashboard"
+echo moved >"$share/kvs/dashboard/index.html"
+kvsd -c "$work/kvs/etc/kvs/standalone.yaml" --set "node.data_dir=$work/data" --set plugins.transport.rest.listen=127.0.0.1:0 \
+    2>"$work/log" &
+until grep -q 'event=ready' "$work/log" || ! kill -0 $! 2>/dev/null; do sleep 0.05; done
+kill $!
+wait $!
+grep -q "event=pages directory=$(realpath "$work")/kvs/" "$work/log" || fail "$(grep event=pages "$work/log")"
 manual kvsd 8
 manual kvs-plugin-check 1
 completion
