@@ -6,6 +6,7 @@
 #
 #   enter.sh ROOT_DIR [SOURCE:TARGET].. -- PROGRAM [ARGUMENTS]
 set -euo pipefail
+shopt -s inherit_errexit
 
 if [ "$1" != --inside ]; then
     exec unshare --mount "$0" --inside "$@"
@@ -21,7 +22,8 @@ while [ "$1" != -- ]; do
     if [ -d "${1%%:*}" ]; then
         mkdir -p "$target"
     else
-        mkdir -p "$(dirname "$target")" && touch "$target"
+        mkdir -p "$(dirname "$target")"
+        touch "$target"
     fi
     mount --bind "${1%%:*}" "$target"
     shift

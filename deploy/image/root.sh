@@ -6,6 +6,7 @@
 #
 #   root.sh PACKAGES_DIR ROOT_DIR
 set -euo pipefail
+shopt -s inherit_errexit
 
 KVS_UID=65532
 # Dependencies of git, ssh and ca-certificates that are only needed for installation or writing.
@@ -32,7 +33,8 @@ unpack() {
     local deb name
     mkdir -p "$root"/{etc,var/lib/dpkg/status.d}
     for name in bin sbin lib lib64; do # packages put everything below /usr
-        mkdir -p "$root/usr/$name" && ln -s "usr/$name" "$root/$name"
+        mkdir -p "$root/usr/$name"
+        ln -s "usr/$name" "$root/$name"
     done
     cp /usr/lib/os-release "$root/etc/os-release"
     for deb in "$work"/debs/*.deb; do

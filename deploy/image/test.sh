@@ -6,6 +6,7 @@
 #
 #   test.sh ROOT_DIR
 set -euo pipefail
+shopt -s inherit_errexit
 root=$1
 here=$(dirname "$0")
 work=$(mktemp -d)
@@ -41,7 +42,8 @@ end() {
     server=
 }
 
-mkdir -m 0755 "$work/data" && chown 65532:65532 "$work/data" && chmod 711 "$work"
+install -d -m 0755 -o 65532 -g 65532 "$work/data"
+chmod 711 "$work"
 ! inside touch /etc/x 2>/dev/null || fail "the root can be written"
 [ "$(inside id -u)" = 65532 ] || fail "it runs as root"
 inside kvsd --list-plugins >"$work/plugins" || fail "a plugin does not load: $(cat "$work/plugins")"

@@ -2,6 +2,9 @@
 # shellcheck shell=bash
 #
 # Shared by kind.sh and eks.sh: the image and the chart.
+#
+# Functions return their results in variables: inside $(..), bash continues after a failure, and the bash of macOS
+# cannot be told otherwise.
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 CLUSTER=${CLUSTER:-kvs}
@@ -19,15 +22,14 @@ need() {
     done
 }
 
-# The archive created by `packaging/dev image`; IMAGE overrides it.
-image_archive() {
+# Sets $archive to the one created by `packaging/dev image`; IMAGE overrides it.
+find_archive() {
     local archives=("${IMAGE:-$here/../../build/image}"/kvs-*.tar)
     [ ! -f "${IMAGE:-}" ] || archives=("$IMAGE")
     [ -f "${archives[0]}" ] || die "there is no image: create it with packaging/dev image"
-    echo "${archives[0]}"
+    # shellcheck disable=SC2034
+    archive=${archives[0]}
 }
-
-version() { sed -n 's/^appVersion: //p' "$here/../helm/kvs/Chart.yaml"; }
 
 install_chart() { # CONTEXT [HELM OPTIONS]
     helm upgrade --install kvs "$here/../helm/kvs" --kube-context "$1" --namespace "$NAMESPACE" \

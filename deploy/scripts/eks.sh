@@ -38,6 +38,16 @@ reclaimPolicy: Retain
 YAML
 }
 
+# Without this, Auto Mode accepts the network policy of the chart, but ignores it.
+network_policies() {
+    cat <<'YAML'
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: amazon-vpc-cni, namespace: kube-system}
+data: {enable-network-policy-controller: "true"}
+YAML
+}
+
 # A role that only the service account of the archive can assume, and that reaches only its prefix.
 archive_role() {
     local place=${ARCHIVE#s3://}
@@ -57,36 +67,39 @@ iam:
 YAML
 }
 
-set_up_archive() { # prints the values for the chart
-    local backup=metadata.settings.plugins.service.backup account
-    archive_role | eksctl utils associate-iam-oidc-provider --approve --config-file - >&2 || return
-    archive_role | eksctl create iamserviceaccount --approve --config-file - >&2 || return
-    account=$(aws sts get-caller-identity --query Account --output text) || return
-    echo "metadata.awsRole=arn:aws:iam::$account:role/$CLUSTER-$NAMESPACE-archive,$backup.to=$ARCHIVE,$backup.region=$REGION,$backup.endpoint=https://s3.$REGION.amazonaws.com"
+set_up_archive() { # adds to $values
+    local backup=metadata.settings.plugins.service.backup
+    archive_role | eksctl utils associate-iam-oidc-provider --approve --config-file -
+    archive_role | eksctl create iamserviceaccount --approve --config-file -
+    values+=",metadata.awsRole=arn:aws:iam::$account:role/$CLUSTER-$NAMESPACE-archive"
+    values+=",$backup.to=$ARCHIVE,$backup.region=$REGION,$backup.endpoint=https://s3.$REGION.amazonaws.com"
 }
 
-push_image() { # ARCHIVE: prints the repository
-    local registry
-    registry=$(aws sts get-caller-identity --query Account --output text).dkr.ecr.$REGION.amazonaws.com
+push_image() { # adds to $values
+    local registry=$account.dkr.ecr.$REGION.amazonaws.com version password
+    version=$(sed -n 's/^appVersion: //p' "$here/../helm/kvs/Chart.yaml")
     aws ecr describe-repositories --region "$REGION" --repository-names kvs >/dev/null 2>&1 ||
         aws ecr create-repository --region "$REGION" --repository-name kvs >/dev/null
-    aws ecr get-login-password --region "$REGION" | skopeo login --username AWS --password-stdin "$registry" >&2
-    skopeo copy "docker-archive:$1" "docker://$registry/kvs:$(version)" >&2
-    echo "$registry/kvs"
+    password=$(aws ecr get-login-password --region "$REGION")
+    printf %s "$password" | skopeo login --username AWS --password-stdin "$registry"
+    skopeo copy "docker-archive:$archive" "docker://$registry/kvs:$version"
+    values+=",image.repository=$registry/kvs"
 }
 
 [ -n "${REGION:-}" ] || die "REGION is not set, as in REGION=eu-central-1"
 case ${1:-} in
     up)
         need aws eksctl kubectl helm skopeo
-        archive=$(image_archive)
+        find_archive
+        account=$(aws sts get-caller-identity --query Account --output text)
         eksctl get cluster --name "$CLUSTER" --region "$REGION" >/dev/null 2>&1 ||
             cluster_config | eksctl create cluster --config-file -
         aws eks update-kubeconfig --name "$CLUSTER" --region "$REGION" --alias "$CLUSTER"
-        storage_class | kubectl --context "$CLUSTER" apply -f -
-        repository=$(push_image "$archive")
-        values=${ARCHIVE:+$(set_up_archive),}
-        install_chart "$CLUSTER" --set "${values}image.repository=$repository,spread=DoNotSchedule" \
+        { storage_class && echo --- && network_policies; } | kubectl --context "$CLUSTER" apply -f -
+        values=spread=DoNotSchedule
+        push_image
+        [ -z "${ARCHIVE:-}" ] || set_up_archive
+        install_chart "$CLUSTER" --set "$values" \
             --set metadata.storageClass=kvs,storage.storageClass=kvs,dashboard.storageClass=kvs,config.storageClass=kvs \
             "${@:2}"
         ;;

@@ -25,8 +25,9 @@ cluster_config() {
 case ${1:-} in
     up)
         need kind kubectl helm
-        archive=$(image_archive)
-        kind get clusters | grep -qx "$CLUSTER" || cluster_config | kind create cluster --name "$CLUSTER" --config -
+        find_archive
+        clusters=$(kind get clusters)
+        grep -qx "$CLUSTER" <<<"$clusters" || cluster_config | kind create cluster --name "$CLUSTER" --config -
         kind load image-archive "$archive" --name "$CLUSTER"
         install_chart "kind-$CLUSTER" "${@:2}"
         ;;

@@ -4,6 +4,7 @@
 # The scripts of deploy/scripts with stand-ins for kind, eksctl, aws, kubectl and skopeo, which record their
 # arguments; helm is real and renders the chart with the values that the scripts set. Needs helm on PATH.
 set -euo pipefail
+shopt -s inherit_errexit
 here=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -7,6 +7,7 @@
 #
 #   clients.sh DIRECTORY
 set -euo pipefail
+shopt -s inherit_errexit
 mkdir -p "$1"
 out=$(cd "$1" && pwd)
 cd "$(dirname "$0")/../.."

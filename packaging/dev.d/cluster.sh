@@ -3,7 +3,8 @@
 #
 # A whole cluster on loopback for experiments: three metadata and three storage servers, each with its own data
 # directory and free ports, a table with eight partitions and three replicas that contains the package index of this
-# machine, and a dashboard. Then prints the status when it changes, and reads commands from the keyboard.
+# machine, the Redis protocol, and a dashboard. Then prints the status when it changes, and reads commands from the
+# keyboard.
 
 # shellcheck source=packaging/dev.d/run.sh
 . packaging/dev.d/run.sh
@@ -11,7 +12,7 @@
 CLUSTER_METADATA=3
 CLUSTER_STORAGE=3
 cluster_keep='' cluster_configuration='' cluster_status=''
-declare -A cluster_pid cluster_rest cluster_raft
+declare -A cluster_pid=() cluster_rest=() cluster_raft=() cluster_redis=()
 
 cluster_help() {
     cat <<'TEXT'
@@ -21,8 +22,10 @@ TEXT
 }
 
 cluster_port() {
-    local port
-    while port=$((20000 + RANDOM % 12000)) && (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null; do :; done
+    local port chosen=" ${cluster_rest[*]} ${cluster_raft[*]} ${cluster_redis[*]} "
+    while port=$((20000 + RANDOM % 12000)); do
+        [[ $chosen == *" $port "* ]] || (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null || break
+    done
     echo "$port"
 }
 
@@ -36,6 +39,8 @@ cluster_list() { # KIND COUNT FUNCTION: "[a, b, c]", what the function prints fo
 cluster_member() { echo "$1@127.0.0.1:${cluster_raft[$1]}"; }
 cluster_address() { echo "127.0.0.1:${cluster_rest[$1]}"; }
 cluster_rest_of() { echo "http://$(cluster_address "$1")"; }
+
+cluster_has_redis() { [ -e build/lib/kvs/plugins/transport-resp.so ]; }
 
 # A repository with a document for each kind of server. The config server is notified of each commit.
 cluster_repository() {
@@ -82,6 +87,8 @@ cluster_start() { # NODE
         *)
             args=(-c etc/storage.yaml "${args[@]}"
                 --set "plugins.service.storage.metadata=$(cluster_list metadata $CLUSTER_METADATA cluster_address)")
+            ! cluster_has_redis ||
+                args+=(--set "plugins.transport.resp.listen=127.0.0.1:${cluster_redis[$node]}" --set 'plugins.procedure.redis={}')
             [ -z "$cluster_transport" ] ||
                 args+=(--set "plugins.service.storage.replication.transport=$cluster_transport")
             ;;
@@ -195,6 +202,21 @@ cluster_table() {
         "$1/v1/tables" >/dev/null
 }
 
+cluster_redis_leader() { cluster_ask /v1/tables/redis-0/partitions | jq -er '.partitions[0].leader // empty'; }
+
+# Explains how to watch a counter through a failover. The client must not be connected to the server that is killed.
+cluster_redis_tell() {
+    local leader other=storage-1
+    api -H 'Content-Type: application/json' --data '{"name": "redis-0", "partitions": 1, "replication_factor": 3}' \
+        "$(cluster_rest_of metadata-1)/v1/tables" >/dev/null
+    cluster_wait 60 "a leader for redis-0" cluster_redis_leader
+    leader=$(cluster_redis_leader)
+    [ "$leader" != $other ] || other=storage-2
+    printf '  %-13s %s\n' 'count' "redis-cli -p ${cluster_redis[$other]} -r -1 -i 0.2 incr visits" \
+        '' "Run that in another terminal, and kill the leader of the counter here: kill $leader"
+    command -v redis-cli >/dev/null || printf '  %-13s %s\n' '' 'redis-cli is in the package redis-tools'
+}
+
 cluster_config_tell() {
     cat <<TEXT
   configuration $cluster_configuration, a git repository. A commit there is live on all servers:
@@ -224,6 +246,7 @@ verb_cluster() {
     for node in $(cluster_nodes); do
         cluster_rest[$node]=$(cluster_port)
         cluster_raft[$node]=$(cluster_port)
+        cluster_redis[$node]=$(cluster_port)
     done
     say "starting $CLUSTER_METADATA metadata and $CLUSTER_STORAGE storage servers, data and logs in $cluster_dir"
     dashboard_user "$cluster_dir"
@@ -234,9 +257,12 @@ verb_cluster() {
     load_packages "$(cluster_rest_of storage-1)" "$cluster_dir"
     say "the cluster is up"
     for node in $(cluster_nodes); do
-        [ "$node" = dashboard ] || printf '  %-13s %s\n' "$node" "$(cluster_rest_of "$node")"
+        words=("$(cluster_rest_of "$node")")
+        [[ $node != storage-* ]] || ! cluster_has_redis || words+=(" redis://127.0.0.1:${cluster_redis[$node]}")
+        [ "$node" = dashboard ] || printf '  %-13s %s\n' "$node" "${words[*]}"
     done
     printf '  %-13s %s\n' 'try' "build/bin/kvsctl top --endpoint $(cluster_rest_of metadata-1)"
+    ! cluster_has_redis || cluster_redis_tell
     dashboard_tell "$(cluster_rest_of dashboard)" "$cluster_dir"
     [ -z "$cluster_configuration" ] || cluster_config_tell
     cluster_help

@@ -57,6 +57,19 @@ disable_services() {
     done
 }
 
+# apt_get ARGUMENTS: runs it as root. Waits up to half an hour while another program holds one of its locks, as the
+# automatic updates of a new machine do. apt itself can wait for only some of them.
+apt_get() {
+    local errors told='' end=$((SECONDS + 1800)) held='(Could not get lock|lock was locked by)[[:print:]]*'
+    # With SYSTEMD_OFFLINE, systemctl ignores the requests of the packages to start their services.
+    until errors=$(as_root env LC_ALL=C DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 apt-get -q -y "$@" 2>&1 >/dev/null); do
+        [[ $errors =~ $held && $SECONDS -lt $end ]] || die "apt-get $1 failed: $errors"
+        [ -n "$told" ] || echo "waiting for apt: ${BASH_REMATCH[0]}" >&2
+        told=1
+        sleep 1
+    done
+}
+
 # install_missing PACKAGE.. A package may be part of another one, as npm is in some nodejs packages.
 install_missing() {
     local missing=()
@@ -75,10 +88,8 @@ install_missing() {
         return
     fi
     say "installing ${#missing[@]} packages: ${missing[*]}"
-    as_root env DEBIAN_FRONTEND=noninteractive apt-get update -q >/dev/null
-    # With SYSTEMD_OFFLINE, systemctl ignores the requests of the packages to start their services.
-    as_root env DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 apt-get install -q -y --no-install-recommends \
-        "${missing[@]}" >/dev/null
+    apt_get update
+    apt_get install --no-install-recommends "${missing[@]}"
     disable_services "${missing[@]}"
 }
 

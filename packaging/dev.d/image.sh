@@ -45,7 +45,8 @@ image_build() {
     say "image: build on Debian $IMAGE_RELEASE, some minutes the first time"
     version=$(package_version)
     storage=(--storage-driver vfs --root "$PWD/$dir/storage" --runroot "$PWD/$dir/run")
-    as_root rm -rf "$dir" && mkdir -p "$dir"
+    as_root rm -rf "$dir"
+    mkdir -p "$dir"
     image_files "$dir/root"
     as_root tar -c -C "$dir/root" --sort=name --mtime="@$(git log -1 --format=%ct)" . >"$dir/root.tar"
     as_root buildah "${storage[@]}" bud --quiet --isolation chroot --timestamp "$(git log -1 --format=%ct)" \

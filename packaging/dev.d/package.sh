@@ -9,8 +9,9 @@ package_version() { sed -n 's/^project(kvs VERSION \([0-9.]*\).*/\1/p' CMakeList
 # Fails if packaging/debian/copyright does not name the authors of all modules that are part of the
 # dashboard's pages.
 package_authors() { # in dashboard/
-    local module author
-    for module in $(npm ls --omit=dev --all --parseable | tail -n +2); do
+    local modules module author
+    modules=$(npm ls --omit=dev --all --parseable | tail -n +2)
+    for module in $modules; do
         author=$(sed -n 's/^Copyright (c) [0-9]*\(-present\)* //p' "$module/LICENSE")
         [ -n "$author" ] && grep -qF "$author" ../packaging/debian/copyright ||
             die "packaging/debian/copyright does not name the author of ${module##*/node_modules/}: '$author'"
@@ -22,31 +23,38 @@ package_authors() { # in dashboard/
 package_source() { # DIRECTORY: of kvs-VERSION
     local version
     version=$(package_version)
-    rm -rf "$1" && mkdir -p "$1"
+    rm -rf "$1"
+    mkdir -p "$1"
     git archive --prefix="kvs-$version/" HEAD | tar -x -C "$1"
     (cd "$1/kvs-$version" && build_pages && [ -e dashboard/dist/index.html ]) ||
         die "the package of the dashboard needs its pages"
-    (cd "$1/kvs-$version/dashboard" && package_authors && rm -r node_modules)
+    (
+        cd "$1/kvs-$version/dashboard"
+        package_authors
+        rm -r node_modules
+    )
 }
 
 # Like package_source, with the folder debian/ that dpkg-buildpackage needs.
 package_debian_source() { # DIRECTORY: of kvs-VERSION
-    local version debian
+    local version debian date
     version=$(package_version)
     debian=$1/kvs-$version/debian
     package_source "$1"
     cp -r "$1/kvs-$version/packaging/debian" "$debian"
-    sed "s/@VERSION@/$version/; s/@DATE@/$(git log -1 --format=%cD)/" "$debian/changelog.in" >"$debian/changelog"
+    date=$(git log -1 --format=%cD)
+    sed "s/@VERSION@/$version/; s/@DATE@/$date/" "$debian/changelog.in" >"$debian/changelog"
     rm "$debian/changelog.in"
 }
 
 package_build() {
     local dir=$PWD/build/source out=$PWD/build/packages
     install_missing build-essential debhelper dh-python
-    mkdir -p "$out" && rm -f "$out"/*
+    rm -rf "$out"
+    mkdir -p "$out"
     package_debian_source "$dir"
     (
-        cd "$dir/kvs-$(package_version)"
+        cd "$dir"/kvs-*/ || exit
         export CCACHE_DIR=${CCACHE_DIR:-$HOME/.cache/ccache} # because debhelper sets another HOME
         dpkg-buildpackage -b -us -uc -J"$jobs_n" >"$out/build.log" 2>&1
     ) || {
@@ -61,7 +69,8 @@ package_build() {
 package_source_rpm() {
     local version dir=$PWD/build/source out=$PWD/build/rpm
     version=$(package_version)
-    mkdir -p "$out" && rm -f "$out"/*
+    rm -rf "$out"
+    mkdir -p "$out"
     package_source "$dir"
     mkdir "$dir/SOURCES"
     tar -czf "$dir/SOURCES/kvs-$version.tar.gz" -C "$dir" "kvs-$version"
@@ -96,7 +105,8 @@ package_root() { # ROOT
     as_root mkdir -p "$1/kvs/build/packages"
     as_root cp README.md packaging/dev.d/package_inside.sh "$1/kvs"
     as_root cp build/packages/*.deb "$1/kvs/build/packages"
-    package_next build/packages/next && as_root mv build/packages/next "$1/kvs"
+    package_next build/packages/next
+    as_root mv build/packages/next "$1/kvs"
     as_root tee "$1/etc/apt/apt.conf.d/test" <<<'APT::Install-Recommends "false"; APT::Get::Assume-Yes "true";' >/dev/null
     as_root tee "$1/etc/dpkg/dpkg.cfg.d/test" <<<force-unsafe-io >/dev/null
     as_root chroot "$1" sh -c 'apt-get -q update && apt-get -q install git &&
@@ -108,7 +118,8 @@ package_root() { # ROOT
 package_test() {
     local root status=0
     install_missing debootstrap systemd-container
-    root=$(mktemp -d) && chmod 755 "$root"
+    root=$(mktemp -d)
+    chmod 755 "$root"
     package_root "$root"
     as_root tee "$root/etc/systemd/system/test.service" >/dev/null <<'UNIT'
 [Unit]

@@ -5,6 +5,7 @@
 # script in a new Debian system with its own systemd and without a network. README.md and
 # build/packages are in the folder of this script.
 set -euo pipefail
+shopt -s inherit_errexit
 trap 'echo "package_inside.sh:$LINENO: failed"; journalctl -q --no-pager -n 20 -u "kvs@*"; tail -n 20 /tmp/apt.log' ERR
 export DEBIAN_FRONTEND=noninteractive HOME=/root
 cd "$(dirname "$0")"
@@ -55,7 +56,7 @@ echo "upgraded"
 
 # A reload with an invalid file reports an error, and the server continues with its old settings.
 echo 'nonsense: 1' >>/etc/kvs/standalone.yaml
-! systemctl reload kvs@standalone 2>/dev/null
+if systemctl reload kvs@standalone 2>/dev/null; then false; fi
 sed -i '$d' /etc/kvs/standalone.yaml
 systemctl reload kvs@standalone
 answers

@@ -137,8 +137,19 @@ dashboard_tell() { # URL DIRECTORY; URL is empty if the server was given other a
     fi
 }
 
+# Prints an argument of kvsd. If it replaces the addresses of the API, the dashboard gets a free port.
+with_dashboard() { # ARGUMENT
+    local value=${1#*plugins.transport.rest.listen=} addresses
+    addresses=$(sed -E 's/^ *\[(.*)\] *$/\1/' <<<"$value")
+    if [ "$value" = "$1" ] || [[ $value == */dashboard* ]]; then
+        printf '%s\n' "$1"
+    else
+        printf '%s\n' "${1%"$value"}[$addresses, 127.0.0.1:0/dashboard]"
+    fi
+}
+
 verb_run() {
-    local data=${KVS_DATA_DIR:-$PWD/build/standalone} url=
+    local data=${KVS_DATA_DIR:-$PWD/build/standalone} url='' argument arguments=()
     say "building: some minutes the first time"
     build_programs
     mkdir -p "$data"
@@ -148,7 +159,8 @@ verb_run() {
     say "starting build/bin/kvsd -c etc/standalone.yaml, data in $data"
     [ ! -e build/lib/kvs/plugins/transport-resp.so ] ||
         set -- --set plugins.transport.resp.listen=127.0.0.1:0 --set 'plugins.procedure.redis={}' "$@"
-    build/bin/kvsd -c etc/standalone.yaml --set "node.data_dir=$data" "$@" &
+    for argument; do arguments+=("$(with_dashboard "$argument")"); done
+    build/bin/kvsd -c etc/standalone.yaml --set "node.data_dir=$data" "${arguments[@]}" &
     run_pid=$! # not local: traps outlive this function
     # After Ctrl-C the server needs a moment for its shutdown.
     trap 'kill -TERM $run_pid 2>/dev/null; wait $run_pid; exit $?' INT TERM

@@ -5,6 +5,7 @@
 #
 #   build.sh [DIRECTORY]      default: where this file is
 set -euo pipefail
+shopt -s inherit_errexit
 here=$(cd "$(dirname "$0")" && pwd)
 out=${1:-$here}
 classes=$(mktemp -d)
