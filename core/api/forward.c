@@ -74,7 +74,7 @@ static void forward_free(struct forward *f)
     kvs__mem_free(&forward_tag, f, sizeof *f);
 }
 
-static uint64_t args_count(const struct kvs_request *req)
+uint64_t kvs__args_count(const struct kvs_request *req)
 {
     uint64_t n = 0;
 
@@ -100,7 +100,8 @@ static void arg_add(struct forward *f, struct kvs_call_arg *args, const char *na
 static void args_take(struct forward *f)
 {
     struct kvs_request *req = f->req;
-    struct kvs_call_arg *args = kvs_arena_xcalloc(f->arena, (args_count(req) + 1) * sizeof *args);
+    struct kvs_call_arg *args =
+        kvs_arena_xcalloc(f->arena, (kvs__args_count(req) + 1) * sizeof *args);
 
     for (uint32_t i = 0; i < req->method->param_count; i++) {
         for (const struct kvs_arg *a = &req->args[i]; a != NULL && a->text.ptr != NULL;
@@ -110,6 +111,16 @@ static void args_take(struct forward *f)
     }
     if (req->tables != NULL) {
         arg_add(f, args, KVS__TABLES_ARG, kvs_slice_str(req->tables));
+    }
+    f->call.args = args;
+}
+
+static void args_copy(struct forward *f, const struct kvs_call *like)
+{
+    struct kvs_call_arg *args = kvs_arena_xcalloc(f->arena, like->arg_count * sizeof *args);
+
+    for (uint64_t i = 0; i < like->arg_count; i++) {
+        arg_add(f, args, like->args[i].name, like->args[i].value);
     }
     f->call.args = args;
 }
@@ -261,8 +272,8 @@ void kvs__forwards_end(void *unused)
     }
 }
 
-void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, const char *peer,
-                          uint64_t timeout_ms)
+void kvs__request_forward_as(const struct kvs_host *host, struct kvs_request *req,
+                             const struct kvs_call *like)
 {
     uint32_t caller = rests(req) ? req->loop : kvs__loop_thread(req->loop);
     struct forward *f;
@@ -283,21 +294,34 @@ void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, 
     f = forward_new(req);
     kvs_on_cancel(req, rests(req) ? on_cancel : NULL, f);
     f->host = host;
-    f->call.peer = kvs_arena_xstrdup(f->arena, kvs_slice_str(peer));
-    f->call.method = req->method->name;
+    f->call.peer = kvs_arena_xstrdup(f->arena, kvs_slice_str(like->peer));
     f->call.body = req->body;
     if (f->arena == &f->own && req->body.len > 0) {
         f->call.body.ptr = kvs_arena_strdup(f->arena, req->body);
     }
     f->call.content_type = kvs_arena_xstrdup(f->arena, req->content_type);
-    f->call.timeout_ms = timeout_ms;
-    f->call.flags = KVS_CALL_FORWARDED;
+    f->call.timeout_ms = like->timeout_ms;
     f->call.cb = caller == req->loop ? on_reply : on_reply_elsewhere;
     f->task.run = call_begin;
-    args_take(f);
+    if (like->method == NULL) {
+        f->call.method = req->method->name;
+        f->call.flags = KVS_CALL_FORWARDED;
+        args_take(f);
+    } else {
+        f->call.method = kvs_arena_strdup(f->arena, kvs_slice_str(like->method));
+        args_copy(f, like);
+    }
     if (caller == req->loop) {
         call_begin(&f->task);
     } else {
         kvs__loop_post(caller, &f->task);
     }
+}
+
+void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, const char *peer,
+                          uint64_t timeout_ms)
+{
+    const struct kvs_call like = {.peer = peer, .timeout_ms = timeout_ms};
+
+    kvs__request_forward_as(host, req, &like);
 }

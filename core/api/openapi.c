@@ -372,7 +372,8 @@ int kvs__openapi_make(const struct kvs_service_ops *const *services, uint32_t co
         "\"contact\":{\"name\":\"the operator of this "
         "server\"},\"license\":{\"name\":\"MIT\",\"identifier\":\"MIT\"},\"description\":"
         "\"The REST API, generated from the methods that plugins register. In a cluster, a "
-        "server that does not have a method responds with 421 and names one that does. "
+        "server that does not have a method forwards the request, or redirects it (307) if it is "
+        "a stream. "
         "Every path that supports GET supports HEAD. OPTIONS returns 204 with the header Allow, "
         "and an unsupported method 405 with Allow.\"},"
         "\"servers\":[{\"url\":\"/\"}],\"tags\":[",

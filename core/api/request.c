@@ -50,8 +50,8 @@ uint64_t kvs__requests_in_flight(void)
     return begun < ended ? 0 : begun - ended;
 }
 
-/* Reads the header KVS-Route, with which a client forbids forwarding to another server. Any value
- * but "direct" is ignored. */
+/* Reads the header KVS-Route, with which a client forbids forwarding to another server. Here, any
+ * value but "direct" is ignored; see also relay.c. */
 static void read_way(struct kvs_request *req)
 {
     struct kvs_slice how = req->header(req, "KVS-Route", 0);
@@ -87,6 +87,8 @@ static void handle(const struct kvs_host *host, struct kvs_request *req)
         kvs__rate_hold(host, req);
     } else if (kvs_body_check(req) != 0 || kvs_arena_failed(&req->arena)) {
         kvs__request_complete(req);
+    } else if (KVS_UNLIKELY(r->absent != NULL)) {
+        kvs__relay(host, req);
     } else {
         read_way(req);
         r->method->handler(r->self, req);
@@ -217,6 +219,9 @@ static void count(struct kvs_request *req)
     kvs__audit(req);
     if (req->forwarded && r->method->access != KVS_ACCESS_PEER) {
         return; /* the server that the client has called counts it */
+    }
+    if (r->absent != NULL) {
+        return; /* the server that has the method counts it */
     }
     kvs__metric_add(r->count[k], 1);
     /* Failures are neither throughput nor latency. Long polls are left out, because their duration

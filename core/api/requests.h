@@ -7,6 +7,7 @@
  *   arguments.c  reads and checks parameters                (any thread)
  *   request.c    dispatch, completion, calls between services
  *   forward.c    lets another server answer
+ *   relay.c      the same for methods that do not run here
  *   openapi.c    the OpenAPI document
  *   sample.c     slow requests and hot keys; see sample.h */
 #ifndef KVS_CORE_REQUESTS_H
@@ -23,7 +24,8 @@
 struct kvs__route {
     const struct kvs_method *method;
     void *self;
-    struct kvs_metric_ref *count[6]; /* requests by status / 100; [0] is unused */
+    const struct kvs_service_ops *absent; /* its service, if that runs only on other servers */
+    struct kvs_metric_ref *count[6];      /* requests by status / 100; [0] is unused */
     struct kvs_metric_ref *seconds, *failed_seconds;
     uint32_t none_match; /* index of the parameter If-None-Match, or param_count */
     /* Bit i: parameter i must be given, or has a default. */
@@ -36,6 +38,11 @@ extern const char *const kvs__verb_names[]; /* indexed by verb; ends with NULL *
 /* Adds the methods of a service. Call it before the loops run. Returns KVS_ECONFLICT if two methods
  * have the same name or path. */
 int kvs__router_add(const struct kvs_service_ops *ops, void *self, struct kvs_error *err);
+/* Adds the methods of a service that runs on other servers, after all that run here. */
+void kvs__router_add_absent(const struct kvs_service_ops *ops);
+/* Finds a server for a path that no service here has. Returns 0 if none is known. */
+#define KVS__ELSEWHERE_SIZE 256u
+int kvs__router_elsewhere(struct kvs_slice path, char ret_url[KVS__ELSEWHERE_SIZE]);
 /* See host->count_commands. The first creates the metrics, on the main thread. */
 void kvs__commands_init(void);
 void kvs__commands_count(void *unused, const struct kvs_commands *all);
@@ -66,7 +73,7 @@ int kvs__args_sent(struct kvs_request *req, const struct kvs_slice *path, uint32
 const char *kvs__shown(struct kvs_slice s, char text[64]);
 void kvs__request_id(struct kvs_request *req); /* assigns an id if the request has none */
 
-/* ---- request.c, forward.c -------------------------------------------------------------------- */
+/* ---- request.c, forward.c, relay.c ----------------------------------------------------------- */
 
 #define KVS__REQUEST_DISPATCHED 1u /* flags in req->flags, besides KVS__REQUEST_ADMITTED */
 #define KVS__REQUEST_COMPLETED  2u
@@ -80,6 +87,14 @@ int kvs__request_call(const struct kvs_host *host, struct kvs_call *call, struct
 void kvs__request_call_cancel(const struct kvs_host *host, struct kvs_call *call);
 void kvs__request_forward(const struct kvs_host *host, struct kvs_request *req, const char *peer,
                           uint64_t timeout_ms);
+/* The same with the peer, method, arguments and timeout of this call. */
+void kvs__request_forward_as(const struct kvs_host *host, struct kvs_request *req,
+                             const struct kvs_call *like);
+uint64_t kvs__args_count(const struct kvs_request *req); /* of all values of its parameters */
+/* Whether a request that is being routed may be given to kvs__relay. Otherwise it gets a 421. */
+int kvs__relay_is_wanted(struct kvs_request *req);
+/* The handler of all absent methods. */
+void kvs__relay(const struct kvs_host *host, struct kvs_request *req);
 /* Called on each loop when the server stops. Answers the forwarded long polls that are still
  * waiting for a peer. */
 void kvs__forwards_end(void *unused);

@@ -29,6 +29,7 @@ struct step {
     const char *text;   /* literal segment; points into the method's path */
     size_t len;
     int is_place; /* a path ends here */
+    int is_here;  /* one of its methods runs in this process */
     int is_rest;  /* this parameter matches the rest of the path, including slashes */
     struct kvs__route *route[VERB_COUNT];
 };
@@ -36,7 +37,8 @@ struct step {
 static struct step root;
 static struct kvs__route *routes[METHOD_MAX];  /* in the order of declaration */
 static struct kvs__route *by_name[METHOD_MAX]; /* sorted by name */
-static uint32_t route_n;
+static struct kvs__route *absent[METHOD_MAX];  /* of services that run on other servers */
+static uint32_t route_n, absent_n;
 
 const char *const kvs__verb_names[] = {"",      "GET",  "PUT",     "POST", "DELETE",
                                        "PATCH", "HEAD", "OPTIONS", NULL};
@@ -84,6 +86,7 @@ static int place(struct kvs__route *r, struct kvs_error *err)
     }
     at->route[m->verb] = r;
     at->is_place = 1;
+    at->is_here |= r->absent == NULL;
     return 0;
 }
 
@@ -165,6 +168,19 @@ static void routes_put(struct kvs__route *r)
     routes[route_n++] = r;
 }
 
+static struct kvs__route *route_new(const struct kvs_method *m)
+{
+    struct kvs__route *r = kvs__mem_needed(calloc(1, sizeof *r));
+
+    r->method = m;
+    while (r->none_match < m->param_count &&
+           strcmp(m->params[r->none_match].name, "If-None-Match") != 0) {
+        r->none_match++;
+    }
+    kvs__args_prepare(r);
+    return r;
+}
+
 int kvs__router_add(const struct kvs_service_ops *ops, void *self, struct kvs_error *err)
 {
     if (KVS_HAS(ops, elsewhere) && ops->elsewhere != NULL && guide_n < GUIDE_MAX) {
@@ -182,19 +198,37 @@ int kvs__router_add(const struct kvs_service_ops *ops, void *self, struct kvs_er
             return kvs_err(err, KVS_ETOOMANY, "method '%s': too many methods or parameters",
                            m->name);
         }
-        r = kvs__mem_needed(calloc(1, sizeof *r));
-        r->method = m;
-        while (r->none_match < m->param_count &&
-               strcmp(m->params[r->none_match].name, "If-None-Match") != 0) {
-            r->none_match++;
-        }
+        r = route_new(m);
         r->self = self;
-        kvs__args_prepare(r);
         metrics_make(r);
         routes_put(r);
         rc = m->verb == KVS_VERB_NONE ? 0 : place(r, err);
         if (rc != 0) {
             return rc;
+        }
+    }
+    return 0;
+}
+
+void kvs__router_add_absent(const struct kvs_service_ops *ops)
+{
+    for (uint32_t i = 0; i < ops->method_count && absent_n < METHOD_MAX; i++) {
+        const struct kvs_method *m = &ops->methods[i];
+
+        if (m->verb != KVS_VERB_NONE && m->access != KVS_ACCESS_PEER &&
+            m->param_count <= KVS_METHOD_PARAM_MAX) {
+            absent[absent_n] = route_new(m);
+            absent[absent_n]->absent = ops;
+            (void)place(absent[absent_n++], NULL); /* a method that runs here keeps its path */
+        }
+    }
+}
+
+int kvs__router_elsewhere(struct kvs_slice path, char ret_url[KVS__ELSEWHERE_SIZE])
+{
+    for (uint32_t i = 0; i < guide_n; i++) {
+        if (guides[i].ops->elsewhere(guides[i].self, path, ret_url, KVS__ELSEWHERE_SIZE) > 0) {
+            return 1;
         }
     }
     return 0;
@@ -226,7 +260,10 @@ void kvs__router_fini(void)
     for (uint32_t i = 0; i < route_n; i++) {
         free(routes[i]);
     }
-    route_n = 0;
+    for (uint32_t i = 0; i < absent_n; i++) {
+        free(absent[i]);
+    }
+    route_n = absent_n = 0;
 }
 
 /* ---- refusals -------------------------------------------------------------------------------- */
@@ -305,6 +342,11 @@ static int route_by_name(struct kvs_request *req)
 {
     struct kvs__route *r = route_named(req->method_name);
 
+    for (uint32_t i = 0; r == NULL && i < absent_n; i++) {
+        if (strcmp(absent[i]->method->name, req->method_name) == 0 && kvs__relay_is_wanted(req)) {
+            r = absent[i];
+        }
+    }
     if (r == NULL) {
         return KVS__REFUSE(req, 404, "not_found", "no method '%s' here", req->method_name);
     }
@@ -360,16 +402,13 @@ static const struct step *walk(const struct step *at, struct kvs_slice path,
 static int refuse_path(struct kvs_request *req, struct kvs_slice path)
 {
     static const struct kvs_method LOOK = {.name = "host.elsewhere", .access = KVS_ACCESS_VIEWER};
-    char url[256], text[64];
+    char url[KVS__ELSEWHERE_SIZE], text[64];
 
-    for (uint32_t i = 0; i < guide_n; i++) {
-        if (guides[i].ops->elsewhere(guides[i].self, path, url, sizeof url) > 0) {
-            req->method = &LOOK;
-            kvs_problem(req,
-                        &(struct kvs_problem){.status = 421, .code = "not_here", .leader = url},
-                        "another server of the cluster provides this: %s", url);
-            return 1;
-        }
+    if (kvs__router_elsewhere(path, url)) {
+        req->method = &LOOK;
+        kvs_problem(req, &(struct kvs_problem){.status = 421, .code = "not_here", .leader = url},
+                    "another server of the cluster provides this: %s", url);
+        return 1;
     }
     return KVS__REFUSE(req, 404, "resource_not_found", "no resource '%s'. See /openapi.json",
                        kvs__shown(path, text));
@@ -390,7 +429,7 @@ static int route_by_target(struct kvs_request *req)
         return answer_any(req);
     }
     at = walk(&root, path, params, 0, &param_n);
-    if (at == NULL) {
+    if (at == NULL || (KVS_UNLIKELY(!at->is_here) && !kvs__relay_is_wanted(req))) {
         return refuse_path(req, path);
     }
     if (verb >= VERB_COUNT || at->route[verb] == NULL) {

@@ -187,8 +187,8 @@ static const struct kvs_service_ops *absent_partner(const struct kvs__instance *
     return partner->ops;
 }
 
-/* Describes the methods of this process, and those for which it refers clients to other servers. */
-static int describe_api(struct kvs_error *err)
+/* Adds the methods that this process passes on to other servers, and describes all. */
+static int complete_api(struct kvs_error *err)
 {
     const struct kvs_service_ops
         *all[KVS_ARRAY_COUNT(OWN_SERVICES) + (size_t)2 * KVS__INSTANCE_MAX];
@@ -201,7 +201,9 @@ static int describe_api(struct kvs_error *err)
         if (in->plugin->kind == KVS_KIND_SERVICE) {
             all[n++] = in->plugin->ops;
             all[n] = absent_partner(in);
-            n += all[n] != NULL;
+            if (all[n] != NULL) {
+                kvs__router_add_absent(all[n++]);
+            }
         }
     }
     return kvs__openapi_make(all, n, err);
@@ -215,7 +217,7 @@ static int start_services(struct kvs_error *err)
             return KVS_EFAILED;
         }
     }
-    if (kvs__instances_init(err) != 0 || describe_api(err) != 0 || kvs__instances_start(err) != 0) {
+    if (kvs__instances_init(err) != 0 || complete_api(err) != 0 || kvs__instances_start(err) != 0) {
         return KVS_EFAILED;
     }
     return kvs__served_follow(keep_served, on_served, err);

@@ -29,6 +29,7 @@ static const char *title_of(uint32_t status)
         uint32_t status;
         const char *title;
     } TITLES[] = {
+        {307, "Temporary Redirect"},
         {400, "Bad Request"},
         {401, "Unauthorized"},
         {403, "Forbidden"},

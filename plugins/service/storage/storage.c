@@ -622,13 +622,20 @@ static size_t storage_elsewhere(void *self, struct kvs_slice path, char *buf, si
         if (path.len >= 4 + len && memcmp(path.ptr, "/v1/", 4) == 0 &&
             memcmp(path.ptr + 4, THEIRS[i], len) == 0 &&
             (path.len == 4 + len || path.ptr[4 + len] == '/')) {
-            const char *server = servers->items[0];
+            const char *server = servers->items[s->metadata_at % servers->count];
 
             return (size_t)snprintf(buf, buf_size, "%s%s",
                                     strstr(server, "://") == NULL ? default_scheme(s) : "", server);
         }
     }
     return 0;
+}
+
+static int storage_streams(const struct kvs_request *req)
+{
+    return req->method->handler == items_changes
+               ? changes_is_stream(req)
+               : req->method->handler == backup_begin && !kvs_arg_given(req, BACKUP_PARTITION);
 }
 
 static const struct kvs_service_ops ops = {
@@ -639,6 +646,7 @@ static const struct kvs_service_ops ops = {
     .drain = storage_drain,
     .elsewhere = storage_elsewhere,
     .partner = "metadata",
+    .streams = storage_streams,
 };
 
 KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "storage",

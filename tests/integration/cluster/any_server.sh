@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # SPDX-License-Identifier: MIT
 #
-# Requests to the wrong server of a cluster are forwarded, or the response names the right server.
+# Requests to the wrong server of a cluster are forwarded. If the client forbids that, the response names the right one.
 #
 #   any_server.sh SOURCE_DIR BUILD_DIR
 set -euo pipefail
@@ -10,41 +10,60 @@ KVS_NET=plain
 # shellcheck source=tests/lib/cluster.sh
 . "$source_dir/tests/lib/cluster.sh"
 
-# asked METHOD URL [CURL ARGUMENTS]: prints the response of that server, or of the one named by it
-asked() {
-    local answer
-    answer=$(curl -s -w '\n%{http_code}' -X "$1" "$2" "${@:3}")
-    status=${answer##*$'\n'}
-    if [ "$status" = 421 ]; then
-        first_status=421
-        status=$(curl -s -o /dev/null -w '%{http_code}' -X "$1" \
-            "$(jq -r .leader <<<"${answer%$'\n'*}")/${2#*//*/}" "${@:3}")
-    fi
+expect() { # STATUS METHOD URL [CURL ARGUMENTS]; the response is in $work/answer
+    status=$(curl -s -D "$work/head" -o "$work/answer" -w '%{http_code}' -X "$2" "${@:3}")
+    [ "$status" = "$1" ] || fail "${*:2}: $status, not $1: $(head -c 300 "$work/answer")"
 }
 
-expect() { # STATUS METHOD URL [CURL ARGUMENTS]
-    first_status=''
-    asked "${@:2}"
-    [ "$status" = "$1" ] || fail "${*:2}: $status, not $1"
+contains() { grep -qiF -e "$1" "$work/head" "$work/answer" || fail "no '$1' in: $(cat "$work/head" "$work/answer")"; }
+
+# The same status, headers and body from both.
+same() { # PATH [CURL ARGUMENTS]
+    diff <(curl -si "$storage$1" "${@:2}" | grep -vi '^date\|^kvs-request-id' | sort) \
+        <(curl -si "$metadata$1" "${@:2}" | grep -vi '^date\|^kvs-request-id' | sort) || fail "$*: the responses differ"
 }
 
 cluster_start 1 1
 storage=$(node_url storage-1) metadata=$(node_url metadata-1)
 json=(-H 'Content-Type: application/json')
 expect 201 POST "$storage/v1/tables" "${json[@]}" -d '{"name": "t", "partitions": 1}'
-[ "$first_status" = 421 ] || fail "a storage server created the table itself"
 for path in /v1/tables /v1/tables/t /v1/nodes /v1/cluster /v1/configuration; do
     expect 200 GET "$storage$path"
+    expect 421 GET "$storage$path" -H 'KVS-Route: direct'
+    contains "$metadata"
 done
+expect 403 DELETE "$storage/v1/tables/t" -H 'KVS-Role: viewer'
 wait_leaders t
-expect 201 PUT "$metadata/v1/tables/t/items/a" -d 1
-[ "$first_status" = 421 ] || fail "a metadata server accepted the item itself"
-expect 200 GET "$metadata/v1/tables/t/items/a"
-expect 200 GET "$metadata/v1/tables/t/items"
-for url in "$storage" "$metadata"; do # no server has it, so none is named
+items=/v1/tables/t/items
+expect 201 PUT "$metadata$items/a%2F..%20b?ttl=1h" -d 1 -H 'If-None-Match: *'
+expect 412 PUT "$metadata$items/a%2F..%20b" -d 2 -H 'If-None-Match: *'
+expect 201 PUT "$metadata$items/empty" -d '' -H 'Content-Type: text/x-empty'
+expect 421 GET "$metadata$items" -H 'KVS-Route: direct'
+same "$items/a%2F..%20b"
+same "$items/a%2F..%20b" --head
+same "$items/empty"
+same "$items?prefix=a"
+same /v1/tables/t
+expect 200 GET "$metadata$items/empty"
+contains text/x-empty
+for url in "$storage" "$metadata"; do
     expect 404 GET "$url/v1/nothing"
-    [ -z "$first_status" ] || fail "$url refers clients to another server for a path that does not exist"
 done
+
+# A long poll is forwarded. Streams are redirected.
+curl -s -o "$work/awaited" "$metadata$items/later?wait=1m" &
+expect 201 PUT "$metadata$items/later" -d now
+wait $!
+[ "$(cat "$work/awaited")" = now ] || fail "the long poll got: $(cat "$work/awaited")"
+expect 307 GET "$metadata/v1/tables/t/changes" -H 'Accept: text/event-stream'
+contains "Location: $storage/v1/tables/t/changes"
+expect 200 POST "$metadata/v1/tables/t/backup" --location-trusted
+mv "$work/answer" "$work/backup"
+expect 201 POST "$metadata/v1/restore?table=small" --data-binary "@$work/backup"
+for key in 1 2 3; do head -c 900000 /dev/urandom | expect 201 PUT "$metadata$items/$key" --data-binary @-; done
+expect 200 POST "$storage/v1/tables/t/backup"
+mv "$work/answer" "$work/backup"
+expect 201 POST "$metadata/v1/restore?table=large" --data-binary "@$work/backup" --location-trusted
 
 # Storage servers use gRPC with each other, and REST with a server that has no gRPC.
 grpc_connections() { node_get "$1" /metrics | awk '$1 ~ /^kvs_grpc_connections/ { n += $2 } END { print n + 0 }'; }

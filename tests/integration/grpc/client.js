@@ -165,6 +165,7 @@ const TESTS = {
   // Several clients write to the current leaders until 100 writes after the first failure. Then all
   // acknowledged writes must exist.
   async leaders() {
+    assert.strictEqual((await unary(tables, 'Get', {table: 't'})).name, 't'); // of a metadata server
     const clients = Array.from({length: 8}, () => new Follower());
     const written = [];
     const failed = () => clients.some((c) => c.failed > 0);

@@ -244,8 +244,9 @@ def refers():
     metadata = server("metadata", "plugins.consensus.raft.members=[]", "plugins.consensus.raft.listen=127.0.0.1:0")
     at = f"127.0.0.1:{metadata.address[1]}"
     storage = server("storage", f"plugins.service.storage.metadata=[{at}]")
-    answer = expect(storage.ask("GET", "/v1/cluster"), 421, "not_here")
+    answer = expect(storage.ask("GET", "/v1/cluster", None, (("KVS-Route", "direct"),)), 421, "not_here")
     check(answer.json()["leader"] == f"https://{at}", "the address is wrong", answer)
+    expect(storage.ask("GET", "/v1/cluster"), 200)
     storage.stop()
     metadata.stop()
 

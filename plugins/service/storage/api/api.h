@@ -111,6 +111,7 @@ kvs_handler_fn items_put, items_get, items_delete, items_list, items_query, item
     storage_status, items_changes, changes_share;
 
 kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_restore;
+int changes_is_stream(const struct kvs_request *req); /* for items_changes */
 kvs_handler_fn procedures_run, procedures_read, procedures_prepare;
 
 #define STORAGE_METHOD_COUNT 20u

@@ -225,17 +225,29 @@ static int take_after(struct feed *f, const struct table *t)
     return rc;
 }
 
-/* Reads from the header Accept whether the client wants a page or a stream. Returns nonzero if the
- * request was refused. */
-static int take_form(struct feed *f)
+static uint32_t form_of(const struct kvs_request *req)
 {
-    const struct kvs_request *req = f->req;
     struct kvs_slice accept = kvs_arg(req, CHANGES_ACCEPT), rest = accept;
     uint32_t form = accepts_ndjson(accept) ? FORM_LINES : FORM_PAGE;
 
     while (rest.len > 0) {
         form = text_is_media(kvs_list_next(&rest, ','), "text/event-stream") ? FORM_EVENTS : form;
     }
+    return form;
+}
+
+int changes_is_stream(const struct kvs_request *req)
+{
+    return form_of(req) != FORM_PAGE;
+}
+
+/* Reads from the header Accept whether the client wants a page or a stream. Returns nonzero if the
+ * request was refused. */
+static int take_form(struct feed *f)
+{
+    const struct kvs_request *req = f->req;
+    uint32_t form = form_of(req);
+
     if (form == FORM_PAGE || !req->pieces) {
         return 0;
     }
