@@ -504,6 +504,7 @@ enum kvs_reason {
 /* Code words that tell clients what went wrong, by HTTP status. If `retryable` is set, the same
  * request may succeed later.
  *
+ *   307  not_here
  *   400  malformed, malformed_json, invalid_backup, invalid_body, invalid_setting,
  *        unknown_parameter, unknown_member, unknown_plugin, unknown_setting, peer_version
  *   401  unauthenticated               403  forbidden

@@ -206,7 +206,7 @@ def stale(page: Path, text: str) -> list[str]:
 
 def wrong_codes(source: Path) -> Iterator[str]:
     header = (source / "sdk/include/kvs/method.h").read_text(encoding="utf-8")
-    listing = re.sub(r"\(.*?\)", "", re.findall(r"(?s)/\* Code words.*?( 400 .*?)\*/", header)[0])
+    listing = re.sub(r"\(.*?\)", "", re.findall(r"(?s)/\* Code words.*?( 307 .*?)\*/", header)[0])
     page = (source / "sdk/manual/errors.md").read_text(encoding="utf-8")
 
     def pairs(groups: list[tuple[str, str]]) -> set[tuple[str, str]]:
