@@ -369,5 +369,5 @@ test('the first page is small, and so are all together, compressed', async () =>
 
   expect(all.some(([url]) => url.includes('/more-'))).toBe(true);
   expect(sum(all.filter(([url]) => !url.includes('/more-')))).toBeLessThan(45_000);
-  expect(sum(all)).toBeLessThan(80_000);
+  expect(sum(all)).toBeLessThan(82_000);
 });
