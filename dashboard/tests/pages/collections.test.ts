@@ -89,7 +89,7 @@ test('an export of some keys has the parts of their collections', async () => {
   });
   const last = await fetch(`${url}/v1/tables/copy/procedures/redis/read`, {
     method: 'POST',
-    body: 'LINDEX jobs 2999',
+    body: 'LINDEX jobs -1',
   });
 
   expect(await last.text()).toContain('job-2999');
