@@ -153,6 +153,7 @@ export interface ReplicaStatus {
   reads?: number; // since the server started
   state: string;
   building?: { index: string; done: number }[]; // done: items that the index has
+  left_out?: { index: string; items: number }[];
 }
 
 export interface PartitionStatus extends PartitionState {

@@ -61,7 +61,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "reads?: integer (Reads of an item or a page since the server started.), hits?: integer (Gets "
      "that found their item.), misses?: integer, evictions?: integer, digest?: "
      "string|null, building?: [{index: string, done: integer}] (Indexes that are not complete yet, "
-     "and how many of the items each has.)}"},
+     "and how many of the items each has.), left_out?: [{index: string, items: integer}] (Indexes "
+     "that cannot hold a value of some items.)}"},
     {"Preferred", "{partitions: integer, led_by_preferred: integer}"},
     {"Reassignment", "{replicas: [string]}"},
     {"Recovery", "{accept_data_loss: true}"},

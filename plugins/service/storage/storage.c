@@ -294,6 +294,7 @@ static void upkeep(void *arg)
                 upkeep_part(l, t, t->parts[k], now_ms, &sum);
             }
         }
+        left_out_count(l, t);
     }
     sum.full += leave_upkeep(l, kvs_mono_ns(s->host));
     follow_upkeep(l);

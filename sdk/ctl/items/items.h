@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * What the commands that delete many items share. */
+ * What the commands for items and tables share. */
 #ifndef CTL_ITEMS_H
 #define CTL_ITEMS_H
 
@@ -13,5 +13,10 @@
 enum outcome deletion_confirm(struct ctl *ctl, const char *what, const char *more);
 /* kvsctl items delete TABLE --prefix. The key of `op` is the prefix. */
 enum outcome deletion_by_prefix(struct ctl *ctl, const struct kvs_op *op);
+
+/* How many items an index leaves out, by the leaders in GET /v1/tables/{table}/partitions. */
+uint64_t left_out_count(const json_t *partitions, const char *index);
+/* Why the index with this definition cannot hold a value of the item; NULL if it holds all. */
+const char *left_out_reason(const json_t *index, const struct kvs_item *item);
 
 #endif

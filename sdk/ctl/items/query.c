@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * kvsctl items list, query: many items, by key or by an index. */
-#include "frame/ctl.h"
+#include "items/items.h"
 
 #define SHOWN_MAX 100u /* lines shown to people, unless --all is given */
 #define CHUNK     1000u
@@ -193,6 +193,69 @@ static enum outcome list_run(struct ctl *ctl)
     return run(ctl, &q);
 }
 
+static void put_left_out(struct ctl *ctl, const struct kvs_item *item, const char *reason,
+                         struct kvs_buf *line)
+{
+    if (ctl->output == OUTPUT_NAME) {
+        put_item(ctl, item, line);
+        return;
+    }
+    kvs_buf_clear(line);
+    if (for_people(ctl)) {
+        key_append(line, item->key);
+        kvs_buf_printf(line, ": %s\n", reason);
+        need_memory(!line->failed);
+        (void)fwrite(line->ptr, 1, line->len, stdout);
+        return;
+    }
+    kvs_buf_append_str(line, "{\"reason\":");
+    kvs_json_str(line, kvs_slice_str(reason));
+    kvs_buf_append_str(line, ",");
+    kvs_buf_append(line, item->json.ptr + 1, item->json.len - 1);
+    need_memory(!line->failed);
+    (void)put_json_line(stdout, ctl->out_tty, kvs_buf_slice(line));
+}
+
+/* Reads all items, and prints those that the index leaves out. */
+static enum outcome left_out_run(struct ctl *ctl)
+{
+    const char *table = ctl->line.words[0], *name = ctl->line.words[1];
+    const json_t *o = ctl_get(ctl, path_of(ctl, "/v1/tables/%s", table));
+    const json_t *index = find_in(json_object_get(o, "indexes"), "name", name);
+    const struct kvs_query q = {.read = (uint32_t)option_number(ctl, "read", KVS_READ_COMMITTED),
+                                .partition_key = kvs_slice_str(option_text(ctl, "partition-key"))};
+    uint64_t limit = option_number(ctl, "limit", 0), count = 0;
+    const struct kvs_item *item;
+    struct kvs_buf line;
+    struct kvs_iter *it;
+    enum outcome how;
+    int rc = 0;
+
+    if (index == NULL) {
+        return o == NULL ? ctl->outcome : no_index(ctl, table, name);
+    }
+    need_memory(kvs_iter_begin(ctl->client, table, &q, &it) == 0);
+    kvs_buf_init(&line, &ctl_heap, &ctl_memory);
+    while ((limit == 0 || count < limit) && (rc = next_item(ctl, it, &item)) == 0 && item != NULL &&
+           !ferror(stdout)) {
+        const char *reason = left_out_reason(index, item);
+
+        if (reason != NULL) {
+            put_left_out(ctl, item, reason, &line);
+            count++;
+        }
+    }
+    kvs_buf_fini(&line);
+    need_memory(rc == 0 || kvs_iter_result(it) != NULL);
+    how = rc == 0 ? DONE : fail_result(ctl, kvs_iter_result(it));
+    kvs_iter_end(it);
+    if (how == DONE && count == 0 && for_people(ctl)) {
+        (void)printf("%s: the index %s of %s leaves no item out.\n", cluster_name(ctl), name,
+                     table);
+    }
+    return how;
+}
+
 static enum outcome query_run(struct ctl *ctl)
 {
     struct kvs_query q = {.index = ctl->line.words[1],
@@ -201,7 +264,13 @@ static enum outcome query_run(struct ctl *ctl)
                           .to = kvs_slice_str(option_text(ctl, "to")),
                           .descending = (uint32_t)option_number(ctl, "order", 0)};
 
-    return run(ctl, &q);
+    if (!option_set(ctl, "left-out")) {
+        return run(ctl, &q);
+    }
+    if (q.eq.ptr != NULL || q.from.ptr != NULL || q.to.ptr != NULL || option_set(ctl, "order")) {
+        return fail(ctl, MISUSED, "--left-out does not go with --eq, --from, --to or --order");
+    }
+    return left_out_run(ctl);
 }
 
 #define OPTION_LIMIT "limit", "N", "at most this many items", OPTION_NUMBER
@@ -224,6 +293,7 @@ static const struct option_row QUERY_OPTIONS[] = {
     {"from", "VALUE", "at least this value", OPTION_TEXT},
     {"to", "VALUE", "less than this value", OPTION_TEXT},
     {"order", "asc|desc", "desc: largest first", OPTION_CHOICE},
+    {"left-out", NULL, "the items that it cannot hold, and why", OPTION_FLAG},
     {OPTION_LIMIT},
     {OPTION_PLACE},
     {OPTION_READ},

@@ -132,6 +132,24 @@ static void show_facts(struct ctl *ctl, const json_t *table)
     put_facts(ctl, left, right, l > r ? l : r);
 }
 
+static void show_left_out(struct ctl *ctl, const json_t *table, const json_t *partitions)
+{
+    const json_t *o;
+    size_t i;
+
+    json_array_foreach(json_object_get(table, "indexes"), i, o)
+    {
+        uint64_t count = left_out_count(partitions, s_of(o, "name"));
+
+        if (count > 0) {
+            (void)printf("\nThe index %s leaves out %s. See which, and why:\n", s_of(o, "name"),
+                         plural(ctl, count, "item", "items"));
+            suggest(ctl, "kvsctl items query %s %s --left-out", s_of(table, "name"),
+                    s_of(o, "name"));
+        }
+    }
+}
+
 static enum outcome show_run(struct ctl *ctl)
 {
     const char *name = ctl->line.words[0];
@@ -173,6 +191,7 @@ static enum outcome show_run(struct ctl *ctl)
                                      plural(ctl, copies, "server", "servers"))
                              : textf(ctl, "%s with a replica behind", number_text(ctl, behind)));
     show_facts(ctl, table);
+    show_left_out(ctl, table, partitions);
     return DONE;
 }
 

@@ -190,6 +190,17 @@ same_keys() {
     done
 }
 
+await_left_out() { # 'INDEX COUNT ..': the metrics of the table `left`
+    local shown until=$((SECONDS + 60))
+    while :; do
+        shown=$(curl -sS "$url/metrics" |
+            sed -n 's/^kvs_index_left_out_items{table="left",index="\(.*\)"}/\1/p' | sort | xargs)
+        [ "$shown" != "$1" ] || return 0
+        [ $SECONDS -lt $until ] || fail "the metrics of items that are left out are '$shown', not '$1'"
+        sleep 0.05
+    done
+}
+
 # Values that an index cannot store are reported with the write, and counted.
 not_indexed() {
     create_table '{"name":"left","partitions":1,"indexes":[{"name":"n","type":"number","path":"/n"},
@@ -205,6 +216,18 @@ not_indexed() {
     expect_json '.items | map(.key)' '["a"]'
     request GET /metrics
     grep -qx 'kvs_storage_not_indexed_total 2' "$work/body" || fail "/metrics does not count two of them"
+    request PATCH /v1/tables/left -H 'Content-Type: application/json' \
+        -d '{"drop_indexes":["n"],"add_indexes":[{"name":"text","path":"/n"}]}'
+    expect 200
+    await_left_out 'tag 1 text 1'
+    request GET /v1/tables/left/partitions
+    expect_json '.partitions[0].replica_status[0].left_out' '[{"index":"tag","items":1},{"index":"text","items":1}]'
+    request GET '/v1/tables/left/indexes/text/items?eq=true'
+    expect_json '.items | map(.key)' '["b"]'
+    put left b '{"tag":"blue"}'
+    await_left_out 'text 1'
+    request DELETE /v1/tables/left
+    await_left_out ''
 }
 
 server_start

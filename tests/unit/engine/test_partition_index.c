@@ -44,6 +44,7 @@ static const char *keys_at(struct world *w, uint32_t type, const char *path, str
     op = world_do(w, op);
     assert_int_equal(op.result, WRITE_CREATED);
     left_out = op.not_indexed != NULL;
+    assert_int_equal(partition_left_out(w->p, def.id), left_out);
     assert_int_equal(partition_get(w->p, kvs_slice_str("k"), NO_PARTITION_KEY, READ_COMMITTED, &v),
                      1);
     text[0] = '\0';
@@ -76,9 +77,15 @@ static void test_keys__pointer_into_json__finds_what_fits_the_type(void **state)
         {SECONDARY_STRING, "/a", "{\"a\":\"\"}", ""},
         {SECONDARY_STRING, "/a", "{\"a\":\"x\"} more", ""},
         {SECONDARY_STRING, "/a", "{\"a\":\"x\"", ""},
-        {SECONDARY_STRING, "/a", "{\"a\":\"x\",}", ""},
-        {SECONDARY_STRING, "/a", "{\"a\":\"x\",\"b\":\"\xff\"}", ""},
-        {SECONDARY_STRING, "/a", "{\"a\":\"x\",\"b\":\"\\ud800\"}", ""},
+        {SECONDARY_STRING, "/a", "{\"a\":\"x\",}", "x"},
+        {SECONDARY_STRING, "/a", "{\"a\":\"x\",\"b\":\"\xff\"}", "x"},
+        {SECONDARY_STRING, "/a", "{\"a\":\"x\",\"b\":\"\\ud800\"}", "x"},
+        {SECONDARY_STRING, "/a", "{\"b\":[NaN,\"]\\\\\",\"\\\"\"],c:1,\"\\ud800\":2,\"a\":\"x\"}",
+         "x"},
+        {SECONDARY_STRING, "/a", "{\"a\":[\"\\ud800\",\"x\" y,\"z\",true,false]}", "z|true|false"},
+        {SECONDARY_STRING, "/a", "\xef\xbb\xbf{\"a\":\"x\"}", "x"},
+        {SECONDARY_STRING, "/a", "{\"a\":\"x\",\"b\":\"}", ""},
+        {SECONDARY_STRING, "/a", "{\"a\":\"x\"}{\"a\":\"y\"}", ""},
         {SECONDARY_STRING, "/a", "\"x\"", ""},
         {SECONDARY_STRING, "/a", "text", ""},
         {SECONDARY_STRING, "/a", "", ""},

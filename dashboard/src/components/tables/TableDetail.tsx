@@ -28,6 +28,8 @@ const Fact = ({ name, children }: { name: string; children: ComponentChildren })
 const built = (share: number | undefined) =>
   share === undefined ? '' : `, ${Math.floor(share * 100)} % built`;
 
+const leftOut = (items: number | undefined) => (items ? `, leaves out ${many(items, 'item')}` : '');
+
 const limits = (table: Table) =>
   [
     table.max_items ? many(table.max_items, 'item') : '',
@@ -121,6 +123,7 @@ function Facts({ table }: { table: Table }) {
                 <span class="quiet">
                   {i.path ? <code>{i.path}</code> : 'values set by clients'}, {i.type}
                   {built(f?.sums.building.get(i.name))}
+                  {leftOut(f?.sums.leftOut.get(i.name))}
                 </span>
               </div>
             ))}

@@ -8,6 +8,7 @@ export type Counters = Map<string, number>; // one counter for each replica or p
 
 export interface Totals {
   building: Map<string, number>; // progress of the indexes that are being built, by name
+  leftOut: Map<string, number>; // items with a value that an index cannot hold, by its name
   whole: boolean; // every leader has reported its size
   items: number;
   memory: number;
@@ -20,6 +21,7 @@ export interface Totals {
 export function totals(partitions: PartitionStatus[]): Totals {
   const sums: Totals = {
     building: building(partitions),
+    leftOut: new Map(),
     whole: partitions.every((p) =>
       p.replica_status.some((r) => r.node === p.leader && r.items !== undefined),
     ),
@@ -37,6 +39,9 @@ export function totals(partitions: PartitionStatus[]): Totals {
       if (r.node === p.leader) {
         sums.items += r.items ?? 0;
         sums.memory += r.memory_bytes ?? 0;
+        for (const { index, items } of r.left_out ?? []) {
+          sums.leftOut.set(index, (sums.leftOut.get(index) ?? 0) + items);
+        }
         if (r.leo !== undefined) {
           sums.records.set(`${p.id}`, r.leo);
         }

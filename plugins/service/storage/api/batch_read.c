@@ -231,15 +231,18 @@ static void add_index(struct reading *rd, struct index_value *values, struct kvs
                       const struct kvs_json_value *v)
 {
     struct write_op *w = &rd->op->op;
+    int is_boolean = v->type == KVS_JSON_TRUE || v->type == KVS_JSON_FALSE;
+    struct kvs_slice text =
+        is_boolean ? kvs_slice_str(v->type == KVS_JSON_TRUE ? "true" : "false") : v->text;
 
-    if (v->type != KVS_JSON_STRING && v->type != KVS_JSON_NUMBER) {
-        complain(rd, "indexes must be {name: string, number, or an array of them}");
+    if (v->type != KVS_JSON_STRING && v->type != KVS_JSON_NUMBER && !is_boolean) {
+        complain(rd, "indexes must be {name: string, number, boolean, or an array of them}");
     } else if (w->index_count == KVS_INDEX_KEYS_PER_ITEM_MAX) {
         complain(rd, "an item can have at most 64 index keys");
     } else if (values == NULL) {
         complain(rd, NULL);
     } else {
-        values[w->index_count++] = (struct index_value){.name = name, .value = v->text};
+        values[w->index_count++] = (struct index_value){.name = name, .value = text};
     }
 }
 

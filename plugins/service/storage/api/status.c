@@ -96,9 +96,26 @@ static void put_building(struct kvs_buf *b, const struct part *part)
     kvs_buf_append_str(b, "]");
 }
 
+/* Lists the indexes that leave items out, if there are any. */
+static void put_left_out(struct kvs_buf *b, const struct table *t, const struct part *part)
+{
+    uint32_t listed = 0;
+
+    for (uint32_t i = 0; i < t->secondary_count; i++) {
+        uint64_t count = partition_left_out(part->partition, t->secondaries[i].id);
+
+        if (count > 0) {
+            kvs_buf_append_str(b, listed++ > 0 ? ",{\"index\":" : ",\"left_out\":[{\"index\":");
+            kvs_json_str(b, kvs_slice_str(t->secondaries[i].name));
+            kvs_buf_printf(b, ",\"items\":%" PRIu64 "}", count);
+        }
+    }
+    kvs_buf_append_str(b, listed > 0 ? "]" : "");
+}
+
 /* Writes the state of a partition. digest is NULL if it was not requested. */
-static void put_partition(struct kvs_buf *b, const struct kvs_host *host, const struct part *part,
-                          const char *digest)
+static void put_partition(struct kvs_buf *b, const struct kvs_host *host, const struct table *t,
+                          const struct part *part, const char *digest)
 {
     static const char *const ROLES[] = {"none", "leader", "follower"};
     struct partition_stats st;
@@ -120,6 +137,7 @@ static void put_partition(struct kvs_buf *b, const struct kvs_host *host, const 
                    st.leo - st.hw, st.item_count, st.key_bytes + st.value_bytes, st.memory_bytes,
                    st.reads, st.hits, st.misses, st.evictions, state_of(part, &st));
     put_building(b, part);
+    put_left_out(b, t, part);
     if (digest != NULL) {
         kvs_buf_printf(b, ",\"digest\":%s", digest);
     }
@@ -179,7 +197,7 @@ static void piece_run(struct kvs_task *task)
             return;
         }
         if (part != NULL) {
-            put_partition(&pc->text, host, part, digests ? digest : NULL);
+            put_partition(&pc->text, host, t, part, digests ? digest : NULL);
         }
         if (pc->walk.begun) {
             walk_clear(pc);

@@ -565,6 +565,9 @@ void partition_defer_like(struct partition *p, const struct partition *former);
 /* The name of the i-th index that is still being built, or NULL if there are no more. ret_done is
  * the approximate number of items that it has. */
 const char *partition_building(const struct partition *p, uint32_t i, uint64_t *ret_done);
+/* The number of items with a value at the path of an index that it cannot store. Until a change is
+ * committed, both versions count. */
+uint64_t partition_left_out(const struct partition *p, uint32_t secondary_id);
 /* Returns 0 if the index is unknown, 1 if it is being built, 2 if it is ready. */
 uint32_t partition_secondary_state(struct partition *p, uint32_t secondary_id);
 void partition_limits_set(struct partition *p, const struct table_limits *limits);

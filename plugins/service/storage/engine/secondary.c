@@ -19,6 +19,7 @@
 
 #include "kvs/method.h"
 #include "partition_private.h"
+#include "pointer.h"
 
 /* ---- encoding of values ---------------------------------------------------------------------- */
 
@@ -217,6 +218,11 @@ static int visit_value(void *arg, const struct kvs_json_value *value)
     }
     if (s->def.type == SECONDARY_STRING && value->type == KVS_JSON_STRING) {
         rc = kvs_json_unescape(value->text, key, sizeof key, &len);
+    } else if (s->def.type == SECONDARY_STRING &&
+               (value->type == KVS_JSON_TRUE || value->type == KVS_JSON_FALSE)) {
+        rc = secondary_encode(SECONDARY_STRING,
+                              kvs_slice_str(value->type == KVS_JSON_TRUE ? "true" : "false"), key,
+                              &len);
     } else if (s->def.type == SECONDARY_NUMBER && value->type == KVS_JSON_NUMBER) {
         /* encode_text reads only the number; the rest of the document follows it. */
         rc = encode_text(value->text.ptr, key);
@@ -313,6 +319,11 @@ struct change {
     uint32_t done, limit;
 };
 
+static int is_changed(const struct change *c, const struct secondary *s)
+{
+    return c->only != NULL ? c->only == s : build_has(c->p, s, c->it);
+}
+
 static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
 {
     struct change *c = arg;
@@ -322,7 +333,7 @@ static int add_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     size_t prefix_len;
     void *old;
 
-    if (c->only != NULL ? c->only != s : !build_has(c->p, s, c->it)) {
+    if (!is_changed(c, s)) {
         return 0;
     }
     key = composite(c->p, s->def.type, encoded, item_name(c->it), &prefix_len);
@@ -359,7 +370,7 @@ static int remove_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     size_t prefix_len;
     struct entry *e;
 
-    if (c->only != NULL ? c->only != s : !build_has(c->p, s, c->it)) {
+    if (!is_changed(c, s)) {
         return 0;
     }
     if (c->done++ == c->limit) {
@@ -376,41 +387,60 @@ static int remove_one(void *arg, struct secondary *s, struct kvs_slice encoded)
     return 0;
 }
 
-int secondaries_add(struct partition *p, const struct item *it, uint32_t *ret_left_out)
+/* Counts a version in or out, in those indexes of the change that have left a value of it out. */
+static void count_left_out(const struct change *c, uint32_t left_out, int is_added)
 {
-    struct change c = {.p = p, .it = it};
-    struct visit v = {.p = p, .fn = add_one, .arg = &c};
-    int rc = each_key(it, &v);
+    for (uint32_t i = 0; left_out != 0; i++, left_out >>= 1) {
+        struct secondary *s = c->p->secondaries[i];
+
+        if ((left_out & 1u) != 0 && is_changed(c, s)) {
+            s->left_out = is_added ? s->left_out + 1 : s->left_out - 1;
+        }
+    }
+}
+
+static int add_all(struct change *c, uint32_t *ret_left_out)
+{
+    struct visit v = {.p = c->p, .fn = add_one, .arg = c};
+    int rc = each_key(c->it, &v);
 
     if (ret_left_out != NULL) {
         *ret_left_out |= v.left_out;
     }
-    if (rc != 0) {
-        struct change undo = {.p = p, .it = it, .limit = c.done};
+    if (rc == 0) {
+        count_left_out(c, v.left_out, 1);
+    } else {
+        struct change undo = {.p = c->p, .it = c->it, .only = c->only, .limit = c->done};
 
-        (void)secondaries_each(p, it, remove_one, &undo);
+        (void)secondaries_each(c->p, c->it, remove_one, &undo);
     }
     return rc;
 }
 
+int secondaries_add(struct partition *p, const struct item *it, uint32_t *ret_left_out)
+{
+    return add_all(&(struct change){.p = p, .it = it}, ret_left_out);
+}
+
 int secondary_add(struct partition *p, struct secondary *s, const struct item *it)
 {
-    struct change c = {.p = p, .it = it, .only = s};
-    int rc = secondaries_each(p, it, add_one, &c);
-
-    if (rc != 0) {
-        struct change undo = {.p = p, .it = it, .only = s, .limit = c.done};
-
-        (void)secondaries_each(p, it, remove_one, &undo);
-    }
-    return rc;
+    return add_all(&(struct change){.p = p, .it = it, .only = s}, NULL);
 }
 
 void secondaries_remove(struct partition *p, const struct item *it)
 {
     struct change c = {.p = p, .it = it, .limit = UINT32_MAX};
+    struct visit v = {.p = p, .fn = remove_one, .arg = &c};
 
-    (void)secondaries_each(p, it, remove_one, &c);
+    (void)each_key(it, &v);
+    count_left_out(&c, v.left_out, 0);
+}
+
+uint64_t partition_left_out(const struct partition *p, uint32_t secondary_id)
+{
+    const struct secondary *s = secondary_find(p, secondary_id);
+
+    return s == NULL ? 0 : s->left_out;
 }
 
 struct has {

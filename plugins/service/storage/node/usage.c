@@ -96,6 +96,7 @@ void usage_show(struct storage *s)
         if (series[0] == NULL) {
             series_begin(s, series, place < NAMED_MAX ? u->name : OTHERS);
         }
+        left_out_show(s, u);
         usage_sum(s, u, now);
         for (uint32_t i = 0; i < USAGE_COUNT; i++) {
             if (now[i] > u->shown[i]) {
@@ -130,6 +131,7 @@ static void usage_retire(struct storage *s, struct usage **at)
     struct usage *u = *at;
 
     series_end(s, u->series);
+    left_out_end(s, u);
     *at = u->next;
     u->next = s->usages.spare;
     s->usages.spare = u;

@@ -17,7 +17,13 @@
 struct usage_cell {
     struct kvs_operations calls;
     uint64_t hits, misses, evictions;
-    uint64_t apart[7]; /* keeps loops from sharing a cache line */
+    uint64_t left_out[KVS_INDEX_COUNT_MAX]; /* items, for each index of the table */
+    uint64_t apart[7];                      /* keeps loops from sharing a cache line */
+};
+
+struct left_out_series {
+    struct kvs_metric_ref *ref; /* NULL: none */
+    uint32_t index_id;
 };
 
 struct usage {
@@ -27,6 +33,7 @@ struct usage {
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
     struct kvs_metric_ref *series[USAGE_COUNT]; /* NULL: the table has none of its own */
     uint64_t shown[USAGE_COUNT];                /* the sums as far as the metrics have them */
+    struct left_out_series left_out[KVS_INDEX_COUNT_MAX];
 
     uint64_t inherited[USAGE_COUNT]; /* atomic; the part of the sums that is from former tables */
     struct usage_cell cells[];       /* [loop_count] */
@@ -41,6 +48,12 @@ void usage_fini(struct storage *s);
 uint64_t usage_of_part(const struct table *t, struct part *part, const struct partition_stats *st);
 /* Writes the counters of a table as a JSON object. */
 void usage_put(struct kvs_buf *b, const struct storage *s, const struct table *t);
+
+/* The items that indexes leave out (left_out.c). Each loop counts those of its partitions; loop 0
+ * shows the sums as metrics, and ends these when the table is gone. */
+void left_out_count(const struct loop *l, const struct table *t);
+void left_out_show(struct storage *s, struct usage *u);
+void left_out_end(struct storage *s, struct usage *u);
 
 /* Has a client's request counted for this table when it completes. */
 static inline void usage_charge(struct kvs_request *req, const struct table *t)
