@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: MIT
+import static kvs.client.Option.contentType;
 import static kvs.client.Option.eq;
 import static kvs.client.Option.idempotencyKey;
 import static kvs.client.Option.partitionKey;
@@ -14,13 +15,18 @@ import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.DayOfWeek;
 import java.time.Duration;
+import java.time.Instant;
+import java.time.LocalDate;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Random;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import java.util.logging.Logger;
@@ -142,6 +148,31 @@ final class TestJava {
         check(lines, List.of("eq is given twice: only the last one counts"));
     }
 
+    private static void objectsSelectWhatTheyHaveStored(Table table) {
+        Random chance = new Random(System.getenv().getOrDefault("KVS_SEED", "1").hashCode());
+        long number = chance.nextLong();
+        for (Object thing : List.of(DayOfWeek.of(1 + chance.nextInt(7)), new UUID(number, number),
+                     Instant.ofEpochMilli(number), LocalDate.ofEpochDay(number % 100_000),
+                     chance.nextBoolean(), number, BigInteger.valueOf(number).pow(3),
+                     BigDecimal.valueOf(number, 30), chance.nextFloat(), 1.0 / number)) {
+            String index = thing instanceof Number ? "total" : "customer";
+            table.put("found", Map.of(index, thing));
+            check(List.of(thing, table.query(index, eq(thing)).stream().count()),
+                    List.of(thing, 1L));
+        }
+        List<String> lines = new ArrayList<>();
+        Logger logger = Logger.getLogger("kvs");
+        logger.setFilter(line -> !lines.add(line.getMessage()));
+        for (int i = 0; i < 2; i++) {
+            table.put("found", "{\"a\":NaN}", contentType("application/json"));
+            table.put("found", Map.of("customer", "\uD83D"));
+        }
+        logger.setFilter(null);
+        check(lines.size(), 2);
+        check(lines.get(0).contains("not valid JSON") && lines.get(1).contains("surrogate"), true);
+        table.delete("found");
+    }
+
     private static void manyAtOnce(Client client, Table table) {
         table.delete("n");
         List<CompletableFuture<Long>> sums = new ArrayList<>();
@@ -250,6 +281,7 @@ final class TestJava {
         wrongArguments(client, table);
         aValueThatFitsNoIndexIsLoggedOnce(client.table("t"));
         aSecondEqIsLogged(client.table("t"));
+        objectsSelectWhatTheyHaveStored(client.table("t"));
         manyAtOnce(client, table);
         concurrentUpdatesAllCount(client, table);
         anUpdateDoesNotRestoreADeletedItem(table);

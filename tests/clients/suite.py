@@ -9,7 +9,9 @@ makes the calls of live.toml on a real server."""
 import argparse
 import asyncio
 import json
+import os
 import pathlib
+import random
 import re
 import sys
 import time
@@ -23,6 +25,7 @@ TIMEOUT = 20000  # ms; for calls that should end earlier
 STUCK = 120  # seconds until an adapter that does not answer is given up
 LARGE = "x" * (12 << 20)  # for "$large"; more than the system buffers
 SPARSE = "\\u0001" * (3 << 20)  # for "$sparse", in JSON; as text it fits into no batch
+ODD = " +%&=?#/\\\"'.,;\t\n\x01\x7f\xe9\u0301\u2028\ufeff\ufffd\U0001f600"
 
 Ask = Callable[[Json], Awaitable[Any]]
 
@@ -117,6 +120,30 @@ async def play_live(situation: Json, url: str, ask: Ask) -> list[str]:
     return list(differences(situation["gives"], got))
 
 
+def odd_texts(seed: int) -> Json:
+    """Returns a situation that stores random text in every role, and selects by it."""
+    chance = random.Random(seed)
+    calls: list[Any] = []
+    gives: list[Any] = []
+    for number in range(12):
+        text = "".join(chance.choices(ODD, k=6)) + f"~{number};"
+        value = json.dumps({"customer": text}, ensure_ascii=chance.random() < 0.5)
+        options = {"partition_key": text}
+        for call, result in (
+            (["put_json", text, value], "*"),
+            (["query", "customer", {"eq": text}], [text]),
+            (["list", text], [text]),
+            (["delete", text], True),
+            (["put", "odd", "v", options | {"indexes": {"tag": text}}], "*"),
+            (["query", "tag", {"start": text, "end": text + "!"}], ["odd"]),
+            (["list", "odd", options | {"exact": True}], ["odd"]),
+            (["delete", "odd", options], True),
+        ):
+            calls.append(call)
+            gives.append(result)
+    return {"is": f"odd text is found again, seed {seed}", "calls": calls, "gives": gives}
+
+
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -146,6 +173,8 @@ async def main() -> bool:
     options = parse_arguments()
     name = "live.toml" if options.live else "situations.toml"
     table = tomllib.loads((pathlib.Path(__file__).parent / name).read_text("utf-8"))
+    if options.live:
+        table["situation"].append(odd_texts(int(os.environ.get("KVS_SEED", 1))))
     situations = [
         situation
         for situation in table["situation"]

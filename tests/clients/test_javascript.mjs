@@ -2,6 +2,7 @@
 // Tests of what only the JavaScript client has. KVS_URL is the address of a real server.
 import assert from 'node:assert/strict';
 import { execFile, execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import { after, test } from 'node:test';
@@ -39,6 +40,49 @@ test('an array as eq causes one warning', (t) => {
   table.query('tag', { eq: ['a', 'b'] });
   table.query('tag', { eq: ['a', 'b'] });
   assert.equal(warn.mock.callCount(), 1);
+});
+
+test('objects select what they have stored, or cause a warning', async (t) => {
+  const warn = t.mock.method(console, 'warn', () => {});
+  const said = (words) =>
+    warn.mock.calls.filter((call) => call.arguments[0].includes(words)).length;
+  const seed = process.env.KVS_SEED ?? '1';
+  const number = createHash('sha256').update(seed).digest().readBigInt64BE();
+  const found = client.table('t');
+  const finds = async (index, options) =>
+    !(await found.query(index, options).next()).done;
+  class Day {
+    date = new Date(Number(number >> 24n));
+    toJSON = () => this.date.toISOString();
+    toString = () => this.date.toUTCString();
+  }
+  for (const [index, thing] of [
+    ['customer', new Day()],
+    ['customer', new URL(`https://example.com/${number} ?`)],
+    ['customer', { toJSON: () => `${number}` }],
+    ['customer', number > 0n],
+    ['total', { toJSON: () => Number(number), toString: () => 'much' }],
+    ['total', number],
+    ['total', number ** 3n],
+    ['total', 1 / Number(number)],
+  ]) {
+    await found.put('found', { [index]: thing });
+    assert.ok(await finds(index, { eq: thing }), String(thing));
+  }
+  assert.equal(warn.mock.callCount(), 0);
+
+  await found.put('found', { customer: String(new Day()) });
+  assert.ok(await finds('customer', { eq: new Day() }));
+  assert.ok(await finds('customer', { start: new Day() }));
+  assert.equal(said('a Day selects items by its toString()'), 1);
+
+  const cut = '\u{1F600}'.slice(0, 1);
+  await found.put('found', cut);
+  assert.equal(said('surrogate pair, which is stored as'), 1);
+  await found.put('found', { preview: cut });
+  await found.batch().put('found', { preview: cut }).run();
+  assert.equal(said('not valid JSON'), 1);
+  await found.delete('found');
 });
 
 test('arguments in the wrong place are refused', async () => {

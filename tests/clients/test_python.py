@@ -6,6 +6,8 @@ KVS_URL is the address of a real server."""
 import asyncio
 import contextlib
 import datetime
+import decimal
+import enum
 import importlib.util
 import inspect
 import io
@@ -13,6 +15,7 @@ import json
 import os
 import pathlib
 import pickle
+import random
 import re
 import signal
 import socket
@@ -20,6 +23,7 @@ import threading
 import unittest
 import unittest.mock
 import urllib.request
+import uuid
 import warnings
 from typing import Any, Callable
 
@@ -176,12 +180,63 @@ class Client(unittest.TestCase):
     def test_doubtful_bounds_work_with_one_warning(self):
         self.client.create_table("bounds", partitions=1, indexes={"s": "/s"})
         table = self.client.table("bounds")
-        for bound in (datetime.datetime(2025, 6, 1, 12), ("ab", "cd")):
+        for bound in (
+            datetime.datetime(2025, 6, 1, 12),
+            ("ab", "cd"),
+            True,
+            enum.Enum("Plain", {"A": "a"}).A,
+            enum.Enum("Text", {"A": "a"}, type=str).A,
+        ):
             table.put("k", {"s": str(bound)})
             with self.assertLogs("kvs", "WARNING") as logs:
                 for _ in range(2):
                     self.assertEqual(len(list(table.query("s", eq=bound))), 1)
             self.assertEqual(sum("its str()" in line for line in logs.output), 1)
+
+    def test_objects_select_what_they_have_stored(self):
+        chance = random.Random(os.environ.get("KVS_SEED", "1"))
+        name, number = f"v{chance.random()}", chance.getrandbits(63)
+        self.client.create_table("found", indexes={"s": "/s", "n": "/n:number"})
+        table = self.client.table("found")
+        text = enum.Enum("Text", {"A": name}, type=str).A
+        for index, thing in (
+            ("s", text),
+            ("s", chance.random() < 0.5),
+            ("n", enum.IntEnum("Whole", {"A": number}).A),
+            ("n", enum.Enum("Real", {"A": chance.random()}, type=float).A),
+            ("n", -number),
+            ("n", number**3),
+            ("n", chance.random() * 1e-30),
+        ):
+            table.put("k", {index: thing})
+            self.assertEqual(len(list(table.query(index, eq=thing))), 1, thing)
+        table.put(text, "v", partition_key=text)
+        for items in (
+            table.list(text),
+            table.list(bytearray(name.encode())),
+            table.list(start=text, end=name + "!"),
+            table.list(partition_key=text, exact=True),
+        ):
+            self.assertEqual([item.key for item in items], [name])
+        for thing in (
+            uuid.UUID(int=number),
+            decimal.Decimal(number) / 100,
+            datetime.date.fromordinal(1 + number % 800_000),
+        ):
+            self.assertRaises(TypeError, table.put, "k", {"s": thing})
+            table.put("k", {"s": str(thing)})
+            self.assertEqual(len(list(table.query("s", eq=thing))), 1, thing)
+
+    def test_a_value_that_is_not_json_causes_one_warning(self):
+        for batch in (False, True):
+            with kvs.connect(URL) as client, self.assertLogs("kvs") as logs:
+                table = client.table("python")
+                for _ in range(2):
+                    to = table.batch() if batch else table
+                    done = to.put("k", '{"a":NaN}', content_type="application/json")
+                    self.assertTrue(done.run() if batch else done)
+            self.assertEqual(sum("not valid JSON" in x for x in logs.output), 1)
+        self.table.delete("k")
 
     def test_durations(self):
         for given, ms in (

@@ -101,6 +101,7 @@ export class BatchRequest {
         this.successes.set(index, this.operations[index]!.parseSuccess(line));
         this.failures.delete(index);
         this.table.session.warnNotIndexed(this.table.name, line.not_indexed);
+        this.table.session.warnNotJson(this.table.name, line.not_json);
         return;
       }
       const failure = Reply.fromFailedLine(line, reply);

@@ -107,7 +107,7 @@ export interface ListOptions extends Named, CallOptions {
 
 export interface QueryOptions extends ListOptions {
   /** Only items with this value. */
-  eq?: Key | number | bigint;
+  eq?: Key | number | bigint | boolean;
   descending?: boolean;
 }
 

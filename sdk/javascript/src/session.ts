@@ -94,6 +94,17 @@ export class Session {
     }
   }
 
+  /** Logs, once for each table, that a value is not what its content type
+   * says. */
+  warnNotJson(table: string, why?: string): void {
+    if (why === undefined || this.warned.has(table)) return;
+    this.warned.add(table);
+    console.warn(
+      `kvs: an item was stored in ${table}, but its value is not valid JSON, ` +
+        `so queries may not find it: ${why}`,
+    );
+  }
+
   /** Resolves to a successful response, or rejects with a KvsError. `left` is
    * for requests of a call that has already used a part of its timeout. */
   async call(

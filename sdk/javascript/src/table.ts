@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-import { checkBounds, checkEq, checkOptions } from './arguments.js';
+import { checkOptions } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
 import { Batch } from './batch.js';
 import type { Scope } from './cancel.js';
@@ -29,6 +29,7 @@ import type {
 } from './options.js';
 import type { Reply } from './reply.js';
 import { LONG_POLL_MAX, pageParser, Request } from './request.js';
+import { boundOf, Selection } from './selection.js';
 import type { Session } from './session.js';
 import { WriteSharing } from './share.js';
 import { now, type Header } from './transport.js';
@@ -230,9 +231,8 @@ export class Table<T = any> {
    * in the meantime may or may not be included. */
   list(prefix?: Key, options: ListOptions = {}): AsyncGenerator<Item<T>, void> {
     checkOptions('list', options);
-    const { start, end } = options;
-    checkBounds([prefix, start, end]);
-    return this.iterate('/items', { prefix, start, end }, options);
+    const selection = Selection.ofKeys(prefix, options.start, options.end);
+    return this.iterate('/items', selection, options);
   }
 
   /** Iterates over the items with the value `eq`, or in the range from `start`
@@ -248,10 +248,8 @@ export class Table<T = any> {
     if (eq === null || ('eq' in options && eq === undefined && !hasRange)) {
       throw new InvalidRequest(`eq is ${eq}. To get all items, leave it out`);
     }
-    checkEq(eq);
-    checkBounds([from, to]);
-    const bounds = { eq, from, to, order: descending ? 'desc' : undefined };
-    return this.iterate(`/indexes/${escape(index)}/items`, bounds, options);
+    const selection = Selection.ofIndex(eq, from, to, descending);
+    return this.iterate(`/indexes/${escape(index)}/items`, selection, options);
   }
 
   /** Follows the changes of a table: `for await (const change of await
@@ -261,8 +259,8 @@ export class Table<T = any> {
     checkOptions('watch', options);
     const { after = '', values = true, signal } = options;
     if (prefix === undefined) prefix = (options as { prefix?: Key }).prefix;
-    checkBounds([prefix]);
-    const path = `${this.path}/changes${query({ values, prefix })}`;
+    const parameters = query({ values, prefix: boundOf(prefix) });
+    const path = `${this.path}/changes${parameters}`;
     const watch = new Watch<T>(this.withSignal(signal), path, after);
     if (!after) await watch.poll(0);
     return watch;
@@ -389,6 +387,7 @@ export class Table<T = any> {
       const reply = await this.call(request);
       const indexes = reply.headers['kvs-not-indexed']?.split(', ');
       this.session.warnNotIndexed(this.name, indexes);
+      this.session.warnNotJson(this.name, reply.headers['kvs-not-json']);
       return reply;
     } catch (e) {
       if (e instanceof NotFound && e.code === 'not_found') return undefined;
@@ -397,6 +396,28 @@ export class Table<T = any> {
   }
 
   private async *iterate(
+    rest: string,
+    selection: Selection,
+    options: ListOptions,
+  ): AsyncGenerator<Item<T>, void> {
+    let isEmpty = true;
+    for await (const item of this.pages(rest, selection.bounds, options)) {
+      isEmpty = false;
+      yield item;
+    }
+    if (!isEmpty || !selection.asText) return;
+    try {
+      for await (const item of this.pages(rest, selection.asText, options)) {
+        selection.warnFoundAsText();
+        yield item;
+      }
+    } catch (e) {
+      // An index of numbers refuses the text.
+      if (!(e instanceof InvalidRequest)) throw e;
+    }
+  }
+
+  private async *pages(
     rest: string,
     bounds: Record<string, unknown>,
     {

@@ -22,6 +22,15 @@ const UNITS: Record<string, number> = {
 };
 const LONE_SURROGATE = /\p{Surrogate}/gu;
 
+const warned = new Set<string>();
+
+/** Logs a message, unless this program has logged it before. */
+export function warnOnce(message: string): void {
+  if (warned.has(message)) return;
+  warned.add(message);
+  console.warn(`kvs: ${message}`);
+}
+
 /** An item as read from a server. */
 export class Item<T = any> {
   /** The key as a string. If it is not UTF-8, use `keyBytes`. */
@@ -111,7 +120,15 @@ export function putBase64(
 /** Returns the bytes or text to store, and the content type. Everything except
  * strings and bytes becomes JSON. */
 export function encode(value: unknown, contentType?: string): [Data, string] {
-  if (typeof value === 'string') return [value, contentType ?? TEXT];
+  if (typeof value === 'string') {
+    if (value.search(LONE_SURROGATE) >= 0) {
+      warnOnce(
+        'a value contains half of a surrogate pair, which is stored as U+FFFD: ' +
+          'cut text between whole characters',
+      );
+    }
+    return [value, contentType ?? TEXT];
+  }
   if (value instanceof ArrayBuffer) value = new Uint8Array(value);
   if (isBytes(value)) return [value, contentType ?? 'application/octet-stream'];
   return [toJson(value), contentType ?? 'application/json'];

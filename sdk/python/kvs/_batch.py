@@ -361,9 +361,7 @@ class BatchRequest:
             if line["status"] < 400:
                 self._successes[index] = operation.parse_success(line)
                 self._failures.pop(index, None)
-                if "not_indexed" in line:
-                    session = self._table.calls.current()
-                    session.warn_not_indexed(self._table.name, line["not_indexed"])
+                self._pass_on_hints(line)
                 continue
             failure = Reply.from_failed_line(line, reply)
             if earlier := self._failures.get(index):
@@ -379,6 +377,13 @@ class BatchRequest:
                 f for f in transient if f.outcome(doubt) != _errors.NOT_APPLIED
             ]
         return transient[0] if transient else None
+
+    def _pass_on_hints(self, line: Dict[str, Any]) -> None:
+        table = self._table
+        if "not_indexed" in line:
+            table.calls.current().warn_not_indexed(table.name, line["not_indexed"])
+        if "not_json" in line:
+            table.calls.current().warn_not_json(table.name, line["not_json"])
 
     def _error(self, index: int) -> Error:
         failure = self._failures[index]

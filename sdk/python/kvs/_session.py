@@ -91,6 +91,17 @@ class Session:
                     index,
                 )
 
+    def warn_not_json(self, table: str, why: str) -> None:
+        """Logs, once for each table, that a value is not what its content type says."""
+        if (table, "") not in self._warned:
+            self._warned.add((table, ""))
+            logger.warning(
+                "an item was stored in %s, but its value is not valid JSON, so queries "
+                "may not find it: %s",
+                table,
+                why,
+            )
+
     async def call(
         self, request: Request, timeout: float, deadline: Optional[float] = None
     ) -> Reply:
@@ -219,6 +230,8 @@ class Session:
         self._loader.observe(reply)
         if request.table and (indexes := reply.headers.get("kvs-not-indexed")):
             self.warn_not_indexed(request.table, indexes.split(", "))
+        if request.table and (why := reply.headers.get("kvs-not-json")):
+            self.warn_not_json(request.table, why)
         verdict = reply
         if reply.ok and request.parse is not None:
             try:

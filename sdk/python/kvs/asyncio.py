@@ -14,7 +14,6 @@ The module kvs has the same methods for threads: they call these, and block."""
 from __future__ import annotations
 
 import contextlib
-import datetime
 import json
 import re
 import ssl
@@ -28,6 +27,7 @@ from ._lock import Lock as Lock
 from ._operation import Operation
 from ._reply import Reply
 from ._request import LONG_POLL_MAX, Request, format_header, page_parser, table_path
+from ._selection import Selection
 from ._session import Sessions, Settings
 from ._streams import StreamPool
 from ._update import encode_like, inherit
@@ -41,7 +41,6 @@ from ._values import (
     key_text,
     milliseconds,
     seconds,
-    text_bytes,
     ttl_text,
 )
 from ._watch import Watch as Watch
@@ -586,18 +585,7 @@ class Table:
         values: bool,
         limit: int,
     ) -> AsyncIterator[Item]:
-        for name, bound in dict(bounds, partition_key=partition_key).items():
-            if name != "eq" and isinstance(bound, (bool, dict, list, set, tuple)):
-                raise _errors.InvalidRequest(
-                    f"{bound!r} cannot select items: use str, bytes or a number"
-                )
-            if isinstance(bound, (dict, list, set, frozenset, tuple)):
-                self.calls.current().warn_as_text(bound, "query each value separately")
-            elif isinstance(bound, datetime.datetime):
-                self.calls.current().warn_as_text(
-                    bound, "pass isoformat(), str() or timestamp(), as in the items"
-                )
-        parameters = dict(
+        given = dict(
             bounds,
             partition_key=partition_key,
             exact="true" if exact else None,
@@ -605,11 +593,19 @@ class Table:
             limit=limit,
             values=None if values else "false",
         )
-        encoded = {
-            name: value if isinstance(value, bytes) else text_bytes(str(value), name)
-            for name, value in parameters.items()
-            if value is not None
-        }
+        selection = Selection(given, self.calls.current())
+        is_empty = True
+        async for item in self._pages(rest, selection.as_stored):
+            is_empty = False
+            yield item
+        if is_empty and selection.as_text != selection.as_stored:
+            # An index of numbers refuses the text.
+            with contextlib.suppress(_errors.InvalidRequest):
+                async for item in self._pages(rest, selection.as_text):
+                    selection.warn_found_as_text()
+                    yield item
+
+    async def _pages(self, rest: str, encoded: Dict[str, bytes]) -> AsyncIterator[Item]:
         first_path = path = table_path(self.name, rest, **encoded)
         deadline = self._deadline()  # for the next item: pages may be empty
         while True:

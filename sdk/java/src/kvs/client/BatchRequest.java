@@ -97,6 +97,7 @@ final class BatchRequest {
             if (line.get("not_indexed") instanceof List<?> indexes) {
                 table.session.warnNotIndexed(table.name, indexes);
             }
+            table.session.warnNotJson(table.name, line.get("not_json"));
         } else {
             failures[index] = Reply.fromFailedLine(line, reply);
             failures[index].doubt = earlier != null && (earlier.doubt || earlier.isAmbiguous());

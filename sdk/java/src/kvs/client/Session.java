@@ -54,6 +54,16 @@ final class Session {
         }
     }
 
+    /** Logs, once for each table, that a value is not what its content type says. */
+    void warnNotJson(String table, Object why) {
+        if (why != null && warned.add(table)) {
+            LOG.log(Level.WARNING,
+                    "an item was stored in {0}, but its value is not valid JSON, so queries may "
+                            + "not find it: {1}",
+                    table, why);
+        }
+    }
+
     /** Returns the deadline of a call that begins now. */
     static long deadline(long callTimeout) {
         return Clock.now() + Math.min(callTimeout, TIMEOUT_MS_MAX);

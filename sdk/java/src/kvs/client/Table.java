@@ -362,6 +362,7 @@ public final class Table {
         if (indexes != null) {
             session.warnNotIndexed(name, List.of(indexes.split(", ")));
         }
+        session.warnNotJson(name, reply.headers.get("kvs-not-json"));
         return reply;
     }
 

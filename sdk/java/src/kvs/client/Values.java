@@ -20,6 +20,7 @@ public final class Values {
      */
     private static final char BYTE = 0xDC00;
     private static final int KEY_SIZE_MAX = 1024;
+    private static volatile boolean hasWarnedOfSurrogate;
 
     private Values() {}
 
@@ -53,11 +54,31 @@ public final class Values {
         if (value instanceof byte[] bytes) {
             encoded = new Encoded(bytes, "application/octet-stream");
         } else if (value instanceof CharSequence) {
-            encoded = new Encoded(value.toString().getBytes(UTF_8), "text/plain; charset=utf-8");
+            encoded = new Encoded(valueBytes(value.toString()), "text/plain; charset=utf-8");
         } else {
-            encoded = new Encoded(Json.write(value).getBytes(UTF_8), "application/json");
+            encoded = new Encoded(valueBytes(Json.write(value)), "application/json");
         }
         return contentType == null ? encoded : new Encoded(encoded.data(), contentType);
+    }
+
+    private static byte[] valueBytes(String text) {
+        if (!hasWarnedOfSurrogate && hasLoneSurrogate(text)) {
+            hasWarnedOfSurrogate = true;
+            Session.LOG.log(System.Logger.Level.WARNING,
+                    "a value contains half of a surrogate pair, which is stored as a question "
+                            + "mark: cut text between whole characters");
+        }
+        return text.getBytes(UTF_8);
+    }
+
+    private static boolean hasLoneSurrogate(String text) {
+        for (int i = 0; i < text.length(); i++) {
+            if (Character.isSurrogate(text.charAt(i))
+                    && Character.isBmpCodePoint(text.codePointAt(i++))) {
+                return true;
+            }
+        }
+        return false;
     }
 
     static Kind kindOf(String contentType) {
