@@ -47,6 +47,14 @@ static const char *key_take(const struct reading *rd, const struct kvs_slice *pa
     return NULL;
 }
 
+/* Whether a program that reads this number would write it differently: 1.0, 1.50, 1e3 or -0. */
+static int is_spelled_oddly(struct kvs_slice number)
+{
+    return memchr(number.ptr, 'e', number.len) != NULL ||
+           memchr(number.ptr, 'E', number.len) != NULL || kvs_slice_eq_str(number, "-0") ||
+           (memchr(number.ptr, '.', number.len) != NULL && number.ptr[number.len - 1] == '0');
+}
+
 const char *item_of_object(const struct reading *rd, struct kvs_slice text, struct item *ret)
 {
     struct kvs_slice parts[KEYS_MAX] = {{NULL, 0}};
@@ -70,6 +78,12 @@ const char *item_of_object(const struct reading *rd, struct kvs_slice text, stru
             }
             if (f->role == ROLE_KEY) {
                 parts[i] = m.v.text;
+            }
+            if (f->role == ROLE_KEY && m.v.type == KVS_JSON_NUMBER && is_spelled_oddly(m.v.text)) {
+                reading_warn(rd,
+                             "its '%s' is written like 1.0 or 1e3, and so is its key; a program "
+                             "that asks for 1 or 1000 will not find it",
+                             f->name);
             }
             deadline = f->role == ROLE_EXPIRES ? m : deadline;
             ignores |= f->role == ROLE_IGNORE;

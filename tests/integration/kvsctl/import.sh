@@ -84,6 +84,12 @@ gzip <rows | kvsctl import towns --key id >said
 head -n 3 rows | kvsctl import towns --key id >said 2>&1
 warned 'line 2 and 1 more: index zip cannot hold its value'
 printf 'id,a,b,c\nx,1,"2",true\n' | takes types 'x {"id":"x","a":"1","b":2,"c":true}' --key id --types a=text,B=number,c=json
+for number in 1.0 1.50 1e3 -0; do
+    echo "{\"id\":$number}" | kvsctl import t --key id >said 2>&1
+    warned "its 'id' is written like 1.0 or 1e3"
+done
+printf '{"id":%s}\n' 10 0.5 '"1.0"' | kvsctl import t --key id >said 2>&1
+! grep 'is written like' said || fail "it warns of keys that a program would ask for"
 printf 'id,a\nx,one\n' | refuses 'a word in numbers' "line 2: its 'a' is not a number" --key id --types a=number
 printf 'id,a\nx,1\ny,NA\nz,3\n' | takes 'a gap' $'x {"id":"x","a":1}\ny {"id":"y","a":"NA"}\nz {"id":"z","a":3}' --key id
 warned "line 3: its 'a' is not a number"
