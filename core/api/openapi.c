@@ -110,6 +110,14 @@ static void put_params(struct kvs_buf *b, const struct kvs_method *m)
  * described in words. */
 #define LINES "application/x-ndjson"
 
+/* The schema of a body that the method takes as it is. */
+static const char *schema_of_any(struct kvs_slice type)
+{
+    return kvs_slice_eq_str(type, "application/json") ? "{}"
+           : kvs_slice_eq_str(type, "text/plain")     ? "{\"type\":\"string\"}"
+                                                  : "{\"type\":\"string\",\"format\":\"binary\"}";
+}
+
 static void put_content(struct kvs_buf *b, const char *types, const char *schema)
 {
     kvs_buf_append_str(b, "\"content\":{");
@@ -125,6 +133,8 @@ static void put_content(struct kvs_buf *b, const char *types, const char *schema
                            schema);
         } else if (schema != NULL) {
             kvs_buf_printf(b, "\"schema\":{\"$ref\":\"#/components/schemas/%s\"}", schema);
+        } else if (!any && strchr(types, '*') != NULL) {
+            kvs_buf_printf(b, "\"schema\":%s", schema_of_any(kvs_slice(p, n)));
         }
         kvs_buf_append_str(b, "}");
         p += n;
@@ -287,7 +297,10 @@ static void put_method(struct kvs_buf *b, const struct kvs_method *m)
         if ((m->flags & 3u) == KVS_METHOD_BODY_REQUIRED) {
             kvs_buf_append_str(b, "\"required\":true,");
         }
-        put_content(b, m->body_types, m->body_schema);
+        /* A generated client sends the first type, even if that is a wildcard. */
+        put_content(b,
+                    strcmp(m->body_types, "*") == 0 ? "application/octet-stream *" : m->body_types,
+                    m->body_schema);
         kvs_buf_append_str(b, "}");
     }
     put_answers(b, m);

@@ -217,7 +217,7 @@ static int type_accepted(const char *accepted, struct kvs_slice given)
 {
     struct kvs_slice type = given.len == 0 ? given : kvs_list_next(&given, ';');
 
-    if (strcmp(accepted, "*") == 0) {
+    if (strchr(accepted, '*') != NULL) {
         return 1;
     }
     for (const char *p = accepted; *p != '\0'; p += strspn(p, " ")) {

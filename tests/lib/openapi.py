@@ -83,7 +83,9 @@ class Document:
             if "default" in p["schema"]:
                 self.fits(f"{where} {p['name']}", p["schema"]["default"], p["schema"])
         if "requestBody" in operation:
-            self.sound_content(where, operation["requestBody"]["content"])
+            content = operation["requestBody"]["content"]
+            self.sound_content(where, content)
+            check("*" not in next(iter(content)), f"{where}: a generated client would send a wildcard as Content-Type")
         check(operation["responses"], f"{where}: no responses")
         for status, response in operation["responses"].items():
             check(re.fullmatch(r"[1-5]\d\d|default", status), f"{where}: status {status}")

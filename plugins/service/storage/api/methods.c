@@ -316,8 +316,9 @@ static const struct kvs_answer STATUS_ANSWERS[] = {
 const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
     KVS_METHOD("items.put", PUT, "/v1/tables/{table}/items/{key}", WRITER, items_put,
                .flags = KVS_METHOD_BODY_OPTIONAL | KVS_METHOD_WRITE, KVS_PARAMS(PUT_PARAMS),
-               KVS_ANSWERS(PUT_ANSWERS), .body_types = "*", .body_size_max = KVS_VALUE_SIZE_MAX,
-               .summary = "Write one item",
+               KVS_ANSWERS(PUT_ANSWERS),
+               .body_types = "application/json text/plain application/octet-stream *",
+               .body_size_max = KVS_VALUE_SIZE_MAX, .summary = "Write one item",
                .help = "The body is the value, which can be any bytes. The response is sent once "
                        "the write is durable, unless acks=none."),
     KVS_METHOD("items.get", GET, "/v1/tables/{table}/items/{key}", VIEWER, items_get,
