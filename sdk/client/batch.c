@@ -5,7 +5,8 @@
  * The operations are first written as lines of text. If there is a map, the lines of each partition
  * form a part, and the parts are sent to their leaders in parallel. A part that is too long for one
  * request is sent in several, one after the other, because its operations must take effect in
- * order. If one of these requests fails as a whole, the following ones are not sent.
+ * order. If one of these requests fails as a whole, the following ones are not sent. Gets that did
+ * not fit into a response are the *rest* of its request, and are sent again before the next one.
  *
  * The call has one idempotency key, from which the keys of its requests are derived. If the caller
  * repeats the same operations with the same key, the requests must be the same as before, with or
@@ -16,7 +17,8 @@
 #include "client_private.h"
 
 #define REQUEST_BYTES_MAX (KVS_BATCH_BODY_SIZE_MAX - 4096u)
-#define KEY_SIZE_MAX      96u /* a suffix is added; the result has at most 128 bytes */
+#define REST_BYTES_MAX    "33554432" /* of a response; the largest item fits, even in base64 */
+#define KEY_SIZE_MAX      96u        /* a suffix is added; the result has at most 128 bytes */
 #define END               UINT32_MAX
 
 enum form { FORM_WHOLE, FORM_SPLIT };
@@ -32,9 +34,10 @@ static const struct {
 
 struct line {
     size_t at, len;             /* where the line is in `text` */
-    size_t place, place_len;    /* where its partition key is in `text` */
+    size_t place, place_len;    /* where its partition key is; its key follows, up to `at` */
     uint32_t next;              /* next line of the same part, or END */
     uint32_t is_read, is_wrong; /* is_wrong: refused before sending */
+    uint32_t has_own_result;    /* and not that of a whole request */
     uint32_t doubt;             /* an earlier response left open whether it was applied */
 };
 
@@ -44,6 +47,7 @@ struct part {
     uint32_t first, last;       /* lines that were not sent yet */
     uint32_t from, count;       /* lines of the request in progress */
     uint32_t number;            /* number of the request */
+    uint32_t rest;              /* the number of its lines if it is a rest, otherwise 0 */
     struct kvs_result *results; /* results of the lines in progress, once they have been read */
     /* The attempt that returned them, and whether an earlier one may have been executed, too. */
     uint32_t attempt, doubt;
@@ -81,30 +85,31 @@ static void batch_drop(struct call *call)
 
 /* ---- the end --------------------------------------------------------------------------------- */
 
-/* Returns the result that stands for the whole batch, or NULL if it is empty: the first failure, or
- * for an atomic batch the one that has caused the others. */
-static const struct kvs_result *decisive(const struct batch *b)
+/* Returns the operation whose result stands for the whole batch: the first failure, or for an
+ * atomic batch the one that has caused the others. */
+static uint32_t decisive(const struct batch *b)
 {
-    const struct kvs_result *first = NULL;
+    uint32_t first = END;
 
     for (uint32_t i = 0; i < b->count; i++) {
         const struct kvs_result *r = b->results[i];
         int is_effect =
-            strcmp(r->problem, "conflict") == 0 || (b->lines[i].is_read && r->status == 404);
+            (b->flags & KVS_BATCH_ALL_OR_NONE) != 0 && strcmp(r->problem, "conflict") == 0;
 
-        if (r->code != 0 && ((b->flags & KVS_BATCH_ALL_OR_NONE) == 0 || !is_effect)) {
-            return r;
+        if (r->code != 0 && !is_effect) {
+            return i;
         }
-        first = first == NULL && r->code != 0 ? r : first;
+        first = first == END && r->code != 0 ? i : first;
     }
-    return first != NULL || b->count == 0 ? first : b->results[0];
+    return first == END ? 0 : first;
 }
 
 static void batch_done(struct batch *b)
 {
     struct call *call = b->call;
     struct kvs_result *r = &call->record->r;
-    const struct kvs_result *bad = decisive(b);
+    uint32_t cause = decisive(b);
+    const struct kvs_result *bad = b->count == 0 ? NULL : b->results[cause];
 
     for (uint32_t i = 0; i < b->count; i++) {
         r->tries = b->results[i]->tries > r->tries ? b->results[i]->tries : r->tries;
@@ -118,6 +123,14 @@ static void batch_done(struct batch *b)
         r->request_id = bad->request_id;
         r->endpoint = bad->endpoint;
         r->retry_after_ms = bad->retry_after_ms;
+    }
+    if (bad != NULL && bad->code != 0 && b->count > 1 && b->lines[cause].has_own_result) {
+        record_fail(call->record, bad->code, "operation %u: %s", cause, bad->detail);
+    }
+    /* A get has no fate, but the writes of an atomic batch that it has made fail have one. */
+    for (uint32_t i = 0; r->code != 0 && (b->flags & KVS_BATCH_ALL_OR_NONE) != 0 && i < b->count;
+         i++) {
+        r->fate = r->fate == KVS_FATE_NONE ? b->results[i]->fate : r->fate;
     }
     if (b->single && bad != NULL) {
         r->item = bad->item;
@@ -208,11 +221,51 @@ static const struct kvs_result NOT_SENT_RESULTS[] = {NOT_SENT(KVS_FATE_NOT_APPLI
                                                      NOT_SENT(KVS_FATE_UNKNOWN)};
 
 /* Sets the results of the lines that were not sent because an earlier request has failed. */
-static void drop_rest(struct part *p)
+static void drop_unsent(struct part *p)
 {
     for (; p->first != END; p->first = p->batch->lines[p->first].next) {
         p->batch->results[p->first] = &NOT_SENT_RESULTS[p->batch->call->has_key != 0];
     }
+}
+
+/* Whether one of the `count` lines after this one may have changed its item. */
+static int is_written_later(const struct batch *b, const struct line *l, uint32_t count)
+{
+    struct kvs_slice name = {b->text.ptr + l->place, l->at - l->place};
+
+    for (const struct line *x = l; count > 0; count--) {
+        x = &b->lines[x->next];
+        if (!x->is_read && x->place_len == l->place_len &&
+            kvs_slice_eq(name, kvs_slice(b->text.ptr + x->place, x->at - x->place))) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+/* Puts the gets that did not fit into the response before the lines that were not sent yet, unless
+ * this was a rest of which none did fit. */
+static void take_rest(struct part *p)
+{
+    struct batch *b = p->batch;
+    uint32_t first = END, *link = &first, count = 0, line = p->from;
+    int has_writes = b->call->retry.write && p->rest == 0;
+
+    for (uint32_t i = 0; i < p->count; i++) {
+        struct line *l = &b->lines[line];
+        uint32_t next = l->next;
+
+        if (l->is_read && p->results[i].status == 413 &&
+            !(has_writes && is_written_later(b, l, p->count - i - 1))) {
+            *link = line;
+            link = &l->next;
+            count++;
+        }
+        line = next;
+    }
+    *link = p->first;
+    p->rest = count == p->rest ? 0 : count;
+    p->first = p->rest > 0 ? first : p->first;
 }
 
 static void part_done(void *arg, struct kvs_result *take_result)
@@ -240,10 +293,13 @@ static void part_done(void *arg, struct kvs_result *take_result)
                      doubt | b->lines[line].doubt);
         }
         b->results[line] = p->results != NULL ? &p->results[i] : take_result;
+        b->lines[line].has_own_result = p->results != NULL || p->count == 1;
         line = b->lines[line].next;
     }
     if (p->results == NULL || take_result->code == KVS_ECANCELED) {
-        drop_rest(p);
+        drop_unsent(p);
+    } else if ((b->flags & KVS_BATCH_ALL_OR_NONE) == 0) {
+        take_rest(p);
     }
     if (p->first != END) {
         send_more(p);
@@ -278,7 +334,7 @@ static char *take_lines(struct part *p, struct kvs_arena *arena, size_t *ret_len
     p->from = p->first;
     for (p->count = 0; line != END; line = b->lines[line].next) {
         if (!whole && p->count > 0 &&
-            (p->count == KVS_BATCH_OPERATION_COUNT_MAX ||
+            (p->count == (p->rest > 0 ? p->rest : KVS_BATCH_OPERATION_COUNT_MAX) ||
              size + b->lines[line].len > REQUEST_BYTES_MAX)) {
             break;
         }
@@ -297,8 +353,9 @@ static char *take_lines(struct part *p, struct kvs_arena *arena, size_t *ret_len
     return text;
 }
 
-static void make_path(struct call *call, const struct batch *b)
+static void make_path(struct call *call, const struct part *p)
 {
+    const struct batch *b = p->batch;
     struct kvs_buf path;
 
     kvs_buf_init(&path, &client_heap, &client_memory);
@@ -306,6 +363,7 @@ static void make_path(struct call *call, const struct batch *b)
     if ((b->flags & KVS_BATCH_ALL_OR_NONE) != 0) {
         query_bytes(&path, "atomic", kvs_slice_str("true"));
     }
+    query_bytes(&path, "max_bytes", kvs_slice_str(p->rest > 0 ? REST_BYTES_MAX : NULL));
     query_bytes(&path, "acks", kvs_slice_str(acks_name(b->acks)));
     call->path = record_text(call->record, kvs_buf_slice(&path));
     call->no_memory |= path.failed != 0;
@@ -335,7 +393,7 @@ static void send_more(struct part *p)
     char key[128];
 
     if (call == NULL) {
-        drop_rest(p);
+        drop_unsent(p);
         if (--b->left == 0) {
             batch_done(b);
         }
@@ -350,9 +408,9 @@ static void send_more(struct part *p)
     call->partition_key = kvs_slice(b->text.ptr + l->place, l->place_len);
     call->read = read_lines;
     call->data = p;
-    make_path(call, b);
-    if (b->single) {
-        call_key(call, b->call->has_key ? b->key : NULL);
+    make_path(call, p);
+    if (b->single || p->rest > 0) {
+        call_key(call, b->call->has_key && p->rest == 0 ? b->key : NULL);
     } else {
         key_of_request(p, key);
         call_key(call, key);
@@ -360,7 +418,7 @@ static void send_more(struct part *p)
     call_header(call, "Content-Type", "application/x-ndjson");
     call->body.ptr = take_lines(p, &call->record->arena, &call->body.len);
     call->no_memory |= call->body.ptr == NULL;
-    p->number++;
+    p->number += p->rest == 0;
     call_start(call, 0);
 }
 
@@ -521,7 +579,7 @@ static int refuse_one(struct batch *b, uint32_t i)
     *r = rec->r;
     r->fate = b->lines[i].is_read ? KVS_FATE_NONE : KVS_FATE_NOT_APPLIED;
     b->results[i] = r;
-    b->lines[i].is_wrong = 1;
+    b->lines[i].is_wrong = b->lines[i].has_own_result = 1;
     rec->r.code = 0;
     rec->r.problem = rec->r.detail = "";
     return 0;
@@ -534,6 +592,7 @@ static void put_line(struct batch *b, const struct kvs_op *op, struct line *l)
     l->place = b->text.len;
     l->place_len = place.len;
     kvs_buf_append(&b->text, place.ptr, place.len);
+    kvs_buf_append(&b->text, op->key.ptr, op->key.len);
     l->at = b->text.len;
     line_write(&b->text, op, b->kept_indexes);
     l->len = b->text.len - l->at;

@@ -8,6 +8,8 @@ import { query } from './values.js';
 
 /** How many requests with an unknown outcome a client remembers. */
 const UNRESOLVED_MAX = 10_000;
+/** Of a response; the largest item fits, even in base64. */
+const REST_BYTES_MAX = 32 << 20;
 
 interface Options {
   key?: string;
@@ -15,6 +17,8 @@ interface Options {
   /** The operations are unrelated writes: one that is not possible at the
    * moment fails instead of delaying the others. */
   shared?: boolean;
+  /** They are gets that did not fit into an earlier response. */
+  isRest?: boolean;
 }
 
 /** One request, and what its attempts have revealed about each operation. */
@@ -29,7 +33,11 @@ export class BatchRequest {
     private readonly options: Options,
   ) {
     const { acks } = table.options;
-    const parameters = query({ acks, atomic: options.atomic || undefined });
+    const parameters = query({
+      acks,
+      atomic: options.atomic || undefined,
+      max_bytes: options.isRest ? REST_BYTES_MAX : undefined,
+    });
     this.request = new Request('POST', `${table.path}/batch${parameters}`, {
       headers: [['Content-Type', 'application/x-ndjson']],
       body: operations.map(({ line }) => line).join(''),
@@ -38,6 +46,9 @@ export class BatchRequest {
       key: options.key,
       parse: (reply) => this.parse(reply),
     });
+    if (operations.length === 1) {
+      this.request.name = () => `${operations[0]} in ${table.name}`;
+    }
   }
 
   /** Sets the result of each operation, within `left` ms. Resolves to the error
@@ -80,12 +91,27 @@ export class BatchRequest {
   /** Returns the error of the operation that made an atomic batch fail. */
   cause(): KvsError | undefined {
     for (const [index, failure] of this.failures) {
-      const isGet = this.operations[index]!.kind === 'get';
-      if (failure.code !== 'conflict' && !(isGet && failure.status === 404)) {
-        return this.errorOf(index, failure);
-      }
+      if (failure.code !== 'conflict') return this.errorOf(index, failure);
     }
     return undefined;
+  }
+
+  /** Returns a request for the gets that did not fit into the response, unless
+   * a later operation may have changed their item, or none of a rest did fit. */
+  rest(): BatchRequest | undefined {
+    const { operations, failures, options } = this;
+    if (options.atomic || failures.size === 0) return undefined;
+    const written = new Set<string>();
+    const unread: Operation[] = [];
+    for (let index = operations.length - 1; index >= 0; index--) {
+      const operation = operations[index]!;
+      if (operation.kind !== 'get') written.add(operation.item);
+      else if (failures.get(index)?.status !== 413) continue;
+      else if (!written.has(operation.item)) unread.push(operation);
+    }
+    const isStuck = options.isRest && unread.length === operations.length;
+    if (isStuck || unread.length === 0) return undefined;
+    return new BatchRequest(this.table, unread.reverse(), { isRest: true });
   }
 
   private parse(reply: Reply): Reply | undefined {
@@ -118,11 +144,10 @@ export class BatchRequest {
   }
 
   private errorOf(index: number, failure: Reply): KvsError {
-    const { kind } = this.operations[index]!;
-    const isSingle = this.options.shared || this.operations.length === 1;
-    const what = `${kind}${isSingle ? '' : ` #${index}`} in ${this.table.name}`;
+    const operation = this.operations[index]!;
     const outcome =
-      kind === 'get' ? undefined : failure.outcome(this.request.doubt);
+      operation.kind === 'get' ? undefined : failure.outcome(this.request.doubt);
+    const what = `${operation} in ${this.table.name}`;
     return this.withKey(failure.error(what, outcome));
   }
 

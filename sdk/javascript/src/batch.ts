@@ -112,7 +112,11 @@ export class Batch {
     const results = this.operations.map(({ result }) => result);
     const failed = results.filter((result) => result instanceof KvsError);
     if (failed.length === 0) return results;
-    const { code, outcome, status, version, message } = cause ?? failed[0]!;
+    const { code, status, version, message } = cause ?? failed[0]!;
+    // A get has no outcome, but the writes that it has made fail have one.
+    const outcome = cause
+      ? (cause.outcome ?? failed.find((error) => error.outcome)?.outcome)
+      : failed[0]!.outcome;
     const facts = { code, outcome, status, version, idempotencyKey, results };
     throw new BatchFailed(
       `batch in ${table.name}: ${failed.length} of ${this.length} operations ` +
@@ -130,9 +134,9 @@ export class Batch {
   ): this {
     checkOptions(kind, options);
     const { partitionKey } = options;
-    this.operations.push(
-      new Operation(kind, key, partitionKey, members, value),
-    );
+    const operation = new Operation(kind, key, partitionKey, members, value);
+    operation.number = this.operations.length;
+    this.operations.push(operation);
     return this;
   }
 
@@ -176,8 +180,11 @@ export class Batch {
           request.skip(error);
           continue;
         }
-        error = await request.send(deadline - now());
-        if (!error) deadline = now() + table.timeout;
+        let next: BatchRequest | undefined = request;
+        while (next && !(error = await next.send(deadline - now()))) {
+          deadline = now() + table.timeout;
+          next = next.rest();
+        }
       }
     }
 

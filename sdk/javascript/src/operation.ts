@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
-import { toUtf8 } from './text.js';
+import { fromUtf8, toUtf8 } from './text.js';
 import {
+  escape,
   fromJson,
   Item,
   keyBytes,
@@ -23,6 +24,8 @@ const fits = (line: string): boolean =>
 export class Operation {
   /** The result of the operation, or the error it failed with. */
   result?: any;
+  /** Its place in a batch, from 0. */
+  number = 0;
   readonly routingKey: Uint8Array;
   private encoded?: string;
 
@@ -37,6 +40,16 @@ export class Operation {
     const bytes = keyBytes(key);
     this.routingKey =
       partitionKey === undefined ? bytes : keyBytes(partitionKey);
+  }
+
+  toString(): string {
+    const key = JSON.stringify(fromUtf8(keyBytes(this.key)));
+    return `${this.kind}${this.number ? ` #${this.number}` : ''} of ${key}`;
+  }
+
+  /** Equal for operations on the same item. */
+  get item(): string {
+    return `${escape(this.routingKey)}/${escape(keyBytes(this.key))}`;
   }
 
   /** Whether the API has this operation only in batches. */

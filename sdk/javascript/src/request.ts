@@ -74,8 +74,11 @@ export class Request {
     return `${this.path}${separator}wait=${Math.round(ms)}ms`;
   }
 
+  /** What errors call it, instead of its verb and path. */
+  name?: () => string;
+
   toString(): string {
-    return `${this.verb} ${this.path.split('?', 1)[0]}`;
+    return this.name?.() ?? `${this.verb} ${this.path.split('?', 1)[0]}`;
   }
 }
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 OPERATIONS_MAX = 10_000
 BYTES_MAX = (16 << 20) - 4096
+REST_BYTES_MAX = 32 << 20  # of a response; the largest item fits, even in base64
 # Versions that no item has. By whether a batch is divided, they record its form.
 FORM_VERSIONS = {True: "4294967295-1", False: "4294967295-0"}
 
@@ -56,6 +57,7 @@ class Batch:
         return len(self.operations)
 
     def _append(self: B, operation: Operation) -> B:
+        operation.number = len(self.operations)
         self.operations.append(operation)
         return self
 
@@ -139,12 +141,14 @@ class Batch:
         if not failed:
             return results
         cause = cause or failed[0]
+        # A get has no outcome, but the writes that it has made fail have one.
+        outcomes = (e.outcome for e in failed if e.outcome and self._atomic)
         raise _errors.BatchFailed(
             f"batch in {self.table.name}: {len(failed)} of {len(self)} operations "
             f"failed: {cause}. error.results has all",
             results=results,
             code=cause.code,
-            outcome=cause.outcome,
+            outcome=cause.outcome or next(outcomes, None),
             status=cause.status,
             version=cause.version,
             idempotency_key=idempotency_key,
@@ -264,15 +268,26 @@ class _BatchRun:
         for request in requests:
             if error is not None:
                 request.skip(error)
-            elif (error := await request.send(self._deadline)) is None:
-                self._deadline = self._table._deadline()
+            else:
+                error = await self._send_with_rest(request)
+
+    async def _send_with_rest(self, request: BatchRequest) -> Optional[Error]:
+        while (error := await request.send(self._deadline)) is None:
+            self._deadline = self._table._deadline()
+            rest = [] if self._atomic else request.unread()
+            if not rest:
+                break
+            request = BatchRequest(self._table, rest, None, is_rest=True)
+            self._requests.append(request)
+        return error
 
 
 class BatchRequest:
     """One request, and what its attempts have revealed about each operation.
 
-    shared  the operations are unrelated writes: one that is not possible at the moment
-            fails instead of delaying the others
+    shared   the operations are unrelated writes: one that is not possible at the moment
+             fails instead of delaying the others
+    is_rest  they are gets that did not fit into an earlier response
     """
 
     def __init__(
@@ -283,14 +298,20 @@ class BatchRequest:
         *,
         atomic: bool = False,
         shared: bool = False,
+        is_rest: bool = False,
     ) -> None:
         self._table = table
         self._operations = operations
         self._shared = shared
+        self._is_rest = is_rest
         self._successes: Dict[int, Any] = {}
         self._failures: Dict[int, Reply] = {}
         path = table_path(
-            table.name, "/batch", acks=table.acks, atomic="true" if atomic else None
+            table.name,
+            "/batch",
+            acks=table.acks,
+            atomic="true" if atomic else None,
+            max_bytes=str(REST_BYTES_MAX) if is_rest else None,
         )
         self._request = Request(
             "POST",
@@ -301,6 +322,8 @@ class BatchRequest:
             keyed=True,
             key=key,
         )
+        if len(operations) == 1:
+            self._request.name = f"{operations[0]} in {table.name}"
 
     async def send(self, deadline: float) -> Optional[Error]:
         """Sets the result of each operation. Returns the error of the whole request."""
@@ -343,11 +366,24 @@ class BatchRequest:
 
     def cause(self) -> Optional[Error]:
         """Returns the error of the operation that made an atomic batch fail."""
-        for index, failure in sorted(self._failures.items()):
-            is_get = self._operations[index].kind == "get"
-            if failure.code != "conflict" and not (is_get and failure.status == 404):
-                return self._error(index)
-        return None
+        causes = [i for i, f in sorted(self._failures.items()) if f.code != "conflict"]
+        return self._error(causes[0]) if causes else None
+
+    def unread(self) -> List[Operation]:
+        """Returns the gets that did not fit into the response, unless a later
+        operation may have changed their item, or none of a rest did fit."""
+        unread: List[Operation] = []
+        written = set()
+        for index in reversed(range(len(self._operations) if self._failures else 0)):
+            operation = self._operations[index]
+            name = operation.key, operation.routing_key
+            if operation.kind != "get":
+                written.add(name)
+            elif index in self._failures and self._failures[index].status == 413:
+                if name not in written:
+                    unread.append(operation)
+        is_stuck = self._is_rest and len(unread) == len(self._operations)
+        return [] if is_stuck else unread[::-1]
 
     def _parse(self, reply: Reply) -> Optional[Reply]:
         lines = json.loads(b"[" + b",".join(reply.body.splitlines()) + b"]")
@@ -387,12 +423,11 @@ class BatchRequest:
 
     def _error(self, index: int) -> Error:
         failure = self._failures[index]
-        kind = self._operations[index].kind
-        outcome = None if kind == "get" else failure.outcome(self._request.doubt)
-        what = (
-            kind if self._shared or len(self._operations) == 1 else f"{kind} #{index}"
+        operation = self._operations[index]
+        outcome = (
+            None if operation.kind == "get" else failure.outcome(self._request.doubt)
         )
-        error = failure.error(f"{what} in {self._table.name}", outcome, None)
+        error = failure.error(f"{operation} in {self._table.name}", outcome, None)
         return self._with_shared_key(error)
 
     def _with_shared_key(self, error: Error) -> Error:

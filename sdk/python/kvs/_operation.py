@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any, Callable, Dict, Optional
 
 from . import _errors
-from ._values import Item, Key, key_bytes, put_base64, put_bytes, to_json
+from ._values import Item, Key, key_bytes, key_text, put_base64, put_bytes, to_json
 
 _LINE_MAX = 16 << 20  # servers refuse a larger batch
 
@@ -15,12 +15,14 @@ class Operation:
     """What to do with one item.
 
     members  its other members in a line of a batch, by name; None stands for absent
+    number   its place in a batch, from 0
     result   the result of the operation, or the error it failed with
     """
 
     result: Any = _errors.OutcomeUnknown(
         "the call was interrupted", outcome=_errors.UNKNOWN
     )
+    number = 0
     _line = b""
 
     def __init__(
@@ -33,6 +35,10 @@ class Operation:
         )
         self.routing_key = self.partition_key or self.key
         self.members = members
+
+    def __str__(self) -> str:
+        number = f" #{self.number}" if self.number else ""
+        return f"{self.kind}{number} of {key_text(self.key)!r}"
 
     @property
     def needs_batch(self) -> bool:

@@ -34,9 +34,11 @@ class Request:
                  then decides whether to retry
     doubt        an attempt, or an earlier call with the same key, may have been applied
     abandoned    the caller is gone, so there must be no further attempt
+    name         what errors call it, instead of its verb and path
     """
 
     abandoned = False
+    name = ""
 
     def __init__(
         self,
@@ -72,7 +74,7 @@ class Request:
             format_header("Idempotency-Key", key)
 
     def __str__(self) -> str:
-        return f"{self.verb} {self.path.partition('?')[0]}"
+        return self.name or f"{self.verb} {self.path.partition('?')[0]}"
 
     @property
     def may_be_abandoned(self) -> bool:

@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import kvs.client.BatchRequest.Form;
 import kvs.client.KvsException.Outcome;
 import kvs.client.KvsException.Reason;
 import kvs.client.Operation.Kind;
@@ -139,8 +140,8 @@ public final class Batch {
         deadline = table.deadline();
         // The form of the keys must not change, because a newer client may repeat the batch.
         if (isAtomic) {
-            var request =
-                    new BatchRequest(table, operations, key == null ? null : key + ".-1.0", true);
+            String derived = key == null ? null : key + ".-1.0";
+            var request = new BatchRequest(table, operations, derived, Form.ATOMIC);
             request.send(deadline);
             return request.cause();
         }
@@ -165,14 +166,14 @@ public final class Batch {
         int number = 0;
         for (List<Operation> some : splitBySize(part)) {
             String key = keyPrefix == null ? null : keyPrefix + number++;
-            BatchRequest request = new BatchRequest(table, some, key, false);
+            BatchRequest request = new BatchRequest(table, some, key, Form.PLAIN);
             if (error != null) {
                 request.skip(error);
                 continue;
             }
-            error = request.send(deadline);
-            if (error == null) {
+            while (request != null && (error = request.send(deadline)) == null) {
                 deadline = table.deadline();
+                request = request.rest();
             }
         }
     }

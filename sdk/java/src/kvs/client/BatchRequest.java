@@ -2,9 +2,16 @@
 package kvs.client;
 
 import java.io.ByteArrayOutputStream;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
 import kvs.client.KvsException.Outcome;
 import kvs.client.KvsException.Reason;
 import kvs.client.Operation.Kind;
@@ -12,25 +19,36 @@ import kvs.client.Values.Query;
 
 /** One request of a batch, and what its attempts have revealed about each operation. */
 final class BatchRequest {
+    /** Of a response; the largest item fits, even in base64. */
+    private static final int REST_BYTES_MAX = 32 << 20;
+
+    /** REST: gets that did not fit into an earlier response. */
+    enum Form { PLAIN, ATOMIC, REST }
+
     private final Table table;
+    private final Form form;
     private final List<Operation> operations;
     private final Request request;
     private final Object[] successes;
     private final Reply[] failures;
 
-    BatchRequest(Table table, List<Operation> operations, String key, boolean isAtomic) {
+    BatchRequest(Table table, List<Operation> operations, String key, Form form) {
+        this.form = form;
         this.table = table;
         this.operations = operations;
         successes = new Object[operations.size()];
         failures = new Reply[operations.size()];
         ByteArrayOutputStream body = new ByteArrayOutputStream();
         operations.forEach(operation -> body.writeBytes(operation.line()));
-        Query query = new Query().add("acks", table.acks).add("atomic", isAtomic ? true : null);
+        Query query = new Query().add("acks", table.acks);
+        query.add("atomic", form == Form.ATOMIC ? true : null);
+        query.add("max_bytes", form == Form.REST ? REST_BYTES_MAX : null);
         request = new Request("POST", table.path() + "/batch" + query);
         request.setBody(new Values.Encoded(body.toByteArray(), "application/x-ndjson"));
         request.routingKey = operations.get(0).routingKey();
         request.useKey(key);
         request.parser = this::parse;
+        request.name = operations.size() == 1 ? operations.get(0).toString() : null;
     }
 
     /** Sets the result of each operation. Returns the error of the whole request, or null. */
@@ -58,15 +76,48 @@ final class BatchRequest {
     /** Returns the error of the operation that made an atomic batch fail, or null. */
     KvsException cause() {
         for (int i = 0; i < operations.size(); i++) {
-            Reply failure = failures[i];
-            if (failure == null || failure.code().equals("conflict")) {
-                continue;
-            }
-            if (operations.get(i).kind != Kind.GET || failure.status != 404) {
-                return errorOf(i);
+            if (failures[i] != null && !failures[i].code().equals("conflict")) {
+                boolean isGet = operations.get(i).kind == Kind.GET;
+                return isGet ? errorOf(i, outcomeOfWrites()) : errorOf(i);
             }
         }
         return null;
+    }
+
+    /** A get has no outcome, but the writes that it has made fail have one. */
+    private Outcome outcomeOfWrites() {
+        for (int i = 0; i < operations.size(); i++) {
+            if (failures[i] != null && operations.get(i).kind != Kind.GET) {
+                return failures[i].outcome(request.doubt);
+            }
+        }
+        return null;
+    }
+
+    /**
+     * Returns a request for the gets that did not fit into the response, or null. It leaves out
+     * those whose item a later operation may have changed, and ends if none of a rest did fit.
+     */
+    BatchRequest rest() {
+        if (Arrays.stream(failures).allMatch(Objects::isNull)) {
+            return null;
+        }
+        List<Operation> unread = new ArrayList<>();
+        Set<List<ByteBuffer>> written = new HashSet<>();
+        for (int i = operations.size() - 1; i >= 0; i--) {
+            Operation one = operations.get(i);
+            var item = List.of(ByteBuffer.wrap(one.routingKey()), ByteBuffer.wrap(one.keyBytes));
+            if (one.kind != Kind.GET) {
+                written.add(item);
+            } else if (failures[i] != null && failures[i].status == 413
+                    && !written.contains(item)) {
+                unread.add(one);
+            }
+        }
+        Collections.reverse(unread);
+        boolean isStuck = form == Form.REST && unread.size() == operations.size();
+        return isStuck || unread.isEmpty() ? null
+                                           : new BatchRequest(table, unread, null, Form.REST);
     }
 
     private Reply parse(Reply reply) {
@@ -116,11 +167,12 @@ final class BatchRequest {
     }
 
     private KvsException errorOf(int index) {
-        Operation operation = operations.get(index);
-        Reply failure = failures[index];
-        Outcome outcome = operation.kind == Kind.GET ? null : failure.outcome(request.doubt);
+        boolean isGet = operations.get(index).kind == Kind.GET;
+        return errorOf(index, isGet ? null : failures[index].outcome(request.doubt));
+    }
+
+    private KvsException errorOf(int index, Outcome outcome) {
         boolean needsKey = operations.size() == 1 || outcome == Outcome.UNKNOWN;
-        String what = operation.kind.text + " " + operation.key;
-        return failure.error(what, outcome, needsKey ? request.key : null);
+        return failures[index].error(operations.get(index).toString(), outcome, needsKey ? request.key : null);
     }
 }

@@ -156,4 +156,9 @@ final class Operation {
                 return true;
         }
     }
+
+    @Override
+    public String toString() {
+        return kind.text + " " + key;
+    }
 }

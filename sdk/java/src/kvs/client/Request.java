@@ -23,6 +23,7 @@ final class Request {
     byte[] routingKey; // the partition key; null if any storage server will do
     boolean isKeyed; // it has an idempotency key, or gets one before the first attempt
     String key;
+    String name; // what errors call it; null: its verb and path
     boolean isHarmlessTwice; // even without a key
     boolean doubt; // an attempt, or an earlier call with the same key, may have been applied
     long waitMs; // for long polls: how long the server may wait, before the timeout
@@ -100,6 +101,6 @@ final class Request {
 
     @Override
     public String toString() {
-        return verb + " " + path.split("\\?", 2)[0];
+        return name != null ? name : verb + " " + path.split("\\?", 2)[0];
     }
 }
