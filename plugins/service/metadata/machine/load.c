@@ -170,20 +170,22 @@ static int text_slots(const char **at, uint32_t node_count, uint16_t *slots, uin
     return 0;
 }
 
-/* Reads the numbers that feature level 5 has added to a partition. */
+/* Reads the numbers that the feature levels 5 and 6 have added to a partition. */
 static int load_text_proof(const char *at, uint32_t node_count, struct meta_partition *p)
 {
-    uint64_t unclean_epoch, probation_epoch, elr_restarted;
+    uint64_t unclean_epoch, probation_epoch, elr_restarted, doubted = 0;
 
     if (text_number(&at, UINT32_MAX, &unclean_epoch) != 0 ||
         text_number(&at, UINT32_MAX, &probation_epoch) != 0 ||
         text_number(&at, 1, &elr_restarted) != 0 ||
-        text_slots(&at, node_count, p->damaged, &p->damaged_count) != 0 || *at != '\0') {
+        text_slots(&at, node_count, p->damaged, &p->damaged_count) != 0 ||
+        (*at != '\0' && text_number(&at, node_count, &doubted) != 0) || *at != '\0') {
         return KVS_ECORRUPT;
     }
     p->unclean_epoch = (uint32_t)unclean_epoch;
     p->probation_epoch = (uint32_t)probation_epoch;
     p->elr_restarted = (uint8_t)elr_restarted;
+    p->doubted = (uint16_t)doubted;
     return 0;
 }
 
@@ -347,13 +349,22 @@ static int load_index_ids(const json_t *list, struct meta_spec *spec)
     return 0;
 }
 
+int load_spec(const json_t *spec, struct meta_table *t)
+{
+    uint32_t ignored = 1;
+    const char *member;
+
+    spec_defaults(&t->spec, 1);
+    return spec_parse(spec, SPEC_CREATE, &t->spec, t->name, &ignored, &member, NULL) != 0
+               ? KVS_ECORRUPT
+               : load_index_ids(json_object_get(spec, "indexes"), &t->spec);
+}
+
 static int load_table(struct meta_state *s, const json_t *o, struct meta_table *t)
 {
     const json_t *parts = json_object_get(o, "partitions");
     json_t *spec = json_object_get(o, "spec");
-    uint32_t ignored = 1;
     uint64_t id, next_index_id, min_isr_wanted = 0;
-    const char *member;
 
     if (load_u64(o, "id", UINT32_MAX, &id) != 0 ||
         load_u64(o, "next_index_id", UINT32_MAX, &next_index_id) != 0 ||
@@ -370,11 +381,8 @@ static int load_table(struct meta_state *s, const json_t *o, struct meta_table *
     t->id = (uint32_t)id;
     t->min_isr_wanted = (uint32_t)min_isr_wanted;
     t->next_index_id = (uint32_t)next_index_id;
-    spec_defaults(&t->spec, 1);
     (void)json_object_set_new(spec, "name", json_string(t->name));
-    if (spec_parse(spec, SPEC_CREATE, &t->spec, t->name, &ignored, &member, NULL) != 0 ||
-        load_index_ids(json_object_get(spec, "indexes"), &t->spec) != 0 ||
-        json_array_size(parts) != t->spec.partitions) {
+    if (load_spec(spec, t) != 0 || json_array_size(parts) != t->spec.partitions) {
         t->spec.partitions = 0;
         return KVS_ECORRUPT;
     }
@@ -485,6 +493,16 @@ static int former_leases_load(struct meta_state *s, const json_t *root)
                    : load_u64(root, "former_leases_until", INT64_MAX, &s->former_leases_until_ms);
 }
 
+static int load_rebuild(struct meta_state *s, const json_t *root)
+{
+    int rc = load_optional(root, "rebuilt", INT64_MAX, &s->rebuilt);
+
+    if (rc == 0 && s->rebuilt != 0) {
+        rc = load_text(root, "interim_id", s->interim_id, sizeof s->interim_id);
+    }
+    return rc != 0 ? rc : load_buf(&s->plan, json_object_get(root, "plan"));
+}
+
 static int load_rest(struct meta_state *s, const json_t *root)
 {
     int rc = load_lists(s, json_object_get(root, "nodes"), json_object_get(root, "tables"));
@@ -538,6 +556,7 @@ static int load_root(struct meta_state *s, const json_t *root, struct kvs_error 
     rc = rc != 0 ? rc : state_secret(json_string_value(json_object_get(root, "secret")), s->secret);
     rc = rc != 0 ? rc : load_settings(s, json_object_get(root, "settings"));
     rc = rc != 0 ? rc : load_rest(s, root);
+    rc = rc != 0 ? rc : load_rebuild(s, root);
     return rc == 0 ? 0 : kvs_err(err, rc, "metadata snapshot: %s", kvs_code_text(rc));
 }
 

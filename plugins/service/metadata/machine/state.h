@@ -13,7 +13,7 @@
  *
  * Terms. A node is a storage server, a member is a metadata server. ISR: the in-sync replicas of a
  * partition. ELR: the eligible leader replicas, which left the ISR but still have all committed
- * records (R6). R1 to R23 are the rules of replication; see storage/replication.md.
+ * records (R6). R1 to R25 are the rules of replication; see storage/replication.md.
  *
  * Tables and indexes have ids that are never reused. A partition refers to its replicas by node
  * slot, the index in `nodes`; a slot is not reused while a partition may refer to it.
@@ -47,6 +47,7 @@
 #define META_TOKEN_MAX   1024u
 #define META_OUTAGES_MAX (64u << 10) /* bytes: about 500 outages; older ones are forgotten */
 #define META_OUTAGE_MAX  1024u
+#define META_PLAN_MAX    (64u << 20) /* R25: bytes; a partition takes about 50 */
 /* Format of the snapshot. Format 1 (before replication) can still be read. */
 #define META_FORMAT 2
 
@@ -72,12 +73,14 @@ enum meta_node_state { NODE_ACTIVE = 0, NODE_FENCED = 1, NODE_DRAINING = 2, NODE
 #define DRAIN_SHUTDOWN 2u /* R13: its process is about to exit */
 #define DRAIN_DISK     4u /* with DRAIN_SHUTDOWN: it stays, but its disk is full or hangs */
 /* R18: it is sidelined, for a slow or full disk, or because its followers cannot reach it. */
-#define DRAIN_SLOW      8u
-#define DRAIN_CUT       16u
-#define DRAIN_FULL      32u
-#define DRAIN_LATE      64u /* from level 5, like the next */
-#define DRAIN_FLAPS     128u
-#define DRAIN_SIDELINED (DRAIN_SLOW | DRAIN_CUT | DRAIN_FULL | DRAIN_LATE | DRAIN_FLAPS)
+#define DRAIN_SLOW  8u
+#define DRAIN_CUT   16u
+#define DRAIN_FULL  32u
+#define DRAIN_LATE  64u /* from level 5, like the next */
+#define DRAIN_FLAPS 128u
+#define DRAIN_CLOCK 256u /* R24 */
+#define DRAIN_SIDELINED                                                                            \
+    (DRAIN_SLOW | DRAIN_CUT | DRAIN_FULL | DRAIN_LATE | DRAIN_FLAPS | DRAIN_CLOCK)
 
 struct meta_endpoint {
     char url[128];
@@ -162,7 +165,8 @@ struct meta_partition {
     uint8_t replica_count, isr_count, elr_count, last_known_count, target_count, adding_count;
     uint8_t handed;        /* R14: a replica that is being removed may have led; see move_settle */
     uint8_t elr_restarted; /* R21: a member of the ELR has restarted since it was in sync */
-    uint8_t damaged_count, reserved[3];
+    uint8_t damaged_count, reserved;
+    uint16_t doubted; /* R8: 1 + the member of last_known that left the ELR last, for doubt alone */
     uint16_t replicas[META_SLOT_MAX]; /* in order; the first is the preferred leader */
     uint16_t isr[META_SLOT_MAX];      /* sorted as in replicas, like elr and last_known */
     uint16_t elr[META_SLOT_MAX];
@@ -275,7 +279,10 @@ struct meta_state {
     /* R23: a storage server has seen this map, which the state lacks. Until an operator accepts
      * that, most commands are rejected with KVS_EFAILED. All 0: there is none. */
     struct seen_map lost;
-    uint64_t clock_ms; /* Unix time of the last command; not part of the state */
+    uint64_t rebuilt;    /* R25: the version with which the state was rebuilt; or 0 */
+    char interim_id[40]; /* the cluster_id that it had until then */
+    struct kvs_buf plan; /* the pieces of a rebuild that have arrived */
+    uint64_t clock_ms;   /* Unix time of the last command; not part of the state */
 };
 
 void state_init(struct meta_state *s, const struct kvs_host *host);
@@ -318,7 +325,7 @@ json_t *state_lasting(const struct meta_state *s);
 json_t *state_archives(const struct meta_state *s);
 /* Sets the members "tokens" and "tokens_version" of a snapshot or map. */
 void tokens_save(const struct meta_state *s, json_t *root);
-void history_save(const struct meta_state *s, json_t *root); /* the same for "eras" and "lost" */
+void history_save(const struct meta_state *s, json_t *root); /* likewise for R23 and R25 */
 
 struct meta_table *state_table(const struct meta_state *s, const char *name);
 struct meta_table *state_table_by_id(const struct meta_state *s, uint64_t id);
@@ -391,6 +398,12 @@ struct meta_job *state_growth_running(const struct meta_state *s, uint32_t table
 static inline int state_is_set_back(const struct meta_state *s)
 {
     return s->lost.era != 0;
+}
+
+/* R25: whether the cluster has never had a table, so that a rebuild can replace its state. */
+static inline int state_is_blank(const struct meta_state *s)
+{
+    return s->next_table_id == 1;
 }
 
 /* A table that has got the id of one that was lost, or NULL. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Leading and following; see the section "replication" in partition.h. The rules R1 to R23 are in
+ * Leading and following; see the section "replication" in partition.h. The rules R1 to R25 are in
  * replication.md.
  *
  * The log of a replica is a sequence of epochs, each started by one leader. If two logs have a
@@ -121,6 +121,11 @@ void partition_epoch_end(const struct partition *p, uint32_t epoch, uint32_t *re
 int partition_forgot_epoch(const struct partition *p, uint32_t epoch)
 {
     return p->epoch_count > 0 && p->epochs[0].start > 0 && p->epochs[0].epoch > epoch;
+}
+
+int partition_knows_history(const struct partition *p, uint64_t offset)
+{
+    return p->epoch_count == 0 || p->epochs[0].start == 0 || p->epochs[0].start < offset;
 }
 
 uint64_t partition_diverged(const struct partition *p, uint32_t epoch, uint64_t end)
