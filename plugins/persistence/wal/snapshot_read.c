@@ -73,6 +73,14 @@ static int read_exact(struct file *f, void *buf, size_t n, struct kvs_error *err
     return rc < 0 ? rc : 0;
 }
 
+/* Whether the header of a block can have these lengths. */
+static int lengths_fit(uint32_t stored_len, uint32_t raw_len)
+{
+    return raw_len <= KVS_SNAPSHOT_BLOCK_MAX &&
+           (stored_len & ~SNAPSHOT_CODED) <=
+               ((stored_len & SNAPSHOT_CODED) != 0 ? KVS_CODEC_BOUND_MAX(raw_len) : raw_len);
+}
+
 static const struct kvs_compression_ops *codec_by_id(struct wal *w, uint32_t id, void **ret_self)
 {
     const void *ops;
@@ -148,12 +156,11 @@ static int read_stored(struct file *f, uint32_t index, struct kvs_slice *ret_sto
     crc = kvs_read_u32(&from);
     stored_len = kvs_read_u32(&from);
     raw_len = kvs_read_u32(&from);
-    f->is_coded = (stored_len & SNAPSHOT_CODED) != 0;
-    stored_len &= ~SNAPSHOT_CODED;
-    if (raw_len > KVS_SNAPSHOT_BLOCK_MAX || kvs_read_u32(&from) != index ||
-        stored_len > (f->is_coded ? KVS_CODEC_BOUND_MAX(raw_len) : raw_len)) {
+    if (!lengths_fit(stored_len, raw_len) || kvs_read_u32(&from) != index) {
         return broken(f, at, "not a block", err);
     }
+    f->is_coded = (stored_len & SNAPSHOT_CODED) != 0;
+    stored_len &= ~SNAPSHOT_CODED;
     if (stored_len > f->size - f->at) {
         return broken(f, at, "the file is truncated", err);
     }
@@ -302,7 +309,7 @@ static int block_find(struct file *f, uint64_t since, uint32_t *index, struct kv
         uint32_t stored_len = kvs_get_u32(h + 4), raw_len = kvs_get_u32(h + 8);
         uint32_t found = kvs_get_u32(h + 12);
 
-        if (stored_len <= raw_len && raw_len <= KVS_SNAPSHOT_BLOCK_MAX && found >= *index &&
+        if (lengths_fit(stored_len, raw_len) && found >= *index &&
             found - *index <= (f->at - since) / SNAPSHOT_BLOCK_HEADER &&
             (raw_len > 0 ? stored_len > 0 : f->at + SNAPSHOT_BLOCK_HEADER == f->size)) {
             *index = found;
