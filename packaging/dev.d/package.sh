@@ -29,7 +29,7 @@ package_source() { # DIRECTORY: of kvs-VERSION
     (cd "$1/kvs-$version" && build_pages && [ -e dashboard/dist/index.html ]) ||
         die "the package of the dashboard needs its pages"
     (
-        cd "$1/kvs-$version/dashboard"
+        cd "$1/kvs-$version/dashboard" || exit
         package_authors
         rm -r node_modules
     )

@@ -141,7 +141,11 @@ def odd_texts(seed: int) -> Json:
         ):
             calls.append(call)
             gives.append(result)
-    return {"is": f"odd text is found again, seed {seed}", "calls": calls, "gives": gives}
+    return {
+        "is": f"odd text is found again, seed {seed}",
+        "calls": calls,
+        "gives": gives,
+    }
 
 
 def parse_arguments() -> argparse.Namespace:

@@ -4,6 +4,7 @@
 // others if it can safely ignore them.
 
 import { InvalidRequest } from './errors.js';
+import { warnOnce } from './values.js';
 
 interface Rule {
   takes: string[];
@@ -82,5 +83,106 @@ export function checkOptions(
     if (isRefused(rule, name) && !isOff) {
       throw new InvalidRequest(`unknown option '${name}'. ${known()}`);
     }
+  }
+}
+
+// What a list or query selects; see "Arguments" in sdk/client/protocol.md.
+
+type Bounds = Record<string, unknown>;
+
+const isObject = (value: unknown): value is object =>
+  typeof value === 'object' && value !== null && !ArrayBuffer.isView(value);
+
+const hasText = (o: object): boolean => !String(o).startsWith('[object ');
+
+/** What a put stores for an object with toJSON. */
+function storedFormOf(bound: unknown): unknown {
+  if (!isObject(bound) || !('toJSON' in bound)) return bound;
+  return typeof bound.toJSON === 'function' ? bound.toJSON() : bound;
+}
+
+function refuse(bound: unknown): never {
+  // An item may hold a Date as text or as a number.
+  throw new InvalidRequest(
+    Object.prototype.toString.call(bound) === '[object Date]'
+      ? 'a Date cannot select items: use toISOString() or getTime(), as in the items'
+      : `${JSON.stringify(bound)} cannot select items: use a string, bytes or a number`,
+  );
+}
+
+function warnAsText(bound: object): void {
+  warnOnce(
+    `a ${bound.constructor?.name} selects items by its toString(), but a put ` +
+      'stores its toJSON(): pass one of them, as in the items',
+  );
+}
+
+/** Returns the forms in which items may hold an object: that of a put, that of
+ * its toString, or both. */
+function formsOf(bound: object): unknown[] {
+  const stored = storedFormOf(bound);
+  const isPlain = ['string', 'number', 'bigint'].includes(typeof stored);
+  if (Object.prototype.toString.call(bound) === '[object Date]') refuse(bound);
+  if (!hasText(bound)) return isPlain ? [stored] : refuse(bound);
+  if (String(stored) === String(bound)) return [bound];
+  if (isPlain) return [stored, bound];
+  warnAsText(bound);
+  return [bound];
+}
+
+/** Converts an end of a range, or a prefix. Undefined stands for none. */
+export function boundOf(bound: unknown): unknown {
+  if (bound === null || typeof bound === 'boolean' || Array.isArray(bound)) {
+    refuse(bound);
+  }
+  if (!isObject(bound)) return bound;
+  const forms = formsOf(bound);
+  if (forms.length > 1) warnAsText(bound);
+  return forms.at(-1);
+}
+
+/** The bounds of a list or query. If they select nothing, `asText` is tried. */
+export class Selection {
+  readonly bounds: Bounds;
+  readonly asText?: Bounds;
+  private readonly ambiguous?: object;
+
+  /** `name` is the parameter that has one value: eq or prefix. */
+  constructor(name: string, value: unknown, others: Bounds) {
+    const [stored, text] = isObject(value) ? formsOf(value) : [value];
+    this.bounds = { [name]: stored, ...others };
+    if (text !== undefined) {
+      this.ambiguous = text as object;
+      this.asText = { [name]: text, ...others };
+    }
+  }
+
+  static ofKeys(prefix: unknown, start: unknown, end: unknown): Selection {
+    const range = { start: boundOf(start), end: boundOf(end) };
+    const isSimple = !isObject(prefix) || Array.isArray(prefix);
+    return new Selection('prefix', isSimple ? boundOf(prefix) : prefix, range);
+  }
+
+  static ofIndex(
+    eq: unknown,
+    from: unknown,
+    to: unknown,
+    descending?: boolean,
+  ): Selection {
+    if (Array.isArray(eq)) {
+      // It is no error, because items may hold that text.
+      warnOnce(
+        'an array as eq selects items by its text: query each value separately',
+      );
+    }
+    return new Selection('eq', Array.isArray(eq) ? String(eq) : eq, {
+      from: boundOf(from),
+      to: boundOf(to),
+      order: descending ? 'desc' : undefined,
+    });
+  }
+
+  warnFoundAsText(): void {
+    warnAsText(this.ambiguous!);
   }
 }

@@ -146,7 +146,9 @@ export class BatchRequest {
   private errorOf(index: number, failure: Reply): KvsError {
     const operation = this.operations[index]!;
     const outcome =
-      operation.kind === 'get' ? undefined : failure.outcome(this.request.doubt);
+      operation.kind === 'get'
+        ? undefined
+        : failure.outcome(this.request.doubt);
     const what = `${operation} in ${this.table.name}`;
     return this.withKey(failure.error(what, outcome));
   }

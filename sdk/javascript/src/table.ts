@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: MIT
-import { checkOptions } from './arguments.js';
+import { boundOf, checkOptions, Selection } from './arguments.js';
 import { BatchRequest } from './batch-request.js';
 import { Batch } from './batch.js';
 import type { Scope } from './cancel.js';
@@ -29,7 +29,6 @@ import type {
 } from './options.js';
 import type { Reply } from './reply.js';
 import { LONG_POLL_MAX, pageParser, Request } from './request.js';
-import { boundOf, Selection } from './selection.js';
 import type { Session } from './session.js';
 import { WriteSharing } from './share.js';
 import { now, type Header } from './transport.js';

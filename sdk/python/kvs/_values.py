@@ -148,7 +148,7 @@ def key_bytes(key: Key, what: str = "key") -> bytes:
 
 def bound_bytes(bound: Any, what: str) -> bytes:
     """Converts what selects items as keys and JSON are converted when they are stored:
-    an Enum that is a str or a number stands for its value. Others become their str()."""
+    an Enum that is a str or a number stands for its value. Others become text."""
     if isinstance(bound, (bytes, bytearray, memoryview)):
         return bytes(bound)
     if isinstance(bound, (int, float)):

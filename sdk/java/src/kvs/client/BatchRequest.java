@@ -173,6 +173,7 @@ final class BatchRequest {
 
     private KvsException errorOf(int index, Outcome outcome) {
         boolean needsKey = operations.size() == 1 || outcome == Outcome.UNKNOWN;
-        return failures[index].error(operations.get(index).toString(), outcome, needsKey ? request.key : null);
+        return failures[index].error(
+                operations.get(index).toString(), outcome, needsKey ? request.key : null);
     }
 }

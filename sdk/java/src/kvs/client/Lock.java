@@ -191,7 +191,8 @@ public final class Lock implements AutoCloseable {
         options.ifVersion = version;
         Operation touch = new Operation(Kind.TOUCH, key, options);
         Table limited = table.withTimeout(Math.min(timeout, table.timeout));
-        new BatchRequest(limited, List.of(touch), renewalKey, BatchRequest.Form.PLAIN).send(limited.deadline());
+        new BatchRequest(limited, List.of(touch), renewalKey, BatchRequest.Form.PLAIN)
+                .send(limited.deadline());
         renewalKey = null;
         if (!(touch.result instanceof KvsException error)) {
             version = touch.writtenVersion; // null if the item is gone

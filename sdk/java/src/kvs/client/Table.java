@@ -314,7 +314,8 @@ public final class Table {
     private Object write(Operation operation) {
         Options options = operation.options;
         if (operation.needsBatch()) {
-            new BatchRequest(this, List.of(operation), options.idempotencyKey, BatchRequest.Form.PLAIN)
+            new BatchRequest(
+                    this, List.of(operation), options.idempotencyKey, BatchRequest.Form.PLAIN)
                     .send(deadline());
             if (operation.result instanceof KvsException error) {
                 throw error;
