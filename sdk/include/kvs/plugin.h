@@ -47,7 +47,7 @@
  *        host->count_commands, KVS_REQUEST_COMMANDS.
  *        host->reload_on_change. KVS_CAP_ANY_THREAD.
  *   1.5  kvs/levels.h. host->clock_zero_ms. `salvage_remains` of persistence plugins, `mend` of
- *        procedures. */
+ *        procedures. kvs_credential_remove. `flags` of codecs. `streams` of services. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

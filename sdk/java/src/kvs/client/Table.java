@@ -314,7 +314,8 @@ public final class Table {
     private Object write(Operation operation) {
         Options options = operation.options;
         if (operation.needsBatch()) {
-            new BatchRequest(this, List.of(operation), options.idempotencyKey, false)
+            new BatchRequest(
+                    this, List.of(operation), options.idempotencyKey, BatchRequest.Form.PLAIN)
                     .send(deadline());
             if (operation.result instanceof KvsException error) {
                 throw error;
@@ -362,6 +363,7 @@ public final class Table {
         if (indexes != null) {
             session.warnNotIndexed(name, List.of(indexes.split(", ")));
         }
+        session.warnNotJson(name, reply.headers.get("kvs-not-json"));
         return reply;
     }
 
