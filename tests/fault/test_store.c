@@ -37,7 +37,7 @@ struct store {
     const struct kvs_host *host;
     void *wal_self, *btree_self, *lz4_self;
     struct partition *p[PARTITIONS]; /* all exist while it is open */
-    _Atomic uint64_t flight_bytes;
+    struct account account;
     struct purger purger;
     int open, closed, snapshot_done;
     uint32_t next_value;
@@ -84,7 +84,7 @@ static int partitions_new(struct store *s)
                                   .codec_self = s->lz4_self,
                                   .codec_name = "lz4",
                                   .codec_by_id = codec_by_id,
-                                  .flight_bytes = &s->flight_bytes,
+                                  .account = &s->account,
                                   .purger = &s->purger,
                                   .limits = {.max_value_bytes = 1 << 20},
                                   .idempotency_window_ms = 600000,

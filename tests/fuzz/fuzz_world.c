@@ -187,7 +187,7 @@ struct partition *fuzz_partition_new(struct fuzz_world *w, uint64_t stream)
         .ordered_self = w->btree_self,
         .codec_name = "none",
         .codec_by_id = codec_by_id,
-        .flight_bytes = &w->flight_bytes,
+        .account = &w->account,
         .purger = &w->purger,
         .limits = {.max_value_bytes = KVS_VALUE_SIZE_MAX},
         .idempotency_window_ms = 600000,

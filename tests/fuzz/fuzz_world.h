@@ -28,7 +28,7 @@ struct fuzz_world {
     void *btree_self, *lz4_self;
     const struct kvs_persistence_ops *persistence; /* of new partitions */
     void *persistence_self;
-    _Atomic uint64_t flight_bytes;
+    struct account account;
     struct purger purger;
 };
 

@@ -56,7 +56,7 @@ while read -r folder rooms; do
     done
 done <<'ROOMS'
 core host api access conf sched obs base
-plugins/service/storage api reach node replica engine .
+plugins/service/storage api reach node replica engine . memory
 plugins/transport/resp session server waiting storage conn
 sdk/ctl redis backup items files cluster config bench frame
 ROOMS

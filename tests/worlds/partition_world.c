@@ -112,7 +112,7 @@ void world_open(struct world *w, uint64_t seed, uint32_t flags, uint32_t index_c
         .codec_self = w->lz4_self,
         .codec_name = (flags & WORLD_LZ4) != 0 ? "lz4" : "none",
         .codec_by_id = codec_by_id,
-        .flight_bytes = &w->flight_bytes,
+        .account = &w->account,
         .purger = &w->purger,
         .limits = {.max_value_bytes = KVS_VALUE_SIZE_MAX},
         .idempotency_window_ms = 600000,

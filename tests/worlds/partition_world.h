@@ -26,7 +26,7 @@ struct world {
     struct kvs_task *posted, **posted_tail;
     void *btree_self, *hash_self, *lz4_self;
     const struct kvs_plugin *btree, *hash, *lz4;
-    _Atomic uint64_t flight_bytes;
+    struct account account;
     struct purger purger;
     int snapshot_done, snapshot_rc, closed;
 };

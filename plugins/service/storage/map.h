@@ -65,9 +65,10 @@ struct table {
     /* Why this server neither serves the table nor deletes its data; NULL: it serves it. */
     const char *refusal;
     uint32_t min_isr;
-    struct placement *placements; /* [partition_count] */
-    struct part **parts;          /* [partition_count]; NULL: this server has no replica */
-    struct usage *usage;          /* node/usage.h; NULL only in the maps that tests make */
+    struct placement *placements;   /* [partition_count] */
+    struct part **parts;            /* [partition_count]; NULL: this server has no replica */
+    struct usage *usage;            /* node/usage.h; NULL only in the maps that tests make */
+    _Atomic uint64_t *memory_bytes; /* of its replicas on this server; points into `usage` */
 };
 
 struct map {

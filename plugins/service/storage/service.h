@@ -10,6 +10,7 @@
  *   node/      this server in the cluster: session, map, recovery
  *   replica/   leading, following and moving partitions; whether a replica may answer
  *   engine/    one partition; it knows nothing of requests or other servers
+ *   memory/    the account of this server's memory, and its thresholds
  *
  * Terms that are used everywhere:
  *
@@ -87,7 +88,7 @@ struct loop {
     uint32_t index;
     struct map *map;
     struct kvs_timer *upkeep;
-    uint32_t snapshots, closing_parts; /* snapshots in progress; partitions being closed */
+    uint32_t snapshots; /* in progress */
     /* Candidates for the next snapshot (snapshots.c). pins: the partition with the oldest record
      * that is not in a snapshot yet; the journal must keep all files since that record. due: of the
      * partitions whose snapshot is due, the one with the oldest such record. */
@@ -100,16 +101,14 @@ struct loop {
     uint64_t pinned_ms;            /* time of this loop's oldest record that is not in a snapshot */
     _Atomic uint64_t pinned_shown_ms; /* a copy of pinned_ms for other loops */
     uint64_t forget_ms; /* responses from before this time are forgotten early (memory.c) */
-    /* By how many percent tables that evict have to shrink for memory_limit (memory.c). 0: they
-     * must not grow; SHRINK_NONE: they may. */
-    int shrink;
-    uint64_t admitted;         /* bytes of writes since the memory was last judged */
-    struct kvs_task measure;   /* judges it between two upkeeps; see memory_review */
-    _Atomic uint32_t measures; /* enum review; 0: that task is not posted */
-    struct reservations {      /* of writes that wait for memory (reservation.c) */
-        struct reservation *first, *last;
+    struct review {     /* has its caches give way between two upkeeps (caches.c) */
+        struct kvs_task task;
+        _Atomic uint32_t is_posted;
+    } review;
+    struct admissions { /* writes that wait for memory (admit.c) */
+        struct ticket *first, *last;
         struct kvs_timer *timer;
-        uint64_t turn_until_ns; /* 0: the first one does not have the turn */
+        uint64_t turn_ns; /* since when the first one has the turn; 0: it does not */
     } waiting;
     uint64_t failed_ms; /* when a snapshot of this loop last failed; 0: never */
     /* For requests to take a snapshot of every partition (snapshots.c). wish: number of the latest
@@ -147,10 +146,6 @@ struct loop {
     struct part *leaving;       /* parts being closed, or whose stream is being deleted */
 };
 
-/* Figures for heartbeats and metrics (figures.c). Each loop writes its own. */
-#define SHRINK_NONE (-1)
-#define SHRINK_MAX  5 /* percent in one upkeep, unless the limit is exceeded */
-
 #define MARKS_MAX    8u
 #define DIVERGED_MAX 8u
 #define CROWDED_MAX  8u
@@ -158,18 +153,13 @@ struct loop {
 /* R18: leaders that do not answer the fetches of a loop; followers that are slow. */
 enum mark_kind { MARK_CUT, MARK_SLOW, MARK_KINDS };
 
+/* Figures for heartbeats and metrics (figures.c). Each loop writes its own. */
 struct sums {
     _Atomic uint64_t items, bytes;
     _Atomic uint64_t behind; /* records that leaders have and this server has not received yet */
     _Atomic uint64_t full;   /* partitions whose writes recently failed because the disk was full */
-    /* Bytes of remembered responses, and the time of the oldest one; UINT64_MAX: there is none. */
-    _Atomic uint64_t remembered, remembered_since_ms;
-    /* Bytes of items that will be freed once their logs are committed, and bytes of the other items
-     * in tables that evict. */
-    _Atomic uint64_t leaving, cached;
-    _Atomic uint64_t fixed;           /* the rest of its memory, at the same moment */
-    _Atomic uint32_t is_measured;     /* its memory is known, since the recovery */
-    _Atomic uint64_t indexed_version; /* of its map; 0: an index is not complete */
+    _Atomic uint64_t remembered_since_ms; /* of its oldest response; UINT64_MAX: there is none */
+    _Atomic uint64_t indexed_version;     /* of its map; 0: an index is not complete */
     _Atomic uint64_t alone; /* partitions that it leads, and whose followers are all silent */
     _Atomic uint64_t marks[MARK_KINDS][MARKS_MAX]; /* their node_mark, followed by zeros */
     _Atomic uint64_t wait_us; /* the longest of the last waits for followers in sync */
@@ -229,23 +219,18 @@ struct storage {
     void (*alter)(struct kvs_task *task);
     struct loop loops[STORAGE_LOOP_MAX];
     struct sealers sealers;
-    _Atomic uint32_t recovered, over_memory;
+    _Atomic uint32_t recovered;
     _Atomic uint32_t data_state; /* enum data_state */
     _Atomic uint32_t backups;    /* backups in progress, counted per partition */
-    _Atomic uint64_t memory[STORAGE_LOOP_MAX];
-    /* By writes in progress, and by the write that has the turn (reservation.c). */
-    _Atomic uint64_t reserved_bytes, wanted_bytes;
-    _Atomic uint64_t evictions_stalled_until_ns;
-    _Atomic uint64_t claimed_bytes;  /* by calls of procedures that are running */
-    uint64_t memory_limit;           /* the setting, or what the container allows; 0: none */
-    _Atomic uint64_t flight_bytes;   /* bytes being written to disk */
-    _Atomic uint64_t full_at_ns;     /* see partition_conf */
-    _Atomic uint64_t stored_at_ns;   /* see partition_conf */
-    uint64_t indexed_version;        /* of the map whose indexes loop 0 has noted last */
-    uint64_t indexes_hash;           /* of that note */
-    _Atomic uint32_t indexes_paused; /* a pause was logged since then */
-    int journal_was_full;            /* at the last upkeep of loop 0 */
-    _Atomic int64_t gets_room;       /* what is left of GETS_SIZE_MAX */
+    struct account account;
+    _Atomic uint64_t evictions_stall_until_ns; /* see evictions_stall */
+    _Atomic uint64_t full_at_ns;               /* see partition_conf */
+    _Atomic uint64_t stored_at_ns;             /* see partition_conf */
+    uint64_t indexed_version;                  /* of the map whose indexes loop 0 has noted last */
+    uint64_t indexes_hash;                     /* of that note */
+    _Atomic uint32_t indexes_paused;           /* a pause was logged since then */
+    int journal_was_full;                      /* at the last upkeep of loop 0 */
+    _Atomic int64_t gets_room;                 /* what is left of GETS_SIZE_MAX */
     /* Requests that wait for a change. [0]: from clients; [1]: forwarded by other servers. */
     _Atomic uint32_t waiting[2];
     _Atomic uint64_t pieces; /* bytes of changes being sent in streaming responses */
@@ -355,18 +340,6 @@ static inline void run_last(const struct storage *s, uint32_t loop, struct kvs_t
         kvs_post(s->host, loop, task);
     }
 }
-
-/* Called on any loop for a write of about this size. Returns enum over_memory; see
- * node/memory.c. */
-uint32_t memory_admit(struct storage *s, uint64_t bytes);
-/* Counts the partitions of this loop now, instead of at the next upkeep. */
-void memory_measure(struct loop *l);
-/* Called before the response to a write: what that has freed counts for the client's next one. */
-void memory_written(struct storage *s);
-/* Books what a new replica has grown by replaying its history. Returns whether it may go on. */
-int memory_takes_history(struct storage *s, const struct table *t, int64_t grown);
-/* Implements procedure_call.book, on the loop of the call. */
-struct call_room memory_book(struct storage *s, int64_t grown, int64_t claimed);
 
 static inline int journal_is_full(const struct storage *s)
 {

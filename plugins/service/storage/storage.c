@@ -5,7 +5,7 @@
  * When the server starts, it fetches the map and creates its partitions. A separate thread fills
  * them from snapshots and the journal. Then every loop receives the map, the server registers, and
  * requests are served. Ten times per second, upkeep on each loop deletes expired items, builds
- * indexes, starts snapshots and counts memory. */
+ * indexes, shrinks caches and starts snapshots. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -93,27 +93,8 @@ static void part_work(struct part *part, uint64_t now_ms)
     part->busy |= partition_pack(part->partition, WORK_MAX) != 0;
     part->busy |= indexes_work(part, WORK_MAX) != 0;
     part->busy |= backup_work(part, now_ms) != 0;
-    if (part->busy && !l->work_posted) {
-        l->work_posted = 1;
-        kvs_post(l->svc->host, l->index, &l->work);
-    }
-}
-
-/* Calls fn for each partition of this loop that is not closed, being rebuilt or being repaired. */
-static void each_part(struct loop *l, void (*fn)(const struct table *, struct part *, void *arg),
-                      void *arg)
-{
-    for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {
-        const struct table *t = l->map->tables[i];
-
-        for (uint32_t k = 0; k < t->partition_count; k++) {
-            struct part *part = loop_of(l->svc, t->id, k) == l->index ? t->parts[k] : NULL;
-
-            if (part != NULL && !part->closed && part->rebuild == NULL &&
-                part->repair == REPAIR_NONE) {
-                fn(t, part, arg);
-            }
-        }
+    if (part->busy) {
+        part_work_soon(part);
     }
 }
 
@@ -133,69 +114,18 @@ static void on_work(struct kvs_task *task)
 
     l->work_posted = 0;
     if (l->upkeep != NULL) {
-        each_part(l, work_on, NULL);
+        parts_each(l, work_on, NULL);
     }
-}
-
-static void measure(const struct table *t, struct part *part, void *use)
-{
-    struct partition_stats st;
-
-    partition_stats(part->partition, &st);
-    memory_add(use, t, &st);
-}
-
-static void give_way(const struct table *t, struct part *part, void *loop)
-{
-    const struct loop *l = loop;
-
-    if (t->limits.evicts) {
-        partition_shrink(part->partition, lead_shrink(part, l->shrink, kvs_mono_ns(l->svc->host)));
-        part_work(part, kvs_now_ms(l->svc->host));
-    }
-}
-
-void memory_measure(struct loop *l)
-{
-    struct memory_use use = MEMORY_USE_NONE;
-
-    each_part(l, measure, &use);
-    (void)memory_judge(l, &use, kvs_now_ms(l->svc->host));
-}
-
-void memory_written(struct storage *s)
-{
-    if (atomic_load_explicit(&s->over_memory, memory_order_relaxed)) {
-        struct loop *l = &s->loops[s->host->loop_current(s->host->ctx)];
-
-        if (l->upkeep != NULL) {
-            memory_measure(l);
-        }
-    }
-}
-
-static void on_measure(struct kvs_task *task)
-{
-    struct loop *l = KVS_CONTAINER_OF(task, struct loop, measure);
-    uint32_t review = atomic_exchange(&l->measures, 0);
-
-    if (l->upkeep == NULL) {
-        return;
-    }
-    memory_measure(l);
-    if ((review & REVIEW_EVICT) != 0) {
-        each_part(l, give_way, l);
-    }
-    reservations_wake(l);
 }
 
 /* Totals over the partitions of a loop. */
 struct totals {
     int has_builds;
+    int shrink; /* see account_shrink */
     uint32_t has_waiters, diverged_count, crowded_count;
     uint64_t diverged[DIVERGED_MAX], crowded[CROWDED_MAX];
     uint64_t items, bytes, behind, full, alone;
-    struct memory_use memory;
+    uint64_t remembered_since_ms;
     struct waits waits;
 };
 
@@ -250,6 +180,9 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     if (part == NULL || part->closed) {
         return;
     }
+#ifdef KVS_CHECKS
+    KVS_ASSERT(s->host, partition_has_posted(part->partition));
+#endif
     lead_upkeep(part, now_ns);
     waits_add(&sum->waits, part, now_ns);
     sum->alone += part->lead != NULL && part->lead->is_alone;
@@ -264,11 +197,13 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
         return;
     }
     partition_give_up(part->partition);
-    partition_shrink(part->partition, lead_shrink(part, l->shrink, now_ns));
+    partition_shrink(part->partition, lead_shrink(part, sum->shrink, now_ns));
     part_work(part, now_ms);
     partition_slim(part->partition);
     partition_stats(part->partition, &st);
-    memory_add(&sum->memory, t, &st);
+    if (st.remembered_since_ms < sum->remembered_since_ms) {
+        sum->remembered_since_ms = st.remembered_since_ms;
+    }
     figures_evicted(s, usage_of_part(t, part, &st));
     note_crowded(sum, t, &st);
     sum->has_waiters |= st.has_waiters;
@@ -283,8 +218,9 @@ static void upkeep(void *arg)
 {
     struct loop *l = arg;
     struct storage *s = l->svc;
-    uint64_t total, now_ms = kvs_now_ms(s->host);
-    struct totals sum = {.memory = MEMORY_USE_NONE};
+    uint64_t now_ms = kvs_now_ms(s->host);
+    struct totals sum = {.shrink = account_shrink(&s->account), .remembered_since_ms = UINT64_MAX};
+    struct balance memory;
 
     for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {
         const struct table *t = l->map->tables[i];
@@ -313,7 +249,10 @@ static void upkeep(void *arg)
     for (uint32_t i = 0; i < CROWDED_MAX; i++) {
         atomic_store_explicit(&s->sums[l->index].crowded[i], sum.crowded[i], memory_order_relaxed);
     }
-    total = memory_judge(l, &sum.memory, now_ms);
+    atomic_store_explicit(&s->sums[l->index].remembered_since_ms, sum.remembered_since_ms,
+                          memory_order_relaxed);
+    memory = account_balance(&s->account);
+    l->forget_ms = memory_forget_before(l, memory.marks.remembered, now_ms);
     indexes_look(l, sum.has_builds);
     if (l->index == 0 && s->newest != NULL) {
         disk_look(s, kvs_mono_ns(s->host));
@@ -321,10 +260,10 @@ static void upkeep(void *arg)
         ping_look(s, kvs_mono_ns(s->host));
     }
     if (l->index == 0) {
-        figures_show(s, total);
+        figures_show(s, &memory);
         forget_full(s);
     }
-    snapshots_begin(l, total, now_ms);
+    snapshots_begin(l, &memory, now_ms);
 }
 
 /* ---- life cycle ------------------------------------------------------------------------------ */
@@ -361,9 +300,7 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
         s->loops[i].svc = s;
         s->loops[i].index = i;
         sealer_init(&s->loops[i].sealer, host, i, &s->sealers);
-        s->loops[i].shrink = SHRINK_NONE;
         s->loops[i].work.run = on_work;
-        s->loops[i].measure.run = on_measure;
         s->loops[i].pinned_ms = UINT64_MAX;
         atomic_init(&s->loops[i].pinned_shown_ms, UINT64_MAX);
     }
@@ -440,7 +377,7 @@ static void drain_loop(struct kvs_task *task)
 
     follow_end(l);
     fetch_end(l);
-    reservations_wake(l);
+    admit_wake(l);
     if (l->index == 0) {
         s->leaving = 0;
         session_end(s);
@@ -574,6 +511,10 @@ static void storage_fini(void *self)
         leave_fini(&s->loops[i]);
         map_release(s, s->loops[i].map);
     }
+#ifdef KVS_CHECKS
+    KVS_ASSERT(s->host, s->account.all == 0 && s->account.cached == 0 && s->account.claimed == 0);
+    KVS_ASSERT(s->host, s->account.reserved == 0);
+#endif
     map_release(s, s->newest);
     orphans_free(s);
     json_decref(s->damaged);

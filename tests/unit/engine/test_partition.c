@@ -296,7 +296,7 @@ static void test_write__over_memory__puts_are_refused_and_deletes_pass(void **st
     struct world w;
     struct write_op ops[4] = {op_put("k", "2"), op_of(WRITE_GET, "k"), op_of(WRITE_DELETE, "k"),
                               op_put("k", "3")};
-    struct request r = {.wb = {.over_memory = 1}};
+    struct request r = {.wb = {.verdict = REFUSED}};
 
     (void)state;
     world_open(&w, 1, 0, 0);

@@ -167,7 +167,7 @@ static void test_evict__shrink__holds_until_it_is_lifted(void **state)
     partition_shrink(w.p, 5);
     (void)partition_evict(w.p, 200);
     assert_in_range(items(), 935, 950);
-    assert_true(world_stats(w.p).leaving_bytes > 0);
+    assert_true(w.account.leaving > 0);
     partition_shrink(w.p, 0);
     fill(1000, 1500);
     assert_in_range(items(), 935, 951);

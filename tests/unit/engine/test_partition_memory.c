@@ -42,10 +42,10 @@ static void test_write__acks_none_and_a_slow_disk__memory_has_a_bound(void **sta
         request_fini(&r[i]);
     }
     assert_int_equal(world_do(&w, op_put("k", "v")).result, WRITE_REPLACED);
-    w.flight_bytes = 33 << 20; /* of another partition */
+    w.account.flight = 33 << 20; /* of another partition */
     ops[0] = op_put("k", "v");
     assert_int_equal(world_submit(&w, &r[0], &ops[0], 1, 0, 0), KVS_EBUSY);
-    w.flight_bytes = 0;
+    w.account.flight = 0;
     request_fini(&r[0]);
     world_close(&w);
 }

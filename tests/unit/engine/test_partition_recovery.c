@@ -179,7 +179,8 @@ static void test_idempotency__refused_for_want_of_room__the_repeat_may_succeed(v
     (void)state;
     world_open(&w, 1, 0, 0);
     for (uint32_t over = 2; over-- > 0;) {
-        struct request r = {.wb = {.idempotency_key = kvs_slice_str("id"), .over_memory = over}};
+        struct request r = {
+            .wb = {.idempotency_key = kvs_slice_str("id"), .verdict = over ? REFUSED : GRANTED}};
         struct write_op op = op_put("a", "1");
 
         assert_int_equal(world_submit(&w, &r, &op, 1, 0, 2), 0);

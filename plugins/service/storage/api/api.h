@@ -30,6 +30,27 @@ int not_json(const struct write_op *op, char buf[NOT_JSON_SIZE]);
  * counts. */
 int accepts_ndjson(struct kvs_slice accept);
 
+/* ---- admit.c --------------------------------------------------------------------------------- */
+
+/* The place of a write in the queue, and what is set aside for it. It begins zeroed. */
+struct ticket {
+    struct ticket *next;
+    struct kvs_task *task;
+    uint64_t needed_bytes, reserved_bytes;
+    uint32_t is_woken;
+};
+
+/* Called on the loop of a partition, when it is the turn of a write that adds about `size` bytes
+ * (partition_defer). After WAIT, `task` is run later, looks for the partition, and calls this again.
+ * Any other result is for write_batch.verdict, and admit_end has to follow the write. */
+enum verdict admit(struct storage *s, struct ticket *t, uint64_t size, struct kvs_task *task);
+void admit_end(struct storage *s, struct ticket *t);
+/* One verdict for several writes, so that a batch is not stored in part. WAIT: there are caches that
+ * can make room, so each write needs `admit`. On any loop. */
+enum verdict admit_together(struct storage *s, uint64_t size);
+/* Lets the writes go on that have room now, or no prospect of it; all, once the loop ends. */
+void admit_wake(struct loop *l);
+
 /* ---- items.c --------------------------------------------------------------------------------- */
 
 /* Journals of format 1 contain this hash for each idempotency key. It recognizes repeats of those

@@ -86,9 +86,6 @@ static void on_written(struct write_batch *wb, int rc)
         s->g->undecided |= wb->ops[i].result == WRITE_UNDECIDED;
         s->g->anew |= !wb->replayed && wb->ops[i].kind != WRITE_GET;
     }
-    if (s->g->anew) {
-        memory_written(s->g->b->svc);
-    }
     slice_failed(s, rc);
     slice_end(s->g);
 }
@@ -142,7 +139,7 @@ static int group_write(struct group *g, uint32_t *work)
     if (g->given < g->wb.count) {
         return 1;
     }
-    reservation_end(svc, &g->reservation, g->size);
+    admit_end(svc, &g->ticket);
     slice_end(g);
     return 0;
 }
@@ -169,9 +166,12 @@ static void loop_arrives(struct kvs_task *task)
         if (must_wait(l->b, g->partition, task)) {
             return;
         }
-        if (g->given == 0 && g->reservation.bytes == 0 &&
-            reservation_defer(l->b->svc, &g->reservation, g->size, &g->wb, task)) {
-            return;
+        if (work != 0 && g->given == 0) {
+            g->wb.verdict =
+                l->b->verdict != WAIT ? l->b->verdict : admit(l->b->svc, &g->ticket, g->size, task);
+            if (g->wb.verdict == WAIT) {
+                return;
+            }
         }
         if (work == 0 || group_write(g, &work)) {
             kvs_post(host, host->loop_current(host->ctx), task);
@@ -192,7 +192,6 @@ static void group_init(struct group *g, struct batch_request *b, uint32_t partit
     g->wb.atomic = b->atomic;
     g->wb.acks = b->acks;
     g->wb.reads = 1; /* cleared if the group has a write */
-    g->wb.over_memory = b->over_memory;
     g->wb.arena = &g->arena;
     g->wb.room = &b->room;
     g->wb.node_room = &b->svc->gets_room;
@@ -274,6 +273,7 @@ static struct kvs_task *groups_of(struct gather *g, uint32_t loop)
 static void send_groups(struct batch_request *b)
 {
     uint32_t n = b->svc->host->loop_count, count = 0;
+    uint64_t size = 0;
 
     for (uint32_t i = 0; i < n; i++) {
         b->loops[i] = (struct batch_loop){.b = b, .task.run = loop_arrives};
@@ -286,8 +286,10 @@ static void send_groups(struct batch_request *b)
         if (g->goes && g->away.call.peer == NULL && g->rc == 0) {
             g->next = l->groups;
             l->groups = g;
+            size += g->size;
         }
     }
+    b->verdict = admit_together(b->svc, size);
     gather_begin(&b->gather, b->svc, count, finish);
     for (uint32_t i = 0; i < b->group_count; i++) {
         struct group *g = &b->groups[i];
@@ -608,7 +610,6 @@ void items_batch(void *self, struct kvs_request *req)
     b->ndjson = (uint32_t)text_is_media(req->content_type, NDJSON);
     b->atomic = req->args[BATCH_ATOMIC].u != 0;
     b->acks = kvs_arg_given(req, BATCH_ACKS) ? (uint32_t)req->args[BATCH_ACKS].u : t->acks;
-    b->over_memory = memory_admit(b->svc, req->body.len);
     b->max_bytes = req->args[BATCH_MAX_BYTES].u;
     atomic_init(&b->room, (int64_t)b->max_bytes);
     read_some(b, t);

@@ -36,7 +36,7 @@ struct group {
     struct write_batch wb; /* all operations of the group; they are written in slices */
     struct batch_request *b;
     struct kvs_arena arena; /* used only by the partition's loop */
-    struct reservation reservation;
+    struct ticket ticket;
     uint64_t size; /* of the keys and values that it adds */
     uint32_t partition;
     uint32_t goes;      /* 1 if the group is sent in this attempt */
@@ -66,7 +66,8 @@ struct batch_request {
     struct write_op *sorted;  /* [count], sorted by partition */
     struct group *groups;     /* [group_count] */
     struct batch_loop *loops; /* [loop_count] */
-    uint32_t count, group_count, table_id, ndjson, atomic, acks, over_memory;
+    uint32_t count, group_count, table_id, ndjson, atomic, acks;
+    enum verdict verdict;           /* of admit_together, for the groups on this server */
     uint64_t max_value_bytes, hash; /* hash: hash of all operations */
     uint64_t max_bytes;             /* maximum size of the response */
     _Atomic int64_t room;           /* bytes of max_bytes left for the values of gets */

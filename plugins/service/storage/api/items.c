@@ -11,7 +11,7 @@ struct write {
     struct route route; /* must be first */
     struct write_batch wb;
     struct write_op op;
-    struct reservation reservation;
+    struct ticket ticket;
     /* Claims the idempotency key before the write is sent to its partition. */
     struct write_batch claim;
     uint32_t target;
@@ -209,26 +209,27 @@ static void on_written(struct write_batch *wb, int rc)
         answer_failed(w, wb, rc, 1);
         return;
     }
-    if (wb->ops[0].kind == WRITE_DELETE) {
-        memory_written(w->route.svc);
-    }
     answer_write(w);
 }
 
 static void write_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct write *w = (struct write *)r;
+    struct storage *s = r->svc;
+    uint64_t size = w->op.kind == WRITE_PUT ? w->op.key.len + w->op.value.len : 0;
+    struct ticket ticket;
     int rc;
 
-    if (reservation_defer(r->svc, &w->reservation, w->op.value.len, &w->wb, &r->req->task)) {
+    w->wb.verdict = admit(s, &w->ticket, size, &r->req->task);
+    if (w->wb.verdict == WAIT) {
         return;
     }
-    /* Now, because the response frees the request. The write follows in the same round. */
-    reservation_end(r->svc, &w->reservation, w->op.value.len);
+    ticket = w->ticket; /* the response may free the request */
     w->max_value_bytes = t->limits.max_value_bytes;
     w->wb.cb = on_written;
     if_match(w, p);
     rc = partition_write(p, &w->wb);
+    admit_end(s, &ticket);
     if (rc != 0) {
         answer_failed(w, &w->wb, rc, 0);
     }
@@ -337,7 +338,6 @@ void items_put(void *self, struct kvs_request *req)
     w->op.if_absent = none_match.ptr != NULL;
     w->if_match = kvs_arg(req, PUT_IF_MATCH);
     w->wb.acks = acks_of(req, PUT_ACKS, t);
-    w->wb.over_memory = memory_admit(s, req->body.len);
     idempotency(w, kvs_arg(req, PUT_IDEMPOTENCY_KEY), PUT_MAP_VERSION);
     rc = index_values(w, &req->args[PUT_INDEX]);
     if (rc != 0) {

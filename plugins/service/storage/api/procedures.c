@@ -16,8 +16,7 @@ struct call {
     struct kvs_buf key_bytes;    /* of wait.keys, newest last */
     uint64_t limit_ms;
     struct kvs_task repetition; /* after a confirmation */
-    struct reservation reservation;
-    int64_t unspent_bytes; /* of the reservation */
+    struct ticket ticket;
 };
 
 /* Finds the plugin that the request names. Otherwise sets the response and returns 0. */
@@ -87,7 +86,6 @@ static void on_settled(struct write_batch *wb, int rc)
         answer_refusal(r->req, &c->engine.refusal);
     } else {
         if (c->engine.basis == BASIS_WRITTEN) {
-            memory_written(r->svc);
             kvs_effect_possible(r->req);
         }
         answer_inert(r->req);
@@ -177,7 +175,7 @@ static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
 {
     struct call *c = KVS_CONTAINER_OF(engine, struct call, engine);
 
-    reservation_end(c->wait.route.svc, &c->reservation, 0);
+    admit_end(c->wait.route.svc, &c->ticket);
     if (rc == 0 && c->wait.keys != NULL && engine->refusal.code == 0 && wait_has_time(&c->wait)) {
         wait_for_keys(c, p);
         return;
@@ -187,27 +185,10 @@ static void on_ran(struct procedure_call *engine, struct partition *p, int rc)
         confirm_and_repeat(c, p);
         return;
     }
-    if (rc == 0 && engine->written_bytes > engine->input.len) { /* only the input was counted */
-        (void)memory_admit(c->wait.route.svc, engine->written_bytes - engine->input.len);
-    }
     rc = rc != 0 ? rc : partition_answer(p, engine);
     if (rc != 0) {
         answer_failed(c, rc, 0);
     }
-}
-
-/* What was reserved stays with the call, even if records from other leaders fill the server. */
-static struct call_room on_book(struct procedure_call *engine, int64_t grown, int64_t claimed)
-{
-    struct call *c = KVS_CONTAINER_OF(engine, struct call, engine);
-    struct call_room room = memory_book(c->wait.route.svc, grown, claimed);
-
-    c->unspent_bytes -= grown + claimed;
-    if (c->reservation.bytes != 0 && c->unspent_bytes > (int64_t)room.told.room_bytes &&
-        !room.is_fatal) {
-        room.told.room_bytes = (uint64_t)c->unspent_bytes;
-    }
-    return room;
 }
 
 static void call_run(struct route *r, const struct table *t, struct partition *p)
@@ -225,12 +206,12 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
         kvs_complete(s->host, r->req);
         return;
     }
-    c->engine.wb.over_memory = memory_admit(s, c->engine.input.len);
-    if (!c->engine.is_read_only &&
-        reservation_defer(s, &c->reservation, c->engine.input.len, &c->engine.wb, &r->req->task)) {
+    c->engine.wb.verdict =
+        c->engine.is_read_only ? GRANTED : admit(s, &c->ticket, c->engine.input.len, &r->req->task);
+    if (c->engine.wb.verdict == WAIT) {
         return;
     }
-    c->unspent_bytes = (int64_t)c->reservation.bytes;
+    c->engine.reserved_bytes = c->ticket.reserved_bytes;
     keys_clear(c);
     kvs_buf_init(&c->key_bytes, s->host, &output_memory);
     kvs_buf_init(&c->engine.output, s->host, &output_memory);
@@ -277,7 +258,6 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
     c->engine.table = kvs_arg(req, CALL_TABLE);
     c->engine.caller_tables = req->tables;
     c->engine.is_read_only = is_read_only;
-    c->engine.book = on_book;
     c->engine.wait = on_wait;
     c->engine.ran = on_ran;
     if (partition_key.ptr == NULL) {

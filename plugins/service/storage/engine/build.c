@@ -152,7 +152,7 @@ int partition_is_shedding(const struct partition *p)
     return p->dropped != NULL;
 }
 
-int partition_build_step(struct partition *p, uint32_t max)
+static int build_step(struct partition *p, uint32_t max)
 {
     if (secondaries_shed(p, max)) {
         return 1;
@@ -175,4 +175,14 @@ int partition_build_step(struct partition *p, uint32_t max)
         end(p);
     }
     return 1;
+}
+
+int partition_build_step(struct partition *p, uint32_t max)
+{
+    int has_worked = build_step(p, max);
+
+    if (has_worked) {
+        partition_post(p);
+    }
+    return has_worked;
 }

@@ -240,7 +240,7 @@ void room_make(struct partition *p, struct write_batch *wb)
     for (uint32_t i = 0; i < wb->count; i++) {
         need = sum(need, need_of(&wb->ops[i]));
     }
-    if (need.items == 0 || !is_crowded(p, need) || !may_evict(p) || wb->over_memory ||
+    if (need.items == 0 || !is_crowded(p, need) || !may_evict(p) || wb->verdict != GRANTED ||
         disk_is_full(p)) {
         return;
     }

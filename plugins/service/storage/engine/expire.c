@@ -22,8 +22,9 @@ static struct item *expiry_first(struct partition *p)
 {
     struct kvs_index_cursor c;
 
-    if (p->expiry_dirty && p->conf.index->each(p->index, expiry_add_visit, p) == 0) {
-        p->expiry_dirty = 0; /* `each` has added the entries that were missing for lack of memory */
+    if (p->expiry_dirty) { /* entries are missing for lack of memory */
+        p->expiry_dirty = p->conf.index->each(p->index, expiry_add_visit, p) != 0;
+        partition_post(p);
     }
     p->conf.ordered->seek(p->expiry, kvs_slice(NULL, 0), KVS_INDEX_GE, &c);
     return c.entry;

@@ -111,6 +111,9 @@ uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max)
         answer_remove(p, p->answer_oldest);
         n++;
     }
+    if (n > 0) {
+        partition_post(p);
+    }
     return n;
 }
 

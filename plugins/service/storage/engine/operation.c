@@ -362,10 +362,10 @@ uint32_t op_run(struct partition *p, struct batch *b, const struct write_batch *
     if (op->spares_part && it != NULL && it->type == TYPE_PART) {
         return WRITE_FORBIDDEN;
     }
-    if (adds && wb->over_memory != MEMORY_ROOMY) {
+    if (adds && wb->verdict != GRANTED) {
         int shrinks = op->kind == WRITE_PUT && it != NULL && op->value.len < it->value_len;
 
-        if (!shrinks || wb->over_memory == MEMORY_EXHAUSTED) {
+        if (!shrinks || wb->verdict != ONLY_SMALLER) {
             return WRITE_OVER_MEMORY;
         }
         return disk_is_full(p) ? WRITE_NO_SPACE : op_put(p, b, op, it, it, wb->arena);

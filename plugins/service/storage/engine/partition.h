@@ -30,6 +30,7 @@
 #ifndef KVS_STORAGE_PARTITION_H
 #define KVS_STORAGE_PARTITION_H
 
+#include "../memory/account.h"
 #include "kvs/batch.h"
 #include "kvs/compression.h"
 #include "kvs/index.h"
@@ -121,8 +122,8 @@ struct partition_conf {
                                                      void **ret_self);
     struct table_limits limits;
     struct call_limits calls;
-    /* Bytes that are not durable yet, over all partitions of this server. */
-    _Atomic uint64_t *flight_bytes;
+    struct account *account;       /* of this server */
+    _Atomic uint64_t *table_bytes; /* the sum of what its table has posted there; may be NULL */
     /* When the disk last refused an append of any partition of this server. Its owner sets it to 0
      * after a while; see partition_sealed. May be NULL. */
     _Atomic uint64_t *full_at_ns;
@@ -162,12 +163,6 @@ enum write_kind {
     WRITE_ADD = 5, /* adds to an integer value; a missing item counts as 0 */
 };
 
-enum over_memory {
-    MEMORY_ROOMY = 0,
-    MEMORY_EXHAUSTED = 1, /* all puts are refused */
-    MEMORY_FULL = 2,      /* all but those that make an item smaller */
-};
-
 /* The result of an operation; the service converts it to a status. */
 enum write_result {
     WRITE_NONE = 0,
@@ -183,7 +178,7 @@ enum write_result {
     WRITE_BAD_INDEX, /* the index does not exist, or takes its values from a path; see `detail` */
     WRITE_NO_MEMORY,
     WRITE_CONFLICT,    /* another operation of the atomic batch failed */
-    WRITE_OVER_MEMORY, /* a put was refused because of `over_memory` */
+    WRITE_OVER_MEMORY, /* a put was refused because of `verdict` */
     WRITE_NO_SPACE,    /* the disk was full a moment ago */
     WRITE_NO_ROOM,     /* a get whose value does not fit into the response */
     WRITE_NOT_NUMBER,  /* an add to a value that is not an integer, or the sum exceeds 64 bits */
@@ -283,7 +278,7 @@ struct write_batch {
     /* If room is set: how many bytes the gets of all batches on this server may still return. The
      * partition subtracts what it uses; the caller adds it again when the memory is free. */
     _Atomic int64_t *node_room;
-    uint32_t over_memory; /* enum over_memory; operations that free memory are always allowed */
+    enum verdict verdict; /* of the account; operations that free memory are always allowed */
     /* The whole request consists of gets. They read what is committed and do not wait. Otherwise a
      * get sees the effects of the operations before it. */
     uint32_t reads;
@@ -604,12 +599,10 @@ struct partition_stats {
     uint64_t item_count, key_bytes, value_bytes, memory_bytes;
     uint64_t reads;                   /* number of gets, and of walks started */
     uint64_t hits, misses, evictions; /* since this process started; the first two count gets */
-    uint64_t leaving_bytes; /* the part of memory_bytes that is freed once the log is committed */
     uint64_t leo, hw, log_start;
     uint64_t tombstones, expiring, idempotency_keys;
-    /* The part of memory_bytes that remembered responses use, and the time of the oldest one. */
-    uint64_t remembered_bytes, remembered_since_ms;
-    uint64_t journaled_bytes; /* since the newest snapshot */
+    uint64_t remembered_since_ms; /* of the oldest response; UINT64_MAX: there is none */
+    uint64_t journaled_bytes;     /* since the newest snapshot */
     /* The disk was full, so puts are refused until this time. 0: it was not, or that time has
      * passed and it has stored added data of any partition since the refusal. */
     uint64_t full_until_ns;
@@ -618,7 +611,11 @@ struct partition_stats {
     uint32_t has_waiters; /* requests wait to learn whether their records are committed */
 };
 void partition_stats(const struct partition *p, struct partition_stats *ret);
-uint64_t partition_memory(const struct partition *p);   /* its memory_bytes */
+struct holding partition_holding(const struct partition *p);
+/* Whether the account has that, as it must unless a batch or a call is open. For checks. */
+int partition_has_posted(const struct partition *p);
+/* Takes a closed partition out of the account, before another thread frees it. */
+void partition_withdraw(struct partition *p);
 const char *partition_codec(const struct partition *p); /* name of its codec, or "none" */
 /* A digest of all committed items with their versions (XXH3-64), independent of their order. It is
  * the same on all replicas and after a recovery. */

@@ -70,6 +70,7 @@ static uint64_t purge_some(struct partition *p, uint64_t work)
         purge_one(p);
     }
     p->written = 0;
+    partition_post(p);
     return p->work < end ? end - p->work : 0;
 }
 

@@ -85,7 +85,7 @@ static int replay_any(struct partition *p, struct record *r, int former, uint32_
     return rc;
 }
 
-int partition_recover_block(struct partition *p, struct kvs_slice raw, struct kvs_error *err)
+static int replay_block(struct partition *p, struct kvs_slice raw, struct kvs_error *err)
 {
     while (raw.len > 0) {
         struct kvs_reader in = kvs_read_begin(raw);
@@ -109,6 +109,14 @@ int partition_recover_block(struct partition *p, struct kvs_slice raw, struct kv
         }
     }
     return 0;
+}
+
+int partition_recover_block(struct partition *p, struct kvs_slice raw, struct kvs_error *err)
+{
+    int rc = replay_block(p, raw, err);
+
+    partition_post(p);
+    return rc;
 }
 
 int partition_recover_end(struct partition *p, struct kvs_error *err)
@@ -236,6 +244,7 @@ int partition_recover_batch(struct partition *p, const struct kvs_batch_header *
     if (rc == 0 && !p->conf.replicated && !unit_is_open(p)) {
         recover_commit(p, p->leo);
     }
+    partition_post(p);
     return rc;
 }
 

@@ -646,6 +646,7 @@ int partition_secondaries_set(struct partition *p, const struct secondary_def *d
     for (uint32_t i = 0; i < p->secondary_count; i++) {
         p->path_count += p->secondaries[i]->def.path[0] != '\0';
     }
+    partition_post(p);
     return rc;
 }
 

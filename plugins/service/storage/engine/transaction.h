@@ -19,23 +19,15 @@ struct procedure {
 /* What the response of a call depends on. Each includes the former ones. */
 enum call_basis { BASIS_NOTHING, BASIS_COMMITTED, BASIS_PENDING, BASIS_WRITTEN };
 
-struct call_room {
-    struct kvs_txn_memory told;
-    uint64_t lasting_bytes;   /* the part of told.room_bytes for the items of a full server */
-    uint64_t evictable_bytes; /* a put may take this besides, because caches give way to it */
-    uint32_t is_fatal;        /* the process is close to the limit of its container */
-};
-
 struct procedure_call {
-    struct write_batch wb; /* without operations; the caller sets acks, over_memory, arena and cb */
+    struct write_batch wb; /* without operations; the caller sets acks, verdict, arena and cb */
     struct procedure procedure;
     struct kvs_slice partition_key; /* ptr is NULL if there is none */
     struct kvs_slice input, table;
     const char *caller_tables;
     struct kvs_buf output;
-    /* Adds to the server's account what the partition has grown by, and what the call claims
-     * besides while it runs. NULL: there is no account. */
-    struct call_room (*book)(struct procedure_call *call, int64_t grown, int64_t claimed);
+    uint64_t reserved_bytes; /* what the account has set aside for it */
+    uint32_t is_upkeep;      /* no client has sent it, and the account refuses it nothing */
     uint32_t is_read_only;
     uint32_t is_confirmed; /* this replica has still led after the request arrived (R14) */
     /* Implements kvs_txn.wait. */
@@ -45,7 +37,6 @@ struct procedure_call {
     void (*ran)(struct procedure_call *call, struct partition *p, int rc);
     /* Set by partition_run: what the procedure has returned, and why. */
     enum call_basis basis;
-    uint64_t written_bytes;   /* of its records */
     struct kvs_error refusal; /* its code is 0 if the output is valid */
 };
 

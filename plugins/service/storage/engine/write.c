@@ -404,7 +404,7 @@ static int any_expires_meanwhile(struct partition *p, const struct write_batch *
 
 int disk_is_behind(const struct partition *p)
 {
-    return atomic_load_explicit(p->conf.flight_bytes, memory_order_relaxed) > FLIGHT_BYTES_MAX;
+    return atomic_load_explicit(&p->conf.account->flight, memory_order_relaxed) > FLIGHT_BYTES_MAX;
 }
 
 int partition_write(struct partition *p, struct write_batch *wb)
@@ -456,5 +456,6 @@ int partition_write(struct partition *p, struct write_batch *wb)
     }
     b = skip_told(p) != 0 ? NULL : batch_open(p, bytes);
     rc = b == NULL ? KVS_ENOMEM : run_ops(p, b, wb);
+    post_growth(p);
     return rc != 0 ? rc : wait_or_answer(p, wb);
 }

@@ -77,22 +77,22 @@ void figures_begin(struct storage *s)
     }
 }
 
-void figures_show(struct storage *s, uint64_t memory)
+void figures_show(struct storage *s, const struct balance *memory)
 {
     const struct kvs_host *host = s->host;
-    uint64_t items = 0, behind = 0, full = 0, remembered = 0;
+    uint64_t items = 0, behind = 0, full = 0;
 
     for (uint32_t i = 0; i < host->loop_count; i++) {
-        remembered += atomic_load_explicit(&s->sums[i].remembered, memory_order_relaxed);
         items += atomic_load_explicit(&s->sums[i].items, memory_order_relaxed);
         behind += atomic_load_explicit(&s->sums[i].behind, memory_order_relaxed);
         full += atomic_load_explicit(&s->sums[i].full, memory_order_relaxed);
     }
     host->metric_set(host->ctx, s->metrics[METRIC_ITEMS], (int64_t)items);
-    host->metric_set(host->ctx, s->metrics[METRIC_MEMORY], (int64_t)memory);
-    host->metric_set(host->ctx, s->metrics[METRIC_MEMORY_LIMIT], (int64_t)s->memory_limit);
-    host->metric_set(host->ctx, s->metrics[METRIC_REMEMBERED], (int64_t)remembered);
-    host->metric_set(host->ctx, s->metrics[METRIC_EVICTABLE], (int64_t)memory_evictable(s));
+    host->metric_set(host->ctx, s->metrics[METRIC_MEMORY], (int64_t)memory->used);
+    host->metric_set(host->ctx, s->metrics[METRIC_MEMORY_LIMIT],
+                     (int64_t)account_limit(&s->account));
+    host->metric_set(host->ctx, s->metrics[METRIC_REMEMBERED], (int64_t)s->account.remembered);
+    host->metric_set(host->ctx, s->metrics[METRIC_EVICTABLE], (int64_t)memory->evictable);
     host->metric_set(host->ctx, s->metrics[METRIC_LAG], (int64_t)behind);
     host->metric_set(host->ctx, s->metrics[METRIC_FULL], (int64_t)full);
     host->metric_set(host->ctx, s->metrics[METRIC_SYNC], (int64_t)s->disk_time.sync_us);
@@ -233,8 +233,8 @@ static uint64_t wait_us(const struct storage *s)
 json_t *figures(struct storage *s)
 {
     const struct kvs_host *host = s->host;
-    uint64_t now = kvs_mono_ns(host), items = 0, bytes = 0, behind = 0, memory = memory_used(s),
-             full = 0;
+    uint64_t now = kvs_mono_ns(host), items = 0, bytes = 0, behind = 0, full = 0;
+    struct balance memory = account_balance(&s->account);
     json_t *diverged = NULL, *crowded = NULL;
 
     for (uint32_t i = 0; i < host->loop_count; i++) {
@@ -256,13 +256,14 @@ json_t *figures(struct storage *s)
         "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*}",
         "version", host->version, "configuration", s->configuration, "clock_ms",
         (json_int_t)kvs_now_ms(host), "items", (json_int_t)items, "bytes", (json_int_t)bytes,
-        "memory_bytes", (json_int_t)memory, "memory_limit_bytes", (json_int_t)s->memory_limit,
-        "evictable_bytes", (json_int_t)(atomic_load(&s->over_memory) ? 0 : memory_evictable(s)),
-        "full_partitions", (json_int_t)full, "behind", (json_int_t)behind, "reads_per_second",
-        (json_int_t)s->reads.per_second, "writes_per_second", (json_int_t)s->writes.per_second,
-        "read_p50_us", (json_int_t)s->reads.p50_us, "read_p99_us", (json_int_t)s->reads.p99_us,
-        "write_p50_us", (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us,
-        "sync_us", (json_int_t)s->disk_time.sync_us, "cut_from", contact_marked(s, MARK_CUT),
-        "slow", contact_marked(s, MARK_SLOW), "wait_us", (json_int_t)wait_us(s), "ping_us",
+        "memory_bytes", (json_int_t)memory.used, "memory_limit_bytes",
+        (json_int_t)account_limit(&s->account), "evictable_bytes",
+        (json_int_t)(memory.is_full ? 0 : memory.evictable), "full_partitions", (json_int_t)full,
+        "behind", (json_int_t)behind, "reads_per_second", (json_int_t)s->reads.per_second,
+        "writes_per_second", (json_int_t)s->writes.per_second, "read_p50_us",
+        (json_int_t)s->reads.p50_us, "read_p99_us", (json_int_t)s->reads.p99_us, "write_p50_us",
+        (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us, "sync_us",
+        (json_int_t)s->disk_time.sync_us, "cut_from", contact_marked(s, MARK_CUT), "slow",
+        contact_marked(s, MARK_SLOW), "wait_us", (json_int_t)wait_us(s), "ping_us",
         (json_int_t)ping_us(s), "diverged", diverged, "crowded", crowded);
 }

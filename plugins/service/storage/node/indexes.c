@@ -11,23 +11,12 @@
 #include "node/node.h"
 #include "transaction.h"
 
-#define NOTE_NAME      "indexes"
-#define NOTE_SIZE_MAX  (64u << 10)
-#define HASH_FACTOR    UINT64_C(0x9e3779b97f4a7c15)
-#define STEP_COUNT     8u  /* items that are indexed between two looks at the memory */
-#define OVERDRAFT_PART 16u /* of the limit: what just fits on one replica must fit on the others */
+#define NOTE_NAME     "indexes"
+#define NOTE_SIZE_MAX (64u << 10)
+#define HASH_FACTOR   UINT64_C(0x9e3779b97f4a7c15)
+#define STEP_COUNT    8u /* items that are indexed between two looks at the memory */
 
 /* ---- builds ---------------------------------------------------------------------------------- */
-
-static int is_measured(const struct storage *s)
-{
-    for (uint32_t i = 0; i < s->host->loop_count; i++) {
-        if (!atomic_load_explicit(&s->sums[i].is_measured, memory_order_acquire)) {
-            return 0;
-        }
-    }
-    return 1;
-}
 
 int indexes_are_due(const struct part *part)
 {
@@ -40,25 +29,20 @@ int indexes_work(struct part *part, uint32_t max)
 {
     struct storage *s = part->svc;
     struct partition *p = part->partition;
-    int has_more;
+    int has_more = 1;
 
-    if (s->memory_limit == 0 || partition_is_shedding(p) || !indexes_are_due(part)) {
+    if (partition_is_shedding(p) || !indexes_are_due(part)) {
         return partition_build_step(p, max);
     }
-    has_more = is_measured(s);
     for (uint32_t count = 0; has_more && count < max; count += STEP_COUNT) {
-        uint64_t before = partition_memory(p);
+        enum verdict verdict = account_ask(&s->account, FOR_INDEX, 0);
 
-        if (memory_used(s) > s->memory_limit + s->memory_limit / OVERDRAFT_PART) {
-            if (memory_evictable(s) == 0 && atomic_exchange(&s->indexes_paused, 1) == 0) {
-                KVS_LOG(s->host, KVS_LOG_WARN, "index_paused",
-                        "why='the server has reached its memory_limit' hint='%s'",
-                        "drop the new index, delete items, or raise the limit");
-            }
-            return 0;
+        if (verdict == REFUSED && atomic_exchange(&s->indexes_paused, 1) == 0) {
+            KVS_LOG(s->host, KVS_LOG_WARN, "index_paused",
+                    "why='the server has reached its memory_limit' hint='%s'",
+                    "drop the new index, delete items, or raise the limit");
         }
-        has_more = partition_build_step(p, STEP_COUNT);
-        (void)memory_book(s, (int64_t)(partition_memory(p) - before), 0);
+        has_more = verdict == GRANTED && partition_build_step(p, STEP_COUNT);
     }
     return has_more;
 }
@@ -118,10 +102,9 @@ void indexes_look(struct loop *l, int are_due)
 {
     struct storage *s = l->svc;
 
-    if (l->map == NULL || s->memory_limit == 0) {
+    if (l->map == NULL || account_limit(&s->account) == 0) {
         return;
     }
-    atomic_store_explicit(&s->sums[l->index].is_measured, 1, memory_order_release);
     atomic_store(&s->sums[l->index].indexed_version, are_due ? 0 : l->map->version);
     if (l->index != 0 || s->stopped || s->indexed_version == l->map->version) {
         return;
@@ -167,7 +150,7 @@ void indexes_recall(struct storage *s, const struct map *m)
     struct indexes_note *n = kvs_xcalloc(s->host, &storage_service, sizeof *n);
     struct kvs_error ignored; /* it counts as missing */
 
-    if (s->memory_limit != 0 &&
+    if (account_limit(&s->account) != 0 &&
         notes_get(s, NOTE_NAME, n->bytes, sizeof n->bytes, &n->len, &ignored) == 0) {
         for (uint32_t i = 0; n->len > 0 && i < m->table_count; i++) {
             table_defer(m->tables[i], highest_complete(n, m->tables[i]->id));

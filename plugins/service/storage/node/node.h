@@ -131,51 +131,17 @@ void recover_begin(struct storage *s, struct map *m,
 
 /* ---- memory.c -------------------------------------------------------------------------------- */
 
-/* The memory of the partitions of a loop; see struct sums. */
-struct memory_use {
-    uint64_t all, remembered, remembered_since_ms, leaving, cached;
-};
-
-#define MEMORY_USE_NONE ((struct memory_use){.remembered_since_ms = UINT64_MAX})
-
 void memory_begin(struct storage *s);
-/* What counts against memory_limit. */
-uint64_t memory_used(const struct storage *s);
-void memory_add(struct memory_use *use, const struct table *t, const struct partition_stats *st);
-/* Publishes what this loop uses. Decides whether puts are refused, and sets l->forget_ms and
- * l->shrink. Returns the memory that all loops use. */
-uint64_t memory_judge(struct loop *l, const struct memory_use *use, uint64_t now_ms);
-/* The memory that tables which evict would give up before puts are refused. */
-uint64_t memory_evictable(const struct storage *s);
-/* Whether puts are accepted, and work in progress may take so much more. */
-int memory_has_room(const struct storage *s, uint64_t bytes);
-/* Whether there are caches, and memory_has_room holds at the latest when they have given way. */
-int memory_can_free(const struct storage *s, uint64_t bytes);
+/* Applies the setting memory_limit. On any thread. */
+void memory_limit_set(struct storage *s, uint64_t setting);
+/* The time before which remembered responses have to go, so that the others of this server fit into
+ * their share; 0 if all do. */
+uint64_t memory_forget_before(struct loop *l, uint64_t share, uint64_t now_ms);
 
-enum review { REVIEW_COUNT = 1, REVIEW_EVICT = 2 };
+/* ---- caches.c -------------------------------------------------------------------------------- */
 
-/* Has every loop count its memory before its next upkeep; with REVIEW_EVICT, also shrink caches. */
-void memory_review(struct storage *s, enum review review);
-
-/* ---- reservation.c --------------------------------------------------------------------------- */
-
-/* Memory that is set aside for a write. It begins zeroed. */
-struct reservation {
-    struct reservation *next;
-    struct kvs_task *task;
-    uint64_t needed_bytes, bytes; /* bytes: what it holds */
-    uint32_t is_woken;
-};
-
-/* Called on the loop of a partition, just before a write that adds about `size` bytes. Returns 1 if
- * the write has to wait: then `task` is run later, looks for the partition, and calls this again.
- * Otherwise wb->over_memory is up to date, and reservation_end has to follow the write. */
-int reservation_defer(struct storage *s, struct reservation *r, uint64_t size,
-                      struct write_batch *wb, struct kvs_task *task);
-/* unbooked: what the write has added without memory_book. */
-void reservation_end(struct storage *s, struct reservation *r, uint64_t unbooked);
-/* Lets the writes go on that have room now, or no prospect of it; all, once the loop ends. */
-void reservations_wake(struct loop *l);
+/* Has the caches of all loops give way as far as the account asks. On any thread. */
+void caches_review(void *svc);
 
 /* ---- indexes.c ------------------------------------------------------------------------------- */
 
@@ -183,7 +149,7 @@ void reservations_wake(struct loop *l);
 int indexes_are_due(const struct part *part);
 /* Like partition_build_step, but returns 0 while the server has no room. */
 int indexes_work(struct part *part, uint32_t max);
-/* At each upkeep, after memory_judge. are_due: on any replica of this loop. */
+/* At each upkeep. are_due: on any replica of this loop. */
 void indexes_look(struct loop *l, int are_due);
 /* Before the recovery, on its thread: defers the indexes that were never complete here. */
 void indexes_recall(struct storage *s, const struct map *m);
@@ -209,7 +175,7 @@ void ping_fini(struct storage *s);
 json_t *figures(struct storage *s);
 
 void figures_begin(struct storage *s);
-void figures_show(struct storage *s, uint64_t memory);
+void figures_show(struct storage *s, const struct balance *memory);
 void figures_evicted(struct storage *s, uint64_t count);
 /* Counts an item for which an index could not store every key. */
 void figures_not_indexed(struct storage *s);

@@ -155,6 +155,7 @@ void usage_attach(struct storage *s, struct map *m)
             *at = u;
         }
         t->usage = *at;
+        t->memory_bytes = &t->usage->memory_bytes;
         at = &(*at)->next;
     }
     while (*at != NULL) {

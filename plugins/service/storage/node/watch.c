@@ -126,8 +126,6 @@ static void adopt(struct kvs_task *task)
     follow_all(l);
     if (former != NULL) {
         hang_up_fenced(l, former); /* last, because it runs the callbacks of the cancelled calls */
-    } else {
-        memory_measure(l); /* what was recovered counts from the first request on */
     }
     map_release(s, former);
 }

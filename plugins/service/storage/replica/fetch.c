@@ -60,7 +60,7 @@ struct fetch {
     char id[NODE_ID_SIZE];
     uint64_t node_epoch;
     uint32_t max_bytes, wait_ms, count, is_full;
-    int shrink;                 /* of the follower; see loop.shrink */
+    int shrink;                 /* of the follower; see account_shrink */
     uint32_t share_bytes;       /* part of max_bytes for each loop */
     uint32_t phase, woken;      /* used by the request's loop */
     struct fetch_position *at;  /* [count], grouped by loop */

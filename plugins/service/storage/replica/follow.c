@@ -166,7 +166,7 @@ static void call(struct fetcher *f, uint32_t wait_ms)
     const struct loop *l = &f->svc->loops[f->loop];
 
     f->call.node_epoch = l->node_epoch;
-    f->call.shrink = l->shrink;
+    f->call.shrink = account_shrink(&f->svc->account);
     f->call.wait_ms = wait_ms;
     f->call.timeout_ms = f->call_ms != 0 && !f->is_knocking
                              ? f->call_ms
@@ -290,15 +290,24 @@ static int doubts_leader(const struct part *part)
            (since == 0 || partition_last_epoch(part->partition) < since);
 }
 
+/* A cache does not give way to its own history. */
+static int has_room_for_history(struct part *part)
+{
+    enum verdict verdict = account_ask(&part->svc->account, FOR_HISTORY, 0);
+
+    return verdict == GRANTED || (verdict == WAIT && !part_table(part)->limits.evicts);
+}
+
 /* A history can need much more memory than its result: partitions pass through their former peaks
  * at the same time. Then a new replica starts again, with a copy of the items. It is behind the
  * high watermark, so no write relies on it. */
-static void watch_filling(struct part *part, int64_t grown_bytes)
+static void watch_filling(struct part *part, uint64_t before_bytes)
 {
     if (partition_leo(part->partition) >= part->leader_hw) {
         part->filling = FILLING_NONE;
     } else if (part->filling == FILLING_WITH_HISTORY &&
-               !memory_takes_history(part->svc, part_table(part), grown_bytes)) {
+               partition_holding(part->partition).all > before_bytes &&
+               !has_room_for_history(part)) {
         part->filling = FILLING_ITEMS_ONLY;
         part->lost = 1;
         KVS_LOG(part->svc->host, KVS_LOG_INFO, "history_skipped",
@@ -325,14 +334,14 @@ static int take_batches(struct part *part, struct kvs_slice batches, struct kvs_
     if (part->filling == FILLING_NONE && part->stale && !has_items(p)) {
         part->filling = FILLING_WITH_HISTORY;
     }
-    before_bytes = part->filling == FILLING_NONE ? 0 : partition_memory(p);
+    before_bytes = part->filling == FILLING_NONE ? 0 : partition_holding(p).all;
     rc = partition_replicate(p, batches, err);
     partition_hw_set(p, part->leader_hw);
     if (partition_hw(p) < part->leader_hw) {
         part->asked_ns = 0;
     }
     if (rc == 0 && part->filling != FILLING_NONE) {
-        watch_filling(part, (int64_t)(partition_memory(p) - before_bytes));
+        watch_filling(part, before_bytes);
     }
     return rc;
 }

@@ -181,6 +181,7 @@ void partition_discard(struct loop *l, struct partition *take_p)
     struct kvs_queue *queue = l->ending ? NULL : l->svc->queue;
     struct discard *d;
 
+    partition_withdraw(take_p);
     if (queue == NULL) {
         partition_free(take_p);
         return;

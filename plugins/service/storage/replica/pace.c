@@ -8,7 +8,9 @@
  * read is never split. */
 #include "replica/replica.h"
 
-#define WAIT_NS_MAX 60000000000u /* wait at most a minute, however low the rate */
+#define WAIT_NS_MAX    60000000000u /* wait at most a minute, however low the rate */
+#define AWAITED_NS_MAX UINT64_C(2000000000)
+#define STALL_NS       UINT64_C(10000000000)
 
 void pace_pay(struct loop *l, uint64_t bytes)
 {
@@ -36,4 +38,18 @@ uint64_t pace_wait_ms(const struct loop *l)
         return 0;
     }
     return (until - now) / 1000000u;
+}
+
+void evictions_awaited(struct storage *s, uint64_t since_ns)
+{
+    uint64_t now_ns = kvs_mono_ns(s->host);
+
+    if (now_ns - since_ns > AWAITED_NS_MAX) {
+        atomic_store(&s->evictions_stall_until_ns, now_ns + STALL_NS);
+    }
+}
+
+int evictions_stall(const struct storage *s)
+{
+    return kvs_mono_ns(s->host) < atomic_load(&s->evictions_stall_until_ns);
 }

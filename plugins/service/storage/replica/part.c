@@ -77,7 +77,8 @@ static int conf_fill(struct storage *s, const struct table *t, struct partition_
     conf->secondaries = t->secondaries;
     conf->secondary_count = t->secondary_count;
     conf->cache_bytes = CACHE_BYTES;
-    conf->flight_bytes = &s->flight_bytes;
+    conf->account = &s->account;
+    conf->table_bytes = t->memory_bytes;
     conf->full_at_ns = &s->full_at_ns;
     conf->stored_at_ns = &s->stored_at_ns;
     conf->on_progress = part_progress;
@@ -150,7 +151,7 @@ int part_renew(struct storage *s, struct part *part, struct partition **ret_p)
         conf.on_progress_arg = part;
         rc = partition_new(&conf, ret_p, NULL);
     }
-    if (rc == 0 && s->memory_limit != 0) {
+    if (rc == 0 && account_limit(&s->account) != 0) {
         partition_defer_like(*ret_p, part->partition);
     }
     return rc;
@@ -182,5 +183,33 @@ void map_parts_free(struct storage *s, struct map *m)
             part_free(s, m->tables[i]->parts[k]);
             m->tables[i]->parts[k] = NULL;
         }
+    }
+}
+
+void parts_each(struct loop *l, void (*fn)(const struct table *t, struct part *part, void *arg),
+                void *arg)
+{
+    for (uint32_t i = 0; l->map != NULL && i < l->map->table_count; i++) {
+        const struct table *t = l->map->tables[i];
+
+        for (uint32_t k = 0; k < t->partition_count; k++) {
+            struct part *part = loop_of(l->svc, t->id, k) == l->index ? t->parts[k] : NULL;
+
+            if (part != NULL && !part->closed && part->rebuild == NULL &&
+                part->repair == REPAIR_NONE) {
+                fn(t, part, arg);
+            }
+        }
+    }
+}
+
+void part_work_soon(struct part *part)
+{
+    struct loop *l = &part->svc->loops[part->loop];
+
+    part->busy = 1;
+    if (!l->work_posted) {
+        l->work_posted = 1;
+        kvs_post(l->svc->host, l->index, &l->work);
     }
 }

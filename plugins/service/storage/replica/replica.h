@@ -49,7 +49,7 @@ struct leader {
     uint32_t probation_epoch; /* R21: as in struct placement */
     uint64_t able_ns;         /* R21: since when it could commit but for its probation; or 0 */
     uint64_t altered_ns;
-    int shrink; /* the most that followers have asked for since the last upkeep; see loop.shrink */
+    int shrink; /* the most that followers have asked for since the last upkeep; see account_shrink */
     uint64_t shrink_ns; /* when one last asked; 0: never */
 };
 
@@ -178,6 +178,11 @@ void part_free(struct storage *s, struct part *part);
 /* Creates an empty partition that can replace the one of this part. */
 int part_renew(struct storage *s, struct part *part, struct partition **ret_p);
 void map_parts_free(struct storage *s, struct map *m);
+/* Calls fn for each part of this loop that is not closed, being rebuilt or being repaired. */
+void parts_each(struct loop *l, void (*fn)(const struct table *t, struct part *part, void *arg),
+                void *arg);
+/* Has the next round of the loop continue the long work of this part, such as evictions. */
+void part_work_soon(struct part *part);
 
 /* ---- roles.c --------------------------------------------------------------------------------- */
 
@@ -221,7 +226,7 @@ void lead_advance(struct part *part);
 void lead_fetched(struct part *part, const char *id, uint64_t node_epoch, uint64_t offset,
                   uint32_t is_full);
 /* Called when a follower that has the records below `offset` is short of memory; see
- * loop.shrink. */
+ * account_shrink. */
 void lead_asked_to_shrink(struct part *part, uint64_t offset, int percent);
 /* By how much the partition has to shrink: for this server (`own`), or for a follower. */
 int lead_shrink(struct part *part, int own, uint64_t now_ns);
@@ -318,6 +323,10 @@ void rebuild_cancel(struct part *part);
 void pace_pay(struct loop *l, uint64_t bytes);
 /* How long new replicas have to wait until they may continue to read, in ms. */
 uint64_t pace_wait_ms(const struct loop *l);
+/* Called while something waits for caches to make room, as it has since that time. If that takes too
+ * long, as when replicas are down, evictions_stall returns 1 for a while, and nothing may wait. */
+void evictions_awaited(struct storage *s, uint64_t since_ns);
+int evictions_stall(const struct storage *s);
 
 /* ---- leave.c --------------------------------------------------------------------------------- */
 
@@ -351,6 +360,6 @@ void leave_fini(struct loop *l);
 void snapshots_look(struct loop *l, struct part *part, const struct partition_stats *st,
                     uint64_t now_ms);
 void storage_snapshot(void *self, struct kvs_request *req);
-void snapshots_begin(struct loop *l, uint64_t data_bytes, uint64_t now_ms);
+void snapshots_begin(struct loop *l, const struct balance *memory, uint64_t now_ms);
 
 #endif

@@ -25,8 +25,6 @@
 #define AGAIN_MS 5000u
 /* A snapshot has only what is committed, so replacing a damaged file may take several. */
 #define REPAIR_MS 1000u
-/* A restart may need this part of memory_limit more, as work in progress does afterwards. */
-#define RESTART_PART 6u
 
 static void on_snapshot(void *arg, int rc)
 {
@@ -98,17 +96,17 @@ static void shrunk_add(struct shrunk *all, struct part *part, uint64_t bytes)
 }
 
 /* Whether a restart would not fit, and this loop has more than its share in that. */
-static int crowds_restart(struct loop *l, uint64_t data_bytes)
+static int crowds_restart(struct loop *l, const struct balance *memory)
 {
     const struct storage *s = l->svc;
-    uint64_t limit = s->memory_limit, all = 0;
-    uint64_t room = limit / RESTART_PART + (limit > data_bytes ? limit - data_bytes : 0);
+    uint64_t limit = memory->marks.refuse, all = 0;
+    uint64_t room = memory->marks.restart + (limit > memory->used ? limit - memory->used : 0);
 
     atomic_store_explicit(&l->shrunk_shown, l->shrunk.bytes, memory_order_relaxed);
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
         all += atomic_load_explicit(&s->loops[i].shrunk_shown, memory_order_relaxed);
     }
-    return limit != 0 && all > room && l->shrunk.bytes > room / s->host->loop_count;
+    return all > room && l->shrunk.bytes > room / s->host->loop_count;
 }
 
 void snapshots_look(struct loop *l, struct part *part, const struct partition_stats *st,
@@ -175,7 +173,7 @@ static void wishes_look(struct loop *l)
     l->unsaved = 0;
 }
 
-void snapshots_begin(struct loop *l, uint64_t data_bytes, uint64_t now_ms)
+void snapshots_begin(struct loop *l, const struct balance *memory, uint64_t now_ms)
 {
     struct storage *s = l->svc;
     struct kvs_persistence_status st;
@@ -183,10 +181,10 @@ void snapshots_begin(struct loop *l, uint64_t data_bytes, uint64_t now_ms)
     int may_add = s->snapshot_interval_ms != 0 && now_ms - l->failed_ms >= AGAIN_MS;
 
     s->persistence->status(s->persistence_self, &st);
-    if (crowds_restart(l, data_bytes) && may_add && part == NULL) {
+    if (crowds_restart(l, memory) && may_add && part == NULL) {
         part = l->shrunk.most;
     }
-    if (pins_longest(l) && may_add && st.journal_bytes > size_max(&st, data_bytes)) {
+    if (pins_longest(l) && may_add && st.journal_bytes > size_max(&st, memory->used)) {
         part = l->pins;
     }
     if (part != NULL && l->snapshots == 0 &&

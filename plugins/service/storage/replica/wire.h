@@ -7,7 +7,7 @@
  *   u8   version, 1                            u8   version, 1
  *   u8   length of the cluster id              u8[3] 0
  *   u8   length of the node id                 u32  number of entries
- *   u8   1 + loop.shrink, so usually 0         per entry
+ *   u8   1 + account_shrink, so usually 0         per entry
  *   u32  number of positions                     u64  stream
  *   u64  node epoch of the follower              u32  status, FETCH_*
  *   u32  maximum bytes                           u32  leader epoch

@@ -2,14 +2,12 @@
  *
  * Keeps a call within the memory of the server; see calls.h.
  *
- * Calls of several partitions run at the same time, so each books what it takes in the server's
- * account as it goes, and learns what is left. A small call books nothing, unless the server is
- * full: memory_admit counts it. */
+ * Calls of several partitions run at the same time, so each tells the account what it takes as it
+ * goes, and learns what is left. A small call does not, unless the server is full. */
 #include "calls.h"
 
-#define SMALL_REMOVAL  (8u << 20) /* is never refused */
 #define OUTGROWN_MAX   (4u << 20) /* of buffers that a growing batch has left to the allocator */
-#define BOOKED_STEP    (64u << 10)
+#define CLAIM_STEP     (64u << 10)
 #define WRITE_OVERHEAD 64u /* of a pending version, besides its item and record */
 
 /* What the call has besides its items. */
@@ -20,51 +18,64 @@ static uint64_t claim_of(const struct transaction *t)
     return t->held_bytes + t->size + outgrown + t->writes * WRITE_OVERHEAD;
 }
 
-static struct call_room book(struct transaction *t, uint64_t claim)
+static void claim_set(struct transaction *t, uint64_t bytes)
 {
-    uint64_t stored = partition_memory(t->p);
-    int64_t grown = t->booked.stored == 0 ? 0 : (int64_t)(stored - t->booked.stored);
-    int64_t claimed = (int64_t)(claim - t->booked.claim);
+    partition_post(t->p);
+    account_claim(t->p->conf.account, (int64_t)(bytes - t->claim.bytes));
+    t->claim.bytes = bytes;
+    t->claim.checked = bytes < t->claim.checked ? bytes : t->claim.checked;
+}
 
-    t->booked =
-        (struct booking){stored, claim, claim < t->booked.checked ? claim : t->booked.checked};
-    return t->call->book(t->call, grown, claimed);
+/* What was reserved stays with the call, even if records from other leaders fill the server. */
+static struct balance balance_of(struct transaction *t)
+{
+    uint64_t spent = claim_of(t) + t->size;
+    struct balance b;
+
+    claim_set(t, claim_of(t));
+    b = account_balance(t->p->conf.account);
+    if (t->call->reserved_bytes > spent + b.room && b.working <= b.marks.fatal) {
+        b.room = t->call->reserved_bytes - spent;
+    }
+    return b;
 }
 
 /* Whether a write of this size has to ask the account. */
 static int is_due(const struct transaction *t, size_t size)
 {
-    return t->call->book != NULL && claim_of(t) + size >= t->booked.checked + BOOKED_STEP;
+    return claim_of(t) + size >= t->claim.checked + CLAIM_STEP;
 }
 
-static struct call_room ask(struct transaction *t)
-{
-    t->booked.checked = claim_of(t);
-    return book(t, t->booked.checked);
-}
-
-/* A removal needs memory until its commit, too. It goes beyond any limit but that of the container:
- * there the process would be killed, and again at each start. */
+/* A removal needs memory until its commit, too. */
 static int room_for_removal(struct transaction *t)
 {
-    return !is_due(t, 0) || !ask(t).is_fatal || claim_of(t) < SMALL_REMOVAL;
+    if (!is_due(t, 0)) {
+        return 1;
+    }
+    t->claim.checked = claim_of(t);
+    claim_set(t, t->claim.checked);
+    return account_ask(t->p->conf.account, FOR_REMOVAL, t->claim.bytes) == GRANTED;
 }
 
 int room_allows(struct transaction *t, size_t size, uint32_t flags)
 {
-    uint32_t is_full = t->call->wb.over_memory;
-    struct call_room room;
+    int is_full = t->call->wb.verdict != GRANTED;
+    struct balance b;
 
     flags &= KVS_PUT_OVERDRAWS;
+    if (t->call->is_upkeep) {
+        return 1;
+    }
     if (flags == KVS_PUT_FREES || (is_full && flags == 0)) {
         return flags == KVS_PUT_FREES && room_for_removal(t);
     }
-    if (t->call->book == NULL || (!is_full && !is_due(t, size))) {
+    if (!is_full && !is_due(t, size)) {
         return 1;
     }
-    room = ask(t);
-    /* Until the commit it is there twice, as an item and as a record. */
-    return 2 * size < (is_full ? room.lasting_bytes : room.told.room_bytes) + room.evictable_bytes;
+    t->claim.checked = claim_of(t);
+    b = balance_of(t);
+    return write_least_bytes(size) <
+           (is_full ? b.lasting : b.room) + (b.lasting == 0 ? 0 : b.evictable);
 }
 
 static int txn_hold(struct kvs_txn *txn, uint64_t bytes)
@@ -73,28 +84,31 @@ static int txn_hold(struct kvs_txn *txn, uint64_t bytes)
     int is_less = bytes < t->held_bytes;
 
     t->held_bytes = bytes;
-    if (t->call->book == NULL || (!is_less && claim_of(t) < t->booked.claim + BOOKED_STEP)) {
+    if (t->call->is_upkeep || (!is_less && claim_of(t) < t->claim.bytes + CLAIM_STEP)) {
         return 1;
     }
-    return book(t, claim_of(t)).told.room_bytes > 0 || is_less;
+    return balance_of(t).room > 0 || is_less;
 }
 
 static void txn_memory(struct kvs_txn *txn, struct kvs_txn_memory *ret)
 {
     struct transaction *t = transaction_of(txn);
+    struct balance b = balance_of(t);
 
-    *ret = book(t, claim_of(t)).told;
+    *ret = (struct kvs_txn_memory){b.used, account_limit(t->p->conf.account), b.room};
 }
 
 void room_offer(struct transaction *t)
 {
     t->txn.hold = txn_hold;
-    t->txn.memory = t->call->book == NULL ? NULL : txn_memory;
+    t->txn.memory = t->call->is_upkeep ? NULL : txn_memory;
 }
 
 void room_settle(struct transaction *t, int has_ended)
 {
-    if (t->booked.stored != 0 || t->booked.claim != 0) {
-        (void)book(t, has_ended ? 0 : claim_of(t));
+    if (t->claim.bytes != 0) {
+        claim_set(t, has_ended ? 0 : claim_of(t));
+    } else {
+        post_growth(t->p);
     }
 }

@@ -90,7 +90,6 @@ void transaction_run(struct transaction *t)
     procedures_rely(p, leo);
     count_leaving(p);
     refusal->code = rc;
-    call->written_bytes = t->size;
     rely_on(t, t->batch != NULL && p->leo > t->start.leo ? BASIS_WRITTEN : BASIS_NOTHING);
     /* What a long call has superseded is purged in many rounds. */
     p->written += t->slices == NULL ? p->work - work : 0;
@@ -143,7 +142,7 @@ int partition_answer(struct partition *p, struct procedure_call *call)
 static int upkeep_one(struct partition *p, const struct procedure_state *s)
 {
     struct kvs_arena arena;
-    struct procedure_call call = {.wb = {.acks = 2, .arena = &arena}};
+    struct procedure_call call = {.wb = {.acks = 2, .arena = &arena}, .is_upkeep = 1};
     uint64_t work = p->work;
     struct transaction t;
     int has_more;

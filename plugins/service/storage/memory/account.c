@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Sums and decisions; see account.h. The sums are read one by one while other threads post, so a
+ * part may exceed its whole for a moment. */
+#include "account.h"
+
+#include <stddef.h>
+
+#define LARGE_WRITE   (1u << 20) /* a smaller one is admitted whenever the server is not full */
+#define SMALL_REMOVAL (8u << 20) /* is never refused */
+#define URGENT_MAX    50         /* percent by which caches shrink at a time above the limit */
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t larger(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t left_of(uint64_t all, uint64_t taken)
+{
+    return all - smaller(all, taken);
+}
+
+static uint64_t sum_read(const _Atomic uint64_t *sum)
+{
+    return atomic_load_explicit(sum, memory_order_relaxed);
+}
+
+static void sum_change(_Atomic uint64_t *sum, uint64_t from, uint64_t to)
+{
+    if (from != to) {
+        (void)atomic_fetch_add_explicit(sum, to - from, memory_order_relaxed);
+    }
+}
+
+/* ---- figures --------------------------------------------------------------------------------- */
+
+static struct balance balance_of(const struct account *a)
+{
+    struct balance b = {.marks = marks_of(account_limit(a), sum_read(&a->container))};
+    uint64_t procedures = sum_read(&a->procedures), claimed = sum_read(&a->claimed);
+    uint64_t leaving = sum_read(&a->leaving), cached = sum_read(&a->cached);
+    uint64_t forgotten = left_of(sum_read(&a->remembered), b.marks.remembered);
+
+    b.used = sum_read(&a->all) + procedures;
+    b.staying = left_of(b.used, leaving + forgotten);
+    b.evictable = left_of(cached, b.marks.cache_floor);
+    b.least = left_of(b.used, leaving + b.evictable);
+    b.working = b.used + claimed + sum_read(&a->flight);
+    b.lasting = left_of(b.marks.ceiling, b.working);
+    b.room = larger(b.lasting, left_of(b.marks.reserve, claimed + procedures));
+    b.is_full =
+        b.used > b.marks.refuse + forgotten + smaller(b.evictable + leaving, b.marks.overdraft);
+    return b;
+}
+
+struct balance account_balance(struct account *a)
+{
+    if (a->count_procedures != NULL) {
+        atomic_store_explicit(&a->procedures, a->count_procedures(a->arg), memory_order_relaxed);
+    }
+    return balance_of(a);
+}
+
+/* Whether no mark has been reached. This is all that most writes have to ask. */
+static int is_below_limit(const struct account *a)
+{
+    uint64_t limit = account_limit(a);
+
+    return limit == 0 || sum_read(&a->all) + sum_read(&a->procedures) <= limit;
+}
+
+static int has_caches(const struct account *a)
+{
+    return account_limit(a) != 0 && sum_read(&a->cached) != 0;
+}
+
+/* ---- posting --------------------------------------------------------------------------------- */
+
+static void growth_note(struct account *a, uint64_t bytes)
+{
+    uint64_t grown = atomic_fetch_add_explicit(&a->grown, bytes, memory_order_relaxed) + bytes;
+
+    if (grown > marks_of(account_limit(a), 0).step) {
+        atomic_store_explicit(&a->grown, 0, memory_order_relaxed);
+        (void)account_balance(a);
+        if (account_shrink(a) != SHRINK_NONE) {
+            a->on_crowded(a->arg);
+        }
+    }
+}
+
+void account_post(struct account *a, struct holding *posted, struct holding now)
+{
+    uint64_t grown = left_of(now.all, posted->all);
+
+    sum_change(&a->all, posted->all, now.all);
+    sum_change(&a->remembered, posted->remembered, now.remembered);
+    sum_change(&a->leaving, posted->leaving, now.leaving);
+    sum_change(&a->cached, posted->cached, now.cached);
+    *posted = now;
+    if (grown > 0 && has_caches(a) && a->on_crowded != NULL) {
+        growth_note(a, grown);
+    }
+}
+
+void account_claim(struct account *a, int64_t bytes)
+{
+    sum_change(&a->claimed, 0, (uint64_t)bytes);
+}
+
+/* ---- caches ---------------------------------------------------------------------------------- */
+
+int account_shrink(const struct account *a)
+{
+    uint64_t wanted = atomic_load(&a->wanted), mark, percent;
+    struct balance b;
+    int most;
+
+    if (!has_caches(a)) {
+        return SHRINK_NONE;
+    }
+    b = balance_of(a);
+    mark = smaller(b.marks.shrink, left_of(b.marks.ceiling, wanted + b.marks.step));
+    if (b.marks.shrink == MARK_NEVER || b.staying <= mark || b.evictable == 0) {
+        return SHRINK_NONE;
+    }
+    most = b.staying > b.marks.refuse || wanted != 0 ? URGENT_MAX : SHRINK_MAX;
+    /* Rounded up. If caches only held their sizes, a new one could never grow beside a full one. */
+    percent = (b.staying - mark) * 100 / (b.evictable + b.marks.cache_floor) + 1;
+    return percent < (uint64_t)most ? (int)percent : most;
+}
+
+int account_can_free(const struct account *a, uint64_t bytes)
+{
+    struct balance b = balance_of(a);
+
+    return has_caches(a) && b.least <= b.marks.refuse && b.least + bytes <= b.marks.ceiling;
+}
+
+static int fits(const struct account *a, uint64_t bytes)
+{
+    struct balance b = balance_of(a);
+
+    return !b.is_full && bytes <= b.lasting;
+}
+
+int account_has_room(const struct account *a, uint64_t bytes, uint64_t left_to_others)
+{
+    return fits(a, atomic_load(&a->reserved) + bytes + left_to_others);
+}
+
+int account_reserve(struct account *a, uint64_t bytes, uint64_t left_to_others)
+{
+    uint64_t reserved = atomic_load(&a->reserved);
+
+    while (fits(a, reserved + bytes + left_to_others)) {
+        if (atomic_compare_exchange_weak(&a->reserved, &reserved, reserved + bytes)) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+void account_release(struct account *a, uint64_t bytes)
+{
+    (void)atomic_fetch_sub(&a->reserved, bytes);
+}
+
+/* ---- questions ------------------------------------------------------------------------------- */
+
+static enum verdict judge_write(const struct balance *b, uint64_t size)
+{
+    uint64_t least = write_least_bytes(size);
+
+    if (b->is_full) {
+        return least < b->lasting ? ONLY_SMALLER : REFUSED;
+    }
+    return size > LARGE_WRITE && least > b->room + (b->lasting == 0 ? 0 : b->evictable) ? REFUSED
+                                                                                        : GRANTED;
+}
+
+/* For work that goes on up to a mark, and further once caches have given way. */
+static enum verdict judge_level(const struct balance *b, uint64_t mark, uint64_t yielding)
+{
+    return b->used <= mark ? GRANTED : b->used - mark <= yielding ? WAIT : REFUSED;
+}
+
+static enum verdict judge(struct account *a, enum purpose why, uint64_t size)
+{
+    struct balance b = account_balance(a);
+    enum verdict now;
+
+    switch (why) {
+    case FOR_WRITE:
+        now = judge_write(&b, size);
+        return size != 0 && (size >= SMALL_WRITE || now != GRANTED) &&
+                       account_can_free(a, write_most_bytes(size))
+                   ? WAIT
+                   : now;
+    case FOR_URGENT_WRITE:
+        return judge_write(&b, size);
+    case FOR_REMOVAL:
+        /* Only the container stops it: there the process would be killed, also at each start. */
+        return size >= SMALL_REMOVAL && b.working > b.marks.fatal ? REFUSED : GRANTED;
+    case FOR_INDEX:
+        return judge_level(&b, b.marks.build, b.evictable);
+    case FOR_HISTORY:
+        return judge_level(&b, b.marks.shrink, b.evictable);
+    }
+    return REFUSED;
+}
+
+enum verdict account_ask(struct account *a, enum purpose why, uint64_t size)
+{
+    return size < SMALL_WRITE && why != FOR_HISTORY && is_below_limit(a) ? GRANTED
+                                                                         : judge(a, why, size);
+}

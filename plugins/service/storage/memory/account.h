@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The memory of a storage server. Each partition posts what it holds when that changes, whatever
+ * its role or health, and anything that wants memory asks here. The account knows no map,
+ * partition, request or clock. All functions are thread-safe.
+ *
+ * Caches, which are the tables that evict, give way to the other tables. Memory that only waits for
+ * a commit counts as freed for them; otherwise a follower that stalls would empty them. A write is
+ * not refused while caches can make room for it, or deleted versions are about to: the limit is
+ * overdrawn meanwhile, and beyond that the write waits.
+ *
+ * Remembered responses count against the limit, but deleting items does not free them. So they get
+ * only a share of it. What exceeds that is being forgotten, and keeps nothing from being written. */
+#ifndef STORAGE_ACCOUNT_H
+#define STORAGE_ACCOUNT_H
+
+#include <stdatomic.h>
+
+#include "marks.h"
+
+/* Smaller writes reserve nothing until the server is full, and may be posted a little later. */
+#define SMALL_WRITE (16u << 10)
+
+#define SHRINK_NONE (-1)
+#define SHRINK_MAX  5 /* percent at a time, unless the limit is exceeded */
+
+/* What a partition holds, or all of them, in bytes. */
+struct holding {
+    uint64_t all;
+    /* Parts of `all`. leaving: it is freed once the log is committed; cached: evictions can. */
+    uint64_t remembered, leaving, cached;
+};
+
+/* Zeroed, it is empty and has no limit. */
+struct account {
+    _Atomic uint64_t limit, container;                 /* see marks_of */
+    _Atomic uint64_t all, remembered, leaving, cached; /* the sums of struct holding */
+    _Atomic uint64_t procedures;                       /* the last result of count_procedures */
+    _Atomic uint64_t grown;                            /* towards the next marks.step */
+    /* Work in progress: running calls, and batches on their way to the disk. */
+    _Atomic uint64_t claimed, flight;
+    /* Set aside for writes that have begun, and for the waiting one that has the turn. */
+    _Atomic uint64_t reserved, wanted;
+    /* Called on any thread; may be NULL. The first returns what procedures keep outside items. The
+     * second is called when partitions have grown while caches have to give way. */
+    uint64_t (*count_procedures)(void *arg);
+    void (*on_crowded)(void *arg);
+    void *arg;
+};
+
+/* Adds the difference to the sums, and stores `now` in *posted. */
+void account_post(struct account *a, struct holding *posted, struct holding now);
+/* Adds to `claimed`; a negative number gives memory back. */
+void account_claim(struct account *a, int64_t bytes);
+
+/* ---- decisions ------------------------------------------------------------------------------- */
+
+enum purpose {
+    FOR_WRITE,        /* of `size` bytes */
+    FOR_URGENT_WRITE, /* the same, if it cannot wait */
+    FOR_REMOVAL,      /* by a call that claims `size` bytes until its commit */
+    FOR_INDEX,        /* the next step of a build */
+    FOR_HISTORY,      /* older changes, which a new replica can do without */
+};
+
+enum verdict {
+    GRANTED = 0,
+    REFUSED,
+    ONLY_SMALLER, /* only puts that make an item smaller */
+    WAIT,         /* caches can make room for it. A write goes on with account_reserve */
+};
+
+enum verdict account_ask(struct account *a, enum purpose why, uint64_t size);
+
+/* Whether there are caches, and so much can be reserved at the latest when they have given way. */
+int account_can_free(const struct account *a, uint64_t bytes);
+/* Whether account_reserve would succeed now. */
+int account_has_room(const struct account *a, uint64_t bytes, uint64_t left_to_others);
+/* Returns 1 if it has set the bytes aside. account_release has to follow. */
+int account_reserve(struct account *a, uint64_t bytes, uint64_t left_to_others);
+void account_release(struct account *a, uint64_t bytes);
+
+/* By how many percent caches have to shrink, or SHRINK_NONE if they may grow. */
+int account_shrink(const struct account *a);
+
+/* ---- figures --------------------------------------------------------------------------------- */
+
+struct balance {
+    struct marks marks;
+    uint64_t used;      /* what counts against the limit */
+    uint64_t staying;   /* the part of it that is not being freed or forgotten */
+    uint64_t least;     /* what is used when caches have given way */
+    uint64_t evictable; /* what caches give up before writes are refused */
+    uint64_t working;   /* `used` and work in progress */
+    uint64_t lasting;   /* what work in progress may still take, up to the ceiling */
+    uint64_t room;      /* the same, with the reserve of a full server, which is not for items */
+    uint32_t is_full;   /* writes that add data are refused */
+};
+
+/* Counts the procedures again, which takes longer than the other functions. */
+struct balance account_balance(struct account *a);
+
+static inline uint64_t account_limit(const struct account *a)
+{
+    return atomic_load_explicit(&a->limit, memory_order_relaxed);
+}
+
+#endif
