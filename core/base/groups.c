@@ -64,16 +64,22 @@ static uint64_t quota_of(const char *group)
     return whole_processors(quota, period);
 }
 
-static uint64_t memory_of(const char *group)
+static uint64_t bytes_in(const char *group, const char *name)
 {
     char text[SETTING_SIZE];
     uint64_t bytes;
 
-    read_setting(group, "memory.max", text);
-    if (text[0] == '\0') {
-        read_setting(group, "memory.limit_in_bytes", text);
-    }
+    read_setting(group, name, text);
     return kvs_u64_parse(kvs_slice_str(text), &bytes) == 0 && bytes < MEMORY_MAX ? bytes : NO_LIMIT;
+}
+
+/* Above memory.high, the kernel slows a process without swap to a standstill. */
+static uint64_t memory_of(const char *group)
+{
+    uint64_t max = bytes_in(group, "memory.max"), high = bytes_in(group, "memory.high");
+    uint64_t least = high < max ? high : max;
+
+    return least != NO_LIMIT ? least : bytes_in(group, "memory.limit_in_bytes");
 }
 
 /* The lowest limit from a group up to the root of its hierarchy, which in a container may be the

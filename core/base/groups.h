@@ -15,7 +15,7 @@
 
 /* In whole processors; UINT32_MAX if there is none. */
 uint32_t kvs__groups_processors(const char *groups, const char *root);
-/* In bytes; 0 if there is none. */
+/* In bytes, the lower of memory.high and memory.max; 0 if there is none. */
 uint64_t kvs__groups_memory(const char *groups, const char *root);
 
 #endif

@@ -4,16 +4,20 @@
  *
  * jemalloc is faster if it keeps them for a second. But they stay resident, and a fast processor
  * can free more in a second than a container has to spare. So they are returned at once until the
- * server is ready, and whenever the process comes near the limit of its container. */
+ * server is ready, and whenever the process comes near the limit of its container. A thread of
+ * its own does that, so that no loop has to wait, unless the container is about to be exhausted. */
 #ifndef KVS_CORE_PAGES_H
 #define KVS_CORE_PAGES_H
 
 #include <stdint.h>
 
+/* Reads the limit of the container. Returns whether it differs from that of the last call. */
+int kvs__pages_limit_changed(void);
+
 /* From now on, freed pages are kept. Call it when the server is ready. */
 void kvs__pages_keep(void);
 
-/* Returns the kept pages if the container has too little room for `coming` more bytes. The result
+/* Has the kept pages returned if the container has too little room for `coming` more bytes. The result
  * is how many bytes the calling thread may allocate before it calls again. Thread-safe. */
 int64_t kvs__pages_make_room(uint64_t coming);
 

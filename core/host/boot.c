@@ -215,6 +215,7 @@ static int start_services(struct kvs_error *err)
             return KVS_EFAILED;
         }
     }
+    (void)kvs__pages_limit_changed(); /* the plugins start with this limit */
     if (kvs__instances_init(err) != 0 || describe_api(err) != 0 || kvs__instances_start(err) != 0) {
         return KVS_EFAILED;
     }

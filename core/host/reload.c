@@ -7,6 +7,7 @@
 #include <pthread.h>
 
 #include "base/mem.h"
+#include "base/pages.h"
 #include "host/host_private.h"
 #include "obs/log.h"
 
@@ -180,7 +181,7 @@ int kvs__reload_is_due(const struct kvs__node_conf *node)
     if (path != NULL) {
         KVS__LOG(KVS_LOG_INFO, "host", "file_changed", "file='%s'", path);
     }
-    return path != NULL;
+    return kvs__pages_limit_changed() || path != NULL;
 }
 
 void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct kvs__node_conf *node)
@@ -193,6 +194,7 @@ void kvs__reload(const struct kvs__run_args *args, struct kvs__conf *c, struct k
     int is_served = 0;
 
     KVS__LOG(KVS_LOG_INFO, "host", "reloading", "file='%s'", args->conf_path);
+    (void)kvs__pages_limit_changed(); /* this reload applies it */
     for (uint32_t n = 0; n < kvs__instance_count(); n++) {
         kvs__instance(n)->fresh_conf = NULL;
     }

@@ -326,6 +326,12 @@ static uint64_t memory_used(void *ctx, const struct kvs_mem_tag *tag)
     return kvs__mem_used(tag);
 }
 
+static uint64_t memory_max(void *ctx)
+{
+    (void)ctx;
+    return kvs__groups_memory(OWN_GROUPS, GROUPS_ROOT);
+}
+
 void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
                      const char *data_dir)
 {
@@ -391,6 +397,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .loop_load = table_loop_load,
         .reload_on_change = reload_on_change,
         .memory_used = memory_used,
-        .memory_max_bytes = kvs__groups_memory(OWN_GROUPS, GROUPS_ROOT),
+        .memory_max_bytes = memory_max(i),
+        .memory_max = memory_max,
     };
 }

@@ -364,6 +364,11 @@ struct kvs_host {
     /* Counts the commands of a request with KVS_REQUEST_COMMANDS. method_stats has their durations
      * under "commands.read" and "commands.write". Only on loops. May be NULL. */
     void (*count_commands)(void *ctx, const struct kvs_commands *commands);
+    /* --- end of 1.4 --- */
+
+    /* Like memory_max_bytes, but as it is now. It reads files, so call it only in init or reload.
+     * The host reloads when it has changed. May be NULL. */
+    uint64_t (*memory_max)(void *ctx);
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

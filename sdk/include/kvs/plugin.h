@@ -46,7 +46,7 @@
  *        `get_many` of indexes, `garbage` of procedures.
  *        host->count_commands, KVS_REQUEST_COMMANDS.
  *        host->reload_on_change. KVS_CAP_ANY_THREAD.
- *   1.5  kvs/levels.h. */
+ *   1.5  kvs/levels.h. host->memory_max. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

@@ -140,6 +140,11 @@ static void test_groups__a_limit_of_memory__is_the_lowest(void **state)
     assert_int_equal(memory("0::/pods/a\n"), 0);
     put("pods/memory.max", "8589934592\n");
     assert_int_equal(memory("0::/pods/a\n"), UINT64_C(8) << 30);
+    put("pods/a/memory.high", "1073741824\n");
+    assert_int_equal(memory("0::/pods/a\n"), 1 << 30);
+    put("pods/a/memory.high", "max\n");
+    put("pods/memory.high", "17179869184\n");
+    assert_int_equal(memory("0::/pods/a\n"), UINT64_C(8) << 30);
     assert_int_equal(mkdir(path_of("memory"), 0700), 0);
     put("memory/memory.limit_in_bytes", "9223372036854771712\n");
     assert_int_equal(memory("4:memory:/docker/outside\n0::/\n"), 0);
