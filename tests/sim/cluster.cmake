@@ -5,7 +5,8 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
   add_executable(cluster_sim ${folder}/main.c ${folder}/world.c ${folder}/node.c ${folder}/plugin.c
     ${folder}/wire.c ${folder}/agreed.c ${folder}/trouble.c ${folder}/operator.c
     ${folder}/client.c ${folder}/batch.c ${folder}/pass.c ${folder}/wait.c ${folder}/follow.c
-    ${folder}/bank.c ${folder}/lasting.c ${folder}/disks.c ${folder}/invariants.c)
+    ${folder}/bank.c ${folder}/memory.c
+    ${folder}/lasting.c ${folder}/disks.c ${folder}/invariants.c)
   set_target_properties(cluster_sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
   target_include_directories(cluster_sim PRIVATE ${folder}
     ${CMAKE_SOURCE_DIR}/plugins/service/metadata ${CMAKE_SOURCE_DIR}/plugins/service/storage)
@@ -35,7 +36,7 @@ if(TARGET service-storage AND TARGET service-metadata AND TARGET persistence-wal
   cluster_sim_test(cluster_sim_commit sim --seeds ${KVS_SEED}-${last})
   cluster_sim_mode(cluster_sim)
   cluster_sim_mode(cluster_sim_small --metadata 1 --storage 2)
-  foreach(mode operators changes interval procedures lasting links disks)
+  foreach(mode operators changes interval procedures memory lasting links disks)
     cluster_sim_mode(cluster_sim_${mode} --${mode})
   endforeach()
   file(STRINGS ${KVS_AREA_DIR}/seeds/cluster seeds REGEX "^[0-9]")

@@ -138,7 +138,7 @@ const REFUSALS: Record<string, { text: string; page?: string; act?: string }> = 
     act: 'Show storage servers',
   },
   memory_limit: {
-    text: 'A storage server has reached its memory limit. Delete items, add a server, or raise memory_limit and restart.',
+    text: 'A storage server has reached its memory limit. Delete items, add a server, or raise memory_limit.',
     page: '#storage',
     act: 'Show storage servers',
   },

@@ -46,7 +46,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
               "this server, since it started.), errors: integer (429 and 5xx.), received_bytes: "
               "integer, sent_bytes: integer, hits: integer, misses: integer, evictions: integer, "
               "operations?: integer (Like requests, but each Redis command counts.), "
-              "operation_errors?: integer}"},
+              "operation_errors?: integer, memory_bytes?: integer (Of its replicas on this server, "
+              "with indexes.)}"},
     {"Partition", "{id?: integer, leader: string|null, leader_epoch: integer, partition_epoch?: "
                   "integer, replicas: [string], isr: [string], elr?: [string], damaged?: [string], "
                   "probation_epoch?: integer, unclean_epoch?: integer, last_known_elr?: "

@@ -110,6 +110,10 @@ struct loop {
         struct kvs_timer *timer;
         uint64_t turn_ns; /* since when the first one has the turn; 0: it does not */
     } waiting;
+    struct pauses { /* the current run of pauses of replicas that are being filled (filling.c) */
+        uint64_t first_ns, last_ns;
+    } pauses;
+    uint32_t pages;     /* that its rebuilds have asked for, and not stored yet (rebuild.c) */
     uint64_t failed_ms; /* when a snapshot of this loop last failed; 0: never */
     /* For requests to take a snapshot of every partition (snapshots.c). wish: number of the latest
      * request; unsaved: partitions that still need a snapshot for it. */
@@ -179,12 +183,13 @@ struct disk {
     _Atomic uint64_t probed_ns; /* when it ended, until loop 0 has seen that */
 };
 
-#define USAGE_COUNT 9u
+#define USAGE_COUNT  9u
+#define USAGE_MEMORY USAGE_COUNT /* the series of a table: its counters, then this gauge */
 
 /* The counters of the tables (node/usage.h). */
 struct usages {
-    struct usage *current, *spare;              /* lists; the first is sorted by table id */
-    struct kvs_metric_ref *others[USAGE_COUNT]; /* for tables without series of their own */
+    struct usage *current, *spare;                   /* lists; the first is sorted by table id */
+    struct kvs_metric_ref *others[USAGE_MEMORY + 1]; /* for tables without series of their own */
 };
 
 /* Rate and latency of reads or writes, and the counters from which they were computed. */

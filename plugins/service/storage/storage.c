@@ -33,11 +33,10 @@ static const struct kvs_opt options[] = {
     {"replication.transport", KVS_OPT_STR, 0, NULL, 0, 32, AT(replication_transport), NULL,
      "Transport plugin for replication and forwarded requests between storage servers: rest or "
      "grpc. Default: grpc between servers that both have it, otherwise rest."},
-    {"memory_limit", KVS_OPT_BYTES, 0, "0", 0, INT64_MAX, AT(memory_limit), NULL,
+    {"memory_limit", KVS_OPT_BYTES, KVS_OPT_RELOAD, "0", 0, INT64_MAX, AT(memory_limit), NULL,
      "Refuse writes (507) while items, indexes, remembered responses and procedures use more "
-     "memory "
-     "than this, and no cache can give way. 0: three quarters of the container's limit, if it has "
-     "one."},
+     "memory than this, and no cache can give way. 0: three quarters of the container's limit "
+     "(memory.high or memory.max), if it has one."},
     {"idempotency.window", KVS_OPT_DURATION, 0, "10m", 1000, 86400000, AT(idempotency_window_ms),
      NULL,
      "How long a response is remembered under its Idempotency-Key. The oldest ones are forgotten "
@@ -195,6 +194,9 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     sum->has_builds |= indexes_are_due(part);
     if (part->rebuild != NULL || part->repair != REPAIR_NONE) {
         return;
+    }
+    if (part->role == ROLE_LEADER || part->role == ROLE_ALONE) {
+        filling_end(part);
     }
     partition_give_up(part->partition);
     partition_shrink(part->partition, lead_shrink(part, sum->shrink, now_ns));
@@ -367,6 +369,13 @@ static int storage_start(void *self, struct kvs_error *err)
             return kvs_err(err, KVS_ENOMEM, "out of memory");
         }
     }
+    return 0;
+}
+
+static int storage_reload(void *self, const void *conf, struct kvs_error *err)
+{
+    (void)err;
+    memory_limit_set(self, ((const struct storage_conf *)conf)->memory_limit);
     return 0;
 }
 
@@ -585,5 +594,5 @@ static const struct kvs_service_ops ops = {
 KVS_PLUGIN(.kind = KVS_KIND_SERVICE, .caps = KVS_CAP_ANY_THREAD, .name = "storage",
            .version = "1.0.0", .summary = "tables in memory: items, lists, indexes, batches",
            .opts = options, .conf_size = sizeof(struct storage_conf), .needs = needs, .ops = &ops,
-           .init = storage_init, .start = storage_start, .stop = storage_stop,
-           .fini = storage_fini);
+           .init = storage_init, .start = storage_start, .stop = storage_stop, .fini = storage_fini,
+           .reload = storage_reload);

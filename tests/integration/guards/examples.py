@@ -2,7 +2,9 @@
 """Makes commands of any size from the rows of commands.txt, and the data that they work on."""
 import hashlib
 import itertools
+import os
 import shlex
+import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -38,6 +40,17 @@ def read_rows() -> list[Row]:
 
 
 ROWS = read_rows()
+
+
+def enter_container(size: int) -> None:
+    """Continues in a mount namespace of its own, where plain files tell servers the limit of a container. Nothing enforces it."""
+    inside = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount -t tmpfs groups /sys/fs/cgroup && exec "$@"', "sh"]
+    if "KVS_IN_CONTAINER" not in os.environ:
+        if subprocess.run([*inside, "true"], check=False).returncode != 0:
+            print("skipped: there are no mount namespaces")
+            sys.exit(77)
+        os.execvp(inside[0], [*inside, "sh", "-c", f"(cd /sys/fs/cgroup && mkdir memory && echo {size} | tee memory.max >memory/memory.limit_in_bytes)"
+                              ' && KVS_IN_CONTAINER=1 exec "$@"', "sh", sys.executable, "-B", *sys.argv])
 
 
 def check_complete(r: Client) -> None:

@@ -6,27 +6,15 @@
 With commands, it tries only those, and only large members."""
 import os
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
-from examples import GROWING, PATIENT, ROWS, SIZE_OF, Client, Data, Error, Row, Server, check, check_complete, until
+from examples import GROWING, PATIENT, ROWS, SIZE_OF, Client, Data, Error, Row, Server, check, check_complete, enter_container, until
 
 CONTAINER, LIMIT = 128 << 20, 96 << 20
 BALLAST = os.urandom(250_000)
 REPEATS = 24  # of a command that adds, unless it is refused before
 SHAPES = [Data(count=30_000, size=900, times=1_000), Data(count=200_000, size=24, times=20_000)]
-
-
-def enter_container() -> None:
-    """Continues in a mount namespace of its own, where plain files tell servers the limit of a container. Nothing enforces it."""
-    inside = ["unshare", "--map-root-user", "--mount", "sh", "-c", 'mount -t tmpfs groups /sys/fs/cgroup && exec "$@"', "sh"]
-    if "KVS_IN_CONTAINER" not in os.environ:
-        if subprocess.run([*inside, "true"], check=False).returncode != 0:
-            print("skipped: there are no mount namespaces")
-            sys.exit(77)
-        os.execvp(inside[0], [*inside, "sh", "-c", f"(cd /sys/fs/cgroup && mkdir memory && echo {CONTAINER} | tee memory.max >memory/memory.limit_in_bytes)"
-                              ' && KVS_IN_CONTAINER=1 exec "$@"', "sh", sys.executable, "-B", *sys.argv])
 
 
 def resident(server: Server, name: str) -> int:
@@ -109,7 +97,7 @@ def crowd() -> None:
 
 
 def main() -> None:
-    enter_container()
+    enter_container(CONTAINER)
     crowd()
     rows = [row for row in ROWS if row.kind in ("adds", "frees") and row.words[0] in (sys.argv[3:] or row.words)]
     wrong = [line for data in (SHAPES[:1] if sys.argv[3:] else SHAPES) for key in sorted(set(map(key_of, rows)))

@@ -2,6 +2,7 @@
 # Rights and the limit of memory, for each command of Redis; see README.md.
 if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   kvs_scripts(rights.py)
+  kvs_scripts(limit.py)
   if(NOT KVS_SANITIZE) # it measures the allocator
     kvs_scripts(full.py ARGS MSET SORT FCALL LTRIM ZREMRANGEBYRANK)
     add_test(NAME guards_full_all

@@ -17,6 +17,7 @@
  *   wait.c        clients that wait until an item changes
  *   follow.c      clients that follow the changes of a table
  *   bank.c        clients of a procedure that moves amounts between items
+ *   memory.c      a memory limit, and clients that fill it
  *   invariants.c  what must be true for the replicas after every step
  *   main.c        seeds, digests, and which troubles are needed for a failure
  *
@@ -48,6 +49,7 @@ struct conf {
     uint64_t seconds;    /* duration of troubles and load */
     uint64_t without;    /* a bit for each trouble in the list that is left out */
     uint32_t operators;  /* use all actions of operator.c, not only the harmless ones */
+    uint32_t memory;     /* servers have a memory limit (memory.c) */
     uint32_t changes;    /* clients also wait for changes */
     uint32_t interval;   /* tables have durability: interval; only one storage node loses power */
     uint32_t procedures; /* clients also run a procedure */
@@ -113,6 +115,7 @@ struct world {
     /* Only with conf.changes, so that the other seeds behave as before: */
     struct waits *waits;
     struct followers *followers;
+    struct crowd *crowd;     /* only with conf.memory */
     struct banks *banks;     /* only with conf.procedures */
     struct lasting *lasting; /* only with conf.lasting */
     struct disks *disks;     /* only with conf.disks */
@@ -331,6 +334,16 @@ void banks_begin(struct world *w);
 void banks_end(struct world *w);
 /* Without troubles: every client gets one more response. */
 void banks_judge(struct world *w);
+
+/* ---- memory.c -------------------------------------------------------------------------------- */
+
+const char *memory_limit_of(const struct node *n); /* as a setting */
+/* To be called after each step of a storage server, with or without a limit. */
+void memory_step(const struct node *n);
+void memory_load_begin(struct world *w);
+void memory_load_end(struct world *w);
+/* Without troubles: writes succeed, since the cache gives way. */
+void memory_judge(struct world *w);
 
 /* ---- invariants.c ---------------------------------------------------------------------------- */
 

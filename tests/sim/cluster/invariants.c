@@ -12,7 +12,8 @@
 #include "cluster.h"
 #include "machine/state.h"
 
-#define STREAM_SLOTS 256u /* partitions, including those of dropped tables */
+#define STREAM_SLOTS 256u         /* partitions, including those of dropped tables */
+#define DIGESTED_MAX (512u << 10) /* larger ones (memory.c) are compared only at the end */
 
 /* State of a replica after the last step. */
 struct seen {
@@ -332,7 +333,8 @@ static void look(const struct node *n, const struct part *part)
         check_served(n, log, part);
     }
     /* Until it has caught up, a rebuilt replica may lack items deleted during the copy. */
-    if (serves || leads || part->renewed == 0) {
+    if ((serves || leads || part->renewed == 0) &&
+        partition_posted(part->partition).all < DIGESTED_MAX) {
         check_digest(n, log, part);
     }
     *seen = (struct seen){part->partition, hw, leads, part->leader_epoch, serves, is_trusted};

@@ -22,6 +22,7 @@ static const char USAGE[] =
     "  --operators    people also change min ISR and sessions, cancel moves, remove servers\n"
     "  --changes      clients also wait for changes, and follow them\n"
     "  --procedures   clients also move amounts between items, with a procedure\n"
+    "  --memory       servers have a memory limit, and a cache fills it\n"
     "  --interval     tables do not wait for the disks; only one storage server loses power\n"
     "  --lasting      faults stay, and the cluster must serve and report them meanwhile\n"
     "  --links        the same with many broken links between storage servers\n"
@@ -71,6 +72,9 @@ static uint64_t run(uint64_t seed)
     if (conf.procedures) {
         banks_begin(w);
     }
+    if (conf.memory) {
+        memory_load_begin(w);
+    }
     if (conf.disks) {
         disks_begin(w);
     }
@@ -88,10 +92,16 @@ static uint64_t run(uint64_t seed)
     if (conf.procedures) {
         banks_end(w);
     }
+    if (conf.memory) {
+        memory_load_end(w);
+    }
     w->wire.is_truthful = 1;
     wait_healed(w, HEAL_MS);
     if (conf.lasting) {
         lasting_judge(w);
+    }
+    if (conf.memory) {
+        memory_judge(w);
     }
     load_calm(w);
     wait_healed(w, HEAL_MS);
@@ -253,6 +263,7 @@ enum {
     OPERATORS,
     CHANGES,
     PROCEDURES,
+    MEMORY,
     INTERVAL,
     LASTING,
     LINKS,
@@ -274,6 +285,7 @@ static const struct option OPTIONS[] = {
     {"changes", no_argument, NULL, CHANGES},
     {"interval", no_argument, NULL, INTERVAL},
     {"procedures", no_argument, NULL, PROCEDURES},
+    {"memory", no_argument, NULL, MEMORY},
     {"lasting", no_argument, NULL, LASTING},
     {"links", no_argument, NULL, LINKS},
     {"disks", no_argument, NULL, DISKS},
@@ -316,6 +328,9 @@ int main(int argc, char **argv)
             break;
         case PROCEDURES:
             conf.procedures = 1;
+            break;
+        case MEMORY:
+            conf.memory = 1;
             break;
         case LINKS:
             conf.links = conf.lasting = 1;

@@ -70,7 +70,8 @@ static void add_storage(struct node *n)
     const char *const turn =
         n->world->conf->procedures && n->world->seed % 2 == 0 ? "procedures.turn" : NULL;
     const char *const storage[] = {
-        "metadata", quorum, "rejoin", "true", turn, "0ms", "procedures.writes_max", "100", NULL};
+        "memory_limit", memory_limit_of(n),      "metadata", quorum, "rejoin", "true", turn,
+        "0ms",          "procedures.writes_max", "100",      NULL};
     size_t len = 0;
 
     for (uint32_t i = 0; i < n->world->conf->metadata_count; i++) {

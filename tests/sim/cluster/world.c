@@ -133,6 +133,7 @@ static int turn(struct world *w)
         w->steps++;
         if (ran != KVS_MOCK_CUT && !n->is_metadata) {
             watch_step(n); /* also before a power failure: others may hear of this step */
+            memory_step(n);
         }
         if (ran == KVS_MOCK_CUT || (n->fuse > 0 && --n->fuse == 0)) {
             node_cut(n);

@@ -72,6 +72,17 @@ static void test_ask__each_purpose_at_each_mark(void **state)
         {{.all = MIB(864)}, 0, FOR_HISTORY, GRANTED},
         {{.all = MIB(865)}, 0, FOR_HISTORY, REFUSED},
         {{.all = MIB(865), .cached = MIB(97)}, 0, FOR_HISTORY, WAIT},
+        {{.all = LIMIT, .cached = MIB(500)}, 0, FOR_FILLING, GRANTED},
+        {{.all = LIMIT + 1, .cached = MIB(500)}, 0, FOR_FILLING, WAIT},
+        {{.all = MIB(2000), .incoming = MIB(500)}, 0, FOR_FILLING, GRANTED},
+        {{.all = MIB(957)}, MIB(3), FOR_PAGES, GRANTED},
+        {{.all = MIB(958)}, MIB(3), FOR_PAGES, REFUSED},
+        {{.all = MIB(1090), .leaving = MIB(10)}, 0, FOR_BACKLOG, GRANTED},
+        {{.all = MIB(1081)}, 0, FOR_BACKLOG, REFUSED},
+        {{.all = MIB(1081), .cached = MIB(97)}, 0, FOR_BACKLOG, WAIT},
+        {{.all = MIB(1020), .incoming = MIB(500)}, 0, FOR_CACHE_COPY, GRANTED},
+        {{.all = MIB(1021), .incoming = MIB(500)}, 0, FOR_CACHE_COPY, REFUSED},
+        {{.all = MIB(1021), .incoming = MIB(96)}, 0, FOR_CACHE_COPY, GRANTED},
     };
 
     (void)state;

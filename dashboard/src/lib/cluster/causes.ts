@@ -40,10 +40,10 @@ const TEXTS: Record<string, Text> = {
   behind: { many: 'are catching up.' },
   draining: { many: 'are being drained.' },
   'warn memory': {
-    many: 'are close to their memory limits, at which they refuse writes. Delete items, add a server, or raise memory_limit and restart.',
+    many: 'are close to their memory limits, at which they refuse writes. Delete items, add a server, or raise memory_limit.',
   },
   'bad memory': {
-    many: 'have reached their memory limits and refuse writes. Delete items, add a server, or raise memory_limit and restart.',
+    many: 'have reached their memory limits and refuse writes. Delete items, add a server, or raise memory_limit.',
   },
   slow_disk: {
     many: 'have slow disks. Look for failing disks, throttled volumes, or other programs that use them.',

@@ -310,7 +310,7 @@ static void look_space(struct look *l, uint32_t slot, uint32_t leads)
         (void)snprintf(text, sizeof text,
                        "uses %u %% of its memory limit; at 100 %% it refuses writes", memory);
         add(l, memory >= 100 ? "bad" : "warn", id, "memory", text,
-            "delete items, add a server, or raise memory_limit and restart");
+            "delete items, add a server, or raise memory_limit");
     }
     if (has_full_disk(l, slot)) {
         refused = stuck(l, slot);

@@ -117,8 +117,9 @@ static void put_partition(struct kvs_buf *b, const struct kvs_host *host, const 
                    ",\"lag\":%" PRIu64 ",\"items\":%" PRIu64 ",\"bytes\":%" PRIu64
                    ",\"memory_bytes\":%" PRIu64 ",\"reads\":%" PRIu64 ",\"hits\":%" PRIu64
                    ",\"misses\":%" PRIu64 ",\"evictions\":%" PRIu64 ",\"state\":\"%s\"",
-                   st.leo - st.hw, st.item_count, st.key_bytes + st.value_bytes, st.memory_bytes,
-                   st.reads, st.hits, st.misses, st.evictions, state_of(part, &st));
+                   st.leo - st.hw, st.item_count, st.key_bytes + st.value_bytes,
+                   partition_posted(part->partition).all, st.reads, st.hits, st.misses,
+                   st.evictions, state_of(part, &st));
     put_building(b, part);
     if (digest != NULL) {
         kvs_buf_printf(b, ",\"digest\":%s", digest);

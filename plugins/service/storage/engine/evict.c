@@ -48,8 +48,7 @@ static int is_crowded(const struct partition *p, struct need n)
             staying(p, p->live_bytes, p->part_live_bytes) + n.bytes > p->ceiling);
 }
 
-/* Whether evictions would be committed, and so free memory. */
-static int may_evict(const struct partition *p)
+int partition_may_evict(const struct partition *p)
 {
     return p->conf.limits.evicts && p->role == PARTITION_LEADER && !p->refuse_all && !p->closing &&
            p->failed == 0 && p->long_call == NULL;
@@ -240,8 +239,8 @@ void room_make(struct partition *p, struct write_batch *wb)
     for (uint32_t i = 0; i < wb->count; i++) {
         need = sum(need, need_of(&wb->ops[i]));
     }
-    if (need.items == 0 || !is_crowded(p, need) || !may_evict(p) || wb->verdict != GRANTED ||
-        disk_is_full(p)) {
+    if (need.items == 0 || !is_crowded(p, need) || !partition_may_evict(p) ||
+        wb->verdict != GRANTED || disk_is_full(p)) {
         return;
     }
     need = growth_of(p, wb);
@@ -256,14 +255,16 @@ void room_make(struct partition *p, struct write_batch *wb)
 
 uint32_t partition_evict(struct partition *p, uint32_t max)
 {
-    return may_evict(p) && is_crowded(p, (struct need){0}) ? evict(p, (struct need){0}, max) : 0;
+    return partition_may_evict(p) && is_crowded(p, (struct need){0})
+               ? evict(p, (struct need){0}, max)
+               : 0;
 }
 
 void partition_shrink(struct partition *p, int percent)
 {
     uint64_t wanted = p->live_bytes - p->live_bytes / 100 * (uint64_t)(percent < 0 ? 0 : percent);
 
-    if (percent < 0 || !may_evict(p)) {
+    if (percent < 0 || !partition_may_evict(p)) {
         p->ceiling = 0;
     } else if (p->ceiling == 0 || percent > 0) {
         p->ceiling = wanted;

@@ -22,9 +22,11 @@ struct holding partition_holding(const struct partition *p)
 {
     uint64_t staying = p->live_bytes + p->entry_bytes + maps_memory(p);
     struct holding h = {.remembered = p->answer_bytes + p->conf.index->memory(p->answers),
-                        .leaving = p->item_bytes - p->live_bytes,
-                        .cached = p->conf.limits.evicts ? staying : 0};
+                        .leaving = p->item_bytes - p->live_bytes};
 
+    if (p->conf.limits.evicts && !p->is_damaged) {
+        *(p->is_incoming ? &h.incoming : &h.cached) = staying;
+    }
     h.all = staying + h.remembered + h.leaving;
     return h;
 }
@@ -42,6 +44,17 @@ void partition_post(struct partition *p)
 {
     p->posted_item_bytes = p->item_bytes;
     post(p, partition_holding(p));
+}
+
+struct holding partition_posted(const struct partition *p)
+{
+    return p->posted;
+}
+
+void partition_incoming_set(struct partition *p, uint32_t is_incoming)
+{
+    p->is_incoming = is_incoming;
+    partition_post(p);
 }
 
 void partition_withdraw(struct partition *p)

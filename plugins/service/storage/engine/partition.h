@@ -533,6 +533,8 @@ void partition_wake(struct partition *p);
 uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max);
 /* Evicts about `max` items at most while the partition exceeds its limits. Returns their number. */
 uint32_t partition_evict(struct partition *p, uint32_t max);
+/* Whether this replica evicts, and its evictions would be committed. */
+int partition_may_evict(const struct partition *p);
 /* Gives a partition that evicts one more limit: its present size less `percent`. 0 keeps a limit
  * that is already set, and a negative number lifts it. */
 void partition_shrink(struct partition *p, int percent);
@@ -612,6 +614,9 @@ struct partition_stats {
 };
 void partition_stats(const struct partition *p, struct partition_stats *ret);
 struct holding partition_holding(const struct partition *p);
+struct holding partition_posted(const struct partition *p); /* as the account has it */
+/* Set while a follower is being copied or catches up. A cache cannot give way then. */
+void partition_incoming_set(struct partition *p, uint32_t is_incoming);
 /* Whether the account has that, as it must unless a batch or a call is open. For checks. */
 int partition_has_posted(const struct partition *p);
 /* Takes a closed partition out of the account, before another thread frees it. */

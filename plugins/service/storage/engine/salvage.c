@@ -10,6 +10,7 @@ void partition_damage(struct partition *p)
     p->is_damaged = 1;
     p->conf.replicated = 1; /* an only replica would serve reads without a role */
     p->role = PARTITION_IDLE;
+    partition_post(p);
 }
 
 static void on_salvaged(struct kvs_snapshot_step *step, int rc)
@@ -18,6 +19,7 @@ static void on_salvaged(struct kvs_snapshot_step *step, int rc)
 
     p->cut.is_under_way = 0;
     p->is_damaged = rc != 0;
+    partition_post(p);
     close_check(p);
 }
 

@@ -49,12 +49,13 @@ static struct balance balance_of(const struct account *a)
     b.used = sum_read(&a->all) + procedures;
     b.staying = left_of(b.used, leaving + forgotten);
     b.evictable = left_of(cached, b.marks.cache_floor);
+    b.yielding = left_of(cached + sum_read(&a->incoming), b.marks.cache_floor);
     b.least = left_of(b.used, leaving + b.evictable);
     b.working = b.used + claimed + sum_read(&a->flight);
     b.lasting = left_of(b.marks.ceiling, b.working);
     b.room = larger(b.lasting, left_of(b.marks.reserve, claimed + procedures));
     b.is_full =
-        b.used > b.marks.refuse + forgotten + smaller(b.evictable + leaving, b.marks.overdraft);
+        b.used > b.marks.refuse + forgotten + smaller(b.yielding + leaving, b.marks.overdraft);
     return b;
 }
 
@@ -66,7 +67,7 @@ struct balance account_balance(struct account *a)
     return balance_of(a);
 }
 
-/* Whether no mark has been reached. This is all that most writes have to ask. */
+/* This is all that most writes have to ask. */
 static int is_below_limit(const struct account *a)
 {
     uint64_t limit = account_limit(a);
@@ -102,6 +103,7 @@ void account_post(struct account *a, struct holding *posted, struct holding now)
     sum_change(&a->remembered, posted->remembered, now.remembered);
     sum_change(&a->leaving, posted->leaving, now.leaving);
     sum_change(&a->cached, posted->cached, now.cached);
+    sum_change(&a->incoming, posted->incoming, now.incoming);
     *posted = now;
     if (grown > 0 && has_caches(a) && a->on_crowded != NULL) {
         growth_note(a, grown);
@@ -121,13 +123,16 @@ int account_shrink(const struct account *a)
     struct balance b;
     int most;
 
-    if (!has_caches(a)) {
+    if (!has_caches(a) && sum_read(&a->incoming) == 0) {
         return SHRINK_NONE;
     }
     b = balance_of(a);
     mark = smaller(b.marks.shrink, left_of(b.marks.ceiling, wanted + b.marks.step));
-    if (b.marks.shrink == MARK_NEVER || b.staying <= mark || b.evictable == 0) {
+    if (b.marks.shrink == MARK_NEVER || b.staying <= mark || b.yielding == 0) {
         return SHRINK_NONE;
+    }
+    if (b.evictable == 0) {
+        return 0;
     }
     most = b.staying > b.marks.refuse || wanted != 0 ? URGENT_MAX : SHRINK_MAX;
     /* Rounded up. If caches only held their sizes, a new one could never grow beside a full one. */
@@ -185,9 +190,9 @@ static enum verdict judge_write(const struct balance *b, uint64_t size)
 }
 
 /* For work that goes on up to a mark, and further once caches have given way. */
-static enum verdict judge_level(const struct balance *b, uint64_t mark, uint64_t yielding)
+static enum verdict judge_level(const struct balance *b, uint64_t bytes, uint64_t mark)
 {
-    return b->used <= mark ? GRANTED : b->used - mark <= yielding ? WAIT : REFUSED;
+    return bytes <= mark ? GRANTED : bytes - mark <= b->evictable ? WAIT : REFUSED;
 }
 
 static enum verdict judge(struct account *a, enum purpose why, uint64_t size)
@@ -208,15 +213,23 @@ static enum verdict judge(struct account *a, enum purpose why, uint64_t size)
         /* Only the container stops it: there the process would be killed, also at each start. */
         return size >= SMALL_REMOVAL && b.working > b.marks.fatal ? REFUSED : GRANTED;
     case FOR_INDEX:
-        return judge_level(&b, b.marks.build, b.evictable);
+        return judge_level(&b, b.used, b.marks.build);
+    case FOR_FILLING:
+        return b.used > b.marks.refuse && b.evictable > 0 ? WAIT : GRANTED;
+    case FOR_PAGES:
+        return b.working + size <= b.marks.refuse ? GRANTED : REFUSED;
     case FOR_HISTORY:
-        return judge_level(&b, b.marks.shrink, b.evictable);
+        return judge_level(&b, b.used, b.marks.shrink);
+    case FOR_BACKLOG:
+        return judge_level(&b, b.staying, b.marks.refuse + b.marks.overdraft);
+    case FOR_CACHE_COPY:
+        return b.yielding == 0 ? GRANTED : judge_level(&b, b.used, b.marks.build);
     }
     return REFUSED;
 }
 
 enum verdict account_ask(struct account *a, enum purpose why, uint64_t size)
 {
-    return size < SMALL_WRITE && why != FOR_HISTORY && is_below_limit(a) ? GRANTED
-                                                                         : judge(a, why, size);
+    return why == FOR_WRITE && size < SMALL_WRITE && is_below_limit(a) ? GRANTED
+                                                                       : judge(a, why, size);
 }

@@ -27,16 +27,19 @@
 /* What a partition holds, or all of them, in bytes. */
 struct holding {
     uint64_t all;
-    /* Parts of `all`. leaving: it is freed once the log is committed; cached: evictions can. */
-    uint64_t remembered, leaving, cached;
+    /* Parts of `all`: */
+    uint64_t remembered;
+    uint64_t leaving;  /* it is freed once the log is committed */
+    uint64_t cached;   /* evictions can free it */
+    uint64_t incoming; /* the same, but only when its replica has caught up */
 };
 
 /* Zeroed, it is empty and has no limit. */
 struct account {
-    _Atomic uint64_t limit, container;                 /* see marks_of */
-    _Atomic uint64_t all, remembered, leaving, cached; /* the sums of struct holding */
-    _Atomic uint64_t procedures;                       /* the last result of count_procedures */
-    _Atomic uint64_t grown;                            /* towards the next marks.step */
+    _Atomic uint64_t limit, container;                           /* see marks_of */
+    _Atomic uint64_t all, remembered, leaving, cached, incoming; /* the sums of struct holding */
+    _Atomic uint64_t procedures; /* the last result of count_procedures */
+    _Atomic uint64_t grown;      /* towards the next marks.step */
     /* Work in progress: running calls, and batches on their way to the disk. */
     _Atomic uint64_t claimed, flight;
     /* Set aside for writes that have begun, and for the waiting one that has the turn. */
@@ -60,7 +63,12 @@ enum purpose {
     FOR_URGENT_WRITE, /* the same, if it cannot wait */
     FOR_REMOVAL,      /* by a call that claims `size` bytes until its commit */
     FOR_INDEX,        /* the next step of a build */
-    FOR_HISTORY,      /* older changes, which a new replica can do without */
+    /* For replicas that are behind. REFUSED never means that data may be dropped. */
+    FOR_FILLING,    /* the next page or batches; it is never refused */
+    FOR_PAGES,      /* a further page of `size` bytes at the same time */
+    FOR_HISTORY,    /* older changes, which a new replica can do without */
+    FOR_BACKLOG,    /* what a replica has missed, in place of a copy */
+    FOR_CACHE_COPY, /* more of a cache, in place of a smaller copy */
 };
 
 enum verdict {
@@ -80,7 +88,7 @@ int account_has_room(const struct account *a, uint64_t bytes, uint64_t left_to_o
 int account_reserve(struct account *a, uint64_t bytes, uint64_t left_to_others);
 void account_release(struct account *a, uint64_t bytes);
 
-/* By how many percent caches have to shrink, or SHRINK_NONE if they may grow. */
+/* By how many percent caches have to shrink. 0: they must not grow; SHRINK_NONE: they may. */
 int account_shrink(const struct account *a);
 
 /* ---- figures --------------------------------------------------------------------------------- */
@@ -91,6 +99,7 @@ struct balance {
     uint64_t staying;   /* the part of it that is not being freed or forgotten */
     uint64_t least;     /* what is used when caches have given way */
     uint64_t evictable; /* what caches give up before writes are refused */
+    uint64_t yielding;  /* the same, once their replicas have caught up */
     uint64_t working;   /* `used` and work in progress */
     uint64_t lasting;   /* what work in progress may still take, up to the ceiling */
     uint64_t room;      /* the same, with the reserve of a full server, which is not for items */

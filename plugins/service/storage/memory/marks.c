@@ -23,6 +23,7 @@ struct marks marks_of(uint64_t limit, uint64_t container)
                               .fatal = fatal,
                               .remembered = MARK_NEVER,
                               .reserve = RESERVE_MIN,
+                              .response = MARK_NEVER,
                               .step = MARK_NEVER};
     }
     return (struct marks){.shrink = limit - limit / 10,
@@ -35,6 +36,7 @@ struct marks marks_of(uint64_t limit, uint64_t container)
                           .overdraft = limit / 8,
                           .reserve = at_least_reserve(limit / 32),
                           .restart = limit / 6,
+                          .response = at_least_reserve(limit / 6) / 2,
                           .step = limit / 32};
 }
 

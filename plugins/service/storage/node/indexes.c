@@ -31,7 +31,7 @@ int indexes_work(struct part *part, uint32_t max)
     struct partition *p = part->partition;
     int has_more = 1;
 
-    if (partition_is_shedding(p) || !indexes_are_due(part)) {
+    if (account_limit(&s->account) == 0 || partition_is_shedding(p) || !indexes_are_due(part)) {
         return partition_build_step(p, max);
     }
     for (uint32_t count = 0; has_more && count < max; count += STEP_COUNT) {

@@ -30,13 +30,18 @@ static uint64_t count_procedures(void *svc)
 
 void memory_limit_set(struct storage *s, uint64_t setting)
 {
-    uint64_t container = s->host->memory_max_bytes;
+    const struct kvs_host *host = s->host;
+    uint64_t container = KVS_HAS(host, memory_max) && host->memory_max != NULL
+                             ? host->memory_max(host->ctx)
+                             : host->memory_max_bytes;
     uint64_t limit = setting != 0 ? setting : marks_default_limit(container);
 
     atomic_store(&s->account.container, container);
-    if (atomic_exchange(&s->account.limit, limit) != limit && setting == 0) {
-        KVS_LOG(s->host, KVS_LOG_INFO, "memory_limit",
-                "mib=%" PRIu64 " why='three quarters of what the container allows'", limit >> 20);
+    if (atomic_exchange(&s->account.limit, limit) != limit) {
+        KVS_LOG(host, KVS_LOG_INFO, "memory_limit", "mib=%" PRIu64 " why='%s'", limit >> 20,
+                setting != 0 ? "the setting"
+                : limit != 0 ? "three quarters of what the container allows"
+                             : "there is none");
     }
 }
 

@@ -43,6 +43,11 @@ static const struct kvs_metric METRICS[USAGE_COUNT] = {
                "The same as kvs_table_errors_total, but each Redis command counts.", NULL),
 };
 
+static const struct kvs_metric MEMORY = KVS_METRIC(
+    "kvs_table_memory_bytes", GAUGE, "bytes",
+    "Memory of the replicas on this server, by table: items, indexes and remembered responses.",
+    "These and what procedures keep add up to kvs_storage_memory_bytes.");
+
 static size_t usage_size(const struct storage *s)
 {
     return sizeof(struct usage) + s->host->loop_count * sizeof(struct usage_cell);
@@ -73,11 +78,12 @@ static void series_begin(struct storage *s, struct kvs_metric_ref **series, cons
     for (uint32_t i = 0; i < USAGE_COUNT; i++) {
         series[i] = s->host->metric(s->host->ctx, &METRICS[i], labels);
     }
+    series[USAGE_MEMORY] = s->host->metric(s->host->ctx, &MEMORY, labels);
 }
 
 static void series_end(struct storage *s, struct kvs_metric_ref **series)
 {
-    for (uint32_t i = 0; i < USAGE_COUNT; i++) {
+    for (uint32_t i = 0; i <= USAGE_MEMORY; i++) {
         if (series[i] != NULL) {
             s->host->metric_free(s->host->ctx, series[i]);
             series[i] = NULL;
@@ -87,6 +93,7 @@ static void series_end(struct storage *s, struct kvs_metric_ref **series)
 
 void usage_show(struct storage *s)
 {
+    uint64_t others_bytes = 0;
     uint32_t place = 0;
 
     for (struct usage *u = s->usages.current; u != NULL; u = u->next, place++) {
@@ -96,6 +103,11 @@ void usage_show(struct storage *s)
         if (series[0] == NULL) {
             series_begin(s, series, place < NAMED_MAX ? u->name : OTHERS);
         }
+        if (place < NAMED_MAX) {
+            s->host->metric_set(s->host->ctx, series[USAGE_MEMORY], (int64_t)u->memory_bytes);
+        } else {
+            others_bytes += u->memory_bytes;
+        }
         usage_sum(s, u, now);
         for (uint32_t i = 0; i < USAGE_COUNT; i++) {
             if (now[i] > u->shown[i]) {
@@ -103,6 +115,9 @@ void usage_show(struct storage *s)
                 u->shown[i] = now[i];
             }
         }
+    }
+    if (s->usages.others[USAGE_MEMORY] != NULL) {
+        s->host->metric_set(s->host->ctx, s->usages.others[USAGE_MEMORY], (int64_t)others_bytes);
     }
 }
 
@@ -213,5 +228,5 @@ void usage_put(struct kvs_buf *b, const struct storage *s, const struct table *t
         kvs_buf_printf(b, ",\"%s\":%" PRIu64, NAMES[i],
                        now[i] > inherited ? now[i] - inherited : 0);
     }
-    kvs_buf_append_str(b, "}");
+    kvs_buf_printf(b, ",\"memory_bytes\":%" PRIu64 "}", atomic_load(&t->usage->memory_bytes));
 }

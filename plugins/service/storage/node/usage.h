@@ -25,8 +25,8 @@ struct usage {
     struct usage *next;
     uint32_t table_id;
     char name[KVS_TABLE_NAME_SIZE_MAX + 1];
-    struct kvs_metric_ref *series[USAGE_COUNT]; /* NULL: the table has none of its own */
-    uint64_t shown[USAGE_COUNT];                /* the sums as far as the metrics have them */
+    struct kvs_metric_ref *series[USAGE_MEMORY + 1]; /* NULL: the table has none of its own */
+    uint64_t shown[USAGE_COUNT];                     /* the sums as far as the metrics have them */
 
     _Atomic uint64_t memory_bytes;   /* see partition_conf.table_bytes */
     uint64_t inherited[USAGE_COUNT]; /* atomic; the part of the sums that is from former tables */

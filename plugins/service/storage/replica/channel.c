@@ -173,9 +173,10 @@ static int may_join(const struct flight *f, const struct fetch_call *c)
 
 static void body_write(const struct storage *s, struct flight *f, uint32_t wait_ms)
 {
+    struct marks marks = marks_of(account_limit(&s->account), 0);
     size_t cluster_len = strlen(s->cluster_id), id_len = strlen(s->host->node_id);
-    uint64_t bytes =
-        timing_at_most((uint64_t)__builtin_popcountll(f->loops) * LOOP_BYTES, FETCH_BYTES);
+    uint64_t bytes = timing_at_most((uint64_t)__builtin_popcountll(f->loops) * LOOP_BYTES,
+                                    timing_at_most(FETCH_BYTES, marks.response / FETCH_EXPANSION));
     char head[FETCH_HEAD_SIZE];
     struct kvs_writer w = kvs_write_begin(head, sizeof head);
 

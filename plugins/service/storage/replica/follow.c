@@ -45,8 +45,8 @@ struct fetcher {
     uint32_t has_failed;
     uint32_t is_knocking; /* the last request was for no partition */
     uint32_t unreachable; /* failed calls since the last map; selects the address */
-    /* Milliseconds until the rate limit allows requests for new replicas again (R12). 0: the last
-     * request included them. */
+    /* Milliseconds until replicas that were left out may fetch again (pace_wait_ms). 0: the last
+     * request included all. */
     uint32_t waiting;
     uint32_t upkeeps; /* since the last response */
     char id[NODE_ID_SIZE];
@@ -124,7 +124,7 @@ static int is_busy(struct fetcher *f, struct part *part)
 
 static int put_position(struct fetcher *f, struct part *part)
 {
-    uint64_t wait_ms = part->adding ? pace_wait_ms(&f->svc->loops[f->loop]) : 0;
+    uint64_t wait_ms = pace_wait_ms(part);
     char *at = wait_ms > 0 ? NULL : kvs_buf_reserve(&f->call.positions, FETCH_POSITION_SIZE);
     struct fetch_position p = {.stream = part->stream,
                                .offset = partition_durable(part->partition),
@@ -156,6 +156,7 @@ static int note_fresh(struct fetcher *f, struct part *part)
         part->fresh_ns = part->asked_ns;
         part->stale = 0;
     }
+    filling_end(part);
     part->heard_ns = part->asked_ns;
     part->asked_ns = 0;
     return 0;
@@ -290,62 +291,6 @@ static int doubts_leader(const struct part *part)
            (since == 0 || partition_last_epoch(part->partition) < since);
 }
 
-/* A cache does not give way to its own history. */
-static int has_room_for_history(struct part *part)
-{
-    enum verdict verdict = account_ask(&part->svc->account, FOR_HISTORY, 0);
-
-    return verdict == GRANTED || (verdict == WAIT && !part_table(part)->limits.evicts);
-}
-
-/* A history can need much more memory than its result: partitions pass through their former peaks
- * at the same time. Then a new replica starts again, with a copy of the items. It is behind the
- * high watermark, so no write relies on it. */
-static void watch_filling(struct part *part, uint64_t before_bytes)
-{
-    if (partition_leo(part->partition) >= part->leader_hw) {
-        part->filling = FILLING_NONE;
-    } else if (part->filling == FILLING_WITH_HISTORY &&
-               partition_holding(part->partition).all > before_bytes &&
-               !has_room_for_history(part)) {
-        part->filling = FILLING_ITEMS_ONLY;
-        part->lost = 1;
-        KVS_LOG(part->svc->host, KVS_LOG_INFO, "history_skipped",
-                "partition=%s/%u reason='replaying it nears memory_limit' "
-                "effect='this new replica copies the items, and has no older changes'",
-                part_table(part)->name, part->number);
-    }
-}
-
-static int has_items(const struct partition *p)
-{
-    struct partition_stats st;
-
-    partition_stats(p, &st);
-    return st.item_count > 0;
-}
-
-static int take_batches(struct part *part, struct kvs_slice batches, struct kvs_error *err)
-{
-    struct partition *p = part->partition;
-    uint64_t before_bytes;
-    int rc;
-
-    if (part->filling == FILLING_NONE && part->stale && !has_items(p)) {
-        part->filling = FILLING_WITH_HISTORY;
-    }
-    before_bytes = part->filling == FILLING_NONE ? 0 : partition_holding(p).all;
-    rc = partition_replicate(p, batches, err);
-    partition_hw_set(p, part->leader_hw);
-    if (partition_hw(p) < part->leader_hw) {
-        part->asked_ns = 0;
-    }
-    if (rc == 0 && part->filling != FILLING_NONE) {
-        watch_filling(part, before_bytes);
-    }
-    return rc;
-}
-
 static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kvs_slice batches)
 {
     struct part *part =
@@ -366,7 +311,8 @@ static void take_entry(struct fetcher *f, const struct fetch_entry *e, struct kv
         if (part->adding) {
             pace_pay(&f->svc->loops[f->loop], batches.len);
         }
-        rc = take_batches(part, batches, &err);
+        rc = filling_replicate(part, batches, &err);
+        part->asked_ns = partition_hw(part->partition) < e->hw ? 0 : part->asked_ns;
         break;
     case FETCH_DIVERGING:
         if (doubts_leader(part) && keeps_committed(part, partition_last_epoch(part->partition))) {

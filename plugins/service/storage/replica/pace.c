@@ -29,7 +29,7 @@ void pace_pay(struct loop *l, uint64_t bytes)
                                                     memory_order_relaxed, memory_order_relaxed));
 }
 
-uint64_t pace_wait_ms(const struct loop *l)
+static uint64_t rate_wait_ms(const struct loop *l)
 {
     uint64_t until = atomic_load_explicit(&l->svc->paid_until_ns, memory_order_relaxed);
     uint64_t now = kvs_mono_ns(l->svc->host);
@@ -38,6 +38,13 @@ uint64_t pace_wait_ms(const struct loop *l)
         return 0;
     }
     return (until - now) / 1000000u;
+}
+
+uint64_t pace_wait_ms(struct part *part)
+{
+    uint64_t ms = part->adding ? rate_wait_ms(&part->svc->loops[part->loop]) : 0;
+
+    return ms > 0 || part->filling == FILLING_NONE ? ms : filling_pause_ms(part);
 }
 
 void evictions_awaited(struct storage *s, uint64_t since_ns)

@@ -17,17 +17,21 @@
  * the stream is empty, so the leader reports again that the replica is too old, and the rebuild
  * starts again.
  *
+ * A cache may be larger on its leader than this server has room for. If the pages say that the
+ * leader can shrink it, the copy then starts again, and asks for a smaller size. Only a leader that
+ * has said so is asked. It returns no page until the cache fits.
+ *
  *   request                              answer
  *   u8   version, 1                      u8   version, 1
  *   u8   length of the cluster id        u8   1 done
- *   u8   length of the node id           u16  0
- *   u8   1 without history               u32  leader epoch; 0: not the leader
+ *   u8   length of the node id           u16  1 it can shrink; 2 ask later
+ *   u8   1 without history; 2 and a size u32  leader epoch; 0: not the leader
  *   u32  leader epoch                    u64  first page: where the log continues
  *   u64  stream                          u32  length of the history of epochs (first page)
  *   u64  node epoch                      u32  length of the last key
  *        cluster id, node id,            u32  length of the block
- *        key after which to continue     u32  0
- *                                             history, key, block */
+ *        u64 that size,                  u32  0
+ *        key after which to continue          history, key, block */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -40,6 +44,13 @@
 #define PAGE_BYTES  (1u << 20)
 #define CALL_MS     30000u
 #define AGAIN_MS    1000u
+#define PAGE_CLAIM  (3 * PAGE_BYTES) /* as a response, as a block, and as items */
+#define CROWDED_MS  5u               /* until the next look whether another page has been stored */
+#define LATERS_MAX  100u             /* an upkeep each; then the cache is copied as it is */
+#define FIT_ANY     UINT64_MAX
+
+enum { ASK_NO_HISTORY = 1, ASK_FIT = 2 };
+enum { PAGE_SHRINKS = 1, PAGE_LATER = 2 };
 
 static const struct kvs_mem_tag rebuild_memory = {"storage.rebuild"};
 
@@ -52,6 +63,8 @@ struct rebuild {
     struct kvs_buf body, after, meta, block;
     uint64_t offset, bytes, begin_ns;
     uint32_t leader_epoch, done, first;
+    uint32_t flags, laters; /* of the last page; how many had PAGE_LATER */
+    uint32_t has_claim;     /* it counts in loop.pages */
     char endpoint[128];
 };
 
@@ -64,10 +77,24 @@ struct page {
     struct storage *svc;
     struct kvs_request *req;
     char id[NODE_ID_SIZE];
-    uint64_t stream, node_epoch;
-    uint32_t leader_epoch, skips_history;
+    uint64_t stream, node_epoch, fit_bytes;
+    uint32_t leader_epoch, asked; /* asked: ASK_* */
     struct kvs_slice after;
 };
+
+/* Returns PAGE_* flags. A cache that has to fit does not grow during the copy. */
+static uint16_t cache_fit(const struct page *pg, struct part *part)
+{
+    const struct partition *p = part->partition;
+    int is_later;
+
+    if (!partition_may_evict(p) || (pg->asked & ASK_FIT) == 0) {
+        return partition_may_evict(p) ? PAGE_SHRINKS : 0;
+    }
+    is_later = pg->after.len == 0 && partition_holding(p).cached > pg->fit_bytes;
+    lead_asked_to_shrink(part, partition_hw(p), is_later ? SHRINK_MAX : 0);
+    return is_later ? PAGE_SHRINKS | PAGE_LATER : PAGE_SHRINKS;
+}
 
 static int page_answer(struct page *pg, struct part *part, struct kvs_buf *out)
 {
@@ -75,7 +102,8 @@ static int page_answer(struct page *pg, struct part *part, struct kvs_buf *out)
     struct kvs_buf block, meta, next;
     uint64_t offset = 0;
     uint32_t done = 0;
-    int rc;
+    uint16_t flags;
+    int rc = 0;
 
     if (part == NULL || part->lead == NULL || part->leader_epoch != pg->leader_epoch) {
         kvs_buf_append(out, NOT_LEADER, sizeof NOT_LEADER);
@@ -84,8 +112,13 @@ static int page_answer(struct page *pg, struct part *part, struct kvs_buf *out)
     kvs_buf_init(&block, pg->svc->host, &rebuild_memory);
     kvs_buf_init(&meta, pg->svc->host, &rebuild_memory);
     kvs_buf_init(&next, pg->svc->host, &rebuild_memory);
-    rc = partition_export(part->partition, pg->after, PAGE_BYTES, &block, &meta, &offset, &next,
-                          &done);
+    flags = cache_fit(pg, part);
+    if ((flags & PAGE_LATER) != 0) {
+        offset = partition_hw(part->partition);
+    } else {
+        rc = partition_export(part->partition, pg->after, PAGE_BYTES, &block, &meta, &offset, &next,
+                              &done);
+    }
     if (rc == 0 && pg->after.len == 0 && pg->oldest < offset) {
         offset = pg->oldest;
         kvs_buf_clear(&meta);
@@ -96,7 +129,7 @@ static int page_answer(struct page *pg, struct part *part, struct kvs_buf *out)
         lead_hold(part, pg->id, pg->node_epoch, pg->after.len == 0 ? offset : UINT64_MAX);
         kvs_buf_u8(out, VERSION);
         kvs_buf_u8(out, (uint8_t)done);
-        kvs_buf_u16(out, 0);
+        kvs_buf_u16(out, flags);
         kvs_buf_u32(out, part->leader_epoch);
         kvs_buf_u64(out, offset);
         kvs_buf_u32(out, (uint32_t)meta.len);
@@ -158,7 +191,7 @@ static void page_arrives(struct kvs_task *task)
     pg->oldest = UINT64_MAX;
     pg->read = (struct kvs_journal_read){
         .stream = pg->stream, .max_bytes = 1, .next_offset = UINT64_MAX, .cb = on_oldest};
-    if (pg->after.len > 0 || pg->skips_history || part == NULL || !KVS_HAS(s->persistence, read) ||
+    if (pg->after.len > 0 || pg->asked != 0 || part == NULL || !KVS_HAS(s->persistence, read) ||
         s->persistence->read == NULL || !lead_gives_history(part, pg->id) ||
         s->persistence->read(s->persistence_self, &pg->read) != 0) {
         page_make(pg);
@@ -173,7 +206,7 @@ static int page_read(struct page *pg, struct kvs_slice b)
     uint8_t id_len = kvs_read_u8(&in);
     struct kvs_slice cluster, id;
 
-    pg->skips_history = kvs_read_u8(&in);
+    pg->asked = kvs_read_u8(&in);
     pg->leader_epoch = kvs_read_u32(&in);
     pg->stream = kvs_read_u64(&in);
     pg->node_epoch = kvs_read_u64(&in);
@@ -182,6 +215,7 @@ static int page_read(struct page *pg, struct kvs_slice b)
     }
     cluster = kvs_read_bytes(&in, cluster_len);
     id = kvs_read_bytes(&in, id_len);
+    pg->fit_bytes = (pg->asked & ASK_FIT) != 0 ? kvs_read_u64(&in) : FIT_ANY;
     if (in.failed || id.len == 0 || id.len >= sizeof pg->id || in.rest.len > EXPORT_POSITION_MAX) {
         return KVS_EINVAL;
     }
@@ -214,8 +248,19 @@ void replica_snapshot(void *self, struct kvs_request *req)
 
 static void on_page(struct kvs_call *call, int rc);
 
+/* Counts the page that is on its way, in the loop and in the account. */
+static void claim_set(struct rebuild *r, uint32_t has_claim)
+{
+    int sign = (int)has_claim - (int)r->has_claim;
+
+    r->has_claim = has_claim;
+    r->svc->loops[r->part->loop].pages += (uint32_t)sign;
+    account_claim(&r->svc->account, sign * (int64_t)PAGE_CLAIM);
+}
+
 static void rebuild_free(struct rebuild *r)
 {
+    claim_set(r, 0);
     kvs_buf_fini(&r->body);
     kvs_buf_fini(&r->after);
     kvs_buf_fini(&r->meta);
@@ -231,8 +276,8 @@ static void again(void *arg)
     rebuild_look(part);
 }
 
-/* Ends a failed attempt. The partition is incomplete, so it stays marked as `lost` (to be rebuilt);
- * the next attempt starts with an empty one. */
+/* Ends an attempt that has failed, or with 0, one that has to start again. The partition is
+ * incomplete, so it stays marked as `lost`; the next attempt starts with an empty one. */
 static void rebuild_end(struct rebuild *r, int rc, const char *what)
 {
     struct storage *s = r->svc;
@@ -244,15 +289,23 @@ static void rebuild_end(struct rebuild *r, int rc, const char *what)
     part->rebuild = NULL;
     part->rebuild_unreachable += rc == KVS_EUNREACHABLE;
     if (!s->loops[part->loop].ending && !part->closed) {
-        KVS_LOG(s->host, KVS_LOG_WARN, "rebuild_failed",
-                "stream=%016" PRIx64 " step='%s' error='%s' retrying=true", part->stream, what,
-                kvs_code_text(rc));
-        part->rebuild_timer = s->host->timer_start(s->host->ctx, AGAIN_MS, 0, again, part);
+        if (rc != 0) {
+            KVS_LOG(s->host, KVS_LOG_WARN, "rebuild_failed",
+                    "stream=%016" PRIx64 " step='%s' error='%s' retrying=true", part->stream, what,
+                    kvs_code_text(rc));
+        }
+        part->rebuild_timer =
+            s->host->timer_start(s->host->ctx, rc != 0 ? AGAIN_MS : 1, 0, again, part);
     }
     rebuild_free(r);
     if (part->closed) {
         part_close_again(part);
     }
+}
+
+static int must_fit(const struct rebuild *r)
+{
+    return r->part->fit.bytes != 0 && r->part->fit.leader_epoch == r->leader_epoch;
 }
 
 static void ask_now(struct rebuild *r)
@@ -273,13 +326,18 @@ static void ask_now(struct rebuild *r)
     kvs_buf_u8(&r->body, VERSION);
     kvs_buf_u8(&r->body, (uint8_t)cluster_len);
     kvs_buf_u8(&r->body, (uint8_t)id_len);
-    kvs_buf_u8(&r->body, part->filling == FILLING_ITEMS_ONLY);
+    kvs_buf_u8(&r->body, (uint8_t)((part->filling == FILLING_ITEMS_ONLY ? ASK_NO_HISTORY : 0) |
+                                   (must_fit(r) ? ASK_FIT : 0)));
     kvs_buf_u32(&r->body, r->leader_epoch);
     kvs_buf_u64(&r->body, part->stream);
     kvs_buf_u64(&r->body, l->node_epoch);
     kvs_buf_append(&r->body, s->cluster_id, cluster_len);
     kvs_buf_append(&r->body, s->host->node_id, id_len);
+    if (must_fit(r)) {
+        kvs_buf_u64(&r->body, part->fit.bytes);
+    }
     kvs_buf_append(&r->body, r->after.ptr, r->after.len);
+    claim_set(r, 1);
     (void)snprintf(r->endpoint, sizeof r->endpoint, "%s", endpoint);
     r->call = (struct kvs_call){.peer = r->endpoint,
                                 .method = "replica.snapshot",
@@ -293,26 +351,48 @@ static void ask_now(struct rebuild *r)
     }
 }
 
+static void ask_after(struct rebuild *r, uint64_t ms);
+
+/* Near the limit, a loop has only one page on its way. */
+static uint64_t memory_wait_ms(struct rebuild *r)
+{
+    uint64_t ms = filling_pause_ms(r->part);
+
+    return ms == 0 && r->svc->loops[r->part->loop].pages > 0 &&
+                   account_ask(&r->svc->account, FOR_PAGES, PAGE_CLAIM) != GRANTED
+               ? CROWDED_MS
+               : ms;
+}
+
 static void on_pace(void *arg)
 {
     struct part *part = arg;
 
     part->rebuild_timer = NULL; /* a timer that has fired is freed by the host */
-    ask_now(part->rebuild);
+    ask_after(part->rebuild, memory_wait_ms(part->rebuild));
 }
 
-/* Requests the next page, after a pause if new replicas have to wait (R12). */
-static void ask_page(struct rebuild *r)
+static void ask_after(struct rebuild *r, uint64_t ms)
 {
-    struct part *part = r->part;
     const struct kvs_host *host = r->svc->host;
-    uint64_t wait_ms = part->adding ? pace_wait_ms(&r->svc->loops[part->loop]) : 0;
 
-    if (wait_ms > 0 && !part->closed) {
-        part->rebuild_timer = host->timer_start(host->ctx, wait_ms, 0, on_pace, part);
+    if (ms > 0 && !r->part->closed) {
+        r->part->rebuild_timer = host->timer_start(host->ctx, ms, 0, on_pace, r->part);
     } else {
         ask_now(r);
     }
+}
+
+/* Requests the next page, after a pause for the rate limit (R12) or for memory. Its last page still
+ * counts here, so that other rebuilds get their turn. */
+static void ask_page(struct rebuild *r)
+{
+    uint64_t ms = pace_wait_ms(r->part);
+
+    ms = ms > 0 ? ms : memory_wait_ms(r);
+    claim_set(r, 0);
+    kvs_buf_fini(&r->block);
+    ask_after(r, ms);
 }
 
 void rebuild_cancel(struct part *part)
@@ -322,7 +402,7 @@ void rebuild_cancel(struct part *part)
     if (part->rebuild_timer != NULL) {
         host->timer_stop(host->ctx, part->rebuild_timer);
         part->rebuild_timer = NULL;
-        rebuild_end(part->rebuild, KVS_ECANCELED, "wait for the rate limit");
+        rebuild_end(part->rebuild, KVS_ECANCELED, "wait for the next page");
     }
 }
 
@@ -348,7 +428,7 @@ static void on_committed(struct kvs_snapshot_step *step, int rc)
             part->leader, r->bytes >> 20, (kvs_mono_ns(s->host) - r->begin_ns) / 1000000u);
     part->rebuild = NULL;
     part->lost = 0;
-    part->filling = part->filling == FILLING_NONE ? FILLING_WITH_HISTORY : part->filling;
+    part->fit = (struct fit){0};
     /* Follow the current leader, even if it has changed during the rebuild: what was committed
      * stays committed. */
     if (part->role == ROLE_FOLLOWER) {
@@ -388,6 +468,11 @@ static int snapshot_begin(struct rebuild *r)
                                                     &r->snapshot, NULL);
 }
 
+static int is_later(const struct rebuild *r)
+{
+    return (r->flags & PAGE_LATER) != 0 && r->first && must_fit(r);
+}
+
 /* Adds a page to the partition. Returns an error if the page is invalid. */
 static int take_page(struct rebuild *r, struct kvs_slice b)
 {
@@ -399,7 +484,7 @@ static int take_page(struct rebuild *r, struct kvs_slice b)
     uint64_t offset;
     int rc = 0;
 
-    (void)kvs_read_u16(&in);
+    r->flags = kvs_read_u16(&in);
     leader_epoch = kvs_read_u32(&in);
     offset = kvs_read_u64(&in);
     meta_len = kvs_read_u32(&in);
@@ -411,6 +496,9 @@ static int take_page(struct rebuild *r, struct kvs_slice b)
     }
     if (leader_epoch != r->leader_epoch) {
         return KVS_ENOTLEADER;
+    }
+    if (is_later(r)) {
+        return 0;
     }
     r->done = done;
     meta = kvs_read_bytes(&in, meta_len);
@@ -438,6 +526,33 @@ static int take_page(struct rebuild *r, struct kvs_slice b)
                    : partition_recover_block(r->part->partition, kvs_buf_slice(&r->block), NULL);
 }
 
+static void ask_later(struct rebuild *r)
+{
+    r->part->fit.bytes = ++r->laters < LATERS_MAX ? r->part->fit.bytes : FIT_ANY;
+    claim_set(r, 0);
+    ask_after(r, UPKEEP_MS);
+}
+
+static int is_too_large(const struct rebuild *r)
+{
+    return (r->flags & PAGE_SHRINKS) != 0 && !r->done &&
+           !(must_fit(r) && r->part->fit.bytes == FIT_ANY) &&
+           account_ask(&r->svc->account, FOR_CACHE_COPY, 0) == REFUSED;
+}
+
+static void copy_smaller(struct rebuild *r)
+{
+    struct part *part = r->part;
+    uint64_t bytes = partition_holding(part->partition).incoming;
+
+    part->fit = (struct fit){bytes - bytes / 4 + 1, r->leader_epoch};
+    KVS_LOG(r->svc->host, KVS_LOG_INFO, "cache_too_large",
+            "partition=%s/%u fit_mib=%" PRIu64 " reason='its copy exceeds memory_limit' "
+            "effect='the leader evicts items, and the copy starts again'",
+            part_table(part)->name, part->number, part->fit.bytes >> 20);
+    rebuild_end(r, 0, NULL);
+}
+
 static void on_page(struct kvs_call *call, int rc)
 {
     struct rebuild *r = (struct rebuild *)call;
@@ -454,6 +569,10 @@ static void on_page(struct kvs_call *call, int rc)
     }
     if (rc != 0) {
         rebuild_end(r, rc, "receive a page");
+    } else if (is_later(r)) {
+        ask_later(r);
+    } else if (is_too_large(r)) {
+        copy_smaller(r);
     } else if (r->block.len > 0) {
         r->step = (struct kvs_snapshot_step){.block = kvs_buf_slice(&r->block), .cb = on_block};
         s->persistence->snapshot_block(s->persistence_self, r->snapshot, &r->step);
@@ -490,6 +609,7 @@ static void on_closed(void *arg)
     part_end(part);
     partition_discard(&s->loops[part->loop], part->partition);
     part->partition = fresh;
+    filling_copy(part);
     part->renewed++;
     part->stale = 1;
     r->step = (struct kvs_snapshot_step){.cb = on_reset};

@@ -69,11 +69,18 @@ enum part_role { ROLE_NONE, ROLE_FOLLOWER, ROLE_ELECTED, ROLE_LEADER, ROLE_ALONE
 /* R20: the next step for a replica whose files lack records (repair.c). */
 enum part_repair { REPAIR_NONE, REPAIR_CUT, REPAIR_SNAPSHOT };
 
-/* How a replica that began empty gets its items, until it has caught up for the first time. */
+/* How a replica that is behind the high watermark gets its items (filling.c). */
 enum part_filling {
     FILLING_NONE,
-    FILLING_WITH_HISTORY, /* it replays the leader's journal, so that it can serve older changes */
-    FILLING_ITEMS_ONLY    /* that did not fit into memory_limit */
+    FILLING_BACKLOG,      /* it has data, and replays what it has missed */
+    FILLING_WITH_HISTORY, /* it began empty, and replays the leader's journal for older changes */
+    FILLING_ITEMS_ONLY    /* either of these did not fit into memory_limit */
+};
+
+/* The size to which the leader of this epoch has to shrink a cache before its copy (rebuild.c). */
+struct fit {
+    uint64_t bytes;
+    uint32_t leader_epoch;
 };
 
 /* R21: a leadership that this replica has given up. */
@@ -118,6 +125,8 @@ struct part {
     enum part_repair repair; /* it has no role until this is REPAIR_NONE */
     uint32_t has_diverged; /* R22: it does not follow this leader, which lacks committed records */
     enum part_filling filling;
+    uint64_t backlog_bytes; /* its memory when FILLING_BACKLOG began */
+    struct fit fit;
     struct yield yield;
     /* Leader epoch in which it could not lead, because it is incomplete; logged once. */
     uint32_t refused_epoch;
@@ -313,16 +322,26 @@ void waits_show(const struct waits *sum, struct sums *to);
 void replica_snapshot(void *self, struct kvs_request *req);
 /* Starts to rebuild a replica if it is lost and the next attempt is due. */
 void rebuild_look(struct part *part);
-/* Called when the part is being closed. Ends a rebuild that is paused by the rate limit for new
- * replicas. Any other rebuild ends by itself when its current step is complete. */
+/* Called when the part is being closed. Ends a rebuild that
+ * pauses. Any other rebuild ends by itself when its current step is complete. */
 void rebuild_cancel(struct part *part);
+
+/* ---- filling.c ------------------------------------------------------------------------------- */
+
+/* Like partition_replicate, and takes over part->leader_hw. May leave the replica `lost`. */
+int filling_replicate(struct part *part, struct kvs_slice batches, struct kvs_error *err);
+/* Called when a rebuild has given the part an empty partition, and when the part has caught up. */
+void filling_copy(struct part *part);
+void filling_end(struct part *part);
+/* How long the replica has to wait for caches to make room. */
+uint64_t filling_pause_ms(struct part *part);
 
 /* ---- pace.c ---------------------------------------------------------------------------------- */
 
 /* Records that this many bytes were read for new replicas. */
 void pace_pay(struct loop *l, uint64_t bytes);
-/* How long new replicas have to wait until they may continue to read, in ms. */
-uint64_t pace_wait_ms(const struct loop *l);
+/* How long this replica has to wait before it reads more: for the rate limit, or for memory. */
+uint64_t pace_wait_ms(struct part *part);
 /* Called while something waits for caches to make room, as it has since that time. If that takes too
  * long, as when replicas are down, evictions_stall returns 1 for a while, and nothing may wait. */
 void evictions_awaited(struct storage *s, uint64_t since_ns);
