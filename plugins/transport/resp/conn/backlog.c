@@ -12,7 +12,7 @@
 
 static size_t unsent(const struct conn *c)
 {
-    return c->output.len - c->sent + c->gaps.pieces.len;
+    return c->lent.rest.len + c->output.len - c->sent + c->gaps.pieces.len;
 }
 
 int backlog_is_large(const struct conn *c)

@@ -35,7 +35,7 @@ void conn_state_set(struct conn *c, enum conn_state to)
 
 int conn_weigh(struct conn *c)
 {
-    struct weight w = {0};
+    struct weight w = {.size = c->lent.size};
 
     weigh(&w, &c->in);
     weigh(&w, &c->output);
@@ -66,7 +66,7 @@ int buffers_are_full(const struct conn *c, uint64_t backlog_max)
 
 int conn_is_congested(const struct conn *c)
 {
-    size_t waiting = c->output.len - c->sent;
+    size_t waiting = c->lent.rest.len + c->output.len - c->sent;
 
     return waiting > READ_SIZE && (waiting > OUTPUT_MAX || buffers_are_full(c, UINT64_MAX));
 }
@@ -138,6 +138,7 @@ void conn_close(struct conn *c)
     atomic_store_explicit(&c->is_gone, 1, memory_order_relaxed);
     c->ops->end(c);
     kvs_buf_fini(&c->output);
+    loan_end(c);
     c->sent = 0;
     (void)conn_weigh(c);
     (void)atomic_fetch_sub_explicit(&r->conn_count, 1, memory_order_relaxed);
@@ -164,7 +165,10 @@ void conn_refuse(struct conn *c, const char *error)
 static void send_output(struct conn *c)
 {
     while (c->sent < c->output.len) {
-        ssize_t n = socket_send(c, c->output.ptr + c->sent, c->output.len - c->sent);
+        struct kvs_slice *lent = &c->lent.rest;
+        ssize_t n = lent->len > 0
+                        ? socket_send(c, lent->ptr, lent->len)
+                        : socket_send(c, c->output.ptr + c->sent, c->output.len - c->sent);
 
         if (n <= 0) {
             if (n == 0 || (errno != EAGAIN && errno != EINTR)) {
@@ -172,7 +176,13 @@ static void send_output(struct conn *c)
             }
             break;
         }
-        c->sent += (size_t)n;
+        if (lent->len == 0) {
+            c->sent += (size_t)n;
+        } else if ((size_t)n < lent->len) {
+            *lent = kvs_slice(lent->ptr + n, lent->len - (size_t)n);
+        } else {
+            loan_end(c);
+        }
         c->stalled_ms = 0;
     }
     buffer_compact(&c->output, &c->sent);
@@ -204,7 +214,7 @@ static void send_some(struct conn *c, struct kvs_slice *bytes)
     }
 }
 
-void conn_reply(struct conn *c, struct kvs_slice replies)
+void conn_reply(struct conn *c, struct kvs_slice replies, struct loan *loan)
 {
     const struct kvs_host *host = c->hub->host;
     struct kvs_slice earlier;
@@ -215,11 +225,16 @@ void conn_reply(struct conn *c, struct kvs_slice replies)
     }
     earlier =
         kvs_slice(c->output.len == 0 ? NULL : c->output.ptr + c->sent, c->output.len - c->sent);
-    send_some(c, &earlier);
+    if (c->lent.loan == NULL) {
+        send_some(c, &earlier);
+    }
     c->sent = c->output.len - earlier.len;
     if (earlier.len == 0) {
         c->output.len = c->sent = 0;
         send_some(c, &replies);
+        if (replies.len >= LOAN_SIZE_MIN && loan != NULL) {
+            loan_take(c, loan, &replies);
+        }
     }
     kvs_buf_append(&c->output, replies.ptr, replies.len);
     if (replies.len > 0 && !c->reads_late && c->pause == NULL) {
@@ -229,10 +244,10 @@ void conn_reply(struct conn *c, struct kvs_slice replies)
 
 void conn_flush_weighed(struct conn *c)
 {
-    size_t cap = c->output.cap;
+    size_t cap = c->output.cap + c->lent.size;
 
     send_output(c);
-    if (c->output.cap != cap || c->backlog > 0) {
+    if (c->output.cap + c->lent.size != cap || c->backlog > 0) {
         (void)conn_weigh(c);
     }
 }

@@ -235,7 +235,12 @@ struct conn {
     char peer[ADDRESS_SIZE];
 
     struct kvs_buf in, output;
-    size_t in_at, sent;      /* the bytes before these are used up */
+    size_t in_at, sent; /* the bytes before these are used up */
+    struct lent {       /* replies that precede `output`, and are not sent yet (loan.c) */
+        struct loan *loan;
+        struct kvs_slice rest;
+        size_t size; /* of the whole loan */
+    } lent;
     size_t counted;          /* its share of resp.buffer_bytes */
     size_t backlog;          /* and of resp.backlog_bytes */
     uint32_t is_pushed_to;   /* its output holds messages */
@@ -298,8 +303,8 @@ int reply_is_too_much(const struct conn *c, size_t len);
 /* Whether the client is still there, as far as its socket can tell right now. Otherwise closes the
  * connection. */
 int conn_is_present(struct conn *c);
-/* Adds the replies of a frame to the output, or sends them at once. */
-void conn_reply(struct conn *c, struct kvs_slice replies);
+/* Adds the replies of a frame to the output, or sends them at once. `loan` has them, or is NULL. */
+void conn_reply(struct conn *c, struct kvs_slice replies, struct loan *loan);
 /* Sends what the socket accepts, and counts the buffers. The caller must hold the connection. */
 void conn_flush(struct conn *c);
 void conn_flush_weighed(struct conn *c); /* the same, right after conn_weigh has succeeded */
@@ -322,6 +327,25 @@ int socket_has_ended(const struct conn *c);
 /* Tells the client that nothing more is sent. */
 void socket_shut(struct conn *c);
 void socket_close(struct conn *c);
+
+/* ---- loan.c ---------------------------------------------------------------------------------- */
+
+#define LOAN_SIZE_MIN (1u << 20)
+
+/* What has to be freed of a request. */
+struct remains {
+    struct kvs_arena arena;
+    void (*body_free)(void *arg);
+    void *body_arg;
+};
+
+void remains_free(struct remains *r);
+/* Keeps a response of this size until the caller and the connection have released it. */
+struct loan *loan_new(struct remains take_remains, size_t size);
+void loan_release(struct loan *l);
+/* For a connection without output. Leaves in *replies what the caller has to append to that. */
+void loan_take(struct conn *c, struct loan *l, struct kvs_slice *replies);
+void loan_end(struct conn *c);
 
 /* ---- backlog.c ------------------------------------------------------------------------------- */
 

@@ -84,16 +84,16 @@ static void line_write(const struct conn *c, struct kvs_buf *b)
                    (c->hub->swept_ms - c->heard_ms) / 1000, flags_text(c, flags), c->database,
                    c->subscriptions[0], c->subscriptions[1], c->subscriptions[2],
                    is_queuing ? c->multi->count : INT64_C(-1));
-    kvs_buf_printf(b,
-                   " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=%zu rbs=%zu rbp=%zu obl=0 oll=0 "
-                   "omem=%zu tot-mem=%zu events=%s%s cmd=%s user=default redir=%" PRId64 " resp=%u "
-                   "io-thread=%u\n",
-                   c->in.len - c->in_at, c->in.cap - c->in.len, c->multi->queued.len, c->output.cap,
-                   c->output.len, c->output.len - c->sent, sizeof *c + c->counted + c->backlog,
-                   (c->events & KVS_WATCH_READ) != 0 ? "r" : "",
-                   (c->events & KVS_WATCH_WRITE) != 0 ? "w" : "",
-                   c->last == NULL ? "NULL" : c->last->name, redirect_of(c->tracking),
-                   c->out.protocol, c->hub->loop);
+    kvs_buf_printf(
+        b,
+        " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=%zu rbs=%zu rbp=%zu obl=0 oll=0 "
+        "omem=%zu tot-mem=%zu events=%s%s cmd=%s user=default redir=%" PRId64 " resp=%u "
+        "io-thread=%u\n",
+        c->in.len - c->in_at, c->in.cap - c->in.len, c->multi->queued.len, c->output.cap,
+        c->output.len, c->lent.rest.len + c->output.len - c->sent,
+        sizeof *c + c->counted + c->backlog, (c->events & KVS_WATCH_READ) != 0 ? "r" : "",
+        (c->events & KVS_WATCH_WRITE) != 0 ? "w" : "", c->last == NULL ? "NULL" : c->last->name,
+        redirect_of(c->tracking), c->out.protocol, c->hub->loop);
 }
 
 static void reply_lines(struct out *o, struct kvs_buf *take_lines)

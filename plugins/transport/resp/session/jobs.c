@@ -374,7 +374,7 @@ static void replies_take(struct conn *c, const struct output *o)
         if (c->job->publishes.len > 0 || c->job->yield.len > 0) { /* the next job holds them back */
             kvs_buf_append(c->out.buf, o->replies.ptr, o->replies.len);
         } else {
-            conn_reply(c, o->replies);
+            conn_reply(c, o->replies, c->job->call->loan);
         }
     }
     tracking_replied(c, 0);

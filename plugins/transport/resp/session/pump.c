@@ -336,7 +336,7 @@ void conns_sweep(struct hub *hub)
         c->stalled_ms = !must_move ? 0 : c->stalled_ms == 0 ? now_ms : c->stalled_ms;
         if (must_move && now_ms > c->stalled_ms + (backlog_is_large(c) ? BACKLOG_MS : STALL_MS)) {
             KVS_LOG(hub->host, KVS_LOG_INFO, "client_stalled", "peer=%s unread_bytes=%zu", c->peer,
-                    c->output.len - c->sent);
+                    c->lent.rest.len + c->output.len - c->sent);
             conn_close(c);
         } else {
             slim(c);

@@ -284,6 +284,7 @@ static int answer(const struct local *l, struct kvs_slice bytes)
     if (l->command == NULL && is_http(l)) {
         KVS_LOG(c->hub->host, KVS_LOG_WARN, "http_refused",
                 "peer=%s reason='HTTP was sent to the port of the Redis protocol'", c->peer);
+        loan_end(c);
         c->output.len = c->sent;
         conn_refuse(c, NULL);
     } else if (l->command != NULL && !command_takes(l->command, l->argc)) {

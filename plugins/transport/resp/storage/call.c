@@ -246,24 +246,10 @@ static int request_route(struct call *call, const char *method)
     return rc;
 }
 
-/* What has to be freed of a request. It is taken out, because the call may be used again first. */
-struct remains {
-    struct kvs_arena arena;
-    void (*body_free)(void *arg);
-    void *body_arg;
-};
-
+/* They are taken out, because the call may be used again before they are freed. */
 static struct remains remains_of(const struct kvs_request *req)
 {
     return (struct remains){req->arena, req->response.body_free, req->response.body_arg};
-}
-
-static void remains_free(struct remains *r)
-{
-    if (r->body_free != NULL) {
-        r->body_free(r->body_arg);
-    }
-    kvs_arena_fini(&r->arena);
 }
 
 static int covers_all_databases(struct call *call)
@@ -454,8 +440,11 @@ static void collect(struct call *call)
 {
     const struct kvs_response *response = &call->req.response;
     struct remains remains = remains_of(&call->req);
+    struct loan *loan =
+        response->body.len < LOAN_SIZE_MIN ? NULL : loan_new(remains, response->body.len);
     int was_creating = call->state == CALL_CREATING;
 
+    call->loan = loan;
     call->is_answered = 0;
     call->state = CALL_IDLE;
     call->status = response->status;
@@ -466,7 +455,11 @@ static void collect(struct call *call)
     } else {
         on_problem(call, was_creating, response->body);
     }
-    remains_free(&remains);
+    if (loan != NULL) {
+        loan_release(loan);
+    } else {
+        remains_free(&remains);
+    }
 }
 
 static void on_collection(struct kvs_task *task)

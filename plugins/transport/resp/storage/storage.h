@@ -50,6 +50,7 @@ struct call {
     uint32_t is_delayed; /* it is sent after a short pause, so that a series cannot hold the loop */
     /* `error` is NULL if `output` is valid; otherwise it is the text of an error reply. */
     void (*done)(struct call *call, struct kvs_slice output, const char *error);
+    struct loan *loan;     /* keeps a large `output`, or NULL; valid in `done` */
     uint32_t status;       /* of the last response; valid in `done` */
     uint32_t is_in_doubt;  /* the error says that the outcome is unknown */
     uint32_t is_abandoned; /* `done` will not be called, and the call frees itself */
