@@ -17,8 +17,8 @@ int kvs__pages_limit_changed(void);
 /* From now on, freed pages are kept. Call it when the server is ready. */
 void kvs__pages_keep(void);
 
-/* Has the kept pages returned if the container has too little room for `coming` more bytes. The result
- * is how many bytes the calling thread may allocate before it calls again. Thread-safe. */
+/* Has the kept pages returned if the container has too little room for `coming` more bytes. The
+ * result is how many bytes the calling thread may allocate before it calls again. Thread-safe. */
 int64_t kvs__pages_make_room(uint64_t coming);
 
 /* The resident memory of the process, in bytes; 0 if it is unknown. */

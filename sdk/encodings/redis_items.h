@@ -29,7 +29,13 @@
 #define HEAD_PREFIX "application/x.redis-" /* then the name of a type */
 
 /* The second byte of a head: where its entries are. */
-enum head_form { HEAD_PACKED, HEAD_SPREAD, HEAD_WITH_BLOCKS, HEAD_WITH_REMOVAL };
+enum head_form {
+    HEAD_PACKED,
+    HEAD_SPREAD,
+    HEAD_WITH_BLOCKS,
+    HEAD_WITH_REMOVAL,
+    HEAD_WITH_SELECTION
+};
 #define STREAM_FIELD_COUNT 5u   /* numbers in the head of a stream, after that of its members */
 #define LOOSE_SPACES       "no" /* the byte at ENTRY_SPACE_AT, for named and for ordered entries */
 #define BLOCK_SPACES       "NO"

@@ -5,6 +5,7 @@
 #include "redis_level.h"
 
 #include "kvs/binary.h"
+#include "kvs/levels.h"
 #include "kvs/procedure.h"
 
 static int read_literal(struct kvs_reader *r, const char *text)
@@ -28,7 +29,7 @@ static int packs_group(struct kvs_reader *r)
     return 0;
 }
 
-static int is_new_head(struct kvs_reader *key, struct kvs_slice type, struct kvs_slice value)
+static uint32_t head_level(struct kvs_reader *key, struct kvs_slice type, struct kvs_slice value)
 {
     struct kvs_reader r = kvs_read_begin(value);
     uint8_t layout;
@@ -38,9 +39,13 @@ static int is_new_head(struct kvs_reader *key, struct kvs_slice type, struct kvs
     }
     (void)kvs_read_u8(&r);
     layout = kvs_read_u8(&r);
+    if (layout == HEAD_WITH_REMOVAL || layout == HEAD_WITH_SELECTION) {
+        return layout == HEAD_WITH_REMOVAL ? KVS_LEVEL_REDIS_REMOVALS : KVS_LEVEL_REDIS_SELECTIONS;
+    }
     return kvs_slice_eq_str(type, "pieces") || layout == HEAD_WITH_BLOCKS ||
-           layout == HEAD_WITH_REMOVAL ||
-           (layout == HEAD_PACKED && kvs_slice_eq_str(type, "stream") && packs_group(&r));
+                   (layout == HEAD_PACKED && kvs_slice_eq_str(type, "stream") && packs_group(&r))
+               ? KVS_LEVEL_REDIS_ENCODINGS
+               : 0;
 }
 
 static int is_new_part(struct kvs_reader *key)
@@ -56,12 +61,14 @@ static int is_new_part(struct kvs_reader *key)
            (space == LOOSE_SPACES[1] && kvs_read_u8(key) == GROUP_RECORD);
 }
 
-int redis_needs_level(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value)
+uint32_t redis_level_of(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value)
 {
     struct kvs_reader name = kvs_read_begin(key), type = kvs_read_begin(content_type);
 
     if (read_literal(&type, HEAD_PREFIX)) {
-        return is_new_head(&name, type.rest, value);
+        return head_level(&name, type.rest, value);
     }
-    return kvs_slice_eq_str(content_type, KVS_PART_TYPE) && is_new_part(&name);
+    return kvs_slice_eq_str(content_type, KVS_PART_TYPE) && is_new_part(&name)
+               ? KVS_LEVEL_REDIS_ENCODINGS
+               : 0;
 }

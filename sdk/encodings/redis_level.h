@@ -9,7 +9,8 @@
 
 #include "redis_items.h"
 
-/* Whether the item has a type or an encoding that needs KVS_LEVEL_REDIS_ENCODINGS. */
-int redis_needs_level(struct kvs_slice key, struct kvs_slice content_type, struct kvs_slice value);
+/* The feature level that the type and the encoding of the item need; 0: any. */
+uint32_t redis_level_of(struct kvs_slice key, struct kvs_slice content_type,
+                        struct kvs_slice value);
 
 #endif

@@ -61,14 +61,17 @@ void answer_unreadable(struct storage *s, struct kvs_request *req, int rc, const
 int answer_too_new(struct storage *s, struct kvs_request *req, const struct table *t,
                    const struct write_op *op)
 {
-    if (t->limits.feature_level >= KVS_LEVEL_REDIS_ENCODINGS || op->kind != WRITE_PUT ||
-        !redis_needs_level(op->key, op->content_type, op->value)) {
+    uint32_t level = t->limits.feature_level >= KVS_FEATURE_LEVEL || op->kind != WRITE_PUT
+                         ? 0
+                         : redis_level_of(op->key, op->content_type, op->value);
+
+    if (level <= t->limits.feature_level) {
         return 0;
     }
     kvs_refuse(req, 409, "upgrade_unfinished",
                "an item has data of Redis that needs feature level %u: upgrade the servers that "
                "GET /v1/cluster names in feature_level_held_by",
-               KVS_LEVEL_REDIS_ENCODINGS);
+               level);
     kvs_complete(s->host, req);
     return 1;
 }

@@ -11,7 +11,7 @@
 int item_needs_level(const struct kvs_op *op)
 {
     return op->content_type != NULL &&
-           redis_needs_level(op->key, kvs_slice_str(op->content_type), op->value);
+           redis_level_of(op->key, kvs_slice_str(op->content_type), op->value) != 0;
 }
 
 /* Waits only at a server that could have the level. */

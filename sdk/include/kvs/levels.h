@@ -43,5 +43,7 @@
 
 #define KVS_LEVEL_CLOCKS  6u /* deadlines follow the time of the majority (R24) */
 #define KVS_LEVEL_SALVAGE 6u /* an accepted loss keeps the intact blocks of a snapshot */
+#define KVS_LEVEL_REDIS_SELECTIONS                                                                 \
+    6u /* LREM and XGROUP DELCONSUMER, too, remove in the background */
 
 #endif

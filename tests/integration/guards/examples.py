@@ -17,7 +17,8 @@ READING = "return redis.call('get', KEYS[1])"
 GROWING = "local t = {} for i = 1, ARGV[1] do t[i] = KEYS[1] .. i redis.call('sadd', KEYS[1], t[i]) end"
 SHOP = (f"#!lua name=shop\nredis.register_function('grower', function(KEYS, ARGV) {GROWING} end)\n"
         f"redis.register_function{{function_name='reader', callback=function(KEYS) {READING} end, flags={{'no-writes'}}}}")
-SIZE_OF = {"list": "LLEN", "hash": "HLEN", "set": "SCARD", "zset": "ZCARD", "stream": "XLEN", "string": "STRLEN"}
+SIZE_OF = {"list": "LLEN", "hash": "HLEN", "set": "SCARD", "zset": "ZCARD", "stream": "XLEN", "string": "STRLEN",
+           "twins": "LLEN", "backlog": "XLEN"}
 
 
 class Row(NamedTuple):
@@ -57,7 +58,8 @@ def check_complete(r: Client) -> None:
     """Each command of the server has a row, and so has each subcommand that its HELP names."""
     known = {" ".join(row.words[:count]) for row in ROWS for count in (1, 2)}
     names = [name.decode().upper() for name in r("COMMAND", "LIST")]
-    for name in {row.words[0] for row in ROWS if sum(other.words[0] == row.words[0] for other in ROWS) > 1} | {"MEMORY"}:
+    firsts = [row.words[0] for row in ROWS if "".join(row.words[1:2]).isupper()]
+    for name in {name for name in firsts if firsts.count(name) > 1} | {"MEMORY"}:
         names += [f"{name} {line.split()[0]}" for line in r(name, "HELP")[1:]]
     check(known >= set(names), f"add to commands.txt: {sorted(set(names) - known)}")
 
@@ -82,12 +84,14 @@ class Data:
             commands: dict[str, list[list[object]]] = {
                 "string": [["APPEND", key, "".join(names)]], "hash": [["HSET", key, *reversed(pairs)]], "set": [["SADD", key, *names]],
                 "list": [["RPUSH", key, *names]], "zset": [["ZADD", key, *pairs]],
+                "twins": [["RPUSH", key, *(self.member(0) if i % 9 == 0 else name for i, name in enumerate(names))]],
                 "stream": [["XADD", key, first + i + 1, "f", name] for i, name in enumerate(names)]}
-            reply = r.pipeline(commands[key])[-1]
+            reply = r.pipeline(commands["stream" if key == "backlog" else key])[-1]
             check(not isinstance(reply, Error), f"filling {key}: {reply}")
-        if key == "stream":
+        if key in ("stream", "backlog"):
             r("XGROUP", "CREATE", key, "g", 0)
-            r("XREADGROUP", "GROUP", "g", "c", "COUNT", self.times, "STREAMS", key, ">")
+            for _ in range(self.count // self.times if key == "backlog" else 1):
+                r("XREADGROUP", "GROUP", "g", "c", "COUNT", self.times, "STREAMS", key, ">")
         r("EXPIRE", key, 99999)
 
     def prepare(self, r: Client) -> None:

@@ -7,6 +7,7 @@ FULL = "plugins.service.storage.memory_limit=1MiB"
 FEW_WRITES = "plugins.service.storage.procedures.writes_max=20000"  # so a large removal at once is refused
 COUNT, GONE = 32_000, 28_000
 NAMES = [b"%06d" % i for i in range(COUNT)]
+TWINS = [b"twin" if i % 7 == 3 or 9000 < i < 9700 else name for i, name in enumerate(NAMES)]
 SCORED = NAMES[:17_000]
 
 
@@ -55,14 +56,17 @@ def fill():
     for key in ("popped", "killed", "queued"):
         add(key, SCORED)
     r("ZRANGESTORE", "blocks", "popped", 0, -1)
+    for key in ("twins", "late twins"):
+        r.pipeline([["RPUSH", key, *TWINS], ["LPOP", key, 5], ["RPOP", key, 5]])
     server.send("PATCH", TABLE, {"packing": "none"})
+    r("RPUSH", "loose twins", *(b"twin" if i % 8 else name for i, name in enumerate(NAMES)))
     r("RPUSH", "list", *NAMES)
     r("COPY", "list", "queue")
     r("EVAL", "for i = 1, ARGV[1] do redis.call('xadd', 'stream', i, 'f', 'v') end", 0, COUNT)
     r.pipeline([["XGROUP", "CREATE", "stream", "g", 0], ["PEXPIREAT", "list", 1 << 42]])
     r("XGROUP", "CREATE", "stream", "idle", 0)
-    for group, count in (("g", 5), ("idle", 14000)):
-        r("XREADGROUP", "GROUP", group, "c", "COUNT", count, "STREAMS", "stream", ">")
+    for group, consumer, count in (("g", "c", 5), ("g", "gone", 14000), ("g", "last", 3), ("idle", "c", 14000)):
+        r("XREADGROUP", "GROUP", group, consumer, "COUNT", count, "STREAMS", "stream", ">")
     r("SADD", "set", *NAMES)
 
 
@@ -89,6 +93,23 @@ def steps_are_not_seen():
     check_zset("blocks", SCORED[:100] + SCORED[14100:])
 
 
+def scattered_members_are_removed():
+    before, kept = int(r.info("kvs_memory_bytes")), TWINS[5:-5]
+    r.gives(kept.count(b"twin"), "LREM", "twins", 0, "twin")
+    r.gives([name for name in kept if name != b"twin"], "LRANGE", "twins", 0, -1)
+    check(int(r.info("kvs_memory_bytes")) < before + (256 << 10), "the blocks of the list were dissolved")
+    gone = set([i for i, name in enumerate(kept) if name == b"twin"][-4000:])
+    kept = [name for i, name in enumerate(kept) if i not in gone]
+    r.gives(4000, "LREM", "late twins", -4000, "twin")
+    r.gives(kept, "LRANGE", "late twins", 0, -1)
+    r.gives(kept[20_000], "LINDEX", "late twins", 20_000)
+    r.gives(28_000, "LREM", "loose twins", 0, "twin")
+    r.gives(NAMES[::8], "LRANGE", "loose twins", 0, -1)
+    r.gives(14000, "XGROUP", "DELCONSUMER", "stream", "g", "gone")
+    r.gives([8, b"1-0", b"14008-0", [[b"c", b"5"], [b"last", b"3"]]], "XPENDING", "stream", "g")
+    check(len(r("XPENDING", "stream", "g", "-", "+", 99)) == 8, "entries of the consumer are left")
+
+
 def a_unit_sees_its_own_removal():
     replies = r.pipeline([["MULTI"], ["ZREMRANGEBYRANK", "queued", 0, 13999], ["ZCARD", "queued"], ["EXEC"]])
     check(replies[-1] == [14000, 3000], f"in a transaction: {replies}")
@@ -101,6 +122,7 @@ a_removal_goes_on_once_all_parts_are_there()
 r = restart()
 fill()
 r = restart(FULL, FEW_WRITES)
+scattered_members_are_removed()
 steps_are_not_seen()
 r.gives(14000, "ZREMRANGEBYRANK", "killed", 5, 14004)
 r = restart(FULL)

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * A memory limit, a cache that fills it, and two tables that grow and shrink in turn; see cluster.h.
+ * A memory limit, a cache that fills it, and two tables that grow and shrink in turn; see
+ * cluster.h.
  *
- * The tables that do not evict always fit. So whatever fails, is rebuilt or moves, no server may pass
- * its ceiling, and once the cluster has healed, no write may be refused for lack of memory. */
+ * The tables that do not evict always fit. So whatever fails, is rebuilt or moves, no server may
+ * pass its ceiling, and once the cluster has healed, no write may be refused for lack of memory. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -13,7 +14,7 @@
 #define VALUE_BYTES (48u << 10)
 #define KEPT_COUNT  80u /* items of a table that does not evict, at its peak */
 #define THINK_MS    40u
-#define MOVE_MS 5000u
+#define MOVE_MS     5000u
 #define CALM_WRITES 60u
 #define CALM_MS     30000u
 
@@ -41,9 +42,9 @@ const char *memory_limit_of(const struct node *n)
 {
     const struct world *w = n->world;
 
-    return !w->conf->memory                                       ? "0"
+    return !w->conf->memory                                             ? "0"
            : w->seed % 2 == 0 && n->index < w->conf->metadata_count + 2 ? "16MiB"
-                                                                     : "8MiB";
+                                                                        : "8MiB";
 }
 
 /* The account has exactly what the partitions hold, whatever their state. */

@@ -2,6 +2,7 @@
  *
  * Commands for keys of any type. */
 #include "commands.h"
+#include "streams/streams.h"
 
 #define FLUSH_COUNT 2048u /* keys that FLUSHDB deletes at a time */
 
@@ -104,7 +105,8 @@ static uint64_t memory_of(struct call *c, const struct value *v)
     if (v->type == TYPE_STRING || !collection_of(c, v, &k) || !k.is_spread) {
         return ITEM_OVERHEAD + v->item.key.len + v->item.value.len;
     }
-    return 2 * (ITEM_OVERHEAD + v->item.key.len) + collection_memory(&k);
+    return 2 * (ITEM_OVERHEAD + v->item.key.len) + collection_memory(&k) +
+           (k.type == TYPE_STREAM ? groups_memory(&k) : 0);
 }
 
 void cmd_memory(struct call *c)

@@ -7,12 +7,15 @@
  * removed between others, the list is regular: its ends are at the bounds and all gaps are equal,
  * so an index tells the position. */
 #include "commands.h"
+#include "store/blocks.h"
 
 #define MIDDLE (UINT64_C(1) << 55)
 #define GAP    (UINT64_C(1) << 12)
 /* LREM writes a list again rather than dissolve more than a few, and such a part, of its blocks. */
 #define DISSOLVED_FEW  4u
 #define DISSOLVED_PART 16u
+
+#define WINDOW_COUNT (8 * BLOCK_COUNT) /* elements that one step of a removal looks at */
 
 #define IS_IRREGULAR 2 /* the field of the head behind the bounds, LOW and HIGH */
 
@@ -105,6 +108,7 @@ static uint64_t pop(struct collection *k, enum end end, uint64_t count)
     uint64_t n = 0;
     struct walk w;
 
+    reply_expect(k, count);
     for (int more = count > 0 && walk_inward(&w, k, end); more;
          more = ++n < count && walk_next(&w)) {
         reply_bulk(k->call->out, w.value);
@@ -446,20 +450,127 @@ static void matches_remove(struct collection *k, enum end end, const struct matc
     collection_save(k);
 }
 
+/* Whole blocks, and the loose elements around them. */
+struct window {
+    struct pair elements[WINDOW_COUNT + BLOCK_COUNT];
+    uint32_t count, match_count, has_blocks;
+    uint64_t end; /* the position after its last element; 0: the list has none there */
+};
+
+static int selects(const struct matches *m, struct pair e)
+{
+    uint64_t position = ordinal_take(&e.name);
+
+    return position >= m->bounds[LOW] && position <= m->bounds[HIGH] &&
+           kvs_slice_eq(e.value, m->value);
+}
+
+static void window_read(struct window *to, struct collection *k, const struct matches *m)
+{
+    char room[SHORT_KEY_SIZE];
+    uint64_t size = 0;
+    struct walk w;
+    int more = walk_from(&w, k, name_of(m->bounds[LOW], room), 0);
+
+    if (more && w.is_in_block) {
+        more = walk_from(&w, k, block_key(&w.block, w.block.first, room), 0);
+    }
+    while (more) {
+        struct pair e = {call_copy(k->call, w.name), w.value};
+        int is_full;
+
+        to->elements[to->count++] = e;
+        to->match_count += (uint32_t)selects(m, e);
+        to->has_blocks |= w.is_in_block;
+        to->end = position_of(&w) + 1;
+        size += e.value.len;
+        is_full =
+            to->count >= WINDOW_COUNT || size >= REMOVED_SIZE_MAX || to->end > m->bounds[HIGH];
+        more = (!is_full || (w.is_in_block && w.index + 1 < w.block.end)) && walk_next(&w);
+    }
+}
+
+/* Removes the matches. Dissolving their blocks would take more memory than it frees, so the other
+ * elements get new ones. Returns the position of those that are left over for the next block. */
+static uint64_t window_filter(struct window *w, struct collection *k, const struct matches *m)
+{
+    struct sorted names[KVS_ARRAY_COUNT(w->elements)];
+    uint64_t count = 0, left;
+
+    for (uint32_t i = 0; i < w->count; i++) {
+        if (w->has_blocks || selects(m, w->elements[i])) {
+            names[count++] = (struct sorted){0, &w->elements[i].name};
+        }
+    }
+    entries_delete(k, names, count);
+    count = 0;
+    for (uint32_t i = 0; w->has_blocks && i < w->count; i++) {
+        if (!selects(m, w->elements[i])) {
+            w->elements[count++] = w->elements[i];
+        }
+    }
+    left = entries_refill(k, w->elements, count);
+    return left == 0 ? w->end : ordinal_take(&w->elements[count - left].name);
+}
+
+void list_remove_selected(struct collection *k)
+{
+    struct removal *what = &k->removal;
+    struct matches m = {.bounds = {what->start, what->selector}};
+    struct window *w = call_alloc(k->call, sizeof *w);
+    char room[ORDINAL_SIZE_MAX];
+    uint64_t next;
+
+    if (w == NULL) {
+        return;
+    }
+    w->count = w->match_count = w->has_blocks = 0;
+    w->end = 0;
+    if (entry_get(k, ORDERED, name_of(what->selector, room), &m.value)) {
+        window_read(w, k, &m);
+    }
+    if (w->end == 0 || w->match_count > what->counts[LOW]) { /* only in a damaged list */
+        what->counts[LOW] = 0;
+        return;
+    }
+    next = w->match_count == 0 ? w->end : window_filter(w, k, &m);
+    what->start = next > what->start ? next : w->end;
+    what->counts[LOW] = w->end > what->selector ? 0 : what->counts[LOW] - w->match_count;
+    k->count -= w->match_count;
+    k->fields[IS_IRREGULAR] = 1;
+}
+
+static struct removal removal_of(const struct matches *m, enum end end)
+{
+    if (m->outer == m->count) {
+        return (struct removal){.counts = {end == LOW ? m->count : 0, end == HIGH ? m->count : 0}};
+    }
+    return (struct removal){
+        .counts = {m->count, 0}, .start = m->bounds[LOW], .selector = m->bounds[HIGH]};
+}
+
 void cmd_lrem(struct call *c)
 {
     struct collection k;
     struct matches m;
     int64_t count;
     enum end end;
+    int copies;
 
     if (!arg_integer(c, 2, &count) || !list_open(c, 1, &k)) {
         return;
     }
     end = count < 0 ? HIGH : LOW;
     m = matches_find(&k, end, c->argv[3], count < 0 ? 0 - (uint64_t)count : (uint64_t)count);
-    if (k.blocks.entries[ORDERED] > k.count / 2 &&
-        m.count - m.outer > DISSOLVED_FEW + k.blocks.count[ORDERED] / DISSOLVED_PART) {
+    copies = k.blocks.entries[ORDERED] > k.count / 2 &&
+             m.count - m.outer > DISSOLVED_FEW + k.blocks.count[ORDERED] / DISSOLVED_PART;
+    if (k.is_spread && m.count == k.count) { /* the cleaner deletes the entries */
+        k.count = 0;
+        k.is_changed = 1;
+        collection_save(&k);
+    } else if (removal_postpone(&k, removal_of(&m, end), copies)) {
+        collection_save(&k);
+    } else if (copies) {
         keep_some(&k, 0, k.count - m.count, &m);
     } else {
         matches_remove(&k, end, &m);

@@ -125,24 +125,29 @@ uint64_t set_remove_some(struct collection *k, uint64_t hash, uint64_t count)
     return n;
 }
 
-/* Pops neighbours, which have nothing in common but their hashes, if the cleaner will delete them.
- * Otherwise it returns 0. */
+/* Pops all members, or neighbours, which have nothing in common but their hashes, if the cleaner
+ * will delete them. Otherwise it returns 0. */
 static int pop_many(struct collection *k, uint64_t count)
 {
     struct removal what = {.counts = {count, 0},
                            .start = call_random(k->call, UINT64_C(1) << HASH_BITS)};
     struct out *o = k->call->out;
     size_t at = o->buf->len;
+    int takes_all = count >= k->count;
     uint64_t n = 0;
     struct walk w;
 
-    if (count >= k->count || !removal_postpone(k, what, 0)) {
+    if (takes_all ? !k->is_spread : !removal_postpone(k, what, 0)) {
         return 0;
     }
+    count = takes_all ? k->count : count;
+    reply_expect(k, count);
     for (int more = walk_around(&w, k, what.start); more; more = ++n < count && walk_round(&w, k)) {
         reply_bulk(o, w.name);
     }
     reply_head_at(o, at, AS_SET, n);
+    k->count -= takes_all ? count : 0;
+    k->is_changed = 1;
     collection_save(k);
     return 1;
 }

@@ -117,6 +117,18 @@ void packer_end(struct packer *p)
     }
 }
 
+uint64_t entries_refill(struct collection *k, const struct pair *entries, uint64_t count)
+{
+    struct packer p;
+
+    packer_begin(&p, k, HIGH);
+    for (uint64_t i = 0; i < count; i++) {
+        run_add(&p, entries[i]);
+    }
+    run_write(&p);
+    return count % BLOCK_COUNT;
+}
+
 /* The first bytes of a key, as a number that sorts as they do. */
 static uint64_t order_of(struct kvs_slice key)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Removals of many neighbouring members, for which the server has no room; see store.h.
+ * Removals of many members, for which the server has no room; see store.h.
  *
  * Until its commit, a delete needs a tombstone and a record besides the item. So such a command
  * commits only a head that says which members are to go. The cleaner removes them in steps, each of
@@ -24,11 +24,32 @@ static int is_of_group(const struct collection *k, const struct removal *what)
     return k->type == TYPE_STREAM && what->counts[HIGH] > 0;
 }
 
-/* About how much memory it takes to remove so many members of this size at once. */
-static uint64_t cost_of(const struct collection *k, uint64_t count, uint64_t size, int would_copy)
+/* How many items such a removal may write. Members that are no neighbours may each dissolve a
+ * block, and a pending entry has two records. */
+static uint64_t writes_of(const struct collection *k, const struct removal *what)
 {
+    uint64_t count = what->counts[LOW] + what->counts[HIGH];
+
+    if (what->selector == 0) {
+        return count;
+    }
+    return k->type == TYPE_STREAM ? 2 * count
+                                  : count + smaller(count, k->blocks.count[ORDERED]) * BLOCK_COUNT;
+}
+
+/* About how much memory it takes to remove members of this size at once. */
+static uint64_t cost_of(const struct collection *k, const struct removal *what, uint64_t size,
+                        int would_copy)
+{
+    uint64_t count = what->counts[LOW] + what->counts[HIGH];
+
     if (would_copy) {
         return (k->count - count) * (WRITE_COST + 3 * size);
+    }
+    if (is_of_group(k, what) || what->selector != 0) {
+        uint64_t writes = writes_of(k, what);
+
+        return writes * WRITE_COST + (k->type == TYPE_LIST ? (writes - count) * 3 * size : 0);
     }
     if (k->type == TYPE_LIST || k->type == TYPE_STREAM) {
         return items_for(k, count) * WRITE_COST;
@@ -59,14 +80,14 @@ int removal_postpone(struct collection *k, struct removal what, int would_copy)
     struct request *r = k->call->request;
 
     /* A final clearance is good for only one attempt. */
-    if (count <= MEMBERS_FEW || !has_ranks(k) || r->unit.removes_at_once ||
+    if (writes_of(k, &what) <= MEMBERS_FEW || !has_ranks(k) || r->unit.removes_at_once ||
         r->clearance.kind == CLEARANCE_FINAL ||
-        !call_has_level(k->call, KVS_LEVEL_REDIS_REMOVALS)) {
+        !call_has_level(k->call, what.selector != 0 ? KVS_LEVEL_REDIS_SELECTIONS
+                                                    : KVS_LEVEL_REDIS_REMOVALS)) {
         return 0;
     }
     size = is_of_group(k, &what) ? ITEM_OVERHEAD : collection_memory(k) / k->count;
-    if (server_has_room(r->db, is_of_group(k, &what) ? count * WRITE_COST
-                                                     : cost_of(k, count, size, would_copy))) {
+    if (server_has_room(r->db, cost_of(k, &what, size, would_copy))) {
         return 0;
     }
     k->removal = what;
@@ -85,7 +106,7 @@ int removal_await(struct call *c, const struct collection *k)
                                                                         : FAILURE_REMOVAL);
 }
 
-static void step(struct collection *k)
+static void remove_next(struct collection *k)
 {
     enum end end = k->removal.counts[LOW] > 0 ? LOW : HIGH;
     int drops_blocks = k->type == TYPE_LIST || (k->type == TYPE_STREAM && end == LOW);
@@ -96,6 +117,8 @@ static void step(struct collection *k)
         count = zset_remove_some(k, end, k->removal.start, count);
     } else if (k->type == TYPE_SET) {
         count = set_remove_some(k, k->removal.start, count);
+    } else if (k->removal.selector != 0) {
+        count = consumer_remove_some(k, k->removal.start, k->removal.selector, count);
     } else if (is_of_group(k, &k->removal)) {
         count = group_remove_some(k, k->removal.start, count);
     } else if (k->type == TYPE_LIST) {
@@ -104,6 +127,15 @@ static void step(struct collection *k)
         stream_remove_some(k, count);
     }
     k->removal.counts[end] = count == 0 ? 0 : k->removal.counts[end] - count;
+}
+
+static void step(struct collection *k)
+{
+    if (k->type == TYPE_LIST && k->removal.selector != 0) {
+        list_remove_selected(k);
+    } else {
+        remove_next(k);
+    }
     k->removal.part_count = parts_count(k);
     k->is_changed = 1;
     collection_save(k);

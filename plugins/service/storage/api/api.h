@@ -41,12 +41,12 @@ struct ticket {
 };
 
 /* Called on the loop of a partition, when it is the turn of a write that adds about `size` bytes
- * (partition_defer). After WAIT, `task` is run later, looks for the partition, and calls this again.
- * Any other result is for write_batch.verdict, and admit_end has to follow the write. */
+ * (partition_defer). After WAIT, `task` is run later, looks for the partition, and calls this
+ * again. Any other result is for write_batch.verdict, and admit_end has to follow the write. */
 enum verdict admit(struct storage *s, struct ticket *t, uint64_t size, struct kvs_task *task);
 void admit_end(struct storage *s, struct ticket *t);
-/* One verdict for several writes, so that a batch is not stored in part. WAIT: there are caches that
- * can make room, so each write needs `admit`. On any loop. */
+/* One verdict for several writes, so that a batch is not stored in part. WAIT: there are caches
+ * that can make room, so each write needs `admit`. On any loop. */
 enum verdict admit_together(struct storage *s, uint64_t size);
 /* Lets the writes go on that have room now, or no prospect of it; all, once the loop ends. */
 void admit_wake(struct loop *l);

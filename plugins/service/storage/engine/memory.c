@@ -46,6 +46,13 @@ void partition_post(struct partition *p)
     post(p, partition_holding(p));
 }
 
+void post_growth(struct partition *p)
+{
+    if (p->item_bytes >= p->posted_item_bytes + SMALL_WRITE) {
+        partition_post(p);
+    }
+}
+
 struct holding partition_posted(const struct partition *p)
 {
     return p->posted;

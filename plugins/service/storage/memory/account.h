@@ -10,7 +10,8 @@
  * overdrawn meanwhile, and beyond that the write waits.
  *
  * Remembered responses count against the limit, but deleting items does not free them. So they get
- * only a share of it. What exceeds that is being forgotten, and keeps nothing from being written. */
+ * only a share of it. What exceeds that is being forgotten, and keeps nothing from being
+ * written. */
 #ifndef STORAGE_ACCOUNT_H
 #define STORAGE_ACCOUNT_H
 

@@ -49,7 +49,7 @@ struct leader {
     uint32_t probation_epoch; /* R21: as in struct placement */
     uint64_t able_ns;         /* R21: since when it could commit but for its probation; or 0 */
     uint64_t altered_ns;
-    int shrink; /* the most that followers have asked for since the last upkeep; see account_shrink */
+    int shrink; /* the most that followers have asked for since the last upkeep, in percent */
     uint64_t shrink_ns; /* when one last asked; 0: never */
 };
 
@@ -342,8 +342,9 @@ uint64_t filling_pause_ms(struct part *part);
 void pace_pay(struct loop *l, uint64_t bytes);
 /* How long this replica has to wait before it reads more: for the rate limit, or for memory. */
 uint64_t pace_wait_ms(struct part *part);
-/* Called while something waits for caches to make room, as it has since that time. If that takes too
- * long, as when replicas are down, evictions_stall returns 1 for a while, and nothing may wait. */
+/* Called while something waits for caches to make room, as it has since that time. If that takes
+ * too long, as when replicas are down, evictions_stall returns 1 for a while, and nothing may
+ * wait. */
 void evictions_awaited(struct storage *s, uint64_t since_ns);
 int evictions_stall(const struct storage *s);
 

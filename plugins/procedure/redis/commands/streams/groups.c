@@ -240,6 +240,35 @@ uint64_t groups_size(struct collection *k)
     return size;
 }
 
+static uint64_t record_memory(const struct records *r)
+{
+    return ITEM_OVERHEAD + ENTRY_SPACE_AT + 1 + r->walk.name.len + r->walk.value.len;
+}
+
+/* The memory of so many records of a group, judging by the first one. */
+static uint64_t records_memory(struct collection *k, enum kind kind, const struct group *g,
+                               uint64_t count)
+{
+    struct records r;
+
+    return count == 0 || !records_all(&r, k, kind, g) ? 0 : count * record_memory(&r);
+}
+
+uint64_t groups_memory(struct collection *k)
+{
+    struct records r;
+    uint64_t size = 0;
+
+    for (int more = groups_all(&r, k); more; more = records_next(&r)) {
+        struct group g = group_at(&r, k);
+
+        size += record_memory(&r) + records_memory(k, CONSUMER, &g, g.consumer_count) +
+                records_memory(k, OWNED, &g, g.pending_count) +
+                records_memory(k, PENDING, &g, g.pending_count);
+    }
+    return size;
+}
+
 /* ---- how far a group has read ---------------------------------------------------------------- */
 
 /* Whether no entry that follows this id was deleted or trimmed, so that they can be counted. */
@@ -511,20 +540,38 @@ static void group_destroy(struct group *g)
     collection_save_unwatched(k);
 }
 
+uint64_t consumer_remove_some(struct collection *k, uint64_t group, uint64_t consumer,
+                              uint64_t count)
+{
+    struct group g = {.stream = k, .number = group};
+    char room[RECORD_PREFIX_SIZE + ID_NAME_SIZE];
+    struct records r;
+    uint64_t n = 0;
+
+    for (int more = pendings_from(&r, &g, &(struct consumer){.number = consumer}, ID_MIN, 0); more;
+         more = ++n < count && records_next(&r)) {
+        entry_delete(k, ORDERED, numbered(&g, NULL, id_named(rest_of(&r)), room));
+        entry_delete(k, ORDERED, r.walk.name);
+    }
+    return n;
+}
+
 /* Returns how many entries were pending for it. */
 static uint64_t consumer_delete(struct group *g, struct kvs_slice name)
 {
-    struct records r;
+    struct removal what = {.start = g->number};
     uint64_t count;
 
     if (!consumer_find(g, name, &g->own)) {
         return 0;
     }
-    count = g->own.pending_count;
-    for (int more = pendings_from(&r, g, &g->own, ID_MIN, 0); more; more = records_next(&r)) {
-        pending_remove(g, &(struct pending){.id = id_named(rest_of(&r)), .owner = name});
-    }
+    count = what.counts[HIGH] = g->own.pending_count;
+    what.selector = g->own.number;
     entry_delete(g->stream, ORDERED, named(g->stream, g, name));
+    if (!removal_postpone(g->stream, what, 0)) {
+        (void)consumer_remove_some(g->stream, g->number, g->own.number, UINT64_MAX);
+    }
+    g->pending_count -= count;
     g->own.is_changed = 0;
     g->consumer_count--;
     g->is_changed = 1;

@@ -132,6 +132,8 @@ void group_advance(struct group *g, struct id first, struct id id);
 int group_lag(const struct group *g, int64_t *ret);
 /* About how many records the groups of a stream have. */
 uint64_t groups_size(struct collection *k);
+/* About how much memory those take in a spread stream. */
+uint64_t groups_memory(struct collection *k);
 
 int pending_find(struct group *g, struct id id, struct pending *ret);
 void pending_give(struct group *g, const struct pending *p); /* to g->own */
