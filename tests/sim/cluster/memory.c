@@ -3,8 +3,9 @@
  * A memory limit, a cache that fills it, and two tables that grow and shrink in turn; see
  * cluster.h.
  *
- * The tables that do not evict always fit. So whatever fails, is rebuilt or moves, no server may
- * pass its ceiling, and once the cluster has healed, no write may be refused for lack of memory. */
+ * The tables that do not evict always fit. So as long as the cache can evict, whatever fails or
+ * moves, no server may pass its ceiling, and once the cluster has healed, no write may be refused
+ * for lack of memory. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -32,6 +33,7 @@ struct crowd {
     struct world *world;
     struct writer writers[2];
     uint32_t is_running, is_calm, move_count;
+    uint32_t is_excused[NODE_MAX]; /* it has had to take a cache that could not shrink */
     char value[VALUE_BYTES + 1];
 };
 
@@ -47,10 +49,13 @@ const char *memory_limit_of(const struct node *n)
                                                                         : "8MiB";
 }
 
-/* The account has exactly what the partitions hold, whatever their state. */
-static void check_posted(const struct node *n, const struct storage *s)
+/* The first replica of a server for which this holds, or NULL. */
+static const struct part *part_where(const struct node *n,
+                                     int (*holds)(const struct table *t, const struct part *part))
 {
-    for (uint32_t k = 0; k < n->host->loop_count; k++) {
+    const struct storage *s = n->up ? n->instances[n->instance_count - 1].self : NULL;
+
+    for (uint32_t k = 0; s != NULL && k < n->host->loop_count; k++) {
         const struct map *m = s->loops[k].map;
 
         for (uint32_t i = 0; m != NULL && i < m->table_count; i++) {
@@ -59,21 +64,53 @@ static void check_posted(const struct node *n, const struct storage *s)
             for (uint32_t p = 0; p < t->partition_count; p++) {
                 const struct part *part = loop_of(s, t->id, p) == k ? t->parts[p] : NULL;
 
-                if (part != NULL && !part->closed && !partition_has_posted(part->partition)) {
-                    world_fail(n->world, "%s: %s/%u has not posted its memory", n->id, t->name, p);
+                if (part != NULL && !part->closed && holds(t, part)) {
+                    return part;
                 }
             }
         }
     }
+    return NULL;
+}
+
+static int has_not_posted(const struct table *t, const struct part *part)
+{
+    (void)t;
+    return !partition_has_posted(part->partition);
+}
+
+/* A cache cannot evict while too few replicas are in sync. */
+static int leads_stuck_cache(const struct table *t, const struct part *part)
+{
+    return t->limits.evicts && part->lead != NULL && !partition_may_evict(part->partition);
+}
+
+/* Such a cache needs its replicas most, so they take all of it. */
+static int is_excused(const struct node *n, const struct account *a)
+{
+    uint32_t *is = &n->world->crowd->is_excused[n->index];
+
+    if (a->incoming > 0) {
+        for (uint32_t i = n->world->conf->metadata_count; i < n->world->node_count; i++) {
+            *is |= part_where(&n->world->nodes[i], leads_stuck_cache) != NULL;
+        }
+    } else if (a->all <= a->limit && a->cached > 0) {
+        *is = 0;
+    }
+    return *is != 0;
 }
 
 void memory_step(const struct node *n)
 {
     const struct storage *s = n->instances[n->instance_count - 1].self;
     struct marks marks = marks_of(account_limit(&s->account), 0);
+    const struct part *unposted = part_where(n, has_not_posted);
 
-    check_posted(n, s);
-    if (s->account.all > marks.ceiling) {
+    if (unposted != NULL) {
+        world_fail(n->world, "%s: partition %" PRIx64 " has not posted its memory", n->id,
+                   unposted->stream);
+    }
+    if (n->world->crowd != NULL && !is_excused(n, &s->account) && s->account.all > marks.ceiling) {
         world_fail(n->world,
                    "%s holds %" PRIu64 " KiB with a limit of %" PRIu64 ": %" PRIu64
                    " cached, %" PRIu64 " incoming, %" PRIu64 " leaving",

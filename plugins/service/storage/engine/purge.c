@@ -64,13 +64,18 @@ void purge_all(struct partition *p)
 /* Purges a partition and returns what is left of `work`. */
 static uint64_t purge_some(struct partition *p, uint64_t work)
 {
-    uint64_t end = p->work + work + p->written;
+    uint64_t end = p->work + work + p->written, item_bytes = p->item_bytes;
+    uint64_t others = p->tombstones + p->entry_bytes + p->answer_bytes; /* these only fall here */
 
     while (p->purged < p->hw && p->work < end) {
         purge_one(p);
     }
     p->written = 0;
-    partition_post(p);
+    if (p->tombstones + p->entry_bytes + p->answer_bytes == others) {
+        post_freed(p, item_bytes);
+    } else {
+        partition_post(p);
+    }
     return p->work < end ? end - p->work : 0;
 }
 

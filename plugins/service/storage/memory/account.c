@@ -110,6 +110,14 @@ void account_post(struct account *a, struct holding *posted, struct holding now)
     }
 }
 
+void account_freed(struct account *a, struct holding *posted, uint64_t bytes)
+{
+    sum_change(&a->all, bytes, 0);
+    sum_change(&a->leaving, bytes, 0);
+    posted->all -= bytes;
+    posted->leaving -= bytes;
+}
+
 void account_claim(struct account *a, int64_t bytes)
 {
     sum_change(&a->claimed, 0, (uint64_t)bytes);

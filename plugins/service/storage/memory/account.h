@@ -54,6 +54,8 @@ struct account {
 
 /* Adds the difference to the sums, and stores `now` in *posted. */
 void account_post(struct account *a, struct holding *posted, struct holding now);
+/* The same, if only so many bytes that were leaving have been freed. */
+void account_freed(struct account *a, struct holding *posted, uint64_t bytes);
 /* Adds to `claimed`; a negative number gives memory back. */
 void account_claim(struct account *a, int64_t bytes);
 

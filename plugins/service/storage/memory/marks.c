@@ -36,7 +36,7 @@ struct marks marks_of(uint64_t limit, uint64_t container)
                           .overdraft = limit / 8,
                           .reserve = at_least_reserve(limit / 32),
                           .restart = limit / 6,
-                          .response = at_least_reserve(limit / 6) / 2,
+                          .response = at_least_reserve(limit / 6) / 4,
                           .step = limit / 32};
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * Posts what a partition holds to the account of its server; see partition_private.h. */
+ * Posts what a partition holds to the account of its server; see posting.h. */
 #include "partition_private.h"
 
 static uint64_t maps_memory(const struct partition *p)
@@ -31,12 +31,16 @@ struct holding partition_holding(const struct partition *p)
     return h;
 }
 
+static void table_add(const struct partition *p, uint64_t bytes)
+{
+    if (p->conf.table_bytes != NULL && bytes != 0) {
+        (void)atomic_fetch_add_explicit(p->conf.table_bytes, bytes, memory_order_relaxed);
+    }
+}
+
 static void post(struct partition *p, struct holding now)
 {
-    if (p->conf.table_bytes != NULL && now.all != p->posted.all) {
-        (void)atomic_fetch_add_explicit(p->conf.table_bytes, now.all - p->posted.all,
-                                        memory_order_relaxed);
-    }
+    table_add(p, now.all - p->posted.all);
     account_post(p->conf.account, &p->posted, now);
 }
 
@@ -51,6 +55,19 @@ void post_growth(struct partition *p)
     if (p->item_bytes >= p->posted_item_bytes + SMALL_WRITE) {
         partition_post(p);
     }
+}
+
+void post_freed(struct partition *p, uint64_t before_bytes)
+{
+    uint64_t freed = before_bytes - p->item_bytes;
+
+    if (before_bytes != p->posted_item_bytes || freed > p->posted.leaving) {
+        partition_post(p);
+        return;
+    }
+    p->posted_item_bytes = p->item_bytes;
+    table_add(p, 0 - freed);
+    account_freed(p->conf.account, &p->posted, freed);
 }
 
 struct holding partition_posted(const struct partition *p)
