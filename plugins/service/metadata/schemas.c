@@ -57,6 +57,10 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "{node: string, state: 'online'|'catching_up'|'rebuilding'|'failed'|'absent'|'unreachable', "
      "role?: 'none'|'leader'|'follower', leader_epoch?: integer, leo?: integer (Log end offset.), "
      "last_epoch?: integer (Leader epoch of its last record.), "
+     "damaged?: boolean (Its files lack records.), "
+     "snapshot_loss?: {bytes?: integer (Missing if the whole file is lost.), items?: integer "
+     "(Roughly; 0 if unknown.), incomplete: integer (Collections that lack parts.), "
+     "incomplete_keys: [string]}, "
      "hw?: integer|null (High watermark: all records below it are committed.), lag?: integer "
      "(Records behind the leader.), items?: integer, bytes?: integer, memory_bytes?: integer, "
      "reads?: integer (Reads of an item or a page since the server started.), hits?: integer (Gets "
@@ -65,6 +69,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "and how many of the items each has.)}"},
     {"Preferred", "{partitions: integer, led_by_preferred: integer}"},
     {"Reassignment", "{replicas: [string]}"},
+    {"Rebuild", "{accept_data_loss?: boolean (go on without the storage servers that are absent)}"},
     {"Recovery", "{accept_data_loss: true}"},
     {"UncleanElection", "{node?: string|null, accept_data_loss: true}"},
     {"Job", "{id: integer, kind: 'drain'|'remove'|'reassign'|'replicate'|'balance', state: "
@@ -86,7 +91,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "heard_ms_ago?: integer|null, leads?: integer, holds?: integer, version?: string, "
      "configuration?: string, items?: integer, bytes?: integer, memory_limit_bytes?: integer, "
      "sidelined?: {slow_disk: boolean, cut_off: boolean, disk_full: boolean, "
-     "slow_replica?: boolean, flapping?: boolean} "
+     "slow_replica?: boolean, flapping?: boolean, clock?: boolean} "
      "(Why the cluster drains it.), "
      "evictable_bytes?: integer, full_partitions?: integer, " FLOWS
      ", history?: [{at?: integer, " FLOWS "}]}"},
@@ -123,7 +128,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Outages",
      "{outages: [{code: string (As in the reasons of GET /v1/cluster.), subject: string, began_at: "
      "integer, ended_at: integer, partitions?: integer (The number of partitions that refused "
-     "requests because of it.), table_count?: integer, tables?: [string]}]}"},
+     "requests because of it.), table_count?: integer, tables?: [string], "
+     "crashes?: integer (With the code crashed: how often in a row.), "
+     "began_earlier?: boolean (No metadata leader saw when it began.)}]}"},
     {"TokenSpec",
      "{tables?: " TOKEN ", expires?: string|null (a lifetime, such as 90d), " RATE "}"},
     {"TokenPatch", "{" RATE "}"},

@@ -137,7 +137,7 @@ static void adoption_post(struct storage *s, uint32_t loop, struct map *m)
 
     a->svc = s;
     a->map = m;
-    a->node_epoch = s->node_epoch;
+    a->node_epoch = s->role_epoch;
     a->loop = loop;
     a->task.run = adopt;
     kvs_post(s->host, loop, &a->task);
@@ -146,7 +146,7 @@ static void adoption_post(struct storage *s, uint32_t loop, struct map *m)
 /* The server is ready once its loops have been sent a map that lets them lead. */
 static void ready_if_joined(const struct storage *s)
 {
-    if (map_has_session(s->newest, s->node_epoch)) {
+    if (map_has_session(s->newest, s->role_epoch)) {
         s->host->ready_set(s->host->ctx, "data", 1, "");
     }
 }
@@ -179,9 +179,9 @@ static void map_publish(struct storage *s, struct map *m)
 {
     const struct kvs_host *host = s->host;
 
-    seen_note(s, m);
     /* One reference for each loop, and one for `newest`. */
     atomic_store_explicit(&m->refs, host->loop_count + 1, memory_order_relaxed);
+    seen_note(s, m);
     for (uint32_t i = 0; i < host->loop_count; i++) {
         adoption_post(s, i, m);
     }
