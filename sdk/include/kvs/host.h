@@ -369,6 +369,9 @@ struct kvs_host {
 
     /* What the cluster says about the time, for all plugins; see kvs_now_ms. May be NULL. */
     int64_t *clock_zero_ms;
+    /* Like memory_max_bytes, but as it is now. It reads files, so call it only in init or reload.
+     * The host reloads when it has changed. May be NULL. */
+    uint64_t (*memory_max)(void *ctx);
 };
 
 /* ---- wrappers -------------------------------------------------------------------------------- */

@@ -232,6 +232,7 @@ int partition_mend(struct partition *p, struct kvs_error *err)
     if (procedures_mend(p) != 0) {
         return no_memory(err);
     }
+    partition_post(p);
     p->epoch_count = 0;
     p->recover_end = p->recover_end > p->leo ? p->recover_end : p->leo + 1;
     return 0;
