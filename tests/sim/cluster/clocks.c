@@ -38,7 +38,11 @@ void clocks_begin(struct world *w)
 
 static void on_status(struct exchange *x, int rc)
 {
-    *(int *)x->arg = rc == 0 && strstr(strndup(x->reply.ptr, x->reply.len), "1h fast") != NULL;
+    static const char TEXT[] = "1h fast";
+
+    for (size_t i = 0; rc == 0 && i + strlen(TEXT) <= x->reply.len; i++) {
+        *(int *)x->arg |= memcmp(x->reply.ptr + i, TEXT, strlen(TEXT)) == 0;
+    }
 }
 
 void clocks_judge(struct world *w)
@@ -46,13 +50,14 @@ void clocks_judge(struct world *w)
     static const char *const NONE[] = {NULL};
     const struct meta_state *truth = watch_truth(w);
     struct node *victim = victim_of(w);
-    int *is_named = world_alloc(sizeof *is_named);
+    static int is_named; /* the response may come after this function has returned */
 
+    is_named = 0;
     clock_step(victim, 3600000);
     world_run(w, SETTLE_MS);
-    wire_ask(w, agreed_leader(w)->index, "cluster.get", NONE, NULL, NULL, on_status, is_named);
+    wire_ask(w, agreed_leader(w)->index, "cluster.get", NONE, NULL, NULL, on_status, &is_named);
     world_run(w, 500);
-    if (!*is_named) {
+    if (!is_named) {
         world_fail(w, "the status does not name the clock of %s", victim->id);
     }
     for (uint32_t i = 0; i < truth->table_count; i++) {

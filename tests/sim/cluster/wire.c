@@ -281,8 +281,8 @@ static size_t wire_endpoint(void *self, uint32_t i, char *buf, size_t buf_size)
     return i > 0 ? 0 : (size_t)snprintf(buf, buf_size, "%s", n->address);
 }
 
-/* A metadata server calls itself to report its feature level. Without these calls, the quorum would
- * stay at the rules of level 1. */
+/* A metadata server calls itself to report its feature level and its clock. Without these calls,
+ * the quorum would stay at the rules of level 1. */
 static void call_self(void *arg, struct kvs_call *call)
 {
     struct node *n = arg;
@@ -297,4 +297,5 @@ void wire_attach(struct node *n)
 
     kvs_mock_add(n->mock, KVS_KIND_TRANSPORT, "rest", &OPS, n); /* replaces the mock's own */
     kvs_mock_on_call(n->mock, "quorum.endpoints", call_self, n);
+    kvs_mock_on_call(n->mock, "quorum.clock", call_self, n);
 }
