@@ -96,7 +96,7 @@ case ${1:-} in
             cluster_config | eksctl create cluster --config-file -
         aws eks update-kubeconfig --name "$CLUSTER" --region "$REGION" --alias "$CLUSTER"
         { storage_class && echo --- && network_policies; } | kubectl --context "$CLUSTER" apply -f -
-        values=spread=DoNotSchedule
+        values=spread=DoNotSchedule,zones=3
         push_image
         [ -z "${ARCHIVE:-}" ] || set_up_archive
         install_chart "$CLUSTER" --set "$values" \

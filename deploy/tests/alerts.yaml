@@ -55,6 +55,7 @@ tests:
       - {series: 'kvs_metadata_partitions_under_replicated{job="kvs-metadata", instance="m"}', values: 5x60}
       - {series: 'kvs_metadata_unclean_elections{job="kvs-metadata", instance="m"}', values: 0x50 1x10}
       - {series: 'kvs_backup_late{job="kvs-metadata", instance="m"}', values: 1x60}
+      - {series: 'kvs_metadata_zone_risks{job="kvs-metadata", instance="m"}', values: 1x60}
       - {series: 'kvs_tls_expiry_seconds{job="kvs-storage", instance="a", transport="rest", setting="certificate"}', values: 1123200x60}
       - {series: 'kvs_tls_expiry_seconds{job="kvs-storage", instance="a", transport="grpc", setting="certificate"}', values: 1123200x60}
       - {series: 'kvs_requests_total{job="kvs-storage", instance="a", status="2xx"}', values: 0+600x60}
@@ -91,6 +92,7 @@ tests:
           - {labels: '{alertname="KvsServerDown"}', value: 1}
           - {labels: '{alertname="KvsServerNotReady"}', value: 1}
           - {labels: '{alertname="KvsUncleanElection"}', value: 1}
+          - {labels: '{alertname="KvsZoneRisk"}', value: 1}
 
   - name: a server that has no address yet
     interval: 1m

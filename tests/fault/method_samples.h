@@ -67,6 +67,7 @@ static const struct sample SAMPLES[] = {
     {"changes.share", 200, {NULL}, "$changes_share"},
     {"replica.fetch", 200, {NULL}, "$fetch"},
     {"replica.snapshot", 200, {NULL}, "$snapshot"},
+    {"storage.sizes", 200, {NULL}, NULL},
     {"storage.status", 200, {"table", "1"}, NULL},
     {"storage.snapshot", 200, {"begin", "true"}, NULL},
 

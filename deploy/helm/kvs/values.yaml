@@ -116,6 +116,8 @@ tls:
 # Replicas are placed in different zones and on different machines: always (DoNotSchedule), or if possible
 # (ScheduleAnyway).
 spread: ScheduleAnyway
+# With DoNotSchedule: the number of zones that machines can be added in. Pods wait for these instead of sharing a zone.
+zones: 1
 
 networkPolicy:
   enabled: true

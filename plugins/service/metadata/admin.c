@@ -19,7 +19,8 @@ static const char *subject(struct kvs_request *req, const char *kind, const char
 
 json_t *job_view(const struct meta_state *s, const struct meta_job *job)
 {
-    static const char *const KINDS[] = {"drain", "remove", "reassign", "replicate", "balance"};
+    static const char *const KINDS[] = {"drain",     "remove",  "reassign",
+                                        "replicate", "balance", "repair"};
     static const char *const STATES[] = {"running", "done", "failed", "canceled"};
     const struct meta_node *holdup = state_job_holdup(s, job);
     uint32_t left = state_job_left(s, job);
@@ -32,9 +33,15 @@ json_t *job_view(const struct meta_state *s, const struct meta_job *job)
                           "left", (json_int_t)left);
 
     if (holdup != NULL) {
-        (void)json_object_set_new(o, "waits_for",
-                                  json_pack("{s:s, s:s}", "node", holdup->id, "cause",
-                                            holdup->state == NODE_FENCED ? "lost" : "disk_full"));
+        int lacks_memory = holdup->state != NODE_FENCED && (holdup->drain & DRAIN_FULL) == 0;
+
+        (void)json_object_set_new(
+            o, "waits_for",
+            json_pack("{s:s, s:s, s:o*}", "node", holdup->id, "cause",
+                      holdup->state == NODE_FENCED ? "lost"
+                      : lacks_memory               ? "memory"
+                                                   : "disk_full",
+                      "bytes", lacks_memory ? json_integer((json_int_t)job->lack_bytes) : NULL));
     }
     if (job->table != 0) {
         const struct meta_table *t = state_table_by_id(s, job->table);
@@ -182,6 +189,8 @@ static void undrain_on_leader(struct metadata *self, struct kvs_request *req)
     propose_for_node(self, req, "node.undrain", undrained);
 }
 
+enum { ARG_FORCE = 2 };
+
 static void remove_on_leader(struct metadata *self, struct kvs_request *req)
 {
     uint32_t slot, partition = 0;
@@ -218,7 +227,10 @@ static void remove_on_leader(struct metadata *self, struct kvs_request *req)
             "add a server first, or return one that is drained or sidelined to service",
             table, partition);
     } else {
-        propose_for_node(self, req, "node.remove", remove_accepted);
+        metadata_propose(self, req,
+                         json_pack("{s:s, s:s, s:o*}", "op", "node.remove", "id", n->id, "guided",
+                                   req->args[ARG_FORCE].u != 0 ? NULL : steer_flag(self)),
+                         subject(req, "node", n->id), remove_accepted);
     }
 }
 

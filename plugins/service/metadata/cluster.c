@@ -38,7 +38,9 @@ int node_call(struct metadata *self, struct kvs_request *req, const struct meta_
                                                      : KVS_ENOTFOUND;
 
     for (uint32_t i = 0; rc != 0 && i < n->endpoint_count; i++) {
-        call->peer = kvs_arena_xstrdup(&req->arena, kvs_slice_str(n->endpoints[i].url));
+        call->peer = req == NULL
+                         ? n->endpoints[i].url
+                         : kvs_arena_xstrdup(&req->arena, kvs_slice_str(n->endpoints[i].url));
         rc = self->host->call(self->host->ctx, call, NULL);
     }
     return rc;
@@ -236,6 +238,7 @@ static void cluster_on_view(struct metadata *self, struct kvs_request *req)
                                         "moving", c.moving, "leader_imbalance_percent",
                                         (json_int_t)state_leader_imbalance(s), "unclean_elections",
                                         (json_int_t)s->unclean_elections));
+    (void)json_object_set_new(body, "tolerates", advice_tolerance(self));
     (void)json_object_set_new(body, "suggestions", grow_suggestions(self, req->tables));
     (void)json_object_set_new(body, "configurations", configurations(self));
     (void)json_object_set_new(body, "feature_level", json_integer((json_int_t)members_level(self)));

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Requests that redistribute data: another replication factor, and balancing. Both look at the plan
- * first (machine/spread.c), and are refused if a server would exceed its memory limit. */
+ * Requests that redistribute data: another replication factor, and balancing. Another factor is
+ * refused if a server would exceed its memory limit. So is a balance below KVS_LEVEL_GUIDED, which
+ * has to go by numbers of replicas (machine/spread.c). */
 #include <inttypes.h>
 
 #include "metadata.h"
@@ -124,7 +125,68 @@ static void balance_accepted(struct metadata *self, struct kvs_request *req)
     job_accepted(self, req, JOB_BALANCE, "", 0, 0);
 }
 
-static void balance_on_leader(struct metadata *self, struct kvs_request *req)
+/* Adds the sizes to a preview. */
+static json_t *plan_json(const struct metadata *self, const struct survey_plan *v)
+{
+    const struct meta_state *s = &v->census.state;
+    struct node_share shares[META_NODE_MAX];
+    struct preview counts = {.shares = shares, .partitions = (uint32_t)plan_length(&v->plan)};
+    int64_t change[META_NODE_MAX] = {0};
+    uint64_t bytes = 0;
+    size_t shown = 0;
+    json_t *o;
+
+    node_shares(s, shares);
+    for (size_t i = 0; i < plan_length(&v->plan); i++) {
+        const struct step *step = plan_step(&v->plan, i);
+
+        counts.leads[step->before.at[0]]--;
+        counts.leads[step->after.at[0]]++;
+        for (uint8_t r = 0; r < step->before.count; r++) {
+            counts.holds[step->before.at[r]]--;
+            change[step->before.at[r]] -= (int64_t)step->bytes;
+        }
+        for (uint8_t r = 0; r < step->after.count; r++) {
+            counts.holds[step->after.at[r]]++;
+            change[step->after.at[r]] += (int64_t)step->bytes;
+            counts.copies += !slots_have(&step->before, step->after.at[r]);
+            bytes += slots_have(&step->before, step->after.at[r]) ? 0 : step->bytes;
+        }
+    }
+    o = preview_json(s, &counts);
+    (void)json_object_set_new(o, "bytes", json_integer((json_int_t)bytes));
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        json_int_t used = (json_int_t)traffic_memory(self, i).used;
+
+        if (s->nodes[i].state != NODE_REMOVED) {
+            (void)json_object_update_new(json_array_get(json_object_get(o, "nodes"), shown++),
+                                         json_pack("{s:I, s:I}", "memory_bytes", used,
+                                                   "memory_bytes_after",
+                                                   used + change[i] < 0 ? 0 : used + change[i]));
+        }
+    }
+    return o;
+}
+
+static void balance_planned(struct survey_plan *take_plan)
+{
+    struct metadata *self = take_plan->self;
+    struct kvs_request *req = take_plan->arg;
+
+    if (take_plan->rc != 0) {
+        metadata_failed(self, req, take_plan->rc);
+    } else if (req->args[ARG_DRY_RUN].u != 0) {
+        metadata_reply(self, req, 200, plan_json(self, take_plan));
+    } else {
+        metadata_propose(self, req,
+                         json_pack("{s:s, s:i, s:I}", "op", "cluster.balance", "guided", 1, "left",
+                                   (json_int_t)plan_length(&take_plan->plan)),
+                         "the balance", balance_accepted);
+    }
+    survey_free(take_plan);
+}
+
+static void balance_by_numbers(struct metadata *self, struct kvs_request *req)
 {
     const struct meta_state *s = &self->view->state;
     struct node_share shares[META_NODE_MAX];
@@ -143,12 +205,26 @@ static void balance_on_leader(struct metadata *self, struct kvs_request *req)
     }
 }
 
+static void balance_on_leader(struct metadata *self, struct kvs_request *req)
+{
+    int rc = 0;
+
+    if (members_level(self) < KVS_LEVEL_GUIDED) {
+        balance_by_numbers(self, req);
+    } else {
+        rc = survey_begin(self, (struct wish){1, -1}, balance_planned, req);
+    }
+    if (rc != 0) {
+        metadata_failed(self, req, rc);
+    }
+}
+
 METADATA_HANDLER(cluster_balance, NEED_LEADER, balance_on_leader);
 
 /* ---- suggestions ----------------------------------------------------------------------------- */
 
-static void suggest(json_t *list, const char *code, json_t *take_text, const char *member,
-                    json_t *take_step)
+void suggest(json_t *list, const char *code, json_t *take_text, const char *member,
+             json_t *take_step)
 {
     (void)json_array_append_new(
         list, json_pack("{s:s, s:o, s:o}", "code", code, "text", take_text, member, take_step));
@@ -186,26 +262,23 @@ static int any_copy(void *arg, const struct meta_change *c)
 static void suggest_balance(json_t *list, const struct meta_state *s)
 {
     struct node_share shares[META_NODE_MAX];
-    uint32_t least = UINT32_MAX, most = 0, emptiest = 0;
-    int helps = 0;
+    int slot = upkeep_newcomer(s), helps = 0;
+    uint32_t most = 0;
 
-    node_shares(s, shares);
-    for (uint32_t i = 0; i < s->node_count; i++) {
-        if (s->nodes[i].state == NODE_ACTIVE) {
-            emptiest = shares[i].holds < least ? i : emptiest;
-            least = shares[i].holds < least ? shares[i].holds : least;
-            most = shares[i].holds > most ? shares[i].holds : most;
-        }
-    }
-    if (least < most - most / 4 && least + 1 < most) {
+    if (slot >= 0) {
         state_plan(s, 0, 0, any_copy, &helps);
     }
-    if (helps) {
-        suggest(list, "uneven",
-                json_sprintf("%s has %u replicas, another server %u", s->nodes[emptiest].id, least,
-                             most),
-                "command", json_string("kvsctl nodes balance"));
+    if (!helps) {
+        return;
     }
+    node_shares(s, shares);
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        most = s->nodes[i].state == NODE_ACTIVE && shares[i].holds > most ? shares[i].holds : most;
+    }
+    suggest(list, "uneven",
+            json_sprintf("%s has %u replicas, another server %u", s->nodes[slot].id,
+                         shares[slot].holds, most),
+            "command", json_string("kvsctl nodes balance"));
 }
 
 /* Whether it may be database 0 of Redis, which has the shared functions, or its channels. Only the
@@ -265,12 +338,16 @@ json_t *grow_suggestions(const struct metadata *self, const char *globs)
     if (s->jobs_running == 0) {
         suggest_replicas(list, s, globs);
     }
+    if (globs == NULL) {
+        advice_zones(list, self);
+    }
     if (s->jobs_running == 0 && json_array_size(list) == 0) {
         suggest_balance(list, s);
     }
     suggest_room(list, self, globs);
     if (globs == NULL) {
         suggest_separation(list, self);
+        advice_repair(list, s);
     }
     return list;
 }

@@ -378,10 +378,12 @@ static void start_on_loop(void *arg)
 static int metadata_start(void *arg, struct kvs_error *err)
 {
     struct metadata *self = arg;
+    int rc = self->host->queue_new(self->host->ctx, "planner", 0, &self->planning.queue, err);
 
-    (void)err;
-    self->host->run_on(self->host->ctx, METADATA_HOME, start_on_loop, self);
-    return 0;
+    if (rc == 0) {
+        self->host->run_on(self->host->ctx, METADATA_HOME, start_on_loop, self);
+    }
+    return rc;
 }
 
 /* Changes in progress are answered by their own callbacks. */
@@ -407,6 +409,8 @@ static void metadata_stop(void *arg)
     struct metadata *self = arg;
 
     self->host->run_on(self->host->ctx, METADATA_HOME, drain_on_loop, self);
+    self->host->queue_free(self->host->ctx, self->planning.queue);
+    self->planning.queue = NULL;
 }
 
 static void metadata_fini(void *arg)
@@ -414,6 +418,7 @@ static void metadata_fini(void *arg)
     struct metadata *self = arg;
     const struct kvs_host *host = self->host;
 
+    survey_free(self->planning.current);
     view_free(self->view);
     state_fini(&self->state);
     traffic_fini(self);
@@ -448,6 +453,13 @@ static const struct kvs_opt OPTIONS[] = {
      .offset = offsetof(struct metadata_conf, join),
      .help = "Addresses of servers whose cluster this one joins, such as https://one:9200. Needs "
              "`join: true` for the consensus plugin, and an empty data directory."},
+    {.name = "auto_balance",
+     .type = KVS_OPT_BOOL,
+     .fallback = "false",
+     .offset = offsetof(struct metadata_conf, auto_balance),
+     .help =
+         "In a cluster that was founded with 0.6.0 or later, set the cluster setting of the same "
+         "name to 1, unless it has been set."},
     KVS_OPTS_END,
 };
 

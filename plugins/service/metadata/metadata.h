@@ -23,7 +23,8 @@
  * cycle, consensus, waiting, proposals), lead.c (who answers), monitor.c (periodic work of the
  * leader), lease.c (leases and fencing), claim.c (members without data), setback.c (disks that were
  * set back), rebuild.c (metadata that was lost), clocks.c (the time of the majority), members.c,
- * reach.c, status/ (information for people, and sidelined nodes), map.c (the map), guide.c (refers
+ * reach.c, plan/ (where replicas go),
+ * status/ (information for people, and sidelined nodes), map.c (the map), guide.c (refers
  * clients to storage servers), page.c (lists in pages), tables.c, replicas.c, cluster.c, tokens.c,
  * admin.c, quorum.c (requests of clients and operators), peers.c (requests of storage servers),
  * methods.c and schemas.c (the declarations of methods). */
@@ -41,6 +42,7 @@
 #include "kvs/support.h"
 #include "kvs/transport.h"
 #include "machine/state.h"
+#include "plan/planning.h"
 #include "status/sideline.h"
 
 #define METADATA_HOME 0u /* all requests run on this loop */
@@ -54,6 +56,7 @@ struct metadata_conf {
     uint64_t session_timeout_ms;
     const char *cluster_name;
     struct kvs_str_list join;
+    uint32_t auto_balance;
 };
 
 struct event {
@@ -247,13 +250,16 @@ struct metadata {
     struct kvs_call telling; /* the call in which a follower reports its address to the leader */
     char *telling_body;      /* NULL: no such call in progress */
     uint64_t told_ns;
+    struct planning planning;
+    struct kvs_proposal promotion; /* of a standby, after a voter was removed */
+    uint32_t wants_voter, promoting;
     struct joining joining;
     json_t *offers; /* R25: the last body of nodes.offer, by server; or NULL */
     struct clocks clocks;
     /* The last standby that has asked to vote while there was only one voter, and when. */
     char candidate[META_NODE_ID_SIZE];
     uint64_t candidate_ns;
-    struct kvs_metric_ref *metrics[5];
+    struct kvs_metric_ref *metrics[6];
     uint32_t tokens_told; /* the host has the cluster's tokens */
     pthread_mutex_t guide_lock;
     char guide_url[128]; /* guarded by: guide_lock; address of a storage server, or "" */
@@ -520,6 +526,9 @@ kvs_handler_fn cluster_balance;
 /* Whether the table can get this replication factor; 0 after refusing the request. */
 int grow_may_replicate(struct metadata *self, struct kvs_request *req, const struct meta_table *t,
                        uint32_t factor, const uint64_t *sizes);
+/* Appends to a list of suggestions. `member` is "command" or "advice". */
+void suggest(json_t *list, const char *code, json_t *take_text, const char *member,
+             json_t *take_step);
 /* Next steps for a cluster that works, as in GET /v1/cluster. globs: see kvs_request.tables. */
 json_t *grow_suggestions(const struct metadata *self, const char *globs);
 /* cluster.c */
@@ -527,7 +536,8 @@ kvs_handler_fn nodes_list, nodes_get, cluster_get, configuration_get, configurat
 json_t *node_view(const struct meta_node *n);
 json_t *node_ids(const struct meta_state *s, const uint16_t *slots, uint8_t count);
 /* Calls the node: within this process if it runs here, otherwise at the first of its addresses that
- * a transport supports. The caller fills in `call`, except the peer. */
+ * a transport supports. The caller fills in `call`, except the peer. If req is NULL, the node has
+ * to outlast the call. */
 int node_call(struct metadata *self, struct kvs_request *req, const struct meta_node *n,
               struct kvs_call *call);
 struct counters cluster_count(const struct meta_state *s);
@@ -557,6 +567,8 @@ void join_end(struct metadata *self);
 int quorum_abdicate(struct metadata *self);
 /* R18: the same for a server that stays; it is repeated now and then. */
 void quorum_give_way(struct metadata *self, uint64_t now);
+/* Lets a standby take the place of a voter that this leader has removed. */
+void quorum_refill(struct metadata *self);
 kvs_handler_fn quorum_get, quorum_join, quorum_endpoints, quorum_add, quorum_remove,
     quorum_transfer, quorum_snapshot;
 

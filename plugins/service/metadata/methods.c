@@ -64,6 +64,12 @@ static const struct kvs_param PARTITION_PARAMS[] = {
     MAP_VERSION,
 };
 
+static const struct kvs_param REMOVE_PARAMS[] = {
+    IN_PATH("id", "id of the server"),
+    MAP_VERSION,
+    KVS_QUERY("force", BOOL, .fallback = "false",
+              .help = "move its replicas even if other servers then exceed their memory_limit"),
+};
 static const struct kvs_param BALANCE_PARAMS[] = {
     KVS_QUERY("dry_run", BOOL, .fallback = "false", .help = "only show what would change"),
     MAP_VERSION,
@@ -213,7 +219,7 @@ const struct kvs_method METADATA_METHODS[] = {
                .summary = "Get the health of the cluster, with reasons and counters"),
     KVS_METHOD("cluster.balance", POST, "/v1/cluster/balance", OPERATOR, cluster_balance,
                .flags = KVS_METHOD_WRITE, KVS_PARAMS(BALANCE_PARAMS), KVS_ANSWERS(BALANCE_ANSWERS),
-               .summary = "Even out replicas and leaders between the storage servers"),
+               .summary = "Spread replicas over the zones, and even out memory and leaders"),
     KVS_METHOD("cluster.recover", POST, "/v1/cluster/recover", ADMIN, cluster_recover,
                .flags = KVS_METHOD_BODY_REQUIRED | KVS_METHOD_WRITE, KVS_PARAMS(NO_PARAMS),
                KVS_ANSWERS(OBJECT_ANSWER), .body_types = "application/json",
@@ -270,7 +276,7 @@ const struct kvs_method METADATA_METHODS[] = {
                KVS_PARAMS(NODE_PARAM), KVS_ANSWERS(SNAPSHOT_ANSWER),
                .summary = "Show how many partitions the server still has to write"),
     KVS_METHOD("nodes.remove", DELETE, "/v1/nodes/{id}", ADMIN, nodes_remove,
-               .flags = KVS_METHOD_WRITE, KVS_PARAMS(NODE_PARAM), KVS_ANSWERS(ACCEPTED),
+               .flags = KVS_METHOD_WRITE, KVS_PARAMS(REMOVE_PARAMS), KVS_ANSWERS(ACCEPTED),
                .summary =
                    "Move a server's replicas to other servers, then remove it from the cluster"),
     KVS_METHOD("partitions.reassign", POST, "/v1/tables/{table}/partitions/{partition}/reassign",

@@ -36,7 +36,27 @@ static const struct kvs_metric METRICS[] = {
     KVS_METRIC("kvs_metadata_archives_late", GAUGE, "",
                "Archives that are late, or that no server writes any longer.",
                "`kvsctl archive status` names the cause."),
+    KVS_METRIC(
+        "kvs_metadata_zone_risks", GAUGE, "",
+        "Partitions whose replicas share a zone, so that its loss would stop their writes; plus "
+        "1 if it would stop the quorum.",
+        "`kvsctl cluster status` gives the command that spreads them."),
 };
+
+#define ZONE_RISKS                                                                                 \
+    5u /* its index; only the leader sets it, since the quorum is no part of a view */
+
+static void metric_set(struct metadata *self, size_t i, int64_t value)
+{
+    const struct kvs_host *host = self->host;
+
+    if (self->metrics[i] == NULL) {
+        self->metrics[i] = host->metric(host->ctx, &METRICS[i], "");
+    }
+    if (self->metrics[i] != NULL) {
+        host->metric_set(host->ctx, self->metrics[i], value);
+    }
+}
 
 /* ---- own proposals --------------------------------------------------------------------------- */
 
@@ -98,8 +118,8 @@ static void on_told(struct kvs_call *call, int rc)
  * to the leader. */
 static void tell_leader(struct metadata *self, json_t *take_endpoints)
 {
-    json_t *body = json_pack("{s:s, s:o, s:i}", "id", self->host->node_id, "endpoints",
-                             take_endpoints, "level", (int)META_LEVEL);
+    json_t *body = json_pack("{s:s, s:o, s:i, s:s}", "id", self->host->node_id, "endpoints",
+                             take_endpoints, "level", (int)META_LEVEL, "rack", self->host->rack);
 
     self->telling_body = json_dumps(body, JSON_COMPACT);
     json_decref(body);
@@ -130,7 +150,9 @@ static void name_self(struct metadata *self, uint64_t now)
     list = own_endpoints(self);
     m = state_member(&self->view->state, self->host->node_id);
     same = m != NULL && json_array_size(list) == m->endpoint_count && m->level == META_LEVEL &&
-           (self->leading || self->snapshots == 0);
+           (self->leading || self->snapshots == 0) &&
+           (self->view->state.level < KVS_LEVEL_GUIDED ||
+            strlen(self->host->rack) >= sizeof m->rack || strcmp(m->rack, self->host->rack) == 0);
     for (size_t i = 0; same && i < json_array_size(list); i++) {
         const char *url = json_string_value(json_array_get(list, i));
 
@@ -145,9 +167,9 @@ static void name_self(struct metadata *self, uint64_t now)
         return;
     }
     metadata_propose_own(self,
-                         json_pack("{s:s, s:s, s:o, s:i}", "op", "member.endpoints", "id",
-                                   self->host->node_id, "endpoints", list, "level",
-                                   (int)META_LEVEL),
+                         json_pack("{s:s, s:s, s:o, s:i, s:s}", "op", "member.endpoints", "id",
+                                   self->host->node_id, "endpoints", list, "level", (int)META_LEVEL,
+                                   "rack", self->host->rack),
                          &self->naming);
 }
 
@@ -319,6 +341,8 @@ static void monitor_tick(void *arg)
     if (!self->leading || self->view == NULL || self->draining) {
         self->monitor_ns = 0;
         self->moves_ns = 0;
+        self->planning.jobs = self->wants_voter = 0; /* a later term makes its own plan */
+        metric_set(self, ZONE_RISKS, 0);
         traffic_measure(self);
         if (look_if_due(self, now) && !self->draining) {
             reach_ask(self); /* a new leader must know which addresses have worked */
@@ -333,9 +357,13 @@ static void monitor_tick(void *arg)
         setback_tick(self, now);
         levels_raise(self);
         finish_moves(self, now);
+        steer_tick(self, now);
         rebalance(self, now);
     }
+    quorum_refill(self);
     if (look_if_due(self, now)) {
+        upkeep_tick(self, now);
+        metric_set(self, ZONE_RISKS, advice_zone_risks(self, &self->view->state));
         traffic_measure(self);
         members_ask(self);
         members_measure(self, now);
@@ -397,19 +425,13 @@ void monitor_view(struct metadata *self, const struct view *v)
     const struct meta_state *was = self->view == NULL ? NULL : &self->view->state;
     struct counters is = cluster_count(&v->state);
     json_int_t offline_before;
-    const int64_t values[KVS_ARRAY_COUNT(METRICS)] = {is.offline, is.under_replicated, is.active,
-                                                      (int64_t)v->state.unclean_elections,
-                                                      archives_late(&v->state)};
+    const int64_t values[] = {is.offline, is.under_replicated, is.active,
+                              (int64_t)v->state.unclean_elections, archives_late(&v->state)};
 
     guide_view(self, &v->state);
     self->refusing = is.refusing;
-    for (size_t i = 0; i < KVS_ARRAY_COUNT(METRICS); i++) {
-        if (self->metrics[i] == NULL) {
-            self->metrics[i] = host->metric(host->ctx, &METRICS[i], "");
-        }
-        if (self->metrics[i] != NULL) {
-            host->metric_set(host->ctx, self->metrics[i], values[i]);
-        }
+    for (size_t i = 0; i < KVS_ARRAY_COUNT(values); i++) {
+        metric_set(self, i, values[i]);
     }
     lease_view(self, was, &v->state);
     map_view(was, &v->state);

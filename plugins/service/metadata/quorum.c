@@ -90,9 +90,10 @@ static void endpoints_on_leader(struct metadata *self, struct kvs_request *req)
                          "'%.64s' does not belong to the quorum", id == NULL ? "" : id);
     } else {
         metadata_propose(self, req,
-                         json_pack("{s:s, s:s, s:O?, s:O?}", "op", "member.endpoints", "id", id,
-                                   "endpoints", json_object_get(body, "endpoints"), "level",
-                                   json_object_get(body, "level")),
+                         json_pack("{s:s, s:s, s:O?, s:O?, s:O*}", "op", "member.endpoints", "id",
+                                   id, "endpoints", json_object_get(body, "endpoints"), "level",
+                                   json_object_get(body, "level"), "rack",
+                                   json_object_get(body, "rack")),
                          "the member", endpoints_told);
     }
     json_decref(body);
@@ -215,6 +216,7 @@ static void change_done(struct kvs_proposal *p, int rc)
                       remove_again, remove_again);
         return;
     }
+    self->wants_voter |= op->change == CHANGE_REMOVE && op->role == KVS_ROLE_VOTER;
     if (op->change == CHANGE_REMOVE && self->view != NULL && !self->forgetting &&
         state_member(&self->view->state, op->id) != NULL) {
         metadata_propose_own(
@@ -380,8 +382,12 @@ static void join_on_leader(struct metadata *self, struct kvs_request *req)
 static void remove_on_leader(struct metadata *self, struct kvs_request *req)
 {
     struct quorum_op *op = op_new(self, req, CHANGE_REMOVE);
+    struct kvs_consensus_status st = metadata_quorum(self);
+    const struct kvs_member *m;
 
     metadata_arg_text(req, ARG_ID, op->id, sizeof op->id);
+    m = quorum_member(&st, op->id);
+    op->role = m == NULL ? KVS_ROLE_SPARE : m->role;
     if (strcmp(op->id, self->host->node_id) == 0) {
         op->change = CHANGE_TRANSFER;
         op->is_leaving = 1;
@@ -440,6 +446,38 @@ void quorum_give_way(struct metadata *self, uint64_t now)
     if (now >= self->gives_way_ns) {
         self->gives_way_ns = now + timing_calm_ms(metadata_timing(self)) * NS_PER_MS;
         abdicate(self);
+    }
+}
+
+static void promoted(struct kvs_proposal *p, int rc)
+{
+    struct metadata *self = KVS_CONTAINER_OF(p, struct metadata, promotion);
+
+    self->pending--;
+    self->promoting = 0;
+    self->wants_voter = rc == KVS_EBUSY;
+    if (rc == 0) {
+        KVS_LOG(self->host, KVS_LOG_INFO, "quorum_changed", "change=promote");
+    }
+}
+
+void quorum_refill(struct metadata *self)
+{
+    struct kvs_proposal *p = &self->promotion;
+    struct kvs_consensus_status st;
+    const struct kvs_member *m;
+
+    if (!self->wants_voter || self->promoting) {
+        return;
+    }
+    st = metadata_quorum(self);
+    m = metadata_voters(self) == QUORUM_VOTERS_WANTED - 1 ? advice_standby(self, &st) : NULL;
+    self->wants_voter = m != NULL;
+    if (m != NULL) {
+        *p = (struct kvs_proposal){.timeout_ms = JOIN_TIMEOUT_MS, .cb = promoted};
+        self->promoting = self->consensus->member_add(self->consensus_self, m->id, m->address,
+                                                      KVS_ROLE_VOTER, p) == 0;
+        self->pending += self->promoting;
     }
 }
 

@@ -73,15 +73,19 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
     {"Rebuild", "{accept_data_loss?: boolean (go on without the storage servers that are absent)}"},
     {"Recovery", "{accept_data_loss: true}"},
     {"UncleanElection", "{node?: string|null, accept_data_loss: true}"},
-    {"Job", "{id: integer, kind: 'drain'|'remove'|'reassign'|'replicate'|'balance', state: "
-            "'running'|'done'|'failed'|'canceled', created_at?: integer, finished_at?: "
-            "integer|null, progress: {total?: integer, left?: integer}, node?: string, table?: "
-            "string|null, partition?: integer, replicas?: [string], min_in_sync_replicas?: integer "
-            "(Of the table when the job is done.), waits_for?: {node: string, cause: "
-            "'lost'|'disk_full'} (A server that cannot take its new replicas.)}"},
+    {"Job",
+     "{id: integer, kind: 'drain'|'remove'|'reassign'|'replicate'|'balance'|'repair', state: "
+     "'running'|'done'|'failed'|'canceled', created_at?: integer, finished_at?: "
+     "integer|null, progress: {total?: integer, left?: integer}, node?: string, table?: "
+     "string|null, partition?: integer, replicas?: [string], min_in_sync_replicas?: integer "
+     "(Of the table when the job is done.), waits_for?: {node: string, cause: "
+     "'lost'|'disk_full'|'memory', bytes?: integer (Memory that is missing.)} (A server that "
+     "cannot take its new replicas.)}"},
     {"Balance", "{partitions: integer (How many would change.), copies: integer (Replicas that "
-                "would be copied.), nodes: [{id: string, holds: integer, holds_after: integer, "
-                "leads: integer, leads_after: integer}]}"},
+                "would be copied.), bytes?: integer (Their size.), nodes: [{id: string, holds: "
+                "integer, holds_after: integer, "
+                "leads: integer, leads_after: integer, memory_bytes?: integer, "
+                "memory_bytes_after?: integer}]}"},
     {"Jobs", "{next?: string, jobs: [Job]}"},
     {"QuorumMember", "{id: string, address: string (host:port of its consensus listener), role?: "
                      "'voter'|'standby'}"},
@@ -108,6 +112,9 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "{status: 'healthy'|'degraded'|'unavailable', name?: string, reasons: [{severity: "
      "'warn'|'bad', subject: string, code: string, text: string, since_at: integer, advice?: "
      "string, part_of?: string (The table whose reason covers this partition, too.)}], "
+     "tolerates?: {server: boolean, zone: boolean} (Whether all writes would go on after the loss "
+     "of "
+     "any one.), "
      "suggestions?: [{code: string, text: string, advice?: string, command?: string}] "
      "(Next steps; they do not affect the status.), cluster_id?: string, map_version?: integer, "
      "version?: string, jobs_running?: "

@@ -358,8 +358,8 @@ static void alter(struct metadata *self, struct kvs_request *req, const uint64_t
     } else if (!replicates || grow_may_replicate(self, req, t, spec.replication_factor, sizes)) {
         spec_plain(body, &spec);
         command =
-            json_pack("{s:s, s:s, s:O, s:o*}", "op", "table.alter", "name", t->name, "body", body,
-                      "replicate",
+            json_pack("{s:s, s:s, s:O, s:o*, s:o*}", "op", "table.alter", "name", t->name, "body",
+                      body, "guided", replicates ? steer_flag(self) : NULL, "replicate",
                       !replicates ? NULL
                                   : json_pack("{s:i, s:i}", "factor", (int)spec.replication_factor,
                                               "min_isr", (int)spec.min_isr));

@@ -41,7 +41,10 @@ static const char *holdup_of(struct ctl *ctl, const json_t *job)
     return holdup == NULL
                ? ""
                : textf(ctl, "%s, which %s", s_of(holdup, "node"),
-                       strcmp(s_of(holdup, "cause"), "lost") == 0 ? "is down" : "has a full disk");
+                       strcmp(s_of(holdup, "cause"), "lost") == 0 ? "is down"
+                       : has(holdup, "bytes")                     ? textf(ctl, "has no room for %s",
+                                                                          bytes_text(ctl, u_of(holdup, "bytes")))
+                                                                  : "has a full disk");
 }
 
 /* Says for which server the job waits, unless that was said last. Returns what holds now. */

@@ -187,7 +187,8 @@ static enum outcome drain_run(struct ctl *ctl)
 
 static enum outcome remove_run(struct ctl *ctl)
 {
-    return act(ctl, "DELETE", "/v1/nodes/%s", "removed");
+    return act(ctl, "DELETE", option_set(ctl, "force") ? "/v1/nodes/%s?force=true" : "/v1/nodes/%s",
+               "removed");
 }
 
 static enum outcome undrain_run(struct ctl *ctl)
@@ -209,6 +210,16 @@ static const char *change_text(struct ctl *ctl, uint64_t before, uint64_t after)
                            : textf(ctl, "%" PRIu64 " -> %" PRIu64, before, after);
 }
 
+static const char *memory_change(struct ctl *ctl, const json_t *n)
+{
+    const char *before = bytes_text(ctl, u_of(n, "memory_bytes"));
+    const char *after = bytes_text(ctl, u_of(n, "memory_bytes_after"));
+
+    return !has(n, "memory_bytes")      ? ""
+           : strcmp(before, after) == 0 ? before
+                                        : textf(ctl, "%s -> %s", before, after);
+}
+
 static enum outcome balance_show(struct ctl *ctl)
 {
     const json_t *plan = ctl_send(ctl, "POST", "/v1/cluster/balance?dry_run=true", NULL), *n;
@@ -221,12 +232,12 @@ static enum outcome balance_show(struct ctl *ctl)
     (void)printf("Balancing would change %s and copy %s.\n",
                  plural(ctl, u_of(plan, "partitions"), "partition", "partitions"),
                  plural(ctl, u_of(plan, "copies"), "replica", "replicas"));
-    table_begin(&t, ctl, "SERVER|>LEADS|>HOLDS");
+    table_begin(&t, ctl, "SERVER|>LEADS|>HOLDS|>MEMORY");
     json_array_foreach(json_object_get(plan, "nodes"), i, n)
     {
-        TABLE_ROW(&t, ' ', s_of(n, "id"),
-                  change_text(ctl, u_of(n, "leads"), u_of(n, "leads_after")),
-                  change_text(ctl, u_of(n, "holds"), u_of(n, "holds_after")));
+        TABLE_ROW(
+            &t, ' ', s_of(n, "id"), change_text(ctl, u_of(n, "leads"), u_of(n, "leads_after")),
+            change_text(ctl, u_of(n, "holds"), u_of(n, "holds_after")), memory_change(ctl, n));
     }
     table_print_below(&t);
     return DONE;
@@ -275,6 +286,12 @@ static const struct option_row JOB_OPTIONS[] = {
     {NULL, NULL, NULL, 0},
 };
 
+static const struct option_row REMOVE_OPTIONS[] = {
+    {"force", NULL, "go on even if other servers exceed their memory_limit", OPTION_FLAG},
+    {"no-wait", NULL, "return immediately; the job continues", OPTION_FLAG},
+    {NULL, NULL, NULL, 0},
+};
+
 const struct command NODES_COMMANDS[] = {
     {"nodes", "list", NULL, "list storage servers", NULL,
      "kvsctl nodes\nwatch kvsctl nodes -o table", list_run, COMMAND_FIRST, NULL},
@@ -284,7 +301,7 @@ const struct command NODES_COMMANDS[] = {
      "kvsctl nodes drain storage-6", drain_run, 0, NULL},
     {"nodes", "undrain", "SERVER", "let a drained server lead again", NULL,
      "kvsctl nodes undrain storage-6", undrain_run, 0, NULL},
-    {"nodes", "remove", "SERVER", "move its replicas away, then remove it", JOB_OPTIONS,
+    {"nodes", "remove", "SERVER", "move its replicas away, then remove it", REMOVE_OPTIONS,
      "kvsctl nodes remove storage-6", remove_run, 0, NULL},
     {"nodes", "balance", NULL, "even out replicas and leaders, as after adding a server",
      BALANCE_OPTIONS, "kvsctl nodes balance --dry-run\nkvsctl nodes balance", balance_run, 0, NULL},

@@ -46,6 +46,7 @@
 #define KVS_LEVEL_SURVIVORS 6u
 #define KVS_LEVEL_CRASHES   6u /* a registration after a crash is recorded as an outage */
 #define KVS_LEVEL_REBUILD   6u /* the metadata can be rebuilt from the storage servers */
+#define KVS_LEVEL_GUIDED    6u /* the leader plans moves by memory and zone, and repairs */
 #define KVS_LEVEL_CLOCKS    6u /* deadlines follow the time of the majority (R24) */
 #define KVS_LEVEL_SALVAGE   6u /* an accepted loss keeps the intact blocks of a snapshot */
 /* LREM and XGROUP DELCONSUMER, too, remove in the background. */

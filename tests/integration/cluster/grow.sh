@@ -80,7 +80,7 @@ to_four() {
     node_start standalone-4
     wait_ready standalone-4
     wait_for 60 "its limit" says '.memory_limit_bytes == 1024' metadata /v1/nodes/standalone-4
-    prints memory_limit nodes balance || fail "a balance beyond the memory limit"
+    prints 'copy 0 replicas' nodes balance --dry-run || fail "a balance beyond the memory limit"
     prints memory_limit tables change t --replication-factor 4 || fail "replicas beyond the memory limit"
     node_set[standalone-4]=''
     node_restart standalone-4

@@ -34,7 +34,7 @@ class Server:
     def __init__(self, cluster, name):
         self.cluster, self.name, self.data = cluster, name, f"{cluster.folder}/{name}"
         self.port, self.raft, self.process = reserve(), f"127.0.0.1:{reserve()}", None
-        self.env = {}
+        self.env, self.settings = {}, []
         self.url = f"http://127.0.0.1:{self.port}"
 
     def start(self, *more):
@@ -44,7 +44,7 @@ class Server:
         if len(c.servers) > 1:
             members = ",".join(f"{s.name}@{s.raft}" for s in c.servers)
             settings += [RAFT + "listen=" + self.raft, RAFT + f"members=[{members}]", RAFT + "election_timeout=400ms"]
-        words = [word for setting in (*settings, *c.settings, *more) for word in ("--set", setting)]
+        words = [word for setting in (*settings, *c.settings, *self.settings, *more) for word in ("--set", setting)]
         with open(self.data + ".log", "wb") as log:
             self.process = subprocess.Popen([c.build + "/bin/kvsd", "-c", c.source + "/etc/standalone.yaml", *words],
                                             stdout=log, stderr=log, env=os.environ | self.env)
@@ -110,7 +110,7 @@ class Cluster:
     def __init__(self, count, *settings):
         self.source, self.build = sys.argv[1:3]
         self.folder, self.settings = tempfile.mkdtemp(prefix="kvs-disks-"), settings
-        self.servers = [Server(self, name) for name in "abc"[:count]]
+        self.servers = [Server(self, name) for name in "abcde"[:count]]
         self.items, self.writes = {}, 0
 
     def __enter__(self):

@@ -21,6 +21,13 @@ groups:
         annotations:
           summary: "{{ $value }} partitions are led by replicas that may lack acknowledged writes"
           runbook_url: deploy/runbooks/KvsUncleanElection.md
+      - alert: KvsZoneRisk
+        expr: max by (namespace, job) (kvs_metadata_zone_risks) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The loss of one zone would stop writes
+          runbook_url: deploy/runbooks/KvsZoneRisk.md
       - alert: KvsServerDown
         # Prometheus does not see pods without an address, but kube-state-metrics does.
         expr: >-

@@ -14,6 +14,9 @@ topologySpreadConstraints:
   - topologyKey: {{ . }}
     maxSkew: 1
     whenUnsatisfiable: {{ $.root.Values.spread }}
+    {{- if and (eq $.root.Values.spread "DoNotSchedule") (has $.kind (list "metadata" "storage")) }}
+    minDomains: {{ ternary (int (default 1 $.root.Values.zones)) 3 (eq . "topology.kubernetes.io/zone") }} # also those that do not exist yet
+    {{- end }}
     labelSelector:
       matchLabels: {{- $.selector | nindent 8 }}
   {{- end }}

@@ -30,6 +30,7 @@ plugins:
   service:
     metadata:
       cluster_name: {{ .Release.Name | quote }}
+      auto_balance: true
       {{- if and .Values.metadata.join (not .Values.metadata.replicas) }}
       join: {{- include "kvs.metadata.urls" . | nindent 8 }}
       {{- end }}

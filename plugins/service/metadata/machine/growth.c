@@ -32,7 +32,7 @@ static int start_move(void *arg, const struct meta_change *c)
 /* Starts as many moves of a plan as may run. Returns whether it has started any. */
 static int start_moves(struct meta_work *w, uint32_t table, uint32_t factor)
 {
-    uint64_t max = setting_get(w->s, SETTING_REPLICA_MOVES_MAX), moves = moves_running(w->s);
+    uint64_t max = setting_get(w->s, SETTING_REPLICA_MOVES_MAX), moves = state_moves_running(w->s);
     struct starter st = {.w = w, .room = moves < max ? (uint32_t)(max - moves) : 0};
 
     if (st.room > 0) {
@@ -55,7 +55,7 @@ uint32_t growth_left(const struct meta_state *s, const struct meta_job *job)
 
     if (job->kind == JOB_BALANCE) {
         state_plan(s, 0, 0, count_change, &left);
-        return left + moves_running(s);
+        return left + state_moves_running(s);
     }
     for (uint32_t i = 0; t != NULL && i < t->spec.partitions; i++) {
         const struct meta_partition *p = &t->partitions[i];
@@ -75,7 +75,7 @@ int replicate_step(struct meta_work *w, struct meta_job *job)
         return 1;
     }
     if (growth_left(w->s, job) > 0) {
-        return start_moves(w, t->id, t->spec.replication_factor);
+        return !job->is_guided && start_moves(w, t->id, t->spec.replication_factor);
     }
     t = state_own(w->s, t);
     t->spec.min_isr = job->min_isr;
@@ -87,18 +87,23 @@ int replicate_step(struct meta_work *w, struct meta_job *job)
     return 1;
 }
 
+void growth_end(struct meta_work *w, struct meta_job *job)
+{
+    for (uint32_t k = 0; k < w->s->table_count; k++) {
+        (void)table_prefer(w, w->s->tables[k], UINT32_MAX, 1);
+    }
+    job_end(w, job, JOB_DONE);
+}
+
 int balance_step(struct meta_work *w, struct meta_job *job)
 {
     if (start_moves(w, 0, 0)) {
         return 1;
     }
-    if (moves_running(w->s) > 0) {
+    if (state_moves_running(w->s) > 0) {
         return 0;
     }
-    for (uint32_t k = 0; k < w->s->table_count; k++) {
-        (void)table_prefer(w, w->s->tables[k], UINT32_MAX, 1);
-    }
-    job_end(w, job, JOB_DONE);
+    growth_end(w, job);
     return 1;
 }
 
@@ -180,12 +185,15 @@ void provisional_grow(struct meta_work *w)
     }
 }
 
-/* {"op":"cluster.balance"}: returns the job. */
+/* {"op":"cluster.balance","guided":1?,"left":n?}: returns the job. */
 int job_balance(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
 {
     struct meta_job *job = state_growth_running(w->s, 0);
+    uint64_t left = 0;
 
-    (void)cmd;
+    if (w->is_guided && command_u64(cmd, "left", INT32_MAX, &left) != 0) {
+        return KVS_EINVAL;
+    }
     if (job != NULL) {
         *ret_id = job->id;
         return COMMAND_NO_EFFECT;
@@ -194,7 +202,8 @@ int job_balance(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
     if (job == NULL) {
         return KVS_ETOOMANY;
     }
-    job->total = growth_left(w->s, job);
+    job->left = (uint32_t)left;
+    job->total = state_job_left(w->s, job);
     *ret_id = job->id;
     return 0;
 }

@@ -6,7 +6,7 @@
  *   remove    moves the node's replicas to others, a few partitions at a time, then removes it
  *   reassign  gives one partition the requested replicas
  *
- * growth.c has the jobs for whole tables. A setting limits how many moves run at once. */
+ * growth.c and guided.c have the others. A setting limits how many moves run at once. */
 #include "machine.h"
 
 /* ---- the list of jobs ------------------------------------------------------------------------ */
@@ -69,6 +69,7 @@ struct meta_job *job_new(struct meta_work *w, uint32_t kind)
     /* Commands in the same log entry have the same index, but ids must differ. */
     job->id = w->index > last ? w->index : last + 1;
     job->kind = kind;
+    job->is_guided = (uint8_t)w->is_guided;
     job->created_at = w->now;
     s->jobs_running++;
     return job;
@@ -105,6 +106,9 @@ uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job)
     if (job->kind == JOB_REASSIGN) {
         return 1;
     }
+    if (job->is_guided && (job->kind == JOB_BALANCE || job->kind == JOB_REPAIR)) {
+        return job->left + state_moves_running(s);
+    }
     if (job->kind == JOB_REPLICATE || job->kind == JOB_BALANCE) {
         return growth_left(s, job);
     }
@@ -137,7 +141,7 @@ static int job_needs(const struct meta_state *s, const struct meta_job *job,
     const struct meta_partition *p = &t->partitions[partition];
     uint32_t slot;
 
-    if (job->kind == JOB_REMOVE) {
+    if (job->kind == JOB_REMOVE || job->kind == JOB_REPAIR) {
         return state_node(s, job->node, &slot) != NULL &&
                state_slot_in(p->replicas, p->replica_count, slot);
     }
@@ -163,7 +167,7 @@ const struct meta_node *state_job_holdup(const struct meta_state *s, const struc
             }
         }
     }
-    return NULL;
+    return job->lack_bytes > 0 ? &s->nodes[job->lack_slot] : NULL;
 }
 
 /* ---- advancing jobs -------------------------------------------------------------------------- */
@@ -226,7 +230,7 @@ static int divert_moves(struct meta_work *w)
 
 static int remove_step(struct meta_work *w, struct meta_job *job)
 {
-    uint32_t load[META_NODE_MAX], slot, moves = moves_running(w->s);
+    uint32_t load[META_NODE_MAX], slot, moves = state_moves_running(w->s);
     struct meta_state *s = w->s;
     struct meta_node *n = state_node(s, job->node, &slot);
     int left = 0, begun = 0;
@@ -242,7 +246,8 @@ static int remove_step(struct meta_work *w, struct meta_job *job)
                 continue;
             }
             left = 1;
-            other = p->target_count > 0 || moves >= setting_get(s, SETTING_REPLICA_MOVES_MAX) ||
+            other = job->is_guided || p->target_count > 0 ||
+                            moves >= setting_get(s, SETTING_REPLICA_MOVES_MAX) ||
                             p->replica_count == META_SLOT_MAX
                         ? -1
                         : placement_pick(s, p->replicas, p->replica_count, (int)slot, NULL, load);
@@ -298,7 +303,7 @@ static int reassign_step(struct meta_work *w, struct meta_job *job)
         return 1;
     }
     if (p->target_count > 0 || move_width(p, job->target, job->target_count) > META_SLOT_MAX ||
-        moves_running(w->s) >= setting_get(w->s, SETTING_REPLICA_MOVES_MAX)) {
+        state_moves_running(w->s) >= setting_get(w->s, SETTING_REPLICA_MOVES_MAX)) {
         return 0;
     }
     move_begin(w, t, job->partition, job->target, job->target_count);
@@ -318,7 +323,10 @@ static int job_step(struct meta_work *w, struct meta_job *job)
         return replicate_step(w, job);
     }
     if (job->kind == JOB_BALANCE) {
-        return balance_step(w, job);
+        return !job->is_guided && balance_step(w, job);
+    }
+    if (job->kind == JOB_REPAIR) {
+        return repair_step(w, job);
     }
     if (state_job_left(w->s, job) > 0) {
         return 0;
@@ -435,7 +443,7 @@ int state_removable(const struct meta_state *s, uint32_t slot, const char **ret_
     return 0;
 }
 
-/* {"op":"node.remove","id"}: returns the job. */
+/* {"op":"node.remove","id","guided":1?}: returns the job. One that is not guided ignores memory. */
 int job_remove(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
 {
     const char *id = command_text(cmd, "id", META_NODE_ID_SIZE - 1), *table;
@@ -450,7 +458,12 @@ int job_remove(struct meta_work *w, const json_t *cmd, uint64_t *ret_id)
     job = state_job_running(w->s, JOB_REMOVE, id);
     if (job != NULL) {
         *ret_id = job->id;
-        return COMMAND_NO_EFFECT;
+        if (!job->is_guided || w->is_guided) {
+            return COMMAND_NO_EFFECT;
+        }
+        job->is_guided = 0;
+        job->lack_bytes = job->lack_slot = 0;
+        return 0;
     }
     rc = state_removable(w->s, slot, &table, &partition);
     if (rc != 0) {
@@ -566,7 +579,7 @@ static void growth_cancel(struct meta_work *w, struct meta_job *job)
         for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
             struct meta_table *t = s->tables[k];
 
-            if ((job->kind == JOB_BALANCE || t->id == job->table) &&
+            if ((job->kind != JOB_REPLICATE || t->id == job->table) &&
                 t->partitions[i].adding_count > 0 && running_for_partition(s, t->id, i) == NULL) {
                 (void)move_cancel(w, t, i);
             }

@@ -238,10 +238,28 @@ static int load_partition(const json_t *v, uint32_t node_count, struct meta_part
     return partition_whole(p) ? 0 : KVS_ECORRUPT;
 }
 
+static int load_guidance(json_t *v, uint32_t node_count, struct meta_job *j)
+{
+    json_int_t left, slot, bytes;
+
+    if (v == NULL) {
+        return j->kind == JOB_REPAIR ? KVS_ECORRUPT : 0;
+    }
+    if (json_unpack(v, "[III]", &left, &slot, &bytes) != 0 || (uint64_t)left > INT32_MAX ||
+        bytes < 0 || (uint64_t)slot >= node_count + (slot == 0 && bytes == 0)) {
+        return KVS_ECORRUPT;
+    }
+    j->is_guided = 1;
+    j->left = (uint32_t)left;
+    j->lack_slot = (uint32_t)slot;
+    j->lack_bytes = (uint64_t)bytes;
+    return 0;
+}
+
 static int load_job(const json_t *v, uint32_t node_count, struct meta_job *j)
 {
-    static const uint64_t MAX[9] = {INT64_MAX,  JOB_BALANCE, JOB_CANCELED, INT64_MAX, INT64_MAX,
-                                    UINT32_MAX, UINT32_MAX,  UINT32_MAX,   1};
+    static const uint64_t MAX[9] = {INT64_MAX,  JOB_REPAIR, JOB_CANCELED, INT64_MAX, INT64_MAX,
+                                    UINT32_MAX, UINT32_MAX, UINT32_MAX,   1};
     const char *node = json_string_value(json_array_get(v, 9));
     uint64_t n[9];
 
@@ -267,7 +285,9 @@ static int load_job(const json_t *v, uint32_t node_count, struct meta_job *j)
                            .partition = (uint32_t)n[7],
                            .begun = (uint32_t)n[8]};
     memcpy(j->node, node, strlen(node) + 1);
-    return load_slots(json_array_get(v, 10), node_count, j->target, &j->target_count);
+    return load_guidance(json_array_get(v, 11), node_count, j) != 0
+               ? KVS_ECORRUPT
+               : load_slots(json_array_get(v, 10), node_count, j->target, &j->target_count);
 }
 
 /* Reads the metadata servers, which format 1 did not list. */
@@ -287,6 +307,8 @@ static int load_members(struct meta_state *s, const json_t *list)
         if (load_text(v, "id", m->id, sizeof m->id) != 0 ||
             (json_object_get(v, "level") != NULL &&
              load_u64(v, "level", UINT32_MAX, &level) != 0) ||
+            (json_object_get(v, "rack") != NULL &&
+             load_text(v, "rack", m->rack, sizeof m->rack) != 0) ||
             load_urls(json_object_get(v, "endpoints"), m->endpoints, &m->endpoint_count) != 0 ||
             (i > 0 && strcmp(s->members[i - 1].id, m->id) >= 0)) {
             return KVS_ECORRUPT;

@@ -19,6 +19,7 @@ struct meta_work {
     uint64_t index, now;
     uint64_t level;                /* see META_LEVEL; 0: the command has none */
     uint32_t counted;              /* `leads` was filled in */
+    uint32_t is_guided;            /* the jobs that the command begins are */
     uint32_t finishing;            /* the command is move.finish */
     uint32_t leads[META_NODE_MAX]; /* partitions led, by slot */
 };
@@ -106,7 +107,6 @@ void trust_heard(struct meta_work *w, const json_t *cmd);
 
 /* ---- moves (moves.c) ------------------------------------------------------------------------- */
 
-uint32_t moves_running(const struct meta_state *s);
 /* The number of replicas while a move to `target` is running. */
 uint32_t move_width(const struct meta_partition *p, const uint16_t *target, uint8_t count);
 /* Starts to move a partition of a table that may be shared; see state_own. */
@@ -182,7 +182,13 @@ void jobs_step(struct meta_work *w);
 /* Adds a job. If the list is full, the oldest finished one is removed; NULL: all are running. */
 struct meta_job *job_new(struct meta_work *w, uint32_t kind);
 void job_end(struct meta_work *w, struct meta_job *job, uint32_t state);
+/* guided.c */
+int moves_begin(struct meta_work *w, const json_t *cmd);
+int job_repair(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
+int repair_step(struct meta_work *w, struct meta_job *job);
 /* growth.c */
+/* Ends a balance or a repair, and elects the preferred leaders. */
+void growth_end(struct meta_work *w, struct meta_job *job);
 int job_balance(struct meta_work *w, const json_t *cmd, uint64_t *ret_id);
 /* Starts the job for "replicate":{"factor":n,"min_isr":n} of table.alter, and updates *spec, which
  * the caller gives to the table. */

@@ -4,7 +4,7 @@
  * sync. Then partition_settle completes it. */
 #include "machine.h"
 
-uint32_t moves_running(const struct meta_state *s)
+uint32_t state_moves_running(const struct meta_state *s)
 {
     uint32_t n = 0;
 

@@ -430,12 +430,13 @@ int node_links(struct meta_work *w, const json_t *cmd)
 
 /* ---- metadata servers ------------------------------------------------------------------------ */
 
-/* {"op":"member.endpoints","id","endpoints":[..],"level":n?}: the addresses and META_LEVEL of a
- * metadata server. Without addresses, the server is removed from the list. */
+/* {"op":"member.endpoints","id","endpoints":[..],"level":n?,"rack"?}: the addresses, META_LEVEL and
+ * zone of a metadata server. Without addresses, the server is removed from the list. */
 int member_endpoints(struct meta_work *w, const json_t *cmd)
 {
     const char *id = command_text(cmd, "id", META_NODE_ID_SIZE - 1);
     struct meta_state *s = w->s;
+    const char *rack = command_text(cmd, "rack", META_NODE_ID_SIZE - 1);
     struct meta_member fresh;
     uint64_t level = 0;
     uint32_t at = 0;
@@ -447,6 +448,9 @@ int member_endpoints(struct meta_work *w, const json_t *cmd)
         return KVS_EINVAL;
     }
     fresh.level = (uint32_t)level;
+    if (rack != NULL && w->level >= KVS_LEVEL_GUIDED) {
+        memcpy(fresh.rack, rack, strlen(rack) + 1);
+    }
     memcpy(fresh.id, id, strlen(id) + 1);
     while (at < s->member_count && strcmp(s->members[at].id, id) < 0) {
         at++;

@@ -5,6 +5,7 @@
  *
  *   up to 0.3   removed_servers_rejoin is 1, and the existing tables get `packing: none`
  *   0.4         separate_databases is 0
+ *   up to 0.5   repair_after is 0
  *
  * Releases before 0.5.0 do not record their founding, so a cluster comes from the last of them
  * whose level it has reached. That is settled when it reaches KVS_LEVEL_PROOF, because from then

@@ -4,7 +4,7 @@
  *
  *   {"format":2,"version":N,"cluster_id":"..","secret":"hex","next_table_id":N,
  *    "dropped_epoch":N,"unclean_elections":N,"settings":{name: number},
- *    "members":[{"id","endpoints":[..],"level":N}],
+ *    "members":[{"id","endpoints":[..],"level":N,"rack"}],    the last only if it is set
  *    "nodes":[{"id","rack","incarnation":hex,"node_epoch","registered_at","state","drain",
  *              "disk":hex,"endpoints":[..],
  *              "progress":N,"progress_at":N,"set_back":1,"misses":[slot..]}],   each only if set
@@ -12,7 +12,8 @@
  *               "partitions":["<numbers>",..],
  *               "provisional_until":N,"min_isr_wanted":N,       each only if it is set
  *               "alter_count":N,"altered_at":N,"unsynced_until":N}],      likewise
- *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target]]],
+ *    "jobs":[[id,kind,state,created_at,finished_at,total,table,partition,begun,"node",[target],
+ *             [left,lack_slot,lack_bytes]]],          the last only if it is guided
  *    "level":N,                                       only from level 3 on
  *    "short_leases":true,                             only if it is set
  *    "former_leases":N,"former_leases_until":N,       both only if they are set
@@ -83,10 +84,13 @@ static json_t *node_json(const struct meta_node *n)
 
 static json_t *job_json(const struct meta_job *j)
 {
-    return json_pack("[I, i, i, I, I, I, I, I, I, s, o]", (json_int_t)j->id, (int)j->kind,
+    return json_pack("[I, i, i, I, I, I, I, I, I, s, o, o*]", (json_int_t)j->id, (int)j->kind,
                      (int)j->state, (json_int_t)j->created_at, (json_int_t)j->finished_at,
                      (json_int_t)j->total, (json_int_t)j->table, (json_int_t)j->partition,
-                     (json_int_t)j->begun, j->node, slots_json(j->target, j->target_count));
+                     (json_int_t)j->begun, j->node, slots_json(j->target, j->target_count),
+                     j->is_guided ? json_pack("[I, I, I]", (json_int_t)j->left,
+                                              (json_int_t)j->lack_slot, (json_int_t)j->lack_bytes)
+                                  : NULL);
 }
 
 static char *put_number(char *at, uint64_t v)
@@ -188,10 +192,10 @@ static json_t *lists_json(const struct meta_state *s)
     for (uint32_t i = 0; i < s->member_count; i++) {
         const struct meta_member *m = &s->members[i];
 
-        (void)json_array_append_new(members,
-                                    json_pack("{s:s, s:o, s:I}", "id", m->id, "endpoints",
-                                              endpoints_json(m->endpoints, m->endpoint_count),
-                                              "level", (json_int_t)m->level));
+        (void)json_array_append_new(
+            members, json_pack("{s:s, s:o, s:I, s:s*}", "id", m->id, "endpoints",
+                               endpoints_json(m->endpoints, m->endpoint_count), "level",
+                               (json_int_t)m->level, "rack", m->rack[0] == '\0' ? NULL : m->rack));
     }
     for (uint32_t i = 0; i < s->job_count; i++) {
         (void)json_array_append_new(jobs, job_json(&s->jobs[i]));

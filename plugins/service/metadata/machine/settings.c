@@ -50,6 +50,12 @@ const struct setting_def SETTINGS[SETTING_COUNT] = {
     [SETTING_REMOVED_SERVERS_REJOIN] =
         {"removed_servers_rejoin", "", 0, 0, 1, 0,
          "1: a storage server that was removed joins as a new one when it is restarted"},
+    [SETTING_REPAIR_AFTER] =
+        {"repair_after", "ms", 900000, 0, 30 * UINT64_C(86400000), 0,
+         "the replicas of a storage server that is down for this long are built "
+         "on others; 0s: never"},
+    [SETTING_AUTO_BALANCE] = {"auto_balance", "", 0, 0, 1, 0,
+                              "1: the servers are balanced when a new one has joined"},
 };
 
 uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
@@ -69,7 +75,7 @@ uint64_t setting_default(const struct meta_state *s, enum meta_setting which)
     if (which == SETTING_REMOVED_SERVERS_REJOIN) {
         return state_origin(s) < KVS_LEVEL_ENFORCED;
     }
-    return fallback;
+    return which == SETTING_REPAIR_AFTER && state_origin(s) < KVS_LEVEL_GUIDED ? 0 : fallback;
 }
 
 uint64_t setting_get(const struct meta_state *s, enum meta_setting which)
@@ -110,9 +116,9 @@ void settings_replace(struct meta_state *s, const uint64_t wanted[META_SETTING_M
 
 uint32_t settings_level(const json_t *values)
 {
-    for (int i = SETTING_SEPARATE_DATABASES; i < SETTING_COUNT; i++) {
+    for (int i = SETTING_COUNT - 1; i >= SETTING_SEPARATE_DATABASES; i--) {
         if (json_object_get(values, SETTINGS[i].name) != NULL) {
-            return KVS_LEVEL_PROOF;
+            return i >= SETTING_REPAIR_AFTER ? KVS_LEVEL_GUIDED : KVS_LEVEL_PROOF;
         }
     }
     return 0;

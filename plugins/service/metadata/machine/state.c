@@ -20,6 +20,7 @@
  *   isr.alter                                                                    alter.c
  *   leaders.prefer partition.recover                                             election.c
  *   node.drain node.undrain node.remove partition.reassign job.cancel            jobs.c
+ *   moves.begin node.repair                                                      guided.c
  *   move.finish                                                                  moves.c */
 #include <sodium.h>
 #include <stdio.h>
@@ -570,6 +571,8 @@ static const struct meta_op {
     {"history.doubt", 5, history_doubt, NULL},
     {"history.accept", 5, history_accept, NULL},
     {"nodes.fence", KVS_LEVEL_SURVIVORS, nodes_fence, NULL},
+    {"moves.begin", KVS_LEVEL_GUIDED, moves_begin, NULL},
+    {"node.repair", KVS_LEVEL_GUIDED, NULL, job_repair},
     {"rebuild.piece", KVS_LEVEL_REBUILD, rebuild_piece, NULL},
     {"rebuild.apply", KVS_LEVEL_REBUILD, rebuild_apply, NULL},
 };
@@ -611,6 +614,7 @@ static int command(struct meta_work *w, const json_t *cmd, uint64_t *ret_value)
     if (state_is_set_back(w->s) && !suits_set_back(op)) {
         return KVS_EFAILED;
     }
+    w->is_guided = w->level >= KVS_LEVEL_GUIDED && json_object_get(cmd, "guided") != NULL;
     trust_heard(w, cmd);
     return op->plain != NULL ? op->plain(w, cmd) : op->yields(w, cmd, ret_value);
 }
@@ -630,6 +634,7 @@ int state_apply(struct meta_state *s, uint64_t index, struct kvs_slice entry, ui
     w.index = index;
     w.now = 0;
     w.level = 0;
+    w.is_guided = 0;
     w.counted = 0;
     w.finishing = 0;
     rc = command(&w, cmd, ret_value);

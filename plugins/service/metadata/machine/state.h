@@ -190,6 +190,7 @@ enum meta_job_kind {
     JOB_REASSIGN = 2,
     JOB_REPLICATE = 3,
     JOB_BALANCE = 4,
+    JOB_REPAIR = 5,
 };
 enum meta_job_state { JOB_RUNNING = 0, JOB_DONE = 1, JOB_FAILED = 2, JOB_CANCELED = 3 };
 
@@ -207,14 +208,19 @@ struct meta_job {
         uint32_t min_isr;   /* JOB_REPLICATE: of the table at the end */
     };
     uint32_t begun;               /* JOB_REASSIGN: the move has started */
-    char node[META_NODE_ID_SIZE]; /* JOB_DRAIN, JOB_REMOVE */
+    char node[META_NODE_ID_SIZE]; /* JOB_DRAIN, JOB_REMOVE, JOB_REPAIR */
     uint16_t target[META_SLOT_MAX];
-    uint8_t target_count, reserved[7];
+    uint8_t target_count, is_guided, reserved[6]; /* is_guided: the leader plans it; see guided.c */
+    uint32_t left; /* of a guided balance or repair: steps to begin */
+    /* Of other guided jobs: the memory that is missing, and a node that would need it. */
+    uint32_t lack_slot;
+    uint64_t lack_bytes;
 };
 
 /* A metadata server and its addresses. */
 struct meta_member {
     char id[META_NODE_ID_SIZE];
+    char rack[META_NODE_ID_SIZE];   /* from KVS_LEVEL_GUIDED on */
     uint32_t endpoint_count, level; /* level 0: not reported, treated as 1 */
     struct meta_endpoint endpoints[META_ENDPOINT_MAX];
 };
@@ -363,7 +369,7 @@ int state_removable(const struct meta_state *s, uint32_t slot, const char **ret_
 int state_move_waits(const struct meta_table *t, const struct meta_partition *p);
 /* How much a running job still has to move. */
 uint32_t state_job_left(const struct meta_state *s, const struct meta_job *job);
-/* A node that keeps the job from ending, or NULL. It is down or has a full disk, and should get a
+/* A node that keeps the job from ending, or NULL. It is down or has no room, and should get a
  * replica: in a move that the job needs, or in so many others that the job cannot start any. */
 const struct meta_node *state_job_holdup(const struct meta_state *s, const struct meta_job *job);
 int state_slot_in(const uint16_t *list, uint8_t count, uint32_t slot);
@@ -373,7 +379,18 @@ static inline int slots_have(const struct slots *slots, uint32_t slot)
     return slots->count > 0 && state_slot_in(slots->at, slots->count, slot);
 }
 
-/* ---- plans (spread.c, growth.c) -------------------------------------------------------------- */
+/* ---- guided jobs (guided.c, moves.c) --------------------------------------------------------- */
+
+uint32_t state_moves_running(const struct meta_state *s);
+/* A number for the set of guided jobs that are running; 0: there is none. */
+uint64_t state_guided_jobs(const struct meta_state *s);
+/* Whether a move to this target can begin. */
+int state_may_move(const struct meta_state *s, const struct meta_table *t,
+                   const struct meta_partition *p, const struct slots *target);
+/* Whether a plan without steps, and with this lack, is news for any guided job. */
+int state_would_note(const struct meta_state *s, uint32_t lack_slot, uint64_t lack_bytes);
+
+/* ---- plans by numbers of replicas, for jobs that are not guided (spread.c, growth.c) ---------- */
 
 /* New replicas for a partition, with the preferred leader first. */
 struct meta_change {
@@ -484,6 +501,8 @@ enum meta_setting {
     SETTING_REPLICA_MOVE_BYTES_PER_SECOND,
     SETTING_SEPARATE_DATABASES, /* the settings from here on need KVS_LEVEL_PROOF */
     SETTING_REMOVED_SERVERS_REJOIN,
+    SETTING_REPAIR_AFTER, /* and from here on KVS_LEVEL_GUIDED */
+    SETTING_AUTO_BALANCE,
     SETTING_COUNT,
 };
 

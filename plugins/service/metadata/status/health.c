@@ -610,7 +610,7 @@ static void look_jobs(struct look *l)
 {
     const struct meta_state *s = &l->self->view->state;
     uint8_t is_named[META_NODE_MAX] = {0};
-    char text[96], advice[128];
+    char text[96], advice[224], room[128], size[32];
 
     for (uint32_t i = 0; i < s->job_count; i++) {
         const struct meta_job *job = &s->jobs[i];
@@ -622,8 +622,13 @@ static void look_jobs(struct look *l)
         is_named[n - s->nodes] = 1;
         (void)snprintf(text, sizeof text, "cannot take new replicas, so job %" PRIu64 " is waiting",
                        job->id);
+        (void)snprintf(room, sizeof room, "add %s of memory%s%s",
+                       kvs_bytes_text(job->lack_bytes, size), n->rack[0] == '\0' ? "" : " in zone ",
+                       n->rack);
         (void)snprintf(advice, sizeof advice, "%s, or cancel the job: kvsctl jobs cancel %" PRIu64,
-                       n->state == NODE_FENCED ? "bring the server back" : "free space there",
+                       n->state == NODE_FENCED        ? "bring the server back"
+                       : (n->drain & DRAIN_FULL) != 0 ? "free space there"
+                                                      : room,
                        job->id);
         add(l, "warn", n->id, "job_waits", text, advice);
     }

@@ -129,13 +129,13 @@ int backup_work(struct part *part, uint64_t now_ms);
 /* ---- methods.c ------------------------------------------------------------------------------- */
 
 kvs_handler_fn items_put, items_get, items_delete, items_list, items_query, items_batch,
-    storage_status, items_changes, changes_share;
+    storage_status, storage_sizes, items_changes, changes_share;
 
 kvs_handler_fn items_share, backup_begin, backup_page, backup_stop, tables_restore;
 int changes_is_stream(const struct kvs_request *req); /* for items_changes */
 kvs_handler_fn procedures_run, procedures_read, procedures_prepare;
 
-#define STORAGE_METHOD_COUNT 20u
+#define STORAGE_METHOD_COUNT 21u
 extern const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT];
 extern const struct kvs_schema STORAGE_SCHEMAS[];
 

@@ -403,6 +403,8 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
     KVS_METHOD("storage.status", NONE, NULL, PEER, storage_status, KVS_PARAMS(STATUS_PARAMS),
                KVS_ANSWERS(STATUS_ANSWERS),
                .summary = "Get the state of a table's partitions on this server"),
+    KVS_METHOD("storage.sizes", NONE, NULL, PEER, storage_sizes, KVS_ANSWERS(STATUS_ANSWERS),
+               .summary = "Get the memory of each replica on this server"),
     KVS_METHOD("storage.snapshot", NONE, NULL, PEER, storage_snapshot, KVS_PARAMS(SNAPSHOT_PARAMS),
                KVS_ANSWERS(STATUS_ANSWERS),
                .summary = "Write all partitions on this server to snapshots, or report progress"),

@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The planner: which replicas should move where. It is a pure function of a census, and knows
+ * nothing else of the service. Its goals, in this order:
+ *
+ *   1. No step takes a server above its memory_limit; steps that nobody has asked for leave a tenth.
+ *   2. The replicas of a partition are in as many zones as possible.
+ *   3. Servers use the same share of their memory, and have even parts of each table.
+ *   4. They are the preferred leaders of as many partitions.
+ *
+ * Each step assumes that the earlier ones are complete. A step for the goals 2 to 4 improves one
+ * and worsens no earlier one, so planning ends, and a second balance moves nothing.
+ *
+ * Threads  any; a census has its own copy of the state. */
+#ifndef KVS_METADATA_PLAN_H
+#define KVS_METADATA_PLAN_H
+
+#include "machine/state.h"
+
+/* ---- census.c -------------------------------------------------------------------------------- */
+
+struct census {
+    struct meta_state state;
+    uint32_t *first; /* [table_count + 1]: where the partitions of each table begin in `bytes` */
+    uint64_t *bytes; /* the memory of one replica of each partition */
+    /* By slot. limit 0: it has none. needed: what it uses when its caches have given way. */
+    uint64_t limit[META_NODE_MAX], needed[META_NODE_MAX];
+};
+
+/* Copies the state into a zeroed census. Call census_fini also after KVS_ENOMEM. */
+int census_init(struct census *c, const struct meta_state *s);
+void census_fini(struct census *c);
+/* The sizes of the partitions of the table with this id; NULL: the census does not have it. */
+uint64_t *census_sizes(const struct census *c, uint64_t table_id, uint32_t *ret_count);
+/* The part of a size that counts against a limit. Caches give way. */
+static inline uint64_t census_need(const struct meta_table *t, uint64_t bytes)
+{
+    return t->spec.evicts ? 0 : bytes;
+}
+/* What each node needs for its replicas in `s`, which may be a later state, when they are complete;
+ * and for everything else. */
+void census_needs(const struct census *c, const struct meta_state *s,
+                  uint64_t ret_needs[META_NODE_MAX]);
+
+/* ---- planner.c ------------------------------------------------------------------------------- */
+
+/* What to plan besides the guided jobs that are running. */
+struct wish {
+    uint32_t balances;
+    int32_t repairs; /* the slot of a node that is down, or -1 */
+};
+
+struct step {
+    uint32_t table_id, partition;
+    uint64_t bytes, need;       /* of one replica; see census_need */
+    struct slots before, after; /* the first is the preferred leader */
+};
+
+struct plan {
+    struct kvs_buf steps; /* struct step */
+    /* Replicas that a job has to place, and for which there is no room; and the node that would
+     * have got the last of them. */
+    uint64_t lack_bytes;
+    uint32_t lack_slot;
+};
+
+/* Returns 0 or KVS_ENOMEM. Free ret->steps in either case. */
+int plan_make(const struct census *c, struct wish wish, struct plan *ret);
+
+static inline size_t plan_length(const struct plan *p)
+{
+    return p->steps.len / sizeof(struct step);
+}
+
+static inline struct step *plan_step(const struct plan *p, size_t i)
+{
+    return (struct step *)(void *)p->steps.ptr + i;
+}
+
+/* ---- zones.c --------------------------------------------------------------------------------- */
+
+/* Numbers the racks of the nodes. Returns how many there are, without those of removed nodes. */
+uint32_t zones_number(const struct meta_state *s, uint16_t ret_zones[META_NODE_MAX]);
+
+/* Numbers of partitions. */
+struct exposure {
+    uint32_t to_server; /* the loss of one server would stop their writes now */
+    uint32_t to_zone;   /* that of a zone would, even with all replicas in sync */
+    uint32_t misplaced; /* those of `to_zone` that have a replica to spare */
+    uint32_t crowded;   /* those of `misplaced` that could be spread over more zones */
+    uint32_t zone_count;
+};
+
+struct exposure zones_exposure(const struct meta_state *s);
+/* Whether a third of the servers are down, or all of a zone that has several. That is more likely
+ * to pass than to last, and the others would hardly have room. */
+int zones_in_outage(const struct meta_state *s);
+
+#endif

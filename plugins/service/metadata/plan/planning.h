@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * How the leader uses the planner (plan.h). Everything runs on loop 0, except the planner itself.
+ *
+ *   survey.c   asks the storage servers for sizes, and lets a thread plan
+ *   steer.c    begins the steps of guided jobs, as far as there is room (machine/guided.c)
+ *   upkeep.c   begins jobs by itself: repairs, and a balance after a server has joined
+ *   advice.c   whether a server or a zone may fail, and what to do otherwise */
+#ifndef KVS_METADATA_PLANNING_H
+#define KVS_METADATA_PLANNING_H
+
+#include "kvs/consensus.h"
+#include "plan.h"
+
+struct metadata;
+struct asked_node;
+
+struct survey_plan {
+    struct kvs_work work;
+    struct metadata *self;
+    struct census census;
+    struct wish wish;
+    struct plan plan;
+    struct asked_node *asked; /* [census.state.node_count] */
+    uint32_t left;            /* calls */
+    int rc;                   /* not 0: there is no plan */
+    void (*done)(struct survey_plan *take_plan);
+    void *arg;
+};
+
+struct planning {
+    struct kvs_queue *queue;
+    struct survey_plan *current;     /* the plan of the running jobs; or NULL */
+    size_t next;                     /* its first step that may not have begun */
+    uint64_t planned_ns, repairs_ns; /* when it last began to plan for jobs, and for a repair */
+    uint32_t repairs_next;           /* the slot at which the search for a repair goes on */
+    uint64_t jobs;                   /* state_guided_jobs when it began to plan for them */
+    uint32_t had_moves;              /* moves were running at that time */
+    uint32_t is_planning, is_proposing, is_probing, is_starting;
+};
+
+/* Plans for the current view. Returns 0 if `done` will be called, later. */
+int survey_begin(struct metadata *self, struct wish wish,
+                 void (*done)(struct survey_plan *take_plan), void *arg);
+void survey_free(struct survey_plan *take_plan); /* may be NULL */
+
+/* The leader calls both regularly. */
+void steer_tick(struct metadata *self, uint64_t now);
+void upkeep_tick(struct metadata *self, uint64_t now);
+/* Whether new jobs are guided: 1 for the member "guided" of their commands, or NULL. */
+json_t *steer_flag(const struct metadata *self);
+/* The node with the fewest replicas, if those are few and it has registered since the last guided
+ * balance began; else -1. */
+int upkeep_newcomer(const struct meta_state *s);
+
+/* The member "tolerates" of GET /v1/cluster. */
+json_t *advice_tolerance(const struct metadata *self);
+/* The partitions that the loss of one zone would stop although they have replicas to spare, plus 1
+ * if it would stop the quorum. */
+uint32_t advice_zone_risks(const struct metadata *self, const struct meta_state *s);
+/* The standby that should vote next: one in the zone with the fewest voters; or NULL. */
+const struct kvs_member *advice_standby(const struct metadata *self,
+                                        const struct kvs_consensus_status *st);
+/* Appends suggestions; see grow_suggestions. */
+void advice_zones(json_t *list, const struct metadata *self);
+void advice_repair(json_t *list, const struct meta_state *s);
+
+#endif

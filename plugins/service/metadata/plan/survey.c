@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Takes a census, and plans on a thread, since that may take seconds; see planning.h. A partition
+ * is as large as its largest replica. */
+#include "metadata.h"
+
+#define ANSWER_MS 2000u
+
+static const struct kvs_mem_tag TAG = {"metadata.plans"};
+
+struct asked_node {
+    struct kvs_call call; /* must be the first member */
+    struct survey_plan *of;
+    uint32_t has_answered;
+};
+
+void survey_free(struct survey_plan *take_plan)
+{
+    if (take_plan != NULL) {
+        const struct kvs_host *host = take_plan->self->host;
+
+        kvs_free(host, &TAG, take_plan->asked,
+                 (take_plan->census.state.node_count + 1) * sizeof *take_plan->asked);
+        kvs_buf_fini(&take_plan->plan.steps);
+        census_fini(&take_plan->census);
+        kvs_free(host, &TAG, take_plan, sizeof *take_plan);
+    }
+}
+
+/* A partition of which no replica has answered gets the average size of those on its leader. */
+static void sizes_guess(struct survey_plan *v)
+{
+    const struct meta_state *s = &v->census.state;
+    struct node_share shares[META_NODE_MAX];
+
+    node_shares(s, shares);
+    for (uint32_t k = 0; k < s->table_count; k++) {
+        for (uint32_t i = 0; i < s->tables[k]->spec.partitions; i++) {
+            uint64_t *bytes = &v->census.bytes[v->census.first[k] + i];
+            int32_t leader = s->tables[k]->partitions[i].leader;
+
+            if (*bytes == 0 && leader >= 0 && !v->asked[leader].has_answered) {
+                *bytes = v->census.needed[leader] / shares[leader].holds;
+            }
+        }
+    }
+}
+
+static void plan_run(struct kvs_work *work)
+{
+    struct survey_plan *v = KVS_CONTAINER_OF(work, struct survey_plan, work);
+
+    sizes_guess(v);
+    v->rc = plan_make(&v->census, v->wish, &v->plan);
+}
+
+static void plan_done(struct kvs_work *work)
+{
+    struct survey_plan *v = KVS_CONTAINER_OF(work, struct survey_plan, work);
+
+    v->done(v);
+}
+
+static void one_less(struct survey_plan *v)
+{
+    const struct kvs_host *host = v->self->host;
+
+    if (--v->left > 0) {
+        return;
+    }
+    if (v->self->draining) { /* the queue may be gone */
+        v->rc = KVS_ESTATE;
+        v->done(v);
+    } else {
+        host->queue_submit(host->ctx, v->self->planning.queue, &v->work);
+    }
+}
+
+/* The response is [table id, partition, bytes, ..]. */
+static void on_sizes(struct kvs_call *call, int rc)
+{
+    struct asked_node *a = (struct asked_node *)call;
+    json_t *reply = rc == 0 && call->status == 200
+                        ? json_loadb(call->reply.ptr, call->reply.len, 0, NULL)
+                        : NULL;
+    const json_t *list = json_object_get(reply, "sizes");
+    uint64_t *sizes = NULL, last_id = 0;
+    uint32_t count = 0;
+
+    for (size_t i = 0; i + 2 < json_array_size(list); i += 3) {
+        uint64_t id = (uint64_t)json_integer_value(json_array_get(list, i));
+        uint64_t partition = (uint64_t)json_integer_value(json_array_get(list, i + 1));
+        uint64_t bytes = (uint64_t)json_integer_value(json_array_get(list, i + 2));
+
+        sizes = id == last_id ? sizes : census_sizes(&a->of->census, id, &count);
+        last_id = id;
+        if (sizes != NULL && partition < count && bytes > sizes[partition] &&
+            bytes < UINT64_C(1) << 48) {
+            sizes[partition] = bytes;
+        }
+    }
+    a->has_answered = list != NULL;
+    json_decref(reply);
+    one_less(a->of);
+}
+
+static void node_ask(struct survey_plan *v, uint32_t slot)
+{
+    struct asked_node *a = &v->asked[slot];
+    struct node_memory memory = traffic_memory(v->self, slot);
+
+    v->census.limit[slot] = memory.limit;
+    v->census.needed[slot] = memory.needed;
+    a->of = v;
+    a->call = (struct kvs_call){.method = "storage.sizes", .timeout_ms = ANSWER_MS, .cb = on_sizes};
+    if (state_is_live(&v->census.state.nodes[slot])) {
+        v->left += node_call(v->self, NULL, &v->census.state.nodes[slot], &a->call) == 0;
+    }
+}
+
+int survey_begin(struct metadata *self, struct wish wish,
+                 void (*done)(struct survey_plan *take_plan), void *arg)
+{
+    const struct meta_state *s = &self->view->state;
+    struct survey_plan *v = self->draining ? NULL : kvs_calloc(self->host, &TAG, sizeof *v);
+
+    if (v == NULL) {
+        return self->draining ? KVS_ESTATE : KVS_ENOMEM;
+    }
+    v->self = self;
+    kvs_buf_init(&v->plan.steps, self->host, &TAG);
+    if (census_init(&v->census, s) == 0) {
+        v->asked = kvs_calloc(self->host, &TAG, (s->node_count + 1) * sizeof *v->asked);
+    }
+    if (v->asked == NULL) {
+        survey_free(v);
+        return KVS_ENOMEM;
+    }
+    v->work = (struct kvs_work){.reply_loop = METADATA_HOME, .run = plan_run, .done = plan_done};
+    v->wish = wish;
+    v->done = done;
+    v->arg = arg;
+    v->left = 1;
+    for (uint32_t i = 0; i < s->node_count; i++) {
+        node_ask(v, i);
+    }
+    one_less(v);
+    return 0;
+}

@@ -1,0 +1,88 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: MIT
+"""Replicas go where there is memory and another zone, and those of a lost server are replaced without an operator.
+
+    placement.py SOURCE_DIR BUILD_DIR [NAME..]"""
+import os
+
+from servers import Cluster, filled, kill, kvsctl, named, run_tests, until
+
+LIMIT = "plugins.service.storage.memory_limit="
+
+
+def nodes(s):
+    return {n["id"]: n for n in s.must("GET", "/v1/nodes")["nodes"]}
+
+
+def jobs(s):
+    return [(j["kind"], j["state"]) for j in s.must("GET", "/v1/jobs")["jobs"]]
+
+
+def suggestions(s):
+    return {x["code"]: x for x in s.must("GET", "/v1/cluster")["suggestions"]}
+
+
+def repair_and_return():
+    with Cluster(4, "plugins.service.metadata.auto_balance=true") as c:
+        a, _, _, lost = c.servers
+        until("four servers", lambda: len(nodes(a)) == 4)
+        filled(c, "t", partitions=8, replication_factor=3)
+        filled(c, "single", partitions=4, replication_factor=1)
+        a.must("PATCH", "/v1/configuration", {"repair_after": "1s"})
+        kill(lost)
+        until("the repair", lambda: ("repair", "done") in jobs(a))
+        assert nodes(a)["d"]["holds"] == 1, "only the replica that has no other stays"
+        until("three replicas", lambda: all(len(p["isr"]) == 3 for p in a.must("GET", "/v1/tables/t/partitions")["partitions"]))
+        c.write("t", 20)
+        lost.start()
+        until("the balance", lambda: ("balance", "done") in jobs(a))
+        c.wait_whole()
+        assert {n["holds"] for n in nodes(a).values()} == {7}, nodes(a)
+
+
+def no_room():
+    """Two partitions have 60 % of a server each."""
+    with Cluster(3, LIMIT + "16MiB") as c:
+        a, *_ = c.servers
+        until("three servers", lambda: len(nodes(a)) == 3)
+        c.create("t", partitions=2, replication_factor=1)
+        for first in range(0, 1900, 100):
+            a.must("POST", "/v1/tables/t/batch",
+                   [{"op": "put", "key": str(key), "value": os.urandom(5000).hex()} for key in range(first, first + 100)])
+        one, other = (p["leader"] for p in a.must("GET", "/v1/tables/t/partitions")["partitions"])
+        assert a.must("POST", "/v1/cluster/balance?dry_run=true")["copies"] == 0
+        kvsctl(a, "nodes", "remove", one)
+        empty, = (s for s in c.servers if s.name not in (one, other))
+        assert nodes(a)[empty.name]["holds"] == 1
+        job = a.must("DELETE", f"/v1/nodes/{other}")["id"]
+        named(a, empty.name, "job_waits")
+        assert a.must("GET", f"/v1/jobs/{job}")["waits_for"]["cause"] == "memory"
+        assert nodes(a)[empty.name]["holds"] == 1
+        kvsctl(a, "nodes", "remove", other, "--force")
+        assert nodes(a)[empty.name]["holds"] == 2
+
+
+def zones():
+    """A table is created while a zone is down, and three of five voters are in one zone."""
+    c = Cluster(5)
+    for s, zone in zip(c.servers, "xxxyz"):
+        s.settings = ["node.rack=" + zone]
+    with c:
+        a, *_, last = c.servers
+        until("five servers", lambda: len(nodes(a)) == 5)
+        last.stop()
+        c.create("t", partitions=4, replication_factor=3)
+        c.write("t")
+        last.start()
+        until("the advice", lambda: suggestions(a).get("replicas_share_zone", {}).get("command") == "kvsctl nodes balance")
+        c.wait_whole()
+        kvsctl(a, "nodes", "balance")
+        c.wait_whole()
+        assert set(suggestions(a)) == {"voters_share_zone"}, suggestions(a)
+        assert a.must("GET", "/v1/cluster")["tolerates"] == {"server": True, "zone": False}
+        kvsctl(a, "quorum", "remove", "b")
+        kvsctl(a, "quorum", "remove", "c")
+        until("no risk", lambda: a.must("GET", "/v1/cluster")["tolerates"]["zone"])
+
+
+run_tests(repair_and_return, no_room, zones)
