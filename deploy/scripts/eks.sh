@@ -96,7 +96,7 @@ case ${1:-} in
             cluster_config | eksctl create cluster --config-file -
         aws eks update-kubeconfig --name "$CLUSTER" --region "$REGION" --alias "$CLUSTER"
         { storage_class && echo --- && network_policies; } | kubectl --context "$CLUSTER" apply -f -
-        values=spread=DoNotSchedule,zones=3
+        values=spread=DoNotSchedule,zones=2 # eksctl uses two zones in some regions; add --set zones=3 elsewhere
         push_image
         [ -z "${ARCHIVE:-}" ] || set_up_archive
         install_chart "$CLUSTER" --set "$values" \

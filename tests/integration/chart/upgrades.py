@@ -24,7 +24,7 @@ CHANGES: dict[str, object] = {
     **dict.fromkeys(["commonLabels", "podLabels", "podAnnotations", "annotations", "nodeSelector"], {"$": "set"}),
     "tolerations": [{"key": "$", "operator": "Exists"}],
     "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "$"}]}},
-    "type": "LoadBalancer", "pullPolicy": "Always", "pullSecrets": ["$"], "spread": "DoNotSchedule",
+    "type": "LoadBalancer", "pullPolicy": "Always", "pullSecrets": ["$"], "spread": "DoNotSchedule", "zones": 3,
     "replicas": 5, "cpu": "1500m", "memory": "3Gi", "disk": "64Gi", "resources": {"limits": {"cpu": 2}},
     "settings": {"node": {"log": {"level": "warn"}}}, "awsRole": "arn:$", "join": True, "enabled": True,
     "tokens": [f"shop writer {'0' * 64} - *"], "clients": [],
