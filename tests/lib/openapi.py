@@ -18,7 +18,7 @@ VERBS = ("get", "put", "post", "delete", "patch")
 # Headers of HTTP itself, or of the connection.
 GENERIC = {"date", "content-length", "content-type", "connection", "vary", "content-encoding", "cache-control",
            "transfer-encoding"}
-ANNOTATIONS = {"description", "default", "title"}
+ANNOTATIONS = {"description", "default", "title", "format"}
 TYPES = {"object": dict, "array": list, "string": str, "integer": int, "number": (int, float),
          "boolean": bool, "null": type(None)}
 
