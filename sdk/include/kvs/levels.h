@@ -48,5 +48,7 @@
 #define KVS_LEVEL_REBUILD   6u /* the metadata can be rebuilt from the storage servers */
 #define KVS_LEVEL_CLOCKS    6u /* deadlines follow the time of the majority (R24) */
 #define KVS_LEVEL_SALVAGE   6u /* an accepted loss keeps the intact blocks of a snapshot */
+/* LREM and XGROUP DELCONSUMER, too, remove in the background. */
+#define KVS_LEVEL_REDIS_SELECTIONS 6u
 
 #endif

@@ -5,9 +5,10 @@
  *
  * An ordered table is written in the order of its names. So each gap is a range of names, between
  * the last item before it and the first one after it. */
-#include "replay.h"
+#include "remains.h"
 
 #include "calls/calls.h"
+#include "replay.h"
 
 #define NAMED_BYTES_MAX (64u << 10)
 
@@ -231,6 +232,7 @@ int partition_mend(struct partition *p, struct kvs_error *err)
     if (procedures_mend(p) != 0) {
         return no_memory(err);
     }
+    partition_post(p);
     p->epoch_count = 0;
     p->recover_end = p->recover_end > p->leo ? p->recover_end : p->leo + 1;
     return 0;
