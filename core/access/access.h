@@ -78,7 +78,8 @@ const struct kvs__access *kvs__access_load(struct kvs__conf *c, const struct kvs
  * is an error for --check and for a reload, but a server that starts with them only warns. */
 void kvs__access_need_secret(struct kvs__conf *c, const struct kvs__access *access);
 /* Ends the tokens in effect that are no longer in their file, and changes nothing else. For a
- * reload that is refused: no error elsewhere may keep a deleted token alive. c owns the new data. */
+ * reload that is refused: no error elsewhere may keep a deleted token alive. c owns the new
+ * data. */
 void kvs__access_withdraw(struct kvs__conf *c, const struct kvs__access_conf *conf);
 /* Logs warnings about a missing secret, and unprotected addresses that others can reach. */
 void kvs__access_warn(const struct kvs__access *access);

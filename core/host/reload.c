@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * SIGHUP: reads the settings again. They are first checked completely, as at startup; if there is
- * any error, nothing changes, except that deleted tokens end. Then options marked RELOAD are applied plugin by plugin. Options that
- * need a restart keep their values and are listed in the log, in /readyz and as a metric, until
- * they are changed back or the server restarts. */
+ * any error, nothing changes, except that deleted tokens end. Then options marked RELOAD are
+ * applied plugin by plugin. Options that need a restart keep their values and are listed in the
+ * log, in /readyz and as a metric, until they are changed back or the server restarts. */
 #include <pthread.h>
 
 #include "base/mem.h"

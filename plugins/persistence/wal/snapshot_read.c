@@ -15,8 +15,8 @@
  *       48    8  reserved              0
  *       56       meta, then blocks:
  *        0    4  crc32c                over bytes 4 .. 15 and the stored bytes
- *        4    4  stored_len            equal to raw_len: not compressed. In format 2 the highest bit
- *                                    is set: it has passed the codec, whatever its length
+ *        4    4  stored_len            equal to raw_len: not compressed. In format 2 the highest
+ *                                    bit is set: it has passed the codec, whatever its length
  *        8    4  raw_len               0: the end
  *       12    4  index                 0, 1, 2, ..
  *       16       stored bytes
