@@ -44,7 +44,7 @@ def replay(new: Tree, release: str, behind: dict[str, Tree | None]) -> None:
         metadata.want(200, "PATCH", "/v1/configuration", {"session_timeout": "1m", "lease": "9s"})  # for a busy machine
         programs.create_tables(asked, metadata, 0, 1, 2, "channels")
         now = programs.changes(asked) | programs.with_tokens(asked, metadata)
-        same(metadata.ask("PATCH", "/v1/configuration", {"separate_databases": 1})[0] in (400, 409), True, "a new setting is refused")
+        same(metadata.ask("PATCH", "/v1/configuration", {"auto_balance": 1})[0] in (400, 409), True, "a new setting is refused")
     problems = [name + difference for name, then in json.loads((recorded / "programs.json").read_bytes()).items()
                 for difference in differences(then, now.get(name)) if not is_intended(cases("differences")["programs"], release, name, difference)]
     if problems:

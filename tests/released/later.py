@@ -133,17 +133,17 @@ def separate(server: Server, comes_from_0_4: bool) -> None:
 
 
 def look(source: str, build: str, folder: str, kept: Json) -> None:
-    comes_from_0_4 = Path(folder, "later/format").read_text(encoding="ascii").startswith("kvs 4\n")
+    level = int(Path(folder, "later/format").read_text(encoding="ascii").split()[1])
     with server_of(source, build, folder, kept["root"]) as server:
         same(shown(server, kept), kept["shown"], "opened")
         server.until(lambda: server.want(200, "GET", "/v1/cluster")[1]["feature_level"] >= 5, "the level rises")
         for table in ("orders", "redis-0"):
             same(restored(build, folder, server, table, "again-" + table), kept["shown"]["tables"][table], "restored " + table)
         packing = server.want(200, "GET", "/v1/tables/again-redis-0")[1].get("packing", "blocks")
-        same(packing, "blocks" if comes_from_0_4 else "none", "the packing of the restored table")
+        same(packing, "blocks" if level >= 4 else "none", "the packing of the restored table")
         same(restored(build, folder, server, "orders", "earlier", "--at", kept["moment"]), kept["then"], "restored at a moment")
         server.until(lambda: server.ask("PATCH", "/v1/tables/redis-0", {"packing": "blocks"})[0] == 200, "the table may get blocks")
-        separate(server, comes_from_0_4)
+        separate(server, level == 4)
         extend(redis_wire.Client(server, server.token))
         for i in range(30):
             server.want(201, "PUT", f"/v1/tables/cache/items/new{i}", "cached")

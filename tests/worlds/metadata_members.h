@@ -251,6 +251,17 @@ static inline void cluster_of(struct world *w, json_int_t epochs[3], int nodes, 
     }
 }
 
+/* The leader begins the moves of a job once it has heard the nodes. */
+static inline void let_plan(struct world *w, const json_int_t *epochs, int nodes)
+{
+    for (int i = 0; i < nodes; i++) {
+        const char id[] = {(char)('a' + i), '\0'};
+
+        assert_int_equal(heartbeat(w, id, epochs[i], ",\"version\":1"), 200);
+    }
+    run(w, 300);
+}
+
 #define TABLE(more)                                                                                \
     "{\"name\":\"t\",\"partitions\":1,\"replication_factor\":3,\"min_in_sync_replicas\":2" more "}"
 

@@ -70,6 +70,7 @@ def zones():
     with c:
         a, *_, last = c.servers
         until("five servers", lambda: len(nodes(a)) == 5)
+        filled(c, "first", replication_factor=3)
         last.stop()
         c.create("t", partitions=4, replication_factor=3)
         c.write("t")

@@ -54,6 +54,7 @@ static void test_service__remove__refused_or_a_job(void **state)
     assert_string_equal(json_string_value(json_object_get(w->body, "kind")), "remove");
     assert_int_equal(
         json_integer_value(json_object_get(json_object_get(w->body, "progress"), "left")), 1);
+    let_plan(w, epochs, 4);
     assert_int_equal(json_array_size(json_object_get(partition(w, 0), "adding")), 1);
     assert_int_equal(json_array_size(json_object_get(partition(w, 0), "removing")), 1);
     assert_int_equal(ask(w, 0, "nodes.undrain", NULL, PARAMS("id", "a")), 409);

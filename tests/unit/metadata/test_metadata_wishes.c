@@ -97,6 +97,7 @@ static void test_wishes__change_canceled_and_repeated__ends_like_an_undisturbed_
     (void)snprintf(id, sizeof id, "%d", (int)replicate());
     assert_int_equal(ask(w, 0, "jobs.cancel", NULL, PARAMS("id", id)), 200);
     (void)replicate();
+    let_plan(w, epochs, 3);
     catch_up();
     assert_int_equal(of_table("min_in_sync_replicas"), 2);
 }
