@@ -45,7 +45,7 @@ static void replica_takes(const uint8_t *data, size_t size)
     replica_fence(&w, 2);
     w.fenced = 0;
     replica_maps(&w);
-    replica_part(&w, 2)->lost = 1;
+    part_health_move(replica_part(&w, 2), HEALTH_LOST);
     replica_upkeep(&w, 2);
     for (uint32_t i = 0; i < 50 && page < PAGES_MAX; i++) {
         uint32_t at = replica_find(&w, "replica.snapshot", 0);
@@ -59,7 +59,7 @@ static void replica_takes(const uint8_t *data, size_t size)
     }
     peers_check(partition_verify(replica_partition(&w, 2)) == 0, "indexes differ from the items");
     /* The answers did not come from a leader, so it is rebuilt again. */
-    replica_part(&w, 2)->lost = 1;
+    part_health_move(replica_part(&w, 2), HEALTH_LOST);
     peers_check(replica_heal(&w), "it cannot be built any more");
     replica_world_close(&w);
 }

@@ -22,6 +22,7 @@ void fuzz_service_open(struct fuzz_service *f)
     f->s->persistence = f->world.persistence;
     f->s->persistence_self = f->world.persistence_self;
     f->s->part_ends = backup_end;
+    states_init(f->s);
     atomic_store(&f->s->recovered, 1);
     for (uint32_t i = 0; i < STORAGE_LOOP_MAX; i++) {
         f->s->loops[i].svc = f->s;
@@ -80,6 +81,7 @@ void fuzz_service_close(struct fuzz_service *f)
     for (uint32_t i = 0; i < 3; i++) {
         part_free(f->s, f->table.parts[i]);
     }
+    kvs_arena_fini(&f->s->states);
     free(f->s);
     fuzz_world_close(&f->world);
 }

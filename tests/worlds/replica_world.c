@@ -320,6 +320,7 @@ static void node_open(struct replica_world *w, uint32_t i)
     }
     n->s->host = &n->host;
     n->s->conf = &CONF;
+    states_init(n->s);
     n->s->alter = alter_take;
     n->s->part_ends = backup_end;
     n->s->persistence = &journal_ops;
@@ -519,7 +520,7 @@ static int healed(struct replica_world *w)
     for (uint32_t i = 0; i < REPLICAS; i++) {
         const struct part *part = replica_part(w, i);
 
-        if (part->lost || part->rebuild != NULL || partition_leo(part->partition) != leo ||
+        if (part_is_lost(part) || partition_leo(part->partition) != leo ||
             partition_hw(part->partition) != leo || !partition_readable(part->partition) ||
             partition_digest(part->partition) != digest || partition_verify(part->partition) != 0) {
             return 0;
@@ -549,7 +550,7 @@ int replica_heal(struct replica_world *w)
                       ", readable %d, lost %u, building %d, isr %x\n",
                       i, partition_role(part->partition), partition_leo(part->partition),
                       partition_hw(part->partition), partition_readable(part->partition),
-                      part->lost, part->rebuild != NULL, w->isr);
+                      part_is_lost(part), part->rebuild != NULL, w->isr);
     }
     return 0;
 }
@@ -633,6 +634,7 @@ static void node_close(struct replica_world *w, uint32_t i)
     }
     kvs_mock_enter(n->mock, REPLICA_LOOP);
     part_free(n->s, n->parts[0]);
+    kvs_arena_fini(&n->s->states);
     free(n->s);
     n->s = NULL;
     world_plugin("btree")->fini(n->index_self);

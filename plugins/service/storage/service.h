@@ -89,18 +89,7 @@ struct loop {
     uint32_t index;
     struct map *map;
     struct kvs_timer *upkeep;
-    uint32_t snapshots; /* in progress */
-    /* Candidates for the next snapshot (snapshots.c). pins: the partition with the oldest record
-     * that is not in a snapshot yet; the journal must keep all files since that record. due: of the
-     * partitions whose snapshot is due, the one with the oldest such record. */
-    struct part *due, *pins;
-    struct shrunk {
-        struct part *most;          /* the partition that is furthest below its peak */
-        uint64_t most_bytes, bytes; /* how far that one is, and all together */
-    } shrunk;
-    _Atomic uint64_t shrunk_shown; /* a copy of shrunk.bytes for other loops */
-    uint64_t pinned_ms;            /* time of this loop's oldest record that is not in a snapshot */
-    _Atomic uint64_t pinned_shown_ms; /* a copy of pinned_ms for other loops */
+    struct snapshots *snapshots;
     uint64_t forget_ms; /* responses from before this time are forgotten early (memory.c) */
     struct review {     /* has its caches give way between two upkeeps (caches.c) */
         struct kvs_task task;
@@ -114,13 +103,7 @@ struct loop {
     struct pauses { /* the current run of pauses of replicas that are being filled (filling.c) */
         uint64_t first_ns, last_ns;
     } pauses;
-    uint32_t pages;     /* that its rebuilds have asked for, and not stored yet (rebuild.c) */
-    uint64_t failed_ms; /* when a snapshot of this loop last failed; 0: never */
-    /* For requests to take a snapshot of every partition (snapshots.c). wish: number of the latest
-     * request; unsaved: partitions that still need a snapshot for it. */
-    uint32_t wish, unsaved;
-    _Atomic uint64_t saves_shown; /* wish << 32 | unsaved, for other loops to read */
-    _Atomic uint32_t save_failed; /* number of partitions whose snapshot failed */
+    uint32_t pages; /* that its rebuilds have asked for, and not stored yet (rebuild.c) */
     struct kvs_task drain;
     struct kvs_task work; /* long work, such as removing expired items, in slices */
     uint32_t work_posted;
@@ -184,24 +167,6 @@ struct disk {
     _Atomic uint64_t probed_ns; /* when it ended, until loop 0 has seen that */
 };
 
-#define USAGE_COUNT  9u
-#define USAGE_MEMORY USAGE_COUNT /* the series of a table: its counters, then this gauge */
-
-/* The counters of the tables (node/usage.h). */
-struct usages {
-    struct usage *current, *spare;                   /* lists; the first is sorted by table id */
-    struct kvs_metric_ref *others[USAGE_MEMORY + 1]; /* for tables without series of their own */
-};
-
-/* Rate and latency of reads or writes, and the counters from which they were computed. */
-struct flow {
-    uint64_t count, within[KVS_BUCKET_MAX];
-    uint64_t per_second, p50_us, p99_us;
-};
-
-struct map_wait;
-struct recovery;
-
 /* How far a server has come with its data, which it reads when it has its first map. */
 enum data_state { DATA_UNREAD, DATA_READING, DATA_UNUSABLE };
 struct fetch_share;
@@ -232,9 +197,6 @@ struct storage {
     _Atomic uint64_t evictions_stall_until_ns; /* see evictions_stall */
     _Atomic uint64_t full_at_ns;               /* see partition_conf */
     _Atomic uint64_t stored_at_ns;             /* see partition_conf */
-    uint64_t indexed_version;                  /* of the map whose indexes loop 0 has noted last */
-    uint64_t indexes_hash;                     /* of that note */
-    _Atomic uint32_t indexes_paused;           /* a pause was logged since then */
     int journal_was_full;                      /* at the last upkeep of loop 0 */
     _Atomic int64_t gets_room;                 /* what is left of GETS_SIZE_MAX */
     /* Requests that wait for a change. [0]: from clients; [1]: forwarded by other servers. */
@@ -252,10 +214,13 @@ struct storage {
     _Atomic uint32_t out_of_touch; /* the last request for a map reached no metadata server */
     /* This server hands over its leaderships: its disk is full, has failed or hangs. */
     _Atomic uint32_t resigning;
-    uint32_t has_crashed; /* R8: what was not synced may be lost; set by recovery */
-    uint32_t tried_count; /* length of `tried`; set by recovery */
-    char disk[20];        /* id of the data directory, set by recovery */
-    char cluster_id[64];  /* set before the first map is published */
+    _Atomic uint32_t is_stopping;         /* a shutdown has begun */
+    _Atomic uint32_t is_ahead;            /* R23: this process has found the metadata to be older */
+    _Atomic(const char *) out_of_contact; /* why it cannot serve (contact.c), or NULL */
+    uint32_t has_crashed;                 /* R8: what was not synced may be lost; set by recovery */
+    uint32_t tried_count;                 /* length of `tried`; set by recovery */
+    char disk[20];                        /* id of the data directory, set by recovery */
+    char cluster_id[64];                  /* set before the first map is published */
     /* Last node epoch whose confirmed writes are all on this disk (R8); 0: unknown. */
     uint64_t clean_epoch;
     /* Incarnations of this server that have tried to register since `clean_epoch`. */
@@ -270,48 +235,20 @@ struct storage {
     /* These members are used only on loop 0. */
     struct map *newest;
     uint64_t incarnation, node_epoch;
-    uint64_t role_epoch; /* R24: node_epoch once the clock is judged, until then 0 */
-    struct clock_link clock;
-    uint64_t heartbeat_sent_ns, heartbeat_ms;
-    uint32_t registered, registering, register_refused, watching, refreshing, stopped, leaving;
-    uint32_t removed;             /* an operator removed this server from the cluster */
-    uint32_t whole;               /* request a complete map next time instead of the changes */
-    _Atomic uint32_t is_stopping; /* a shutdown has begun; for all loops */
-    uint32_t may_leave;           /* the session has ended, and all other servers know it */
-    uint64_t heard_ns;            /* time of the last response to a heartbeat */
-    uint64_t leased_ns; /* when it last got a lease, or turned to another metadata server for one */
-    uint64_t unmapped_log_ns; /* when to log that it has no first map; 0: no call has failed */
-    _Atomic(const char *) out_of_contact; /* why it cannot serve (contact.c), or NULL */
-    struct pings *pings;                  /* NULL until the metadata leader first asks for them */
-    uint32_t wants_pings, others_stall;   /* from the response to the last heartbeat */
+    uint32_t stopped; /* the session has ended for a shutdown, and nothing may begin */
     struct disk disk_time;
-    struct flow reads, writes;
-    struct usages usages;
-    uint64_t flows_ns;         /* when the counters of `reads` and `writes` were last read */
-    struct kvs_call about;     /* the current call to the host; cb is NULL if there is none */
-    char configuration[64];    /* version of the settings from the config server, or "" */
-    _Atomic uint32_t is_ahead; /* R23: this process has found the metadata to be older */
-    uint32_t has_offered, offer_is_wanted; /* R25 */
-    uint32_t register_tries;
-    uint32_t secret_is_wrong; /* the metadata service has refused the last call for that reason */
     uint64_t forgetting_told_ns; /* when the log last said that responses are forgotten early */
-    /* Changes of an ISR that are waiting to be sent, and the last of them. */
-    struct alter *alters, *alters_last;
-    uint32_t alter_busy;
-    uint32_t alter_refusal; /* the status with which the last call was refused; or 0 */
-    /* waits: requests that wait for the map being fetched; waits_late: requests that wait for the
-     * map after that one. */
-    struct map_wait *waits, *waits_late;
-    struct kvs_timer *heartbeat, *begin_timer, *watch_timer;
-    uint32_t heartbeat_busy;
-    struct recovery *recovery;
 
-    struct kvs_task leave_task;
-    struct kvs_timer *leave_timer;
-    uint64_t leave_until_ns;
-    _Atomic uint32_t drain_left;
-    void (*drain_done)(void *arg);
-    void *drain_arg;
+    /* Each of these is defined where it is used, and allocated in `states`. */
+    struct kvs_arena states;
+    struct session *session;
+    struct map_watch *watch;
+    struct alters *alters;
+    struct builds *builds;
+    struct figures *figures;
+    struct usages *usages;
+    struct pings *pings; /* NULL until the metadata leader first asks for them */
+    struct drain *drain;
 
     /* When a backup last requested a page, by table id modulo 64 (backup.c). */
     _Atomic uint64_t pages_asked_ms[64];

@@ -18,10 +18,6 @@
 /* A full disk is reported for this long, unless a write succeeds. */
 #define FULL_TOLD_NS UINT64_C(60000000000)
 #define WORK_MAX     200u /* maximum number of items to delete or index at a time */
-/* How long handing over leaderships may take during a shutdown (R13). */
-#define LEAVE_MS       10000u
-#define LEAVE_QUIET_MS 3000u /* a shorter limit, if the metadata service does not respond */
-#define LEAVE_TICK_MS  50u
 
 const struct kvs_mem_tag storage_service = {"storage.service"};
 
@@ -63,10 +59,18 @@ static const struct kvs_opt options[] = {
 
 /* ---- closing --------------------------------------------------------------------------------- */
 
+struct drain {
+    struct storage *svc;
+    struct kvs_task leave;
+    _Atomic uint32_t left; /* loops and partitions that still have work in progress */
+    void (*done)(void *arg);
+    void *arg;
+};
+
 static void drain_one(struct storage *s)
 {
-    if (atomic_fetch_sub_explicit(&s->drain_left, 1, memory_order_acq_rel) == 1) {
-        s->drain_done(s->drain_arg);
+    if (atomic_fetch_sub_explicit(&s->drain->left, 1, memory_order_acq_rel) == 1) {
+        s->drain->done(s->drain->arg);
     }
 }
 
@@ -186,14 +190,14 @@ static void upkeep_part(struct loop *l, const struct table *t, struct part *part
     lead_upkeep(part, now_ns);
     waits_add(&sum->waits, part, now_ns);
     sum->alone += part->lead != NULL && part->lead->is_alone;
-    if (part->has_diverged && sum->diverged_count < DIVERGED_MAX) {
+    if (part->health == HEALTH_DIVERGED && sum->diverged_count < DIVERGED_MAX) {
         sum->diverged[sum->diverged_count++] = part->stream;
     }
     probation_upkeep(part, now_ns);
     repair_look(part);
     rebuild_look(part);
     sum->has_builds |= indexes_are_due(part);
-    if (part->rebuild != NULL || part->repair != REPAIR_NONE) {
+    if (!part_is_kept_up(part)) {
         return;
     }
     if (part->role == ROLE_LEADER || part->role == ROLE_ALONE) {
@@ -305,12 +309,12 @@ static int storage_init(const struct kvs_host *host, const void *conf, void **re
         s->loops[i].index = i;
         sealer_init(&s->loops[i].sealer, host, i, &s->sealers);
         s->loops[i].work.run = on_work;
-        s->loops[i].pinned_ms = UINT64_MAX;
-        atomic_init(&s->loops[i].pinned_shown_ms, UINT64_MAX);
     }
     atomic_init(&s->gets_room, GETS_SIZE_MAX);
     s->part_ends = backup_end;
     s->alter = alter_take;
+    states_init(s);
+    s->drain = kvs_arena_xcalloc(&s->states, sizeof *s->drain);
     memory_begin(s);
     figures_begin(s);
     host->ready_set(host->ctx, "data", 0, "waiting for the metadata service");
@@ -390,7 +394,6 @@ static void drain_loop(struct kvs_task *task)
     fetch_end(l);
     admit_wake(l);
     if (l->index == 0) {
-        s->leaving = 0;
         session_end(s);
         map_wake(s);
     }
@@ -400,7 +403,7 @@ static void drain_loop(struct kvs_task *task)
 
         for (uint32_t k = 0; k < t->partition_count; k++) {
             if (t->parts[k] != NULL && loop_of(s, t->id, k) == l->index && !t->parts[k]->closed) {
-                (void)atomic_fetch_add_explicit(&s->drain_left, 1, memory_order_relaxed);
+                (void)atomic_fetch_add_explicit(&s->drain->left, 1, memory_order_relaxed);
                 part_close(t->parts[k], on_drained);
             }
         }
@@ -416,57 +419,9 @@ static void drain_begin(struct storage *s)
     }
 }
 
-/* Called regularly during a shutdown. R13: this server first hands over its leaderships, and serves
- * requests until the other servers know the new leaders. If it stopped earlier, new leaders would
- * wait for its acknowledgements. */
-static void on_leave_tick(void *arg)
-{
-    struct storage *s = arg;
-    uint64_t now = kvs_mono_ns(s->host);
-
-    if (!s->may_leave && s->registered && now < s->leave_until_ns &&
-        now - s->heard_ns < LEAVE_QUIET_MS * UINT64_C(1000000)) {
-        session_heartbeat(s);
-        return;
-    }
-    s->host->timer_stop(s->host->ctx, s->leave_timer);
-    s->leave_timer = NULL;
-    s->stopped = 1;
-    drain_begin(s);
-}
-
-/* Whether this server has a replica of a partition that another one has, too. */
-static int shares_partition(const struct map *m)
-{
-    for (uint32_t i = 0; i < m->table_count; i++) {
-        for (uint32_t k = 0; k < m->tables[i]->partition_count; k++) {
-            const struct placement *pl = &m->tables[i]->placements[k];
-
-            if (pl->replica_count > 1 && placement_has(pl, m->me)) {
-                return 1;
-            }
-        }
-    }
-    return 0;
-}
-
 static void leave(struct kvs_task *task)
 {
-    struct storage *s = KVS_CONTAINER_OF(task, struct storage, leave_task);
-
-    /* A server of a cluster has leaderships to hand over, or leaders that wait for it. Others stop
-     * immediately. */
-    if (s->registered && (s->conf->metadata.count > 0 || shares_partition(s->newest))) {
-        s->leaving = 1;
-        s->heard_ns = kvs_mono_ns(s->host);
-        s->leave_until_ns = s->heard_ns + LEAVE_MS * UINT64_C(1000000);
-        s->leave_timer =
-            s->host->timer_start(s->host->ctx, LEAVE_TICK_MS, LEAVE_TICK_MS, on_leave_tick, s);
-        session_heartbeat(s);
-    } else {
-        s->stopped = 1;
-        drain_begin(s);
-    }
+    departure_begin(KVS_CONTAINER_OF(task, struct drain, leave)->svc, drain_begin);
 }
 
 static void storage_drain(void *self, void (*done)(void *arg), void *arg)
@@ -474,11 +429,12 @@ static void storage_drain(void *self, void (*done)(void *arg), void *arg)
     struct storage *s = self;
 
     atomic_store_explicit(&s->is_stopping, 1, memory_order_relaxed);
-    s->drain_done = done;
-    s->drain_arg = arg;
-    atomic_store_explicit(&s->drain_left, s->host->loop_count, memory_order_relaxed);
-    s->leave_task.run = leave;
-    kvs_post(s->host, 0, &s->leave_task);
+    s->drain->svc = s;
+    s->drain->done = done;
+    s->drain->arg = arg;
+    atomic_store_explicit(&s->drain->left, s->host->loop_count, memory_order_relaxed);
+    s->drain->leave.run = leave;
+    kvs_post(s->host, 0, &s->drain->leave);
 }
 
 static void stop_on_loop(void *arg)
@@ -490,7 +446,6 @@ static void stop_on_loop(void *arg)
     fetch_end(l);
     if (l->index == 0) {
         s->stopped = 1;
-        kvs_timer_end(s->host, &s->leave_timer);
         session_end(s);
     }
     kvs_timer_end(s->host, &l->upkeep);
@@ -531,7 +486,7 @@ static void storage_fini(void *self)
     json_decref(s->damaged);
     json_decref(s->offer);
     usage_fini(s);
-    ping_fini(s);
+    kvs_arena_fini(&s->states);
     /* Frees the queue if the service was never started. */
     s->host->queue_free(s->host->ctx, s->queue);
     kvs_free(s->host, &storage_service, s, sizeof *s);

@@ -62,7 +62,7 @@ int main(int argc, char **argv)
     (void)replica_put(&w, 0, "c", kvs_slice_str("{\"color\":\"blue\",\"stats\":{\"n\":2}}"), 0);
     (void)replica_put(&w, 0, "a", kvs_slice(NULL, 0), 0);
     listen("replica.fetch", "fetch/request", "fetch/answer");
-    replica_part(&w, 2)->lost = 1;
+    part_health_move(replica_part(&w, 2), HEALTH_LOST);
     replica_upkeep(&w, 2);
     listen("replica.snapshot", "rebuild/request", "rebuild/answer");
     replica_world_close(&w);

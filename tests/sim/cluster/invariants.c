@@ -146,8 +146,8 @@ static const struct part *replica_on(const struct node *n, uint64_t stream)
     for (uint32_t i = 0; m != NULL && i < m->table_count; i++) {
         const struct part *part = m->tables[i]->id == table ? m->tables[i]->parts[number] : NULL;
 
-        if (part != NULL && !part->closed && !part->waits && !part->lost && part->rebuild == NULL &&
-            part->repair == REPAIR_NONE && partition_readable(part->partition)) {
+        if (part != NULL && !part->closed && !part->waits && !part_is_lost(part) &&
+            !part_is_damaged(part) && partition_readable(part->partition)) {
             return part;
         }
     }

@@ -137,7 +137,7 @@ static void rebuild_until(uint32_t pages, void (*meanwhile)(void))
     struct journal *j = &w.node[2].journal;
 
     replica_settle(&w);
-    assert_true(replica_part(&w, 2)->lost);
+    assert_true(part_is_lost(replica_part(&w, 2)));
     replica_upkeep(&w, 2);
     assert_non_null(replica_part(&w, 2)->rebuild);
     for (uint32_t i = 0; pages == WHOLE ? !j->has_kept || j->reset_count == 0
@@ -269,7 +269,7 @@ static void test_rebuild__leader_lacks_committed__only_after_unclean_election(vo
     replica_maps(&w);
     assert_false(replica_heal(&w));
     for (uint32_t i = 1; i < REPLICAS; i++) {
-        assert_true(replica_part(&w, i)->has_diverged);
+        assert_true(replica_part(&w, i)->health == HEALTH_DIVERGED);
         assert_true(replica_has(&w, i, "key", "kept"));
         w.node[i].placement.unclean_epoch = w.leader_epoch + 1;
     }
@@ -293,7 +293,7 @@ static void test_rebuild__leader_changes__begins_again(void **state)
     replica_elect(&w, 1);
     replica_maps(&w);
     replica_settle(&w);
-    assert_true(replica_part(&w, 2)->lost);
+    assert_true(part_is_lost(replica_part(&w, 2)));
     fill(100, 10, "by another leader");
     heals(2);
 }
@@ -315,7 +315,7 @@ static void test_rebuild__leader_changes_at_the_end__follows_the_new_one(void **
     replica_elect(&w, 1);
     replica_maps(&w);
     replica_settle(&w);
-    assert_false(replica_part(&w, 2)->lost);
+    assert_false(part_is_lost(replica_part(&w, 2)));
     assert_int_equal(partition_role(replica_partition(&w, 2)), PARTITION_FOLLOWER);
     assert_int_equal(partition_leo(replica_partition(&w, 2)),
                      partition_leo(replica_partition(&w, 1)));
@@ -338,7 +338,7 @@ static void lose_one(void)
 {
     fill(0, 20, "few");
     replica_settle(&w);
-    replica_part(&w, 2)->lost = 1;
+    part_health_move(replica_part(&w, 2), HEALTH_LOST);
     replica_fence(&w, 2);
     w.fenced = 0;
     replica_maps(&w);
@@ -474,7 +474,7 @@ static void test_rebuild__disk_full__begins_again(void **state)
         replica_time(&w, 500);
     }
     assert_true(w.node[2].journal.reset_count > 2);
-    assert_true(replica_part(&w, 2)->lost);
+    assert_true(part_is_lost(replica_part(&w, 2)));
     assert_false(w.node[2].journal.is_writing);
     w.node[2].journal.fail_snapshot = 0;
     assert_true(replica_heal(&w));

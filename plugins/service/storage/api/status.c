@@ -66,7 +66,7 @@ static void answer(struct gather *g)
 static const char *state_of(const struct part *part, const struct partition_stats *st)
 {
     return st->failed != 0                        ? "failed"
-           : part->lost || part->waits            ? "rebuilding"
+           : part_is_lost(part) || part->waits    ? "rebuilding"
            : !partition_readable(part->partition) ? "catching_up"
                                                   : "online";
 }
@@ -102,7 +102,7 @@ static void put_damage(struct kvs_buf *b, const struct part *part)
 {
     const struct loss *loss = partition_loss(part->partition);
 
-    kvs_buf_append_str(b, part->repair == REPAIR_NONE ? "" : ",\"damaged\":true");
+    kvs_buf_append_str(b, !part_is_damaged(part) ? "" : ",\"damaged\":true");
     if (loss == NULL) {
         return;
     }
@@ -158,7 +158,7 @@ static int digest_step(struct piece *pc, const struct part *part, char text[24])
     if (!w->begun) {
         pc->renewed = part->renewed;
     }
-    if (pc->renewed == part->renewed && part->rebuild == NULL &&
+    if (pc->renewed == part->renewed && part->health != HEALTH_COPYING &&
         !part->svc->loops[part->loop].ending) {
         rc = partition_digest_step(part->partition, w, DIGEST_SLICE);
     }

@@ -7,6 +7,12 @@
 /* With the longest ids and lists, so many changes still fit into an entry of the consensus log. */
 #define CHANGES_MAX 500u
 
+struct alters {
+    struct alter *first, *last; /* those that wait to be sent */
+    uint32_t is_busy;
+    uint32_t refusal; /* the status with which the last call was refused; or 0 */
+};
+
 static void alters_send(struct storage *s);
 
 static uint32_t number_at(const json_t *o, const char *name)
@@ -41,13 +47,13 @@ static void tell_refused(struct storage *s, const struct kvs_call *call)
         call->status >= 400 && call->status < 500 && call->status != 409 ? call->status : 0;
     struct kvs_problem_seen problem;
 
-    if (status != 0 && status != s->alter_refusal) {
+    if (status != 0 && status != s->alters->refusal) {
         kvs_problem_read(call->reply, &problem);
         KVS_LOG(s->host, KVS_LOG_ERROR, "isr_change_refused",
                 "status=%u why='%s' effect='replicas stay out of sync' retrying=true", status,
                 problem.detail);
     }
-    s->alter_refusal = status;
+    s->alters->refusal = status;
 }
 
 static void on_altered(struct storage *s, struct ask *ask, int rc)
@@ -57,7 +63,7 @@ static void on_altered(struct storage *s, struct ask *ask, int rc)
     const json_t *results = json_object_get(root, "results");
     size_t i = 0;
 
-    s->alter_busy = 0;
+    s->alters->is_busy = 0;
     tell_refused(s, &ask->call);
     for (; a != NULL; a = next) {
         next = a->next;
@@ -96,17 +102,17 @@ static json_t *alters_json(struct storage *s, const struct alter *a)
 /* Sends the oldest waiting changes in one call, unless a call is still in progress. */
 static void alters_send(struct storage *s)
 {
-    struct alter *a = s->alters, *last = a;
+    struct alter *a = s->alters->first, *last = a;
 
-    if (a == NULL || s->alter_busy) {
+    if (a == NULL || s->alters->is_busy) {
         return;
     }
     for (uint32_t n = 1; n < CHANGES_MAX && last->next != NULL; n++) {
         last = last->next;
     }
-    s->alters = last->next;
+    s->alters->first = last->next;
     last->next = NULL;
-    s->alter_busy = 1;
+    s->alters->is_busy = 1;
     if (s->stopped ||
         session_ask_with(s, "partitions.alter", alters_json(s, a), a, on_altered) != 0) {
         struct ask none = {.svc = s, .arg = a};
@@ -121,7 +127,12 @@ void alter_take(struct kvs_task *task)
     struct storage *s = a->svc;
 
     a->next = NULL;
-    *(s->alters == NULL ? &s->alters : &s->alters_last->next) = a;
-    s->alters_last = a;
+    *(s->alters->first == NULL ? &s->alters->first : &s->alters->last->next) = a;
+    s->alters->last = a;
     alters_send(s);
+}
+
+void alter_init(struct storage *s)
+{
+    s->alters = kvs_arena_xcalloc(&s->states, sizeof *s->alters);
 }

@@ -5,7 +5,7 @@
  * /readyz is for load balancers, so it fails only if another server would do better. Without the
  * metadata service, a server goes on serving as long as its followers stay with it. If they have
  * left, it has been replaced, and cannot learn by whom. */
-#include "node/node.h"
+#include "node/session.h"
 
 json_t *contact_marked(const struct storage *s, enum mark_kind kind)
 {
@@ -31,7 +31,8 @@ static int is_replaced(const struct storage *s, uint64_t now_ns)
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
         alone += atomic_load_explicit(&s->sums[i].alone, memory_order_relaxed);
     }
-    return alone > 0 && now_ns - s->heard_ns > s->newest->settings.timing.session_ms * 1000000u;
+    return alone > 0 &&
+           now_ns - s->session->heard_ns > s->newest->settings.timing.session_ms * 1000000u;
 }
 
 /* Whether it cannot reach most of the other servers. Of two servers, neither is the better one. */

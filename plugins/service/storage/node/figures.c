@@ -70,8 +70,23 @@ static const struct kvs_metric METRICS[STORAGE_METRIC_COUNT] = {
                    "close to the duration of a write."),
 };
 
+/* Rate and latency of reads or writes, and the counters from which they were computed. */
+struct flow {
+    uint64_t count, within[KVS_BUCKET_MAX];
+    uint64_t per_second, p50_us, p99_us;
+};
+
+/* Used only on loop 0. */
+struct figures {
+    struct flow reads, writes;
+    uint64_t flows_ns;      /* when their counters were last read */
+    struct kvs_call about;  /* the current call to the host; cb is NULL if there is none */
+    char configuration[64]; /* version of the settings from the config server, or "" */
+};
+
 void figures_begin(struct storage *s)
 {
+    s->figures = kvs_arena_xcalloc(&s->states, sizeof *s->figures);
     for (uint32_t i = 0; i < STORAGE_METRIC_COUNT; i++) {
         s->metrics[i] = s->host->metric(s->host->ctx, &METRICS[i], "");
     }
@@ -179,11 +194,11 @@ static void look(const struct kvs_host *host, const char *const *methods, struct
 
 static void on_version(struct kvs_call *call, int rc)
 {
-    struct storage *s = KVS_CONTAINER_OF(call, struct storage, about);
+    struct figures *f = KVS_CONTAINER_OF(call, struct figures, about);
 
-    kvs_configuration_of(rc != 0 ? kvs_slice(NULL, 0) : call->reply, s->configuration,
-                         sizeof s->configuration);
-    s->about.cb = NULL;
+    kvs_configuration_of(rc != 0 ? kvs_slice(NULL, 0) : call->reply, f->configuration,
+                         sizeof f->configuration);
+    f->about.cb = NULL;
 }
 
 /* Asks the host which version of the settings from a config server is active, to report it with the
@@ -192,12 +207,13 @@ static void ask_version(struct storage *s)
 {
     struct kvs_error err;
 
-    if (s->about.cb != NULL) {
+    if (s->figures->about.cb != NULL) {
         return;
     }
-    s->about = (struct kvs_call){.method = "host.version", .timeout_ms = 1000, .cb = on_version};
-    if (s->host->call(s->host->ctx, &s->about, &err) != 0) {
-        s->about.cb = NULL;
+    s->figures->about =
+        (struct kvs_call){.method = "host.version", .timeout_ms = 1000, .cb = on_version};
+    if (s->host->call(s->host->ctx, &s->figures->about, &err) != 0) {
+        s->figures->about.cb = NULL;
     }
 }
 
@@ -245,24 +261,25 @@ json_t *figures(struct storage *s)
         ids_gather(&diverged, s->sums[i].diverged, DIVERGED_MAX);
         ids_gather(&crowded, s->sums[i].crowded, CROWDED_MAX);
     }
-    if (now - s->flows_ns >= FLOW_NS) {
-        look(host, READS, &s->reads, now - s->flows_ns);
-        look(host, WRITES, &s->writes, now - s->flows_ns);
-        s->flows_ns = now;
+    if (now - s->figures->flows_ns >= FLOW_NS) {
+        look(host, READS, &s->figures->reads, now - s->figures->flows_ns);
+        look(host, WRITES, &s->figures->writes, now - s->figures->flows_ns);
+        s->figures->flows_ns = now;
         ask_version(s);
     }
     return json_pack(
         "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
         "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*}",
-        "version", host->version, "configuration", s->configuration, "items", (json_int_t)items, "bytes", (json_int_t)bytes,
-        "memory_bytes", (json_int_t)memory.used, "memory_limit_bytes",
-        (json_int_t)account_limit(&s->account), "evictable_bytes",
+        "version", host->version, "configuration", s->figures->configuration, "items",
+        (json_int_t)items, "bytes", (json_int_t)bytes, "memory_bytes", (json_int_t)memory.used,
+        "memory_limit_bytes", (json_int_t)account_limit(&s->account), "evictable_bytes",
         (json_int_t)(memory.is_full ? 0 : memory.evictable), "full_partitions", (json_int_t)full,
-        "behind", (json_int_t)behind, "reads_per_second", (json_int_t)s->reads.per_second,
-        "writes_per_second", (json_int_t)s->writes.per_second, "read_p50_us",
-        (json_int_t)s->reads.p50_us, "read_p99_us", (json_int_t)s->reads.p99_us, "write_p50_us",
-        (json_int_t)s->writes.p50_us, "write_p99_us", (json_int_t)s->writes.p99_us, "sync_us",
-        (json_int_t)s->disk_time.sync_us, "cut_from", contact_marked(s, MARK_CUT), "slow",
-        contact_marked(s, MARK_SLOW), "wait_us", (json_int_t)wait_us(s), "ping_us",
-        (json_int_t)ping_us(s), "diverged", diverged, "crowded", crowded);
+        "behind", (json_int_t)behind, "reads_per_second", (json_int_t)s->figures->reads.per_second,
+        "writes_per_second", (json_int_t)s->figures->writes.per_second, "read_p50_us",
+        (json_int_t)s->figures->reads.p50_us, "read_p99_us", (json_int_t)s->figures->reads.p99_us,
+        "write_p50_us", (json_int_t)s->figures->writes.p50_us, "write_p99_us",
+        (json_int_t)s->figures->writes.p99_us, "sync_us", (json_int_t)s->disk_time.sync_us,
+        "cut_from", contact_marked(s, MARK_CUT), "slow", contact_marked(s, MARK_SLOW), "wait_us",
+        (json_int_t)wait_us(s), "ping_us", (json_int_t)ping_us(s), "diverged", diverged, "crowded",
+        crowded);
 }

@@ -16,6 +16,16 @@
 #define HASH_FACTOR   UINT64_C(0x9e3779b97f4a7c15)
 #define STEP_COUNT    8u /* items that are indexed between two looks at the memory */
 
+struct builds {
+    uint64_t version, hash; /* of the map whose indexes loop 0 has noted last, and of that note */
+    _Atomic uint32_t is_paused; /* a pause was logged since then */
+};
+
+void indexes_init(struct storage *s)
+{
+    s->builds = kvs_arena_xcalloc(&s->states, sizeof *s->builds);
+}
+
 /* ---- builds ---------------------------------------------------------------------------------- */
 
 int indexes_are_due(const struct part *part)
@@ -37,7 +47,7 @@ int indexes_work(struct part *part, uint32_t max)
     for (uint32_t count = 0; has_more && count < max; count += STEP_COUNT) {
         enum verdict verdict = account_ask(&s->account, FOR_INDEX, 0);
 
-        if (verdict == REFUSED && atomic_exchange(&s->indexes_paused, 1) == 0) {
+        if (verdict == REFUSED && atomic_exchange(&s->builds->is_paused, 1) == 0) {
             KVS_LOG(s->host, KVS_LOG_WARN, "index_paused",
                     "why='the server has reached its memory_limit' hint='%s'",
                     "drop the new index, delete items, or raise the limit");
@@ -87,11 +97,11 @@ static void note_write(struct storage *s, const struct map *m)
             hash = (hash * HASH_FACTOR + t->id) * HASH_FACTOR + highest;
         }
     }
-    if (hash == s->indexes_hash) {
+    if (hash == s->builds->hash) {
         kvs_free(s->host, &storage_service, n, sizeof *n);
         return;
     }
-    s->indexes_hash = hash;
+    s->builds->hash = hash;
     n->work = (struct kvs_work){.run = note_run, .reply_loop = KVS_LOOP_NONE};
     n->svc = s;
     n->len = kvs_written(&w);
@@ -106,7 +116,7 @@ void indexes_look(struct loop *l, int are_due)
         return;
     }
     atomic_store(&s->sums[l->index].indexed_version, are_due ? 0 : l->map->version);
-    if (l->index != 0 || s->stopped || s->indexed_version == l->map->version) {
+    if (l->index != 0 || s->stopped || s->builds->version == l->map->version) {
         return;
     }
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
@@ -114,8 +124,8 @@ void indexes_look(struct loop *l, int are_due)
             return;
         }
     }
-    s->indexed_version = l->map->version;
-    atomic_store(&s->indexes_paused, 0);
+    s->builds->version = l->map->version;
+    atomic_store(&s->builds->is_paused, 0);
     note_write(s, l->map);
 }
 

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "kvs/files.h"
-#include "node/node.h"
+#include "node/session.h"
 
 #define FILE_NAME     "cluster-map"
 #define SUM_SIZE      9u
@@ -154,7 +154,7 @@ static void on_offered(struct storage *s, struct ask *a, int rc)
 {
     json_t *reply = rc == 0 ? json_loadb(a->call.reply.ptr, a->call.reply.len, 0, NULL) : NULL;
 
-    s->offer_is_wanted = json_is_true(json_object_get(reply, "wanted"));
+    s->session->offer_is_wanted = json_is_true(json_object_get(reply, "wanted"));
     json_decref(reply);
 }
 
@@ -163,10 +163,10 @@ void map_file_offer(struct storage *s)
     json_t *body = s->stopped ? NULL : json_copy(s->offer);
 
     if (body != NULL) {
-        if (!s->offer_is_wanted) {
+        if (!s->session->offer_is_wanted) {
             (void)json_object_del(body, "map");
         }
-        s->offer_is_wanted = 0;
+        s->session->offer_is_wanted = 0;
         (void)session_ask(s, "nodes.offer", body, on_offered);
     }
 }

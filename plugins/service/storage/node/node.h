@@ -24,6 +24,7 @@ struct ask {
 
 /* ---- session.c ------------------------------------------------------------------------------- */
 
+void session_init(struct storage *s);
 /* Takes the next step towards a session: fetches the first map, recovers the data, or registers. On
  * loop 0. */
 void session_begin(struct storage *s);
@@ -42,12 +43,17 @@ void session_heartbeat(struct storage *s);
 int session_ask(struct storage *s, const char *method, json_t *take_body,
                 void (*fn)(struct storage *s, struct ask *a, int rc));
 /* Requests the map as soon as it is newer than version `after`. Waits for at most wait_ms. Only the
- * changes are sent, unless s->whole is set. */
+ * changes are sent, unless the last ones could not be applied. */
 int session_watch(struct storage *s, uint64_t after, uint32_t wait_ms,
                   void (*fn)(struct storage *s, struct ask *a, int rc));
 /* Like session_ask, with an argument for fn (ask.arg). */
 int session_ask_with(struct storage *s, const char *method, json_t *take_body, void *arg,
                      void (*fn)(struct storage *s, struct ask *a, int rc));
+
+/* ---- departure.c ----------------------------------------------------------------------------- */
+
+/* Hands over the leaderships, sets s->stopped, and calls `done`. On loop 0. */
+void departure_begin(struct storage *s, void (*done)(struct storage *s));
 
 /* ---- notes.c --------------------------------------------------------------------------------- */
 
@@ -90,12 +96,15 @@ int aside_copy(struct storage *s, uint64_t version, struct kvs_error *err);
 
 /* ---- alter.c --------------------------------------------------------------------------------- */
 
+void alter_init(struct storage *s);
 /* Asks the metadata service to change the ISR of a partition that this server leads. The task is
  * struct alter. On loop 0. */
 void alter_take(struct kvs_task *task);
 
 /* ---- watch.c --------------------------------------------------------------------------------- */
 
+void map_watch_init(struct storage *s);
+void map_watch_end(struct storage *s); /* stops its timer */
 /* Fetches the first map, then starts recovery. If it returns an error, no call was made. On loop
  * 0. */
 int map_first(struct storage *s);
@@ -159,6 +168,7 @@ void caches_review(void *svc);
 
 /* ---- indexes.c ------------------------------------------------------------------------------- */
 
+void indexes_init(struct storage *s);
 /* Whether an index of this replica is not complete. */
 int indexes_are_due(const struct part *part);
 /* Like partition_build_step, but returns 0 while the server has no room. */
@@ -181,7 +191,6 @@ json_t *contact_marked(const struct storage *s, enum mark_kind kind);
 
 void ping_look(struct storage *s, uint64_t now_ns); /* called like disk_look */
 uint64_t ping_us(const struct storage *s);          /* the shorter of two round trips; 0: unknown */
-void ping_fini(struct storage *s);
 
 /* ---- figures.c ------------------------------------------------------------------------------- */
 
@@ -198,5 +207,19 @@ void figures_not_indexed(struct storage *s);
 void figures_changes_sent(struct storage *s, uint32_t count, uint64_t oldest_ms);
 /* Counts a client that has to start again, because the changes it needs were deleted. */
 void figures_changes_gone(struct storage *s);
+
+/* ---- all of them ----------------------------------------------------------------------------- */
+
+/* Gives each file the state that only it knows. kvs_arena_fini(&s->states) frees all. */
+static inline void states_init(struct storage *s)
+{
+    kvs_arena_init(&s->states, s->host, NULL, 0);
+    session_init(s);
+    map_watch_init(s);
+    alter_init(s);
+    indexes_init(s);
+    usage_init(s);
+    snapshots_init(s);
+}
 
 #endif

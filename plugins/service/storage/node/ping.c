@@ -6,7 +6,7 @@
  * that. To find out, the metadata leader has every server send empty fetches to the next two. */
 #include <stdio.h>
 
-#include "node/node.h"
+#include "node/session.h"
 #include "replica/channel.h"
 
 #define PEERS 2u
@@ -54,10 +54,11 @@ void ping_look(struct storage *s, uint64_t now_ns)
     const struct map *m = s->newest;
     uint32_t count = 0;
 
-    if (s->wants_pings && s->pings == NULL) {
-        s->pings = kvs_xcalloc(s->host, &storage_service, sizeof *s->pings);
+    if (s->session->wants_pings && s->pings == NULL) {
+        s->pings = kvs_arena_xcalloc(&s->states, sizeof *s->pings);
     }
-    for (uint32_t i = 1; s->wants_pings && m->me >= 0 && i < m->node_count && count < PEERS; i++) {
+    for (uint32_t i = 1;
+         s->session->wants_pings && m->me >= 0 && i < m->node_count && count < PEERS; i++) {
         const struct map_node *n = &m->nodes[((uint32_t)m->me + i) % m->node_count];
 
         if (n->active) {
@@ -72,11 +73,4 @@ void ping_look(struct storage *s, uint64_t now_ns)
 uint64_t ping_us(const struct storage *s)
 {
     return s->pings == NULL ? 0 : timing_at_most(s->pings->to[0].us, s->pings->to[1].us);
-}
-
-void ping_fini(struct storage *s)
-{
-    if (s->pings != NULL) {
-        kvs_free(s->host, &storage_service, s->pings, sizeof *s->pings);
-    }
 }

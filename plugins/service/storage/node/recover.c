@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "engine/replay.h"
-#include "node/node.h"
+#include "node/session.h"
 
 #define ROOM_MS   5000u /* how often to check whether a full disk has free space again */
 #define AHEAD_MS  500u  /* how often to check whether the metadata is still too old, or foreign */
@@ -164,7 +164,7 @@ static int on_damaged(void *arg, uint64_t stream, const char *why, struct kvs_er
             t->placements[part->number].replica_count > 1
                 ? "this replica is repaired from its leader"
                 : "the partition serves nothing; see kvsctl cluster status");
-    part->repair = REPAIR_CUT;
+    part_health_move(part, HEALTH_DAMAGED);
     part->stale = 1;
     partition_damage(part->partition);
     return 0;
@@ -183,7 +183,7 @@ static int part_finish(struct recovery *v, struct part *part)
         rc = on_damaged(v, part->stream, why.msg, &v->err);
         rc = rc != 0 ? rc : partition_recover_finish(part->partition, &v->err);
     }
-    if (part->repair != REPAIR_NONE) {
+    if (part_is_damaged(part)) {
         s->damaged = s->damaged == NULL ? json_array() : s->damaged;
         if (json_array_size(s->damaged) == NAMED_MAX ||
             json_array_append_new(s->damaged, json_integer((json_int_t)part->stream)) != 0) {
@@ -261,6 +261,12 @@ static void recover_run(struct kvs_work *work)
     kvs_buf_fini(&streams);
 }
 
+static void retry_after(struct storage *s, uint64_t ms)
+{
+    session_move(s, SESSION_UNMAPPED);
+    session_begin_soon(s, ms);
+}
+
 static void recover_failed(struct recovery *v)
 {
     struct storage *s = v->svc;
@@ -273,21 +279,21 @@ static void recover_failed(struct recovery *v)
     orphans_free(s);
     if (v->rc == KVS_ESTATE && !v->reading) {
         seen_tell(s, v->err.msg);
-        session_begin_soon(s, AHEAD_MS);
+        retry_after(s, AHEAD_MS);
         return;
     }
-    if (!is_foreign || !s->has_offered) {
+    if (!is_foreign || !s->session->has_offered) {
         KVS_LOG(s->host, KVS_LOG_ERROR, "recovery_failed",
                 "error='%s' effect='this server serves no data'", v->err.msg);
     }
     if (is_foreign) {
-        s->has_offered = 1;
+        s->session->has_offered = 1;
         map_file_offer(s);
-        session_begin_soon(s, AHEAD_MS);
+        retry_after(s, AHEAD_MS);
     } else if (v->rc == KVS_ENOSPC && !v->reading) { /* the first start on a full disk: try again */
-        session_begin_soon(s, ROOM_MS);
+        retry_after(s, ROOM_MS);
     } else {
-        s->stopped = 1; /* the server keeps running but does not join the cluster */
+        session_move(s, SESSION_UNUSABLE);
     }
 }
 
@@ -297,7 +303,6 @@ static void recover_done(struct kvs_work *work)
     struct storage *s = v->svc;
     const struct kvs_recover_report *r = &v->report;
 
-    s->recovery = NULL;
     if (v->rc != 0) {
         recover_failed(v);
     } else {
@@ -325,6 +330,6 @@ void recover_begin(struct storage *s, struct map *m, void (*done)(struct storage
     v->work.run = recover_run;
     v->work.done = recover_done;
     v->work.reply_loop = 0;
-    s->recovery = v;
+    session_move(s, SESSION_RECOVERING);
     s->host->queue_submit(s->host->ctx, s->queue, &v->work);
 }

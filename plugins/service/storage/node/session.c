@@ -19,7 +19,7 @@
 
 #include "kvs/levels.h"
 #include "kvs/transport.h"
-#include "node/node.h"
+#include "node/session.h"
 
 /* Number of attempts, 5 ms apart, to get this server's own addresses. They are missing at first,
  * because transports start after services. */
@@ -35,6 +35,30 @@
 
 static void on_registered(struct storage *s, struct ask *a, int rc);
 static void heartbeat(void *arg);
+
+void session_init(struct storage *s)
+{
+    s->session = kvs_arena_xcalloc(&s->states, sizeof *s->session);
+}
+
+void session_move(struct storage *s, enum session_state to)
+{
+    static const uint32_t ALLOWED[] = {
+        [SESSION_UNMAPPED] = 1u << SESSION_MAPPING,
+        [SESSION_MAPPING] = 1u << SESSION_UNMAPPED | 1u << SESSION_RECOVERING,
+        [SESSION_RECOVERING] =
+            1u << SESSION_UNMAPPED | 1u << SESSION_UNUSABLE | 1u << SESSION_APART,
+        [SESSION_UNUSABLE] = 0,
+        [SESSION_APART] = 1u << SESSION_REGISTERING,
+        [SESSION_REGISTERING] = 1u << SESSION_APART | 1u << SESSION_REMOVED | 1u << SESSION_ACTIVE,
+        [SESSION_REMOVED] = 0,
+        [SESSION_ACTIVE] = 1u << SESSION_APART | 1u << SESSION_RELEASED,
+        [SESSION_RELEASED] = 1u << SESSION_APART | 1u << SESSION_RELEASED,
+    };
+
+    KVS_ASSERT(s->host, (ALLOWED[s->session->state] & 1u << to) != 0);
+    s->session->state = to;
+}
 
 /* ---- calls ----------------------------------------------------------------------------------- */
 
@@ -59,12 +83,12 @@ static void check_secret(struct storage *s, uint32_t status)
     static const char WHY[] =
         "the metadata service does not accept the cluster secret of this server: "
         "give all servers the same node.access.cluster_secret_file";
-    uint32_t is_wrong = status == 401 || (status == 429 && s->secret_is_wrong);
+    uint32_t is_wrong = status == 401 || (status == 429 && s->session->secret_is_wrong);
 
-    if (is_wrong == s->secret_is_wrong) {
+    if (is_wrong == s->session->secret_is_wrong) {
         return;
     }
-    s->secret_is_wrong = is_wrong;
+    s->session->secret_is_wrong = is_wrong;
     s->host->ready_set(s->host->ctx, "secret", !is_wrong, is_wrong ? WHY : "");
     if (is_wrong) {
         KVS_LOG(s->host, KVS_LOG_ERROR, "wrong_secret", "why='%s' retrying=true", WHY);
@@ -115,7 +139,8 @@ static int ask_any(struct storage *s, const char *method, json_t *take_body, uin
         (void)snprintf(a->after, sizeof a->after, "%" PRIu64, after);
         a->args[0] = (struct kvs_call_arg){"after", kvs_slice_str(a->after)};
         a->args[1] = (struct kvs_call_arg){"wait", kvs_slice_str(a->wait)};
-        a->args[2] = (struct kvs_call_arg){"delta", kvs_slice_str(s->whole ? "false" : "true")};
+        a->args[2] = (struct kvs_call_arg){
+            "delta", kvs_slice_str(s->session->wants_whole_map ? "false" : "true")};
         a->args[3] = (struct kvs_call_arg){"sparse", kvs_slice_str("true")};
         a->call.args = a->args;
         /* Metadata servers of a lower level refuse the last argument. */
@@ -157,22 +182,23 @@ static void begin_again(void *arg)
 {
     struct storage *s = arg;
 
-    s->begin_timer = NULL; /* a timer that has fired is freed by the host */
+    s->session->begin_timer = NULL; /* a timer that has fired is freed by the host */
     session_begin(s);
 }
 
 void session_begin_soon(struct storage *s, uint64_t ms)
 {
-    if (s->begin_timer == NULL && !s->stopped) {
-        s->begin_timer = s->host->timer_start(s->host->ctx, ms, 0, begin_again, s);
+    if (s->session->begin_timer == NULL && !s->stopped) {
+        s->session->begin_timer = s->host->timer_start(s->host->ctx, ms, 0, begin_again, s);
     }
 }
 
 void session_end(struct storage *s)
 {
-    kvs_timer_end(s->host, &s->heartbeat);
-    kvs_timer_end(s->host, &s->begin_timer);
-    kvs_timer_end(s->host, &s->watch_timer);
+    kvs_timer_end(s->host, &s->session->heartbeat);
+    kvs_timer_end(s->host, &s->session->begin_timer);
+    kvs_timer_end(s->host, &s->session->leave_timer);
+    map_watch_end(s);
 }
 
 /* ---- heartbeats ------------------------------------------------------------------------------ */
@@ -205,7 +231,7 @@ static struct reply reply_take(struct storage *s, const struct ask *a)
                       "lease_ms", &r.lease_ms, "version", &r.version, "may_shutdown",
                       &r.may_shutdown, "set_back", &r.set_back, "ping", &r.ping, "others_stall",
                       &r.others_stall);
-    clock_take(&s->clock, s->host, json_object_get(root, "clock"), a->sent_ns,
+    clock_take(&s->session->clock, s->host, json_object_get(root, "clock"), a->sent_ns,
                s->newest->settings.timing.session_ms);
     json_decref(root);
     r.lease_ms = r.lease_ms < 0 ? 0 : r.lease_ms;
@@ -244,7 +270,8 @@ static int must_forgo_lease(const struct storage *s)
 {
     const struct map *m = s->newest;
 
-    if (!s->leaving && !atomic_load_explicit(&s->resigning, memory_order_relaxed)) {
+    if (!session_is_leaving(s) && !s->stopped &&
+        !atomic_load_explicit(&s->resigning, memory_order_relaxed)) {
         return 0;
     }
     for (uint32_t i = 0; i < m->table_count; i++) {
@@ -265,7 +292,7 @@ static int look_at_journal(struct storage *s)
     struct kvs_persistence_status st = {0};
 
     s->persistence->status(s->persistence_self, &st);
-    if (st.waited_ms > s->newest->settings.timing.session_ms && !s->others_stall &&
+    if (st.waited_ms > s->newest->settings.timing.session_ms && !s->session->others_stall &&
         is_replaceable(s->newest) && !atomic_exchange(&s->resigning, 1)) {
         KVS_LOG(s->host, KVS_LOG_WARN, "disk_hangs",
                 "since_ms=%" PRIu32 " effect='other servers take over its partitions'",
@@ -297,7 +324,8 @@ static uint64_t map_reported(const struct storage *s)
 {
     uint64_t version = map_in_use(s);
 
-    if (!s->leaving || kvs_mono_ns(s->host) + UNSETTLED_NS > s->leave_until_ns) {
+    if (!session_is_leaving(s) ||
+        kvs_mono_ns(s->host) + UNSETTLED_NS > s->session->leave_until_ns) {
         return version;
     }
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
@@ -311,8 +339,8 @@ static uint64_t map_reported(const struct storage *s)
 static void session_lost(struct storage *s, const char *why)
 {
     KVS_LOG(s->host, KVS_LOG_WARN, "session_lost", "why='%s' registering_again=true", why);
-    s->registered = 0;
-    s->node_epoch = s->role_epoch = 0;
+    session_move(s, SESSION_APART);
+    s->node_epoch = s->session->role_epoch = 0;
     session_begin_soon(s, STORAGE_RETRY_MS);
 }
 
@@ -320,10 +348,10 @@ static void session_lost(struct storage *s, const char *why)
 static void look_for_lease(struct storage *s, int is_granted)
 {
     if (is_granted) {
-        s->leased_ns = s->heard_ns;
-    } else if (s->heard_ns - s->leased_ns >
+        s->session->leased_ns = s->session->heard_ns;
+    } else if (s->session->heard_ns - s->session->leased_ns >
                timing_heartbeat_wait_ms(s->newest->settings.timing) * 1000000u) {
-        s->leased_ns = s->heard_ns;
+        s->session->leased_ns = s->session->heard_ns;
         s->metadata_at++;
     }
 }
@@ -331,8 +359,8 @@ static void look_for_lease(struct storage *s, int is_granted)
 /* R24: a server takes roles only once it knows which time counts. */
 static void roles_allow(struct storage *s)
 {
-    if (s->registered && s->role_epoch == 0 && kvs_clock_is_judged(s->host)) {
-        s->role_epoch = s->node_epoch;
+    if (session_is_registered(s) && s->session->role_epoch == 0 && kvs_clock_is_judged(s->host)) {
+        s->session->role_epoch = s->node_epoch;
         map_registered(s);
     }
 }
@@ -341,11 +369,11 @@ static void heartbeat_answered(struct storage *s, struct reply r)
 {
     /* R14: the lease counts from the moment the heartbeat was sent, so it ends here before it ends
      * at the metadata service. */
-    uint64_t until_ns = s->heartbeat_sent_ns + (uint64_t)r.lease_ms * UINT64_C(1000000);
+    uint64_t until_ns = s->session->heartbeat_sent_ns + (uint64_t)r.lease_ms * UINT64_C(1000000);
 
-    s->heard_ns = kvs_mono_ns(s->host);
-    s->wants_pings = (uint32_t)r.ping;
-    s->others_stall = (uint32_t)r.others_stall;
+    s->session->heard_ns = kvs_mono_ns(s->host);
+    s->session->wants_pings = (uint32_t)r.ping;
+    s->session->others_stall = (uint32_t)r.others_stall;
     look_for_lease(s, r.lease_ms > 0);
     if (until_ns > atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed) &&
         !must_forgo_lease(s)) {
@@ -355,9 +383,12 @@ static void heartbeat_answered(struct storage *s, struct reply r)
     if ((uint64_t)r.version > s->newest->version) {
         map_refresh(s);
     }
-    if (r.may_shutdown && s->leaving) {
-        s->may_leave = 1;
-    } else if (r.may_shutdown) {
+    if (!r.may_shutdown || s->stopped || !session_is_registered(s)) {
+        return;
+    }
+    if (session_is_leaving(s)) {
+        session_move(s, SESSION_RELEASED);
+    } else {
         /* Register again, and follow from then on. */
         session_lost(s, "this server has handed over its partitions");
     }
@@ -365,16 +396,19 @@ static void heartbeat_answered(struct storage *s, struct reply r)
 
 static void on_heartbeat(struct storage *s, struct ask *a, int rc)
 {
-    s->heartbeat_busy = 0;
+    s->session->heartbeat_busy = 0;
     if (look_at_journal(s)) { /* no new session before a restart, because the journal has failed */
-        s->may_leave |= a->call.status == 409;
+        if (a->call.status == 409 && session_is_registered(s)) {
+            session_move(s, SESSION_RELEASED);
+        }
         return;
     }
     if (rc == 0) {
         heartbeat_answered(s, reply_take(s, a));
-    } else if (a->call.status == 409 && !s->stopped && s->registered) {
+    } else if (a->call.status == 409 && !s->stopped && session_is_registered(s)) {
         session_lost(s, "the metadata service ended the session");
-    } else if (kvs_mono_ns(s->host) - s->heartbeat_sent_ns > s->heartbeat_ms * UINT64_C(1000000)) {
+    } else if (kvs_mono_ns(s->host) - s->session->heartbeat_sent_ns >
+               s->session->heartbeat_ms * UINT64_C(1000000)) {
         heartbeat(s); /* the response took so long that the next heartbeat is due */
     }
 }
@@ -386,53 +420,57 @@ static void heartbeat(void *arg)
     char incarnation[20];
     json_t *stats;
 
-    if (!s->registered || s->heartbeat_busy || (s->stopped && !s->leaving)) {
+    if (!session_is_registered(s) || s->session->heartbeat_busy || s->stopped) {
         return;
     }
-    s->heartbeat_busy = 1;
-    s->heartbeat_sent_ns = kvs_mono_ns(s->host);
-    if (must_forgo_lease(s) &&
-        s->heartbeat_sent_ns < atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed)) {
-        atomic_store_explicit(&s->lease_until_ns, s->heartbeat_sent_ns, memory_order_relaxed);
+    s->session->heartbeat_busy = 1;
+    s->session->heartbeat_sent_ns = kvs_mono_ns(s->host);
+    if (must_forgo_lease(s) && s->session->heartbeat_sent_ns <
+                                   atomic_load_explicit(&s->lease_until_ns, memory_order_relaxed)) {
+        atomic_store_explicit(&s->lease_until_ns, s->session->heartbeat_sent_ns,
+                              memory_order_relaxed);
     }
     (void)snprintf(incarnation, sizeof incarnation, "%016" PRIx64, s->incarnation);
     stats = figures(s);
-    (void)json_object_update_new(stats, clock_report(&s->clock, s->host));
+    (void)json_object_update_new(stats, clock_report(&s->session->clock, s->host));
     if (ask_any(s, "nodes.heartbeat",
                 with_standing(s, json_pack("{s:s, s:I, s:s, s:b, s:b, s:b, s:I, s:o, s:b, s:i}",
                                            "id", s->host->node_id, "node_epoch",
                                            (json_int_t)s->node_epoch, "incarnation", incarnation,
-                                           "want_shutdown", s->leaving || resigns, "for_disk",
-                                           resigns && !s->leaving, "failed", look_at_journal(s),
-                                           "version", (json_int_t)map_reported(s), "stats", stats,
+                                           "want_shutdown", session_is_leaving(s) || resigns,
+                                           "for_disk", resigns && !session_is_leaving(s), "failed",
+                                           look_at_journal(s), "version",
+                                           (json_int_t)map_reported(s), "stats", stats,
                                            "confirms_reads", 1, "level", (int)KVS_FEATURE_LEVEL)),
                 0, UINT32_MAX, (uint32_t)timing_heartbeat_wait_ms(s->newest->settings.timing), NULL,
                 on_heartbeat) != 0) {
-        s->heartbeat_busy = 0;
+        s->session->heartbeat_busy = 0;
     }
 }
 
 static void heartbeats_start(struct storage *s)
 {
-    s->heartbeat_ms = s->newest->settings.timing.heartbeat_ms;
-    s->heartbeat =
-        s->host->timer_start(s->host->ctx, s->heartbeat_ms, s->heartbeat_ms, heartbeat, s);
+    s->session->heartbeat_ms = s->newest->settings.timing.heartbeat_ms;
+    s->session->heartbeat = s->host->timer_start(s->host->ctx, s->session->heartbeat_ms,
+                                                 s->session->heartbeat_ms, heartbeat, s);
     heartbeat(s);
 }
 
 void session_settings(struct storage *s)
 {
-    if (s->heartbeat != NULL && s->heartbeat_ms != s->newest->settings.timing.heartbeat_ms) {
-        s->host->timer_stop(s->host->ctx, s->heartbeat);
+    if (s->session->heartbeat != NULL &&
+        s->session->heartbeat_ms != s->newest->settings.timing.heartbeat_ms) {
+        s->host->timer_stop(s->host->ctx, s->session->heartbeat);
         heartbeats_start(s);
     }
 }
 
 void session_heartbeat_soon(struct storage *s)
 {
-    if (s->heartbeat != NULL) {
-        s->host->timer_stop(s->host->ctx, s->heartbeat);
-        s->heartbeat = s->host->timer_start(s->host->ctx, SOON_MS, s->heartbeat_ms, heartbeat, s);
+    if (s->session->heartbeat != NULL) {
+        s->host->timer_stop(s->host->ctx, s->session->heartbeat);
+        s->session->heartbeat =
+            s->host->timer_start(s->host->ctx, SOON_MS, s->session->heartbeat_ms, heartbeat, s);
     }
 }
 
@@ -447,12 +485,14 @@ void session_heartbeat(struct storage *s)
 static void refused(struct storage *s, const struct ask *a)
 {
     struct kvs_problem_seen problem;
-    uint32_t tries = s->register_refused++;
+    uint32_t tries = s->session->refusal_count++;
     char why[256];
+    int is_removed;
 
     kvs_problem_read(a->call.reply, &problem);
-    s->removed = strcmp(problem.code, "stale_epoch") == 0;
-    if (s->removed) {
+    is_removed = strcmp(problem.code, "stale_epoch") == 0;
+    session_move(s, is_removed ? SESSION_REMOVED : SESSION_APART);
+    if (is_removed) {
         (void)snprintf(
             why, sizeof why,
             "this server was removed from the cluster. To join again as a new server, restart it "
@@ -468,10 +508,10 @@ static void refused(struct storage *s, const struct ask *a)
                        problem.detail[0] == '\0' ? "no reason given" : problem.detail);
     }
     s->host->ready_set(s->host->ctx, "data", 0, why);
-    if (s->removed || tries % TRIES_LOGGED == 0) {
-        KVS_LOG(s->host, s->removed ? KVS_LOG_ERROR : KVS_LOG_WARN, "not_registered",
+    if (is_removed || tries % TRIES_LOGGED == 0) {
+        KVS_LOG(s->host, is_removed ? KVS_LOG_ERROR : KVS_LOG_WARN, "not_registered",
                 "status=%u why='%s' retrying=%s", a->call.status, why,
-                s->removed ? "false" : "true");
+                is_removed ? "false" : "true");
     }
 }
 
@@ -479,22 +519,23 @@ static void on_registered(struct storage *s, struct ask *a, int rc)
 {
     struct reply r;
 
-    s->registering = 0;
     if (s->stopped) {
         return;
     }
     if (rc != 0) {
         if (rc == KVS_EFAILED && a->call.status < 500) {
             refused(s, a);
+        } else {
+            session_move(s, SESSION_APART);
         }
         session_begin_soon(s, STORAGE_RETRY_MS);
         return;
     }
     r = reply_take(s, a);
     s->node_epoch = (uint64_t)r.node_epoch;
-    s->registered = 1;
-    s->heard_ns = s->leased_ns = kvs_mono_ns(s->host);
-    s->register_refused = 0;
+    session_move(s, SESSION_ACTIVE);
+    s->session->heard_ns = s->session->leased_ns = kvs_mono_ns(s->host);
+    s->session->refusal_count = 0;
     atomic_store_explicit(&s->resigning, 0, memory_order_relaxed);
     KVS_LOG(s->host, KVS_LOG_INFO, "registered", "node_epoch=%" PRIu64, s->node_epoch);
     if (r.set_back) {
@@ -503,7 +544,7 @@ static void on_registered(struct storage *s, struct ask *a, int rc)
                 "until they have caught up' hint='see kvsctl cluster status'");
     }
     notes_epoch(s);
-    if (s->heartbeat == NULL) {
+    if (s->session->heartbeat == NULL) {
         heartbeats_start(s);
     } else {
         heartbeat(s);
@@ -526,7 +567,8 @@ static json_t *endpoints(struct storage *s)
         const struct kvs_transport_ops *t = ops;
         char text[256];
 
-        if (t->endpoint(self, 0, text, sizeof text) == 0 && s->register_tries++ < ENDPOINT_TRIES) {
+        if (t->endpoint(self, 0, text, sizeof text) == 0 &&
+            s->session->endpoint_tries++ < ENDPOINT_TRIES) {
             json_decref(list);
             return NULL;
         }
@@ -561,7 +603,7 @@ static void enrol(struct storage *s)
     }
     /* R8: recovery has read the note, and added this attempt to it. */
     KVS_ASSERT(s->host, atomic_load_explicit(&s->recovered, memory_order_relaxed));
-    s->registering = 1;
+    session_move(s, SESSION_REGISTERING);
     tried = json_array();
     for (uint32_t i = 0; i < s->tried_count; i++) {
         (void)json_array_append_new(tried, hex(s->tried[i]));
@@ -576,19 +618,19 @@ static void enrol(struct storage *s)
                                        "rejoin", (int)s->conf->rejoin, "crashed",
                                        (int)s->has_crashed)),
             on_registered) != 0) {
-        s->registering = 0;
+        session_move(s, SESSION_APART);
         session_begin_soon(s, STORAGE_RETRY_MS);
     }
 }
 
 void session_begin(struct storage *s)
 {
-    if (s->stopped || s->registered || s->registering || s->removed) {
+    if (s->stopped) {
         return;
     }
-    if (s->newest != NULL) {
+    if (s->session->state == SESSION_APART) {
         enrol(s);
-    } else if (s->recovery == NULL && map_first(s) != 0) {
+    } else if (s->session->state == SESSION_UNMAPPED && map_first(s) != 0) {
         session_begin_soon(s, STORAGE_RETRY_MS);
     }
 }

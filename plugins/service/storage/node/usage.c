@@ -48,6 +48,16 @@ static const struct kvs_metric MEMORY = KVS_METRIC(
     "Memory of the replicas on this server, by table: items, indexes and remembered responses.",
     "These and what procedures keep add up to kvs_storage_memory_bytes.");
 
+struct usages {
+    struct usage *current, *spare;                   /* lists; the first is sorted by table id */
+    struct kvs_metric_ref *others[USAGE_MEMORY + 1]; /* for tables without series of their own */
+};
+
+void usage_init(struct storage *s)
+{
+    s->usages = kvs_arena_xcalloc(&s->states, sizeof *s->usages);
+}
+
 static size_t usage_size(const struct storage *s)
 {
     return sizeof(struct usage) + s->host->loop_count * sizeof(struct usage_cell);
@@ -96,8 +106,8 @@ void usage_show(struct storage *s)
     uint64_t others_bytes = 0;
     uint32_t place = 0;
 
-    for (struct usage *u = s->usages.current; u != NULL; u = u->next, place++) {
-        struct kvs_metric_ref **series = place < NAMED_MAX ? u->series : s->usages.others;
+    for (struct usage *u = s->usages->current; u != NULL; u = u->next, place++) {
+        struct kvs_metric_ref **series = place < NAMED_MAX ? u->series : s->usages->others;
         uint64_t now[USAGE_COUNT];
 
         if (series[0] == NULL) {
@@ -116,8 +126,8 @@ void usage_show(struct storage *s)
             }
         }
     }
-    if (s->usages.others[USAGE_MEMORY] != NULL) {
-        s->host->metric_set(s->host->ctx, s->usages.others[USAGE_MEMORY], (int64_t)others_bytes);
+    if (s->usages->others[USAGE_MEMORY] != NULL) {
+        s->host->metric_set(s->host->ctx, s->usages->others[USAGE_MEMORY], (int64_t)others_bytes);
     }
 }
 
@@ -125,12 +135,12 @@ void usage_show(struct storage *s)
 
 static struct usage *usage_new(struct storage *s, const struct table *t)
 {
-    struct usage *u = s->usages.spare;
+    struct usage *u = s->usages->spare;
 
     if (u == NULL) {
         u = kvs_xcalloc(s->host, &TAG, usage_size(s));
     }
-    s->usages.spare = u->next;
+    s->usages->spare = u->next;
     u->table_id = t->id;
     memcpy(u->name, t->name, sizeof u->name);
     usage_sum(s, u, u->shown);
@@ -146,13 +156,13 @@ static void usage_retire(struct storage *s, struct usage **at)
 
     series_end(s, u->series);
     *at = u->next;
-    u->next = s->usages.spare;
-    s->usages.spare = u;
+    u->next = s->usages->spare;
+    s->usages->spare = u;
 }
 
 void usage_attach(struct storage *s, struct map *m)
 {
-    struct usage **at = &s->usages.current;
+    struct usage **at = &s->usages->current;
 
     if (s->newest != NULL && m->version < s->newest->version) {
         return; /* it will not be used */
@@ -180,16 +190,16 @@ void usage_attach(struct storage *s, struct map *m)
 
 void usage_fini(struct storage *s)
 {
-    while (s->usages.current != NULL) {
-        usage_retire(s, &s->usages.current);
+    while (s->usages->current != NULL) {
+        usage_retire(s, &s->usages->current);
     }
-    while (s->usages.spare != NULL) {
-        struct usage *u = s->usages.spare;
+    while (s->usages->spare != NULL) {
+        struct usage *u = s->usages->spare;
 
-        s->usages.spare = u->next;
+        s->usages->spare = u->next;
         kvs_free(s->host, &TAG, u, usage_size(s));
     }
-    series_end(s, s->usages.others);
+    series_end(s, s->usages->others);
 }
 
 /* ---- partitions ------------------------------------------------------------------------------ */

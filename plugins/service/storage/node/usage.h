@@ -13,6 +13,9 @@
 #include "kvs/transport.h"
 #include "service.h"
 
+#define USAGE_COUNT  9u
+#define USAGE_MEMORY USAGE_COUNT /* the series of a table: its counters, then this gauge */
+
 /* The counters of one loop, which are read and written atomically. */
 struct usage_cell {
     struct kvs_operations calls;
@@ -33,6 +36,7 @@ struct usage {
     struct usage_cell cells[];       /* [loop_count] */
 };
 
+void usage_init(struct storage *s);
 /* Gives the tables of a map that has just been read their counters. On loop 0. */
 void usage_attach(struct storage *s, struct map *m);
 /* Brings the metrics up to date. On loop 0. */

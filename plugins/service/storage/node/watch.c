@@ -8,7 +8,7 @@
  * and assigns roles to the others (roles.c). */
 #include <stdio.h>
 
-#include "node/node.h"
+#include "node/session.h"
 
 #define WATCH_WAIT_MS 10000u
 /* How long requests wait for a map that is newer than the current one. */
@@ -16,6 +16,14 @@
 /* When a server logs that it has no first map, and how often. */
 #define UNMAPPED_QUIET_NS  UINT64_C(5000000000)
 #define UNMAPPED_REPEAT_NS UINT64_C(60000000000)
+
+struct map_watch {
+    struct kvs_timer *timer;       /* until the next attempt to watch */
+    uint32_t watching, refreshing; /* such a call is in progress */
+    /* Requests that wait for the map being fetched, and for the one after that. */
+    struct map_wait *waits, *waits_late;
+    uint64_t unmapped_log_ns; /* when to log that there is no first map; 0: no call has failed */
+};
 
 static void watch(struct storage *s);
 
@@ -137,7 +145,7 @@ static void adoption_post(struct storage *s, uint32_t loop, struct map *m)
 
     a->svc = s;
     a->map = m;
-    a->node_epoch = s->role_epoch;
+    a->node_epoch = s->session->role_epoch;
     a->loop = loop;
     a->task.run = adopt;
     kvs_post(s->host, loop, &a->task);
@@ -146,7 +154,7 @@ static void adoption_post(struct storage *s, uint32_t loop, struct map *m)
 /* The server is ready once its loops have been sent a map that lets them lead. */
 static void ready_if_joined(const struct storage *s)
 {
-    if (map_has_session(s->newest, s->role_epoch)) {
+    if (map_has_session(s->newest, s->session->role_epoch)) {
         s->host->ready_set(s->host->ctx, "data", 1, "");
     }
 }
@@ -256,7 +264,7 @@ static int take_map(struct storage *s, struct kvs_slice text)
     if (m != NULL) {
         map_free(s, m);
     }
-    s->whole = rc != 0;
+    s->session->wants_whole_map = rc != 0;
     return rc;
 }
 
@@ -266,20 +274,20 @@ static void on_watch_time(void *arg)
 {
     struct storage *s = arg;
 
-    s->watch_timer = NULL; /* a timer that has fired is freed by the host */
+    s->watch->timer = NULL; /* a timer that has fired is freed by the host */
     watch(s);
 }
 
 static void watch_later(struct storage *s)
 {
-    if (s->watch_timer == NULL) {
-        s->watch_timer = s->host->timer_start(s->host->ctx, STORAGE_RETRY_MS, 0, on_watch_time, s);
+    if (s->watch->timer == NULL) {
+        s->watch->timer = s->host->timer_start(s->host->ctx, STORAGE_RETRY_MS, 0, on_watch_time, s);
     }
 }
 
 static void on_watched(struct storage *s, struct ask *a, int rc)
 {
-    s->watching = 0;
+    s->watch->watching = 0;
     if (s->stopped) {
         return;
     }
@@ -295,14 +303,24 @@ static void on_watched(struct storage *s, struct ask *a, int rc)
 
 static void watch(struct storage *s)
 {
-    if (s->watching || s->watch_timer != NULL || s->stopped) {
+    if (s->watch->watching || s->watch->timer != NULL || s->stopped) {
         return;
     }
-    s->watching = 1;
+    s->watch->watching = 1;
     if (session_watch(s, s->newest->version, WATCH_WAIT_MS, on_watched) != 0) {
-        s->watching = 0;
+        s->watch->watching = 0;
         watch_later(s);
     }
+}
+
+void map_watch_init(struct storage *s)
+{
+    s->watch = kvs_arena_xcalloc(&s->states, sizeof *s->watch);
+}
+
+void map_watch_end(struct storage *s)
+{
+    kvs_timer_end(s->host, &s->watch->timer);
 }
 
 /* ---- waiting --------------------------------------------------------------------------------- */
@@ -314,13 +332,13 @@ static void wait_arrives(struct kvs_task *task)
 
     /* The map being fetched may be older than the change that this request waits for, so wait for
      * the map after it. */
-    if (s->refreshing) {
-        w->next = s->waits_late;
-        s->waits_late = w;
+    if (s->watch->refreshing) {
+        w->next = s->watch->waits_late;
+        s->watch->waits_late = w;
         return;
     }
-    w->next = s->waits;
-    s->waits = w;
+    w->next = s->watch->waits;
+    s->watch->waits = w;
     map_refresh(s);
 }
 
@@ -332,10 +350,10 @@ void map_await(struct map_wait *w)
 
 void map_wake(struct storage *s)
 {
-    struct map_wait *w = s->waits, *next;
+    struct map_wait *w = s->watch->waits, *next;
 
-    s->waits = s->waits_late;
-    s->waits_late = NULL;
+    s->watch->waits = s->watch->waits_late;
+    s->watch->waits_late = NULL;
     for (; w != NULL; w = next) {
         next = w->next;
         w->task.run = w->run;
@@ -346,7 +364,7 @@ void map_wake(struct storage *s)
 
 static int is_patient(const struct storage *s)
 {
-    const struct map_wait *w = s->waits;
+    const struct map_wait *w = s->watch->waits;
 
     while (w != NULL && !w->patient) {
         w = w->next;
@@ -356,20 +374,20 @@ static int is_patient(const struct storage *s)
 
 static void on_refreshed(struct storage *s, struct ask *a, int rc)
 {
-    s->refreshing = 0;
+    s->watch->refreshing = 0;
     atomic_store_explicit(&s->out_of_touch, rc != 0, memory_order_relaxed);
     if (rc == 0 && a->call.status == 200 && !s->stopped) {
         (void)take_map(s, a->call.reply); /* if this fails, the watch fetches the map */
     }
     map_wake(s);
-    if (s->waits != NULL) {
+    if (s->watch->waits != NULL) {
         map_refresh(s); /* for requests that arrived while the map was fetched */
     }
 }
 
 void map_refresh(struct storage *s)
 {
-    if (s->refreshing) {
+    if (s->watch->refreshing) {
         return;
     }
     if (s->newest == NULL || s->stopped ||
@@ -379,7 +397,7 @@ void map_refresh(struct storage *s)
         map_wake(s);
         return;
     }
-    s->refreshing = 1;
+    s->watch->refreshing = 1;
 }
 
 /* ---- the first map --------------------------------------------------------------------------- */
@@ -387,6 +405,7 @@ void map_refresh(struct storage *s)
 /* Called when the data has been recovered. The server can now join the cluster. */
 static void on_recovered(struct storage *s, struct map *m)
 {
+    session_move(s, SESSION_APART);
     map_publish(s, m);
     atomic_store_explicit(&s->recovered, 1, memory_order_release);
     s->host->ready_set(s->host->ctx, "data", 0, "joining the cluster");
@@ -418,10 +437,10 @@ static void tell_no_first_map(struct storage *s, const struct kvs_call *call, in
                    : problem.detail[0] == '\0' ? "it is no kvs server"
                                                : problem.detail);
     s->host->ready_set(s->host->ctx, "metadata", 0, why);
-    if (s->unmapped_log_ns == 0) {
-        s->unmapped_log_ns = now_ns + UNMAPPED_QUIET_NS;
-    } else if (now_ns >= s->unmapped_log_ns) {
-        s->unmapped_log_ns = now_ns + UNMAPPED_REPEAT_NS;
+    if (s->watch->unmapped_log_ns == 0) {
+        s->watch->unmapped_log_ns = now_ns + UNMAPPED_QUIET_NS;
+    } else if (now_ns >= s->watch->unmapped_log_ns) {
+        s->watch->unmapped_log_ns = now_ns + UNMAPPED_REPEAT_NS;
         KVS_LOG(s->host, KVS_LOG_WARN, "no_metadata_service", "why='%s' retrying=true", why);
     }
 }
@@ -430,7 +449,6 @@ static void on_first_map(struct storage *s, struct ask *a, int rc)
 {
     struct map *m = rc == 0 ? map_read(s, a->call.reply) : NULL;
 
-    s->registering = 0;
     if (s->stopped) {
         if (m != NULL) {
             map_free(s, m);
@@ -444,6 +462,7 @@ static void on_first_map(struct storage *s, struct ask *a, int rc)
         if (m != NULL) {
             map_free(s, m);
         }
+        session_move(s, SESSION_UNMAPPED);
         session_begin_soon(s, STORAGE_RETRY_MS);
         return;
     }
@@ -455,6 +474,8 @@ int map_first(struct storage *s)
 {
     int rc = session_ask(s, "metadata.watch", NULL, on_first_map);
 
-    s->registering = rc == 0;
+    if (rc == 0) {
+        session_move(s, SESSION_MAPPING);
+    }
     return rc;
 }

@@ -43,7 +43,7 @@ uint64_t filling_pause_ms(struct part *part)
     uint64_t now_ns;
 
     if (part->filling == FILLING_NONE ||
-        (part->rebuild == NULL && partition_leo(part->partition) >= part->leader_hw)) {
+        (part->health != HEALTH_COPYING && partition_leo(part->partition) >= part->leader_hw)) {
         return 0;
     }
     if (account_ask(&s->account, FOR_FILLING, 0) != WAIT || evictions_stall(s)) {
@@ -90,7 +90,7 @@ static void log_skip(struct part *part)
 
     if (KVS_HAS(s->persistence, reset) && s->persistence->reset != NULL) {
         filling_set(part, FILLING_ITEMS_ONLY);
-        part->lost = 1;
+        part_health_move(part, HEALTH_LOST);
         KVS_LOG(s->host, KVS_LOG_INFO, "history_skipped",
                 "partition=%s/%u reason='replaying it nears memory_limit' "
                 "effect='this replica copies the items, and has no older changes'",

@@ -72,7 +72,7 @@ static int is_cut(const struct fetcher *f)
 
 static int is_follower(const struct part *part)
 {
-    return !part->closed && !part->lost && !part->has_diverged && part->role == ROLE_FOLLOWER &&
+    return !part->closed && part->health == HEALTH_SOUND && part->role == ROLE_FOLLOWER &&
            partition_role(part->partition) == PARTITION_FOLLOWER;
 }
 
@@ -250,10 +250,10 @@ static void fetch_begin(struct fetcher *f)
 
 static void lose(struct part *part, const char *why)
 {
-    if (part->lost) {
+    if (part_is_lost(part)) {
         return;
     }
-    part->lost = 1;
+    part_health_move(part, HEALTH_LOST);
     if (partition_leo(part->partition) == 0) {
         KVS_LOG(part->svc->host, KVS_LOG_INFO, "replica_copying", "partition=%s/%u leader=%s",
                 part_table(part)->name, part->number, part->leader);
@@ -278,7 +278,8 @@ static int keeps_committed(struct part *part, uint32_t epoch)
         part_table(part)->limits.syncs_later || epoch <= part_placement(part)->unclean_epoch) {
         return 0;
     }
-    part->has_diverged = part->stale = 1;
+    part_health_move(part, HEALTH_DIVERGED);
+    part->stale = 1;
     KVS_LOG(
         s->host, KVS_LOG_ERROR, "replica_diverged",
         "partition=%s/%u leader=%s reason='the leader lacks acknowledged writes' "

@@ -157,6 +157,21 @@ int part_renew(struct storage *s, struct part *part, struct partition **ret_p)
     return rc;
 }
 
+void part_health_move(struct part *part, enum part_health to)
+{
+    static const uint32_t ALLOWED[] = {
+        [HEALTH_SOUND] = 1u << HEALTH_DIVERGED | 1u << HEALTH_LOST | 1u << HEALTH_DAMAGED,
+        [HEALTH_DIVERGED] = 1u << HEALTH_SOUND,
+        [HEALTH_LOST] = 1u << HEALTH_COPYING,
+        [HEALTH_COPYING] = 1u << HEALTH_LOST | 1u << HEALTH_SOUND,
+        [HEALTH_DAMAGED] = 1u << HEALTH_MENDING | 1u << HEALTH_SOUND,
+        [HEALTH_MENDING] = 1u << HEALTH_SOUND,
+    };
+
+    KVS_ASSERT(part->svc->host, to == part->health || (ALLOWED[part->health] & 1u << to) != 0);
+    part->health = to;
+}
+
 int table_parts_new(struct storage *s, const struct map *m, struct table *t, struct kvs_error *err)
 {
     struct partition_conf conf = {0};
@@ -195,8 +210,7 @@ void parts_each(struct loop *l, void (*fn)(const struct table *t, struct part *p
         for (uint32_t k = 0; k < t->partition_count; k++) {
             struct part *part = loop_of(l->svc, t->id, k) == l->index ? t->parts[k] : NULL;
 
-            if (part != NULL && !part->closed && part->rebuild == NULL &&
-                part->repair == REPAIR_NONE) {
+            if (part != NULL && !part->closed && part_is_kept_up(part)) {
                 fn(t, part, arg);
             }
         }

@@ -279,7 +279,7 @@ static void again(void *arg)
 }
 
 /* Ends an attempt that has failed, or with 0, one that has to start again. The partition is
- * incomplete, so it stays marked as `lost`; the next attempt starts with an empty one. */
+ * incomplete, so the replica is lost again; the next attempt starts with an empty one. */
 static void rebuild_end(struct rebuild *r, int rc, const char *what)
 {
     struct storage *s = r->svc;
@@ -289,6 +289,7 @@ static void rebuild_end(struct rebuild *r, int rc, const char *what)
         s->persistence->snapshot_abort(s->persistence_self, r->snapshot);
     }
     part->rebuild = NULL;
+    part_health_move(part, HEALTH_LOST);
     part->rebuild_unreachable += rc == KVS_EUNREACHABLE;
     if (!s->loops[part->loop].ending && !part->closed) {
         if (rc != 0) {
@@ -429,7 +430,7 @@ static void on_committed(struct kvs_snapshot_step *step, int rc)
             "stream=%016" PRIx64 " leader=%s mib=%" PRIu64 " ms=%" PRIu64, part->stream,
             part->leader, r->bytes >> 20, (kvs_mono_ns(s->host) - r->begin_ns) / 1000000u);
     part->rebuild = NULL;
-    part->lost = 0;
+    part_health_move(part, HEALTH_SOUND);
     part->fit = (struct fit){0};
     /* Follow the current leader, even if it has changed during the rebuild: what was committed
      * stays committed. */
@@ -626,7 +627,7 @@ void rebuild_look(struct part *part)
     struct storage *s = part->svc;
     struct rebuild *r;
 
-    if (!part->lost || part->rebuild != NULL || part->rebuild_timer != NULL || part->closed ||
+    if (part->health != HEALTH_LOST || part->rebuild_timer != NULL || part->closed ||
         part->role != ROLE_FOLLOWER || s->loops[part->loop].ending ||
         !KVS_HAS(s->persistence, reset) || s->persistence->reset == NULL) {
         return;
@@ -642,6 +643,7 @@ void rebuild_look(struct part *part)
     kvs_buf_init(&r->meta, s->host, &rebuild_memory);
     kvs_buf_init(&r->block, s->host, &rebuild_memory);
     part->rebuild = r;
+    part_health_move(part, HEALTH_COPYING);
     partition_idle(part->partition);
     partition_close(part->partition, on_closed, r);
 }

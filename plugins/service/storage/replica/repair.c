@@ -21,7 +21,7 @@ static void repair_end(struct part *part)
 {
     struct loop *l = &part->svc->loops[part->loop];
 
-    part->repair = REPAIR_NONE;
+    part_health_move(part, HEALTH_SOUND);
     KVS_LOG(l->svc->host, KVS_LOG_WARN, "damage_removed",
             "partition=%s/%u records_kept=%" PRIu64 " leader=%s", part_table(part)->name,
             part->number, partition_leo(part->partition),
@@ -72,16 +72,16 @@ void repair_look(struct part *part)
 {
     const struct loop *l = &part->svc->loops[part->loop];
 
-    if (part->repair == REPAIR_CUT && map_has_session(l->map, l->node_epoch) &&
+    if (part->health == HEALTH_DAMAGED && map_has_session(l->map, l->node_epoch) &&
         part_placement(part)->leader >= 0 && remains_settle(part) &&
         partition_salvage(part->partition)) {
         if (!must_skip(part)) {
             repair_end(part);
         } else if (partition_skip_lost(part->partition, part_placement(part)->leader_epoch) == 0) {
-            part->repair = REPAIR_SNAPSHOT;
+            part_health_move(part, HEALTH_MENDING);
         }
     }
-    if (part->repair == REPAIR_SNAPSHOT) { /* refused while one is being written */
+    if (part->health == HEALTH_MENDING) { /* refused while one is being written */
         (void)partition_snapshot_begin(part->partition, SLICE, on_snapshot, part);
     }
 }

@@ -66,8 +66,22 @@ struct leader {
  * A replica that is incomplete (part_whole) is never ELECTED. */
 enum part_role { ROLE_NONE, ROLE_FOLLOWER, ROLE_ELECTED, ROLE_LEADER, ROLE_ALONE };
 
-/* R20: the next step for a replica whose files lack records (repair.c). */
-enum part_repair { REPAIR_NONE, REPAIR_CUT, REPAIR_SNAPSHOT };
+/* Whether the log of a replica can be used. Only part_health_move changes it:
+ *
+ *   LOST <-> COPYING --.
+ *    ^                 v
+ *    '-------------- SOUND <-> DIVERGED
+ *                    ^ ^ |
+ *        MENDING ----' | v
+ *           ^------- DAMAGED */
+enum part_health {
+    HEALTH_SOUND,
+    HEALTH_DIVERGED, /* R22: it keeps committed records that its leader lacks, and does not follow */
+    HEALTH_LOST,     /* its log cannot be continued with the leader's records */
+    HEALTH_COPYING,  /* so it is being rebuilt (rebuild.c) */
+    HEALTH_DAMAGED,  /* R20: its files lack records, and it has no role (repair.c) */
+    HEALTH_MENDING,  /* it writes the snapshot with which it will lead */
+};
 
 /* How a replica that is behind the high watermark gets its items (filling.c). */
 enum part_filling {
@@ -119,11 +133,8 @@ struct part {
     uint32_t asked_epoch; /* epoch of the leader that was last asked */
     uint64_t fresh_ns;    /* it had every committed record at this time */
     uint64_t heard_ns;    /* when the last request that got a response was sent */
-    /* dirty: it has made progress in this round and is in loop.dirty. lost: its log cannot be
-     * continued with the leader's records, so it must be rebuilt. */
-    uint32_t dirty, lost;
-    enum part_repair repair; /* it has no role until this is REPAIR_NONE */
-    uint32_t has_diverged; /* R22: it does not follow this leader, which lacks committed records */
+    uint32_t dirty;       /* it has made progress in this round, and is in loop.dirty */
+    enum part_health health;
     enum part_filling filling;
     uint64_t backlog_bytes; /* its memory when FILLING_BACKLOG began */
     struct fit fit;
@@ -134,7 +145,7 @@ struct part {
     /* Since it was recovered, created or rebuilt, it has not reached a high watermark of a leader.
      * Its own may be far behind what this server has already returned. */
     uint32_t stale;
-    struct rebuild *rebuild; /* in progress, or NULL */
+    struct rebuild *rebuild; /* of HEALTH_COPYING */
     struct backup *backup;   /* in progress, or NULL */
     uint32_t renewed;        /* number of times that `partition` was replaced */
     struct kvs_timer *rebuild_timer;
@@ -170,6 +181,22 @@ struct alter {
  * next map will show the ISR. */
 enum { ALTER_UNKNOWN = 0, ALTER_DONE = 1, ALTER_REFUSED = 2 };
 
+static inline int part_is_lost(const struct part *part)
+{
+    return part->health == HEALTH_LOST || part->health == HEALTH_COPYING;
+}
+
+static inline int part_is_damaged(const struct part *part)
+{
+    return part->health == HEALTH_DAMAGED || part->health == HEALTH_MENDING;
+}
+
+/* Whether its partition gets upkeep: it is neither being copied nor repaired. */
+static inline int part_is_kept_up(const struct part *part)
+{
+    return part->health != HEALTH_COPYING && !part_is_damaged(part);
+}
+
 static inline void part_end(struct part *part)
 {
     if (part->backup != NULL) {
@@ -184,6 +211,8 @@ static inline void part_end(struct part *part)
  * another code if the table needs a plugin that is not loaded. */
 int table_parts_new(struct storage *s, const struct map *m, struct table *t, struct kvs_error *err);
 void part_free(struct storage *s, struct part *part);
+/* Asserts that the move is one of the drawing. */
+void part_health_move(struct part *part, enum part_health to);
 /* Creates an empty partition that can replace the one of this part. */
 int part_renew(struct storage *s, struct part *part, struct partition **ret_p);
 void map_parts_free(struct storage *s, struct map *m);
@@ -328,7 +357,7 @@ void rebuild_cancel(struct part *part);
 
 /* ---- filling.c ------------------------------------------------------------------------------- */
 
-/* Like partition_replicate, and takes over part->leader_hw. May leave the replica `lost`. */
+/* Like partition_replicate, and takes over part->leader_hw. May move to HEALTH_LOST. */
 int filling_replicate(struct part *part, struct kvs_slice batches, struct kvs_error *err);
 /* Called when a rebuild has given the part an empty partition, and when the part has caught up. */
 void filling_copy(struct part *part);
@@ -374,6 +403,7 @@ void leave_fini(struct loop *l);
 
 /* ---- snapshots.c ----------------------------------------------------------------------------- */
 
+void snapshots_init(struct storage *s);
 /* snapshots_look considers a partition for the next snapshot; snapshots_begin starts that snapshot
  * if it is due. Upkeep calls snapshots_look for each partition of the loop, and then
  * snapshots_begin once. */

@@ -35,8 +35,7 @@ const struct placement *part_placement(const struct part *part)
 
 int part_whole(const struct part *part)
 {
-    return part->rebuild == NULL && !part->lost && part->repair == REPAIR_NONE &&
-           partition_readable(part->partition);
+    return !part_is_lost(part) && !part_is_damaged(part) && partition_readable(part->partition);
 }
 
 int part_may_read(const struct part *part, uint32_t read)
@@ -72,6 +71,14 @@ uint64_t part_lag_ns(const struct part *part)
     return now > fresh ? now - fresh : 0;
 }
 
+/* R22: another leader may have the records. */
+static void divergence_end(struct part *part)
+{
+    if (part->health == HEALTH_DIVERGED) {
+        part_health_move(part, HEALTH_SOUND);
+    }
+}
+
 static void role_enter(struct part *part, enum part_role role)
 {
     const struct kvs_host *host = part->svc->host;
@@ -90,7 +97,7 @@ static void role_enter(struct part *part, enum part_role role)
     }
     if (role != ROLE_FOLLOWER) {
         part->leader[0] = '\0';
-        part->has_diverged = 0;
+        divergence_end(part);
     }
     part->role = role;
 }
@@ -131,10 +138,10 @@ static void follow(struct loop *l, struct part *part, const struct placement *pl
     }
     part->leader_epoch = pl->leader_epoch;
     part->leader_hw = 0;
-    part->has_diverged = 0;
+    divergence_end(part);
     part->asked_ns = 0;
     memcpy(part->leader, id, sizeof part->leader);
-    if (part->rebuild == NULL) {
+    if (part->health != HEALTH_COPYING) {
         /* During a rebuild, rebuild.c calls this function at the end. */
         partition_follow(part->partition, pl->leader_epoch);
     }
@@ -149,9 +156,9 @@ static void cannot_lead(struct part *part, const struct placement *pl)
     int is_forced =
         l->map->feature_level >= KVS_LEVEL_PROOF && pl->leader_epoch == pl->unclean_epoch;
 
-    if (is_forced && !part->lost) {
+    if (is_forced && !part_is_lost(part)) {
         roles_leave(part);
-        part->repair = REPAIR_CUT; /* it leads with what it has */
+        part_health_move(part, HEALTH_DAMAGED); /* it leads with what it has */
     } else if (!is_forced && pl->probation_epoch != 0) {
         probation_yield(part, s->host->node_id, l->node_epoch);
     } else if (part->refused_epoch != pl->leader_epoch) {
@@ -220,7 +227,7 @@ void roles_take(struct loop *l, const struct table *t, struct part *part)
 {
     const struct placement *pl = placement_of(l, part);
 
-    if (pl == NULL || part->closed || part->waits || part->repair != REPAIR_NONE) {
+    if (pl == NULL || part->closed || part->waits || part_is_damaged(part)) {
         return;
     }
     part->adding = pl->adding;

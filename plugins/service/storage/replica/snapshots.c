@@ -26,18 +26,50 @@
 /* A snapshot has only what is committed, so replacing a damaged file may take several. */
 #define REPAIR_MS 1000u
 
+/* The snapshots of a loop. Other loops read only the atomic members. */
+struct snapshots {
+    uint32_t count;     /* in progress */
+    uint64_t failed_ms; /* when one last failed; 0: never */
+    /* Candidates for the next one. pins: the partition with the oldest record that is not in a
+     * snapshot yet; the journal must keep all files since that record. due: of the partitions whose
+     * snapshot is due, the one with the oldest such record. */
+    struct part *due, *pins;
+    struct shrunk {
+        struct part *most;          /* the partition that is furthest below its peak */
+        uint64_t most_bytes, bytes; /* how far that one is, and all together */
+    } shrunk;
+    uint64_t pinned_ms; /* time of the oldest record that is not in a snapshot */
+    /* For requests to take a snapshot of every partition. wish: number of the latest request;
+     * unsaved: partitions that still need a snapshot for it. */
+    uint32_t wish, unsaved;
+    _Atomic uint32_t save_failed;                   /* number of partitions whose snapshot failed */
+    _Atomic uint64_t saves_shown;                   /* wish << 32 | unsaved */
+    _Atomic uint64_t shrunk_shown, pinned_shown_ms; /* copies of shrunk.bytes and pinned_ms */
+};
+
+void snapshots_init(struct storage *s)
+{
+    for (uint32_t i = 0; i < s->host->loop_count; i++) {
+        struct snapshots *all = kvs_arena_xcalloc(&s->states, sizeof *all);
+
+        all->pinned_ms = UINT64_MAX;
+        atomic_init(&all->pinned_shown_ms, UINT64_MAX);
+        s->loops[i].snapshots = all;
+    }
+}
+
 static void on_snapshot(void *arg, int rc)
 {
     struct part *part = arg;
     struct storage *s = part->svc;
 
     part->snapshot_busy = 0;
-    s->loops[part->loop].snapshots--;
+    s->loops[part->loop].snapshots->count--;
     if (rc != KVS_ECANCELED && part->saved != part->saving) {
         /* The request counts as fulfilled even after an error, so that snapshots are not attempted
          * all the time while the disk is full. */
         part->saved = part->saving;
-        (void)atomic_fetch_add_explicit(&s->loops[part->loop].save_failed, rc != 0,
+        (void)atomic_fetch_add_explicit(&s->loops[part->loop].snapshots->save_failed, rc != 0,
                                         memory_order_relaxed);
     }
     if (rc == 0) {
@@ -45,7 +77,7 @@ static void on_snapshot(void *arg, int rc)
         part->pinned_ms = part->snapshot_ms;
         part->peak_bytes = part->next_peak_bytes;
     } else if (rc != KVS_ECANCELED) {
-        s->loops[part->loop].failed_ms = kvs_now_ms(s->host);
+        s->loops[part->loop].snapshots->failed_ms = kvs_now_ms(s->host);
         KVS_LOG(s->host, KVS_LOG_WARN, "snapshot_failed",
                 "stream=%016" PRIx64 " error='%s' effect='retried later'", part->stream,
                 kvs_code_text(rc));
@@ -64,7 +96,7 @@ static int is_due(const struct part *part, const struct partition_stats *st, uin
  * wrap around. */
 static int is_wanted(const struct loop *l, const struct part *part)
 {
-    return (int32_t)(l->wish - part->saved) > 0;
+    return (int32_t)(l->snapshots->wish - part->saved) > 0;
 }
 
 static int replaces_damage(const struct loop *l, const struct part *part, uint64_t now_ms)
@@ -72,7 +104,7 @@ static int replaces_damage(const struct loop *l, const struct part *part, uint64
     const struct storage *s = l->svc;
 
     return journal_proves(s) && s->persistence->needs_snapshot(s->persistence_self, part->stream) &&
-           now_ms - l->failed_ms >= AGAIN_MS && now_ms - part->snapshot_ms >= REPAIR_MS;
+           now_ms - l->snapshots->failed_ms >= AGAIN_MS && now_ms - part->snapshot_ms >= REPAIR_MS;
 }
 
 static struct part *older(struct part *a, struct part *b)
@@ -102,11 +134,12 @@ static int crowds_restart(struct loop *l, const struct balance *memory)
     uint64_t limit = memory->marks.refuse, all = 0;
     uint64_t room = memory->marks.restart + (limit > memory->used ? limit - memory->used : 0);
 
-    atomic_store_explicit(&l->shrunk_shown, l->shrunk.bytes, memory_order_relaxed);
+    atomic_store_explicit(&l->snapshots->shrunk_shown, l->snapshots->shrunk.bytes,
+                          memory_order_relaxed);
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
-        all += atomic_load_explicit(&s->loops[i].shrunk_shown, memory_order_relaxed);
+        all += atomic_load_explicit(&s->loops[i].snapshots->shrunk_shown, memory_order_relaxed);
     }
-    return all > room && l->shrunk.bytes > room / s->host->loop_count;
+    return all > room && l->snapshots->shrunk.bytes > room / s->host->loop_count;
 }
 
 void snapshots_look(struct loop *l, struct part *part, const struct partition_stats *st,
@@ -115,19 +148,22 @@ void snapshots_look(struct loop *l, struct part *part, const struct partition_st
     peak_note(part, st->memory_bytes);
     if (replaces_damage(l, part, now_ms) && !part->snapshot_busy &&
         partition_readable(part->partition)) {
-        l->due = older(l->due, part);
+        l->snapshots->due = older(l->snapshots->due, part);
     }
     if (st->leo <= st->log_start) {
         part->pinned_ms = 0;
         return;
     }
     part->pinned_ms = part->pinned_ms == 0 ? now_ms : part->pinned_ms;
-    l->pinned_ms = part->pinned_ms < l->pinned_ms ? part->pinned_ms : l->pinned_ms;
-    l->unsaved += (uint32_t)is_wanted(l, part);
+    l->snapshots->pinned_ms =
+        part->pinned_ms < l->snapshots->pinned_ms ? part->pinned_ms : l->snapshots->pinned_ms;
+    l->snapshots->unsaved += (uint32_t)is_wanted(l, part);
     if (!part->snapshot_busy && partition_readable(part->partition)) {
-        shrunk_add(&l->shrunk, part, part->peak_bytes - st->memory_bytes);
-        l->pins = older(l->pins, part);
-        l->due = is_due(part, st, now_ms) || is_wanted(l, part) ? older(l->due, part) : l->due;
+        shrunk_add(&l->snapshots->shrunk, part, part->peak_bytes - st->memory_bytes);
+        l->snapshots->pins = older(l->snapshots->pins, part);
+        l->snapshots->due = is_due(part, st, now_ms) || is_wanted(l, part)
+                                ? older(l->snapshots->due, part)
+                                : l->snapshots->due;
     }
 }
 
@@ -148,14 +184,15 @@ static int pins_longest(struct loop *l)
 {
     const struct storage *s = l->svc;
 
-    atomic_store_explicit(&l->pinned_shown_ms, l->pinned_ms, memory_order_relaxed);
+    atomic_store_explicit(&l->snapshots->pinned_shown_ms, l->snapshots->pinned_ms,
+                          memory_order_relaxed);
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
-        if (atomic_load_explicit(&s->loops[i].pinned_shown_ms, memory_order_relaxed) <
-            l->pinned_ms) {
+        if (atomic_load_explicit(&s->loops[i].snapshots->pinned_shown_ms, memory_order_relaxed) <
+            l->snapshots->pinned_ms) {
             return 0;
         }
     }
-    return l->pins != NULL && l->pins->pinned_ms == l->pinned_ms;
+    return l->snapshots->pins != NULL && l->snapshots->pins->pinned_ms == l->snapshots->pinned_ms;
 }
 
 /* Called when all partitions were visited. Reports the progress of the current request and checks
@@ -164,40 +201,41 @@ static void wishes_look(struct loop *l)
 {
     uint32_t newest = atomic_load_explicit(&l->svc->save_wishes, memory_order_relaxed);
 
-    atomic_store_explicit(&l->saves_shown, (uint64_t)l->wish << 32 | l->unsaved,
+    atomic_store_explicit(&l->snapshots->saves_shown,
+                          (uint64_t)l->snapshots->wish << 32 | l->snapshots->unsaved,
                           memory_order_release);
-    if (newest != l->wish) {
-        atomic_store_explicit(&l->save_failed, 0, memory_order_relaxed);
+    if (newest != l->snapshots->wish) {
+        atomic_store_explicit(&l->snapshots->save_failed, 0, memory_order_relaxed);
     }
-    l->wish = newest;
-    l->unsaved = 0;
+    l->snapshots->wish = newest;
+    l->snapshots->unsaved = 0;
 }
 
 void snapshots_begin(struct loop *l, const struct balance *memory, uint64_t now_ms)
 {
     struct storage *s = l->svc;
     struct kvs_persistence_status st;
-    struct part *part = l->due;
-    int may_add = s->snapshot_interval_ms != 0 && now_ms - l->failed_ms >= AGAIN_MS;
+    struct part *part = l->snapshots->due;
+    int may_add = s->snapshot_interval_ms != 0 && now_ms - l->snapshots->failed_ms >= AGAIN_MS;
 
     s->persistence->status(s->persistence_self, &st);
     if (crowds_restart(l, memory) && may_add && part == NULL) {
-        part = l->shrunk.most;
+        part = l->snapshots->shrunk.most;
     }
     if (pins_longest(l) && may_add && st.journal_bytes > size_max(&st, memory->used)) {
-        part = l->pins;
+        part = l->snapshots->pins;
     }
-    if (part != NULL && l->snapshots == 0 &&
+    if (part != NULL && l->snapshots->count == 0 &&
         partition_snapshot_begin(part->partition, SLICE, on_snapshot, part) == 0) {
         part->snapshot_busy = 1;
-        part->saving = l->wish;
+        part->saving = l->snapshots->wish;
         part->snapshot_ms = now_ms;
         part->next_peak_bytes = 0;
-        l->snapshots++;
+        l->snapshots->count++;
     }
-    l->due = l->pins = NULL;
-    l->shrunk = (struct shrunk){0};
-    l->pinned_ms = UINT64_MAX;
+    l->snapshots->due = l->snapshots->pins = NULL;
+    l->snapshots->shrunk = (struct shrunk){0};
+    l->snapshots->pinned_ms = UINT64_MAX;
     wishes_look(l);
 }
 
@@ -211,11 +249,11 @@ static void answer_saves(struct storage *s, struct kvs_request *req)
 
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
         struct loop *l = &s->loops[i];
-        uint64_t shown = atomic_load_explicit(&l->saves_shown, memory_order_acquire);
+        uint64_t shown = atomic_load_explicit(&l->snapshots->saves_shown, memory_order_acquire);
 
         done = done && shown == (uint64_t)wish << 32;
         waiting += (uint32_t)shown;
-        failed += atomic_load_explicit(&l->save_failed, memory_order_relaxed);
+        failed += atomic_load_explicit(&l->snapshots->save_failed, memory_order_relaxed);
     }
     kvs_buf_init(&b, s->host, &storage_service);
     kvs_buf_append_str(&b, "{\"node\":");
