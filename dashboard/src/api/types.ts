@@ -15,6 +15,7 @@ export interface Session {
 export interface Users {
   file: string;
   writable: boolean;
+  flaw?: string; // the first malformed line
   users: { name: string; role: Role; created: string }[];
 }
 
@@ -153,6 +154,7 @@ export interface ReplicaStatus {
   reads?: number; // since the server started
   state: string;
   building?: { index: string; done: number }[]; // done: items that the index has
+  left_out?: { index: string; items: number }[];
 }
 
 export interface PartitionStatus extends PartitionState {
@@ -335,6 +337,7 @@ export interface MockData {
   count: number;
   seed?: number;
   written: number;
+  kept?: number; // rows whose keys existed
   per_second: number;
   started_at: number;
   left_ms?: number;

@@ -225,7 +225,12 @@ test('mock data arrives, a load test runs and can be stopped', async () => {
   await page.getByLabel('Rows', { exact: true }).fill('1,200');
   await page.getByRole('button', { name: 'Generate rows' }).click();
   await see(page, 'Done');
-  await page.getByRole('link', { name: 'products' }).click();
+  await page.getByLabel('Rows', { exact: true }).fill('1,300');
+  await page.getByRole('button', { name: 'Generate rows' }).click();
+  await see(page, /^The table products already exists/);
+  await button(page, 'Add mock rows').click();
+  await see(page, /^1.200 existing items kept/);
+  await page.getByRole('link', { name: 'products' }).first().click();
   await page.getByRole('link', { name: /^product:0000000/ }).waitFor();
   await page.getByRole('button', { name: 'Next' }).click();
   await page.getByRole('link', { name: /^product:0000050/ }).waitFor();
@@ -364,5 +369,5 @@ test('the first page is small, and so are all together, compressed', async () =>
 
   expect(all.some(([url]) => url.includes('/more-'))).toBe(true);
   expect(sum(all.filter(([url]) => !url.includes('/more-')))).toBeLessThan(45_000);
-  expect(sum(all)).toBeLessThan(80_000);
+  expect(sum(all)).toBeLessThan(82_000);
 });

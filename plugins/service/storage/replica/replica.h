@@ -76,7 +76,7 @@ enum part_role { ROLE_NONE, ROLE_FOLLOWER, ROLE_ELECTED, ROLE_LEADER, ROLE_ALONE
  *           ^------- DAMAGED */
 enum part_health {
     HEALTH_SOUND,
-    HEALTH_DIVERGED, /* R22: it keeps committed records that its leader lacks, and does not follow */
+    HEALTH_DIVERGED, /* R22: its leader lacks committed records, so it does not follow */
     HEALTH_LOST,     /* its log cannot be continued with the leader's records */
     HEALTH_COPYING,  /* so it is being rebuilt (rebuild.c) */
     HEALTH_DAMAGED,  /* R20: its files lack records, and it has no role (repair.c) */
