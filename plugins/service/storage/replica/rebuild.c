@@ -44,9 +44,9 @@
 #define PAGE_BYTES  (1u << 20)
 #define CALL_MS     30000u
 #define AGAIN_MS    1000u
-#define PAGE_CLAIM  (3 * PAGE_BYTES) /* as a response, as a block, and as items */
-#define CROWDED_MS  5u               /* until the next look whether another page has been stored */
-#define LATERS_MAX  100u             /* an upkeep each; then the cache is copied as it is */
+#define PAGE_CLAIM  (UINT64_C(3) * PAGE_BYTES) /* as a response, as a block, and as items */
+#define CROWDED_MS  5u   /* until the next look whether another page has been stored */
+#define LATERS_MAX  100u /* an upkeep each; then the cache is copied as it is */
 #define FIT_ANY     UINT64_MAX
 
 enum { ASK_NO_HISTORY = 1, ASK_FIT = 2 };
