@@ -72,6 +72,23 @@ int question_ask(struct call *c, enum audience whom, const struct kvs_slice *arg
     return call_spend(c, count) && is_settled;
 }
 
+int others_tell(struct call *c, const struct kvs_slice *argv, uint32_t argc)
+{
+    struct kvs_reader answers;
+    struct answer a;
+
+    if (!question_ask(c, TELL_ALL, argv, argc, &answers)) {
+        return 0;
+    }
+    while (answer_next(&answers, &a)) {
+        if (a.kind == '-') {
+            reply_line(c->out, '-', a.text);
+            return 0;
+        }
+    }
+    return 1;
+}
+
 int answer_next(struct kvs_reader *answers, struct answer *ret)
 {
     struct kvs_slice reply, head;

@@ -52,7 +52,7 @@ def libraries_are_restored_as_a_whole() -> None:
 
 
 def help_lists_subcommands() -> None:
-    for name in "CLIENT CLUSTER COMMAND CONFIG FUNCTION LATENCY MEMORY OBJECT PUBSUB SCRIPT SLOWLOG XGROUP XINFO".split():
+    for name in "CLIENT CLUSTER COMMAND CONFIG FUNCTION LATENCY MEMORY MODULE OBJECT PUBSUB SCRIPT SLOWLOG XGROUP XINFO".split():
         lines = r(name, "HELP")
         check(len(lines) > 1 and lines[0].startswith(name), f"{name} HELP: {lines}")
 
@@ -99,6 +99,31 @@ def wait_returns_after_the_commit() -> None:
         check(server.send("GET", "/v1/tables/redis-2/items/k") == i, "HTTP, which sees only what is committed, has the write")
 
 
+def save_returns_when_all_databases_are_on_disk() -> None:
+    server.send("POST", "/v1/tables", {"name": "redis-3", "partitions": 1, "acks": "none"}, 201)
+    writer = server.client()
+    for i in range(10):
+        check(writer.pipeline([["SELECT", 3], ["SET", "k", i], ["SELECT", i % 2 * 3], ["SAVE"]]) == ["OK"] * 4, "SAVE")
+        check(server.send("GET", "/v1/tables/redis-3/items/k") == i, "the write is committed")
+    server.send("PATCH", "/v1/tables/redis-3", {"durability": "interval"})
+    r.refuses("'redis-3' has the durability 'interval'", "SAVE")
+    server.send("DELETE", "/v1/tables/redis-3", status=204)
+    r.gives("Background saving started", "BGSAVE", "SCHEDULE")
+    r.refuses("syntax", "BGSAVE", "now")
+    r.gives("Background append only file rewriting scheduled", "BGREWRITEAOF")
+    r.gives([], "MODULE", "LIST")
+
+
+def tables_that_are_no_databases_disturb_nothing() -> None:
+    for name, form in (("redis-4", {"partitions": 4}), ("redis-5", {"partitions": 1, "index": "hash"})):
+        server.send("POST", "/v1/tables", {"name": name, **form}, 201)
+        server.send("PUT", f"/v1/tables/{name}/items/k", 1, 201)
+        for line in ("SCRIPT FLUSH", "CONFIG SET notify-keyspace-events Eg", "CONFIG RESETSTAT", "SAVE", "FLUSHALL"):
+            r.gives("OK", *line.split())
+        r.gives("OK", "CONFIG", "SET", "notify-keyspace-events", "")
+        check(server.send("GET", f"/v1/tables/{name}/items/k") == 1, "the table keeps its items")
+
+
 def scripts_have_a_clock() -> None:
     r.gives(1, "EVAL", "local start = os.clock() while os.clock() == start do end return os.clock() > start and os.execute == nil", 0)
 
@@ -107,7 +132,7 @@ theirs, server = reference(), Server(PATIENT, "plugins.service.storage.memory_li
 r = server.client()
 for case in (bad_payloads_leave_the_key, a_small_payload_stays_within_the_memory_limit, libraries_are_restored_as_a_whole, help_lists_subcommands,
              statistics_start_anew, an_unblocked_client_takes_nothing, only_entries_disturb_a_watched_stream, the_lag_follows_entries_read,
-             wait_returns_after_the_commit, scripts_have_a_clock):
+             wait_returns_after_the_commit, save_returns_when_all_databases_are_on_disk, tables_that_are_no_databases_disturb_nothing, scripts_have_a_clock):
     r.gives("OK", "FLUSHALL")
     case()
 server.stop()

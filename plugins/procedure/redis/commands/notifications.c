@@ -72,23 +72,12 @@ static int letters_parse(struct call *c, struct kvs_slice text, uint32_t *ret)
     return 1;
 }
 
-static int others_tell(struct call *c, struct kvs_slice text)
+static int setting_spread(struct call *c, struct kvs_slice text)
 {
     const struct kvs_slice argv[] = {kvs_slice_str("config"), kvs_slice_str("set"),
                                      kvs_slice_str(NOTIFY_SETTING), text};
-    struct kvs_reader answers;
-    struct answer a;
 
-    if (!question_ask(c, TELL_ALL, argv, KVS_ARRAY_COUNT(argv), &answers)) {
-        return 0;
-    }
-    while (answer_next(&answers, &a)) {
-        if (a.kind == '-') {
-            reply_line(c->out, '-', a.text);
-            return 0;
-        }
-    }
-    return 1;
+    return others_tell(c, argv, KVS_ARRAY_COUNT(argv));
 }
 
 int notifications_set(struct call *c, uint32_t i)
@@ -109,7 +98,7 @@ int notifications_set(struct call *c, uint32_t i)
     if (flags != 0 && r->names.len == 0) {
         return refuse(c, "ERR '" NOTIFY_SETTING "' needs a connection of the Redis protocol");
     }
-    if (!others_tell(c, c->argv[i])) {
+    if (!setting_spread(c, c->argv[i])) {
         return 0;
     }
     r->db->notify_setting = SETTING_CHANGED;

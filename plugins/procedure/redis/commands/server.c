@@ -43,6 +43,22 @@ void cmd_wait(struct call *c)
     }
 }
 
+/* A write is on disk once it is committed, so this waits for that in every database. */
+void cmd_save(struct call *c)
+{
+    struct kvs_txn_counts counts;
+
+    if ((c->txn->flags & KVS_TXN_SYNCS_LATER) != 0) {
+        reply_error(c->out,
+                    "ERR table '%.*s' has the durability 'interval': its writes reach the disk "
+                    "within 100 ms, but SAVE cannot wait for that",
+                    (int)c->txn->table.len, c->txn->table.ptr);
+    } else if (others_tell(c, c->argv, c->argc)) {
+        c->txn->count(c->txn, &counts);
+        reply_ok(c->out);
+    }
+}
+
 /* Every write that was acknowledged is on disk. */
 void cmd_lastsave(struct call *c)
 {

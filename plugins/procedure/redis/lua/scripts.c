@@ -351,22 +351,14 @@ void cmd_eval(struct call *c)
 
 static void scripts_flush(struct call *c)
 {
-    struct kvs_reader answers;
     struct kvs_txn_cursor at;
-    struct answer a;
 
     if (c->argc == 3 && !arg_is(c, 2, "sync") && !arg_is(c, 2, "async")) {
         (void)refuse(c, "ERR SCRIPT FLUSH only support SYNC|ASYNC option");
         return;
     }
-    if (!question_ask(c, TELL_ALL, c->argv, 2, &answers)) {
+    if (!others_tell(c, c->argv, 2)) {
         return;
-    }
-    while (answer_next(&answers, &a)) {
-        if (a.kind == '-') {
-            reply_line(c->out, '-', a.text);
-            return;
-        }
     }
     for (int more = scripts_first(c, &at); more; more = c->txn->next(c->txn, &at)) {
         item_delete(c, at.item.key);

@@ -52,6 +52,8 @@ static const char *const HELP[COMMAND_COUNT] = {
                     "RESET\n",
     [CMD_memory] = "MEMORY <subcommand> is one of:\n"
                    "USAGE <key>\n",
+    [CMD_module] = "MODULE <subcommand> is one of:\n"
+                   "LIST\n",
     [CMD_object] = "OBJECT <subcommand> is one of:\n"
                    "ENCODING <key>\n"
                    "IDLETIME <key>\n"

@@ -570,7 +570,7 @@ static int publish_done(struct conn *c, const struct output *o, const char *erro
 
 static int flushall_done(struct conn *c, const struct output *o, const char *error)
 {
-    int is_missing = c->job->call->status == 404;
+    int is_missing = error != NULL && (c->job->call->status == 404 || c->job->call->is_foreign);
     uint32_t next = c->job->call->database + (is_missing || o->taken > 0);
 
     if (error != NULL && !is_missing) {

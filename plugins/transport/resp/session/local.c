@@ -263,6 +263,31 @@ static void function(const struct local *l)
     }
 }
 
+static void module(const struct local *l)
+{
+    if (local_is(l, 1, "list") && l->argc == 2) {
+        reply_array(l->out, 0);
+    } else {
+        local_unknown(l);
+    }
+}
+
+/* The journal gets each write as it happens, so saving has begun for all of them. */
+static void bgsave(const struct local *l)
+{
+    if (l->argc == 1 || (l->argc == 2 && local_is(l, 1, "schedule"))) {
+        reply_status(l->out, "Background saving started");
+    } else {
+        reply_error(l->out, "ERR syntax error");
+    }
+}
+
+/* Snapshots shorten the journal on a schedule of their own. */
+static void bgrewriteaof(const struct local *l)
+{
+    reply_status(l->out, "Background append only file rewriting scheduled");
+}
+
 static void role(const struct local *l)
 {
     reply_array(l->out, 3);
@@ -291,6 +316,8 @@ void local_execute(const struct local *l)
 {
     static void (*const FUNCTIONS[COMMAND_COUNT])(const struct local *l) = {
         [CMD_auth] = auth,
+        [CMD_bgrewriteaof] = bgrewriteaof,
+        [CMD_bgsave] = bgsave,
         [CMD_client] = client,
         [CMD_cluster] = about_cluster,
         [CMD_command] = about_command,
@@ -301,6 +328,7 @@ void local_execute(const struct local *l)
         [CMD_function] = function,
         [CMD_hello] = hello,
         [CMD_latency] = latency_command,
+        [CMD_module] = module,
         [CMD_monitor] = monitor_begin,
         [CMD_multi] = multi_begin,
         [CMD_ping] = ping,

@@ -425,6 +425,7 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
     char text[ERROR_SIZE];
 
     kvs_problem_read(body, &p);
+    call->is_foreign = strcmp(p.code, "malformed") == 0;
     call->is_in_doubt = !was_creating && call->may_write && call->kind != FRAME_INTENT &&
                         p.outcome != KVS_OUTCOME_NOT_APPLIED;
     if (call->hub->is_stopped) {

@@ -52,6 +52,7 @@ struct call {
     void (*done)(struct call *call, struct kvs_slice output, const char *error);
     uint32_t status;       /* of the last response; valid in `done` */
     uint32_t is_in_doubt;  /* the error says that the outcome is unknown */
+    uint32_t is_foreign;   /* or that the table has a form that no database can have */
     uint32_t is_abandoned; /* `done` will not be called, and the call frees itself */
     uint32_t has_created;  /* it has had to create its table */
     uint64_t first_ns;     /* when it first failed; 0: it has not */

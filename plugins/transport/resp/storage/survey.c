@@ -76,14 +76,14 @@ void survey_add(struct conn *c, struct call *call)
     }
 }
 
-/* A table that is missing, or that the token does not cover, has nothing to say. Nor has a leader
- * of 0.3 any setting to turn off. */
+/* A table that is missing, is no database, or that the token does not cover, has nothing to say.
+ * Nor has a leader of 0.3 any setting to turn off. */
 static void error_take(struct call *call, enum audience whom, const char *error)
 {
     struct kvs_buf *b = &call->conn->survey->replies;
 
     if (call->status != 404 && !call_is_too_new(call) &&
-        (whom == ASK_HOME || (whom == TELL_ALL && call->status != 403))) {
+        (whom == ASK_HOME || (whom == TELL_ALL && call->status != 403 && !call->is_foreign))) {
         kvs_buf_u32(b, call->database);
         kvs_buf_varint(b, 1 + strlen(error) + 2);
         kvs_buf_printf(b, "-%s\r\n", error);
@@ -124,12 +124,12 @@ static void on_time(void *arg)
     job_finish(c);
 }
 
-static int is_config(struct kvs_slice command)
+static int is_named(struct kvs_slice command, const char *name)
 {
     struct scanner s = {0};
 
     return command_scan(&s, command) == SCAN_DONE &&
-           is_word(kvs_slice(command.ptr + s.name_at, s.name_len), "config");
+           is_word(kvs_slice(command.ptr + s.name_at, s.name_len), name);
 }
 
 static struct call *ask(struct conn *c, struct question q, uint32_t database)
@@ -141,12 +141,13 @@ static struct call *ask(struct conn *c, struct question q, uint32_t database)
         call->frame.ptr[FRAME_PROTOCOL_AT] = 2;
     }
     call->database = database;
-    if (is_config(q.command) && !is_plain(c)) {
+    if (is_named(q.command, "config") && !is_plain(c)) {
         frame_add_names(call);
     }
     kvs_buf_append(&call->frame, q.command.ptr, q.command.len);
     call->may_create = 0;
     call->may_write = q.whom == TELL_ALL;
+    call->needs_all = (uint32_t)is_named(q.command, "save");
     call->done = on_done;
     call_send(call);
     return call;
