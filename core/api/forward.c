@@ -100,7 +100,7 @@ static void arg_add(struct forward *f, struct kvs_call_arg *args, const char *na
 static void args_take(struct forward *f)
 {
     struct kvs_request *req = f->req;
-    struct kvs_call_arg *args = kvs_arena_xcalloc(f->arena, (args_count(req) + 1) * sizeof *args);
+    struct kvs_call_arg *args = kvs_arena_xcalloc(f->arena, (args_count(req) + 2) * sizeof *args);
 
     for (uint32_t i = 0; i < req->method->param_count; i++) {
         for (const struct kvs_arg *a = &req->args[i]; a != NULL && a->text.ptr != NULL;
@@ -110,6 +110,9 @@ static void args_take(struct forward *f)
     }
     if (req->tables != NULL) {
         arg_add(f, args, KVS__TABLES_ARG, kvs_slice_str(req->tables));
+    }
+    if (KVS_HAS(req, forward_arg) && req->forward_arg != NULL) {
+        arg_add(f, args, req->forward_arg->name, req->forward_arg->value);
     }
     f->call.args = args;
 }

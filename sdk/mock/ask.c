@@ -164,7 +164,7 @@ struct forward {
     struct kvs_call call; /* must be first */
     struct kvs_mock *mock;
     struct kvs_request *req;
-    struct kvs_call_arg args[KVS_METHOD_PARAM_MAX];
+    struct kvs_call_arg args[KVS_METHOD_PARAM_MAX + 1];
 };
 
 static void refuse(struct forward *f, int rc)
@@ -247,6 +247,9 @@ static void forward(struct kvs_mock *m, struct kvs_request *req, const char *pee
             f->args[f->call.arg_count++] =
                 (struct kvs_call_arg){req->method->params[i].name, req->args[i].text};
         }
+    }
+    if (KVS_HAS(req, forward_arg) && req->forward_arg != NULL) {
+        f->args[f->call.arg_count++] = *req->forward_arg;
     }
     rc = m->host.call(m, &f->call, NULL);
     if (rc != 0 && !turned_back(f, rc)) {

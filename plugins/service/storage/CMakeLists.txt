@@ -5,7 +5,7 @@ kvs_plugin(KIND service NAME storage
   SOURCES storage.c map.c answer.c
     api/backup.c api/backup_table.c api/batch.c api/batch_answer.c api/batch_away.c api/batch_read.c
     api/changes.c api/changes_answer.c api/changes_away.c api/changes_query.c api/changes_read.c
-    api/cursor.c api/items.c api/list.c api/list_away.c api/list_share.c api/methods.c api/procedures.c api/render.c api/restore.c api/status.c api/wait.c
+    api/cursor.c api/items.c api/list.c api/list_away.c api/list_share.c api/methods.c api/procedures.c api/render.c api/repeats.c api/restore.c api/status.c api/wait.c
     reach/retry.c reach/gather.c reach/refuse.c reach/route.c
     node/alter.c node/figures.c node/indexes.c node/map_read.c node/memory.c node/recover.c node/session.c node/watch.c
     node/contact.c node/disk.c node/newer.c node/usage.c node/notes.c node/ping.c node/reservation.c node/seen.c

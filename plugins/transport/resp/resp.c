@@ -39,7 +39,7 @@ static const struct kvs_opt options[] = {
     {"tables.split_above_bytes", KVS_OPT_BYTES, 0, "0", 0, KVS_VALUE_SIZE_MAX,
      AT(split_above_bytes), NULL,
      "For those tables: a longer string is kept in pieces once a part of it is changed; 0: 16MiB."},
-    {"databases", KVS_OPT_INT, 0, "16", 1, 1024, AT(database_count), NULL,
+    {"databases", KVS_OPT_INT, 0, "16", 1, DATABASES_MAX, AT(database_count), NULL,
      "Number of databases. The table of each is created when it is first used."},
     {"cluster_commands", KVS_OPT_ENUM, 0, "slots", 0, 0, AT(cluster_commands), CLUSTER_COMMANDS,
      "What clients in cluster mode are told. slots: all but CLUSTER NODES, after which "
@@ -270,6 +270,7 @@ static int resp_init(const struct kvs_host *host, const void *conf, void **ret_s
         hub->host = host;
         hub->loop = r->hub_count;
         TAILQ_INIT(&hub->rounds.turns);
+        numbers_init(hub);
     }
     if (r->files.certificate[0] != '\0') {
         r->tls.host = host;

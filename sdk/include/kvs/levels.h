@@ -42,6 +42,7 @@
 /* 0.6.0 */
 
 #define KVS_LEVEL_CLOCKS  6u /* deadlines follow the time of the majority (R24) */
+#define KVS_LEVEL_REPEATS 6u /* leaders record the responses of procedures, for repeated calls */
 #define KVS_LEVEL_SALVAGE 6u /* an accepted loss keeps the intact blocks of a snapshot */
 
 #endif

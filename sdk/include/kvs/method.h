@@ -257,6 +257,20 @@ struct kvs_routing {
     uint16_t stage;    /* where the request is */
 };
 
+/* With this, a transport may repeat a procedures.run whose outcome is unknown: the call takes
+ * effect once, and each attempt gets its response. The transport keeps the struct, and the arguments
+ * and body of the request, until an attempt has succeeded or it gives up. If one fails, the outcome
+ * stays unknown, whatever its problem says. */
+struct kvs_sequence {
+    /* Set by the transport. `sender` is random, and its numbers rise from 1. The floor is the lowest
+     * one that it has open for this partition: no call below that will run any more. */
+    uint64_t sender, number, floor;
+    uint32_t is_repeated;
+    /* Set by the service for the first attempt; 0 before. Otherwise it must not be repeated. */
+    uint32_t is_repeatable;
+    uint64_t place, epoch, first_ns; /* used by the service */
+};
+
 struct kvs_request {
     uint32_t magic; /* KVS_REQUEST_MAGIC */
     uint32_t size;
@@ -352,6 +366,12 @@ struct kvs_request {
      * because it was served there; or 0. A transport may move the connection to that loop. */
     uint64_t best_loop_plus_one;
     /* --- end of 1.3 --- */
+
+    struct kvs_sequence *sequence; /* a transport may set it before dispatch */
+    /* A service may set this before host->forward. The other server gets the argument through
+     * param(), although the method does not declare it. */
+    const struct kvs_call_arg *forward_arg;
+    /* --- end of 1.5 --- */
 };
 
 /* ---- Support library (statically linked) ----------------------------------------------------- */
@@ -513,7 +533,7 @@ enum kvs_reason {
  *   409  conflict, exists, already_exists, not_a_number, not_enough_nodes, limit_reached,
  *        node_active, node_alive, node_not_active, last_replica, quorum_at_risk, foreign_cluster,
  *        offset_passed, stale_epoch, fenced, upgrade_unfinished, server_too_old
- *   410  changes_gone
+ *   410  changes_gone, response_not_kept
  *   412  precondition_failed           413  too_large
  *   414  target_too_long               415  unsupported_media
  *   421  not_leader, not_here          422  idempotency_reused

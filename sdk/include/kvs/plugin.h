@@ -46,7 +46,8 @@
  *        `get_many` of indexes, `garbage` of procedures.
  *        host->count_commands, KVS_REQUEST_COMMANDS.
  *        host->reload_on_change. KVS_CAP_ANY_THREAD.
- *   1.5  kvs/levels.h. */
+ *   1.5  kvs/levels.h.
+ *        kvs_request.sequence and .forward_arg, kvs_txn.repeated_after_ns. */
 #ifndef KVS_PLUGIN_H
 #define KVS_PLUGIN_H
 

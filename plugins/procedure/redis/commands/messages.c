@@ -1,11 +1,20 @@
 /* SPDX-License-Identifier: MIT
  *
  * Messages on the leader of the channels. One that is delivered cannot be taken back. So a unit
- * only finds the receivers, and the message waits among the effects until the request is kept. */
+ * only finds the receivers, and the message waits among the effects until the request is kept.
+ *
+ * The former leader may have delivered a message whose frame is repeated here, and its receivers may
+ * have subscribed again. So it is not delivered. Those who have subscribed after it was first sent
+ * miss nothing by that; if there may be others, its subscribers are disconnected. */
 #include "changes.h"
 #include "store/topics.h"
 
 #define COPY_STEP_SIZE 64u /* so many bytes cost as much as one receiver */
+
+static uint64_t repeated_after_ns(const struct request *r)
+{
+    return KVS_HAS(r->txn, repeated_after_ns) ? r->txn->repeated_after_ns : 0;
+}
 
 uint64_t receivers_count(struct call *c, int is_shard, struct kvs_slice channel)
 {
@@ -60,7 +69,7 @@ uint64_t message_publish(struct call *c, int is_shard, struct kvs_slice channel,
         r->out.buf->failed = 1;
         (void)call_check(c, FAILURE_CANCELED);
     }
-    return count;
+    return repeated_after_ns(r) == 0 ? count : 0;
 }
 
 static void deliver(struct database *db, struct topic *t, struct kvs_slice channel,
@@ -89,8 +98,11 @@ static void deliver(struct database *db, struct topic *t, struct kvs_slice chann
 void message_deliver(struct database *db, struct effect message, struct effect delivery)
 {
     struct topic *t = topic_find(db, (enum topic_kind)delivery.event.ptr[0], delivery.key);
+    uint64_t after_ns = db->request == NULL ? 0 : repeated_after_ns(db->request);
 
-    if (t != NULL) {
+    if (t != NULL && after_ns == 0) {
         deliver(db, t, message.event, message.key);
+    } else if (t != NULL && after_ns <= kvs_mono_ns(db->host) - db->opened_ns) {
+        topic_cut(db, t);
     }
 }

@@ -69,6 +69,16 @@ int wait_enter(struct storage *s, struct kvs_request *req);
 void wait_leave(struct storage *s, const struct kvs_request *req);
 void problem_too_many(const struct storage *s, struct kvs_request *req);
 
+/* ---- repeats.c ------------------------------------------------------------------------------- */
+
+struct procedure_call;
+
+/* Gives a call that may write the idempotency key or the number of its request, if it has one.
+ * Returns 0 if the request has been answered, or will be started again. */
+int repeats_prepare(struct storage *s, struct kvs_request *req, const struct table *t,
+                    uint32_t partition, struct procedure_call *call);
+void answer_forgotten(struct storage *s, struct kvs_request *req); /* for CALL_IS_FORGOTTEN */
+
 /* ---- cursor.c -------------------------------------------------------------------------------- */
 
 struct cursor {
@@ -222,6 +232,7 @@ enum {
     CALL_PARTITION_KEY,
     CALL_MAP_VERSION,
     CALL_ACKS,
+    CALL_IDEMPOTENCY_KEY,
     CALL_WAIT = CALL_ACKS
 };
 enum { STATUS_TABLE, STATUS_DIGEST };

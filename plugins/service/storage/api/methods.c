@@ -190,7 +190,14 @@ static const struct kvs_param CHANGES_PARAMS[] = {
                       "table must have a single partition"),                                       \
         MAP_VERSION
 
-static const struct kvs_param RUN_PARAMS[] = {CALL_PARAMS, ACKS_PARAM};
+static const struct kvs_param RUN_PARAMS[] = {
+    CALL_PARAMS,
+    ACKS_PARAM,
+    KVS_HEADER("Idempotency-Key", BYTES, .min = 1, .max = 128,
+               .help =
+                   "a retry with the same key does not run the procedure again, and returns the "
+                   "first response if that has at most 4 MiB"),
+};
 static const struct kvs_param READ_PARAMS[] = {
     CALL_PARAMS,
     KVS_QUERY("wait", DURATION, .flags = KVS_PARAM_WAIT, .max = 300000,
@@ -281,6 +288,13 @@ static const struct kvs_answer CALL_ANSWERS[] = {
     KVS_ANSWER(200, "*", NULL, "X-Content-Type-Options Content-Security-Policy " ITEM_HEADERS,
                "the output of the procedure"),
 };
+static const struct kvs_answer RUN_ANSWERS[] = {
+    KVS_ANSWER(200, "*", NULL,
+               "X-Content-Type-Options Content-Security-Policy KVS-Replayed " ITEM_HEADERS,
+               "the output of the procedure"),
+    KVS_ANSWER(410, "application/problem+json", "Problem", NULL,
+               "the call was executed before, and its output was too large to keep"),
+};
 static const struct kvs_answer PREPARE_ANSWERS[] = {
     KVS_ANSWER(204, NULL, NULL, NULL, "the table exists"),
 };
@@ -347,7 +361,7 @@ const struct kvs_method STORAGE_METHODS[STORAGE_METHOD_COUNT] = {
                        "least once. The copy is complete at the change of kind `copied`."),
     KVS_METHOD("procedures.run", POST, "/v1/tables/{table}/procedures/{procedure}/run", WRITER,
                procedures_run, .flags = KVS_METHOD_BODY_OPTIONAL | KVS_METHOD_WRITE,
-               KVS_PARAMS(RUN_PARAMS), KVS_ANSWERS(CALL_ANSWERS), .body_types = "*",
+               KVS_PARAMS(RUN_PARAMS), KVS_ANSWERS(RUN_ANSWERS), .body_types = "*",
                .body_size_max = KVS_PROCEDURE_INPUT_MAX,
                .summary = "Run a procedure atomically in a partition",
                .help = "The body is its input. All of its writes take effect or none does."),

@@ -57,11 +57,12 @@ static void answer_refusal(struct kvs_request *req, const struct kvs_error *refu
 static void answer_failed(struct call *c, int rc, int from_callback)
 {
     struct route *r = &c->wait.route;
-    int is_begun = from_callback && c->engine.basis == BASIS_WRITTEN;
+    int is_begun = c->engine.wb.replayed || (from_callback && c->engine.basis == BASIS_WRITTEN);
     const char *detail;
 
     kvs_buf_fini(&c->engine.output);
-    if (write_problem(rc, is_begun, &detail).outcome == KVS_OUTCOME_UNKNOWN) {
+    if (c->engine.wb.replayed ||
+        write_problem(rc, is_begun, &detail).outcome == KVS_OUTCOME_UNKNOWN) {
         kvs_effect_possible(r->req);
     }
     answer_headers(r->svc, r->req, r->partition);
@@ -82,6 +83,9 @@ static void on_settled(struct write_batch *wb, int rc)
         return;
     }
     answer_headers(r->svc, r->req, r->partition);
+    if (wb->replayed) {
+        kvs_response_header(r->req, "KVS-Replayed", "true");
+    }
     if (c->engine.refusal.code != 0) {
         kvs_buf_fini(&c->engine.output);
         answer_refusal(r->req, &c->engine.refusal);
@@ -210,6 +214,27 @@ static struct call_room on_book(struct procedure_call *engine, int64_t grown, in
     return room;
 }
 
+/* Returns 1 if the call must not run, because an earlier attempt has. */
+static int call_recall(struct call *c, struct partition *p)
+{
+    struct route *r = &c->wait.route;
+    int rc = partition_recall(p, &c->engine);
+
+    if (rc == 0) {
+        return 0;
+    }
+    reservation_end(r->svc, &c->reservation, 0);
+    if (rc == CALL_IS_FORGOTTEN) {
+        answer_forgotten(r->svc, r->req);
+        return 1;
+    }
+    rc = rc == CALL_IS_RECALLED ? partition_answer(p, &c->engine) : rc;
+    if (rc != 0) {
+        answer_failed(c, rc, 0);
+    }
+    return 1;
+}
+
 static void call_run(struct route *r, const struct table *t, struct partition *p)
 {
     struct call *c = (struct call *)r;
@@ -225,6 +250,10 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
         kvs_complete(s->host, r->req);
         return;
     }
+    kvs_buf_init(&c->engine.output, s->host, &output_memory);
+    if (call_may_recur(&c->engine) && call_recall(c, p)) {
+        return;
+    }
     c->engine.wb.over_memory = memory_admit(s, c->engine.input.len);
     if (!c->engine.is_read_only &&
         reservation_defer(s, &c->reservation, c->engine.input.len, &c->engine.wb, &r->req->task)) {
@@ -233,7 +262,6 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     c->unspent_bytes = (int64_t)c->reservation.bytes;
     keys_clear(c);
     kvs_buf_init(&c->key_bytes, s->host, &output_memory);
-    kvs_buf_init(&c->engine.output, s->host, &output_memory);
     rc = partition_run(p, &c->engine);
     if (rc != CALL_IS_LONG) {
         on_ran(&c->engine, p, rc);
@@ -244,6 +272,7 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
 {
     const struct table *t = route_table(s, req, CALL_MAP_VERSION);
     struct kvs_slice partition_key;
+    uint32_t partition;
     struct call *c;
 
     if (t == NULL) {
@@ -280,10 +309,10 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
     c->engine.book = on_book;
     c->engine.wait = on_wait;
     c->engine.ran = on_ran;
-    if (partition_key.ptr == NULL) {
-        route_partition(&c->wait.route, t, 0);
-    } else {
-        route_key(&c->wait.route, t, partition_key, partition_key);
+    partition =
+        partition_key.ptr == NULL ? 0 : kvs_hash_bucket(partition_key, t->seed, t->partition_count);
+    if (is_read_only || repeats_prepare(s, req, t, partition, &c->engine)) {
+        route_partition(&c->wait.route, t, partition);
     }
 }
 

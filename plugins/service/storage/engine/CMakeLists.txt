@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: MIT
 # The partition engine as a library of its own, so that tests can link it without the service.
 add_library(storage-engine STATIC layout/name.c layout/item.c layout/slab.c layout/record.c
-  calls/fiber.c calls/long.c calls/reads.c calls/room.c calls/run.c calls/states.c calls/turns.c calls/writes.c
+  calls/fiber.c calls/long.c calls/reads.c calls/repeats.c calls/room.c calls/run.c calls/states.c calls/turns.c calls/writes.c
   partition.c secondary.c build.c layout/pointer.c write.c operation.c confirm.c expire.c evict.c
   commit.c seal/seal.c purge.c unit.c
-  pack.c watch.c changes.c snapshot.c copy.c cursor.c check.c idempotency.c replay.c salvage.c former.c replica.c)
+  pack.c watch.c changes.c snapshot.c copy.c cursor.c check.c idempotency.c senders.c replay.c salvage.c former.c replica.c)
 target_include_directories(storage-engine PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_link_libraries(storage-engine PUBLIC kvs::sdk kvs-encodings
   PRIVATE kvs-flags PkgConfig::XXHASH)

@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
  * Remembers responses for a while, so that a client can safely repeat a request whose response was
- * lost. The responses are records of the log, so they are replicated and survive crashes. */
+ * lost. The responses are records of the log, so they are replicated and survive crashes. This file
+ * keeps those that have an idempotency key, and passes those that have a number to senders.c. */
 #include "partition_private.h"
+
+/* A sender that is silent for so long has given up; the second time is for a lack of memory. */
+#define SILENCE_MS       660000u
+#define SHORT_SILENCE_MS 60000u
 
 static struct kvs_slice answer_key(void *arg, const void *entry)
 {
@@ -51,7 +56,7 @@ static void link_answer(struct partition *p, struct answer *a, struct answer *ol
     p->answer_count++;
 }
 
-static void answer_free(struct partition *p, struct answer *a)
+void answer_free(struct partition *p, struct answer *a)
 {
     p->answer_bytes -= answer_size(a);
     kvs_free(p->host, &storage_other, a, answer_size(a));
@@ -78,6 +83,11 @@ const struct answer *answer_before(const struct answer *a, uint64_t offset)
 
 void answer_committed(struct partition *p, struct answer *a)
 {
+    if (a->sender != NULL) {
+        reply_committed(p, a);
+        return;
+    }
+    a->is_pending = 0;
     answers_drop(p, a->replaced);
     a->replaced = NULL;
 }
@@ -87,6 +97,10 @@ void answer_remove(struct partition *p, struct answer *a)
     struct answer *replaced = a->replaced;
     void *old;
 
+    if (a->sender != NULL) {
+        reply_remove(p, a);
+        return;
+    }
     if (replaced != NULL) {
         /* Cannot fail: it replaces an existing entry. */
         (void)p->conf.index->put(p->answers, replaced, &old);
@@ -101,7 +115,7 @@ void answer_remove(struct partition *p, struct answer *a)
 }
 
 /* Removes old responses, but only those that the pending ring no longer refers to. */
-uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max)
+static uint32_t answers_forget(struct partition *p, uint64_t before_ms, uint32_t max)
 {
     uint32_t n = 0;
 
@@ -114,37 +128,47 @@ uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max)
     return n;
 }
 
+uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max)
+{
+    uint32_t n = answers_forget(p, before_ms, max);
+
+    return n + senders_trim(p, before_ms == 0 ? SILENCE_MS : SHORT_SILENCE_MS, max - n);
+}
+
 uint32_t answers_trim(struct partition *p, uint64_t now_ms, uint32_t max)
 {
     uint64_t window_ms = p->conf.idempotency_window_ms;
 
-    return partition_forget(p, now_ms > window_ms ? now_ms - window_ms : 0, max);
+    return answers_forget(p, now_ms > window_ms ? now_ms - window_ms : 0, max);
 }
 
-struct answer *answer_add(struct partition *p, struct kvs_slice key, uint64_t hash,
-                          uint64_t time_ms, uint64_t offset, struct kvs_slice results)
+struct answer *answer_new(struct partition *p, struct kvs_slice key, struct kvs_slice head,
+                          struct kvs_slice rest)
 {
-    size_t size = sizeof(struct answer) + key.len + results.len;
-    struct answer *a = kvs_alloc(p->host, &storage_other, size);
-    void *old = NULL;
+    size_t len = key.len + head.len + rest.len;
+    struct answer *a = kvs_alloc(p->host, &storage_other, sizeof *a + len);
+    struct kvs_writer w;
 
     if (a == NULL) {
         return NULL;
     }
     memset(a, 0, sizeof *a);
-    a->hash = hash;
-    a->time_ms = time_ms;
-    a->offset = offset;
     a->key_len = (uint32_t)key.len;
-    a->results_len = (uint32_t)results.len;
-    memcpy(a->data, key.ptr, key.len);
-    if (results.len > 0) {
-        memcpy(a->data + key.len, results.ptr, results.len);
-    }
-    p->answer_bytes += size;
+    a->results_len = (uint32_t)(head.len + rest.len);
+    w = kvs_write_begin(a->data, len);
+    kvs_write_bytes(&w, key.ptr, key.len);
+    kvs_write_bytes(&w, head.ptr, head.len);
+    kvs_write_bytes(&w, rest.ptr, rest.len);
+    p->answer_bytes += answer_size(a);
+    return a;
+}
+
+static int answer_index(struct partition *p, struct answer *a)
+{
+    void *old = NULL;
+
     if (p->conf.index->put(p->answers, a, &old) != 0) {
-        answer_free(p, a);
-        return NULL;
+        return KVS_ENOMEM;
     }
     /* The new response replaces the claim of the same request, or, when the log is replayed over a
      * snapshot, an equal response, whose place it takes. */
@@ -152,9 +176,68 @@ struct answer *answer_add(struct partition *p, struct kvs_slice key, uint64_t ha
         unlink_answer(p, old);
         a->replaced = old;
     }
-    link_answer(
-        p, a, old != NULL && a->replaced->offset == offset ? a->replaced->older : p->answer_newest);
-    return a;
+    link_answer(p, a,
+                old != NULL && a->replaced->offset == a->offset ? a->replaced->older
+                                                                : p->answer_newest);
+    return 0;
+}
+
+static int answer_add(struct partition *p, const struct record *r, uint64_t offset,
+                      struct answer *take_a)
+{
+    struct answer *a = take_a;
+
+    if (a == NULL) {
+        return KVS_ENOMEM;
+    }
+    a->hash = r->hash;
+    a->time_ms = r->time_ms;
+    a->offset = offset;
+    a->former = r->former;
+    a->is_pending = 1;
+    if (ring_reserve(p, 1) != 0 || (r->kind == RECORD_ANSWER && answer_index(p, a) != 0)) {
+        answer_free(p, a);
+        return KVS_ENOMEM;
+    }
+    if (r->kind == RECORD_REPLY) {
+        struct sender *s = sender_hear(p, r->sender, r->floor);
+
+        /* It has only a floor, or the log is replayed over a snapshot that has the response. */
+        if (r->number == 0 || reply_find(s, r->number) != NULL) {
+            s->offset = offset > s->offset ? offset : s->offset;
+            answer_free(p, a);
+            a = NULL;
+        } else {
+            reply_add(p, s, r->number, a);
+        }
+    }
+    *pending_at(p, p->leo++) = (struct pending){NULL, NULL, a};
+    return 0;
+}
+
+int answer_apply(struct partition *p, const struct record *r, uint64_t offset)
+{
+    return answer_add(p, r, offset, answer_new(p, r->key, r->answers, kvs_slice(NULL, 0)));
+}
+
+int answer_write(struct partition *p, struct batch *b, const struct record *r,
+                 struct answer *take_a, uint32_t is_alone)
+{
+    size_t len = b->buf.len;
+
+    record_put(&b->buf, r);
+    if (b->buf.failed && take_a != NULL) {
+        answer_free(p, take_a);
+        take_a = NULL;
+    }
+    if (answer_add(p, r, p->leo, take_a) != 0) {
+        b->buf.failed = 0; /* the buffer still has its contents */
+        b->buf.len = len;
+        return KVS_ENOMEM;
+    }
+    b->append.count++;
+    b->adds |= is_alone;
+    return 0;
 }
 
 void answers_free(struct partition *p)
@@ -168,6 +251,7 @@ void answers_free(struct partition *p)
     if (p->answers != NULL) {
         p->conf.index->map_free(p->answers);
     }
+    senders_free(p);
 }
 
 /* Encodes the results. Each operation has u8 result, then as varints epoch, offset, expires_at_ms,

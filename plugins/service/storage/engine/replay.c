@@ -10,7 +10,7 @@
  * end it is correct, because the log has the newer version, too.
  *
  * Snapshot blocks are sequences of (varint epoch, varint offset, record): a PUT per item, an ANSWER
- * per remembered response. */
+ * or REPLY per remembered response, and a REPLY for the floor of each sender. */
 #include "replay.h"
 
 #include "partition_private.h"
@@ -99,7 +99,7 @@ int partition_recover_block(struct partition *p, struct kvs_slice raw, struct kv
             return damaged(err, "a snapshot block has a damaged version");
         }
         if (offset >= REPLAY_POSITION || record_take(&raw, &r) != 0 ||
-            (r.kind != RECORD_PUT && r.kind != RECORD_ANSWER)) {
+            (r.kind != RECORD_PUT && r.kind != RECORD_ANSWER && r.kind != RECORD_REPLY)) {
             return damaged(err, "a snapshot block has a damaged record");
         }
         p->recover_end = offset >= p->recover_end ? offset + 1 : p->recover_end;

@@ -455,30 +455,14 @@ static int no_memory(struct kvs_error *err)
 }
 
 /* Applies a record that changes no item. */
-static int apply_nothing(struct partition *p, struct answer *a, struct kvs_error *err)
+static int apply_nothing(struct partition *p, struct kvs_error *err)
 {
     if (ring_reserve(p, 1) != 0) {
         return no_memory(err);
     }
-    *pending_at(p, p->leo) = (struct pending){NULL, NULL, a};
+    *pending_at(p, p->leo) = (struct pending){NULL, NULL, NULL};
     p->leo++;
     return 0;
-}
-
-static int apply_answer(struct partition *p, const struct record *r, uint64_t offset,
-                        struct kvs_error *err)
-{
-    struct answer *a;
-
-    if (ring_reserve(p, 1) != 0) {
-        return no_memory(err);
-    }
-    a = answer_add(p, r->key, r->hash, r->time_ms, offset, r->answers);
-    if (a == NULL) {
-        return no_memory(err);
-    }
-    a->former = r->former;
-    return apply_nothing(p, a, err);
 }
 
 /* Determines the version that a record creates, based on the newest version of its key. Returns 0
@@ -518,11 +502,11 @@ int record_apply(struct partition *p, const struct record *r, uint32_t epoch, ui
     struct item *fresh;
     int rc;
 
-    if (r->kind == RECORD_ANSWER) {
-        return apply_answer(p, r, offset, err);
+    if (r->kind == RECORD_ANSWER || r->kind == RECORD_REPLY) {
+        return answer_apply(p, r, offset) == 0 ? 0 : no_memory(err);
     }
     if (r->kind == RECORD_NOOP || !version_of(p, r, &parts, room)) {
-        return apply_nothing(p, NULL, err);
+        return apply_nothing(p, err);
     }
     parts.epoch = epoch;
     parts.offset = offset;

@@ -18,6 +18,11 @@ struct block {
     uint32_t busy;
 };
 
+/* The position of a walk through the senders. */
+struct sender_place {
+    uint64_t id, number;
+};
+
 struct snapshot_run {
     struct partition *p;
     struct kvs_snapshot *snapshot;
@@ -27,6 +32,7 @@ struct snapshot_run {
     struct kvs_buf name;         /* position of the walk in an ordered table */
     uint64_t scan;               /* position of the walk in an unordered table */
     const struct answer *answer; /* the next remembered response to write, after all items */
+    struct sender_place senders; /* which come last */
     uint64_t offset;
     /* Bytes journaled before the snapshot was started. Once it is complete, they are not needed. */
     uint64_t journaled_bytes;
@@ -221,6 +227,36 @@ static void put_answer(const struct partition *p, struct kvs_buf *b, const struc
     record_put(b, &r);
 }
 
+/* Appends the responses to numbered calls that were recorded below `end`, until the buffer has
+ * `len_max` bytes. Returns 1 if that was all. The floor of a sender follows its responses, so that
+ * it covers those that were dropped during the walk. */
+static int put_senders(const struct partition *p, struct kvs_buf *b, size_t len_max, uint64_t end,
+                       struct sender_place *at)
+{
+    for (const struct sender *s = end == 0 ? NULL : sender_from(p, at->id); s != NULL;
+         s = sender_after(p, s)) {
+        struct record r = {.kind = RECORD_REPLY, .sender = s->id};
+
+        *at = (struct sender_place){s->id, s->id == at->id ? at->number : 0};
+        for (const struct answer *a = s->oldest; a != NULL; a = a->newer) {
+            if (a->number < at->number || a->offset >= end) {
+                continue;
+            }
+            if (b->len >= len_max || b->failed) {
+                at->number = a->number;
+                return 0;
+            }
+            r.number = a->number;
+            r.answers = kvs_slice(a->data, a->results_len);
+            put_version(b, p->conf.leader_epoch, a->offset);
+            record_put(b, &r);
+        }
+        put_version(b, p->conf.leader_epoch, s->offset < end ? s->offset : end - 1);
+        record_put(b, &(struct record){.kind = RECORD_REPLY, .sender = s->id, .floor = s->floor});
+    }
+    return 1;
+}
+
 static void walk_answers(struct snapshot_run *run, struct kvs_buf *b)
 {
     for (uint32_t n = 0; n < run->slice_items && run->answer != NULL && b->len < BLOCK_SIZE; n++) {
@@ -231,7 +267,8 @@ static void walk_answers(struct snapshot_run *run, struct kvs_buf *b)
         }
         run->answer = run->answer->newer;
     }
-    run->finished = run->answer == NULL;
+    run->finished =
+        run->answer == NULL && put_senders(run->p, b, BLOCK_SIZE, run->offset, &run->senders);
 }
 
 void snapshot_answer_goes(struct partition *p, const struct answer *a)
@@ -382,8 +419,8 @@ int partition_snapshot_begin(struct partition *p, uint32_t slice_items,
 
 /* ---- for a replica that is being rebuilt ----------------------------------------------------- */
 
-/* A position is a letter and a value: 'k' and the last name, 's' and the next step of a scan, or
- * 'a' and the offset of the next remembered response. */
+/* A position is a letter and a value: 'k' and the last name, 's' and the next step of a scan,
+ * 'a' and the offset of the next remembered response, or 'r' and the next sender and number. */
 #define SCAN_STEPS_MAX 16384u     /* maximum for one page, since many steps may find nothing */
 #define HASH_PAGE_MIN  (4u << 20) /* pages by hash are large, since each reads the whole index */
 
@@ -497,6 +534,21 @@ static int export_answers(struct export *e, uint64_t from)
     return a == NULL;
 }
 
+static int export_senders(struct export *e, struct kvs_slice where)
+{
+    struct kvs_reader r = kvs_read_begin(where);
+    struct sender_place at;
+
+    at.id = kvs_read_u64(&r);
+    at.number = kvs_read_u64(&r);
+    if (put_senders(e->v.p, e->v.b, e->end, e->v.p->hw, &at)) {
+        return 1;
+    }
+    export_number(e, 'r', at.id);
+    kvs_buf_u64(e->next, at.number);
+    return 0;
+}
+
 int partition_export(struct partition *p, struct kvs_slice after, size_t max_bytes,
                      struct kvs_buf *b, struct kvs_buf *meta, uint64_t *ret_offset,
                      struct kvs_buf *ret_next, uint32_t *ret_done)
@@ -508,19 +560,22 @@ int partition_export(struct partition *p, struct kvs_slice after, size_t max_byt
     int done;
 
     if ((kind == 'k' && index->seek == NULL) || (kind == 's' && index->seek != NULL) ||
-        (kind != 'k' && kind != 's' && kind != 'a') ||
-        (kind != 'k' && where.len != 8 && after.len > 0)) {
+        (kind != 'k' && kind != 's' && kind != 'a' && kind != 'r') ||
+        (kind != 'k' && where.len != (kind == 'r' ? 16 : 8) && after.len > 0)) {
         return KVS_EINVAL;
     }
     if (after.len == 0) {
         *ret_offset = p->hw;
         epochs_encode(p, p->hw, meta);
     }
-    done = kind == 'a'   ? 1
-           : kind == 'k' ? export_ordered(&e, where)
+    done = kind == 'a' || kind == 'r' ? 1
+           : kind == 'k'              ? export_ordered(&e, where)
                          : export_unordered(&e, where.len == 0 ? 0 : kvs_get_u64(where.ptr));
-    if (done) {
+    if (done && kind != 'r') {
         done = export_answers(&e, kind == 'a' ? kvs_get_u64(where.ptr) : 0);
+    }
+    if (done) {
+        done = export_senders(&e, kind == 'r' ? where : kvs_slice(NULL, 0));
     }
     *ret_done = (uint32_t)done;
     return b->failed || meta->failed || ret_next->failed ? KVS_ENOMEM : 0;

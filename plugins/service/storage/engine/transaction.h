@@ -26,8 +26,19 @@ struct call_room {
     uint32_t is_fatal;        /* the process is close to the limit of its container */
 };
 
+/* Tells the attempts of a call from other calls; see struct kvs_sequence in kvs/method.h. */
+struct call_number {
+    uint64_t sender, number, floor; /* the number is 0 if it has none */
+    uint64_t first_ns; /* the first attempt was not sent later; by this server's clock */
+    uint32_t is_repeated;
+    uint32_t first_epoch; /* of the leader to which that was sent */
+};
+
 struct procedure_call {
-    struct write_batch wb; /* without operations; the caller sets acks, over_memory, arena and cb */
+    /* Without operations. The caller sets acks, over_memory, arena and cb, and may set an idempotency
+     * key and its hash instead of a number. */
+    struct write_batch wb;
+    struct call_number number;
     struct procedure procedure;
     struct kvs_slice partition_key; /* ptr is NULL if there is none */
     struct kvs_slice input, table;
@@ -51,10 +62,22 @@ struct procedure_call {
 
 #define CALL_IS_LONG        1
 #define CALL_IS_UNCONFIRMED 2
+#define CALL_IS_RECALLED    3
+#define CALL_IS_FORGOTTEN   4
+
+static inline int call_may_recur(const struct procedure_call *call)
+{
+    return call->number.number != 0 || call->wb.idempotency_key.ptr != NULL;
+}
 
 /* Must be called before partition_run and partition_write. Returns 1 if the request has to wait
  * for its turn: then `task` is run later, on this loop, and looks for the partition again. */
 int partition_defer(struct partition *p, struct kvs_task *task);
+/* Looks for an earlier attempt of a call that may recur. It must precede partition_run in the same
+ * round, and any refusal. Returns 0 if there was none, or it has had no effect. CALL_IS_RECALLED:
+ * the call has the results of that attempt, for partition_answer. CALL_IS_FORGOTTEN: it must not
+ * run, but they were not kept. Or KVS_EREUSED, or KVS_ENOMEM for the results. */
+int partition_recall(struct partition *p, struct procedure_call *call);
 /* Runs the procedure. If this returns 0, call partition_answer in the same round of the loop,
  * unless nothing was written and the response is not needed. Otherwise nothing was written; the
  * codes are those of partition_write. CALL_IS_LONG means that it runs again from its beginning, in

@@ -156,9 +156,7 @@ static void undo(struct partition *p, struct batch *b, struct write_batch *wb, u
     fail_others(wb);
 }
 
-/* Remembers the response under the idempotency key, by adding a record to the batch. If it is the
- * only record of the request (`alone`), it frees no space. So on a full disk, it must not use the
- * space that is reserved for deletes. */
+/* Remembers the response under the idempotency key, by adding a record to the batch. */
 static int remember(struct partition *p, struct batch *b, struct write_batch *wb, uint64_t now_ms,
                     uint32_t alone)
 {
@@ -167,23 +165,16 @@ static int remember(struct partition *p, struct batch *b, struct write_batch *wb
                        .hash = wb->idempotency_hash,
                        .time_ms = now_ms};
     struct kvs_buf results;
-    struct answer *a = NULL;
+    int rc = KVS_ENOMEM;
 
     kvs_buf_init(&results, p->host, &storage_other);
     answer_results(&results, wb);
     r.answers = kvs_buf_slice(&results);
-    if (!results.failed && record_reserve(&b->buf, &r) == 0 && ring_reserve(p, 1) == 0) {
-        a = answer_add(p, r.key, r.hash, r.time_ms, p->leo, r.answers);
-    }
-    if (a != NULL) {
-        record_put(&b->buf, &r);
-        b->append.count++;
-        b->adds |= alone;
-        *pending_at(p, p->leo) = (struct pending){NULL, NULL, a};
-        p->leo++;
+    if (!results.failed) {
+        rc = answer_write(p, b, &r, answer_new(p, r.key, r.answers, kvs_slice(NULL, 0)), alone);
     }
     kvs_buf_fini(&results);
-    return a == NULL ? KVS_ENOMEM : 0;
+    return rc;
 }
 
 /* Whether this response is final, so that a repeated request gets it again. It is final if

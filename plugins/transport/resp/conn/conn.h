@@ -21,6 +21,7 @@
 #include "redis_frame.h"
 
 #define HUB_MAX        64u
+#define DATABASES_MAX  1024u
 #define LISTENER_MAX   8u
 #define ADDRESS_SIZE   96u
 #define READ_SIZE      (64u << 10)
@@ -115,6 +116,9 @@ struct hub {
     uint32_t last_number;           /* of a member */
     uint32_t paused_count;          /* of calls */
     _Atomic size_t largest_backlog; /* of its connections, or somewhat more */
+    /* For numbers.c. The calls that have a number, by database and then for the channels. */
+    uint64_t sender, last_frame;
+    TAILQ_HEAD(open_calls, call) open[DATABASES_MAX + 1];
     struct stats stats;
     char scratch[READ_SIZE];
     uint32_t unknown_logged[UNKNOWN_LOGGED]; /* checksums of names that were logged */

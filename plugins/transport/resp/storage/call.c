@@ -2,8 +2,8 @@
  *
  * Requests to the storage service; see struct call in storage.h.
  *
- * Redis clients do not repeat a command after an error reply. So a frame that has certainly had no
- * effect is sent again from here, until its table has a leader. */
+ * Redis clients do not repeat a command after an error reply. So a frame is sent again from here,
+ * until its table has a leader. If it may have had an effect, the leader knows it by its number. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -66,6 +66,7 @@ static void call_free(struct call *call)
 
     call->hub->paused_count -= call->timer != NULL;
     kvs_timer_end(host, &call->timer);
+    number_end(call);
     kvs_buf_fini(&call->frame);
     kvs_buf_fini(&call->authorization);
     kvs_free(host, &resp_memory, call, sizeof *call);
@@ -193,10 +194,10 @@ static struct kvs_slice param_of(struct kvs_request *req, const char *name, uint
 {
     const struct call *call = (struct call *)req;
 
-    if (nth == 0 && strcmp(name, "table") == 0) {
+    if (nth == 0 && name[0] == 't' && strcmp(name, "table") == 0) {
         return kvs_slice_str(call->table);
     }
-    if (nth == 0 && strcmp(name, "procedure") == 0) {
+    if (nth == 0 && name[0] == 'p' && strcmp(name, "procedure") == 0) {
         return kvs_slice_str("redis");
     }
     if (nth == 0 && call->needs_all && strcmp(name, "acks") == 0) {
@@ -410,24 +411,52 @@ static void error_text(const struct call *call, int was_creating, const struct k
             "ERR table '%s' does not exist, and this token may not create it. Run: kvsctl "
             "tables create %s --partitions 1 --max-value-bytes 16MiB",
             call->table, call->table);
-    } else if (call->is_in_doubt) {
-        (void)snprintf(text, ERROR_SIZE, "ERR outcome unknown: %.400s", p->detail);
     } else {
         (void)snprintf(text, ERROR_SIZE, "%s table '%s': %.400s", code, call->table, p->detail);
     }
 }
 
+static int is_passing(const struct call *call, const struct kvs_problem_seen *p)
+{
+    return (call->status == 429 || call->status == 503 || call->status == 504) && p->retryable;
+}
+
+static void send_later(struct call *call)
+{
+    pause_for(call, PAUSE_MS + call->hub->paused_count / PAUSES_PER_MS);
+}
+
+/* The problem of a repetition says nothing about the first attempt, so nobody may act on it. */
+static void on_doubt(struct call *call, const struct kvs_problem_seen *p)
+{
+    const struct kvs_sequence *q = &call->sequence;
+    char text[ERROR_SIZE];
+
+    if (q->is_repeatable && (!q->is_repeated || is_passing(call, p)) && !call->hub->is_stopped &&
+        has_time(call, p) && !is_unwanted(call)) {
+        send_later(call);
+        return;
+    }
+    number_end(call);
+    call->status = 504;
+    (void)snprintf(text, sizeof text, "ERR outcome unknown: %.400s", p->detail);
+    call->done(call, kvs_slice(NULL, 0), text);
+}
+
 /* Goes on after a response that is not the output of the frame. */
 static void on_problem(struct call *call, int was_creating, struct kvs_slice body)
 {
-    int is_passing = call->status == 429 || call->status == 503 || call->status == 504;
     struct kvs_problem_seen p;
     char text[ERROR_SIZE];
 
     kvs_problem_read(body, &p);
-    call->is_foreign = strcmp(p.code, "malformed") == 0;
-    call->is_in_doubt = !was_creating && call->may_write && call->kind != FRAME_INTENT &&
-                        p.outcome != KVS_OUTCOME_NOT_APPLIED;
+    call->is_in_doubt |= call->open_in != NULL && p.outcome != KVS_OUTCOME_NOT_APPLIED;
+    call->is_foreign = !call->is_in_doubt && strcmp(p.code, "malformed") == 0;
+    if (call->is_in_doubt) {
+        on_doubt(call, &p);
+        return;
+    }
+    number_end(call);
     if (call->hub->is_stopped) {
         call->done(call, kvs_slice(NULL, 0), "ERR this server is stopping");
     } else if (was_creating && call->status < 400 && call->database != 0 &&
@@ -442,9 +471,9 @@ static void on_problem(struct call *call, int was_creating, struct kvs_slice bod
     } else if (strcmp(p.code, "table_not_found") == 0 && call->may_create && has_time(call, &p)) {
         call->has_created = 1;
         request_send(call, "procedures.prepare");
-    } else if (is_passing && p.retryable && strcmp(p.code, "storage_failed") != 0 &&
-               !call->is_in_doubt && has_time(call, &p) && !is_unwanted(call)) {
-        pause_for(call, PAUSE_MS + call->hub->paused_count / PAUSES_PER_MS);
+    } else if (is_passing(call, &p) && strcmp(p.code, "storage_failed") != 0 &&
+               has_time(call, &p) && !is_unwanted(call)) {
+        send_later(call);
     } else {
         error_text(call, was_creating, &p, text);
         call->done(call, kvs_slice(NULL, 0), text);
@@ -463,6 +492,8 @@ static void collect(struct call *call)
     if (call->is_abandoned) {
         call_free(call);
     } else if (call->status == 200 && !was_creating) {
+        call->is_in_doubt = 0;
+        number_end(call);
         call->done(call, response->body, NULL);
     } else {
         on_problem(call, was_creating, response->body);
@@ -528,7 +559,6 @@ static void request_send(struct call *call, const char *method)
     const struct kvs_host *host = host_of(call);
     struct kvs_request *req = &call->req;
 
-    call->is_in_doubt = 0;
     call->state = strcmp(method, "procedures.prepare") == 0 ? CALL_CREATING : CALL_SENT;
     if (request_route(call, method) != 0) {
         on_response(req);
@@ -536,6 +566,8 @@ static void request_send(struct call *call, const char *method)
     }
     if (call->state == CALL_SENT) {
         req->flags |= call->is_counted ? KVS_REQUEST_COMMANDS : 0;
+        /* To open an intent again does no harm. */
+        req->sequence = call->may_write && call->kind != FRAME_INTENT ? number_give(call) : NULL;
         req->body = kvs_buf_slice(&call->frame);
         req->content_type = kvs_slice_str("application/octet-stream");
     } else {
@@ -554,7 +586,7 @@ void call_send(struct call *call)
     if (call->wait_ms > 0) {
         (void)snprintf(call->wait_text, sizeof call->wait_text, "%" PRIu64 "ms", call->wait_ms);
     }
-    call->first_ns = call->has_created = 0;
+    call->first_ns = call->has_created = call->is_in_doubt = 0;
     if (call->is_delayed) {
         pause_for(call, 1);
     } else {

@@ -3,6 +3,7 @@
  * Requests to the storage service.
  *
  *   call.c     one request, with its retries;  inherit.c  the settings of a table that it creates
+ *   numbers.c  lets a leader recognize a frame that is sent again
  *   job.c      what a busy connection waits for
  *   need.c     what a unit lacks: the right to publish (clearance.c), or answers (survey.c)
  *   lines.c    one poll for all connections of a loop that wait for a table */
@@ -15,8 +16,9 @@
 
 #define CHANNELS_DB UINT32_MAX /* stands for the table of the channels */
 
-/* A frame on its way to the leader of a table and back. If it has certainly had no effect, it is
- * sent again for retry_timeout. A missing table is created.
+/* A frame on its way to the leader of a table and back. After a failure that may pass, it is
+ * sent again for retry_timeout. A missing table is created. Once an attempt may have had an effect,
+ * the call is in doubt: it keeps its bytes and its number, and only its output ends the doubt.
  *
  *   IDLE -> SENT -> IDLE, and `done` is called
  *            ^ |
@@ -51,11 +53,14 @@ struct call {
     /* `error` is NULL if `output` is valid; otherwise it is the text of an error reply. */
     void (*done)(struct call *call, struct kvs_slice output, const char *error);
     uint32_t status;       /* of the last response; valid in `done` */
-    uint32_t is_in_doubt;  /* the error says that the outcome is unknown */
+    uint32_t is_in_doubt;  /* in `done`: the error says that the outcome is unknown */
     uint32_t is_foreign;   /* or that the table has a form that no database can have */
     uint32_t is_abandoned; /* `done` will not be called, and the call frees itself */
     uint32_t has_created;  /* it has had to create its table */
     uint64_t first_ns;     /* when it first failed; 0: it has not */
+    struct kvs_sequence sequence;
+    struct open_calls *open_in; /* NULL: it has no number */
+    TAILQ_ENTRY(call) open;
     struct kvs_timer *timer;
     char table[KVS_TABLE_NAME_SIZE_MAX + 1], wait_text[24];
 };
@@ -103,6 +108,13 @@ void token_tables(struct conn *c, struct kvs_buf *b);
 
 /* Whether the connection's token may read this table. */
 int token_may_read(struct conn *c, uint32_t database);
+
+/* ---- numbers.c ------------------------------------------------------------------------------- */
+
+void numbers_init(struct hub *hub);
+/* For each attempt. A call keeps its number until number_end, which accepts one without any. */
+struct kvs_sequence *number_give(struct call *call);
+void number_end(struct call *call);
 
 /* ---- job.c ----------------------------------------------------------------------------------- */
 

@@ -50,6 +50,9 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.pace = txn_pace;
     t->txn.confirm = txn_confirm;
     t->txn.expect_long = txn_expect_long;
+    if (call->number.is_repeated && call->number.first_epoch != p->conf.leader_epoch) {
+        t->txn.repeated_after_ns = (t->begun_ns - call->number.first_ns) | 1;
+    }
     reads_offer(t);
     writes_offer(t);
     room_offer(t);
@@ -90,6 +93,9 @@ void transaction_run(struct transaction *t)
     procedures_rely(p, leo);
     count_leaving(p);
     refusal->code = rc;
+    if (call_may_recur(call) && t->canceled == 0) {
+        response_keep(t);
+    }
     call->written_bytes = t->size;
     rely_on(t, t->batch != NULL && p->leo > t->start.leo ? BASIS_WRITTEN : BASIS_NOTHING);
     /* What a long call has superseded is purged in many rounds. */

@@ -11,7 +11,10 @@
  *   TOUCH   varint, key; [varint, partition key]; u64 expiry (0: never)
  *   NOOP    varint 0 (R11: the first record of a new leader)
  *   ANSWER  varint, idempotency key; u64 hash of the request; u64 time; then per operation:
- *           u8 result, varint epoch, varint offset, varint expiry; of an add: varint sum
+ *           u8 result, varint epoch, varint offset, varint expiry; of an add: varint sum.
+ *           For a procedure, its response instead (calls/repeats.c)
+ *   REPLY   u64 sender; varint floor; varint number; the response of a procedure. From feature
+ *           level 6. In a snapshot, the number 0 gives only the floor
  *
  * Journals of format 1 identify items by their key alone, and their ANSWER records have no expiry:
  * see former.c. Snapshots mark PUT and ANSWER records that come from such a journal with a flag.
@@ -29,14 +32,16 @@
 #define RECORD_TOUCH  3u
 #define RECORD_ANSWER 4u
 #define RECORD_NOOP   5u
+#define RECORD_REPLY  6u
 
 struct record {
     uint32_t kind;
     struct kvs_slice key, partition_key, content_type, indexes, value;
     uint64_t expires_at_ms;
-    uint64_t hash, time_ms;   /* for ANSWER, whose key is the idempotency key */
-    struct kvs_slice answers; /* for ANSWER: the results */
-    uint32_t former;          /* for PUT and ANSWER: it comes from a journal of format 1 */
+    uint64_t hash, time_ms;         /* for ANSWER, whose key is the idempotency key */
+    uint64_t sender, floor, number; /* for REPLY */
+    struct kvs_slice answers;       /* for both: the results */
+    uint32_t former;                /* for PUT and ANSWER: it comes from a journal of format 1 */
 };
 
 /* Makes room for the record, so that writing it cannot fail. After KVS_ENOMEM, b is unchanged. */

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Calls that may be sent again, because they have an idempotency key or a number; see calls.h.
+ *
+ * The response is the last record of the call, so it is committed with its writes or not at all.
+ * It is a u8 of enum form, followed by the output, or by the negated code as a u8 and the message.
+ *
+ *   the call             is remembered
+ *   has a key            in the log, unless it was refused for a reason that may pass
+ *   has written          in the log
+ *   has used `confirm`   in this replica's memory: its effects are not in the log either
+ *   is a repetition      in the log: the first attempt may still arrive, and must not run then
+ *
+ * Any other call has had no effect, and simply runs again. */
+#include "calls.h"
+
+enum form { FORM_OUTPUT = 1, FORM_REFUSAL, FORM_NOT_KEPT };
+
+#define HEAD_SIZE_MAX 2u
+
+/* ---- recalling ------------------------------------------------------------------------------- */
+
+static int response_give(const struct partition *p, const struct answer *a,
+                         struct procedure_call *call)
+{
+    struct kvs_reader in = kvs_read_begin(kvs_slice(a->data + a->key_len, a->results_len));
+    uint32_t form = kvs_read_u8(&in);
+
+    call->refusal.code = 0;
+    if (form == FORM_OUTPUT) {
+        kvs_buf_append(&call->output, in.rest.ptr, in.rest.len);
+    } else if (form == FORM_REFUSAL) {
+        int code = -(int)kvs_read_u8(&in);
+
+        call->refusal.code = kvs_err(&call->refusal, code, "%.*s", (int)in.rest.len, in.rest.ptr);
+    } else {
+        return CALL_IS_FORGOTTEN;
+    }
+    call->wb.replayed = 1;
+    call->written_bytes = 0;
+    /* A committed response is valid, whichever replica leads now. */
+    call->basis = a->is_pending && a->offset >= p->hw ? BASIS_PENDING : BASIS_NOTHING;
+    return call->output.failed ? KVS_ENOMEM : CALL_IS_RECALLED;
+}
+
+int partition_recall(struct partition *p, struct procedure_call *call)
+{
+    const struct call_number *n = &call->number;
+    const struct answer *a;
+    const struct sender *s;
+
+    call->wb.replayed = 0;
+    if (p->closing || p->role != PARTITION_LEADER) {
+        return 0; /* partition_run refuses it */
+    }
+    if (call->wb.idempotency_key.ptr != NULL) {
+        a = answer_find(p, call->wb.idempotency_key);
+        if (a != NULL && a->hash != call->wb.idempotency_hash) {
+            return KVS_EREUSED;
+        }
+        return a == NULL ? 0 : response_give(p, a, call);
+    }
+    s = sender_hear(p, n->sender, n->floor);
+    a = reply_find(s, n->number);
+    if (a != NULL) {
+        return response_give(p, a, call);
+    }
+    return n->number < s->floor ? CALL_IS_FORGOTTEN : 0;
+}
+
+/* ---- remembering ----------------------------------------------------------------------------- */
+
+/* Returns NULL if out of memory. A response beyond `size_max` is replaced by a mark. */
+static struct answer *response_new(struct partition *p, const struct procedure_call *call,
+                                   size_t size_max)
+{
+    const struct kvs_error *refusal = &call->refusal;
+    struct kvs_slice key = call->wb.idempotency_key;
+    struct kvs_slice body =
+        refusal->code != 0 ? kvs_slice_str(refusal->msg) : kvs_buf_slice(&call->output);
+    char head[HEAD_SIZE_MAX] = {refusal->code != 0 ? FORM_REFUSAL : FORM_OUTPUT,
+                                (char)-refusal->code};
+    size_t head_len = refusal->code != 0 ? 2 : 1;
+    struct answer *a;
+
+    if (body.len > size_max) {
+        head[0] = FORM_NOT_KEPT;
+        body.len = 0;
+    }
+    a = answer_new(p, key, kvs_slice(head, head_len), body);
+    if (a != NULL) {
+        a->hash = call->wb.idempotency_hash;
+    }
+    return a;
+}
+
+static void keep_here(struct partition *p, const struct procedure_call *call)
+{
+    const struct call_number *n = &call->number;
+    struct sender *s = sender_hear(p, n->sender, n->floor);
+    struct answer *a = response_new(p, call, KVS_PROCEDURE_KEPT_MAX);
+
+    if (a != NULL) {
+        reply_add(p, s, n->number, a);
+    } else if (s->floor <= n->number) {
+        s->floor = n->number + 1; /* what it has done cannot be undone, so it must not run again */
+    }
+}
+
+static int keep_in_log(struct transaction *t, struct batch *b)
+{
+    const struct procedure_call *call = t->call;
+    struct partition *p = t->p;
+    size_t len = b->buf.len, used = len + (size_t)2 * RECORD_SIZE_EXTRA + KVS_KEY_SIZE_MAX;
+    size_t room = used < KVS_BATCH_SIZE_MAX ? KVS_BATCH_SIZE_MAX - used : 0;
+    struct answer *a =
+        response_new(p, call, room < KVS_PROCEDURE_KEPT_MAX ? room : KVS_PROCEDURE_KEPT_MAX);
+    struct record r = {.kind = call->wb.idempotency_key.ptr != NULL ? RECORD_ANSWER : RECORD_REPLY,
+                       .key = call->wb.idempotency_key,
+                       .hash = call->wb.idempotency_hash,
+                       .time_ms = t->txn.now_ms,
+                       .sender = call->number.sender,
+                       .number = call->number.number,
+                       .floor = call->number.floor};
+
+    if (a == NULL) {
+        return KVS_ENOMEM;
+    }
+    r.answers = kvs_slice(a->data + a->key_len, a->results_len);
+    if (answer_write(p, b, &r, a, p->leo == t->start.leo) != 0) {
+        return KVS_ENOMEM;
+    }
+    t->size += b->buf.len - len;
+    return 0;
+}
+
+static int is_final(int code)
+{
+    return code == 0 || code == KVS_EINVAL || code == KVS_ENOTFOUND || code == KVS_ECONFLICT;
+}
+
+void response_keep(struct transaction *t)
+{
+    const struct procedure_call *call = t->call;
+    int has_written = t->batch != NULL && t->p->leo > t->start.leo;
+
+    if (call->wb.idempotency_key.ptr != NULL ? !is_final(call->refusal.code)
+                                             : call->refusal.code != 0) {
+        return;
+    }
+    if (call->wb.idempotency_key.ptr == NULL && !has_written && call->is_confirmed) {
+        keep_here(t->p, call);
+    } else if (call->wb.idempotency_key.ptr != NULL || has_written || call->number.is_repeated) {
+        if ((t->batch == NULL && write_begin(t) != 0) || keep_in_log(t, t->batch) != 0) {
+            (void)cancel(t, KVS_ENOMEM);
+            undo_to(t, t->start);
+        }
+    }
+}
