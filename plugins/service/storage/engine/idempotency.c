@@ -125,6 +125,9 @@ static uint32_t answers_forget(struct partition *p, uint64_t before_ms, uint32_t
         answer_remove(p, p->answer_oldest);
         n++;
     }
+    if (n > 0) {
+        partition_post(p);
+    }
     return n;
 }
 

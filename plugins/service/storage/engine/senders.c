@@ -119,7 +119,7 @@ static void sender_free(struct partition *p, struct sender *s)
 {
     *place_of(p, s->id) = s->next;
     p->senders->count--;
-    p->answer_bytes -= sizeof *s;
+    p->reply_bytes -= sizeof *s;
     kvs_free(p->host, &storage_other, s, sizeof *s);
 }
 
@@ -155,7 +155,7 @@ struct sender *sender_hear(struct partition *p, uint64_t id, uint64_t floor)
         *s = (struct sender){.next = *place_of(p, id), .id = id};
         *place_of(p, id) = s;
         p->senders->count++;
-        p->answer_bytes += sizeof *s;
+        p->reply_bytes += sizeof *s;
     }
     s->is_heard = 1;
     if (floor > s->floor) {
@@ -174,7 +174,8 @@ uint32_t senders_trim(struct partition *p, uint64_t silence_ms, uint32_t max)
          s = sender_after(p, s)) {
         s->heard_ms = s->is_heard ? now_ms : s->heard_ms;
         s->is_heard = 0;
-        if (s->newest != NULL && now_ms - s->heard_ms > silence_ms && s->floor <= s->newest->number) {
+        if (s->newest != NULL && now_ms - s->heard_ms > silence_ms &&
+            s->floor <= s->newest->number) {
             s->floor = s->newest->number + 1;
         }
         n += replies_drop(p, s, max - n);

@@ -37,7 +37,6 @@ static int response_give(const struct partition *p, const struct answer *a,
         return CALL_IS_FORGOTTEN;
     }
     call->wb.replayed = 1;
-    call->written_bytes = 0;
     /* A committed response is valid, whichever replica leads now. */
     call->basis = a->is_pending && a->offset >= p->hw ? BASIS_PENDING : BASIS_NOTHING;
     return call->output.failed ? KVS_ENOMEM : CALL_IS_RECALLED;

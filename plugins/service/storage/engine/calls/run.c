@@ -96,7 +96,6 @@ void transaction_run(struct transaction *t)
     if (call_may_recur(call) && t->canceled == 0) {
         response_keep(t);
     }
-    call->written_bytes = t->size;
     rely_on(t, t->batch != NULL && p->leo > t->start.leo ? BASIS_WRITTEN : BASIS_NOTHING);
     /* What a long call has superseded is purged in many rounds. */
     p->written += t->slices == NULL ? p->work - work : 0;
@@ -149,7 +148,7 @@ int partition_answer(struct partition *p, struct procedure_call *call)
 static int upkeep_one(struct partition *p, const struct procedure_state *s)
 {
     struct kvs_arena arena;
-    struct procedure_call call = {.wb = {.acks = 2, .arena = &arena}};
+    struct procedure_call call = {.wb = {.acks = 2, .arena = &arena}, .is_upkeep = 1};
     uint64_t work = p->work;
     struct transaction t;
     int has_more;
