@@ -123,6 +123,7 @@ int answer_without_map(struct storage *s, struct kvs_request *req)
     static const char *const WHY[] = {
         [DATA_UNREAD] = "is waiting for the metadata service",
         [DATA_READING] = "is still reading its data",
+        [DATA_LOADING] = "is still reading its data",
         [DATA_UNUSABLE] = "cannot use its data",
     };
 

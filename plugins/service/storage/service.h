@@ -87,6 +87,7 @@ struct loop {
     struct storage *svc;
     uint32_t index;
     struct map *map;
+    struct map *guide; /* before it has a map (node/guide.c); or NULL */
     struct kvs_timer *upkeep;
     uint32_t snapshots; /* in progress */
     /* Candidates for the next snapshot (snapshots.c). pins: the partition with the oldest record
@@ -196,8 +197,9 @@ struct flow {
 struct map_wait;
 struct recovery;
 
-/* How far a server has come with its data, which it reads when it has its first map. */
-enum data_state { DATA_UNREAD, DATA_READING, DATA_UNUSABLE };
+/* How far a server has come with its data, which it reads when it has its first map. It loads
+ * its replicas once it knows that they belong to that map. */
+enum data_state { DATA_UNREAD, DATA_READING, DATA_LOADING, DATA_UNUSABLE };
 struct fetch_share;
 struct feed_share;
 struct fetcher;
@@ -295,6 +297,9 @@ struct storage {
     struct kvs_timer *heartbeat, *begin_timer, *watch_timer;
     uint32_t heartbeat_busy;
     struct recovery *recovery;
+    struct map *guide; /* the newest one; see node/guide.c */
+    struct kvs_timer *guide_timer;
+    uint32_t is_guide_watched;
 
     struct kvs_task leave_task;
     struct kvs_timer *leave_timer;
@@ -313,6 +318,12 @@ extern const struct kvs_mem_tag storage_service;
 static inline const struct loop *loop_here(const struct storage *s)
 {
     return &s->loops[s->host->loop_current(s->host->ctx)];
+}
+
+/* The map by which a loop forwards requests, or NULL. */
+static inline const struct map *map_routing(const struct loop *l)
+{
+    return l->map != NULL ? l->map : l->guide;
 }
 
 /* Runs the task on `loop`: directly if the caller is on that loop, otherwise by posting it. */

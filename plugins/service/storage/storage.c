@@ -510,7 +510,9 @@ static void storage_fini(void *self)
     for (uint32_t i = 0; i < s->host->loop_count; i++) {
         leave_fini(&s->loops[i]);
         map_release(s, s->loops[i].map);
+        map_release(s, s->loops[i].guide);
     }
+    map_release(s, s->guide);
 #ifdef KVS_CHECKS
     KVS_ASSERT(s->host, s->account.all == 0 && s->account.cached == 0 && s->account.claimed == 0);
     KVS_ASSERT(s->host, s->account.reserved == 0);

@@ -7,6 +7,7 @@
  *   value  field of the reply that receives the response body unchanged
  *   list   field of the reply that receives a response that is a JSON array */
 #include "grpc_private.h"
+#include "kvs/procedure.h"
 #include "kvs/v1/cluster.pb-c.h"
 #include "kvs/v1/items.pb-c.h"
 #include "kvs/v1/tables.pb-c.h"
@@ -14,6 +15,7 @@
 #define KEYED_SIZE_MAX (64u << 10) /* maximum size of a request that has only keys and conditions */
 #define VALUE_SIZE_MAX (KVS_VALUE_SIZE_MAX + KEYED_SIZE_MAX)
 #define BATCH_SIZE_MAX (KVS_BATCH_BODY_SIZE_MAX + KEYED_SIZE_MAX)
+#define INPUT_SIZE_MAX (KVS_PROCEDURE_INPUT_MAX + KEYED_SIZE_MAX)
 #define SPEC_SIZE_MAX  (256u << 10)
 
 #define UNARY(path_, method_, request_, reply_, size_)                                             \
@@ -52,6 +54,12 @@ const struct rpc RPCS[] = {
      .many = 1,
      .greets = 1,
      .serve = pipeline_serve},
+    {UNARY("/kvs.v1.Items/RunProcedure", "procedures.run", run_procedure_request, procedure_reply,
+           INPUT_SIZE_MAX),
+     .body = "input", .value = "output"},
+    {UNARY("/kvs.v1.Items/ReadProcedure", "procedures.read", read_procedure_request,
+           procedure_reply, INPUT_SIZE_MAX),
+     .body = "input", .value = "output"},
     {.path = "/grpc.health.v1.Health/Check",
      .size_max = KEYED_SIZE_MAX,
      .serve = health_check_serve,

@@ -238,7 +238,12 @@ static void metrics_begin(struct resp *r)
     static const struct kvs_metric UNKNOWN = KVS_METRIC(
         "kvs_redis_unknown_commands_total", COUNTER, "", "Redis commands that kvs does not have.",
         "If it grows, a program may be failing silently. The log names them (unknown_command).");
+    static const struct kvs_metric REPEATED = KVS_METRIC(
+        "kvs_redis_repeated_total", COUNTER, "",
+        "Requests with Redis commands that were sent again because their outcome was unknown.",
+        "It grows with a failover. Otherwise, connections between servers are breaking.");
 
+    r->repeated = r->host->metric(r->host->ctx, &REPEATED, "");
     r->connections = r->host->metric(r->host->ctx, &CONNECTIONS, "");
     r->executed = r->host->metric(r->host->ctx, &EXECUTED, "");
     r->unknown = r->host->metric(r->host->ctx, &UNKNOWN, "");

@@ -34,6 +34,18 @@ def sizes():
     assert len(c.unary(ITEMS + 'Get', table='big', key=b'k').value) == 16 << 20
 
 
+def procedures() -> None:
+    """A call with an idempotency key runs once."""
+    c.unary('kvs.v1.Tables/Create', spec=dict(name='bank', partitions=2))
+    c.unary(ITEMS + 'Put', table='bank', key=b'a', partition_key=b'p', value=b'100')
+    call = dict(table='bank', procedure='transfer', partition_key=b'p')
+    for _ in range(2):
+        equal(c.unary(ITEMS + 'RunProcedure', input=b'a b 30', idempotency_key=b'k', **call).output, b'70 30\n')
+    c.fails(ITEMS + 'RunProcedure', S.INVALID_ARGUMENT, input=b'a b 1', idempotency_key=b'k', **call)
+    c.fails(ITEMS + 'ReadProcedure', S.PERMISSION_DENIED, input=b'a b 1', **call)
+    equal(c.unary(ITEMS + 'ReadProcedure', input=b'a b', wait='1s', **call).output, b'70 30\n')
+
+
 def refusals():
     """Unknown methods, invalid messages, and messages that would be large after decoding."""
     for path, body, code, zipped in (
@@ -206,7 +218,7 @@ def stop(pid):
         equal(e.code(), S.UNAVAILABLE)
 
 
-for test in (sizes, refusals, peers, deadlines, cancels, many_at_once, lists_in_turns, many_lists,
+for test in (sizes, procedures, refusals, peers, deadlines, cancels, many_at_once, lists_in_turns, many_lists,
              pipelines, keep_alive):
     test()
 stop(int(sys.argv[3]))

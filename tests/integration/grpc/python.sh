@@ -14,7 +14,7 @@ source_dir=$1 build_dir=$2
 . "$source_dir/tests/lib/grpc_python.sh"
 
 # No PING of the server keeps a forgotten connection alive.
-grpc_start --set plugins.transport.grpc.keepalive_interval=1h
+grpc_start --set plugins.transport.grpc.keepalive_interval=1h --set 'plugins.procedure.transfer={}'
 grpc_python services.py
 grpc_python abuse.py "$server"
 grpc_python calls.py "$server"

@@ -408,6 +408,13 @@ PROCEDURES = [
     Row("POST", BANK + "/read", 403, "forbidden", "a b 1"),
     Row("POST", BANK + "/run", 400, "malformed", "a " + "b" * 1025 + " 1"),  # the second write fails
     Row("POST", BANK + "/read?wait=1m", 200, body="a b", raw=b"70 30\n"),
+    Row("POST", BANK + "/run", 200, None, "a b 10", [("Idempotency-Key", "once")], raw=b"60 40\n"),
+    Row("POST", BANK + "/run", 200, None, "a b 10", [("Idempotency-Key", "once")], has=["KVS-Replayed"], raw=b"60 40\n"),
+    Row("POST", BANK + "/run", 422, "idempotency_reused", "a b 11", [("Idempotency-Key", "once")]),
+    Row("PUT", "/v1/tables/bank/items/a", 422, "idempotency_reused", "0", [("Idempotency-Key", "once")]),
+    Row("POST", BANK + "/run", 409, "conflict", "a b 70", [("Idempotency-Key", "refused")]),
+    Row("POST", BANK + "/run", 200, body="b a 40", raw=b"0 100\n"),
+    Row("POST", BANK + "/run", 409, "conflict", "a b 70", [("Idempotency-Key", "refused")]),  # although it would succeed now
     Row("POST", BANK + "/read?partition_key=other", 200, body="a b", raw=b"0 0\n"),
     Row("POST", T + "/procedures/transfer/read", 400, "malformed", "a b"),  # it has several partitions
     Row("POST", "/v1/tables/bank/procedures/none/run", 400, "unknown_plugin", "a b"),

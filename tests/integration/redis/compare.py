@@ -363,4 +363,5 @@ def main():
     print(f"{count * COMMANDS_PER_SEED} commands had equal replies")
 
 
-main()
+if __name__ == "__main__":
+    main()

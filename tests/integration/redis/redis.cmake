@@ -6,5 +6,9 @@ if(TARGET transport-resp AND TARGET consensus-raft AND TARGET transport-rest)
   if(NOT KVS_SANITIZE) # it measures the allocator
     kvs_scripts(restarts.py)
   endif()
-  kvs_scripts(cluster.sh ALONE)
+  kvs_scripts(cluster.sh failover.sh loading.sh ALONE)
+  add_test(NAME redis_failover_long
+    COMMAND bash ${KVS_AREA_DIR}/failover.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} 100 30)
+  set_tests_properties(redis_failover_long PROPERTIES LABELS "integration;long" TIMEOUT 3600
+    SKIP_RETURN_CODE 77 RESOURCE_LOCK cluster)
 endif()

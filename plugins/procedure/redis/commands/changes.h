@@ -67,6 +67,8 @@ void changes_release(struct request *r);
 
 /* ---- messages.c ------------------------------------------------------------------------------ */
 
+/* Whether a subscription may be older than a message that was first sent at least so long ago. */
+int may_have_missed(const struct database *db, uint64_t age_ns);
 void message_deliver(struct database *db, struct effect message, struct effect delivery);
 
 /* ---- notifications.c ------------------------------------------------------------------------- */

@@ -16,6 +16,11 @@ static uint64_t repeated_after_ns(const struct request *r)
     return KVS_HAS(r->txn, repeated_after_ns) ? r->txn->repeated_after_ns : 0;
 }
 
+int may_have_missed(const struct database *db, uint64_t age_ns)
+{
+    return age_ns <= kvs_mono_ns(db->host) - db->opened_ns;
+}
+
 uint64_t receivers_count(struct call *c, int is_shard, struct kvs_slice channel)
 {
     struct database *db = c->request->db;
@@ -102,7 +107,7 @@ void message_deliver(struct database *db, struct effect message, struct effect d
 
     if (t != NULL && after_ns == 0) {
         deliver(db, t, message.event, message.key);
-    } else if (t != NULL && after_ns <= kvs_mono_ns(db->host) - db->opened_ns) {
+    } else if (t != NULL && may_have_missed(db, after_ns)) {
         topic_cut(db, t);
     }
 }

@@ -9,10 +9,14 @@
  *                        position up to which it has published. The response, which waits for the
  *                        commit, is the next frame, or nothing.
  *   FRAME_NOTIFICATIONS  to the channels. The context is the u32 number of the database, the u64 id
- *                        of its leader, and the u64 position of the effects that follow.
+ *                        of its leader, and the u64 position of the effects that follow. Then, except
+ *                        from 0.5 and older, the u64 position up to which effects were sent before,
+ *                        and the u64 nanoseconds since then.
  *
  * A relay shares no memory with its database, which may be closed at any time. It ends at any
- * failure, and the database starts another. The positions keep them from publishing twice. */
+ * failure, and the database starts another. The positions keep them from publishing twice. A new
+ * leader of the channels does not know how far the former one has got, so it skips what was sent
+ * before, as messages.c does. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -33,9 +37,10 @@ struct outbox {
     struct tables tables;
     uint32_t database;
     struct kvs_buf effects;
-    size_t at;                   /* the bytes before this are published */
-    uint64_t position;           /* of `at` */
-    uint64_t relay_id, heard_ns; /* the id is 0 if there is none */
+    size_t at;                    /* the bytes before this are published */
+    uint64_t position;            /* of `at` */
+    uint64_t fetched, fetched_ns; /* how far relays have got effects, and when */
+    uint64_t relay_id, heard_ns;  /* the id is 0 if there is none */
 };
 
 /* ---- the relay ------------------------------------------------------------------------------- */
@@ -51,7 +56,7 @@ struct relay {
     struct kvs_buf frame;
 };
 
-#define NOTIFICATIONS_CONTEXT_SIZE (sizeof(uint32_t) + 2 * sizeof(uint64_t))
+#define NOTIFICATIONS_CONTEXT_SIZE (sizeof(uint32_t) + 4 * sizeof(uint64_t))
 
 static void relay_free(struct relay *relay)
 {
@@ -109,7 +114,7 @@ static void on_fetched(struct kvs_call *call, int rc)
     context = kvs_read_begin(kvs_read_bytes(&r, NOTIFICATIONS_CONTEXT_SIZE));
     frame_head(&relay->frame, FRAME_NOTIFICATIONS, 2, kvs_slice("", 0), context.rest);
     kvs_buf_append(&relay->frame, r.rest.ptr, r.rest.len);
-    (void)kvs_read_bytes(&context, NOTIFICATIONS_CONTEXT_SIZE - sizeof relay->position);
+    (void)kvs_read_bytes(&context, sizeof(uint32_t) + sizeof(uint64_t));
     relay->position = kvs_read_u64(&context);
     relay->len = r.rest.len;
     relay_send(relay, "procedures.run", relay->tables.channels, on_published);
@@ -181,13 +186,18 @@ static void outbox_drop(struct outbox *box, size_t len)
     }
 }
 
+static struct effect gap(void)
+{
+    return (struct effect){EFFECT_GAP, kvs_slice("", 0), kvs_slice("", 0)};
+}
+
 void outbox_lose(struct database *db)
 {
     struct outbox *box = db->outbox;
 
     if (box != NULL) {
         outbox_drop(box, box->effects.len - box->at);
-        effect_put(&box->effects, (struct effect){EFFECT_GAP, kvs_slice("", 0), kvs_slice("", 0)});
+        effect_put(&box->effects, gap());
     }
 }
 
@@ -245,7 +255,13 @@ void outbox_fetch(struct request *r)
     kvs_buf_u32(r->out.buf, box->database);
     kvs_buf_u64(r->out.buf, r->db->id);
     kvs_buf_u64(r->out.buf, box->position);
+    kvs_buf_u64(r->out.buf, box->fetched);
+    kvs_buf_u64(r->out.buf, box->heard_ns - box->fetched_ns);
     kvs_buf_append(r->out.buf, box->effects.ptr + box->at, len);
+    if (box->position + len > box->fetched) {
+        box->fetched = box->position + len;
+        box->fetched_ns = box->heard_ns;
+    }
 }
 
 /* ---- at the leader of the channels ----------------------------------------------------------- */
@@ -350,7 +366,7 @@ int outbox_publish(struct request *r, struct kvs_slice *effects)
     uint32_t database = kvs_read_u32(&context);
     uint64_t id = kvs_read_u64(&context), position = kvs_read_u64(&context);
     struct call c = call_of_frame(r);
-    struct source *source;
+    struct source source;
     struct effect e;
 
     if (database >= DATABASES_MAX || (r->txn->flags & KVS_TXN_READ_ONLY) != 0 ||
@@ -360,10 +376,20 @@ int outbox_publish(struct request *r, struct kvs_slice *effects)
     if (r->db->sources == NULL) {
         r->db->sources = kvs_xcalloc(r->db->host, &redis_memory, sizeof *r->db->sources);
     }
-    source = &r->db->sources->of[database];
-    *source = source->id == id ? *source : (struct source){id, 0};
+    source = r->db->sources->of[database];
+    if (source.id != id) {
+        uint64_t fetched = kvs_read_u64(&context), age_ns = kvs_read_u64(&context);
+        /* A successor begins at 0. So this may be a deposed leader, whose effects are late. */
+        int is_late = source.id != 0 && position > 0;
+
+        source = (struct source){id, is_late ? position + effects->len : fetched};
+        if (source.position > position && (is_late || may_have_missed(r->db, age_ns)) &&
+            !effect_publish(&c, database, gap())) {
+            return KVS_ECANCELED;
+        }
+    }
     while (effect_next(&all, &e)) {
-        if (position >= source->position && !effect_publish(&c, database, e)) {
+        if (position >= source.position && !effect_publish(&c, database, e)) {
             return KVS_ECANCELED;
         }
         position += effects->len - all.rest.len;
@@ -373,6 +399,7 @@ int outbox_publish(struct request *r, struct kvs_slice *effects)
             break;
         }
     }
-    source->position = position > source->position ? position : source->position;
+    source.position = position > source.position ? position : source.position;
+    r->db->sources->of[database] = source;
     return 0;
 }

@@ -278,7 +278,7 @@ static void write_go(struct write *w, const struct table *t)
 {
     struct kvs_slice key = w->op.partition_key.ptr != NULL ? w->op.partition_key : w->op.key;
     struct storage *s = w->route.svc;
-    const struct map *m = loop_here(s)->map;
+    const struct map *m = map_routing(loop_here(s));
     uint32_t home;
 
     w->target = kvs_hash_bucket(key, t->seed, t->partition_count);
@@ -311,7 +311,7 @@ static uint32_t acks_of(const struct kvs_request *req, uint32_t arg, const struc
 void items_put(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
-    const struct table *t = route_table(s, req, PUT_MAP_VERSION);
+    const struct table *t = route_table_early(s, req, PUT_MAP_VERSION);
     struct kvs_slice none_match;
     struct write *w;
     int rc;
@@ -352,7 +352,7 @@ void items_put(void *self, struct kvs_request *req)
 void items_delete(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
-    const struct table *t = route_table(s, req, DEL_MAP_VERSION);
+    const struct table *t = route_table_early(s, req, DEL_MAP_VERSION);
     struct write *w;
 
     if (t == NULL) {
@@ -504,7 +504,7 @@ static void get_run(struct route *r, const struct table *t, struct partition *p)
 void items_get(void *self, struct kvs_request *req)
 {
     struct storage *s = self;
-    const struct table *t = route_table(s, req, GET_MAP_VERSION);
+    const struct table *t = route_table_early(s, req, GET_MAP_VERSION);
     struct wait *w;
 
     if (t == NULL) {

@@ -251,7 +251,7 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
 
 static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_read_only)
 {
-    const struct table *t = route_table(s, req, CALL_MAP_VERSION);
+    const struct table *t = route_table_early(s, req, CALL_MAP_VERSION);
     struct kvs_slice partition_key;
     uint32_t partition;
     struct call *c;

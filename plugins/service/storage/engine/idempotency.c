@@ -5,10 +5,6 @@
  * keeps those that have an idempotency key, and passes those that have a number to senders.c. */
 #include "partition_private.h"
 
-/* A sender that is silent for so long has given up; the second time is for a lack of memory. */
-#define SILENCE_MS       660000u
-#define SHORT_SILENCE_MS 60000u
-
 static struct kvs_slice answer_key(void *arg, const void *entry)
 {
     const struct answer *a = entry;
@@ -32,6 +28,11 @@ struct answer *answer_find(struct partition *p, struct kvs_slice key)
 static size_t answer_size(const struct answer *a)
 {
     return sizeof *a + a->key_len + a->results_len;
+}
+
+static uint64_t *account_of(struct partition *p, const struct answer *a)
+{
+    return a->key_len > 0 ? &p->answer_bytes : &p->reply_bytes;
 }
 
 static void unlink_answer(struct partition *p, struct answer *a)
@@ -58,7 +59,7 @@ static void link_answer(struct partition *p, struct answer *a, struct answer *ol
 
 void answer_free(struct partition *p, struct answer *a)
 {
-    p->answer_bytes -= answer_size(a);
+    *account_of(p, a) -= answer_size(a);
     kvs_free(p->host, &storage_other, a, answer_size(a));
 }
 
@@ -115,7 +116,7 @@ void answer_remove(struct partition *p, struct answer *a)
 }
 
 /* Removes old responses, but only those that the pending ring no longer refers to. */
-static uint32_t answers_forget(struct partition *p, uint64_t before_ms, uint32_t max)
+uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max)
 {
     uint32_t n = 0;
 
@@ -131,18 +132,12 @@ static uint32_t answers_forget(struct partition *p, uint64_t before_ms, uint32_t
     return n;
 }
 
-uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max)
-{
-    uint32_t n = answers_forget(p, before_ms, max);
-
-    return n + senders_trim(p, before_ms == 0 ? SILENCE_MS : SHORT_SILENCE_MS, max - n);
-}
-
 uint32_t answers_trim(struct partition *p, uint64_t now_ms, uint32_t max)
 {
     uint64_t window_ms = p->conf.idempotency_window_ms;
+    uint32_t n = partition_forget(p, now_ms > window_ms ? now_ms - window_ms : 0, max);
 
-    return answers_forget(p, now_ms > window_ms ? now_ms - window_ms : 0, max);
+    return n + senders_trim(p, max - n);
 }
 
 struct answer *answer_new(struct partition *p, struct kvs_slice key, struct kvs_slice head,
@@ -162,7 +157,7 @@ struct answer *answer_new(struct partition *p, struct kvs_slice key, struct kvs_
     kvs_write_bytes(&w, key.ptr, key.len);
     kvs_write_bytes(&w, head.ptr, head.len);
     kvs_write_bytes(&w, rest.ptr, rest.len);
-    p->answer_bytes += answer_size(a);
+    *account_of(p, a) += answer_size(a);
     return a;
 }
 

@@ -25,7 +25,7 @@ struct holding partition_holding(const struct partition *p)
                         .leaving = p->item_bytes - p->live_bytes,
                         .cached = p->conf.limits.evicts ? staying : 0};
 
-    h.all = staying + h.remembered + h.leaving;
+    h.all = staying + h.remembered + h.leaving + p->reply_bytes;
     return h;
 }
 

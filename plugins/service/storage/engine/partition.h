@@ -540,8 +540,7 @@ void partition_shrink(struct partition *p, int percent);
  * do. Items move, so no view of one may be in use. */
 int partition_pack(struct partition *p, uint32_t max);
 /* Removes at most `max` responses that were remembered before this time, although their window has
- * not ended, or that no sender needs any more. 0 is for a server with enough memory. Returns their
- * number. */
+ * not ended. Returns their number. */
 uint32_t partition_forget(struct partition *p, uint64_t before_ms, uint32_t max);
 /* The earliest deadline; 0 if there is none. */
 uint64_t partition_next_expiry(struct partition *p);

@@ -14,6 +14,9 @@
 #define BUCKETS     (1u << BUCKET_BITS)
 #define SENDERS_MAX 4096u /* beyond it, those go that have been silent for longest */
 #define DROPS_MAX   64u   /* for one call; the upkeep does the rest */
+/* A sender that is silent for so long has given up. The second time is for a full server. */
+#define SILENCE_MS       660000u
+#define SHORT_SILENCE_MS 60000u
 
 /* Each list is sorted by id, and so are the buckets. */
 struct senders {
@@ -165,20 +168,32 @@ struct sender *sender_hear(struct partition *p, uint64_t id, uint64_t floor)
     return s;
 }
 
-uint32_t senders_trim(struct partition *p, uint64_t silence_ms, uint32_t max)
+static int has_given_up(const struct partition *p, uint64_t silence_ms)
 {
-    uint64_t now_ms = p->reply_count == 0 ? 0 : kvs_mono_ns(p->host) / 1000000u;
+    return silence_ms > SILENCE_MS ||
+           (silence_ms > SHORT_SILENCE_MS && account_ask(p->conf.account, FOR_WRITE, 0) != GRANTED);
+}
+
+uint32_t senders_trim(struct partition *p, uint32_t max)
+{
+    uint64_t now_ms;
     uint32_t n = 0;
 
-    for (struct sender *s = p->reply_count == 0 ? NULL : sender_from(p, 0); s != NULL;
-         s = sender_after(p, s)) {
+    if (p->reply_count == 0) {
+        return 0;
+    }
+    now_ms = kvs_mono_ns(p->host) / 1000000u;
+    for (struct sender *s = sender_from(p, 0); s != NULL; s = sender_after(p, s)) {
         s->heard_ms = s->is_heard ? now_ms : s->heard_ms;
         s->is_heard = 0;
-        if (s->newest != NULL && now_ms - s->heard_ms > silence_ms &&
-            s->floor <= s->newest->number) {
+        if (s->newest != NULL && s->floor <= s->newest->number &&
+            has_given_up(p, now_ms - s->heard_ms)) {
             s->floor = s->newest->number + 1;
         }
         n += replies_drop(p, s, max - n);
+    }
+    if (n > 0) {
+        partition_post(p);
     }
     return n;
 }

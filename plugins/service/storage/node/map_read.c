@@ -413,7 +413,8 @@ static int is_placed(const struct map *m)
  * missing from it would be deleted. */
 static int foreign(const struct storage *s, const json_t *root)
 {
-    return s->newest != NULL && strcmp(text_at(root, "cluster_id"), s->cluster_id) != 0;
+    return (s->newest != NULL || s->recovery != NULL) &&
+           strcmp(text_at(root, "cluster_id"), s->cluster_id) != 0;
 }
 
 struct map *map_read(struct storage *s, struct kvs_slice text)
@@ -445,8 +446,10 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     read_settings(m, json_object_get(root, "settings"));
     newer_encodings(m, root);
     read_tokens(s, root);
-    usage_attach(s, m);
-    if (s->newest == NULL) {
+    if (s->recovery == NULL) { /* otherwise it is a guide */
+        usage_attach(s, m);
+    }
+    if (s->newest == NULL && s->recovery == NULL) {
         read_secret(s, text_at(root, "cluster_secret"));
         (void)snprintf(s->cluster_id, sizeof s->cluster_id, "%s", text_at(root, "cluster_id"));
     }

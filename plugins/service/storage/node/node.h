@@ -48,6 +48,12 @@ int session_watch(struct storage *s, uint64_t after, uint32_t wait_ms,
 int session_ask_with(struct storage *s, const char *method, json_t *take_body, void *arg,
                      void (*fn)(struct storage *s, struct ask *a, int rc));
 
+/* ---- guide.c --------------------------------------------------------------------------------- */
+
+/* Keeps loop.guide up to date until the recovery ends. On loop 0, like the next one. */
+void guide_begin(struct storage *s);
+void guide_take(struct storage *s, struct kvs_slice text); /* a whole map */
+
 /* ---- notes.c --------------------------------------------------------------------------------- */
 
 /* R8: reads clean_epoch and tried from the disk and records that this process will try to register.
@@ -90,6 +96,9 @@ int map_first(struct storage *s);
 void map_registered(struct storage *s);
 /* Fetches the current map, then continues the requests that wait for it. On loop 0. */
 void map_refresh(struct storage *s);
+/* Cancels this loop's calls to servers that have been fenced since `former`. Such a server may hang,
+ * and another one leads its partitions by now. */
+void hang_up_fenced(const struct storage *s, const struct map *m, const struct map *former);
 
 /* A request waiting for a newer map. */
 struct map_wait {

@@ -211,6 +211,7 @@ static int journal_read(struct recovery *v, const struct kvs_buf *streams)
     int rc;
 
     v->reading = 1;
+    atomic_store_explicit(&s->data_state, DATA_LOADING, memory_order_relaxed);
     indexes_recall(s, v->map);
     rc = journal_proves(s)
              ? s->persistence->salvage(s->persistence_self, &ops, &salvage, v, &v->report, &v->err)

@@ -172,6 +172,7 @@ void session_end(struct storage *s)
     kvs_timer_end(s->host, &s->heartbeat);
     kvs_timer_end(s->host, &s->begin_timer);
     kvs_timer_end(s->host, &s->watch_timer);
+    kvs_timer_end(s->host, &s->guide_timer);
 }
 
 /* ---- heartbeats ------------------------------------------------------------------------------ */

@@ -52,16 +52,14 @@ static void adopt_table(struct loop *l, struct table *t)
     }
 }
 
-/* Cancels calls to servers that have been fenced. Such a server may hang, and another one leads its
- * partitions by now. */
-static void hang_up_fenced(const struct loop *l, const struct map *former)
+void hang_up_fenced(const struct storage *s, const struct map *m, const struct map *former)
 {
-    const struct kvs_host *host = l->svc->host;
+    const struct kvs_host *host = s->host;
     /* The simulator does not have this function. */
     int can = KVS_HAS(host, hang_up) && host->hang_up != NULL;
 
-    for (uint32_t i = 0; can && i < l->map->node_count; i++) {
-        const struct map_node *n = &l->map->nodes[i];
+    for (uint32_t i = 0; can && i < m->node_count; i++) {
+        const struct map_node *n = &m->nodes[i];
 
         for (uint32_t k = 0; !n->active && k < former->node_count; k++) {
             if (former->nodes[k].active && strcmp(former->nodes[k].id, n->id) == 0) {
@@ -125,7 +123,7 @@ static void adopt(struct kvs_task *task)
     atomic_store_explicit(&l->map_version, l->map->version, memory_order_release);
     follow_all(l);
     if (former != NULL) {
-        hang_up_fenced(l, former); /* last, because it runs the callbacks of the cancelled calls */
+        hang_up_fenced(s, l->map, former); /* last: it runs the callbacks of the cancelled calls */
     }
     map_release(s, former);
 }
@@ -358,7 +356,9 @@ static void on_refreshed(struct storage *s, struct ask *a, int rc)
 {
     s->refreshing = 0;
     atomic_store_explicit(&s->out_of_touch, rc != 0, memory_order_relaxed);
-    if (rc == 0 && a->call.status == 200 && !s->stopped) {
+    if (rc == 0 && a->call.status == 200 && s->newest == NULL) {
+        guide_take(s, a->call.reply);
+    } else if (rc == 0 && a->call.status == 200 && !s->stopped) {
         (void)take_map(s, a->call.reply); /* if this fails, the watch fetches the map */
     }
     map_wake(s);
@@ -369,12 +369,13 @@ static void on_refreshed(struct storage *s, struct ask *a, int rc)
 
 void map_refresh(struct storage *s)
 {
+    const struct map *known = s->newest != NULL ? s->newest : s->guide;
+
     if (s->refreshing) {
         return;
     }
-    if (s->newest == NULL || s->stopped ||
-        session_watch(s, s->newest->version, is_patient(s) ? REFRESH_WAIT_MS : 0, on_refreshed) !=
-            0) {
+    if (known == NULL || s->stopped ||
+        session_watch(s, known->version, is_patient(s) ? REFRESH_WAIT_MS : 0, on_refreshed) != 0) {
         atomic_store_explicit(&s->out_of_touch, 1, memory_order_relaxed);
         map_wake(s);
         return;
@@ -449,6 +450,7 @@ static void on_first_map(struct storage *s, struct ask *a, int rc)
     }
     s->host->ready_set(s->host->ctx, "metadata", 1, "");
     recover_begin(s, m, on_recovered);
+    guide_begin(s);
 }
 
 int map_first(struct storage *s)

@@ -46,6 +46,10 @@ struct route {
  * if it waits for a newer map and will be started again. map_version is the index of the parameter
  * that has the version of the client's map. */
 const struct table *route_table(struct storage *s, struct kvs_request *req, uint32_t map_version);
+/* The same for a request that goes on with route_key or route_partition. A server that is still
+ * reading its own data forwards it. */
+const struct table *route_table_early(struct storage *s, struct kvs_request *req,
+                                      uint32_t map_version);
 /* Runs the request on the loop of the partition that has this key (or partition_key). */
 void route_key(struct route *r, const struct table *t, struct kvs_slice key,
                struct kvs_slice partition_key);

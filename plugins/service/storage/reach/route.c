@@ -192,21 +192,22 @@ static int is_meant(struct kvs_request *req, const struct table *t)
     return id.ptr == NULL || (kvs_u64_parse(id, &n) == 0 && n == t->id);
 }
 
-const struct table *route_table(struct storage *s, struct kvs_request *req, uint32_t map_version)
+static const struct table *table_find(struct storage *s, struct kvs_request *req,
+                                      uint32_t map_version, const struct map *m)
 {
-    const struct loop *l = loop_here(s);
     const struct table *t;
 
-    if (answer_without_map(s, req)) {
+    if (m == NULL) {
+        (void)answer_without_map(s, req); /* it has none */
         return NULL;
     }
-    t = map_table_by_name(l->map, kvs_arg(req, 0));
+    t = map_table_by_name(m, kvs_arg(req, 0));
     t = t == NULL || is_meant(req, t) ? t : NULL;
     if (t == NULL && req->routing.stage == ROUTE_FIRST) {
         park(s, req, begin_anew);
         return NULL;
     }
-    tell_map_version(req, map_version, l->map);
+    tell_map_version(req, map_version, m);
     if (t == NULL) {
         no_table(s, req);
     } else if (t->refusal != NULL) {
@@ -218,6 +219,19 @@ const struct table *route_table(struct storage *s, struct kvs_request *req, uint
         usage_charge(req, t);
     }
     return t;
+}
+
+const struct table *route_table(struct storage *s, struct kvs_request *req, uint32_t map_version)
+{
+    return table_find(s, req, map_version, loop_here(s)->map);
+}
+
+const struct table *route_table_early(struct storage *s, struct kvs_request *req,
+                                      uint32_t map_version)
+{
+    const struct loop *l = loop_here(s);
+
+    return table_find(s, req, map_version, req->forwarded ? l->map : map_routing(l));
 }
 
 struct partition *part_here(struct storage *s, uint32_t table_id, uint32_t partition,
@@ -372,9 +386,12 @@ void route_key(struct route *r, const struct table *t, struct kvs_slice key,
 void route_to_leader(struct route *r, const struct table *t, const char *why)
 {
     struct storage *s = r->svc;
-    const struct map *m = loop_here(s)->map;
+    const struct map *m = map_routing(loop_here(s));
     int leader = owner_of(m, t, r->partition);
 
+    if (leader < 0 && answer_without_map(s, r->req)) {
+        return; /* it may be this server that the partition waits for */
+    }
     answer_headers(s, r->req, r->partition);
     if (leader < 0) {
         answer_no_leader(s, r->req, LEADERLESS);
@@ -386,7 +403,7 @@ void route_to_leader(struct route *r, const struct table *t, const char *why)
 void route_partition(struct route *r, const struct table *t, uint32_t partition)
 {
     struct storage *s = r->svc;
-    const struct map *m = loop_here(s)->map;
+    const struct map *m = map_routing(loop_here(s));
 
     r->partition = partition;
     if (owner_of(m, t, partition) == OWNER_HERE ||

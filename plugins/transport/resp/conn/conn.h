@@ -138,7 +138,7 @@ struct resp {
     unsigned char run_id[20];
     struct slowlog *slowlog;
     struct stats uncounted; /* the sums at CONFIG RESETSTAT; any loop writes them */
-    struct kvs_metric_ref *connections, *executed, *unknown;
+    struct kvs_metric_ref *connections, *executed, *unknown, *repeated;
     _Atomic uint32_t endpoint_count, is_draining, monitor_count;
     _Atomic uint32_t listing_count; /* tasks on their way between loops */
     _Atomic uint32_t search_count;  /* those that look for connections, which must not move then */

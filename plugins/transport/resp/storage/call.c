@@ -434,6 +434,7 @@ static void on_doubt(struct call *call, const struct kvs_problem_seen *p)
 
     if (q->is_repeatable && (!q->is_repeated || is_passing(call, p)) && !call->hub->is_stopped &&
         has_time(call, p) && !is_unwanted(call)) {
+        host_of(call)->metric_add(host_of(call)->ctx, call->hub->resp->repeated, !q->is_repeated);
         send_later(call);
         return;
     }

@@ -46,6 +46,7 @@ int partition_recall(struct partition *p, struct procedure_call *call)
 {
     const struct call_number *n = &call->number;
     const struct answer *a;
+    uint64_t bytes = p->reply_bytes;
     const struct sender *s;
 
     call->wb.replayed = 0;
@@ -60,6 +61,9 @@ int partition_recall(struct partition *p, struct procedure_call *call)
         return a == NULL ? 0 : response_give(p, a, call);
     }
     s = sender_hear(p, n->sender, n->floor);
+    if (p->reply_bytes != bytes) {
+        partition_post(p); /* what the floor has freed counts for this call */
+    }
     a = reply_find(s, n->number);
     if (a != NULL) {
         return response_give(p, a, call);
@@ -104,6 +108,7 @@ static void keep_here(struct partition *p, const struct procedure_call *call)
     } else if (s->floor <= n->number) {
         s->floor = n->number + 1; /* what it has done cannot be undone, so it must not run again */
     }
+    partition_post(p);
 }
 
 static int keep_in_log(struct transaction *t, struct batch *b)

@@ -1,0 +1,93 @@
+#!/usr/bin/env bash
+# SPDX-License-Identifier: MIT
+#
+# A client whose server stays up does not notice a failover. Leaders are killed, paused and cut off, while a job queue
+# runs, and then while replies are compared with those of redis-server. If the clients' server leads, it is deposed, too.
+#
+#   failover.sh SOURCE_DIR BUILD_DIR [QUEUE_FAILOVERS COMPARED_FAILOVERS]
+set -euo pipefail
+# shellcheck disable=SC2034 # for cluster.sh
+source_dir=$1 build_dir=$2 KVS_NET=proxy
+# shellcheck source=tests/lib/cluster.sh
+. "$source_dir/tests/lib/cluster.sh"
+command -v redis-server >/dev/null || skip "there is no redis-server"
+# shellcheck disable=SC2034 # for cluster.sh
+metadata_set=(--set plugins.service.metadata.session_timeout=1500ms)
+read -r port < <("${mortal[@]}" python3 "$source_dir/tests/lib/ports.py" 127.0.0.1 1)
+own=storage-1 faults=(strand pause kill cut mute) fault_count=0
+
+node_prepare() {
+    [[ $1 = storage-* ]] || return 0
+    node_set[$1]='--set plugins.procedure.redis.commands.timeout=1m --set plugins.procedure.redis.scripts.timeout=1m'
+    # A busy machine may take long to elect a leader.
+    [ "$1" != $own ] ||
+        node_set[$1]+=" --set plugins.transport.resp.listen=127.0.0.1:$port --set plugins.transport.resp.retry_timeout=1m"
+}
+
+rounds() { cat "$work/rounds" 2>/dev/null || echo 0; }
+has_rounds() { # COUNT
+    kill -0 "$load_pid" 2>/dev/null || fail "the clients have noticed failover $fault_count"
+    [ "$(rounds)" -ge "$1" ]
+}
+more_rounds() { wait_for 120 "the clients to continue" has_rounds $(($(rounds) + 2)); }
+is_deposed() { says ".partitions[0].leader | . != null and . != \"$leader\"" metadata "/v1/tables/$1/partitions"; }
+settle() {
+    wait_isr redis-0 3 120
+    wait_isr redis-channels 3 120
+}
+
+fail_over() { # TABLE
+    local fault=${faults[fault_count++ % ${#faults[@]}]} third
+    leader=$(partition_leader "$1" 0)
+    [ -n "$leader" ] || return 0 # a busy machine has caused one by itself
+    third=$(names_of storage | grep -vx -e $own -e "$leader" | head -n 1)
+    case $leader:$fault in
+        "$own":kill | "$own":mute | *:cut) net_isolate "$leader" ;;
+        "$own":* | *:pause) node_pause "$leader" ;;
+        *:kill) node_kill "$leader" ;;
+        *:mute) # it gets requests, but its responses are lost
+            net_drop "$leader" $own
+            net_cut "$leader" metadata-1
+            ;;
+        *:strand) # writes reach the followers, but cannot be committed before the leader dies
+            node_pause "$third"
+            sleep 0.1
+            node_kill "$leader"
+            node_continue "$third"
+            ;;
+    esac
+    wait_for 120 "the successor of $leader" is_deposed "$1"
+    [ "$leader" = $own ] || more_rounds
+    net_heal
+    [ -z "${node_paused[$leader]:-}" ] || node_continue "$leader"
+    node_runs "$leader" || node_start "$leader"
+    settle
+    more_rounds
+}
+
+run() { # LOAD FAILOVERS
+    rm -f "$work/rounds" "$work/stop"
+    "${mortal[@]}" python3 -B "$source_dir/tests/integration/redis/failover_load.py" "$source_dir" "$build_dir" \
+        "$1" "$work" "$port" "$(node_url $own)" &
+    load_pid=$!
+    more_rounds
+    for i in $(seq "$2"); do
+        fail_over redis-0
+        [ $((i % 7)) != 0 ] || fail_over redis-channels
+    done
+    touch "$work/stop"
+    wait "$load_pid" || fail "the clients have noticed a failover"
+    load_pid=''
+}
+
+cluster_start 1 3
+for name in redis-0 redis-channels; do # both begin with the same leader
+    table_create "{\"name\":\"$name\",\"partitions\":1,\"max_value_bytes\":\"16MiB\"}"
+    ask metadata "/v1/tables/$name/partitions/0/reassign" --json '{"replicas":["storage-2","storage-3","storage-1"]}' >/dev/null
+done
+settle
+run queue "${3:-2}"
+run compare "${4:-2}"
+repeats=$(node_get $own /metrics | awk '$1 == "kvs_redis_repeated_total" { print $2 }')
+[ "$repeats" -gt 0 ] || fail "no command was in doubt"
+echo "$fault_count failovers, $repeats requests in doubt"
