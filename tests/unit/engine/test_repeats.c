@@ -277,8 +277,8 @@ static void check_told(void)
         int has_run = partition_get(nodes[leader].p, kvs_slice_str(j->name), NO_PARTITION_KEY,
                                     READ_COMMITTED, &it);
 
-        if (j->state == JOB_TOLD && !kvs_slice_eq_str(has_run ? it.value : kvs_slice_str("nothing"),
-                                                      j->told)) {
+        if (j->state == JOB_TOLD &&
+            !kvs_slice_eq_str(has_run ? it.value : kvs_slice_str("nothing"), j->told)) {
             fail_msg("%s was told '%s'", j->name, j->told);
         }
     }
