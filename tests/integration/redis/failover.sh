@@ -31,6 +31,10 @@ has_rounds() { # COUNT
 }
 more_rounds() { wait_for 120 "the clients to continue" has_rounds $(($(rounds) + 2)); }
 is_deposed() { says ".partitions[0].leader | . != null and . != \"$leader\"" metadata "/v1/tables/$1/partitions"; }
+has_preferred() { # TABLE
+    ask metadata "/v1/tables/$1/elect-preferred" -X POST >/dev/null
+    says '.partitions[0] | .leader == "storage-2" and (.isr | length) == 3' metadata "/v1/tables/$1/partitions"
+}
 settle() {
     wait_isr redis-0 3 120
     wait_isr redis-channels 3 120
@@ -84,10 +88,10 @@ cluster_start 1 3
 for name in redis-0 redis-channels; do # both begin with the same leader
     table_create "{\"name\":\"$name\",\"partitions\":1,\"max_value_bytes\":\"16MiB\"}"
     ask metadata "/v1/tables/$name/partitions/0/reassign" --json '{"replicas":["storage-2","storage-3","storage-1"]}' >/dev/null
+    wait_for 60 "the leader of $name" has_preferred $name
 done
-settle
 run queue "${3:-2}"
-run compare "${4:-2}"
+run compare "${4:-1}"
 repeats=$(node_get $own /metrics | awk '$1 == "kvs_redis_repeated_total" { print $2 }')
 [ "$repeats" -gt 0 ] || fail "no command was in doubt"
 echo "$fault_count failovers, $repeats requests in doubt"

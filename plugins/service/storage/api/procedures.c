@@ -82,15 +82,15 @@ static void on_settled(struct write_batch *wb, int rc)
         return;
     }
     answer_headers(r->svc, r->req, r->partition);
-    if (wb->replayed) {
-        kvs_response_header(r->req, "KVS-Replayed", "true");
-    }
     if (c->engine.refusal.code != 0) {
         kvs_buf_fini(&c->engine.output);
         answer_refusal(r->req, &c->engine.refusal);
     } else {
         if (c->engine.basis == BASIS_WRITTEN) {
             kvs_effect_possible(r->req);
+        }
+        if (wb->replayed) {
+            kvs_response_header(r->req, "KVS-Replayed", "true");
         }
         answer_inert(r->req);
         kvs_respond_buf(r->req, 200, c->engine.procedure.ops->content_type, &c->engine.output);
