@@ -326,9 +326,17 @@ static uint64_t memory_used(void *ctx, const struct kvs_mem_tag *tag)
     return kvs__mem_used(tag);
 }
 
+static uint64_t memory_max(void *ctx)
+{
+    (void)ctx;
+    return kvs__groups_memory(OWN_GROUPS, GROUPS_ROOT);
+}
+
 void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
                      const char *data_dir)
 {
+    static int64_t clock_zero_ms;
+
     (void)table_fault(i, ""); /* reads the environment while there is only one thread */
     i->host = (struct kvs_host){
         .size = sizeof i->host,
@@ -347,6 +355,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .realloc = kvs__mem_host()->realloc,
         .free = kvs__mem_host()->free,
         .now_ms = table_now_ms,
+        .clock_zero_ms = &clock_zero_ms,
         .mono_ns = table_mono_ns,
         .random = table_random,
         .loop_current = table_loop_current,
@@ -391,6 +400,7 @@ void kvs__table_fill(struct kvs__instance *i, const struct kvs__node_conf *node,
         .loop_load = table_loop_load,
         .reload_on_change = reload_on_change,
         .memory_used = memory_used,
-        .memory_max_bytes = kvs__groups_memory(OWN_GROUPS, GROUPS_ROOT),
+        .memory_max_bytes = memory_max(i),
+        .memory_max = memory_max,
     };
 }

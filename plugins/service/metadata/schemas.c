@@ -46,7 +46,8 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
               "this server, since it started.), errors: integer (429 and 5xx.), received_bytes: "
               "integer, sent_bytes: integer, hits: integer, misses: integer, evictions: integer, "
               "operations?: integer (Like requests, but each Redis command counts.), "
-              "operation_errors?: integer}"},
+              "operation_errors?: integer, memory_bytes?: integer (Of its replicas on this server, "
+              "with indexes.)}"},
     {"Partition", "{id?: integer, leader: string|null, leader_epoch: integer, partition_epoch?: "
                   "integer, replicas: [string], isr: [string], elr?: [string], damaged?: [string], "
                   "probation_epoch?: integer, unclean_epoch?: integer, last_known_elr?: "
@@ -56,6 +57,10 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "{node: string, state: 'online'|'catching_up'|'rebuilding'|'failed'|'absent'|'unreachable', "
      "role?: 'none'|'leader'|'follower', leader_epoch?: integer, leo?: integer (Log end offset.), "
      "last_epoch?: integer (Leader epoch of its last record.), "
+     "damaged?: boolean (Its files lack records.), "
+     "snapshot_loss?: {bytes?: integer (Missing if the whole file is lost.), items?: integer "
+     "(Roughly; 0 if unknown.), incomplete: integer (Collections that lack parts.), "
+     "incomplete_keys: [string]}, "
      "hw?: integer|null (High watermark: all records below it are committed.), lag?: integer "
      "(Records behind the leader.), items?: integer, bytes?: integer, memory_bytes?: integer, "
      "reads?: integer (Reads of an item or a page since the server started.), hits?: integer (Gets "
@@ -64,6 +69,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "and how many of the items each has.)}"},
     {"Preferred", "{partitions: integer, led_by_preferred: integer}"},
     {"Reassignment", "{replicas: [string]}"},
+    {"Rebuild", "{accept_data_loss?: boolean (go on without the storage servers that are absent)}"},
     {"Recovery", "{accept_data_loss: true}"},
     {"UncleanElection", "{node?: string|null, accept_data_loss: true}"},
     {"Job", "{id: integer, kind: 'drain'|'remove'|'reassign'|'replicate'|'balance', state: "
@@ -85,7 +91,7 @@ const struct kvs_schema METADATA_SCHEMAS[] = {
      "heard_ms_ago?: integer|null, leads?: integer, holds?: integer, version?: string, "
      "configuration?: string, items?: integer, bytes?: integer, memory_limit_bytes?: integer, "
      "sidelined?: {slow_disk: boolean, cut_off: boolean, disk_full: boolean, "
-     "slow_replica?: boolean, flapping?: boolean} "
+     "slow_replica?: boolean, flapping?: boolean, clock?: boolean} "
      "(Why the cluster drains it.), "
      "evictable_bytes?: integer, full_partitions?: integer, " FLOWS
      ", history?: [{at?: integer, " FLOWS "}]}"},

@@ -20,7 +20,7 @@
  *   stream       the log of one partition; the server's journal contains all its streams
  *   upkeep       what each loop does for its partitions ten times per second (storage.c)
  *   incarnation  the random id of a server process, new at each start
- *   R1 to R23    the rules in replication.md, which also explains ISR and node epoch
+ *   R1 to R25    the rules in replication.md, which also explains ISR and node epoch
  *
  * Threads. Partition i of a table belongs to loop (table id + i) % loops. Every loop has its own
  * pointer to the current map. A loop may only access the parts of its own partitions: other loops
@@ -31,6 +31,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "../clocks.h"
 #include "kvs/binary.h"
 #include "kvs/hashing.h"
 #include "kvs/service.h"
@@ -111,6 +112,10 @@ struct loop {
         struct kvs_timer *timer;
         uint64_t turn_ns; /* since when the first one has the turn; 0: it does not */
     } waiting;
+    struct pauses { /* the current run of pauses of replicas that are being filled (filling.c) */
+        uint64_t first_ns, last_ns;
+    } pauses;
+    uint32_t pages;     /* that its rebuilds have asked for, and not stored yet (rebuild.c) */
     uint64_t failed_ms; /* when a snapshot of this loop last failed; 0: never */
     /* For requests to take a snapshot of every partition (snapshots.c). wish: number of the latest
      * request; unsaved: partitions that still need a snapshot for it. */
@@ -180,12 +185,13 @@ struct disk {
     _Atomic uint64_t probed_ns; /* when it ended, until loop 0 has seen that */
 };
 
-#define USAGE_COUNT 9u
+#define USAGE_COUNT  9u
+#define USAGE_MEMORY USAGE_COUNT /* the series of a table: its counters, then this gauge */
 
 /* The counters of the tables (node/usage.h). */
 struct usages {
-    struct usage *current, *spare;              /* lists; the first is sorted by table id */
-    struct kvs_metric_ref *others[USAGE_COUNT]; /* for tables without series of their own */
+    struct usage *current, *spare;                   /* lists; the first is sorted by table id */
+    struct kvs_metric_ref *others[USAGE_MEMORY + 1]; /* for tables without series of their own */
 };
 
 /* Rate and latency of reads or writes, and the counters from which they were computed. */
@@ -197,9 +203,8 @@ struct flow {
 struct map_wait;
 struct recovery;
 
-/* How far a server has come with its data, which it reads when it has its first map. It loads
- * its replicas once it knows that they belong to that map. */
-enum data_state { DATA_UNREAD, DATA_READING, DATA_LOADING, DATA_UNUSABLE };
+/* How far a server has come with its data, which it reads when it has its first map. */
+enum data_state { DATA_UNREAD, DATA_READING, DATA_UNUSABLE };
 struct fetch_share;
 struct feed_share;
 struct fetcher;
@@ -257,6 +262,7 @@ struct storage {
     /* Incarnations of this server that have tried to register since `clean_epoch`. */
     uint64_t tried[32];
     json_t *damaged; /* R20: as in the registration; set by recovery */
+    json_t *offer; /* R25: the body of nodes.offer; set by a recovery that finds foreign metadata */
     /* R23: recovery reads it from the disk; afterwards it belongs to loop 0. */
     struct seen_map seen;
     _Atomic uint64_t seen_version; /* its version, for the thread that writes it */
@@ -265,6 +271,8 @@ struct storage {
     /* These members are used only on loop 0. */
     struct map *newest;
     uint64_t incarnation, node_epoch;
+    uint64_t role_epoch; /* R24: node_epoch once the clock is judged, until then 0 */
+    struct clock_link clock;
     uint64_t heartbeat_sent_ns, heartbeat_ms;
     uint32_t registered, registering, register_refused, watching, refreshing, stopped, leaving;
     uint32_t removed;             /* an operator removed this server from the cluster */
@@ -284,6 +292,7 @@ struct storage {
     struct kvs_call about;     /* the current call to the host; cb is NULL if there is none */
     char configuration[64];    /* version of the settings from the config server, or "" */
     _Atomic uint32_t is_ahead; /* R23: this process has found the metadata to be older */
+    uint32_t has_offered, offer_is_wanted; /* R25 */
     uint32_t register_tries;
     uint32_t secret_is_wrong; /* the metadata service has refused the last call for that reason */
     uint64_t forgetting_told_ns; /* when the log last said that responses are forgotten early */

@@ -257,20 +257,6 @@ struct kvs_routing {
     uint16_t stage;    /* where the request is */
 };
 
-/* With this, a transport may repeat a procedures.run whose outcome is unknown: the call takes
- * effect once, and each attempt gets its response. The transport keeps the struct, and the arguments
- * and body of the request, until an attempt has succeeded or it gives up. If one fails, the outcome
- * stays unknown, whatever its problem says. */
-struct kvs_sequence {
-    /* Set by the transport. `sender` is random, and its numbers rise from 1. The floor is the lowest
-     * one that it has open for this partition: no call below that will run any more. */
-    uint64_t sender, number, floor;
-    uint32_t is_repeated;
-    /* Set by the service for the first attempt; 0 before. Otherwise it must not be repeated. */
-    uint32_t is_repeatable;
-    uint64_t place, epoch, first_ns; /* used by the service */
-};
-
 struct kvs_request {
     uint32_t magic; /* KVS_REQUEST_MAGIC */
     uint32_t size;
@@ -366,11 +352,8 @@ struct kvs_request {
      * because it was served there; or 0. A transport may move the connection to that loop. */
     uint64_t best_loop_plus_one;
     /* --- end of 1.3 --- */
-
-    struct kvs_sequence *sequence; /* a transport may set it before dispatch */
-    /* A service may set this before host->forward. The other server gets the argument through
-     * param(), although the method does not declare it. */
-    const struct kvs_call_arg *forward_arg;
+    struct kvs_sequence *sequence;          /* see kvs/transport.h; or NULL */
+    const struct kvs_call_arg *forward_arg; /* host->forward adds it for param(); or NULL */
     /* --- end of 1.5 --- */
 };
 
@@ -537,15 +520,12 @@ enum kvs_reason {
  *   412  precondition_failed           413  too_large
  *   414  target_too_long               415  unsupported_media
  *   421  not_leader, not_here          422  idempotency_reused
- *   429  too_many, backup_running, rate_limited
- *   431  header_too_large
+ *   429  too_many, backup_running, rate_limited   431  header_too_large
  *   499  canceled (the client has left, so this is seen in logs and metrics only)
  *   500  internal                      501  not_supported
  *   503  busy, no_leader, not_enough_replicas, not_committed, not_ready, index_building,
- *        table_changed, node_unreachable, peer_unreachable, not_dropped, stopping,
- *        storage_failed
- *   504  timeout, outcome_unknown, peer_lost
- *   505  version_not_supported
+ *        table_changed, node_unreachable, peer_unreachable, not_dropped, stopping, storage_failed
+ *   504  timeout, outcome_unknown, peer_lost      505  version_not_supported
  *   507  no_space, no_memory, memory_limit, table_full */
 struct kvs_problem {
     uint32_t status;

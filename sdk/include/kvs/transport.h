@@ -64,6 +64,20 @@ struct kvs_operations {
     uint64_t count, errors;
 };
 
+/* With this in kvs_request.sequence, a transport may repeat a procedures.run whose outcome is
+ * unknown: the call takes effect once, and each attempt gets its response. The transport keeps the
+ * struct, the arguments and the body until an attempt has succeeded or it gives up. If one fails,
+ * the outcome stays unknown, whatever its problem says. */
+struct kvs_sequence {
+    /* Set by the transport. `sender` is random, and its numbers rise from 1. The floor is the
+     * lowest one that it has open for this partition: no call below that will run any more. */
+    uint64_t sender, number, floor;
+    uint32_t is_repeated;
+    /* 0 at first. Unless the service sets it for the first attempt, that must not be repeated. */
+    uint32_t is_repeatable;
+    uint64_t place, epoch, first_ns; /* used by the service */
+};
+
 #define KVS_TRANSPORT_CAP_CALL   1u /* it has the function call() */
 #define KVS_TRANSPORT_CAP_STREAM 2u /* reserved for streams between peers */
 

@@ -11,12 +11,14 @@
  *   operator.c    actions of operators: tables, indexes, moves; entries of the same list
  *   lasting.c     faults that stay, in place of that list; the cluster must make progress
  *   disks.c       disks that lose files, return older ones, or are set back
+ *   clocks.c      a clock that is wrong, and jumps
  *   client.c      clients, and the history of the responses they received
  *   batch.c       clients that send many operations at once
  *   pass.c        reading whole tables, page by page
  *   wait.c        clients that wait until an item changes
  *   follow.c      clients that follow the changes of a table
  *   bank.c        clients of a procedure that moves amounts between items
+ *   memory.c      a memory limit, and clients that fill it
  *   invariants.c  what must be true for the replicas after every step
  *   main.c        seeds, digests, and which troubles are needed for a failure
  *
@@ -48,12 +50,14 @@ struct conf {
     uint64_t seconds;    /* duration of troubles and load */
     uint64_t without;    /* a bit for each trouble in the list that is left out */
     uint32_t operators;  /* use all actions of operator.c, not only the harmless ones */
+    uint32_t memory;     /* servers have a memory limit (memory.c) */
     uint32_t changes;    /* clients also wait for changes */
     uint32_t interval;   /* tables have durability: interval; only one storage node loses power */
     uint32_t procedures; /* clients also run a procedure */
     uint32_t lasting;    /* faults stay (lasting.c) */
     uint32_t links;      /* with lasting: many links break */
     uint32_t disks;      /* a disk loses what was synced (disks.c) */
+    uint32_t clocks;     /* the clock of one server jumps (clocks.c) */
     uint32_t verbose;    /* 1: print events; 2: also every call */
     const char *storage_plugin, *metadata_plugin;
 };
@@ -84,6 +88,7 @@ struct node {
     uint32_t is_harmed;    /* disks.c has changed its files */
     uint32_t log_ms;       /* how long it takes to write an entry of the consensus log; or 0 */
     uint64_t clock_rate;   /* units that its clock advances in a million of the world's */
+    int64_t clock_off_ms;  /* by how much its time of day is wrong */
     uint64_t answer_until; /* stopping: earlier requests may be answered until then */
     struct instance instances[PLUGIN_MAX];
     uint32_t instance_count;
@@ -113,6 +118,7 @@ struct world {
     /* Only with conf.changes, so that the other seeds behave as before: */
     struct waits *waits;
     struct followers *followers;
+    struct crowd *crowd;     /* only with conf.memory */
     struct banks *banks;     /* only with conf.procedures */
     struct lasting *lasting; /* only with conf.lasting */
     struct disks *disks;     /* only with conf.disks */
@@ -280,6 +286,17 @@ void disks_judge(struct world *w);
  * Since a whole copy exists, that may still lose nothing. */
 void disks_decide(struct world *w);
 
+/* ---- clocks.c -------------------------------------------------------------------------------- */
+
+/* How exactly a server knows the time of the majority: it has crossed two slow links, and clocks
+ * drift while a server is cut off. The steps of clocks.c are far larger. */
+#define CLOCKS_SLACK_MS 400u
+
+/* Schedules the steps of one server's clock, beside the other troubles. */
+void clocks_begin(struct world *w);
+/* Without other troubles: that server must lead nothing, and be named. Then its clock is set. */
+void clocks_judge(struct world *w);
+
 /* ---- client.c -------------------------------------------------------------------------------- */
 
 /* Prints the definition of a table as JSON. */
@@ -331,6 +348,16 @@ void banks_begin(struct world *w);
 void banks_end(struct world *w);
 /* Without troubles: every client gets one more response. */
 void banks_judge(struct world *w);
+
+/* ---- memory.c -------------------------------------------------------------------------------- */
+
+const char *memory_limit_of(const struct node *n); /* as a setting */
+/* To be called after each step of a storage server, with or without a limit. */
+void memory_step(const struct node *n);
+void memory_load_begin(struct world *w);
+void memory_load_end(struct world *w);
+/* Without troubles: writes succeed, since the cache gives way. */
+void memory_judge(struct world *w);
 
 /* ---- invariants.c ---------------------------------------------------------------------------- */
 

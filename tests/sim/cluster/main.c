@@ -22,10 +22,12 @@ static const char USAGE[] =
     "  --operators    people also change min ISR and sessions, cancel moves, remove servers\n"
     "  --changes      clients also wait for changes, and follow them\n"
     "  --procedures   clients also move amounts between items, with a procedure\n"
+    "  --memory       servers have a memory limit, and a cache fills it\n"
     "  --interval     tables do not wait for the disks; only one storage server loses power\n"
     "  --lasting      faults stay, and the cluster must serve and report them meanwhile\n"
     "  --links        the same with many broken links between storage servers\n"
     "  --disks        a disk loses files, returns older ones, or is set back\n"
+    "  --clocks       the clock of one server is wrong, and jumps\n"
     "  --twice        run each seed two times: the digests must be equal\n"
     "  --must-fail    succeed if a seed fails: for plugins that break a rule\n"
     "  --service-storage FILE, --service-metadata FILE    plugins to try instead\n"
@@ -71,8 +73,14 @@ static uint64_t run(uint64_t seed)
     if (conf.procedures) {
         banks_begin(w);
     }
+    if (conf.memory) {
+        memory_load_begin(w);
+    }
     if (conf.disks) {
         disks_begin(w);
+    }
+    if (conf.clocks) {
+        clocks_begin(w);
     }
     if (conf.lasting) {
         lasting_run(w);
@@ -88,10 +96,19 @@ static uint64_t run(uint64_t seed)
     if (conf.procedures) {
         banks_end(w);
     }
+    if (conf.memory) {
+        memory_load_end(w);
+    }
     w->wire.is_truthful = 1;
     wait_healed(w, HEAL_MS);
     if (conf.lasting) {
         lasting_judge(w);
+    }
+    if (conf.clocks) {
+        clocks_judge(w);
+    }
+    if (conf.memory) {
+        memory_judge(w);
     }
     load_calm(w);
     wait_healed(w, HEAL_MS);
@@ -253,10 +270,12 @@ enum {
     OPERATORS,
     CHANGES,
     PROCEDURES,
+    MEMORY,
     INTERVAL,
     LASTING,
     LINKS,
     DISKS,
+    CLOCKS,
     TWICE,
     MUST_FAIL,
     STORAGE_SO,
@@ -274,9 +293,11 @@ static const struct option OPTIONS[] = {
     {"changes", no_argument, NULL, CHANGES},
     {"interval", no_argument, NULL, INTERVAL},
     {"procedures", no_argument, NULL, PROCEDURES},
+    {"memory", no_argument, NULL, MEMORY},
     {"lasting", no_argument, NULL, LASTING},
     {"links", no_argument, NULL, LINKS},
     {"disks", no_argument, NULL, DISKS},
+    {"clocks", no_argument, NULL, CLOCKS},
     {"twice", no_argument, NULL, TWICE},
     {"must-fail", no_argument, NULL, MUST_FAIL},
     {"service-storage", required_argument, NULL, STORAGE_SO},
@@ -317,6 +338,9 @@ int main(int argc, char **argv)
         case PROCEDURES:
             conf.procedures = 1;
             break;
+        case MEMORY:
+            conf.memory = 1;
+            break;
         case LINKS:
             conf.links = conf.lasting = 1;
             break;
@@ -325,6 +349,9 @@ int main(int argc, char **argv)
             break;
         case DISKS:
             conf.disks = 1;
+            break;
+        case CLOCKS:
+            conf.clocks = 1;
             break;
         case TWICE:
             twice = 1;

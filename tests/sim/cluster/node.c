@@ -27,7 +27,8 @@ void node_set_clock(struct node *n)
 {
     uint64_t true_ms = WALL_MS + (n->world->now - START_NS) / MS;
 
-    kvs_mock_wall_jump(n->mock, (int64_t)true_ms - (int64_t)kvs_now_ms(n->host));
+    kvs_mock_wall_jump(n->mock,
+                       (int64_t)true_ms + n->clock_off_ms - (int64_t)n->host->now_ms(n->host->ctx));
 }
 
 /* ---- start and power failure ----------------------------------------------------------------- */
@@ -70,7 +71,8 @@ static void add_storage(struct node *n)
     const char *const turn =
         n->world->conf->procedures && n->world->seed % 2 == 0 ? "procedures.turn" : NULL;
     const char *const storage[] = {
-        "metadata", quorum, "rejoin", "true", turn, "0ms", "procedures.writes_max", "100", NULL};
+        "memory_limit", memory_limit_of(n),      "metadata", quorum, "rejoin", "true", turn,
+        "0ms",          "procedures.writes_max", "100",      NULL};
     size_t len = 0;
 
     for (uint32_t i = 0; i < n->world->conf->metadata_count; i++) {

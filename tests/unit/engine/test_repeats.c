@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
  * Calls that are sent again, on three replicas under any schedule: attempts are late or lose their
- * responses, leaders change, replicas crash and are rebuilt, senders give up and are forgotten. Each
- * call takes effect at most once, and every response tells what it has done. */
+ * responses, leaders change, replicas crash and are rebuilt, senders give up and are forgotten.
+ * Each call takes effect at most once, and every response tells what it has done. */
 #include "replica_logs.h"
 #include "transaction.h"
 

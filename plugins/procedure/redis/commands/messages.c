@@ -3,9 +3,9 @@
  * Messages on the leader of the channels. One that is delivered cannot be taken back. So a unit
  * only finds the receivers, and the message waits among the effects until the request is kept.
  *
- * The former leader may have delivered a message whose frame is repeated here, and its receivers may
- * have subscribed again. So it is not delivered. Those who have subscribed after it was first sent
- * miss nothing by that; if there may be others, its subscribers are disconnected. */
+ * The former leader may have delivered a message whose frame is repeated here, and its receivers
+ * may have subscribed again. So it is not delivered. Subscriptions that began after it was first
+ * sent miss nothing by that; if there may be older ones, its subscribers are disconnected. */
 #include "changes.h"
 #include "store/topics.h"
 

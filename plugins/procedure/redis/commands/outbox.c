@@ -9,9 +9,9 @@
  *                        position up to which it has published. The response, which waits for the
  *                        commit, is the next frame, or nothing.
  *   FRAME_NOTIFICATIONS  to the channels. The context is the u32 number of the database, the u64 id
- *                        of its leader, and the u64 position of the effects that follow. Then, except
- *                        from 0.5 and older, the u64 position up to which effects were sent before,
- *                        and the u64 nanoseconds since then.
+ *                        of its leader, and the u64 position of the effects that follow. From 0.6
+ *                        on, it also has the u64 position up to which effects were sent before, and
+ *                        the u64 nanoseconds since then.
  *
  * A relay shares no memory with its database, which may be closed at any time. It ends at any
  * failure, and the database starts another. The positions keep them from publishing twice. A new

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * Calls of procedures that may be sent again; see api.h, and struct kvs_sequence in kvs/method.h.
+ * Calls of procedures that may be sent again; see api.h, and kvs_sequence in kvs/transport.h.
  *
  * A numbered request is forwarded with the argument NUMBER_ARG, which clients cannot send: u64
  * sender; then as varints number, floor, id of the table, 1 for a repetition, and of the first
  * attempt the leader epoch and the age in nanoseconds. */
 #include "api/api.h"
+#include "kvs/transport.h"
 #include "transaction.h"
 
 #define NUMBER_ARG      "kvs-sequence"

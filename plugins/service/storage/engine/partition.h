@@ -376,6 +376,8 @@ void partition_refuse_all(struct partition *p, uint32_t refuse);
 void partition_probation_set(struct partition *p, uint32_t is_on_probation);
 /* Whether this epoch is older than those that the log still lists. */
 int partition_forgot_epoch(const struct partition *p, uint32_t epoch);
+/* Whether it knows the epochs of the records from `offset` on, and of the one before. */
+int partition_knows_history(const struct partition *p, uint64_t offset);
 /* Refuses writes that add data, as on a full disk, from now on; or accepts them again. */
 void partition_followers_full(struct partition *p, uint32_t are_full);
 /* R14: whether enough other replicas are in sync that a commit shows that this one still leads. */
@@ -533,6 +535,8 @@ void partition_wake(struct partition *p);
 uint32_t partition_expire(struct partition *p, uint64_t now_ms, uint32_t max);
 /* Evicts about `max` items at most while the partition exceeds its limits. Returns their number. */
 uint32_t partition_evict(struct partition *p, uint32_t max);
+/* Whether this replica evicts, and its evictions would be committed. */
+int partition_may_evict(const struct partition *p);
 /* Gives a partition that evicts one more limit: its present size less `percent`. 0 keeps a limit
  * that is already set, and a negative number lifts it. */
 void partition_shrink(struct partition *p, int percent);
@@ -612,6 +616,9 @@ struct partition_stats {
 };
 void partition_stats(const struct partition *p, struct partition_stats *ret);
 struct holding partition_holding(const struct partition *p);
+struct holding partition_posted(const struct partition *p); /* as the account has it */
+/* Set while a follower is being copied or catches up. A cache cannot give way then. */
+void partition_incoming_set(struct partition *p, uint32_t is_incoming);
 /* Whether the account has that, as it must unless a batch or a call is open. For checks. */
 int partition_has_posted(const struct partition *p);
 /* Takes a closed partition out of the account, before another thread frees it. */

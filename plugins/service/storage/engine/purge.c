@@ -61,16 +61,27 @@ void purge_all(struct partition *p)
     }
 }
 
+/* Changes if a purge frees more than superseded versions: all of these only fall then. */
+static uint64_t others_of(const struct partition *p)
+{
+    return p->tombstones + p->entry_bytes + p->answer_bytes + p->reply_bytes;
+}
+
 /* Purges a partition and returns what is left of `work`. */
 static uint64_t purge_some(struct partition *p, uint64_t work)
 {
-    uint64_t end = p->work + work + p->written;
+    uint64_t end = p->work + work + p->written, item_bytes = p->item_bytes;
+    uint64_t others = others_of(p);
 
     while (p->purged < p->hw && p->work < end) {
         purge_one(p);
     }
     p->written = 0;
-    partition_post(p);
+    if (others_of(p) == others) {
+        post_freed(p, item_bytes);
+    } else {
+        partition_post(p);
+    }
     return p->work < end ? end - p->work : 0;
 }
 

@@ -10,6 +10,7 @@ void partition_damage(struct partition *p)
     p->is_damaged = 1;
     p->conf.replicated = 1; /* an only replica would serve reads without a role */
     p->role = PARTITION_IDLE;
+    partition_post(p);
 }
 
 static void on_salvaged(struct kvs_snapshot_step *step, int rc)
@@ -18,6 +19,7 @@ static void on_salvaged(struct kvs_snapshot_step *step, int rc)
 
     p->cut.is_under_way = 0;
     p->is_damaged = rc != 0;
+    partition_post(p);
     close_check(p);
 }
 
@@ -43,6 +45,7 @@ int partition_skip_lost(struct partition *p, uint32_t epoch)
     int rc = partition_busy(p) ? KVS_EBUSY : epoch_note(p, epoch, p->leo);
 
     if (rc == 0) {
+        remains_free(p);
         units_truncate(p, 0);
         cache_cut(p, 0);
         p->conf.leader_epoch = epoch;

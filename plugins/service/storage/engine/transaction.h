@@ -19,7 +19,7 @@ struct procedure {
 /* What the response of a call depends on. Each includes the former ones. */
 enum call_basis { BASIS_NOTHING, BASIS_COMMITTED, BASIS_PENDING, BASIS_WRITTEN };
 
-/* Tells the attempts of a call from other calls; see struct kvs_sequence in kvs/method.h. */
+/* Tells the attempts of a call from other calls; see struct kvs_sequence in kvs/transport.h. */
 struct call_number {
     uint64_t sender, number, floor; /* the number is 0 if it has none */
     uint64_t first_ns; /* the first attempt was not sent later; by this server's clock */

@@ -252,10 +252,9 @@ json_t *figures(struct storage *s)
         ask_version(s);
     }
     return json_pack(
-        "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
+        "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
         "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*}",
-        "version", host->version, "configuration", s->configuration, "clock_ms",
-        (json_int_t)kvs_now_ms(host), "items", (json_int_t)items, "bytes", (json_int_t)bytes,
+        "version", host->version, "configuration", s->configuration, "items", (json_int_t)items, "bytes", (json_int_t)bytes,
         "memory_bytes", (json_int_t)memory.used, "memory_limit_bytes",
         (json_int_t)account_limit(&s->account), "evictable_bytes",
         (json_int_t)(memory.is_full ? 0 : memory.evictable), "full_partitions", (json_int_t)full,

@@ -3,8 +3,8 @@
  * Lets a server forward requests while it reads its own data; see node.h. Runs on loop 0.
  *
  * The first map belongs to the recovery, and loops get it only when that has ended. Until then they
- * have a guide: the newest map, without parts. It decides nothing but where a request goes. There is
- * none before the data is known to belong to this cluster, and a short recovery never needs one. */
+ * have a guide: the newest map, without parts. It decides only where a request goes. There is none
+ * before the data is known to belong to this cluster, and a short recovery never needs one. */
 #include "node/node.h"
 
 #define GUIDE_WAIT_MS 2000u
@@ -18,7 +18,7 @@ struct handover {
 static int is_loading(const struct storage *s)
 {
     return s->recovery != NULL && !s->stopped &&
-           atomic_load_explicit(&s->data_state, memory_order_relaxed) == DATA_LOADING;
+           atomic_load_explicit(&s->data_state, memory_order_relaxed) == DATA_READING;
 }
 
 static void on_handover(struct kvs_task *task)

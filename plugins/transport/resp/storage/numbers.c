@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * Numbers the frames that may write, so that one whose outcome is unknown can be sent again; see
- * storage.h, and struct kvs_sequence in kvs/method.h.
+ * storage.h, and struct kvs_sequence in kvs/transport.h.
  *
  * Each loop is a sender. It has a floor for each table, so that one without a leader does not make
  * the others keep their responses. */

@@ -14,6 +14,7 @@ command -v redis-server >/dev/null || skip "there is no redis-server"
 # shellcheck disable=SC2034 # for cluster.sh
 metadata_set=(--set plugins.service.metadata.session_timeout=1500ms)
 read -r port < <("${mortal[@]}" python3 "$source_dir/tests/lib/ports.py" 127.0.0.1 1)
+tests=$source_dir/tests/integration/redis
 own=storage-1 faults=(strand pause kill cut mute) fault_count=0
 
 node_prepare() {
@@ -71,7 +72,7 @@ fail_over() { # TABLE
 
 run() { # LOAD FAILOVERS
     rm -f "$work/rounds" "$work/stop"
-    "${mortal[@]}" python3 -B "$source_dir/tests/integration/redis/failover_load.py" "$source_dir" "$build_dir" \
+    PYTHONPATH=$tests "${mortal[@]}" python3 -B "$tests/faults/failover_load.py" "$source_dir" "$build_dir" \
         "$1" "$work" "$port" "$(node_url $own)" &
     load_pid=$!
     more_rounds

@@ -2,10 +2,10 @@
  *
  * Keeps the responses to numbered calls until their senders have them; see struct call_number.
  *
- * A sender has a floor, and the responses from there on, sorted by number. The floor is a fact about
- * the sender, not about the log: it holds whether or not the record that brought it is committed, so
- * it is never rolled back. A response is dropped only below the floor, and no call runs there. So
- * to forget responses, a replica raises the floor by itself, and no clock can make a call run twice.
+ * A sender has a floor, and the responses from there on, sorted by number. The floor is a fact
+ * about the sender, not about the log: it holds whether or not its record is committed, so it is
+ * never rolled back. A response is dropped only below the floor, and no call runs there. To forget
+ * responses, a replica raises the floor by itself, so no clock can make a call run twice.
  *
  * Source: client sessions in section 6.3 of the Raft thesis. */
 #include "partition_private.h"
