@@ -48,7 +48,7 @@ FAMILIES = {
         LTRIM key small index; LINSERT key BEFORE|AFTER member member; LINSERT key BEFORE|AFTER a member
         LPOS key member [RANK index] [COUNT small] [MAXLEN small]; RPOPLPUSH key key
         SORT key [BY *] [LIMIT index index] [GET #] [GET *] [DESC] [STORE key]; SORT key ALPHA [LIMIT index index] [DESC] STORE key
-        SORT key BY NOSORT [DESC] STORE key; SORT_RO key [BY *]
+        SORT key BY NOSORT [LIMIT small index] [DESC] STORE key; SORT_RO key [BY *]
         LMOVE key key LEFT|RIGHT LEFT|RIGHT; LMPOP 2 key key LEFT|RIGHT [COUNT small]""",
     "zset": """
         ZADD key (score member)+; ZADD key [NX|XX] [GT|LT] [CH] (score member)+; ZADD key [NX|XX] [GT] INCR score member
@@ -102,6 +102,7 @@ ANY = """DEL|UNLINK|EXISTS|TOUCH key [key]; TYPE key; RENAME|RENAMENX key key; C
 OF_LARGE = """ZREVRANK z some; ZCOUNT z some +inf; ZRANGE z 500 510 REV; ZRANGEBYSCORE z 9 +inf LIMIT some 3; ZUNIONSTORE u 2 z s
     ZREMRANGEBYSCORE u 70 70000; ZRANK u 99999; ZREMRANGEBYRANK z 5 -6; ZRANGE z 0 -1 WITHSCORES; ZRANGE u 60 80 WITHSCORES
     SINTERCARD 2 s t; SDIFFSTORE d s t; SINTERCARD 2 d t; ZINTERCARD 2 u t; LREM l 1 some; LINDEX l some; LINDEX l last
+    SORT l BY NOSORT LIMIT some 5 DESC; SORT u BY NOSORT LIMIT 70 3; SORT u BY NOSORT LIMIT 70 3 DESC
     LINSERT l BEFORE 50000 x; LTRIM l 20000 -30000; LRANGE l 29990 30010; LINDEX l 25000; LPOP l 40000; COPY h copy; HGET copy some; HLEN copy
     SETBIT map 4294967295 1; SETBIT map some 1; BITCOUNT map; BITPOS map 1 20000; STRLEN map; GETRANGE map -3 -1"""
 PLACES = """GEOADD map NX|XX|CH point any point any; GEOPOS|GEOHASH map any any; GEODIST map any any [ KM|FT|MI|X ]; ZSCORE map any

@@ -106,19 +106,46 @@ static int element_weigh(struct sort *s, struct element *e, uint64_t *ret_order)
     return 1;
 }
 
-/* Returns all elements in ascending order, or NULL after an error. */
-static struct sorted *elements_sort(struct sort *s, struct collection *k)
+/* Some of the elements, by their places in ascending order. */
+struct span {
+    uint64_t first, count;
+};
+
+/* Those within LIMIT. */
+static struct span page_of(const struct sort *s, uint64_t len)
 {
-    struct element *elements = call_alloc(s->call, (k->count + 1) * sizeof *elements);
-    struct sorted *all = call_alloc(s->call, (k->count + 1) * sizeof *all);
+    uint64_t skipped = s->offset < 0 ? 0 : (uint64_t)s->offset < len ? (uint64_t)s->offset : len;
+    uint64_t count = (uint64_t)s->count < len - skipped ? (uint64_t)s->count : len - skipped;
+
+    return (struct span){s->is_descending ? len - skipped - count : skipped, count};
+}
+
+static int walk_past(struct walk *w, struct collection *k, uint64_t count)
+{
+    int more;
+
+    if (k->type != TYPE_SET) {
+        return walk_at(w, k, count, 0);
+    }
+    for (more = walk_all(w, k, NAMED, 0); more && count > 0; count--) {
+        more = walk_next(w);
+    }
+    return more;
+}
+
+/* Reads a span, and returns it in ascending order, or NULL after an error. */
+static struct sorted *elements_sort(struct sort *s, struct collection *k, struct span read)
+{
+    struct element *elements = call_alloc(s->call, (read.count + 1) * sizeof *elements);
+    struct sorted *all = call_alloc(s->call, (read.count + 1) * sizeof *all);
     uint64_t n = 0;
     struct walk w;
 
     if (elements == NULL || all == NULL) {
         return NULL;
     }
-    for (int more = walk_all(&w, k, k->type == TYPE_SET ? NAMED : ORDERED, 0); more && n < k->count;
-         more = walk_next(&w), n++) {
+    for (int more = read.count > 0 && walk_past(&w, k, read.first); more;
+         more = ++n < read.count && walk_next(&w)) {
         struct element *e = &elements[n];
 
         e->value = k->type == TYPE_LIST  ? w.value
@@ -130,16 +157,15 @@ static struct sorted *elements_sort(struct sort *s, struct collection *k)
             return NULL;
         }
     }
-    return call_check(s->call, n == k->count ? 0 : FAILURE_DAMAGED) && names_sort(s->call, all, n)
+    return call_check(s->call, n == read.count ? 0 : FAILURE_DAMAGED) && names_sort(s->call, all, n)
                ? all
                : NULL;
 }
 
-/* Replies with what GET names for the elements within LIMIT, or stores it. */
+/* Replies with what GET names for the elements of the page, or stores it. */
 static void results_give(struct sort *s, const struct sorted *all, uint64_t len)
 {
-    uint64_t first = s->offset < 0 ? 0 : (uint64_t)s->offset, rest = first < len ? len - first : 0;
-    uint64_t count = ((uint64_t)s->count < rest ? (uint64_t)s->count : rest) * s->get_count;
+    uint64_t count = len * s->get_count;
     struct kvs_slice *stored = NULL;
     struct call *c = s->call;
     struct collection list;
@@ -150,7 +176,7 @@ static void results_give(struct sort *s, const struct sorted *all, uint64_t len)
         stored = call_alloc(c, (count + 1) * sizeof *stored);
     }
     for (uint64_t i = 0; i < count && !call_has_failed(c); i++) {
-        uint64_t at = first + i / s->get_count;
+        uint64_t at = i / s->get_count;
         const struct element *e =
             (const struct element *)all[s->is_descending ? len - 1 - at : at].name;
         struct kvs_slice value = look_up(s, s->gets[i % s->get_count], e->value);
@@ -173,6 +199,7 @@ void cmd_sort(struct call *c)
 {
     struct sort s = {.call = c, .count = -1, .gets = call_alloc(c, c->argc * sizeof *s.gets)};
     const struct sorted *all;
+    struct span page, read;
     struct collection k;
     struct value v;
 
@@ -196,9 +223,11 @@ void cmd_sort(struct call *c)
         s.keeps_order = 0;
     }
     buf_init(&s.key, c->request->db);
-    all = elements_sort(&s, &k);
+    page = page_of(&s, k.count);
+    read = s.keeps_order ? page : (struct span){0, k.count};
+    all = elements_sort(&s, &k, read);
     if (all != NULL) {
-        results_give(&s, all, k.count);
+        results_give(&s, all + (page.first - read.first), page.count);
     }
     kvs_buf_fini(&s.key);
 }
