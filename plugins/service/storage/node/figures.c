@@ -254,8 +254,8 @@ json_t *figures(struct storage *s)
     return json_pack(
         "{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
         "s:I, s:o*, s:o*, s:I, s:I, s:o*, s:o*}",
-        "version", host->version, "configuration", s->configuration, "items", (json_int_t)items, "bytes", (json_int_t)bytes,
-        "memory_bytes", (json_int_t)memory.used, "memory_limit_bytes",
+        "version", host->version, "configuration", s->configuration, "items", (json_int_t)items,
+        "bytes", (json_int_t)bytes, "memory_bytes", (json_int_t)memory.used, "memory_limit_bytes",
         (json_int_t)account_limit(&s->account), "evictable_bytes",
         (json_int_t)(memory.is_full ? 0 : memory.evictable), "full_partitions", (json_int_t)full,
         "behind", (json_int_t)behind, "reads_per_second", (json_int_t)s->reads.per_second,

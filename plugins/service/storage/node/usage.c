@@ -103,6 +103,7 @@ void usage_show(struct storage *s)
         if (series[0] == NULL) {
             series_begin(s, series, place < NAMED_MAX ? u->name : OTHERS);
         }
+        left_out_show(s, u);
         if (place < NAMED_MAX) {
             s->host->metric_set(s->host->ctx, series[USAGE_MEMORY], (int64_t)u->memory_bytes);
         } else {
@@ -145,6 +146,7 @@ static void usage_retire(struct storage *s, struct usage **at)
     struct usage *u = *at;
 
     series_end(s, u->series);
+    left_out_end(s, u);
     *at = u->next;
     u->next = s->usages.spare;
     s->usages.spare = u;
