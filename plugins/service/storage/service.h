@@ -304,11 +304,10 @@ struct storage {
      * map after that one. */
     struct map_wait *waits, *waits_late;
     struct kvs_timer *heartbeat, *begin_timer, *watch_timer;
-    uint32_t heartbeat_busy;
+    uint32_t heartbeat_busy, is_guide_watched;
     struct recovery *recovery;
     struct map *guide; /* the newest one; see node/guide.c */
     struct kvs_timer *guide_timer;
-    uint32_t is_guide_watched;
 
     struct kvs_task leave_task;
     struct kvs_timer *leave_timer;

@@ -19,7 +19,9 @@ from world import Client, check, reference
 
 FOLDER, PORT, URL = sys.argv[4:]
 WORKERS = 3
-SCRIPT = "local n = redis.call('incr', KEYS[1]) redis.call('publish', KEYS[1], n) return n"
+SCRIPT = (
+    "local n = redis.call('incr', KEYS[1]) redis.call('publish', KEYS[1], n) return n"
+)
 EVENTS = "__keyevent@0__:setrange"
 
 counts: dict[str, int] = {}
@@ -66,7 +68,12 @@ def transact(name: str) -> None:
     r("SET", name, 0)
     for n in steps(name):
         r.gives("OK", "WATCH", name)
-        commands: list[list[object]] = [["MULTI"], ["INCR", name], ["APPEND", "log", "x"], ["EXEC"]]
+        commands: list[list[object]] = [
+            ["MULTI"],
+            ["INCR", name],
+            ["APPEND", "log", "x"],
+            ["EXEC"],
+        ]
         replies = r.pipeline(commands) if n % 2 else [r(*words) for words in commands]
         check(replies[-1] == [n, n], f"transaction {n}: {replies}")
 
@@ -102,7 +109,10 @@ def listen(channel: str) -> None:
                 pass
             while True:
                 n = int(r.read()[2])
-                check(n > last if is_first else n == last + 1, f"{channel}: {n} follows {last}")
+                check(
+                    n > last if is_first else n == last + 1,
+                    f"{channel}: {n} follows {last}",
+                )
                 last, is_first = n, False
         except ConnectionError:
             r.close()
@@ -174,11 +184,17 @@ def queue() -> None:
     for channel in ("script", "publish", EVENTS):
         start(listen, channel)
     consumers = [start(consume, f"consumer{i}") for i in range(WORKERS)]
-    others = [start(f, f.__name__) for f in (transact, script, publish, notify, call_over_http)]
+    others = [
+        start(f, f.__name__)
+        for f in (transact, script, publish, notify, call_over_http)
+    ]
     watch(others + [start(produce, f"producer{i}") for i in range(WORKERS)])
     r("LPUSH", "jobs", *["end"] * WORKERS)
     watch(consumers)
-    check(sorted(taken) == sorted(pushed), f"{len(pushed)} jobs were pushed, {len(taken)} taken")
+    check(
+        sorted(taken) == sorted(pushed),
+        f"{len(pushed)} jobs were pushed, {len(taken)} taken",
+    )
     r.gives("OK", "CONFIG", "SET", "notify-keyspace-events", "")
     print(f"{len(pushed)} jobs ran once each")
 
