@@ -7,7 +7,8 @@
 #   failover.sh SOURCE_DIR BUILD_DIR [QUEUE_FAILOVERS COMPARED_FAILOVERS]
 set -euo pipefail
 # shellcheck disable=SC2034 # for cluster.sh
-source_dir=$1 build_dir=$2 KVS_NET=proxy
+source_dir=$1 build_dir=$2 KVS_NET=${3:+proxy}
+KVS_NET=${KVS_NET:-plain} # the first three faults need no proxies, which are slow on a busy machine
 # shellcheck source=tests/lib/cluster.sh
 . "$source_dir/tests/lib/cluster.sh"
 command -v redis-server >/dev/null || skip "there is no redis-server"
@@ -47,7 +48,7 @@ fail_over() { # TABLE
     [ -n "$leader" ] || return 0 # a busy machine has caused one by itself
     third=$(names_of storage | grep -vx -e $own -e "$leader" | head -n 1)
     case $leader:$fault in
-        "$own":kill | "$own":mute | *:cut) net_isolate "$leader" ;;
+        "$own":mute | *:cut) net_isolate "$leader" ;;
         "$own":* | *:pause) node_pause "$leader" ;;
         *:kill) node_kill "$leader" ;;
         *:mute) # it gets requests, but its responses are lost
