@@ -88,6 +88,7 @@ struct loop {
     struct storage *svc;
     uint32_t index;
     struct map *map;
+    struct map *guide; /* before it has a map (node/guide.c); or NULL */
     struct kvs_timer *upkeep;
     struct snapshots *snapshots;
     uint64_t forget_ms; /* responses from before this time are forgotten early (memory.c) */
@@ -236,6 +237,9 @@ struct storage {
     struct map *newest;
     uint64_t incarnation, node_epoch;
     uint32_t stopped; /* the session has ended for a shutdown, and nothing may begin */
+    uint32_t is_guide_watched;
+    struct map *guide; /* the newest one; see node/guide.c */
+    struct kvs_timer *guide_timer;
     struct disk disk_time;
     uint64_t forgetting_told_ns; /* when the log last said that responses are forgotten early */
 
@@ -260,6 +264,12 @@ extern const struct kvs_mem_tag storage_service;
 static inline const struct loop *loop_here(const struct storage *s)
 {
     return &s->loops[s->host->loop_current(s->host->ctx)];
+}
+
+/* The map by which a loop forwards requests, or NULL. */
+static inline const struct map *map_routing(const struct loop *l)
+{
+    return l->map != NULL ? l->map : l->guide;
 }
 
 /* Runs the task on `loop`: directly if the caller is on that loop, otherwise by posting it. */

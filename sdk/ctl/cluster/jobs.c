@@ -38,13 +38,14 @@ static const char *holdup_of(struct ctl *ctl, const json_t *job)
 {
     const json_t *holdup = json_object_get(job, "waits_for");
 
+    if (has(holdup, "bytes")) {
+        return textf(ctl, "%s, which has no room for %s", s_of(holdup, "node"),
+                     bytes_text(ctl, u_of(holdup, "bytes")));
+    }
     return holdup == NULL
                ? ""
                : textf(ctl, "%s, which %s", s_of(holdup, "node"),
-                       strcmp(s_of(holdup, "cause"), "lost") == 0 ? "is down"
-                       : has(holdup, "bytes")                     ? textf(ctl, "has no room for %s",
-                                                                          bytes_text(ctl, u_of(holdup, "bytes")))
-                                                                  : "has a full disk");
+                       strcmp(s_of(holdup, "cause"), "lost") == 0 ? "is down" : "has a full disk");
 }
 
 /* Says for which server the job waits, unless that was said last. Returns what holds now. */

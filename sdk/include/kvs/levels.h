@@ -51,5 +51,7 @@
 #define KVS_LEVEL_SALVAGE   6u /* an accepted loss keeps the intact blocks of a snapshot */
 /* LREM and XGROUP DELCONSUMER, too, remove in the background. */
 #define KVS_LEVEL_REDIS_SELECTIONS 6u
+/* Leaders record the responses of procedures, so that a call can be repeated. */
+#define KVS_LEVEL_REPEATS 6u
 
 #endif

@@ -36,6 +36,7 @@
 #define KVS_METHOD_H
 
 #include "kvs/base.h"
+#include "kvs/call.h"
 #include "kvs/error.h"
 #include "kvs/host.h"
 
@@ -352,6 +353,9 @@ struct kvs_request {
      * because it was served there; or 0. A transport may move the connection to that loop. */
     uint64_t best_loop_plus_one;
     /* --- end of 1.3 --- */
+    struct kvs_sequence *sequence;          /* see kvs/transport.h; or NULL */
+    const struct kvs_call_arg *forward_arg; /* host->forward adds it for param(); or NULL */
+    /* --- end of 1.5 --- */
 };
 
 /* ---- Support library (statically linked) ----------------------------------------------------- */
@@ -514,19 +518,16 @@ enum kvs_reason {
  *   409  conflict, exists, already_exists, not_a_number, not_enough_nodes, limit_reached,
  *        node_active, node_alive, node_not_active, last_replica, quorum_at_risk, foreign_cluster,
  *        offset_passed, stale_epoch, fenced, upgrade_unfinished, server_too_old
- *   410  changes_gone
+ *   410  changes_gone, response_not_kept
  *   412  precondition_failed           413  too_large
  *   414  target_too_long               415  unsupported_media
  *   421  not_leader, not_here          422  idempotency_reused
- *   429  too_many, backup_running, rate_limited
- *   431  header_too_large
+ *   429  too_many, backup_running, rate_limited   431  header_too_large
  *   499  canceled (the client has left, so this is seen in logs and metrics only)
  *   500  internal                      501  not_supported
  *   503  busy, no_leader, not_enough_replicas, not_committed, not_ready, index_building,
- *        table_changed, node_unreachable, peer_unreachable, not_dropped, stopping,
- *        storage_failed
- *   504  timeout, outcome_unknown, peer_lost
- *   505  version_not_supported
+ *        table_changed, node_unreachable, peer_unreachable, not_dropped, stopping, storage_failed
+ *   504  timeout, outcome_unknown, peer_lost      505  version_not_supported
  *   507  no_space, no_memory, memory_limit, table_full */
 struct kvs_problem {
     uint32_t status;
@@ -643,56 +644,6 @@ static inline void kvs_wake(const struct kvs_host *host, struct kvs_wait *w)
 {
     host->wake(host->ctx, w);
 }
-
-/* ---- calls between services ------------------------------------------------------------------ */
-
-struct kvs_call_arg {
-    const char *name;
-    struct kvs_slice value; /* as text, without percent-encoding */
-};
-
-/* A call to a method of a service, in this process or on a peer. It and everything it points to
- * must stay valid until cb is called. cb is called once, on the loop that made the call, but never
- * before host->call has returned; if the host stops, it gets KVS_ECANCELED. If host->call returns
- * an error (KVS_ENOTFOUND: no such method here), cb is not called. Calls can only be made on
- * loops. */
-struct kvs_call {
-    struct kvs_task task;
-    /* "host:port" for HTTP, or a URL as returned by endpoint(), such as "http://h:p" or
-     * "grpcs://h:p". NULL: this process. */
-    const char *peer;
-    /* "metadata.get". To call like a client, over HTTP or within the process, use "GET
-     * /v1/nodes?a=b": the arguments are then headers, including Authorization, and the header
-     * KVS-Role can limit the rights. */
-    const char *method;
-    const struct kvs_call_arg *args; /* [arg_count] */
-    uint64_t arg_count;
-    struct kvs_slice body;
-    const char *content_type;
-    uint64_t timeout_ms; /* 0: none */
-    void (*cb)(struct kvs_call *call, int rc);
-    /* The response, valid in cb if rc is 0. A status of 400 or above is a response, too, and not an
-     * error in rc. */
-    uint32_t status;
-    uint32_t flags; /* set by the caller: KVS_CALL_* */
-    struct kvs_slice reply;
-    void *host_data;        /* used by the transport */
-    const char *reply_type; /* content type of the response; NULL: it has none */
-    /* [reply_header_count]; without the headers that belong to the connection. */
-    const struct kvs_header *reply_headers;
-    uint64_t reply_header_count;
-    /* host->call sets this for the transport: the value of the header Authorization, which proves
-     * that this server belongs to the cluster; NULL if none is needed. It must be copied within
-     * ops->call. */
-    const char *authorization;
-};
-
-/* The call forwards a client's request, so `forwarded` is set in the peer's request. */
-#define KVS_CALL_FORWARDED 1u
-/* Since ABI 1.2: only opens a TCP connection, and sends nothing. rc is KVS_ENOTFOUND if the peer's
- * machine has refused it, or has not answered in time; a process that is only busy accepts it. A
- * transport may ignore this flag and make an ordinary call, which never ends with that code. */
-#define KVS_CALL_KNOCK 2u
 
 #ifdef __cplusplus
 }

@@ -3,7 +3,7 @@
  * Guided jobs; see machine.h. Their moves depend on sizes, which the state does not have. So the
  * leader plans them (../plan/), and the commands name each move.
  *
- *   repair   moves the replicas of a node that is down to others, and leaves the node in the cluster */
+ *   repair   moves the replicas of a node that is down to others; the node stays in the cluster */
 #include "machine.h"
 
 static int is_guided(const struct meta_job *job)

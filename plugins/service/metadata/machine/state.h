@@ -390,7 +390,7 @@ int state_may_move(const struct meta_state *s, const struct meta_table *t,
 /* Whether a plan without steps, and with this lack, is news for any guided job. */
 int state_would_note(const struct meta_state *s, uint32_t lack_slot, uint64_t lack_bytes);
 
-/* ---- plans by numbers of replicas, for jobs that are not guided (spread.c, growth.c) ---------- */
+/* ---- plans by numbers of replicas, for jobs that are not guided (spread.c, growth.c) --------- */
 
 /* New replicas for a partition, with the preferred leader first. */
 struct meta_change {

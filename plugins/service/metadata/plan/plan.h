@@ -3,7 +3,7 @@
  * The planner: which replicas should move where. It is a pure function of a census, and knows
  * nothing else of the service. Its goals, in this order:
  *
- *   1. No step takes a server above its memory_limit; steps that nobody has asked for leave a tenth.
+ *   1. No step takes a server above its memory_limit. Balances and repairs leave a tenth of it.
  *   2. The replicas of a partition are in as many zones as possible.
  *   3. Servers use the same share of their memory, and have even parts of each table.
  *   4. They are the preferred leaders of as many partitions.

@@ -22,7 +22,7 @@ static const struct meta_job *job_newest(const struct meta_state *s, uint32_t ki
 
 /* ---- repairs --------------------------------------------------------------------------------- */
 
-/* A new leader begins to count again. A repair that was canceled stays so until the node returns. */
+/* A new leader counts from 0. A repair that was canceled stays so until the node returns. */
 static int needs_repair(const struct metadata *self, uint32_t slot, uint64_t now)
 {
     const struct meta_state *s = &self->view->state;

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "kvs/procedure.h"
-#include "node/node.h"
+#include "node/session.h"
 
 /* Defaults for settings that the map does not have. */
 #define HEARTBEAT_MS          500u
@@ -416,8 +416,11 @@ static int is_placed(const struct map *m)
  * started. Such a map must not be used: local tables that are missing from it would be deleted. */
 static int foreign(const struct storage *s, const json_t *root)
 {
-    return s->newest != NULL && (strcmp(text_at(root, "cluster_id"), s->cluster_id) != 0 ||
-                                 number_at(root, "rebuilt") > s->newest->version);
+    if (s->newest == NULL && s->session->state != SESSION_RECOVERING) {
+        return 0;
+    }
+    return strcmp(text_at(root, "cluster_id"), s->cluster_id) != 0 ||
+           (s->newest != NULL && number_at(root, "rebuilt") > s->newest->version);
 }
 
 struct map *map_read(struct storage *s, struct kvs_slice text)
@@ -453,8 +456,10 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     read_settings(m, json_object_get(root, "settings"));
     newer_encodings(m, root);
     read_tokens(s, root);
-    usage_attach(s, m);
-    if (s->newest == NULL) {
+    if (s->session->state != SESSION_RECOVERING) { /* otherwise it is a guide */
+        usage_attach(s, m);
+    }
+    if (s->newest == NULL && s->session->state != SESSION_RECOVERING) {
         read_secret(s, text_at(root, "cluster_secret"));
         (void)snprintf(s->cluster_id, sizeof s->cluster_id, "%s", text_at(root, "cluster_id"));
     }

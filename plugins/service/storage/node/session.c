@@ -198,6 +198,7 @@ void session_end(struct storage *s)
     kvs_timer_end(s->host, &s->session->heartbeat);
     kvs_timer_end(s->host, &s->session->begin_timer);
     kvs_timer_end(s->host, &s->session->leave_timer);
+    kvs_timer_end(s->host, &s->guide_timer);
     map_watch_end(s);
 }
 

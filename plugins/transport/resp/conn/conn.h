@@ -21,6 +21,7 @@
 #include "redis_frame.h"
 
 #define HUB_MAX        64u
+#define DATABASES_MAX  1024u
 #define LISTENER_MAX   8u
 #define ADDRESS_SIZE   96u
 #define READ_SIZE      (64u << 10)
@@ -115,6 +116,9 @@ struct hub {
     uint32_t last_number;           /* of a member */
     uint32_t paused_count;          /* of calls */
     _Atomic size_t largest_backlog; /* of its connections, or somewhat more */
+    /* For numbers.c. The calls that have a number, by database and then for the channels. */
+    uint64_t sender, last_frame;
+    TAILQ_HEAD(open_calls, call) open[DATABASES_MAX + 1];
     struct stats stats;
     char scratch[READ_SIZE];
     uint32_t unknown_logged[UNKNOWN_LOGGED]; /* checksums of names that were logged */
@@ -134,7 +138,7 @@ struct resp {
     unsigned char run_id[20];
     struct slowlog *slowlog;
     struct stats uncounted; /* the sums at CONFIG RESETSTAT; any loop writes them */
-    struct kvs_metric_ref *connections, *executed, *unknown;
+    struct kvs_metric_ref *connections, *executed, *unknown, *repeated;
     _Atomic uint32_t endpoint_count, is_draining, monitor_count;
     _Atomic uint32_t listing_count; /* tasks on their way between loops */
     _Atomic uint32_t search_count;  /* those that look for connections, which must not move then */

@@ -27,7 +27,7 @@ struct holding partition_holding(const struct partition *p)
     if (p->conf.limits.evicts && !p->is_damaged) {
         *(p->is_incoming ? &h.incoming : &h.cached) = staying;
     }
-    h.all = staying + h.remembered + h.leaving;
+    h.all = staying + h.remembered + h.leaving + p->reply_bytes;
     return h;
 }
 

@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The responses that a partition remembers, so that requests can be repeated.
+ *
+ *   idempotency.c  their records, and those that have an idempotency key
+ *   senders.c      those to numbered calls */
+#ifndef STORAGE_ANSWERS_H
+#define STORAGE_ANSWERS_H
+
+#include "layout/record.h"
+
+struct batch;
+
+/* A remembered response: to a request with an idempotency key, or to a numbered call. */
+struct answer {
+    struct answer *newer, *older; /* in the list of the partition, by offset; or of its sender */
+    struct sender *sender;        /* NULL if it has a key */
+    /* The previous response or claim of this key. It is kept until this one is committed. */
+    struct answer *replaced;
+    union {
+        uint64_t hash;
+        uint64_t number; /* if it has a sender */
+    };
+    uint64_t time_ms, offset;
+    uint32_t key_len, results_len;
+    uint32_t former;     /* it comes from journal format 1 */
+    uint32_t is_pending; /* the ring refers to it */
+    char data[];         /* the key, then the results */
+};
+
+/* What a partition knows of one who numbers calls (senders.c). */
+struct sender {
+    struct sender *next;
+    struct answer *oldest, *newest;
+    uint64_t id, floor;
+    uint64_t offset;   /* of its last record */
+    uint64_t heard_ms; /* monotonic; it is set later than `is_heard`, by the upkeep */
+    uint32_t is_heard;
+};
+
+/* ---- idempotency.c --------------------------------------------------------------------------- */
+
+int answers_init(struct partition *p);
+struct answer *answer_find(struct partition *p, struct kvs_slice key);
+/* Copies the results and their number into the batch. Returns 0 or KVS_EREUSED. */
+int answer_give(const struct answer *a, struct write_batch *wb);
+/* Creates a response whose results have two parts. Returns NULL if out of memory. */
+struct answer *answer_new(struct partition *p, struct kvs_slice key, struct kvs_slice head,
+                          struct kvs_slice rest);
+void answer_free(struct partition *p, struct answer *a);
+/* Applies an ANSWER or a REPLY at leo, which is incremented. Returns 0 or KVS_ENOMEM. */
+int answer_apply(struct partition *p, const struct record *r, uint64_t offset);
+/* The same for a leader, which adds the record to its batch. take_a has its results, or is NULL for
+ * lack of memory. If it is the only record of the request (`is_alone`), it frees no space. So on a
+ * full disk, it must not use the space that is reserved for deletes. */
+int answer_write(struct partition *p, struct batch *b, const struct record *r,
+                 struct answer *take_a, uint32_t is_alone);
+/* Removes a response that is rolled back. The one that it has replaced is valid again. */
+void answer_remove(struct partition *p, struct answer *a);
+void answer_committed(struct partition *p, struct answer *a);
+/* Returns the response that the key had before this offset, or NULL. */
+const struct answer *answer_before(const struct answer *a, uint64_t offset);
+/* Removes at most `max` responses that are too old or exceed the limit. Returns their number. */
+uint32_t answers_trim(struct partition *p, uint64_t now_ms, uint32_t max);
+void answers_free(struct partition *p);
+void answer_results(struct kvs_buf *b, const struct write_batch *wb);
+
+/* ---- senders.c ------------------------------------------------------------------------------- */
+
+/* Finds or creates a sender, and raises its floor. */
+struct sender *sender_hear(struct partition *p, uint64_t id, uint64_t floor);
+/* The first sender whose id is not lower, and the one that follows; or NULL. */
+struct sender *sender_from(const struct partition *p, uint64_t id);
+struct sender *sender_after(const struct partition *p, const struct sender *s);
+struct answer *reply_find(const struct sender *s, uint64_t number);
+void reply_add(struct partition *p, struct sender *s, uint64_t number, struct answer *take_a);
+void reply_remove(struct partition *p, struct answer *a);
+void reply_committed(struct partition *p, struct answer *a); /* which may free it */
+/* Drops at most `max` responses that are below their floors, or whose senders have been silent for
+ * long. Returns their number. */
+uint32_t senders_trim(struct partition *p, uint32_t max);
+void senders_free(struct partition *p);
+
+#endif
