@@ -36,7 +36,11 @@ function What({ job }: { job: Job }) {
   }
   return (
     <>
-      {job.kind === 'remove' ? 'Remove' : job.kind === 'repair' ? 'Replace the replicas of' : 'Drain'}{' '}
+      {job.kind === 'remove'
+        ? 'Remove'
+        : job.kind === 'repair'
+          ? 'Replace the replicas of'
+          : 'Drain'}{' '}
       <a href={href('storage', { server: job.node })}>{job.node}</a>
     </>
   );
