@@ -11,7 +11,7 @@
 static const char TOP[] =
     "kvsctl COMMAND [VERB] [NAME...] [--option VALUE]\n"
     "\n"
-    "View  cluster         status                              is it healthy?\n"
+    "View  cluster         status recover rebuild              is it healthy?\n"
     "      top                                                 watch it live\n"
     "      outages                                             past outages\n"
     "      check                                               do all replicas agree?\n"

@@ -181,7 +181,8 @@ def main():
     for kind in ("standalone", "metadata"):
         wire.expect(servers[kind].ask("POST", "/v1/tables", json.dumps({"name": "hidden", "partitions": 1}),
                                       [("Content-Type", "application/json"), *admin.headers]), 201)
-    wire.until(lambda: servers["metadata"].ask("GET", "/v1/restore", None, admin.headers).status == 421, "a storage server")
+    wire.until(lambda: servers["metadata"].ask("GET", "/v1/restore", None, [("KVS-Route", "direct"), *admin.headers]).status == 421,
+               "a storage server")
     viewer = next(c for c in callers if c.name == "viewer")  # may back up, but `at` writes to the log
     wire.expect(servers["standalone"].ask("POST", "/v1/tables/hidden/backup?partition=0&at=9", "", viewer.headers),
                 403, "forbidden")

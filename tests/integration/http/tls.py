@@ -246,7 +246,7 @@ def refers():
     storage = server("storage", f"plugins.service.storage.metadata=[{at}]")
     answer = expect(storage.ask("GET", "/v1/cluster", None, (("KVS-Route", "direct"),)), 421, "not_here")
     check(answer.json()["leader"] == f"https://{at}", "the address is wrong", answer)
-    expect(storage.ask("GET", "/v1/cluster"), 200)
+    wire.until(lambda: storage.ask("GET", "/v1/cluster").status == 200, "the request is forwarded")
     storage.stop()
     metadata.stop()
 

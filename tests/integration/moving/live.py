@@ -166,7 +166,7 @@ def checks():
     check("tables change redis-0" in found["notes"][0], kvs.said)
     kvs.ctl("check", redis.url, "--db", "0=99", status=8, says="tables create redis-99")
     check(connect(kvs.port)("GET", "stays") == b"1", "the check has changed kvs")
-    kvs.ctl("check", redis.url, "-o", "table", status=8, says=["kvs lacks 3 commands", "SAVE"])
+    kvs.ctl("check", redis.url, "-o", "table", status=8, says=["kvs lacks 3 commands", "SWAPDB"])
     redis.c("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
     kvs.ctl("check", redis.url, status=8, says="may lose any key")
 

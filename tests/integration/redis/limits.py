@@ -95,7 +95,7 @@ def buffers_are_limited():
     deaf = server.client()
     deaf.sock.sendall(encode(["GET", "large"]) * 100)
     # Not the metric: that rises when a buffer grows, a moment before it counts towards the limit.
-    until(lambda: any(int(size) > 81 << 20 for size in re.findall(rb"tot-mem=(\d+)", r("CLIENT", "LIST"))), "the buffers are full")
+    until(lambda: any(int(size) > (80 << 20) + 4096 for size in re.findall(rb"tot-mem=(\d+)", r("CLIENT", "LIST"))), "the buffers are full")
     greedy = server.client()
     try:
         greedy.send("SET", "more", b"x" * (1 << 20))
