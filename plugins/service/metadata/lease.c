@@ -267,7 +267,7 @@ static int ties_find(const struct metadata *self, uint64_t now, uint8_t ret_tied
 
 int lease_is_tied(const struct metadata *self, uint32_t slot)
 {
-    uint8_t tied[META_NODE_MAX];
+    uint8_t tied[META_NODE_MAX] = {0};
 
     return ties_find(self, kvs_mono_ns(self->host), tied) && tied[slot];
 }
@@ -321,7 +321,7 @@ int lease_any_late(const struct metadata *self, uint64_t now)
 
 void lease_tick(struct metadata *self, uint64_t now)
 {
-    uint8_t tied[META_NODE_MAX];
+    uint8_t tied[META_NODE_MAX] = {0};
 
     forgive_pause(self, now);
     if (ties_find(self, now, tied) && !self->fencing_tied) {

@@ -192,9 +192,9 @@ struct metadata {
     atomic_ullong idle_ms;    /* time of the former leader's last command; 0: nothing to record */
     _Atomic uint64_t version; /* version of the view; read on any loop */
     atomic_uint role;         /* enum kvs_consensus_state, set by role_changed */
+    atomic_uint role_posted;
     atomic_ullong term;
     struct kvs_task role_task; /* notifies loop 0 */
-    atomic_uint role_posted;
     /* Used on loop 0. */
     struct view *view;
     LIST_HEAD(, waiter) waiters;
@@ -206,8 +206,8 @@ struct metadata {
     struct member_goal goals[KVS_CONSENSUS_MEMBER_MAX]; /* in the order of the quorum's members */
     struct claim claims[META_MEMBER_MAX];
     uint32_t is_claimed; /* another cluster counts this server as its member */
+    uint32_t raising;    /* level.raise is in progress */
     struct node_level node_levels[META_NODE_MAX]; /* by slot */
-    uint32_t raising;                             /* level.raise is in progress */
     /* Used by archives.c: the reports by server, and when each place was last reported. */
     json_t *archives, *archives_heard;
     uint32_t expecting; /* archives.expect is in progress */

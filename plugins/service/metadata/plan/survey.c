@@ -136,7 +136,9 @@ int survey_begin(struct metadata *self, struct wish wish,
         survey_free(v);
         return KVS_ENOMEM;
     }
-    v->work = (struct kvs_work){.reply_loop = METADATA_HOME, .run = plan_run, .done = plan_done};
+    v->work.reply_loop = METADATA_HOME;
+    v->work.run = plan_run;
+    v->work.done = plan_done;
     v->wish = wish;
     v->done = done;
     v->arg = arg;

@@ -34,7 +34,7 @@ static int needs_repair(const struct metadata *self, uint32_t slot, uint64_t now
            now - since_ns >= setting_get(s, SETTING_REPAIR_AFTER) * NS_PER_MS &&
            state_job_running(s, JOB_REMOVE, n->id) == NULL &&
            (job == NULL || job->state == JOB_DONE ||
-            (job->state != JOB_RUNNING && job->id < n->node_epoch));
+            (job->state != JOB_RUNNING && job->created_at < n->registered_at));
 }
 
 static void on_probed(struct survey_plan *take_plan)
@@ -105,8 +105,7 @@ int upkeep_newcomer(const struct meta_state *s)
             continue;
         }
         most = shares[i].holds > most ? shares[i].holds : most;
-        /* Both the epoch of a node and the id of a job are indexes of the log. */
-        if ((last == NULL || s->nodes[i].node_epoch > last->id) &&
+        if ((last == NULL || s->nodes[i].registered_at > last->created_at) &&
             (found < 0 || shares[i].holds < shares[found].holds)) {
             found = (int)i;
         }
