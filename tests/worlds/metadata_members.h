@@ -24,6 +24,7 @@ struct conf {
     uint64_t session_timeout_ms;
     const char *cluster_name;
     struct kvs_str_list join;
+    uint32_t auto_balance;
 };
 
 struct world {
@@ -38,7 +39,7 @@ struct world {
 /* The metadata plugin, which is linked into the test. */
 const struct kvs_plugin *kvs_plugin_entry(void);
 
-static const struct conf CONF = {3000, "test", {0}};
+static const struct conf CONF = {3000, "test", {0}, 0};
 static const struct kvs_plugin *plugin;
 
 static size_t endpoint(void *self, uint32_t i, char *buf, size_t size)

@@ -71,6 +71,26 @@ int placement_is_eligible(const struct placement *p, int node)
     return is_among(p->isr, p->isr_count, node) || is_among(p->elr, p->elr_count, node);
 }
 
+char *map_text_copy(struct storage *s, const char *text)
+{
+    char *copy = text == NULL ? NULL : kvs_alloc(s->host, &storage_service, strlen(text) + 1);
+
+    return copy == NULL ? NULL : memcpy(copy, text, strlen(text) + 1);
+}
+
+char *map_text_of(struct storage *s, const json_t *value, size_t flags)
+{
+    char *text = json_dumps(value, JSON_COMPACT | flags), *copy = map_text_copy(s, text);
+
+    free(text);
+    return copy;
+}
+
+static void map_text_free(struct storage *s, char *take_text)
+{
+    kvs_free(s->host, &storage_service, take_text, take_text == NULL ? 0 : strlen(take_text) + 1);
+}
+
 void table_free(struct storage *s, struct table *t)
 {
     const struct kvs_host *host = s->host;
@@ -78,7 +98,7 @@ void table_free(struct storage *s, struct table *t)
     if (t == NULL) {
         return;
     }
-    free(t->definition);
+    map_text_free(s, t->definition);
     kvs_free(host, &storage_service, t->parts, t->partition_count * sizeof(struct part *));
     kvs_free(host, &storage_service, t->secondaries,
              (t->secondary_count + 1) * sizeof *t->secondaries);
@@ -94,7 +114,7 @@ void map_free(struct storage *s, struct map *m)
     kvs_free(s->host, &storage_service, m->tables, (m->table_count + 1) * sizeof(struct table *));
     kvs_free(s->host, &storage_service, m->by_id, (m->table_count + 1) * sizeof(struct table *));
     kvs_free(s->host, &storage_service, m->nodes, (m->node_count + 1) * sizeof *m->nodes);
-    free(m->head);
+    map_text_free(s, m->head);
     kvs_free(s->host, &storage_service, m, sizeof *m);
 }
 

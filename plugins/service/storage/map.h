@@ -64,7 +64,7 @@ struct table {
     struct secondary_def *secondaries; /* [secondary_count] */
     /* Why this server neither serves the table nor deletes its data; NULL: it serves it. */
     const char *refusal;
-    char *definition; /* R25: the JSON from which it was read; malloc */
+    char *definition; /* R25: the JSON from which it was read */
     uint32_t min_isr;
     struct placement *placements;   /* [partition_count] */
     struct part **parts;            /* [partition_count]; NULL: this server has no replica */
@@ -98,6 +98,9 @@ struct table *map_table_by_id(const struct map *m, uint32_t id);
 int map_node_index(const struct map *m, const char *id); /* -1: unknown */
 /* A number for the id of a server, to share it between threads; never 0. */
 uint64_t node_mark(const char *id);
+/* Texts for a map or a table, which frees them. NULL: out of memory. */
+char *map_text_copy(struct storage *s, const char *text);
+char *map_text_of(struct storage *s, const json_t *value, size_t flags);
 void table_free(struct storage *s, struct table *t);
 void map_free(struct storage *s, struct map *m);
 /* R9: whether the map contains the registration of this server with this node epoch. */

@@ -19,6 +19,7 @@ struct conf {
     uint64_t session_timeout_ms;
     const char *cluster_name;
     struct kvs_str_list join;
+    uint32_t auto_balance;
 };
 
 /* How the node at "http://ID:1" answers a call. */
@@ -44,7 +45,7 @@ struct world {
 
 const struct kvs_plugin *kvs_plugin_entry(void);
 
-static const struct conf CONF = {3000, "test", {0}};
+static const struct conf CONF = {3000, "test", {0}, 0};
 
 /* ---- nodes ----------------------------------------------------------------------------------- */
 

@@ -9,7 +9,6 @@
  * is an index into "nodes". */
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "kvs/files.h"
 #include "node/session.h"
@@ -20,7 +19,7 @@
 
 /* ---- writing --------------------------------------------------------------------------------- */
 
-char *map_file_head(const json_t *root)
+char *map_file_head(struct storage *s, const json_t *root)
 {
     static const char *const HEAD[] = {"cluster_id",    "cluster_secret", "version",
                                        "next_table_id", "settings",       "nodes"};
@@ -33,7 +32,7 @@ char *map_file_head(const json_t *root)
 
         rc |= member == NULL ? 0 : json_object_set(head, HEAD[i], member);
     }
-    text = rc == 0 ? json_dumps(head, JSON_COMPACT | JSON_EMBED) : NULL;
+    text = rc == 0 ? map_text_of(s, head, JSON_EMBED) : NULL;
     json_decref(head);
     return text;
 }

@@ -128,7 +128,7 @@ static struct table *read_table(struct storage *s, const json_t *o)
         t->parts =
             kvs_calloc(s->host, &storage_service, t->partition_count * sizeof(struct part *));
     }
-    t->definition = json_dumps(o, JSON_COMPACT);
+    t->definition = map_text_of(s, o, 0);
     if (t->partition_count == 0 || t->placements == NULL || t->parts == NULL ||
         t->definition == NULL || read_secondaries(s, t, json_object_get(o, "indexes")) != 0) {
         table_free(s, t);
@@ -316,7 +316,7 @@ static struct table *table_copy(struct storage *s, const struct table *old,
         kvs_calloc(s->host, &storage_service, (t->secondary_count + 1) * sizeof *t->secondaries);
     t->placements = kvs_calloc(s->host, &storage_service, n * sizeof *t->placements);
     t->parts = kvs_calloc(s->host, &storage_service, n * sizeof(struct part *));
-    t->definition = strdup(old->definition);
+    t->definition = map_text_copy(s, old->definition);
     if (t->secondaries == NULL || t->placements == NULL || t->parts == NULL ||
         t->definition == NULL) {
         table_free(s, t);
@@ -441,7 +441,7 @@ struct map *map_read(struct storage *s, struct kvs_slice text)
     m->is_set_back = json_object_get(root, "lost") != NULL;
     m->rebuilt = number_at(root, "rebuilt");
     (void)snprintf(m->interim_id, sizeof m->interim_id, "%s", text_at(root, "interim_id"));
-    m->head = map_file_head(root);
+    m->head = map_file_head(s, root);
     is_read = m->head != NULL && !seen_rules_out(s, m) &&
               read_nodes(s, m, json_object_get(root, "nodes")) == 0 &&
               read_tables(s, m, root) == 0 && sort_tables(m) == 0;

@@ -90,8 +90,8 @@ void seen_note(struct storage *s, struct map *m);
 
 /* ---- map_file.c, aside.c --------------------------------------------------------------------- */
 
-/* What the file keeps of a map besides its tables, as text; free() it. NULL: out of memory. */
-char *map_file_head(const json_t *root);
+/* What the file keeps of a map besides its tables, from map_text_of. */
+char *map_file_head(struct storage *s, const json_t *root);
 int map_file_write(struct storage *s, const struct map *m, struct kvs_error *err); /* blocks */
 /* Makes s->offer from the file, unless that was done before. Blocks. */
 void map_file_recall(struct storage *s, const char *cluster_id);
