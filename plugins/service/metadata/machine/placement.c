@@ -142,6 +142,12 @@ void place_table(struct meta_work *w, struct meta_table *t)
         memcpy(p->isr, p->replicas, sizeof p->isr);
         p->isr_count = p->replica_count;
         add_replicas(stays, s, p, t->spec.replication_factor, load);
+        /* R6: nothing can be committed yet, so those that are down lack nothing. */
+        for (uint8_t r = p->isr_count; w->level >= KVS_LEVEL_SURVIVORS &&
+                                       p->isr_count < t->spec.min_isr && r < p->replica_count;
+             r++) {
+            p->elr[p->elr_count++] = p->replicas[r];
+        }
         KVS_ASSERT(s->host, p->isr_count > 0 && p->replica_count == t->spec.replication_factor);
         p->leader = p->replicas[0];
         p->leader_epoch = s->dropped_epoch + 1;
