@@ -348,6 +348,8 @@ void partition_built(struct partition *p);
 int partition_readable(const struct partition *p);
 /* The offset at which the current epoch of this leader begins (R4, R11). */
 uint64_t partition_epoch_start(const struct partition *p);
+/* Appends the first record of the epoch again if a full disk has refused it. */
+void partition_epoch_retry(struct partition *p);
 /* The epoch of the last record, 0 for an empty log (R10). */
 uint32_t partition_last_epoch(const struct partition *p);
 /* R10: finds the newest epoch in the log that is not newer than `epoch`, and the offset after its

@@ -422,6 +422,13 @@ int partition_lead(struct partition *p, uint32_t epoch)
     return 0;
 }
 
+void partition_epoch_retry(struct partition *p)
+{
+    if (p->role == PARTITION_LEADER && p->leo == p->epoch_start && p->failed == 0 && !p->closing) {
+        (void)append_noop(p); /* otherwise at the next call */
+    }
+}
+
 static void step_down(struct partition *p, uint32_t role)
 {
     long_call_stop(p, KVS_ENOTLEADER);

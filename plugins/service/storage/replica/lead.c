@@ -552,6 +552,7 @@ void lead_upkeep(struct part *part, uint64_t now_ns)
         return; /* its journal has failed: the followers stay in the ISR, so one can take over */
     }
     if (lead->probation_epoch != 0) {
+        partition_epoch_retry(part->partition); /* no write would take its place */
         if (in_sync_count(lead) >= lead->min_isr && probation_may_end(part, now_ns)) {
             alter_begin(part);
         }
