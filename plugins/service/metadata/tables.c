@@ -5,12 +5,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "kvs/hashing.h"
 #include "metadata.h"
+#include "redis_slots.h"
 
 #define NODES_COME_MS 5000u /* how long after an election more storage servers are expected */
 #define NODES_LOOK_MS 500u
 #define AWAIT_MS      2000u /* for storage servers to learn of a change; clients wait longer */
 #define AWAIT_LOOK_MS 4u    /* at first; the pauses grow while a server does not respond */
+
+KVS_STATIC_ASSERT(SLOTS_PARTITIONS_MAX == REDIS_PARTITIONS_MAX, "the transport can route them");
 
 enum { ARG_TABLE, ARG_ID };
 
@@ -21,6 +25,7 @@ int table_is_in(const struct meta_table *t, const char *globs)
 
 json_t *table_view(const struct meta_table *t)
 {
+    int has_slots = t->spec.slots == SLOTS_ON && t->spec.partitions > 1;
     json_t *o = spec_json(&t->spec);
     char seed[24];
 
@@ -33,9 +38,10 @@ json_t *table_view(const struct meta_table *t)
     (void)json_object_set_new(o, "ttl_ms", json_integer((json_int_t)t->spec.ttl_ms));
     (void)json_object_set_new(o, "state", json_string("active"));
     (void)json_object_set_new(o, "created_at", json_integer((json_int_t)t->created_at));
-    (void)json_object_set_new(
-        o, "hash",
-        json_pack("{s:s, s:i, s:s}", "algorithm", "jump-xxh3-64", "version", 1, "seed", seed));
+    (void)json_object_set_new(o, "hash",
+                              json_pack("{s:s, s:i, s:s}", "algorithm",
+                                        has_slots ? REDIS_SLOTS_HASH : KVS_HASH_ALGORITHM,
+                                        "version", 1, "seed", seed));
     return o;
 }
 

@@ -5,6 +5,7 @@
 
 #include "kvs/procedure.h"
 #include "redis_level.h"
+#include "redis_slots.h"
 
 /* Writes v in decimal so that the last digit is just before `end`. Returns the position of the
  * first digit. */
@@ -76,6 +77,31 @@ int answer_too_new(struct storage *s, struct kvs_request *req, const struct tabl
     return 1;
 }
 
+int answer_misplaced(struct storage *s, struct kvs_request *req, const struct table *t,
+                     const struct write_op *op)
+{
+    if (t->limits.slot_ranges <= 1 || op->kind != WRITE_PUT || op->partition_key.ptr != NULL ||
+        !redis_item_is_misplaced(op->key, op->content_type, op->value, t->limits.slot_ranges)) {
+        return 0;
+    }
+    kvs_refuse(req, 409, "conflict",
+               "this data of Redis was written without slots, and table '%s' would scatter it over "
+               "its partitions: load it into a table with one partition",
+               t->name);
+    kvs_complete(s->host, req);
+    return 1;
+}
+
+void answer_layout_changed(struct storage *s, struct kvs_request *req, const struct table *t)
+{
+    kvs_problem(
+        req,
+        &(struct kvs_problem){.status = 409, .code = "layout_changed", .limit = t->partition_count},
+        "table '%s' has %u partition%s: name one with partition=N&of=%u", t->name,
+        t->partition_count, t->partition_count == 1 ? "" : "s", t->partition_count);
+    kvs_complete(s->host, req);
+}
+
 /* Whether the table may be database 0, and the client lacks others. Only the transports know the
  * prefix of these names. No table has ? in its name, so only a pattern for all covers that. */
 static int lacks_databases(struct kvs_request *req, const struct table *t)
@@ -88,7 +114,8 @@ static int lacks_databases(struct kvs_request *req, const struct table *t)
     char other[KVS_TABLE_NAME_SIZE_MAX + 1];
     size_t last = strlen(t->name) - 1;
 
-    if (tables == NULL || t->partition_count != 1 || t->name[last] != '0') {
+    if (tables == NULL || (t->partition_count != 1 && t->limits.slot_ranges == 0) ||
+        t->name[last] != '0') {
         return 0;
     }
     memcpy(other, t->name, strlen(t->name) + 1);

@@ -18,6 +18,11 @@ void answer_unreadable(struct storage *s, struct kvs_request *req, int rc, const
  * long as the cluster may have any. Returns 0 if the write may be executed. */
 int answer_too_new(struct storage *s, struct kvs_request *req, const struct table *t,
                    const struct write_op *op);
+/* The same for an item of Redis that a table with slots would cut off from what it belongs to. */
+int answer_misplaced(struct storage *s, struct kvs_request *req, const struct table *t,
+                     const struct write_op *op);
+/* Refuses and completes a request that has assumed another number of partitions. */
+void answer_layout_changed(struct storage *s, struct kvs_request *req, const struct table *t);
 /* With separate_databases, a token that lacks some databases of Redis must not change the functions
  * that they share. Refuses and completes a request that would store one; otherwise returns 0, and
  * makes the write spare one that exists. */

@@ -2,6 +2,8 @@
  *
  * The cluster map: lookups and memory; see map.h. */
 #include "map.h"
+#include "kvs/hashing.h"
+#include "redis_slots.h"
 
 #include <stdlib.h>
 
@@ -123,6 +125,12 @@ void map_release(struct storage *s, struct map *m)
     if (m != NULL && atomic_fetch_sub_explicit(&m->refs, 1, memory_order_acq_rel) == 1) {
         map_free(s, m);
     }
+}
+
+uint32_t table_partition(const struct table *t, struct kvs_slice key)
+{
+    return t->limits.slot_ranges > 1 ? redis_item_partition(key, t->partition_count)
+                                     : kvs_hash_bucket(key, t->seed, t->partition_count);
 }
 
 int map_node_index(const struct map *m, const char *id)

@@ -95,6 +95,8 @@ struct map {
 void map_release(struct storage *s, struct map *m);
 struct table *map_table_by_name(const struct map *m, struct kvs_slice name);
 struct table *map_table_by_id(const struct map *m, uint32_t id);
+/* The partition of the items with this partition key, or else this key. */
+uint32_t table_partition(const struct table *t, struct kvs_slice key);
 int map_node_index(const struct map *m, const char *id); /* -1: unknown */
 /* A number for the id of a server, to share it between threads; never 0. */
 uint64_t node_mark(const char *id);

@@ -19,7 +19,8 @@
 
 static const char *const SPEC[] = {
     "partitions",  "replication_factor", "min_in_sync_replicas", "acks",       "ttl",     "index",
-    "compression", "unclean_recovery",   "split_above_bytes",    "durability", "packing", NULL};
+    "compression", "unclean_recovery",   "split_above_bytes",    "durability", "packing", "slots",
+    NULL};
 /* These are set last. The backup may have more than they allow: they can be lowered, and a table
  * that evicts may spread its items differently. */
 static const char *const LIMITS[] = {"max_value_bytes", "max_items", "max_bytes", "when_full",

@@ -54,7 +54,7 @@ struct fact {
     const char *name, *value;
 };
 
-#define FACTS_MAX (KVS_INDEX_COUNT_MAX + 5u)
+#define FACTS_MAX (KVS_INDEX_COUNT_MAX + 6u)
 
 /* Prints two columns of facts. Unused cells have the name "". */
 static void put_facts(struct ctl *ctl, const struct fact *left, const struct fact *right,
@@ -89,7 +89,7 @@ static void show_facts(struct ctl *ctl, const json_t *table)
     static const struct fact USUAL[] = {
         {"index", "btree"}, {"compression", "lz4"}, {"unclean_recovery", "manual"}};
     static const char *const LIMITS[] = {"max_items", "max_bytes", "split_above_bytes"};
-    static const char *const RARE[] = {"durability", "when_full", "packing"};
+    static const char *const RARE[] = {"durability", "when_full", "packing", "slots"};
     struct fact left[FACTS_MAX], right[FACTS_MAX];
     size_t l = 0, r = 0, i;
     const json_t *o;
@@ -215,6 +215,9 @@ static const struct option_row CREATE_OPTIONS[] = {
     {"packing", "blocks|none",
      "none: an item for each entry of a large\nRedis collection, which takes more memory",
      OPTION_CHOICE},
+    {"slots", "off|warn|on",
+     "on: lets a Redis database have partitions;\nwarn: only count what that would refuse",
+     OPTION_CHOICE},
     {"when-full", "refuse|evict",
      "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},
     {"keys", "btree|hash", "hash: less memory, but items cannot be listed", OPTION_CHOICE},
@@ -244,6 +247,9 @@ static const struct option_row CHANGE_OPTIONS[] = {
      "keep longer Redis strings in pieces,\nonce a part of them is changed", OPTION_BYTES},
     {"packing", "blocks|none",
      "none: an item for each entry of a large\nRedis collection, which takes more memory",
+     OPTION_CHOICE},
+    {"slots", "off|warn|on",
+     "on: lets a Redis database have partitions;\nwarn: only count what that would refuse",
      OPTION_CHOICE},
     {"when-full", "refuse|evict",
      "at a limit: refuse writes,\nor remove items that are rarely read", OPTION_CHOICE},

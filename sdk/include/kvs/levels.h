@@ -53,5 +53,6 @@
 #define KVS_LEVEL_REDIS_SELECTIONS 6u
 /* Leaders record the responses of procedures, so that a call can be repeated. */
 #define KVS_LEVEL_REPEATS 6u
+#define KVS_LEVEL_SLOTS   6u /* tables accept `slots` */
 
 #endif

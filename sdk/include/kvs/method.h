@@ -517,7 +517,7 @@ enum kvs_reason {
  *   405  method_not_allowed            406  not_acceptable
  *   409  conflict, exists, already_exists, not_a_number, not_enough_nodes, limit_reached,
  *        node_active, node_alive, node_not_active, last_replica, quorum_at_risk, foreign_cluster,
- *        offset_passed, stale_epoch, fenced, upgrade_unfinished, server_too_old
+ *        offset_passed, stale_epoch, fenced, upgrade_unfinished, server_too_old, layout_changed
  *   410  changes_gone, response_not_kept
  *   412  precondition_failed           413  too_large
  *   414  target_too_long               415  unsupported_media
@@ -536,7 +536,9 @@ struct kvs_problem {
     uint32_t reason;    /* 410: enum kvs_reason */
     const char *code;   /* a word from the list above, such as "precondition_failed" */
     const char *leader; /* for 421: address of the leader; or NULL */
-    uint64_t limit;     /* for 413 and 429: the limit that was exceeded; 0: none */
+    /* For 413 and 429: the limit that was exceeded. For layout_changed: the number of partitions.
+     * 0: none. */
+    uint64_t limit;
     /* For 429 and 503; 0: none. Also sent as Retry-After, rounded up to seconds. */
     uint64_t retry_after_ms;
     const char *role, *needs; /* for 403: the caller's role, and the one that is needed; or NULL */
@@ -570,6 +572,7 @@ struct kvs_problem_seen {
     uint32_t outcome; /* enum kvs_outcome */
     uint32_t retryable;
     char code[64], leader[256], detail[2048];
+    uint64_t limit;
 };
 
 /* Reads a problem document without allocating memory. The text is not trusted; if it is not a JSON

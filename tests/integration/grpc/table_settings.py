@@ -65,7 +65,7 @@ def options(settings):
 
 
 schemas = json.loads(rest('/openapi.json'))['components']['schemas']
-usual = json.loads(rest('/v1/tables', b'{"name": "usual"}'))
+usual = json.loads(rest('/v1/tables', b'{"name": "usual", "partitions": 1}'))  # more would fix `slots`
 ALL = {name: unusual(name, s) for name, s in schemas['TableSpec']['properties'].items() if name not in NO_SETTINGS}
 LATER = {name: ALL[name] for name in schemas['TablePatch']['properties'] if name not in NO_SETTINGS}
 del LATER['replication_factor']  # it cannot change together with other settings
@@ -74,7 +74,7 @@ reply = c.unary(TABLES + 'Create', spec=dict(for_grpc('TableSpec', ALL), name='f
 has('first', ALL, 'Create of gRPC')
 shown = json_format.MessageToDict(reply, preserving_proto_field_name=True)
 assert all(str(shown.get(name)) == str(value) for name, value in for_grpc('Table', ALL).items()), shown
-c.unary(TABLES + 'Create', spec=dict(name='patched'))
+c.unary(TABLES + 'Create', spec=dict(name='patched', partitions=1))
 c.unary(TABLES + 'Alter', table='patched', patch=for_grpc('TablePatch', LATER))
 has('patched', LATER, 'Alter of gRPC')
 

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """What the tests of the Redis protocol share: a client that checks replies, and a server that speaks it."""
 import atexit
+import binascii
+import itertools
 import json
 import os
 import shutil
@@ -19,6 +21,20 @@ from wire import check, until
 # A busy machine must not stop a command or end a turn; with PATIENT, nor stop a script.
 SETTINGS = ("plugins.transport.resp.listen=127.0.0.1:0", "plugins.procedure.redis={commands: {timeout: 1m}, pops: {turn_timeout: 1m}}")
 PATIENT = "plugins.procedure.redis={commands: {timeout: 1m}, scripts: {timeout: 1m}}"
+
+
+def slot_of(key):
+    tag, brace, _ = key.partition(b"{")[2].partition(b"}")
+    return binascii.crc_hqx(tag if tag and brace else key, 0) % 16384
+
+
+def partition_of(key, count):
+    return slot_of(key) * count // 16384
+
+
+def tags(count):
+    """A {tag} for each partition of a database with slots."""
+    return [next(tag for n in itertools.count() if partition_of(tag := b"{t%d}" % n, count) == p) for p in range(count)]
 
 
 class Client(resp.Client):

@@ -470,6 +470,26 @@ static int pointer_valid(const char *text)
     return 1;
 }
 
+static int slots_check(const struct meta_spec *spec, const struct meta_spec *before,
+                       struct kvs_error *err)
+{
+    if (before != NULL && before->partitions > 1 && spec->slots != before->slots) {
+        return kvs_err(err, KVS_EINVAL,
+                       "'slots' can be changed only while a table has one partition, because it "
+                       "decides where the items are");
+    }
+    if (spec->slots == SLOTS_WARN && spec->partitions > 1) {
+        return kvs_err(err, KVS_EINVAL,
+                       "'slots' can be 'warn' only with one partition: set it to 'on' for %u",
+                       spec->partitions);
+    }
+    if (spec->slots == SLOTS_ON && spec->partitions > SLOTS_PARTITIONS_MAX) {
+        return kvs_err(err, KVS_EINVAL, "a table with 'slots' has at most %u 'partitions'",
+                       SLOTS_PARTITIONS_MAX);
+    }
+    return 0;
+}
+
 int spec_check(const struct meta_spec *spec, const struct meta_spec *before, struct kvs_error *err)
 {
     if (spec->ttl_ms > KVS_TTL_MAX_MS && (before == NULL || spec->ttl_ms != before->ttl_ms)) {
@@ -491,7 +511,7 @@ int spec_check(const struct meta_spec *spec, const struct meta_spec *before, str
                        "'min_in_sync_replicas' (%u) must not be above 'replication_factor' (%u)",
                        spec->min_isr, spec->replication_factor);
     }
-    return 0;
+    return slots_check(spec, before, err);
 }
 
 static json_t *indexes_json(const struct meta_spec *spec)

@@ -131,6 +131,9 @@ enum meta_recovery {
     RECOVERY_PROACTIVE = 2, /* any live replica becomes leader immediately */
 };
 
+enum meta_slots { SLOTS_OFF, SLOTS_WARN, SLOTS_ON };
+#define SLOTS_PARTITIONS_MAX 256u
+
 /* The settings that clients can choose for a table; see table_settings.h. */
 struct meta_spec {
     uint32_t partitions, replication_factor, min_isr;
@@ -145,6 +148,7 @@ struct meta_spec {
     uint32_t syncs_later; /* durability is "interval" */
     uint32_t evicts;      /* when_full is "evict" */
     uint32_t is_unpacked; /* packing is "none" */
+    uint32_t slots;       /* enum meta_slots */
     uint32_t index_count;
     uint32_t unclean_recovery; /* enum meta_recovery (R7) */
     struct meta_index indexes[KVS_INDEX_COUNT_MAX];

@@ -47,7 +47,11 @@
               WORD, syncs_later, WORDS("always", "interval"), .level = KVS_LEVEL_ENFORCED)         \
     ALTERABLE(packing, "'blocks'|'none' (none: each entry of a large Redis collection is an item " \
                        "of its own. Default: blocks)",                                             \
-              WORD, is_unpacked, WORDS("blocks", "none"), .level = KVS_LEVEL_PROOF)
+              WORD, is_unpacked, WORDS("blocks", "none"), .level = KVS_LEVEL_PROOF)               \
+    ALTERABLE(slots, "'off'|'warn'|'on' (on: keys are placed as in Redis Cluster, so a Redis "     \
+                     "database can have several partitions. warn: count what that would refuse. "  \
+                     "Default: off)",                                                              \
+              WORD, slots, WORDS("off", "warn", "on"), .level = KVS_LEVEL_SLOTS)
 /* clang-format on */
 
 #endif

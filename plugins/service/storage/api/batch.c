@@ -545,6 +545,7 @@ static void begin(struct batch_request *b, const struct table *t)
         struct operation *o = &b->ops[i];
 
         if (o->wrong == NULL && (answer_too_new(b->svc, b->req, t, &o->op) ||
+                                 answer_misplaced(b->svc, b->req, t, &o->op) ||
                                  answer_not_shared(b->svc, b->req, t, &o->op))) {
             return;
         }

@@ -377,8 +377,8 @@ static void complete(struct reading *rd)
                t->ttl_ms != 0) {
         w->expires_at_ms = rd->now_ms + t->ttl_ms;
     }
-    rd->op->partition = kvs_hash_bucket(w->partition_key.ptr != NULL ? w->partition_key : w->key,
-                                        t->seed, t->partition_count);
+    rd->op->partition =
+        table_partition(t, w->partition_key.ptr != NULL ? w->partition_key : w->key);
 }
 
 static int operation_new(struct reading *rd)

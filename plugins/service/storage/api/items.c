@@ -281,7 +281,7 @@ static void write_go(struct write *w, const struct table *t)
     const struct map *m = map_routing(loop_here(s));
     uint32_t home;
 
-    w->target = kvs_hash_bucket(key, t->seed, t->partition_count);
+    w->target = table_partition(t, key);
     home = w->wb.idempotency_key.ptr == NULL ? w->target : route_home(t, w->wb.idempotency_key);
     if (home != w->target && owner_of(m, t, home) == OWNER_HERE &&
         owner_of(m, t, w->target) == OWNER_HERE) {
@@ -344,7 +344,8 @@ void items_put(void *self, struct kvs_request *req)
         answer_unreadable(s, req, rc, "KVS-Index must be name=value, both percent-encoded");
         return;
     }
-    if (!answer_too_new(s, req, t, &w->op) && !answer_not_shared(s, req, t, &w->op)) {
+    if (!answer_too_new(s, req, t, &w->op) && !answer_misplaced(s, req, t, &w->op) &&
+        !answer_not_shared(s, req, t, &w->op)) {
         write_go(w, t);
     }
 }

@@ -403,7 +403,7 @@ static int take_partition(struct storage *s, struct kvs_request *req, const stru
     }
     if (key.ptr != NULL) {
         q->single = 1;
-        q->partition = kvs_hash_bucket(key, t->seed, t->partition_count);
+        q->partition = table_partition(t, key);
     }
     return 0;
 }

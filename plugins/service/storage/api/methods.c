@@ -187,8 +187,12 @@ static const struct kvs_param CHANGES_PARAMS[] = {
 #define CALL_PARAMS                                                                                \
     TABLE, PROCEDURE,                                                                              \
         PARTITION_KEY("the procedure sees the items with this partition key; without one, the "    \
-                      "table must have a single partition"),                                       \
-        MAP_VERSION
+                      "table must have a single partition, or slots"),                             \
+        MAP_VERSION,                                                                               \
+        KVS_QUERY("partition", UINT, .max = KVS_PARTITION_COUNT_MAX - 1,                           \
+                  .help = "in a table with slots: where the procedure runs; default: 0"),          \
+        KVS_QUERY("of", UINT, .min = 1, .max = KVS_PARTITION_COUNT_MAX,                            \
+                  .help = "the number of partitions that the caller assumes; default: 1")
 
 static const struct kvs_param RUN_PARAMS[] = {
     CALL_PARAMS,

@@ -17,6 +17,7 @@ struct call {
     uint64_t limit_ms;
     struct kvs_task repetition; /* after a confirmation */
     struct ticket ticket;
+    uint32_t is_outdated; /* it assumes another number of partitions, and must not run */
 };
 
 /* Finds the plugin that the request names. Otherwise sets the response and returns 0. */
@@ -235,6 +236,10 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     if (call_may_recur(&c->engine) && call_recall(c, p)) {
         return;
     }
+    if (c->is_outdated) {
+        answer_layout_changed(s, r->req, t);
+        return;
+    }
     c->engine.wb.verdict =
         c->engine.is_read_only ? GRANTED : admit(s, &c->ticket, c->engine.input.len, &r->req->task);
     if (c->engine.wb.verdict == WAIT) {
@@ -249,10 +254,44 @@ static void call_run(struct route *r, const struct table *t, struct partition *p
     }
 }
 
+/* Finds the partition of a call. If that assumes fewer of them, it is the first one that has come
+ * from its own, and so knows of earlier attempts. Otherwise responds and returns 0. */
+static int partition_find(struct call *c, const struct table *t, uint32_t *ret)
+{
+    struct kvs_request *req = c->wait.route.req;
+    struct storage *s = c->wait.route.svc;
+    uint64_t partition = kvs_arg_given(req, CALL_PARTITION) ? req->args[CALL_PARTITION].u : 0;
+    uint64_t of = kvs_arg_given(req, CALL_OF) ? req->args[CALL_OF].u : 1;
+
+    if (partition >= of || (of > 1 && c->engine.partition_key.ptr != NULL)) {
+        answer_malformed(s, req,
+                         "give either a partition_key, or a partition that is below `of`, the "
+                         "number of partitions");
+        return 0;
+    }
+    if (c->engine.partition_key.ptr != NULL) {
+        *ret = table_partition(t, c->engine.partition_key);
+        return 1;
+    }
+    if (t->partition_count > 1 && t->limits.slot_ranges == 0) {
+        kvs_refuse(req, 400, "malformed",
+                   "table '%s' has %u partitions, but a procedure runs in one: give a "
+                   "partition_key, or use a table with one partition or with slots",
+                   t->name, t->partition_count);
+        kvs_complete(s->host, req);
+        return 0;
+    }
+    if (of > t->partition_count && req->routing.restarts == 0 && route_again(s, req)) {
+        return 0; /* the caller may know a newer map */
+    }
+    c->is_outdated = of != t->partition_count;
+    *ret = (uint32_t)(partition * t->partition_count / of);
+    return 1;
+}
+
 static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_read_only)
 {
     const struct table *t = route_table_early(s, req, CALL_MAP_VERSION);
-    struct kvs_slice partition_key;
     uint32_t partition;
     struct call *c;
 
@@ -261,15 +300,6 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
     }
     if (req->routing.restarts > 0 && kvs_canceled(req)) { /* while it waited for a leader */
         kvs_no_client(req);
-        kvs_complete(s->host, req);
-        return;
-    }
-    partition_key = kvs_arg(req, CALL_PARTITION_KEY);
-    if (partition_key.ptr == NULL && t->partition_count > 1) {
-        kvs_refuse(req, 400, "malformed",
-                   "table '%s' has %u partitions, but a procedure runs in one: give a "
-                   "partition_key, or use a table with one partition",
-                   t->name, t->partition_count);
         kvs_complete(s->host, req);
         return;
     }
@@ -282,16 +312,21 @@ static void call_begin(struct storage *s, struct kvs_request *req, uint32_t is_r
         !is_read_only && kvs_arg_given(req, CALL_ACKS) ? (uint32_t)req->args[CALL_ACKS].u : t->acks;
     c->engine.wb.arena = &req->arena;
     c->engine.wb.cb = on_settled;
-    c->engine.partition_key = partition_key;
+    c->engine.partition_key = kvs_arg(req, CALL_PARTITION_KEY);
     c->engine.input = req->body;
     c->engine.table = kvs_arg(req, CALL_TABLE);
     c->engine.caller_tables = req->tables;
     c->engine.is_read_only = is_read_only;
     c->engine.wait = on_wait;
     c->engine.ran = on_ran;
-    partition =
-        partition_key.ptr == NULL ? 0 : kvs_hash_bucket(partition_key, t->seed, t->partition_count);
-    if (is_read_only || repeats_prepare(s, req, t, partition, &c->engine)) {
+    if (!partition_find(c, t, &partition) ||
+        (!is_read_only && !repeats_prepare(s, req, t, partition, &c->engine))) {
+        return;
+    }
+    if (c->is_outdated && !c->engine.number.is_repeated &&
+        c->engine.wb.idempotency_key.ptr == NULL) {
+        answer_layout_changed(s, req, t);
+    } else {
         route_partition(&c->wait.route, t, partition);
     }
 }

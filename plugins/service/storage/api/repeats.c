@@ -73,7 +73,7 @@ static int number_take(struct storage *s, struct kvs_request *req, const struct 
                        uint32_t partition, struct call_number *ret)
 {
     const struct placement *pl = &t->placements[partition];
-    uint64_t place = (uint64_t)t->id << 32 | partition;
+    uint64_t place = t->id; /* the other arguments stay the same, and so choose the partition */
     struct kvs_sequence *q = req->sequence;
 
     if (!q->is_repeated) {

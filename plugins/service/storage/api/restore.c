@@ -147,7 +147,8 @@ static json_t *spec_of(const json_t *table, const char *name, uint64_t replicas)
                                           "indexes",
                                           "split_above_bytes",
                                           "durability",
-                                          "packing"};
+                                          "packing",
+                                          "slots"};
     json_t *spec = json_object(), *v;
     size_t i;
 

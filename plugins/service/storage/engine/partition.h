@@ -66,7 +66,8 @@ struct table_limits {
     uint32_t syncs_later;   /* its batches count as stored before they are synced */
     uint32_t evicts;        /* items are removed to stay within these limits; see evict.c */
     uint32_t feature_level; /* see kvs_txn */
-    uint32_t txn_flags;     /* KVS_TXN_SEPARATE and KVS_TXN_UNPACKED */
+    uint32_t txn_flags;     /* KVS_TXN_SEPARATE, KVS_TXN_UNPACKED and those for slots */
+    uint32_t slot_ranges;   /* with KVS_TXN_SLOTS, the number of partitions; otherwise 0 */
 };
 
 /* A link in a ring of watches (struct partition_watch), or the head of the ring. */

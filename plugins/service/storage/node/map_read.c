@@ -113,6 +113,11 @@ static struct table *read_table(struct storage *s, const json_t *o)
     t->limits.split_above = number_at(o, "split_above_bytes");
     t->limits.syncs_later = strcmp(text_at(o, "durability"), "interval") == 0;
     t->limits.txn_flags = strcmp(text_at(o, "packing"), "none") == 0 ? KVS_TXN_UNPACKED : 0;
+    t->limits.txn_flags |= strcmp(text_at(o, "slots"), "warn") == 0 ? KVS_TXN_SLOTS_WARN : 0;
+    if (strcmp(text_at(o, "slots"), "on") == 0) {
+        t->limits.txn_flags |= KVS_TXN_SLOTS;
+        t->limits.slot_ranges = t->partition_count;
+    }
     t->limits.evicts = strcmp(text_at(o, "when_full"), "evict") == 0;
     (void)snprintf(t->name, sizeof t->name, "%s", text_at(o, "name"));
     (void)snprintf(t->index, sizeof t->index, "%s", text_at(o, "index"));

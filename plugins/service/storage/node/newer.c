@@ -8,6 +8,7 @@
 #include "kvs/hashing.h"
 #include "kvs/procedure.h"
 #include "node/node.h"
+#include "redis_slots.h"
 
 static uint32_t level_of(const json_t *root)
 {
@@ -36,9 +37,10 @@ static int is_known_hash(const json_t *hash)
 {
     const json_t *algorithm = json_object_get(hash, "algorithm");
     const json_t *version = json_object_get(hash, "version");
+    const char *name = json_is_string(algorithm) ? json_string_value(algorithm) : "";
 
-    return (algorithm == NULL || (json_is_string(algorithm) &&
-                                  strcmp(json_string_value(algorithm), KVS_HASH_ALGORITHM) == 0)) &&
+    return (algorithm == NULL || strcmp(name, KVS_HASH_ALGORITHM) == 0 ||
+            strcmp(name, REDIS_SLOTS_HASH) == 0) &&
            (version == NULL || json_integer_value(version) == KVS_HASH_VERSION);
 }
 

@@ -163,7 +163,8 @@ static int settings_differ(const struct table *a, const struct table *b)
            a->secondary_count != b->secondary_count ||
            a->limits.max_value_bytes != b->limits.max_value_bytes ||
            a->limits.max_items != b->limits.max_items ||
-           a->limits.max_bytes != b->limits.max_bytes || a->limits.evicts != b->limits.evicts;
+           a->limits.max_bytes != b->limits.max_bytes || a->limits.evicts != b->limits.evicts ||
+           a->limits.txn_flags != b->limits.txn_flags;
 }
 
 /* Whether a table was deleted or changed. The response to that waits until this server reports the

@@ -372,15 +372,13 @@ int owner_of(const struct map *m, const struct table *t, uint32_t partition)
 
 uint32_t route_home(const struct table *t, struct kvs_slice idempotency_key)
 {
-    return kvs_hash_bucket(idempotency_key, t->seed, t->partition_count);
+    return table_partition(t, idempotency_key);
 }
 
 void route_key(struct route *r, const struct table *t, struct kvs_slice key,
                struct kvs_slice partition_key)
 {
-    route_partition(r, t,
-                    kvs_hash_bucket(partition_key.ptr != NULL ? partition_key : key, t->seed,
-                                    t->partition_count));
+    route_partition(r, t, table_partition(t, partition_key.ptr != NULL ? partition_key : key));
 }
 
 void route_to_leader(struct route *r, const struct table *t, const char *why)

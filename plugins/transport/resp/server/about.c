@@ -15,10 +15,10 @@
 
 #include "../../listen.h"
 #include "kvs/batch.h"
+#include "redis_slots.h"
 #include "server.h"
 
-#define SLOT_COUNT 16384u
-#define NODE_ID    "6b76730000000000000000000000000000000000"
+#define NODE_ID "6b76730000000000000000000000000000000000"
 #define CLUSTER_INFO                                                                               \
     "cluster_state:ok\r\ncluster_slots_assigned:16384\r\ncluster_slots_ok:16384\r\n"               \
     "cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:1\r\ncluster_size:1\r\n" \
@@ -134,31 +134,12 @@ void about_server(const struct conn *c, struct kvs_buf *b)
 
 /* ---- CLUSTER --------------------------------------------------------------------------------- */
 
-/* CRC-16/XMODEM of the key, or of its first part in braces unless that is empty. */
-static uint32_t slot_of(struct kvs_slice key)
-{
-    const char *left = memchr(key.ptr, '{', key.len);
-    const char *right = left == NULL ? NULL : memchr(left, '}', key.len - (size_t)(left - key.ptr));
-    uint32_t crc = 0;
-
-    if (right != NULL && right > left + 1) {
-        key = kvs_slice(left + 1, (size_t)(right - left - 1));
-    }
-    for (size_t i = 0; i < key.len; i++) {
-        uint32_t x = (crc >> 8 ^ (unsigned char)key.ptr[i]) & 0xff;
-
-        x ^= x >> 4;
-        crc = (crc << 8 ^ x << 12 ^ x << 5 ^ x) & 0xffff;
-    }
-    return crc % SLOT_COUNT;
-}
-
 static void cluster_slots(struct out *o, const struct address *a)
 {
     reply_array(o, 1);
     reply_array(o, 3);
     reply_int(o, 0);
-    reply_int(o, SLOT_COUNT - 1);
+    reply_int(o, REDIS_SLOT_COUNT - 1);
     reply_array(o, 4);
     reply_text(o, a->host);
     reply_int(o, a->port);
@@ -176,7 +157,7 @@ static void cluster_shards(struct out *o, const struct address *a)
     reply_text(o, "slots");
     reply_array(o, 2);
     reply_int(o, 0);
-    reply_int(o, SLOT_COUNT - 1);
+    reply_int(o, REDIS_SLOT_COUNT - 1);
     reply_text(o, "nodes");
     reply_array(o, 1);
     reply_head(o, AS_MAP, KVS_ARRAY_COUNT(texts) / 2 + 2);
@@ -205,12 +186,12 @@ void about_cluster(const struct local *l)
     } else if (local_is(l, 1, "nodes")) {
         (void)snprintf(line, sizeof line,
                        NODE_ID " %s:%" PRId64 "@0 myself,master - 0 0 1 connected 0-%u\n", a.host,
-                       a.port, SLOT_COUNT - 1);
+                       a.port, REDIS_SLOT_COUNT - 1);
         reply_verbatim(l->out, kvs_slice_str(line));
     } else if (local_is(l, 1, "info")) {
         reply_verbatim(l->out, kvs_slice_str(CLUSTER_INFO));
     } else if (local_is(l, 1, "keyslot") && l->argc == 3) {
-        reply_int(l->out, slot_of(l->argv[2]));
+        reply_int(l->out, redis_cluster_slot(l->argv[2]));
     } else if (local_is(l, 1, "myid")) {
         reply_text(l->out, NODE_ID);
     } else {

@@ -45,6 +45,13 @@ void transaction_begin(struct transaction *t, struct partition *p, struct proced
     t->txn.flags |= call->is_read_only ? KVS_TXN_READ_ONLY : 0;
     t->txn.flags |= p->conf.limits.evicts ? KVS_TXN_EVICTS : 0;
     t->txn.flags |= p->conf.limits.syncs_later ? KVS_TXN_SYNCS_LATER : 0;
+    t->txn.partition_count = 1;
+    if (call->partition_key.ptr != NULL) {
+        t->txn.flags &= ~(KVS_TXN_SLOTS | KVS_TXN_SLOTS_WARN);
+    } else if (p->conf.limits.slot_ranges > 1) {
+        t->txn.partition = (uint32_t)p->conf.stream;
+        t->txn.partition_count = p->conf.limits.slot_ranges;
+    }
     t->txn.table = call->table;
     t->txn.caller_tables = call->caller_tables;
     t->txn.pace = txn_pace;
