@@ -291,7 +291,8 @@ enum weight evidence_flapping(const struct metadata *self, uint32_t slot, int is
 {
     const struct conduct *c = &self->nodes[slot].conduct;
 
-    return !is_sidelined && c->returns >= FLAPS && c->returned_ns > c->released_ns &&
+    return !is_sidelined && c->returns >= FLAPS &&
+                   c->returned_ns > timing_at_least(c->released_ns, c->flapped_ns) &&
                    is_exception(self, slot)
                ? WEIGHT_CLEAR
                : WEIGHT_NONE;

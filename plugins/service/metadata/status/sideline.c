@@ -96,6 +96,7 @@ static void conduct_update(struct node_watch *w, const struct meta_node *n, stru
     } else if (!is_sidelined && c->was_sidelined) {
         c->released_ns = now;
     }
+    c->flapped_ns = (n->drain & DRAIN_FLAPS) != 0 ? now : c->flapped_ns;
     c->node_epoch = n->node_epoch;
     c->is_lost = w->doomed_epoch == n->node_epoch;
     c->was_sidelined = is_sidelined;

@@ -35,6 +35,7 @@ struct conduct {
     uint64_t links_ns[2];               /* the same for links that have [0] healed, [1] broken */
     uint64_t bad_disk_ns;               /* since when its disk is too slow by any measure */
     uint64_t released_ns;               /* when it last stopped being sidelined */
+    uint64_t flapped_ns;                /* when it was last sidelined for flapping */
     uint64_t node_epoch, incarnation;   /* of its last known session */
     uint64_t returned_ns;               /* when the same process last began another one */
     uint32_t returns, relapses;         /* how often either has happened in a row */
