@@ -114,6 +114,10 @@ def released_chart() -> None:
         before = kept()
         kube.run("helm", "upgrade", release, CHART, how)
         check(kept() == before, f"the release {release} has changed")
+    kube.run("helm", "install", "spread", kube.work / "deploy/helm/kvs", "--set", "spread=DoNotSchedule")
+    kube.run("helm", "upgrade", "spread", CHART, "--reuse-values")
+    rules = kube.get("statefulset/spread-kvs-storage")["spec"]["template"]["spec"]["topologySpreadConstraints"]
+    check(all(rule.get("minDomains", 1) == 1 for rule in rules), "on two machines, a server would no longer start")
 
 
 kube = Kubernetes()

@@ -9,13 +9,18 @@
 serviceAccountName: {{ include "kvs.name" .root }}-archive
 {{- end }}
 terminationGracePeriodSeconds: 120 # enough for preStop and node.shutdown_timeout
+{{- /* Servers that were spread over the machines that exist stay so: there may be fewer than three. */}}
+{{- $machines := 3 }}
+{{- range ((((lookup "apps/v1" "StatefulSet" .root.Release.Namespace .full).spec).template).spec).topologySpreadConstraints }}
+{{- if and (eq .topologyKey "kubernetes.io/hostname") (eq .whenUnsatisfiable "DoNotSchedule") }}{{ $machines = .minDomains | default 1 }}{{ end }}
+{{- end }}
 topologySpreadConstraints:
   {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
   - topologyKey: {{ . }}
     maxSkew: 1
     whenUnsatisfiable: {{ $.root.Values.spread }}
     {{- if and (eq $.root.Values.spread "DoNotSchedule") (has $.kind (list "metadata" "storage")) }}
-    minDomains: {{ ternary (int (default 1 $.root.Values.zones)) 3 (eq . "topology.kubernetes.io/zone") }} # also those that do not exist yet
+    minDomains: {{ ternary (int (default 1 $.root.Values.zones)) $machines (eq . "topology.kubernetes.io/zone") }} # also those that do not exist yet
     {{- end }}
     labelSelector:
       matchLabels: {{- $.selector | nindent 8 }}
