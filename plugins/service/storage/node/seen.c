@@ -71,7 +71,7 @@ static void note_run(struct kvs_work *work)
 {
     struct seen_note *n = KVS_CONTAINER_OF(work, struct seen_note, work);
     struct storage *s = n->svc;
-    struct kvs_error ignored; /* the former note stays valid, and other servers have theirs */
+    struct kvs_error err;
     char bytes[SEEN_SIZE];
     struct kvs_writer w = kvs_write_begin(bytes, sizeof bytes);
 
@@ -79,12 +79,13 @@ static void note_run(struct kvs_work *work)
     kvs_write_u64(&w, (uint64_t)n->seen.era);
     kvs_write_u64(&w, (uint64_t)n->seen.next_table_id);
     kvs_write_u64(&w, (uint64_t)n->seen.table_created_at);
-    if ((uint64_t)n->seen.version == atomic_load(&s->seen_version)) { /* else a newer one follows */
-        (void)s->persistence->blob_put(s->persistence_self, SEEN_NAME,
-                                       kvs_slice(bytes, sizeof bytes), &ignored);
-        if (journal_proves(s)) {
-            (void)map_file_write(s, n->map, &ignored);
-        }
+    if ((uint64_t)n->seen.version == atomic_load(&s->seen_version) && /* else a newer one follows */
+        (s->persistence->blob_put(s->persistence_self, SEEN_NAME, kvs_slice(bytes, sizeof bytes),
+                                  &err) != 0 ||
+         (journal_proves(s) && map_file_write(s, n->map, &err) != 0))) {
+        KVS_LOG(s->host, KVS_LOG_WARN, "map_not_noted",
+                "error='%s' effect='a rebuild of the metadata would get an older map from here'",
+                err.msg);
     }
     map_release(s, n->map);
     kvs_free(s->host, &storage_service, n, sizeof *n);
